@@ -27,6 +27,7 @@ type Cluster struct {
 	// Lock it before mu, never while holding mu.
 	auth    chan struct{}
 	missing chan struct{} // capacity 1; signals that an HSM is missing and the addresses should be looked up
+	lookup  sync.Mutex    // held by Refresh, so that older addresses never replace newer ones
 
 	life context.Context // ends with Close
 	stop context.CancelFunc
@@ -211,17 +212,16 @@ func (c *Cluster) followAddresses() {
 		case <-due:
 		case <-c.missing:
 		}
-		addresses, err := c.addresses(c.life)
-		if err != nil {
+		if err := c.Refresh(c.life); err != nil {
 			c.cfg.Log.Warn("looking up the HSM addresses failed", "error", err)
-			continue
 		}
-		c.setAddresses(addresses)
 	}
 }
 
 // Refresh looks up the HSM addresses now. Connections to HSMs that are no longer listed are closed when it returns.
 func (c *Cluster) Refresh(ctx context.Context) error {
+	c.lookup.Lock()
+	defer c.lookup.Unlock()
 	addresses, err := c.addresses(ctx)
 	if err != nil {
 		return err

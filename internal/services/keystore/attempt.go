@@ -24,6 +24,7 @@ type attempt struct {
 	password  secret.Bytes // current password of kmsuser
 	version   uint64       // of the password that the HSMs accepted last
 	candidate secret.Bytes // password that an interrupted rotation may have set, or empty
+	inherited bool         // the candidate is from an earlier attempt
 	// dropCandidate is set once the HSMs have rejected the candidate in the record.
 	dropCandidate bool
 }
@@ -111,19 +112,24 @@ func (a *attempt) firstLogin(ctx context.Context) error {
 		a.password.Wipe()
 		a.password, a.candidate = a.candidate, secret.Bytes{}
 	}
+	a.inherited = !a.candidate.Empty()
 	return nil
 }
 
-// logIn tries the candidate, if there is one, and then the password. Each is sent at most once. It reports whether the
-// candidate was accepted. Any error except a wrong password ends the login.
+// logIn tries the candidate, if there is one, and then the password. It reports whether the candidate was accepted. Any error except a wrong
+// password ends the login. Each password is sent once, unless another process may have set the candidate between the two.
 func (a *attempt) logIn(ctx context.Context) (candidate bool, err error) {
-	if !a.candidate.Empty() {
-		err = a.offer(ctx, a.candidate, 0)
-		if !hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials) {
-			return err == nil, err
-		}
+	if a.candidate.Empty() {
+		return false, a.offer(ctx, a.password, a.version)
 	}
-	return false, a.offer(ctx, a.password, a.version)
+	if err = a.offer(ctx, a.candidate, 0); !hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials) {
+		return err == nil, err
+	}
+	if err = a.offer(ctx, a.password, a.version); !hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials) || a.m.shared == nil {
+		return false, err
+	}
+	err = a.offer(ctx, a.candidate, 0)
+	return err == nil, err
 }
 
 func (a *attempt) offer(ctx context.Context, password secret.Bytes, version uint64) error {

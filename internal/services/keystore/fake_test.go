@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"keyward/internal/base/secret"
@@ -21,7 +22,7 @@ import (
 type hsms struct {
 	mu       sync.Mutex // guards the fields below
 	users    map[string]*fakeUser
-	sessions map[string]session // by client ID
+	sessions map[string]session // by client ID, and "/" and the instance if there is one
 	keys     map[string]*fakeKey
 	next     uint64
 	size     int  // number of HSMs that hold keys
@@ -138,8 +139,9 @@ func (h *hsms) reset(password string) error {
 
 // inUse returns an error if another client is logged in as the user.
 func (h *hsms) inUse(user, client string) error {
+	client, _, _ = strings.Cut(client, "/")
 	for other, s := range h.sessions {
-		if other != client && s.user == user {
+		if other, _, _ = strings.Cut(other, "/"); other != client && s.user == user {
 			if s.exclusive {
 				return refuse(hsmproto.CodeUserExclusive)
 			}
@@ -197,7 +199,20 @@ type pool struct {
 
 func (p *pool) Usage() hsmclient.Usage { return hsmclient.Usage{} }
 
-func (p *pool) client() string { return hex.EncodeToString(p.cfg.Client) }
+func (p *pool) client() string {
+	if p.cfg.Instance == nil {
+		return hex.EncodeToString(p.cfg.Client)
+	}
+	return fmt.Sprintf("%x/%x", p.cfg.Client, p.cfg.Instance)
+}
+
+// version returns the version of kmsuser's password. Like real HSMs, these name it only to clients with an instance. h.mu must be held.
+func (p *pool) version(h *hsms) uint64 {
+	if p.cfg.Instance == nil {
+		return 0
+	}
+	return uint64(len(h.passwords))
+}
 
 // do runs an operation with the checks and hooks that all operations share.
 func (p *pool) do(ctx context.Context, op string, f func(*hsms) error) error {
@@ -267,6 +282,11 @@ func (p *pool) Users(ctx context.Context) (reply hsmproto.ListUsersReply, err er
 func (p *pool) Login(ctx context.Context, c hsmclient.Credentials) (hsmproto.LoginReply, error) {
 	c.Password = secret.New(bytes.Clone(c.Password.Expose()))
 	err := p.do(ctx, "Login", func(h *hsms) error {
+		named := c.PasswordVersion
+		h.set(func(h *hsms) { c.PasswordVersion = p.version(h) })
+		if named != 0 && named != c.PasswordVersion {
+			return refuse(hsmproto.CodeIncorrectCredentials)
+		}
 		return h.login(p.client(), c.User, string(c.Password.Expose()), c.Exclusive)
 	})
 	p.mu.Lock()
@@ -276,7 +296,7 @@ func (p *pool) Login(ctx context.Context, c hsmclient.Credentials) (hsmproto.Log
 		return hsmproto.LoginReply{}, err
 	}
 	p.login = &c
-	return hsmproto.LoginReply{User: c.User, Role: c.Role}, nil
+	return hsmproto.LoginReply{User: c.User, Role: c.Role, PasswordVersion: c.PasswordVersion}, nil
 }
 
 func (p *pool) Logout(ctx context.Context) error {
@@ -343,6 +363,12 @@ func (p *pool) work(ctx context.Context, op string, f func(*hsms) error) error {
 
 func (p *pool) ChangePassword(ctx context.Context, user string, role hsmproto.Role, password secret.Bytes) (hsmproto.UserReply, error) {
 	text := string(password.Expose())
+	var version uint64
+	p.mu.Lock()
+	if p.login != nil {
+		version = p.login.PasswordVersion
+	}
+	p.mu.Unlock()
 	err := p.work(ctx, "ChangePassword", func(h *hsms) error {
 		if h.disagree {
 			return fmt.Errorf("%w: %w", hsmclient.ErrAmbiguous, refuse(hsmproto.CodeUnavailable))
@@ -350,17 +376,21 @@ func (p *pool) ChangePassword(ctx context.Context, user string, role hsmproto.Ro
 		if err := h.inUse(user, p.client()); err != nil {
 			return err
 		}
+		if version != p.version(h) {
+			return refuse(hsmproto.CodeConflict)
+		}
 		u := h.users[user]
 		u.password, u.failures = text, 0
 		h.passwords = append(h.passwords, text)
+		version = p.version(h)
 		return nil
 	})
 	if err == nil {
 		p.mu.Lock()
-		p.login.Password = secret.FromString(text)
+		p.login.Password, p.login.PasswordVersion = secret.FromString(text), version
 		p.mu.Unlock()
 	}
-	return hsmproto.UserReply{User: user, Role: role}, err
+	return hsmproto.UserReply{User: user, Role: role, PasswordVersion: version}, err
 }
 
 func (p *pool) GenerateKey(ctx context.Context, r hsmproto.GenerateKeyRequest) (key hsmproto.Key, err error) {

@@ -51,6 +51,7 @@ func (m *Manager) startLink(r *Record) *link {
 		l.lead = m.leading
 	}
 	m.work.Go(func() {
+		defer m.Notice() // the store may need a new link; see isOver
 		defer close(l.ended)
 		defer cancel()
 		if l.lead == nil {
@@ -68,14 +69,17 @@ func (m *Manager) startLink(r *Record) *link {
 	return l
 }
 
-// isOver reports whether the link cannot serve a record: it belongs to an earlier attempt, or it ended because this process lost the right to
-// make the attempt.
+// isOver reports whether the link cannot serve a record: it belongs to an earlier attempt, or it ended because this process lost the lease.
+// An attempt is repeated only under a new lease, because it may cost a failed login. m.mu must be held.
 func (l *link) isOver(r *Record) bool {
+	if r.State == connection.Disconnecting {
+		return false // the teardown waits for the link
+	}
 	select {
 	case <-l.ended:
-		return r.State == connection.Connecting || r.State == connection.Connected
+		return l.record.Attempt != r.Attempt || r.State != connection.Connecting || l.lead != l.m.leading
 	default:
-		return l.record.Attempt != r.Attempt && r.State != connection.Disconnecting
+		return l.record.Attempt != r.Attempt
 	}
 }
 
@@ -317,7 +321,7 @@ func (l *link) ready(ctx context.Context) (Pool, error) {
 	defer timer.Stop()
 	select {
 	case <-l.settled:
-		return l.pool, l.refusal
+		return l.pool, l.awaitTurn(ctx, l.refusal)
 	case <-timer.C:
 		return nil, errRestoring
 	case <-l.ended:

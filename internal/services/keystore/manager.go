@@ -72,6 +72,8 @@ type Timing struct {
 	Teardown time.Duration
 	// Inventory is the interval at which a connected store's keys are compared with those in its cluster (5 min).
 	Inventory time.Duration
+	// Notice is how long after a change other processes may still log in to the cluster of a store, or use a login (1.5 s).
+	Notice time.Duration
 }
 
 func (t *Timing) complete() {
@@ -82,6 +84,7 @@ func (t *Timing) complete() {
 		{&t.Retry, 15 * time.Second}, {&t.Attempt, 2 * time.Minute},
 		{&t.Backoff, 50 * time.Millisecond}, {&t.MaxBackoff, time.Second},
 		{&t.Restore, 25 * time.Second}, {&t.Teardown, 3 * time.Second}, {&t.Inventory, 5 * time.Minute},
+		{&t.Notice, 1500 * time.Millisecond},
 	} {
 		if *d.value == 0 {
 			*d.value = d.standard
@@ -126,10 +129,10 @@ type Manager struct {
 // entry is a store in a view.
 type entry struct {
 	record   *Record
-	usable   bool          // the store's state allows cryptographic operations
-	link     *link         // set while CONNECTED, and in the process that connects the store while CONNECTING
-	tornDown chan struct{} // set while DISCONNECTING: closed after the teardown
-	watched  bool          // another process does the teardown
+	usable   bool            // the store's state allows cryptographic operations
+	link     *link           // set while CONNECTED, and in the process that connects the store while CONNECTING
+	tornDown chan struct{}   // set while DISCONNECTING: closed after the teardown
+	lead     context.Context // of the teardown; nil if another process does it
 	limit    *quota.Limiter
 }
 
@@ -233,7 +236,10 @@ func (m *Manager) reconcile(r *Record) {
 	old := m.entry(r.ID)
 	next := &entry{record: r, usable: connection.Next(r.State, connection.Use).Verdict == connection.Accept}
 	if old != nil {
-		next.link, next.tornDown, next.watched, next.limit = old.link, old.tornDown, old.watched, old.limit
+		next.link, next.tornDown, next.lead, next.limit = old.link, old.tornDown, old.lead, old.limit
+		if old.record.Attempt != r.Attempt {
+			next.endTeardown()
+		}
 	} else {
 		next.limit = quota.NewLimiter(m.rate)
 	}
@@ -265,13 +271,11 @@ func (m *Manager) reconcile(r *Record) {
 // tearDown ends the link of a store that is DISCONNECTING.
 func (m *Manager) tearDown(e *entry) {
 	switch {
-	case m.leading != nil && (e.tornDown == nil || e.watched):
-		if e.watched {
-			defer close(e.tornDown)
-		}
-		e.tornDown, e.watched = m.startTeardown(e.record, e.link), false
+	case m.leading != nil && e.lead != m.leading:
+		e.endTeardown()
+		e.tornDown, e.lead = m.startTeardown(e.record, e.link), m.leading
 	case e.tornDown == nil:
-		e.tornDown, e.watched = make(chan struct{}), true
+		e.tornDown = make(chan struct{})
 		if e.link != nil {
 			e.link.cancel()
 		}
@@ -279,12 +283,12 @@ func (m *Manager) tearDown(e *entry) {
 	e.link = nil
 }
 
-// endTeardown notes that a store is no longer DISCONNECTING.
+// endTeardown forgets the teardown. It wakes calls that wait for that of another process.
 func (e *entry) endTeardown() {
-	if e.watched {
+	if e.tornDown != nil && e.lead == nil {
 		close(e.tornDown)
 	}
-	e.tornDown, e.watched = nil, false
+	e.tornDown, e.lead = nil, nil
 }
 
 // publish replaces the store's entry in the view. A nil entry removes the store. m.mu must be held.

@@ -30,9 +30,10 @@ func (a *attempt) rotate(ctx context.Context) error {
 			return nil
 		}
 		if !errors.Is(err, hsmclient.ErrAmbiguous) {
-			// Nothing was changed, so the old password is still valid.
-			a.forgetCandidate()
-			if !hsmclient.IsTransient(err) && !hsmproto.IsCode(err, hsmproto.CodeNotLoggedIn) {
+			if !a.inherited { // nothing was changed, so the old password is still valid
+				a.forgetCandidate()
+			}
+			if !hsmclient.IsTransient(err) && !hsmproto.IsCode(err, hsmproto.CodeNotLoggedIn) && !hsmproto.IsCode(err, hsmproto.CodeConflict) {
 				return err
 			}
 		}
@@ -45,10 +46,12 @@ func (a *attempt) rotate(ctx context.Context) error {
 	return last
 }
 
-// keepCandidate generates a new password and stores it next to the current one.
+// keepCandidate stores a new password next to the current one. It never replaces a candidate that was sent: a process that was paused
+// may still set it.
 func (a *attempt) keepCandidate(ctx context.Context) error {
-	a.candidate.Wipe()
-	a.candidate = newPassword()
+	if a.candidate.Empty() {
+		a.candidate = newPassword()
+	}
 	password, err := a.m.sealPassword(a.record.ID, a.password)
 	if err != nil {
 		return err

@@ -20,8 +20,6 @@ type Shared struct {
 
 const (
 	instanceLength = 16
-	// noticeTime is how long after a change another process may still log in to the cluster of a store, or use a login.
-	noticeTime = 1500 * time.Millisecond
 	// unclaimedTime is how long CreateKey may need to claim a backing key, with all retries.
 	unclaimedTime = 10 * time.Minute
 	// endTime limits the end of other processes' sessions.
@@ -64,7 +62,7 @@ func (m *Manager) catchUp(ctx context.Context) error {
 	there := make(map[string]bool)
 	for _, r := range records {
 		there[r.ID] = true
-		if e := m.entry(r.ID); e == nil || e.record.Version != r.Version {
+		if e := m.entry(r.ID); e == nil || e.record.Version != r.Version || e.link != nil && e.link.isOver(r) {
 			m.reconcile(r)
 		}
 	}
@@ -106,7 +104,7 @@ func (m *Manager) takeOver(ctx context.Context) error {
 
 // endOthers ends the sessions of all processes in the cluster of a store that is DISCONNECTING. One of them may be dead or paused.
 func (m *Manager) endOthers(ctx context.Context, r *Record) {
-	timer := time.NewTimer(noticeTime) // until then, others may log in
+	timer := time.NewTimer(m.timing.Notice) // until then, others may log in
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -152,22 +150,20 @@ func (m *Manager) CheckClusters() {
 	}
 }
 
+// lookAgain makes operations wait until the pool has read the addresses again. A link that is still connecting may have read them already.
 func (l *link) lookAgain() {
-	select {
-	case <-l.settled:
-	default:
-		return // connecting looks up the HSMs
-	}
-	if l.pool == nil {
-		return
-	}
 	done := make(chan struct{})
 	l.turn.Store(&done)
 	l.m.work.Go(func() {
 		defer close(done)
 		defer l.turn.CompareAndSwap(&done, nil)
+		select {
+		case <-l.settled:
+		case <-l.ended:
+			return
+		}
 		pause := l.m.timing.pause()
-		for l.pool.Refresh(l.m.life) != nil {
+		for l.pool != nil && l.pool.Refresh(l.m.life) != nil {
 			select {
 			case <-l.ended:
 				return

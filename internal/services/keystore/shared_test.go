@@ -1,0 +1,177 @@
+package keystore_test
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"keyward/internal/api/audit"
+	"keyward/internal/nodes/lease"
+	"keyward/internal/services/keystore"
+	"keyward/internal/services/keystore/connection"
+)
+
+// nodes are three Managers with one database. The world's operations go to the first, which never has the lease.
+type nodes struct {
+	*world
+	keystore.Store
+	all    []*keystore.Manager
+	holder atomic.Pointer[term]
+}
+
+// term is the time in which one Manager has the lease. Its work pauses at one point: before or after a transaction or a request to the HSMs.
+type term struct {
+	points               atomic.Int32 // until the pause
+	paused, resume, lost chan struct{}
+	lose                 func() // closes lost, after a transaction was refused
+	end                  func() // lets the Manager notice that the term is over
+}
+
+type termKey struct{}
+
+func newNodes(t *testing.T) *nodes {
+	w := newWorld(t)
+	w.m.Close()
+	w.timing.Notice, w.timing.Teardown, w.timing.Restore = time.Millisecond, time.Millisecond, patience
+	n := &nodes{world: w, Store: w.gate}
+	for range 3 {
+		m := keystore.New(keystore.Config{
+			Store: n, Clusters: w.plane, Sealer: w.seal, Open: w.hsms, Now: w.now, Timing: w.timing, Log: slog.New(slog.NewTextHandler(w, nil)),
+			Shared: &keystore.Shared{Fresh: func(context.Context) error { return nil }},
+		})
+		w.must(m.Start(t.Context()))
+		t.Cleanup(m.Close)
+		n.all = append(n.all, m)
+	}
+	w.m = n.all[0]
+	w.plane.hsms(clusterA).set(func(h *hsms) {
+		h.hook = func(ctx context.Context, _ string, _ bool) error { pass(ctx); return nil }
+	})
+	return n
+}
+
+// pass counts a point of the work of a term, and pauses there if it is the chosen one.
+func pass(ctx context.Context) {
+	if t, leased := ctx.Value(termKey{}).(*term); leased && t.points.Add(-1) == 0 {
+		close(t.paused)
+		<-t.resume
+	}
+}
+
+// Change refuses the work of earlier terms and announces changes, as the database of nodes does.
+func (n *nodes) Change(ctx context.Context, e *audit.Event, fn func(keystore.Tx) error) error {
+	pass(ctx)
+	if t, leased := ctx.Value(termKey{}).(*term); leased && t != n.holder.Load() {
+		t.lose()
+		return lease.ErrLost
+	}
+	err := n.Store.Change(ctx, e, fn)
+	for _, m := range n.all {
+		m.Notice()
+	}
+	pass(ctx)
+	return err
+}
+
+// lead begins a term of a Manager, which pauses at a point. The first point is 1.
+func (n *nodes) lead(manager, point int) *term {
+	t := &term{paused: make(chan struct{}), resume: make(chan struct{}), lost: make(chan struct{})}
+	t.points.Store(int32(point))
+	t.lose = sync.OnceFunc(func() { close(t.lost) })
+	ctx, cancel := context.WithCancel(context.WithValue(n.t.Context(), termKey{}, t))
+	n.holder.Store(t)
+	var leading sync.WaitGroup
+	leading.Go(func() { n.all[manager].Lead(ctx) })
+	t.end = func() { cancel(); leading.Wait() }
+	return t
+}
+
+// before reports whether an event happens before the store is in a state.
+func (n *nodes) before(event <-chan struct{}, id string, state connection.State) bool {
+	n.t.Helper()
+	for deadline := time.After(patience); ; {
+		changed := n.gate.next()
+		if n.record(id).State == state {
+			return false
+		}
+		select {
+		case <-event:
+			return true
+		case <-changed:
+		case <-deadline:
+			n.t.Fatalf("the store stays %s instead of %s\n%s", n.record(id).State, state, n.log.String())
+		}
+	}
+}
+
+// usable waits until all Managers use the store.
+func (n *nodes) usable(id string) {
+	n.t.Helper()
+	for _, m := range n.all {
+		n.eventually(func() bool {
+			_, err := m.RandomOf(n.t.Context(), scope, id, 1)
+			return err == nil
+		})
+	}
+}
+
+// A process that connects a store may be paused anywhere, and go on at any point of its successor's attempt, without knowing of it.
+func TestPauseAtEveryPointOfAnAttempt(t *testing.T) {
+	n := newNodes(t)
+	id, hsms := n.made(), n.plane.hsms(clusterA)
+	for first, second := 1, 1; ; second++ {
+		failed := hsms.failed()
+		n.must(n.connect(id))
+		old := n.lead(1, first)
+		interrupted := n.before(old.paused, id, connection.Connected)
+		successor := n.lead(2, second)
+		overlap := n.before(successor.paused, id, connection.Connected)
+		close(old.resume)
+		n.before(old.lost, id, connection.Connected)
+		close(successor.resume)
+		n.await(id, connection.Connected)
+		old.end()
+		n.usable(id)
+		n.holds(id)
+		if more := hsms.failed() - failed; more > 2 {
+			t.Errorf("paused at %d until %d: %d failed logins", first, second, more)
+		}
+		n.must(n.disconnect(id))
+		n.await(id, connection.Disconnected)
+		successor.end()
+		if !interrupted && first < 12 {
+			t.Errorf("an attempt has only %d points", first)
+		}
+		if !interrupted {
+			return
+		}
+		if !overlap {
+			first, second = first+1, 0
+		}
+	}
+}
+
+// A process loses its lease in an outage of the database, and gets the next one. It must finish what it had begun.
+func TestLeaseReturnsToItsHolder(t *testing.T) {
+	n := newNodes(t)
+	id := n.made()
+	for _, work := range []struct {
+		begin func(string) error
+		until connection.State
+	}{{n.connect, connection.Connected}, {n.disconnect, connection.Disconnected}} {
+		n.must(work.begin(id))
+		old := n.lead(1, 3) // the first request to the HSMs
+		<-old.paused
+		old.end()
+		n.holder.Store(nil)
+		next := n.lead(1, 2) // after it has read the records
+		<-next.paused
+		close(next.resume)
+		close(old.resume)
+		n.await(id, work.until)
+		next.end()
+	}
+}
