@@ -53,6 +53,9 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_disk_free_bytes 10 9 8 7 6 5 4 10`},
 	{"DiskFullSoon", "pending 1m, firing 6m, ended 7m", `keyward_disk_remaining_seconds 691200-60x6 6912000`},
 	{"NodeCutOff", "pending 1m, firing 2m, ended 3m", `keyward_cache_age_seconds 0.2 60 120 0.2`},
+	{"MachineAway", "pending 2m, firing 7m, ended 8m", `
+		keyward_machine_ready{instance="a", machine="kms3", id="c"} 1 0x6 1
+		keyward_machine_ready{instance="b", machine="kms3", id="c"} 1 1 0x6`},
 	{"WorkNotDone", "pending 2m, firing 4m, ended 5m", `
 		keyward_lease_held{instance="a", lease="keys"} 1 0x4
 		keyward_lease_held{instance="b", lease="keys"} 0 1 0x2 1`},

@@ -50,7 +50,7 @@ var otherwise = []string{
 	"KeywardDown", "EventsNotWritten", "CallsFail", "DiskNearlyFull", "DiskFullSoon", "TrailNotDelivered", "InstallationNotBackedUp",
 	"HsmUserNearLockOut", "ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested",
 	"KeyMaterialExpires", "ClusterCertificateExpires", "EndpointCertificateExpires", "NodeCutOff", "WorkNotDone",
-	"DatabaseSettingUnsafe",
+	"DatabaseSettingUnsafe", "MachineAway",
 }
 
 // TestAlertsOfKeyStores evaluates the alerts with Prometheus's own engine on the metrics of an installation, first healthy, then in each
@@ -246,14 +246,17 @@ func TestAlertsOfNodes(t *testing.T) {
 	url := database.Database(t, "")
 	database.Standby(t)
 	node := keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0]
+	machine := node.Join(url, keywardtest.Options{Args: []string{"--hsms", t.TempDir()}})
 	await := func(want ...string) {
 		t.Helper()
 		node.Await("other alerts", func() bool { return slices.Equal(firing(t, scrape(t, node)), want) })
 	}
-	await() // the node takes the leases after it is ready
+	machine.Stop()
+	await("MachineAway") // and no other, once the node has taken the leases
 	_, panels := dashboard(t)
 	mustShow(t, panels, scrape(t, node))
 	mustBeDocumented(t, scrape(t, node))
+	node.Shell(t.TempDir(), `keyward admin forget-machine "$(hostname)"`, "")
 	for _, step := range []struct {
 		standbys string
 		alerts   []string

@@ -26,27 +26,51 @@ import (
 // TestKubernetes reads the example for Kubernetes with Kubernetes' own types, and runs its container's command with its secrets.
 func TestKubernetes(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../tools/release/files/kubernetes.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var (
 		nodes   apps.Deployment
 		service core.Service
-		budget  policy.PodDisruptionBudget
 	)
-	objects := strings.Split(string(text), "\n---\n")
-	for n, object := range []any{&nodes, &service, &budget} {
-		if err := yaml.UnmarshalStrict([]byte(objects[n]), object); err != nil {
-			t.Fatal(err)
-		}
-	}
+	readObjects(t, "kubernetes.yaml", &nodes, &service, new(policy.PodDisruptionBudget))
 	pod := nodes.Spec.Template.Spec
 	container := pod.Containers[0]
 	if name := service.Spec.Ports[0].TargetPort.StrVal; name != container.Ports[0].Name || !strings.HasSuffix(container.Args[1], ":4766") || container.Ports[0].ContainerPort != 4766 {
 		t.Errorf("the service's port %s is not that of keyward", name)
 	}
-	endpoint := runContainer(t, container, makeSecrets(t, pod))
+	runPod(t, pod, makeSecrets(t, pod))
+}
+
+// TestKubernetesWithHSMs does the same with the example of nodes that run HSMs. Their data must be on the pod's own volume.
+func TestKubernetesWithHSMs(t *testing.T) {
+	t.Parallel()
+	var machines apps.StatefulSet
+	readObjects(t, "kubernetes-hsms.yaml", &machines, new(policy.PodDisruptionBudget))
+	pod, volume := machines.Spec.Template.Spec, t.TempDir()
+	folders := makeSecrets(t, pod)
+	folders[machines.Spec.VolumeClaimTemplates[0].Name] = volume
+	runPod(t, pod, folders)
+	if _, err := os.Stat(filepath.Join(volume, "hsms", "host")); err != nil {
+		t.Error(err)
+	}
+}
+
+func readObjects(t *testing.T, name string, objects ...any) {
+	t.Helper()
+	text, err := os.ReadFile("../tools/release/files/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n, part := range strings.Split(string(text), "\n---\n") {
+		if err := yaml.UnmarshalStrict([]byte(part), objects[n]); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// runPod runs the pod's container, whose probes must succeed.
+func runPod(t *testing.T, pod core.PodSpec, folders map[string]string) {
+	t.Helper()
+	container := pod.Containers[0]
+	endpoint := runContainer(t, container, folders)
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // as the kubelet
 	for _, probe := range []*core.Probe{container.StartupProbe, container.ReadinessProbe, container.LivenessProbe} {
 		answer, err := client.Get(endpoint + probe.HTTPGet.Path)

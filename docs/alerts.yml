@@ -152,6 +152,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.instance }} does not reach the database, so it refuses calls.'
+      - alert: MachineAway
+        expr: max by (machine, id) (keyward_machine_ready) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The machine {{ $labels.machine }} does not reach the database, so its HSMs are not used.
       - alert: WorkNotDone
         expr: sum by (lease) (keyward_lease_held) == 0
         for: 2m

@@ -79,7 +79,7 @@ type connection struct {
 
 func (r *run) connect(ctx context.Context, h types.Hsm) (*connection, error) {
 	client, err := hsmclient.New(hsmclient.Config{
-		TrustAnchor: r.anchor, Refresh: -1,
+		TrustAnchor: r.anchor, Refresh: -1, Dial: r.dial,
 		Addresses: func(context.Context) ([]string, error) { return []string{aws.ToString(h.EniIp)}, nil },
 	})
 	if err != nil {

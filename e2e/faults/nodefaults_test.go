@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"context"
 	"errors"
 	"os"
 	"syscall"
@@ -22,16 +23,16 @@ const (
 
 var nodeFaults = []kind{killNode, hangNode, cutNode, killDatabase, hangDatabase, hangStandby, promote}
 
-// nodeStep draws a fault of TestNodes.
-func (s *schedule) nodeStep() step {
+// nodeStep draws a fault of one of some nodes, or of their database.
+func (s *schedule) nodeStep(kinds []kind, nodes int) step {
 	return step{
-		kind: nodeFaults[s.random.IntN(len(nodeFaults))], hsm: s.random.IntN(2),
+		kind: kinds[s.random.IntN(len(kinds))], hsm: s.random.IntN(nodes),
 		delay: s.between(5*time.Millisecond, 3*time.Second), length: s.between(50*time.Millisecond, 8*time.Second),
 	}
 }
 
 // injectNode carries out one step. Faults of nodes go on during the next steps.
-func (r *run) injectNode(s step) {
+func (r *run) injectNode(ctx context.Context, s step) {
 	<-time.After(s.delay) // not a wait for anything: the schedule sets the time of the fault
 	r.faults++
 	r.history.add(faultSubject, "%v", s)
@@ -42,9 +43,13 @@ func (r *run) injectNode(s step) {
 		victim.KillUp()
 		victim.Launch()
 	case hangNode:
-		r.during(s.length, func() { r.signalNode(victim, syscall.SIGSTOP) }, func() { r.signalNode(victim, syscall.SIGCONT) })
+		r.pause(victim, s.length, func() func() {
+			r.signalNode(victim, syscall.SIGSTOP)
+			return func() { r.signalNode(victim, syscall.SIGCONT) }
+		})
 	case cutNode:
-		r.during(s.length, victim.network.Cut, victim.network.Mend)
+		victim.network.Cut()
+		r.endAfter(s.length, victim.network.Mend)
 	case killDatabase:
 		n.primary.Kill(r.t)
 		<-time.After(s.length)
@@ -63,12 +68,25 @@ func (r *run) injectNode(s step) {
 		if n.standby != nil {
 			n.promote(r.t, victim, s.length)
 		}
+	default:
+		r.injectMachine(ctx, s)
 	}
 }
 
-// during begins a fault, and ends it after a while.
-func (r *run) during(length time.Duration, begin, end func()) {
-	begin()
+// pause stops processes of a node for a while, unless it is paused already.
+func (r *run) pause(n *node, length time.Duration, stop func() (resume func())) {
+	if n.paused.Swap(true) {
+		return
+	}
+	resume := stop()
+	r.endAfter(length, func() {
+		resume()
+		n.paused.Store(false)
+	})
+}
+
+// endAfter ends a fault after a while.
+func (r *run) endAfter(length time.Duration, end func()) {
 	r.injured.hangs.Go(func() {
 		<-time.After(length)
 		end()

@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"keyward/internal/hsm/addressbook"
 	"keyward/internal/keywardtest"
 	"keyward/internal/storage/postgrestest"
 )
 
-// nodes is the installation of TestNodes: two nodes, and a database server with a synchronous standby. The network between a node and the
+// nodes is the installation of TestNodes and TestMachines: nodes, and a database server with a synchronous standby. The network between a node and the
 // database is a proxy.
 type nodes struct {
 	all      []*node
@@ -26,19 +28,28 @@ type nodes struct {
 	standby  *postgrestest.Server // nil after a promotion
 	next     atomic.Int64         // number of requests
 	config   aws.Config           // for clients without a transport
+	hsms     atomic.Pointer[[]addressbook.Entry]
 }
 
 type node struct {
 	*keywardtest.Installation
 	network  *postgrestest.Proxy
 	endpoint atomic.Pointer[url.URL]
+	paused   atomic.Bool
 }
 
 // TestNodes injects faults into two nodes of `keyward serve` and their database. Clients send each request to another node.
 func TestNodes(t *testing.T) {
 	r := newRun(t, *seed)
-	r.startNodes()
-	ctx, cancel := context.WithCancel(t.Context())
+	r.startNodes(keywardtest.Options{}, keywardtest.Options{})
+	r.actors = []actor{newKMSKeys(r)}
+	r.actors = append(r.actors, newKMSKeys(r), &disabler{run: r, random: r.random()})
+	r.injureNodes(nodeFaults)
+}
+
+// injureNodes injects faults of some kinds in rounds, while the actors work. After each round, nothing that was acknowledged may be lost.
+func (r *run) injureNodes(kinds []kind) {
+	ctx, cancel := context.WithCancel(r.t.Context())
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer cancel()
@@ -48,40 +59,45 @@ func TestNodes(t *testing.T) {
 	began := time.Now()
 	for last := false; !last && !r.broken(); {
 		for range 1 + r.schedule.random.IntN(3) {
-			if s := r.schedule.nodeStep(); !r.broken() && !leftOut(string(s.kind)) {
-				r.injectNode(s)
+			if s := r.schedule.nodeStep(kinds, len(r.nodes.all)); !r.broken() && !leftOut(string(s.kind)) {
+				r.injectNode(ctx, s)
 			}
 		}
 		last = time.Since(began) > faultTime(15*time.Second)
-		r.recoverNodes(ctx, last)
+		if r.recoverNodes(ctx); r.broken() {
+			break
+		}
+		r.load.Lock()
+		for _, a := range r.actors {
+			a.check(ctx, last)
+		}
+		r.load.Unlock()
 	}
 	for _, n := range r.nodes.all {
 		n.Stop() // before the newest database server ends
 	}
 }
 
-func (r *run) startNodes() {
+// startNodes starts a node for each of the options.
+func (r *run) startNodes(all ...keywardtest.Options) {
 	server := postgrestest.Start(r.t)
 	n := &nodes{primary: server, database: server.Database(r.t, "")}
 	n.standby = server.Standby(r.t)
-	var urls []string
-	for range 2 {
-		proxy := postgrestest.NewProxy(r.t, n.database, nil)
-		n.all = append(n.all, &node{network: proxy})
-		urls = append(urls, proxy.URL)
+	for i, o := range all {
+		next := &node{network: postgrestest.NewProxy(r.t, n.database, nil)}
+		if i == 0 {
+			next.Installation = keywardtest.Nodes(r.t, next.network.URL, 1, o)[0]
+		} else {
+			next.Installation = n.all[0].Join(next.network.URL, o)
+		}
+		next.moved(r.t)
+		n.all = append(n.all, next)
 	}
-	for i, installation := range keywardtest.NodesAt(r.t, urls, keywardtest.Options{}) {
-		n.all[i].Installation = installation
-		n.all[i].moved(r.t)
-	}
-	r.nodes = n
-	n.config = n.all[0].Config()
-	r.api.Store(&api{kms: n.client(n)})
-	n.config.Retryer = nil // the default retries
-	r.reader = n.client(n)
-	n.config.Retryer = n.all[0].Config().Retryer
-	r.actors = []actor{newKMSKeys(r)}
-	r.actors = append(r.actors, newKMSKeys(r), &disabler{run: r, random: r.random()})
+	r.nodes, n.config = n, n.all[0].Config()
+	r.api.Store(&api{n.client(n), cloudhsmv2.NewFromConfig(n.configOf(n))})
+	patient := n.configOf(n)
+	patient.Retryer = nil // the default retries
+	r.reader = kms.NewFromConfig(patient)
 }
 
 // moved notes the node's endpoint, which changes with each start.
@@ -105,26 +121,30 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(sent)
 }
 
-// recoverNodes waits until every node serves changes, and then checks that nothing that was acknowledged is lost.
-func (r *run) recoverNodes(ctx context.Context, all bool) {
+// recoverNodes waits until every node serves changes, and all HSMs work.
+func (r *run) recoverNodes(ctx context.Context) {
 	r.injured.hangs.Wait()
 	if r.nodes.standby == nil {
 		r.nodes.standby = r.nodes.primary.Standby(r.t)
 	}
 	began := time.Now()
+	var recovering sync.WaitGroup // at the same time, because a node's HSMs may wait for those of another one
 	for _, n := range r.nodes.all {
-		for err := errors.New("it has not answered"); err != nil; err = r.answers(ctx, n) {
-			if time.Since(began) > recoveryTime {
-				r.violation(faultSubject, "%v after the last fault, a node does not work: %v; its log:\n%s", recoveryTime, err, n.Log())
-				return
+		recovering.Go(func() {
+			for err := errors.New("it has not answered"); err != nil; err = r.answers(ctx, n) {
+				if time.Since(began) > recoveryTime {
+					r.violation(faultSubject, "%v after the last fault, a node does not work: %v", recoveryTime, err)
+					return
+				}
 			}
-		}
+		})
 	}
-	r.history.add(faultSubject, "all is well after %v", time.Since(began).Round(time.Millisecond))
-	r.load.Lock()
-	defer r.load.Unlock()
-	for _, a := range r.actors {
-		a.check(ctx, all)
+	recovering.Wait()
+	if r.store != "" && !r.broken() {
+		r.recoverMachines(ctx)
+	}
+	if !r.broken() {
+		r.history.add(faultSubject, "all is well after %v", time.Since(began).Round(time.Millisecond))
 	}
 }
 
@@ -147,8 +167,10 @@ func (r *run) answers(ctx context.Context, n *node) error {
 }
 
 // client returns a client of one node or of all.
-func (n *nodes) client(of http.RoundTripper) *kms.Client {
+func (n *nodes) client(of http.RoundTripper) *kms.Client { return kms.NewFromConfig(n.configOf(of)) }
+
+func (n *nodes) configOf(of http.RoundTripper) aws.Config {
 	config := n.config
 	config.HTTPClient = &http.Client{Transport: of, Timeout: kmsTime / 2}
-	return kms.NewFromConfig(config)
+	return config
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,9 +38,11 @@ type run struct {
 	injured      injured
 	most         int    // maximum number of HSMs after a recovery
 	store        string // ID of the key store, or "" if there is none
-	nodes        *nodes // of TestNodes; nil in TestFaults
+	nodes        *nodes // nil in TestFaults
 	anchor       []byte // the customer's CA
 	password     string // of the cluster's administrator
+	// dial connects to an HSM; nil if the HSMs listen on their own addresses.
+	dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	actors     []actor
 	load       sync.RWMutex // actors hold it for reading during a call; holding it for writing pauses the load

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"math/big"
 	"net/netip"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/google/go-cmp/cmp"
 
@@ -48,9 +50,26 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"expiring-certificate": func(t *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].Entry.TrustAnchorCertificate = aws.String(certificate(t, f.Now.AddDate(0, 1, 0)))
 	},
+	"machine-away": machinesAway(1),
+	"no-machine":   machinesAway(2),
 	"old-backup": func(_ *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].Backups.Value[0].CreateTimestamp = aws.Time(f.Now.AddDate(0, 0, -2))
 	},
+}
+
+// machinesAway gives each HSM a machine. The first n are away.
+func machinesAway(n int) func(*testing.T, *diagnosis.Facts) {
+	return func(_ *testing.T, f *diagnosis.Facts) {
+		s := &f.Stores[0]
+		s.Machines.Source = "keyward:ListMachines"
+		for i := range s.Cluster.Value.Hsms {
+			h := &s.Cluster.Value.Hsms[i]
+			if i < n {
+				h.State = hsmtypes.HsmStateDegraded
+			}
+			s.Machines.Value = append(s.Machines.Value, diagnosis.Machine{Name: fmt.Sprint("kms", i), Ready: i >= n, HsmIds: []string{*h.HsmId}})
+		}
+	}
 }
 
 func aboutKey(k diagnosis.Key) func(*testing.T, *diagnosis.Facts) {

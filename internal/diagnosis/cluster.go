@@ -96,13 +96,17 @@ func (c *chain) degradation(h hsmtypes.Hsm) Evidence {
 
 func hsmDegraded(c *chain) []found {
 	var all []found
-	for _, h := range c.hsms(hsmtypes.HsmStateDegraded) {
+	degraded := c.hsms(hsmtypes.HsmStateDegraded)
+	for _, h := range degraded {
+		if c.lacksMachine(h) {
+			continue
+		}
 		all = append(all, found{
 			sentence: fmt.Sprintf("The HSM %s in %s is degraded.", aws.ToString(h.HsmId), aws.ToString(h.AvailabilityZone)),
 			evidence: []Evidence{c.degradation(h)}, needs: needs{replace: []hsmtypes.Hsm{h}},
 		})
 	}
-	if cluster := c.cluster(); len(all) == 0 && cluster != nil && cluster.State == hsmtypes.ClusterStateDegraded {
+	if cluster := c.cluster(); len(degraded) == 0 && cluster != nil && cluster.State == hsmtypes.ClusterStateDegraded {
 		all = append(all, found{
 			sentence: fmt.Sprintf("The cluster %s is degraded.", c.clusterID()),
 			evidence: []Evidence{c.Cluster.evidence(aws.ToString(cluster.StateMessage))},

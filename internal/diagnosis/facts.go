@@ -68,6 +68,9 @@ type Store struct {
 	// AdminPassword is the file with the password of the HSMs' administrator, if keyward created that user.
 	AdminPassword string
 
+	// Machines run the HSMs of `keyward serve`. They are read only if the cluster lacks HSMs.
+	Machines Fact[[]Machine]
+
 	Backups Fact[[]hsmtypes.Backup]      // the READY backups from which the cluster can be restored, newest first
 	Network Fact[Network]                // of the cluster's VPC
 	Users   Fact[[]User]                 // of the HSMs
@@ -93,6 +96,14 @@ type Key struct {
 	Read     time.Time
 	// Denied is the message of KMS if the caller may not encrypt with the key.
 	Denied string
+}
+
+// Machine is a machine that runs HSMs.
+type Machine struct {
+	Name   string
+	Zone   string // the last letter of the Availability Zone
+	Ready  bool   // it reaches the database
+	HsmIds []string
 }
 
 // Failure is an error of an AWS API.

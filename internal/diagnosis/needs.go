@@ -17,6 +17,7 @@ type needs struct {
 	hsm       bool           // an active HSM
 	secondHsm bool           // an active HSM in another zone
 	replace   []hsmtypes.Hsm // HSMs that may have to be replaced
+	machines  []Step         // that bring back the machines of HSMs
 	rules     []missingGroupRule
 	entries   []missingEntry
 	full      []string // subnets that need free addresses
@@ -43,6 +44,7 @@ func (n *needs) add(more needs) {
 	n.hsm = n.hsm || more.hsm
 	n.secondHsm = n.secondHsm || more.secondHsm
 	n.replace = append(n.replace, more.replace...)
+	n.machines = append(n.machines, more.machines...)
 	n.rules = union(n.rules, more.rules)
 	n.entries = union(n.entries, more.entries)
 	n.full = union(n.full, more.full)

@@ -21,6 +21,7 @@ func (n needs) plan(c *chain) *planner {
 	if !n.broken {
 		p.undeleteBackup()
 	}
+	p.planned = append(p.planned, n.machines...)
 	p.openNetwork()
 	urgent := n.broken && n.restore == nil // first only what keys need, and the rest after they are back
 	p.freeAddresses(urgent)

@@ -43,19 +43,21 @@ func awaitHsms(cluster any, n int) string {
 	return terminal.Commandf("until test 0$(aws cloudhsmv2 describe-clusters --filters clusterIds=%s --query 'length(Clusters[0].Hsms[?State==`ACTIVE`])') -ge %d; do sleep 2; done", cluster, n)
 }
 
-// zonesForHsms returns the zones in which the cluster has a subnet. Those without an HSM are first.
+// zonesForHsms returns the zones in which the cluster has a subnet. Those without an HSM are first, those without a machine last.
 func (p *planner) zonesForHsms() []string {
-	var free, used []string
+	var free, used, empty []string
 	for _, zone := range slices.Sorted(maps.Keys(p.subnetMapping())) {
 		switch {
 		case p.Network.Known() && p.subnet(p.subnetMapping()[zone]) == nil:
+		case !p.offersHsms(zone):
+			empty = append(empty, zone)
 		case slices.Contains(zones(p.activeHsms()), zone):
 			used = append(used, zone)
 		default:
 			free = append(free, zone)
 		}
 	}
-	return append(free, used...)
+	return slices.Concat(free, used, empty)
 }
 
 // addHsms makes the cluster withstand the loss of an HSM.

@@ -122,6 +122,8 @@ type Options struct {
 
 	Binary string // the program of another version; this one is built if empty
 
+	Group uint32 // the ID of the processes' group, by which a firewall can tell them from others; only root can set it
+
 	Seal string // the file with the seal key of Nodes; a new one if empty
 
 	// Trails is a folder in which each node of Nodes gets a folder for the audit trail's files. Their names are numbers from 0 on.
@@ -200,6 +202,9 @@ func (i *Installation) Launch() {
 	process.Env = append(os.Environ(), i.options.Env...)
 	process.Stderr = i.log
 	process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if i.options.Group != 0 {
+		process.SysProcAttr.Credential = &syscall.Credential{Gid: i.options.Group}
+	}
 	stdout, err := process.StdoutPipe()
 	if err != nil {
 		i.T.Fatal(err)
@@ -235,6 +240,8 @@ func (i *Installation) Ready() error {
 	}
 	if i.options.command == nil {
 		i.readEnv()
+	} else {
+		i.env["AWS_ENDPOINT_URL"] = i.Endpoint
 	}
 	return nil
 }
@@ -263,6 +270,36 @@ func (i *Installation) Kill() {
 		}
 	}
 	<-i.exited
+}
+
+// Freeze stops the process and its HSMs until thaw is called. Like a machine without power, they answer nothing and close no connection.
+func (i *Installation) Freeze() (thaw func()) {
+	i.T.Helper()
+	pids := []int{i.PID()}
+	for _, h := range i.HSMs() {
+		pids = append(pids, h.PID)
+	}
+	send := func(s syscall.Signal) {
+		for _, pid := range pids {
+			if err := syscall.Kill(pid, s); err != nil && !errors.Is(err, syscall.ESRCH) {
+				i.T.Error(err)
+			}
+		}
+	}
+	send(syscall.SIGSTOP)
+	thaw = sync.OnceFunc(func() { send(syscall.SIGCONT) })
+	i.T.Cleanup(thaw) // else they would not end
+	i.Await("all threads to stop", func() bool { return !slices.ContainsFunc(pids, runs) })
+	return thaw
+}
+
+// runs reports whether a process has a thread that is neither stopped nor dead. Threads go on until one of them has handled SIGSTOP.
+func runs(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
+	return slices.ContainsFunc(threads, func(path string) bool {
+		stat, err := os.ReadFile(path)
+		return err == nil && !strings.Contains(string(stat), ") T ") && !strings.Contains(string(stat), ") Z ")
+	})
 }
 
 // KillUp kills `keyward up` with SIGKILL, but not its HSMs. It may have ended.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,19 +35,16 @@ func NodesAt(t testing.TB, databases []string, o Options) []*Installation {
 			t.Fatal(err)
 		}
 	}
-	o.Data = t.TempDir() // stays empty
 	nodes := make([]*Installation, len(databases))
 	for n := range nodes {
 		options := o
-		options.command = []string{"serve", "--database", databases[n], "--seal-key", o.Seal, "--drain", "0s"}
 		if o.Trails != "" {
 			options.Args = append(slices.Clip(o.Args), "--trail", filepath.Join(o.Trails, strconv.Itoa(n)))
 		}
 		if o.Machines != "" {
 			options.Args = append(slices.Clip(options.Args), "--hsms", filepath.Join(o.Machines, strconv.Itoa(n)))
 		}
-		nodes[n] = Prepare(t, options)
-		nodes[n].Launch()
+		nodes[n] = launchNode(t, databases[n], options)
 	}
 	for _, node := range nodes {
 		if err := node.Ready(); err != nil {
@@ -54,11 +52,40 @@ func NodesAt(t testing.TB, databases []string, o Options) []*Installation {
 		}
 	}
 	environment := recoverAccess(t, o.Binary, databases[0], o.Seal)
-	for n, node := range nodes {
-		node.env = maps.Clone(environment)
-		node.env["AWS_ENDPOINT_URL"], node.env["DATABASE"], node.env["SEAL_KEY"] = node.Endpoint, databases[n], o.Seal
+	for _, node := range nodes {
+		maps.Copy(node.env, environment)
 	}
 	return nodes
+}
+
+// Join starts another node of the installation, and waits until it is ready.
+func (i *Installation) Join(database string, o Options) *Installation {
+	i.T.Helper()
+	o.Seal = i.options.Seal
+	node := launchNode(i.T, database, o)
+	node.env = maps.Clone(i.env)
+	node.env["DATABASE"] = database
+	if err := node.Ready(); err != nil {
+		i.T.Fatalf("%v:\n%s", err, node.Log())
+	}
+	return node
+}
+
+func launchNode(t testing.TB, database string, o Options) *Installation {
+	t.Helper()
+	o.Data = t.TempDir() // stays empty
+	o.command = []string{"serve", "--database", database, "--seal-key", o.Seal, "--drain", "0s"}
+	node := Prepare(t, o)
+	node.env = map[string]string{"DATABASE": database, "SEAL_KEY": o.Seal}
+	node.Launch()
+	return node
+}
+
+// CreateKeyStore creates the key store Payments over three machines, and returns its ID. The folder payments in dir has the password of the
+// HSMs' administrator. Commands of cloudhsm-cli need dir as their HOME.
+func (i *Installation) CreateKeyStore(dir string) string {
+	i.T.Helper()
+	return regexp.MustCompile(`cks-\w+`).FindString(i.Shell(dir, "HOME=$PWD keyward admin create-key-store Payments --hsms 3 --to payments", ""))
 }
 
 // Balance returns an installation whose endpoint passes each request to another node, whatever the connection.

@@ -221,6 +221,7 @@ func openNode(ctx context.Context, c NodeConfig) (_ *node, err error) {
 		}
 	}
 	n.metrics.addFreshness(n.follower)
+	n.metrics.registry.MustRegister(machineMetrics{n.fleet})
 	if c.Trail != "" {
 		n.metrics.addTrail(n.trail)
 	}

@@ -20,6 +20,8 @@ var (
 	composeFile []byte
 	//go:embed files/kubernetes.yaml
 	kubernetesFile []byte
+	//go:embed files/kubernetes-hsms.yaml
+	kubernetesHSMsFile []byte
 )
 
 // user is the ID of the user and group that keyward runs as in a container. Distroless images use the same.

@@ -89,7 +89,7 @@ func (r *release) pack(binaries []binary) (all []artefact, err error) {
 			return nil, err
 		}
 		all = append(all, both)
-		for name, example := range map[string][]byte{"compose.yaml": composeFile, "kubernetes.yaml": kubernetesFile} {
+		for name, example := range map[string][]byte{"compose.yaml": composeFile, "kubernetes.yaml": kubernetesFile, "kubernetes-hsms.yaml": kubernetesHSMsFile} {
 			all = append(all, artefact{name, bytes.ReplaceAll(example, []byte("VERSION"), []byte(r.version))})
 		}
 	}

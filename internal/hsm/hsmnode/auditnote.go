@@ -262,7 +262,7 @@ func (c *client) recordLogin(ctx context.Context, q *hsmproto.LoginRequest) (any
 // loginResponse returns the response code to record for a refused login, or AuditSuccess if there is nothing to record.
 func (c *client) loginResponse(q *hsmproto.LoginRequest, err error) hsmproto.AuditResponse {
 	var refusal *hsmproto.Error
-	if !errors.As(err, &refusal) {
+	if !errors.As(err, &refusal) || refusal == errOldPassword {
 		return hsmproto.AuditSuccess
 	}
 	switch refusal.Code {

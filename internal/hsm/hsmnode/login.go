@@ -15,6 +15,10 @@ const (
 	maxPassword  = 1024 // maximum bytes of a password, user name or role in a login
 )
 
+// errOldPassword refuses a login that names an earlier version of the password. The password is not checked, so the login is no guess, and
+// is neither counted nor recorded.
+var errOldPassword = &hsmproto.Error{Code: hsmproto.CodeIncorrectCredentials, Detail: "the password has changed"}
+
 // login opens the connection's session. A wrong password is recorded before the client gets the reply.
 func (c *client) login(ctx context.Context, q *hsmproto.LoginRequest) (any, error) {
 	defer clear(q.Password)
@@ -76,7 +80,7 @@ func (c *client) attempt(ctx context.Context, q *hsmproto.LoginRequest) (any, er
 		return nil, err
 	}
 	if q.PasswordVersion != 0 && q.PasswordVersion != open.PasswordVersion {
-		return nil, &hsmproto.Error{Code: hsmproto.CodeIncorrectCredentials, Detail: "the password has changed"}
+		return nil, errOldPassword
 	}
 	right, err := n.hasher.verify(ctx, q.Password, record)
 	if err != nil {

@@ -232,7 +232,7 @@ func (u *unit) wantedAddresses() map[int]string {
 func (u *unit) enterAddresses(listens map[int]string) {
 	m := u.machine
 	for port, wanted := range u.wantedAddresses() {
-		if got := listens[port]; got != wanted && !strings.HasSuffix(wanted, ":0") {
+		if got := listens[port]; got != wanted && !strings.HasSuffix(wanted, ":0") && u.fleet.config.Host == "" {
 			u.fleet.config.Log.Warn("an HSM uses another address, because its own one is taken", "hsm", m.HsmID, "taken", wanted, "address", got)
 		}
 	}

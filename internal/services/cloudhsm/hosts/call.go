@@ -86,7 +86,7 @@ func (f *Fleet) call(ctx context.Context, hsmID, method string, in, out any) err
 		return fmt.Errorf("sending a request to an HSM's machine: %w", err)
 	}
 	defer f.withdraw(ctx, seq)
-	answer, err := f.await(ctx, seq)
+	answer, err := f.await(ctx, p.Host, seq)
 	switch {
 	case err != nil:
 		return fmt.Errorf("waiting for an HSM's machine: %w", err)
@@ -109,7 +109,8 @@ func (f *Fleet) withdraw(ctx context.Context, seq int64) {
 	}
 }
 
-func (f *Fleet) await(ctx context.Context, seq int64) (answer reply, err error) {
+// await waits for the reply to a request while its machine is alive. The HSM can be made elsewhere only after that.
+func (f *Fleet) await(ctx context.Context, host string, seq int64) (answer reply, err error) {
 	arrived := f.replies.expect(seq)
 	defer f.replies.forget(seq)
 	timer := time.NewTicker(replyPoll)
@@ -120,7 +121,11 @@ func (f *Fleet) await(ctx context.Context, seq int64) (answer reply, err error) 
 			return answer, err
 		}
 		if text != nil {
-			return answer, json.Unmarshal(text, &answer)
+			err := json.Unmarshal(text, &answer)
+			return answer, err
+		}
+		if !f.view.Load().ready(host) {
+			return answer, errAway
 		}
 		select {
 		case <-arrived:

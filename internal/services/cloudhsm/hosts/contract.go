@@ -17,7 +17,7 @@ import (
 
 // Machine is a machine that runs HSMs.
 type Machine struct {
-	ID      string // random; see Folder
+	ID      string // random; the file "host" in its folder has it
 	Name    string // of the machine
 	Node    string // the process that runs the HSMs, which a restart replaces
 	Address string // at which the HSMs listen

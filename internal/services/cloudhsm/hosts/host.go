@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
@@ -45,6 +46,8 @@ type Host struct {
 	machine   Machine
 	log       *slog.Logger
 
+	displaced bool // another process has the machine's folder, or a copy of it; only Run uses this
+
 	mu      sync.Mutex // guards the fields below
 	busy    map[string]bool
 	work    sync.WaitGroup
@@ -78,18 +81,24 @@ func (h *Host) Run(ctx context.Context) {
 		case <-poll.C:
 			h.execute(ctx)
 		case <-h.fleet.seen:
+			h.keepRecord(ctx)
 			h.tidy(ctx)
 		case <-h.processes.Changed():
 			h.report(ctx)
 		case <-report.C:
 			h.report(ctx)
-			h.stopAlone()
+			if read := h.fleet.view.Load().read; !read.IsZero() && time.Since(read) > lonely {
+				h.stopAll() // keepers start them again
+			}
 		}
 	}
 }
 
 // execute begins the oldest request for each HSM that is not busy.
 func (h *Host) execute(ctx context.Context) {
+	if h.displaced {
+		return
+	}
 	all, err := h.fleet.store.Requests(ctx, h.machine.ID)
 	if err != nil {
 		return // the view says whether the database can be read
@@ -103,19 +112,32 @@ func (h *Host) execute(ctx context.Context) {
 			continue
 		}
 		h.work.Go(func() {
-			h.answer(ctx, r)
+			err := h.answer(ctx, r)
 			h.mu.Lock()
 			delete(h.busy, r.HsmID)
 			h.mu.Unlock()
-			notify(h.fleet.orders) // others may wait
+			if err == nil {
+				notify(h.fleet.orders) // others may wait
+			} else if ctx.Err() == nil {
+				h.log.Warn("answering a request to this machine's HSMs failed", "hsm", r.HsmID, "method", r.Method, "error", err)
+			}
 		})
 	}
 }
 
 // answer executes a request unless its caller has given up meanwhile. This process may have been paused since it read the request.
-func (h *Host) answer(ctx context.Context, r Request) {
-	if done, err := h.fleet.store.Reply(ctx, r.Seq); err != nil || done != nil || !h.has(r.HsmID) {
-		return
+func (h *Host) answer(ctx context.Context, r Request) error {
+	if !h.has(r.HsmID) { // the request may be newer than the view
+		if err := h.fleet.refresh(ctx); err != nil {
+			return err
+		}
+	}
+	done, err := h.fleet.store.Reply(ctx, r.Seq)
+	if done != nil || errors.Is(err, fault.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, executeTime)
 	defer cancel()
@@ -132,21 +154,28 @@ func (h *Host) answer(ctx context.Context, r Request) {
 	}
 	h.report(ctx) // the caller sees the effect with the reply
 	text, err := json.Marshal(a)
-	if err == nil {
-		err = h.fleet.store.Answer(ctx, r.Seq, text)
-	}
 	if err != nil {
-		h.log.Warn("answering a request to this machine's HSMs failed", "hsm", r.HsmID, "method", r.Method, "error", err)
+		return err
 	}
+	return h.fleet.store.Answer(ctx, r.Seq, text)
 }
 
 // has reports whether an HSM belongs on this machine.
 func (h *Host) has(hsmID string) bool {
 	p, known := h.fleet.view.Load().place(hsmID)
-	return known && p.Host == h.machine.ID && !p.Gone
+	return known && p.Host == h.machine.ID && !p.Gone && h.isRecorded()
+}
+
+// isRecorded reports whether the machine's record names this process.
+func (h *Host) isRecorded() bool {
+	m := h.fleet.view.Load().machine(h.machine.ID)
+	return m != nil && m.Node == h.machine.Node
 }
 
 func (h *Host) do(ctx context.Context, r Request) (any, error) {
+	if !h.has(r.HsmID) {
+		return nil, fmt.Errorf("%s does not belong on %s", r.HsmID, h.machine.Name)
+	}
 	p := h.processes
 	switch r.Method {
 	case methodRun:
@@ -201,7 +230,7 @@ func with[T any](r Request, fn func(T) error) error {
 func (h *Host) report(ctx context.Context) {
 	entries := h.book.Own()
 	for _, p := range h.fleet.view.Load().state.Places {
-		if p.Host != h.machine.ID || p.Gone {
+		if !h.has(p.HsmID) {
 			continue
 		}
 		r := Report{HsmID: p.HsmID, Host: h.machine.ID, Node: h.machine.Node, Health: h.processes.Health(p.HsmID)}
@@ -229,42 +258,4 @@ func (h *Host) send(ctx context.Context, r Report) {
 		h.log.Warn("reporting on an HSM failed and will be retried", "hsm", r.HsmID, "error", err)
 	}
 	h.failing = err != nil
-}
-
-// tidy removes the HSMs that were deleted or made on another machine while this one was away. A folder without a record stays.
-func (h *Host) tidy(ctx context.Context) {
-	there, err := h.processes.Folders()
-	if err != nil {
-		h.log.Warn("reading the folders of HSMs failed", "error", err)
-		return
-	}
-	v := h.fleet.view.Load()
-	for _, id := range there {
-		p, known := v.place(id)
-		if !known || p.Host == h.machine.ID && !p.Gone {
-			continue
-		}
-		err := h.processes.Discard(ctx, id)
-		if err == nil && p.Host == h.machine.ID {
-			err = h.fleet.store.Remove(ctx, id)
-		}
-		if err != nil && ctx.Err() == nil {
-			h.log.Warn("removing an HSM that is no longer on this machine failed and will be retried", "hsm", id, "error", err)
-		}
-	}
-}
-
-// stopAlone stops all HSMs of a machine that has not reached the database for long. A keeper starts them again.
-func (h *Host) stopAlone() {
-	v := h.fleet.view.Load()
-	if v.read.IsZero() || time.Since(v.read) < lonely {
-		return
-	}
-	there, err := h.processes.Folders()
-	if err != nil {
-		return
-	}
-	for _, id := range there {
-		h.processes.Stop(id)
-	}
 }

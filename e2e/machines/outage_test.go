@@ -1,0 +1,108 @@
+package machines
+
+import (
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+)
+
+// TestOutages takes the database away, and then pauses the node that manages HSMs and key stores.
+func TestOutages(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for _, seconds := range choose([]time.Duration{6}, []time.Duration{2, 6, 15, 60}) {
+		mend := s.cutDatabase()
+		<-time.After(seconds * time.Second) // the length of the fault
+		mend()
+		s.awaitUse(fmt.Sprintf("after %d s without the database", seconds))
+	}
+	s.mustCreate(s.nodes[0])
+	if excluded := s.exclusions(); excluded != 0 {
+		t.Errorf("outages of the database excluded %d HSMs", excluded)
+	}
+	s.pauseHolder()
+	s.useShellWithoutDatabase()
+}
+
+func (s *site) cutDatabase() (mend func()) {
+	for _, n := range s.nodes {
+		n.network.Cut()
+	}
+	return func() {
+		for _, n := range s.nodes {
+			n.network.Mend()
+		}
+	}
+}
+
+// pauseHolder disconnects the store while one node is dead, and the one that connects stores is paused. The logins of both must end, and the
+// paused one must change nothing when it goes on.
+func (s *site) pauseHolder() {
+	paused := s.holder("stores")
+	awake, dead := s.others(paused)[0], s.others(paused)[1]
+	s.ask(awake)
+	s.Cleanup(func() { _ = paused.Signal(syscall.SIGCONT) }) // else it would not end
+	s.must(paused.Signal(syscall.SIGSTOP))
+	long := time.After(choose(0, 30*time.Second))
+	dead.Kill()
+	s.awaitActive(1)
+	s.await("the last HSM to go on alone", func() bool { return strings.Contains(awake.Log(), "carries on") })
+	s.disconnect()
+	s.shell(`keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password password1
+CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli user list`)
+	<-long
+	s.must(paused.Signal(syscall.SIGCONT))
+	dead.Up()
+	s.awaitActive(3)
+	if store, err := s.describeStore(); store.ConnectionState != types.ConnectionStateTypeDisconnected {
+		s.Errorf("a node that was paused made the store %s: %v", store.ConnectionState, err)
+	}
+	s.connect("password1")
+	s.awaitUse("after the machines have returned")
+	if excluded := s.exclusions(); excluded != 2 {
+		s.Errorf("%d HSMs were excluded instead of those of the paused and the dead machine", excluded)
+	}
+}
+
+// useShellWithoutDatabase creates a user in a session that was opened before the database went away. After ten minutes, the machines stop
+// their HSMs.
+func (s *site) useShellWithoutDatabase() {
+	shell := exec.CommandContext(s.Context(), "bash", "-c", `HOME=$PWD; { echo login --username admin --role admin --password "$(cat payments/admin-password)"; cat; } |
+		keyward cloudhsm-cli interactive > session 2>&1`)
+	shell.Dir, shell.Env = s.dir, s.nodes[0].Env()
+	keys, err := shell.StdinPipe()
+	s.must(err)
+	s.must(shell.Start())
+	defer func() { _, _ = keys.Close(), shell.Wait() }() // the session has its results
+	printed := func(text string) func() bool {
+		return func() bool { return strings.Contains(s.shell("cat session || true"), text) }
+	}
+	s.await("the login", printed(`"username": "admin"`))
+	mend := s.cutDatabase()
+	defer mend()
+	cut := time.Now()
+	s.await("the node to refuse calls", func() bool { return s.active() == 0 })
+	_, err = io.WriteString(keys, "user create --username night --role crypto-user --password password2\n")
+	s.must(err)
+	s.await("a user to be created without the database", printed(`"username": "night"`))
+	if !*full {
+		return
+	}
+	<-time.After(time.Until(cut.Add(10*time.Minute - 10*time.Second)))
+	for _, n := range s.nodes {
+		if len(n.HSMs()) != 1 {
+			s.Error("a machine stopped its HSM too early")
+		}
+	}
+	for _, n := range s.nodes {
+		s.await("a machine to stop its HSM", func() bool { return len(n.HSMs()) == 0 })
+	}
+	mend()
+	s.awaitUse("after ten minutes without the database")
+}

@@ -1,0 +1,106 @@
+package machines
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/operator"
+	"keyward/internal/services/network/ec2client"
+)
+
+// TestFiveNodes shares a key store among three machines and two nodes without HSMs.
+func TestFiveNodes(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.awaitSessions(3, s.nodes...)
+	before, _ := s.logins()
+	s.join("")
+	s.join("")
+	s.shareKeys()
+	if after, _ := s.logins(); after-before != 2*3 {
+		t.Errorf("%d logins instead of one for each new node and HSM", after-before)
+	}
+	s.changePasswordBehindNodes()
+	s.giveWrongPassword()
+}
+
+// logins counts the logins of kmsuser in the HSMs' audit logs.
+func (s *site) logins() (accepted, failed int) {
+	s.Helper()
+	for _, h := range s.cluster().Hsms {
+		for in := (operator.GetHsmAuditLogInput{HsmId: h.HsmId}); ; {
+			var out operator.GetHsmAuditLogOutput
+			s.must(operatorclient.New(s.nodes[0].Config()).Call(s.Context(), "GetHsmAuditLog", &in, &out))
+			for _, e := range out.Entries {
+				if e.Opcode == hsmproto.AuditLogin && e.User == "kmsuser" {
+					accepted, failed = accepted+1-min(e.Failed, 1), failed+e.Failed
+				}
+			}
+			if in.NextToken = out.NextToken; in.NextToken == nil {
+				break
+			}
+		}
+	}
+	return accepted, failed
+}
+
+// shareKeys uses new keys through all nodes at once.
+func (s *site) shareKeys() {
+	s.awaitSessions(3, s.nodes...)
+	end := s.keepUsing(s.nodes...)
+	defer end()
+	long := time.After(choose(0, 10*time.Minute))
+	for n := range choose(10, 200) {
+		key := s.mustCreate(s.nodes[n%len(s.nodes)])
+		for _, other := range s.nodes {
+			s.must(s.use(other.KMS(), key))
+		}
+	}
+	<-long
+}
+
+// changePasswordBehindNodes cuts all nodes off from the HSMs by the security group, changes the password of kmsuser, and lets them return.
+func (s *site) changePasswordBehindNodes() {
+	group := *s.cluster().SecurityGroup
+	change := func(action string) {
+		s.must(ec2client.New(s.nodes[4].Config()).Call(s.Context(), action, ec2client.Parameters{
+			"GroupId": group, "IpPermissions.1.IpProtocol": "tcp", "IpPermissions.1.FromPort": "2223", "IpPermissions.1.ToPort": "2225",
+			"IpPermissions.1.Groups.1.GroupId": group,
+		}, nil))
+	}
+	change("RevokeSecurityGroupIngress")
+	revoked := time.Now()
+	for _, n := range s.nodes {
+		s.await("a node to close its connections", func() bool { return strings.Count(n.Log(), "the network no longer allows") >= 3 })
+	}
+	if took := time.Since(revoked); took > 3*time.Second {
+		s.Errorf("nodes kept their connections for %v", took)
+	}
+	s.await("the logins to end", func() bool {
+		return s.shell("keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password password1 >&2 || echo refused") == ""
+	})
+	change("AuthorizeSecurityGroupIngress")
+	for _, n := range s.nodes {
+		s.await("a node to try its password", func() bool { return strings.Contains(n.Log(), "the password has changed") })
+	}
+	if _, failed := s.logins(); failed != 0 {
+		s.Errorf("old passwords cost %d logins", failed)
+	}
+}
+
+func (s *site) giveWrongPassword() {
+	s.disconnect()
+	s.connect("password2")
+	s.awaitStore(types.ConnectionStateTypeFailed)
+	s.disconnect()
+	s.connect("password1")
+	s.awaitUse("with the right password")
+	if _, failed := s.logins(); failed != 1 {
+		s.Errorf("a wrong password cost %d logins", failed)
+	}
+}

@@ -1,0 +1,123 @@
+package machines
+
+import (
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/services/network/ec2client"
+	"keyward/internal/storage/postgrestest"
+)
+
+// TestRestarts restarts one machine after the other, as an upgrade does. Then it changes the cluster while the leases move.
+func TestRestarts(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	witness := s.join("")
+	s.ask(witness)
+	end := s.keepUsing(witness)
+	for _, n := range s.others(witness) {
+		n.Stop()
+		s.mustCreate(witness)
+		n.Up()
+		if active := s.active(); active != 3 {
+			t.Errorf("a machine is ready with %d active HSMs", active)
+		}
+	}
+	end()
+	s.takeTurns()
+}
+
+// takeTurns creates HSMs and keys while the node that manages HSMs restarts. Nothing may be lost, and nothing left behind.
+func (s *site) takeTurns() {
+	id, interfaces := s.cluster().ClusterId, s.interfaces()
+	var keys []string
+	for range choose(2, 100) {
+		holder := s.holder("clusters")
+		s.ask(s.others(holder)[0])
+		client := s.nodes[0].CloudHSM()
+		made, err := client.CreateHsm(s.Context(), &cloudhsmv2.CreateHsmInput{ClusterId: id, AvailabilityZone: aws.String("us-east-1b")})
+		s.must(err)
+		holder.Terminate()
+		keys = append(keys, s.mustCreate(s.nodes[0]))
+		holder.Wait()
+		holder.Up()
+		s.awaitActive(4)
+		_, err = client.DeleteHsm(s.Context(), &cloudhsmv2.DeleteHsmInput{ClusterId: id, HsmId: made.Hsm.HsmId})
+		s.must(err)
+		s.await("the HSM to be deleted", func() bool { return len(s.cluster().Hsms) == 3 })
+	}
+	for _, key := range keys {
+		s.must(s.use(s.nodes[0].KMS(), key))
+	}
+	if left := s.interfaces(); !slices.Equal(left, interfaces) {
+		s.Errorf("the network interfaces were %v, and are %v", interfaces, left)
+	}
+	backups := 0
+	for pages := cloudhsmv2.NewDescribeBackupsPaginator(s.nodes[0].CloudHSM(), &cloudhsmv2.DescribeBackupsInput{}); pages.HasMorePages(); {
+		page, err := pages.NextPage(s.Context())
+		s.must(err)
+		backups += len(slices.DeleteFunc(page.Backups, func(b hsmtypes.Backup) bool { return b.BackupState != hsmtypes.BackupStateReady }))
+	}
+	if backups <= len(keys) {
+		s.Errorf("%d backups after the activation and %d deleted HSMs", backups, len(keys))
+	}
+}
+
+// interfaces returns the sorted IDs of all network interfaces.
+func (s *site) interfaces() []string {
+	var found struct {
+		IDs []string `xml:"networkInterfaceSet>item>networkInterfaceId"`
+	}
+	s.must(ec2client.New(s.nodes[0].Config()).Call(s.Context(), "DescribeNetworkInterfaces", nil, &found))
+	if len(found.IDs) == 0 {
+		s.Fatal("there are no network interfaces")
+	}
+	return slices.Sorted(slices.Values(found.IDs))
+}
+
+// lastRelease is the commit of the newest release.
+const lastRelease = "d94feab"
+
+// TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store.
+func TestLastRelease(t *testing.T) {
+	if !*full {
+		t.Skip("compiling the last release takes minutes: go test ./e2e/machines -args -full")
+	}
+	t.Parallel()
+	s := &site{T: t, dir: t.TempDir(), database: postgrestest.Database(t, "")}
+	binary := filepath.Join(s.dir, "keyward")
+	build := exec.Command("bash", "-euc", `git archive "$0" | tar -xC "$1"; CGO_ENABLED=0 go build -C "$1" -o "$2" ./cmd/keyward`, lastRelease, t.TempDir(), binary)
+	build.Dir = keywardtest.ModuleRoot(t)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	old := &node{Installation: keywardtest.Nodes(t, s.database, 1, keywardtest.Options{Binary: binary})[0]}
+	s.nodes = []*node{old}
+	made, err := old.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+	s.must(err)
+	s.key = *made.KeyMetadata.KeyId
+	end := s.keepUsing(old)
+	for range 3 {
+		s.ask(s.join(t.TempDir()))
+	}
+	s.awaitMachines(3)
+	s.store = s.nodes[0].CreateKeyStore(s.dir)
+	inStore := s.mustCreate(s.nodes[0])
+	s.awaitUse("with both releases")
+	end()
+	_, err = s.nodes[0].KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &s.key})
+	s.must(err)
+	s.await("the old node to refuse a disabled key", func() bool { return s.use(old.KMS(), s.key) != nil })
+	old.Stop()
+	for _, n := range s.others(old) {
+		s.must(s.use(n.KMS(), inStore))
+	}
+}

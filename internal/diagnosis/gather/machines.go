@@ -1,0 +1,30 @@
+package gather
+
+import (
+	"context"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/diagnosis"
+)
+
+// readMachines reads the machines on which nodes of keyward run HSMs. With AWS or without permission, the fact is not read.
+func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.Machine] {
+	if g.AWS.BaseEndpoint == nil {
+		return diagnosis.Fact[[]diagnosis.Machine]{}
+	}
+	f := read(ctx, "keyward:ListMachines", func(ctx context.Context) (all []diagnosis.Machine, err error) {
+		var out struct {
+			Machines []struct {
+				Name, Zone, State string
+				HsmIds            []string
+			}
+		}
+		err = operatorclient.New(g.AWS).Call(ctx, "ListMachines", &struct{}{}, &out)
+		for _, m := range out.Machines {
+			all = append(all, diagnosis.Machine{Name: m.Name, Zone: m.Zone, Ready: m.State == "ready", HsmIds: m.HsmIds})
+		}
+		return all, err
+	})
+	f.Missing = nil
+	return f
+}

@@ -1,0 +1,71 @@
+package hosts
+
+import (
+	"context"
+	"slices"
+)
+
+// keepRecord enters the machine again if it was forgotten while it was cut off. If another process has entered it, this one stops its HSMs.
+func (h *Host) keepRecord(ctx context.Context) {
+	m := h.fleet.view.Load().machine(h.machine.ID)
+	displaced := m != nil && m.Node != h.machine.Node
+	if displaced && !h.displaced {
+		h.log.Error("another node has a copy of this machine's folder for HSMs, so this one runs none: give it an empty folder, and start it again",
+			"other", m.Name, "address", m.Address)
+	}
+	if h.displaced = displaced; displaced {
+		h.stopAll()
+	}
+	if m != nil {
+		return
+	}
+	h.mu.Lock()
+	clear(h.reports) // they were removed with the machine
+	h.mu.Unlock()
+	if _, err := h.fleet.store.Enter(ctx, h.machine); err != nil && ctx.Err() == nil {
+		h.log.Warn("entering this machine again failed and will be retried", "error", err)
+	}
+}
+
+// tidy removes the HSMs that were deleted or made on another machine while this one was away. An HSM without a record is stopped, but its
+// folder stays.
+func (h *Host) tidy(ctx context.Context) {
+	if h.displaced {
+		return
+	}
+	there := h.folders()
+	v := h.fleet.view.Load() // at least as new as the view in which a folder was made
+	for _, id := range there {
+		if _, known := v.place(id); !known {
+			h.processes.Stop(id)
+		}
+	}
+	for _, p := range v.state.Places {
+		deleted, moved := p.Host == h.machine.ID && p.Gone, p.Host != h.machine.ID && slices.Contains(there, p.HsmID)
+		if !deleted && !moved {
+			continue
+		}
+		err := h.processes.Discard(ctx, p.HsmID)
+		if err == nil && deleted {
+			err = h.fleet.store.Remove(ctx, p.HsmID)
+		}
+		if err != nil && ctx.Err() == nil {
+			h.log.Warn("removing an HSM that is no longer on this machine failed and will be retried", "hsm", p.HsmID, "error", err)
+		}
+	}
+}
+
+func (h *Host) stopAll() {
+	for _, id := range h.folders() {
+		h.processes.Stop(id)
+	}
+}
+
+// folders returns the HSMs that have a folder on this machine.
+func (h *Host) folders() []string {
+	there, err := h.processes.Folders()
+	if err != nil {
+		h.log.Warn("reading the folders of HSMs failed", "error", err)
+	}
+	return there
+}
