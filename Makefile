@@ -71,7 +71,7 @@ SEED = 1
 OF = Faults
 FOR = 5m
 WITHOUT =
-faults: dist/faults.test ## inject faults into an installation under load; SEED and FOR choose the run, OF=Nodes the installation
+faults: dist/faults.test ## inject faults into an installation under load; SEED and FOR choose the run, OF=Nodes or OF=Machines the installation
 	dist/faults.test -test.v -test.run Test$(OF) -seed $(SEED) -for $(FOR) -without "$(WITHOUT)"
 
 .PHONY: dist/faults.test release

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -21,22 +22,44 @@ func BenchmarkNodes(b *testing.B) {
 	for _, connections := range []int{16, 64, 256} {
 		b.Run(fmt.Sprintf("%d-connections", connections), func(b *testing.B) {
 			runs := []*run{{name: "up", targets: alone}, {name: "one-node", targets: nodes[:1]}, {name: "two-nodes", targets: nodes}}
-			for _, r := range runs {
-				r.measure(b, connections) // once, to warm up
-				r.results, r.cpu = nil, 0
-			}
-			for b.Loop() {
-				for _, r := range runs {
-					r.measure(b, connections)
-				}
-			}
-			b.ReportMetric(0, "ns/op") // the duration of an iteration is fixed
-			for _, r := range runs {
-				r.report(b)
-			}
+			compareRuns(b, connections, runs...)
 			b.ReportMetric(mean(runs[1].results)/mean(runs[0].results), "one-node/up")
 			b.ReportMetric(mean(runs[2].results)/mean(runs[1].results), "two-nodes/one")
 		})
+	}
+}
+
+// BenchmarkMachines compares Encrypt in a key store through one of three nodes with HSMs with that of `keyward up`.
+func BenchmarkMachines(b *testing.B) {
+	alone := startTarget(b, keywardtest.Options{}, true)
+	nodes := keywardtest.Nodes(b, postgrestest.Start(b, "fsync=on").Database(b, ""), 3, keywardtest.Options{Machines: b.TempDir()})
+	nodes[0].CreateKeyStore(b.TempDir())
+	node := newTarget(b, nodes[0], true)
+	node.pids = slices.Concat(node.pids, processes(nodes[1]), processes(nodes[2]))
+	for _, connections := range []int{16, 64} {
+		b.Run(fmt.Sprintf("%d-connections", connections), func(b *testing.B) {
+			up, one := &run{name: "up", targets: []*target{alone}}, &run{name: "node", targets: []*target{node}}
+			compareRuns(b, connections, up, one)
+			b.ReportMetric(mean(one.results)/mean(up.results), "node/up")
+		})
+	}
+}
+
+// compareRuns measures the runs in turn, and reports each.
+func compareRuns(b *testing.B, connections int, runs ...*run) {
+	b.Helper()
+	for _, r := range runs {
+		r.measure(b, connections) // once, to warm up
+		r.results, r.cpu = nil, 0
+	}
+	for b.Loop() {
+		for _, r := range runs {
+			r.measure(b, connections)
+		}
+	}
+	b.ReportMetric(0, "ns/op") // the duration of an iteration is fixed
+	for _, r := range runs {
+		r.report(b)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 
 var (
 	seed   = flag.Uint64("seed", 1, "what the schedule of faults is drawn from")
-	length = flag.Duration("for", 0, "how long faults are injected: 40 s, or 15 s into nodes")
+	length = flag.Duration("for", 0, "how long faults are injected: 40 s, or 15 s into nodes and machines")
 	// without narrows down what a violation needs. The rest of the schedule stays the same.
 	without = flag.String("without", "", "kinds of faults and actors to leave out, separated by commas")
 )

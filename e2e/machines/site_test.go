@@ -26,7 +26,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-var full = flag.Bool("full", false, "repeat and wait as long as the limits of keyward need, which takes half an hour")
+var full = flag.Bool("full", false, "repeat and wait as long as the limits of keyward need, which takes a quarter of an hour or more")
 
 // choose returns the first value, or the second with -full.
 func choose[T any](short, long T) T {
