@@ -46,7 +46,7 @@ func machineAway(c *chain) (all []found) {
 		id, zone := aws.ToString(h.HsmId), aws.ToString(h.AvailabilityZone)
 		f := found{
 			sentence: fmt.Sprintf("No machine runs the HSM %s in %s.", id, zone),
-			evidence: []Evidence{c.Machines.evidence("no machine is ready in " + zone), c.degradation(h)},
+			evidence: []Evidence{c.Machines.evidence("no machine is ready in " + zone)},
 			needs:    needs{machines: []Step{newMachine("Start a node with HSMs on a machine", zone)}},
 		}
 		if m := c.machineOf(h); m != nil {
