@@ -13,6 +13,9 @@ import (
 // readBuffer is the size of one read in bytes: a TLS record full of small replies.
 const readBuffer = 16 << 10
 
+// directWrite is the size in bytes of a request that fits into the empty buffer of any socket.
+const directWrite = 2 << 10
+
 // ErrClosed is the cause of calls that failed because of Close.
 var ErrClosed = errors.New("hsmproto: connection closed")
 
@@ -32,7 +35,11 @@ type Conn struct {
 	done chan struct{} // closed when the connection ends
 	wake chan struct{} // capacity 1; signals that pending is not empty
 
+	writing sync.Mutex // held during a write; guards spare
+	spare   []byte     // the next pending
+
 	mu      sync.Mutex // guards the fields below
+	open    int        // requests without a reply, also those whose callers have given up
 	err     error      // why the connection ended
 	next    uint64
 	calls   map[uint64]chan Frame
@@ -90,25 +97,47 @@ type encodedBody []byte
 
 func (b encodedBody) appendBody(buf []byte) []byte { return append(buf, b...) }
 
+// send queues a request. The only one of a connection is written at once, which saves waking the writer. That cannot block, because the HSM
+// has read all earlier ones.
 func (c *Conn) send(op Op, message any) (<-chan Frame, uint64, error) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.err != nil {
+		defer c.mu.Unlock()
 		return nil, 0, &LostError{c.err}
 	}
 	c.next++
-	pending, err := AppendMessage(c.pending, c.next, op, message)
+	number, reply := c.next, make(chan Frame, 1)
+	pending, err := AppendMessage(c.pending, number, op, message)
 	if err != nil {
+		c.mu.Unlock()
 		return nil, 0, err
 	}
-	c.pending = pending
-	reply := make(chan Frame, 1)
-	c.calls[c.next] = reply
+	c.pending, c.calls[number] = pending, reply
+	c.open++
+	if c.open == 1 && len(pending) <= directWrite && c.writing.TryLock() {
+		c.flushAndUnlock()
+		return reply, number, nil
+	}
+	c.mu.Unlock()
 	select {
 	case c.wake <- struct{}{}:
 	default:
 	}
-	return reply, c.next, nil
+	return reply, number, nil
+}
+
+// flushAndUnlock writes the pending frames. The caller has locked c.writing and c.mu.
+func (c *Conn) flushAndUnlock() {
+	defer c.writing.Unlock()
+	batch := c.pending
+	c.pending, c.spare = c.spare[:0], batch
+	c.mu.Unlock()
+	if len(batch) == 0 {
+		return
+	}
+	if _, err := c.net.Write(batch); err != nil {
+		c.end(err)
+	}
 }
 
 func decodeReply(f Frame, out any) error {
@@ -152,6 +181,7 @@ func (c *Conn) read() {
 		c.mu.Lock()
 		reply := c.calls[f.Call]
 		delete(c.calls, f.Call)
+		c.open--
 		c.mu.Unlock()
 		if reply != nil { // nil if the caller has given up
 			reply <- f
@@ -161,7 +191,6 @@ func (c *Conn) read() {
 
 // write sends all pending frames at once, whenever there are any.
 func (c *Conn) write() {
-	var spare []byte
 	for {
 		select {
 		case <-c.wake:
@@ -169,15 +198,9 @@ func (c *Conn) write() {
 			return
 		}
 		runtime.Gosched() // callers that are ready to send can add their frames
+		c.writing.Lock()
 		c.mu.Lock()
-		batch := c.pending
-		c.pending = spare[:0]
-		c.mu.Unlock()
-		if _, err := c.net.Write(batch); err != nil {
-			c.end(err)
-			return
-		}
-		spare = batch
+		c.flushAndUnlock()
 	}
 }
 

@@ -203,14 +203,24 @@ func TestConn(t *testing.T) {
 	}
 }
 
+// The HSM hangs: it reads nothing, so that the buffers of the connection fill up.
 func TestCallEndsWithItsContext(t *testing.T) {
-	near, far := net.Pipe()
+	far, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer far.Close()
+	near, err := net.Dial("tcp", far.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
 	conn := NewConn(near)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := conn.Call(ctx, OpInfo, Empty{}, nil); !errors.Is(err, context.Canceled) {
-		t.Errorf("Call = %v", err)
+	for range 20_000 {
+		if err := conn.Call(ctx, OpEncrypt, &CryptRequest{Data: make([]byte, 1000)}, nil); !errors.Is(err, context.Canceled) {
+			t.Fatalf("Call = %v", err)
+		}
 	}
 	conn.Close()
 	if err := conn.Call(context.Background(), OpInfo, Empty{}, nil); !errors.Is(err, ErrClosed) {
