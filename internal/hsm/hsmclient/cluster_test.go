@@ -295,6 +295,25 @@ func TestLostReplyOfGenerateKey(t *testing.T) {
 	}
 }
 
+// A key that only some HSMs have could be lost with them.
+func TestUnconfirmedKeyIsAmbiguous(t *testing.T) {
+	t.Parallel()
+	fake, hsms := newFakeCluster(t, 2)
+	client := fake.connected(t, nil, hsms...)
+	fake.setFate(func(h *fakeHsm, op hsmproto.Op) fate {
+		switch {
+		case op == hsmproto.OpGenerateKey && h == hsms[0]:
+			return cutAfter
+		case op == hsmproto.OpConfirm:
+			return refuseUnavailable
+		}
+		return serve
+	})
+	if _, err := client.GenerateKey(t.Context(), hsmproto.GenerateKeyRequest{Label: "l", ID: []byte{7}, Length: 32}); !errors.Is(err, ErrAmbiguous) {
+		t.Error(err)
+	}
+}
+
 // TestAllHsmsLeaveAndComeBack: the control plane lists no HSMs while all of them are restarting.
 func TestAllHsmsLeaveAndComeBack(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 1)

@@ -76,6 +76,7 @@ type timing struct {
 	lookup    time.Duration // for Config.Addresses
 	login     time.Duration // for one login on one HSM
 	change    time.Duration // for one change of users or keys, which the HSMs must agree on
+	confirm   time.Duration // for all HSMs to have a new key; longer than the control plane needs to replace its own node and exclude an HSM
 	maxWait   time.Duration // that a call waits for a lost connection or for starting HSMs
 	refresh   time.Duration // between address lookups while an HSM is missing
 	backoff   time.Duration // before the first retry of a connection or login; doubles each time
@@ -90,6 +91,7 @@ var defaultTiming = timing{
 	lookup:    15 * time.Second,
 	login:     10 * time.Second,
 	change:    30 * time.Second,
+	confirm:   25 * time.Second,
 	maxWait:   10 * time.Second,
 	refresh:   time.Second,
 	backoff:   50 * time.Millisecond,

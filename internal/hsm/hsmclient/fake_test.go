@@ -317,6 +317,8 @@ func (h *fakeHsm) execute(user *string, frame hsmproto.Frame) (any, error) {
 	case hsmproto.OpLogout:
 		*user = ""
 		return hsmproto.Empty{}, nil
+	case hsmproto.OpConfirm:
+		return hsmproto.Empty{}, nil
 	case hsmproto.OpChangePassword:
 		request, err := decode[hsmproto.UserRequest](frame)
 		c.password = string(request.Password)
@@ -430,6 +432,7 @@ var quick = timing{
 	lookup:    2 * time.Second,
 	login:     2 * time.Second,
 	change:    2 * time.Second,
+	confirm:   2 * time.Second,
 	maxWait:   2 * time.Second,
 	refresh:   20 * time.Millisecond,
 	backoff:   2 * time.Millisecond,

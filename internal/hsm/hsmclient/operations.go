@@ -148,7 +148,7 @@ func (c *Cluster) GenerateKey(ctx context.Context, request hsmproto.GenerateKeyR
 			return hsmproto.Key{}, err
 		case errors.Is(err, errKeyExists): // an earlier attempt succeeded
 			if key, err := c.findGenerated(ctx, request); err == nil {
-				return key, nil
+				return c.confirmed(ctx, key, unsure)
 			}
 			return hsmproto.Key{}, unsure
 		default:
@@ -159,7 +159,7 @@ func (c *Cluster) GenerateKey(ctx context.Context, request hsmproto.GenerateKeyR
 		}
 		key, err := c.findGenerated(ctx, request)
 		if err == nil {
-			return key, nil
+			return c.confirmed(ctx, key, unsure)
 		}
 		elsewhere := isLost(unsure) || attempt+1 < hsms
 		if !errors.Is(err, errKeyNotFound) || !elsewhere {
@@ -167,6 +167,22 @@ func (c *Cluster) GenerateKey(ctx context.Context, request hsmproto.GenerateKeyR
 		}
 	}
 	return hsmproto.Key{}, unsure
+}
+
+// confirmed returns a key that one HSM has, once all have it. Until then, an HSM without the key could become the only survivor. An HSM that
+// does not answer delays this until the control plane excludes it.
+func (c *Cluster) confirmed(ctx context.Context, key hsmproto.Key, unsure error) (hsmproto.Key, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timing.confirm)
+	defer cancel()
+	for {
+		err := c.call(ctx, needLogin, hsmproto.OpConfirm, hsmproto.Empty{}, nil)
+		if err == nil {
+			return key, nil
+		}
+		if !errors.Is(err, errUnavailable) || c.pause(ctx) != nil {
+			return hsmproto.Key{}, unsure
+		}
+	}
 }
 
 // AddKeys generates, imports or unwraps keys. It may return ErrAmbiguous, because most keys have no unique ID by which it could find them.

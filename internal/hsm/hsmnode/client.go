@@ -122,8 +122,19 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (any, er
 		return handle(ctx, body, c.wrapKey)
 	case hsmproto.OpUnwrapKey:
 		return handle(ctx, body, c.unwrapKey)
+	case hsmproto.OpConfirm:
+		return handle(ctx, body, c.confirm)
 	}
 	return nil, errUnknownOp
+}
+
+// confirm replicates a command without an effect. HSMs apply commands in order, so they have all earlier ones afterwards.
+func (c *client) confirm(ctx context.Context, _ *hsmproto.Empty) (any, error) {
+	if err := c.loggedIn(); err != nil {
+		return nil, err
+	}
+	_, err := c.node.propose(ctx, &hsmstate.CloseSession{}) // no session has the empty ID
+	return hsmproto.Empty{}, err
 }
 
 // propose has the cluster execute a client's command, unless the machine would refuse it. It returns a refusal as an

@@ -1,6 +1,7 @@
 package hsmnode
 
 import (
+	"errors"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -125,20 +126,26 @@ func TestTakeOver(t *testing.T) {
 }
 
 // exhaustSessions starts more calls on one connection than are allowed, while the HSM has no leader. Those above the
-// limit fail at once, the others after waiting for a leader.
+// limit fail at once, the others after waiting for a leader. On a slow machine, the first ones end before the last ones begin, so it tries again.
 func exhaustSessions(c *user) {
 	const more = 50
-	answers := make(chan error, hsmproto.MaxSessionsPerConnection+more)
-	for range cap(answers) {
-		go func() { answers <- c.call(hsmproto.OpGenerateKey, hsmproto.GenerateKeyRequest{Length: 32}, nil) }()
-	}
-	for i := range cap(answers) {
-		if code := hsmproto.CodeNoSession; i < more {
-			refused(c.t, <-answers, code)
-		} else {
-			refused(c.t, <-answers, hsmproto.CodeUnavailable)
+	var codes map[hsmproto.Code]int
+	for range 10 {
+		answers := make(chan error, hsmproto.MaxSessionsPerConnection+more)
+		for range cap(answers) {
+			go func() { answers <- c.call(hsmproto.OpGenerateKey, hsmproto.GenerateKeyRequest{Length: 32}, nil) }()
+		}
+		codes = make(map[hsmproto.Code]int)
+		for range cap(answers) {
+			if refusal, ok := errors.AsType[*hsmproto.Error](<-answers); ok {
+				codes[refusal.Code]++
+			}
+		}
+		if codes[hsmproto.CodeNoSession] == more && codes[hsmproto.CodeUnavailable] == hsmproto.MaxSessionsPerConnection {
+			return
 		}
 	}
+	c.t.Errorf("refusals of %d calls too many: %v", more, codes)
 }
 
 // TestTakeOverRejoinsOthers: a survivor can take over after a restart, without having seen a leader, even if it is

@@ -20,7 +20,7 @@ func FuzzStranger(f *testing.F) {
 	var before hsmproto.ListUsersReply
 	client.must(hsmproto.OpListUsers, hsmproto.Empty{}, &before)
 	for op, message := range map[hsmproto.Op]any{
-		hsmproto.OpInfo: hsmproto.Empty{}, hsmproto.OpListUsers: hsmproto.Empty{}, hsmproto.OpLogout: hsmproto.Empty{},
+		hsmproto.OpInfo: hsmproto.Empty{}, hsmproto.OpListUsers: hsmproto.Empty{}, hsmproto.OpLogout: hsmproto.Empty{}, hsmproto.OpConfirm: hsmproto.Empty{},
 		hsmproto.OpActivate:       hsmproto.ActivateRequest{Password: []byte(userPassword)},
 		hsmproto.OpLogin:          hsmproto.LoginRequest{User: "nobody", Role: hsmproto.RoleAdmin, Password: []byte("x"), Client: make([]byte, 32)},
 		hsmproto.OpDeleteUser:     hsmproto.UserRequest{User: "cu", Role: hsmproto.RoleCryptoUser},
