@@ -51,11 +51,10 @@ func (s *site) pauseHolder() {
 	s.must(paused.Signal(syscall.SIGSTOP))
 	long := time.After(choose(0, 30*time.Second))
 	dead.Kill()
-	s.awaitActive(1)
-	s.await("the last HSM to go on alone", func() bool { return strings.Contains(awake.Log(), "carries on") })
 	s.disconnect()
-	s.shell(`keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password password1
-CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli user list`)
+	s.awaitActive(1)
+	s.setPassword("password1")
+	s.shell("CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli key list --max-items 1")
 	<-long
 	s.must(paused.Signal(syscall.SIGCONT))
 	dead.Up()

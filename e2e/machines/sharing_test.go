@@ -81,9 +81,7 @@ func (s *site) changePasswordBehindNodes() {
 	if took := time.Since(revoked); took > 3*time.Second {
 		s.Errorf("nodes kept their connections for %v", took)
 	}
-	s.await("the logins to end", func() bool {
-		return s.shell("keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password password1 >&2 || echo refused") == ""
-	})
+	s.setPassword("password1")
 	change("AuthorizeSecurityGroupIngress")
 	for _, n := range s.nodes {
 		s.await("a node to try its password", func() bool { return strings.Contains(n.Log(), "the password has changed") })

@@ -162,6 +162,14 @@ func (s *site) disconnect() {
 	s.awaitStore(types.ConnectionStateTypeDisconnected)
 }
 
+// setPassword waits until kmsuser is logged out, and changes its password in the cluster.
+func (s *site) setPassword(password string) {
+	s.Helper()
+	s.await("the logins of kmsuser to end", func() bool {
+		return s.shell("keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password "+password+" >&2 || echo refused") == ""
+	})
+}
+
 // connect gives KMS a password, and begins to connect.
 func (s *site) connect(password string) {
 	s.Helper()

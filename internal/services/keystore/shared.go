@@ -22,8 +22,9 @@ const (
 	instanceLength = 16
 	// unclaimedTime is how long CreateKey may need to claim a backing key, with all retries.
 	unclaimedTime = 10 * time.Minute
-	// endTime limits the end of other processes' sessions.
-	endTime = 5 * time.Second
+	// endTime limits the end of other processes' sessions. That needs all HSMs, so those of a dead machine must be excluded first, perhaps by
+	// a node that has to wait for the lease.
+	endTime = 30 * time.Second
 )
 
 // Notice is called after other processes have changed the records of key stores.
@@ -116,7 +117,7 @@ func (m *Manager) endOthers(ctx context.Context, r *Record) {
 	pool, err := (&link{m: m, record: r}).open()
 	if err == nil {
 		if err = pool.Connect(ctx); err == nil {
-			err = pool.EndSessions(ctx)
+			err = m.retry(ctx, pool.EndSessions)
 		}
 		err = errors.Join(err, pool.Close())
 	}
