@@ -33,6 +33,7 @@ declare global {
         GetClock: [{}, { Time: Date; SecondsAhead: number }]
         ListEndingKeys: [{ WithinDays?: number; MaxResults?: number; NextToken?: string }, { Keys: EndingKey[]; Hidden: boolean; NextToken?: string }]
         ListHsmUsers: [{ ClusterId: string }, { Users: HsmUser[] }]
+        ListMachines: [{}, { Machines: Machine[] }]
         ListWarnings: [{}, { Warnings: string[] }]
         CheckPolicy: [{ PolicyDocument: string; PolicyType: PolicyType }, { Findings: PolicyFinding[] }]
         FindKeys: [FindKeys, { Keys: FoundKey[]; Total: number; Hidden: number; NextToken?: string }]
@@ -98,6 +99,8 @@ declare global {
     type PolicyFinding = { FindingType: 'ERROR' | 'WARNING'; Statement?: number; Element?: string; Text: string }
     /** A user of a cluster's HSMs. Locked is "inconsistent" if only some HSMs have locked it out. */
     type HsmUser = { Username: string; Role: string; Locked: 'true' | 'false' | 'inconsistent'; LockedOn: string[] }
+    /** A machine of `keyward serve` that runs HSMs. */
+    type Machine = { Name: string; Address: string; State: 'ready' | 'away'; HsmIds: string[] }
     /** Several words in Text must all occur. SortBy is a member of FoundKey, with "-" before it for descending order. */
     type FindKeys = {
       Text?: string; KeyStates?: string[]; CustomKeyStoreId?: string; Origins?: string[]; KeySpecs?: string[]; TagKey?: string; TagValue?: string

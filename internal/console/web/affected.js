@@ -23,6 +23,7 @@ const kinds = {
   'keyward ListEndingKeys': 'keys',
   'keyward ListHsmUsers': 'hsms clusters',
   'keyward ListKeyAccess': 'keys grants identity',
+  'keyward ListMachines': 'hsms clusters',
 }
 
 const key = /(^|\/)(mrk-[\da-f]{32}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})$|^alias\//

@@ -11,10 +11,10 @@ const pageSizes = ['10', '20', '50', '100']
 /** usePreferences returns what the reader chose for a table earlier, or the defaults. @param {string} table @param {import('./table.js').Column<any>[]} columns @returns {[Preferences, (chosen: Preferences) => void]} */
 export function usePreferences(table, columns) {
   const defaults = { columns: columns.filter(column => !column.optional).map(column => column.name), pageSize: 20, wrap: false }
-  const [chosen, setChosen] = useState(defaults)
+  const [chosen, setChosen] = useState(/** @type {Preferences | null} */ (null))
   const name = `table ${table}`
   useEffect(() => { kept.read(name).then(found => found && setChosen(found)) }, [name])
-  return [chosen, next => {
+  return [chosen ?? defaults, next => {
     setChosen(next)
     kept.write(name, next)
   }]

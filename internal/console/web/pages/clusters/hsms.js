@@ -4,7 +4,9 @@ import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
 import { Id } from '../../kit/copy.js'
 import { SelectField } from '../../kit/fields.js'
+import { Status } from '../../kit/status.js'
 import { Table } from '../../kit/table.js'
+import { useRead } from '../../live.js'
 import { html, useState } from '../../vendor/preact.js'
 import { KeyNames, LastUse, keysText } from '../keys/dialogs.js'
 import { useKeysOf } from '../keystores/keysof.js'
@@ -23,11 +25,17 @@ export function ClusterHsms({ cluster }) {
   const close = () => setOpen(null)
   const chosen = cluster.Hsms.filter(hsm => selected.has(hsm.HsmId))
   const why = (chosen.length !== 1 && 'Select one HSM first.') || (chosen[0].State === 'DELETE_IN_PROGRESS' && 'It is being deleted.')
+  // Only `keyward serve` has machines, and only its operators may list them. Other readers get no column.
+  const machines = useRead(operation('keyward', 'ListMachines')).output?.Machines ?? []
+  const machineOf = (/** @type {Hsm} */ row) => machines.find(({ HsmIds }) => HsmIds.includes(row.HsmId))
+  /** @type {import('../../kit/table.js').Column<Hsm>} */
+  const machine = { name: 'Machine', value: row => machineOf(row)?.Name, cell: row => html`<${Machine} of=${machineOf(row)} />` }
   /** @type {import('../../kit/table.js').Column<Hsm>[]} */
   const columns = [
     { name: 'HSM ID', value: row => row.HsmId, cell: row => html`<${Id}>${row.HsmId}<//>` },
     { name: 'State', value: row => row.State, cell: row => html`<${State} state=${row.State} />${row.State !== 'ACTIVE' && row.StateMessage && html`<small class="flows">${row.StateMessage}</small>`}` },
     { name: 'Availability Zone', value: row => row.AvailabilityZone },
+    ...(machines.length ? [machine] : []),
     { name: 'ENI IP address', value: row => row.EniIp, cell: row => (row.EniIp ? html`<a href=${href('network', row.SubnetId)}>${row.EniIp}</a>` : '-') },
     { name: 'ENI ID', value: row => row.EniId, optional: true },
   ]
@@ -38,6 +46,11 @@ export function ClusterHsms({ cluster }) {
       empty=${isActivated(cluster) ? 'Without an HSM, the users and keys of this cluster are only in its backups. A new HSM restores the newest one.' : 'HSMs keep the users and keys of the cluster.'} />
     ${open && (open.hsm ? html`<${DeleteHsm} cluster=${cluster} hsm=${open.hsm} onClose=${close} />` : html`<${CreateHsm} cluster=${cluster} onClose=${close} />`)}`
 }
+
+/** Machine shows the name, state and address of an HSM's machine. @param {{ of?: AWS.Machine }} props */
+const Machine = ({ of }) => (of ? html`
+  ${of.Name} <${Status} is=${of.State === 'ready' ? 'well' : 'broken'}>${of.State === 'ready' ? 'Ready' : 'Away'}<//>
+  <small class="flows">${of.Address}</small>` : '-')
 
 /** whyNoHsm returns why a cluster cannot have another HSM now. @param {AWS.Cluster} cluster */
 export const whyNoHsm = cluster =>

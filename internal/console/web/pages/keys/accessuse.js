@@ -32,7 +32,7 @@ export function KeyUse({ metadata: { KeyId } }) {
   ]
   return html`
     <${Problem} error=${error} />
-    <${Table} key=${days > 1} title="Who used this key" level=${2} rows=${output?.Uses} id=${(/** @type {AWS.DayOfUse} */ row) => [row.Day, row.PrincipalArn, row.Operation].join(' ')}
+    <${Table} title="Who used this key" level=${2} rows=${output?.Uses} id=${(/** @type {AWS.DayOfUse} */ row) => [row.Day, row.PrincipalArn, row.Operation].join(' ')}
       columns=${columns} order=${{ column: 'Last call', down: true }}
       empty=${html`<p>Nobody used it ${period.replace('Last', 'in the last').toLowerCase()} (UTC). ${output && html`Uses are counted since <${Time} at=${output.CountedSince} />.`}</p>`}
       actions=${Object.keys(periods).map(name => html`
