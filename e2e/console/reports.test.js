@@ -16,6 +16,10 @@ const reports = JSON.parse(readFileSync(process.env.KEYWARD_REPORTS ?? '', 'utf8
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [capital(name), member]))
 })
 
+// No situation lasts while a key store connects, and this heading is the longest.
+const busy = { Name: 'key store', State: /** @type {const} */ ('busy'), Text: 'connecting since 2026-12-25 18:28 UTC; KMS gives up after 20 minutes' }
+const connecting = { ...reports[0], Links: [busy], Findings: [], Repair: [] }
+
 /** The link at which each finding stands. */
 const places = /** @type {Record<string, string>} */ ({
   'cluster-deleted': 'Cluster', 'subnet-not-found': 'Network', 'insufficient-addresses': 'Network', 'subnet-nearly-full': 'Network', 'network-acl': 'Network',
@@ -41,7 +45,7 @@ async function draw([scripts, reports]) {
 
 test('each finding stands at its link, with its repair', async () => {
   const page = await signedIn()
-  await page.evaluate(draw, /** @type {[string, AWS.Diagnosis[]]} */ ([scripts, reports]))
+  await page.evaluate(draw, /** @type {[string, AWS.Diagnosis[]]} */ ([scripts, [...reports, connecting]]))
   const [wrong, sound] = [/Broken|At risk|Disconnected/, /Well|Cut off/]
   for (const [n, { ConnectionState, Findings, Repair }] of reports.entries()) {
     const article = page.getByRole('article', { name: `Report ${n}`, exact: true })

@@ -27,8 +27,12 @@ export function Repair({ diagnosis, children }) {
       ${unseen.map(one => html`<p><${Icon} name="unknown" /> <${Unseen} what=${one} /></p>`)}
       ${urgent.length > 0 && html`<h2>Repair</h2><${Steps} steps=${urgent} reached=${reached} store=${diagnosis} />`}
       ${tidying.length > 0 && html`
-        <h2>Tidy up</h2>
-        ${tidying.map(step => html`<p><${WithLinks}>${step.Purpose}<//> <small>${step.Cost}</small></p>${!urgent.length && html`<${StepAction} key=${step.Command} step=${step} store=${diagnosis} />`}`)}`}
+        <h2 class="apart">Tidy up</h2>
+        ${tidying.map(step => html`
+          <div key=${step.Command ?? step.Purpose} class="tidy">
+            <p><${WithLinks}>${step.Purpose}<//> <small>${step.Cost}</small></p>
+            ${!urgent.length && html`<${StepAction} step=${step} store=${diagnosis} />`}
+          </div>`)}`}
       ${children}
     </section>`
 }
