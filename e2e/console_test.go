@@ -3,16 +3,19 @@ package e2e
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/diagnosistest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/storage/postgrestest"
 )
 
 // browser is Chromium without a window, which needs a third less processor time than the whole browser without one.
@@ -51,17 +54,41 @@ func TestConsole(t *testing.T) {
 	}
 }
 
+var longConsole = flag.Bool("long-console", false, "run TestLongConsole, which takes minutes")
+
+// TestLongConsole repairs every drill on the page of the key store, and shows the machines of two nodes.
+func TestLongConsole(t *testing.T) {
+	if !*longConsole {
+		t.Skip("needs -long-console")
+	}
+	needBrowser(t)
+	t.Run("drills", func(t *testing.T) {
+		runAndPrint(t, node(t, keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}}), "--test-reporter=spec", "drills.js"))
+	})
+	t.Run("machines", func(t *testing.T) {
+		nodes := keywardtest.Nodes(t, postgrestest.Database(t, ""), 2, keywardtest.Options{Machines: t.TempDir()})
+		script := node(t, nodes[0], "--test-reporter=spec", "machines.js")
+		script.Env = append(script.Env, "KEYWARD_DATA="+t.TempDir(), "KEYWARD_OTHER_NODE="+strconv.Itoa(nodes[1].PID()))
+		runAndPrint(t, script)
+	})
+}
+
 // BenchmarkConsole prints what the console costs browsers and the server, beside its budgets.
 func BenchmarkConsole(b *testing.B) {
 	needBrowser(b)
 	for _, name := range []string{"budgets", "visits"} {
 		b.Run(name, func(b *testing.B) {
-			script := node(b, keywardtest.Start(b, keywardtest.Options{Args: []string{"--dev"}}), name+".js")
-			script.Stdout, script.Stderr = os.Stdout, os.Stderr
-			if err := script.Run(); err != nil {
-				b.Error(err)
-			}
+			runAndPrint(b, node(b, keywardtest.Start(b, keywardtest.Options{Args: []string{"--dev"}}), name+".js"))
 		})
+	}
+}
+
+// runAndPrint runs a script, and prints its output as it comes.
+func runAndPrint(t testing.TB, script *exec.Cmd) {
+	t.Helper()
+	script.Stdout, script.Stderr = os.Stdout, os.Stderr
+	if err := script.Run(); err != nil {
+		t.Error(err)
 	}
 }
 

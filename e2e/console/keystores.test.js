@@ -4,7 +4,8 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { look } from './look.js'
-import { aws, createKey, data, endpoint, keyward, signedIn, start } from './setup.js'
+import { followRepair, leave } from './repair.js'
+import { aws, data, endpoint, keyward, signedIn } from './setup.js'
 
 const [{ CustomKeyStoreId: store }] = (await aws('kms', 'DescribeCustomKeyStores', {})).CustomKeyStores
 /** @type {import('playwright-core').Page} */
@@ -24,46 +25,6 @@ async function choose(action) {
 
 /** press presses the button of the open dialog. @param {string} name */
 const press = name => page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
-
-/** run runs the commands of a step in a new shell, and types the administrator's password where the step says that it is. @param {import('playwright-core').Locator} step */
-async function run(step) {
-  const [, file] = /in the file (\S+)\.\s/.exec(await step.innerText()) ?? []
-  execFileSync('bash', ['-c', await step.locator('pre').innerText()], { cwd: data, env: { PATH: process.env.PATH }, input: readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
-}
-
-/** leave makes the page forget what the reader did: 60 other changes, another page, and a reload. */
-async function leave() {
-  const KeyId = await createKey()
-  for (let n = 0; n < 60; n++) await aws('kms', 'UpdateKeyDescription', { KeyId, Description: `${n}` })
-  const { hash } = new URL(page.url())
-  await page.getByRole('link', { name: 'Event history' }).click()
-  await page.getByRole('heading', { name: 'Event history' }).waitFor()
-  await page.goto(start + hash)
-  await page.reload()
-}
-
-/** followRepair does the next step that the page shows until nothing is left to do. @param {() => Promise<unknown>} [between] what happens between two steps */
-async function followRepair(between) {
-  const next = page.locator('.repair li[aria-current=step]')
-  const well = page.getByRole('heading', { name: 'Everything is well' })
-  const button = next.locator('.button').getByRole('button')
-  for (;;) {
-    await button.and(page.locator(':not([aria-disabled])')).or(next.locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
-    if (await well.count()) return
-    const purpose = await next.locator('p').first().innerText()
-    if (await button.count()) {
-      const name = await button.innerText()
-      await button.click()
-      const dialog = page.getByRole('dialog')
-      await dialog.or(next.locator('[aria-busy]')).or(next.filter({ hasNotText: purpose })).or(well).first().waitFor()
-      if (await dialog.count()) await press(name)
-    } else {
-      await run(next)
-    }
-    await next.filter({ hasText: purpose }).waitFor({ state: 'detached' })
-    await between?.()
-  }
-}
 
 describe('custom key stores', () => {
   before(async () => { page = await signedIn(`key-stores/${store}`) })
@@ -111,7 +72,7 @@ describe('custom key stores', () => {
     assert.equal(await page.getByRole('dialog').count(), 0)
     await page.keyboard.press('Escape')
 
-    await followRepair(leave)
+    await followRepair(page, leave)
     assert.match(keyward('drill', 'check'), /Everything works again/) // it decrypts what was encrypted before
   })
 
@@ -120,14 +81,14 @@ describe('custom key stores', () => {
     await link('Network').getByText('Broken', { exact: true }).waitFor()
     await connection('Connected')
     await link('Key store').getByText('Well', { exact: true }).waitFor()
-    await followRepair()
+    await followRepair(page)
     assert.match(keyward('drill', 'check'), /Everything works again/)
   })
 
   test('a lost HSM appears by itself, and is replaced', async () => {
     keyward('drill', 'start', 'hsm-lost')
     await link('HSMs').getByText('At risk', { exact: true }).waitFor()
-    await followRepair()
+    await followRepair(page)
     assert.match(keyward('drill', 'check'), /Everything works again/)
   })
 
@@ -146,7 +107,7 @@ describe('custom key stores', () => {
     await link('Cluster').getByText('Broken', { exact: true }).waitFor()
     const clusters = async () => (await aws('cloudhsmv2', 'DescribeClusters', {})).Clusters.filter(({ State }) => State !== 'DELETED').length
     const before = await clusters()
-    await followRepair(leave)
+    await followRepair(page, leave)
     assert.equal(await clusters(), before + 1)
     assert.match(keyward('drill', 'check'), /Everything works again/)
   })

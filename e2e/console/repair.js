@@ -1,0 +1,46 @@
+// How tests repair a key store: they do the next step that its page shows.
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { aws, createKey, data, start } from './setup.js'
+
+/** @typedef {import('playwright-core').Page} Page */
+
+/** run runs the commands of a step in a new shell, and types the administrator's password where the step says that it is. @param {import('playwright-core').Locator} step */
+async function run(step) {
+  const [, file] = /in the file (\S+)\.\s/.exec(await step.innerText()) ?? []
+  execFileSync('bash', ['--norc', '-c', await step.locator('pre').innerText()], { cwd: data, env: { PATH: process.env.PATH }, input: readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
+}
+
+/** leave makes the page forget what the reader did: 60 other changes, another page, and a reload. @param {Page} page */
+export async function leave(page) {
+  const KeyId = await createKey()
+  for (let n = 0; n < 60; n++) await aws('kms', 'UpdateKeyDescription', { KeyId, Description: `${n}` })
+  const { hash } = new URL(page.url())
+  await page.getByRole('link', { name: 'Event history' }).click()
+  await page.getByRole('heading', { name: 'Event history' }).waitFor()
+  await page.goto(start + hash)
+  await page.reload()
+}
+
+/** followRepair does the next step that the page shows until nothing is left to do. @param {Page} page @param {typeof leave} [between] runs between two steps */
+export async function followRepair(page, between) {
+  const next = page.locator('.repair :is(li[aria-current=step], .tidy:has(.command))')
+  const well = page.getByRole('heading', { name: 'Everything is well' })
+  const button = next.locator('.button').getByRole('button')
+  for (;;) {
+    await button.and(page.locator(':not([aria-disabled])')).or(next.locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
+    if (await well.count()) return
+    const command = await next.locator('pre').innerText() // steps can have the same purpose
+    if (await button.count()) {
+      const name = await button.innerText()
+      await button.click()
+      const dialog = page.getByRole('dialog')
+      await dialog.or(next.locator('[aria-busy]')).or(next.filter({ hasNotText: command })).or(well).first().waitFor()
+      if (await dialog.count()) await dialog.getByRole('button', { name, exact: true }).click()
+    } else {
+      await run(next)
+    }
+    await next.filter({ hasText: command }).waitFor({ state: 'detached' })
+    await between?.(page)
+  }
+}
