@@ -159,6 +159,14 @@ test('a grant', async () => {
   await section('Grants').getByText('A grant lets one principal use this key').waitFor()
 })
 
+test('nobody may do everything with a key whose policy only allows its administration', async () => {
+  const Action = ['kms:DescribeKey', 'kms:GetKeyPolicy', 'kms:PutKeyPolicy', 'kms:ListGrants', 'kms:EnableKey', 'kms:DisableKey']
+  const Statement = { Effect: 'Allow', Principal: { AWS: 'arn:aws:iam::111122223333:root' }, Action, Resource: '*' }
+  await open(`keys/${await createKey({ Policy: JSON.stringify({ Version: '2012-10-17', Statement }) })}/access`)
+  const row = await section('Who may use this key').getByRole('row', { name: /^admin/ }).innerText()
+  assert.match(row, /PutKeyPolicy, DescribeKey, DisableKey, EnableKey and 2 more/)
+})
+
 /** pressing presses a button, and fills in a field. @param {string} name @param {string} [label] @param {string} [value] */
 const pressing = (name, label, value = 'new') => async (/** @type {import('playwright-core').Page} */ page) => {
   await page.getByRole('button', { name, exact: true }).click()

@@ -18,14 +18,17 @@ export const KeyAccess = ({ metadata }) => html`
 /** Actions that a cell names before it counts the others. */
 const maxNamed = 4
 
-/** The actions that most readers look for, the most dangerous first. */
-const important = ['Decrypt', 'Encrypt', 'Sign', 'Verify', 'GenerateMac', 'VerifyMac', 'DeriveSharedSecret', 'Decapsulate', 'Encapsulate', 'GenerateDataKey', 'PutKeyPolicy', 'ScheduleKeyDeletion']
+/** The actions that most readers look for. Administrators differ from users in the first four. */
+const important = ['Decrypt', 'Encrypt', 'Sign', 'Verify', 'GenerateMac', 'VerifyMac', 'DeriveSharedSecret', 'Decapsulate', 'Encapsulate', 'PutKeyPolicy', 'ScheduleKeyDeletion', 'GenerateDataKey']
 
 /** named returns actions without "kms:", the important ones first. @param {string[]} actions */
 const named = actions => {
   const names = actions.map(action => action.replace('kms:', ''))
   return [...important.filter(name => names.includes(name)), ...names.filter(name => !important.includes(name))]
 }
+
+/** summary names the first actions, and counts the others. @param {string[]} actions */
+const summary = actions => named(actions).slice(0, maxNamed).join(', ') + (actions.length > maxNamed ? ` and ${actions.length - maxNamed} more` : '')
 
 /** reason names the policy or grant that allows something. @param {AWS.KeyAccess} row */
 const reason = ({ By, PolicyName, GrantId }) =>
@@ -35,12 +38,6 @@ const reason = ({ By, PolicyName, GrantId }) =>
 function Allowed({ metadata: { KeyId } }) {
   const { output, first, error } = useRead(operation('keyward', 'ListKeyAccess', { KeyId }))
   const rows = (output ?? first)?.Principals
-  const most = Math.max(0, ...(rows ?? []).map(row => row.Actions.length))
-  const summary = (/** @type {string[]} */ actions) => {
-    const names = named(actions)
-    if (names.length === most && most > maxNamed) return 'Everything'
-    return names.slice(0, maxNamed).join(', ') + (names.length > maxNamed ? ` and ${names.length - maxNamed} more` : '')
-  }
   /** @type {import('../../kit/table.js').Column<AWS.KeyAccess>[]} */
   const columns = [
     {

@@ -24,7 +24,7 @@ export function GeneralConfiguration({ metadata, aliases, permissions }) {
     <section class="block" aria-label="General configuration">
       <header><h2>General configuration</h2><${Button} why=${permissions.why('UpdateKeyDescription') || whyFixed(metadata)} onClick=${() => setEditing(true)}>Edit<//></header>
       <dl class="facts">
-        <div><dt>Alias</dt><dd>${first?.AliasName ?? '-'} ${others.length > 0 && html`<a href=${href('keys', metadata.KeyId, 'aliases')}>+${others.length} more</a>`}</dd></div>
+        <div><dt>Alias</dt><dd>${first?.AliasName ?? (permissions.may('ListAliases') ? '-' : 'Needs kms:ListAliases')} ${others.length > 0 && html`<a href=${href('keys', metadata.KeyId, 'aliases')}>+${others.length} more</a>`}</dd></div>
         <div><dt>Status</dt><dd><${KeyStatus} id=${metadata.KeyId} /></dd></div>
         <div><dt>Creation date</dt><dd><${Time} at=${metadata.CreationDate} /></dd></div>
         <div><dt>Regionality</dt><dd>${regionalityOf(metadata)}</dd></div>
