@@ -60,6 +60,10 @@ test('find while typing', async () => {
   await page.getByRole('option', { selected: true, name: 'for the letters' }).waitFor()
   await page.keyboard.press('Enter')
   await page.waitForURL(new RegExp(`/keys/${KeyId}$`))
+  await page.keyboard.press('/')
+  await field.fill('rotate')
+  await option('Rotate key material').click()
+  await page.waitForURL(new RegExp(`/keys/${KeyId}/rotations$`))
 
   for (const { at, menu, actions } of places) {
     for (const action of Object.keys(actions).slice(-1)) {

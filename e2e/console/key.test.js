@@ -135,6 +135,8 @@ test('suggestions in a policy, and somebody else who saves one', async () => {
     await page.keyboard.press('Enter')
   }
   assert.equal(await editor.innerText(), '{ "Version": "2012-10-17", "Statement": { "Effect": "Allow", "Action": "kms:GenerateMac", "Principal": { "AWS": "arn:aws:iam::111122223333:root"}')
+  await page.keyboard.press('/') // which opens Find elsewhere
+  assert.match(await editor.innerText(), /:root"\//)
   await page.keyboard.press('Shift+Tab')
   assert.equal(await page.evaluate(() => document.activeElement?.textContent), 'Earlier versions')
 
@@ -252,6 +254,7 @@ test('users who may only list keys, or use one of them', async () => {
   const use = ['kms:Encrypt', 'kms:Decrypt', 'kms:Sign', 'kms:DescribeKey']
   await allow(use, { Resource: `arn:aws:kms:${region}:111122223333:key/${id}` })
   await clerk.getByText('Decrypt, DescribeKey, Encrypt', { exact: true }).waitFor() // the key cannot sign
+  await clerk.getByText('Needs kms:ListAliases').waitFor()
   await clerk.getByRole('button', { name: 'Encrypt' }).click()
   await clerk.getByText('KMS answered').waitFor()
   await clerk.getByRole('button', { name: 'Decrypt' }).click()

@@ -31,4 +31,15 @@ export const creations = [
   { text: 'Create key store', parts: ['key-stores', 'create'], also: 'new' },
   { text: 'Create cluster', parts: ['clusters', 'create'], also: 'new' },
   { text: 'Invite a colleague', parts: ['invite'], also: 'create user new person add access key' },
+  { text: 'Create role', parts: ['roles'], also: 'new' },
+  { text: 'Create policy', parts: ['policies'], also: 'new' },
+]
+
+/** Actions on the tabs of a key's page. @type {{ text: string, tab: string, also?: string }[]} */
+export const onKeys = [
+  { text: 'Edit key policy', tab: 'policy' },
+  { text: 'Who used this key', tab: 'access', also: 'may use access yesterday' },
+  { text: 'Create grant', tab: 'access', also: 'grants revoke retire' },
+  { text: 'Rotate key material', tab: 'rotations', also: 'rotation' },
+  { text: 'Create alias', tab: 'aliases', also: 'aliases rename' },
 ]

@@ -19,7 +19,8 @@ export function FindButton() {
   const [open, setOpen] = useState(false)
   useEffect(() => {
     const press = (/** @type {KeyboardEvent} */ event) => {
-      const typing = event.target instanceof Element && event.target.matches('input, select, textarea')
+      const [target] = event.composedPath() // editors are in shadow roots
+      const typing = target instanceof HTMLElement && (target.isContentEditable || target.matches('input, select, textarea'))
       const pressed = event.ctrlKey || event.metaKey ? event.key.toLowerCase() === 'k' : event.key === '/' && !typing
       if (!pressed || document.querySelector('dialog[open]')) return
       event.preventDefault()

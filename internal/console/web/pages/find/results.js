@@ -10,7 +10,7 @@ import { html } from '../../vendor/preact.js'
 import { State as ClusterState } from '../clusters/state.js'
 import { ConnectionState } from '../keystores/state.js'
 import { keyStates } from '../keys/status.js'
-import { creations, places } from './actions.js'
+import { creations, onKeys, places } from './actions.js'
 
 /**
  * @typedef {import('../../kit/combobox.js').Option & { href: string, action?: string }} Result action is in a menu of the page
@@ -32,19 +32,20 @@ export function ownResults(text) {
   const pages = navigation.flatMap(({ title = '', items }) => items.map(({ text, at }) =>
     ({ id: `page-${at}`, text, detail: title, href: href(...at.split('/')), words: `${title} ${text}` })))
   const create = creations.map(({ text, parts, also = '' }) => ({ id: parts.join('-'), text, detail: '', href: href(...parts), words: `${text} ${also}` }))
-  const actions = places.flatMap(({ at, page, menu, actions }) => Object.entries(actions).map(([text, also]) => {
-    const [kind, id] = address.parts
-    const here = kind === at && id && id !== 'create' // the action is for the thing that the page shows
-    return {
-      id: `${at}-${text.replaceAll(' ', '-')}`, text, detail: `${page} › ${menu}`, href: here ? href(at, id) : href(at), action: text,
-      words: `${text} ${also} ${page} ${menu}`,
-    }
+  const [kind, id] = address.parts
+  const shown = id !== 'create' && id // actions are for the thing that the page shows
+  const tabs = onKeys.map(({ text, tab, also = '' }) => ({
+    id: text.replaceAll(' ', '-'), text, detail: 'On the page of a key', href: kind === 'keys' && shown ? href('keys', id, tab) : href('keys'), words: `${text} ${also}`,
   }))
+  const actions = places.flatMap(({ at, page, menu, actions }) => Object.entries(actions).map(([text, also]) => ({
+    id: `${at}-${text.replaceAll(' ', '-')}`, text, detail: `${page} › ${menu}`, href: kind === at && shown ? href(at, id) : href(at), action: text,
+    words: `${text} ${also} ${page} ${menu}`,
+  })))
   const others = Object.entries(regions).filter(([id]) => id !== address.region)
     .map(([id, name]) => ({ id, text: id, detail: name, href: hrefIn(id, ...address.parts.slice(0, 1)), words: `${id} ${name} region` }))
   return [
     { title: 'Pages', options: matching(text, pages) },
-    { title: 'Actions', options: matching(text, [...create, ...actions]) },
+    { title: 'Actions', options: matching(text, [...create, ...actions, ...tabs]) },
     { title: 'Regions', options: matching(text, others) },
   ]
 }
