@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
+import { fromNow } from '../../internal/console/web/kit/time.js'
 import { aws, data, keyward, region, scripts, signedIn, start } from './setup.js'
 
 /** @type {import('playwright-core').Page} */
@@ -72,4 +73,10 @@ describe('weeks later', () => {
     await page.getByText('The KMS key exists again. Keep its material.').waitFor()
     assert.equal(await page.locator('pre').count(), 0)
   })
+})
+
+test('distances of time name no day of the calendar, which they do not know', () => {
+  const now = new Date('2026-03-10T01:00Z')
+  const distances = ['2026-03-08T20:00Z', '2026-03-10T00:59:50Z', '2026-03-10T01:00:20Z', '2026-04-20T00:00Z'].map(at => fromNow(new Date(at), now))
+  assert.deepEqual(distances, ['1 day ago', 'just now', 'in a moment', 'in 1 month'])
 })

@@ -127,7 +127,7 @@ test('the sign-in page', async () => {
 
 test('pages', t => examine(t, pages))
 
-test('a page at rest makes no calls', async () => {
+test('a page at rest makes no calls, and its times age', async () => {
   const page = await (await newContext()).newPage()
   await page.clock.install()
   await page.goto(link)
@@ -139,10 +139,11 @@ test('a page at rest makes no calls', async () => {
   assert.ok(calls.length <= 12, String(calls))
   calls.length = 0
   // keyward sends a message every 15 seconds, even if nothing has changed. This is how another tab passes it on.
-  await page.evaluate(async scripts => {
-    const { message } = (await import(scripts + 'changes.js')).state
-    new BroadcastChannel('keyward changes').postMessage({ message: { ...message, now: message.now + 15_000 } })
-  }, scripts)
+  const stream = await page.evaluateHandle(scripts => import(scripts + 'changes.js'), scripts)
+  await page.waitForFunction(({ state: { message } }) => {
+    new BroadcastChannel('keyward changes').postMessage({ message: { ...message, now: Date.now() + 5 * 3_600_000 } })
+    return document.querySelector('.history')?.textContent?.includes('5 hours ago')
+  }, stream, { polling: 100 })
   await page.clock.runFor(60_000)
   await callIn(page, 'sts', 'GetCallerIdentity', {}) // calls that a timer had made would be sent before this one
   assert.equal(calls.length, 1, String(calls))

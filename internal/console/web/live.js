@@ -33,8 +33,6 @@ class Read {
   left = 0
   #running = false
   #again = false
-  /** The minute of the last rendering. */
-  #minute = 0
 
   /** @param {AWS.AnyOperation} operation @param {string} region */
   constructor(operation, region) {
@@ -69,17 +67,15 @@ class Read {
     else end()
   }
 
-  /**
-   * #show replaces the answer. If it is the same as before, parts of the page render again only once a minute, for times such as "2 minutes ago".
-   *
-   * @param {Answer<any>} next
-   */
+  /** #show replaces the answer, unless it is the same as before. @param {Answer<any>} next */
   #show(next) {
-    const minute = Math.floor(changes.now().getTime() / 60_000)
-    const same = !next.error && equal(next, this.answer)
-    if (same && minute === this.#minute) return
-    if (!same) this.answer = next
-    this.#minute = minute
+    if (!next.error && equal(next, this.answer)) return
+    this.answer = next
+    this.draw()
+  }
+
+  /** draw renders the parts of the page that show the answer. */
+  draw() {
     for (const draw of this.watchers) draw()
   }
 }
@@ -169,9 +165,14 @@ function readAgain() {
   }, Math.max(0, last + pause - Date.now()))
 }
 
+/** @param {import('./changes.js').Message} message */
+const minuteOf = ({ now }) => Math.floor(now / 60_000)
+
 changes.onState(before => {
   const { message, lost } = changes.state
   if (!message || lost) return
+  // Times such as "2 minutes ago" age without a call.
+  if (before.message && minuteOf(message) !== minuteOf(before.message)) for (const read of reads.values()) read.draw()
   // The first message comes after the first reads. These are older than the last change if the page is.
   const known = before.lost || (!before.message && message.quiet <= performance.now()) ? undefined : before.message?.changes ?? message.changes
   for (const [key, read] of reads) if (!known || isAffected(read, known, message.changes)) outdated.add(key)
