@@ -103,9 +103,10 @@ for (const { name, calls } of open) {
   report(`calls a second of ${name}, while others open ${rate.toFixed(1)} sessions`, calls.length / seconds, 1, '')
   console.log('  ' + [...new Set(calls)].map(call => `${call} × ${calls.filter(other => other === call).length}`).join(' '))
 }
-await browser.close()
+for (const { page } of open) await page.context().close()
 const alone = await processorTime()
 const end = Date.now()
 await openSessions(1)
 const without = (await processorTime() - alone) / ((Date.now() - end) / 1000)
 report('processor time of the server for the three pages', 100 * (withPages - without), 5, '%')
+await browser.close()
