@@ -13,8 +13,8 @@ const combinations = [['dark 360', 'light 1400'], ['light 360', 'dark 1400']]
 let looks = 0
 
 /**
- * look fails for serious violations of accessibility, if the page is wider than its window, and if the window of a small laptop cuts off a table: in
- * light and dark, wide and narrow.
+ * look fails for serious violations of accessibility, if the page is wider than its window, if the buttons of a dialog are out of sight, and if the
+ * window of a small laptop cuts off a table: in light and dark, wide and narrow.
  *
  * @param {import('playwright-core').Page} page @param {string} name of the picture
  */
@@ -24,6 +24,8 @@ export async function look(page, name) {
   for (const width of [360, 1280, 1400]) {
     await page.setViewportSize({ width, height: 900 })
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than ${width} pixels`)
+    const buttons = await page.locator('dialog footer').evaluateAll(all => all.map(footer => footer.getBoundingClientRect().bottom))
+    assert.ok(buttons.every(bottom => bottom <= 900), `the buttons of ${name} are below the window`)
     if (width === 1280) {
       const cut = await page.locator('main .scroll').evaluateAll(tables => tables.filter(({ scrollWidth, clientWidth }) => scrollWidth > clientWidth).map(table => table.ariaLabel))
       assert.deepEqual(cut, [], `tables that ${name} cuts off`)

@@ -83,8 +83,8 @@ export function ActionForm({ operations, submit, cancel = 'Cancel', onDone, onCa
       ${typeof children === 'function' ? children(error) : children}
       ${confirm && html`<${TextField} label=${`Type ${confirm} to confirm`} value=${typed} onInput=${setTyped} autocomplete="off" />`}
       <${CommandsFor} operations=${operations} />
-      ${!(error instanceof Refusal && beside.includes(error.code)) && html`<${Problem} error=${error} />`}
       <footer>
+        ${!(error instanceof Refusal && beside.includes(error.code)) && html`<${Problem} error=${error} />`}
         <${Button} onClick=${onCancel}>${cancel}<//>
         <${Button} primary busy=${busy} why=${why || (confirm && bare(typed) !== bare(confirm) && `Type ${confirm} first.`)}>${submit}<//>
       </footer>

@@ -81,7 +81,7 @@ function EditPolicy({ arn, before, onClose }) {
     <${ActionDialog} title="Edit policy" submit="Save changes" ...${{ operations }} changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
       <${Problem} error=${error} />
       <${StoredPolicyField} type="IDENTITY_POLICY" label="Policy" ...${{ edit, savedBy }} of=${arn} />
-      <p>This applies to everyone who has the policy. ${oldest ? `The oldest version, ${oldest.VersionId}, is deleted, because a policy can have ${maxVersions}.` : 'The version of before is kept.'}</p>
+      <p>This applies to everyone who has the policy. ${oldest ? `The oldest version, ${oldest.VersionId}, is deleted, because a policy can have ${maxVersions}.` : 'The previous version is kept.'}</p>
     <//>`
 }
 

@@ -67,7 +67,7 @@ export function Welcome({ code }) {
     <main class="signin">
       <h1>Welcome, ${invitation.user}</h1>
       <form onSubmit=${(/** @type {Event} */ event) => { event.preventDefault(); accept() }}>
-        <p>You are invited to keyward, which keeps encryption keys. Accept to get an access key of your own. Afterwards, this link is worth nothing.</p>
+        <p>You are invited to keyward, which keeps encryption keys. Accept to get an access key of your own. The link works only once.</p>
         ${session.session && html`<p>In this browser, ${session.session.user} is signed in. Accepting signs ${session.session.user} out.</p>`}
         <${Problem} error=${error} />
         <footer><${Button} primary busy=${busy}>Accept the invitation<//></footer>

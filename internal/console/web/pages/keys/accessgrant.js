@@ -35,7 +35,7 @@ export function CreateGrant({ metadata, onClose }) {
         ${possible.map(one => html`<${CheckField} label=${one} checked=${chosen.includes(one)} onInput=${(/** @type {boolean} */ on) => setChosen(on ? [...chosen, one] : chosen.filter(other => other !== one))} />`)}
       </fieldset>
       ${symmetric && html`<${TextField} label="Required encryption context" value=${context} onInput=${setContext} error=${context && !subset && 'Write it as {"name": "value"}.'}
-        hint=${'Optional, for example {"app": "shop"}. Without these pairs, the grant allows nothing.'} />`}
+        hint=${'Optional, for example {"app": "shop"}. The grant then allows only requests with these pairs.'} />`}
       <${TextField} label="Name" value=${name} onInput=${setName} maxlength=${256} hint="Optional. A second grant with the same name and content is not created." />
     <//>`
 }
