@@ -13,7 +13,7 @@ test('each HSM has its machine beside it, and one of them goes away', async () =
 
   process.kill(Number(process.env.KEYWARD_OTHER_NODE), 'SIGKILL')
   await rows.filter({ hasText: 'Away' }).filter({ hasText: 'Degraded' }).waitFor()
-  await rows.filter({ hasText: 'Ready' }).waitFor() // its HSM is fenced if the other one was the leader
+  await rows.filter({ hasText: 'Ready' }).filter({ hasText: 'Active' }).waitFor()
   await look(page, 'cluster-machines')
   await page.context().close()
 })

@@ -52,9 +52,14 @@ func (s situation) fence(next *Cluster, h *Hsm, message string) {
 
 // cutOff reports whether h answers the control plane but has lost contact with its group, while another member in step
 // still has a leader. Until h is fenced, no write is acknowledged.
+//
+// The other's report must be so much newer that it is not the last one of a leader that has died. h would be the only survivor then.
 func (s situation) cutOff(h *Hsm) bool {
+	own := s.health[h.ID]
 	return h.InStep && s.leaderless(h) && slices.ContainsFunc(s.cluster.Hsms, func(o Hsm) bool {
-		return o.ID != h.ID && o.Member && o.InStep && s.knowsMembership(&o) && s.health[o.ID].Status.Leader != ""
+		other := s.health[o.ID]
+		return o.ID != h.ID && o.Member && o.InStep && s.knowsMembership(&o) && other.Status.Leader != "" &&
+			min(other.LeaderSeen.Sub(own.LeaderSeen), other.LeaderSeen.Sub(own.Since)) > s.timing.Fence
 	})
 }
 

@@ -37,7 +37,7 @@ func at(state types.ClusterState, hsms ...Hsm) *situation {
 	for _, h := range hsms {
 		s.folder[h.ID] = h.Node != ""
 		if h.Member {
-			s.health[h.ID] = Health{Live: true, Since: origin, Status: hsmproto.StatusReply{
+			s.health[h.ID] = Health{Live: true, Since: origin, LeaderSeen: s.now, Status: hsmproto.StatusReply{
 				Node: h.Node, Joined: true, Initialized: true, Activated: true, Epoch: 7, Leader: voters[0], Voters: voters, LastIndex: 100,
 			}}
 		}
@@ -370,4 +370,13 @@ func drawSituation(t *rapid.T) situation {
 	}
 	s.cluster.BackupDue = rapid.Bool().Draw(t, "backup due")
 	return *s
+}
+
+// The machine of the leader has died. The other HSM has noticed that before the control plane has.
+func TestSurvivorOfADeadLeaderStays(t *testing.T) {
+	s := at(types.ClusterStateActive, member("a"), member("b")).with("b", unled(4*time.Second))
+	s.with("a", func(h *Health) { h.LeaderSeen = s.now.Add(-2 * time.Second) })
+	if next, why := s.decide(); next != nil {
+		t.Error(why)
+	}
 }

@@ -75,7 +75,7 @@ func (v *view) health(p Place, before cloudhsm.Health) cloudhsm.Health {
 		h.Live, h.FolderGone, h.DataLost, h.Problem, h.Status = r.Health.Live, r.Health.FolderGone, r.Health.DataLost, r.Health.Problem, r.Health.Status
 	}
 	if h.Live && h.Status.Leader != "" {
-		h.LeaderSeen = v.read
+		h.LeaderSeen = b.changed // the machine may have died since
 	}
 	if h.Live != before.Live || h.Since.IsZero() {
 		h.Since = v.read
