@@ -87,9 +87,8 @@ func (w *world) node(dir string) *trail.Service {
 
 func (w *world) trailDir() string { return filepath.Join(w.dir, "trail") }
 
-// keep stores an event as a call would. change may modify it first.
-func (w *world) keep(name string, change func(*audit.Event)) *audit.Event {
-	w.Helper()
+// event returns a new event. change may modify it.
+func (w *world) event(name string, change func(*audit.Event)) *audit.Event {
 	e := &audit.Event{
 		RequestID: uuid.NewString(), Time: w.now, Region: home.Region, Caller: alice,
 		SourceIP: "192.0.2.10", UserAgent: "example", Source: "kms.amazonaws.com", Name: name, ReadOnly: true,
@@ -100,11 +99,42 @@ func (w *world) keep(name string, change func(*audit.Event)) *audit.Event {
 	if e.ID == "" {
 		e.ID = audit.NewID(e.Time, uuid.NewString())
 	}
+	return e
+}
+
+// keep stores an event as a call would. change may modify it first.
+func (w *world) keep(name string, change func(*audit.Event)) *audit.Event {
+	w.Helper()
+	e := w.event(name, change)
 	if err := w.db.Record(context.Background(), e); err != nil {
 		w.Fatal(err)
 	}
 	w.kept = append(w.kept, e.ID)
 	return e
+}
+
+// pack stores events as if each group was packed on its own. It needs one transaction for all.
+func (w *world) pack(groups ...[]*audit.Event) {
+	w.Helper()
+	var all []*trail.Segment
+	for _, group := range groups {
+		var lines [][]byte
+		for _, e := range group {
+			line, err := e.AppendLines(nil)
+			if err != nil {
+				w.Fatal(err)
+			}
+			lines, w.kept = append(lines, line[:len(line)-1]), append(w.kept, e.ID)
+		}
+		segments, err := trail.Pack(lines)
+		if err != nil {
+			w.Fatal(err)
+		}
+		all = append(all, segments...)
+	}
+	if err := w.db.Trail().Pack(context.Background(), all, trail.Mark{}); err != nil {
+		w.Fatal(err)
+	}
 }
 
 // call calls an operation of the service.
