@@ -179,6 +179,23 @@ func TestNodesRemoveFilesOfTheirOwnFolders(t *testing.T) {
 	}
 }
 
+// TestForgedFileInPlaceOfARemovedOne adds a log file with the name of one that was removed. Only its absence may be accepted.
+func TestForgedFileInPlaceOfARemovedOne(t *testing.T) {
+	w := newWorldOf(t, 1)
+	w.busyDays(3)
+	files := w.files()
+	forged := files[slices.IndexFunc(files, func(p string) bool { return strings.Contains(p, "/CloudTrail/eu-west-1/2026/03/05/") })]
+	w.removeOld()
+	w.valid(4, 2)
+	name := filepath.Join(w.trailDir(), forged)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte("x"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if r := w.verify(true); !finds(r, forged) {
+		t.Errorf("%+v", r.Findings)
+	}
+}
+
 // TestForgedRemoval replaces the record of what was removed.
 func TestForgedRemoval(t *testing.T) {
 	w := newWorldOf(t, 1)

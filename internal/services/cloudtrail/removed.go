@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"slices"
 	"time"
 
@@ -150,6 +151,10 @@ func (v *verifier) forgiveRemoved() {
 	v.report.Removed = r
 	v.report.Findings = slices.DeleteFunc(v.report.Findings, func(f Finding) bool {
 		file := v.known[withoutSidecar(f.Path)]
-		return file != nil && r.covers(file)
+		if file == nil || !r.covers(file) {
+			return false
+		}
+		_, err := os.Lstat(v.file(f.Path)) // somebody may have added a file with the name of a removed one
+		return errors.Is(err, fs.ErrNotExist) || slices.Contains(r.Removing, f.Path)
 	})
 }
