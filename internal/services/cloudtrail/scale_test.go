@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,28 +24,29 @@ import (
 
 func TestMain(m *testing.M) { postgrestest.Main(m) }
 
-// sizes are the numbers of events that BenchmarkOldEvents compares.
-func sizes() []int {
-	if testing.Short() {
-		return []int{1_000, 10_000}
-	}
-	return []int{10_000, 100_000, 1_000_000}
-}
+// BenchmarkOldEvents compares lookups among few and many events of 90 days.
+func BenchmarkOldEvents(b *testing.B) { compareSizes(b, trail.Retention-time.Hour, 5, 10_000) }
 
-// BenchmarkOldEvents compares lookups in installations with few and many events. It first writes the events of 90 days, as users with
-// short tasks cause them, and does the background work of that time.
-func BenchmarkOldEvents(b *testing.B) {
+// BenchmarkBusyHours compares lookups among the events of two hours with 1, 10 and 100 calls per second.
+func BenchmarkBusyHours(b *testing.B) { compareSizes(b, 2*time.Hour, 0, 7200) }
+
+// compareSizes compares lookups among a number of events, and among 10 and 100 times as many.
+func compareSizes(b *testing.B, period time.Duration, together, events int) {
+	sizes := []int{events, 10 * events, 100 * events}
+	if testing.Short() {
+		sizes = sizes[:2]
+	}
 	for name, open := range map[string]func(*world){"SQLite": func(*world) {}, "PostgreSQL": (*world).usePostgreSQL} {
 		b.Run(name, func(b *testing.B) {
 			var worlds []*world
-			for _, events := range sizes() {
+			for _, events := range sizes {
 				w := newWorld(b)
 				open(w)
-				w.quarter(events)
+				w.fill(period, cmp.Or(together, events/int(period/(2*time.Second))), events)
 				worlds = append(worlds, w)
 			}
 			for _, kind := range []string{"time", "name", "user", "rare", "id"} {
-				b.Run(kind, func(b *testing.B) { compare(b, worlds, kind) })
+				b.Run(kind, func(b *testing.B) { compare(b, worlds, period, kind) })
 			}
 		})
 	}
@@ -66,30 +66,29 @@ func (w *world) usePostgreSQL() {
 }
 
 const (
-	// tasks is the number of tasks in 90 days. Each is of one user, and its events are packed together. The more events a task has, the more
-	// must a lookup read to find a rare one.
-	tasks = 2000
 	users = 50
-	// deliveries is the time between two deliveries. It is longer than usual, because most of the work would be for digests.
-	deliveries = 24 * time.Hour
+	// deliveries is the number of deliveries. It is smaller than usual, because most of the work would be for digests.
+	deliveries = 100
 )
 
-// quarter writes the events of 90 days.
-func (w *world) quarter(events int) {
+// fill writes the events of a period, and does the background work of that time. Events come in tasks. Each is of one user, and is packed on its own.
+func (w *world) fill(period time.Duration, together, events int) {
 	began := time.Now()
-	const step = (trail.Retention - time.Hour) / tasks
+	tasks := events / together
+	var waiting [][]*audit.Event
 	for i := range tasks {
-		w.task(i, events/tasks)
-		if err := w.CatchUp(context.Background()); err != nil {
-			w.Fatal(err)
+		waiting = append(waiting, w.task(i, together))
+		if i%(tasks/50) == 0 {
+			rare := waiting[len(waiting)-1][0]
+			rare.Name, rare.ReadOnly = "DisableKey", false
 		}
-		if next := w.now.Add(step); next.Truncate(deliveries).After(w.now) || i == tasks-1 {
-			if err := trail.DeliverDue(w.Service, context.Background()); err != nil {
-				w.Fatal(err)
-			}
+		w.now = w.now.Add(period / time.Duration(tasks))
+		if (i+1)%(tasks/deliveries) == 0 {
+			w.pack(waiting...)
+			w.deliver()
 			w.merge()
+			waiting = nil
 		}
-		w.now = w.now.Add(step)
 	}
 	if r := w.verify(true); len(r.Findings) != 0 || r.Records != events {
 		w.Fatalf("%d of %d events in files: %+v", r.Records, events, r.Findings)
@@ -97,39 +96,27 @@ func (w *world) quarter(events int) {
 	w.Logf("%d events written and verified in %s", events, time.Since(began).Round(time.Second))
 }
 
-// task keeps the events of a user's task. They are recorded at the same time, because that costs one write.
-func (w *world) task(number, events int) {
-	var running sync.WaitGroup
+// task returns the events of a user's task.
+func (w *world) task(number, events int) (all []*audit.Event) {
 	for i := range events {
-		at := w.now.Add(time.Duration(i) * 10 * time.Millisecond)
-		e := &audit.Event{
-			ID: audit.NewID(at, uuid.NewString()), RequestID: uuid.NewString(), Time: at, Region: home.Region, Caller: alice,
-			SourceIP: "192.0.2.10", UserAgent: "aws-cli/2.31.0 md/awscrt#0.27.6 ua/2.1 os/linux#6.12 md/arch#x86_64 lang/python#3.13.7", Source: "kms.amazonaws.com",
-			Name: []string{"Encrypt", "Decrypt", "GenerateDataKey", "DescribeKey"}[i%4], ReadOnly: true,
-		}
-		e.Caller.UserName = fmt.Sprint("user", number%users)
-		on(uuid.NewSHA1(uuid.Nil, []byte{byte(number % 100)}).String())(e)
-		if i == 0 && number%40 == 0 {
-			e.Name, e.ReadOnly = "DisableKey", false
-		}
-		w.kept = append(w.kept, e.ID)
-		running.Go(func() {
-			if err := w.db.Record(context.Background(), e); err != nil {
-				w.Error(err)
-			}
-		})
+		all = append(all, w.event([]string{"Encrypt", "Decrypt", "GenerateDataKey", "DescribeKey"}[i%4], func(e *audit.Event) {
+			e.Time = w.now.Add(time.Duration(i) * 10 * time.Millisecond)
+			e.UserAgent = "aws-cli/2.31.0 md/awscrt#0.27.6 ua/2.1 os/linux#6.12 md/arch#x86_64 lang/python#3.13.7"
+			e.Caller.UserName = fmt.Sprint("user", number%users)
+			on(uuid.NewSHA1(uuid.Nil, []byte{byte(number % 100)}).String())(e)
+		}))
 	}
-	running.Wait()
+	return all
 }
 
 // compare does lookups of one kind in all worlds in turn. It reports their times relative to the first world. The times are those that a tenth
 // of the lookups do not exceed, which other programs influence little.
-func compare(b *testing.B, worlds []*world, kind string) {
+func compare(b *testing.B, worlds []*world, period time.Duration, kind string) {
 	random := rand.New(rand.NewPCG(1, 2))
 	took := make([][]time.Duration, len(worlds))
 	for b.Loop() {
 		for i, w := range worlds {
-			in := w.someLookup(kind, random)
+			in := w.someLookup(kind, period, random)
 			w.now = w.now.Add(time.Second)
 			began := time.Now()
 			out, err := w.call("LookupEvents", &in)
@@ -157,8 +144,8 @@ func compare(b *testing.B, worlds []*world, kind string) {
 }
 
 // someLookup returns a lookup of events at a random time.
-func (w *world) someLookup(kind string, random *rand.Rand) cloudtrail.LookupEventsInput {
-	end := w.now.Add(-time.Duration(random.IntN(70*24)) * time.Hour)
+func (w *world) someLookup(kind string, period time.Duration, random *rand.Rand) cloudtrail.LookupEventsInput {
+	end := w.now.Add(-time.Duration(random.Int64N(int64(period / 4 * 3))))
 	var in cloudtrail.LookupEventsInput
 	switch kind {
 	case "time":

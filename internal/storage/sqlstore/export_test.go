@@ -26,6 +26,7 @@ const (
 	Undigested          = undigested
 	SearchSegments      = searchSegments + newestFirst + `1`
 	LongSegments        = longSegments + latestFirst
+	MediumSegments      = mediumSegments + latestFirst
 	SegmentsWithID      = segmentsWithID + latestFirst
 	SmallSegments       = smallSegments
 	Successors          = successors

@@ -40,6 +40,7 @@ func TestQueriesAreServedByIndexes(t *testing.T) {
 		{sqlstore.ListLength, "iam_list_length USING PRIMARY KEY (account=? AND list=? AND name=?)"},
 		{sqlstore.SelectLengths, "iam_list_length USING PRIMARY KEY (account=? AND list=?)"},
 		{sqlstore.LongSegments, "s USING INDEX trail_segment_long (last_ms>?)"},
+		{sqlstore.MediumSegments, "s USING INDEX trail_segment_medium (last_ms>? AND last_ms<?)"},
 		{sqlstore.SegmentsWithID, "s USING INDEX trail_segment_ids (last_ms>?)"},
 		{sqlstore.SmallSegments, "s USING INDEX trail_segment_small (file=? AND account=? AND region=?)"},
 		{sqlstore.Successors, "trail_segment USING COVERING INDEX trail_segment_file (file=? AND account=? AND region=? AND seq>?)"},

@@ -13,8 +13,10 @@ import (
 )
 
 // A search reads the segments with a term in the order of trail_term's index, the latest first. Those that end long after the search's end
-// may still begin before it, but hardly any is longer than cloudtrail.MaxSpan. These few have an index of their own. So a search begins
-// shortly after its end, however many segments are newer.
+// may still begin before it, so two other indexes find them: one has the few that are longer than cloudtrail.MaxSpan, and one those that are
+// longer than shortSpan, of which an hour has few. So a search begins shortly after its end, however many segments are newer.
+
+const shortSpan = time.Minute
 
 const (
 	foundColumns = segmentColumns + `, s.parts`
@@ -25,9 +27,11 @@ const (
 	searchSegments = `SELECT ` + foundColumns + withTerm
 	newestFirst    = ` ORDER BY t.last_ms DESC, t.segment DESC LIMIT `
 
-	// longSegments selects those that end more than cloudtrail.MaxSpan after a time, and begin before it. Their condition is that of the index.
+	// longSegments and mediumSegments select those that begin before a time and end much later. Their first conditions are those of the indexes.
 	longSegments = `SELECT ` + foundColumns + ` FROM trail_segment s
-		WHERE s.last_ms - s.first_ms > 3600000 AND s.last_ms > ? AND s.first_ms <= ?`
+		WHERE s.last_ms - s.first_ms > 3600000 AND s.first_ms <= ? AND s.last_ms > ?`
+	mediumSegments = `SELECT ` + foundColumns + ` FROM trail_segment s
+		WHERE s.last_ms - s.first_ms > 60000 AND s.first_ms <= ? AND s.last_ms > ? AND s.last_ms <= ?`
 	// segmentsWithID selects those with an ID that does not have the time of the event.
 	segmentsWithID = `SELECT ` + foundColumns + ` FROM trail_segment s WHERE length(s.ids) > 0 AND s.last_ms >= ? AND s.first_ms <= ?`
 	latestFirst    = ` ORDER BY s.last_ms DESC, s.seq DESC`
@@ -85,7 +89,7 @@ func (t Trail) Search(ctx context.Context, q cloudtrail.Search, yield func(*clou
 		if more, err := yieldAll(first, yield); err != nil || !more || len(q.ID) > 0 {
 			return err
 		}
-		lastMs, seq := millis(q.End.Add(cloudtrail.MaxSpan)), int64(math.MaxInt64)
+		lastMs, seq := millis(q.End.Add(shortSpan)), int64(math.MaxInt64)
 		for size := 1; ; size = min(2*size, maxPage) {
 			page, err := t.searchPage(s, q, lastMs, seq, size)
 			if err != nil {
@@ -108,17 +112,27 @@ func yieldAll(found []*cloudtrail.Segment, yield func(*cloudtrail.Segment) (bool
 	return true, nil
 }
 
-// searchFirst returns all segments with an ID or, for other searches, the long ones, which come before the pages.
+// searchFirst returns all segments with an ID or, for other searches, the long and medium ones, which come before the pages.
 func (t Trail) searchFirst(s *snapshot, q cloudtrail.Search) ([]*cloudtrail.Segment, error) {
-	query, args := longSegments, []any{millis(q.End.Add(cloudtrail.MaxSpan)), millis(q.End)}
 	if len(q.ID) > 0 {
-		query, args = segmentsWithID+` AND `+t.dialect.Find+`(s.ids, ?) > 0`, []any{millis(q.Start), millis(q.End), q.ID}
+		return s.withTerms(q.Terms, segmentsWithID+` AND `+t.dialect.Find+`(s.ids, ?) > 0`, millis(q.Start), millis(q.End), q.ID)
 	}
-	for _, term := range q.Terms {
+	later := millis(q.End.Add(cloudtrail.MaxSpan))
+	long, err := s.withTerms(q.Terms, longSegments, millis(q.End), later)
+	if err != nil {
+		return nil, err
+	}
+	medium, err := s.withTerms(q.Terms, mediumSegments, millis(q.End), millis(q.End.Add(shortSpan)), later)
+	return append(long, medium...), err
+}
+
+// withTerms returns the segments of a query that have one of the terms, the latest first.
+func (s *snapshot) withTerms(terms []int64, query string, args ...any) ([]*cloudtrail.Segment, error) {
+	for _, term := range terms {
 		args = append(args, term)
 	}
 	return s.segments(query+` AND EXISTS (SELECT 1 FROM trail_term t WHERE t.last_ms = s.last_ms AND t.segment = s.seq
-		AND t.term IN (?`+strings.Repeat(`, ?`, len(q.Terms)-1)+`))`+latestFirst, args...)
+		AND t.term IN (?`+strings.Repeat(`, ?`, len(terms)-1)+`))`+latestFirst, args...)
 }
 
 // searchPage returns the first segments after a position.

@@ -171,7 +171,7 @@ func longSegments(t *testing.T, e TrailEngine) {
 	const term, other = 7, 8
 	const hour = 3600
 	pack(t, e, segment(here, 0, 5*hour, term), segment(here, 1, 6*hour, term), segment(here, 2, 7*hour, other), segment(here, 3, hour, term),
-		segment(here, 4, 1, term), segment(here, 4*hour, 1, term))
+		segment(here, 4, 1, term), segment(here, 4*hour, 1, term), segment(here, 5, 65, term), segment(here, 6, 65, term))
 	find := func(at int, terms ...int64) []int {
 		t.Helper()
 		var found []*cloudtrail.Segment
@@ -182,9 +182,9 @@ func longSegments(t *testing.T, e TrailEngine) {
 			}))
 		return starts(found)
 	}
-	wantEqual(t, []int{1, 0, 3, 4}, find(10, term))
-	wantEqual(t, []int{2, 1, 0, 3, 4}, find(10, term, other))
-	wantEqual(t, []int{1, 0, 4 * hour, 3, 4}, find(5*hour, term))
+	wantEqual(t, []int{1, 0, 3, 6, 5, 4}, find(10, term))
+	wantEqual(t, []int{2, 1, 0, 3, 6, 5, 4}, find(10, term, other))
+	wantEqual(t, []int{1, 0, 4 * hour, 3, 6, 5, 4}, find(5*hour, term))
 	wantEqual(t, []int{0}, find(0, term))
 }
 

@@ -4,7 +4,8 @@
 ALTER TABLE trail_segment ADD COLUMN parts BLOB NOT NULL DEFAULT x'';
 CREATE INDEX trail_segment_small ON trail_segment (file, account, region, seq, last_ms) WHERE length(parts) = 0 AND indexed = 1;
 
--- Nearly all segments have less than an hour of events. So a search finds the others here, and need not begin much later than its end.
+-- A search finds segments with more than a minute or an hour of events here, so it need not begin much later than its end.
+CREATE INDEX trail_segment_medium ON trail_segment (last_ms) WHERE last_ms - first_ms > 60000;
 CREATE INDEX trail_segment_long ON trail_segment (last_ms) WHERE last_ms - first_ms > 3600000;
 
 -- Only events of earlier releases have IDs without a time.
