@@ -46,9 +46,10 @@ func Respect() error {
 }
 
 // heap returns the limit of this process's heap. A tenth of the container is for what is not in Go's heap: the program itself, SQLite's
-// pages and the kernel's buffers. With many children in a small container, this process keeps half, because they rarely need their shares.
+// pages and the kernel's buffers. That suffices only with what children leave of their shares, so one share is always set aside. With many
+// children in a small container, this process keeps half.
 func heap(limit, children int64) int64 {
-	return max(limit-limit/10-children*childShare, limit/2)
+	return max(limit-limit/10-max(children, 1)*childShare, limit/2)
 }
 
 // Lend reserves memory for a child process. It returns variables for the child's environment, and a function that must be called when the

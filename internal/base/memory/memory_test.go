@@ -6,7 +6,7 @@ import "testing"
 func TestHeap(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct{ limit, children, want int64 }{
-		{1000 * mib, 0, 900 * mib},
+		{1000 * mib, 0, 836 * mib},
 		{1000 * mib, 2, 772 * mib},
 		{1000 * mib, 6, 516 * mib},
 		{500 * mib, 6, 250 * mib},
