@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -51,6 +52,13 @@ type node struct {
 	network *postgrestest.Proxy
 	folder  string // for HSMs
 }
+
+// Config lets clients repeat calls that end with status 500, as they do when a busy machine delays the database for a second. They repeat no
+// use of a key that the HSMs refuse. With -full, they repeat nothing.
+func (n *node) Config() aws.Config { return choose(n.DrillConfig(), n.Installation.Config()) }
+
+func (n *node) KMS() *kms.Client             { return kms.NewFromConfig(n.Config()) }
+func (n *node) CloudHSM() *cloudhsmv2.Client { return cloudhsmv2.NewFromConfig(n.Config()) }
 
 // newSite starts three machines one after the other, so that they have the zones a, b and c, and the first has all leases.
 func newSite(t *testing.T) *site {
