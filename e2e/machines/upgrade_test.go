@@ -46,7 +46,13 @@ func (s *site) takeTurns() {
 		made, err := client.CreateHsm(s.Context(), &cloudhsmv2.CreateHsmInput{ClusterId: id, AvailabilityZone: aws.String("us-east-1b")})
 		s.must(err)
 		holder.Terminate()
-		keys = append(keys, s.mustCreate(s.nodes[0]))
+		s.await("a new key", func() bool { // right after another HSM has left, the rest may need a takeover
+			key, err := s.create(s.nodes[0].KMS())
+			if err == nil {
+				keys = append(keys, key)
+			}
+			return err == nil
+		})
 		holder.Wait()
 		holder.Up()
 		s.awaitActive(4)
