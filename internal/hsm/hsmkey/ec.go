@@ -1,6 +1,7 @@
 package hsmkey
 
 import (
+	"bytes"
 	"crypto"
 	"encoding/asn1"
 	"encoding/binary"
@@ -56,15 +57,17 @@ func (k *ecKey) Sign(to []byte, m hsmproto.Mechanism, _, digest []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	var pair ecdsaSignature
-	if _, err := asn1.Unmarshal(der, &pair); err != nil {
+	size := scalarSize(k.key.Public())
+	var rest asn1.RawValue // parsing into big numbers would add a twentieth to the time of P-256
+	if _, err := asn1.Unmarshal(der, &rest); err != nil {
 		return nil, err
 	}
-	size := scalarSize(k.key.Public())
-	fixed := make([]byte, 2*size)
-	pair.R.FillBytes(fixed[:size])
-	pair.S.FillBytes(fixed[size:])
-	return append(to, fixed...), nil
+	for range 2 { // r and s are INTEGERs of fewer than 128 bytes, so one byte has their length
+		end := 2 + int(rest.Bytes[1])
+		number := bytes.TrimLeft(rest.Bytes[2:end], "\x00")
+		to, rest.Bytes = append(append(to, make([]byte, size-len(number))...), number...), rest.Bytes[end:]
+	}
+	return to, nil
 }
 
 // Derive returns a secret from this key and a public one (SEC 1, sections 3.3.1 and 3.6.1).

@@ -40,6 +40,7 @@ type Conn struct {
 
 	mu      sync.Mutex // guards the fields below
 	open    int        // requests without a reply, also those whose callers have given up
+	alone   bool       // the last request was the only open one
 	err     error      // why the connection ended
 	next    uint64
 	calls   map[uint64]chan Frame
@@ -97,8 +98,8 @@ type encodedBody []byte
 
 func (b encodedBody) appendBody(buf []byte) []byte { return append(buf, b...) }
 
-// send queues a request. The only one of a connection is written at once, which saves waking the writer. That cannot block, because the HSM
-// has read all earlier ones.
+// send queues a request. If calls come one at a time, it writes the request itself, which saves waking the writer. That cannot block, because
+// the HSM has read all earlier ones.
 func (c *Conn) send(op Op, message any) (<-chan Frame, uint64, error) {
 	c.mu.Lock()
 	if c.err != nil {
@@ -114,7 +115,8 @@ func (c *Conn) send(op Op, message any) (<-chan Frame, uint64, error) {
 	}
 	c.pending, c.calls[number] = pending, reply
 	c.open++
-	if c.open == 1 && len(pending) <= directWrite && c.writing.TryLock() {
+	wasAlone := c.alone
+	if c.alone = c.open == 1; c.alone && wasAlone && len(pending) <= directWrite && c.writing.TryLock() {
 		c.flushAndUnlock()
 		return reply, number, nil
 	}
