@@ -62,7 +62,6 @@ func (r *run) machineFolder(n int) string { return r.path(fmt.Sprint("machine-",
 
 func (r *run) createKeyStore() {
 	first := r.nodes.all[0]
-	first.Await("the machines", func() bool { return strings.Count(first.Shell(r.folder, "keyward admin machines", ""), " ready ") == 3 })
 	r.store = first.CreateKeyStore(r.folder)
 	password, err := os.ReadFile(r.path("payments/admin-password"))
 	if err != nil {

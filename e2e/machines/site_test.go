@@ -68,7 +68,6 @@ func newSite(t *testing.T) *site {
 	s.nodes = []*node{{first, network, filepath.Join(s.dir, "0")}}
 	s.join(t.TempDir())
 	s.join(t.TempDir())
-	s.awaitMachines(3)
 	s.store = first.CreateKeyStore(s.dir)
 	s.key = s.mustCreate(s.nodes[0])
 	return s

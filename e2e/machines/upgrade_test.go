@@ -114,7 +114,6 @@ func TestLastRelease(t *testing.T) {
 	for range 3 {
 		s.ask(s.join(t.TempDir()))
 	}
-	s.awaitMachines(3)
 	s.store = s.nodes[0].CreateKeyStore(s.dir)
 	inStore := s.mustCreate(s.nodes[0])
 	s.awaitUse("with both releases")

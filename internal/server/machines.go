@@ -99,7 +99,7 @@ func (n *node) awaitHSMs(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		mine, known := n.fleet.Find(n.host)
-		if known {
+		if known && mine.Ready {
 			if waiting, err := n.clusters.NotInStep(ctx, mine.Hsms); err == nil && len(waiting) == 0 {
 				return
 			}
