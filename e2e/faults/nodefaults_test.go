@@ -2,9 +2,6 @@ package faults
 
 import (
 	"context"
-	"errors"
-	"os"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -43,10 +40,7 @@ func (r *run) injectNode(ctx context.Context, s step) {
 		victim.KillUp()
 		victim.Launch()
 	case hangNode:
-		r.pause(victim, s.length, func() func() {
-			r.signalNode(victim, syscall.SIGSTOP)
-			return func() { r.signalNode(victim, syscall.SIGCONT) }
-		})
+		r.pause(victim, s.length, victim.Pause)
 	case cutNode:
 		victim.network.Cut()
 		r.endAfter(s.length, victim.network.Mend)
@@ -91,12 +85,6 @@ func (r *run) endAfter(length time.Duration, end func()) {
 		<-time.After(length)
 		end()
 	})
-}
-
-func (r *run) signalNode(n *node, s syscall.Signal) {
-	if err := n.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		r.t.Error(err)
-	}
 }
 
 // promote replaces the primary server by its standby. The node left uses the old one for a while longer.

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -47,8 +46,7 @@ func (s *site) pauseHolder() {
 	paused := s.holder("stores")
 	awake, dead := s.others(paused)[0], s.others(paused)[1]
 	s.ask(awake)
-	s.Cleanup(func() { _ = paused.Signal(syscall.SIGCONT) }) // else it would not end
-	s.must(paused.Signal(syscall.SIGSTOP))
+	resume := paused.Pause()
 	long := time.After(choose(0, 30*time.Second))
 	dead.Kill()
 	s.disconnect()
@@ -56,7 +54,7 @@ func (s *site) pauseHolder() {
 	s.setPassword("password1")
 	s.shell("CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli key list --max-items 1")
 	<-long
-	s.must(paused.Signal(syscall.SIGCONT))
+	resume()
 	dead.Up()
 	s.awaitActive(3)
 	if store, err := s.describeStore(); store.ConnectionState != types.ConnectionStateTypeDisconnected {

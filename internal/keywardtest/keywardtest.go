@@ -272,11 +272,16 @@ func (i *Installation) Kill() {
 	<-i.exited
 }
 
+// Pause stops the process, but not its HSMs, until resume is called.
+func (i *Installation) Pause() (resume func()) { return i.pause(nil) }
+
 // Freeze stops the process and its HSMs until thaw is called. Like a machine without power, they answer nothing and close no connection.
-func (i *Installation) Freeze() (thaw func()) {
+func (i *Installation) Freeze() (thaw func()) { return i.pause(i.HSMs()) }
+
+func (i *Installation) pause(hsms []HSM) (resume func()) {
 	i.T.Helper()
 	pids := []int{i.PID()}
-	for _, h := range i.HSMs() {
+	for _, h := range hsms {
 		pids = append(pids, h.PID)
 	}
 	send := func(s syscall.Signal) {
@@ -287,10 +292,10 @@ func (i *Installation) Freeze() (thaw func()) {
 		}
 	}
 	send(syscall.SIGSTOP)
-	thaw = sync.OnceFunc(func() { send(syscall.SIGCONT) })
-	i.T.Cleanup(thaw) // else they would not end
+	resume = sync.OnceFunc(func() { send(syscall.SIGCONT) })
+	i.T.Cleanup(resume) // else they would not end
 	i.Await("all threads to stop", func() bool { return !slices.ContainsFunc(pids, runs) })
-	return thaw
+	return resume
 }
 
 // runs reports whether a process has a thread that is neither stopped nor dead. Threads go on until one of them has handled SIGSTOP.
