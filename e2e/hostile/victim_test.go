@@ -3,6 +3,7 @@ package hostile
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -71,7 +72,7 @@ func (v *victim) operator(ctx context.Context) (*hsmclient.Cluster, error) {
 }
 
 func (v *victim) createKey(ctx context.Context) (*string, error) {
-	made, err := v.KMS().CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: v.store})
+	made, err := kms.NewFromConfig(v.newcomer()).CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: v.store})
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +81,7 @@ func (v *victim) createKey(ctx context.Context) (*string, error) {
 
 // wholeCluster returns an error unless the cluster and all its HSMs are ACTIVE.
 func (v *victim) wholeCluster(ctx context.Context) error {
-	page, err := v.CloudHSM().DescribeClusters(ctx, &cloudhsmv2.DescribeClustersInput{})
+	page, err := cloudhsmv2.NewFromConfig(v.newcomer()).DescribeClusters(ctx, &cloudhsmv2.DescribeClustersInput{})
 	if err != nil {
 		return err
 	}
@@ -175,4 +176,11 @@ func (v *victim) awaitStore(state types.ConnectionStateType) {
 		}
 		return s.ConnectionState == state
 	})
+}
+
+// newcomer configures a client that opens a connection for each call, and leaves none behind.
+func (v *victim) newcomer() aws.Config {
+	config := v.Config()
+	config.HTTPClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	return config
 }

@@ -47,7 +47,8 @@ func (c *connLimiter) handler(h http.Handler) http.Handler {
 		if !lc.begin() {
 			panic(http.ErrAbortHandler)
 		}
-		answer := &limitedAnswer{ResponseWriter: w, conn: lc}
+		answer := &limitedAnswer{ResponseWriter: w, conn: lc, get: r.Method == http.MethodGet}
+		defer answer.endStream()
 		r.Body = &limitedBody{r.Body, lc}
 		h.ServeHTTP(answer, r)
 		if r.Method == http.MethodPost && answer.status < http.StatusBadRequest {
@@ -68,8 +69,24 @@ func (b *limitedBody) Read(p []byte) (int, error) { return b.conn.transfer(b.Rea
 // limitedAnswer is the answer to such a request.
 type limitedAnswer struct {
 	http.ResponseWriter
-	conn   *limitedConn
-	status int // zero before WriteHeader
+	conn         *limitedConn
+	status       int // zero before WriteHeader
+	get, streams bool
+}
+
+// FlushError is for http.ResponseController. An answer to GET that is sent in parts may never end, so a stranger's can be replaced.
+func (a *limitedAnswer) FlushError() error {
+	if a.get && !a.streams {
+		a.streams = true
+		a.conn.block(1)
+	}
+	return http.NewResponseController(a.ResponseWriter).Flush()
+}
+
+func (a *limitedAnswer) endStream() {
+	if a.streams {
+		a.conn.block(-1)
+	}
 }
 
 // WriteHeader implements http.ResponseWriter.

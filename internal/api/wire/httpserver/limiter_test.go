@@ -121,3 +121,23 @@ func TestClientsReplaceEachOther(t *testing.T) {
 		c.read()
 	}
 }
+
+// TestStreamsAreReplaced has a stream without an end on each allowed connection.
+func TestStreamsAreReplaced(t *testing.T) {
+	stream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if http.NewResponseController(w).Flush() == nil {
+			<-r.Context().Done()
+		}
+	})
+	s := serveLimited(t, 2, listen(t), &http.Server{Handler: stream}, http.HandlerFunc(echo))
+	for range 2 {
+		c := s.dial(t)
+		c.send("GET /changes HTTP/1.1\r\nHost: kms.test\r\n\r\n")
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := s.dial(t)
+	c.send(post("x"))
+	c.read()
+}
