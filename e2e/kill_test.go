@@ -396,12 +396,17 @@ func (a administrator) open(ctx context.Context) (*hsmclient.Cluster, error) {
 // addUsers creates crypto users until ctx ends, calls created after each of them, and closes client.
 func (k *acknowledged) addUsers(ctx context.Context, client *hsmclient.Cluster, prefix string, created func()) {
 	defer func() { _ = client.Close() }() // the HSMs may have been killed
-	for n := 0; ctx.Err() == nil; n++ {
+	// A cluster has room for 1,024 users. These limits spread a round's share over its two seconds.
+	const most, pace = 40, 50 * time.Millisecond
+	tick := time.Tick(pace)
+	for n, made := 0, 0; ctx.Err() == nil && made < most; n++ {
 		name := fmt.Sprintf("%s_%d", prefix, n)
 		if _, err := client.CreateUser(ctx, name, hsmproto.RoleCryptoUser, secret.FromString("password-of-"+name)); err == nil {
 			k.remember(func() { k.users = append(k.users, name) })
 			created()
+			made++
 		}
+		<-tick
 	}
 }
 

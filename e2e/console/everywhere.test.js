@@ -60,6 +60,7 @@ test('find while typing', async () => {
   await page.getByRole('option', { selected: true, name: 'for the letters' }).waitFor()
   await page.keyboard.press('Enter')
   await page.waitForURL(new RegExp(`/keys/${KeyId}$`))
+  await page.locator(`a[href$="${KeyId}/rotations"]`).first().waitFor() // the page, not only its address
   await page.keyboard.press('/')
   await field.fill('rotate')
   await option('Rotate key material').click()
