@@ -35,10 +35,10 @@ func (v *view) group(a access) *group {
 // lost its login, or its HSM cannot serve the request, call tries the next one. If none is left, it waits for one to
 // return.
 func (c *Cluster) call(ctx context.Context, need access, op hsmproto.Op, in, out any) error {
-	if err := c.takeSession(); err != nil {
+	if err := c.sessions.take(); err != nil {
 		return err
 	}
-	defer c.returnSession()
+	defer c.sessions.release()
 	var waited waitBudget
 	for {
 		v := c.view.Load()
@@ -66,10 +66,10 @@ func (c *Cluster) callOnce(ctx context.Context, need access, op hsmproto.Op, in,
 
 // callNth is callOnce on connection n modulo the number of connections, which it returns too.
 func (c *Cluster) callNth(ctx context.Context, n int, need access, op hsmproto.Op, in, out any) (of int, err error) {
-	if err := c.takeSession(); err != nil {
+	if err := c.sessions.take(); err != nil {
 		return 0, err
 	}
-	defer c.returnSession()
+	defer c.sessions.release()
 	links, err := c.awaitLinks(ctx, need)
 	if err != nil {
 		return 0, err
@@ -79,7 +79,7 @@ func (c *Cluster) callNth(ctx context.Context, n int, need access, op hsmproto.O
 	defer cancel()
 	err = l.conn.Call(ctx, op, in, out)
 	if need == needLogin && errors.Is(err, ErrNotLoggedIn) {
-		c.expireLogin(l)
+		l.expireLogin()
 	}
 	return len(links), markAmbiguous(err)
 }
@@ -104,7 +104,7 @@ func (c *Cluster) tryEach(ctx context.Context, links []*link, op hsmproto.Op, in
 			return nil
 		case isLost(err), err == errSlow:
 		case errors.Is(err, ErrNotLoggedIn):
-			c.expireLogin(l)
+			l.expireLogin()
 		case errors.Is(err, errUnavailable), errors.Is(err, errKeyNotFound):
 			result = err // the HSM may lag behind the others
 		default:

@@ -8,20 +8,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"keyward/internal/hsm/hsmproto"
 )
 
 // Cluster is a client's connection to a cluster of HSMs. Its methods are safe for concurrent use.
 type Cluster struct {
 	cfg    Config
-	tls    *tls.Config
 	timing timing
+	dialer dialer
 
 	view     atomic.Pointer[view]
 	calls    atomic.Uint64 // decides whose turn it is
-	inFlight atomic.Int64  // calls that hold a session
-	refused  refusals
+	sessions sessions
 
 	// auth is locked (by a send) during logins and password changes, so that only one goroutine tries a wrong password.
 	// Lock it before mu, never while holding mu.
@@ -55,12 +52,13 @@ type group struct {
 func newCluster(cfg Config, config *tls.Config) *Cluster {
 	c := &Cluster{
 		cfg:     cfg,
-		tls:     config,
 		timing:  defaultTiming,
 		auth:    make(chan struct{}, 1),
 		missing: make(chan struct{}, 1),
 		members: make(map[string]*member),
 	}
+	c.dialer = dialer{cfg: &c.cfg, tls: config, timing: &c.timing}
+	c.sessions.cfg = &c.cfg
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.view.Store(&view{changed: make(chan struct{})})
 	return c
@@ -78,46 +76,15 @@ func (c *Cluster) Connect(ctx context.Context) error {
 	if c.isStarted() {
 		return nil
 	}
-	addresses, err := c.addresses(ctx)
+	addresses, err := c.dialer.addresses(ctx)
 	if err != nil {
 		return err
 	}
-	results := c.dialAll(ctx, addresses)
+	results := c.dialer.dialAll(ctx, addresses)
 	if err := anyConnected(results); err != nil {
 		return err
 	}
 	return c.start(results)
-}
-
-// dialled is the result of one connection attempt.
-type dialled struct {
-	address string
-	conn    *hsmproto.Conn
-	err     error
-}
-
-func (c *Cluster) dialAll(ctx context.Context, addresses []string) []dialled {
-	results := make([]dialled, len(addresses))
-	var wg sync.WaitGroup
-	for i, address := range addresses {
-		wg.Go(func() {
-			conn, err := c.dial(ctx, address)
-			results[i] = dialled{address, conn, err}
-		})
-	}
-	wg.Wait()
-	return results
-}
-
-func anyConnected(results []dialled) error {
-	var reasons []reason
-	for _, r := range results {
-		if r.err == nil {
-			return nil
-		}
-		reasons = append(reasons, reason{r.address, r.err})
-	}
-	return unreachable(reasons)
 }
 
 // start starts one goroutine for each HSM.
@@ -222,7 +189,7 @@ func (c *Cluster) followAddresses() {
 func (c *Cluster) Refresh(ctx context.Context) error {
 	c.lookup.Lock()
 	defer c.lookup.Unlock()
-	addresses, err := c.addresses(ctx)
+	addresses, err := c.dialer.addresses(ctx)
 	if err != nil {
 		return err
 	}
@@ -233,25 +200,12 @@ func (c *Cluster) Refresh(ctx context.Context) error {
 // nextLookup returns the time until the next address lookup. If it is not positive, the next lookup happens when an HSM
 // goes missing.
 func (c *Cluster) nextLookup() time.Duration {
-	if c.incomplete() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.members) == 0 || slices.ContainsFunc(c.sortedLocked(), func(m *member) bool { return m.link == nil }) {
 		return c.timing.refresh
 	}
 	return c.cfg.Refresh
-}
-
-// incomplete reports whether an HSM is not connected, or the cluster has no HSMs at the moment.
-func (c *Cluster) incomplete() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.members) == 0 {
-		return true
-	}
-	for _, m := range c.members {
-		if m.link == nil {
-			return true
-		}
-	}
-	return false
 }
 
 // setAddresses adds new HSMs and drops HSMs that are no longer listed.

@@ -255,7 +255,7 @@ func TestSessionsAreLimited(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 1)
 	reports := 0
 	client := fake.connected(t, func(c *Config) { c.MaxSessions, c.Refused = 2, func() { reports++ } }, hsms...)
-	client.inFlight.Add(2)
+	client.sessions.busy.Add(2)
 	for range 2 {
 		if _, err := client.Encrypt(t.Context(), encrypting); !errors.Is(err, ErrNoSession) {
 			t.Fatalf("with all sessions in use: %v", err)
@@ -264,11 +264,11 @@ func TestSessionsAreLimited(t *testing.T) {
 	if reports != 1 {
 		t.Errorf("2 refusals within a minute were reported %d times instead of once", reports)
 	}
-	client.inFlight.Add(-1)
+	client.sessions.busy.Add(-1)
 	if _, err := client.Encrypt(t.Context(), encrypting); err != nil {
 		t.Fatalf("with one session free: %v", err)
 	}
-	if n := client.inFlight.Load(); n != 1 {
+	if n := client.sessions.busy.Load(); n != 1 {
 		t.Errorf("%d sessions in use afterwards instead of 1", n)
 	}
 }

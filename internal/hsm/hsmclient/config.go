@@ -11,14 +11,13 @@ package hsmclient
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
-	"strconv"
 	"time"
+
+	"github.com/sethvargo/go-retry"
 
 	"keyward/internal/hsm/hsmproto"
 )
@@ -98,6 +97,12 @@ var defaultTiming = timing{
 	backoffTo: 2 * time.Second,
 }
 
+// pauses returns exponential pauses between attempts. Random jitter keeps the clients of a restarted HSM from
+// reconnecting at the same moment.
+func (t *timing) pauses() retry.Backoff {
+	return retry.WithJitterPercent(25, retry.WithCappedDuration(t.backoffTo, retry.NewExponential(t.backoff)))
+}
+
 // New creates a Cluster. It does not connect.
 func New(cfg Config) (*Cluster, error) {
 	if cfg.Addresses == nil {
@@ -145,64 +150,4 @@ func (cfg *Config) complete() error {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	return nil
-}
-
-// addresses looks up the HSM addresses and returns them with ports, sorted and without duplicates.
-func (c *Cluster) addresses(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timing.lookup)
-	defer cancel()
-	given, err := c.cfg.Addresses(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("finding the HSMs: %w", err)
-	}
-	if len(given) > MaxHsms {
-		return nil, fmt.Errorf("finding the HSMs: %d addresses, more than the %d that a cluster can have", len(given), MaxHsms)
-	}
-	list := make([]string, len(given))
-	for i, address := range given {
-		list[i] = withPort(address)
-	}
-	slices.Sort(list)
-	return slices.Compact(list), nil
-}
-
-func withPort(address string) string {
-	if _, _, err := net.SplitHostPort(address); err == nil {
-		return address
-	}
-	return net.JoinHostPort(address, strconv.Itoa(hsmproto.ClientPort))
-}
-
-// dial opens a verified connection to one HSM.
-func (c *Cluster) dial(ctx context.Context, address string) (*hsmproto.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timing.connect)
-	defer cancel()
-	raw, err := c.cfg.Dial(ctx, "tcp", address)
-	if err != nil {
-		return nil, fmt.Errorf("dialling: %w", err)
-	}
-	config := c.tls
-	if supervisor := c.cfg.Supervisor(address); supervisor != "" {
-		config = config.Clone()
-		config.NextProtos = []string{hsmproto.Protocol(supervisor)}
-	}
-	secured := tls.Client(raw, config)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("TLS handshake: %w", err), ignoreClosed(raw.Close()))
-	}
-	if len(config.NextProtos) > 0 && secured.ConnectionState().NegotiatedProtocol == "" {
-		return nil, errors.Join(errOtherSupervisor, ignoreClosed(secured.Close()))
-	}
-	return hsmproto.NewConn(secured), nil
-}
-
-// errOtherSupervisor is returned for HSMs of earlier versions, which ignore the protocol. They refuse no client.
-var errOtherSupervisor = errors.New("the HSM belongs to another installation")
-
-// ignoreClosed drops the error of closing a connection that a failed handshake has already closed.
-func ignoreClosed(err error) error {
-	if errors.Is(err, net.ErrClosed) {
-		return nil
-	}
-	return err
 }

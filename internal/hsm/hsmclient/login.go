@@ -110,7 +110,7 @@ func (c *Cluster) logInEverywhere(ctx context.Context, links []*link, l *login) 
 		last     error
 	)
 	for _, link := range links {
-		answer, err := c.logInOn(ctx, link, l.request(&c.cfg))
+		answer, err := link.logIn(ctx, l.request(&c.cfg))
 		switch {
 		case err == nil:
 			reply, accepted = answer, append(accepted, link)
@@ -130,11 +130,11 @@ func (c *Cluster) logInEverywhere(ctx context.Context, links []*link, l *login) 
 	return hsmproto.LoginReply{}, nil, unreachable(reasons)
 }
 
-// logInOn logs in on one connection and wipes the request. If ctx ends first, it closes the connection, which ends a
+// logIn logs in on one connection and wipes the request. If ctx ends first, it closes the connection, which ends a
 // login that may have succeeded.
-func (c *Cluster) logInOn(ctx context.Context, l *link, request *hsmproto.LoginRequest) (hsmproto.LoginReply, error) {
+func (l *link) logIn(ctx context.Context, request *hsmproto.LoginRequest) (hsmproto.LoginReply, error) {
 	defer clear(request.Password)
-	ctx, cancel := context.WithTimeout(ctx, c.timing.login)
+	ctx, cancel := context.WithTimeout(ctx, l.member.cluster.timing.login)
 	defer cancel()
 	var reply hsmproto.LoginReply
 	err := l.conn.Call(ctx, hsmproto.OpLogin, request, &reply)
@@ -244,7 +244,7 @@ func (m *member) logInAgain(ctx context.Context, l *link) bool {
 	if request == nil {
 		return false
 	}
-	_, err = m.cluster.logInOn(ctx, l, request)
+	_, err = l.logIn(ctx, request)
 	return m.noteLogin(l, err)
 }
 

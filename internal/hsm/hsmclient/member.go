@@ -39,7 +39,7 @@ var (
 
 // maintain keeps one HSM connected and logged in until ctx ends.
 func (m *member) maintain(ctx context.Context, first *link) {
-	pause := m.cluster.backoff()
+	pause := m.cluster.timing.pauses()
 	for l := first; ; l = nil {
 		if l == nil {
 			if l = m.reconnect(ctx, pause); l == nil {
@@ -51,15 +51,9 @@ func (m *member) maintain(ctx context.Context, first *link) {
 		l.conn.Close()
 		m.detach(l, cause)
 		if time.Since(began) > m.cluster.timing.backoffTo { // the connection was stable
-			pause = m.cluster.backoff()
+			pause = m.cluster.timing.pauses()
 		}
 	}
-}
-
-// backoff returns exponential pauses between attempts. Random jitter keeps the clients of a restarted HSM from
-// reconnecting at the same moment.
-func (c *Cluster) backoff() retry.Backoff {
-	return retry.WithJitterPercent(25, retry.WithCappedDuration(c.timing.backoffTo, retry.NewExponential(c.timing.backoff)))
 }
 
 // reconnect dials until it succeeds. It returns nil if ctx ends.
@@ -71,7 +65,7 @@ func (m *member) reconnect(ctx context.Context, pause retry.Backoff) *link {
 			return nil
 		case <-time.After(wait):
 		}
-		conn, err := m.cluster.dial(ctx, m.address)
+		conn, err := m.cluster.dialer.dial(ctx, m.address)
 		if err != nil {
 			m.noteFailure(err)
 			continue
@@ -85,7 +79,7 @@ func (m *member) reconnect(ctx context.Context, pause retry.Backoff) *link {
 // watch renews the login of a connection when necessary and sends heartbeats. It returns why the connection has ended;
 // calls in progress can then fail over.
 func (m *member) watch(ctx context.Context, l *link) error {
-	pause := m.cluster.backoff()
+	pause := m.cluster.timing.pauses()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -151,8 +145,9 @@ func (m *member) noteFailure(err error) {
 	m.err = err
 }
 
-// expireLogin marks the login of l as lost, so that watch renews it.
-func (c *Cluster) expireLogin(l *link) {
+// expireLogin marks the login as lost, so that watch renews it.
+func (l *link) expireLogin() {
+	c := l.member.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.member.link != l || !l.member.loggedIn {

@@ -16,35 +16,37 @@ type Usage struct {
 	LastRefused time.Time
 }
 
-// refusals are the calls that found no free session.
-type refusals struct {
-	count atomic.Int64
-	last  atomic.Pointer[time.Time]
+// sessions counts the calls in progress, and those that found no free session.
+type sessions struct {
+	cfg         *Config
+	busy        atomic.Int64
+	refused     atomic.Int64
+	lastRefused atomic.Pointer[time.Time]
 }
 
 // Usage returns the current usage.
 func (c *Cluster) Usage() Usage {
 	u := Usage{
-		Hsms: len(c.view.Load().loggedIn.links), Sessions: c.cfg.MaxSessions, Busy: int(c.inFlight.Load()), Refused: c.refused.count.Load(),
+		Hsms: len(c.view.Load().loggedIn.links), Sessions: c.cfg.MaxSessions, Busy: int(c.sessions.busy.Load()), Refused: c.sessions.refused.Load(),
 	}
-	if last := c.refused.last.Load(); last != nil {
+	if last := c.sessions.lastRefused.Load(); last != nil {
 		u.LastRefused = *last
 	}
 	return u
 }
 
-// takeSession takes one of the client's sessions. If none is free, the call fails at once, as on CloudHSM.
-func (c *Cluster) takeSession() error {
-	if c.inFlight.Add(1) <= int64(c.cfg.MaxSessions) {
+// take takes one of the client's sessions. If none is free, the call fails at once, as on CloudHSM.
+func (s *sessions) take() error {
+	if s.busy.Add(1) <= int64(s.cfg.MaxSessions) {
 		return nil
 	}
-	c.inFlight.Add(-1)
-	now := c.cfg.Now()
-	c.refused.count.Add(1)
-	if last := c.refused.last.Swap(&now); c.cfg.Refused != nil && (last == nil || now.Sub(*last) >= time.Minute) {
-		c.cfg.Refused()
+	s.busy.Add(-1)
+	now := s.cfg.Now()
+	s.refused.Add(1)
+	if last := s.lastRefused.Swap(&now); s.cfg.Refused != nil && (last == nil || now.Sub(*last) >= time.Minute) {
+		s.cfg.Refused()
 	}
 	return ErrNoSession
 }
 
-func (c *Cluster) returnSession() { c.inFlight.Add(-1) }
+func (s *sessions) release() { s.busy.Add(-1) }

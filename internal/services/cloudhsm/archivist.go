@@ -4,66 +4,77 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 )
 
 // archiveTick is the time between two runs of the archivist if nothing wakes it.
 const archiveTick = 30 * time.Second
 
-// wakeArchivist makes the archivist run now.
-func (s *Service) wakeArchivist() {
+// archivist maintains existing backups: it applies retention policies, removes deleted backups and makes copies. The
+// keepers make new backups.
+type archivist struct {
+	store   Store
+	network Network
+	now     func() time.Time
+	log     *slog.Logger
+	signal  chan struct{} // capacity 1; wakes run
+}
+
+// wake makes the archivist run now.
+func (a *archivist) wake() {
 	select {
-	case s.archive <- struct{}{}:
+	case a.signal <- struct{}{}:
 	default:
 	}
 }
 
-// archivist maintains existing backups: it applies retention policies, removes deleted backups and makes copies. The
-// keepers make new backups.
-func (s *Service) archivist(ctx context.Context) {
+// run works until ctx ends. In each round it calls found for all clusters.
+func (a *archivist) run(ctx context.Context, found func(scope arn.Scope, id string)) {
 	ticker := time.NewTicker(archiveTick)
 	defer ticker.Stop()
 	free := make(orphans)
 	for {
-		if err := errors.Join(free.release(ctx, s), s.maintainBackups(ctx)); err != nil && ctx.Err() == nil {
-			s.log.Error("maintaining clusters and backups failed", "error", err)
+		if err := errors.Join(free.release(ctx, a), a.maintainBackups(ctx, found)); err != nil && ctx.Err() == nil {
+			a.log.Error("maintaining clusters and backups failed", "error", err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.archive:
+		case <-a.signal:
 		case <-ticker.C:
 		}
 	}
 }
 
 // maintainBackups does all due work on backups. An error with one backup does not stop the others.
-func (s *Service) maintainBackups(ctx context.Context) error {
-	backups, err := s.store.AllBackups(ctx)
+func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Scope, id string)) error {
+	backups, err := a.store.AllBackups(ctx)
 	if err != nil {
 		return err
 	}
-	clusters, err := s.store.AllClusters(ctx)
+	clusters, err := a.store.AllClusters(ctx)
 	if err != nil {
 		return err
 	}
 	for _, c := range clusters { // another process may have created it, and ended
-		s.wake(c.Scope, c.ID)
+		found(c.Scope, c.ID)
 	}
-	now := s.now()
+	now := a.now()
 	var failed error
 	for _, b := range expired(backups, clusters, now) {
-		failed = errors.Join(failed, s.updateBackup(ctx, b, func(b *Backup) error {
+		failed = errors.Join(failed, a.updateBackup(ctx, b, func(b *Backup) error {
 			return b.enter(types.BackupStatePendingDeletion, now.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
 		}))
 	}
 	for _, b := range backups {
-		failed = errors.Join(failed, s.maintainBackup(ctx, b, now))
+		failed = errors.Join(failed, a.maintainBackup(ctx, b, now))
 	}
 	return failed
 }
@@ -95,9 +106,9 @@ func expired(backups []*Backup, clusters []*Cluster, now time.Time) []*Backup {
 
 // updateBackup changes a backup's record. If the record has changed since b was read, it does nothing; the next run
 // decides again.
-func (s *Service) updateBackup(ctx context.Context, b *Backup, fn func(*Backup) error) error {
+func (a *archivist) updateBackup(ctx context.Context, b *Backup, fn func(*Backup) error) error {
 	var next Backup
-	err := s.store.Change(ctx, nil, func(tx Tx) error {
+	err := a.store.Change(ctx, nil, func(tx Tx) error {
 		next = *b
 		if err := fn(&next); err != nil {
 			return err
@@ -108,35 +119,35 @@ func (s *Service) updateBackup(ctx context.Context, b *Backup, fn func(*Backup) 
 		return nil
 	}
 	if err == nil {
-		s.log.Info("backup changed state", "backup", b.ID, "state", next.State)
+		a.log.Info("backup changed state", "backup", b.ID, "state", next.State)
 	}
 	return err
 }
 
 // maintainBackup does the due work on one backup. The contents of a DELETED backup are deleted after its state is stored, and before
 // its record.
-func (s *Service) maintainBackup(ctx context.Context, b *Backup, now time.Time) error {
+func (a *archivist) maintainBackup(ctx context.Context, b *Backup, now time.Time) error {
 	due := !b.Removal.IsZero() && now.After(b.Removal)
 	switch {
 	case b.State == types.BackupStateCreateInProgress && b.SourceBackup != "":
-		return s.copyContent(ctx, b, now)
+		return a.copyContent(ctx, b, now)
 	case b.State == types.BackupStatePendingDeletion && due:
-		err := s.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(keepDeleted)) })
-		s.wakeArchivist()
+		err := a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(keepDeleted)) })
+		a.wake()
 		return err
 	case b.State == types.BackupStateDeleted:
-		if err := dropContents(ctx, s.store, b); err != nil || !due {
+		if err := dropContents(ctx, a.store, b); err != nil || !due {
 			return err
 		}
-		return s.store.Change(ctx, nil, func(tx Tx) error { return tx.DeleteBackup(b) })
+		return a.store.Change(ctx, nil, func(tx Tx) error { return tx.DeleteBackup(b) })
 	}
 	return nil
 }
 
 // copyContent completes a copy. If the source is gone or damaged, the copy fails for good.
-func (s *Service) copyContent(ctx context.Context, b *Backup, now time.Time) error {
-	w := newContentWriter(ctx, s.store, b)
-	err := readContents(ctx, s.store, b.SourceBackup, b.Content, w)
+func (a *archivist) copyContent(ctx context.Context, b *Backup, now time.Time) error {
+	w := newContentWriter(ctx, a.store, b)
+	err := readContents(ctx, a.store, b.SourceBackup, b.Content, w)
 	if err == nil {
 		_, err = w.finish()
 	}
@@ -144,11 +155,11 @@ func (s *Service) copyContent(ctx context.Context, b *Backup, now time.Time) err
 		return nil // another node has made the copy
 	}
 	if errors.As(err, new(*BadBackup)) {
-		s.log.Warn("a backup cannot be copied", "backup", b.SourceBackup, "error", err)
-		return s.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(keepDeleted)) })
+		a.log.Warn("a backup cannot be copied", "backup", b.SourceBackup, "error", err)
+		return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(keepDeleted)) })
 	}
 	if err != nil {
 		return fmt.Errorf("copying backup %s: %w", b.SourceBackup, err)
 	}
-	return s.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateReady, time.Time{}) })
+	return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateReady, time.Time{}) })
 }

@@ -20,6 +20,14 @@ import (
 	"keyward/internal/base/fault"
 )
 
+// backups has the operations on backups.
+type backups struct {
+	store       Store
+	authority   *Authority
+	archivist   *archivist
+	principalID func(ctx context.Context, arn string) (id string, ok bool, err error)
+}
+
 // pendingDeletion is how long a deleted backup can be restored (CloudHSM API Reference, "DeleteBackup").
 const pendingDeletion = 7 * 24 * time.Hour
 
@@ -62,12 +70,12 @@ func findBackup(read func(arn.Scope, string) (*Backup, error), scope arn.Scope, 
 }
 
 // backup returns a backup that is not DELETED.
-func (s *Service) backup(ctx context.Context, scope arn.Scope, id string) (*Backup, error) {
+func (s *backups) backup(ctx context.Context, scope arn.Scope, id string) (*Backup, error) {
 	return findBackup(func(scope arn.Scope, id string) (*Backup, error) { return s.store.Backup(ctx, scope, id) }, scope, id)
 }
 
 // sourceBackup returns the backup that CreateCluster names by id or ARN. It must be READY and undamaged.
-func (s *Service) sourceBackup(ctx context.Context, call *operation.Call, name string) (*Backup, error) {
+func (s *backups) sourceBackup(ctx context.Context, call *operation.Call, name string) (*Backup, error) {
 	b, err := s.findSource(ctx, call, name)
 	if err != nil {
 		return nil, err
@@ -79,7 +87,7 @@ func (s *Service) sourceBackup(ctx context.Context, call *operation.Call, name s
 }
 
 // checkBackup returns an error if the backup's contents are missing or damaged.
-func (s *Service) checkBackup(ctx context.Context, b *Backup) error {
+func (s *backups) checkBackup(ctx context.Context, b *Backup) error {
 	err := readContents(ctx, s.store, b.ID, b.Content, io.Discard)
 	if bad, ok := errors.AsType[*BadBackup](err); ok {
 		return invalid("Backup %s cannot be restored: %s", b.ID, bad.Reason).Because(err)
@@ -112,7 +120,7 @@ var backupFilters = map[string]func(*Backup) string{
 	"neverExpires":    func(b *Backup) string { return strconv.FormatBool(b.NeverExpires) },
 }
 
-func (s *Service) describeBackups(ctx context.Context, call *operation.Call, in *api.DescribeBackupsInput) (*api.DescribeBackupsOutput, error) {
+func (s *backups) describeBackups(ctx context.Context, call *operation.Call, in *api.DescribeBackupsInput) (*api.DescribeBackupsOutput, error) {
 	for name := range in.Filters {
 		if backupFilters[name] == nil {
 			return nil, invalid("Filter %s is not supported. Use backupIds, sourceBackupIds, clusterIds, states or neverExpires.", name)
@@ -153,7 +161,7 @@ func (s *Service) describeBackups(ctx context.Context, call *operation.Call, in 
 	return out, nil
 }
 
-func (s *Service) ownBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
+func (s *backups) ownBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
 	return s.store.Backups(ctx, call.Scope)
 }
 
@@ -164,7 +172,7 @@ func newestFirst(b *Backup) string {
 }
 
 // editBackup applies fn to a backup in the transaction of the call's event.
-func (s *Service) editBackup(ctx context.Context, call *operation.Call, id string, fn func(*Backup) error) error {
+func (s *backups) editBackup(ctx context.Context, call *operation.Call, id string, fn func(*Backup) error) error {
 	return s.store.Change(ctx, call.Event, func(tx Tx) error {
 		b, err := findBackup(tx.Backup, call.Scope, id)
 		if err != nil {
@@ -179,7 +187,7 @@ func (s *Service) editBackup(ctx context.Context, call *operation.Call, id strin
 }
 
 // changeBackup is editBackup for operations that return the backup.
-func (s *Service) changeBackup(ctx context.Context, call *operation.Call, id string, fn func(*Backup) error) (*types.Backup, error) {
+func (s *backups) changeBackup(ctx context.Context, call *operation.Call, id string, fn func(*Backup) error) (*types.Backup, error) {
 	var changed types.Backup
 	err := s.editBackup(ctx, call, id, func(b *Backup) error {
 		if err := fn(b); err != nil {
@@ -195,7 +203,7 @@ func (s *Service) changeBackup(ctx context.Context, call *operation.Call, id str
 	return &changed, nil
 }
 
-func (s *Service) deleteBackup(ctx context.Context, call *operation.Call, in *api.DeleteBackupInput) (*api.DeleteBackupOutput, error) {
+func (s *backups) deleteBackup(ctx context.Context, call *operation.Call, in *api.DeleteBackupInput) (*api.DeleteBackupOutput, error) {
 	b, err := s.changeBackup(ctx, call, aws.ToString(in.BackupId), func(b *Backup) error {
 		if err := b.require("DeleteBackup", types.BackupStateReady); err != nil {
 			return err
@@ -209,7 +217,7 @@ func (s *Service) deleteBackup(ctx context.Context, call *operation.Call, in *ap
 }
 
 // restoreBackup cancels the deletion of a backup. It does not load the backup into a cluster.
-func (s *Service) restoreBackup(ctx context.Context, call *operation.Call, in *api.RestoreBackupInput) (*api.RestoreBackupOutput, error) {
+func (s *backups) restoreBackup(ctx context.Context, call *operation.Call, in *api.RestoreBackupInput) (*api.RestoreBackupOutput, error) {
 	b, err := s.changeBackup(ctx, call, aws.ToString(in.BackupId), func(b *Backup) error {
 		if err := b.require("RestoreBackup", types.BackupStatePendingDeletion); err != nil {
 			return err
@@ -222,7 +230,7 @@ func (s *Service) restoreBackup(ctx context.Context, call *operation.Call, in *a
 	return &api.RestoreBackupOutput{Backup: b}, nil
 }
 
-func (s *Service) modifyBackupAttributes(ctx context.Context, call *operation.Call, in *api.ModifyBackupAttributesInput) (*api.ModifyBackupAttributesOutput, error) {
+func (s *backups) modifyBackupAttributes(ctx context.Context, call *operation.Call, in *api.ModifyBackupAttributesInput) (*api.ModifyBackupAttributesOutput, error) {
 	b, err := s.changeBackup(ctx, call, aws.ToString(in.BackupId), func(b *Backup) error {
 		if err := b.require("ModifyBackupAttributes", types.BackupStateReady); err != nil {
 			return err
@@ -239,7 +247,7 @@ func (s *Service) modifyBackupAttributes(ctx context.Context, call *operation.Ca
 // copyBackupToRegion records the copy, and the archivist makes it. The response does not contain the copy's id;
 // customers find the copy by its source (CloudHSM User Guide, "Copying AWS CloudHSM cluster backups across AWS
 // Regions").
-func (s *Service) copyBackupToRegion(ctx context.Context, call *operation.Call, in *api.CopyBackupToRegionInput) (*api.CopyBackupToRegionOutput, error) {
+func (s *backups) copyBackupToRegion(ctx context.Context, call *operation.Call, in *api.CopyBackupToRegionInput) (*api.CopyBackupToRegionOutput, error) {
 	to := arn.Scope{Account: call.Scope.Account, Region: aws.ToString(in.DestinationRegion)}
 	if to.Region == call.Scope.Region {
 		return nil, invalid("Backup %s is in Region %s already.", aws.ToString(in.BackupId), to.Region)
@@ -266,7 +274,7 @@ func (s *Service) copyBackupToRegion(ctx context.Context, call *operation.Call, 
 	if err != nil {
 		return nil, err
 	}
-	s.wakeArchivist()
+	s.archivist.wake()
 	return &api.CopyBackupToRegionOutput{DestinationBackup: &types.DestinationBackup{
 		CreateTimestamp: &c.Created, SourceBackup: &c.SourceBackup, SourceCluster: operation.Optional(c.SourceCluster), SourceRegion: &c.SourceRegion,
 	}}, nil
@@ -286,31 +294,4 @@ func (b *Backup) copyTo(to arn.Scope, tags []types.Tag, now time.Time) (*Backup,
 	var err error
 	c.Tags, err = mergeTags(nil, tags)
 	return &c, err
-}
-
-// modifyCluster changes the retention policy. Clusters cannot migrate to another HSM type, because new clusters have
-// only one type to choose from.
-func (s *Service) modifyCluster(ctx context.Context, call *operation.Call, in *api.ModifyClusterInput) (*api.ModifyClusterOutput, error) {
-	if in.HsmType == nil && in.BackupRetentionPolicy == nil {
-		return nil, invalid("Specify HsmType or BackupRetentionPolicy.")
-	}
-	c, err := s.change(ctx, call, aws.ToString(in.ClusterId), func(_ Tx, c *Cluster) (err error) {
-		if t := aws.ToString(in.HsmType); in.HsmType != nil && t != c.HsmType {
-			return invalid("Cluster %s has HSM type %s. Changing it to %s is not supported: create a cluster from a backup instead.", c.ID, c.HsmType, t)
-		}
-		if c.State == types.ClusterStateDeleteInProgress {
-			return invalid("Cluster %s is in state %s.", c.ID, c.State)
-		}
-		if in.BackupRetentionPolicy != nil {
-			c.RetentionDays, err = checkRetention(in.BackupRetentionPolicy)
-		}
-		call.Event.Response.Add("cluster", clusterEvent(c))
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	s.wakeArchivist()
-	out := c.wire()
-	return &api.ModifyClusterOutput{Cluster: &out}, nil
 }

@@ -81,7 +81,7 @@ func (s *Service) createCluster(ctx context.Context, call *operation.Call, in *a
 
 // inheritFromBackup sets the backup and its certificates in a new cluster. The cluster must have the backup's mode.
 func (s *Service) inheritFromBackup(ctx context.Context, call *operation.Call, c *Cluster, backup string) error {
-	b, err := s.sourceBackup(ctx, call, backup)
+	b, err := s.backups.sourceBackup(ctx, call, backup)
 	if err != nil {
 		return err
 	}
@@ -299,3 +299,30 @@ func (s *Service) describeClusters(ctx context.Context, call *operation.Call, in
 
 // sortKey orders clusters like the store, oldest first.
 func sortKey(c *Cluster) string { return fmt.Sprintf("%016x %s", c.Created.UnixMilli(), c.ID) }
+
+// modifyCluster changes the retention policy. Clusters cannot migrate to another HSM type, because new clusters have
+// only one type to choose from.
+func (s *Service) modifyCluster(ctx context.Context, call *operation.Call, in *api.ModifyClusterInput) (*api.ModifyClusterOutput, error) {
+	if in.HsmType == nil && in.BackupRetentionPolicy == nil {
+		return nil, invalid("Specify HsmType or BackupRetentionPolicy.")
+	}
+	c, err := s.change(ctx, call, aws.ToString(in.ClusterId), func(_ Tx, c *Cluster) (err error) {
+		if t := aws.ToString(in.HsmType); in.HsmType != nil && t != c.HsmType {
+			return invalid("Cluster %s has HSM type %s. Changing it to %s is not supported: create a cluster from a backup instead.", c.ID, c.HsmType, t)
+		}
+		if c.State == types.ClusterStateDeleteInProgress {
+			return invalid("Cluster %s is in state %s.", c.ID, c.State)
+		}
+		if in.BackupRetentionPolicy != nil {
+			c.RetentionDays, err = checkRetention(in.BackupRetentionPolicy)
+		}
+		call.Event.Response.Add("cluster", clusterEvent(c))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.archivist.wake()
+	out := c.wire()
+	return &api.ModifyClusterOutput{Cluster: &out}, nil
+}

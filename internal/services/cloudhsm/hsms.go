@@ -94,7 +94,7 @@ func (s *Service) admitRestore(ctx context.Context, c *Cluster) error {
 	if b == nil {
 		return invalid("Cluster %s has neither an HSM nor a READY backup from which one could be restored.", c.ID)
 	}
-	return s.checkBackup(ctx, b)
+	return s.backups.checkBackup(ctx, b)
 }
 
 // addHsm records a new HSM. If the cluster has HSMs already, a backup becomes due (CloudHSM User Guide, "AWS CloudHSM

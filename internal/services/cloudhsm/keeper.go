@@ -35,7 +35,7 @@ func (s *Service) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.run = ctx // before the clusters are listed, so that a new cluster starts its keeper itself
 	s.mu.Unlock()
-	s.group.Go(func() { s.archivist(ctx) }) // it starts the keepers of all clusters
+	s.group.Go(func() { s.archivist.run(ctx, s.wake) }) // it starts the keepers of all clusters
 	s.relay(ctx)
 	// After this, wake starts no more keepers, so the group only shrinks.
 	s.mu.Lock()
@@ -49,7 +49,7 @@ func (s *Service) Run(ctx context.Context) {
 
 // Wake starts all background work that is due. Call it after the clock was moved, or another process has changed a cluster.
 func (s *Service) Wake() {
-	s.wakeArchivist()
+	s.archivist.wake()
 	s.wakeKeepers()
 }
 

@@ -13,12 +13,12 @@ const orphanAge = time.Minute
 type orphans map[string]time.Time
 
 // release releases the interfaces that have had no HSM for long.
-func (o orphans) release(ctx context.Context, s *Service) error {
-	made, err := s.network.ManagedInterfaces(ctx, requester)
+func (o orphans) release(ctx context.Context, a *archivist) error {
+	made, err := a.network.ManagedInterfaces(ctx, requester)
 	if err != nil {
 		return fmt.Errorf("listing network interfaces: %w", err)
 	}
-	all, err := s.store.AllClusters(ctx)
+	all, err := a.store.AllClusters(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the clusters: %w", err)
 	}
@@ -39,8 +39,8 @@ func (o orphans) release(ctx context.Context, s *Service) error {
 		if time.Since(o[eni]) < orphanAge {
 			continue
 		}
-		s.log.Info("releasing a network interface without an HSM", "eni", eni)
-		if err := s.network.ReleaseInterface(ctx, scope, eni); err != nil {
+		a.log.Info("releasing a network interface without an HSM", "eni", eni)
+		if err := a.network.ReleaseInterface(ctx, scope, eni); err != nil {
 			return fmt.Errorf("releasing network interface %s: %w", eni, err)
 		}
 	}

@@ -59,9 +59,8 @@ type Service struct {
 	hsm1      bool
 	now       func() time.Time
 	log       *slog.Logger
-	archive   chan struct{} // capacity 1; wakes the archivist
-
-	principalID func(ctx context.Context, arn string) (id string, ok bool, err error)
+	backups   *backups
+	archivist *archivist
 
 	mu      sync.Mutex         // guards the fields below
 	run     context.Context    // the context of Run; nil while Run is not active
@@ -71,6 +70,7 @@ type Service struct {
 
 // New creates a service. Background work starts with Run.
 func New(c Config) *Service {
+	a := &archivist{store: c.Store, network: c.Network, now: c.Now, log: c.Log, signal: make(chan struct{}, 1)}
 	return &Service{
 		store: c.Store, network: c.Network, fleet: c.Fleet, authority: c.Authority,
 		quotas: Quotas{Clusters: cmp.Or(c.Quotas.Clusters, 4), Hsms: cmp.Or(c.Quotas.Hsms, 6)},
@@ -79,8 +79,8 @@ func New(c Config) *Service {
 			Grace: cmp.Or(c.Timing.Grace, 10*time.Second),
 			Tick:  cmp.Or(c.Timing.Tick, 250*time.Millisecond),
 		},
-		hsm1: c.Hsm1, now: c.Now, log: c.Log, principalID: c.PrincipalID,
-		archive: make(chan struct{}, 1), keepers: make(map[string]*keeper),
+		hsm1: c.Hsm1, now: c.Now, log: c.Log, keepers: make(map[string]*keeper),
+		archivist: a, backups: &backups{store: c.Store, authority: c.Authority, archivist: a, principalID: c.PrincipalID},
 	}
 }
 
@@ -98,14 +98,14 @@ func (s *Service) API() operation.Service {
 			onResource(s, operation.Write("DeleteHsm", s.deleteHsm, "ClusterId", "HsmId", "EniId", "EniIp"), func(in *cloudhsmv2.DeleteHsmInput) *string { return in.ClusterId }),
 			onResource(s, operation.Write("DeleteCluster", s.deleteCluster, "ClusterId"), func(in *cloudhsmv2.DeleteClusterInput) *string { return in.ClusterId }),
 			onResource(s, operation.Write("ModifyCluster", s.modifyCluster, "ClusterId", "HsmType", "BackupRetentionPolicy"), func(in *cloudhsmv2.ModifyClusterInput) *string { return in.ClusterId }),
-			operation.Read("DescribeBackups", s.describeBackups, "Filters", "MaxResults", "Shared", "SortAscending"),
-			onResource(s, operation.Write("DeleteBackup", s.deleteBackup, "BackupId"), func(in *cloudhsmv2.DeleteBackupInput) *string { return in.BackupId }),
-			onResource(s, operation.Write("RestoreBackup", s.restoreBackup, "BackupId"), func(in *cloudhsmv2.RestoreBackupInput) *string { return in.BackupId }),
-			onResource(s, operation.Write("ModifyBackupAttributes", s.modifyBackupAttributes, "BackupId", "NeverExpires"), func(in *cloudhsmv2.ModifyBackupAttributesInput) *string { return in.BackupId }),
-			onResource(s, operation.Write("CopyBackupToRegion", s.copyBackupToRegion, "BackupId", "DestinationRegion"), func(in *cloudhsmv2.CopyBackupToRegionInput) *string { return in.BackupId }),
-			onResource(s, operation.Write("PutResourcePolicy", s.putResourcePolicy, "ResourceArn", "Policy"), func(in *cloudhsmv2.PutResourcePolicyInput) *string { return in.ResourceArn }),
-			onResource(s, operation.Read("GetResourcePolicy", s.getResourcePolicy, "ResourceArn"), func(in *cloudhsmv2.GetResourcePolicyInput) *string { return in.ResourceArn }),
-			onResource(s, operation.Write("DeleteResourcePolicy", s.deleteResourcePolicy, "ResourceArn"), func(in *cloudhsmv2.DeleteResourcePolicyInput) *string { return in.ResourceArn }),
+			operation.Read("DescribeBackups", s.backups.describeBackups, "Filters", "MaxResults", "Shared", "SortAscending"),
+			onResource(s, operation.Write("DeleteBackup", s.backups.deleteBackup, "BackupId"), func(in *cloudhsmv2.DeleteBackupInput) *string { return in.BackupId }),
+			onResource(s, operation.Write("RestoreBackup", s.backups.restoreBackup, "BackupId"), func(in *cloudhsmv2.RestoreBackupInput) *string { return in.BackupId }),
+			onResource(s, operation.Write("ModifyBackupAttributes", s.backups.modifyBackupAttributes, "BackupId", "NeverExpires"), func(in *cloudhsmv2.ModifyBackupAttributesInput) *string { return in.BackupId }),
+			onResource(s, operation.Write("CopyBackupToRegion", s.backups.copyBackupToRegion, "BackupId", "DestinationRegion"), func(in *cloudhsmv2.CopyBackupToRegionInput) *string { return in.BackupId }),
+			onResource(s, operation.Write("PutResourcePolicy", s.backups.putResourcePolicy, "ResourceArn", "Policy"), func(in *cloudhsmv2.PutResourcePolicyInput) *string { return in.ResourceArn }),
+			onResource(s, operation.Read("GetResourcePolicy", s.backups.getResourcePolicy, "ResourceArn"), func(in *cloudhsmv2.GetResourcePolicyInput) *string { return in.ResourceArn }),
+			onResource(s, operation.Write("DeleteResourcePolicy", s.backups.deleteResourcePolicy, "ResourceArn"), func(in *cloudhsmv2.DeleteResourcePolicyInput) *string { return in.ResourceArn }),
 			onResource(s, operation.Write("TagResource", s.tagResource, "ResourceId"), func(in *cloudhsmv2.TagResourceInput) *string { return in.ResourceId }),
 			onResource(s, operation.Write("UntagResource", s.untagResource, "ResourceId", "TagKeyList"), func(in *cloudhsmv2.UntagResourceInput) *string { return in.ResourceId }),
 			onResource(s, operation.Read("ListTags", s.listTags, "ResourceId", "MaxResults"), func(in *cloudhsmv2.ListTagsInput) *string { return in.ResourceId }),

@@ -21,7 +21,7 @@ import (
 // backups"). All other operations are the owner's.
 
 // changePolicy applies fn to the backup with this ARN.
-func (s *Service) changePolicy(ctx context.Context, call *operation.Call, name *string, fn func(*Backup) error) error {
+func (s *backups) changePolicy(ctx context.Context, call *operation.Call, name *string, fn func(*Backup) error) error {
 	id, err := backupOf(call.Scope, name)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func backupOf(scope arn.Scope, name *string) (string, error) {
 	}
 }
 
-func (s *Service) putResourcePolicy(ctx context.Context, call *operation.Call, in *api.PutResourcePolicyInput) (*api.PutResourcePolicyOutput, error) {
+func (s *backups) putResourcePolicy(ctx context.Context, call *operation.Call, in *api.PutResourcePolicyInput) (*api.PutResourcePolicyOutput, error) {
 	if in.Policy == nil {
 		return nil, invalid("Policy is required.")
 	}
@@ -70,7 +70,7 @@ func (s *Service) putResourcePolicy(ctx context.Context, call *operation.Call, i
 }
 
 // bind returns the unique IDs of the users, roles and sessions in a policy, so that a later principal with the same name gets no access.
-func (s *Service) bind(ctx context.Context, d *policy.Document) (map[string]string, error) {
+func (s *backups) bind(ctx context.Context, d *policy.Document) (map[string]string, error) {
 	bound := map[string]string{}
 	for _, statement := range d.Statements {
 		for _, name := range statement.Principals.AWS {
@@ -90,7 +90,7 @@ func (s *Service) bind(ctx context.Context, d *policy.Document) (map[string]stri
 	return bound, nil
 }
 
-func (s *Service) getResourcePolicy(ctx context.Context, call *operation.Call, in *api.GetResourcePolicyInput) (*api.GetResourcePolicyOutput, error) {
+func (s *backups) getResourcePolicy(ctx context.Context, call *operation.Call, in *api.GetResourcePolicyInput) (*api.GetResourcePolicyOutput, error) {
 	id, err := backupOf(call.Scope, in.ResourceArn)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (s *Service) getResourcePolicy(ctx context.Context, call *operation.Call, i
 }
 
 // deleteResourcePolicy ends the sharing of a backup. Clusters that were created from it keep working.
-func (s *Service) deleteResourcePolicy(ctx context.Context, call *operation.Call, in *api.DeleteResourcePolicyInput) (*api.DeleteResourcePolicyOutput, error) {
+func (s *backups) deleteResourcePolicy(ctx context.Context, call *operation.Call, in *api.DeleteResourcePolicyInput) (*api.DeleteResourcePolicyOutput, error) {
 	var removed string
 	err := s.changePolicy(ctx, call, in.ResourceArn, func(b *Backup) error {
 		removed, b.Policy, b.Bound = b.Policy, "", nil
@@ -136,7 +136,7 @@ func (b *Backup) sharedWith(call *operation.Call, action string) (bool, error) {
 }
 
 // sharedBackups returns the backups in the Region that other accounts share with the caller, oldest first.
-func (s *Service) sharedBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
+func (s *backups) sharedBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
 	all, err := s.store.AllBackups(ctx)
 	if err != nil {
 		return nil, err
@@ -153,7 +153,7 @@ func (s *Service) sharedBackups(ctx context.Context, call *operation.Call) ([]*B
 }
 
 // findSource returns the backup that CreateCluster names by its ID, or by its ARN, which other accounts need.
-func (s *Service) findSource(ctx context.Context, call *operation.Call, name string) (*Backup, error) {
+func (s *backups) findSource(ctx context.Context, call *operation.Call, name string) (*Backup, error) {
 	owner, id := call.Scope, name
 	if arn.Is(name) {
 		parts, err := arn.Parse(name)

@@ -91,11 +91,11 @@ func (a *attempt) findUser(ctx context.Context) error {
 }
 
 func (a *attempt) openPasswords(context.Context) (err error) {
-	if a.password, err = a.m.openPassword(a.record.ID, a.record.Password); err != nil {
+	if a.password, err = openPassword(a.m.sealer, a.record.ID, a.record.Password); err != nil {
 		return err
 	}
 	a.version = a.record.PasswordVersion
-	a.candidate, err = a.m.openPassword(a.record.ID, a.record.Candidate)
+	a.candidate, err = openPassword(a.m.sealer, a.record.ID, a.record.Candidate)
 	return err
 }
 

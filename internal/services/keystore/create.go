@@ -97,7 +97,7 @@ func (m *Manager) newRecord(call *operation.Call, in *kms.CreateCustomKeyStoreIn
 	password := secret.FromString(*in.KeyStorePassword)
 	defer password.Wipe()
 	var err error
-	if r.Password, err = m.sealPassword(r.ID, password); err != nil {
+	if r.Password, err = sealPassword(m.sealer, r.ID, password); err != nil {
 		return nil, err
 	}
 	client := make([]byte, hsmclient.ClientIDLength)

@@ -166,7 +166,7 @@ func (l *link) restore(ctx context.Context) {
 }
 
 func (l *link) resume(ctx context.Context, pool Pool) error {
-	password, err := l.m.openPassword(l.record.ID, l.record.Password)
+	password, err := openPassword(l.m.sealer, l.record.ID, l.record.Password)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
-	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/keystore/connection"
 	"keyward/internal/services/kms/exception"
@@ -87,7 +86,7 @@ func (m *Manager) Generate(ctx context.Context, k *keys.Key) (keys.MaterialRecor
 	}
 	pool, err := e.link.ready(ctx)
 	if err != nil {
-		return keys.MaterialRecord{}, m.createKeyError(err, k)
+		return keys.MaterialRecord{}, createKeyError(err, k)
 	}
 	id := make([]byte, backingKeyIDLength)
 	_, _ = rand.Read(id) // rand.Read never returns an error
@@ -100,7 +99,7 @@ func (m *Manager) Generate(ctx context.Context, k *keys.Key) (keys.MaterialRecor
 	})
 	if err != nil {
 		m.generationFailed(ctx, pool, k.StoreID, id, err)
-		return keys.MaterialRecord{}, m.createKeyError(err, k)
+		return keys.MaterialRecord{}, createKeyError(err, k)
 	}
 	e.link.newKeys.Store(backingKeyID, struct{}{})
 	return keys.MaterialRecord{BackingKeyID: backingKeyID}, nil
@@ -119,7 +118,7 @@ func (m *Manager) Discard(ctx context.Context, k *keys.Key) error {
 		return err
 	}
 	if err := discard(ctx, pool, id); err != nil {
-		return m.clientError(err, k)
+		return clientError(err, k)
 	}
 	return nil
 }
@@ -148,7 +147,7 @@ func (m *Manager) Seal(ctx context.Context, k *keys.Key, aad, plaintext []byte) 
 		return nil, err
 	}
 	sealed, err := pool.Encrypt(ctx, cryptRequest(id, aad, plaintext))
-	return sealed, m.clientError(err, k)
+	return sealed, clientError(err, k)
 }
 
 // Open implements keys.Material.
@@ -158,7 +157,7 @@ func (m *Manager) Open(ctx context.Context, k *keys.Key, _ *keys.MaterialRecord,
 		return nil, err
 	}
 	plaintext, err := pool.Decrypt(ctx, cryptRequest(id, aad, sealed))
-	return plaintext, m.clientError(err, k)
+	return plaintext, clientError(err, k)
 }
 
 func cryptRequest(id, aad, data []byte) hsmproto.CryptRequest {
@@ -172,7 +171,7 @@ func (m *Manager) Random(ctx context.Context, k *keys.Key, n int) ([]byte, error
 		return nil, err
 	}
 	random, err := pool.Random(ctx, n)
-	return random, m.clientError(err, k)
+	return random, clientError(err, k)
 }
 
 // RandomOf implements keys.KeyStores.
@@ -186,13 +185,13 @@ func (m *Manager) RandomOf(ctx context.Context, scope arn.Scope, storeID string,
 	}
 	pool, err := e.link.ready(ctx)
 	if err != nil {
-		return nil, m.clientError(err, nil)
+		return nil, clientError(err, nil)
 	}
 	random, err := pool.Random(ctx, n)
-	return random, m.clientError(err, nil)
+	return random, clientError(err, nil)
 }
 
-// beginOperation counts an operation towards the store's rate limit and returns the pool and the key's ID.
+// session counts an operation towards the store's rate limit and returns the pool and the key's ID.
 func (m *Manager) session(ctx context.Context, k *keys.Key) (Pool, []byte, error) {
 	if e := m.entry(k.StoreID); e != nil && e.usable && !e.limit.Admit(m.now()) {
 		return nil, nil, exception.Throttled
@@ -212,60 +211,7 @@ func (m *Manager) poolFor(ctx context.Context, k *keys.Key) (Pool, []byte, error
 	}
 	pool, err := e.link.ready(ctx)
 	if err != nil {
-		return nil, nil, m.clientError(err, k)
+		return nil, nil, clientError(err, k)
 	}
 	return pool, id, nil
-}
-
-// clientError returns the API exception for an error of the cluster (AWS KMS Developer Guide, "Troubleshooting a custom
-// key store"). k is nil if the operation uses no key.
-func (m *Manager) clientError(err error, k *keys.Key) error {
-	var answer *hsmproto.Error
-	switch {
-	case err == nil || errors.Is(err, context.Canceled):
-		return err
-	case !errors.As(err, &answer):
-		return m.noReplyError(err)
-	}
-	switch answer.Code {
-	case hsmproto.CodeBadCiphertext:
-		return keys.ErrBadCiphertext
-	case hsmproto.CodeKeyNotFound, hsmproto.CodeKeyAttribute, hsmproto.CodeKeyAccess:
-		if k == nil {
-			return err
-		}
-		return keyState(err, textNoKey, k.ARN())
-	case hsmproto.CodeLocked:
-		return keyState(err, textLockedOut)
-	case hsmproto.CodeNoSession:
-		return fault.Internal("KMSInternalException", err, textNoSession)
-	case hsmproto.CodeKeyAvailability:
-		return misconfigured(needTwoHsms)
-	case hsmproto.CodeCapacity:
-		return fault.New("LimitExceededException", "Your AWS CloudHSM cluster cannot hold any more keys.").Because(err)
-	case hsmproto.CodeUnavailable, hsmproto.CodeNotLoggedIn, hsmproto.CodeIncorrectCredentials,
-		hsmproto.CodeUserLoggedIn, hsmproto.CodeUserExclusive:
-		return keyState(err, textUnreachable)
-	default:
-		return err
-	}
-}
-
-// createKeyError is clientError for CreateKey, which does not return KMSInvalidStateException. SDKs retry the exception
-// that it returns instead, because HSMs that do not answer or have no leader usually recover within seconds.
-func (m *Manager) createKeyError(err error, k *keys.Key) error {
-	refused := m.clientError(err, k)
-	if fault.Is(refused, "KMSInvalidStateException") {
-		return fault.Internal("DependencyTimeoutException", err, textTimedOut)
-	}
-	return refused
-}
-
-// noReplyError returns the API exception if the cluster was unreachable. All other errors are internal.
-func (m *Manager) noReplyError(err error) error {
-	if hsmclient.IsTransient(err) || errors.Is(err, hsmclient.ErrUntrusted) || errors.Is(err, hsmclient.ErrAmbiguous) ||
-		errors.Is(err, hsmclient.ErrClosed) || errors.Is(err, context.DeadlineExceeded) {
-		return keyState(err, textUnreachable)
-	}
-	return err
 }

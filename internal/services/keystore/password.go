@@ -36,8 +36,8 @@ func newPassword() secret.Bytes {
 func purposePassword(id string) string { return "keystore password " + id }
 func purposeClient(id string) string   { return "keystore client " + id }
 
-func (m *Manager) sealPassword(id string, password secret.Bytes) ([]byte, error) {
-	sealed, err := m.sealer.Seal(purposePassword(id), password.Expose())
+func sealPassword(sealer Sealer, id string, password secret.Bytes) ([]byte, error) {
+	sealed, err := sealer.Seal(purposePassword(id), password.Expose())
 	if err != nil {
 		return nil, fmt.Errorf("sealing the password of %s: %w", id, err)
 	}
@@ -45,10 +45,6 @@ func (m *Manager) sealPassword(id string, password secret.Bytes) ([]byte, error)
 }
 
 // openPassword returns an empty secret if sealed is empty.
-func (m *Manager) openPassword(id string, sealed []byte) (secret.Bytes, error) {
-	return openPassword(m.sealer, id, sealed)
-}
-
 func openPassword(sealer Sealer, id string, sealed []byte) (secret.Bytes, error) {
 	if len(sealed) == 0 {
 		return secret.Bytes{}, nil

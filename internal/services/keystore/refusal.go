@@ -1,10 +1,16 @@
 package keystore
 
 import (
+	"context"
+	"errors"
+
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
 	"keyward/internal/base/fault"
+	"keyward/internal/hsm/hsmclient"
+	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/keystore/connection"
+	"keyward/internal/services/kms/keys"
 )
 
 // The messages are taken from the AWS KMS API Reference. If an exception has several causes, the message names the actual
@@ -105,4 +111,57 @@ func keyState(cause error, format string, args ...any) error {
 // addStoreDetails sets the event's additional data to the properties of the store that requests do not contain.
 func addStoreDetails(call *operation.Call, r *Record) {
 	call.Event.Additional = audit.Members{{Name: "customKeyStoreName", Value: r.Name}, {Name: "clusterId", Value: r.ClusterID}}
+}
+
+// clientError returns the API exception for an error of the cluster (AWS KMS Developer Guide, "Troubleshooting a custom
+// key store"). k is nil if the operation uses no key.
+func clientError(err error, k *keys.Key) error {
+	var answer *hsmproto.Error
+	switch {
+	case err == nil || errors.Is(err, context.Canceled):
+		return err
+	case !errors.As(err, &answer):
+		return noReplyError(err)
+	}
+	switch answer.Code {
+	case hsmproto.CodeBadCiphertext:
+		return keys.ErrBadCiphertext
+	case hsmproto.CodeKeyNotFound, hsmproto.CodeKeyAttribute, hsmproto.CodeKeyAccess:
+		if k == nil {
+			return err
+		}
+		return keyState(err, textNoKey, k.ARN())
+	case hsmproto.CodeLocked:
+		return keyState(err, textLockedOut)
+	case hsmproto.CodeNoSession:
+		return fault.Internal("KMSInternalException", err, textNoSession)
+	case hsmproto.CodeKeyAvailability:
+		return misconfigured(needTwoHsms)
+	case hsmproto.CodeCapacity:
+		return fault.New("LimitExceededException", "Your AWS CloudHSM cluster cannot hold any more keys.").Because(err)
+	case hsmproto.CodeUnavailable, hsmproto.CodeNotLoggedIn, hsmproto.CodeIncorrectCredentials,
+		hsmproto.CodeUserLoggedIn, hsmproto.CodeUserExclusive:
+		return keyState(err, textUnreachable)
+	default:
+		return err
+	}
+}
+
+// createKeyError is clientError for CreateKey, which does not return KMSInvalidStateException. SDKs retry the exception
+// that it returns instead, because HSMs that do not answer or have no leader usually recover within seconds.
+func createKeyError(err error, k *keys.Key) error {
+	refused := clientError(err, k)
+	if fault.Is(refused, "KMSInvalidStateException") {
+		return fault.Internal("DependencyTimeoutException", err, textTimedOut)
+	}
+	return refused
+}
+
+// noReplyError returns the API exception if the cluster was unreachable. All other errors are internal.
+func noReplyError(err error) error {
+	if hsmclient.IsTransient(err) || errors.Is(err, hsmclient.ErrUntrusted) || errors.Is(err, hsmclient.ErrAmbiguous) ||
+		errors.Is(err, hsmclient.ErrClosed) || errors.Is(err, context.DeadlineExceeded) {
+		return keyState(err, textUnreachable)
+	}
+	return err
 }

@@ -74,7 +74,7 @@ func (r *Record) sameProperties(in *kms.CreateCustomKeyStoreInput) bool {
 }
 
 func (m *Manager) hasPassword(r *Record, text string) (bool, error) {
-	kept, err := m.openPassword(r.ID, r.Password)
+	kept, err := openPassword(m.sealer, r.ID, r.Password)
 	if err != nil {
 		return false, err
 	}

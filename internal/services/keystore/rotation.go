@@ -52,11 +52,11 @@ func (a *attempt) keepCandidate(ctx context.Context) error {
 	if a.candidate.Empty() {
 		a.candidate = newPassword()
 	}
-	password, err := a.m.sealPassword(a.record.ID, a.password)
+	password, err := sealPassword(a.m.sealer, a.record.ID, a.password)
 	if err != nil {
 		return err
 	}
-	candidate, err := a.m.sealPassword(a.record.ID, a.candidate)
+	candidate, err := sealPassword(a.m.sealer, a.record.ID, a.candidate)
 	if err != nil {
 		return err
 	}

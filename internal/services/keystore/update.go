@@ -123,7 +123,7 @@ func move(r *Record, cluster *clusterInfo) error {
 func (m *Manager) replacePassword(r *Record, text string) (err error) {
 	password := secret.FromString(text)
 	defer password.Wipe()
-	r.Password, err = m.sealPassword(r.ID, password)
+	r.Password, err = sealPassword(m.sealer, r.ID, password)
 	r.Candidate, r.LastErrorCode, r.PasswordVersion = nil, "", 0
 	return err
 }

@@ -1,0 +1,112 @@
+package hsmclient
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+
+	"keyward/internal/hsm/hsmproto"
+)
+
+// dialer finds the HSMs of a cluster and opens verified connections to them.
+type dialer struct {
+	cfg    *Config
+	tls    *tls.Config
+	timing *timing
+}
+
+// addresses looks up the HSM addresses and returns them with ports, sorted and without duplicates.
+func (d *dialer) addresses(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.timing.lookup)
+	defer cancel()
+	given, err := d.cfg.Addresses(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("finding the HSMs: %w", err)
+	}
+	if len(given) > MaxHsms {
+		return nil, fmt.Errorf("finding the HSMs: %d addresses, more than the %d that a cluster can have", len(given), MaxHsms)
+	}
+	list := make([]string, len(given))
+	for i, address := range given {
+		list[i] = withPort(address)
+	}
+	slices.Sort(list)
+	return slices.Compact(list), nil
+}
+
+func withPort(address string) string {
+	if _, _, err := net.SplitHostPort(address); err == nil {
+		return address
+	}
+	return net.JoinHostPort(address, strconv.Itoa(hsmproto.ClientPort))
+}
+
+// dial opens a verified connection to one HSM.
+func (d *dialer) dial(ctx context.Context, address string) (*hsmproto.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.timing.connect)
+	defer cancel()
+	raw, err := d.cfg.Dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("dialling: %w", err)
+	}
+	config := d.tls
+	if supervisor := d.cfg.Supervisor(address); supervisor != "" {
+		config = config.Clone()
+		config.NextProtos = []string{hsmproto.Protocol(supervisor)}
+	}
+	secured := tls.Client(raw, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("TLS handshake: %w", err), ignoreClosed(raw.Close()))
+	}
+	if len(config.NextProtos) > 0 && secured.ConnectionState().NegotiatedProtocol == "" {
+		return nil, errors.Join(errOtherSupervisor, ignoreClosed(secured.Close()))
+	}
+	return hsmproto.NewConn(secured), nil
+}
+
+// errOtherSupervisor is returned for HSMs of earlier versions, which ignore the protocol. They refuse no client.
+var errOtherSupervisor = errors.New("the HSM belongs to another installation")
+
+// ignoreClosed drops the error of closing a connection that a failed handshake has already closed.
+func ignoreClosed(err error) error {
+	if errors.Is(err, net.ErrClosed) {
+		return nil
+	}
+	return err
+}
+
+// dialled is the result of one connection attempt.
+type dialled struct {
+	address string
+	conn    *hsmproto.Conn
+	err     error
+}
+
+func (d *dialer) dialAll(ctx context.Context, addresses []string) []dialled {
+	results := make([]dialled, len(addresses))
+	var wg sync.WaitGroup
+	for i, address := range addresses {
+		wg.Go(func() {
+			conn, err := d.dial(ctx, address)
+			results[i] = dialled{address, conn, err}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+func anyConnected(results []dialled) error {
+	var reasons []reason
+	for _, r := range results {
+		if r.err == nil {
+			return nil
+		}
+		reasons = append(reasons, reason{r.address, r.err})
+	}
+	return unreachable(reasons)
+}
