@@ -301,7 +301,7 @@ func TestUnconfiguredShell(t *testing.T) {
 	w := diagnosistest.Healthy(t)
 	w.State, w.Code = diagnosistest.WhenFailed, kmstypes.ConnectionErrorCodeTypeInvalidCredentials
 	f := w.Facts()
-	f.Stores[0].Users = diagnosis.Fact[[]diagnosis.User]{Missing: &diagnosis.Missing{Why: "No CA certificate is configured"}}
+	f.Stores[0].Users = diagnosis.Fact[[]diagnosis.User]{Missing: &diagnosis.Missing{Why: "No CA certificate is configured", Untrusted: true}}
 	k := diagnosis.Diagnose(f).KeyStores[0]
 	const configure = "keyward cloudhsm-cli configure --cluster-id "
 	if len(k.Unknown) != 1 || !strings.Contains(k.Unknown[0].Remedy, configure) {
@@ -319,7 +319,7 @@ var quotedWords = regexp.MustCompile(`\$'(\\.|[^'\\])*'|'[^']*'|\\'`)
 func TestCommandsQuoteNames(t *testing.T) {
 	for _, w := range diagnosistest.All(t) {
 		f := w.Facts()
-		f.Stores[0].Users.Missing = &diagnosis.Missing{Why: "No CA certificate is configured"} // which leads to further commands
+		f.Stores[0].Users.Missing = &diagnosis.Missing{Why: "No CA certificate is configured", Untrusted: true} // which leads to further commands
 		plain := diagnosis.Diagnose(f).KeyStores[0]
 		odd := diagnosis.Diagnose(diagnosistest.WithOddNames(f)).KeyStores[0]
 		if len(odd.Repair) != len(plain.Repair) {

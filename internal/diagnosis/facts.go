@@ -41,6 +41,8 @@ type Fact[T any] struct {
 type Missing struct {
 	Why    string // for example "User: … is not authorized to perform: cloudhsm:DescribeClusters"
 	Remedy string // what lets the next diagnosis see it; empty if nothing is known to help
+	// Untrusted is set if CloudHSM CLI lacks the CA certificate of the cluster.
+	Untrusted bool
 }
 
 // Error lets a source of facts return the reason as an error.

@@ -86,7 +86,7 @@ func (p *planner) hasPassword(b *hsmtypes.Backup) bool {
 
 // unconfigured reports whether CloudHSM CLI lacks the CA certificate of the cluster.
 func (c *chain) unconfigured() bool {
-	return c.Users.Missing != nil && strings.Contains(c.Users.Missing.Why, "certificate")
+	return c.Users.Missing != nil && c.Users.Missing.Untrusted
 }
 
 // trust returns the command that gives CloudHSM CLI the CA certificate of a cluster. KMS has it as the store's trust anchor.

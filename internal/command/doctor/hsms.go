@@ -60,9 +60,21 @@ func (h *HSMs) ask(ctx context.Context, c *types.Cluster, out any, args ...strin
 		return fmt.Errorf("reading the answer of cloudhsm-cli: %w", err)
 	}
 	if answer.ErrorCode != 0 {
-		return errors.New(strings.Trim(string(answer.Data), `"`))
+		return classify(strings.Trim(string(answer.Data), `"`))
 	}
 	return json.Unmarshal(answer.Data, out)
+}
+
+// classify returns the error for a message of CloudHSM CLI. AWS's CLI has the same code for all errors, so only the text has the cause.
+func classify(message string) error {
+	switch {
+	case strings.Contains(message, "Incorrect authentication credentials"):
+		return errRefused
+	case strings.Contains(message, "certificate"):
+		return gather.Untrusted(message)
+	default:
+		return errors.New(message)
+	}
 }
 
 // Users implements gather.HSMs.
@@ -108,9 +120,8 @@ func (h *HSMs) Labels(ctx context.Context, c *types.Cluster) (labels []string, e
 			Next string `json:"next_token"`
 		}
 		err := h.ask(ctx, c, &page, args...)
-		if err != nil && strings.Contains(err.Error(), "Incorrect authentication credentials") {
+		if errors.Is(err, errRefused) {
 			h.refused.Store(aws.ToString(c.ClusterId), true)
-			err = errRefused
 		}
 		if err != nil {
 			return nil, err

@@ -53,6 +53,11 @@ type HSMs interface {
 // ErrNoLogin is returned by HSMs.Labels without a login.
 var ErrNoLogin error = &diagnosis.Missing{Why: "only an administrator of the HSMs can list their keys", Remedy: LoginRemedy}
 
+// Untrusted is the error of HSMs if CloudHSM CLI lacks the CA certificate of the cluster.
+type Untrusted string
+
+func (u Untrusted) Error() string { return string(u) }
+
 // LoginRemedy is what lets a diagnosis compare KMS keys with the keys in the HSMs.
 const LoginRemedy = "export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:PASSWORD"
 
@@ -181,7 +186,7 @@ func missing(source string, err error) *diagnosis.Missing {
 	case ok:
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %s: %s", source, refused.ErrorCode(), refused.ErrorMessage())}
 	default:
-		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %v", source, err)}
+		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %v", source, err), Untrusted: errors.As(err, new(Untrusted))}
 	}
 }
 
