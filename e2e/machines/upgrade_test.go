@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"errors"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/smithy-go"
+	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/services/network/ec2client"
@@ -33,6 +36,34 @@ func TestRestarts(t *testing.T) {
 	}
 	end()
 	s.takeTurns()
+}
+
+// TestStopWhileCreating stops a node whose CreateKey waits for an HSM that nobody excludes. The call must get an answer, and the node must
+// end with status 0.
+func TestStopWhileCreating(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	database, err := pgx.Connect(t.Context(), s.database)
+	s.must(err)
+	defer func() { _ = database.Close(t.Context()) }()
+	lost := s.holder("clusters")
+	s.ask(s.others(lost)[0])
+	s.awaitSessions(3, s.nodes[0])
+	defer s.others(lost)[1].Pause()()
+	defer lost.Freeze()()
+	answered := make(chan error, 1)
+	go func() {
+		_, err := s.create(s.nodes[0].Installation.KMS())
+		answered <- err
+	}()
+	s.await("CreateKey to begin", func() (begun bool) {
+		s.must(database.QueryRow(t.Context(), "SELECT count(*) > 0 FROM unclaimed_backing_key").Scan(&begun))
+		return begun || len(answered) > 0
+	})
+	s.nodes[0].Stop()
+	if err := <-answered; !errors.As(err, new(smithy.APIError)) {
+		t.Errorf("CreateKey: %v", err)
+	}
 }
 
 // takeTurns creates HSMs and keys while the node that manages HSMs restarts. Nothing may be lost, and nothing left behind.

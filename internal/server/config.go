@@ -191,6 +191,7 @@ const (
 	answerTime   = 2 * time.Minute  // http.Server.WriteTimeout
 	idleTime     = 11 * time.Minute // a connection without requests; Google's load balancers keep theirs for 10 minutes, others for less
 	shutdownTime = 20 * time.Second // finishing requests during shutdown
+	abortTime    = 5 * time.Second  // the end of shutdownTime, in which calls no longer wait for HSMs
 )
 
 // maxHeader limits a request's header, in bytes. The longest legitimate one is a GET of AssumeRoleWithWebIdentity, whose

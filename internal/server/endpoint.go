@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -93,6 +94,8 @@ func (i *core) serveOn(l net.Listener) {
 	i.onClose(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 		defer cancel()
+		// Calls may wait longer than this for HSMs, which often stop at the same time. They fail while their events can still be recorded.
+		defer time.AfterFunc(shutdownTime-abortTime, i.stores.Close).Stop()
 		return s.Shutdown(ctx)
 	})
 }
