@@ -14,8 +14,9 @@ import (
 
 // TestMistakes runs the scripts in testdata/mistakes on one installation. They make mistakes and check that the answer says what
 // to type next.
+//
+// It is not parallel, because its installation would run while the scripts wait for all other parallel tests.
 func TestMistakes(t *testing.T) {
-	t.Parallel()
 	keywardtest.NeedTools(t)
 	i := keywardtest.Start(t, keywardtest.Options{})
 	t.Run("running", func(t *testing.T) {

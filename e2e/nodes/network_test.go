@@ -39,16 +39,19 @@ func TestDistantNode(t *testing.T) {
 	})
 	nodes := keywardtest.NodesAt(t, []string{d.database, proxy.URL}, keywardtest.Options{})
 	d.near, d.far, d.cut, d.mend = nodes[0], nodes[1], proxy.Cut, proxy.Mend
-	for name, test := range map[string]func(*distant){
-		"without announcements": (*distant).disable, "out of order": (*distant).outOfOrder, "console": (*distant).console,
-		"descriptions": (*distant).describe, "flood": (*distant).flood, "cut off": (*distant).cutOff,
-	} {
+	run := func(name string, test func(*distant)) {
 		t.Run(name, func(t *testing.T) {
 			of := *d
 			of.T = t
 			test(&of)
 		})
 	}
+	run("flood", (*distant).flood) // first, because PostgreSQL counts the reads of other tests up to ten seconds late
+	run("without announcements", (*distant).disable)
+	run("out of order", (*distant).outOfOrder)
+	run("console", (*distant).console)
+	run("descriptions", (*distant).describe)
+	run("cut off", (*distant).cutOff)
 }
 
 // key makes a key and uses it at the far node, which caches it.
@@ -223,7 +226,8 @@ func (d *distant) flood() {
 	clients.Wait()
 	n := reads() - before
 	d.Logf("%d reads for %d refused calls in %v", n, calls.Load(), time.Since(began))
-	if n > 50*int(time.Since(began).Seconds()+1) {
+	const others = 100 // the start of the nodes, the key, and polls of the near node
+	if n > 50*int(time.Since(began).Seconds()+1)+others {
 		d.Errorf("%d reads in %v", n, time.Since(began))
 	}
 }

@@ -139,6 +139,7 @@ func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, keys, users := &madeUp{}, &list{kind: "key"}, &list{kind: "user"}
 		f := begin(t, log, keys, users)
+		var before int64 // the first poll may be over already
 		for _, c := range []struct {
 			name        string
 			changes     []Change
@@ -152,8 +153,8 @@ func TestForget(t *testing.T) {
 			{"another server", nil, true, []string{"*"}, []string{"*"}},
 		} {
 			log.set(func() { log.changes, log.incomplete = c.changes, c.incomplete })
-			before := f.Mark()
 			changed, err := f.ChangedSince(t.Context(), before)
+			before = f.Mark()
 			if err != nil || changed != (c.keys != nil) {
 				t.Errorf("%s: changed %v, %v", c.name, changed, err)
 			}
