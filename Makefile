@@ -1,6 +1,6 @@
 # Shortcuts for common tasks. Tests also run without make: `go test -timeout 30m ./...`.
 
-.PHONY: build test race fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
+.PHONY: build test race sequential fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
 
 build: ## one static binary, dist/keyward
 	CGO_ENABLED=0 go build -trimpath -o dist/keyward ./cmd/keyward
@@ -16,6 +16,7 @@ test:
 export KEYWARD_RACEFLAGS = -race \
 	-gcflags=modernc.org/sqlite/lib=-race=false \
 	-gcflags=modernc.org/libc/...=-race=false \
+	-gcflags=modernc.org/memory=-race=false \
 	-gcflags=crypto/internal/fips140/...=-race=false \
 	-gcflags=crypto/pbkdf2=-race=false \
 	-gcflags=keyward/internal/base/stretch=-race=false \
@@ -26,11 +27,18 @@ export KEYWARD_RACEFLAGS = -race \
 # Programs with the race detector would sleep for a second before they exit.
 export GORACE = atexit_sleep_ms=0
 
-race: ## without vet, which is part of lint; one more package at a time than processors, because tests also wait
-	go test -vet=off -p $$(($$(nproc) + 1)) $(KEYWARD_RACEFLAGS) -timeout 30m ./...
+# These tests compute for long and share no data between goroutines. The race detector would make them five times as slow.
+SEQUENTIAL = ^(TestAsAList|TestRepeatedValues|TestTenThousand)$$
 
-fips: ## the tests of what encrypts, with approved cryptography only
-	CGO_ENABLED=0 GODEBUG=fips140=on go test -vet=off -timeout 30m ./internal/base/xaes ./internal/hsm/hsmstate ./internal/hsm/hsmnode ./internal/base/rootkey/... ./internal/services/kms/...
+race: ## without vet, which is part of lint; one more package at a time than processors, because tests also wait
+	go test -vet=off -p $$(($$(nproc) + 1)) $(KEYWARD_RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)' ./...
+
+sequential: ## the tests that race leaves out
+	CGO_ENABLED=0 go test -vet=off -run '$(SEQUENTIAL)' ./internal/seed ./internal/storage/journal ./internal/services/kms/keyspec
+
+DISK = $(TMPDIR)
+fips: ## the tests of what encrypts, with approved cryptography only; DISK is their temporary folder
+	TMPDIR=$(DISK) CGO_ENABLED=0 GODEBUG=fips140=on go test -vet=off -timeout 30m ./internal/base/xaes ./internal/hsm/hsmstate ./internal/hsm/hsmnode ./internal/base/rootkey/... ./internal/services/kms/...
 
 # Without cgo, like the program, so that Go compiles the packages once for all.
 lint: dist/staticcheck
