@@ -183,17 +183,3 @@ func loopback(listen string) bool {
 func (c *Config) path(elem ...string) string {
 	return filepath.Join(append([]string{c.Data}, elem...)...)
 }
-
-// Time limits of the endpoint.
-const (
-	headerTime   = 10 * time.Second // reading a request's headers
-	requestTime  = 60 * time.Second // reading a request, including its body
-	answerTime   = 2 * time.Minute  // http.Server.WriteTimeout
-	idleTime     = 11 * time.Minute // a connection without requests; Google's load balancers keep theirs for 10 minutes, others for less
-	shutdownTime = 20 * time.Second // finishing requests during shutdown
-	abortTime    = 5 * time.Second  // the end of shutdownTime, in which calls no longer wait for HSMs
-)
-
-// maxHeader limits a request's header, in bytes. The longest legitimate one is a GET of AssumeRoleWithWebIdentity, whose
-// token may have 20,000 characters.
-const maxHeader = 32 << 10

@@ -117,18 +117,6 @@ func (i *core) recording() events.RecorderOptions {
 	}
 }
 
-// onClose registers a function for close, which calls the newest first.
-func (i *core) onClose(f func() error) { i.closers = append(i.closers, f) }
-
-func (i *core) close() error {
-	var all error
-	for n := len(i.closers) - 1; n >= 0; n-- {
-		all = errors.Join(all, i.closers[n]())
-	}
-	i.closers = nil
-	return all
-}
-
 // background runs work until the installation closes.
 func (i *core) background(run func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())

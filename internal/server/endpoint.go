@@ -25,6 +25,18 @@ import (
 	"keyward/internal/server/example"
 )
 
+// Time limits of the endpoint.
+const (
+	headerTime  = 10 * time.Second // reading a request's headers
+	requestTime = 60 * time.Second // reading a request, including its body
+	answerTime  = 2 * time.Minute  // http.Server.WriteTimeout
+	idleTime    = 11 * time.Minute // a connection without requests; Google's load balancers keep theirs for 10 minutes, others for less
+)
+
+// maxHeader limits a request's header, in bytes. The longest legitimate one is a GET of AssumeRoleWithWebIdentity, whose
+// token may have 20,000 characters.
+const maxHeader = 32 << 10
+
 // Endpoint says how clients reach an installation.
 type Endpoint struct {
 	URL string // for clients on this machine
@@ -91,13 +103,7 @@ func (i *core) serveOn(l net.Listener) {
 	i.limitConnections(s)
 	i.server = s
 	go i.serve(s, l)
-	i.onClose(func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
-		defer cancel()
-		// Calls may wait longer than this for HSMs, which often stop at the same time. They fail while their events can still be recorded.
-		defer time.AfterFunc(shutdownTime-abortTime, i.stores.Close).Stop()
-		return s.Shutdown(ctx)
-	})
+	i.onClose(i.finishRequests)
 }
 
 // local returns the address at which clients on this machine reach a listener. One that listens on all addresses is on

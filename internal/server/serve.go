@@ -91,21 +91,6 @@ func Serve(ctx context.Context, c NodeConfig, ready func(Endpoint)) (err error) 
 	}
 }
 
-// drain lets other nodes take over while this one still serves requests.
-func (n *node) drain() error {
-	n.config.Progress("draining", n.config.Drain)
-	n.draining.Store(true)
-	n.server.Drain()
-	end := time.After(n.config.Drain)
-	n.endWork()
-	select {
-	case <-end:
-		return nil
-	case err := <-n.failed:
-		return err
-	}
-}
-
 func (c *NodeConfig) validate() error {
 	if err := c.Common.validate(); err != nil {
 		return err
