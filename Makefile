@@ -30,8 +30,11 @@ export GORACE = atexit_sleep_ms=0
 # These tests compute for long and share no data between goroutines. The race detector would make them five times as slow.
 SEQUENTIAL = ^(TestAsAList|TestRepeatedValues|TestTenThousand)$$
 
+# These packages often wait. They run first, so that no processor is idle at the end.
+WAITING = ./e2e/... ./internal/services/cloudhsm/fleet ./internal/hsm/hsmnode ./internal/server ./internal/storage/postgres
+
 race: ## without vet, which is part of lint; one more package at a time than processors, because tests also wait
-	go test -vet=off -p $$(($$(nproc) + 1)) $(KEYWARD_RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)' ./...
+	go test -vet=off -p $$(($$(nproc) + 1)) $(KEYWARD_RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)' $(WAITING) ./...
 
 sequential: ## the tests that race leaves out
 	CGO_ENABLED=0 go test -vet=off -run '$(SEQUENTIAL)' ./internal/seed ./internal/storage/journal ./internal/services/kms/keyspec

@@ -73,10 +73,10 @@ for file in seal.key missing.key; do
 done`, "")
 }
 
-// readOnly runs a command that cannot write to any file system except /dev and /proc.
+// readOnly runs a command that cannot write to any file system except those of devices and the kernel.
 const readOnly = `#!/bin/sh
 exec unshare --mount sh -ec '
-	awk "\$2 !~ /^\/(dev|proc|sys)/ {print \$2}" /proc/mounts | while read -r at; do mount -o remount,bind,ro "$at"; done
+	awk "\$2 !~ /^\/(dev|proc|sys)/ || \$2 ~ /^\/dev\/shm/ {print \$2}" /proc/mounts | while read -r at; do mount -o remount,bind,ro "$at"; done
 	if touch "$0" 2>/dev/null; then echo "the disk is writable" >&2; exit 1; fi
 	exec "$@"' "$0" %s "$@"
 `
