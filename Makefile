@@ -27,7 +27,7 @@ export KEYWARD_RACEFLAGS = -race \
 # Programs with the race detector would sleep for a second before they exit.
 export GORACE = atexit_sleep_ms=0
 
-# These tests compute for long and share no data between goroutines. The race detector would make them five times as slow.
+# These tests compute for long, and the race detector makes them several times as slow. Other tests of their packages look for races.
 SEQUENTIAL = ^(TestAsAList|TestRepeatedValues|TestTenThousand)$$
 
 # These packages often wait. They run first, so that no processor is idle at the end.

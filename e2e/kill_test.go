@@ -273,8 +273,8 @@ func TestKillEverything(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("no user was created within a minute")
 		}
-		// Not a wait for anything: the test kills at a random moment. Every fourth round may be long.
-		<-time.After(rand.N(2 * time.Second >> (round % 4)))
+		// Not a wait for anything: the test kills at a random moment.
+		<-time.After(time.Duration(rand.IntN(2000)) * time.Millisecond)
 		i.Kill()
 		cancel()
 		writers.Wait()

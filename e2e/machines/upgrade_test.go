@@ -5,13 +5,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
+	trailtypes "github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
-	"github.com/aws/smithy-go"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
@@ -38,8 +42,8 @@ func TestRestarts(t *testing.T) {
 	s.takeTurns()
 }
 
-// TestStopWhileCreating stops a node whose CreateKey waits for an HSM that nobody excludes. The call must get an answer, and the node must
-// end with status 0.
+// TestStopWhileCreating stops a node while CreateKey waits for a frozen HSM. The node must answer the call, record its event and exit with
+// status 0.
 func TestStopWhileCreating(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -49,7 +53,9 @@ func TestStopWhileCreating(t *testing.T) {
 	lost := s.holder("clusters")
 	s.ask(s.others(lost)[0])
 	s.awaitSessions(3, s.nodes[0])
-	defer s.others(lost)[1].Pause()()
+	witness := s.others(lost)[1]
+	resume := sync.OnceFunc(witness.Pause()) // otherwise it would exclude the frozen HSM
+	defer resume()
 	defer lost.Freeze()()
 	answered := make(chan error, 1)
 	go func() {
@@ -61,9 +67,18 @@ func TestStopWhileCreating(t *testing.T) {
 		return begun || len(answered) > 0
 	})
 	s.nodes[0].Stop()
-	if err := <-answered; !errors.As(err, new(smithy.APIError)) {
+	if err := <-answered; !errors.As(err, new(*types.DependencyTimeoutException)) {
 		t.Errorf("CreateKey: %v", err)
 	}
+	resume()
+	witness.Await("the event of the failed call", func() bool {
+		page, err := cloudtrail.NewFromConfig(witness.Config()).LookupEvents(t.Context(), &cloudtrail.LookupEventsInput{
+			LookupAttributes: []trailtypes.LookupAttribute{{AttributeKey: trailtypes.LookupAttributeKeyEventName, AttributeValue: aws.String("CreateKey")}},
+		})
+		return err == nil && slices.ContainsFunc(page.Events, func(e trailtypes.Event) bool {
+			return strings.Contains(*e.CloudTrailEvent, `"errorCode":"DependencyTimeoutException"`)
+		})
+	})
 }
 
 // takeTurns creates HSMs and keys while the node that manages HSMs restarts. Nothing may be lost, and nothing left behind.

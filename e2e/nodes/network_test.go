@@ -27,31 +27,30 @@ type distant struct {
 	database string
 	near     *keywardtest.Installation
 	far      *keywardtest.Installation
+	reads    *readCounter // of the far node
 	// cut stops all data between the far node and the database, until mend is called.
 	cut, mend func()
 }
 
 // TestDistantNode changes keys at one node and uses them at another one, which finds changes only by polling.
 func TestDistantNode(t *testing.T) {
-	d := &distant{T: t, database: postgrestest.Database(t, "")}
+	d := &distant{T: t, database: postgrestest.Database(t, ""), reads: &readCounter{tables: map[string]bool{}}}
 	proxy := postgrestest.NewProxy(t, d.database, func(sent []byte) ([]byte, postgrestest.Fate) {
+		d.reads.see(sent)
 		return bytes.ReplaceAll(sent, []byte("LISTEN keyward"), []byte("LISTEN nothing")), postgrestest.Deliver
 	})
 	nodes := keywardtest.NodesAt(t, []string{d.database, proxy.URL}, keywardtest.Options{})
 	d.near, d.far, d.cut, d.mend = nodes[0], nodes[1], proxy.Cut, proxy.Mend
-	run := func(name string, test func(*distant)) {
+	for name, test := range map[string]func(*distant){
+		"without announcements": (*distant).disable, "out of order": (*distant).outOfOrder, "console": (*distant).console,
+		"descriptions": (*distant).describe, "flood": (*distant).flood, "cut off": (*distant).cutOff,
+	} {
 		t.Run(name, func(t *testing.T) {
 			of := *d
 			of.T = t
 			test(&of)
 		})
 	}
-	run("flood", (*distant).flood) // first, because PostgreSQL counts the reads of other tests up to ten seconds late
-	run("without announcements", (*distant).disable)
-	run("out of order", (*distant).outOfOrder)
-	run("console", (*distant).console)
-	run("descriptions", (*distant).describe)
-	run("cut off", (*distant).cutOff)
 }
 
 // key makes a key and uses it at the far node, which caches it.
@@ -194,22 +193,9 @@ func (d *distant) flood() {
 	id, use := d.key()
 	d.disableKey(id)
 	d.refusedInTime(use, time.Now())
-	reads := func() (n int) {
-		conn, err := pgx.Connect(d.Context(), d.database)
-		if err != nil {
-			d.Fatal(err)
-		}
-		defer func() { _ = conn.Close(context.Background()) }()
-		err = conn.QueryRow(d.Context(), `SELECT sum(coalesce(seq_scan, 0) + coalesce(idx_scan, 0)) FROM pg_stat_user_tables
-			WHERE relname LIKE 'kms%' OR relname LIKE 'iam%' OR relname IN ('account', 'access_key', 'session', 'change_log')`).Scan(&n)
-		if err != nil {
-			d.Fatal(err)
-		}
-		return n
-	}
 	const duration = 3 * time.Second
 	var calls atomic.Int64
-	before, began := reads(), time.Now()
+	before, began := d.reads.count(), time.Now()
 	var clients sync.WaitGroup
 	for range 16 {
 		clients.Go(func() {
@@ -224,10 +210,9 @@ func (d *distant) flood() {
 		})
 	}
 	clients.Wait()
-	n := reads() - before
+	n := d.reads.count() - before
 	d.Logf("%d reads for %d refused calls in %v", n, calls.Load(), time.Since(began))
-	const others = 100 // the start of the nodes, the key, and polls of the near node
-	if n > 50*int(time.Since(began).Seconds()+1)+others {
+	if n == 0 || n > 50*int(time.Since(began).Seconds()+1) {
 		d.Errorf("%d reads in %v", n, time.Since(began))
 	}
 }

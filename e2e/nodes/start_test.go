@@ -73,7 +73,7 @@ for file in seal.key missing.key; do
 done`, "")
 }
 
-// readOnly runs a command that cannot write to any file system except those of devices and the kernel.
+// readOnly runs a command with read-only file systems. Only /proc, /sys and /dev stay writable, but not /dev/shm.
 const readOnly = `#!/bin/sh
 exec unshare --mount sh -ec '
 	awk "\$2 !~ /^\/(dev|proc|sys)/ || \$2 ~ /^\/dev\/shm/ {print \$2}" /proc/mounts | while read -r at; do mount -o remount,bind,ro "$at"; done

@@ -43,6 +43,6 @@ func (i *core) finishRequests() error {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()
 	// Calls may wait longer than this for HSMs, which often stop at the same time. They fail while their events can still be recorded.
-	defer time.AfterFunc(shutdownTime-abortTime, i.stores.Close).Stop()
+	defer time.AfterFunc(shutdownTime-abortTime, i.stores.Abort).Stop()
 	return i.server.Shutdown(ctx)
 }

@@ -27,11 +27,12 @@ import (
 
 // recorded serves the responses in testdata/aws. It rejects all other operations, including keyward's own, like AWS.
 type recorded struct {
-	t       *testing.T
-	changes map[string][2]string // replaces a text in a file
-	keys    string               // what CloudHSM CLI answers to an administrator's "key list"; without it, nobody is logged in
-	errors  map[string]string    // of DescribeKey, by the ID of the key
-	gone    string               // ARN of the key of the only event, DeleteKey
+	t          *testing.T
+	usersError string               // the message with which `user list` fails
+	changes    map[string][2]string // replaces a text in a file
+	keys       string               // what CloudHSM CLI answers to an administrator's "key list"; without it, nobody is logged in
+	errors     map[string]string    // of DescribeKey, by the ID of the key
+	gone       string               // ARN of the key of the only event, DeleteKey
 
 	mu      sync.Mutex
 	refused []string // operations
@@ -87,6 +88,9 @@ func (r *recorded) diagnose() diagnosis.KeyStore {
 		case "user list --cluster-id cluster-1a23b4cdefg":
 		default:
 			r.t.Errorf("cloudhsm-cli %s", got)
+		}
+		if r.usersError != "" {
+			return fmt.Appendf(nil, `{"error_code":1,"data":%q}`, r.usersError), nil
 		}
 		return r.read("user-list.json")
 	}}
@@ -229,6 +233,17 @@ func TestRefusedLogin(t *testing.T) {
 		_, err := hsms.Labels(t.Context(), &types.Cluster{ClusterId: aws.String("cluster-1a23b4cdefg")})
 		if missing, ok := errors.AsType[*diagnosis.Missing](err); !ok || missing.Remedy != gather.LoginRemedy || logins != 1 {
 			t.Errorf("%v after %d logins", err, logins)
+		}
+	}
+}
+
+// If CloudHSM CLI lacks the CA certificate, the remedy is the command that configures it.
+func TestUntrustedCluster(t *testing.T) {
+	for message, want := range map[string]bool{"No CA certificate is configured for the cluster": true, "Unable to connect to the cluster": false} {
+		k := (&recorded{t: t, usersError: message}).diagnose()
+		got := slices.ContainsFunc(k.Unknown, func(u diagnosis.Unknown) bool { return strings.Contains(u.Remedy, "--hsm-ca-cert") })
+		if got != want {
+			t.Errorf("%s: %+v", message, k.Unknown)
 		}
 	}
 }

@@ -16,7 +16,7 @@ type Usage struct {
 	LastRefused time.Time
 }
 
-// sessions counts the calls in progress, and those that found no free session.
+// sessions counts busy sessions and refused calls.
 type sessions struct {
 	cfg         *Config
 	busy        atomic.Int64

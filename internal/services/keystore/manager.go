@@ -202,6 +202,9 @@ func (m *Manager) resume(ctx context.Context, records []*Record, before time.Tim
 	return nil
 }
 
+// Abort closes all connections, so that calls no longer wait for HSMs. Unlike Close, it is safe while calls are in progress.
+func (m *Manager) Abort() { m.stop() }
+
 // Close closes all connections and waits for their goroutines. Records do not change.
 func (m *Manager) Close() {
 	m.stop()
