@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 // TestAttacks runs all attacks on one installation, one after the other.
 func TestAttacks(t *testing.T) {
 	v := newVictim(t, keywardtest.Start(t, keywardtest.Options{
-		Binary: keywardtest.Binary(t), Args: []string{"--max-connections", fmt.Sprint(maxConnections)},
+		Binary: keywardtest.ReleasedBinary(t), Args: []string{"--max-connections", fmt.Sprint(maxConnections)},
 	}))
 	users := newUsers(t)
 	users.useKeyStore(t, v)

@@ -64,7 +64,7 @@ func serveAWS(root string) (folder string, err error) {
 	if folder, err = os.MkdirTemp("", "keyward-aws-"); err != nil {
 		return "", err
 	}
-	if err := compile(root, "./internal/keywardtest/awsclient", filepath.Join(folder, "aws")); err != nil {
+	if err := compileOnce(root, "./internal/keywardtest/awsclient", filepath.Join(folder, "aws")); err != nil {
 		return folder, err
 	}
 	if err := os.Symlink(installed, filepath.Join(folder, "installed")); err != nil {

@@ -30,88 +30,6 @@ import (
 // startTime limits the time until an installation is ready, including the example key store on the first start.
 const startTime = 2 * time.Minute
 
-// Binary builds keyward, without build tags, once per test process and returns the path.
-func Binary(t testing.TB) string { return build(t, false) }
-
-// build builds keyward with the given build tags. With race it uses the race detector if the tests do. Everything then takes several
-// times as long, so only tests that look for data races should set it.
-func build(t testing.TB, race bool, tags ...string) string {
-	t.Helper()
-	useFastAWS(t)
-	race = race && raceEnabled
-	key := fmt.Sprint(race, tags)
-	builds.Lock()
-	defer builds.Unlock()
-	if path := builds.made[key]; path != "" {
-		return path
-	}
-	dir, err := os.MkdirTemp("", "keyward-binary-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(dir, "keyward")
-	args := []string{"-tags", strings.Join(tags, ",")}
-	if race {
-		// The flags of `make race` let the build reuse compiled libraries.
-		args = append(append(args, "-race"), strings.Fields(os.Getenv("KEYWARD_RACEFLAGS"))...)
-	}
-	if err := compile(ModuleRoot(t), "./cmd/keyward", path, args...); err != nil {
-		t.Fatal(err)
-	}
-	builds.made[key] = path
-	return path
-}
-
-// installationTags has the tag for passwords that are quickly hashed, except in benchmarks. Tests of attacks set Options.Binary instead.
-func installationTags(t testing.TB) []string {
-	if _, measured := t.(*testing.B); measured {
-		return nil
-	}
-	return []string{"quickhashes"}
-}
-
-// compile builds a program of the module in root. `go run` keeps linked programs in Go's cache, and `go build` links them again for each
-// test process, which takes seconds of processor time. Like the released program, it has no C code, unless the race detector needs some.
-func compile(root, program, path string, flags ...string) error {
-	run := exec.Command("go", slices.Concat([]string{"run", "-exec", "cp"}, flags, []string{program, path})...)
-	run.Dir = root
-	if !slices.Contains(flags, "-race") {
-		run.Env = append(os.Environ(), "CGO_ENABLED=0")
-	}
-	if out, err := run.CombinedOutput(); err != nil {
-		return fmt.Errorf("building %s: %w\n%s", program, err, out)
-	}
-	return nil
-}
-
-// ModuleRoot returns the folder of keyward's go.mod. Tests of other modules also build there, with keyward's own versions of
-// its libraries.
-func ModuleRoot(t testing.TB) string {
-	t.Helper()
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "keyward").Output()
-	if err != nil {
-		t.Fatalf("finding keyward's module: %v", err)
-	}
-	return strings.TrimSpace(string(out))
-}
-
-var builds = struct {
-	sync.Mutex
-	made map[string]string
-}{made: map[string]string{}}
-
-// Cleanup removes the binaries that this package built. Call it from TestMain.
-func Cleanup() {
-	if awsCLI.folder != "" {
-		_ = os.RemoveAll(awsCLI.folder)
-	}
-	builds.Lock()
-	defer builds.Unlock()
-	for _, path := range builds.made {
-		_ = os.RemoveAll(filepath.Dir(path)) // leftovers in the temporary folder are harmless
-	}
-}
-
 // Options of Start.
 type Options struct {
 	Args []string // further arguments of `keyward up`
@@ -172,7 +90,7 @@ func Prepare(t testing.TB, o Options) *Installation {
 		t.Fatal(err)
 	}
 	if o.Binary == "" {
-		o.Binary = build(t, o.Race, installationTags(t)...)
+		o.Binary = build(t, o.Race, quickHashes(t))
 	}
 	i := &Installation{
 		T: t, Binary: o.Binary, Data: o.Data, options: o, log: log, exited: make(chan struct{}),

@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 		heartbeat, leaderLease = 10*time.Millisecond, 10*time.Millisecond // HSMs in the test process have no peers
 		os.Exit(m.Run())
 	}
-	hashIterations = 10_000
+	hashIterations = 1000
 	heartbeat, leaderLease = 700*time.Millisecond, 650*time.Millisecond
 	if os.Getenv(smallLogs) != "" {
 		snapshotBytes = 32 << 10

@@ -1,0 +1,130 @@
+package keywardtest
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+)
+
+// Binary builds keyward once per test process and returns the path. Except in benchmarks, its HSMs hash passwords quickly.
+func Binary(t testing.TB) string { return build(t, false, quickHashes(t)) }
+
+// ReleasedBinary is Binary without build tags, for tests in which the cost of a password's hash matters.
+func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
+
+// quickHashes returns the build tag for passwords that are quickly hashed, except in benchmarks.
+func quickHashes(t testing.TB) (tag string) {
+	if _, measured := t.(*testing.B); measured {
+		return ""
+	}
+	return "quickhashes"
+}
+
+var builds = struct {
+	sync.Mutex
+	made map[string]string
+}{made: map[string]string{}}
+
+// build builds keyward. With race it uses the race detector if the tests do. Everything then takes several times as long, so only tests
+// that look for data races should set it.
+func build(t testing.TB, race bool, tag string) string {
+	t.Helper()
+	useFastAWS(t)
+	flags := []string{"-tags", tag}
+	if race && raceEnabled {
+		// The flags of `make race` let the build reuse compiled libraries.
+		flags = append(append(flags, "-race"), strings.Fields(os.Getenv("KEYWARD_RACEFLAGS"))...)
+	}
+	key := fmt.Sprint(flags)
+	builds.Lock()
+	defer builds.Unlock()
+	if path := builds.made[key]; path != "" {
+		return path
+	}
+	dir, err := os.MkdirTemp("", "keyward-binary-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(dir, "keyward")
+	if err := compileOnce(ModuleRoot(t), "./cmd/keyward", path, flags...); err != nil {
+		t.Fatal(err)
+	}
+	builds.made[key] = path
+	return path
+}
+
+// compileOnce is compile, but test processes share their programs if KEYWARD_PROGRAMS names a folder. That must be emptied when the sources
+// change. Go needs most of a second to find out that they have not.
+func compileOnce(root, program, path string, flags ...string) (err error) {
+	dir := os.Getenv("KEYWARD_PROGRAMS")
+	if dir == "" {
+		return compile(root, program, path, flags...)
+	}
+	kept := filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, program, flags))))
+	lock, err := os.Create(kept + ".lock")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return err
+	}
+	if _, err := os.Stat(kept); err != nil {
+		if err := compile(root, program, kept+".new", flags...); err != nil {
+			return err
+		}
+		if err := os.Rename(kept+".new", kept); err != nil {
+			return err
+		}
+	}
+	// Linux refuses to run a file that is open for writing, as it would be in each child that this process starts meanwhile.
+	if out, err := exec.Command("cp", kept, path).CombinedOutput(); err != nil {
+		return fmt.Errorf("copying %s: %w\n%s", program, err, out)
+	}
+	return nil
+}
+
+// compile builds a program of the module in root. `go run` keeps linked programs in Go's cache, and `go build` links them again for each
+// test process, which takes seconds of processor time. Like the released program, it has no C code, unless the race detector needs some.
+func compile(root, program, path string, flags ...string) error {
+	run := exec.Command("go", slices.Concat([]string{"run", "-exec", "cp"}, flags, []string{program, path})...)
+	run.Dir = root
+	if !slices.Contains(flags, "-race") {
+		run.Env = append(os.Environ(), "CGO_ENABLED=0")
+	}
+	if out, err := run.CombinedOutput(); err != nil {
+		return fmt.Errorf("building %s: %w\n%s", program, err, out)
+	}
+	return nil
+}
+
+// ModuleRoot returns the folder of keyward's go.mod. Tests of other modules also build there, with keyward's own versions of
+// its libraries.
+func ModuleRoot(t testing.TB) string {
+	t.Helper()
+	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "keyward").Output()
+	if err != nil {
+		t.Fatalf("finding keyward's module: %v", err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// Cleanup removes the binaries that this package built. Call it from TestMain.
+func Cleanup() {
+	if awsCLI.folder != "" {
+		_ = os.RemoveAll(awsCLI.folder)
+	}
+	builds.Lock()
+	defer builds.Unlock()
+	for _, path := range builds.made {
+		_ = os.RemoveAll(filepath.Dir(path)) // leftovers in the temporary folder are harmless
+	}
+}
