@@ -1,6 +1,6 @@
 # Shortcuts for common tasks. Tests also run without make: `go test -timeout 30m ./...`.
 
-.PHONY: build test race sequential fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
+.PHONY: build test race race-waiting race-computing sequential fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
 
 build: ## one static binary, dist/keyward
 	CGO_ENABLED=0 go build -trimpath -o dist/keyward ./cmd/keyward
@@ -30,11 +30,19 @@ export GORACE = atexit_sleep_ms=0
 # These tests compute for long, and the race detector makes them several times as slow. Other tests of their packages look for races.
 SEQUENTIAL = ^(TestAsAList|TestRepeatedValues|TestTenThousand)$$
 
-# These packages often wait. They run first, so that no processor is idle at the end.
+# The tests of these packages often wait. .ci/run lets them run beside those that compute, so that no processor is idle.
 WAITING = ./e2e/... ./internal/services/cloudhsm/fleet ./internal/hsm/hsmnode ./internal/server ./internal/storage/postgres
 
-race: ## without vet, which is part of lint; one more package at a time than processors, because tests also wait
-	go test -vet=off -p $$(($$(nproc) + 1)) $(KEYWARD_RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)' $(WAITING) ./...
+# Without vet, which is part of lint.
+RACE = go test -vet=off $(KEYWARD_RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)'
+
+race: race-waiting race-computing
+
+race-waiting:
+	$(RACE) -p $$(($$(nproc) + 1)) $(WAITING)
+
+race-computing:
+	$(RACE) $$(go list ./... | grep -vxF "$$(go list $(WAITING))")
 
 sequential: ## the tests that race leaves out
 	CGO_ENABLED=0 go test -vet=off -run '$(SEQUENTIAL)' ./internal/seed ./internal/storage/journal ./internal/services/kms/keyspec
@@ -106,9 +114,9 @@ console-check: ## types of the console's scripts and templates
 	node e2e/console/check.js
 
 console-bench: ## what the console costs browsers and the server, beside its budgets; KEYWARD_BUSY_MINUTES=10 for long visits
-	go test ./e2e -run '^$$' -bench Console -benchtime 1x
+	go test ./e2e/console -run '^$$' -bench Console -benchtime 1x
 
 console-screenshots: ## pictures of all pages of the console, in dist/screenshots; the README has two of them
-	KEYWARD_SCREENSHOTS=$(CURDIR)/dist/screenshots go test ./e2e -count=1 -run TestConsole
+	KEYWARD_SCREENSHOTS=$(CURDIR)/dist/screenshots go test ./e2e/console -count=1
 	cp dist/screenshots/key-store-failed-light-1400.png docs/pictures/key-store.png
 	cp dist/screenshots/key-policy-default-light-1400.png docs/pictures/key.png

@@ -1,4 +1,5 @@
-package e2e
+// Package console uses the web console in a browser. The tests are in JavaScript, and this file starts them and their installations.
+package console
 
 import (
 	"encoding/json"
@@ -18,23 +19,25 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
+func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
+
 // browser is Chromium without a window, which needs a third less processor time than the whole browser without one.
 const browser = "chromium-headless-shell"
 
 // withoutKeyStore has the files of tests that do not use the example key store. Its HSMs start within seconds, and need processor time.
 var withoutKeyStore = []string{"access", "clusters", "commands", "keymaterial", "overview", "reports", "signin"}
 
-// TestConsole uses the web console in a browser. Each file of tests in the folder console has an installation of its own.
+// TestConsole runs each file of tests with an installation of its own.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	needBrowser(t)
-	files, err := filepath.Glob("console/*.test.js")
+	files, err := filepath.Glob("*.test.js")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no tests: %v", err)
 	}
 	reports := writeReports(t)
 	for _, file := range files {
-		name := strings.TrimSuffix(filepath.Base(file), ".test.js")
+		name := strings.TrimSuffix(file, ".test.js")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			args := []string{"--dev"}
@@ -42,7 +45,7 @@ func TestConsole(t *testing.T) {
 				args = append(args, "--empty")
 			}
 			i := keywardtest.Start(t, keywardtest.Options{Args: args})
-			tests := node(t, i, "--test", "--test-reporter=spec", filepath.Base(file))
+			tests := node(t, i, "--test-reporter=spec", file)
 			tests.Env = append(tests.Env, "KEYWARD_REPORTS="+reports)
 			if out, err := tests.CombinedOutput(); err != nil {
 				t.Errorf("%v\n%s", err, out)
@@ -92,7 +95,7 @@ func runAndPrint(t testing.TB, script *exec.Cmd) {
 	}
 }
 
-// node returns a command that runs scripts of the folder console against an installation.
+// node returns a command that runs scripts against an installation.
 func node(t testing.TB, i *keywardtest.Installation, args ...string) *exec.Cmd {
 	t.Helper()
 	chromium, err := exec.LookPath(browser)
@@ -100,7 +103,7 @@ func node(t testing.TB, i *keywardtest.Installation, args ...string) *exec.Cmd {
 		t.Fatal(err)
 	}
 	command := exec.CommandContext(t.Context(), "node", args...)
-	command.Dir, command.Env = "console", append(i.Env(), "CHROMIUM="+chromium)
+	command.Env = append(i.Env(), "CHROMIUM="+chromium)
 	return command
 }
 
@@ -126,7 +129,7 @@ func needBrowser(t testing.TB) {
 	if os.Getenv("CI") != "" {
 		missing = t.Fatalf
 	}
-	if _, err := os.Stat("console/node_modules"); err != nil {
+	if _, err := os.Stat("node_modules"); err != nil {
 		missing("the console's tests are not installed: npm ci --prefix e2e/console --ignore-scripts")
 	}
 	if _, err := exec.LookPath(browser); err != nil {
