@@ -18,6 +18,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 
 	"keyward/internal/services/cloudtrail"
 )
@@ -41,6 +42,9 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 	config, err := awsEnvironment(ctx)
 	if err != nil {
 		return err
+	}
+	if config.HTTPClient == nil { // it is set only for AWS_CA_BUNDLE
+		config.HTTPClient = awshttp.NewBuildableClient()
 	}
 	server := s3{strings.TrimSuffix(c.Endpoint, "/"), config}
 	files, err := cloudtrail.Upload(ctx, folder, server)

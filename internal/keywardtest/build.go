@@ -28,6 +28,9 @@ func quickHashes(t testing.TB) (tag string) {
 	return "quickhashes"
 }
 
+// forgetBundle lets commands run without AWS_CA_BUNDLE, as on most machines. The SDK takes other paths with it.
+var forgetBundle = sync.OnceFunc(func() { _ = os.Unsetenv("AWS_CA_BUNDLE") }) // does not fail on Unix
+
 var builds = struct {
 	sync.Mutex
 	made map[string]string
@@ -37,6 +40,7 @@ var builds = struct {
 // that look for data races should set it.
 func build(t testing.TB, race bool, tag string) string {
 	t.Helper()
+	forgetBundle()
 	useFastAWS(t)
 	flags := []string{"-tags", tag}
 	if race && raceEnabled {
