@@ -6,8 +6,10 @@ import (
 	"sync"
 )
 
-// buffers are the memory that a connection needs for a request. Idle connections have none, because there may be
-// thousands of them.
+// fewConns is how many connections may be open while idle ones keep their buffers. Without them, each request needs one more read.
+const fewConns = 256
+
+// buffers are the memory that a connection needs for a request. Idle connections give them back if there are many.
 type buffers struct {
 	reader *bufio.Reader // 4 KiB; requests with longer heads are not ordinary
 	head   []byte        // of the current request, in case that net/http must answer it

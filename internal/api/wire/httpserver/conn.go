@@ -24,7 +24,7 @@ const (
 // conn is a connection that this package serves.
 type conn struct {
 	*patientConn
-	*buffers // nil while the connection is idle
+	*buffers // may be nil while the connection is idle
 	server   *Server
 	remote   string
 	tls      *tls.ConnectionState // nil for plain HTTP
@@ -234,7 +234,7 @@ func (c *conn) exchange(r *http.Request) (again bool) {
 	}
 	again, err = c.answer.send(err == nil && !c.server.draining.Load() && !c.server.stop.Load())
 	c.used = true
-	if c.reader.Buffered() == 0 {
+	if c.reader.Buffered() == 0 && c.server.crowded.Load() {
 		c.releaseBuffers()
 	}
 	c.limited.end()

@@ -20,6 +20,29 @@ func TestManyRequestsOnOneConnection(t *testing.T) {
 	}
 }
 
+// TestCrowd has so many connections that idle ones give their buffers to others. Each must get its own answers.
+func TestCrowd(t *testing.T) {
+	s := serve(t, echo)
+	clients := make([]*client, 300)
+	for n := range clients {
+		clients[n] = s.dial(t)
+	}
+	for round, c := range []struct{ before, by string }{{"", "calls"}, {"", "calls"}, {"\r\n", "calls"}, {"PUT", "other"}} {
+		for n, client := range clients {
+			request := post(fmt.Sprint(round, n))
+			if c.by == "other" {
+				request = strings.TrimPrefix(request, "POST")
+			}
+			client.send(c.before + request)
+		}
+		for n, client := range clients {
+			if r := client.read(); r.Header.Get("X-By") != c.by || !strings.HasSuffix(r.body, fmt.Sprintf("%q <nil> map[]", fmt.Sprint(round, n))) {
+				t.Fatalf("answer %d of connection %d: %v %q", round, n, r.Header, r.body)
+			}
+		}
+	}
+}
+
 func TestPipelinedRequests(t *testing.T) {
 	c := serve(t, echo).dial(t)
 	var all strings.Builder

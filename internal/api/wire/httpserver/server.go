@@ -22,6 +22,7 @@ type Server struct {
 	fallback *fallbackListener
 	draining atomic.Bool // see Drain
 	stop     atomic.Bool // no more requests are begun
+	crowded  atomic.Bool // conns has more than fewConns
 
 	mu       sync.Mutex // guards the following fields
 	listener net.Listener
@@ -127,6 +128,7 @@ func (s *Server) serveConn(nc net.Conn) {
 	stopping := s.stop.Load()
 	if !stopping {
 		s.conns[c] = struct{}{}
+		s.crowded.Store(len(s.conns) > fewConns)
 	}
 	s.mu.Unlock()
 	if stopping {
@@ -142,6 +144,7 @@ func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
+	s.crowded.Store(len(s.conns) > fewConns)
 	s.checkDrained()
 }
 
