@@ -280,7 +280,7 @@ func (s *Service) writeDigest(ctx context.Context, f *File) error {
 }
 
 func (s *Service) writeCompressed(f *File, text []byte) error {
-	compressed, err := compress(text)
+	compressed, err := compress(&forFiles, text)
 	if err != nil {
 		return err
 	}

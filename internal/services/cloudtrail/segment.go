@@ -106,19 +106,23 @@ func (b *builder) index(ms int64, f *facts) {
 	}
 }
 
-// compressors are reused because each has more than a megabyte of tables, and decompressors because most segments are small.
-var compressors = sync.Pool{New: func() any {
-	w, err := gzip.NewWriterLevel(nil, gzip.BestSpeed)
-	if err != nil { // unreachable: the level is valid
-		panic(err)
-	}
-	return w
-}}
+// A compressor writes gzip. It prefers speed to size, because it competes with API calls.
+type compressor interface {
+	io.WriteCloser
+	Reset(io.Writer)
+}
 
-// compress returns text as one gzip member. It prefers speed to size, because it competes with API calls.
-func compress(text []byte) ([]byte, error) {
+// Compressors are reused because each has a megabyte of tables. Files that are written again must have the same bytes, so their library stays.
+// Segments need only the same text, and use the faster library. The errors are those of invalid levels.
+var (
+	forFiles    = sync.Pool{New: func() any { w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed); return w }}
+	forSegments = sync.Pool{New: func() any { w, _ := fastgzip.NewWriterLevel(nil, fastgzip.BestSpeed); return w }}
+)
+
+// compress returns text as one gzip member.
+func compress(compressors *sync.Pool, text []byte) ([]byte, error) {
 	var out bytes.Buffer
-	w := compressors.Get().(*gzip.Writer)
+	w := compressors.Get().(compressor)
 	defer compressors.Put(w)
 	w.Reset(&out)
 	_, err := w.Write(text)
@@ -132,7 +136,7 @@ func compress(text []byte) ([]byte, error) {
 }
 
 func (b *builder) finish() (_ *Segment, err error) {
-	if b.segment.Data, err = compress(b.text); err != nil {
+	if b.segment.Data, err = compress(&forSegments, b.text); err != nil {
 		return nil, err
 	}
 	b.segment.Terms, b.segment.Uses = b.sortedTerms(), b.uses.all()
@@ -167,7 +171,11 @@ func pack(lines [][]byte) ([]*Segment, error) {
 		}
 		b := open[f.scope]
 		if b == nil || len(b.text) >= segmentText {
+			full := b
 			b = newBuilder(f.scope)
+			if full != nil { // the last segment has the uses of all, so that they are stored once
+				b.uses, full.uses = full.uses, b.uses
+			}
 			open[f.scope] = b
 			all = append(all, b)
 		}

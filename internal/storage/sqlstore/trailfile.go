@@ -14,11 +14,13 @@ import (
 func (t Trail) PlanLog(ctx context.Context, f *cloudtrail.File, limit int) (some bool, err error) {
 	err = t.change(ctx, nil, func(tx transaction) error {
 		some = false // a run before may have lost the segments to another node
-		// The file gets at least one segment, even if that exceeds the limit.
+		// The file gets at least one segment, even if that exceeds the limit, and no more segments than events.
 		var last sql.NullInt64
 		err := tx.tx.QueryRowContext(tx.ctx, `SELECT MAX(seq) FROM (
-				SELECT seq, SUM(count) OVER (ORDER BY seq) - count AS before FROM trail_segment WHERE file = 0 AND account = ? AND region = ?
-			) AS ordered WHERE before < ?`, f.Scope.Account, f.Scope.Region, limit).Scan(&last)
+				SELECT seq, SUM(count) OVER (ORDER BY seq) - count AS before FROM (
+					SELECT seq, count FROM trail_segment WHERE file = 0 AND account = ? AND region = ? ORDER BY seq LIMIT ?
+				) AS oldest
+			) AS ordered WHERE before < ?`, f.Scope.Account, f.Scope.Region, limit, limit).Scan(&last)
 		if err != nil || !last.Valid {
 			return err
 		}
