@@ -1,6 +1,6 @@
 # Shortcuts for common tasks. Tests also run without make: `go test -timeout 30m ./...`.
 
-.PHONY: build test race race-waiting race-computing sequential fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
+.PHONY: build test race installations sequential fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
 
 build: ## one static binary, dist/keyward
 	CGO_ENABLED=0 go build -trimpath -o dist/keyward ./cmd/keyward
@@ -11,9 +11,8 @@ test:
 # The race detector skips SQLite, which is C translated to Go with its data outside Go's heap, and the core of Go's
 # cryptography. Checking them tripled the processor time of tests that use the database. It also skips password hashing (package stretch). pgconn
 # and go-jose compile the same generic function, and the linker keeps one of the copies. The YAML parser, which starts no goroutines, needs
-# several times as long with the race detector for the long files that tests let it refuse. Tests that build keyward with the race detector
-# use this variable too.
-export KEYWARD_RACEFLAGS = -race \
+# several times as long with the race detector for the long files that tests let it refuse.
+RACEFLAGS = -race \
 	-gcflags=modernc.org/sqlite/lib=-race=false \
 	-gcflags=modernc.org/libc/...=-race=false \
 	-gcflags=modernc.org/memory=-race=false \
@@ -30,19 +29,19 @@ export GORACE = atexit_sleep_ms=0
 # These tests compute for long, and the race detector makes them several times as slow. Other tests of their packages look for races.
 SEQUENTIAL = ^(TestAsAList|TestRepeatedValues|TestTenThousand)$$
 
-# The tests of these packages often wait. .ci/run lets them run beside those that compute, so that no processor is idle.
+# The tests of these packages are only clients of keyward's processes. Races are looked for in those (keywardtest.Options.Race).
+OUTSIDE = ./e2e $(addprefix ./e2e/,console install nodes machines runbooks drill matrix releases seeds recorded)
+
+# These packages often wait. They run first, so that no processor is idle at the end.
 WAITING = ./e2e/... ./internal/services/cloudhsm/fleet ./internal/hsm/hsmnode ./internal/server ./internal/storage/postgres
 
-# Without vet, which is part of lint.
-RACE = go test -vet=off $(KEYWARD_RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)'
+race: ## tests with the race detector; without vet, which is part of lint
+	go test -vet=off $(RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)' $$(go list $(WAITING) ./... | grep -vxF "$$(go list $(OUTSIDE))")
 
-race: race-waiting race-computing
+installations: ## the packages that race leaves out; one more at a time than processors, because they wait
+	CGO_ENABLED=0 go test -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $(OUTSIDE)
 
-race-waiting:
-	$(RACE) -p $$(($$(nproc) + 1)) $(WAITING)
-
-race-computing:
-	$(RACE) $$(go list ./... | grep -vxF "$$(go list $(WAITING))")
+race installations: export KEYWARD_RACEFLAGS = $(RACEFLAGS)
 
 sequential: ## the tests that race leaves out
 	CGO_ENABLED=0 go test -vet=off -run '$(SEQUENTIAL)' ./internal/seed ./internal/storage/journal ./internal/services/kms/keyspec

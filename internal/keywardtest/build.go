@@ -36,16 +36,15 @@ var builds = struct {
 	made map[string]string
 }{made: map[string]string{}}
 
-// build builds keyward. With race it uses the race detector if the tests do. Everything then takes several times as long, so only tests
-// that look for data races should set it.
+// build builds keyward. With race it uses the race detector if the tests do, or if KEYWARD_RACEFLAGS has flags for it (see the Makefile).
+// Everything then takes several times as long, so only tests that look for data races should set it.
 func build(t testing.TB, race bool, tag string) string {
 	t.Helper()
 	forgetBundle()
 	useFastAWS(t)
 	flags := []string{"-tags", tag}
-	if race && raceEnabled {
-		// The flags of `make race` let the build reuse compiled libraries.
-		flags = append(append(flags, "-race"), strings.Fields(os.Getenv("KEYWARD_RACEFLAGS"))...)
+	if more := strings.Fields(os.Getenv("KEYWARD_RACEFLAGS")); race && (raceEnabled || len(more) > 0) {
+		flags = append(append(flags, "-race"), more...)
 	}
 	key := fmt.Sprint(flags)
 	builds.Lock()
@@ -101,8 +100,9 @@ func compileOnce(root, program, path string, flags ...string) (err error) {
 func compile(root, program, path string, flags ...string) error {
 	run := exec.Command("go", slices.Concat([]string{"run", "-exec", "cp"}, flags, []string{program, path})...)
 	run.Dir = root
-	if !slices.Contains(flags, "-race") {
-		run.Env = append(os.Environ(), "CGO_ENABLED=0")
+	run.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if slices.Contains(flags, "-race") {
+		run.Env = append(run.Env, "CGO_ENABLED=1")
 	}
 	if out, err := run.CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", program, err, out)

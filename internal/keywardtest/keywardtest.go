@@ -33,7 +33,7 @@ const startTime = 2 * time.Minute
 // Options of Start.
 type Options struct {
 	Args []string // further arguments of `keyward up`
-	Race bool     // build the binary with the race detector if the tests use it
+	Race bool     // build the binary with the race detector in runs that look for races
 	Env  []string // additional environment variables, NAME=value
 	Data string   // the data folder; a temporary one if empty
 	Log  string   // the file for standard error; a temporary one if empty

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -115,6 +116,9 @@ type Server struct {
 // and removes the folder $0. If it cannot remove all of it, stop does.
 const guard = `"$@" & while read -r _; do wait; "$@" & done; kill -INT $!; wait; rm -rf "$0" || true`
 
+// usual are the settings of all servers. With mmap, shared memory is in the server's folder, so a killed server leaves none behind.
+var usual = []string{"listen_addresses=", "fsync=off", "max_connections=200", "log_min_messages=fatal", "dynamic_shared_memory_type=mmap"}
+
 // start returns a server that must be stopped also if there is an error.
 func start(settings []string) (*Server, error) {
 	return startWith(settings, "initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C")
@@ -140,7 +144,7 @@ func startWith(settings []string, program string, options ...string) (*Server, e
 		return s, fmt.Errorf("%s: %w\n%s", program, err, out)
 	}
 	args := []string{"-c", guard, s.dir, filepath.Join(debian, "postgres"), "-D", s.data(), "-k", s.dir}
-	for _, setting := range append([]string{"listen_addresses=", "fsync=off", "max_connections=200", "log_min_messages=fatal"}, settings...) {
+	for _, setting := range slices.Concat(usual, settings) {
 		args = append(args, "-c", setting)
 	}
 	run := exec.Command("sh", args...)
