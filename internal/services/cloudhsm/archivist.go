@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -77,31 +76,6 @@ func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Sc
 		failed = errors.Join(failed, a.maintainBackup(ctx, b, now))
 	}
 	return failed
-}
-
-// expired returns the READY backups that are older than their cluster's retention period, except each cluster's newest
-// backup and backups with NeverExpires. Copies, and backups of deleted clusters, have no retention period.
-func expired(backups []*Backup, clusters []*Cluster, now time.Time) []*Backup {
-	days := make(map[string]int)
-	for _, c := range clusters {
-		if c.State != types.ClusterStateDeleted {
-			days[c.ID], _ = strconv.Atoi(c.RetentionDays) // valid since it was set
-		}
-	}
-	newest := make(map[string]*Backup)
-	for _, b := range backups { // oldest first
-		if b.State == types.BackupStateReady {
-			newest[b.ClusterID] = b
-		}
-	}
-	var old []*Backup
-	for _, b := range backups {
-		if b.State == types.BackupStateReady && !b.NeverExpires && days[b.ClusterID] > 0 && newest[b.ClusterID] != b &&
-			now.After(b.Created.AddDate(0, 0, days[b.ClusterID])) {
-			old = append(old, b)
-		}
-	}
-	return old
 }
 
 // updateBackup changes a backup's record. If the record has changed since b was read, it does nothing; the next run

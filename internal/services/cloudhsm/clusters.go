@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -22,13 +21,6 @@ import (
 const (
 	hsm1 = "hsm1.medium"
 	hsm2 = "hsm2m.medium"
-)
-
-// Backup retention, in days.
-const (
-	defaultRetention = "90"
-	minRetention     = 7
-	maxRetention     = 379
 )
 
 // keepDeleted is how long a DELETED cluster can still be described.
@@ -135,20 +127,6 @@ func (s *Service) checkMode(hsmType string, asked types.ClusterMode) (types.Clus
 }
 
 var errHsmType = invalid("Provided HsmType is not supported.")
-
-// checkRetention returns the number of days of a retention policy, as a string like in AWS's API. Nil means the
-// default.
-func checkRetention(p *types.BackupRetentionPolicy) (string, error) {
-	if p == nil {
-		return defaultRetention, nil
-	}
-	value := aws.ToString(p.Value)
-	days, err := strconv.Atoi(value)
-	if err != nil || days < minRetention || days > maxRetention {
-		return "", invalid("The backup retention period must be between %d and %d days.", minRetention, maxRetention)
-	}
-	return strconv.Itoa(days), nil
-}
 
 func (s *Service) insert(ctx context.Context, call *operation.Call, c *Cluster) error {
 	return s.store.Change(ctx, call.Event, func(tx Tx) error {

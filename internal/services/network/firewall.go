@@ -2,7 +2,6 @@ package network
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 )
 
@@ -115,46 +114,4 @@ func (r Rule) allows(peer *Interface, t Ports) bool {
 		return slices.Contains(peer.Groups, r.Group)
 	}
 	return r.CIDR.IsValid() && r.CIDR.Contains(peer.Address)
-}
-
-// tcp is the protocol number that ACLs use for TCP.
-const tcp = "6"
-
-// admits reports whether the ACL allows the traffic on every port of the range. The first matching entry decides for
-// each port. Without a match the port is denied.
-func (a *ACL) admits(egress bool, peer netip.Addr, t Ports) bool {
-	undecided := []Ports{t}
-	for _, e := range a.ordered(egress) {
-		if !e.CIDR.Contains(peer) || (e.Protocol != all && e.Protocol != tcp) {
-			continue
-		}
-		decided := Ports{0, 65535}
-		if e.Protocol == tcp {
-			decided = Ports{e.FromPort, e.ToPort}
-		}
-		rest := without(undecided, decided)
-		if e.Deny && !slices.Equal(rest, undecided) {
-			return false
-		}
-		undecided = rest
-	}
-	return len(undecided) == 0
-}
-
-// without removes a range of ports from others.
-func without(ranges []Ports, cut Ports) []Ports {
-	var rest []Ports
-	for _, r := range ranges {
-		if cut.To < r.From || cut.From > r.To {
-			rest = append(rest, r)
-			continue
-		}
-		if r.From < cut.From {
-			rest = append(rest, Ports{r.From, cut.From - 1})
-		}
-		if r.To > cut.To {
-			rest = append(rest, Ports{cut.To + 1, r.To})
-		}
-	}
-	return rest
 }

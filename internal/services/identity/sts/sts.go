@@ -104,7 +104,8 @@ func (s sessions) getAccessKeyInfo(ctx context.Context, _ *operation.Call, in *s
 	return &sts.GetAccessKeyInfoOutput{Account: aws.String(account)}, nil
 }
 
-// Session durations in seconds (AWS STS API Reference, GetSessionToken and GetFederationToken).
+// Session durations in seconds (AWS STS API Reference, GetSessionToken and GetFederationToken). Validation refuses more than 36 hours
+// (sts-constraints.csv).
 const (
 	defaultDuration = 12 * 3600
 	rootDuration    = 3600 // default and maximum for root users
