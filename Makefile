@@ -43,7 +43,7 @@ installations: ## the packages that race leaves out; one more at a time than pro
 
 race installations: export KEYWARD_RACEFLAGS = $(RACEFLAGS)
 
-sequential: ## the tests that race leaves out
+sequential: ## the long tests that race leaves out
 	CGO_ENABLED=0 go test -vet=off -run '$(SEQUENTIAL)' ./internal/seed ./internal/storage/journal ./internal/services/kms/keyspec
 
 DISK = $(TMPDIR)
