@@ -109,7 +109,10 @@ func TestKeyUses(t *testing.T) {
 		Type: "AssumedRole", ARN: "arn:aws:sts::111122223333:assumed-role/shop/one", Account: home.Account,
 		Temporary: &policy.Credentials{Issuer: &policy.Issuer{Type: "Role", ARN: role}},
 	}
-	w.keep("Decrypt", on(someKey))
+	const many = 150 // for several segments
+	for range many {
+		w.keep("Decrypt", on(someKey))
+	}
 	w.keep("DescribeKey", on(someKey))
 	w.keep("Encrypt", on(otherKey))
 	w.now = w.now.Add(24 * time.Hour)
@@ -128,7 +131,7 @@ func TestKeyUses(t *testing.T) {
 	today := trail.DayOf(w.now)
 	want := []trail.KeyUse{
 		{KeyID: someKey, Day: today, Principal: role, Operation: "Encrypt", Succeeded: 2, Refused: 1, Last: w.now.UnixMilli()},
-		{KeyID: someKey, Day: today - 1, Principal: alice.ARN, Operation: "Decrypt", Succeeded: 1, Last: began.UnixMilli()},
+		{KeyID: someKey, Day: today - 1, Principal: alice.ARN, Operation: "Decrypt", Succeeded: many, Last: began.UnixMilli()},
 	}
 	check := func(when string) {
 		t.Helper()
