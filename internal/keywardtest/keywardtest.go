@@ -22,6 +22,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/smithy-go/middleware"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/operator"
@@ -379,11 +380,11 @@ func (i *Installation) Config() aws.Config {
 		BaseEndpoint: aws.String(i.Endpoint),
 		Credentials:  credentials.NewStaticCredentialsProvider(i.env["AWS_ACCESS_KEY_ID"], i.env["AWS_SECRET_ACCESS_KEY"], ""),
 		Retryer:      func() aws.Retryer { return aws.NopRetryer{} },
+		APIOptions:   []func(*middleware.Stack) error{PlainBodies},
 	}
 }
 
-// DrillConfig is Config with the SDK's retries, as `keyward drill` has them. Go's HTTP client sometimes closes the connection while it reads a
-// response, and the SDK then repeats the call (aws-sdk-go-v2, issue 2935).
+// DrillConfig is Config with the SDK's retries, as `keyward drill` has them.
 func (i *Installation) DrillConfig() aws.Config {
 	config := i.Config()
 	config.Retryer = nil
