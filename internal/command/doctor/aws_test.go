@@ -30,7 +30,7 @@ type recorded struct {
 	t          *testing.T
 	usersError string               // the message with which `user list` fails
 	changes    map[string][2]string // replaces a text in a file
-	keys       string               // what CloudHSM CLI answers to an administrator's "key list"; without it, nobody is logged in
+	keys       string               // the output of `key list`; empty if no administrator is logged in
 	errors     map[string]string    // of DescribeKey, by the ID of the key
 	gone       string               // ARN of the key of the only event, DeleteKey
 

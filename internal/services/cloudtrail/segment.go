@@ -113,7 +113,7 @@ type compressor interface {
 }
 
 // Compressors are reused because each has a megabyte of tables. Files that are written again must have the same bytes, so their library stays.
-// Segments need only the same text, and use the faster library. The errors are those of invalid levels.
+// Segments use a faster library. NewWriterLevel fails only if the level is invalid.
 var (
 	forFiles    = sync.Pool{New: func() any { w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed); return w }}
 	forSegments = sync.Pool{New: func() any { w, _ := fastgzip.NewWriterLevel(nil, fastgzip.BestSpeed); return w }}
@@ -243,7 +243,7 @@ func (s *Segment) read() (*builder, error) {
 	return b, nil
 }
 
-var decompressors = sync.Pool{New: func() any { return new(fastgzip.Reader) }}
+var decompressors = sync.Pool{New: func() any { return new(fastgzip.Reader) }} // reused, because most segments are small
 
 // gunzip returns the text of data, which must be a single gzip member with at most limit bytes of text.
 func gunzip(data []byte, limit int64) ([]byte, error) {
