@@ -1,3 +1,5 @@
+//go:build long
+
 // Package e2e tests complete installations from outside: with the AWS CLI, the AWS SDK, openssl, cloudhsm-cli and signals to
 // processes.
 package e2e

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package console uses the web console in a browser. The tests are in JavaScript, and this file starts them and their installations.
 package console
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package doctor runs `keyward doctor` on installations whose key store is healthy, broken and repaired.
 package doctor
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package drill practises failures of key stores with keyward drill.
 package drill
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package faults injects faults into an installation under load, and checks that nothing that was acknowledged is lost. For
 // example, it kills, stops, adds and removes HSMs. `make faults` runs it for as long as you like.
 //

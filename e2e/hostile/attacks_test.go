@@ -1,3 +1,5 @@
+//go:build long
+
 package hostile
 
 // attacks are all attacks, in the order of the ports.

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package hostile attacks a running installation over the network, without credentials, while legitimate clients use it. The
 // clients must get correct responses in time.
 package hostile

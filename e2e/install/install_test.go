@@ -1,3 +1,5 @@
+//go:build long
+
 // Package install installs the artefacts of a release as users do, and calls keyward from another machine. The machines are
 // network namespaces, so the tests need root.
 package install

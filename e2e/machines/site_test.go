@@ -1,3 +1,5 @@
+//go:build long
+
 // Package machines tests key stores whose HSMs run on the machines of several nodes.
 //
 // A machine is a node with its HSMs. A proxy is its network to the database, and a frozen machine is one without power. e2e/faults also cuts

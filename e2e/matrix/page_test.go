@@ -1,3 +1,5 @@
+//go:build long
+
 // Package matrix calls every operation of the KMS API on a key of every spec, usage and origin, and compares the results with
 // docs/key-operations.md.
 package matrix

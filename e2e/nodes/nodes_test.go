@@ -1,3 +1,5 @@
+//go:build long
+
 // Package nodes tests `keyward serve`: nodes that share a PostgreSQL database.
 package nodes
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package recorded compares keyward's answers with answers that were recorded from AWS, and lists them in
 // docs/compatibility.md.
 package recorded

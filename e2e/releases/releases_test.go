@@ -1,3 +1,5 @@
+//go:build long
+
 // Package releases opens data folders that released versions have filled. CONTRIBUTING.md says how to add the next one.
 package releases
 

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package runbooks follows the pages in docs/runbooks. It is separate from package e2e because it takes minutes and go test runs
 // packages in parallel.
 package runbooks

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package seeds tests `keyward up --seed` and `keyward admin seed` with the example of docs/seeds.md.
 package seeds
 
