@@ -20,12 +20,15 @@ func TestGettingStarted(t *testing.T) {
 	followCloudHSMGuide(t, i)
 }
 
-// TestTour types the commands of the tour in README.md into a terminal.
+// TestTour types the commands of README.md and docs/tour.md. Each page gets a new terminal, because readers may start with either.
 func TestTour(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	r := typist.NewReader(t, keywardtest.Start(t, keywardtest.Options{}))
-	r.Excerpts = true
-	r.UseZsh()
-	r.Follow(t, "../README.md", "tour")
+	i := keywardtest.Start(t, keywardtest.Options{})
+	for _, page := range []string{"../README.md", "../docs/tour.md"} {
+		r := typist.NewReader(t, i)
+		r.Excerpts = true
+		r.UseZsh()
+		r.Follow(t, page, "tour")
+	}
 }
