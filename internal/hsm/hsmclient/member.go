@@ -9,6 +9,7 @@ import (
 
 	"github.com/sethvargo/go-retry"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -60,10 +61,8 @@ func (m *member) maintain(ctx context.Context, first *link) {
 func (m *member) reconnect(ctx context.Context, pause retry.Backoff) *link {
 	for {
 		wait, _ := pause.Next()
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 		conn, err := m.cluster.dialer.dial(ctx, m.address)
 		if err != nil {

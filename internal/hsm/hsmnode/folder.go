@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"syscall"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
+	"keyward/internal/base/filelock"
 )
 
 // folderWait is how long an HSM waits until an earlier process has released the folder.
@@ -28,13 +29,11 @@ func lockFolder(ctx context.Context, dir string) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, folderWait)
 	defer cancel()
 	for {
-		err := syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		err := filelock.TryLock(folder)
 		if err == nil {
 			return folder, nil
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, retryPause) {
 			return nil, errors.Join(fmt.Errorf("hsmnode: another process uses %s: %w", dir, err), folder.Close())
 		}
 	}

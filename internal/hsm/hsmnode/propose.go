@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
 )
@@ -214,9 +215,7 @@ func (g *group) confirmOne(ctx context.Context, m hsmproto.Member, index uint64)
 		if _, named := g.node.vault.get().member(m.Node); !named {
 			return nil // fenced meanwhile, so its confirmation is not needed
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, retryPause) {
 			return err
 		}
 	}

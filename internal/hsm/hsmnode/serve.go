@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -67,10 +68,7 @@ func (n *node) accept(l net.Listener, p *port, serve func(*visitor)) {
 		}
 		if err != nil { // out of descriptors, or the client left already
 			n.log.Warn("accepting a connection failed", "error", err)
-			select {
-			case <-time.After(retryPause):
-			case <-n.ctx.Done():
-			}
+			delay.Sleep(n.ctx, retryPause)
 			continue
 		}
 		if v := p.enter(c); v != nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/hsm/hsmstate"
 )
 
@@ -70,10 +71,7 @@ func (s *sessions) run(ctx context.Context) {
 			close(s.started)
 			break
 		}
-		select {
-		case <-time.After(retryPause): // some refusals are immediate
-		case <-ctx.Done():
-		}
+		delay.Sleep(ctx, retryPause) // some refusals are immediate
 	}
 	ticker := time.NewTicker(sweepInterval)
 	defer ticker.Stop()

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/quota"
 )
 
@@ -191,7 +192,7 @@ func (f *Follower) Run(ctx context.Context) {
 		}
 		f.report(ctx, err)
 		if err != nil {
-			sleep(ctx, retryPause)
+			delay.Sleep(ctx, retryPause)
 			due = time.Now()
 			continue
 		}
@@ -288,15 +289,6 @@ func (f *Follower) pause(ctx context.Context, due time.Time) {
 	f.waiting = nil
 	f.mu.Unlock()
 	for now := time.Now(); now.Before(due) && ctx.Err() == nil && !f.bucket.Take(1, rate, now); now = time.Now() {
-		sleep(ctx, time.Duration(float64(time.Second)/rate.PerSecond))
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+		delay.Sleep(ctx, time.Duration(float64(time.Second)/rate.PerSecond))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 )
 
@@ -109,9 +110,9 @@ type keeper struct {
 
 // attempt is a step that is running, or that failed and waits for its retry.
 type attempt struct {
-	running  bool
-	failures int
-	next     time.Time // earliest retry
+	running bool
+	backoff delay.Backoff
+	next    time.Time // earliest retry
 }
 
 func (k *keeper) notify() {
@@ -249,7 +250,7 @@ func (k *keeper) start(ctx context.Context, c *Cluster, st step) {
 	lane := cmp.Or(st.lane, st.hsm)
 	a := k.busy[lane]
 	if a == nil {
-		a = new(attempt)
+		a = &attempt{backoff: delay.Backoff{First: firstRetry, Max: lastRetry}}
 		k.busy[lane] = a
 	}
 	a.running = true
@@ -280,6 +281,5 @@ func (k *keeper) finish(lane string, a *attempt, err error) {
 		delete(k.busy, lane)
 		return
 	}
-	a.next = time.Now().Add(min(firstRetry<<min(a.failures, 10), lastRetry))
-	a.failures++
+	a.next = time.Now().Add(a.backoff.Next())
 }

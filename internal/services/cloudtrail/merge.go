@@ -10,6 +10,7 @@ import (
 	"maps"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 )
 
@@ -24,14 +25,7 @@ const (
 // MergeSegments merges small segments until ctx ends. Events are packed every two seconds, so a segment may have a single event. Merged ones
 // need a fraction of the space and of the time for a search. Only one node needs to do this.
 func (s *Service) MergeSegments(ctx context.Context) {
-	rest := time.NewTimer(0)
-	defer rest.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-rest.C:
-		}
+	for rest := time.Duration(0); delay.Sleep(ctx, rest); {
 		began := time.Now()
 		more, err := s.mergeSome(ctx)
 		switch {
@@ -39,9 +33,9 @@ func (s *Service) MergeSegments(ctx context.Context) {
 			s.config.Log.Error("merging segments of the audit trail failed; no event is lost, and it is tried again", "error", err)
 			fallthrough
 		case !more:
-			rest.Reset(mergeInterval)
+			rest = mergeInterval
 		default:
-			rest.Reset(restFactor * time.Since(began))
+			rest = restFactor * time.Since(began)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
 )
 
@@ -117,9 +118,7 @@ func (s *Service) markOld(ctx context.Context, r *Removed, after int64) (int64, 
 			return 0, err
 		}
 		damaged = append(damaged, found...)
-		select {
-		case <-time.After(restFactor * time.Since(began)):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, restFactor*time.Since(began)) {
 			return 0, ctx.Err()
 		}
 	}

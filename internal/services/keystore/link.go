@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
@@ -172,7 +173,7 @@ func (l *link) resume(ctx context.Context, pool Pool) error {
 	}
 	defer password.Wipe()
 	l.m.clusters.AwaitStart(ctx, l.record.Scope, l.record.ClusterID)
-	pause := l.m.timing.pause()
+	backoff := l.m.timing.backoff()
 	for told := false; ; {
 		if err = l.mayLogIn(ctx); err == nil {
 			err = pool.Connect(ctx)
@@ -189,7 +190,7 @@ func (l *link) resume(ctx context.Context, pool Pool) error {
 			told = true
 			l.m.log.Warn("a connected key store cannot reach its cluster yet, retrying", "keyStore", l.record.ID, "error", err)
 		}
-		if pause.wait(ctx) != nil {
+		if !backoff.Sleep(ctx) {
 			return err
 		}
 	}
@@ -213,12 +214,8 @@ func (l *link) keep(ctx context.Context) {
 		if !counted {
 			next = min(next, inventoryRetry)
 		}
-		timer := time.NewTimer(next)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !delay.Sleep(ctx, next) {
 			return
-		case <-timer.C:
 		}
 		counted = l.tryInventory(ctx)
 	}

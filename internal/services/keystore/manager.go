@@ -309,7 +309,7 @@ func (m *Manager) publish(id string, e *entry) {
 // another attempt, or the trigger is stale, advance changes nothing and returns false. It retries until the change is
 // stored or ctx ends.
 func (m *Manager) advance(ctx context.Context, r *Record, t connection.Trigger, edit func(*Record)) (moved bool) {
-	pause := m.timing.pause()
+	backoff := m.timing.backoff()
 	for {
 		err := m.change(ctx, nil, func(tx Tx) (*Record, error) {
 			moved = false
@@ -330,7 +330,7 @@ func (m *Manager) advance(ctx context.Context, r *Record, t connection.Trigger, 
 			return moved && err == nil
 		}
 		m.log.Error("storing the state of a key store failed", "keyStore", r.ID, "error", err)
-		if pause.wait(ctx) != nil {
+		if !backoff.Sleep(ctx) {
 			return false
 		}
 	}

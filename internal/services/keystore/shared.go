@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/services/keystore/connection"
 )
 
@@ -43,10 +44,10 @@ func (m *Manager) follow() {
 		case <-m.life.Done():
 			return
 		}
-		pause := m.timing.pause()
+		backoff := m.timing.backoff()
 		for err := m.catchUp(m.life); err != nil; err = m.catchUp(m.life) {
 			m.log.Warn("reading the custom key stores again failed", "error", err)
-			if pause.wait(m.life) != nil {
+			if !backoff.Sleep(m.life) {
 				return
 			}
 		}
@@ -79,9 +80,9 @@ func (m *Manager) catchUp(ctx context.Context) error {
 
 // Lead connects and disconnects stores until ctx ends. Only one process may do that.
 func (m *Manager) Lead(ctx context.Context) {
-	pause := m.timing.pause()
+	backoff := m.timing.backoff()
 	for err := m.takeOver(ctx); err != nil; err = m.takeOver(ctx) {
-		if pause.wait(ctx) != nil {
+		if !backoff.Sleep(ctx) {
 			break
 		}
 		m.log.Warn("resuming the work on custom key stores failed and will be retried", "error", err)
@@ -105,11 +106,7 @@ func (m *Manager) takeOver(ctx context.Context) error {
 
 // endOthers ends the sessions of all processes in the cluster of a store that is DISCONNECTING. One of them may be dead or paused.
 func (m *Manager) endOthers(ctx context.Context, r *Record) {
-	timer := time.NewTimer(m.timing.Notice) // until then, others may log in
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+	if !delay.Sleep(ctx, m.timing.Notice) { // until then, others may log in
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, endTime)
@@ -163,14 +160,14 @@ func (l *link) lookAgain() {
 		case <-l.ended:
 			return
 		}
-		pause := l.m.timing.pause()
+		backoff := l.m.timing.backoff()
 		for l.pool != nil && l.pool.Refresh(l.m.life) != nil {
 			select {
 			case <-l.ended:
 				return
 			default:
 			}
-			if pause.wait(l.m.life) != nil {
+			if !backoff.Sleep(l.m.life) {
 				return
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/nodes/follow"
 )
 
@@ -63,9 +64,7 @@ func (a *announcer) run(ctx context.Context) {
 		limited, cancel := context.WithTimeout(ctx, nodeLimits.Read)
 		_, _ = a.db.ExecContext(limited, `SELECT pg_notify(?, '')`, channel)
 		cancel()
-		select {
-		case <-time.After(announcePause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, announcePause) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/kms/keys"
@@ -67,21 +68,9 @@ func (l *nodeLog) writeBatch(b events.Batch) error {
 		if err == nil {
 			return nil
 		}
-		if isAnswer(err) || errors.Is(err, ErrGivenUp) || !wait(ctx, outcomePause) {
+		if isAnswer(err) || errors.Is(err, ErrGivenUp) || !delay.Sleep(ctx, outcomePause) {
 			return fmt.Errorf("storing events: %w", engine{}.Explain(err))
 		}
-	}
-}
-
-// wait returns false if ctx ends before the time is over.
-func wait(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"keyward/internal/base/delay"
 )
 
 // A connection can break after the server has received COMMIT and before its answer arrives. Only the server knows then whether the
@@ -54,7 +56,7 @@ func awaitOutcome(ctx context.Context, id string, broken error, status func(cont
 			return nil
 		case word == "aborted":
 			return fmt.Errorf("%w: %w", errRolledBack, broken)
-		case !wait(ctx, outcomePause):
+		case !delay.Sleep(ctx, outcomePause):
 			return fmt.Errorf("it is unknown whether transaction %s was committed, or it is still in progress: %w", id, broken)
 		}
 	}

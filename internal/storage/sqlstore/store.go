@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/delay"
 	"keyward/internal/storage/events"
 )
 
@@ -175,14 +176,7 @@ func (db *DB) takeTurn(alone bool, change func() error) error {
 
 // pause waits before the next try, for a random time so that the same transactions do not meet again. It returns false if ctx ends.
 func pause(ctx context.Context, try int) bool {
-	timer := time.NewTimer(rand.N(time.Millisecond << try))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return delay.Sleep(ctx, rand.N(time.Millisecond<<try))
 }
 
 func (db *DB) tryChange(ctx context.Context, event *audit.Event, fn func(transaction) error) (err error) {

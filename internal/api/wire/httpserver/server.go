@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"keyward/internal/base/delay"
 )
 
 // Server serves HTTP on one listener.
@@ -95,11 +97,11 @@ const (
 )
 
 func (s *Server) accept(l net.Listener) error {
-	pause := firstPause
+	backoff := delay.Backoff{First: firstPause, Max: maxPause}
 	for {
 		c, err := l.Accept()
 		if err == nil {
-			pause = firstPause
+			backoff.Reset()
 			s.awaitRoom()
 			s.serveConn(c)
 			continue
@@ -108,9 +110,9 @@ func (s *Server) accept(l net.Listener) error {
 		if passing, ok := errors.AsType[net.Error](err); !ok || !passing.Temporary() || s.stop.Load() {
 			return err
 		}
+		pause := backoff.Next()
 		s.log.Printf("http: accepting a connection: %v; trying again in %v", err, pause)
 		time.Sleep(pause)
-		pause = min(2*pause, maxPause)
 	}
 }
 

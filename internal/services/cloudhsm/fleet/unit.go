@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
 )
@@ -71,7 +72,7 @@ func (u *unit) end(gracefully bool) {
 }
 
 func (u *unit) keepRunning(p *process) {
-	wait := firstRestart
+	backoff := delay.Backoff{First: firstRestart, Max: lastRestart}
 	for p != nil || u.ctx.Err() == nil { // a running process is always watched to its end
 		var err error
 		if p == nil {
@@ -81,14 +82,13 @@ func (u *unit) keepRunning(p *process) {
 			since := time.Now()
 			err = u.watch(p)
 			if p = nil; time.Since(since) > stableAfter {
-				wait = firstRestart
+				backoff.Reset()
 			}
 		}
 		u.markDown(err)
-		if !u.pause(wait) {
+		if !backoff.Sleep(u.ctx) {
 			return
 		}
-		wait = min(2*wait, lastRestart)
 	}
 }
 
@@ -108,17 +108,6 @@ func (u *unit) restart() (*process, error) {
 		u.fleet.ledger.forget(u.machine.HsmID)
 	}
 	return p, err
-}
-
-func (u *unit) pause(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-u.ctx.Done():
-		return false
-	}
 }
 
 // watch checks a running process until it is dead and returns the reason. It kills the process if it hangs, or if its

@@ -1,0 +1,42 @@
+// Package delay provides a sleep that a context can end, and exponential backoff.
+package delay
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Backoff computes the delays between retries. They start at First and double up to Max. It is not safe for concurrent use.
+type Backoff struct {
+	First, Max time.Duration
+
+	next time.Duration // 0 before the first delay
+}
+
+// Next returns the next delay.
+func (b *Backoff) Next() time.Duration {
+	d := b.next
+	if d == 0 {
+		d = b.First
+	}
+	b.next = min(2*d, b.Max)
+	return d
+}
+
+// Sleep waits for the next delay. It returns false if ctx ends first.
+func (b *Backoff) Sleep(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
+
+// Reset makes the delays start at First again.
+func (b *Backoff) Reset() { b.next = 0 }
