@@ -8,7 +8,7 @@ import (
 
 // acceptLoss is `keyward admin accept-loss`.
 type acceptLoss struct {
-	HSM string `name:"hsm" help:"The HSM's id." required:"" placeholder:"HSM-ID"`
+	HSM string `name:"hsm" help:"The ID of the HSM." required:"" placeholder:"HSM-ID"`
 	installationFlags
 }
 

@@ -17,10 +17,10 @@ import (
 
 // createAccount is `keyward admin create-account`.
 type createAccount struct {
-	Account string `help:"The account's number: 12 digits." required:"" placeholder:"NUMBER"`
-	Name    string `help:"A name for people." placeholder:"NAME"`
-	RootKey bool   `help:"Make an access key of the account's root user instead of its administrator."`
-	EnvFile string `help:"Where to write the access key (default: DIR/env-NUMBER)." placeholder:"FILE"`
+	Account string `help:"The 12-digit account ID." required:"" placeholder:"NUMBER"`
+	Name    string `help:"A display name for the account." placeholder:"NAME"`
+	RootKey bool   `help:"Create the access key for the account's root user instead of the user \"admin\"."`
+	EnvFile string `help:"Write the access key to this file." absent:"env-NUMBER in the data directory" placeholder:"FILE"`
 	installationFlags
 }
 

@@ -14,54 +14,59 @@ import (
 
 // adminCommand is `keyward admin …`.
 type adminCommand struct {
-	Ready         readyCommand    `cmd:"" help:"Exit with status 0 if the installation serves requests; for health checks."`
-	Backup        backupCommand   `cmd:"" help:"Write a running installation with all its keys to one encrypted file."`
-	Elsewhere     backupElsewhere `cmd:"" name:"backup-elsewhere" help:"End the warnings that a running installation has no backup, because it has others or needs none."`
-	Restore       restoreCommand  `cmd:"" help:"Make an installation from the file of a backup."`
-	Reopen        reopenCommand   `cmd:"" help:"Let an installation serve calls again that was closed by \"admin backup --close\"."`
-	Trail         trailCommand    `cmd:"" help:"The audit trail's files."`
-	HsmAudit      hsmAuditCommand `cmd:"" help:"Print an HSM's own log of management commands."`
-	CreateStore   createKeyStore  `cmd:"" name:"create-key-store" help:"Create a cluster of HSMs and a custom key store on it, and connect the store."`
-	Machines      machinesCommand `cmd:"" help:"List the machines that run HSMs for the nodes of \"serve\"."`
-	ForgetMachine forgetMachine   `cmd:"" help:"Make the HSMs of a machine that will not return anew on others."`
-	AcceptLoss    acceptLoss      `cmd:"" help:"Let an HSM go on without data that it lost, when no other HSM has it."`
-	CreateAccount createAccount   `cmd:"" help:"Create another account in a running installation, with a user \"admin\"."`
-	ListAccounts  listAccounts    `cmd:"" help:"List a running installation's accounts."`
-	Recover       recoverCommand  `cmd:"" help:"Create a new access key if the last one is lost. Needs the data folder or the database, not a running installation."`
-	Seal          sealCommand     `cmd:"" help:"What unlocks the root key: one or more key files and passphrases."`
-	Seed          seedCommand     `cmd:"" help:"Create the keys and users that a seed file describes, in a running installation."`
-	SeedSchema    seedSchema      `cmd:"" help:"Print the JSON Schema of seed files, for editors."`
-	Explain       explainCommand  `cmd:"" help:"Show whether a principal may use a key, and which statement decides."`
+	CreateStore createKeyStore  `cmd:"" group:"hsms" name:"create-key-store" help:"Create and connect a custom key store with a cluster of software HSMs."`
+	Machines    machinesCommand `cmd:"" group:"hsms" help:"List the machines that run HSMs for \"serve\"."`
+
+	Ready         readyCommand  `cmd:"" group:"repair" help:"Exit with status 0 if the installation is ready for requests."`
+	ForgetMachine forgetMachine `cmd:"" group:"repair" help:"Remove a lost machine and recreate its HSMs on others."`
+	AcceptLoss    acceptLoss    `cmd:"" group:"repair" help:"Let an HSM start after it lost data that no other HSM has."`
+
+	CreateAccount createAccount  `cmd:"" group:"accounts" help:"Create an account with the user \"admin\"."`
+	ListAccounts  listAccounts   `cmd:"" group:"accounts" help:"List the accounts."`
+	Seed          seedCommand    `cmd:"" group:"accounts" help:"Create the keys and users in a seed file."`
+	SeedSchema    seedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema of seed files."`
+	Explain       explainCommand `cmd:"" group:"accounts" help:"Show whether a principal may use a key, and why."`
+	Recover       recoverCommand `cmd:"" group:"accounts" help:"Create an access key after the last one is lost."`
+
+	Backup    backupCommand   `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`
+	Restore   restoreCommand  `cmd:"" group:"backup" help:"Restore or check a backup."`
+	Reopen    reopenCommand   `cmd:"" group:"backup" help:"Reopen an installation that \"admin backup --close\" closed."`
+	Elsewhere backupElsewhere `cmd:"" group:"backup" name:"backup-elsewhere" help:"Turn off the warnings about missing backups."`
+
+	Seal sealCommand `cmd:"" group:"seals" help:"Manage the seals: key files, passphrases and keys in another KMS that unlock the root key."`
+
+	Trail    trailCommand    `cmd:"" group:"trail" help:"Verify, deliver and upload the files of the audit trail."`
+	HsmAudit hsmAuditCommand `cmd:"" group:"trail" help:"Print an HSM's audit log of management commands."`
 }
 
 // trailCommand is `keyward admin trail …`.
 type trailCommand struct {
-	Verify  trailVerify  `cmd:"" help:"Check that no file and no event was removed, changed, reordered or added."`
-	Deliver trailDeliver `cmd:"" help:"Make a running installation deliver its files now."`
-	Keys    trailKeys    `cmd:"" help:"Print the public keys that digests are signed with."`
-	Upload  trailUpload  `cmd:"" help:"Copy new files to S3 or a compatible server, where \"aws cloudtrail validate-logs\" verifies them."`
+	Verify  trailVerify  `cmd:"" help:"Check that no file or event was removed, changed, reordered or added."`
+	Deliver trailDeliver `cmd:"" help:"Write pending events to the trail's files now."`
+	Keys    trailKeys    `cmd:"" help:"Print the public keys that verify digests."`
+	Upload  trailUpload  `cmd:"" help:"Copy new files to S3 or a compatible server."`
 }
 
 type trailVerify struct {
 	trailDatabase
-	Trail string `help:"The folder with the files, as for \"serve\"; \"trail\" in the installation's folder if not given." placeholder:"DIR"`
-	From  string `help:"Verify digests that end at this time or later (2026-01-02T15:04:05Z)." placeholder:"TIME"`
-	To    string `help:"Verify digests that begin at this time or earlier." placeholder:"TIME"`
-	Keys  string `help:"Public keys that were kept elsewhere, as \"admin trail keys\" printed them." placeholder:"FILE"`
+	Trail string `help:"The directory with the trail's files, as in \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
+	From  string `help:"Verify only digests that end at or after this time, such as 2026-01-02T15:04:05Z." placeholder:"TIME"`
+	To    string `help:"Verify only digests that begin at or before this time." placeholder:"TIME"`
+	Keys  string `help:"Verify with the public keys in this file, a saved output of \"admin trail keys\"." placeholder:"FILE"`
 	sealFlags
 }
 
 // trailDatabase says which installation has delivered the files.
 type trailDatabase struct {
-	Data     string `help:"The folder of an installation of \"up\"." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
-	Database string `help:"The PostgreSQL database of \"serve\", which has no folder." placeholder:"URL"`
+	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
+	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
 }
 
 // sealFlags name what unlocks the root key. They have the fields of server.SealConfig.
 type sealFlags struct {
-	SealKey            string `help:"The file that unlocks the root key; keep it on another medium." placeholder:"FILE"`
-	SealPassphraseFile string `help:"A file with a passphrase that unlocks the root key instead; KEYWARD_SEAL_PASSPHRASE may hold one too." placeholder:"FILE"`
-	Seal               string `help:"A key in AWS KMS or another keyward that unlocks the root key instead." placeholder:"aws-kms:ARN"`
+	SealKey            string `help:"The key file that unlocks the root key. Keep it on a different disk than the data." absent:"seal.key in the data directory, if there is one" placeholder:"FILE"`
+	SealPassphraseFile string `help:"Unlock the root key with the passphrase in this file. The environment variable KEYWARD_SEAL_PASSPHRASE can hold the passphrase instead." placeholder:"FILE"`
+	Seal               string `help:"Unlock the root key with a key in AWS KMS or in another keyward." placeholder:"aws-kms:ARN"`
 }
 
 func (f sealFlags) config() server.SealConfig { return server.SealConfig(f) }

@@ -17,10 +17,10 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string `help:"The folder for the backup, which gets a name with the time, or its file." required:"" placeholder:"PATH"`
-	Keep           int    `help:"Remove the installation's oldest backups from the folder, so that this many stay." placeholder:"NUMBER"`
-	PassphraseFile string `help:"A file with a passphrase that opens the backup, too. Needed if the seal key is in the data folder." placeholder:"FILE"`
-	Close          bool   `help:"Stop serving calls before the backup, until \"admin reopen\": for moving to another machine or database."`
+	To             string `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
+	Keep           int    `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
+	PassphraseFile string `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
+	Close          bool   `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
 	rootKeyFlags
 }
 
@@ -28,9 +28,9 @@ type backupCommand struct {
 // sysexits.h: TEMPFAIL.
 const statusIncomplete = 75
 
-// Help returns a text that follows the summary.
-func (c *backupCommand) Help() string {
-	return "The exit status is 75 if the backup was written, but may lack the newest keys of a cluster, because none of its HSMs works."
+// Help implements kong.HelpProvider.
+func (*backupCommand) Help() string {
+	return "The file contains all keys. The exit status is 75 if it was written but may lack the newest keys of a cluster that has no healthy HSM."
 }
 
 // Validate is called by the parser.
@@ -145,11 +145,11 @@ func incomplete(b *operator.ClusterBackup) string {
 
 // restoreCommand is `keyward admin restore`.
 type restoreCommand struct {
-	File           string `arg:"" help:"The backup."`
-	Data           string `help:"The folder of the new installation; KEYWARD_DATA or ./keyward-data if neither this flag nor --database is given." placeholder:"DIR"`
-	Database       string `help:"An empty PostgreSQL database for the new installation: with --data for \"up\", else for \"serve\"." placeholder:"URL"`
+	File           string `arg:"" help:"The backup's file."`
+	Data           string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
+	Database       string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
 	PassphraseFile string `help:"A file with the passphrase of the backup." placeholder:"FILE"`
-	Check          bool   `help:"Only check that the backup has all keys: restore it into a temporary folder and open each key."`
+	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
 	sealFlags
 }
 

@@ -11,6 +11,11 @@ import (
 // backupElsewhere is `keyward admin backup-elsewhere`.
 type backupElsewhere struct{ installationFlags }
 
+// Help implements kong.HelpProvider.
+func (*backupElsewhere) Help() string {
+	return "Use it if the installation is backed up in another way or needs no backup. The next \"admin backup\" turns the warnings on again."
+}
+
 // Run ends the warnings until the next `keyward admin backup`.
 func (c *backupElsewhere) Run(ctx context.Context, env Env) error {
 	i, err := c.open(ctx, env)

@@ -14,12 +14,12 @@ import (
 
 // clockCommand is `keyward clock …`.
 type clockCommand struct {
-	Advance clockAdvance `cmd:"" help:"Move the clock forward, for example by 30d or 36h."`
+	Advance clockAdvance `cmd:"" help:"Advance the clock. Needs \"keyward up --dev\"."`
 	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time."`
 }
 
 type clockAdvance struct {
-	By string `arg:"" help:"How far: a number of days (30d), or a duration such as 36h or 90m."`
+	By string `arg:"" help:"A number of days, such as 30d, or a duration, such as 36h or 90m."`
 	installationFlags
 }
 

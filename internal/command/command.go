@@ -42,24 +42,58 @@ func Process() Env {
 
 // commands defines the command line for kong.
 type commands struct {
-	Up          upCommand          `cmd:"" meant:"start,run" help:"Run everything on this machine: the API endpoint and HSMs as processes of their own."`
-	Serve       serveCommand       `cmd:"" meant:"node,cluster" help:"Run one of many API nodes that share a PostgreSQL database."`
-	Demo        demoCommand        `cmd:"" help:"Show a custom key store at work: use it, break it, find the cause, repair it."`
-	Console     consoleCommand     `cmd:"" meant:"ui,web,dashboard,browser" help:"Print a link that signs in to the web console."`
-	Doctor      doctorCommand      `cmd:"" meant:"diagnose,check,status,fix" help:"Say what is wrong with a custom key store, and how to repair it; for keyward and for AWS."`
-	Drill       drillCommand       `cmd:"" help:"Practise on a running \"up --dev\": repair a key store that does not work for an unknown reason."`
-	Admin       adminCommand       `cmd:"" help:"Manage an installation: accounts, seed files, the audit trail, lost access keys."`
-	Clock       clockCommand       `cmd:"" help:"Read or move the clock of a running \"up --dev\"."`
-	CloudhsmCli cloudhsmCliCommand `cmd:"" name:"cloudhsm-cli" help:"The HSM operator's shell, compatible with AWS's cloudhsm-cli." passthrough:""`
-	Pkcs11      pkcs11Command      `cmd:"" name:"pkcs11" help:"Let programs that use PKCS #11, such as web servers, use keys in HSMs."`
-	Load        loadCommand        `cmd:"" help:"Encrypt and decrypt with a key; print throughput and errors every second."`
-	Hsm         hsmCommand         `cmd:"" hidden:"" help:"Run one HSM; started by up."`
-	Propose     proposeCommand     `cmd:"" hidden:"" passthrough:"" help:"Propose the next word of a command line."`
-	Completion  completionCommand  `cmd:"" help:"Print a script that completes keyward's commands in a shell."`
-	Help        helpCommand        `cmd:"" help:"Explain a command."`
-	Version     versionCommand     `cmd:"" help:"Print the version."`
+	Up      upCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on this machine."`
+	Serve   serveCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one of several nodes that share a PostgreSQL database, for high availability."`
+	Demo    demoCommand    `cmd:"" group:"run" help:"Watch a custom key store work, break and get repaired."`
+	Console consoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a link that signs in to the web console."`
 
+	CloudhsmCli cloudhsmCliCommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage users and keys in the software HSMs; compatible with AWS CloudHSM CLI." passthrough:""`
+	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Let PKCS #11 applications, such as web servers, use keys in the software HSMs."`
+
+	Doctor doctorCommand `cmd:"" group:"repair" meant:"diagnose,check,status,fix" help:"Diagnose and repair custom key stores, on keyward or on AWS."`
+	Admin  adminCommand  `cmd:"" help:"Manage an installation."`
+
+	Clock clockCommand `cmd:"" group:"test" help:"Read the installation's clock, or advance it."`
+	Load  loadCommand  `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
+	Drill drillCommand `cmd:"" group:"test" help:"Practice repairing a broken key store. Needs \"keyward up --dev\"."`
+
+	Completion completionCommand `cmd:"" group:"other" help:"Print a shell completion script."`
+	Help       helpCommand       `cmd:"" group:"other" help:"Show the help of a command."`
+	Version    versionCommand    `cmd:"" group:"other" help:"Print the version."`
+
+	Hsm         hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
+	Propose     proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
+}
+
+// groups has the headings in the list of commands. They appear in the order of their first commands.
+var groups = kong.Groups{
+	"run":      "Run keyward:",
+	"hsms":     "HSMs and key stores:",
+	"repair":   "Health checks and repair:",
+	"accounts": "Accounts and access:",
+	"backup":   "Backup and disaster recovery:",
+	"seals":    "Seals of the root key:",
+	"trail":    "Audit trail:",
+	"test":     "Tests and drills:",
+	"other":    "Other commands:",
+}
+
+const description = "keyward is a self-hosted key management service that is compatible with AWS KMS and CloudHSM. " +
+	"Its HSMs are software: root on the machine can read their keys."
+
+// newParser returns the parser of the command line. After it has printed the help or the version, it panics with an exitStatus.
+func newParser(env Env) *kong.Kong {
+	return kong.Must(new(commands),
+		kong.Name("keyward"),
+		kong.Description(description),
+		kong.Writers(env.Stdout, env.Stderr),
+		kong.Exit(func(code int) { panic(exitStatus(code)) }),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
+		kong.ValueFormatter(flagHelp),
+		kong.Vars{"version": version()},
+		groups,
+	)
 }
 
 // exitStatus is an error that sets the exit status and prints nothing.
@@ -69,20 +103,7 @@ func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)
 
 // Run runs one command and returns the process's exit status.
 func Run(ctx context.Context, env Env) (status int) {
-	var grammar commands
-	var stop exitStatus = -1
-	parser, err := kong.New(&grammar,
-		kong.Name("keyward"),
-		kong.Description("A key management service that speaks AWS's protocols, with HSM-backed custom key stores."),
-		kong.Writers(env.Stdout, env.Stderr),
-		kong.Exit(func(code int) { stop = exitStatus(code); panic(stop) }), // --help ends inside the parser
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.ValueFormatter(withDefault),
-		kong.Vars{"version": version()},
-	)
-	if err != nil {
-		panic(err) // the grammar above is wrong
-	}
+	parser := newParser(env)
 	defer func() {
 		if r := recover(); r != nil {
 			if code, ok := r.(exitStatus); ok {

@@ -12,7 +12,7 @@ import (
 
 // completionCommand is `keyward completion`.
 type completionCommand struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"The shell: bash, zsh or fish."`
 }
 
 // completionScripts ask `keyward propose` for the next word. If it proposes none, the shells complete file names.
@@ -24,7 +24,7 @@ _keyward() {
 complete -o default -F _keyward keyward
 `,
 	"zsh": `#compdef keyward
-# source <(keyward completion zsh), after compinit, or save it as _keyward in a folder of $fpath
+# source <(keyward completion zsh), after compinit, or save it as _keyward in a directory of $fpath
 _keyward() {
 	local -a proposed=("${(@f)$("$words[1]" propose "${(@)words[2,CURRENT]}" 2>/dev/null)}")
 	if [[ -n $proposed ]]; then compadd -a proposed; else _files; fi

@@ -18,7 +18,7 @@ import (
 
 // consoleCommand is `keyward console`.
 type consoleCommand struct {
-	Open bool `help:"Open the console in a browser instead."`
+	Open bool `help:"Open the console in a browser instead of printing the link."`
 	installationFlags
 }
 

@@ -26,8 +26,8 @@ import (
 // createKeyStore is `keyward admin create-key-store`.
 type createKeyStore struct {
 	Name string `arg:"" help:"The key store's name."`
-	Hsms int    `help:"The number of HSMs, each in an Availability Zone of its own." default:"2" placeholder:"N"`
-	To   string `help:"The folder for the cluster's CA certificate and the password of its administrator." required:"" placeholder:"DIR"`
+	Hsms int    `help:"The number of HSMs, 2 or 3, each in its own Availability Zone." default:"2" placeholder:"N"`
+	To   string `help:"The directory for the cluster's CA certificate and its admin password." required:"" placeholder:"DIR"`
 	installationFlags
 }
 

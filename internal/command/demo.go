@@ -19,7 +19,7 @@ import (
 
 // demoCommand is `keyward demo`.
 type demoCommand struct {
-	Data string `help:"Play on the \"up\" that runs on this folder, instead of a temporary one." env:"KEYWARD_DATA" placeholder:"DIR"`
+	Data string `help:"Use the running installation with this data directory." absent:"a temporary installation" env:"KEYWARD_DATA" placeholder:"DIR"`
 }
 
 // Run plays on the installation of --data, or on a temporary one.

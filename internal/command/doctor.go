@@ -30,13 +30,13 @@ import (
 
 // doctorCommand is `keyward doctor`.
 type doctorCommand struct {
-	KeyStore    string `help:"Examine only this key store." placeholder:"ID|NAME"`
-	Key         string `help:"Examine the way to this KMS key: an id, ARN or alias." placeholder:"KEY"`
+	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
+	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
-	Watch       bool   `xor:"way" help:"Examine again and again until all is well."`
-	Fix         bool   `xor:"way,output" help:"Do the repair, asking before each step. Deletes nothing."`
+	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
+	Fix         bool   `xor:"way,output" help:"Run the repair, with a confirmation before each step. Deletes nothing."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
-	CloudhsmCli string `name:"cloudhsm-cli" help:"Ask the HSMs with this CloudHSM CLI, such as AWS's, instead of keyward's." placeholder:"PATH"`
+	CloudhsmCli string `name:"cloudhsm-cli" help:"Query the HSMs with this CloudHSM CLI, such as AWS's." absent:"keyward cloudhsm-cli" placeholder:"PATH"`
 }
 
 // Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
@@ -45,6 +45,12 @@ const (
 	statusAtRisk     = 3
 	statusUnexamined = 4
 )
+
+// Help implements kong.HelpProvider.
+func (*doctorCommand) Help() string {
+	return "The doctor finds the endpoint, Region and credentials as the AWS CLI does. " +
+		"The exit status is 0 if all key stores are healthy, 1 if one is broken, 3 if one is at risk, and 4 if something could not be examined."
+}
 
 // Run examines the key stores of the account and Region that the shell's AWS environment selects.
 func (c *doctorCommand) Run(ctx context.Context, env Env) error {

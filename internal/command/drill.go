@@ -20,32 +20,32 @@ import (
 
 // drillCommand is `keyward drill …`.
 type drillCommand struct {
-	List  drillList  `cmd:"" help:"List the situations and their runbooks."`
-	Start drillStart `cmd:"" help:"Break the key store, and say only what a pager would say."`
+	List  drillList  `cmd:"" help:"List the failure situations and their runbooks."`
+	Start drillStart `cmd:"" help:"Break the key store and print only the alert. Needs \"keyward up --dev\"."`
 	Hint  drillHint  `cmd:"" help:"Reveal one fact about the cause."`
-	Check drillCheck `cmd:"" help:"Say whether everything works again, and how long that took."`
-	Stop  drillStop  `cmd:"" help:"Repair everything, and show how."`
+	Check drillCheck `cmd:"" help:"Check your repair and print how long it took."`
+	Stop  drillStop  `cmd:"" help:"End the drill: repair the key store and print the commands."`
 }
 
 type drillList struct{}
 
 type drillStart struct {
-	Situation string  `arg:"" optional:"" help:"A situation that \"drill list\" shows."`
-	Surprise  bool    `help:"Draw one or two situations."`
-	Seed      *uint64 `help:"With --surprise: the same number draws the same situations." placeholder:"N"`
-	Load      bool    `help:"Let clients use the key store until the drill ends."`
+	Situation string  `arg:"" optional:"" help:"A situation from \"drill list\"."`
+	Surprise  bool    `help:"Choose one or two situations at random."`
+	Seed      *uint64 `help:"The random seed for --surprise. The same seed chooses the same situations." placeholder:"N"`
+	Load      bool    `help:"Keep the key store under load until the drill ends."`
 	installationFlags
 }
 
 type drillHint struct{ installationFlags }
 
 type drillCheck struct {
-	JSON string `name:"json" help:"Append the result to a file, as a line of JSON." placeholder:"FILE"`
+	JSON string `name:"json" help:"Append the result to this file as a line of JSON." placeholder:"FILE"`
 	installationFlags
 }
 
 type drillStop struct {
-	JSON string `name:"json" help:"Append the result to a file, as a line of JSON." placeholder:"FILE"`
+	JSON string `name:"json" help:"Append the result to this file as a line of JSON." placeholder:"FILE"`
 	installationFlags
 }
 

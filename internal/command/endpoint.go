@@ -21,30 +21,27 @@ import (
 
 // endpointFlags are the flags that `keyward up` and `keyward serve` share.
 type endpointFlags struct {
-	Listen      string   `help:"The endpoint's address." default:"127.0.0.1:4766" placeholder:"ADDR"`
-	Dev         bool     `help:"Allow what only tests and rehearsals need: moving the clock, drills, known secrets from \"admin seed\"."`
-	Region      string   `help:"The Region of the example store and of the environment for shells. The first start decides; us-east-1 without the flag." placeholder:"REGION"`
-	Account     string   `help:"The first account, 12 digits. The first start decides; 111122223333 without the flag." placeholder:"NUMBER"`
-	TrailBucket string   `help:"The S3 bucket for copies of the audit trail, which its signatures name. The first start decides; trail without the flag." placeholder:"BUCKET"`
-	TrailDays   dayCount `help:"Remove files of the audit trail when files were delivered on this number of later days; all are kept without the flag." env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
-	TLSCert     string   `name:"tls-cert" help:"PEM certificate of the endpoint." placeholder:"FILE"`
-	TLSKey      string   `name:"tls-key" help:"PEM key of the endpoint." placeholder:"FILE"`
-	ConsoleHost string   `help:"The host name of a TLS proxy through which the console and the metrics are reached." placeholder:"HOST"`
+	Listen       string        `help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR"`
+	Dev          bool          `help:"Enable features for tests: \"clock advance\", drills, and known secrets in \"admin seed\"."`
+	Region       string        `help:"The Region for the example key store and the env file. Clients can use any Region. Fixed at the first start." absent:"us-east-1" placeholder:"REGION"`
+	Account      string        `help:"The 12-digit ID of the first account. Fixed at the first start." absent:"111122223333" placeholder:"NUMBER"`
+	Organization string        `help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. Stored for later starts and for all nodes." absent:"generated at the first start" placeholder:"ID"`
+	SettleTime   time.Duration `help:"How long multi-Region keys stay in the states Creating and Updating. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
 	sealFlags
 
-	Organization string `help:"The organization of all accounts, for conditions such as aws:PrincipalOrgID. It is stored for later starts; the first start makes one without the flag." placeholder:"ID"`
+	Audit       string   `help:"With durable, each response waits until its audit event is on disk. With relaxed, read-only requests do not wait, and a crash can lose about 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
+	TrailBucket string   `help:"The S3 bucket for copies of the audit trail. Signed digests contain its name. Fixed at the first start." absent:"trail" placeholder:"BUCKET"`
+	TrailDays   dayCount `help:"Keep only the audit trail's files of today and of the last N days that have files." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
 
-	Quota map[string]int `help:"Adjust a resource quota, such as keys=100000; may be repeated." placeholder:"NAME=N"`
+	Quota          map[string]int     `help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
+	RequestQuotas  string             `help:"With aws, limit the request rates of each account as AWS does. With none, do not." enum:"none,aws" default:"none" placeholder:"MODE"`
+	RequestQuota   map[string]float64 `help:"Limit the requests per second of one of AWS's request quotas, such as DescribeKey=100. Can be repeated." placeholder:"NAME=N"`
+	KeyStoreRate   int                `help:"Limit the cryptographic operations per second of each key store. AWS's limit is 1800." absent:"no limit" placeholder:"N"`
+	MaxConnections int                `help:"Limit the number of client connections." absent:"as many as the limits of open files and memory allow, at most 20000" env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
 
-	RequestQuotas string             `help:"aws: bound how often accounts may call as AWS does." enum:"none,aws" default:"none"`
-	RequestQuota  map[string]float64 `help:"Bound requests per second by AWS's name of a quota, such as 'DescribeKey=100'; may be repeated." placeholder:"NAME=N"`
-	KeyStoreRate  int                `help:"Bound each key store's cryptographic operations per second, as AWS's quota of 1800 does." placeholder:"N"`
-
-	MaxConnections int `help:"Bound the open connections of clients; as many as the process's limit of open files allows, at most 20000, without the flag." env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
-
-	SettleTime time.Duration `help:"How long multi-Region keys read Creating or Updating; on AWS seconds to minutes." default:"0s" placeholder:"DURATION"`
-
-	Audit string `help:"durable: an answer leaves when its event is on the disk. relaxed: read-only calls do not wait." enum:"durable,relaxed" default:"durable"`
+	ConsoleHost string `help:"The host name of a TLS proxy in front of /console/ and /metrics." placeholder:"HOST"`
+	TLSCert     string `name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
+	TLSKey      string `name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE"`
 }
 
 // common returns the configuration that the flags set.

@@ -16,12 +16,17 @@ import (
 
 // explainCommand is `keyward admin explain`.
 type explainCommand struct {
-	Principal         string   `help:"The ARN of a user, a role, a role's session or an account's root user." required:"" placeholder:"ARN"`
+	Principal         string   `help:"The ARN of a user, role, role session or root user." required:"" placeholder:"ARN"`
 	Action            string   `help:"The action, such as kms:Encrypt." required:"" placeholder:"kms:ACTION"`
-	Key               string   `help:"The key's id, ARN, alias or alias ARN; leave it out for actions on no key." placeholder:"KEY"`
-	Context           []string `help:"A condition key of the call, such as aws:SourceIp=192.0.2.7; can be given several times." sep:"none" placeholder:"NAME=VALUE"`
-	EncryptionContext []string `help:"A pair of the call's encryption context; can be given several times." sep:"none" placeholder:"NAME=VALUE"`
+	Key               string   `help:"The key ID, key ARN, alias or alias ARN. Omit it for actions without a key." placeholder:"KEY"`
+	Context           []string `help:"A condition key and its value, such as aws:SourceIp=192.0.2.7. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
+	EncryptionContext []string `help:"A key-value pair of the encryption context. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
 	installationFlags
+}
+
+// Help implements kong.HelpProvider.
+func (*explainCommand) Help() string {
+	return "Prints the decision and the policy statement or grant that made it. The exit status is 1 if the request would be denied."
 }
 
 // Run prints the decision, what decided and why. A refusal makes the exit status 1.

@@ -9,7 +9,7 @@ import (
 
 // hsmCommand is `keyward hsm`. `keyward up` starts one per HSM and sends its configuration over standard input.
 type hsmCommand struct {
-	Name string `arg:"" optional:"" help:"The HSM's id, for people who look at the process list."`
+	Name string `arg:"" optional:"" help:"The ID of the HSM. It only labels the process in the process list."`
 }
 
 // Run serves one HSM until its standard input is closed or ctx ends.

@@ -10,7 +10,7 @@ import (
 
 // hsmAuditCommand is `keyward admin hsm-audit`.
 type hsmAuditCommand struct {
-	HSM string `name:"hsm" help:"The HSM's id." required:"" placeholder:"HSM-ID"`
+	HSM string `name:"hsm" help:"The ID of the HSM." required:"" placeholder:"HSM-ID"`
 	installationFlags
 }
 

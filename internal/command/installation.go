@@ -26,7 +26,7 @@ import (
 
 // installationFlags choose the running installation that a command calls.
 type installationFlags struct {
-	Data string `help:"The installation's folder; KEYWARD_DATA or ./keyward-data if the flag is not given." placeholder:"DIR"`
+	Data string `help:"The data directory." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
 }
 
 // dir returns the data folder. It may be absent: the installation may run on another machine.

@@ -9,9 +9,14 @@ import (
 
 // loadCommand is `keyward load`.
 type loadCommand struct {
-	KeyID   string        `required:"" help:"The KMS key to use: an id, ARN or alias."`
-	Clients int           `help:"Clients at a time." default:"8"`
-	For     time.Duration `help:"How long." default:"60s"`
+	KeyID   string        `required:"" help:"The key ID, ARN or alias of the KMS key." placeholder:"KEY"`
+	Clients int           `help:"The number of concurrent clients." default:"8" placeholder:"N"`
+	For     time.Duration `help:"How long to run." default:"60s" placeholder:"DURATION"`
+}
+
+// Help implements kong.HelpProvider.
+func (*loadCommand) Help() string {
+	return "Prints throughput and errors every second. It finds the endpoint, Region and credentials as the AWS CLI does."
 }
 
 // Run encrypts and decrypts with the endpoint and credentials of the environment.

@@ -39,7 +39,7 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 
 // forgetMachine is `keyward admin forget-machine`.
 type forgetMachine struct {
-	Machine    string `arg:"" help:"The machine's name, as \"admin machines\" prints it."`
+	Machine    string `arg:"" help:"The machine's name in \"admin machines\"."`
 	AcceptLoss bool   `help:"Restore clusters from their newest backups if no other machine has their newest users and keys."`
 	installationFlags
 }

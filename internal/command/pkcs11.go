@@ -18,13 +18,13 @@ import (
 
 // pkcs11Command is `keyward pkcs11`.
 type pkcs11Command struct {
-	Serve pkcs11Serve `cmd:"" default:"withargs" help:"Serve the program that started this one; the same as no subcommand."`
-	Check pkcs11Check `cmd:"" help:"Say what keeps programs from using the keys, and what to type next."`
+	Serve pkcs11Serve `cmd:"" default:"withargs" help:"Serve a PKCS #11 application. p11-kit starts this command."`
+	Check pkcs11Check `cmd:"" help:"Check the PKCS #11 setup and suggest fixes."`
 }
 
 // pkcs11Flags choose the clusters.
 type pkcs11Flags struct {
-	Config string `help:"The folder with the configurations of clusters; users who cannot read it get those of the machine." placeholder:"DIR"`
+	Config string `help:"The directory with the cluster configurations. Users who cannot read it get the machine-wide ones." placeholder:"DIR"`
 }
 
 // clusters returns the configured clusters, and an error if there is none.
@@ -52,7 +52,7 @@ func (f *pkcs11Flags) clusters(env Env) ([]*clusters.Target, error) {
 // pkcs11Serve is `keyward pkcs11` without a subcommand, which p11-kit's PKCS #11 library starts.
 type pkcs11Serve struct {
 	pkcs11Flags
-	LogFile string `help:"Add messages to this file instead of writing them to the program's standard error." placeholder:"FILE"`
+	LogFile string `help:"Append messages to this file." absent:"the application's standard error" placeholder:"FILE"`
 }
 
 // Run serves one program. The program could not use its keys any more if this process ended, so a wrong configuration only leaves clusters out.

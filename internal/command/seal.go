@@ -17,7 +17,7 @@ import (
 type rootKeyFlags struct {
 	installationFlags
 	sealFlags
-	Database string `help:"The PostgreSQL database of \"serve\", which has no folder." placeholder:"URL"`
+	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
 }
 
 // Validate is called by the parser. KEYWARD_DATA may be set beside --database.
@@ -30,15 +30,15 @@ func (f *rootKeyFlags) Validate() error {
 
 // sealCommand is `keyward admin seal …`.
 type sealCommand struct {
-	Add    sealAdd    `cmd:"" help:"Let another key file, passphrase or key in another KMS unlock the root key, too."`
-	List   sealList   `cmd:"" help:"List the seals. Each of them unlocks the root key."`
-	Remove sealRemove `cmd:"" help:"Remove a seal. Another one must unlock the root key for this command."`
+	Add    sealAdd    `cmd:"" help:"Add a key file, passphrase or KMS key that unlocks the root key."`
+	List   sealList   `cmd:"" help:"List the seals. Any one of them unlocks the root key."`
+	Remove sealRemove `cmd:"" help:"Remove a seal. Needs one of the other seals."`
 }
 
 type sealAdd struct {
-	NewSealKey            string `help:"The new key file. It is created if it is missing." placeholder:"FILE" xor:"new" required:""`
-	NewSealPassphraseFile string `help:"A file with the new passphrase." placeholder:"FILE" xor:"new" required:""`
-	NewSeal               string `help:"A key in AWS KMS or another keyward." placeholder:"aws-kms:ARN" xor:"new" required:""`
+	NewSealKey            string `help:"Add this key file. It is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
+	NewSealPassphraseFile string `help:"Add the passphrase in this file." placeholder:"FILE" xor:"new" required:""`
+	NewSeal               string `help:"Add this key in AWS KMS or in another keyward." placeholder:"aws-kms:ARN" xor:"new" required:""`
 	rootKeyFlags
 }
 

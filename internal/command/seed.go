@@ -14,7 +14,7 @@ import (
 // seedCommand is `keyward admin seed`.
 type seedCommand struct {
 	File  string `arg:"" help:"The seed file, as for \"up --seed\"." placeholder:"FILE"`
-	Check bool   `help:"Only say what is wrong in the file. Needs no installation."`
+	Check bool   `help:"Only check the file for errors. Needs no installation."`
 	installationFlags
 }
 

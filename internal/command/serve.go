@@ -16,13 +16,13 @@ import (
 // serveCommand is `keyward serve`.
 type serveCommand struct {
 	Database   string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL"`
-	Trail      string `help:"Deliver the audit trail's files to this folder. Each folder gets all files." placeholder:"DIR"`
-	HSMs       string `name:"hsms" help:"Run HSMs on this machine, with their data in this folder." env:"KEYWARD_HSMS" placeholder:"DIR"`
-	HSMAddress string `name:"hsm-address" help:"This machine's address for the other machines; that of the connection to the database if not given." env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
-	HSMZone    string `name:"hsm-zone" help:"The letter of this machine's Availability Zone; the one with the fewest machines if not given." env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
+	Trail      string `help:"Write the audit trail's files to this directory. Each node's directory gets the files of all nodes." placeholder:"DIR"`
+	HSMs       string `name:"hsms" help:"Run software HSMs on this machine, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
+	HSMAddress string `name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
+	HSMZone    string `name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
 	endpointFlags
-	Seed  string        `hidden:"" help:"Not for nodes, see Run."`
-	Drain time.Duration `help:"How long to serve requests after SIGTERM, while /readyz answers 503 and load balancers choose other nodes." default:"5s" placeholder:"DURATION"`
+	Seed  string        `hidden:"" help:"Rejected: use \"admin seed\"."`
+	Drain time.Duration `help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
 }
 
 // Run serves until the context ends.

@@ -25,9 +25,14 @@ import (
 
 // trailUpload is `keyward admin trail upload`.
 type trailUpload struct {
-	Data     string `help:"The installation's folder." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
-	Trail    string `help:"The folder with the files, as for \"serve\"; \"trail\" in the installation's folder if not given." placeholder:"DIR"`
-	Endpoint string `name:"s3-endpoint" help:"The S3 server, such as https://s3.eu-west-1.amazonaws.com." env:"AWS_ENDPOINT_URL_S3" placeholder:"URL"`
+	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
+	Trail    string `help:"The directory with the trail's files, as in \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
+	Endpoint string `name:"s3-endpoint" help:"The S3 endpoint, such as https://s3.eu-west-1.amazonaws.com." env:"AWS_ENDPOINT_URL_S3" placeholder:"URL"`
+}
+
+// Help implements kong.HelpProvider.
+func (*trailUpload) Help() string {
+	return "\"aws cloudtrail validate-logs\" can verify the uploaded files."
 }
 
 // Run uploads. AWS_ENDPOINT_URL is not used, because it is keyward's.

@@ -21,17 +21,22 @@ import (
 
 // upCommand is `keyward up`.
 type upCommand struct {
-	Data string `help:"The installation's folder, made on the first start; KEYWARD_DATA or ./keyward-data if the flag is not given." placeholder:"DIR"`
+	Data          string `help:"The data directory. The first start creates it with mode 0700." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
+	Database      string `help:"Store the data in this PostgreSQL database. Fixed at the first start." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
+	Empty         bool   `help:"Do not create the example cluster and key store at the first start."`
+	Seed          string `help:"Create the keys, users and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
+	SingleAddress bool   `help:"Let all HSMs listen on 127.0.0.1, each on its own port. Always on, except on Linux."`
+	AcceptLoss    string `help:"Start without the database changes that an earlier start reported as lost. Copy the value from that error." placeholder:"FOUND/NEWEST"`
 	endpointFlags
-	Empty         bool     `help:"Start without the example cluster and key store."`
-	Seed          string   `help:"Create the keys, users and key stores that this file describes." env:"KEYWARD_SEED" placeholder:"FILE"`
-	SingleAddress bool     `help:"Let all HSMs listen on 127.0.0.1, with ports of their own; always so on systems other than Linux."`
-	TLSSelfSigned bool     `name:"tls-self-signed" help:"Issue the endpoint's certificate; clients trust DIR/endpoint.crt."`
-	TLSNames      []string `name:"tls-name" help:"A further host name or address for --tls-self-signed, such as that of a NAT gateway; may be repeated." placeholder:"HOST"`
+	TLSSelfSigned bool     `name:"tls-self-signed" help:"Serve TLS with a self-signed certificate, endpoint.crt in the data directory. The env file then sets AWS_CA_BUNDLE."`
+	TLSNames      []string `name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a NAT gateway. Can be repeated." placeholder:"HOST"`
+}
 
-	Database string `help:"PostgreSQL for the installation's data instead of a file; the first start decides." env:"KEYWARD_DATABASE" placeholder:"URL"`
-
-	AcceptLoss string `help:"Go on without the changes of the database that an earlier start reported as lost." placeholder:"FOUND/NEWEST"`
+// Help implements kong.HelpProvider.
+func (*upCommand) Help() string {
+	return "The HSMs are processes that behave like those of AWS CloudHSM. Root on this machine can read their keys.\n\n" +
+		"To call the API, load the endpoint and the administrator's access key into a shell: \"source keyward-data/env\". " +
+		"That also sets KEYWARD_DATA. While that installation runs, another \"keyward up\" in the same shell uses ./keyward-data."
 }
 
 // Run serves until the context ends.

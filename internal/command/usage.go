@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,18 +137,25 @@ func otherOwner(path string) string {
 	return owner.Username
 }
 
-// withDefault adds a flag's default to its help if the usage line shows a placeholder instead.
-func withDefault(v *kong.Value) string {
-	text := kong.DefaultHelpValueFormatter(v)
-	if !v.HasDefault || v.Default == "" || v.Tag.PlaceHolder == "" {
-		return text
+// flagHelp returns the help of a flag or argument, with its default and its environment variable. The tags "absent" and "variable"
+// describe a default and a variable that the command applies itself, instead of the parser.
+func flagHelp(v *kong.Value) string {
+	var notes []string
+	if value := cmp.Or(v.Default, v.Tag.Get("absent")); value != "" {
+		notes = append(notes, "default: "+value)
 	}
-	return strings.TrimSuffix(text, ".") + "; default " + v.Default + "."
+	if name := cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")); name != "" {
+		notes = append(notes, "environment variable: "+name)
+	}
+	if len(notes) == 0 {
+		return v.Help
+	}
+	return strings.TrimSuffix(v.Help, ".") + " (" + strings.Join(notes, "; ") + ")."
 }
 
 // helpCommand is `keyward help`, for people who do not try --help first.
 type helpCommand struct {
-	Command []string `arg:"" optional:"" help:"The command to explain."`
+	Command []string `arg:"" optional:"" help:"A command, such as \"admin backup\"."`
 }
 
 // Run prints the help of a command.

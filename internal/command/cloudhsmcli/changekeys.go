@@ -7,9 +7,9 @@ import (
 )
 
 type setAttributeCommand struct {
-	Filter []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"Must select exactly one key."`
-	Name   string   `required:"" placeholder:"NAME" help:"The attribute: label, id, or one that is true or false."`
-	Value  string   `required:"" placeholder:"VALUE" help:"Its new value."`
+	Filter []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
+	Name   string   `required:"" placeholder:"NAME" help:"The attribute: label, id, or a Boolean attribute."`
+	Value  string   `required:"" placeholder:"VALUE" help:"The new value."`
 }
 
 func (*setAttributeCommand) needsLogin() {}
@@ -37,9 +37,9 @@ func (c *setAttributeCommand) run(ctx context.Context, s *session) (any, error) 
 
 // sharingOptions are the options of `key share` and `key unshare`.
 type sharingOptions struct {
-	Filter   []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"Must select exactly one key."`
+	Filter   []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 	Username string   `required:"" type:"value" placeholder:"USER" help:"The other crypto user."`
-	Role     string   `required:"" enum:"crypto-user" placeholder:"ROLE" help:"crypto-user."`
+	Role     string   `required:"" enum:"crypto-user" placeholder:"ROLE" help:"The other user's role: crypto-user."`
 }
 
 func (o *sharingOptions) share(ctx context.Context, s *session, shared bool) error {

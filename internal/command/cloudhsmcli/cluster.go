@@ -7,7 +7,7 @@ import (
 )
 
 type activateCommand struct {
-	Password *string `placeholder:"PASSWORD" help:"Asked for twice when left out."`
+	Password *string `placeholder:"PASSWORD" help:"The first admin's password (default: prompt twice)."`
 }
 
 func (a *activateCommand) run(ctx context.Context, s *session) (any, error) {

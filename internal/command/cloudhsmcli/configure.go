@@ -17,10 +17,10 @@ type offline interface{ needsNoHsm() }
 // configureCommand is `configure`. Omitted options keep their values, except the addresses: without any, each command asks the control
 // plane.
 type configureCommand struct {
-	Region   string `type:"value" placeholder:"REGION" help:"Region of the control plane."`
-	Endpoint string `type:"value" placeholder:"URL" help:"Where the control plane is."`
-	Label    string `type:"value" placeholder:"LABEL" help:"Name of the cluster's token for programs that use PKCS #11; hsm1 if left out."`
-	Enable   bool   `name:"enable-key-availability-check" help:"Allow only keys that are on at least two HSMs again."`
+	Region   string `type:"value" placeholder:"REGION" help:"The Region of the CloudHSM API."`
+	Endpoint string `type:"value" placeholder:"URL" help:"The endpoint of the CloudHSM API."`
+	Label    string `type:"value" placeholder:"LABEL" help:"The label of the cluster's PKCS #11 token (default: hsm1)."`
+	Enable   bool   `name:"enable-key-availability-check" help:"Undo --disable-key-availability-check: allow only keys that exist on at least two HSMs."`
 }
 
 func (*configureCommand) needsNoHsm() {}
@@ -86,11 +86,11 @@ func (c *configureCommand) apply(to *clusterconfig.Config) {
 // it does not connect to an HSM, because scripts call it before they copy the CA certificate.
 type standardCommand struct {
 	configureCommand
-	LogLevel    string `enum:",error,warn,info,debug,trace" default:"" placeholder:"LEVEL" help:"Accepted for scripts; cloudhsm-cli writes no log."`
-	LogRotation string `placeholder:"INTERVAL" help:"Accepted for scripts."`
-	LogFile     string `placeholder:"FILE" help:"Accepted for scripts."`
-	LogType     string `enum:",term,file" default:"" placeholder:"TYPE" help:"Accepted for scripts."`
-	RetryMode   string `name:"default-retry-mode" placeholder:"MODE" help:"Accepted for scripts."`
+	LogLevel    string `enum:",error,warn,info,debug,trace" default:"" placeholder:"LEVEL" help:"Ignored: cloudhsm-cli writes no log. Accepted for scripts that were written for AWS."`
+	LogRotation string `placeholder:"INTERVAL" help:"Ignored."`
+	LogFile     string `placeholder:"FILE" help:"Ignored."`
+	LogType     string `enum:",term,file" default:"" placeholder:"TYPE" help:"Ignored."`
+	RetryMode   string `name:"default-retry-mode" placeholder:"MODE" help:"Ignored."`
 }
 
 func (c *standardCommand) run(ctx context.Context, s *session) (any, error) {

@@ -26,11 +26,11 @@ func hashOf(name string) crypto.Hash {
 
 // messageOptions are the options of all commands that sign or verify.
 type messageOptions struct {
-	KeyFilter []string `name:"key-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"Must select exactly one key."`
-	Hash      string   `name:"hash-function" required:"" enum:"sha1,sha224,sha256,sha384,sha512" placeholder:"HASH" help:"sha1, sha224, sha256, sha384 or sha512."`
+	KeyFilter []string `name:"key-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
+	Hash      string   `name:"hash-function" required:"" enum:"sha1,sha224,sha256,sha384,sha512" placeholder:"HASH" help:"The hash function: sha1, sha224, sha256, sha384 or sha512."`
 	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data."`
 	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"A file with the data."`
-	DataType  string   `name:"data-type" enum:"raw,digest" default:"raw" placeholder:"TYPE" help:"raw, or digest if the data is hashed already."`
+	DataType  string   `name:"data-type" enum:"raw,digest" default:"raw" placeholder:"TYPE" help:"The type of the data: raw, or digest if it is already hashed (default: ${default})."`
 }
 
 // digest returns the hash of the data.
@@ -132,8 +132,8 @@ func (how scheme) valid(public []byte, hash crypto.Hash, digest, signature []byt
 
 // pssOptions are the further options of RSA-PSS.
 type pssOptions struct {
-	Mgf  string `name:"mgf" required:"" placeholder:"MGF" help:"mgf1- and the hash function, for example mgf1-sha256."`
-	Salt int    `name:"salt-length" required:"" placeholder:"BYTES" help:"Length of the salt, usually that of the hash."`
+	Mgf  string `name:"mgf" required:"" placeholder:"MGF" help:"The mask generation function, such as mgf1-sha256."`
+	Salt int    `name:"salt-length" required:"" placeholder:"BYTES" help:"The salt length, usually the length of the hash."`
 }
 
 func (o *pssOptions) scheme(hash string) (scheme, error) {

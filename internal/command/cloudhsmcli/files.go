@@ -41,9 +41,9 @@ func data(text, path string) ([]byte, error) {
 }
 
 type generateFileCommand struct {
-	Encoding string   `required:"" enum:"pem,reference-pem" placeholder:"ENCODING" help:"pem for a public key, reference-pem for a private one."`
-	Path     string   `required:"" type:"value" placeholder:"FILE" help:"Where to write the file."`
-	Filter   []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"Must select exactly one key."`
+	Encoding string   `required:"" enum:"pem,reference-pem" placeholder:"ENCODING" help:"The format: pem for a public key, reference-pem for a private key."`
+	Path     string   `required:"" type:"value" placeholder:"FILE" help:"The output file."`
+	Filter   []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 }
 
 func (*generateFileCommand) needsLogin() {}

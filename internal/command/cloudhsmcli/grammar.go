@@ -23,16 +23,16 @@ type loginNeeded interface{ needsLogin() }
 
 // shellGlobals are options that every command accepts, before or after its name.
 type shellGlobals struct {
-	ClusterID string `name:"cluster-id" type:"value" placeholder:"ID" help:"The cluster to work on; may be left out when only one is configured."`
-	Help      bool   `name:"help" short:"h" help:"Show how the command is used."`
+	ClusterID string `name:"cluster-id" type:"value" placeholder:"ID" help:"The ID of the cluster. Optional if only one is configured."`
+	Help      bool   `name:"help" short:"h" help:"Show the help of the command."`
 }
 
 // globals are options of the whole process.
 type globals struct {
 	shellGlobals
-	Address                     []string `name:"address" short:"a" type:"addresses" placeholder:"IP" help:"Addresses of HSMs, separated by commas, instead of asking the control plane."`
-	HsmCaCert                   string   `name:"hsm-ca-cert" type:"value" placeholder:"FILE" help:"PEM file with the CA certificate that signed the cluster certificate."`
-	DisableKeyAvailabilityCheck bool     `name:"disable-key-availability-check" help:"Allow keys that are on one HSM only."`
+	Address                     []string `name:"address" short:"a" type:"addresses" placeholder:"IP" help:"IP addresses of HSMs, separated by commas (default: from the CloudHSM API)."`
+	HsmCaCert                   string   `name:"hsm-ca-cert" type:"value" placeholder:"FILE" help:"The PEM file with the CA certificate that signed the cluster certificate."`
+	DisableKeyAvailabilityCheck bool     `name:"disable-key-availability-check" help:"Allow keys that exist on only one HSM."`
 	Version                     bool     `name:"version" short:"V" help:"Print the version."`
 }
 
@@ -45,17 +45,17 @@ func (g *globals) choice() clusters.Choice {
 
 // commands are available as single commands and in the shell.
 type commands struct {
-	Cluster clusterCommands `cmd:"" help:"Activate the cluster, describe its HSMs."`
-	Login   loginCommand    `cmd:"" help:"Log in on every HSM of the cluster, in place of the user logged in so far."`
+	Cluster clusterCommands `cmd:"" help:"Activate the cluster, or describe its HSMs."`
+	Login   loginCommand    `cmd:"" help:"Log in to all HSMs of the cluster. Replaces the current login."`
 	Logout  logoutCommand   `cmd:"" help:"Log out of the cluster."`
 	User    userCommands    `cmd:"" help:"Manage the cluster's users."`
 	Key     keyCommands     `cmd:"" help:"Manage keys."`
 	Crypto  cryptoCommands  `cmd:"" help:"Sign and verify."`
-	HelpFor helpCommand     `cmd:"" name:"help" help:"Show the commands, or how one is used."`
+	HelpFor helpCommand     `cmd:"" name:"help" help:"List the commands, or show the help of one."`
 }
 
 type clusterCommands struct {
-	Activate activateCommand `cmd:"" help:"Set the password of the first admin, which activates the cluster."`
+	Activate activateCommand `cmd:"" help:"Activate the cluster by setting the first admin's password."`
 	HsmInfo  hsmInfoCommand  `cmd:"" name:"hsm-info" help:"Describe each HSM."`
 }
 
@@ -63,7 +63,7 @@ type userCommands struct {
 	List           userListCommand       `cmd:"" help:"List the users of the cluster."`
 	Create         userCreateCommand     `cmd:"" help:"Create a user."`
 	Delete         userDeleteCommand     `cmd:"" help:"Delete a user."`
-	ChangePassword changePasswordCommand `cmd:"" name:"change-password" help:"Change a user's password, which also unlocks the user."`
+	ChangePassword changePasswordCommand `cmd:"" name:"change-password" help:"Change a user's password and unlock the user."`
 }
 
 type keyCommands struct {
@@ -71,18 +71,18 @@ type keyCommands struct {
 	Delete            keyDeleteCommand    `cmd:"" help:"Delete one key."`
 	GenerateSymmetric symmetricCommands   `cmd:"" name:"generate-symmetric" help:"Generate a symmetric key."`
 	GeneratePair      pairCommands        `cmd:"" name:"generate-asymmetric-pair" help:"Generate a key pair."`
-	GenerateFile      generateFileCommand `cmd:"" name:"generate-file" help:"Write a public key, or a reference to a private one, to a file."`
+	GenerateFile      generateFileCommand `cmd:"" name:"generate-file" help:"Write a public key, or a reference to a private key, to a file."`
 	Import            importCommands      `cmd:"" help:"Import a public key."`
 	SetAttribute      setAttributeCommand `cmd:"" name:"set-attribute" help:"Change an attribute of a key."`
-	Share             shareCommand        `cmd:"" help:"Let another crypto user use a key."`
-	Unshare           unshareCommand      `cmd:"" help:"End that."`
-	Unwrap            unwrapCommands      `cmd:"" help:"Add a key that was encrypted with another one."`
-	Wrap              wrapCommands        `cmd:"" help:"Encrypt a key with another one."`
+	Share             shareCommand        `cmd:"" help:"Share a key with another crypto user."`
+	Unshare           unshareCommand      `cmd:"" help:"Stop sharing a key with a crypto user."`
+	Unwrap            unwrapCommands      `cmd:"" help:"Import a key that is encrypted with another key."`
+	Wrap              wrapCommands        `cmd:"" help:"Export a key, encrypted with another key."`
 }
 
 type symmetricCommands struct {
 	Aes           generateAesCommand     `cmd:"" help:"Generate an AES key."`
-	GenericSecret generateGenericCommand `cmd:"" name:"generic-secret" help:"Generate a secret for HMAC."`
+	GenericSecret generateGenericCommand `cmd:"" name:"generic-secret" help:"Generate a secret key for HMAC."`
 }
 
 type pairCommands struct {
@@ -100,30 +100,30 @@ type cryptoCommands struct {
 }
 
 type signCommands struct {
-	Ecdsa      signEcdsaCommand   `cmd:"" help:"With ECDSA. The signature is r and s, without DER."`
-	RsaPkcs    signRsaPkcsCommand `cmd:"" name:"rsa-pkcs" help:"With RSA PKCS #1 v1.5."`
-	RsaPkcsPss signRsaPssCommand  `cmd:"" name:"rsa-pkcs-pss" help:"With RSA-PSS."`
+	Ecdsa      signEcdsaCommand   `cmd:"" help:"Sign with ECDSA. The signature is r and s, without DER encoding."`
+	RsaPkcs    signRsaPkcsCommand `cmd:"" name:"rsa-pkcs" help:"Sign with RSA PKCS #1 v1.5."`
+	RsaPkcsPss signRsaPssCommand  `cmd:"" name:"rsa-pkcs-pss" help:"Sign with RSA-PSS."`
 }
 
 type verifyCommands struct {
-	Ecdsa      verifyEcdsaCommand   `cmd:"" help:"Made with ECDSA."`
-	RsaPkcs    verifyRsaPkcsCommand `cmd:"" name:"rsa-pkcs" help:"Made with RSA PKCS #1 v1.5."`
-	RsaPkcsPss verifyRsaPssCommand  `cmd:"" name:"rsa-pkcs-pss" help:"Made with RSA-PSS."`
+	Ecdsa      verifyEcdsaCommand   `cmd:"" help:"Verify an ECDSA signature."`
+	RsaPkcs    verifyRsaPkcsCommand `cmd:"" name:"rsa-pkcs" help:"Verify an RSA PKCS #1 v1.5 signature."`
+	RsaPkcsPss verifyRsaPssCommand  `cmd:"" name:"rsa-pkcs-pss" help:"Verify an RSA-PSS signature."`
 }
 
 // lineGrammar is the grammar of `keyward cloudhsm-cli`.
 type lineGrammar struct {
 	globals
 	commands
-	Interactive interactiveCommand `cmd:"" help:"Open the shell."`
-	Configure   configureCommand   `cmd:"" help:"Remember where a cluster is and which CA to trust."`
+	Interactive interactiveCommand `cmd:"" help:"Start the interactive shell."`
+	Configure   configureCommand   `cmd:"" help:"Save a cluster's addresses and CA certificate."`
 }
 
 // configureGrammar is the grammar of `configure-cli`.
 type configureGrammar struct {
 	globals
-	Standard      standardCommand `cmd:"" default:"withargs" hidden:"" help:"Choose the cluster of commands without --cluster-id."`
-	AddCluster    addCommand      `cmd:"" name:"add-cluster" help:"Configure a further cluster, for commands with its --cluster-id."`
+	Standard      standardCommand `cmd:"" default:"withargs" hidden:"" help:"Set the default cluster, for commands without --cluster-id."`
+	AddCluster    addCommand      `cmd:"" name:"add-cluster" help:"Configure another cluster, for commands with its --cluster-id."`
 	RemoveCluster removeCommand   `cmd:"" name:"remove-cluster" help:"Remove a cluster's configuration."`
 }
 
@@ -131,14 +131,14 @@ type configureGrammar struct {
 type shellGrammar struct {
 	shellGlobals
 	commands
-	Quit quitCommand `cmd:"" aliases:"exit" help:"Log out and leave."`
+	Quit quitCommand `cmd:"" aliases:"exit" help:"Log out and exit."`
 }
 
 type (
 	interactiveCommand struct{}
 	quitCommand        struct{}
 	helpCommand        struct {
-		Words []string `arg:"" optional:"" name:"command" help:"The command to explain."`
+		Words []string `arg:"" optional:"" name:"command" help:"A command, such as \"user create\"."`
 	}
 )
 
@@ -158,9 +158,9 @@ func (e *usageError) Unwrap() error { return e.cause }
 
 // newParser returns a parser for grammar that writes usage texts to usage.
 func newParser(grammar any, usage *strings.Builder) *kong.Kong {
-	name, description := "cloudhsm-cli", "Operate the HSMs of a CloudHSM cluster."
+	name, description := "cloudhsm-cli", "Manage the users and keys of a cluster of keyward's software HSMs."
 	if _, ok := grammar.(*configureGrammar); ok {
-		name, description = configureName, "Choose the HSM cluster on which cloudhsm-cli works."
+		name, description = configureName, "Configure the clusters of cloudhsm-cli and of PKCS #11 applications."
 	}
 	parser, err := kong.New(grammar,
 		kong.Name(name),

@@ -10,9 +10,9 @@ import (
 )
 
 type keyListCommand struct {
-	Filter        []string `sep:"none" placeholder:"NAME=VALUE" help:"key-reference=… or attr.NAME=…; all terms must hold."`
-	MaxItems      int      `name:"max-items" default:"10" placeholder:"N" help:"The most keys to show; ${default} when left out."`
-	StartingToken string   `name:"starting-token" placeholder:"TOKEN" help:"next_token of the page before."`
+	Filter        []string `sep:"none" placeholder:"NAME=VALUE" help:"List only keys that match all filters: key-reference=VALUE or attr.NAME=VALUE."`
+	MaxItems      int      `name:"max-items" default:"10" placeholder:"N" help:"Limit the number of keys (default: ${default})."`
+	StartingToken string   `name:"starting-token" placeholder:"TOKEN" help:"The next_token of the previous page."`
 	Verbose       bool     `short:"v" help:"Show all attributes."`
 }
 
@@ -127,7 +127,7 @@ type messageAnswer struct {
 }
 
 type keyDeleteCommand struct {
-	Filter []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"Must select exactly one key."`
+	Filter []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 }
 
 func (*keyDeleteCommand) needsLogin() {}

@@ -13,8 +13,8 @@ import (
 
 // newKeyOptions are options of all commands that add keys.
 type newKeyOptions struct {
-	Session bool     `name:"session" help:"Make a session key, which ends with the login."`
-	Share   []string `name:"share-crypto-users" sep:"none" placeholder:"USER" help:"Other crypto users who can use the key."`
+	Session bool     `name:"session" help:"Create a session key, which is deleted when the login ends."`
+	Share   []string `name:"share-crypto-users" sep:"none" placeholder:"USER" help:"Share the key with these crypto users."`
 }
 
 func (o *newKeyOptions) lifetime(s *session) hsmproto.Lifetime {
@@ -50,9 +50,9 @@ func (s *session) addAll(ctx context.Context, request hsmproto.Addition) ([]keyO
 }
 
 type generateAesCommand struct {
-	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"Label of the key, up to 127 characters."`
-	Length     int      `name:"key-length-bytes" required:"" enum:"16,24,32" placeholder:"BYTES" help:"16, 24 or 32."`
-	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Attributes with other values than the defaults, for example id=0x01 encrypt=true."`
+	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"The label of the key, up to 127 characters."`
+	Length     int      `name:"key-length-bytes" required:"" enum:"16,24,32" placeholder:"BYTES" help:"The key length: 16, 24 or 32."`
+	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Set attributes of the key, such as id=0x01 encrypt=true."`
 	newKeyOptions
 }
 
@@ -67,9 +67,9 @@ func (g *generateAesCommand) run(ctx context.Context, s *session) (any, error) {
 }
 
 type generateGenericCommand struct {
-	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"Label of the key, up to 127 characters."`
-	Length     int      `name:"key-length-bytes" required:"" placeholder:"BYTES" help:"1 to 800."`
-	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Attributes with other values than the defaults."`
+	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"The label of the key, up to 127 characters."`
+	Length     int      `name:"key-length-bytes" required:"" placeholder:"BYTES" help:"The key length: 1 to 800."`
+	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Set attributes of the key."`
 	newKeyOptions
 }
 
@@ -93,10 +93,10 @@ func (s *session) generateSecret(ctx context.Context, keyType, label string, len
 
 // pairOptions are the options of both kinds of pairs.
 type pairOptions struct {
-	PublicLabel       string   `name:"public-label" required:"" type:"value" placeholder:"LABEL" help:"Label of the public key."`
-	PrivateLabel      string   `name:"private-label" required:"" type:"value" placeholder:"LABEL" help:"Label of the private key."`
-	PublicAttributes  []string `name:"public-attributes" sep:"none" placeholder:"NAME=VALUE" help:"Attributes with other values than the defaults, for example verify=true."`
-	PrivateAttributes []string `name:"private-attributes" sep:"none" placeholder:"NAME=VALUE" help:"The same for the private key, for example sign=true."`
+	PublicLabel       string   `name:"public-label" required:"" type:"value" placeholder:"LABEL" help:"The label of the public key."`
+	PrivateLabel      string   `name:"private-label" required:"" type:"value" placeholder:"LABEL" help:"The label of the private key."`
+	PublicAttributes  []string `name:"public-attributes" sep:"none" placeholder:"NAME=VALUE" help:"Set attributes of the public key, such as verify=true."`
+	PrivateAttributes []string `name:"private-attributes" sep:"none" placeholder:"NAME=VALUE" help:"Set attributes of the private key, such as sign=true."`
 	newKeyOptions
 }
 
@@ -122,8 +122,8 @@ func (o *pairOptions) generate(ctx context.Context, s *session, q hsmproto.Gener
 }
 
 type generateRsaCommand struct {
-	Bits     int `name:"modulus-size-bits" required:"" placeholder:"BITS" help:"2048 to 4096, in steps of 256."`
-	Exponent int `name:"public-exponent" required:"" placeholder:"NUMBER" help:"65537."`
+	Bits     int `name:"modulus-size-bits" required:"" placeholder:"BITS" help:"The modulus size: 2048 to 4096, in steps of 256."`
+	Exponent int `name:"public-exponent" required:"" placeholder:"NUMBER" help:"The public exponent: 65537."`
 	pairOptions
 }
 
@@ -168,7 +168,7 @@ func nameOf(curve ecc.Curve) string {
 }
 
 type generateEcCommand struct {
-	Curve string `required:"" placeholder:"CURVE" help:"secp224r1, secp256r1 (also prime256v1), secp384r1, secp521r1 or secp256k1."`
+	Curve string `required:"" placeholder:"CURVE" help:"The curve: secp224r1, secp256r1 (also prime256v1), secp384r1, secp521r1 or secp256k1."`
 	pairOptions
 }
 
@@ -183,10 +183,10 @@ func (g *generateEcCommand) run(ctx context.Context, s *session) (any, error) {
 }
 
 type importPemCommand struct {
-	Path       string   `required:"" type:"value" placeholder:"FILE" help:"PEM file with a public key."`
-	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"Label of the key, up to 127 characters."`
-	Class      string   `name:"key-type-class" required:"" enum:"ec-public,rsa-public" placeholder:"CLASS" help:"ec-public or rsa-public."`
-	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Attributes with other values than the defaults, for example wrap=true."`
+	Path       string   `required:"" type:"value" placeholder:"FILE" help:"The PEM file with the public key."`
+	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"The label of the key, up to 127 characters."`
+	Class      string   `name:"key-type-class" required:"" enum:"ec-public,rsa-public" placeholder:"CLASS" help:"The key type: ec-public or rsa-public."`
+	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Set attributes of the key, such as wrap=true."`
 }
 
 type importAnswer struct {

@@ -8,8 +8,8 @@ import (
 
 // identity is the user that a command is for.
 type identity struct {
-	Username string `required:"" type:"value" placeholder:"USERNAME" help:"Name of the user; upper and lower case are the same."`
-	Role     string `required:"" type:"value" enum:"admin,crypto-user" placeholder:"ROLE" help:"admin or crypto-user."`
+	Username string `required:"" type:"value" placeholder:"USERNAME" help:"The user's name, not case-sensitive."`
+	Role     string `required:"" type:"value" enum:"admin,crypto-user" placeholder:"ROLE" help:"The user's role: admin or crypto-user."`
 }
 
 func (i identity) role() hsmproto.Role { return hsmproto.Role(i.Role) }
@@ -22,7 +22,7 @@ type userAnswer struct {
 
 type loginCommand struct {
 	identity
-	Password *string `placeholder:"PASSWORD" help:"Asked for when left out."`
+	Password *string `placeholder:"PASSWORD" help:"The password (default: prompt)."`
 }
 
 func (l *loginCommand) run(ctx context.Context, s *session) (any, error) {
@@ -94,7 +94,7 @@ func (*userListCommand) run(ctx context.Context, s *session) (any, error) {
 
 type userCreateCommand struct {
 	identity
-	Password *string `placeholder:"PASSWORD" help:"Asked for twice when left out."`
+	Password *string `placeholder:"PASSWORD" help:"The new password (default: prompt twice)."`
 }
 
 func (*userCreateCommand) needsLogin() {}
@@ -118,7 +118,7 @@ func (u *userDeleteCommand) run(ctx context.Context, s *session) (any, error) {
 
 type changePasswordCommand struct {
 	identity
-	Password *string `placeholder:"PASSWORD" help:"Asked for twice when left out."`
+	Password *string `placeholder:"PASSWORD" help:"The new password (default: prompt twice)."`
 }
 
 func (*changePasswordCommand) needsLogin() {}

@@ -11,26 +11,26 @@ import (
 
 // wrapCommands are the mechanisms of `key wrap`.
 type wrapCommands struct {
-	AesGcm         wrapGcmCommand  `cmd:"" name:"aes-gcm" help:"With AES-GCM."`
-	CloudhsmAesGcm wrapGcmCommand  `cmd:"" name:"cloudhsm-aes-gcm" help:"With AES-GCM; the IV is part of the wrapped key."`
-	AesNoPad       wrapCommand     `cmd:"" name:"aes-no-pad" help:"With AES key wrap, for keys whose length is a multiple of 8 bytes."`
-	AesPkcs5Pad    wrapCommand     `cmd:"" name:"aes-pkcs5-pad" help:"With AES key wrap and PKCS #5's padding."`
-	AesZeroPad     wrapCommand     `cmd:"" name:"aes-zero-pad" help:"With AES key wrap and padding (RFC 5649)."`
-	RsaAes         wrapHashCommand `cmd:"" name:"rsa-aes" help:"With an AES key that an RSA key wraps."`
-	RsaOaep        wrapHashCommand `cmd:"" name:"rsa-oaep" help:"With RSA-OAEP, for short keys."`
-	RsaPkcs        wrapCommand     `cmd:"" name:"rsa-pkcs" help:"With RSA PKCS #1 v1.5; not in FIPS mode."`
+	AesGcm         wrapGcmCommand  `cmd:"" name:"aes-gcm" help:"Wrap with AES-GCM."`
+	CloudhsmAesGcm wrapGcmCommand  `cmd:"" name:"cloudhsm-aes-gcm" help:"Wrap with AES-GCM; the IV is part of the wrapped key."`
+	AesNoPad       wrapCommand     `cmd:"" name:"aes-no-pad" help:"Wrap with AES key wrap, for keys whose length is a multiple of 8 bytes."`
+	AesPkcs5Pad    wrapCommand     `cmd:"" name:"aes-pkcs5-pad" help:"Wrap with AES key wrap and PKCS #5 padding."`
+	AesZeroPad     wrapCommand     `cmd:"" name:"aes-zero-pad" help:"Wrap with AES key wrap and padding (RFC 5649)."`
+	RsaAes         wrapHashCommand `cmd:"" name:"rsa-aes" help:"Wrap with a temporary AES key, which an RSA key wraps."`
+	RsaOaep        wrapHashCommand `cmd:"" name:"rsa-oaep" help:"Wrap with RSA-OAEP, for short keys."`
+	RsaPkcs        wrapCommand     `cmd:"" name:"rsa-pkcs" help:"Wrap with RSA PKCS #1 v1.5; not in FIPS mode."`
 }
 
 // unwrapCommands are the mechanisms of `key unwrap`.
 type unwrapCommands struct {
-	AesGcm         unwrapIvCommand   `cmd:"" name:"aes-gcm" help:"With AES-GCM."`
-	CloudhsmAesGcm unwrapGcmCommand  `cmd:"" name:"cloudhsm-aes-gcm" help:"With AES-GCM; the IV is part of the wrapped key."`
-	AesNoPad       unwrapCommand     `cmd:"" name:"aes-no-pad" help:"With AES key wrap."`
-	AesPkcs5Pad    unwrapCommand     `cmd:"" name:"aes-pkcs5-pad" help:"With AES key wrap and PKCS #5's padding."`
-	AesZeroPad     unwrapCommand     `cmd:"" name:"aes-zero-pad" help:"With AES key wrap and padding (RFC 5649)."`
-	RsaAes         unwrapHashCommand `cmd:"" name:"rsa-aes" help:"With an AES key that an RSA key wrapped."`
-	RsaOaep        unwrapHashCommand `cmd:"" name:"rsa-oaep" help:"With RSA-OAEP."`
-	RsaPkcs        unwrapCommand     `cmd:"" name:"rsa-pkcs" help:"With RSA PKCS #1 v1.5; not in FIPS mode."`
+	AesGcm         unwrapIvCommand   `cmd:"" name:"aes-gcm" help:"Unwrap with AES-GCM."`
+	CloudhsmAesGcm unwrapGcmCommand  `cmd:"" name:"cloudhsm-aes-gcm" help:"Unwrap with AES-GCM; the IV is part of the wrapped key."`
+	AesNoPad       unwrapCommand     `cmd:"" name:"aes-no-pad" help:"Unwrap with AES key wrap."`
+	AesPkcs5Pad    unwrapCommand     `cmd:"" name:"aes-pkcs5-pad" help:"Unwrap with AES key wrap and PKCS #5 padding."`
+	AesZeroPad     unwrapCommand     `cmd:"" name:"aes-zero-pad" help:"Unwrap with AES key wrap and padding (RFC 5649)."`
+	RsaAes         unwrapHashCommand `cmd:"" name:"rsa-aes" help:"Unwrap with an AES key that an RSA key wrapped."`
+	RsaOaep        unwrapHashCommand `cmd:"" name:"rsa-oaep" help:"Unwrap with RSA-OAEP."`
+	RsaPkcs        unwrapCommand     `cmd:"" name:"rsa-pkcs" help:"Unwrap with RSA PKCS #1 v1.5; not in FIPS mode."`
 }
 
 var wrapMechanisms = map[string]hsmproto.Mechanism{
@@ -52,7 +52,7 @@ func (n *commandName) wrapping(with hsmproto.Key) hsmproto.Wrapping {
 
 // gcmOptions are the further options of AES-GCM.
 type gcmOptions struct {
-	Tag int    `name:"tag-length-bits" required:"" placeholder:"BITS" help:"64 to 128, in steps of 8."`
+	Tag int    `name:"tag-length-bits" required:"" placeholder:"BITS" help:"The tag length: 64 to 128, in steps of 8."`
 	Aad string `name:"aad" placeholder:"0xHEX" help:"Additional authenticated data."`
 }
 
@@ -70,8 +70,8 @@ func (o *gcmOptions) complete(w *hsmproto.Wrapping) error {
 
 // hashOptions are the further options of RSA-OAEP.
 type hashOptions struct {
-	Hash string `name:"hash-function" required:"" enum:"sha1,sha224,sha256,sha384,sha512" placeholder:"HASH" help:"sha1, sha224, sha256, sha384 or sha512."`
-	Mgf  string `name:"mgf" required:"" placeholder:"MGF" help:"mgf1- and the hash function, for example mgf1-sha256."`
+	Hash string `name:"hash-function" required:"" enum:"sha1,sha224,sha256,sha384,sha512" placeholder:"HASH" help:"The hash function: sha1, sha224, sha256, sha384 or sha512."`
+	Mgf  string `name:"mgf" required:"" placeholder:"MGF" help:"The mask generation function, such as mgf1-sha256."`
 }
 
 func (o *hashOptions) complete(w *hsmproto.Wrapping) error {
@@ -81,9 +81,9 @@ func (o *hashOptions) complete(w *hsmproto.Wrapping) error {
 
 type wrapOptions struct {
 	commandName
-	Payload  []string `name:"payload-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"Selects the key to wrap."`
-	Wrapping []string `name:"wrapping-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"Selects the key that wraps it."`
-	Path     string   `name:"path" type:"value" placeholder:"FILE" help:"Where to write the wrapped key, instead of printing it."`
+	Payload  []string `name:"payload-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches the key to wrap."`
+	Wrapping []string `name:"wrapping-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches the wrapping key."`
+	Path     string   `name:"path" type:"value" placeholder:"FILE" help:"Write the wrapped key to this file instead of printing it."`
 }
 
 func (*wrapOptions) needsLogin() {}
@@ -154,12 +154,12 @@ func (c *wrapHashCommand) run(ctx context.Context, s *session) (any, error) {
 
 type unwrapOptions struct {
 	commandName
-	Filter     []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"Selects the key that unwraps."`
+	Filter     []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches the unwrapping key."`
 	Data       string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The wrapped key."`
 	DataPath   string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"A file with the wrapped key."`
-	Class      string   `name:"key-type-class" required:"" enum:"aes,ec-private,generic-secret,rsa-private,des3" placeholder:"CLASS" help:"aes, generic-secret, ec-private or rsa-private."`
-	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"Label of the new key."`
-	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Attributes with other values than the defaults."`
+	Class      string   `name:"key-type-class" required:"" enum:"aes,ec-private,generic-secret,rsa-private,des3" placeholder:"CLASS" help:"The key type: aes, generic-secret, ec-private or rsa-private."`
+	Label      string   `required:"" type:"value" placeholder:"LABEL" help:"The label of the new key."`
+	Attributes []string `sep:"none" placeholder:"NAME=VALUE" help:"Set attributes of the key."`
 	newKeyOptions
 }
 
@@ -206,7 +206,7 @@ type (
 	}
 	unwrapIvCommand struct {
 		unwrapGcmCommand
-		Iv string `name:"iv" required:"" placeholder:"0xHEX" help:"The IV that key wrap has printed."`
+		Iv string `name:"iv" required:"" placeholder:"0xHEX" help:"The IV that \"key wrap\" printed."`
 	}
 	unwrapHashCommand struct {
 		unwrapOptions
