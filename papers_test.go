@@ -28,14 +28,17 @@ func TestChangelogNamesTheRelease(t *testing.T) {
 	t.Error("CHANGELOG.md names no version")
 }
 
-func TestInstallationNamesTheRelease(t *testing.T) {
-	names := regexp.MustCompile(`keyward[:_](\d+\.\d+\.\d+)`).FindAllStringSubmatch(strings.Join(lines(t, "docs/install.md"), "\n"), -1)
-	if len(names) == 0 {
-		t.Fatal("docs/install.md names no version")
-	}
-	for _, name := range names {
-		if name[1] != command.Release {
-			t.Errorf("docs/install.md has %s; the release is %s", name[0], command.Release)
+func TestPagesNameTheRelease(t *testing.T) {
+	version := regexp.MustCompile(`(?:keyward[:_]|Version )(\d+\.\d+\.\d+)`)
+	for _, path := range []string{"README.md", "docs/install.md"} {
+		names := version.FindAllStringSubmatch(strings.Join(lines(t, path), "\n"), -1)
+		if len(names) == 0 {
+			t.Errorf("%s names no version", path)
+		}
+		for _, name := range names {
+			if name[1] != command.Release {
+				t.Errorf("%s has %s; the release is %s", path, name[0], command.Release)
+			}
 		}
 	}
 }

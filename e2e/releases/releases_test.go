@@ -140,8 +140,8 @@ func unpack(t *testing.T, archive string) (dir string) {
 	return dir
 }
 
-// interruptImport kills the first start as soon as it has moved a backup from its file into the database. Only builds before
-// 0.1.0 have such files.
+// interruptImport kills the first start as soon as it has moved a backup from its file into the database. Only versions before
+// 0.3.0 have such files.
 func interruptImport(i *keywardtest.Installation) {
 	i.T.Helper()
 	files := func() int {

@@ -61,7 +61,7 @@ func describeBackup(text *strings.Builder, b *server.CheckedBackup) {
 		_, _ = fmt.Fprintf(text, "%s: %s of %s keys are in the cluster's backup.\n", terminal.Visible(s.Name), thousands(s.Found), thousands(s.Keys))
 	}
 	by := ""
-	if b.Release != "" { // builds before 0.1.0 did not store it
+	if b.Release != "" { // builds before 0.3.0 did not store it
 		by = " by " + terminal.Visible(b.Release)
 	}
 	_, _ = fmt.Fprintf(text, "Made %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
