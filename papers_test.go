@@ -2,6 +2,7 @@ package keyward
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"go/parser"
 	"go/token"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,6 +98,64 @@ func TestSQLiteHasItsLibc(t *testing.T) {
 	if want, got := version(strings.TrimSpace(string(out))), version("go.mod"); got != want {
 		t.Errorf("go.mod has modernc.org/libc %s; modernc.org/sqlite needs %s: go get modernc.org/libc@%[2]s", got, want)
 	}
+}
+
+// TestLinksHaveTargets checks that each relative link in a Markdown file leads to a file, and its anchor to a heading.
+func TestLinksHaveTargets(t *testing.T) {
+	walk(t, ".md", func(path string) {
+		for _, l := range links(t, path) {
+			if _, err := os.Stat(l.path); err != nil {
+				t.Errorf("%s links to %s, which does not exist", path, l.path)
+			} else if l.anchor != "" && !slices.Contains(anchors(t, l.path), l.anchor) {
+				t.Errorf("%s links to #%s in %s, which has no such heading", path, l.anchor, l.path)
+			}
+		}
+	})
+}
+
+// TestReadmeListsAllPages checks the README's table of pages. A directory in docs/ is listed by its own README.
+func TestReadmeListsAllPages(t *testing.T) {
+	_, table, _ := strings.Cut(prose(t, "README.md"), "\n## Documentation\n")
+	walk(t, ".md", func(path string) {
+		listed := filepath.Dir(path) == "docs" || strings.HasPrefix(path, "docs/") && filepath.Base(path) == "README.md"
+		if listed && !strings.Contains(table, "]("+path+")") {
+			t.Errorf(`README.md does not list %s under "Documentation"`, path)
+		}
+	})
+}
+
+// link is the target of a relative link. Its path is relative to the repository.
+type link struct{ path, anchor string }
+
+var (
+	fenced     = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
+	linkTarget = regexp.MustCompile(`\]\(([^):#\s]*)(?:#([^)\s]*))?\)`) // URLs have a colon
+	heading    = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	notInSlug  = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// prose returns a Markdown file without its blocks of code.
+func prose(t *testing.T, path string) string {
+	t.Helper()
+	return fenced.ReplaceAllString(strings.Join(lines(t, path), "\n"), "")
+}
+
+// links returns the relative links and pictures of a Markdown file.
+func links(t *testing.T, path string) (all []link) {
+	t.Helper()
+	for _, m := range linkTarget.FindAllStringSubmatch(prose(t, path), -1) {
+		all = append(all, link{filepath.Join(filepath.Dir(path), cmp.Or(m[1], filepath.Base(path))), m[2]})
+	}
+	return all
+}
+
+// anchors returns the anchors that GitHub derives from the headings of a Markdown file.
+func anchors(t *testing.T, path string) (all []string) {
+	t.Helper()
+	for _, m := range heading.FindAllStringSubmatch(prose(t, path), -1) {
+		all = append(all, strings.ReplaceAll(notInSlug.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return all
 }
 
 // quoted matches examples of output.
