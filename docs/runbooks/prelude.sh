@@ -1,4 +1,4 @@
-# Shell functions and variables of the runbooks, for interactive bash and zsh. README.md in this folder explains how to load them.
+# Shell functions and variables of the runbooks, for interactive bash and zsh. README.md in this directory explains how to load them.
 
 # await WHAT COMMAND ... repeats a command as long as its exit status is 1. It shows WHAT and the elapsed time. It gives up after
 # two minutes, or when the command fails with another status.
@@ -71,7 +71,7 @@ prepare() {
     echo 'First load the environment of the installation: source keyward-data/env' >&2
     return 1
   elif ! command -v keyward > /dev/null; then
-    echo 'The program keyward is not on your PATH: export PATH="$PWD:$PATH" in the folder that contains it' >&2
+    echo 'The program keyward is not on your PATH: export PATH="$PWD:$PATH" in the directory that contains it' >&2
     return 1
   fi
   export AWS_PAGER= # print long answers instead of opening them in a pager

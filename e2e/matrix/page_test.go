@@ -50,7 +50,7 @@ func TestPage(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s is out of date: run `go test ./e2e/matrix -update` and review the difference", page)
+		t.Fatalf("%s is out of date: run `go test -tags long ./e2e/matrix -update` and review the difference", page)
 	}
 	if err := os.WriteFile(page, []byte(made), 0o644); err != nil {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func render(seen map[string]string, columns []column) string {
 	var b strings.Builder
 	b.WriteString(`# Operations by key
 
-` + "`go test ./e2e/matrix -update`" + ` generates this page. It calls all operations of the AWS SDK's KMS client on a running
+` + "`go test -tags long ./e2e/matrix -update`" + ` generates this page. It calls all operations of the AWS SDK's KMS client on a running
 installation, with keys of every spec, usage and origin. "yes" means that the operation succeeded. Other words are the name of
 the exception, without "Exception". They are the same at AWS unless [compatibility.md](compatibility.md) says otherwise.
 Imported keys have their material.
