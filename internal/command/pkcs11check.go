@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,7 +89,7 @@ func checkVariable(env Env) finding {
 	switch {
 	case value == "":
 		return finding{markBroken, "variable", server.ServerVariable + " is not set, so programs find no token and get no error", next}
-	case !starts || !strings.Contains(" "+arguments+" ", " pkcs11 "):
+	case !starts || !slices.Contains(server.ExpandPKCS11(strings.Fields(arguments)), "pkcs11"):
 		return finding{markBroken, "variable", server.ServerVariable + "=" + value + " does not start keyward pkcs11", next}
 	case missing != nil:
 		return finding{markBroken, "variable", fmt.Sprintf("%s cannot be started: %v", program, missing), next}

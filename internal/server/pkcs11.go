@@ -15,6 +15,20 @@ const (
 	ModuleVariable = "KEYWARD_PKCS11_MODULE"
 )
 
+// pkcs11Word begins "pkcs11=DIR", which is short for the arguments "pkcs11 --config DIR". Scripts that run `env $(… DIR/env | xargs) COMMAND`
+// split ServerVariable at its space, and env would take a word without "=" for the command.
+const pkcs11Word = "pkcs11="
+
+// ExpandPKCS11 returns the program's arguments with "pkcs11=DIR" in its long form.
+func ExpandPKCS11(args []string) []string {
+	if len(args) > 0 {
+		if dir, short := strings.CutPrefix(args[0], pkcs11Word); short {
+			return append([]string{"pkcs11", "--config", dir}, args[1:]...)
+		}
+	}
+	return args
+}
+
 // pkcs11Variables returns the variables for programs that use the keys of an installation.
 func pkcs11Variables(data string) []string {
 	self, err := os.Executable()
@@ -22,7 +36,7 @@ func pkcs11Variables(data string) []string {
 		return nil
 	}
 	return []string{
-		ServerVariable + "=|" + p11Word(self) + " pkcs11 --config " + p11Word(clusterconfig.DirIn(data)),
+		ServerVariable + "=|" + p11Word(self) + " " + pkcs11Word + p11Word(clusterconfig.DirIn(data)),
 		ModuleVariable + "=" + PKCS11Module(),
 	}
 }
