@@ -74,11 +74,27 @@ message:  User: `+alice+` is not authorized to perform: kms:Encrypt on resource:
 	}
 	says(0, "decision: allowed\nreason:   allowed by a statement\nby:       resource policy \"default\", statement 1 (Office\\n\\x1b[2Jdecision: denied)\norg:      o-a1b2c3d4e5/r-a1b2/\n",
 		"--principal", alice, "--action", "kms:Decrypt", "--key", " "+id+"\r", "--context", "aws:SourceIp = 192.0.2.7")
-	for context, says := range map[string]string{
-		"SourceIp=192.0.2.7": "there is no condition key SourceIp; write aws:SourceIp", "aws:SourceIp=office": "aws:SourceIp cannot be \"office\"; write an IP address",
+	for _, c := range []struct {
+		contexts          []string
+		status            int
+		decision, warning string
+	}{
+		{[]string{"aws:SourceIp=192.0.2.7", "team=blue"}, 0, "allowed", "--context team=blue: there is no condition key team"},
+		{[]string{"SourceIp=192.0.2.7"}, 1, "denied", "there is no condition key SourceIp; write aws:SourceIp"},
+		{[]string{"aws:SourceIp=192.0.2.7", "aws:CurrentTime=noon"}, 0, "allowed", `aws:CurrentTime cannot be "noon"`},
 	} {
-		if status, out := explain("--principal", alice, "--action", "kms:Decrypt", "--key", id, "--context", context); status == 0 || !strings.Contains(out, says) {
-			t.Errorf("--context %s: status %d\n%s", context, status, out)
+		command := exec.CommandContext(ctx, i.Binary, "admin", "explain", "--data", i.Data, "--principal", alice, "--action", "kms:Decrypt", "--key", id)
+		for _, context := range c.contexts {
+			command.Args = append(command.Args, "--context", context)
+		}
+		var stderr strings.Builder
+		command.Stderr = &stderr
+		out, _ := command.Output() // the status is checked below
+		if status := command.ProcessState.ExitCode(); status != c.status || !strings.HasPrefix(string(out), "decision: "+c.decision+"\n") {
+			t.Errorf("%q: status %d\n%s", c.contexts, status, out)
+		}
+		if got := stderr.String(); !strings.HasPrefix(got, "warning: ") || !strings.Contains(got, c.warning) {
+			t.Errorf("%q: standard error: %s", c.contexts, got)
 		}
 	}
 	policy = strings.Replace(policy, "192.0.2.0/24", "192.0.2.0-99", 1)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -19,7 +21,7 @@ type explainCommand struct {
 	Principal         string   `help:"The ARN of a user, role, role session or root user." required:"" placeholder:"ARN"`
 	Action            string   `help:"The action, such as kms:Encrypt." required:"" placeholder:"kms:ACTION"`
 	Key               string   `help:"The key ID, key ARN, alias or alias ARN. Omit it for actions without a key." placeholder:"KEY"`
-	Context           []string `help:"A condition key and its value, such as aws:SourceIp=192.0.2.7. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
+	Context           []string `help:"A condition key and its value, such as aws:SourceIp=192.0.2.7. An unknown key causes a warning. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
 	EncryptionContext []string `help:"A key-value pair of the encryption context. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
 	installationFlags
 }
@@ -29,7 +31,7 @@ func (*explainCommand) Help() string {
 	return "Prints the decision and the policy statement or grant that made it. The exit status is 1 if the request would be denied."
 }
 
-// Run prints the decision, what decided and why. A refusal makes the exit status 1.
+// Run prints the decision and its reason.
 func (c *explainCommand) Run(ctx context.Context, env Env) error {
 	for _, flag := range []struct {
 		name  string
@@ -46,7 +48,7 @@ func (c *explainCommand) Run(ctx context.Context, env Env) error {
 		in.KeyId = &c.Key
 	}
 	var err error
-	if in.Context, err = conditionKeys(c.Context); err != nil {
+	if in.Context, err = conditionKeys(c.Context, env.Stderr); err != nil {
 		return err
 	}
 	encryption, err := pairs(c.EncryptionContext)
@@ -76,30 +78,37 @@ func (c *explainCommand) Run(ctx context.Context, env Env) error {
 	return nil
 }
 
-// conditionKeys reads the condition keys of a call. It refuses those that no call can have, because the decision would be about another call.
-func conditionKeys(texts []string) (map[string][]string, error) {
+// conditionKeys parses the values of --context. A key or value that no request can have is used as written, with a warning: as an error,
+// it would have the exit status of a denial.
+func conditionKeys(texts []string, stderr io.Writer) (map[string][]string, error) {
 	given, err := pairs(texts)
 	if err != nil {
 		return nil, err
 	}
 	all := make(map[string][]string, len(given))
-	for written, values := range given {
-		name, err := usertext.Value(written)
-		if err != nil {
-			return nil, fmt.Errorf("--context %q: %w", written, err)
-		}
-		for _, written := range values {
-			value, err := usertext.Value(written)
-			if err == nil {
-				value, err = policy.ReadContext(name, value)
-			}
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		for _, written := range given[key] {
+			name, value, err := conditionKey(key, written)
 			if err != nil {
-				return nil, fmt.Errorf("--context %s=%s: %w", name, written, err)
+				_, _ = fmt.Fprintln(stderr, terminal.Visible(fmt.Sprintf("warning: --context %s=%s: %v", key, written, err)))
+				name, value = key, written
 			}
 			all[name] = append(all[name], value)
 		}
 	}
 	return all, nil
+}
+
+// conditionKey returns a condition key and its value in the form that requests have.
+func conditionKey(key, written string) (name, value string, err error) {
+	if name, err = usertext.Value(key); err != nil {
+		return "", "", err
+	}
+	if value, err = usertext.Value(written); err != nil {
+		return "", "", err
+	}
+	value, err = policy.ReadContext(name, value)
+	return name, value, err
 }
 
 // pairs reads "NAME=VALUE" texts.
