@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/hsm/hsmclient"
 )
 
@@ -22,9 +23,7 @@ func AwaitStart(ctx context.Context, until time.Time, waiting func(), connect fu
 		if first {
 			waiting()
 		}
-		select {
-		case <-time.After(startPause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, startPause) {
 			return ctx.Err()
 		}
 		err = connect(ctx)

@@ -10,6 +10,7 @@ import (
 	"io"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/secret"
 )
 
@@ -247,8 +248,6 @@ func (s *stage) settle(ctx context.Context, state string) (answer, error) {
 	defer s.Progress("", 0)
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		a, err := s.api.do(ctx, "TrentService.DescribeCustomKeyStores", members{"CustomKeyStoreId": s.storeID})
 		if err != nil {
@@ -258,9 +257,7 @@ func (s *stage) settle(ctx context.Context, state string) (answer, error) {
 		if err != nil || store.ConnectionState != state {
 			return a, err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 100*time.Millisecond) {
 			return nil, fmt.Errorf("the store stays %s: %w", state, ctx.Err())
 		}
 	}

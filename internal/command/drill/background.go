@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/filelock"
 	"keyward/internal/base/terminal"
 )
 
@@ -41,7 +42,7 @@ func (s Config) startBackground(name string, command *exec.Cmd, files ...*os.Fil
 		return err
 	}
 	defer func() { _ = lock.Close() }() // the process keeps the lock
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := filelock.TryLock(lock); err != nil {
 		return fmt.Errorf("the %s of an earlier drill is still running: %w", name, err)
 	}
 	if err := lock.Truncate(0); err != nil {
@@ -68,7 +69,7 @@ func (s Config) inBackground(name string) (pid int, running bool, err error) {
 		return 0, false, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+	if err := filelock.TryLock(lock); !errors.Is(err, filelock.ErrLocked) {
 		return 0, false, err
 	}
 	text, err := os.ReadFile(lock.Name())

@@ -8,10 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/filelock"
 )
 
 // Exercise is a drill in progress. A file in the data folder keeps it between commands.
@@ -95,7 +95,7 @@ func Lock(data string) (unlock func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := filelock.TryLock(f); err != nil {
 		return nil, errors.Join(ErrBusy, f.Close())
 	}
 	return f.Close, nil

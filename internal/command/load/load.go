@@ -20,6 +20,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/smithy-go"
+
+	"keyward/internal/base/delay"
 )
 
 // Load is the configuration of a load.
@@ -96,7 +98,7 @@ func (l Load) work(ctx context.Context, client *kms.Client, plaintext []byte, se
 			return err
 		})
 		if !ok {
-			pause(ctx)
+			delay.Sleep(ctx, rest)
 			continue
 		}
 		seen.time(ctx, func() error {
@@ -106,15 +108,6 @@ func (l Load) work(ctx context.Context, client *kms.Client, plaintext []byte, se
 			}
 			return err
 		})
-	}
-}
-
-func pause(ctx context.Context) {
-	timer := time.NewTimer(rest)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
 
