@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// browserTime is how long a browser may take to start.
-const browserTime = time.Minute
+// browserTimeout is how long a browser may take to start.
+const browserTimeout = time.Minute
 
 // openBrowser opens a link with a secret in the user's browser. Other users of the machine can see the arguments of processes, so the
 // browser gets an address that leads to the link once.
@@ -24,7 +24,7 @@ func openBrowser(ctx context.Context, link string) error {
 	}
 	path, opened := "/"+rand.Text(), make(chan struct{})
 	var once sync.Once
-	s := &http.Server{ReadHeaderTimeout: browserTime, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := &http.Server{ReadHeaderTimeout: browserTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != path {
 			http.NotFound(w, r)
 			return
@@ -47,7 +47,7 @@ func openBrowser(ctx context.Context, link string) error {
 	if out, err := exec.CommandContext(ctx, program, "http://"+l.Addr().String()+path).CombinedOutput(); err != nil {
 		return hinted{fmt.Errorf("opening the browser: %w %s", err, out), "keyward console"}
 	}
-	ctx, cancel := context.WithTimeout(ctx, browserTime)
+	ctx, cancel := context.WithTimeout(ctx, browserTimeout)
 	defer cancel()
 	select {
 	case <-opened:

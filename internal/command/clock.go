@@ -54,8 +54,8 @@ func (f installationFlags) print(ctx context.Context, env Env, doing, operation 
 	return err
 }
 
-// maxSpan is the longest step: the waiting periods of KMS end within a year.
-const maxSpan = 10 * 366 * 24 * time.Hour
+// maxAdvance is the longest step: the waiting periods of KMS end within a year.
+const maxAdvance = 10 * 366 * 24 * time.Hour
 
 // parseSpan reads "30d", or what time.ParseDuration reads.
 func parseSpan(s string) (time.Duration, error) {
@@ -63,7 +63,7 @@ func parseSpan(s string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(s, "d"); ok {
 		var n int
 		n, err = strconv.Atoi(days)
-		if err == nil && n > int(maxSpan/(24*time.Hour)) {
+		if err == nil && n > int(maxAdvance/(24*time.Hour)) {
 			return 0, fmt.Errorf("%s is too far: at most ten years", s)
 		}
 		span = time.Duration(n) * 24 * time.Hour
@@ -75,7 +75,7 @@ func parseSpan(s string) (time.Duration, error) {
 		return 0, fmt.Errorf("%s is not a whole number of seconds", s)
 	case span <= 0:
 		return 0, fmt.Errorf("the clock moves only forward, not by %s", s)
-	case span > maxSpan:
+	case span > maxAdvance:
 		return 0, fmt.Errorf("%s is too far: at most ten years", s)
 	}
 	return span, nil

@@ -202,15 +202,15 @@ func adminPassword(trustAnchor string) string {
 	return example.AdminPasswordFile(data, trustAnchor)
 }
 
-// warningsTime limits the time for reading warnings, which are less important than the rest of the report.
-const warningsTime = 5 * time.Second
+// warningsTimeout limits the time for reading warnings, which are less important than the rest of the report.
+const warningsTimeout = 5 * time.Second
 
 // warnings returns the dangers of an installation of keyward. AWS has none, and users may lack the permission to see them.
 func warnings(ctx context.Context, account aws.Config) []string {
 	if account.BaseEndpoint == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, warningsTime)
+	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
 	defer cancel()
 	var out operator.ListWarningsOutput
 	_ = operatorclient.New(account).Call(ctx, "ListWarnings", &operator.ListWarningsInput{}, &out)

@@ -75,9 +75,9 @@ func (c *pkcs11Serve) Run(ctx context.Context, env Env) error {
 	return pkcs11.Serve(ctx, env.Stdin, env.Stdout, log, c.tokens(ctx, env, log))
 }
 
-// identifying is the time in which HSMs must answer when their cluster's ID is unknown, because only addresses are configured. Otherwise, its
+// identifyTimeout is the time in which HSMs must answer when their cluster's ID is unknown, because only addresses are configured. Otherwise, its
 // token has no serial number.
-const identifying = 500 * time.Millisecond
+const identifyTimeout = 500 * time.Millisecond
 
 // tokens returns the configured clusters. Without any there is one token, whose use fails with the reason: NGINX waits for ever if the token
 // that it found as root is missing in a worker, and other programs report no error.
@@ -95,7 +95,7 @@ func (c *pkcs11Serve) tokens(ctx context.Context, env Env, log io.Writer) (token
 	}
 	for _, t := range configured {
 		if t.ClusterID == "" {
-			ctx, cancel := context.WithTimeout(ctx, identifying)
+			ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 			if hsms, err := t.Connect(ctx, hsmclient.Config{}); err == nil {
 				_ = hsms.Close() // always returns nil
 			}

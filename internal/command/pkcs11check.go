@@ -110,7 +110,7 @@ func (c *pkcs11Check) checkClusters(ctx context.Context, env Env) (found []findi
 }
 
 func checkCluster(ctx context.Context, env Env, t *clusters.Target) []finding {
-	hsms, err := connectStarted(ctx, t, time.Now().Add(clusters.StartLimit))
+	hsms, err := connectStarted(ctx, t, time.Now().Add(clusters.StartTimeout))
 	if err != nil {
 		return []finding{{markBroken, "cluster", t.ClusterID + ": " + cloudhsmcli.Explain(err, false), ""}}
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	readyTime = 10 * time.Second // limits a health check
-	maxReason = 1 << 10          // of the text that says why an installation is not ready, in bytes
+	readyTimeout = 10 * time.Second // limits a health check
+	maxReason    = 1 << 10          // of the text that says why an installation is not ready, in bytes
 )
 
 // readyCommand is `keyward admin ready`. Containers without a shell need it for health checks.
@@ -53,7 +53,7 @@ func (c readyCommand) Run(ctx context.Context, env Env) error {
 
 // requestReady returns an error unless an installation at the endpoint is ready to serve requests.
 func requestReady(ctx context.Context, endpoint string) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTime)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/readyz", nil)
 	if err != nil {

@@ -56,14 +56,14 @@ func (s *session) connect(ctx context.Context) error {
 		return nil
 	}
 	if s.waitUntil.IsZero() {
-		s.waitUntil = time.Now().Add(clusters.StartLimit)
+		s.waitUntil = time.Now().Add(clusters.StartTimeout)
 	}
 	return clusters.AwaitStart(ctx, s.waitUntil, s.sayWaiting, s.tryConnect)
 }
 
 func (s *session) sayWaiting() {
 	if s.env.IsTerminal(s.env.Stderr) {
-		_, _ = fmt.Fprintf(s.env.Stderr, "Waiting up to %v for the cluster to start\n", clusters.StartLimit)
+		_, _ = fmt.Fprintf(s.env.Stderr, "Waiting up to %v for the cluster to start\n", clusters.StartTimeout)
 	}
 }
 

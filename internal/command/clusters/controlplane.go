@@ -14,12 +14,12 @@ import (
 	"keyward/internal/hsm/clusterconfig"
 )
 
-// controlPlaneLimit is the maximum total time of requests to the control plane.
-const controlPlaneLimit = 15 * time.Second
+// controlPlaneTimeout is the maximum total time of requests to the control plane.
+const controlPlaneTimeout = 15 * time.Second
 
 // describeClusters returns the cluster c.ClusterID, or all clusters if that is empty.
 func describeClusters(ctx context.Context, c clusterconfig.Config, options ...func(*cloudhsmv2.Options)) ([]types.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, controlPlaneLimit)
+	ctx, cancel := context.WithTimeout(ctx, controlPlaneTimeout)
 	defer cancel()
 	client, err := newControlPlane(ctx, c, options...)
 	if err != nil {

@@ -30,8 +30,8 @@ type directory struct {
 	common  string // supervisor of HSMs without an entry
 }
 
-// directoryTime is how long an answer of the control plane is used. Restarted HSMs may have other addresses.
-const directoryTime = 2 * time.Second
+// maxDirectoryAge is how long an answer of the control plane is used. Restarted HSMs may have other addresses.
+const maxDirectoryAge = 2 * time.Second
 
 // dial implements hsmclient.Config.Dial.
 func (d *directory) dial(ctx context.Context, _, address string) (net.Conn, error) {
@@ -42,12 +42,12 @@ func (d *directory) dial(ctx context.Context, _, address string) (net.Conn, erro
 	return addressbook.Dial(ctx, entries, d.config.ClusterID, address)
 }
 
-// current returns entries that are not older than directoryTime. If the control plane is known, it must answer. Without it, an
+// current returns entries that are not older than maxDirectoryAge. If the control plane is known, it must answer. Without it, an
 // address could belong to an HSM of another installation, for example if this one is a copy.
 func (d *directory) current(ctx context.Context) ([]addressbook.Entry, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if time.Since(d.asked) > directoryTime {
+	if time.Since(d.asked) > maxDirectoryAge {
 		if err := d.ask(ctx); err != nil {
 			return nil, err
 		}

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// StartLimit is how long clients wait for a cluster. Starting HSMs need some seconds.
-	StartLimit = 10 * time.Second
-	startPause = 200 * time.Millisecond // between attempts
+	// StartTimeout is how long clients wait for a cluster. Starting HSMs need some seconds.
+	StartTimeout    = 10 * time.Second
+	startRetryDelay = 200 * time.Millisecond // between attempts
 )
 
 // AwaitStart calls connect again while the cluster may still be starting, but not after until. It calls waiting before the first repetition.
@@ -23,7 +23,7 @@ func AwaitStart(ctx context.Context, until time.Time, waiting func(), connect fu
 		if first {
 			waiting()
 		}
-		if !delay.Sleep(ctx, startPause) {
+		if !delay.Sleep(ctx, startRetryDelay) {
 			return ctx.Err()
 		}
 		err = connect(ctx)

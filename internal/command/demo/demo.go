@@ -32,8 +32,8 @@ type Config struct {
 	Progress func(step string, usual time.Duration)
 }
 
-// connectTime limits how long the demo waits for the store to connect or disconnect.
-const connectTime = 60 * time.Second
+// connectTimeout limits how long the demo waits for the store to connect or disconnect.
+const connectTimeout = 60 * time.Second
 
 // Play runs all scenes. The store must be CONNECTED, and is CONNECTED again if Play returns nil.
 func Play(ctx context.Context, cfg Config) error {
@@ -246,7 +246,7 @@ func (s *stage) connect(ctx context.Context, state, code string) error {
 func (s *stage) settle(ctx context.Context, state string) (answer, error) {
 	s.Progress("the key store is "+state, 0)
 	defer s.Progress("", 0)
-	ctx, cancel := context.WithTimeout(ctx, connectTime)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	for {
 		a, err := s.api.do(ctx, "TrentService.DescribeCustomKeyStores", members{"CustomKeyStoreId": s.storeID})

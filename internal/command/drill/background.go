@@ -83,7 +83,7 @@ func (s Config) inBackground(name string) (pid int, running bool, err error) {
 // endBackground kills a background process and waits for its end.
 func (s Config) endBackground(name string) error {
 	killed := false
-	return await(context.Background(), "the "+name+" to end", patience, func() (bool, error) {
+	return await(context.Background(), "the "+name+" to end", stateTimeout, func() (bool, error) {
 		pid, running, err := s.inBackground(name)
 		if err != nil || !running || pid == 0 || killed {
 			return !running, err

@@ -210,7 +210,7 @@ func (s *Site) ensureBackup(ctx context.Context, after time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := await(ctx, "a backup", patience, recorded); err != nil {
+	if err := await(ctx, "a backup", stateTimeout, recorded); err != nil {
 		return err
 	}
 	return s.clusters.deleteHSMs(ctx, *c.ClusterId, []hsmtypes.Hsm{added})

@@ -31,12 +31,12 @@ func (s *Site) Problem(ctx context.Context, situations ...*Situation) (string, e
 	return "", nil
 }
 
-// answerTime is how long a call may take. While no HSM answers, KMS waits longer before it returns an error.
-const answerTime = 5 * time.Second
+// callTimeout is how long a call may take. While no HSM answers, KMS waits longer before it returns an error.
+const callTimeout = 5 * time.Second
 
 // use decrypts the old ciphertext. A key store without keys generates a random number instead.
 func (s *Site) use(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if s.Before.KeyARN != "" {
 		return s.decrypt(ctx)

@@ -55,7 +55,7 @@ func zones(c types.Cluster) map[string]bool {
 
 // awaitHSMs waits until the cluster has this number of HSMs, all of them active, and can be changed.
 func (s *clusters) awaitHSMs(ctx context.Context, id string, count int) error {
-	return await(ctx, fmt.Sprintf("cluster %s to have %d active HSMs", id, count), patience, func() (bool, error) {
+	return await(ctx, fmt.Sprintf("cluster %s to have %d active HSMs", id, count), stateTimeout, func() (bool, error) {
 		c, err := s.cluster(ctx, id)
 		return len(c.Hsms) == count && len(activeHSMs(c)) == count && c.State == types.ClusterStateActive, err
 	})
@@ -68,7 +68,7 @@ func (s *clusters) createHSM(ctx context.Context, id, zone string) (types.Hsm, e
 	if err != nil {
 		return types.Hsm{}, err
 	}
-	return *made.Hsm, await(ctx, "HSM "+*made.Hsm.HsmId+" to be active", patience, func() (bool, error) {
+	return *made.Hsm, await(ctx, "HSM "+*made.Hsm.HsmId+" to be active", stateTimeout, func() (bool, error) {
 		c, err := s.cluster(ctx, id)
 		return c.State == types.ClusterStateActive && slices.ContainsFunc(activeHSMs(c), func(h types.Hsm) bool { return *h.HsmId == *made.Hsm.HsmId }), err
 	})
@@ -85,7 +85,7 @@ func (s *clusters) deleteHSMs(ctx context.Context, id string, all []types.Hsm) e
 			return err
 		}
 	}
-	return await(ctx, "HSMs to be deleted", patience, func() (bool, error) {
+	return await(ctx, "HSMs to be deleted", stateTimeout, func() (bool, error) {
 		c, err := s.cluster(ctx, id)
 		remaining := slices.ContainsFunc(c.Hsms, func(h types.Hsm) bool {
 			return slices.ContainsFunc(all, func(deleted types.Hsm) bool { return *deleted.HsmId == *h.HsmId })
@@ -107,7 +107,7 @@ func (s *clusters) deleteCluster(ctx context.Context, id string) error {
 	if _, err := s.hsm.DeleteCluster(ctx, &cloudhsmv2.DeleteClusterInput{ClusterId: &id}); err != nil {
 		return err
 	}
-	return await(ctx, "the cluster to be deleted", patience, func() (bool, error) {
+	return await(ctx, "the cluster to be deleted", stateTimeout, func() (bool, error) {
 		c, err = s.cluster(ctx, id)
 		return c.State == types.ClusterStateDeleted, err
 	})

@@ -51,7 +51,7 @@ func loseHSM(ctx context.Context, s *Site, c types.Cluster) error {
 	if err := errors.Join(durable.Mkdir(Dir(s.Data)), os.RemoveAll(trash), os.Rename(filepath.Join(s.Data, "hsms", lost), trash)); err != nil {
 		return err
 	}
-	err := await(ctx, "HSM "+lost+" to be DEGRADED", patience, func() (bool, error) {
+	err := await(ctx, "HSM "+lost+" to be DEGRADED", stateTimeout, func() (bool, error) {
 		now, err := s.clusters.cluster(ctx, *c.ClusterId)
 		return len(activeHSMs(now)) < len(c.Hsms), err
 	})

@@ -46,7 +46,7 @@ func (s *Site) findStore(ctx context.Context) (store types.CustomKeyStoresListEn
 
 // settled waits until the key store is neither connecting nor disconnecting.
 func (s *Site) settled(ctx context.Context) (store types.CustomKeyStoresListEntry, err error) {
-	err = await(ctx, "the key store to connect or disconnect", patience, func() (bool, error) {
+	err = await(ctx, "the key store to connect or disconnect", stateTimeout, func() (bool, error) {
 		store, err = s.store(ctx)
 		return store.ConnectionState != types.ConnectionStateTypeConnecting && store.ConnectionState != types.ConnectionStateTypeDisconnecting, err
 	})

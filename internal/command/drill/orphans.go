@@ -44,7 +44,7 @@ func leaveMaterial(ctx context.Context, s *Site) error {
 	if err := s.operator.Call(ctx, "AdvanceClock", move, nil); err != nil {
 		return err
 	}
-	err = await(ctx, "KMS to delete a key", patience, func() (bool, error) {
+	err = await(ctx, "KMS to delete a key", stateTimeout, func() (bool, error) {
 		_, err := s.kms.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &key})
 		if _, missing := errors.AsType[*types.NotFoundException](err); missing {
 			return true, nil

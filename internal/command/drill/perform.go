@@ -51,7 +51,7 @@ var performs = map[string]func(context.Context, *repair, input) error{
 	},
 	"CreateCluster": func(ctx context.Context, r *repair, in input) (err error) {
 		if in.SourceBackupId == "$BACKUP" {
-			err = await(ctx, "a backup", patience, func() (bool, error) {
+			err = await(ctx, "a backup", stateTimeout, func() (bool, error) {
 				b, err := r.clusters.newestBackup(ctx, *r.before.ClusterId)
 				in.SourceBackupId = aws.ToString(b.BackupId)
 				return in.SourceBackupId != "" && in.SourceBackupId != r.backup, err

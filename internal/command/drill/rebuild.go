@@ -84,7 +84,7 @@ func (s *Site) onePerZone(ctx context.Context) ([]ec2client.Subnet, error) {
 
 // settleCluster waits until the key store's cluster is not changing.
 func (s *Site) settleCluster(ctx context.Context) error {
-	return await(ctx, "changes of the cluster", patience, func() (bool, error) {
+	return await(ctx, "changes of the cluster", stateTimeout, func() (bool, error) {
 		c, err := s.storeCluster(ctx)
 		return !strings.HasSuffix(string(c.State), "_IN_PROGRESS"), err
 	})

@@ -100,12 +100,12 @@ func (s *Site) heal(ctx context.Context, deleteOrphans bool) error {
 	}
 }
 
-// recoveryTime is how long a connected key store may need to reach its HSMs again.
-const recoveryTime = 10 * time.Second
+// recoveryTimeout is how long a connected key store may need to reach its HSMs again.
+const recoveryTimeout = 10 * time.Second
 
 // recover waits until the key store can be used. It returns what does not work.
 func (s *Site) recover(ctx context.Context) (problem string, err error) {
-	err = await(ctx, "the key store to recover", recoveryTime, func() (bool, error) {
+	err = await(ctx, "the key store to recover", recoveryTimeout, func() (bool, error) {
 		problem, err = s.fails(ctx)
 		return problem == "", err
 	})

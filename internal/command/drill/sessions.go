@@ -25,7 +25,7 @@ func exhaustSessions(ctx context.Context, s *Site) error {
 		return err
 	}
 	for {
-		err := await(ctx, "the key to work under load", patience, func() (bool, error) { return s.decrypt(ctx) == nil, nil })
+		err := await(ctx, "the key to work under load", stateTimeout, func() (bool, error) { return s.decrypt(ctx) == nil, nil })
 		if err != nil {
 			return err
 		}
@@ -35,8 +35,8 @@ func exhaustSessions(ctx context.Context, s *Site) error {
 	}
 }
 
-// pause is shorter than the three seconds after which an HSM that does not answer is removed from its cluster.
-const pause = 1500 * time.Millisecond
+// maxHSMPause limits how long pauseHSMs stops the HSMs. After three seconds without an answer, an HSM is removed from its cluster.
+const maxHSMPause = 1500 * time.Millisecond
 
 // pauseHSMs stops the HSMs' processes for a moment. It reports whether a call found no free session meanwhile.
 func (s *Site) pauseHSMs(ctx context.Context) (refused bool, err error) {
@@ -48,7 +48,7 @@ func (s *Site) pauseHSMs(ctx context.Context) (refused bool, err error) {
 	if err := signal(pids, syscall.SIGSTOP); err != nil {
 		return false, err
 	}
-	for began := time.Now(); time.Since(began) < pause && !refused; {
+	for began := time.Now(); time.Since(began) < maxHSMPause && !refused; {
 		refused = s.findsNoSession(ctx)
 	}
 	return refused, ctx.Err()
@@ -56,7 +56,7 @@ func (s *Site) pauseHSMs(ctx context.Context) (refused bool, err error) {
 
 // findsNoSession reports whether a call is refused for lack of a session. Calls that get one wait for the HSMs.
 func (s *Site) findsNoSession(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, pause/10)
+	ctx, cancel := context.WithTimeout(ctx, maxHSMPause/10)
 	defer cancel()
 	refusal, ok := errors.AsType[smithy.APIError](s.decrypt(ctx))
 	return ok && refusal.ErrorCode() == "KMSInternalException"

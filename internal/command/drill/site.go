@@ -62,7 +62,7 @@ func (s Config) report(format string, args ...any) { s.Report(terminal.Commandf(
 
 // Waiting for a state of the installation.
 const (
-	patience     = 2 * time.Minute
+	stateTimeout = 2 * time.Minute
 	pollInterval = 100 * time.Millisecond
 )
 

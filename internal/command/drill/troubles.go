@@ -45,7 +45,7 @@ func (s *Site) bring(ctx context.Context, t diagnosis.Trouble) error {
 	if err := s.follow(ctx, calls...); err != nil || t.Message == "" {
 		return err
 	}
-	return await(ctx, "KMS to notice", patience, func() (bool, error) {
+	return await(ctx, "KMS to notice", stateTimeout, func() (bool, error) {
 		err := s.use(ctx)
 		return err != nil && strings.Contains(err.Error(), t.Message), ctx.Err()
 	})

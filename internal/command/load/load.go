@@ -36,10 +36,10 @@ type Load struct {
 const MaxClients = 4096
 
 const (
-	// rest is the pause of a client after a failed call.
-	rest = 100 * time.Millisecond
-	// patience is how many seconds a load goes on although the endpoint is gone.
-	patience = 60
+	// retryDelay is a client's delay after a failed call.
+	retryDelay = 100 * time.Millisecond
+	// maxSilentSeconds ends a load test after this many seconds without any response.
+	maxSilentSeconds = 60
 )
 
 // ErrNoEndpoint is returned by Run if the endpoint has not answered for a minute. Drills start loads that last for hours, and end
@@ -98,7 +98,7 @@ func (l Load) work(ctx context.Context, client *kms.Client, plaintext []byte, se
 			return err
 		})
 		if !ok {
-			delay.Sleep(ctx, rest)
+			delay.Sleep(ctx, retryDelay)
 			continue
 		}
 		seen.time(ctx, func() error {
@@ -127,7 +127,7 @@ func (l Load) report(seen *tally, done <-chan struct{}, end func()) (failed erro
 			if silent++; len(now.took) > now.refused[noAnswer] {
 				silent = 0
 			}
-			if silent == patience {
+			if silent == maxSilentSeconds {
 				failed = errors.Join(failed, ErrNoEndpoint)
 				end()
 			}
