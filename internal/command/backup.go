@@ -45,7 +45,7 @@ func (c *backupCommand) Validate() error {
 func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	given := c.installationFlags
 	if c.Database == "" {
-		c.Data = c.dir(env) // the folder and the endpoint must be those of one installation
+		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
 	}
 	i, err := c.open(ctx, env)
 	if c.Database != "" && (errors.Is(err, fs.ErrNotExist) || err == nil && i.shell == nil) {

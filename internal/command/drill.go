@@ -115,7 +115,7 @@ func (c *drillStart) choose() ([]*drill.Situation, error) {
 type drillSession struct {
 	*installation
 	site     *drill.Site
-	exercise *drill.Exercise // nil if there is none
+	exercise *drill.Exercise // nil if no drill is in progress
 	unlock   func() error
 }
 

@@ -17,7 +17,7 @@ type drillResult struct {
 	Situations []string  `json:"situations"`
 	Seed       *uint64   `json:"seed,omitempty"`
 	Began      time.Time `json:"began"`
-	// NoticedAfter is when somebody first examined the key store, and RepairedAfter when "drill check" found that everything works.
+	// NoticedAfter is when an operator first examined the key store, and RepairedAfter when "drill check" found that everything works.
 	// Both are in seconds after Began, and missing if that did not happen.
 	NoticedAfter  *float64 `json:"noticedAfterSeconds,omitempty"`
 	RepairedAfter *float64 `json:"repairedAfterSeconds,omitempty"`

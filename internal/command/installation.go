@@ -48,7 +48,7 @@ type installation struct {
 	*operatorclient.Client
 	config        aws.Config
 	dir           string
-	local         server.Environment      // what DIR/env holds; empty if there is none
+	local         server.Environment      // the content of DIR/env; empty if the file is missing
 	administrator bool                    // requests are signed with the key in DIR/env
 	shell         aws.CredentialsProvider // the shell's credentials; nil if they are for another endpoint
 }
@@ -65,7 +65,7 @@ func (f installationFlags) open(ctx context.Context, env Env) (*installation, er
 		return nil, missing
 	}
 	shell, err := config.LoadDefaultConfig(ctx,
-		config.WithEC2IMDSClientEnableState(imds.ClientDisabled)) // it would be waited for where there is none
+		config.WithEC2IMDSClientEnableState(imds.ClientDisabled)) // outside EC2, the lookup would wait for its timeout
 	if err != nil && f.Data == "" {
 		return nil, hinted{fmt.Errorf("reading the AWS configuration: %w", err), "to call an installation on this machine without it, add --data DIR"}
 	}

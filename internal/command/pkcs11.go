@@ -27,7 +27,7 @@ type pkcs11Flags struct {
 	Config string `help:"The directory with the cluster configurations. Users who cannot read it get the machine-wide ones." placeholder:"DIR"`
 }
 
-// clusters returns the configured clusters, and an error if there is none.
+// clusters returns the configured clusters. It fails if no cluster is configured.
 func (f *pkcs11Flags) clusters(env Env) ([]*clusters.Target, error) {
 	where, err := clusters.FindPlaces(env.Getenv)
 	if f.Config != "" {

@@ -22,7 +22,7 @@ type progress struct {
 	interval time.Duration
 	report   func(step string, usual, elapsed time.Duration)
 	ended    func() // called after a step
-	end      func() // ends the current step; nil if there is none
+	end      func() // ends the current step; nil between steps
 }
 
 // begin ends the current step and begins the next one; without a name it only ends the current step. usual is how long the step

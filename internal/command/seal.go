@@ -58,7 +58,7 @@ func (f *rootKeyFlags) seals(env Env) (server.Seals, error) {
 	}, err
 }
 
-// Run prints what it added.
+// Run adds the seal and prints its number.
 func (c *sealAdd) Run(ctx context.Context, env Env) error {
 	sealer, err := c.sealer(ctx, env)
 	if err != nil {

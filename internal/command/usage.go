@@ -46,7 +46,7 @@ func misused(app *kong.Application, args []string, err error) error {
 	return hinted{err, command.FullPath() + " --help"}
 }
 
-// withoutValues removes what was typed after a flag from an error of the parser: it may be a secret, such as the text of a key instead of the
+// withoutValues removes flag values from an error of the parser. A value may be a secret, such as the text of a key instead of the
 // path of its file.
 func withoutValues(err error, args []string) error {
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "-----BEGIN ") }) {
@@ -78,7 +78,7 @@ func withoutValues(err error, args []string) error {
 // mayBeSecret matches what follows the scheme of a URL, and the password in the settings of a database.
 var mayBeSecret = regexp.MustCompile(`(?s)(://|password=).*`)
 
-// withoutSecrets returns an error of the parser, which repeats what was typed, without a password.
+// withoutSecrets removes passwords from an error of the parser, which quotes the arguments.
 func withoutSecrets(err error) error {
 	if text := err.Error(); mayBeSecret.MatchString(text) {
 		return errors.New(mayBeSecret.ReplaceAllString(text, "$1…"))

@@ -18,8 +18,8 @@ import (
 // dataVariable is the variable that names the data folder if --data is not given.
 const dataVariable = "KEYWARD_DATA"
 
-// retyped returns arguments that do not parse as somebody would type them: without the carriage returns of scripts that Windows saved, and with
-// the hyphens and spaces that web pages replace.
+// retyped repairs pasted arguments. It removes the carriage returns of scripts saved on Windows, and restores the hyphens and spaces
+// that web pages replace.
 func retyped(args []string) (typed []string) {
 	for _, arg := range args {
 		for _, word := range strings.FieldsFunc(arg, func(r rune) bool { return r == '\r' || r == '\u00a0' }) {
@@ -29,8 +29,8 @@ func retyped(args []string) (typed []string) {
 	return typed
 }
 
-// readValues reads the values of all flags and arguments as package usertext does. The placeholder of a flag says what it holds. env returns
-// KEYWARD_DATA in the same form.
+// readValues reads the values of all flags and arguments as package usertext does. A flag's placeholder selects the kind of value. Afterwards
+// env returns KEYWARD_DATA in the same form.
 func readValues(parsed *kong.Context, env *Env) error {
 	command := parsed.Selected()
 	if !command.Passthrough { // others read their arguments themselves
@@ -73,7 +73,7 @@ func readValues(parsed *kong.Context, env *Env) error {
 // takesEmptyURL are commands that took an empty --database for a missing one in earlier releases. Scripts may rely on that.
 var takesEmptyURL = []string{"recover", "verify", "keys"}
 
-// readValue replaces the value of a flag or an argument by what it means.
+// readValue normalizes the value of a flag or an argument in place.
 func readValue(v *kong.Value) error {
 	read := usertext.Value
 	switch v.Tag.PlaceHolder {
@@ -102,7 +102,7 @@ func readValue(v *kong.Value) error {
 	return nil
 }
 
-// forShell matches paths with backslashes that only a shell removes, and those of Windows.
+// forShell matches Windows paths, and paths with backslashes that only a shell removes.
 var forShell = regexp.MustCompile(`\\[^A-Za-z0-9]|^[A-Za-z]:[\\/]`)
 
 // readPath returns the path that a flag or variable means. Shells replace ~ only at the beginning of a word, and configuration files never do.

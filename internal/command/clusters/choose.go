@@ -8,7 +8,7 @@ import (
 	"keyward/internal/hsm/clusterconfig"
 )
 
-// Choice names a cluster, or HSMs of it, and overrides what is stored. All members may be empty.
+// Choice names a cluster, or HSMs of it, and overrides the stored configuration. All members may be empty.
 type Choice struct {
 	ClusterID                   string
 	Addresses                   []string // of HSMs

@@ -13,7 +13,7 @@ import (
 	"keyward/internal/hsm/hsmclient"
 )
 
-// Target is a cluster, with what is needed to find and verify its HSMs. Its ID may be empty until Connect has succeeded, if only addresses of
+// Target is a cluster, with the settings for finding and verifying its HSMs. Its ID may be empty until Connect has succeeded, if only addresses of
 // HSMs are known.
 type Target struct {
 	clusterconfig.Config
@@ -28,8 +28,8 @@ type Target struct {
 // TokenLabel returns the label of the cluster's token in PKCS #11. As on AWS, it is hsm1 unless configure-cli set another one.
 func (t *Target) TokenLabel() string { return cmp.Or(t.Label, "hsm1") }
 
-// Connect connects to the cluster's HSMs and follows them when HSMs are added or replaced. c has the caller's settings, without those that
-// say which HSMs are meant.
+// Connect connects to the cluster's HSMs and follows them when HSMs are added or replaced. c has the caller's settings. Connect adds the settings
+// that select the HSMs.
 func (t *Target) Connect(ctx context.Context, c hsmclient.Config) (*hsmclient.Cluster, error) {
 	anchor, err := t.trustAnchor()
 	if err != nil {

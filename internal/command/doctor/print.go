@@ -90,7 +90,7 @@ func (p *printer) keyStore(k diagnosis.KeyStore) {
 		p.hanging("             ", text)
 	}
 	for _, u := range k.Unknown {
-		// Without findings, the link says what is unknown.
+		// Without findings, the link's own line already shows the unknown part.
 		if u.Optional || u.Remedy != "" || slices.ContainsFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Link == u.Link }) {
 			p.printf("\n")
 			text := "Not seen: " + u.Why + "."

@@ -188,7 +188,7 @@ func (s *Site) Secure(ctx context.Context) error {
 	return s.ensureBackup(ctx, newest)
 }
 
-// ensureBackup records a backup that was made later than the given time. If there is none, it adds an HSM to the cluster for a
+// ensureBackup records a backup that was made later than the given time. Without such a backup, it adds an HSM to the cluster for a
 // moment, because the cluster then makes one.
 func (s *Site) ensureBackup(ctx context.Context, after time.Time) error {
 	c, err := s.storeCluster(ctx)

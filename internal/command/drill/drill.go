@@ -34,7 +34,7 @@ type Situation struct {
 	// prepare runs before cause, while the key store is connected.
 	prepare func(context.Context, *Site) error
 	cause   func(context.Context, *Site) error
-	// remains returns what is still wrong although the key store works, or "".
+	// remains describes a problem that is left although the key store works, or returns "".
 	remains func(context.Context, *Site) (string, error)
 }
 

@@ -50,7 +50,7 @@ func (e *Exercise) All() (all []*Situation, err error) {
 
 func exerciseFile(data string) string { return filepath.Join(Dir(data), "exercise.json") }
 
-// Load returns the exercise in a data folder, or nil if there is none.
+// Load returns the exercise in a data directory, or nil if no drill is in progress.
 func Load(data string) (*Exercise, error) {
 	text, err := os.ReadFile(exerciseFile(data))
 	if errors.Is(err, os.ErrNotExist) {

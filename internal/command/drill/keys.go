@@ -22,7 +22,7 @@ func (s *Site) decrypt(ctx context.Context) error {
 	return err
 }
 
-// deleteMaterial deletes the material of the drill's key, as somebody who is logged in as kmsuser can.
+// deleteMaterial logs in as kmsuser and deletes the material of the drill's key.
 func deleteMaterial(ctx context.Context, s *Site) error {
 	return s.reconnect(ctx, call{"key delete", input{Filter: "attr.label=" + s.Before.KeyARN}})
 }

@@ -83,7 +83,7 @@ func denyAnswers(ctx context.Context, s *Site, c types.Cluster) error {
 	return nil
 }
 
-// unusedNumber returns a number before those of all outbound rules, if possible the one in the runbook.
+// unusedNumber returns a rule number that is lower than all outbound rules. It prefers the runbook's number.
 func unusedNumber(a ec2client.ACL) int {
 	number := 20
 	for _, e := range a.Entries {

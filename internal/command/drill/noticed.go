@@ -16,7 +16,7 @@ import (
 // examinations are the calls with which operators, and tools such as keyward doctor, begin to look for a cause.
 var examinations = []string{"DescribeCustomKeyStores", "DescribeClusters", "LookupEvents"}
 
-// Noticed returns when somebody first examined the key store after a time, or the zero time. It finds that in the audit trail.
+// Noticed returns the time of an operator's first examination of the key store after the given time, or the zero time. It searches the audit trail.
 func (s *Site) Noticed(ctx context.Context, after time.Time) (first time.Time, err error) {
 	var clock operator.ClockOutput
 	if err := s.operator.Call(ctx, "GetClock", &operator.GetClockInput{}, &clock); err != nil {

@@ -13,8 +13,8 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// Repair makes the key store work as before, whatever an operator has changed since. It reports each command, also those that an
-// operator would not have needed. After an interruption it can be repeated.
+// Repair makes the key store work as before, whatever an operator has changed since. It reports every command, even if an
+// operator would not have needed it. After an interruption it can be repeated.
 func (s *Site) Repair(ctx context.Context, situations ...*Situation) error {
 	if err := s.EndProcesses(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s *Site) EndProcesses() error {
 	return errors.Join(s.endBackground(load), s.endBackground(forgottenShell))
 }
 
-// repairKey enables the drill's key if somebody disabled it or scheduled its deletion.
+// repairKey enables the drill's key if it is disabled or pending deletion.
 func (s *Site) repairKey(ctx context.Context) error {
 	if s.Before.KeyARN == "" {
 		return nil

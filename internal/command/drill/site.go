@@ -38,7 +38,7 @@ type Site struct {
 	operator *operatorclient.Client
 }
 
-// AppID is part of the user agent of this package. In the audit trail it distinguishes the calls of drills from those of operators.
+// AppID is part of the user agent of this package. In the audit trail it distinguishes a drill's calls from an operator's.
 const AppID = "keyward-drill"
 
 // Open returns the installation. It changes nothing.
