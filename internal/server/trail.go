@@ -33,7 +33,7 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 	}
 	i.trail = cloudtrail.New(cloudtrail.Config{
 		Store: i.db.Trail(), Sealer: i.root, Dir: dir, Bucket: bucket, Shared: shared,
-		Days: i.common.TrailDays, Now: i.clock.Now, Log: i.common.Log,
+		Days: i.common.TrailDays, Now: i.clock.Now, Log: i.common.Log, RegionSetting: regionSetting,
 	})
 	i.onClose(func() error {
 		if dir == "" || i.work.isClosed() {

@@ -62,6 +62,8 @@ type Store interface {
 	Undelivered(ctx context.Context) ([]arn.Scope, error)
 	// Undigested lists the scopes with written log files that are in no digest.
 	Undigested(ctx context.Context) ([]Undigested, error)
+	// Accounts lists the accounts that have files, sorted.
+	Accounts(ctx context.Context) ([]string, error)
 	// Files calls yield with all files whose number is greater than after, oldest first.
 	Files(ctx context.Context, after int64, yield func(*File) error) error
 	Settings
@@ -104,7 +106,7 @@ type Search struct {
 	Start, End time.Time
 }
 
-// Undigested describes the log files of a scope that are in no digest.
+// Undigested describes the log files of a scope that are in no digest. The times are zero if there are none.
 type Undigested struct {
 	Scope     arn.Scope
 	Event     time.Time // of the oldest event

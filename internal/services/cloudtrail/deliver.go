@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"keyward/internal/base/arn"
@@ -40,20 +41,54 @@ func (s *Service) deliverDue(ctx context.Context) error {
 	if err := s.deliverLogs(ctx); err != nil {
 		return err
 	}
-	err := s.deliverDigests(ctx, func(last *File, open Undigested) bool {
-		since := open.Event
-		if last != nil {
-			since = last.End
-		}
-		if since.After(now) { // the clock was wrong
-			since = open.Delivered
-		}
-		return now.Sub(since) >= digestEvery
-	})
+	scopes, err := s.hourlyScopes(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.deliverDigests(ctx, scopes, func(last *File, open Undigested) bool { return digestDue(last, open, now) })
 	if err == nil {
 		s.complete.Store(now.UnixMilli())
 	}
 	return err
+}
+
+// hourlyScopes returns the scopes with new log files, and those of the installation's own Region, where monitors expect a digest every
+// hour. Other Regions get no empty digests: clients can name any Region, and most of them do so only once.
+func (s *Service) hourlyScopes(ctx context.Context) ([]Undigested, error) {
+	scopes, err := s.config.Store.Undigested(ctx)
+	if err != nil {
+		return nil, err
+	}
+	region, err := s.config.Store.Setting(ctx, s.config.RegionSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return scopes, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	accounts, err := s.config.Store.Accounts(ctx)
+	for _, account := range accounts {
+		scope := arn.Scope{Account: account, Region: string(region)}
+		if !slices.ContainsFunc(scopes, func(open Undigested) bool { return open.Scope == scope }) {
+			scopes = append(scopes, Undigested{Scope: scope})
+		}
+	}
+	return scopes, err
+}
+
+// digestDue reports whether an hour has passed since a scope's last digest, which may be nil.
+func digestDue(last *File, open Undigested, now time.Time) bool {
+	if open.Delivered.IsZero() { // an empty digest only continues a chain
+		return last != nil && now.Sub(last.End) >= digestEvery
+	}
+	since := open.Event
+	if last != nil {
+		since = last.End
+	}
+	if since.After(now) { // the clock was wrong
+		since = open.Delivered
+	}
+	return now.Sub(since) >= digestEvery
 }
 
 var errNoFolder = fault.New("ValidationException", "This node delivers no files: send the request to one that was started with --trail.")
@@ -76,7 +111,11 @@ func (s *Service) Deliver(ctx context.Context) error {
 	if err := s.deliverLogs(ctx); err != nil {
 		return err
 	}
-	return s.deliverDigests(ctx, func(*File, Undigested) bool { return true })
+	scopes, err := s.config.Store.Undigested(ctx)
+	if err != nil {
+		return err
+	}
+	return s.deliverDigests(ctx, scopes, func(*File, Undigested) bool { return true })
 }
 
 // deliverLogs writes log files. It starts with files that were planned but not written, because writing failed or the
@@ -112,13 +151,9 @@ func (s *Service) deliverScope(ctx context.Context, scope arn.Scope) error {
 	}
 }
 
-// deliverDigests writes a digest for each scope that has new log files and for which due returns true. The first argument of due is the
-// scope's last digest, or nil. Scopes without new files get no digest: clients can name any Region, and most of them do so only once.
-func (s *Service) deliverDigests(ctx context.Context, due func(last *File, open Undigested) bool) error {
-	scopes, err := s.config.Store.Undigested(ctx)
-	if err != nil {
-		return err
-	}
+// deliverDigests writes a digest for each of the scopes for which due returns true. The first argument of due is the scope's last digest,
+// or nil.
+func (s *Service) deliverDigests(ctx context.Context, scopes []Undigested, due func(last *File, open Undigested) bool) error {
 	for _, open := range scopes {
 		last, err := s.config.Store.LastDigest(ctx, open.Scope, 0)
 		if errors.Is(err, fault.ErrNotFound) {

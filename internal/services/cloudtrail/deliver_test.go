@@ -126,7 +126,7 @@ func TestBucket(t *testing.T) {
 	choose("", "trail")
 }
 
-// TestQuietRegionsHaveNoDigests calls a Region once, and again after three days. A wrong clock in between must not delay later digests.
+// TestQuietRegionsHaveNoDigests calls a foreign Region once, and again after three days. A wrong clock in between must not delay later digests.
 func TestQuietRegionsHaveNoDigests(t *testing.T) {
 	w := newWorld(t)
 	digests := func(want int) {

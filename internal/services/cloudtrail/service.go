@@ -51,6 +51,9 @@ type Config struct {
 	Sealer Sealer
 	Dir    string // folder for delivered files, created with the first one; if empty, none are delivered
 	Bucket string // see ChooseBucket
+	// RegionSetting names the setting with the installation's own Region, which has a digest every hour even without events. It is not
+	// the Region itself, because the first start stores that after the trail has started.
+	RegionSetting string
 	// Shared is set if other processes have the same Store. Then Dir also gets the files that they deliver.
 	Shared bool
 	// Days is how many days with files stay in Dir, besides the present one. Older files are removed; see removal.go. 0 keeps all.

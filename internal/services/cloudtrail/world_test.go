@@ -26,6 +26,9 @@ import (
 
 var home = arn.Scope{Account: "111122223333", Region: "us-east-1"}
 
+// regionSetting is not stored in a new world, so all its Regions are like the foreign ones of an installation.
+const regionSetting = "region"
+
 // alice is the default caller of events.
 var alice = policy.Caller{
 	Type: "IAMUser", PrincipalID: "AIDAEXAMPLE", ARN: arn.User(home.Account, "Alice"), Account: home.Account,
@@ -75,6 +78,7 @@ func (w *world) open() {
 func (w *world) service(store trail.Store) *trail.Service {
 	return trail.New(trail.Config{
 		Store: store, Sealer: w.root, Dir: w.trailDir(), Bucket: "trail", Days: w.days, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		RegionSetting: regionSetting,
 	})
 }
 
@@ -82,6 +86,7 @@ func (w *world) service(store trail.Store) *trail.Service {
 func (w *world) node(dir string) *trail.Service {
 	return trail.New(trail.Config{
 		Store: w.db.Trail(), Sealer: w.root, Dir: dir, Bucket: "trail", Shared: true, Days: w.days, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		RegionSetting: regionSetting,
 	})
 }
 

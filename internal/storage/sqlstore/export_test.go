@@ -19,6 +19,7 @@ const (
 	GrantsTo            = grantsTo
 	KeyStoreHasKeys     = keyStoreHasKeys
 	ExpiredSegments     = expiredSegments
+	TrailAccounts       = trailAccounts
 	ListLogs            = listLogs
 	SelectListed        = selectListed
 	ListLength          = listLength

@@ -144,6 +144,22 @@ func (t Trail) Undigested(ctx context.Context) ([]cloudtrail.Undigested, error) 
 	})
 }
 
+// trailAccounts jumps from account to account in the index. DISTINCT would read an entry for each file ever delivered.
+const trailAccounts = `WITH RECURSIVE found (account) AS (
+		SELECT MIN(account) FROM trail_file
+		UNION ALL
+		SELECT (SELECT MIN(f.account) FROM trail_file f WHERE f.account > found.account) FROM found WHERE found.account IS NOT NULL
+	) SELECT account FROM found WHERE account IS NOT NULL`
+
+// Accounts implements cloudtrail.Store.
+func (t Trail) Accounts(ctx context.Context) ([]string, error) {
+	rows, err := t.read.QueryContext(ctx, trailAccounts)
+	return collect(rows, err, func(row scanner) (account string, err error) {
+		err = row.Scan(&account)
+		return account, err
+	})
+}
+
 // filePage is the number of files that are read at once.
 const filePage = 1000
 

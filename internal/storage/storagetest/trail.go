@@ -301,6 +301,13 @@ func logFiles(t *testing.T, e TrailEngine) {
 
 func digests(t *testing.T, e TrailEngine) {
 	ctx := t.Context()
+	wantAccounts := func(want ...string) {
+		t.Helper()
+		accounts, err := e.Store.Accounts(ctx)
+		must(t, err)
+		wantEqual(t, want, accounts)
+	}
+	wantAccounts()
 	logs := map[string]*cloudtrail.File{}
 	for i, path := range []string{"first", "second", "unwritten", "elsewhere"} {
 		scope := here
@@ -343,6 +350,9 @@ func digests(t *testing.T, e TrailEngine) {
 	}
 	_, err = e.Store.LastDigest(ctx, here, one.Seq)
 	wantError(t, "the digest before the first", err, fault.ErrNotFound)
+
+	must(t, e.Store.PlanDigest(ctx, newFile(arn.Scope{Account: "000000000001", Region: here.Region}, cloudtrail.Digest, "another account's")))
+	wantAccounts("000000000001", here.Account)
 }
 
 func segmentExpiry(t *testing.T, e TrailEngine) {
