@@ -63,14 +63,12 @@ func (c *proposeCommand) Run(env Env, app *kong.Kong) error {
 		before, typed = before[:n-1], before[n-1]
 	}
 	before = slices.DeleteFunc(before, func(word string) bool { return word == "=" }) // bash makes --flag=value three words
-	command, rest := completion.Descend(app.Model.Node, before)
-	var words []string
-	if command.Name == "cloudhsm-cli" {
-		words = cloudhsmcli.Propose(rest, typed)
-	} else {
-		words = completion.Propose(app.Model.Node, before, typed)
+	root := app.Model.Node
+	if command, rest := completion.Descend(root, before); command.Name == "cloudhsm-cli" {
+		root, _ = cloudhsmcli.Grammars()
+		before = rest
 	}
-	for _, word := range words {
+	for _, word := range completion.Propose(root, before, typed) {
 		if _, err := fmt.Fprintln(env.Stdout, word); err != nil {
 			return err
 		}

@@ -177,6 +177,12 @@ func newParser(grammar any, usage *strings.Builder) *kong.Kong {
 	return parser
 }
 
+// Grammars returns the commands and options of `cloudhsm-cli` and of `configure-cli`, for shell completion and documentation.
+func Grammars() (cli, configure *kong.Node) {
+	var unused strings.Builder
+	return newParser(&lineGrammar{}, &unused).Model.Node, newParser(&configureGrammar{}, &unused).Model.Node
+}
+
 // readValue reads an option that contains a name or a path.
 func readValue(ctx *kong.DecodeContext, target reflect.Value) error {
 	text, err := popValue(ctx)

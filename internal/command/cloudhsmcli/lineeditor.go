@@ -72,9 +72,3 @@ func complete(line string) []string {
 	}
 	return lines
 }
-
-// Propose returns the words that may follow on the command line of `keyward cloudhsm-cli`. before contains the words before the
-// one being typed.
-func Propose(before []string, typed string) []string {
-	return completion.Propose(newParser(&lineGrammar{}, new(strings.Builder)).Model.Node, before, typed)
-}
