@@ -94,15 +94,6 @@ func Start(t testing.TB, n int) *Cluster {
 	return c
 }
 
-// SkipWithRace skips a test under the race detector. Use it for tests with many logins and no concurrency: the race
-// detector finds nothing in them and makes password hashing several times slower.
-func SkipWithRace(t testing.TB) {
-	t.Helper()
-	if race {
-		t.Skip("nothing concurrent here for the race detector")
-	}
-}
-
 // Addresses returns the HSMs' IPs.
 func (c *Cluster) Addresses() []string {
 	list := make([]string, len(c.Hsms))

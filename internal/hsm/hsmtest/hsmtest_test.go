@@ -151,7 +151,6 @@ func roundTrip(ctx context.Context, client *hsmclient.Cluster) error {
 
 // TestLockOut checks that a user is locked after the fifth wrong password.
 func TestLockOut(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("alice")
 	client := cluster.Client()
@@ -170,7 +169,6 @@ func TestLockOut(t *testing.T) {
 // TestSessionsOfSeveralClients checks that an exclusive login and a password change are refused while another client is
 // logged in as the user.
 func TestSessionsOfSeveralClients(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("kmsuser")
 	person, connector, admin := cluster.Client(), cluster.Client(), cluster.Client()

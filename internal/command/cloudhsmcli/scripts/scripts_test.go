@@ -35,7 +35,6 @@ func TestMain(m *testing.M) {
 // (address and port of a server with another CA's certificate). The CA certificate is in ca.pem, and the cluster is
 // configured under KEYWARD_DATA.
 func TestScripts(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	for script, need := range map[string]struct {
 		hsms  int
 		users []string // nil: the cluster is not activated

@@ -150,7 +150,6 @@ func TestShellAtATerminal(t *testing.T) {
 // TestShellAtAPlainTerminal checks that the shell works on a terminal without line editing, and does not show
 // passwords.
 func TestShellAtAPlainTerminal(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	t.Parallel()
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("alice")
@@ -173,7 +172,6 @@ func TestShellAtAPlainTerminal(t *testing.T) {
 
 // TestPasswordAtATerminal checks that a single command asks for the password without showing it.
 func TestPasswordAtATerminal(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	t.Parallel()
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("alice")
@@ -192,7 +190,6 @@ func TestPasswordAtATerminal(t *testing.T) {
 
 // TestExclusiveUser checks that a login as kmsuser fails while a key store is connected.
 func TestExclusiveUser(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	t.Parallel()
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("kmsuser")
@@ -212,7 +209,6 @@ func TestExclusiveUser(t *testing.T) {
 
 // TestShellOnTwoClusters checks that a shell can be logged in on two clusters and names the current one in its prompt.
 func TestShellOnTwoClusters(t *testing.T) {
-	hsmtest.SkipWithRace(t)
 	t.Parallel()
 	one, two := hsmtest.Start(t, 1), hsmtest.Start(t, 1)
 	one.Activate("alice")

@@ -1,5 +1,0 @@
-//go:build !race
-
-package hsmtest
-
-const race = false
