@@ -19,7 +19,7 @@ import (
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	all := keywardtest.Balance(t, keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Machines: t.TempDir()}))
+	all := keywardtest.Balance(t, keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Machines: t.TempDir(), Race: true}))
 	var zones []string
 	all.Await("three machines", func() bool {
 		zones = regexp.MustCompile(`\w +ready`).FindAllString(all.Shell(t.TempDir(), "keyward admin machines", ""), -1)

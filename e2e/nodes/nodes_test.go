@@ -24,7 +24,7 @@ func TestNodesShareKeys(t *testing.T) {
 	t.Parallel()
 	other := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 	seal, env := other.SealForOthers(t, other.Endpoint)
-	nodes := keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Env: env})
+	nodes := keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Env: env, Race: true})
 	a, b := nodes[0].KMS(), nodes[1].KMS()
 	key, err := a.CreateKey(t.Context(), &kms.CreateKeyInput{})
 	if err != nil {

@@ -272,7 +272,7 @@ func (i *Installation) finish() {
 	log := i.Log()
 	if strings.Contains(log, "DATA RACE") {
 		i.T.Errorf("data race:\n%s", log)
-	} else if racy := InFiles(i.T, i.Data, []byte("DATA RACE")); racy != nil {
+	} else if racy := InFiles(i.T, i.hsmDirectory(), []byte("DATA RACE")); racy != nil {
 		i.T.Errorf("data race in an HSM: see %v", racy)
 	} else if i.T.Failed() {
 		i.T.Logf("log of keyward up:\n%s", tail(log, 8000))
@@ -280,6 +280,14 @@ func (i *Installation) finish() {
 	if err := i.log.Close(); err != nil {
 		i.T.Error(err)
 	}
+}
+
+// hsmDirectory returns the directory that contains the logs of the process's HSMs.
+func (i *Installation) hsmDirectory() string {
+	if at := slices.Index(i.options.Args, "--hsms"); at >= 0 && i.options.Race {
+		return i.options.Args[at+1]
+	}
+	return i.Data
 }
 
 func tail(s string, n int) string { return s[max(0, len(s)-n):] }
