@@ -18,7 +18,7 @@ import (
 	"keyward/internal/server/example"
 )
 
-// TestTerraform runs Terraform with AWS's provider, which creates the resources in testdata/terraform, finds nothing to change, and destroys
+// TestTerraform runs OpenTofu with AWS's provider, which creates the resources in testdata/terraform, finds nothing to change, and destroys
 // them. Most of the time it waits: the provider looks at clusters and HSMs only 30 seconds after a change.
 func TestTerraform(t *testing.T) {
 	mirror := terraformProvider(t)
@@ -43,10 +43,10 @@ func TestTerraform(t *testing.T) {
 		"TF_VAR_anchor="+filepath.Join(i.Data, example.StoreName, example.CAFile))
 	run := func(want string, args ...string) {
 		t.Helper()
-		c := exec.CommandContext(t.Context(), "terraform", append(args, "-no-color", "-input=false")...)
+		c := exec.CommandContext(t.Context(), "tofu", append(args, "-no-color", "-input=false")...)
 		c.Dir, c.Env = dir, env
 		if out, err := c.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
-			t.Fatalf("terraform %s: %v, want %q in\n%s", args[0], err, want, out)
+			t.Fatalf("tofu %s: %v, want %q in\n%s", args[0], err, want, out)
 		}
 	}
 	run("successfully initialized", "init")
@@ -55,22 +55,16 @@ func TestTerraform(t *testing.T) {
 	run("Resources: 10 destroyed", "destroy", "-auto-approve")
 }
 
-// terraformProvider returns a folder that has AWS's provider. Without Terraform or the provider, it skips the test.
+// terraformProvider returns the directory in which .ci/install has put AWS's provider. Without it or OpenTofu, it skips the test.
 func terraformProvider(t *testing.T) string {
 	t.Helper()
-	if _, err := exec.LookPath("terraform"); err != nil {
-		t.Skip("Terraform is not installed")
+	mirror := filepath.Join(keywardtest.ModuleRoot(t), "dist/conda/plugins")
+	_, noProgram := exec.LookPath("tofu")
+	_, noProvider := os.Stat(mirror)
+	if err := errors.Join(noProgram, noProvider); err != nil {
+		t.Skipf("%v; make long-tests installs OpenTofu and AWS's provider", err)
 	}
-	// The folders where Terraform itself looks, and those of other software.
-	folders := []string{os.ExpandEnv("$HOME/.terraform.d/plugins"), "/usr/local/share/terraform/plugins", "/usr/share/terraform/plugins", "/opt/*"}
-	for _, folder := range folders {
-		const provider = "/registry.terraform.io/hashicorp/aws"
-		if found, err := filepath.Glob(folder + provider); err == nil && len(found) > 0 {
-			return strings.TrimSuffix(found[0], provider)
-		}
-	}
-	t.Skipf("Terraform's AWS provider is not installed in any of %s", strings.Join(folders, ", "))
-	return ""
+	return mirror
 }
 
 // readyBackup waits for a backup of the example's cluster and returns its ID.

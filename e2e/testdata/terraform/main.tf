@@ -1,5 +1,11 @@
 # The resources with which Terraform manages keys and clusters. TestTerraform applies them.
 
+terraform {
+  required_providers {
+    aws = { source = "registry.terraform.io/hashicorp/aws" }
+  }
+}
+
 variable "cluster" {} # has no key store yet
 variable "anchor" {}  # its customer CA
 variable "backup" {}
