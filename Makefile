@@ -1,12 +1,38 @@
-# Shortcuts for common tasks. Tests also run without make: `go test -timeout 30m ./...`.
+# Shortcuts for common tasks; `make help` lists them. The quick tests need no make: `go test ./...`.
 
-.PHONY: build test race installations sequential fips lint clients newest-sdk replacements bench faults ci release console-vendor console-check console-bench console-screenshots
+SHELL = bash
+.SHELLFLAGS = -o pipefail -c
+
+.PHONY: build help static test long-tests installations race fips clients tools lint newest-sdk replacements bench faults ci release
+.PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test
 
 build: ## one static binary, dist/keyward
 	CGO_ENABLED=0 go build -trimpath -o dist/keyward ./cmd/keyward
 
-test:
-	go test -timeout 30m ./...
+help: ## list these targets
+	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 22
+
+static: build ## check that dist/keyward loads no shared library
+	@said=$$(LC_ALL=C ldd dist/keyward 2>&1); echo "$$said"; [[ $$said == *'not a dynamic executable'* ]]
+
+test: ## the quick tests, which need only Go
+	go test ./...
+
+# Two parts run at a time, in an order in which one that waits runs beside one that computes. They share the programs that they
+# build (internal/keywardtest/build.go).
+long-tests: ## install what the long tests need, and run them: the next five targets
+	.ci/install
+	rm -rf dist/programs
+	mkdir -p dist/programs
+	KEYWARD_PROGRAMS=$(CURDIR)/dist/programs $(MAKE) -k -j2 installations race clients fips tools
+
+installations race clients: export PATH := $(CURDIR)/dist/conda/bin:$(PATH):/usr/sbin
+installations race: export KEYWARD_RACEFLAGS = $(RACEFLAGS)
+
+# `make lint` runs vet. Go would reuse results although a program that the test builds has changed.
+LONG = -tags long -count=1 -vet=off -timeout 30m -json
+# REPORT fails if a test was skipped that the file does not list.
+REPORT = dist/testreport -expected .ci/expected-skips
 
 # The race detector skips SQLite, which is C translated to Go with its data outside Go's heap, and the core of Go's
 # cryptography. Checking them tripled the processor time of tests that use the database. It also skips password hashing (package stretch). pgconn
@@ -26,48 +52,43 @@ RACEFLAGS = -race \
 # Programs with the race detector would sleep for a second before they exit.
 export GORACE = atexit_sleep_ms=0
 
-# These tests compute for long, and the race detector makes them several times as slow. Other tests of their packages look for races.
-SEQUENTIAL = ^(TestAsAList|TestRepeatedValues|TestTenThousand)$$
+# The tests in e2e are clients of keyward's processes, some of which have the race detector (keywardtest.Options.Race). Only those
+# of the doctor run keyward's code themselves.
+CLIENTS = $(shell go list -tags long ./e2e/... | grep -v /doctor)
 
-# The tests of these packages are only clients of keyward's processes. Races are looked for in those (keywardtest.Options.Race).
-OUTSIDE = ./e2e $(addprefix ./e2e/,console install nodes machines runbooks drill matrix releases seeds recorded)
+installations: dist/testreport ## whole installations, from outside; one package more at a time than CPUs, because they wait
+	CGO_ENABLED=0 go test $(LONG) -p $$(($$(nproc) + 1)) $(CLIENTS) | $(REPORT)
 
-# These packages often wait. They run first, so that no processor is idle at the end.
-WAITING = ./e2e/... ./internal/services/cloudhsm/fleet ./internal/hsm/hsmnode ./internal/server ./internal/storage/postgres
+race: dist/testreport ## all other quick and long tests, with the race detector
+	go test $(LONG) $(RACEFLAGS) ./e2e/doctor ./internal/... | $(REPORT)
 
-race: ## tests with the race detector; without vet, which is part of lint
-	go test -vet=off $(RACEFLAGS) -timeout 30m -skip '$(SEQUENTIAL)' $$(go list $(WAITING) ./... | grep -vxF "$$(go list $(OUTSIDE))")
-
-installations: ## the packages that race leaves out; one more at a time than processors, because they wait
-	CGO_ENABLED=0 go test -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $(OUTSIDE)
-
-race installations: export KEYWARD_RACEFLAGS = $(RACEFLAGS)
-
-sequential: ## the long tests that race leaves out
-	CGO_ENABLED=0 go test -vet=off -run '$(SEQUENTIAL)' ./internal/seed ./internal/storage/journal ./internal/services/kms/keyspec
-
-DISK = $(TMPDIR)
-fips: ## the tests of what encrypts, with approved cryptography only; DISK is their temporary folder
-	TMPDIR=$(DISK) CGO_ENABLED=0 GODEBUG=fips140=on go test -vet=off -timeout 30m ./internal/base/xaes ./internal/hsm/hsmstate ./internal/hsm/hsmnode ./internal/base/rootkey/... ./internal/services/kms/...
-
-# Without cgo, like the program, so that Go compiles the packages once for all.
-lint: dist/staticcheck
-	test -z "$$(gofmt -l . | tee -a /dev/stderr)"
-	CGO_ENABLED=0 go vet ./...
-	CGO_ENABLED=0 dist/staticcheck ./...
-	go -C tools vet ./...
-	cd tools && ../dist/staticcheck ./...
-
-dist/staticcheck: tools/go.mod
-	go build -C tools -o ../dist/staticcheck honnef.co/go/tools/cmd/staticcheck
-
-clients: dist/staticcheck ## test sops, cosign, AWS SDKs and other clients; needs Node.js
-	npm ci --prefix conformance/js --ignore-scripts --no-audit --no-fund
+clients: dist/testreport ## sops, cosign, Vault, AWS's SDKs and other clients
 	go -C conformance/clients tool -n sops
 	go -C conformance/clients tool -n cosign
-	go -C conformance vet ./...
-	cd conformance && ../dist/staticcheck ./...
-	go -C conformance test -count=1 -timeout 20m ./...
+	go -C conformance test $(LONG) ./... | $(REPORT)
+
+DISK = $(TMPDIR)
+ENCRYPTING = $(addprefix ./internal/,base/xaes base/rootkey/... hsm/hsmstate hsm/hsmnode services/kms/...)
+fips: dist/testreport ## the packages that encrypt, with approved cryptography only; DISK is their temporary directory
+	TMPDIR=$(DISK) CGO_ENABLED=0 GODEBUG=fips140=on go test $(LONG) $(ENCRYPTING) | $(REPORT)
+
+tools: dist/testreport ## the tools of the build
+	go -C tools test $(LONG) ./... | $(REPORT)
+
+# Without cgo, like the program, so that Go compiles the packages once for all.
+lint: export CGO_ENABLED = 0
+lint: dist/staticcheck ## gofmt, vet and staticcheck, in all modules
+	test -z "$$(gofmt -l cmd conformance e2e internal tools *.go | tee -a /dev/stderr)"
+	go vet -tags long ./...
+	dist/staticcheck -tags long ./...
+	cd tools && go vet ./... && ../dist/staticcheck ./...
+	cd conformance && unset CGO_ENABLED && go vet ./... && ../dist/staticcheck ./...
+
+dist/staticcheck: tools/go.mod
+	go build -C tools -o ../$@ honnef.co/go/tools/cmd/staticcheck
+
+dist/testreport: tools/testreport/main.go
+	go build -C tools -o ../$@ ./testreport
 
 # The modules of AWS's SDK for the services that keyward serves.
 SDK = $(addprefix github.com/aws/aws-sdk-go-v2/service/,cloudhsmv2 cloudtrail ec2 iam kms resourcegroupstaggingapi sts)
@@ -79,11 +100,11 @@ newest-sdk: ## call all operations with the newest SDK, and list what is new in 
 	go -C conformance test -modfile=../dist/newest.mod -tags newest -count=1 -v ./newest
 
 replacements: ## 100 replacements of HSMs under load for each size of cluster, after 20,000 simulated schedules
-	go test ./internal/services/cloudhsm -run TestSchedules -count=1 -timeout 30m -args -schedules=20000
-	KEYWARD_REPLACEMENTS=100 go test ./internal/services/cloudhsm/fleet -run TestReplacements -v -count=1 -timeout 60m
+	go test -tags long ./internal/services/cloudhsm -run TestSchedules -count=1 -timeout 30m -args -schedules=20000
+	KEYWARD_REPLACEMENTS=100 go test -tags long ./internal/services/cloudhsm/fleet -run TestReplacements -v -count=1 -timeout 60m
 
 bench: ## measure the ratios of docs/performance.md
-	go test ./e2e/bench -run '^$$' -bench . -benchtime 3s
+	go test -tags long ./e2e/bench -run '^$$' -bench . -benchtime 3s
 
 SEED = 1
 OF = Faults
@@ -92,11 +113,10 @@ WITHOUT =
 faults: dist/faults.test ## inject faults into an installation under load; SEED and FOR choose the run, OF=Nodes or OF=Machines the installation
 	dist/faults.test -test.v -test.run Test$(OF) -seed $(SEED) -for $(FOR) -without "$(WITHOUT)"
 
-.PHONY: dist/faults.test release
 dist/faults.test:
-	go test -c -o $@ ./e2e/faults
+	go test -tags long -c -o $@ ./e2e/faults
 
-ci:
+ci: ## everything that must pass before a change lands
 	.ci/run
 
 TARGETS = linux/amd64,linux/arm64,darwin/amd64,darwin/arm64
@@ -113,9 +133,9 @@ console-check: ## types of the console's scripts and templates
 	node e2e/console/check.js
 
 console-bench: ## what the console costs browsers and the server, beside its budgets; KEYWARD_BUSY_MINUTES=10 for long visits
-	go test ./e2e/console -run '^$$' -bench Console -benchtime 1x
+	go test -tags long ./e2e/console -run '^$$' -bench Console -benchtime 1x
 
 console-screenshots: ## pictures of all pages of the console, in dist/screenshots; the README has two of them
-	KEYWARD_SCREENSHOTS=$(CURDIR)/dist/screenshots go test ./e2e/console -count=1
+	KEYWARD_SCREENSHOTS=$(CURDIR)/dist/screenshots go test -tags long ./e2e/console -count=1
 	cp dist/screenshots/key-store-failed-light-1400.png docs/pictures/key-store.png
 	cp dist/screenshots/key-policy-default-light-1400.png docs/pictures/key.png

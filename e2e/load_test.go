@@ -27,9 +27,6 @@ var documented = map[string]bool{"KMSInvalidStateException": true, "KMSInternalE
 func TestCausesUnderLoad(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	if testing.Short() {
-		t.Skip("a minute of load")
-	}
 	i := keywardtest.Start(t, keywardtest.Options{})
 	key := createStoreKey(t, i)
 	load := exec.Command(i.Binary, "load", "--key-id", key, "--for", "20m")

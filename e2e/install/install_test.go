@@ -66,7 +66,7 @@ func needRoot(t *testing.T, tools ...string) {
 	t.Helper()
 	keywardtest.NeedTools(t)
 	if runtime.GOOS != "linux" || os.Getuid() != 0 {
-		t.Skip("only root on Linux can create machines: sudo go test ./e2e/install")
+		t.Skip("only root on Linux can create machines: sudo go test -tags long ./e2e/install")
 	}
 	for _, tool := range append(tools, "ip", "unshare", "setpriv") {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -13,13 +13,16 @@ import (
 
 // TestReproducible builds the release again from another clone and compares the checksums.
 func TestReproducible(t *testing.T) {
-	if changes := run(t, exec.Command("git", "status", "--porcelain")); changes != "" {
-		t.Skipf("a clone would lack uncommitted changes:\n%s", changes)
+	ofClone := func() string {
+		clone := cloneSource(t)
+		build(t, clone, filepath.Join(clone, "dist/release"))
+		return filepath.Join(clone, "dist/release/SHA256SUMS")
 	}
 	first := artefact(t, "SHA256SUMS")
-	clone := cloneSource(t)
-	build(t, clone, filepath.Join(clone, "dist/release"))
-	if difference := cmp.Diff(text(t, first), text(t, filepath.Join(clone, "dist/release/SHA256SUMS"))); difference != "" {
+	if run(t, exec.Command("git", "status", "--porcelain")) != "" { // a clone lacks uncommitted changes
+		first = ofClone()
+	}
+	if difference := cmp.Diff(text(t, first), text(t, ofClone())); difference != "" {
 		t.Errorf("the two builds differ:\n%s", difference)
 	}
 }

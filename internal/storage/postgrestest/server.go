@@ -56,7 +56,7 @@ func Main(m *testing.M, cleanup ...func()) {
 	os.Exit(code)
 }
 
-// Shared returns the server that the tests of this process share. It skips the test if PostgreSQL is not installed, except in CI.
+// Shared returns the server that the tests of this process share. It skips the test if PostgreSQL is not installed.
 func Shared(t testing.TB) *Server {
 	t.Helper()
 	shared.once.Do(func() { shared.server, shared.err = start(nil) })
@@ -87,7 +87,7 @@ func (s *Server) until(t testing.TB, err error) *Server {
 
 func check(t testing.TB, err error) {
 	t.Helper()
-	if errors.Is(err, errMissing) && os.Getenv("CI") == "" {
+	if errors.Is(err, errMissing) {
 		t.Skip(err)
 	}
 	if err != nil {
