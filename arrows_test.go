@@ -24,12 +24,9 @@ func TestImportsHaveOneDirection(t *testing.T) {
 // imports returns, for each folder, which of its rooms import which others. Packages that only tests use do not count.
 func imports(t *testing.T) map[string]map[string][]string {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-deps", "-f", "{{.ImportPath}} {{join .Imports \" \"}}", "./cmd/keyward").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := goList(t, "-deps", "-f", `{{.ImportPath}} {{join .Imports " "}}`, "./cmd/keyward")
 	all := make(map[string]map[string][]string)
-	for line := range strings.Lines(string(out)) {
+	for line := range strings.Lines(out) {
 		packages := strings.Fields(line)
 		from := packages[0]
 		if !strings.HasPrefix(from, "keyward/") {
@@ -115,4 +112,29 @@ func TestDrawing(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestQuickTestsNeedOnlyGo checks that tests without the build tag long use neither PostgreSQL nor mounts. CI would not notice: it has both.
+func TestQuickTestsNeedOnlyGo(t *testing.T) {
+	t.Parallel()
+	const format = `{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}`
+	for line := range strings.Lines(goList(t, "-f", format, "./...")) {
+		packages := strings.Fields(line)
+		for _, imported := range packages[1:] {
+			if strings.HasSuffix(imported, "/postgrestest") || strings.HasSuffix(imported, "/disktest") {
+				t.Errorf("a test of %s imports %s; move it to a file with //go:build long", packages[0], imported)
+			}
+		}
+	}
+}
+
+func goList(t *testing.T, args ...string) string {
+	t.Helper()
+	list := exec.Command("go", append([]string{"list"}, args...)...)
+	list.Stderr = os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(out)
 }

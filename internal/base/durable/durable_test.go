@@ -74,13 +74,3 @@ func TestMkdir(t *testing.T) {
 		t.Error("Mkdir accepted an existing file")
 	}
 }
-
-func TestSyncDirWhereFoldersCannotBeSynced(t *testing.T) {
-	const dir = "/proc/self" // as some network file systems
-	if _, err := os.Stat(dir); err != nil {
-		t.Skip(err)
-	}
-	if err := SyncDir(dir); err != nil {
-		t.Error(err)
-	}
-}

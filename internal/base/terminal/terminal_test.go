@@ -14,22 +14,18 @@ var texts = []string{
 	"", "plain", "a b", "it's", "=ls", "~", "*", "-x", `"$HOME" $(id) \ !x`, "a;b&c|d>e", "\x1b]0;title\a", "two\nlines", "'\r", "\u202egnp.exe", "\xff\xfe", "\u009b2J", "a\tb'!\\", "ä€😀",
 }
 
-// A shell reads each word as it was.
-func TestCommand(t *testing.T) {
-	for _, shell := range []string{"bash", "zsh"} {
-		if _, err := exec.LookPath(shell); err != nil {
-			t.Log(err)
-			continue
-		}
-		command := terminal.Command(append([]string{"printf", `%s\0`}, texts...)...)
-		out, err := exec.Command(shell, "-c", command).Output()
-		if err != nil || string(out) != strings.Join(texts, "\x00")+"\x00" {
-			t.Errorf("%s: %v\n%s\n%q", shell, err, command, out)
-		}
-		out, err = exec.Command(shell, "-c", terminal.Commandf("X=%s; printf a=%s%d%s", "a b", "c'd", 7, terminal.Shell(`"$X"`))).Output()
-		if err != nil || string(out) != "a=c'd7a b" {
-			t.Errorf("%s: %v %q", shell, err, out)
-		}
+func TestCommandInBash(t *testing.T) { checkShell(t, "bash") }
+
+// checkShell checks that a shell reads each word of a command as it was.
+func checkShell(t *testing.T, shell string) {
+	command := terminal.Command(append([]string{"printf", `%s\0`}, texts...)...)
+	out, err := exec.Command(shell, "-c", command).Output()
+	if err != nil || string(out) != strings.Join(texts, "\x00")+"\x00" {
+		t.Errorf("%v\n%s\n%q", err, command, out)
+	}
+	out, err = exec.Command(shell, "-c", terminal.Commandf("X=%s; printf a=%s%d%s", "a b", "c'd", 7, terminal.Shell(`"$X"`))).Output()
+	if err != nil || string(out) != "a=c'd7a b" {
+		t.Errorf("%v %q", err, out)
 	}
 }
 

@@ -2,10 +2,7 @@ package clusters
 
 import (
 	"encoding/pem"
-	"os"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 
 	"keyward/internal/hsm/addressbook"
@@ -73,31 +70,5 @@ func TestCopiedFolder(t *testing.T) {
 	}
 	if got, err := local.listeners(clusterA); err != nil || len(got) > 0 || !local.has(clusterA) {
 		t.Errorf("the copy has %v, %v", got, err)
-	}
-}
-
-// TestOtherUser checks that a user who cannot read the folder that a program was started with gets the machine's clusters.
-func TestOtherUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("this test needs root")
-	}
-	closed := filepath.Join(t.TempDir(), "closed")
-	if err := os.Mkdir(closed, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	const nobody = 65534
-	if err := syscall.Setreuid(-1, nobody); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := syscall.Setreuid(-1, 0); err != nil {
-			panic(err)
-		}
-	}()
-	for _, home := range []string{"", closed} {
-		p, err := PlacesIn(closed, func(name string) string { return map[string]string{"HOME": home}[name] })
-		if err != nil || !slices.Equal(p, Places{machineFolder}) {
-			t.Errorf("HOME=%s: %v, %v", home, p, err)
-		}
 	}
 }

@@ -54,9 +54,6 @@ func realWorld(t *testing.T) (*world, *hsmtest.Cluster, *awskms.CreateCustomKeyS
 // TestRealHSMs covers the life of a store: connecting, password rotation, exclusive use, losing an HSM under load, a
 // restart, and failures that operators cause and repair.
 func TestRealHSMs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts HSM processes")
-	}
 	w, c, in := realWorld(t)
 	id, err := w.create(in)
 	w.must(err)

@@ -12,9 +12,6 @@ import (
 	"crypto/sha512"
 	"crypto/x509"
 	"encoding/asn1"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awskms "github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 
 	"keyward/internal/services/kms"
 )
@@ -229,13 +227,12 @@ func digest(algorithm string, message []byte) []byte {
 	return h.Sum(nil)
 }
 
-// verifies checks a signature with the standard library, or with openssl if the library does not support the curve.
-// Neither supports ML-DSA; package keyspec tests that with NIST's vectors.
+// verifies checks a signature with the standard library. That lacks ML-DSA; package keyspec tests that with NIST's vectors.
 func verifies(t testing.TB, spec types.KeySpec, algorithm string, public, message, signature []byte) bool {
 	t.Helper()
 	switch spec {
 	case types.KeySpecEccSecgP256k1:
-		return opensslVerifies(t, public, message, signature)
+		return secp256k1Verifies(t, public, digest(algorithm, message), signature)
 	case types.KeySpecMlDsa44, types.KeySpecMlDsa65, types.KeySpecMlDsa87:
 		return true
 	}
@@ -264,18 +261,15 @@ func verifies(t testing.TB, spec types.KeySpec, algorithm string, public, messag
 	}
 }
 
-// opensslVerifies checks an ECDSA signature that uses SHA-256.
-func opensslVerifies(t testing.TB, public, message, signature []byte) bool {
+// secp256k1Verifies checks an ECDSA signature on secp256k1.
+func secp256k1Verifies(t testing.TB, public, digest, signature []byte) bool {
 	t.Helper()
-	dir := t.TempDir()
-	for name, data := range map[string][]byte{"public": public, "message": message, "signature": signature} {
-		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+	_, point := spki(t, public)
+	key, err := secp256k1.ParsePubKey(point)
+	if err != nil {
+		t.Fatal(err)
 	}
-	c := exec.Command("openssl", "dgst", "-sha256", "-keyform", "DER", "-verify", "public", "-signature", "signature", "message")
-	c.Dir = dir
-	return c.Run() == nil
+	return ecdsa.VerifyASN1(key.ToECDSA(), digest, signature)
 }
 
 func signatures(t *testing.T, w *world, all zoo) {

@@ -5,14 +5,13 @@ import (
 	"crypto"
 	"crypto/mlkem"
 	"crypto/x509"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"encoding/asn1"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awskms "github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 
 	"keyward/internal/services/kms"
 )
@@ -41,13 +40,13 @@ func TestDataKeyPairs(t *testing.T) {
 	}
 }
 
-// belongTogether reports whether the public key matches the private key. It uses openssl for keys that the standard
-// library does not support, and parses ML-KEM keys itself.
+// belongTogether reports whether the public key matches the private key.
 func belongTogether(t testing.TB, spec types.DataKeyPairSpec, private, public []byte) bool {
 	t.Helper()
 	switch spec {
 	case types.DataKeyPairSpecEccSecgP256k1:
-		return bytes.Equal(openssl(t, private, "pkey", "-inform", "DER", "-pubout", "-outform", "DER"), public)
+		_, point := spki(t, public)
+		return bytes.Equal(secp256k1Point(t, private), point)
 	case types.DataKeyPairSpecMlKem512, types.DataKeyPairSpecMlKem768, types.DataKeyPairSpecMlKem1024:
 		return kemBelongsTogether(t, spec, private, public)
 	}
@@ -62,20 +61,25 @@ func belongTogether(t testing.TB, spec types.DataKeyPairSpec, private, public []
 	return bytes.Equal(der, public)
 }
 
-// openssl runs an openssl command on the file "in".
-func openssl(t testing.TB, in []byte, args ...string) []byte {
+// secp256k1Point returns the public point of a PKCS #8 key on secp256k1.
+func secp256k1Point(t testing.TB, private []byte) []byte {
 	t.Helper()
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "in"), in, 0o600); err != nil {
+	var outer struct {
+		Version   int
+		Algorithm asn1.RawValue
+		Key       []byte
+	}
+	var inner struct {
+		Version int
+		Scalar  []byte
+	}
+	if _, err := asn1.Unmarshal(private, &outer); err != nil {
 		t.Fatal(err)
 	}
-	c := exec.Command("openssl", append(args, "-in", "in")...)
-	c.Dir = dir
-	out, err := c.Output()
-	if err != nil {
-		t.Fatalf("openssl %v: %v", args, err)
+	if _, err := asn1.Unmarshal(outer.Key, &inner); err != nil {
+		t.Fatal(err)
 	}
-	return out
+	return secp256k1.PrivKeyFromBytes(inner.Scalar).PubKey().SerializeUncompressed()
 }
 
 func TestDataKeyPairsWithoutPlaintext(t *testing.T) {

@@ -17,12 +17,11 @@ import (
 type mix struct {
 	*world
 	*rand.Rand
-	keys    zoo
-	public  map[kind][]byte
-	sealed  []sealed
-	signed  []signature
-	done    map[string]int // number of operations by name
-	openssl int            // number of signatures that openssl has verified
+	keys   zoo
+	public map[kind][]byte
+	sealed []sealed
+	signed []signature
+	done   map[string]int // number of operations by name
 }
 
 // sealed is a ciphertext with its plaintext.
@@ -180,15 +179,12 @@ func (m *mix) dataKey() {
 func (m *mix) dataKeyPair() {
 	specs := types.DataKeyPairSpec("").Values()
 	spec := specs[m.IntN(len(specs))]
-	if strings.HasPrefix(string(spec), "RSA_") || spec == "SM2" || spec == "ECC_SECG_P256K1" && m.openssl >= 50 {
+	if strings.HasPrefix(string(spec), "RSA_") || spec == "SM2" {
 		return
 	}
 	s := sealed{kind: kinds[0], algorithm: "SYMMETRIC_DEFAULT", context: m.context(kinds[0])}
 	out := play[awskms.GenerateDataKeyPairOutput](m, "GenerateDataKeyPair", &awskms.GenerateDataKeyPairInput{
 		KeyId: m.keys[s.kind].KeyId, KeyPairSpec: spec, EncryptionContext: s.context})
-	if spec == "ECC_SECG_P256K1" {
-		m.openssl++
-	}
 	if !belongTogether(m, spec, out.PrivateKeyPlaintext, out.PublicKey) {
 		m.Errorf("%s: private and public key do not match", spec)
 	}
@@ -203,13 +199,8 @@ func (m *mix) sign() {
 	form := all[m.IntN(len(all))]
 	s.signature = play[awskms.SignOutput](m, "Sign", &awskms.SignInput{
 		KeyId: m.keys[k].KeyId, Message: form.message, MessageType: form.kind, SigningAlgorithm: types.SigningAlgorithmSpec(s.algorithm)}).Signature
-	if k.spec != "ECC_SECG_P256K1" || m.openssl < 50 {
-		if k.spec == "ECC_SECG_P256K1" {
-			m.openssl++
-		}
-		if !verifies(m, k.spec, s.algorithm, m.public[k], s.message, s.signature) {
-			m.Errorf("%s by %s: the signature is not valid", k.name(), s.algorithm)
-		}
+	if !verifies(m, k.spec, s.algorithm, m.public[k], s.message, s.signature) {
+		m.Errorf("%s by %s: the signature is not valid", k.name(), s.algorithm)
 	}
 	if len(m.signed) < 200 {
 		m.signed = append(m.signed, s)

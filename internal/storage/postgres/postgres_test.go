@@ -1,9 +1,12 @@
+//go:build long
+
 package postgres
 
 import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"keyward/internal/api/audit"
@@ -114,5 +117,27 @@ func TestOrderOfLists(t *testing.T) {
 				t.Errorf("aliases %q", got)
 			}
 		})
+	}
+}
+
+// TestPasswordWithLineEnd connects with a password from a secret store that added a line end. The server may have got it from there, too.
+func TestPasswordWithLineEnd(t *testing.T) {
+	server := postgrestest.Start(t)
+	database := server.Database(t, "")
+	server.Execute(t, `CREATE ROLE plain LOGIN PASSWORD 'secret'; CREATE ROLE padded LOGIN PASSWORD E'secret\n'`)
+	server.Execute(t, `DO $$ BEGIN EXECUTE format('COPY (VALUES (''local all postgres trust''), (''local all all scram-sha-256'')) TO %L',
+		current_setting('hba_file')); END $$`)
+	server.Kill(t)
+	server.Restart(t)
+	_, err := OpenReadOnly(t.Context(), "user=postgres password=my secret=x host="+filepath.Dir(server.Socket()))
+	if err == nil || !strings.Contains(err.Error(), "needs quotation marks") || strings.Contains(err.Error(), "secret") {
+		t.Errorf("a password with a space: %v", err)
+	}
+	t.Setenv("PGPASSWORD", "secret\n")
+	for role, connects := range map[string]bool{"plain": true, "padded": true, "unknown": false} {
+		_, err := OpenReadOnly(t.Context(), strings.Replace(database, "user=postgres", "user="+role, 1))
+		if errors.Is(err, sqlstore.ErrEmpty) != connects {
+			t.Errorf("%s: %v", role, err)
+		}
 	}
 }

@@ -1,13 +1,8 @@
 package postgres
 
 import (
-	"errors"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"keyward/internal/storage/postgrestest"
-	"keyward/internal/storage/sqlstore"
 )
 
 // TestURL reads URLs and settings as people save them, and refuses those that pgx would misread.
@@ -73,27 +68,5 @@ func TestVariables(t *testing.T) {
 	}
 	if _, err := readURL("postgres://db.example.com/keys"); err != nil {
 		t.Errorf("a variable that the URL replaces: %v", err)
-	}
-}
-
-// TestPasswordWithLineEnd connects with a password from a secret store that added a line end. The server may have got it from there, too.
-func TestPasswordWithLineEnd(t *testing.T) {
-	server := postgrestest.Start(t)
-	database := server.Database(t, "")
-	server.Execute(t, `CREATE ROLE plain LOGIN PASSWORD 'secret'; CREATE ROLE padded LOGIN PASSWORD E'secret\n'`)
-	server.Execute(t, `DO $$ BEGIN EXECUTE format('COPY (VALUES (''local all postgres trust''), (''local all all scram-sha-256'')) TO %L',
-		current_setting('hba_file')); END $$`)
-	server.Kill(t)
-	server.Restart(t)
-	_, err := OpenReadOnly(t.Context(), "user=postgres password=my secret=x host="+filepath.Dir(server.Socket()))
-	if err == nil || !strings.Contains(err.Error(), "needs quotation marks") || strings.Contains(err.Error(), "secret") {
-		t.Errorf("a password with a space: %v", err)
-	}
-	t.Setenv("PGPASSWORD", "secret\n")
-	for role, connects := range map[string]bool{"plain": true, "padded": true, "unknown": false} {
-		_, err := OpenReadOnly(t.Context(), strings.Replace(database, "user=postgres", "user="+role, 1))
-		if errors.Is(err, sqlstore.ErrEmpty) != connects {
-			t.Errorf("%s: %v", role, err)
-		}
 	}
 }

@@ -7,9 +7,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -212,31 +209,6 @@ func publicBits(t *testing.T, k *keyspec.Key) []byte {
 		t.Fatalf("SubjectPublicKeyInfo: %d bytes too many, %v", len(rest), err)
 	}
 	return info.Key.Bytes
-}
-
-// openssl must be able to parse the keys, and must derive the same public key.
-func TestOpenSSLReadsOurKeys(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
-	for _, name := range []types.KeySpec{
-		types.KeySpecRsa2048, types.KeySpecEccNistP256, types.KeySpecEccNistP384, types.KeySpecEccNistP521,
-		types.KeySpecEccSecgP256k1, types.KeySpecEccNistEdwards25519,
-	} {
-		k := keyOf(t, name)
-		material, err := k.Material()
-		if err != nil {
-			t.Fatal(err)
-		}
-		file := filepath.Join(t.TempDir(), "key.der")
-		if err := os.WriteFile(file, material.Expose(), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		public, err := exec.Command("openssl", "pkey", "-inform", "DER", "-in", file, "-pubout", "-outform", "DER").Output()
-		if want, _ := k.PublicKey(); err != nil || !bytes.Equal(public, want) {
-			t.Errorf("%s: openssl derives another public key, %v", name, err)
-		}
-	}
 }
 
 // FuzzParse checks that accepted material is usable and has a canonical form.

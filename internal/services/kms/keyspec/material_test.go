@@ -8,10 +8,6 @@ import (
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
@@ -73,76 +69,6 @@ func TestMaterialFitsOneSpec(t *testing.T) {
 		for _, wrong := range [][]byte{longer, material[:len(material)-1], nil} {
 			if _, err := of.Parse(wrong); !errors.Is(err, keyspec.ErrMaterial) {
 				t.Errorf("%s: %d bytes instead of %d: %v", of.Name, len(wrong), len(material), err)
-			}
-		}
-	}
-}
-
-func openssl(t testing.TB, args ...string) []byte {
-	t.Helper()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
-	var stderr strings.Builder
-	cmd := exec.Command("openssl", args...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("openssl %s: %v: %s", strings.Join(args, " "), err, stderr.String())
-	}
-	return out
-}
-
-func file(t testing.TB, content []byte) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, content, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-// TestForeignMaterial imports PKCS #8 keys from openssl. Valid keys of other specs must be rejected.
-func TestForeignMaterial(t *testing.T) {
-	for _, c := range []struct {
-		spec    types.KeySpec
-		options string
-		good    bool
-	}{
-		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2048", true},
-		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2048 rsa_keygen_pubexp:3", false},
-		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2048 rsa_keygen_primes:3", false},
-		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:1024", false},
-		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2040", false},
-		{types.KeySpecRsa2048, "RSA-PSS rsa_keygen_bits:2048", false},
-		{types.KeySpecEccNistP256, "EC ec_paramgen_curve:P-256", true},
-		{types.KeySpecEccNistP256, "EC ec_paramgen_curve:P-256 ec_param_enc:explicit", false},
-		{types.KeySpecEccNistP256, "EC ec_paramgen_curve:P-384", false},
-		{types.KeySpecEccNistP384, "EC ec_paramgen_curve:P-384", true},
-		{types.KeySpecEccNistP521, "EC ec_paramgen_curve:P-521", true},
-		{types.KeySpecEccSecgP256k1, "EC ec_paramgen_curve:secp256k1", true},
-		{types.KeySpecEccSecgP256k1, "EC ec_paramgen_curve:P-256", false},
-		{types.KeySpecEccNistEdwards25519, "ED25519", true},
-		{types.KeySpecEccNistEdwards25519, "X25519", false},
-		{types.KeySpecEccNistEdwards25519, "ED448", false},
-	} {
-		fields := strings.Fields(c.options)
-		args := []string{"genpkey", "-outform", "DER", "-algorithm", fields[0]}
-		for _, option := range fields[1:] {
-			args = append(args, "-pkeyopt", option)
-		}
-		// genpkey writes RSA and EC keys in their own formats, so convert them to PKCS #8.
-		der := openssl(t, "pkcs8", "-topk8", "-nocrypt", "-inform", "DER", "-outform", "DER", "-in", file(t, openssl(t, args...)))
-		s, _ := keyspec.Of(c.spec)
-		k, err := s.Parse(der)
-		if c.good != (err == nil) || err != nil && !errors.Is(err, keyspec.ErrMaterial) {
-			t.Errorf("%s of %s: %v", c.spec, c.options, err)
-			continue
-		}
-		if err == nil {
-			public := openssl(t, "pkey", "-inform", "DER", "-in", file(t, der), "-pubout", "-outform", "DER")
-			if got, err := k.PublicKey(); err != nil || !bytes.Equal(got, public) {
-				t.Errorf("%s: another public key than openssl's, %v", c.spec, err)
 			}
 		}
 	}

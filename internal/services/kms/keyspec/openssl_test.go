@@ -1,8 +1,14 @@
+//go:build long
+
 package keyspec_test
 
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -130,6 +136,101 @@ func TestOpenSSLAuthenticates(t *testing.T) {
 		theirs := openssl(t, "dgst", "-sha"+string(name[len(name)-3:]), "-mac", "HMAC", "-macopt", key, "-binary", in)
 		if !bytes.Equal(theirs, mac) {
 			t.Errorf("%s: openssl makes another MAC", name)
+		}
+	}
+}
+
+// TestForeignMaterial imports PKCS #8 keys from openssl. Valid keys of other specs must be rejected.
+func TestForeignMaterial(t *testing.T) {
+	for _, c := range []struct {
+		spec    types.KeySpec
+		options string
+		good    bool
+	}{
+		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2048", true},
+		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2048 rsa_keygen_pubexp:3", false},
+		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2048 rsa_keygen_primes:3", false},
+		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:1024", false},
+		{types.KeySpecRsa2048, "RSA rsa_keygen_bits:2040", false},
+		{types.KeySpecRsa2048, "RSA-PSS rsa_keygen_bits:2048", false},
+		{types.KeySpecEccNistP256, "EC ec_paramgen_curve:P-256", true},
+		{types.KeySpecEccNistP256, "EC ec_paramgen_curve:P-256 ec_param_enc:explicit", false},
+		{types.KeySpecEccNistP256, "EC ec_paramgen_curve:P-384", false},
+		{types.KeySpecEccNistP384, "EC ec_paramgen_curve:P-384", true},
+		{types.KeySpecEccNistP521, "EC ec_paramgen_curve:P-521", true},
+		{types.KeySpecEccSecgP256k1, "EC ec_paramgen_curve:secp256k1", true},
+		{types.KeySpecEccSecgP256k1, "EC ec_paramgen_curve:P-256", false},
+		{types.KeySpecEccNistEdwards25519, "ED25519", true},
+		{types.KeySpecEccNistEdwards25519, "X25519", false},
+		{types.KeySpecEccNistEdwards25519, "ED448", false},
+	} {
+		fields := strings.Fields(c.options)
+		args := []string{"genpkey", "-outform", "DER", "-algorithm", fields[0]}
+		for _, option := range fields[1:] {
+			args = append(args, "-pkeyopt", option)
+		}
+		// genpkey writes RSA and EC keys in their own formats, so convert them to PKCS #8.
+		der := openssl(t, "pkcs8", "-topk8", "-nocrypt", "-inform", "DER", "-outform", "DER", "-in", file(t, openssl(t, args...)))
+		s, _ := keyspec.Of(c.spec)
+		k, err := s.Parse(der)
+		if c.good != (err == nil) || err != nil && !errors.Is(err, keyspec.ErrMaterial) {
+			t.Errorf("%s of %s: %v", c.spec, c.options, err)
+			continue
+		}
+		if err == nil {
+			public := openssl(t, "pkey", "-inform", "DER", "-in", file(t, der), "-pubout", "-outform", "DER")
+			if got, err := k.PublicKey(); err != nil || !bytes.Equal(got, public) {
+				t.Errorf("%s: another public key than openssl's, %v", c.spec, err)
+			}
+		}
+	}
+}
+
+func openssl(t testing.TB, args ...string) []byte {
+	t.Helper()
+	if _, err := exec.LookPath("openssl"); err != nil {
+		t.Skip("openssl is not installed")
+	}
+	var stderr strings.Builder
+	cmd := exec.Command("openssl", args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("openssl %s: %v: %s", strings.Join(args, " "), err, stderr.String())
+	}
+	return out
+}
+
+func file(t testing.TB, content []byte) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// openssl must be able to parse the keys, and must derive the same public key.
+func TestOpenSSLReadsOurKeys(t *testing.T) {
+	if _, err := exec.LookPath("openssl"); err != nil {
+		t.Skip("openssl is not installed")
+	}
+	for _, name := range []types.KeySpec{
+		types.KeySpecRsa2048, types.KeySpecEccNistP256, types.KeySpecEccNistP384, types.KeySpecEccNistP521,
+		types.KeySpecEccSecgP256k1, types.KeySpecEccNistEdwards25519,
+	} {
+		k := keyOf(t, name)
+		material, err := k.Material()
+		if err != nil {
+			t.Fatal(err)
+		}
+		file := filepath.Join(t.TempDir(), "key.der")
+		if err := os.WriteFile(file, material.Expose(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		public, err := exec.Command("openssl", "pkey", "-inform", "DER", "-in", file, "-pubout", "-outform", "DER").Output()
+		if want, _ := k.PublicKey(); err != nil || !bytes.Equal(public, want) {
+			t.Errorf("%s: openssl derives another public key, %v", name, err)
 		}
 	}
 }

@@ -1,0 +1,7 @@
+//go:build long
+
+package terminal_test
+
+import "testing"
+
+func TestCommandInZsh(t *testing.T) { checkShell(t, "zsh") }
