@@ -1,3 +1,5 @@
+//go:build long
+
 package fleet
 
 import (
@@ -45,4 +47,42 @@ func TestStartIsLimitedByProgress(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestHaltedStaysHalted checks that a late Run does not restart a halted incarnation.
+func TestHaltedStaysHalted(t *testing.T) {
+	w := newInstallation(t)
+	m := cloudhsm.Machine{
+		HsmID: "hsm-aaaaaaaaaaa", ClusterID: "cluster-aaaaaaaaaaa", Node: "node-1", Address: w.block.Addr().Next().Next().String(),
+		HsmType: "hsm2m.medium", Mode: "FIPS",
+	}
+	hardware, err := w.fleet.Make(t.Context(), m, hsmproto.CreateFirst, nil)
+	if err != nil || len(hardware.Provider) == 0 || len(hardware.Manufacturer) == 0 {
+		t.Fatal(err)
+	}
+	w.must(w.fleet.Halt(t.Context(), m.HsmID, "another-node"))
+	if w.fleet.unit(m.HsmID) == nil {
+		t.Error("halting another incarnation ended this one")
+	}
+	process := w.fleet.unit(m.HsmID).running.Load()
+	w.must(w.fleet.Halt(t.Context(), m.HsmID, m.Node))
+	if process != nil {
+		select {
+		case <-process.exited:
+		default:
+			t.Error("the process is still running")
+		}
+	}
+	w.fleet.Run(m)
+	if w.fleet.unit(m.HsmID) != nil {
+		t.Error("a halted incarnation runs again")
+	}
+	if !w.fleet.HasFolder(m.HsmID) {
+		t.Error("its folder is gone")
+	}
+	m.Node = "node-2"
+	if _, err := w.fleet.Make(t.Context(), m, hsmproto.CreateFirst, nil); err != nil {
+		t.Errorf("another incarnation: %v", err)
+	}
+	w.must(w.fleet.Discard(t.Context(), m.HsmID))
 }
