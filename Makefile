@@ -135,7 +135,7 @@ console-check: ## types of the console's scripts and templates
 console-bench: ## what the console costs browsers and the server, beside its budgets; KEYWARD_BUSY_MINUTES=10 for long visits
 	go test -tags long ./e2e/console -run '^$$' -bench Console -benchtime 1x
 
-console-screenshots: ## pictures of all pages of the console, in dist/screenshots; the README has two of them
+console-screenshots: ## pictures of all pages of the console, in dist/screenshots; the docs have two of them
 	KEYWARD_SCREENSHOTS=$(CURDIR)/dist/screenshots go test -tags long ./e2e/console -count=1
 	cp dist/screenshots/key-store-failed-light-1400.png docs/pictures/key-store.png
 	cp dist/screenshots/key-policy-default-light-1400.png docs/pictures/key.png
