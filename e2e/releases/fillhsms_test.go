@@ -37,8 +37,8 @@ func (f *filler) hsmUsers() {
 // createHsmUser creates a crypto user who has a key.
 func (f *filler) createHsmUser(cluster, admin, user string) {
 	f.t.Helper()
-	command{cluster, "admin", admin, "user create --role crypto-user --username " + user + " --password password1", done}.check(f.t, f.i, "")
-	command{cluster, "crypto-user", user + ":password1", "key generate-symmetric aes --label kept --key-length-bytes 32", done}.check(f.t, f.i, "")
+	command{cluster, "admin", admin, "user create --role crypto-user --username " + user + " --password password1", done, nil}.check(f.t, f.i, "")
+	command{cluster, "crypto-user", user + ":password1", "key generate-symmetric aes --label kept --key-length-bytes 32", done, nil}.check(f.t, f.i, "")
 }
 
 // store describes a key store, which the input names.

@@ -86,8 +86,10 @@ func includes(now, saved any) bool {
 	}
 }
 
-// backupTime is the retention period of clusters by default.
-const backupTime = 90 * 24 * time.Hour
+const (
+	backupRetention = 90 * 24 * time.Hour // the default of clusters
+	rescuePeriod    = 7 * 24 * time.Hour  // a restore postpones deletions that are due within this time
+)
 
 // expired reports whether a key, its material, a cluster or a backup has been deleted meanwhile, as it should be.
 func expired(saved map[string]any) bool {
@@ -99,5 +101,5 @@ func expired(saved map[string]any) bool {
 		at, err := time.Parse(time.RFC3339, text)
 		return err == nil && time.Since(at) > after
 	}
-	return past("DeletionDate", 0) || past("ValidTo", 0) || saved["BackupId"] != nil && past("CreateTimestamp", backupTime) || saved["State"] == "DELETED"
+	return past("DeletionDate", -rescuePeriod) || past("ValidTo", 0) || saved["BackupId"] != nil && past("CreateTimestamp", backupRetention) || saved["State"] == "DELETED"
 }

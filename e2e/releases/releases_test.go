@@ -1,6 +1,6 @@
 //go:build long
 
-// Package releases opens data folders that released versions have filled. CONTRIBUTING.md says how to add the next one.
+// Package releases checks compatibility with released versions: their data, and their commands and APIs. CONTRIBUTING.md says how to add the next one.
 package releases
 
 import (
@@ -114,10 +114,22 @@ func open(t *testing.T, archive string) (*keywardtest.Installation, *results) {
 		}
 	}
 	i := keywardtest.Prepare(t, keywardtest.Options{Data: data})
+	// Some installations have a passphrase as their second seal. Each seal opens the directory and its backups.
+	secondSeal := filepath.Join(dir, "seal-passphrase")
 	if exists(backup) {
-		restore := []string{"admin", "restore", backup, "--passphrase-file", filepath.Join(dir, "passphrase"), "--data", data}
+		restore := []string{"admin", "restore", backup, "--data", data}
+		if exists(secondSeal) {
+			run(t, i.Binary, append(restore, "--check", "--seal-key", filepath.Join(dir, "seal.key"))...)
+			run(t, i.Binary, append(restore, "--check", "--seal-passphrase-file", secondSeal)...)
+		}
+		restore = append(restore, "--passphrase-file", filepath.Join(dir, "passphrase"))
 		run(t, i.Binary, append(restore, "--check")...)
 		run(t, i.Binary, restore...)
+		if trail := filepath.Join(dir, "trail"); exists(trail) { // a backup does not contain these files
+			run(t, "cp", "-a", trail, data)
+		}
+	} else if exists(secondSeal) {
+		run(t, i.Binary, "admin", "seal", "list", "--data", data, "--seal-passphrase-file", secondSeal)
 	}
 	interruptImport(i)
 	i.Up()

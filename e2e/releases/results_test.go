@@ -30,6 +30,7 @@ type results struct {
 	Calls   []call
 	Shell   []command
 	Restore restore
+	Refill  restore        `json:",omitzero"` // a cluster without HSMs
 	Lists   map[string]any // see readLists
 }
 
@@ -47,9 +48,11 @@ type call struct {
 // command is a command of cloudhsm-cli, and a part of its output.
 type command struct {
 	Cluster, Role, PIN, Command, Want string
+
+	Data any `json:",omitempty"` // members of "data" in the output
 }
 
-// restore is the backup of a deleted cluster, and a command for a cluster that is made from it.
+// restore is a command for a cluster that first needs an HSM. With Backup, the cluster is created from that backup of a deleted one.
 type restore struct {
 	Backup string
 	CA     string // the certificate of the customer's CA
@@ -80,8 +83,10 @@ func (r *results) check(t *testing.T, i *keywardtest.Installation) {
 			t.Errorf("%s: %v\nwas: %v", name, lists[name], saved)
 		}
 	}
-	if r.Restore.Backup != "" {
-		r.Restore.check(t, i)
+	for _, cluster := range []restore{r.Restore, r.Refill} {
+		if cluster.Command != "" {
+			cluster.check(t, i)
+		}
 	}
 }
 
@@ -126,12 +131,14 @@ func (c command) check(t *testing.T, i *keywardtest.Installation, flags string) 
 	t.Helper()
 	out := i.Shell(t.TempDir(), fmt.Sprintf("CLOUDHSM_ROLE=%s CLOUDHSM_PIN=%s keyward cloudhsm-cli --cluster-id %s %s %s 2>&1 || :",
 		c.Role, c.PIN, c.Cluster, flags, c.Command), "")
-	if !strings.Contains(out, c.Want) {
+	var answer struct{ Data any }
+	_ = json.Unmarshal([]byte(out), &answer) // without JSON, Data does not match
+	if !strings.Contains(out, c.Want) || !includes(answer.Data, c.Data) {
 		t.Errorf("cloudhsm-cli %s as %s: %s", c.Command, c.PIN, out)
 	}
 }
 
-// check makes a cluster with one HSM from the backup.
+// check creates the HSM and runs the command.
 func (r restore) check(t *testing.T, i *keywardtest.Installation) {
 	t.Helper()
 	hsms := i.CloudHSM()
@@ -144,13 +151,15 @@ func (r restore) check(t *testing.T, i *keywardtest.Installation) {
 	for name, subnet := range all.Clusters[0].SubnetMapping {
 		zone, subnets = name, append(subnets, subnet)
 	}
-	made, err := hsms.CreateCluster(t.Context(), &cloudhsmv2.CreateClusterInput{
-		HsmType: aws.String("hsm2m.medium"), Mode: types.ClusterModeFips, SubnetIds: subnets, SourceBackupId: &r.Backup,
-	})
-	if err != nil {
-		t.Fatal(err)
+	if r.Backup != "" {
+		made, err := hsms.CreateCluster(t.Context(), &cloudhsmv2.CreateClusterInput{
+			HsmType: aws.String("hsm2m.medium"), Mode: types.ClusterModeFips, SubnetIds: subnets, SourceBackupId: &r.Backup,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Cluster = *made.Cluster.ClusterId
 	}
-	r.Cluster = *made.Cluster.ClusterId
 	cluster := func() types.Cluster {
 		found, err := hsms.DescribeClusters(t.Context(), &cloudhsmv2.DescribeClustersInput{Filters: map[string][]string{"clusterIds": {r.Cluster}}})
 		if err != nil {

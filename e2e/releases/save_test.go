@@ -36,7 +36,8 @@ func TestSave(t *testing.T) {
 	switch *kind {
 	case "serve":
 	case "backup":
-		f.i.Shell(dir, "umask 077; openssl rand -hex 16 >passphrase; keyward admin backup --to backup.kwb --passphrase-file passphrase", "")
+		f.i.Shell(dir, `umask 077; openssl rand -hex 16 >passphrase
+keyward admin trail deliver; keyward admin backup --to backup.kwb --passphrase-file passphrase; cp -a "$KEYWARD_DATA/trail" .`, "")
 	default:
 		f.i.Shell(dir, "keyward admin trail deliver", "")
 	}
