@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	save = flag.String("save", "", "fill an installation of the current version, and save it as testdata/NAME.tar.gz")
+	save = flag.String("save", "", "write testdata/NAME.tar.gz in TestSave, and testdata/surface-NAME.txt in TestSurface")
 	kind = flag.String("kind", "sqlite", "with -save: sqlite or postgres for an installation of `keyward up`, backup for a backup of one, or serve")
 	from = flag.String("from", "", "with -save: use the installation in testdata/NAME.tar.gz instead of a new one")
 )
