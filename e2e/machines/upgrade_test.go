@@ -138,7 +138,7 @@ func (s *site) interfaces() []string {
 }
 
 // lastRelease is the commit of the newest release.
-const lastRelease = "d94feab"
+const lastRelease = "bc560dc"
 
 // TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store.
 func TestLastRelease(t *testing.T) {
@@ -146,7 +146,7 @@ func TestLastRelease(t *testing.T) {
 		t.Skip("compiling the last release takes minutes: go test ./e2e/machines -args -full")
 	}
 	t.Parallel()
-	s := &site{T: t, dir: t.TempDir(), database: postgrestest.Database(t, "TEMPLATE template0")} // that release fails on warnings about collations
+	s := &site{T: t, dir: t.TempDir(), database: postgrestest.Database(t, "")}
 	binary := filepath.Join(s.dir, "keyward")
 	build := exec.Command("bash", "-euc", `git archive "$0" | tar -xC "$1"; CGO_ENABLED=0 go build -C "$1" -o "$2" ./cmd/keyward`, lastRelease, t.TempDir(), binary)
 	build.Dir = keywardtest.ModuleRoot(t)
