@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/typist"
-	"keyward/internal/server"
 )
 
 // TestPKCS11 follows docs/pkcs11.md to an HTTPS page whose key is in the HSMs. Then HSMs die under the web server's load, and other programs
@@ -99,7 +99,7 @@ func signWithJava(t *testing.T, i *keywardtest.Installation, dir string) {
 	}
 	const page, imports = "../docs/pkcs11.md", "keytool $HSMS -noprompt -importcert"
 	settings := keywardtest.Blocks(t, page, "java", "")[0].Text
-	settings = regexp.MustCompile(`library = .*`).ReplaceAllString(settings, "library = "+server.PKCS11Module())
+	settings = regexp.MustCompile(`library = .*`).ReplaceAllString(settings, "library = "+installation.PKCS11Module())
 	if err := os.WriteFile(filepath.Join(dir, "java.cfg"), []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func needPKCS11(t *testing.T) {
 			t.Skipf("%s is not installed: %s", tool, install)
 		}
 	}
-	if _, err := os.Stat(server.PKCS11Module()); err != nil {
+	if _, err := os.Stat(installation.PKCS11Module()); err != nil {
 		t.Skipf("p11-kit's client is not installed: %s", install)
 	}
 	if out, err := exec.Command("openssl", "engine", "pkcs11").CombinedOutput(); err != nil {

@@ -11,8 +11,8 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
-	"keyward/internal/server"
 )
 
 // createAccount is `keyward admin create-account`.
@@ -49,7 +49,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "creating account "+c.Account, "CreateAccount", &in, &made); err != nil {
 		return err
 	}
-	err = server.Environment{
+	err = installation.Environment{
 		Endpoint: *i.config.BaseEndpoint, Region: i.config.Region, Data: i.local.Data, CABundle: i.caBundle(env),
 		AccessKeyID: aws.ToString(made.AccessKey.AccessKeyId), SecretKey: secret.FromString(aws.ToString(made.AccessKey.SecretAccessKey)),
 	}.Write(path)

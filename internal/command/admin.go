@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"keyward/internal/installation"
 	"keyward/internal/operator"
-	"keyward/internal/server"
 )
 
 // adminCommand is `keyward admin …`.
@@ -62,14 +62,14 @@ type trailDatabase struct {
 	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
 }
 
-// sealFlags name what unlocks the root key. They have the fields of server.SealConfig.
+// sealFlags name what unlocks the root key. They have the fields of installation.SealConfig.
 type sealFlags struct {
 	SealKey            string `help:"The key file that unlocks the root key. Keep it on a different disk than the data." absent:"seal.key in the data directory, if there is one" placeholder:"FILE"`
 	SealPassphraseFile string `help:"Unlock the root key with the passphrase in this file. The environment variable KEYWARD_SEAL_PASSPHRASE can hold the passphrase instead." placeholder:"FILE"`
 	Seal               string `help:"Unlock the root key with a key in AWS KMS or in another keyward." placeholder:"aws-kms:ARN"`
 }
 
-func (f sealFlags) config() server.SealConfig { return server.SealConfig(f) }
+func (f sealFlags) config() installation.SealConfig { return installation.SealConfig(f) }
 
 type trailDeliver struct{ installationFlags }
 
@@ -94,11 +94,11 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 	if c.Database != "" && c.Trail == "" {
 		return hinted{errors.New("no folder with the trail's files is given"), "keyward admin trail verify --database URL --trail DIR"}
 	}
-	files := server.TrailFiles{
-		Data: c.Data, Database: c.Database, Folder: c.Trail, Keys: c.Keys, From: from, To: to,
-		SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin,
+	files := installation.TrailFiles{
+		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
+		Trail:  c.Trail, Keys: c.Keys, From: from, To: to,
 	}
-	report, err := server.VerifyTrail(ctx, files)
+	report, err := installation.VerifyTrail(ctx, files)
 	if errors.Is(err, os.ErrNotExist) {
 		return hinted{err, "keyward admin trail verify --data DIR"}
 	}
@@ -166,10 +166,10 @@ func (c *trailDeliver) Run(ctx context.Context, env Env) error {
 
 // Run prints the keys.
 func (c *trailKeys) Run(ctx context.Context, env Env) error {
-	text, err := server.TrailKeys(ctx, server.TrailFiles{
-		Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin,
+	text, err := installation.TrailKeys(ctx, installation.TrailFiles{
+		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
 	})
-	if errors.Is(err, server.ErrUnproven) {
+	if errors.Is(err, installation.ErrUnproven) {
 		return hinted{err, sealHint}
 	}
 	if err != nil {

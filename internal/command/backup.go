@@ -8,8 +8,10 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/server"
 	"keyward/internal/storage/postgres"
@@ -58,31 +60,30 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	path, clusters, err := server.BackUp(ctx, server.Backup{
-		Data: c.Data, Database: c.Database, To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
-		Close: c.Close, Release: "keyward " + Release,
+	path, clusters, err := backup.Write(ctx, backup.Request{
+		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
+		To:     c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Close: c.Close, Release: "keyward " + Release,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return i.call(ctx, "backing up", operation, in, out)
 		},
 		AccessKeyID: key.AccessKeyID,
-		Progress:    commandProgress(env.Stderr).begin,
 	})
 	if c.Close {
 		err = c.afterClosing(ctx, *i.config.BaseEndpoint, err)
 	}
 	switch {
-	case errors.Is(err, server.ErrSealWithin):
+	case errors.Is(err, backup.ErrSealWithin):
 		return hinted{err, "choose a passphrase, keep it elsewhere too, and name its file: " +
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
-	case errors.Is(err, server.ErrNotOwner):
+	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
-	case errors.Is(err, server.ErrRunsElsewhere):
+	case errors.Is(err, backup.ErrRunsElsewhere):
 		return hinted{err, "name the folder of the running installation with --data DIR"}
-	case errors.Is(err, server.ErrOtherDatabase):
+	case errors.Is(err, backup.ErrOtherDatabase):
 		return hinted{err, callNode}
 	case errors.Is(err, postgres.ErrOtherRelease):
 		return hinted{err, "repeat the command with the version that serves the installation; here is " + Release}
-	case errors.Is(err, server.ErrNoRoom):
+	case errors.Is(err, backup.ErrNoRoom):
 		return hinted{err, otherDisk}
 	case err != nil:
 		return c.explain(env, "backing up", err)
@@ -159,14 +160,14 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	if c.Database == "" || c.Check {
 		c.Data = given.dir(env)
 	}
-	from := server.Restoration{
+	from := backup.Restoration{
 		File: c.File, Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
 		Progress: commandProgress(env.Stderr).begin,
 	}
 	if c.Check {
 		return c.explain(given, env, checkBackup(ctx, env, from))
 	}
-	made, err := server.Restore(ctx, from)
+	made, err := backup.Restore(ctx, from)
 	if err != nil {
 		return c.explain(given, env, err)
 	}
@@ -208,15 +209,15 @@ func (c *restoreCommand) start(env Env) string {
 func (c *restoreCommand) explain(given installationFlags, env Env, err error) error {
 	missing, _ := errors.AsType[*fs.PathError](err)
 	switch {
-	case errors.Is(err, server.ErrNotOwner):
+	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
-	case errors.Is(err, server.ErrNotEmpty):
+	case errors.Is(err, backup.ErrNotEmpty):
 		return hinted{err, terminal.Command("keyward", "admin", "restore", c.File, "--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):
 		return hinted{err, "choose an empty database; if an earlier restore into this one seemed to fail at its end, it was complete, and you can start keyward"}
-	case errors.Is(err, server.ErrNoSeal):
+	case errors.Is(err, installation.ErrNoSeal):
 		return hinted{err, "name what will unlock the root key on all nodes; a missing key file is created: --seal-key FILE"}
-	case errors.Is(err, server.ErrNoRoom):
+	case errors.Is(err, backup.ErrNoRoom):
 		return hinted{err, otherDisk}
 	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, fs.ErrNotExist) && missing != nil && missing.Path != c.File:
 		return hinted{err, "name what opens the backup: --passphrase-file FILE, or --seal-key FILE, --seal-passphrase-file FILE or --seal aws-kms:ARN of the installation that it was made of"}

@@ -7,16 +7,16 @@ import (
 	"strconv"
 	"strings"
 
+	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
 )
 
 // maxFaults is the number of faults of a backup that are printed.
 const maxFaults = 20
 
 // checkBackup is `keyward admin restore --check`. It prints each fault, and then a summary.
-func checkBackup(ctx context.Context, env Env, from server.Restoration) error {
-	found, err := server.CheckBackup(ctx, from)
+func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
+	found, err := backup.Check(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func checkBackup(ctx context.Context, env Env, from server.Restoration) error {
 	return nil
 }
 
-func describeBackup(text *strings.Builder, b *server.CheckedBackup) {
+func describeBackup(text *strings.Builder, b *backup.Report) {
 	state := "all open"
 	if b.Open < b.Keys {
 		state = thousands(b.Open) + " open"

@@ -17,7 +17,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // Env is a command's environment.
@@ -31,7 +31,7 @@ type Env struct {
 // Process returns the environment of this process. Links to the program with the names of AWS's tools, cloudhsm-cli, configure-cli and
 // configure-pkcs11, run these. The last two configure the same clusters.
 func Process() Env {
-	args := server.ExpandPKCS11(os.Args[1:])
+	args := installation.ExpandPKCS11(os.Args[1:])
 	switch filepath.Base(os.Args[0]) {
 	case "cloudhsm-cli":
 		args = slices.Insert(args, 0, "cloudhsm-cli")

@@ -57,7 +57,7 @@ func (c *consoleCommand) Run(ctx context.Context, env Env) error {
 
 // visitor returns the access key that signs in: the shell's if it is for this endpoint, or else the one that signs the commands' requests.
 // A link for another user must not contain the administrator's key.
-func (i *installation) visitor(ctx context.Context) (aws.Credentials, error) {
+func (i *connection) visitor(ctx context.Context) (aws.Credentials, error) {
 	if i.shell != nil {
 		if key, err := i.shell.Retrieve(ctx); err == nil {
 			return key, nil

@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/demo"
+	"keyward/internal/installation"
 	"keyward/internal/server"
 	"keyward/internal/server/example"
 )
@@ -50,7 +51,7 @@ func playOnOwn(ctx context.Context, env Env, data string) error {
 	go func() {
 		ended <- server.Run(ctx, server.Config{
 			Common: server.Common{
-				Listen: "127.0.0.1:0", Region: server.DefaultRegion, Account: server.DefaultAccount,
+				Listen: "127.0.0.1:0", Region: installation.DefaultRegion, Account: installation.DefaultAccount,
 				Log: log, Progress: commandProgress(env.Stderr).begin,
 			},
 			Data: data, Executable: executable,
@@ -76,7 +77,7 @@ func commandProgress(stderr io.Writer) *progress {
 
 // play runs the scenes against the installation whose folder is data.
 func play(ctx context.Context, env Env, data string) error {
-	environment, err := server.ReadEnvironment(filepath.Join(data, "env"))
+	environment, err := installation.ReadEnvironment(filepath.Join(data, "env"))
 	if err != nil {
 		return hinted{err, terminal.Command("keyward", "up", "--data", data)}
 	}

@@ -113,7 +113,7 @@ func (c *drillStart) choose() ([]*drill.Situation, error) {
 
 // drillSession is one command's access to the installation and to the exercise in progress.
 type drillSession struct {
-	*installation
+	*connection
 	site     *drill.Site
 	exercise *drill.Exercise // nil if no drill is in progress
 	unlock   func() error
@@ -133,7 +133,7 @@ func (f installationFlags) openDrill(ctx context.Context, env Env, report func(c
 	if err != nil {
 		return nil, err
 	}
-	d := &drillSession{installation: i}
+	d := &drillSession{connection: i}
 	if d.unlock, err = drill.Lock(dir); err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/base/memory"
 	"keyward/internal/base/usertext"
+	"keyward/internal/installation"
 	"keyward/internal/server"
 )
 
@@ -102,7 +103,7 @@ func nextPort(listen string) string {
 
 // withPort completes an address that is only a port or only a host.
 func withPort(address string) string {
-	host, port, _ := net.SplitHostPort(server.DefaultListen)
+	host, port, _ := net.SplitHostPort(installation.DefaultListen)
 	if given, err := url.Parse(address); err == nil && given.Host != "" { // http://HOST:PORT
 		if given.Port() != "" {
 			return given.Host

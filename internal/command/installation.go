@@ -21,7 +21,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // installationFlags choose the running installation that a command calls.
@@ -31,7 +31,7 @@ type installationFlags struct {
 
 // dir returns the data folder. It may be absent: the installation may run on another machine.
 func (f installationFlags) dir(env Env) string {
-	return cmp.Or(f.Data, env.Getenv(dataVariable), server.DefaultData)
+	return cmp.Or(f.Data, env.Getenv(dataVariable), installation.DefaultData)
 }
 
 // asOwner returns this command for the owner of the data folder. The variable KEYWARD_DATA would get lost.
@@ -43,24 +43,24 @@ func (f installationFlags) asOwner(env Env) string {
 	return terminal.Command(command...)
 }
 
-// installation is a running installation as a command calls it.
-type installation struct {
+// connection is a running installation as a command calls it.
+type connection struct {
 	*operatorclient.Client
 	config        aws.Config
 	dir           string
-	local         server.Environment      // the content of DIR/env; empty if the file is missing
-	administrator bool                    // requests are signed with the key in DIR/env
-	shell         aws.CredentialsProvider // the shell's credentials; nil if they are for another endpoint
+	local         installation.Environment // the content of DIR/env; empty if the file is missing
+	administrator bool                     // requests are signed with the key in DIR/env
+	shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
 }
 
 // open finds the endpoint and the credentials, and calls nothing.
 //
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
-func (f installationFlags) open(ctx context.Context, env Env) (*installation, error) {
-	i := &installation{dir: f.dir(env), administrator: true}
+func (f installationFlags) open(ctx context.Context, env Env) (*connection, error) {
+	i := &connection{dir: f.dir(env), administrator: true}
 	var missing error
-	i.local, missing = server.ReadEnvironment(filepath.Join(i.dir, "env"))
+	i.local, missing = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
 	if missing != nil && !errors.Is(missing, os.ErrNotExist) && !errors.Is(missing, os.ErrPermission) {
 		return nil, missing
 	}
@@ -90,7 +90,7 @@ func (f installationFlags) open(ctx context.Context, env Env) (*installation, er
 		}
 		i.administrator = err != nil || key.AccessKeyID == i.local.AccessKeyID
 	}
-	i.config = aws.Config{BaseEndpoint: &endpoint, Region: cmp.Or(shell.Region, server.DefaultRegion), Credentials: shell.Credentials, HTTPClient: shell.HTTPClient}
+	i.config = aws.Config{BaseEndpoint: &endpoint, Region: cmp.Or(shell.Region, installation.DefaultRegion), Credentials: shell.Credentials, HTTPClient: shell.HTTPClient}
 	if i.administrator {
 		i.signAsAdministrator()
 	}
@@ -104,7 +104,7 @@ func (f installationFlags) open(ctx context.Context, env Env) (*installation, er
 }
 
 // signAsAdministrator lets the key in DIR/env sign all requests.
-func (i *installation) signAsAdministrator() {
+func (i *connection) signAsAdministrator() {
 	i.config.Region = i.local.Region
 	i.config.Credentials = credentials.NewStaticCredentialsProvider(i.local.AccessKeyID, string(i.local.SecretKey.Expose()), "")
 }
@@ -123,19 +123,19 @@ func trusting(path string) (aws.HTTPClient, error) {
 }
 
 // caBundle is the file with the certificate that callers of the endpoint must trust, or "".
-func (i *installation) caBundle(env Env) string {
+func (i *connection) caBundle(env Env) string {
 	if *i.config.BaseEndpoint == i.local.Endpoint {
 		return i.local.CABundle
 	}
 	return env.Getenv("AWS_CA_BUNDLE")
 }
 
-func (i *installation) notRunning(cause error) error {
+func (i *connection) notRunning(cause error) error {
 	return hinted{fmt.Errorf("keyward is not running on this data folder (%s): %w", i.dir, cause), terminal.Command("keyward", "up", "--data", i.dir)}
 }
 
 // call performs an operation. doing names it for people. An error has the next command to type where one is known.
-func (i *installation) call(ctx context.Context, doing, operation string, in, out any) error {
+func (i *connection) call(ctx context.Context, doing, operation string, in, out any) error {
 	err := i.Call(ctx, operation, in, out)
 	if err == nil {
 		return nil
@@ -165,7 +165,7 @@ var lists = map[string]string{
 const listHSMs = "aws cloudhsmv2 describe-clusters --query 'Clusters[].Hsms[].HsmId'"
 
 // hint returns the next command after a refusal, or "".
-func (i *installation) hint(operation, code string) string {
+func (i *connection) hint(operation, code string) string {
 	elsewhere := !i.administrator && i.local.AccessKeyID != ""
 	switch code {
 	case "NotFoundException":

@@ -17,7 +17,7 @@ import (
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // pkcs11Check is `keyward pkcs11 check`.
@@ -54,7 +54,7 @@ func (c *pkcs11Check) Run(ctx context.Context, env Env) error {
 
 // checkLibrary finds p11-kit's client and its version. The library does not contain the version, but the names of the functions that it forwards.
 func checkLibrary(env Env) finding {
-	path := cmp.Or(env.Getenv(server.ModuleVariable), server.PKCS11Module())
+	path := cmp.Or(env.Getenv(installation.ModuleVariable), installation.PKCS11Module())
 	content, err := os.ReadFile(path)
 	version := "0.24 or older; it forwards only some mechanisms (docs/pkcs11.md)"
 	switch {
@@ -72,10 +72,10 @@ func checkLibrary(env Env) finding {
 
 // checkVariable checks that p11-kit's client starts this command. Without the variable, programs see no token and no error.
 func checkVariable(env Env) finding {
-	value := env.Getenv(server.ServerVariable)
-	next := "export " + server.ServerVariable + "='|keyward pkcs11'"
+	value := env.Getenv(installation.ServerVariable)
+	next := "export " + installation.ServerVariable + "='|keyward pkcs11'"
 	if self, err := os.Executable(); err == nil {
-		next = terminal.Command("export", server.ServerVariable+"=|"+self+" pkcs11")
+		next = terminal.Command("export", installation.ServerVariable+"=|"+self+" pkcs11")
 	}
 	if data := env.Getenv(dataVariable); data != "" {
 		next = terminal.Command("source", data+"/env")
@@ -88,13 +88,13 @@ func checkVariable(env Env) finding {
 	_, missing := exec.LookPath(program)
 	switch {
 	case value == "":
-		return finding{markBroken, "variable", server.ServerVariable + " is not set, so programs find no token and get no error", next}
-	case !starts || !slices.Contains(server.ExpandPKCS11(strings.Fields(arguments)), "pkcs11"):
-		return finding{markBroken, "variable", server.ServerVariable + "=" + value + " does not start keyward pkcs11", next}
+		return finding{markBroken, "variable", installation.ServerVariable + " is not set, so programs find no token and get no error", next}
+	case !starts || !slices.Contains(installation.ExpandPKCS11(strings.Fields(arguments)), "pkcs11"):
+		return finding{markBroken, "variable", installation.ServerVariable + "=" + value + " does not start keyward pkcs11", next}
 	case missing != nil:
 		return finding{markBroken, "variable", fmt.Sprintf("%s cannot be started: %v", program, missing), next}
 	}
-	return finding{markWell, "variable", server.ServerVariable + "=" + value, ""}
+	return finding{markWell, "variable", installation.ServerVariable + "=" + value, ""}
 }
 
 // checkClusters connects to each configured cluster, and logs in with CLOUDHSM_PIN.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"keyward/internal/installation"
 	"keyward/internal/server"
 )
 
@@ -26,14 +27,14 @@ type readyCommand struct{ installationFlags }
 // Run requests /readyz, which needs no access key and leaves no event. The endpoint is that of --data, of
 // AWS_ENDPOINT_URL or of the default folder, in this order.
 func (c readyCommand) Run(ctx context.Context, env Env) error {
-	i := &installation{dir: c.dir(env)}
+	i := &connection{dir: c.dir(env)}
 	var endpoint string
 	if c.Data == "" {
 		endpoint = env.Getenv("AWS_ENDPOINT_URL")
 	}
 	if endpoint == "" {
 		var err error
-		if i.local, err = server.ReadEnvironment(filepath.Join(i.dir, "env")); err != nil {
+		if i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env")); err != nil {
 			return i.notRunning(err)
 		}
 		endpoint = i.local.Endpoint

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"path/filepath"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // recoverCommand is `keyward admin recover`.
@@ -25,19 +23,16 @@ func (*recoverCommand) Help() string {
 
 // Run prints the command that makes a shell call with the new access key.
 func (c *recoverCommand) Run(ctx context.Context, env Env) error {
-	if c.Database != "" {
-		return c.recoverNodes(ctx, env)
-	}
-	data, err := filepath.Abs(c.dir(env))
+	selected, err := c.selected(env)
 	if err != nil {
 		return err
 	}
-	path, err := server.Recover(ctx, server.Recovery{
-		Data: data, RecoveryRequest: c.request(), SealConfig: c.config(),
-		Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
-	})
-	if errors.Is(err, server.ErrNoListener) {
-		return hinted{fmt.Errorf("recovering access: %w", err), "try again when it is ready: " + terminal.Command("keyward", "admin", "recover", "--data", data)}
+	if c.Database != "" {
+		return c.recoverNodes(ctx, env, selected)
+	}
+	path, err := installation.Recover(ctx, selected, c.request())
+	if errors.Is(err, installation.ErrNoListener) {
+		return hinted{fmt.Errorf("recovering access: %w", err), "try again when it is ready: " + terminal.Command("keyward", "admin", "recover", "--data", selected.Data)}
 	}
 	if err != nil {
 		return c.explain(env, "recovering access", err)
@@ -46,15 +41,13 @@ func (c *recoverCommand) Run(ctx context.Context, env Env) error {
 	return err
 }
 
-func (c *recoverCommand) request() server.RecoveryRequest {
-	return server.RecoveryRequest{Account: c.Account, Replace: c.Replace}
+func (c *recoverCommand) request() installation.RecoveryRequest {
+	return installation.RecoveryRequest{Account: c.Account, Replace: c.Replace}
 }
 
 // recoverNodes prints the commands that set the new access key in a shell.
-func (c *recoverCommand) recoverNodes(ctx context.Context, env Env) error {
-	key, err := server.RecoverNodes(ctx, server.NodeConfig{Database: c.Database, Common: server.Common{
-		SealConfig: c.config(), Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
-	}}, c.request())
+func (c *recoverCommand) recoverNodes(ctx context.Context, env Env, selected installation.Config) error {
+	key, err := installation.RecoverNodes(ctx, selected, c.request())
 	if err != nil {
 		return c.explain(env, "recovering access", err)
 	}

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"path/filepath"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // movedHint begins the hint after a start of a closed installation.
@@ -24,16 +22,13 @@ type reopenCommand struct{ rootKeyFlags }
 
 // Run opens the installation. It can be repeated.
 func (c *reopenCommand) Run(ctx context.Context, env Env) error {
-	data, err := filepath.Abs(c.dir(env))
+	selected, err := c.selected(env)
 	if err != nil {
 		return err
 	}
-	err = server.Reopen(ctx, server.Reopening{
-		Data: data, Database: c.Database, SealConfig: c.config(),
-		Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
-	})
-	if errors.Is(err, server.ErrNoListener) {
-		return hinted{fmt.Errorf("reopening: %w", err), "try again: " + reopenFolder(data)}
+	err = installation.Reopen(ctx, selected)
+	if errors.Is(err, installation.ErrNoListener) {
+		return hinted{fmt.Errorf("reopening: %w", err), "try again: " + reopenFolder(selected.Data)}
 	}
 	if err != nil {
 		return c.explain(env, "reopening", err)

@@ -10,7 +10,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // rootKeyFlags are the flags of commands that need the root key, and no running installation.
@@ -49,10 +49,10 @@ type sealRemove struct {
 	rootKeyFlags
 }
 
-// seals returns the seals that the flags select.
-func (f *rootKeyFlags) seals(env Env) (server.Seals, error) {
+// selected returns the installation and the seal that the flags select.
+func (f *rootKeyFlags) selected(env Env) (installation.Config, error) {
 	data, err := filepath.Abs(f.dir(env))
-	return server.Seals{
+	return installation.Config{
 		Data: data, Database: f.Database, SealConfig: f.config(),
 		Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
 	}, err
@@ -95,24 +95,24 @@ func (c *sealAdd) sealer(ctx context.Context, env Env) (rootkey.Sealer, error) {
 	case c.NewSealPassphraseFile != "":
 		return rootkey.ChooseSealer("", c.NewSealPassphraseFile)
 	}
-	seals, err := c.seals(env)
+	selected, err := c.selected(env)
 	if err != nil {
 		return nil, err
 	}
-	return seals.InKMS(ctx, c.NewSeal)
+	return selected.InKMS(ctx, c.NewSeal)
 }
 
 // Run prints the seals, a line each.
 func (c *sealList) Run(ctx context.Context, env Env) error {
-	seals, err := c.seals(env)
+	selected, err := c.selected(env)
 	if err != nil {
 		return err
 	}
-	all, err := seals.List(ctx)
+	seals, err := installation.ReadSeals(ctx, selected)
 	if err != nil {
 		return c.explain(env, "listing the seals", err)
 	}
-	for _, seal := range all {
+	for _, seal := range seals.List() {
 		used := ""
 		if seal.Opener {
 			used = " (used by this command)"
@@ -141,7 +141,7 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 		copies = "the database"
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "copies of %s from before still open with this seal: delete them, or destroy its key file or passphrase\n", copies)
-	if server.OnlyKMS(left) {
+	if installation.OnlyKMS(left) {
 		_, _ = fmt.Fprintln(env.Stderr, "warning: if the key in the other KMS is lost, so are all keys here: add a passphrase with --new-seal-passphrase-file")
 	}
 	_, err = fmt.Fprintf(env.Stdout, "removed seal %v\n", seal)
@@ -149,9 +149,9 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 }
 
 func (f *rootKeyFlags) change(ctx context.Context, env Env, what string, change func(*rootkey.Seals) error) error {
-	seals, err := f.seals(env)
+	selected, err := f.selected(env)
 	if err == nil {
-		err = seals.Change(ctx, change)
+		err = installation.ChangeSeals(ctx, selected, change)
 	}
 	return f.explain(env, what, err)
 }
@@ -163,13 +163,13 @@ func (f *rootKeyFlags) explain(env Env, what string, err error) error {
 	}
 	hint := ""
 	switch {
-	case errors.Is(err, server.ErrNotOwner), f.Database == "" && errors.Is(err, os.ErrPermission) && otherOwner(f.dir(env)) != "":
+	case errors.Is(err, installation.ErrNotOwner), f.Database == "" && errors.Is(err, os.ErrPermission) && otherOwner(f.dir(env)) != "":
 		hint = f.asOwner(env)
-	case errors.Is(err, server.ErrNeverServed):
+	case errors.Is(err, installation.ErrNeverServed):
 		hint = "keyward serve --database URL"
-	case errors.Is(err, server.ErrUsedByUp):
+	case errors.Is(err, installation.ErrUsedByUp):
 		hint = "name the folder of `keyward up` with --data DIR, instead of --database URL"
-	case errors.Is(err, server.ErrSealed), errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, server.ErrNoSeal):
+	case errors.Is(err, installation.ErrSealed), errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, installation.ErrNoSeal):
 		hint = sealHint
 	case errors.Is(err, rootkey.ErrOnlySeal):
 		hint = "keyward admin seal add --new-seal-key FILE"

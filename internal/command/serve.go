@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
 	"keyward/internal/server"
 )
 
@@ -53,13 +54,13 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 func (c *serveCommand) hint(ctx context.Context, err error) string {
 	file, _ := errors.AsType[*fs.PathError](err)
 	switch {
-	case errors.Is(err, server.ErrNoSeal), errors.Is(err, fs.ErrNotExist) && file != nil && file.Path == c.SealKey:
+	case errors.Is(err, installation.ErrNoSeal), errors.Is(err, fs.ErrNotExist) && file != nil && file.Path == c.SealKey:
 		return c.sealHint(ctx)
 	case errors.Is(err, rootkey.ErrWrongSeal):
 		return sameSeal
 	case errors.Is(err, server.ErrClosed):
 		return movedHint + "keyward admin reopen --database URL --seal-key FILE"
-	case errors.Is(err, server.ErrUsedByUp):
+	case errors.Is(err, installation.ErrUsedByUp):
 		return "keyward up --data DIR, with the folder of that installation; for new nodes, choose an empty database"
 	default:
 		return c.endpointFlags.hint(err)
@@ -72,9 +73,9 @@ const sameSeal = "every node needs a copy of the same seal file: take it from an
 
 // sealHint returns what to do about a missing seal. It proposes a new one only if the database has none yet.
 func (c *serveCommand) sealHint(ctx context.Context) string {
-	missing, err := server.NeedsNewSeal(ctx, c.Database)
+	missing, err := installation.NeedsNewSeal(ctx, c.Database)
 	switch {
-	case errors.Is(err, server.ErrUsedByUp):
+	case errors.Is(err, installation.ErrUsedByUp):
 		return c.hint(ctx, err)
 	case err != nil:
 		return fmt.Sprintf("the database cannot be read; check --database: %v", err)

@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
 	"keyward/internal/seed"
 	"keyward/internal/server"
 	"keyward/internal/storage/sqlite"
@@ -46,9 +47,9 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 	chosen := c.Data != ""
 	c.Data = installationFlags{c.Data}.dir(env)
 	err := c.serve(ctx, env, log, progress)
-	if !chosen && (errors.Is(err, server.ErrInUse) || c.deniesData(err)) && callsAnother(ctx, env) && !sameFolder(c.Data, server.DefaultData) {
-		log.Warn("the shell's installation runs already; using "+server.DefaultData, "error", err)
-		c.Data = server.DefaultData
+	if !chosen && (errors.Is(err, installation.ErrInUse) || c.deniesData(err)) && callsAnother(ctx, env) && !sameFolder(c.Data, installation.DefaultData) {
+		log.Warn("the shell's installation runs already; using "+installation.DefaultData, "error", err)
+		c.Data = installation.DefaultData
 		err = c.serve(ctx, env, log, progress)
 	}
 	if hint := c.hint(err); hint != "" {
@@ -99,21 +100,21 @@ func (c *upCommand) hint(err error) string {
 			terminal.Command("keyward", "up", "--data", c.Data, "--accept-loss", loss.String())
 	case errors.Is(err, seed.ErrNoAccess):
 		return "for an access key that may do everything: " + terminal.Command("keyward", "admin", "recover", "--data", c.Data)
-	case errors.Is(err, server.ErrInUse):
+	case errors.Is(err, installation.ErrInUse):
 		return "stop the other one, or choose another folder with --data DIR"
 	case errors.Is(err, server.ErrClosed):
 		return movedHint + reopenFolder(c.Data)
-	case errors.Is(err, server.ErrHalfRestored):
+	case errors.Is(err, installation.ErrHalfRestored):
 		return "repeat it, with the same flags: " + terminal.Command("keyward", "admin", "restore", "--data", c.Data) + " FILE"
 	case errors.Is(err, rootkey.ErrWrongSeal):
 		return "name one of these seals: " + terminal.Command("keyward", "up", "--data", c.Data) + " --seal-key FILE, --seal-passphrase-file FILE or --seal aws-kms:ARN"
-	case errors.Is(err, server.ErrHasSQLite):
+	case errors.Is(err, installation.ErrHasSQLite):
 		return "leave out --database, and unset KEYWARD_DATABASE; for a new installation, choose another folder with --data DIR"
-	case errors.Is(err, server.ErrUsedByServe):
+	case errors.Is(err, installation.ErrUsedByServe):
 		return "keyward serve --database URL; for a new installation, choose an empty database"
-	case errors.Is(err, server.ErrForeignDatabase):
+	case errors.Is(err, installation.ErrForeignDatabase):
 		return "choose an empty database, or that installation's folder with --data DIR"
-	case errors.Is(err, server.ErrDatabaseLost):
+	case errors.Is(err, installation.ErrDatabaseLost):
 		return "put keyward.db back from a copy of the folder; to begin a new installation, choose another folder with --data DIR"
 	case errors.Is(err, syscall.ENETUNREACH): // the first start calls the endpoint at a loopback address
 		return "start the loopback interface, which HSMs need: ip link set lo up"

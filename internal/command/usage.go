@@ -19,7 +19,7 @@ import (
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/completion"
-	"keyward/internal/server/kmsseal"
+	"keyward/internal/installation/kmsseal"
 	"keyward/internal/storage/sqlstore"
 )
 

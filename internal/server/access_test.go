@@ -28,6 +28,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/installation"
 	"keyward/internal/services/identity"
 )
 
@@ -36,12 +37,12 @@ const strangerAccount = "444455556666"
 // gate is an installation with callers who have different permissions.
 type gate struct {
 	testing.TB
-	*installation
+	*standalone
 	url                      string
 	admin, nobody, stranger  *kms.Client
 	strangers                aws.Config
 	expired                  *kms.Client
-	grantee                  string // ARN of the user "nobody"
+	grantee                  string // ARN of the user without permissions
 	sym, mac, sign           key
 	agree, kem, external, mr key
 	blob                     []byte
@@ -64,7 +65,7 @@ func newGate(t *testing.T) *gate {
 			t.Error(err)
 		}
 	})
-	g := &gate{TB: t, installation: i, url: port.URL, fit: map[string][]types.GrantOperation{}}
+	g := &gate{TB: t, standalone: i, url: port.URL, fit: map[string][]types.GrantOperation{}}
 	g.admin = g.client(i.accessKeyID, string(i.secretKey.Expose()), "")
 	g.people()
 	g.keys()
@@ -73,7 +74,7 @@ func newGate(t *testing.T) *gate {
 
 func (g *gate) config(id, secret, token string) aws.Config {
 	return aws.Config{
-		Region: DefaultRegion, BaseEndpoint: &g.url, Credentials: credentials.NewStaticCredentialsProvider(id, secret, token),
+		Region: installation.DefaultRegion, BaseEndpoint: &g.url, Credentials: credentials.NewStaticCredentialsProvider(id, secret, token),
 		Retryer: func() aws.Retryer { return aws.NopRetryer{} },
 	}
 }
@@ -107,12 +108,12 @@ func (g *gate) people() {
 	g.strangers = g.config(k.AccessKeyID, string(secretKey.Expose()), "")
 	g.stranger = kms.NewFromConfig(g.strangers)
 	_, err = directory.CreateRole(ctx, &iam.CreateRoleInput{RoleName: aws.String("ops"), AssumeRolePolicyDocument: aws.String(
-		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + DefaultAccount + `"},"Action":"sts:AssumeRole"}}`)})
+		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + installation.DefaultAccount + `"},"Action":"sts:AssumeRole"}}`)})
 	g.must(err)
 	_, err = directory.AttachRolePolicy(ctx, &iam.AttachRolePolicyInput{RoleName: aws.String("ops"), PolicyArn: aws.String(identity.AdministratorAccess)})
 	g.must(err)
 	assumed, err := sts.NewFromConfig(admin).AssumeRole(ctx, &sts.AssumeRoleInput{
-		RoleArn: aws.String(arn.IAM(DefaultAccount, "role/ops")), RoleSessionName: aws.String("session"),
+		RoleArn: aws.String(arn.IAM(installation.DefaultAccount, "role/ops")), RoleSessionName: aws.String("session"),
 	})
 	g.must(err)
 	g.expire(*assumed.Credentials.AccessKeyId)
@@ -137,7 +138,7 @@ func (g *gate) expire(id string) {
 
 func (g *gate) onDatabase(do func(*sql.DB) error) {
 	g.Helper()
-	db, err := sql.Open("sqlite", "file:"+g.databasePath()+"?_pragma=busy_timeout(10000)")
+	db, err := sql.Open("sqlite", "file:"+g.data.Dir.DatabasePath()+"?_pragma=busy_timeout(10000)")
 	g.must(err)
 	defer func() { g.must(db.Close()) }()
 	g.must(do(db))
@@ -250,7 +251,7 @@ func (g *gate) trials() map[string]trial {
 		"ConnectCustomKeyStore":               {in: &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: store}, own: true, absent: noStore},
 		"CreateAlias":                         {in: &kms.CreateAliasInput{AliasName: aws.String("alias/x"), TargetKeyId: g.sym.arn}},
 		"CreateCustomKeyStore":                {in: &kms.CreateCustomKeyStoreInput{CustomKeyStoreName: aws.String("s"), CloudHsmClusterId: aws.String("cluster-abcdefghijk"), KeyStorePassword: aws.String("password"), TrustAnchorCertificate: aws.String("-")}, own: true, absent: "CloudHsmClusterNotFoundException"},
-		"CreateGrant":                         {in: &kms.CreateGrantInput{KeyId: g.sym.arn, GranteePrincipal: aws.String(arn.Root(DefaultAccount)), Operations: []types.GrantOperation{"DescribeKey"}}, key: g.sym},
+		"CreateGrant":                         {in: &kms.CreateGrantInput{KeyId: g.sym.arn, GranteePrincipal: aws.String(arn.Root(installation.DefaultAccount)), Operations: []types.GrantOperation{"DescribeKey"}}, key: g.sym},
 		"CreateKey":                           {in: &kms.CreateKeyInput{}, own: true},
 		"Decapsulate":                         {in: &kms.DecapsulateInput{KeyId: g.kem.arn, EncapsulationAlgorithm: "ML_KEM", SharedSecretCiphertextBlob: make([]byte, 1088)}, key: g.kem},
 		"Decrypt":                             {in: &kms.DecryptInput{KeyId: g.sym.arn, CiphertextBlob: g.blob, EncryptionContext: granted}, key: g.sym, encrypts: true},
@@ -358,7 +359,7 @@ func TestNobodyGetsIn(t *testing.T) {
 				return "User: arn:aws:iam::" + account + ":user/" + user + " is not authorized to perform: kms:" + action
 			}
 			if operation != "DescribeKey" { // which the grant above allows
-				refused(t, call(t.Context(), g.nobody, operation, trial.in), "AccessDeniedException", denied("nobody", DefaultAccount, "nobody"))
+				refused(t, call(t.Context(), g.nobody, operation, trial.in), "AccessDeniedException", denied("nobody", installation.DefaultAccount, "nobody"))
 			}
 			refused(t, call(t.Context(), g.expired, operation, trial.in), "ExpiredTokenException", "The security token included in the request is expired")
 			switch {
@@ -526,7 +527,7 @@ func difference(before, after []string) string {
 // policies allow.
 func TestCallerAccountOfOperationsOnNoKey(t *testing.T) {
 	g := newGate(t)
-	for account, may := range map[string]bool{DefaultAccount: true, strangerAccount: false} {
+	for account, may := range map[string]bool{installation.DefaultAccount: true, strangerAccount: false} {
 		_, err := iam.NewFromConfig(g.config(g.accessKeyID, string(g.secretKey.Expose()), "")).PutUserPolicy(t.Context(), &iam.PutUserPolicyInput{
 			UserName: aws.String("nobody"), PolicyName: aws.String("p"), PolicyDocument: aws.String(
 				`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"StringEquals":{"kms:CallerAccount":"` + account + `"}}}}`)})

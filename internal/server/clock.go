@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -10,18 +9,15 @@ import (
 	"keyward/internal/base/clock"
 	"keyward/internal/base/fault"
 	"keyward/internal/console"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
-	"keyward/internal/storage/sqlstore"
 )
-
-// offsetSetting keeps the clock's offset across restarts: time that has passed in a rehearsal stays passed.
-const offsetSetting = "clock.offset"
 
 // maxOffset keeps the clock where certificates and timestamps still work.
 const maxOffset = 100 * 366 * 24 * time.Hour
 
 func (i *core) openClock(ctx context.Context) error {
-	offset, err := clockOffset(ctx, i.db)
+	offset, err := i.data.ClockOffset(ctx)
 	if err != nil {
 		return err
 	}
@@ -30,22 +26,10 @@ func (i *core) openClock(ctx context.Context) error {
 	return nil
 }
 
-// clockOffset is how far the installation's clock is ahead of the machine's.
-func clockOffset(ctx context.Context, db *sqlstore.DB) (time.Duration, error) {
-	text, err := db.Setting(ctx, offsetSetting)
-	if errors.Is(err, fault.ErrNotFound) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return time.ParseDuration(string(text))
-}
-
 // rehearsalClock is the installation's clock as its operators move it.
 type rehearsalClock struct {
 	*clock.Clock
-	db      *sqlstore.DB
+	data    *installation.Installation
 	allowed bool       // by --dev
 	moving  sync.Mutex // held from the reading of the offset until it is changed
 }
@@ -60,7 +44,7 @@ func (c *rehearsalClock) Advance(ctx context.Context, event *audit.Event, by tim
 	}
 	c.moving.Lock()
 	defer c.moving.Unlock()
-	stored, err := clockOffset(ctx, c.db) // another process may have moved it
+	stored, err := c.data.ClockOffset(ctx) // another process may have moved it
 	if err != nil {
 		return err
 	}
@@ -69,7 +53,7 @@ func (c *rehearsalClock) Advance(ctx context.Context, event *audit.Event, by tim
 		return fault.New("ValidationException", "The clock would be more than a hundred years ahead.")
 	}
 	// Stored first: the clock must not run back at the next start.
-	if err := c.db.ChangeSetting(ctx, event, offsetSetting, []byte(offset.String())); err != nil {
+	if err := c.data.DB.ChangeSetting(ctx, event, installation.OffsetSetting, []byte(offset.String())); err != nil {
 		return err
 	}
 	c.Clock.Advance(offset - c.Offset())

@@ -8,57 +8,46 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
-	"keyward/internal/storage/sqlstore"
+	"keyward/internal/installation"
 )
 
 // An installation is closed before the backup with which it moves. It then serves no calls, also after a restart, until it is reopened. So the
 // new installation has everything that the old one has answered.
 
-// closedSetting has the time at which the installation was closed. While it is open, there is no such setting.
-const closedSetting = "closed"
-
-// closedFormat is exact enough to tell two closings apart.
+// closedFormat is the format of installation.ClosedSetting. It is exact enough to distinguish two closings.
 const closedFormat = "2006-01-02T15:04:05.000Z"
 
 // ErrClosed is returned by Run and Serve for a closed installation. Its text is also the answer to health checks while one runs.
 var ErrClosed = errors.New("the installation is closed, because it moves to another machine or database")
 
-// closedSince returns the value of closedSetting, or "".
-func closedSince(ctx context.Context, db *sqlstore.DB) (string, error) {
-	since, err := db.Setting(ctx, closedSetting)
-	if errors.Is(err, fault.ErrNotFound) {
-		return "", nil
-	}
-	return string(since), err
-}
-
 // requireOpen returns ErrClosed if the installation is closed.
 func (i *core) requireOpen(ctx context.Context) error {
-	since, err := closedSince(ctx, i.db)
+	since, err := i.data.ClosedSince(ctx)
 	if err == nil && since != "" {
 		err = fmt.Errorf("%w (closed at %s)", ErrClosed, since)
 	}
 	return err
 }
 
-// closeTime limits how long the installation waits for calls that began before it was closed. Those that wait for HSMs may take half a minute.
-const closeTime = time.Minute
+// closeTimeout limits how long the installation waits for calls that began before it was closed. Those that wait for HSMs may take half a minute.
+const closeTimeout = time.Minute
 
 // closing implements operator.Closing.
 type closing struct{ *core }
 
 // Close implements operator.Closing. It can be repeated.
 func (c closing) Close(ctx context.Context, event *audit.Event) error {
-	since, err := closedSince(ctx, c.db)
+	since, err := c.data.ClosedSince(ctx)
 	if err != nil {
 		return err
 	}
 	since = cmp.Or(since, time.Now().UTC().Format(closedFormat))
-	if err := c.db.ChangeSetting(ctx, event, closedSetting, []byte(since)); err != nil {
+	if err := c.data.DB.ChangeSetting(ctx, event, installation.ClosedSetting, []byte(since)); err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, closeTime)
+	limited, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	err = c.awaitClosed(limited, since)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -98,26 +87,22 @@ func (i *core) openHere() {
 
 // awaitNodes waits until all nodes have closed, also this one.
 func (n *node) awaitNodes(ctx context.Context, closing string) error {
-	tick := time.NewTicker(closePoll)
-	defer tick.Stop()
 	for {
-		left, err := n.database.Unconfirmed(ctx, closing)
+		left, err := n.data.Node.Unconfirmed(ctx, closing)
 		if err != nil || left == 0 {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, closePollInterval) {
 			return ctx.Err()
 		}
 	}
 }
 
 const (
-	// closePoll is the time between two looks at the nodes that have not closed yet.
-	closePoll = 100 * time.Millisecond
-	// closeRetry is the time after which a node that could not close or open tries again.
-	closeRetry = time.Second
+	// closePollInterval is the time between two checks for nodes that have not closed yet.
+	closePollInterval = 100 * time.Millisecond
+	// closeRetryDelay is the time after which a node that could not close or open tries again.
+	closeRetryDelay = time.Second
 )
 
 // followClosing closes and opens this node whenever the installation is closed or opened.
@@ -133,13 +118,13 @@ func (n *node) followClosing(ctx context.Context, changed <-chan struct{}) {
 		retry = nil
 		if err := n.applyClosing(ctx); err != nil && ctx.Err() == nil {
 			n.config.Log.Error("closing or opening this node failed", "error", err)
-			retry = time.After(closeRetry)
+			retry = time.After(closeRetryDelay)
 		}
 	}
 }
 
 func (n *node) applyClosing(ctx context.Context) error {
-	since, err := closedSince(ctx, n.db)
+	since, err := n.data.ClosedSince(ctx)
 	if err != nil {
 		return err
 	}
@@ -150,5 +135,5 @@ func (n *node) applyClosing(ctx context.Context) error {
 	if err := n.closeHere(ctx); err != nil {
 		return err
 	}
-	return n.database.ConfirmClosed(ctx, since)
+	return n.data.Node.ConfirmClosed(ctx, since)
 }

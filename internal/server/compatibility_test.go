@@ -14,12 +14,13 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
+	"keyward/internal/installation"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated parts of files")
 
-// TestCompatibilityPage compares the operations in docs/compatibility.md, and what the console's editor of policies suggests, with those of
-// the services.
+// TestCompatibilityPage compares the services' operations with docs/compatibility.md, and with the suggestions of the console's editor
+// of policies.
 func TestCompatibilityPage(t *testing.T) {
 	i, err := open(t.Context(), testConfig(t))
 	if err != nil {
@@ -35,7 +36,7 @@ func TestCompatibilityPage(t *testing.T) {
 	compareGenerated(t, "../console/web/policies/words.js", "// "+begin+"\n", "// end of operations\n", policyWords(t, i.services()))
 }
 
-// compareGenerated compares the part of a file between two lines with what it should be. With -update, it writes it.
+// compareGenerated compares the part of a file between two lines with the expected text. With -update, it writes it.
 func compareGenerated(t *testing.T, file, begin, end, want string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -104,7 +105,7 @@ func operationsTable(services []operation.Service) string {
 // testCommon returns a configuration with a free port. log receives the log.
 func testCommon(log io.Writer) Common {
 	return Common{
-		Listen: "127.0.0.1:0", Region: DefaultRegion, Account: DefaultAccount,
+		Listen: "127.0.0.1:0", Region: installation.DefaultRegion, Account: installation.DefaultAccount,
 		Log: slog.New(slog.NewTextHandler(log, nil)), Progress: func(string, time.Duration) {},
 	}
 }

@@ -1,6 +1,6 @@
-// Package server turns a configuration into a running installation: it opens the data folder, starts the HSMs, puts
-// the services behind one listener and takes all of it down again in order. It is the only place where adapters and
-// services meet.
+// Package server turns a configuration into a running installation: it opens the installation's data, starts the HSMs, puts
+// the services behind one listener and takes all of it down again in order. Run is `keyward up` (up.go), and Serve is a node of
+// `keyward serve` (serve.go). core.go has the parts that they share.
 package server
 
 import (
@@ -9,9 +9,9 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"time"
 
+	"keyward/internal/installation"
 	"keyward/internal/server/endpointcert"
 	"keyward/internal/services/identity"
 	"keyward/internal/storage/postgres"
@@ -22,9 +22,9 @@ type Common struct {
 	// Listen is the endpoint's TCP address. Anything but a loopback address needs TLS.
 	Listen string
 	// Region is where the first start creates the example store. Requests name their own Region. If it is empty, the first start uses
-	// DefaultRegion and later ones the Region of the first.
+	// installation.DefaultRegion and later ones the Region of the first.
 	Region string
-	// Account is the installation's first account, 12 digits. If it is empty, the first start creates DefaultAccount.
+	// Account is the installation's first account, 12 digits. If it is empty, the first start creates installation.DefaultAccount.
 	Account string
 	// Organization is the ID or path of the accounts' organization, see identity.OrganizationPath. If it is empty, the organization stays
 	// as it is.
@@ -53,7 +53,7 @@ type Common struct {
 	MaxConnections int
 	// ConsoleHost is a further host name, or a URL with it, under which the console and the metrics are served over plain HTTP.
 	ConsoleHost string
-	SealConfig
+	installation.SealConfig
 	// Log receives the installation's log.
 	Log *slog.Logger
 	// Progress is called before each slow step with a short description and the time that the step usually takes, and with "" at
@@ -64,7 +64,7 @@ type Common struct {
 // Config configures Run. Data and Executable must be set.
 type Config struct {
 	Common
-	// Data is the installation's folder. It is created with mode 0700 if it does not exist. SealKey is "seal.key" in it if empty.
+	// Data is the installation's directory. It is created with mode 0700 if it does not exist. SealKey is "seal.key" in it if empty.
 	Data string
 	// Empty leaves out the example cluster and key store on the first start.
 	Empty bool
@@ -84,14 +84,6 @@ type Config struct {
 	// Executable is the command, with its leading arguments, that runs one HSM.
 	Executable []string
 }
-
-// Defaults of the command line.
-const (
-	DefaultData    = "./keyward-data"
-	DefaultListen  = "127.0.0.1:4766"
-	DefaultRegion  = "us-east-1"
-	DefaultAccount = "111122223333"
-)
 
 // validate returns an error for the first invalid setting.
 func (c *Config) validate() error {
@@ -130,7 +122,7 @@ func (c *Common) validate() error {
 		value string
 		check func(string) error
 	}{
-		{c.Account, checkAccount}, {c.Region, checkRegion}, {c.TrailBucket, checkBucket},
+		{c.Account, installation.CheckAccount}, {c.Region, checkRegion}, {c.TrailBucket, checkBucket},
 	} {
 		if setting.value != "" {
 			if err := setting.check(setting.value); err != nil {
@@ -179,7 +171,5 @@ func loopback(listen string) bool {
 	return err == nil && ip.IsLoopback()
 }
 
-// path returns the path of a file or folder in the data folder.
-func (c *Config) path(elem ...string) string {
-	return filepath.Join(append([]string{c.Data}, elem...)...)
-}
+// path returns the path of a file or directory in the data directory.
+func (c *Config) path(elem ...string) string { return installation.Dir(c.Data).Path(elem...) }

@@ -58,14 +58,5 @@ func openFiles() int {
 func (i *core) limitConnections(s *httpserver.Server) {
 	limit, _ := i.common.maxConnections() // validate has checked it
 	s.LimitConns(limit)
-	i.metrics.addGauge("keyward_connections", "Open connections of clients.", func() float64 {
-		open, _ := s.Conns()
-		return float64(open)
-	})
-	i.metrics.addGauge("keyward_max_connections", "The limit of keyward_connections. Beyond it, each new connection replaces an idle one.",
-		func() float64 { return float64(limit) })
-	i.metrics.addCounter("keyward_replaced_connections_total", "Idle connections that were closed because new ones reached the limit.", func() float64 {
-		_, replaced := s.Conns()
-		return float64(replaced)
-	})
+	i.metrics.AddConnections(s, limit)
 }

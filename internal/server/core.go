@@ -18,10 +18,12 @@ import (
 	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/clock"
-	"keyward/internal/base/rootkey"
+	"keyward/internal/base/delay"
 	"keyward/internal/console"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/server/endpointcert"
+	"keyward/internal/server/metrics"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/iamtoolbox"
@@ -34,17 +36,13 @@ import (
 	"keyward/internal/services/network"
 	"keyward/internal/services/tagging"
 	"keyward/internal/storage/events"
-	"keyward/internal/storage/postgres"
-	"keyward/internal/storage/sqlstore"
 )
 
-// core has the services behind an endpoint. `keyward up` and `keyward serve` give it a database, a root key and HSMs. Its parts are
+// core has the services behind an endpoint. `keyward up` and `keyward serve` give it their data and HSMs. Its parts are
 // closed in the reverse order of their opening.
 type core struct {
 	common  *Common
 	quotas  quotas
-	given   arn.Scope // as configured; parts may be empty
-	scope   arn.Scope // see openHome
 	closers []func() error
 	failed  chan error // see fail
 	// alone runs work that only one process may do, until the installation closes. Each kind of work has a name.
@@ -52,12 +50,10 @@ type core struct {
 	// tidying has the functions that delete old records. They run every minute.
 	tidying []func(context.Context) error
 
-	root         rootkey.Key
-	db           *sqlstore.DB
-	advice       func(context.Context) ([]postgres.Advice, error) // see checkSettings; nil for SQLite
+	data         *installation.Installation
 	hsms         hsms
 	clock        *clock.Clock
-	disk         *disk // with the data folder; a node of `keyward serve` has none
+	disk         *disk // with the data directory; a node of `keyward serve` has none
 	trail        *cloudtrail.Service
 	identity     *identity.Service
 	refusals     *iamtoolbox.Service
@@ -68,22 +64,20 @@ type core struct {
 	keys         *kms.Service
 	handler      *wire.Handler
 	server       *httpserver.Server // nil before the endpoint is open
-	metrics      *metrics
-	written      eventWrites
+	metrics      *metrics.Metrics
 	machines     operator.Machines // nil if the HSMs run on this machine
 	draining     atomic.Bool       // the process is about to end, and still serves requests
-	joining      atomic.Bool       // the machine's HSMs are not in step with those of others yet
+	joining      atomic.Bool       // the machine's HSMs are not in step with their clusters yet
 	changes      *console.Changes
 	seeding      atomic.Bool // this process applies a seed file, see knownSecrets
 	caches       wire.Caches // nil if only this process changes the database
 
 	calls *door // lets API calls in
 	work  *door // lets background work in that changes data
-	// awaitClosed waits until no process of the installation serves calls. closing is the value of closedSetting.
+	// awaitClosed waits until no process of the installation serves calls. closing is the value of installation.ClosedSetting.
 	awaitClosed func(ctx context.Context, closing string) error
 
-	files        operator.Files
-	firstAccount string // whose principals run the installation
+	files operator.Files
 
 	endpoint    Endpoint
 	certificate *endpointcert.Files // of the endpoint; nil unless the operator provides it
@@ -103,18 +97,23 @@ func newCore(c *Common) (*core, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := &core{common: c, quotas: limited, given: arn.Scope{Account: c.Account, Region: c.Region}, secure: c.TLSCert != "", failed: make(chan error, 1)}
+	i := &core{common: c, quotas: limited, metrics: metrics.New(), secure: c.TLSCert != "", failed: make(chan error, 1)}
 	i.calls, i.work = newDoor(), newDoor()
-	i.written = newEventWrites()
 	i.changes = console.NewChanges(func() time.Time { return i.clock.Now() }) // the clock opens later
 	return i, nil
 }
 
-// recording returns the configuration for writing events.
-func (i *core) recording() events.RecorderOptions {
-	return events.RecorderOptions{
-		Relaxed: i.common.RelaxedAudit, Written: i.written.observe,
+// openData opens the database and the root key. The caller sets the parts of c and o that only its command has.
+func (i *core) openData(ctx context.Context, c installation.Config, o installation.Options) (err error) {
+	c.SealConfig, c.Log, c.Progress = i.common.SealConfig, i.common.Log, i.common.Progress
+	o.Mode = installation.Start
+	o.Home = arn.Scope{Account: i.common.Account, Region: i.common.Region}
+	o.Events = events.RecorderOptions{Relaxed: i.common.RelaxedAudit, Written: i.metrics.ObserveWrite}
+	if i.data, err = installation.Open(ctx, c, o); err != nil {
+		return err
 	}
+	i.onClose(i.data.Close)
+	return nil
 }
 
 // background runs work until the installation closes.
@@ -148,12 +147,12 @@ func (i *core) fail(err error) {
 func (i *core) openIdentity() {
 	// Signatures are checked against the machine's clock: clients do not know how far the installation's clock was moved.
 	i.identity = identity.New(identity.Config{
-		Store: i.db.Identity(), Sealer: i.root, Now: time.Now, TakesGuessable: i.common.Dev, Log: i.common.Log,
+		Store: i.data.DB.Identity(), Sealer: i.data.Root, Now: time.Now, TakesGuessable: i.common.Dev, Log: i.common.Log,
 	})
 	i.background(i.work.whileOpen(func(ctx context.Context) {
 		i.identity.Run(ctx, func(err error) { i.common.Log.Error("storing the last uses of access keys failed", "error", err) })
 	}))
-	i.refusals = iamtoolbox.New(iamtoolbox.Config{Store: i.db.Refusals(), Now: i.clock.Now})
+	i.refusals = iamtoolbox.New(iamtoolbox.Config{Store: i.data.DB.Refusals(), Now: i.clock.Now})
 	i.background(i.work.whileOpen(func(ctx context.Context) {
 		i.refusals.Run(ctx, func(err error) { i.common.Log.Error("storing explanations of refusals failed", "error", err) })
 	}))
@@ -163,7 +162,7 @@ func (i *core) openIdentity() {
 // openClusters opens the API of clusters, whose HSMs are in i.hsms.
 func (i *core) openClusters(authority *cloudhsm.Authority) {
 	i.clusters = cloudhsm.New(cloudhsm.Config{
-		Store: i.db.CloudHSM(), Network: i.network, Fleet: i.hsms, Authority: authority,
+		Store: i.data.DB.CloudHSM(), Network: i.network, Fleet: i.hsms, Authority: authority,
 		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Log: i.common.Log,
 	})
 	i.clock.OnMove(i.clusters.Wake)
@@ -172,7 +171,7 @@ func (i *core) openClusters(authority *cloudhsm.Authority) {
 
 func (i *core) openKeyStores(ctx context.Context) error {
 	i.stores = keystore.New(keystore.Config{
-		Store: i.db.KeyStores(), Sealer: i.root,
+		Store: i.data.DB.KeyStores(), Sealer: i.data.Root,
 		Clusters: keystore.ClustersOf(i.clusters), Network: keystore.NetworkOf(i.clusters, i.network),
 		Supervisor: i.hsms.Addresses().SupervisorAt,
 		Refused:    func() { i.changes.Note(console.HSMs) }, // the console shows it although no record changed
@@ -185,7 +184,7 @@ func (i *core) openKeyStores(ctx context.Context) error {
 
 func (i *core) openKeys(context.Context) error {
 	i.keys = kms.New(kms.Config{
-		Store: i.db.KMS(), Root: i.root, Directory: i.identity, Default: material.NewDefaultStore(i.root), Stores: i.stores,
+		Store: i.data.DB.KMS(), Root: i.data.Root, Directory: i.identity, Default: material.NewDefaultStore(i.data.Root), Stores: i.stores,
 		Now: i.clock.Now, Log: i.common.Log, Settle: i.common.SettleTime,
 		Limits: i.quotas.limits, Requests: i.quotas.requests,
 	})
@@ -199,17 +198,13 @@ func (i *core) openKeys(context.Context) error {
 const tidyInterval = time.Minute
 
 func (i *core) tidy(ctx context.Context) {
-	ticker := time.NewTicker(tidyInterval)
-	defer ticker.Stop()
 	for {
 		for _, run := range i.tidying {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				i.common.Log.Error("deleting old records failed", "error", err)
 			}
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, tidyInterval) {
 			return
 		}
 	}
@@ -231,23 +226,26 @@ func (i *core) tagging() *tagging.Service {
 
 func (i *core) operator() *operator.Service {
 	return operator.New(operator.Config{
-		FirstAccount: i.firstAccount, Identity: i.identity, Keys: i.keys, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Trail: i.trail,
-		Clock: &rehearsalClock{Clock: i.clock, db: i.db, allowed: i.common.Dev}, Secrets: knownSecrets{i},
-		Backups: lastBackup{i}, Disk: i.disk, Closing: closing{i}, Files: i.files,
+		FirstAccount: i.data.Home.Account, Identity: i.identity, Keys: i.keys, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Trail: i.trail,
+		Clock: &rehearsalClock{Clock: i.clock, data: i.data, allowed: i.common.Dev}, Secrets: knownSecrets{i},
+		Backups: i.data.Backups(), Disk: i.disk, Closing: closing{i}, Files: i.files,
 		Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
 		Log:    i.common.Log,
 	})
 }
 
 func (i *core) openHandler(context.Context) (err error) {
-	i.metrics = newMetrics(i)
+	i.metrics.AddServices(metrics.Services{
+		DB: i.data.DB, Stores: i.stores, Clusters: i.clusters, Keys: i.keys, Backups: i.data.Backups(), Secrets: knownSecrets{i},
+		Clock: i.clock, Closed: i.calls.isClosed, Log: i.common.Log,
+	})
 	i.handler, err = wire.New(wire.Config{
 		Services:      i.services(),
 		Authenticator: i.identity,
-		Recorder:      i.db,
+		Recorder:      i.data.DB,
 		Now:           i.clock.Now,
 		Log:           i.common.Log,
-		Observe:       i.metrics.observe,
+		Observe:       i.metrics.ObserveCall,
 		Caches:        i.caches,
 		Reasons:       i.refusals,
 		Door:          i.calls,

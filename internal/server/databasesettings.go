@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"keyward/internal/base/delay"
 	"keyward/internal/storage/postgres"
 )
 
@@ -15,41 +14,30 @@ const settingsInterval = 5 * time.Second
 // databaseSettings reports settings of the database's server that endanger data or calls.
 type databaseSettings struct {
 	*core
-	unsafe *prometheus.GaugeVec
-	warned map[string]bool // by setting
+	setMetric func(setting string, unsafe bool)
+	warned    map[string]bool // by setting
 }
 
 // checkSettings checks the settings now, and from then on regularly. SQLite has none.
 func (i *core) checkSettings(ctx context.Context) error {
-	if i.advice == nil {
+	if i.data.Advice == nil {
 		return nil
 	}
-	s := databaseSettings{i, prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "keyward_database_setting_unsafe",
-		Help: "1 while a setting of the database's server endangers data or calls. The log has the consequence and the repair.",
-	}, []string{"setting"}), make(map[string]bool)}
-	i.metrics.registry.MustRegister(s.unsafe)
+	s := databaseSettings{i, i.metrics.AddDatabaseSettings(), make(map[string]bool)}
 	s.check(ctx)
 	i.background(s.run)
 	return nil
 }
 
 func (s databaseSettings) run(ctx context.Context) {
-	ticker := time.NewTicker(settingsInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			s.check(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for delay.Sleep(ctx, settingsInterval) {
+		s.check(ctx)
 	}
 }
 
 // check reports nothing if the database does not answer in time. The start goes on, and other parts report it.
 func (s databaseSettings) check(ctx context.Context) {
-	all, _ := s.advice(ctx)
+	all, _ := s.data.Advice(ctx)
 	for _, a := range all {
 		s.report(a)
 	}
@@ -65,9 +53,5 @@ func (s databaseSettings) report(a postgres.Advice) {
 		s.common.Log.Info("the database's setting " + a.Setting + " is safe again")
 	}
 	s.warned[a.Setting] = unsafe
-	value := 0.0
-	if unsafe {
-		value = 1
-	}
-	s.unsafe.WithLabelValues(a.Setting).Set(value)
+	s.setMetric(a.Setting, unsafe)
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -6,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"keyward/internal/installation"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -18,6 +21,11 @@ func nodeConfig(t *testing.T, database string) NodeConfig {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// dataOf names the installation of a node.
+func dataOf(c NodeConfig) installation.Config {
+	return installation.Config{Database: c.Database, SealConfig: c.SealConfig, Log: c.Log, Progress: c.Progress}
 }
 
 // TestDatabaseHasOneUser starts `keyward serve` on a database of `keyward up`, and the other way round. Neither must change anything.
@@ -37,13 +45,13 @@ func TestDatabaseHasOneUser(t *testing.T) {
 		t.Error("keyward serve starts with a folder as seal")
 	}
 	wantStart(t, "keyward up", up, nil) // the failed start has not claimed the database
-	if err := serve(nodeConfig(t, up.Database)); !errors.Is(err, ErrUsedByUp) {
+	if err := serve(nodeConfig(t, up.Database)); !errors.Is(err, installation.ErrUsedByUp) {
 		t.Errorf("keyward serve on its database: %v", err)
 	}
 	wantStart(t, "keyward up again", up, nil)
 
 	node := nodeConfig(t, postgrestest.Database(t, ""))
-	if _, err := RecoverNodes(t.Context(), node, RecoveryRequest{}); !errors.Is(err, ErrNeverServed) {
+	if _, err := installation.RecoverNodes(t.Context(), dataOf(node), installation.RecoveryRequest{}); !errors.Is(err, installation.ErrNeverServed) {
 		t.Errorf("an access key before the first start: %v", err)
 	}
 	if err := serve(node); err != nil {
@@ -51,12 +59,12 @@ func TestDatabaseHasOneUser(t *testing.T) {
 	}
 	other := testConfig(t)
 	other.Database = node.Database
-	wantStart(t, "keyward up on a database of keyward serve", other, ErrUsedByServe)
+	wantStart(t, "keyward up on a database of keyward serve", other, installation.ErrUsedByServe)
 	if err := serve(node); err != nil {
 		t.Errorf("keyward serve again: %v", err)
 	}
-	key, err := RecoverNodes(t.Context(), node, RecoveryRequest{})
-	if err != nil || key.AccessKeyID == "" || key.Region != DefaultRegion {
+	key, err := installation.RecoverNodes(t.Context(), dataOf(node), installation.RecoveryRequest{})
+	if err != nil || key.AccessKeyID == "" || key.Region != installation.DefaultRegion {
 		t.Errorf("an access key: %q in %q, %v", key.AccessKeyID, key.Region, err)
 	}
 	node.Region = "eu-west-1"

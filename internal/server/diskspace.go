@@ -9,16 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"keyward/internal/base/fault"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
-	"keyward/internal/storage/sqlstore"
 )
 
-// disk measures how fast the disk with the data folder fills.
+// disk measures how fast the disk with the data directory fills.
 type disk struct {
-	dir string
+	dir installation.Dir
 	now func() time.Time
 
 	mu    sync.Mutex
@@ -33,16 +31,15 @@ type diskMark struct {
 }
 
 const (
-	diskMarksSetting = "disk space"
-	diskInterval     = 10 * time.Minute   // between measurements
-	diskMemory       = 8 * 24 * time.Hour // age at which marks are dropped
-	diskShortest     = 12 * time.Hour     // between two marks that show a growth
+	diskInterval    = 10 * time.Minute   // between measurements
+	maxMarkAge      = 8 * 24 * time.Hour // age at which marks are dropped
+	minMarkInterval = 12 * time.Hour     // between two marks that show a growth
 )
 
 // openDisk begins to measure. Marks of earlier processes are in the database.
-func (i *installation) openDisk(ctx context.Context) error {
-	i.disk = &disk{dir: i.config.Data, now: i.clock.Now}
-	text, err := i.db.Setting(ctx, diskMarksSetting)
+func (i *standalone) openDisk(ctx context.Context) error {
+	i.disk = &disk{dir: i.data.Dir, now: i.clock.Now}
+	text, err := i.data.DB.Setting(ctx, installation.DiskSetting)
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return err
 	}
@@ -59,7 +56,7 @@ func (i *installation) openDisk(ctx context.Context) error {
 }
 
 // watchDisk measures and stores the marks until ctx ends.
-func (i *installation) watchDisk(ctx context.Context, moved <-chan struct{}) {
+func (i *standalone) watchDisk(ctx context.Context, moved <-chan struct{}) {
 	ticker := time.NewTicker(diskInterval)
 	defer ticker.Stop()
 	var stored []diskMark
@@ -67,7 +64,7 @@ func (i *installation) watchDisk(ctx context.Context, moved <-chan struct{}) {
 		if marks := i.disk.measure(); !slices.Equal(marks, stored) {
 			text, err := json.Marshal(marks)
 			if err == nil {
-				err = i.db.PutSetting(ctx, diskMarksSetting, text)
+				err = i.data.DB.PutSetting(ctx, installation.DiskSetting, text)
 			}
 			if err == nil {
 				stored = marks
@@ -84,26 +81,21 @@ func (i *installation) watchDisk(ctx context.Context, moved <-chan struct{}) {
 	}
 }
 
-// forgetDisk begins a new measurement for a restored installation, which has another disk.
-func forgetDisk(ctx context.Context, db *sqlstore.DB) error {
-	return db.RemoveSetting(ctx, nil, diskMarksSetting)
-}
-
 // measure returns the marks, the present one included.
 func (d *disk) measure() []diskMark {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := diskMark{At: d.now().UTC().Truncate(time.Second)}
-	if now.Size, now.Free = diskSpace(d.dir); !math.IsNaN(now.Free) {
+	if now.Size, now.Free = d.dir.Space(); !math.IsNaN(now.Free) {
 		d.marks = addMark(d.marks, now)
 	}
 	return slices.Clone(d.marks)
 }
 
-// addMark adds the present mark. It drops those that are too old, of another disk, or from a time when the clock was wrong.
+// addMark adds the present mark. It drops marks that are too old, of another disk, or from a time when the clock was wrong.
 func addMark(marks []diskMark, now diskMark) []diskMark {
 	marks = slices.DeleteFunc(marks, func(m diskMark) bool {
-		return m.At.After(now.At) || now.At.Sub(m.At) > diskMemory || math.Abs(m.Size-now.Size) > now.Size/10
+		return m.At.After(now.At) || now.At.Sub(m.At) > maxMarkAge || math.Abs(m.Size-now.Size) > now.Size/10
 	})
 	if last := len(marks) - 1; last >= 0 && marks[last].At.Truncate(24*time.Hour).Equal(now.At.Truncate(24*time.Hour)) {
 		if marks[last].Free >= now.Free {
@@ -119,7 +111,7 @@ func (d *disk) Forecast() operator.DiskForecast {
 	if d == nil {
 		return operator.DiskForecast{}
 	}
-	return forecast(d.dir, d.measure())
+	return forecast(string(d.dir), d.measure())
 }
 
 // forecast assumes that the disk goes on filling as in the last day or the last week, whichever was faster.
@@ -130,7 +122,7 @@ func forecast(dir string, marks []diskMark) (f operator.DiskForecast) {
 	last := marks[len(marks)-1]
 	for _, since := range []diskMark{marks[len(marks)-2], marks[0]} {
 		took := last.At.Sub(since.At)
-		if took < diskShortest {
+		if took < minMarkInterval {
 			continue
 		}
 		if daily := (since.Free - last.Free) / (took.Hours() / 24); daily > f.Daily {
@@ -142,29 +134,4 @@ func forecast(dir string, marks []diskMark) (f operator.DiskForecast) {
 		f.Full = last.At.Add(time.Duration(days * 24 * float64(time.Hour)))
 	}
 	return f
-}
-
-// addDisk registers the metrics of the disk.
-func (m *metrics) addDisk(d *disk) {
-	m.addGauge("keyward_disk_bytes", "Size of the file system with the data folder.",
-		func() float64 { size, _ := diskSpace(d.dir); return size })
-	m.addGauge("keyward_disk_free_bytes", "Free space in the file system with the data folder. Without any, all calls fail.",
-		func() float64 { _, free := diskSpace(d.dir); return free })
-	m.addGauge("keyward_disk_remaining_seconds", "Time until the disk is full if it goes on filling as in the last day or week; +Inf if it does not fill.",
-		func() float64 {
-			if f := d.Forecast(); !f.Full.IsZero() {
-				return f.Full.Sub(d.now()).Seconds()
-			}
-			return math.Inf(1)
-		})
-}
-
-// diskSpace returns the size of a folder's file system and the free space in it, in bytes. It returns NaN on an error, so that no alert takes
-// the disk for full.
-func diskSpace(dir string) (size, free float64) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(dir, &s); err != nil {
-		return math.NaN(), math.NaN()
-	}
-	return float64(s.Blocks) * float64(s.Bsize), float64(s.Bavail) * float64(s.Bsize)
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 )
 
@@ -51,8 +52,8 @@ func (d *door) set(closed bool) {
 
 func (d *door) open() { d.set(false) }
 
-// doorPoll is the time between two looks at what still runs.
-const doorPoll = 10 * time.Millisecond
+// doorPollInterval is the time between two checks for calls or work that still run.
+const doorPollInterval = 10 * time.Millisecond
 
 // errReopened is returned if the installation was reopened before it was closed everywhere.
 var errReopened = fault.New("InvalidStateException", "The installation was reopened before it was closed completely.")
@@ -60,12 +61,8 @@ var errReopened = fault.New("InvalidStateException", "The installation was reope
 // close lets nothing more in, and waits until nothing runs. The door stays closed if ctx ends before.
 func (d *door) close(ctx context.Context) error {
 	d.set(true)
-	tick := time.NewTicker(doorPoll)
-	defer tick.Stop()
 	for d.running.Load() > 0 {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, doorPollInterval) {
 			return ctx.Err()
 		}
 		if !d.isClosed() {

@@ -34,7 +34,7 @@ func TestDoor(t *testing.T) {
 			t.Error("a closed door lets a call in")
 		}
 		d.Leave()
-		time.Sleep(doorPoll) // of the test's clock
+		time.Sleep(doorPollInterval) // of the test's clock
 		check("after the call", false, true)
 		d.open()
 		check("open again", true, true)

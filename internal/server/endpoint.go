@@ -20,6 +20,7 @@ import (
 	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/base/durable"
 	"keyward/internal/hsm/clusterconfig"
+	"keyward/internal/installation"
 	"keyward/internal/seed"
 	"keyward/internal/server/endpointcert"
 	"keyward/internal/server/example"
@@ -27,10 +28,10 @@ import (
 
 // Time limits of the endpoint.
 const (
-	headerTime  = 10 * time.Second // reading a request's headers
-	requestTime = 60 * time.Second // reading a request, including its body
-	answerTime  = 2 * time.Minute  // http.Server.WriteTimeout
-	idleTime    = 11 * time.Minute // a connection without requests; Google's load balancers keep theirs for 10 minutes, others for less
+	headerTimeout  = 10 * time.Second // reading a request's headers
+	requestTimeout = 60 * time.Second // reading a request, including its body
+	answerTimeout  = 2 * time.Minute  // http.Server.WriteTimeout
+	idleTimeout    = 11 * time.Minute // a connection without requests; Google's load balancers keep theirs for 10 minutes, others for less
 )
 
 // maxHeader limits a request's header, in bytes. The longest legitimate one is a GET of AssumeRoleWithWebIdentity, whose
@@ -46,7 +47,7 @@ type Endpoint struct {
 }
 
 // listen opens the endpoint and writes its address to DIR/env.
-func (i *installation) listen(ctx context.Context) error {
+func (i *standalone) listen(ctx context.Context) error {
 	l, err := i.openPort(ctx)
 	if err != nil {
 		return err
@@ -61,10 +62,10 @@ func (i *installation) listen(ctx context.Context) error {
 		i.roots = i.certificate.Roots()
 	}
 	i.serveOn(l)
-	if err := i.environment().Write(i.config.path("env")); err != nil {
+	if err := i.environment().Write(i.config.path(installation.EnvFile)); err != nil {
 		return err
 	}
-	return i.openRecovery()
+	return i.openSocket()
 }
 
 // openPort opens the endpoint's port. If the operator gave a certificate, connections use it.
@@ -82,6 +83,7 @@ func (i *core) openPort(ctx context.Context) (net.Listener, error) {
 	if i.certificate, err = endpointcert.OpenFiles(i.common.TLSCert, i.common.TLSKey, i.common.Log); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
+	i.metrics.AddCertificate(i.certificate)
 	host, port, _ := net.SplitHostPort(i.dial)
 	i.endpoint.URL = "https://" + net.JoinHostPort(i.certificate.HostName(host), port)
 	return tls.NewListener(l, tlsConfig(i.certificate.Certificate)), nil
@@ -91,10 +93,10 @@ func (i *core) openPort(ctx context.Context) (net.Listener, error) {
 func (i *core) serveOn(l net.Listener) {
 	other := &http.Server{
 		Handler:           i.routes(),
-		ReadHeaderTimeout: headerTime,
-		ReadTimeout:       requestTime,
-		WriteTimeout:      answerTime,
-		IdleTimeout:       idleTime,
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       requestTimeout,
+		WriteTimeout:      answerTimeout,
+		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          errorLog(i.common.Log),
 	}
@@ -117,9 +119,9 @@ func local(listener netip.AddrPort) netip.AddrPort {
 }
 
 // selfSign issues the endpoint's certificates and chooses URLs that they are valid for.
-func (i *installation) selfSign(ctx context.Context, listener netip.AddrPort) (*tls.Config, error) {
+func (i *standalone) selfSign(ctx context.Context, listener netip.AddrPort) (*tls.Config, error) {
 	names, addresses := i.config.names()
-	authority, err := endpointcert.OpenAuthority(ctx, i.db, i.root, endpointcert.HostNames(ctx, names...), addresses)
+	authority, err := endpointcert.OpenAuthority(ctx, i.data.DB, i.data.Root, endpointcert.HostNames(ctx, names...), addresses)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +152,7 @@ func (c *Config) names() (names []string, addresses []netip.Addr) {
 
 // remoteHost returns a name or address at which other machines reach this one: one that the operator gave, else the address of
 // the interface with the default route, else the host name.
-func (i *installation) remoteHost() string {
+func (i *standalone) remoteHost() string {
 	if len(i.config.TLSNames) > 0 {
 		return i.config.TLSNames[0]
 	}
@@ -176,18 +178,18 @@ func tlsConfig(certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error))
 	}
 }
 
-// environment is what a shell needs to call the installation as its administrator.
-func (i *installation) environment() Environment {
-	return Environment{
-		Endpoint: i.endpoint.URL, AccessKeyID: i.accessKeyID, SecretKey: i.secretKey, Region: i.config.Region,
+// environment returns the variables that a shell needs to call the installation as its administrator.
+func (i *standalone) environment() installation.Environment {
+	return installation.Environment{
+		Endpoint: i.endpoint.URL, AccessKeyID: i.accessKeyID, SecretKey: i.secretKey, Region: i.data.Home.Region,
 		Data: i.config.Data, CABundle: i.endpoint.CABundle,
 	}
 }
 
 // asAdministrator configures clients that call the endpoint with the administrator's access key.
-func (i *installation) asAdministrator() aws.Config {
+func (i *standalone) asAdministrator() aws.Config {
 	return aws.Config{
-		Region:       i.config.Region,
+		Region:       i.data.Home.Region,
 		BaseEndpoint: aws.String(i.endpoint.URL),
 		Credentials:  credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), ""),
 		HTTPClient:   i.ownClient(),
@@ -195,22 +197,22 @@ func (i *installation) asAdministrator() aws.Config {
 }
 
 // storeConfig configures the building of a key store with a cluster of its own.
-func (i *installation) storeConfig(name string, hsms int) example.Config {
+func (i *standalone) storeConfig(name string, hsms int) example.Config {
 	client := i.asAdministrator()
 	return example.Config{
 		Name: name, Count: hsms,
 		KMS: kms.NewFromConfig(client), CloudHSM: cloudhsmv2.NewFromConfig(client), Endpoint: i.endpoint.URL,
-		Subnets:   func(ctx context.Context) ([]string, error) { return i.network.DefaultSubnets(ctx, i.scope) },
+		Subnets:   func(ctx context.Context) ([]string, error) { return i.network.DefaultSubnets(ctx, i.data.Home) },
 		HSMs:      i.hsms.Addresses(),
 		Configure: func(c clusterconfig.Config) error { return clusterconfig.Save(clusterconfig.DirIn(i.config.Data), c) },
-		Data:      i.config.Data, Settings: i.db, Sealer: i.root,
+		Data:      i.config.Data, Settings: i.data.DB, Sealer: i.data.Root,
 		Progress: i.config.Progress, Log: i.config.Log,
 	}
 }
 
 // ownClient returns a client for the endpoint of this process. It connects to the listener's address, whatever the URL's host
 // name resolves to.
-func (i *installation) ownClient() *http.Client {
+func (i *standalone) ownClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, i.dial)

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -150,7 +152,7 @@ func useExample(t *testing.T, data string) {
 	}
 }
 
-// logIn logs the cluster's administrator in, with the CA and the password that an operator finds in the data folder.
+// logIn logs the cluster's administrator in, with the CA and the password that an operator finds in the data directory.
 func logIn(t *testing.T, e example.Config, cluster string) error {
 	password, err := example.ReadAdminPassword(e.Data)
 	if err != nil {
@@ -196,7 +198,7 @@ func reopen(t *testing.T, data string, hsm ...string) example.Config {
 	return i.storeConfig(example.StoreName, exampleHSMs)
 }
 
-func openExample(ctx context.Context, data string, log *slog.Logger, hsm []string) (*installation, error) {
+func openExample(ctx context.Context, data string, log *slog.Logger, hsm []string) (*standalone, error) {
 	common := testCommon(io.Discard)
 	common.Log = log
 	i, err := open(ctx, Config{Common: common, Data: data, Executable: hsm})
@@ -209,7 +211,7 @@ func openExample(ctx context.Context, data string, log *slog.Logger, hsm []strin
 	return i, nil
 }
 
-// firstStart builds the example in the folder data. It kills its process at the first event that no earlier start reached.
+// firstStart builds the example in the directory data. It kills its process at the first event that no earlier start reached.
 func firstStart(data string) error {
 	ctx := context.Background()
 	i, err := openExample(ctx, data, slog.New(slog.NewTextHandler(os.Stderr, nil)), []string{os.Args[0], beHSM})

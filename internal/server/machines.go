@@ -11,8 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
 	"keyward/internal/hsm/addressbook"
+	"keyward/internal/installation"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudhsm/fleet"
 	"keyward/internal/services/cloudhsm/hosts"
@@ -20,15 +22,15 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// openHardware opens networks and clusters. The HSMs run on the machines of those nodes that have a folder for them.
+// openHardware opens networks and clusters. The HSMs run on the machines of those nodes that have a directory for them.
 func (n *node) openHardware(ctx context.Context) error {
 	n.openNetwork(nil) // no process listens on its addresses
-	authority, err := cloudhsm.OpenAuthority(ctx, n.db, n.root, time.Now)
+	authority, err := cloudhsm.OpenAuthority(ctx, n.data.DB, n.data.Root, time.Now)
 	if err != nil {
 		return err
 	}
 	if n.config.HSMs == "" {
-		n.fleet = hosts.New(n.database.Hosts(), addressbook.NewShared("", "", nil), n.config.Log)
+		n.fleet = hosts.New(n.data.Node.Hosts(), addressbook.NewShared("", "", nil), n.config.Log)
 	} else if err := n.openMachine(ctx, authority); err != nil {
 		return fmt.Errorf("running HSMs in %s: %w", n.config.HSMs, err)
 	}
@@ -46,12 +48,12 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 	if err := durable.Mkdir(n.config.HSMs); err != nil {
 		return err
 	}
-	lock, err := lockFolder(n.config.HSMs)
+	lock, err := installation.Dir(n.config.HSMs).Lock()
 	if err != nil {
 		return err
 	}
 	n.onClose(lock.Close)
-	m := hosts.Machine{Node: n.database.ID, Address: n.config.HSMAddress, Zone: n.config.HSMZone}
+	m := hosts.Machine{Node: n.data.Node.ID, Address: n.config.HSMAddress, Zone: n.config.HSMZone}
 	if m.ID, err = machineID(n.config.HSMs); err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 		return err
 	}
 	if m.Address == "" {
-		if m.Address, err = n.database.LocalAddress(ctx); err != nil {
+		if m.Address, err = n.data.Node.LocalAddress(ctx); err != nil {
 			return err
 		}
 	}
@@ -67,15 +69,15 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 		n.config.Log.Warn("other machines cannot reach this one's HSMs: give its address with --hsm-address", "address", m.Address)
 	}
 	processes, err := fleet.New(fleet.Config{
-		Dir: n.config.HSMs, Executable: n.config.Executable, Authority: authority, Settings: n.db, Backups: n.db.CloudHSM(),
-		PlatformSecret: platformSecrets(n.root), Host: m.Address, Ledger: fleet.ProgressSetting + "/" + m.ID, Log: n.config.Log,
+		Dir: n.config.HSMs, Executable: n.config.Executable, Authority: authority, Settings: n.data.DB, Backups: n.data.DB.CloudHSM(),
+		PlatformSecret: n.data.PlatformSecret, Host: m.Address, Ledger: fleet.ProgressSetting + "/" + m.ID, Log: n.config.Log,
 	})
 	if err != nil {
 		return err
 	}
 	n.onClose(processes.Close)
-	n.fleet = hosts.New(n.database.Hosts(), processes.Addresses(), n.config.Log)
-	if m, err = n.database.Hosts().Enter(ctx, m); err != nil {
+	n.fleet = hosts.New(n.data.Node.Hosts(), processes.Addresses(), n.config.Log)
+	if m, err = n.data.Node.Hosts().Enter(ctx, m); err != nil {
 		return err
 	}
 	n.host = m.ID
@@ -83,8 +85,10 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 	return nil
 }
 
-// inStepTime limits how long a starting node waits for its HSMs.
-const inStepTime = time.Minute
+const (
+	inStepTimeout      = time.Minute // limits how long a starting node waits for its HSMs
+	inStepPollInterval = 250 * time.Millisecond
+)
 
 // awaitHSMs waits until the HSMs of this machine are in step with their clusters again, so that an upgrade of one machine after the other never
 // stops two HSMs of a cluster. Calls are served meanwhile.
@@ -92,11 +96,9 @@ func (n *node) awaitHSMs(ctx context.Context) {
 	if n.host == "" {
 		return
 	}
-	n.config.Progress("waiting for this machine's HSMs", inStepTime)
-	ctx, cancel := context.WithTimeout(ctx, inStepTime)
+	n.config.Progress("waiting for this machine's HSMs", inStepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, inStepTimeout)
 	defer cancel()
-	tick := time.NewTicker(250 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		mine, known := n.fleet.Find(n.host)
 		if known && mine.Ready {
@@ -104,16 +106,14 @@ func (n *node) awaitHSMs(ctx context.Context) {
 				return
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, inStepPollInterval) {
 			n.config.Log.Warn("this machine's HSMs are not in step with the others of their clusters yet")
 			return
 		}
 	}
 }
 
-// machineID returns the ID of the machine with a folder for HSMs, which it creates.
+// machineID returns the ID of the machine with a directory for HSMs, which it creates.
 func machineID(dir string) (string, error) {
 	path := filepath.Join(dir, "host")
 	text, err := os.ReadFile(path)
@@ -127,7 +127,7 @@ func machineID(dir string) (string, error) {
 // withdrawFirst returns work that first withdraws the requests of the node that did it before.
 func (n *node) withdrawFirst(run func(context.Context)) func(context.Context) {
 	return func(ctx context.Context) {
-		if err := n.database.Hosts().WithdrawAll(ctx); err != nil && ctx.Err() == nil {
+		if err := n.data.Node.Hosts().WithdrawAll(ctx); err != nil && ctx.Err() == nil {
 			n.config.Log.Warn("withdrawing earlier requests to the machines of HSMs failed", "error", err)
 		}
 		run(ctx)
@@ -152,7 +152,7 @@ func (w watchers) Forget(kind, ref string) bool {
 		act()
 		return true
 	}
-	w.ForgetAll() // an earlier release does not say what has changed
+	w.ForgetAll() // an earlier release does not name the changed records
 	return true
 }
 

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -5,12 +7,13 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
-	"time"
 
+	"keyward/internal/backup"
+	"keyward/internal/installation"
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestNodesBecomeUp restores a backup of `keyward serve` into a folder. `keyward up` has an access key there, and keeps the account and the
+// TestNodesBecomeUp restores a backup of `keyward serve` into a directory. `keyward up` has an access key there, and keeps the account and the
 // Region.
 func TestNodesBecomeUp(t *testing.T) {
 	nodes := nodeConfig(t, postgrestest.Database(t, ""))
@@ -22,33 +25,33 @@ func TestNodesBecomeUp(t *testing.T) {
 	if err := n.close(); err != nil {
 		t.Fatal(err)
 	}
-	key, err := RecoverNodes(t.Context(), nodes, RecoveryRequest{})
+	key, err := installation.RecoverNodes(t.Context(), dataOf(nodes), installation.RecoveryRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	backup := Backup{
-		Database: nodes.Database, SealConfig: nodes.SealConfig, To: filepath.Join(t.TempDir(), "nodes.kwb"), AccessKeyID: "another installation's",
-		Call: func(context.Context, string, any, any) error { return nil }, Progress: func(string, time.Duration) {},
+	request := backup.Request{
+		Config: dataOf(nodes), To: filepath.Join(t.TempDir(), "nodes.kwb"), AccessKeyID: "another installation's",
+		Call: func(context.Context, string, any, any) error { return nil },
 	}
-	if _, _, err := BackUp(t.Context(), backup); !errors.Is(err, ErrOtherDatabase) {
+	if _, _, err := backup.Write(t.Context(), request); !errors.Is(err, backup.ErrOtherDatabase) {
 		t.Errorf("a backup that calls nodes with another database: %v", err)
 	}
-	backup.AccessKeyID = key.AccessKeyID
-	if _, _, err := BackUp(t.Context(), backup); err != nil {
+	request.AccessKeyID = key.AccessKeyID
+	if _, _, err := backup.Write(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}
 
 	up := testConfig(t)
 	up.Data, up.SealKey = filepath.Join(t.TempDir(), "up"), nodes.SealKey
-	if _, err := Restore(t.Context(), Restoration{File: backup.To, Data: up.Data, SealConfig: up.SealConfig, Progress: backup.Progress}); err != nil {
+	if _, err := backup.Restore(t.Context(), backup.Restoration{File: request.To, Data: up.Data, SealConfig: up.SealConfig, Progress: up.Progress}); err != nil {
 		t.Fatal(err)
 	}
 	i, err := start(t, up)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i.accessKeyID == "" || i.scope.Account != nodes.Account || i.scope.Region != nodes.Region {
-		t.Errorf("the access key %q, and the home %v", i.accessKeyID, i.scope)
+	if i.accessKeyID == "" || i.data.Home.Account != nodes.Account || i.data.Home.Region != nodes.Region {
+		t.Errorf("the access key %q, and the home %v", i.accessKeyID, i.data.Home)
 	}
 	if err := i.close(); err != nil {
 		t.Error(err)

@@ -11,7 +11,7 @@ import (
 // openNetwork starts the networks. block chooses the addresses of default VPCs; nil stands for AWS's.
 func (i *core) openNetwork(block func() netip.Prefix) {
 	i.network = network.New(network.Config{
-		Store: i.db.Network(), Now: i.clock.Now, Connect: i.connectToHsm, DefaultBlock: block, Log: i.common.Log,
+		Store: i.data.DB.Network(), Now: i.clock.Now, Connect: i.connectToHsm, DefaultBlock: block, Log: i.common.Log,
 	})
 }
 

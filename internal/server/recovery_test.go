@@ -3,10 +3,12 @@ package server
 import (
 	"errors"
 	"testing"
+
+	"keyward/internal/installation"
 )
 
 // start opens an installation and its endpoint.
-func start(t *testing.T, c Config) (*installation, error) {
+func start(t *testing.T, c Config) (*standalone, error) {
 	t.Helper()
 	i, err := open(t.Context(), c)
 	if err != nil {
@@ -29,11 +31,11 @@ func wantStart(t *testing.T, what string, c Config, want error) (accessKeyID str
 	return accessKeyID
 }
 
-// TestRecoveryOfAStoppedInstallation recovers access to a folder with an SQLite database on which no process runs.
+// TestRecoveryOfAStoppedInstallation recovers access to a directory with an SQLite database on which no process runs.
 func TestRecoveryOfAStoppedInstallation(t *testing.T) {
 	config := testConfig(t)
 	id := wantStart(t, "the first start", config, nil)
-	if _, err := Recover(t.Context(), Recovery{Data: config.Data, Log: config.Log}); err != nil {
+	if _, err := installation.Recover(t.Context(), installation.Config{Data: config.Data, Log: config.Log}, installation.RecoveryRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if again := wantStart(t, "the next start", config, nil); again == id {

@@ -24,6 +24,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/installation"
 	"keyward/internal/services/iamtoolbox"
 )
 
@@ -47,7 +48,7 @@ func (g *gate) toolbox(as aws.Config, path string, out any) string {
 	credentials, err := as.Credentials.Retrieve(g.Context())
 	g.must(err)
 	nothing := sha256.Sum256(nil)
-	g.must(v4.NewSigner().SignHTTP(g.Context(), credentials, request, hex.EncodeToString(nothing[:]), "iam", DefaultRegion, time.Now()))
+	g.must(v4.NewSigner().SignHTTP(g.Context(), credentials, request, hex.EncodeToString(nothing[:]), "iam", installation.DefaultRegion, time.Now()))
 	response, err := http.DefaultClient.Do(request)
 	g.must(err)
 	defer func() { g.must(response.Body.Close()) }()
@@ -82,7 +83,7 @@ func TestRefusals(t *testing.T) {
 	t.Run("are kept up to a limit", g.refusalsAreLimited)
 }
 
-// refusalsAreExplained checks the details of refusals, and who can read them.
+// refusalsAreExplained checks the details of refusals, and the permission to read them.
 func (g *gate) refusalsAreExplained(t *testing.T) {
 	admin := g.config(g.accessKeyID, string(g.secretKey.Expose()), "")
 	directory := iam.NewFromConfig(admin)
@@ -125,9 +126,9 @@ func (g *gate) refusalsAreExplained(t *testing.T) {
 
 	// Other nodes know the refusal a little later.
 	deadline := time.After(time.Minute)
-	node := iamtoolbox.New(iamtoolbox.Config{Store: g.db.Refusals(), Now: time.Now}).API()
+	node := iamtoolbox.New(iamtoolbox.Config{Store: g.data.DB.Refusals(), Now: time.Now}).API()
 	for {
-		call := &operation.Call{Scope: arn.Scope{Account: DefaultAccount}}
+		call := &operation.Call{Scope: arn.Scope{Account: installation.DefaultAccount}}
 		found, err := node.Rows[0].Invoke(t.Context(), call, &iamtoolbox.GetRequestAuthorizationDetailsInput{AuthorizationId: &id})
 		if err == nil {
 			if diff := cmp.Diff(d.Evaluations, found.(*iamtoolbox.Details).Evaluations); diff != "" {
@@ -174,7 +175,7 @@ func (g *gate) refusalsAreExplained(t *testing.T) {
 func (g *gate) refusalsRevealNothingForeign(t *testing.T) {
 	_, err := iam.NewFromConfig(g.strangers).PutUserPolicy(t.Context(), &iam.PutUserPolicyInput{UserName: aws.String("admin"), PolicyName: aws.String("perimeter"), PolicyDocument: aws.String(
 		`{"Version":"2012-10-17","Statement":[
-			{"Effect":"Deny","Action":["kms:Encrypt","kms:DescribeKey","sts:*"],"Resource":"*","Condition":{"StringNotEquals":{"aws:ResourceAccount":"` + DefaultAccount + `"}}},
+			{"Effect":"Deny","Action":["kms:Encrypt","kms:DescribeKey","sts:*"],"Resource":"*","Condition":{"StringNotEquals":{"aws:ResourceAccount":"` + installation.DefaultAccount + `"}}},
 			{"Effect":"Deny","Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*","Condition":{"Null":{"kms:KeySpec":"false"}}},
 			{"Effect":"Deny","Action":"kms:DescribeKey","Resource":"arn:aws:kms:*:*:alias/*"}]}`)})
 	g.must(err)
@@ -184,7 +185,7 @@ func (g *gate) refusalsRevealNothingForeign(t *testing.T) {
 		d.Evaluations[0].Resource = ""
 		return d
 	}
-	ops := arn.IAM(DefaultAccount, "role/ops")
+	ops := arn.IAM(installation.DefaultAccount, "role/ops")
 	role := assume(ops)
 	if diff := cmp.Diff(role, assume(ops+"x")); diff != "" || role.Evaluations[0].Checks[0].EvaluatedEffect != "ALLOW" {
 		t.Errorf("%+v\nan existing role and a missing one differ: %s", role, diff)

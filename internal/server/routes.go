@@ -18,7 +18,7 @@ func (i *core) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerText(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", i.ready)
-	mux.Handle("GET /metrics", i.knownHost(i.metrics.handler()))
+	mux.Handle("GET /metrics", i.knownHost(i.metrics.Handler()))
 	mux.Handle("GET /console/", i.knownHost(console.Handler(i.changes)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" && isClean(r.URL.Path) {
@@ -52,7 +52,7 @@ func (i *core) knownHost(h http.Handler) http.Handler {
 
 // ready reports whether calls are served and the database answers.
 func (i *core) ready(w http.ResponseWriter, r *http.Request) {
-	ping := i.db.Ping
+	ping := i.data.DB.Ping
 	if i.caches != nil {
 		ping = i.caches.Fresh // also fails if the server was replaced and does not know it
 	}

@@ -19,7 +19,7 @@ func (c *Config) readSeeds() (*seed.File, error) {
 }
 
 // applySeeds creates and changes what the seed file describes. All of it is checked before anything is changed.
-func (i *installation) applySeeds(ctx context.Context, f *seed.File) error {
+func (i *standalone) applySeeds(ctx context.Context, f *seed.File) error {
 	if f == nil {
 		return nil
 	}

@@ -13,14 +13,14 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// noteChange tells the console that a record was replaced (sqlstore.Config.Changed).
+// noteChange notifies the console that a record was replaced (sqlstore.Config.Changed).
 func (i *core) noteChange(kind, ref string) {
 	if kind != hosts.Kind || ref == hosts.StateRef { // the console shows no requests to the machines of HSMs
 		i.changes.Note(shownAs(kind, ref))
 	}
 }
 
-// noteAll tells the console what any node changed (follow.Config.Changed).
+// noteAll notifies the console of the changes of all nodes (follow.Config.Changed).
 func (i *core) noteAll(all []follow.Change) {
 	if all == nil {
 		i.changes.Note(console.Anything)

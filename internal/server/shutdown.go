@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	shutdownTime = 20 * time.Second // for the requests in progress
-	abortTime    = 5 * time.Second  // the end of shutdownTime, in which calls no longer wait for HSMs
+	shutdownTimeout = 20 * time.Second // for the requests in progress
+	abortMargin     = 5 * time.Second  // the end of shutdownTimeout, in which calls no longer wait for HSMs
 )
 
 // onClose registers a function for close, which calls the newest first.
@@ -40,9 +40,9 @@ func (n *node) drain() error {
 
 // finishRequests closes the endpoint, and waits for the requests in progress.
 func (i *core) finishRequests() error {
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	// Calls may wait longer than this for HSMs, which often stop at the same time. They fail while their events can still be recorded.
-	defer time.AfterFunc(shutdownTime-abortTime, i.stores.Abort).Stop()
+	defer time.AfterFunc(shutdownTimeout-abortMargin, i.stores.Abort).Stop()
 	return i.server.Shutdown(ctx)
 }

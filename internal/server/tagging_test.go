@@ -126,10 +126,10 @@ func taggedKey(t *testing.T, c aws.Config, tags string) (arn string) {
 func (g *gate) taggedCluster() (arn string) {
 	g.Helper()
 	c := &cloudhsm.Cluster{
-		Scope: g.scope, ID: "cluster-2222222222a", Version: 1, State: types.ClusterStateUninitialized,
+		Scope: g.data.Home, ID: "cluster-2222222222a", Version: 1, State: types.ClusterStateUninitialized,
 		Tags: []types.Tag{{Key: aws.String("team"), Value: aws.String("shop")}},
 	}
-	g.must(g.db.CloudHSM().Change(g.Context(), nil, func(tx cloudhsm.Tx) error { return tx.Insert(c) }))
+	g.must(g.data.DB.CloudHSM().Change(g.Context(), nil, func(tx cloudhsm.Tx) error { return tx.Insert(c) }))
 	return c.ARN()
 }
 
@@ -138,9 +138,9 @@ func TestPagesOfResources(t *testing.T) {
 	g := newGate(t)
 	client := api.NewFromConfig(g.config(g.accessKeyID, string(g.secretKey.Expose()), ""))
 	const many = 10_050
-	g.must(g.db.KMS().Change(t.Context(), nil, func(tx keys.Tx) error {
+	g.must(g.data.DB.KMS().Change(t.Context(), nil, func(tx keys.Tx) error {
 		for n := range many {
-			k := keys.Key{Scope: g.scope, ID: fmt.Sprintf("00000000-0000-0000-0000-%012d", n), Version: 1, Tags: []kmstypes.Tag{{TagKey: aws.String("n"), TagValue: aws.String("")}}}
+			k := keys.Key{Scope: g.data.Home, ID: fmt.Sprintf("00000000-0000-0000-0000-%012d", n), Version: 1, Tags: []kmstypes.Tag{{TagKey: aws.String("n"), TagValue: aws.String("")}}}
 			if n == many-1 {
 				k.Tags[0].TagKey = aws.String("last")
 			}
@@ -198,7 +198,7 @@ func countTags(t *testing.T, g *gate, config aws.Config) {
 	}
 }
 
-// refuseGetResources compares errors with those of AWS.
+// refuseGetResources compares errors with AWS's.
 func refuseGetResources(t *testing.T, g *gate, config aws.Config) {
 	client, key := api.NewFromConfig(config), taggedKey(t, config, "a=b")
 	first, err := client.GetResources(t.Context(), &api.GetResourcesInput{ResourcesPerPage: aws.Int32(1)})

@@ -15,19 +15,20 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/base/rootkey"
+	"keyward/internal/installation"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/storage/sqlite"
 )
 
-// TestForgedTrail rewrites the trail and signs it with another key, as an attacker with write access to the data folder but
+// TestForgedTrail rewrites the trail and signs it with another key, as an attacker with write access to the data directory but
 // without the seal key could.
 func TestForgedTrail(t *testing.T) {
 	config := testConfig(t)
 	makeTrail(t, config)
-	files := TrailFiles{Data: config.Data}
-	verify := func() TrailReport {
+	files := installation.TrailFiles{Config: installation.Config{Data: config.Data}}
+	verify := func() installation.TrailReport {
 		t.Helper()
-		r, err := VerifyTrail(t.Context(), files)
+		r, err := installation.VerifyTrail(t.Context(), files)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,10 +38,10 @@ func TestForgedTrail(t *testing.T) {
 		t.Fatalf("before: %+v", r)
 	}
 	sealed := forgeTrail(t, config)
-	if r := verify(); !errors.Is(r.Unproven, ErrUnproven) {
+	if r := verify(); !errors.Is(r.Unproven, installation.ErrUnproven) {
 		t.Errorf("signed with a foreign key: %+v", r)
 	}
-	if _, err := TrailKeys(t.Context(), files); !errors.Is(err, ErrUnproven) {
+	if _, err := installation.TrailKeys(t.Context(), files); !errors.Is(err, installation.ErrUnproven) {
 		t.Errorf("the foreign key is printed: %v", err)
 	}
 	changeDatabase(t, config, `UPDATE setting SET value = ? WHERE name = 'trail signing key'`, sealed)
@@ -49,7 +50,7 @@ func TestForgedTrail(t *testing.T) {
 	}
 }
 
-// TestTrailWithoutSeal verifies a data folder without its seal key.
+// TestTrailWithoutSeal verifies a data directory without its seal key.
 func TestTrailWithoutSeal(t *testing.T) {
 	config := testConfig(t)
 	makeTrail(t, config)
@@ -57,11 +58,13 @@ func TestTrailWithoutSeal(t *testing.T) {
 	if err := os.Rename(config.path("seal.key"), elsewhere); err != nil {
 		t.Fatal(err)
 	}
-	r, err := VerifyTrail(t.Context(), TrailFiles{Data: config.Data})
-	if err != nil || !errors.Is(r.Unproven, ErrUnproven) || r.Digests == 0 || len(r.Findings) > 0 {
+	files := installation.TrailFiles{Config: installation.Config{Data: config.Data}}
+	r, err := installation.VerifyTrail(t.Context(), files)
+	if err != nil || !errors.Is(r.Unproven, installation.ErrUnproven) || r.Digests == 0 || len(r.Findings) > 0 {
 		t.Errorf("without the seal: %+v, %v", r, err)
 	}
-	r, err = VerifyTrail(t.Context(), TrailFiles{Data: config.Data, SealConfig: SealConfig{SealKey: elsewhere}})
+	files.SealKey = elsewhere
+	r, err = installation.VerifyTrail(t.Context(), files)
 	if err != nil || r.Unproven != nil || len(r.Findings) > 0 {
 		t.Errorf("with the seal: %+v, %v", r, err)
 	}
@@ -76,7 +79,7 @@ func makeTrail(t *testing.T, config Config) {
 	}
 	port := httptest.NewServer(i.handler)
 	_, err = kms.New(kms.Options{
-		Region: DefaultRegion, BaseEndpoint: &port.URL,
+		Region: installation.DefaultRegion, BaseEndpoint: &port.URL,
 		Credentials: aws.NewCredentialsCache(credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), "")),
 	}).ListKeys(t.Context(), &kms.ListKeysInput{})
 	port.Close()

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
 )
 
@@ -32,7 +33,7 @@ func TestPartsThatFailDoNotWait(t *testing.T) {
 func TestClockStaysWhereItWasMoved(t *testing.T) {
 	config := testConfig(t)
 	config.Dev = true
-	started := func() *installation {
+	started := func() *standalone {
 		t.Helper()
 		i, err := open(t.Context(), config)
 		if err == nil {
@@ -45,7 +46,7 @@ func TestClockStaysWhereItWasMoved(t *testing.T) {
 	}
 	i := started()
 	client := operatorclient.New(aws.Config{
-		BaseEndpoint: &i.endpoint.URL, Region: DefaultRegion,
+		BaseEndpoint: &i.endpoint.URL, Region: installation.DefaultRegion,
 		Credentials: credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), ""),
 	})
 	const moves = 8

@@ -10,23 +10,11 @@ import (
 	"strings"
 
 	"keyward/internal/api/sigv4"
-	"keyward/internal/base/arn"
 	"keyward/internal/server/endpointcert"
 )
 
 // The functions of this file check values that people copy from AWS's console, from a browser or from another program. Their errors have the
 // value to write instead if it can be known.
-
-func checkAccount(number string) error {
-	if arn.IsAccount(number) {
-		return nil
-	}
-	digits := strings.NewReplacer("-", "", " ", "").Replace(number) // as AWS's console shows it
-	if missing := 12 - len(digits); missing > 0 && missing <= 3 {
-		digits = strings.Repeat("0", missing) + digits // a spreadsheet or YAML took it for a number
-	}
-	return instead(fmt.Errorf("account %q is not 12 digits", number), digits, arn.IsAccount)
-}
 
 func checkRegion(name string) error {
 	if sigv4.ValidRegion(name) {

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"keyward/internal/server"
+	"keyward/internal/installation"
 )
 
 // LoadLog returns the file with the output of StartLoad's clients.
@@ -19,7 +19,7 @@ func (s *Site) StartLoad(ctx context.Context, clients int) error {
 	if s.Before.KeyARN == "" {
 		return errors.New("the key store has no key that clients could use")
 	}
-	environment, err := server.ReadEnvironment(filepath.Join(s.Data, "env"))
+	environment, err := installation.ReadEnvironment(filepath.Join(s.Data, "env"))
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
-	"keyward/internal/server"
+	"keyward/internal/installation"
 	"keyward/internal/server/example"
 )
 
@@ -53,7 +53,7 @@ func (a answer) err(command string) error {
 
 // shellCommand returns the operator's shell for a cluster, which need not be configured.
 func (s *cli) shellCommand(ctx context.Context, clusterID string, options ...string) (*exec.Cmd, error) {
-	environment, err := server.ReadEnvironment(filepath.Join(s.Data, "env"))
+	environment, err := installation.ReadEnvironment(filepath.Join(s.Data, "env"))
 	if err != nil {
 		return nil, err
 	}

@@ -35,13 +35,13 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// StoreName is the name of the example, and of the folder with its files in the data folder.
+// StoreName is the name of the example, and of the directory with its files in the data directory.
 const StoreName = "ExampleKeyStore"
 
-// OthersDir is the folder in the data folder that has a folder for each other key store.
+// OthersDir is the directory in the data directory that has a directory for each other key store.
 const OthersDir = "key-stores"
 
-// Files in the folder.
+// Files in the directory.
 const (
 	CAFile       = "customerCA.crt" // the trust anchor of the cluster
 	PasswordFile = "admin-password" // see ReadAdminPassword
@@ -65,7 +65,7 @@ type Config struct {
 	Endpoint string                                  // URL that the clients call, for the configuration of cloudhsm-cli
 	Subnets  func(context.Context) ([]string, error) // returns the IDs of the cluster's subnets
 	HSMs     HSMs
-	Data     string // the installation's data folder
+	Data     string // the installation's data directory
 	Dir      string // for the operator's files; Data has a place for them if it is empty
 	// Configure lets cloudhsm-cli find the cluster.
 	Configure func(clusterconfig.Config) error
@@ -107,7 +107,7 @@ func Setting(store string) string {
 	return "key store " + store
 }
 
-// dir returns the folder with the files for the operator.
+// dir returns the directory with the files for the operator.
 func (b *builder) dir() string {
 	if b.Dir != "" {
 		return b.Dir
@@ -510,7 +510,7 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// ReadAdminPassword returns the password of the cluster's administrator from the data folder.
+// ReadAdminPassword returns the password of the cluster's administrator from the data directory.
 func ReadAdminPassword(data string) (secret.Bytes, error) {
 	text, err := os.ReadFile(filepath.Join(data, StoreName, PasswordFile))
 	if err != nil {
@@ -519,8 +519,8 @@ func ReadAdminPassword(data string) (secret.Bytes, error) {
 	return secret.New(bytes.TrimSuffix(text, []byte{'\n'})), nil
 }
 
-// AdminPasswordFile returns the file in the data folder with the password of a cluster's administrator, or "" if keyward did not create that user.
-// The trust anchor identifies the cluster, and those that are made from its backups.
+// AdminPasswordFile returns the file in the data directory with the password of a cluster's administrator, or "" if keyward did not create that user.
+// The trust anchor identifies the cluster, and clusters that are made from its backups.
 func AdminPasswordFile(data, trustAnchor string) string {
 	folders := []string{filepath.Join(data, StoreName)}
 	others, _ := os.ReadDir(filepath.Join(data, OthersDir)) // most installations have none

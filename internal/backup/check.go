@@ -1,0 +1,335 @@
+package backup
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/base/hardening"
+	"keyward/internal/hsm/hsmnode"
+	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/installation"
+	"keyward/internal/server/endpointcert"
+	"keyward/internal/server/example"
+	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/cloudhsm/fleet"
+	"keyward/internal/services/cloudtrail"
+	"keyward/internal/services/keystore"
+	"keyward/internal/services/kms/keys"
+	"keyward/internal/services/kms/material"
+)
+
+// Report is the result of Check.
+type Report struct {
+	Made    time.Time
+	Release string // that made it, for example "keyward 0.1.0"
+	Keys    int
+	Open    int // keys that an installation could use after a restore
+	Waiting int // keys without material: it was never imported, or was deleted
+	Stores  []CheckedStore
+	Faults  []Fault
+}
+
+// CheckedStore is a key store in a backup.
+type CheckedStore struct {
+	Name        string
+	Keys, Found int // KMS keys, and those whose backing key is in the backup of the store's cluster
+}
+
+// Fault is something that is missing in a backup.
+type Fault struct {
+	Name string // the ARN of a KMS key, or another part of the installation
+	What string
+}
+
+// Check restores a backup into a temporary directory and opens every key. It restores one HSM of each cluster in memory, so nothing listens
+// on any port. It writes neither the root key nor any other secret in clear, because a killed check leaves its directory. Restoration.Data only
+// names the directory with the seal.
+func Check(ctx context.Context, r Restoration) (result *Report, err error) {
+	if err := hardening.Process(); err != nil {
+		return nil, err
+	}
+	file, err := os.Open(r.File)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	defer r.Progress("", 0)
+	r.Progress("opening the backup", 0)
+	seal, err := r.sealer(ctx, installation.Dir(r.Data))
+	if err != nil {
+		return nil, err
+	}
+	from, err := openArchive(file, r.PassphraseFile, seal)
+	if err != nil {
+		return nil, err
+	}
+	private, err := newScratch()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, private.remove()) }()
+	r.Progress("restoring the database", 0)
+	i, err := from.restoreDatabase(ctx, private.dir(), true)
+	if err != nil {
+		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
+	}
+	defer func() { err = errors.Join(err, i.Close()) }()
+	c := checker{
+		Report: Report{Made: from.made, Release: from.release}, Installation: i,
+		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck),
+	}
+	return &c.Report, c.run(ctx, r.Progress)
+}
+
+// checker is a check in progress, with a restored database.
+type checker struct {
+	Report
+	*installation.Installation
+	records  keys.Store // of DB
+	material *material.DefaultStore
+	stores   map[string]*storeCheck // by ID
+}
+
+// storeCheck is a key store with a restored HSM of its cluster.
+type storeCheck struct {
+	CheckedStore
+	cluster string
+	hsm     *hsmnode.OpenedBackup // nil if the cluster cannot be restored
+}
+
+func (c *checker) run(ctx context.Context, progress func(string, time.Duration)) error {
+	stores, err := c.DB.KeyStores().AllKeyStores(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.openSecrets(ctx, stores); err != nil {
+		return err
+	}
+	progress("restoring an HSM of each cluster", 0)
+	if err := c.openClusters(ctx, stores); err != nil {
+		return err
+	}
+	progress("opening the keys", 0)
+	if err := c.openKeys(ctx); err != nil {
+		return err
+	}
+	for _, s := range stores {
+		c.Stores = append(c.Stores, c.stores[s.ID].CheckedStore)
+	}
+	return nil
+}
+
+func (c *checker) addFault(name, what string) { c.Faults = append(c.Faults, Fault{name, what}) }
+
+// openSecrets opens the secrets that an installation reads when it starts, and the secrets of access keys. A start creates missing ones.
+func (c *checker) openSecrets(ctx context.Context, stores []*keystore.Record) error {
+	names := []string{installation.AdministratorKeySetting, endpointcert.Setting, example.Setting(example.StoreName)}
+	for _, s := range stores {
+		if s.Name != example.StoreName {
+			names = append(names, example.Setting(s.Name))
+		}
+	}
+	for _, name := range names {
+		sealed, err := c.DB.Setting(ctx, name)
+		if errors.Is(err, fault.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		plain, err := c.Root.Open(name, sealed)
+		clear(plain)
+		if err != nil {
+			c.addFault("the installation", "its secret "+name+" does not open")
+		}
+	}
+	_, err := cloudhsm.OpenAuthority(ctx, c.DB, c.Root, time.Now)
+	if err == nil {
+		_, err = cloudtrail.ProvenKeys(ctx, c.DB, c.Root)
+	}
+	if err != nil {
+		c.addFault("the installation", err.Error())
+	}
+	accessKeys, err := c.DB.AllAccessKeys(ctx)
+	for _, k := range accessKeys {
+		if k.Check(c.Root) != nil {
+			c.addFault("access key "+k.AccessKeyID, "its secret does not open")
+		}
+	}
+	return err
+}
+
+// openClusters restores an HSM of each activated cluster, and logs in to it as the cluster's key store.
+func (c *checker) openClusters(ctx context.Context, stores []*keystore.Record) error {
+	clusters, err := c.DB.CloudHSM().AllClusters(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range stores {
+		c.stores[s.ID] = &storeCheck{CheckedStore: CheckedStore{Name: s.Name}, cluster: s.ClusterID}
+	}
+	for _, cluster := range clusters {
+		if !cluster.Serving() {
+			continue
+		}
+		hsm, fault, err := c.restoreHsm(ctx, cluster)
+		if err != nil {
+			return err
+		}
+		if hsm == nil {
+			c.addFault(cluster.ID, fault)
+			continue
+		}
+		for _, s := range stores {
+			if s.ClusterID != cluster.ID {
+				continue
+			}
+			c.stores[s.ID].hsm = hsm
+			if err := c.logIn(ctx, hsm, s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// restoreHsm restores an HSM in memory, or returns the reason why none can be restored.
+func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ *hsmnode.OpenedBackup, reason string, err error) {
+	path := c.Dir.Path("hsm-backup")
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, "", err
+	}
+	err = errors.Join(cloudhsm.CopyLatestBackup(ctx, c.DB.CloudHSM(), cluster, file), file.Close())
+	bad, isBad := errors.AsType[*cloudhsm.BadBackup](err)
+	switch {
+	case errors.Is(err, cloudhsm.ErrNoBackup):
+		return nil, "no backup of its HSMs is in the file", nil
+	case isBad:
+		return nil, "the backup of its HSMs cannot be restored: " + bad.Reason, nil
+	case err != nil:
+		return nil, "", err
+	}
+	hsm, err := fleet.OpenBackup(ctx, fleet.Config{Settings: c.DB, PlatformSecret: c.PlatformSecret}, cluster.Mode, path)
+	if err != nil {
+		return nil, "the backup of its HSMs cannot be restored: " + err.Error(), nil
+	}
+	return hsm, "", nil
+}
+
+// logIn reports a fault if KMS cannot log in as kmsuser.
+func (c *checker) logIn(ctx context.Context, hsm *hsmnode.OpenedBackup, s *keystore.Record) error {
+	logins, closed := keystore.Logins(c.Root, s)
+	if closed != nil {
+		c.addFault(s.Name, "the key store will not connect, because its secrets do not open")
+	}
+	for _, l := range logins {
+		err := hsm.Login(ctx, l.User, l.Password)
+		l.Password.Wipe()
+		if !hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials) {
+			return err
+		}
+	}
+	if closed == nil {
+		c.addFault(s.Name, "the key store will not connect, because KMS has another password than kmsuser in "+s.ClusterID)
+	}
+	return nil
+}
+
+// openKeys opens all materials of all keys. Parsing private keys takes most of the time, so it uses all CPUs.
+func (c *checker) openKeys(ctx context.Context) error {
+	all, err := c.DB.AllKeys(ctx)
+	if err != nil {
+		return err
+	}
+	results := make([]keyCheck, len(all))
+	var next atomic.Int64
+	var work sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		work.Go(func() {
+			for n := next.Add(1) - 1; n < int64(len(all)) && ctx.Err() == nil; n = next.Add(1) - 1 {
+				results[n] = c.openKey(ctx, &all[n])
+			}
+		})
+	}
+	work.Wait()
+	c.Keys = len(all)
+	for n, r := range results {
+		switch {
+		case r.fault != "":
+			c.addFault(all[n].ARN(), r.fault)
+		case r.waits:
+			c.Waiting++
+		default:
+			c.Open++
+		}
+		if r.store != nil {
+			r.store.Keys++
+			if r.fault == "" {
+				r.store.Found++
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// keyCheck is the result for one key.
+type keyCheck struct {
+	store *storeCheck // nil for the default store
+	waits bool        // for an import
+	fault string
+}
+
+func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
+	k, err := c.records.Key(ctx, listed.Scope, listed.ID)
+	switch {
+	case err != nil:
+		r.fault = "its record cannot be read: " + err.Error()
+	case k.StoreID != "":
+		if r.store = c.stores[k.StoreID]; r.store == nil {
+			r.fault = "its key store " + k.StoreID + " is missing"
+		} else {
+			r.fault = r.store.openKey(k)
+		}
+	case !k.Material.Present() && k.Imported():
+		r.waits = true
+	case c.material.Check(k, &k.Material) != nil:
+		r.fault = "its material is missing or damaged"
+	}
+	if r.fault != "" {
+		return r
+	}
+	for i := range k.Others {
+		if m := &k.Others[i]; (m.Present() || !k.Imported()) && c.material.Check(k, m) != nil {
+			r.fault = "its material " + m.ID + " is missing or damaged"
+		}
+	}
+	return r
+}
+
+// openKey returns the fault of a key of the store, or "".
+func (s *storeCheck) openKey(k *keys.Key) string {
+	if s.hsm == nil {
+		return "no HSM of " + s.cluster + ", which had its material, can be restored"
+	}
+	id, err := hex.DecodeString(k.Material.BackingKeyID)
+	if err == nil {
+		err = s.hsm.CheckKey(id)
+	}
+	switch {
+	case hsmproto.IsCode(err, hsmproto.CodeKeyNotFound), hsmproto.IsCode(err, hsmproto.CodeNotLoggedIn): // a user without keys can be deleted
+		return "its backing key " + k.Material.BackingKeyID + " is not in the backup of " + s.cluster
+	case err != nil:
+		return "its backing key " + k.Material.BackingKeyID + " cannot be used: " + err.Error()
+	default:
+		return ""
+	}
+}

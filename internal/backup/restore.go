@@ -1,0 +1,224 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"keyward/internal/base/durable"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/installation"
+	"keyward/internal/storage/postgres"
+)
+
+// ErrNotEmpty is returned by Restore for a directory that has other files.
+var ErrNotEmpty = errors.New("a backup is restored only into a new or empty folder")
+
+// Restoration is the input of Restore and Check.
+type Restoration struct {
+	File string // the backup
+	Data string // the data directory of the new installation; empty for `keyward serve`
+	// Database is the URL of an empty PostgreSQL database. If it is empty, the installation has SQLite.
+	Database string
+	// PassphraseFile has the passphrase that the backup was made with. If it is empty, the seal opens the backup.
+	PassphraseFile          string
+	installation.SealConfig // of the new installation
+	// Progress is as in installation.Config.
+	Progress func(step string, usual time.Duration)
+}
+
+// Restored describes an installation that was made from a backup.
+type Restored struct {
+	Made     time.Time      // when the backup was made
+	Unusable []StrandedKeys // in key stores of nodes, which need new HSMs
+}
+
+// sealer returns the configured seal, or the default one of dir.
+func (r Restoration) sealer(ctx context.Context, dir installation.Dir) (rootkey.Sealer, error) {
+	return installation.Config{Data: string(dir), SealConfig: r.SealConfig, Progress: r.Progress}.Sealer(ctx)
+}
+
+// Restore makes an installation from a backup. If it fails, it leaves the directory empty, or marked for a repetition if there is a database,
+// too. If the process is killed, no installation starts there until a repetition has succeeded.
+func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
+	file, err := os.Open(r.File)
+	if err != nil {
+		return made, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	defer r.Progress("", 0)
+	r.Progress("opening the backup", 0)
+	t := target{Restoration: r, dir: installation.Dir(r.Data), nodes: r.Data == ""}
+	if t.nodes {
+		if !r.NamesSeal() {
+			return made, installation.ErrNoSeal
+		}
+		private, err := newScratch()
+		if err != nil {
+			return made, err
+		}
+		defer func() { err = errors.Join(err, private.remove()) }()
+		t.dir = private.dir()
+	}
+	seal, err := r.sealer(ctx, t.dir)
+	if err != nil {
+		return made, err
+	}
+	from, err := openArchive(file, r.PassphraseFile, seal)
+	if err != nil {
+		return made, err
+	}
+	if r.SealKey != "" && r.SealPassphraseFile == "" && r.Seal == "" {
+		seal = rootkey.KeyFile(r.SealKey) // and not a passphrase in an environment variable, which later starts may lack
+	}
+	unlock, err := t.begin(ctx)
+	if err != nil {
+		return made, err
+	}
+	defer func() { err = errors.Join(err, unlock()) }()
+	r.Progress("restoring the database", 0)
+	if made, err = t.fill(ctx, from, seal); err != nil {
+		err = fmt.Errorf("restoring %s: %w", r.File, err)
+		uncleared := t.clear()
+		if uncleared != nil || r.Database != "" { // the database may be filled, if the answer to COMMIT was lost
+			return made, errors.Join(err, uncleared)
+		}
+		return made, errors.Join(err, t.end())
+	}
+	return made, t.end()
+}
+
+// target is the data directory that a backup is restored into.
+type target struct {
+	Restoration
+	dir   installation.Dir
+	nodes bool // dir is temporary, for the database of `keyward serve`
+}
+
+// sqliteFiles are the names of an SQLite database and its companions.
+var sqliteFiles = []string{installation.SQLiteFile, installation.SQLiteFile + "-wal", installation.SQLiteFile + "-shm"}
+
+// begin locks the directory, marks it, and removes the files of an interrupted restore.
+func (t target) begin(ctx context.Context) (unlock func() error, err error) {
+	if err := durable.Mkdir(string(t.dir)); err != nil {
+		return nil, err
+	}
+	if err := installation.RequireOwner(string(t.dir)); err != nil {
+		return nil, err
+	}
+	if err := t.requireEmpty(); err != nil { // before the lock creates a file
+		return nil, err
+	}
+	lock, err := t.dir.Lock()
+	if err != nil {
+		return nil, err
+	}
+	err = t.requireEmpty()
+	if err == nil {
+		err = t.mark(ctx)
+	}
+	if err == nil {
+		err = t.clear()
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock.Close, nil
+}
+
+// mark writes installation.RestoringFile with a random value, which becomes installation.RestoreSetting. A repetition keeps the value.
+func (t target) mark(ctx context.Context) error {
+	mark, err := os.ReadFile(t.dir.Path(installation.RestoringFile))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if t.Database != "" {
+		if err := (postgres.Target{URL: t.Database, Mark: installation.RestoreSetting}).RequireEmpty(ctx, mark); err != nil {
+			return err
+		}
+	}
+	if len(mark) > 0 {
+		return nil
+	}
+	return durable.WriteFile(t.dir.Path(installation.RestoringFile), []byte(rand.Text()))
+}
+
+// requireEmpty returns ErrNotEmpty if the directory has files. Those of an interrupted restore do not count, nor do the lock and the operator's
+// seal.
+func (t target) requireEmpty() error {
+	if restoring, err := installation.Exists(t.dir.Path(installation.RestoringFile)); restoring || err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(string(t.dir))
+	if err != nil {
+		return err
+	}
+	allowed := []string{t.dir.Path(installation.LockFile), t.dir.Path("lost+found"), t.dir.Path(installation.SealKeyFile), t.SealKey, t.SealPassphraseFile}
+	for _, e := range entries {
+		if path := t.dir.Path(e.Name()); !slices.Contains(allowed, path) {
+			return fmt.Errorf("%w, and there is %s", ErrNotEmpty, path)
+		}
+	}
+	return nil
+}
+
+// clear removes everything that a restore creates, except its mark.
+func (t target) clear() error {
+	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.EventsDir}, savedDirs)...)
+}
+
+func (t target) remove(names ...string) error {
+	for _, name := range names {
+		if err := os.RemoveAll(t.dir.Path(name)); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(string(t.dir))
+}
+
+// end removes the mark.
+func (t target) end() error { return t.remove(installation.RestoringFile) }
+
+// fill creates the installation. The root key is the last file: earlier releases do not know the mark, and do not start without the root key
+// either.
+func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (made Restored, err error) {
+	i, err := from.restoreDatabase(ctx, t.dir, t.nodes)
+	if err != nil {
+		return made, err
+	}
+	made.Made = from.made
+	made.Unusable, err = t.settle(ctx, i)
+	if err := errors.Join(err, i.Close()); err != nil {
+		return made, err
+	}
+	sealed, err := from.seals.Replace(seal)
+	if err != nil {
+		return made, err
+	}
+	if t.nodes {
+		return made, t.fillPostgres(ctx, map[string][]byte{installation.UserSetting: []byte(installation.UsedByServe), installation.RootKeySetting: sealed})
+	}
+	if t.Database != "" {
+		err = t.dir.SetDatabaseURL(t.Database)
+	}
+	if err == nil {
+		err = durable.WriteFile(t.dir.Path(installation.RootKeyFile), sealed)
+	}
+	if err != nil || t.Database == "" {
+		return made, err
+	}
+	if err := t.fillPostgres(ctx, map[string][]byte{installation.UserSetting: []byte(installation.UsedByUp)}); err != nil {
+		return made, err
+	}
+	return made, t.remove(sqliteFiles...)
+}
+
+// fillPostgres copies the restored SQLite database into the PostgreSQL database, and adds settings.
+func (t target) fillPostgres(ctx context.Context, settings map[string][]byte) error {
+	to := postgres.Target{URL: t.Database, Settings: settings, Mark: installation.RestoreSetting}
+	return to.Fill(ctx, t.dir.Path(installation.SQLiteFile))
+}

@@ -1,0 +1,84 @@
+package installation
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"keyward/internal/base/durable"
+	"keyward/internal/base/secret"
+	"keyward/internal/base/usertext"
+)
+
+// Environment is what a shell needs to call an installation with an access key. DIR/env holds the administrator's.
+type Environment struct {
+	Endpoint    string
+	AccessKeyID string
+	SecretKey   secret.Bytes
+	Region      string
+	Data        string // the installation's directory; empty if it is on another machine
+	CABundle    string // a file; empty unless the endpoint's certificate is self-signed
+}
+
+// Variables lists NAME=VALUE texts, as a process gets them.
+func (e Environment) Variables() []string {
+	all := []string{
+		"AWS_ACCESS_KEY_ID=" + e.AccessKeyID,
+		"AWS_SECRET_ACCESS_KEY=" + string(e.SecretKey.Expose()),
+		"AWS_REGION=" + e.Region,
+		"AWS_DEFAULT_REGION=" + e.Region,
+	}
+	if e.Endpoint != "" {
+		// The AWS SDK for Go ignores AWS_ENDPOINT_URL when it assumes the role of a profile, and would call AWS.
+		all = slices.Insert(all, 0, "AWS_ENDPOINT_URL="+e.Endpoint, "AWS_ENDPOINT_URL_STS="+e.Endpoint)
+	}
+	if e.Data != "" {
+		all = append(append(all, "KEYWARD_DATA="+e.Data), pkcs11Variables(e.Data)...)
+	}
+	if e.CABundle != "" {
+		all = append(all, "AWS_CA_BUNDLE="+e.CABundle)
+	}
+	return all
+}
+
+// Script returns commands that set the environment variables in a shell.
+func (e Environment) Script() string {
+	var text strings.Builder
+	for _, variable := range e.Variables() {
+		name, value, _ := strings.Cut(variable, "=")
+		text.WriteString("export " + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'\n")
+	}
+	return text.String()
+}
+
+// Write makes a file for shells to source, readable to its owner only.
+func (e Environment) Write(path string) error {
+	if err := durable.WriteFile(path, []byte(e.Script())); err != nil {
+		return fmt.Errorf("writing the environment: %w", err)
+	}
+	return nil
+}
+
+// ReadEnvironment reads what Write wrote.
+func ReadEnvironment(path string) (Environment, error) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		text, err = usertext.Decode(text) // people copy and edit the file
+	}
+	if err != nil {
+		return Environment{}, fmt.Errorf("reading the installation's environment: %w", err)
+	}
+	vars := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		name, value, ok := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
+		if ok {
+			vars[name] = strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(value, "'"), "'"), `'\''`, "'")
+		}
+	}
+	return Environment{
+		Endpoint: vars["AWS_ENDPOINT_URL"], AccessKeyID: vars["AWS_ACCESS_KEY_ID"],
+		SecretKey: secret.FromString(vars["AWS_SECRET_ACCESS_KEY"]), Region: vars["AWS_REGION"],
+		Data: vars["KEYWARD_DATA"], CABundle: vars["AWS_CA_BUNDLE"],
+	}, nil
+}

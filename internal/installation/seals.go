@@ -1,0 +1,123 @@
+package installation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/installation/kmsseal"
+)
+
+// ErrSealed is returned if the configured seal cannot be used.
+var ErrSealed = errors.New("the root key does not open")
+
+// SealConfig names one of the seals of a root key.
+type SealConfig struct {
+	// SealKey is the key file.
+	SealKey string
+	// SealPassphraseFile holds a passphrase that unlocks the root key instead.
+	SealPassphraseFile string
+	// Seal is a key in another KMS that unlocks the root key instead, as in kmsseal.Config.
+	Seal string
+}
+
+// NamesSeal reports whether c or an environment variable names a seal.
+func (c SealConfig) NamesSeal() bool {
+	return c != SealConfig{} || os.Getenv(rootkey.PassphraseVariable) != ""
+}
+
+// Sealer returns the configured seal, or the default one of the data directory.
+func (c Config) Sealer(ctx context.Context) (rootkey.Sealer, error) {
+	return c.place(Options{}).sealer(ctx)
+}
+
+// InKMS returns the sealer for a new seal with a key in another KMS, which is named as in SealConfig.
+func (c Config) InKMS(ctx context.Context, key string) (rootkey.Sealer, error) {
+	c.SealConfig = SealConfig{Seal: key}
+	return c.Sealer(ctx)
+}
+
+// chooseSealer returns the configured sealer. own are URLs of this installation.
+func (c Config) chooseSealer(ctx context.Context, own ...string) (rootkey.Sealer, error) {
+	if c.Seal == "" {
+		return rootkey.ChooseSealer(c.SealKey, c.SealPassphraseFile)
+	}
+	sealer, err := kmsseal.New(ctx, kmsseal.Config{Key: c.Seal, Own: own, Progress: c.Progress})
+	if err != nil || c.SealKey == "" && c.SealPassphraseFile == "" {
+		return sealer, err
+	}
+	other, err := rootkey.ChooseSealer(c.SealKey, c.SealPassphraseFile)
+	return rootkey.Beside(sealer, other), err
+}
+
+// unsealAndWarn opens the root key, and logs a warning if it depends on another KMS.
+func (c Config) unsealAndWarn(content []byte, by rootkey.Sealer) (rootkey.Key, error) {
+	seals, err := rootkey.OpenSeals(content, by)
+	if err != nil {
+		return nil, err
+	}
+	if OnlyKMS(seals.List()) {
+		c.Log.Warn("if the key in the other KMS is lost, so are all keys here: add a passphrase with keyward admin seal add")
+	}
+	return seals.Key(), nil
+}
+
+// OnlyKMS reports whether nothing but keys in another KMS unlocks the root key.
+func OnlyKMS(seals []rootkey.Seal) bool {
+	return !slices.ContainsFunc(seals, func(s rootkey.Seal) bool { return !kmsseal.IsKind(s.Kind) })
+}
+
+// openSeals implements the mode SealsOnly.
+func (i *Installation) openSeals(ctx context.Context) error {
+	sealer, err := i.place.sealer(ctx)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrSealed, err)
+	}
+	if i.sealed, err = i.place.readSeals(ctx); err != nil {
+		return err
+	}
+	if i.Seals, err = rootkey.OpenSeals(i.sealed, sealer); err != nil {
+		return err
+	}
+	i.Root = i.Seals.Key()
+	return nil
+}
+
+// ReadSeals returns the root key with all its seals.
+func ReadSeals(ctx context.Context, c Config) (*rootkey.Seals, error) {
+	i, err := Open(ctx, c, Options{Mode: SealsOnly})
+	if err != nil {
+		return nil, err
+	}
+	return i.Seals, i.Close()
+}
+
+// ChangeSeals calls change and stores the changed seals. It calls change again if another process has stored seals since they were read.
+// The installation may be running, because servers read the root key only when they start.
+func ChangeSeals(ctx context.Context, c Config, change func(*rootkey.Seals) error) error {
+	for {
+		i, err := Open(ctx, c, Options{Mode: SealsOnly})
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(i.changeSeals(ctx, change), i.Close()); !errors.Is(err, fault.ErrConflict) {
+			return err
+		}
+	}
+}
+
+func (i *Installation) changeSeals(ctx context.Context, change func(*rootkey.Seals) error) error {
+	if err := change(i.Seals); err != nil {
+		return err
+	}
+	changed, err := i.Seals.Content()
+	if err != nil || bytes.Equal(changed, i.sealed) {
+		return err
+	}
+	return i.place.replaceSeals(ctx, i.sealed, changed)
+}

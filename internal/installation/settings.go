@@ -1,0 +1,127 @@
+package installation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
+	"keyward/internal/services/identity"
+)
+
+// Names of settings in the database. The settings of a service are in its package.
+const (
+	// FirstAccountSetting and RegionSetting have Installation.Home.
+	FirstAccountSetting = "first account"
+	RegionSetting       = "first region"
+	// UserSetting has the command that uses a PostgreSQL database: UsedByUp or UsedByServe.
+	UserSetting = "database user"
+	// RootKeySetting has the sealed root key of a shared database.
+	RootKeySetting = "root key"
+	// AdministratorKeySetting has the access key that each start of `keyward up` writes to EnvFile, encrypted.
+	AdministratorKeySetting = "administrator access key"
+	// OffsetSetting keeps the clock's offset across restarts: time that has passed in a rehearsal stays passed.
+	OffsetSetting = "clock.offset"
+	// ClosedSetting has the time at which the installation was closed. It is missing while the installation is open.
+	ClosedSetting = "closed"
+	// DiskSetting has measurements of the free space in the data directory.
+	DiskSetting = "disk space"
+	// RestoreSetting has a random name of the restore that created the installation.
+	RestoreSetting = "restore"
+	// lastBackupSetting has the time of the last backup or restore, or backedUpElsewhere. It is missing before the first one.
+	lastBackupSetting = "last backup"
+)
+
+// storedHome returns the home of an installation whose first start was completed.
+func (i *Installation) storedHome(ctx context.Context) (arn.Scope, error) {
+	account, err := i.DB.Setting(ctx, FirstAccountSetting)
+	if err != nil {
+		return arn.Scope{}, err
+	}
+	region, err := i.DB.Setting(ctx, RegionSetting)
+	return arn.Scope{Account: string(account), Region: string(region)}, err
+}
+
+// ReadFirstAccount sets the account of i.Home. In installations of builds before FirstAccountSetting, it is the oldest account.
+func (i *Installation) ReadFirstAccount(ctx context.Context, accounts *identity.Service) error {
+	stored, err := i.DB.Setting(ctx, FirstAccountSetting)
+	if !errors.Is(err, fault.ErrNotFound) {
+		i.Home.Account = string(stored)
+		return err
+	}
+	all, err := accounts.Accounts(ctx)
+	if err != nil || len(all) == 0 {
+		return errors.Join(err, errors.New("the database has no account"))
+	}
+	i.Home.Account = slices.MinFunc(all, func(a, b *identity.Account) int { return a.Created.Compare(b.Created) }).ID
+	return i.DB.PutSetting(ctx, FirstAccountSetting, []byte(i.Home.Account))
+}
+
+// ClockOffset returns how far the installation's clock is ahead of the machine's.
+func (i *Installation) ClockOffset(ctx context.Context) (time.Duration, error) {
+	text, err := i.DB.Setting(ctx, OffsetSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return time.ParseDuration(string(text))
+}
+
+// ClosedSince returns the value of ClosedSetting, or "".
+func (i *Installation) ClosedSince(ctx context.Context) (string, error) {
+	since, err := i.DB.Setting(ctx, ClosedSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return "", nil
+	}
+	return string(since), err
+}
+
+// storedKey is the content of AdministratorKeySetting.
+type storedKey struct {
+	AccessKeyID string `json:"accessKeyId"`
+	Secret      []byte `json:"secret"`
+}
+
+// AdministratorKey returns the access key for EnvFile, or fault.ErrNotFound.
+func (i *Installation) AdministratorKey(ctx context.Context) (accessKeyID string, secretKey secret.Bytes, err error) {
+	var k storedKey
+	sealed, err := i.DB.Setting(ctx, AdministratorKeySetting)
+	if err == nil {
+		err = openJSON(i.Root, AdministratorKeySetting, sealed, &k)
+	}
+	return k.AccessKeyID, secret.New(k.Secret), err
+}
+
+// SetAdministratorKey stores the access key for EnvFile.
+func (i *Installation) SetAdministratorKey(ctx context.Context, accessKeyID string, secretKey secret.Bytes) error {
+	sealed, err := sealJSON(i.Root, AdministratorKeySetting, storedKey{accessKeyID, secretKey.Expose()})
+	if err != nil {
+		return err
+	}
+	return i.DB.PutSetting(ctx, AdministratorKeySetting, sealed)
+}
+
+func sealJSON(key rootkey.Key, purpose string, value any) ([]byte, error) {
+	plain, err := json.Marshal(value)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(plain)
+	return key.Seal(purpose, plain)
+}
+
+func openJSON(key rootkey.Key, purpose string, sealed []byte, value any) error {
+	plain, err := key.Open(purpose, sealed)
+	if err != nil {
+		return err
+	}
+	defer clear(plain)
+	return json.Unmarshal(plain, value)
+}

@@ -1,0 +1,147 @@
+package installation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/storage/postgres"
+	"keyward/internal/storage/sqlstore"
+)
+
+var (
+	// ErrNoSeal is returned if no seal is configured for a shared database. There is no directory with a default one.
+	ErrNoSeal = errors.New("nothing unlocks the root key: --seal-key FILE, --seal-passphrase-file FILE or --seal aws-kms:ARN is missing")
+	// ErrNeverServed is returned for a database that no node has used.
+	ErrNeverServed = errors.New("no node has used the database yet")
+)
+
+// shared is the place of `keyward serve`: a PostgreSQL database that any number of nodes use. It also has the root key.
+type shared struct {
+	Config
+	Options
+}
+
+func (s shared) start(ctx context.Context, i *Installation) error {
+	node, err := s.join(ctx)
+	if err != nil {
+		return err
+	}
+	i.onClose(node.Close)
+	i.Node, i.DB, i.Advice, i.Home = node, node.DB, node.Advice, s.assumeHome("")
+	i.Root, err = s.openOrCreateRoot(ctx, i.DB)
+	return err
+}
+
+// change joins the nodes, which follow its changes like any other node's.
+func (s shared) change(ctx context.Context, i *Installation) error {
+	if !s.NamesSeal() {
+		return ErrNoSeal
+	}
+	err := s.readServed(ctx, func(db *sqlstore.DB) error {
+		_, err := db.Setting(ctx, RegionSetting) // the last setting that the first start stores
+		return err
+	})
+	if err == nil {
+		err = s.start(ctx, i)
+	}
+	if err == nil {
+		i.Home, err = i.storedHome(ctx)
+	}
+	return err
+}
+
+func (s shared) read(ctx context.Context) (*sqlstore.DB, error) {
+	return postgres.OpenReadOnly(ctx, s.Database)
+}
+
+// join opens the database for writing, unless it belongs to `keyward up`.
+func (s shared) join(ctx context.Context) (*postgres.Node, error) {
+	err := readDatabase(ctx, s.Database, func(db *sqlstore.DB) error { return requireUser(ctx, db, UsedByServe) })
+	if err != nil && !errors.Is(err, sqlstore.ErrEmpty) {
+		return nil, err
+	}
+	return postgres.Join(ctx, s.Database, postgres.NodeOptions{Events: s.Events, Log: s.Log})
+}
+
+// readServed calls read with the database. It returns ErrNeverServed if the tables or a setting are missing.
+func (s shared) readServed(ctx context.Context, read func(*sqlstore.DB) error) error {
+	err := readDatabase(ctx, s.Database, read)
+	if errors.Is(err, sqlstore.ErrEmpty) || errors.Is(err, fault.ErrNotFound) {
+		return ErrNeverServed
+	}
+	return err
+}
+
+// openOrCreateRoot opens the root key. The first node creates it, and claims the database only if its seal can be used.
+func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (rootkey.Key, error) {
+	sealer, err := s.sealer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := db.Setting(ctx, RootKeySetting)
+	isNew := errors.Is(err, fault.ErrNotFound)
+	if isNew {
+		sealed, err = rootkey.Generate(sealer)
+	}
+	if err == nil {
+		err = claimDatabase(ctx, db, UsedByServe)
+	}
+	if isNew && err == nil {
+		sealed, err = db.InitSetting(ctx, RootKeySetting, sealed)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.unsealAndWarn(sealed, sealer)
+}
+
+func (s shared) sealer(ctx context.Context) (rootkey.Sealer, error) {
+	if !s.NamesSeal() {
+		return nil, ErrNoSeal
+	}
+	return s.chooseSealer(ctx, "http://"+s.Listen, "https://"+s.Listen)
+}
+
+func (s shared) unseal(ctx context.Context, db *sqlstore.DB) (rootkey.Key, error) {
+	sealer, err := s.sealer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := db.Setting(ctx, RootKeySetting)
+	if err != nil {
+		return nil, fmt.Errorf("reading the root key: %w", err)
+	}
+	return rootkey.Unseal(sealed, sealer)
+}
+
+func (s shared) readSeals(ctx context.Context) (content []byte, err error) {
+	err = s.readServed(ctx, func(db *sqlstore.DB) error {
+		if err := requireUser(ctx, db, UsedByServe); err != nil {
+			return err
+		}
+		content, err = db.Setting(ctx, RootKeySetting)
+		return err
+	})
+	return content, err
+}
+
+func (s shared) replaceSeals(ctx context.Context, old, changed []byte) error {
+	node, err := s.join(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(node.ReplaceSetting(ctx, RootKeySetting, old, changed), node.Close())
+}
+
+// NeedsNewSeal reports whether a shared database has no root key yet. Any other database can only be used with the seal that it has. The
+// error is ErrUsedByUp if the root key is in a data directory.
+func NeedsNewSeal(ctx context.Context, database string) (bool, error) {
+	_, err := shared{Config: Config{Database: database}}.readSeals(ctx)
+	if errors.Is(err, ErrNeverServed) {
+		return true, nil
+	}
+	return false, err
+}

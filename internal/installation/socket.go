@@ -1,0 +1,231 @@
+package installation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"time"
+
+	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
+	"keyward/internal/services/identity"
+)
+
+// While `keyward up` runs, no other process may change its database. Recover and Reopen then send it a request through a Unix socket in the
+// data directory.
+
+// ErrNoListener is returned if the data directory is locked, but no process listens on its socket.
+var ErrNoListener = errors.New("keyward up is starting or ending")
+
+// Purposes of the encrypted messages: a reply cannot be sent back as a request.
+const (
+	forRequest   = "recovery request"
+	forReply     = "recovery reply"
+	forReopening = "reopening request"
+)
+
+// socketFile is the name of the socket in the data directory.
+const socketFile = "admin.sock"
+
+const (
+	socketTimeout = 10 * time.Second // for a request and its reply
+	maxMessage    = 1 << 20          // bytes of a request or a reply, which lists the deleted access keys
+)
+
+// socketReply contains the reason of a refusal or, for Recover, an encrypted access key.
+type socketReply struct {
+	Sealed []byte `json:"sealed,omitempty"`
+	Error  string `json:"error,omitempty"`
+}
+
+// keyMessage is the content of Sealed.
+type keyMessage struct {
+	Account     string   `json:"account"`
+	First       bool     `json:"first"`
+	AccessKeyID string   `json:"accessKeyId"`
+	Secret      []byte   `json:"secret"`
+	Deleted     []string `json:"deleted,omitempty"`
+}
+
+// Answer handles one request on a connection from Dir.Listen. accounts is the server's identity service, and reopened is called after a
+// request has reopened the installation.
+//
+// Request and reply are encrypted under the root key, so making a request or reading the reply needs a seal. The owner of the data
+// directory could repeat a captured request, which may delete access keys of the root user, but not read its reply.
+func (i *Installation) Answer(c *net.UnixConn, accounts *identity.Service, reopened func(), log *slog.Logger) error {
+	if err := c.SetDeadline(time.Now().Add(socketTimeout)); err != nil {
+		return err
+	}
+	if err := requirePeer(c); err != nil {
+		return err
+	}
+	sealed, err := readAll(c)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), socketTimeout)
+	defer cancel()
+	if _, err := i.Root.Open(forReopening, sealed); err == nil {
+		wasClosed, refused := i.reopen(ctx)
+		if wasClosed {
+			reopened()
+		}
+		return sendReply(c, nil, refused)
+	}
+	var r RecoveryRequest
+	if err := openJSON(i.Root, forRequest, sealed, &r); err != nil {
+		return err
+	}
+	k, refused := i.recover(ctx, accounts, r)
+	if refused != nil {
+		return sendReply(c, nil, refused)
+	}
+	log.Warn("access was recovered with a new access key of a root user", "account", k.Account, "accessKeyID", k.AccessKeyID)
+	k.log(log)
+	if sealed, err = sealJSON(i.Root, forReply, keyMessage{k.Account, k.First, k.AccessKeyID, k.Secret.Expose(), k.Deleted}); err != nil {
+		return err
+	}
+	return sendReply(c, sealed, nil)
+}
+
+// sendReply sends a result or a refusal. Its error includes the refusal.
+func sendReply(c *net.UnixConn, sealed []byte, refused error) error {
+	reply := socketReply{Sealed: sealed}
+	if refused != nil {
+		reply.Error = refused.Error()
+	}
+	return errors.Join(refused, json.NewEncoder(c).Encode(reply))
+}
+
+// requirePeer returns an error unless the process at the other end runs as the same user.
+func requirePeer(c *net.UnixConn) error {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var uid uint32
+	var failed error
+	err = raw.Control(func(fd uintptr) { uid, failed = peerUser(int(fd)) })
+	if err := errors.Join(err, failed); err != nil {
+		return fmt.Errorf("identifying the process at the other end: %w", err)
+	}
+	if int(uid) != os.Geteuid() {
+		return fmt.Errorf("%w: the user with the id %d asked", ErrNotOwner, uid)
+	}
+	return nil
+}
+
+// readAll reads a message, which ends where its sender stops writing.
+func readAll(c *net.UnixConn) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(c, maxMessage+1))
+	if err == nil && len(text) > maxMessage {
+		err = fmt.Errorf("a message is longer than %d bytes", maxMessage)
+	}
+	return text, err
+}
+
+// runningError is the ErrInUse of Open in the mode Change. Its methods send requests to the process that has the lock.
+type runningError struct {
+	error
+	dir  Dir
+	root rootkey.Key
+}
+
+// Unwrap returns the error of Dir.Lock.
+func (e *runningError) Unwrap() error { return e.error }
+
+func (e *runningError) reopen(ctx context.Context) error {
+	sealed, err := e.root.Seal(forReopening, nil)
+	if err == nil {
+		_, err = ask(ctx, e.dir, sealed)
+	}
+	return err
+}
+
+func (e *runningError) recover(ctx context.Context, r RecoveryRequest) (*recovered, error) {
+	sealed, err := sealJSON(e.root, forRequest, r)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := ask(ctx, e.dir, sealed)
+	if err != nil {
+		return nil, err
+	}
+	var m keyMessage
+	if err := openJSON(e.root, forReply, reply.Sealed, &m); err != nil {
+		return nil, err
+	}
+	return &recovered{m.Account, m.First, m.AccessKeyID, secret.New(m.Secret), m.Deleted}, nil
+}
+
+// ask sends an encrypted request to the installation that runs on dir. A refusal is an error.
+func ask(ctx context.Context, dir Dir, sealed []byte) (reply socketReply, err error) {
+	address, release, err := socketAddress(dir)
+	if err != nil {
+		return reply, err
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", address)
+	if err := errors.Join(err, release()); err != nil {
+		return reply, fmt.Errorf("%w: %w", ErrNoListener, err)
+	}
+	c := conn.(*net.UnixConn)
+	defer func() { err = errors.Join(err, c.Close()) }()
+	if err := c.SetDeadline(time.Now().Add(socketTimeout)); err != nil {
+		return reply, err
+	}
+	if _, err := c.Write(sealed); err != nil {
+		return reply, err
+	}
+	if err := c.CloseWrite(); err != nil {
+		return reply, err
+	}
+	text, err := readAll(c)
+	if err != nil {
+		return reply, err
+	}
+	if err := json.Unmarshal(text, &reply); err != nil {
+		return reply, errors.New("keyward up refused the request; its log says why")
+	}
+	if reply.Error != "" {
+		return reply, errors.New(reply.Error)
+	}
+	return reply, nil
+}
+
+// Listen binds the directory's socket. It replaces one that a killed process left behind, so the caller must have the directory's lock.
+func (d Dir) Listen() (*net.UnixListener, error) {
+	path := d.Path(socketFile)
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	address, release, err := socketAddress(d)
+	if err != nil {
+		return nil, err
+	}
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: address, Net: "unix"})
+	if err = errors.Join(err, release()); err != nil {
+		return nil, fmt.Errorf("opening the socket for recoveries: %w", err)
+	}
+	if address != path {
+		l.SetUnlinkOnClose(false) // by then the short name may be another directory's
+	}
+	if err := os.Chmod(path, 0o600); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// socketAddress returns a path of the socket that the system accepts. A long one is replaced by a shorter name of the same
+// socket, which release removes.
+func socketAddress(dir Dir) (address string, release func() error, err error) {
+	path := dir.Path(socketFile)
+	if len(path) <= maxSocketPath {
+		return path, func() error { return nil }, nil
+	}
+	return shortSocketPath(string(dir))
+}

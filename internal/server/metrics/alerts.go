@@ -1,0 +1,211 @@
+package metrics
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"keyward/internal/base/clock"
+	"keyward/internal/operator"
+	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/keystore"
+	"keyward/internal/services/kms"
+	"keyward/internal/storage/sqlstore"
+)
+
+// Services are the sources of the metrics that docs/alerts.yml uses.
+type Services struct {
+	DB       *sqlstore.DB
+	Stores   *keystore.Manager
+	Clusters *cloudhsm.Service
+	Keys     *kms.Service
+	Backups  operator.Backups
+	Secrets  operator.KnownSecrets
+	Clock    *clock.Clock
+	Closed   func() bool // reports whether the installation refuses calls
+	Log      *slog.Logger
+}
+
+// AddServices registers the metrics of s.
+func (m *Metrics) AddServices(s Services) {
+	w := warnings{s}
+	m.registry.MustRegister(w)
+	m.addGauge("keyward_clock_ahead_seconds", "How far a rehearsal has moved the installation's clock ahead of the machine's.",
+		func() float64 { return s.Clock.Offset().Seconds() })
+	m.addGauge("keyward_closed", "1 if the installation serves no calls, because it was closed to move.", func() float64 { return oneIf(s.Closed()) })
+	m.addGauge("keyward_known_secrets", "1 if the installation ever got key material or access keys from a file.", w.knownSecrets)
+}
+
+// warnings computes metrics from records on each scrape. Their labels are IDs of existing key stores and clusters, so deleted ones cost no
+// memory.
+type warnings struct{ Services }
+
+// readTimeout limits the time for reading the records.
+const readTimeout = 5 * time.Second
+
+var (
+	storeState  = describe("keyward_key_store_state", "1 for the current ConnectionState of a custom key store, 0 for the others.", "key_store", "state")
+	storeError  = describe("keyward_key_store_error", "1 while a custom key store is FAILED, with its ConnectionErrorCode.", "key_store", "code")
+	storeInfo   = describe("keyward_key_store_info", "1; the labels name the cluster of a custom key store.", "key_store", "cluster")
+	storeHsms   = describe("keyward_key_store_reachable_hsms", "HSMs that KMS can use for a CONNECTED key store.", "key_store")
+	storeFree   = describe("keyward_key_store_free_sessions", "Operations that a CONNECTED key store could begin now. Without a free session, operations fail.", "key_store")
+	storeBusy   = describe("keyward_key_store_refused_operations_total", "Operations that failed since the key store connected, because no session was free.", "key_store")
+	hsmCount    = describe("keyward_cluster_hsms", "HSMs of an activated cluster, by state.", "cluster", "state")
+	hsmZones    = describe("keyward_cluster_zones", "Availability Zones in which an activated cluster has an active HSM. Creating keys needs two.", "cluster")
+	backupAge   = describe("keyward_cluster_backup_age_seconds", "Age of the newest backup of a cluster with HSMs; +Inf without a backup.", "cluster")
+	certLeft    = describe("keyward_cluster_certificate_remaining_seconds", "Time until the cluster certificate or its trust anchor expires.", "cluster")
+	freeInNet   = describe("keyward_cluster_free_addresses", "Free addresses in the cluster's subnet that has the fewest.", "cluster")
+	guesses     = describe("keyward_kmsuser_wrong_passwords", "Wrong passwords of kmsuser in a row, on the HSM that had the most. The fifth locks the user.", "cluster")
+	userGuesses = describe("keyward_hsm_user_wrong_passwords", "Like keyward_kmsuser_wrong_passwords, for the other user of the HSMs who had the most.", "cluster")
+	allKeys     = describe("keyward_keys", "KMS keys of all accounts.")
+	doomedKeys  = describe("keyward_keys_pending_deletion", "KMS keys that are pending deletion.")
+	deletion    = describe("keyward_key_deletion_remaining_seconds", "Time until the next KMS key is deleted. It is missing if no key is pending deletion.")
+	expiry      = describe("keyward_key_material_remaining_seconds", "Time until the next imported key material expires. It is missing if none does.")
+	backupTime  = describe("keyward_last_backup_timestamp_seconds", "When the installation was last backed up or restored, or else created. It is missing if it is backed up in another way.")
+)
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, labels, nil)
+}
+
+// Describe implements prometheus.Collector.
+func (w warnings) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{
+		storeState, storeError, storeInfo, storeHsms, storeFree, storeBusy,
+		hsmCount, hsmZones, backupAge, certLeft, freeInNet, guesses, userGuesses,
+		allKeys, doomedKeys, deletion, expiry, backupTime,
+	} {
+		to <- d
+	}
+}
+
+// Collect implements prometheus.Collector. If records cannot be read, their metrics are missing and the log has the reason.
+func (w warnings) Collect(to chan<- prometheus.Metric) {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	used, err := w.collectStores(ctx, to)
+	if err == nil {
+		err = w.collectClusters(ctx, to, used)
+	}
+	if err == nil {
+		err = w.collectKeys(ctx, to)
+	}
+	if err == nil {
+		err = w.collectBackup(ctx, to)
+	}
+	if err != nil {
+		w.Log.Error("computing metrics failed", "error", err)
+	}
+}
+
+// collectStores returns the IDs of the clusters that key stores use.
+func (w warnings) collectStores(ctx context.Context, to chan<- prometheus.Metric) (used map[string]bool, err error) {
+	stores, err := w.DB.KeyStores().AllKeyStores(ctx)
+	used = make(map[string]bool)
+	for _, store := range stores {
+		used[store.ClusterID] = true
+		w.collectStore(to, store)
+	}
+	return used, err
+}
+
+func (w warnings) collectStore(to chan<- prometheus.Metric, store *keystore.Record) {
+	for _, state := range kmstypes.ConnectionStateType("").Values() {
+		to <- gauge(storeState, oneIf(state == store.State), store.ID, string(state))
+	}
+	if store.ErrorCode != "" {
+		to <- gauge(storeError, 1, store.ID, string(store.ErrorCode))
+	}
+	to <- gauge(storeInfo, 1, store.ID, store.ClusterID)
+	if usage, connected := w.Stores.Usage(store.Scope, store.ID); connected {
+		to <- gauge(storeHsms, float64(usage.Hsms), store.ID)
+		to <- gauge(storeFree, float64(usage.Sessions-usage.Busy), store.ID)
+		to <- prometheus.MustNewConstMetric(storeBusy, prometheus.CounterValue, float64(usage.Refused), store.ID)
+	}
+}
+
+// collectClusters leaves out clusters that have no HSMs and no key store, because they are not in use.
+func (w warnings) collectClusters(ctx context.Context, to chan<- prometheus.Metric, used map[string]bool) error {
+	conditions, err := w.Clusters.Conditions(ctx)
+	for _, c := range conditions {
+		if len(c.Hsms) > 0 || used[c.ClusterID] {
+			w.collectCluster(to, c)
+		}
+	}
+	return err
+}
+
+func (w warnings) collectCluster(to chan<- prometheus.Metric, c cloudhsm.Condition) {
+	for _, state := range hsmtypes.HsmState("").Values() {
+		if state != hsmtypes.HsmStateDeleted { // they are no longer in a cluster
+			to <- gauge(hsmCount, float64(c.Hsms[state]), c.ClusterID, string(state))
+		}
+	}
+	to <- gauge(hsmZones, float64(c.Zones), c.ClusterID)
+	to <- gauge(certLeft, c.CertificateEnd.Sub(w.Clock.Now()).Seconds(), c.ClusterID)
+	to <- gauge(freeInNet, float64(c.FreeAddresses), c.ClusterID)
+	to <- gauge(guesses, float64(c.WrongPasswords[kmsuser]), c.ClusterID)
+	others := 0
+	for user, n := range c.WrongPasswords {
+		if user != kmsuser {
+			others = max(others, n)
+		}
+	}
+	to <- gauge(userGuesses, float64(others), c.ClusterID)
+	if len(c.Hsms) == 0 {
+		return // the last HSM left a backup, and there is nothing new to back up
+	}
+	age := math.Inf(1)
+	if !c.LastBackup.IsZero() {
+		age = w.Clock.Now().Sub(c.LastBackup).Seconds()
+	}
+	to <- gauge(backupAge, age, c.ClusterID)
+}
+
+func (w warnings) collectKeys(ctx context.Context, to chan<- prometheus.Metric) error {
+	c, err := w.Keys.Catalog.Condition(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the condition of the keys: %w", err)
+	}
+	to <- gauge(allKeys, float64(c.Keys))
+	to <- gauge(doomedKeys, float64(c.PendingDeletion))
+	if !c.NextDeletion.IsZero() {
+		to <- gauge(deletion, c.NextDeletion.Sub(w.Clock.Now()).Seconds())
+	}
+	if !c.NextExpiry.IsZero() {
+		to <- gauge(expiry, c.NextExpiry.Sub(w.Clock.Now()).Seconds())
+	}
+	return nil
+}
+
+func (w warnings) collectBackup(ctx context.Context, to chan<- prometheus.Metric) error {
+	last, err := w.Backups.Last(ctx)
+	if err == nil && !last.Elsewhere {
+		to <- gauge(backupTime, float64(last.Time.UnixMilli())/1000)
+	}
+	return err
+}
+
+func (w warnings) knownSecrets() float64 {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	since, err := w.Secrets.Since(ctx)
+	if err != nil {
+		w.Log.Error("computing metrics failed", "error", err)
+		return math.NaN()
+	}
+	return oneIf(!since.IsZero())
+}
+
+// kmsuser is the crypto user of key stores.
+const kmsuser = "kmsuser"
+
+func gauge(d *prometheus.Desc, value float64, labels ...string) prometheus.Metric {
+	return prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+}

@@ -1,0 +1,156 @@
+// Package metrics has the Prometheus metrics of a server. Label values come from bounded sets, never from requests: each new value costs
+// memory for good. Gauges are computed only when they are scraped.
+package metrics
+
+import (
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"keyward/internal/api/wire/httpserver"
+	"keyward/internal/installation"
+	"keyward/internal/operator"
+	"keyward/internal/server/endpointcert"
+	"keyward/internal/services/cloudtrail"
+)
+
+// Metrics has a registry of its own, so that a process can run several installations.
+type Metrics struct {
+	registry *prometheus.Registry
+	requests *prometheus.CounterVec
+	took     *prometheus.HistogramVec
+	// unusable also counts the calls that failed with invalidState. It begins with 0, so that the first one is an increase.
+	unusable prometheus.Counter
+
+	writes       prometheus.Histogram // of events
+	failedWrites prometheus.Counter
+}
+
+// invalidState is the exception for keys that are pending deletion, and for keys in key stores that cannot be used.
+const invalidState = "KMSInvalidStateException"
+
+// New returns the metrics of requests, events and the process. The methods whose names begin with Add register the others.
+func New() *Metrics {
+	buckets := prometheus.ExponentialBuckets(0.0001, 2.5, 12) // 0.1 ms to 2.4 s
+	m := &Metrics{
+		registry: prometheus.NewRegistry(),
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "keyward_requests_total",
+			Help: "API requests answered, by exception; code is empty for success.",
+		}, []string{"service", "operation", "code"}),
+		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "keyward_request_duration_seconds",
+			Help:    "Time from a request's head to its answer.",
+			Buckets: buckets,
+		}, []string{"service", "operation"}),
+		unusable: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "keyward_unusable_key_calls_total",
+			Help: "Calls that failed with " + invalidState + ": the key is pending deletion, or its key store or material cannot be used.",
+		}),
+		writes: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name:    "keyward_events_write_seconds",
+			Help:    "Time to make a group of audit events durable. Calls wait for it.",
+			Buckets: buckets,
+		}),
+		failedWrites: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "keyward_events_write_errors_total",
+			Help: "Groups of audit events that could not be made durable. Their calls failed.",
+		}),
+	}
+	m.registry.MustRegister(
+		m.requests, m.took, m.unusable, m.writes, m.failedWrites,
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewBuildInfoCollector(),
+	)
+	return m
+}
+
+// Handler returns the handler of /metrics.
+func (m *Metrics) Handler() http.Handler {
+	return &scrapes{collect: promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry})}
+}
+
+// ObserveCall implements wire.Config.Observe.
+func (m *Metrics) ObserveCall(service, operation, code string, took time.Duration) {
+	m.requests.WithLabelValues(service, operation, code).Inc()
+	if code == invalidState {
+		m.unusable.Inc()
+	}
+	m.took.WithLabelValues(service, operation).Observe(took.Seconds())
+}
+
+// ObserveWrite implements events.RecorderOptions.Written.
+func (m *Metrics) ObserveWrite(took time.Duration, err error) {
+	m.writes.Observe(took.Seconds())
+	if err != nil {
+		m.failedWrites.Inc()
+	}
+}
+
+// AddTrail registers the metrics of the trail's files.
+func (m *Metrics) AddTrail(t *cloudtrail.Service) {
+	m.addGauge("keyward_trail_delivery_age_seconds",
+		"Time since the folder of the audit trail had all files that were due. Files are due every five minutes.",
+		func() float64 { return t.DeliveryAge().Seconds() })
+}
+
+// AddDirectory registers the metrics of a data directory and its disk. The size of the database is 0 for PostgreSQL.
+func (m *Metrics) AddDirectory(dir installation.Dir, disk operator.Disk, now func() time.Time) {
+	m.addGauge("keyward_database_bytes", "Size of the SQLite database, its write-ahead log not included.",
+		func() float64 { return float64(dir.FileSize(installation.SQLiteFile)) })
+	m.addGauge("keyward_disk_bytes", "Size of the file system with the data folder.",
+		func() float64 { size, _ := dir.Space(); return size })
+	m.addGauge("keyward_disk_free_bytes", "Free space in the file system with the data folder. Without any, all calls fail.",
+		func() float64 { _, free := dir.Space(); return free })
+	m.addGauge("keyward_disk_remaining_seconds", "Time until the disk is full if it goes on filling as in the last day or week; +Inf if it does not fill.",
+		func() float64 {
+			if f := disk.Forecast(); !f.Full.IsZero() {
+				return f.Full.Sub(now()).Seconds()
+			}
+			return math.Inf(1)
+		})
+}
+
+// AddDatabaseSettings registers the metric of unsafe settings of the database's server. It returns the function that sets it.
+func (m *Metrics) AddDatabaseSettings() (set func(setting string, unsafe bool)) {
+	all := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "keyward_database_setting_unsafe",
+		Help: "1 while a setting of the database's server endangers data or calls. The log has the consequence and the repair.",
+	}, []string{"setting"})
+	m.registry.MustRegister(all)
+	return func(setting string, unsafe bool) { all.WithLabelValues(setting).Set(oneIf(unsafe)) }
+}
+
+// AddConnections registers the metrics of the endpoint's connections.
+func (m *Metrics) AddConnections(s *httpserver.Server, limit int) {
+	m.addGauge("keyward_connections", "Open connections of clients.", func() float64 { open, _ := s.Conns(); return float64(open) })
+	m.addGauge("keyward_max_connections", "The limit of keyward_connections. Beyond it, each new connection replaces an idle one.",
+		func() float64 { return float64(limit) })
+	m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "keyward_replaced_connections_total",
+		Help: "Idle connections that were closed because new ones reached the limit.",
+	}, func() float64 { _, replaced := s.Conns(); return float64(replaced) }))
+}
+
+// AddCertificate registers the metric of the operator's certificate for the endpoint.
+func (m *Metrics) AddCertificate(files *endpointcert.Files) {
+	m.addGauge("keyward_endpoint_certificate_remaining_seconds", "Time until the certificate in --tls-cert expires.", func() float64 {
+		current, _ := files.Certificate(nil)               // never returns an error
+		return time.Until(current.Leaf.NotAfter).Seconds() // clients use the machine's clock
+	})
+}
+
+// addGauge registers a value that is read on each scrape.
+func (m *Metrics) addGauge(name, help string, read func() float64) {
+	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,56 @@
+package metrics
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"keyward/internal/nodes/follow"
+	"keyward/internal/services/cloudhsm/hosts"
+)
+
+// AddNode registers the metrics of a node of `keyward serve`: its caches, and the machines that run HSMs.
+func (m *Metrics) AddNode(f *follow.Follower, fleet *hosts.Fleet) {
+	m.addGauge("keyward_cache_age_seconds", "Time since the node last confirmed that its caches are up to date. It refuses requests from 0.9 on.",
+		func() float64 { return f.Age().Seconds() })
+	m.addGauge("keyward_nodes", "Nodes that use the database.", func() float64 { return float64(f.Nodes()) })
+	m.registry.MustRegister(machines{fleet})
+}
+
+// AddLease returns run with a metric that shows whether this node does the work of the lease.
+func (m *Metrics) AddLease(name string, run func(context.Context)) func(context.Context) {
+	running := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name:        "keyward_lease_held",
+		Help:        "1 if this node does the background work of a lease, which one node does at a time.",
+		ConstLabels: prometheus.Labels{"lease": name},
+	})
+	m.registry.MustRegister(running)
+	return func(ctx context.Context) {
+		running.Set(1)
+		defer running.Set(0)
+		run(ctx)
+	}
+}
+
+// machines describes the machines that run HSMs, as this node sees them.
+type machines struct{ fleet *hosts.Fleet }
+
+// A new machine may have the name of the one that it replaces, so the ID is a label, too.
+var (
+	machineReady = describe("keyward_machine_ready", "1 if a machine that runs HSMs reaches the database, 0 if it is away.", "machine", "id", "zone")
+	machineHsms  = describe("keyward_machine_hsms", "HSMs that belong on a machine.", "machine", "id", "zone")
+)
+
+// Describe implements prometheus.Collector.
+func (machines) Describe(to chan<- *prometheus.Desc) {
+	to <- machineReady
+	to <- machineHsms
+}
+
+// Collect implements prometheus.Collector.
+func (m machines) Collect(to chan<- prometheus.Metric) {
+	for _, s := range m.fleet.Machines() {
+		to <- gauge(machineReady, oneIf(s.Ready), s.Name, s.ID, s.Zone)
+		to <- gauge(machineHsms, float64(len(s.Hsms)), s.Name, s.ID, s.Zone)
+	}
+}

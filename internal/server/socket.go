@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"keyward/internal/base/delay"
+)
+
+// acceptRetryDelay is the pause after an error of the socket, such as too many open files.
+const acceptRetryDelay = time.Second
+
+// openSocket starts answering the requests of installation.Recover and installation.Reopen.
+func (i *standalone) openSocket() error {
+	l, err := i.data.Dir.Listen()
+	if err != nil {
+		return err
+	}
+	i.background(func(ctx context.Context) { i.serveSocket(ctx, l) })
+	i.onClose(l.Close) // before the background work ends, which waits for a connection
+	return nil
+}
+
+// serveSocket handles one request at a time, until l is closed.
+func (i *standalone) serveSocket(ctx context.Context, l *net.UnixListener) {
+	for {
+		c, err := l.AcceptUnix()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err == nil:
+			err = errors.Join(i.data.Answer(c, i.identity, i.openHere, i.config.Log), c.Close())
+		default:
+			delay.Sleep(ctx, acceptRetryDelay)
+		}
+		if err != nil {
+			i.config.Log.Warn("recovering access or reopening failed", "error", err)
+		}
+	}
+}
