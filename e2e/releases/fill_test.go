@@ -25,7 +25,7 @@ type filler struct {
 	saved *results
 }
 
-// members are those of a call's input or output.
+// members is a call's input or output.
 type members = map[string]any
 
 var message = []byte("attack at dawn")

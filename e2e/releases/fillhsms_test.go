@@ -34,7 +34,7 @@ func (f *filler) hsmUsers() {
 	f.hsm(cluster, "crypto-user", "locked:password1", "key list", "User account is locked")
 }
 
-// createHsmUser creates a crypto user who has a key.
+// createHsmUser creates a crypto user with a key.
 func (f *filler) createHsmUser(cluster, admin, user string) {
 	f.t.Helper()
 	command{cluster, "admin", admin, "user create --role crypto-user --username " + user + " --password password1", done, nil}.check(f.t, f.i, "")

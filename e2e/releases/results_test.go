@@ -59,7 +59,7 @@ type restore struct {
 	command
 }
 
-// check compares the results with those of the running installation.
+// check repeats the calls and commands on the running installation, and compares the results.
 func (r *results) check(t *testing.T, i *keywardtest.Installation) {
 	t.Helper()
 	for _, c := range r.Calls {

@@ -42,7 +42,7 @@ keyward admin trail deliver; keyward admin backup --to backup.kwb --passphrase-f
 		f.i.Shell(dir, "keyward admin trail deliver", "")
 	}
 	f.i.Stop()
-	// The next start, which reads the lists, must not change what is saved.
+	// The next start, which reads the lists, must not change the saved files.
 	f.i.Shell(dir, `
 if [ -n "${SEAL_KEY:-}" ]; then
 	cp "$SEAL_KEY" seal.key
