@@ -17,10 +17,10 @@ import (
 // the entry is replayed. For the time before the HSM joined the cluster, it only records the keys that the HSM
 // received. A nil auditor records nothing. All methods are called with the state's lock held.
 type auditor struct {
-	log    *auditLog
-	node   string
-	dir    string // of the replication log
-	joined bool   // this HSM is a voter
+	log         *auditLog
+	incarnation string
+	dir         string // of the replication log
+	joined      bool   // this HSM is a voter
 }
 
 func (w *auditor) at(index uint64) auditPosition { return auditPosition{w.dir, index} }
@@ -36,7 +36,7 @@ func (w *auditor) sessionsHere(m *hsmstate.Machine, c hsmstate.Command) []hsmsta
 		return nil
 	}
 	var here []hsmstate.Session
-	for _, id := range m.SessionsOf(w.node) {
+	for _, id := range m.SessionsOf(w.incarnation) {
 		if s, err := m.Session(id); err == nil {
 			here = append(here, *s)
 		}
@@ -79,7 +79,7 @@ func (w *auditor) ended(m *hsmstate.Machine, c hsmstate.Command, before []hsmsta
 func (w *auditor) describe(m *hsmstate.Machine, c hsmstate.Command, r hsmstate.Result) (record hsmproto.AuditRecord, ok bool) {
 	switch c := c.(type) {
 	case *hsmstate.OpenSession:
-		return aboutUser(hsmproto.AuditLogin, c.ID, r.User.User, r.User.Role), c.Node == w.node
+		return aboutUser(hsmproto.AuditLogin, c.ID, r.User.User, r.User.Role), c.IncarnationID == w.incarnation
 	case *hsmstate.Activate:
 		return aboutUser(hsmproto.AuditChangePswd, "", r.User.User, hsmproto.RoleUnactivatedAdmin), true
 	case *hsmstate.CreateUser:
@@ -115,7 +115,7 @@ func (w *auditor) describe(m *hsmstate.Machine, c hsmstate.Command, r hsmstate.R
 
 // keyOpcode returns here for a new key on the HSM that made it, and another opcode on the HSMs that received it.
 func (w *auditor) keyOpcode(m *hsmstate.Machine, session string, here hsmproto.AuditOpcode) hsmproto.AuditOpcode {
-	if s, err := m.Session(session); err != nil || s.Node != w.node {
+	if s, err := m.Session(session); err != nil || s.IncarnationID != w.incarnation {
 		return hsmproto.AuditInsertMasked
 	}
 	return here
@@ -135,7 +135,7 @@ func newKeyOpcode(imported, unwrapped bool) hsmproto.AuditOpcode {
 // configured is called for every new set of voters. When this HSM becomes a voter, it records the keys that it has
 // received.
 func (w *auditor) configured(index uint64, voters []string, m *hsmstate.Machine) {
-	if w == nil || w.joined || !slices.Contains(voters, w.node) {
+	if w == nil || w.joined || !slices.Contains(voters, w.incarnation) {
 		return
 	}
 	w.joined = true
@@ -148,7 +148,7 @@ func (w *auditor) restored(index uint64, voters []string, m *hsmstate.Machine) {
 	if w == nil {
 		return
 	}
-	w.joined = w.joined || slices.Contains(voters, w.node)
+	w.joined = w.joined || slices.Contains(voters, w.incarnation)
 	if w.joined {
 		w.recordKeys(index, m)
 	}

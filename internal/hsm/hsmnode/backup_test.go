@@ -140,7 +140,7 @@ func TestBackupsRefused(t *testing.T) {
 			if c.change != nil {
 				c.change(&config)
 			}
-			d := &device{Node: config.Node, RaftDir: raftDirOf(0)}
+			d := &device{IncarnationID: config.IncarnationID, RaftDir: raftDirOf(0)}
 			err := d.restore(&config)
 			if !errors.As(err, new(*badBackup)) || !strings.Contains(err.Error(), c.reason) {
 				t.Errorf("got %v, want …%s…", err, c.reason)

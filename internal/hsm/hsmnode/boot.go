@@ -30,7 +30,7 @@ func openDevice(c *hsmproto.BootConfig, r roots, boot *dialogue) (*vault, error)
 		return nil, err
 	}
 	d := v.get()
-	if d.HsmID != c.HsmID || d.ClusterID != c.ClusterID || d.Node != c.Node {
+	if d.HsmID != c.HsmID || d.ClusterID != c.ClusterID || d.IncarnationID != c.IncarnationID {
 		return nil, errOtherDevice
 	}
 	return v, nil
@@ -45,12 +45,12 @@ func newDevice(c *hsmproto.BootConfig, r roots, boot *dialogue) (*device, error)
 	if err != nil {
 		return nil, err
 	}
-	hardware, err := r.checkBoot(certificates, c.Node, &key.PublicKey)
+	hardware, err := r.checkBoot(certificates, c.IncarnationID, &key.PublicKey)
 	if err != nil {
 		return nil, err
 	}
 	d := &device{
-		HsmID: c.HsmID, ClusterID: c.ClusterID, Node: c.Node, Serial: fmt.Sprintf("KW%012X", random(6)),
+		HsmID: c.HsmID, ClusterID: c.ClusterID, IncarnationID: c.IncarnationID, Serial: fmt.Sprintf("KW%012X", random(6)),
 		Provider: certificates.Provider, Manufacturer: certificates.Manufacturer, RaftDir: raftDirOf(0), Start: startFresh,
 	}
 	if d.HardwareKey, err = x509.MarshalPKCS8PrivateKey(key); err != nil {

@@ -70,7 +70,7 @@ func (l *boundLog) place(entry *raft.Log) []byte {
 // bindLog records in the device file from which index on the entries have tags.
 func (n *node) bindLog(log *boundLog) error {
 	d := n.vault.get()
-	log.owner, log.reads = d.Node+" "+d.RaftDir, &n.reads
+	log.owner, log.reads = d.IncarnationID+" "+d.RaftDir, &n.reads
 	if d.BoundDir != d.RaftDir {
 		last, err := log.LastIndex()
 		if err != nil {

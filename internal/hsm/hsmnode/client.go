@@ -199,7 +199,7 @@ func (d *device) allHsms() []string { return append(d.hsmIDs(), d.Absent...) }
 func (d *device) lockedOn(locks []string) []string {
 	all, ids := d.allHsms(), []string{}
 	for _, id := range locks {
-		if m, ok := d.member(id); ok { // an earlier release counted by node
+		if m, ok := d.member(id); ok { // an earlier release counted by incarnation
 			id = m.HsmID
 		}
 		if slices.Contains(all, id) && !slices.Contains(ids, id) {

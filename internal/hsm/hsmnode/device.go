@@ -21,13 +21,13 @@ const (
 
 // device is the HSM's own persistent state, apart from the state that the cluster shares.
 type device struct {
-	HsmID        string `cbor:"1,keyasint"`
-	ClusterID    string `cbor:"2,keyasint"`
-	Node         string `cbor:"3,keyasint"`
-	Serial       string `cbor:"4,keyasint"`
-	HardwareKey  []byte `cbor:"5,keyasint"` // PKCS #8
-	Provider     []byte `cbor:"6,keyasint"` // DER certificates of the hardware key
-	Manufacturer []byte `cbor:"7,keyasint"`
+	HsmID         string `cbor:"1,keyasint"`
+	ClusterID     string `cbor:"2,keyasint"`
+	IncarnationID string `cbor:"3,keyasint"`
+	Serial        string `cbor:"4,keyasint"`
+	HardwareKey   []byte `cbor:"5,keyasint"` // PKCS #8
+	Provider      []byte `cbor:"6,keyasint"` // DER certificates of the hardware key
+	Manufacturer  []byte `cbor:"7,keyasint"`
 	// Secrets are the cluster's secrets. They are nil until the HSM joins a cluster.
 	Secrets *clusterSecrets `cbor:"8,keyasint"`
 	// Attestation exists only in the first HSM of a cluster.
@@ -73,8 +73,8 @@ type attestation struct {
 	Certificate string `cbor:"2,keyasint"` // for the partition key, from the hardware key
 }
 
-func (d *device) member(node string) (hsmproto.Member, bool) {
-	i := slices.IndexFunc(d.Members, func(m hsmproto.Member) bool { return m.Node == node })
+func (d *device) member(incarnation string) (hsmproto.Member, bool) {
+	i := slices.IndexFunc(d.Members, func(m hsmproto.Member) bool { return m.IncarnationID == incarnation })
 	if i < 0 {
 		return hsmproto.Member{}, false
 	}

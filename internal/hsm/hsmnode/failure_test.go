@@ -42,7 +42,7 @@ func TestKillUnderLoad(t *testing.T) {
 	f.hsms[victim].kill()
 	survivor := f.hsms[(victim+1)%3]
 	survivor.until("led by a survivor", func(s hsmproto.StatusReply) bool {
-		return joined(s) && s.Leader != f.hsms[victim].config.Node
+		return joined(s) && s.Leader != f.hsms[victim].config.IncarnationID
 	})
 	f.hsms[victim].start()
 	f.hsms[victim].until("back", voters(3))
@@ -274,7 +274,7 @@ func TestStaleLeader(t *testing.T) {
 	t.Parallel()
 	f := newCluster(t, 2, "cu")
 	leader := f.hsms[0]
-	if s, err := leader.status(); err != nil || s.Leader != leader.config.Node {
+	if s, err := leader.status(); err != nil || s.Leader != leader.config.IncarnationID {
 		leader = f.hsms[1]
 	}
 	stale := f.hsms[0]
@@ -295,7 +295,7 @@ func TestStaleLeader(t *testing.T) {
 	leader.start() // it may become leader again, and then the test has nothing to check
 	stale.until("led, or left behind by the new one, which it does not know", func(s hsmproto.StatusReply) bool {
 		of, err := added.status()
-		return joined(s) || err == nil && of.Leader == added.config.Node
+		return joined(s) || err == nil && of.Leader == added.config.IncarnationID
 	})
 	err := c.call(hsmproto.OpGenerateKey, hsmproto.GenerateKeyRequest{Length: 32, ID: []byte("key"), MinHsms: 1}, nil)
 	if s, statusErr := added.status(); statusErr != nil || len(s.Voters) != 3 {

@@ -134,7 +134,7 @@ func (g *group) start(d *device, logger hclog.Logger) error {
 	if err != nil {
 		return err
 	}
-	config := raftConfig(d.Node, logger)
+	config := raftConfig(d.IncarnationID, logger)
 	if err := g.prepare(d, config); err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (g *group) start(d *device, logger hclog.Logger) error {
 		return fmt.Errorf("hsmnode: reading the log: %w", err)
 	}
 	g.state.opened = g.node.sessions.opened
-	g.state.auditor = &auditor{log: g.node.audit, node: d.Node, dir: d.RaftDir}
+	g.state.auditor = &auditor{log: g.node.audit, incarnation: d.IncarnationID, dir: d.RaftDir}
 	if g.raft, err = raft.NewRaft(config, g.state, g.storage.log, g.storage.log, g.storage.snapshots, g.transport); err != nil {
 		return errors.Join(fmt.Errorf("hsmnode: starting replication: %w", err), g.state.restoreError())
 	}
@@ -169,14 +169,14 @@ func (g *group) prepare(d *device, config *raft.Config) error {
 		}
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{
-		ID: raft.ServerID(d.Node), Address: raft.ServerAddress(peerAddress(g.node.config.Address)),
+		ID: raft.ServerID(d.IncarnationID), Address: raft.ServerAddress(peerAddress(g.node.config.Address)),
 	}}}
 	switch {
 	case d.Start == startBootstrap && !used:
 		err = raft.BootstrapCluster(config, g.storage.log, g.storage.log, g.storage.snapshots, g.transport, alone)
 	case d.Start == startRecover && used:
-		survivor := &survivor{newState(g.keys), d.Node}
-		survivor.auditor = &auditor{log: g.node.audit, node: d.Node, dir: d.RaftDir, joined: true}
+		survivor := &survivor{newState(g.keys), d.IncarnationID}
+		survivor.auditor = &auditor{log: g.node.audit, incarnation: d.IncarnationID, dir: d.RaftDir, joined: true}
 		err = raft.RecoverCluster(config, survivor, g.storage.log, g.storage.log, g.storage.snapshots, g.transport, alone)
 		if err == nil {
 			err = g.storage.keepTerm()
@@ -226,20 +226,20 @@ func (s *storage) checkReadable(keys *keyring) error {
 // survivor is the state during a takeover. Its snapshot has this HSM as the only voter.
 type survivor struct {
 	*state
-	node string
+	incarnation string
 }
 
 // Snapshot implements raft.FSM.
 func (s *survivor) Snapshot() (raft.FSMSnapshot, error) {
 	s.mu.Lock()
-	s.voters = []string{s.node}
+	s.voters = []string{s.incarnation}
 	s.mu.Unlock()
 	return s.state.Snapshot()
 }
 
-func raftConfig(node string, logger hclog.Logger) *raft.Config {
+func raftConfig(incarnation string, logger hclog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = raft.ServerID(node)
+	c.LocalID = raft.ServerID(incarnation)
 	c.HeartbeatTimeout = heartbeat
 	c.ElectionTimeout = heartbeat
 	c.LeaderLeaseTimeout = leaderLease
@@ -283,7 +283,7 @@ func (g *group) observe() {
 // not return, this one takes over: startGroup then finds the whole log in a snapshot.
 func (g *group) joined() bool {
 	_, voters := g.state.progress()
-	return slices.Contains(voters, g.node.config.Node) && g.replayed()
+	return slices.Contains(voters, g.node.config.IncarnationID) && g.replayed()
 }
 
 // replayed reports whether the state has every change that the log had when the group started. The log may have lost
@@ -312,10 +312,10 @@ func (g *group) replayed() bool {
 // joinRecorded reports whether the device file says that this HSM has joined g. From then on its disk holds every
 // acknowledged write, even if it has no leader and has not replayed its log.
 func (g *group) joinRecorded(d *device) bool {
-	return d.Group == g.number && d.Start == startNormal && slices.Contains(g.voters(), d.Node)
+	return d.Group == g.number && d.Start == startNormal && slices.Contains(g.voters(), d.IncarnationID)
 }
 
-// voters returns the nodes that vote in an election now. Raft uses its newest configuration, even if that is not
+// voters returns the incarnations that vote in an election now. Raft uses its newest configuration, even if that is not
 // committed.
 func (g *group) voters() []string { return votersOf(g.raft.GetConfiguration().Configuration()) }
 
@@ -367,7 +367,7 @@ func (g *group) close() error {
 	return errors.Join(err, g.transport.Close(), g.storage.close())
 }
 
-// raftLogger returns a logger for warnings of the Raft libraries. They contain nodes and addresses, but no data.
+// raftLogger returns a logger for warnings of the Raft libraries. They contain incarnations and addresses, but no data.
 func raftLogger(log *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: lines{log}, DisableTime: true})
 }

@@ -182,7 +182,7 @@ func (f *fleet) add(create hsmproto.Create) *process {
 func (f *fleet) plan(create hsmproto.Create) *process {
 	number := len(f.hsms) + 1
 	p := &process{fleet: f, config: hsmproto.BootConfig{
-		HsmID: fmt.Sprintf("hsm-%d", number), ClusterID: f.cluster, Node: fmt.Sprintf("node-%d", number),
+		HsmID: fmt.Sprintf("hsm-%d", number), ClusterID: f.cluster, IncarnationID: fmt.Sprintf("node-%d", number),
 		Address: f.network.Address(number), Dir: filepath.Join(f.t.TempDir(), "hsm"), HsmType: "hsm2m.medium",
 		Mode: "FIPS", PlatformSecret: f.platform, ProviderRoot: f.provider.cert.Raw,
 		ManufacturerRoot: f.manufacturer.cert.Raw, Create: create,
@@ -262,10 +262,10 @@ func (p *process) converse(t testing.TB, out *bufio.Reader) error {
 		if err != nil {
 			return err
 		}
-		provider := p.fleet.provider.issue(t, p.config.Node, key, true)
-		manufacturer := p.fleet.manufacturer.issue(t, p.config.Node, key, true)
+		provider := p.fleet.provider.issue(t, p.config.IncarnationID, key, true)
+		manufacturer := p.fleet.manufacturer.issue(t, p.config.IncarnationID, key, true)
 		p.member = hsmproto.Member{
-			HsmID: p.config.HsmID, Node: p.config.Node, Address: p.config.Address, Hardware: provider.Raw,
+			HsmID: p.config.HsmID, IncarnationID: p.config.IncarnationID, Address: p.config.Address, Hardware: provider.Raw,
 		}
 		reply := hsmproto.BootCertificates{Provider: provider.Raw, Manufacturer: manufacturer.Raw}
 		if err := json.NewEncoder(p.stdin).Encode(reply); err != nil {

@@ -50,7 +50,7 @@ func (c *client) login(ctx context.Context, q *hsmproto.LoginRequest) (any, erro
 
 func (c *client) newSession(q *hsmproto.LoginRequest) *hsmstate.OpenSession {
 	return &hsmstate.OpenSession{Session: hsmstate.Session{
-		ID: hex.EncodeToString(random(sessionIDSize)), Node: c.node.config.Node, User: q.User, Role: q.Role,
+		ID: hex.EncodeToString(random(sessionIDSize)), IncarnationID: c.node.config.IncarnationID, User: q.User, Role: q.Role,
 		Client: q.Client, Exclusive: q.Exclusive, Instance: q.Instance,
 	}, Replaces: c.id(), Hsm: c.node.config.HsmID}
 }
@@ -96,7 +96,7 @@ func (c *client) attempt(ctx context.Context, q *hsmproto.LoginRequest) (any, er
 
 func (c *client) countFailure(ctx context.Context, open *hsmstate.OpenSession) error {
 	_, err := c.propose(ctx, &hsmstate.LoginFailed{
-		User: open.User, Node: open.Node, PasswordVersion: open.PasswordVersion, Hsm: open.Hsm,
+		User: open.User, IncarnationID: open.IncarnationID, PasswordVersion: open.PasswordVersion, Hsm: open.Hsm,
 	})
 	if err != nil {
 		return err

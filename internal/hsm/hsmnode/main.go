@@ -186,7 +186,7 @@ func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, lo
 	if err != nil {
 		return nil, err
 	}
-	leaf, public, err := n.roots.parseHardware(d.Provider, d.Node)
+	leaf, public, err := n.roots.parseHardware(d.Provider, d.IncarnationID)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (n *node) run(ready func()) error {
 	}
 	n.work.Go(func() { n.sessions.run(n.ctx) })
 	ready()
-	n.log.Info("HSM is ready", "node", n.config.Node, "address", n.config.Address, "listens", n.listens)
+	n.log.Info("HSM is ready", "node", n.config.IncarnationID, "address", n.config.Address, "listens", n.listens)
 	<-n.ctx.Done()
 	return n.shutdown(listeners)
 }

@@ -63,7 +63,7 @@ func (m *manager) call(ctx context.Context, op hsmproto.Op, body []byte) (any, e
 
 func (n *node) status() hsmproto.StatusReply {
 	d, g := n.vault.get(), n.group.Load()
-	reply := hsmproto.StatusReply{Node: n.config.Node, Epoch: d.Epoch}
+	reply := hsmproto.StatusReply{IncarnationID: n.config.IncarnationID, Epoch: d.Epoch}
 	if g == nil {
 		return reply
 	}

@@ -40,15 +40,15 @@ func (n *node) checkMembers(q *hsmproto.SetMembersRequest) error {
 	}
 	seen := make(map[string]bool)
 	for _, m := range q.Members {
-		if _, _, err := n.roots.parseHardware(m.Hardware, m.Node); err != nil {
+		if _, _, err := n.roots.parseHardware(m.Hardware, m.IncarnationID); err != nil {
 			return bad(err.Error())
 		}
-		if seen[m.Node] {
+		if seen[m.IncarnationID] {
 			return bad("a member is named twice")
 		}
-		seen[m.Node] = true
+		seen[m.IncarnationID] = true
 	}
-	if !seen[n.config.Node] {
+	if !seen[n.config.IncarnationID] {
 		return bad("the membership does not name this HSM")
 	}
 	return nil
@@ -176,7 +176,7 @@ func (g *group) reconcile() error {
 	}
 	servers := g.raft.GetConfiguration().Configuration().Servers
 	for _, server := range servers {
-		if _, named := d.member(string(server.ID)); named || string(server.ID) == d.Node {
+		if _, named := d.member(string(server.ID)); named || string(server.ID) == d.IncarnationID {
 			continue
 		}
 		if err := g.complete(g.raft.RemoveServer(server.ID, 0, changeLimit)); err != nil {
@@ -186,7 +186,7 @@ func (g *group) reconcile() error {
 	}
 	err := g.followHsms(d)
 	for _, m := range d.Members {
-		if m.Node != d.Node && !isVoter(servers, m.Node) && g.ctx.Err() == nil {
+		if m.IncarnationID != d.IncarnationID && !isVoter(servers, m.IncarnationID) && g.ctx.Err() == nil {
 			err = errors.Join(err, g.addMember(m))
 		}
 	}
@@ -218,9 +218,9 @@ func (g *group) followEpoch(epoch uint64) error {
 	return nil
 }
 
-func isVoter(servers []raft.Server, node string) bool {
+func isVoter(servers []raft.Server, incarnation string) bool {
 	return slices.ContainsFunc(servers, func(s raft.Server) bool {
-		return string(s.ID) == node && s.Suffrage == raft.Voter
+		return string(s.ID) == incarnation && s.Suffrage == raft.Voter
 	})
 }
 
@@ -228,7 +228,7 @@ func isVoter(servers []raft.Server, node string) bool {
 func (g *group) followHsms(d *device) error {
 	follow := &hsmstate.FollowHsms{Members: make(map[string]string), Absent: d.Absent}
 	for _, m := range d.Members {
-		follow.Members[m.Node] = m.HsmID
+		follow.Members[m.IncarnationID] = m.HsmID
 	}
 	changes := false
 	g.state.read(func(m *hsmstate.Machine) { changes = follow.Changes(m) })
@@ -254,19 +254,19 @@ func (g *group) addMember(m hsmproto.Member) error {
 		return err
 	}
 	if err := g.node.callPeer(ctx, m, opEnroll, enrollRequest{Group: g.number, Secrets: secrets}, nil); err != nil {
-		return fmt.Errorf("enrolling %s: %w", m.Node, err)
+		return fmt.Errorf("enrolling %s: %w", m.IncarnationID, err)
 	}
-	id, address := raft.ServerID(m.Node), raft.ServerAddress(peerAddress(m.Address))
+	id, address := raft.ServerID(m.IncarnationID), raft.ServerAddress(peerAddress(m.Address))
 	if err := g.complete(g.raft.AddNonvoter(id, address, 0, changeLimit)); err != nil {
-		return fmt.Errorf("adding %s: %w", m.Node, err)
+		return fmt.Errorf("adding %s: %w", m.IncarnationID, err)
 	}
 	index, _ := g.state.progress()
 	if err := g.node.callPeer(ctx, m, opApplied, appliedRequest{Group: g.number, Index: index}, nil); err != nil {
-		return fmt.Errorf("bringing %s up to date: %w", m.Node, err)
+		return fmt.Errorf("bringing %s up to date: %w", m.IncarnationID, err)
 	}
 	if err := g.complete(g.raft.AddVoter(id, address, 0, changeLimit)); err != nil {
-		return fmt.Errorf("giving %s a vote: %w", m.Node, err)
+		return fmt.Errorf("giving %s a vote: %w", m.IncarnationID, err)
 	}
-	g.node.log.Info("HSM added to the replication group", "node", m.Node)
+	g.node.log.Info("HSM added to the replication group", "node", m.IncarnationID)
 	return nil
 }

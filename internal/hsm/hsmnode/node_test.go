@@ -77,7 +77,7 @@ func checkAttestation(t *testing.T, f *fleet, p *process, c *hsmproto.Certificat
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := f.manufacturer.issue(t, p.config.Node, hardware.PublicKey, true)
+	second := f.manufacturer.issue(t, p.config.IncarnationID, hardware.PublicKey, true)
 	for _, chain := range []struct{ root, hardware *x509.Certificate }{
 		{f.provider.cert, hardware}, {f.manufacturer.cert, second},
 	} {
@@ -330,7 +330,7 @@ func TestBootRefusals(t *testing.T) {
 	tests := map[string]func(){
 		"wrong platform secret": func() { p.config.PlatformSecret = random(masterSize) },
 		"short platform secret": func() { p.config.PlatformSecret = random(5) },
-		"other node":            func() { p.config.Node = "node-9" },
+		"other node":            func() { p.config.IncarnationID = "node-9" },
 		"empty folder":          func() { p.config.Dir, p.config.Create = t.TempDir(), "" },
 		"unknown creation":      func() { p.config.Dir, p.config.Create = t.TempDir(), "magic" },
 	}

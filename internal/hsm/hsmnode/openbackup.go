@@ -34,7 +34,7 @@ func OpenBackup(c *hsmproto.BootConfig) (*OpenedBackup, error) {
 // checked even after a wrong password.
 func (b *OpenedBackup) Login(ctx context.Context, user string, password secret.Bytes) error {
 	open := &hsmstate.OpenSession{Session: hsmstate.Session{
-		ID: session, Node: session, User: user, Role: hsmproto.RoleCryptoUser, Client: make([]byte, hsmstate.ClientSize), Exclusive: true,
+		ID: session, IncarnationID: session, User: user, Role: hsmproto.RoleCryptoUser, Client: make([]byte, hsmstate.ClientSize), Exclusive: true,
 	}}
 	var record hsmstate.PasswordHash
 	record, open.PasswordVersion, _ = b.machine.Password(open.User, open.Role)

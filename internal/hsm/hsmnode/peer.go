@@ -64,34 +64,34 @@ func newPeers(n *node) *peers { return &peers{node: n, conns: make(map[string]*h
 
 // get returns a connection that was usable a moment ago.
 func (p *peers) get(ctx context.Context, m hsmproto.Member) (*hsmproto.Conn, error) {
-	if c := p.existing(m.Node); c != nil {
+	if c := p.existing(m.IncarnationID); c != nil {
 		return c, nil
 	}
 	raw, err := p.node.dialPeer(ctx, p.node.ctx, m, peerProtocol)
 	if err != nil {
 		return nil, err
 	}
-	return p.keep(m.Node, hsmproto.NewConn(raw)), nil
+	return p.keep(m.IncarnationID, hsmproto.NewConn(raw)), nil
 }
 
-func (p *peers) existing(node string) *hsmproto.Conn {
+func (p *peers) existing(incarnation string) *hsmproto.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c := p.conns[node]; c != nil && c.Err() == nil {
+	if c := p.conns[incarnation]; c != nil && c.Err() == nil {
 		return c
 	}
 	return nil
 }
 
 // keep stores c. If another goroutine has stored a connection meanwhile, it returns that one.
-func (p *peers) keep(node string, c *hsmproto.Conn) *hsmproto.Conn {
+func (p *peers) keep(incarnation string, c *hsmproto.Conn) *hsmproto.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if other := p.conns[node]; other != nil && other.Err() == nil {
+	if other := p.conns[incarnation]; other != nil && other.Err() == nil {
 		c.Close()
 		return other
 	}
-	p.conns[node] = c
+	p.conns[incarnation] = c
 	return c
 }
 
@@ -113,9 +113,9 @@ func (n *node) servePeer(c *tls.Conn) {
 	g, protocol := n.group.Load(), c.ConnectionState().NegotiatedProtocol
 	switch {
 	case protocol == peerProtocol(n.config.Supervisor):
-		n.serve(n.links.track(n.ctx, c, member.Node), &peerService{n})
+		n.serve(n.links.track(n.ctx, c, member.IncarnationID), &peerService{n})
 	case g != nil && protocol == raftProtocol(g.number)(n.config.Supervisor):
-		g.stream.offer(n.links.track(g.ctx, c, member.Node))
+		g.stream.offer(n.links.track(g.ctx, c, member.IncarnationID))
 	default:
 		_ = c.Close() // the connection is for an earlier group
 	}
@@ -206,7 +206,7 @@ func (s *peerService) enroll(_ context.Context, q *enrollRequest) (any, error) {
 
 // sealSecrets seals the cluster's secrets to a member's hardware key.
 func (n *node) sealSecrets(m hsmproto.Member, group uint64) ([]byte, error) {
-	_, public, err := n.roots.parseHardware(m.Hardware, m.Node)
+	_, public, err := n.roots.parseHardware(m.Hardware, m.IncarnationID)
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +223,7 @@ func (n *node) sealSecrets(m hsmproto.Member, group uint64) ([]byte, error) {
 		return nil, fmt.Errorf("hsmnode: encoding the cluster's secrets: %w", err)
 	}
 	defer clear(plain)
-	return hpke.Seal(receiver, hpke.HKDFSHA256(), hpke.AES256GCM(), enrolment(n.config.ClusterID, m.Node, group), plain)
+	return hpke.Seal(receiver, hpke.HKDFSHA256(), hpke.AES256GCM(), enrolment(n.config.ClusterID, m.IncarnationID, group), plain)
 }
 
 func (n *node) openSecrets(q *enrollRequest) (*clusterSecrets, error) {
@@ -235,7 +235,7 @@ func (n *node) openSecrets(q *enrollRequest) (*clusterSecrets, error) {
 	if err != nil {
 		return nil, err
 	}
-	info := enrolment(n.config.ClusterID, n.config.Node, q.Group)
+	info := enrolment(n.config.ClusterID, n.config.IncarnationID, q.Group)
 	plain, err := hpke.Open(receiver, hpke.HKDFSHA256(), hpke.AES256GCM(), info, q.Secrets)
 	if err != nil {
 		return nil, errUnseal
@@ -249,8 +249,8 @@ func (n *node) openSecrets(q *enrollRequest) (*clusterSecrets, error) {
 }
 
 // enrolment returns the data that binds sealed secrets to their cluster, receiver and group.
-func enrolment(cluster, node string, group uint64) []byte {
-	return fmt.Appendf(nil, "%s\x00%s\x00%s\x00%d", purposeEnroll, cluster, node, group)
+func enrolment(cluster, incarnation string, group uint64) []byte {
+	return fmt.Appendf(nil, "%s\x00%s\x00%s\x00%d", purposeEnroll, cluster, incarnation, group)
 }
 
 // acceptPeers serves the peer port until the listener is closed.

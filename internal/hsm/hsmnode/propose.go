@@ -67,7 +67,7 @@ func (n *node) tryPropose(ctx context.Context, command []byte) (hsmstate.Result,
 	}
 	_, leader := g.raft.LeaderWithID()
 	member, ok := n.vault.get().member(string(leader))
-	if !ok || member.Node == n.config.Node {
+	if !ok || member.IncarnationID == n.config.IncarnationID {
 		return hsmstate.Result{}, errNotProposed
 	}
 	return n.forward(ctx, g, member, command)
@@ -177,7 +177,7 @@ func (g *group) otherHsms() []hsmproto.Member {
 	voters := votersOf(g.raft.GetConfiguration().Configuration())
 	var others []hsmproto.Member
 	for _, m := range g.node.vault.get().Members {
-		if m.Node != g.node.config.Node && slices.Contains(voters, m.Node) {
+		if m.IncarnationID != g.node.config.IncarnationID && slices.Contains(voters, m.IncarnationID) {
 			others = append(others, m)
 		}
 	}
@@ -212,7 +212,7 @@ func (g *group) confirmOne(ctx context.Context, m hsmproto.Member, index uint64)
 		if err == nil {
 			return nil
 		}
-		if _, named := g.node.vault.get().member(m.Node); !named {
+		if _, named := g.node.vault.get().member(m.IncarnationID); !named {
 			return nil // fenced meanwhile, so its confirmation is not needed
 		}
 		if !delay.Sleep(ctx, retryPause) {

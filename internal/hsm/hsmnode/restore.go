@@ -29,11 +29,11 @@ func (d *device) restore(c *hsmproto.BootConfig) error {
 	if err != nil {
 		return err
 	}
-	snapshot, err := sealMachine(keys, content.Machine, d.Node)
+	snapshot, err := sealMachine(keys, content.Machine, d.IncarnationID)
 	if err != nil {
 		return err
 	}
-	return createRaftDir(filepath.Join(c.Dir, d.RaftDir), d.Node, c.Address, snapshot)
+	return createRaftDir(filepath.Join(c.Dir, d.RaftDir), d.IncarnationID, c.Address, snapshot)
 }
 
 // openBackup reads the backup that the supervisor specified and validates its contents.
@@ -72,8 +72,8 @@ func (b *backupContent) check(m *hsmstate.Machine) error {
 // firstEntry is the log index of a restored machine.
 const firstEntry = 1
 
-func sealMachine(keys *keyring, machine []byte, node string) (sealedSnapshot, error) {
-	plain, err := hsmproto.Marshal(snapshotData{firstEntry, []string{node}, machine})
+func sealMachine(keys *keyring, machine []byte, incarnation string) (sealedSnapshot, error) {
+	plain, err := hsmproto.Marshal(snapshotData{firstEntry, []string{incarnation}, machine})
 	if err != nil {
 		return nil, fmt.Errorf("hsmnode: encoding a snapshot: %w", err)
 	}
@@ -85,8 +85,8 @@ type addresses struct{ raft.Transport }
 
 func (addresses) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
 
-// createRaftDir creates a replication folder with only a snapshot, in which this node is the only voter.
-func createRaftDir(dir, node, ip string, snapshot sealedSnapshot) error {
+// createRaftDir creates a replication folder with only a snapshot, in which this incarnation is the only voter.
+func createRaftDir(dir, incarnation, ip string, snapshot sealedSnapshot) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func createRaftDir(dir, node, ip string, snapshot sealedSnapshot) error {
 		return fmt.Errorf("hsmnode: opening the snapshots: %w", err)
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{
-		ID: raft.ServerID(node), Address: raft.ServerAddress(peerAddress(ip)),
+		ID: raft.ServerID(incarnation), Address: raft.ServerAddress(peerAddress(ip)),
 	}}}
 	sink, err := store.Create(raft.SnapshotVersionMax, firstEntry, firstEntry, alone, firstEntry, addresses{})
 	if err != nil {

@@ -47,7 +47,7 @@ func (s *sessions) alive(id string) bool {
 
 // opened is called for every new session in the cluster. The session may have lost its connection long before.
 func (s *sessions) opened(open *hsmstate.OpenSession) {
-	if open.Node == s.node.config.Node && !s.alive(open.ID) {
+	if open.IncarnationID == s.node.config.IncarnationID && !s.alive(open.ID) {
 		s.orphans.fire()
 	}
 }
@@ -67,7 +67,7 @@ func (s *sessions) wait(ctx context.Context) error {
 // run ends the sessions of an earlier run of this HSM. Afterwards it ends sessions that have lost their connection.
 func (s *sessions) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if _, err := s.node.propose(ctx, &hsmstate.CloseSessionsOf{Node: s.node.config.Node}); err == nil {
+		if _, err := s.node.propose(ctx, &hsmstate.CloseSessionsOf{IncarnationID: s.node.config.IncarnationID}); err == nil {
 			close(s.started)
 			break
 		}
@@ -93,7 +93,7 @@ func (s *sessions) sweep(ctx context.Context) {
 		return
 	}
 	var ids []string
-	g.state.read(func(m *hsmstate.Machine) { ids = m.SessionsOf(s.node.config.Node) })
+	g.state.read(func(m *hsmstate.Machine) { ids = m.SessionsOf(s.node.config.IncarnationID) })
 	for _, id := range ids {
 		if s.alive(id) {
 			continue

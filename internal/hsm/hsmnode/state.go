@@ -31,7 +31,7 @@ type state struct {
 	mu      sync.RWMutex // guards the fields below
 	machine *hsmstate.Machine
 	index   uint64   // index of the newest applied entry
-	voters  []string // nodes in the newest committed configuration
+	voters  []string // incarnations in the newest committed configuration
 	ciphers *cipherCache
 	refusal error // why the newest snapshot could not be restored; nil if it could
 }

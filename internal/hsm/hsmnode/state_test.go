@@ -24,7 +24,7 @@ func loggedInClient(t testing.TB, keys *keyring) (*client, *group) {
 	wrapped := keys.wrap.seal(random(32), []byte("key"))
 	session := func(id, user string, role hsmproto.Role, version uint64) *hsmstate.OpenSession {
 		return &hsmstate.OpenSession{
-			Session:         hsmstate.Session{ID: id, Node: "n", User: user, Role: role, Client: random(hsmstate.ClientSize)},
+			Session:         hsmstate.Session{ID: id, IncarnationID: "n", User: user, Role: role, Client: random(hsmstate.ClientSize)},
 			PasswordVersion: version,
 		}
 	}

@@ -113,10 +113,10 @@ func (n *node) dialPeer(ctx, life context.Context, m hsmproto.Member, p protocol
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(err, raw.Close())
 	}
-	if found, err := n.peerOf(c.ConnectionState()); err != nil || found.Node != m.Node {
+	if found, err := n.peerOf(c.ConnectionState()); err != nil || found.IncarnationID != m.IncarnationID {
 		return nil, errors.Join(errors.New("hsmnode: the certificate belongs to another HSM"), err, c.Close())
 	}
-	return n.links.track(life, c, m.Node), nil
+	return n.links.track(life, c, m.IncarnationID), nil
 }
 
 // entryOf returns where a member listens. The address book is read again each time, because a restarted HSM may have another

@@ -46,8 +46,8 @@ func issued(cert, root *x509.Certificate) error {
 	return nil
 }
 
-// parseHardware parses and verifies the hardware certificate of a node, which the provider issued.
-func (r roots) parseHardware(der []byte, node string) (*x509.Certificate, *ecdsa.PublicKey, error) {
+// parseHardware parses and verifies the hardware certificate of an incarnation, which the provider issued.
+func (r roots) parseHardware(der []byte, incarnation string) (*x509.Certificate, *ecdsa.PublicKey, error) {
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		return nil, nil, fmt.Errorf("hsmnode: hardware certificate: %w", err)
@@ -56,7 +56,7 @@ func (r roots) parseHardware(der []byte, node string) (*x509.Certificate, *ecdsa
 		return nil, nil, err
 	}
 	key, ok := cert.PublicKey.(*ecdsa.PublicKey)
-	if !ok || hsmproto.HardwareName(cert) != node {
+	if !ok || hsmproto.HardwareName(cert) != incarnation {
 		return nil, nil, errors.New("hsmnode: the hardware certificate is another node's")
 	}
 	return cert, key, nil
@@ -64,8 +64,8 @@ func (r roots) parseHardware(der []byte, node string) (*x509.Certificate, *ecdsa
 
 // checkBoot checks that both certificates are for this HSM's key, and that certificates from the hardware key will
 // verify under both roots.
-func (r roots) checkBoot(c *hsmproto.BootCertificates, node string, key *ecdsa.PublicKey) (*x509.Certificate, error) {
-	provider, certified, err := r.parseHardware(c.Provider, node)
+func (r roots) checkBoot(c *hsmproto.BootCertificates, incarnation string, key *ecdsa.PublicKey) (*x509.Certificate, error) {
+	provider, certified, err := r.parseHardware(c.Provider, incarnation)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (n *node) peerOf(s tls.ConnectionState) (hsmproto.Member, error) {
 	}
 	leaf := s.PeerCertificates[0]
 	for _, m := range n.vault.get().Members {
-		if m.Node != n.config.Node && bytes.Equal(m.Hardware, leaf.Raw) {
+		if m.IncarnationID != n.config.IncarnationID && bytes.Equal(m.Hardware, leaf.Raw) {
 			return m, issued(leaf, n.roots.provider)
 		}
 	}

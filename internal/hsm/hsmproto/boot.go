@@ -19,9 +19,9 @@ import "crypto/x509"
 type BootConfig struct {
 	HsmID     string `json:"hsmId"`
 	ClusterID string `json:"clusterId"`
-	// Node is the HSM's name among its peers. Every incarnation of the HSM gets a new one (Member.Node).
-	Node    string `json:"node"`
-	Address string `json:"address"` // IP of its network interface
+	// IncarnationID is the HSM's name among its peers. Every incarnation of the HSM gets a new one (Member.IncarnationID).
+	IncarnationID string `json:"node"`
+	Address       string `json:"address"` // IP of its network interface
 	// Listen maps ports of the network interface to the addresses of this machine on which the HSM should listen. If an
 	// address cannot be used, the HSM chooses another one. A missing port means the port of Address.
 	Listen map[int]string `json:"listen,omitempty"`
@@ -66,7 +66,7 @@ const (
 	CreateRestore Create = "restore"
 )
 
-// BootCertificates are two DER certificates for HardwareKey, one under each root. Both have the common name Node. The
+// BootCertificates are two DER certificates for HardwareKey, one under each root. Their common name is IncarnationID. The
 // hardware key also certifies the partition key of a first HSM, so both certificates need Basic Constraints CA, the key
 // usages certSign and digitalSignature, and the subject key id that crypto/x509 derives by default.
 type BootCertificates struct {
@@ -101,6 +101,6 @@ func Protocol(supervisor string) string { return "keyward-hsm/" + supervisor }
 // not this one.
 const ControlPlaneName = "keyward control plane"
 
-// HardwareName returns the common name of an HSM's hardware certificate, which is its Node. Hardware certificates carry
+// HardwareName returns the common name of an HSM's hardware certificate, which is its IncarnationID. Hardware certificates carry
 // serverAuth and clientAuth, because the same key serves ManagementPort and both directions of PeerPort.
 func HardwareName(cert *x509.Certificate) string { return cert.Subject.CommonName }

@@ -1,7 +1,7 @@
 package hsmproto
 
 // Management operations, from the control plane to an HSM. Both sides authenticate with certificates of the provider root
-// (TLS 1.3). The HSM presents its hardware certificate, whose common name is its Node.
+// (TLS 1.3). The HSM presents its hardware certificate, whose common name is its IncarnationID.
 const (
 	OpStatus Op = iota + 32
 	OpCertificates
@@ -13,19 +13,19 @@ const (
 	OpCreateShare
 )
 
-// Member is one HSM in the control plane's record of a cluster.
+// Member is one HSM in the control plane's record of a cluster. Package hosts stores it as JSON.
 type Member struct {
-	HsmID   string `cbor:"1,keyasint"`
-	Node    string `cbor:"2,keyasint"` // never reused: a replaced or recreated HSM gets a new one
-	Address string `cbor:"3,keyasint"` // IP
+	HsmID         string `cbor:"1,keyasint"`
+	IncarnationID string `cbor:"2,keyasint" json:"Node"` // never reused: a replaced or recreated HSM gets a new one
+	Address       string `cbor:"3,keyasint"`             // IP
 	// Hardware is the DER hardware certificate under the provider root. Peers with any other certificate are refused.
 	// Secrets for a new member are sealed to its key.
 	Hardware []byte `cbor:"4,keyasint"`
 }
 
-// StatusReply is an HSM's own view of its state.
+// StatusReply is an HSM's own view of its state. Package hosts stores it as JSON.
 type StatusReply struct {
-	Node string `cbor:"1,keyasint"`
+	IncarnationID string `cbor:"1,keyasint" json:"Node"`
 	// Joined is true once the HSM has recorded that it is a voter of Group and holds every write that was acknowledged
 	// before it became one. The HSM may then be ACTIVE, and can take over its cluster. Joined stays true over a
 	// restart, although clients get CodeUnavailable until the HSM has replayed its log, which takes a leader or a
@@ -35,10 +35,10 @@ type StatusReply struct {
 	Activated   bool `cbor:"4,keyasint"`
 	// Epoch is the version of the newest membership that the HSM has received.
 	Epoch uint64 `cbor:"5,keyasint"`
-	// Leader is the leader's Node as far as this HSM knows. It is empty without a leader, and in a group that a
+	// Leader is the leader's IncarnationID as far as this HSM knows. It is empty without a leader, and in a group that a
 	// takeover left behind.
 	Leader string `cbor:"6,keyasint"`
-	// Voters are the Nodes that elect the leader, according to the newest configuration in this HSM's log. The cluster
+	// Voters are the incarnations that elect the leader, according to the newest configuration in this HSM's log. The cluster
 	// may not have agreed on that configuration yet.
 	Voters []string `cbor:"7,keyasint"`
 	// LastIndex orders the survivors of a lost majority: the HSM with the highest one takes over.
@@ -83,7 +83,7 @@ type InitializeRequest struct {
 type SetMembersRequest struct {
 	Epoch   uint64   `cbor:"1,keyasint"`
 	Members []Member `cbor:"2,keyasint"`
-	// Absent lists the ids of HSMs that belong to the cluster but were fenced. They return as new nodes and keep their
+	// Absent lists the ids of HSMs that belong to the cluster but were fenced. They return as new incarnations and keep their
 	// lock-outs.
 	Absent []string `cbor:"3,keyasint,omitempty"`
 	// MinGroup is the oldest replication group that may acknowledge writes. Older groups were left behind by a

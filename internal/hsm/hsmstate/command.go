@@ -22,9 +22,9 @@ type Activate struct {
 // LoginFailed counts a wrong password for a user on one HSM.
 type LoginFailed struct {
 	User            string `cbor:"1,keyasint"`
-	Node            string `cbor:"2,keyasint"`
+	IncarnationID   string `cbor:"2,keyasint"`
 	PasswordVersion uint64 `cbor:"3,keyasint"`
-	// Hsm is the id of the HSM. The count belongs to it and outlives its incarnation Node. Commands of earlier releases
+	// Hsm is the id of the HSM. The count belongs to it and outlives its incarnation. Commands of earlier releases
 	// have no Hsm.
 	Hsm string `cbor:"4,keyasint,omitempty"`
 }
@@ -48,20 +48,20 @@ type CloseSession struct {
 
 // CloseSessionsOf ends all sessions of an HSM that has restarted.
 type CloseSessionsOf struct {
-	Node string `cbor:"1,keyasint"`
+	IncarnationID string `cbor:"1,keyasint"`
 }
 
-// ForgetHsm ends the sessions and lock-outs of a node that left the cluster. Only earlier releases write it; FollowHsms
+// ForgetHsm ends the sessions and lock-outs of an incarnation that left the cluster. Only earlier releases write it; FollowHsms
 // replaces it.
 type ForgetHsm struct {
-	Node string `cbor:"1,keyasint"`
+	IncarnationID string `cbor:"1,keyasint"`
 }
 
-// FollowHsms ends the sessions of nodes that are not members, and the lock-outs of HSMs that left the cluster.
+// FollowHsms ends the sessions of incarnations that are not members, and the lock-outs of HSMs that left the cluster.
 type FollowHsms struct {
-	// Members maps the members' nodes to the ids of their HSMs.
+	// Members maps the members' incarnations to the ids of their HSMs.
 	Members map[string]string `cbor:"1,keyasint"`
-	// Absent lists fenced HSMs, which still belong to the cluster and will return as other nodes.
+	// Absent lists fenced HSMs, which still belong to the cluster and will return as other incarnations.
 	Absent []string `cbor:"2,keyasint"`
 }
 

@@ -47,8 +47,8 @@ func TestBackupHasNoSessions(t *testing.T) {
 	must(&Activate{Password: hash})
 	must(&FollowMembership{Epoch: 7})
 	_, version, _ := m.Password("admin", hsmproto.RoleAdmin)
-	must(&LoginFailed{User: "admin", Node: "other", PasswordVersion: version})
-	must(&OpenSession{Session: Session{ID: "s", Node: "n", User: "admin", Role: hsmproto.RoleAdmin, Client: make([]byte, ClientSize)}, PasswordVersion: version})
+	must(&LoginFailed{User: "admin", IncarnationID: "other", PasswordVersion: version})
+	must(&OpenSession{Session: Session{ID: "s", IncarnationID: "n", User: "admin", Role: hsmproto.RoleAdmin, Client: make([]byte, ClientSize)}, PasswordVersion: version})
 	backup, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// lockedOn reports whether the user is locked on an HSM, given by its id or node.
+// lockedOn reports whether the user is locked on an HSM, given by its id or incarnation.
 func (u *user) lockedOn(hsm string) bool { return u.Failures[hsm] >= hsmproto.MaxWrongPasswords }
 
 func (c *LoginFailed) apply(m *Machine) Result {
@@ -15,13 +15,13 @@ func (c *LoginFailed) apply(m *Machine) Result {
 	switch {
 	case u == nil || u.Version != c.PasswordVersion:
 		return refuse(CodeStale, "")
-	case u.lockedOn(c.Hsm) || u.lockedOn(c.Node):
+	case u.lockedOn(c.Hsm) || u.lockedOn(c.IncarnationID):
 		return refuse(hsmproto.CodeLocked, "")
 	}
 	if u.Failures == nil {
 		u.Failures = make(map[string]int)
 	}
-	u.Failures[cmp.Or(c.Hsm, c.Node)]++
+	u.Failures[cmp.Or(c.Hsm, c.IncarnationID)]++
 	return Result{}
 }
 
@@ -47,7 +47,7 @@ func (m *Machine) WrongPasswords() map[string]int {
 	return counts
 }
 
-// moveFailures moves counts of earlier releases from a node to its HSM, and drops the counts of HSMs that left the
+// moveFailures moves counts of earlier releases from an incarnation to its HSM, and drops the counts of HSMs that left the
 // cluster.
 func (c *FollowHsms) moveFailures(u *user) {
 	for counter, failures := range u.Failures {

@@ -44,9 +44,9 @@ func activatedMachine(t testing.TB) *Machine {
 	m := New()
 	for _, c := range []Command{
 		&Activate{},
-		&OpenSession{Session: Session{ID: "a", Node: "n1", User: "admin", Role: hsmproto.RoleAdmin, Client: client("a")}, PasswordVersion: 3},
+		&OpenSession{Session: Session{ID: "a", IncarnationID: "n1", User: "admin", Role: hsmproto.RoleAdmin, Client: client("a")}, PasswordVersion: 3},
 		&CreateUser{Session: "a", User: "cu", Role: hsmproto.RoleCryptoUser},
-		&OpenSession{Session: Session{ID: "c", Node: "n1", User: "cu", Role: hsmproto.RoleCryptoUser, Client: client("c")}, PasswordVersion: 4},
+		&OpenSession{Session: Session{ID: "c", IncarnationID: "n1", User: "cu", Role: hsmproto.RoleCryptoUser, Client: client("c")}, PasswordVersion: 4},
 	} {
 		if r := m.Apply(c); r.Refusal != nil {
 			t.Fatalf("%T: %v", c, r.Refusal)
@@ -286,7 +286,7 @@ func lockedLogin(m *Machine, c Command) bool {
 		return false
 	}
 	u := m.users[NormalName(open.User)]
-	return u != nil && (u.lockedOn(open.Node) || u.lockedOn(open.Hsm))
+	return u != nil && (u.lockedOn(open.IncarnationID) || u.lockedOn(open.Hsm))
 }
 
 func checkInvariants(t *rapid.T, m *Machine) {
@@ -294,9 +294,9 @@ func checkInvariants(t *rapid.T, m *Machine) {
 		t.Fatal("no admin is left")
 	}
 	for _, u := range m.users {
-		for node, n := range u.Failures {
+		for incarnation, n := range u.Failures {
 			if n > hsmproto.MaxWrongPasswords {
-				t.Fatalf("%s has %d failures on %s", u.Name, n, node)
+				t.Fatalf("%s has %d failures on %s", u.Name, n, incarnation)
 			}
 		}
 	}
@@ -305,8 +305,8 @@ func checkInvariants(t *rapid.T, m *Machine) {
 			if a.User == b.User && a.Exclusive && !bytes.Equal(a.Client, b.Client) {
 				t.Fatalf("%s has an exclusive session beside another client's: %+v, %+v", a.User, a, b)
 			}
-			if a != b && a.Node == b.Node && bytes.Equal(a.Client, b.Client) {
-				t.Fatalf("one client has two sessions on %s", a.Node)
+			if a != b && a.IncarnationID == b.IncarnationID && bytes.Equal(a.Client, b.Client) {
+				t.Fatalf("one client has two sessions on %s", a.IncarnationID)
 			}
 		}
 	}

@@ -9,7 +9,7 @@ func (c *FollowMembership) apply(m *Machine) Result {
 
 func (c *FollowHsms) apply(m *Machine) Result {
 	for id, s := range m.sessions {
-		if !c.member(s.Node) {
+		if !c.member(s.IncarnationID) {
 			m.endSession(id)
 		}
 	}
@@ -22,7 +22,7 @@ func (c *FollowHsms) apply(m *Machine) Result {
 // Changes reports whether the command would change the machine.
 func (c *FollowHsms) Changes(m *Machine) bool {
 	for _, s := range m.sessions {
-		if !c.member(s.Node) {
+		if !c.member(s.IncarnationID) {
 			return true
 		}
 	}
@@ -36,8 +36,8 @@ func (c *FollowHsms) Changes(m *Machine) bool {
 	return false
 }
 
-func (c *FollowHsms) member(node string) bool {
-	_, ok := c.Members[node]
+func (c *FollowHsms) member(incarnation string) bool {
+	_, ok := c.Members[incarnation]
 	return ok
 }
 

@@ -123,12 +123,12 @@ func (a arguments) list(name string) []string {
 	return strings.FieldsFunc(a[name], func(r rune) bool { return r == ',' })
 }
 
-// follow parses members=node:hsm,… and absent=hsm,….
+// follow parses members=incarnation:hsm,… and absent=hsm,….
 func (a arguments) follow() *FollowHsms {
 	c := &FollowHsms{Members: make(map[string]string), Absent: strings.Split(a["absent"], ",")}
 	for member := range strings.SplitSeq(a["members"], ",") {
-		node, id, _ := strings.Cut(member, ":")
-		c.Members[node] = id
+		incarnation, id, _ := strings.Cut(member, ":")
+		c.Members[incarnation] = id
 	}
 	return c
 }
@@ -177,19 +177,19 @@ func command(m *Machine, verb string, a arguments) Command {
 	case "login":
 		return &OpenSession{
 			Session: Session{
-				ID: a["session"], Node: a.or("on", "hsm-1"), User: a["user"], Role: a.role(), Client: client(a.or("client", a["session"])),
+				ID: a["session"], IncarnationID: a.or("on", "hsm-1"), User: a["user"], Role: a.role(), Client: client(a.or("client", a["session"])),
 				Exclusive: a["exclusive"] == "yes",
 			},
 			PasswordVersion: version, Replaces: a["replaces"], Hsm: a["hsm"],
 		}
 	case "wrong-password":
-		return &LoginFailed{User: a["user"], Node: a.or("on", "hsm-1"), PasswordVersion: version, Hsm: a["hsm"]}
+		return &LoginFailed{User: a["user"], IncarnationID: a.or("on", "hsm-1"), PasswordVersion: version, Hsm: a["hsm"]}
 	case "logout":
 		return &CloseSession{Session: a["session"]}
 	case "restarted":
-		return &CloseSessionsOf{Node: a["on"]}
+		return &CloseSessionsOf{IncarnationID: a["on"]}
 	case "forget":
-		return &ForgetHsm{Node: a["on"]}
+		return &ForgetHsm{IncarnationID: a["on"]}
 	case "follow-hsms":
 		return a.follow()
 	case "create-user":

@@ -8,10 +8,10 @@ import (
 
 // Session is a login on one connection of one HSM. All HSMs have the sessions of the whole cluster.
 type Session struct {
-	ID   string        `cbor:"1,keyasint"` // chosen by the HSM, never reused
-	Node string        `cbor:"2,keyasint"`
-	User string        `cbor:"3,keyasint"`
-	Role hsmproto.Role `cbor:"4,keyasint"`
+	ID            string        `cbor:"1,keyasint"` // chosen by the HSM, never reused
+	IncarnationID string        `cbor:"2,keyasint"`
+	User          string        `cbor:"3,keyasint"`
+	Role          hsmproto.Role `cbor:"4,keyasint"`
 	// Client identifies the client to which the session belongs (hsmproto.LoginRequest).
 	Client    []byte `cbor:"5,keyasint"`
 	Exclusive bool   `cbor:"6,keyasint"`
@@ -30,10 +30,10 @@ func (m *Machine) session(id string) (*Session, *hsmproto.Error) {
 }
 
 // SessionsOf returns the ids of an HSM's sessions.
-func (m *Machine) SessionsOf(node string) []string {
+func (m *Machine) SessionsOf(incarnation string) []string {
 	var ids []string
 	for id, s := range m.sessions {
-		if s.Node == node {
+		if s.IncarnationID == incarnation {
 			ids = append(ids, id)
 		}
 	}
@@ -105,14 +105,14 @@ func (m *Machine) CheckLogin(c *OpenSession) *hsmproto.Error {
 	if err := m.checkOtherClients(u.Name, c.Client); err != nil && (c.Exclusive || err.Code == hsmproto.CodeUserExclusive) {
 		return err
 	}
-	if u.lockedOn(c.Hsm) || u.lockedOn(c.Node) {
+	if u.lockedOn(c.Hsm) || u.lockedOn(c.IncarnationID) {
 		return refusal(hsmproto.CodeLocked, "")
 	}
 	return nil
 }
 
 func (c *OpenSession) apply(m *Machine) Result {
-	if len(c.Client) != ClientSize || c.ID == "" || c.Node == "" {
+	if len(c.Client) != ClientSize || c.ID == "" || c.IncarnationID == "" {
 		return refuse(hsmproto.CodeBadRequest, "a client's identity has 32 bytes")
 	}
 	if err := m.CheckLogin(c); err != nil {
@@ -127,7 +127,7 @@ func (c *OpenSession) apply(m *Machine) Result {
 	}
 	m.replace(c)
 	delete(u.Failures, c.Hsm)
-	delete(u.Failures, c.Node)
+	delete(u.Failures, c.IncarnationID)
 	s := c.Session
 	s.User = u.Name
 	m.sessions[s.ID] = &s
@@ -138,7 +138,7 @@ func (c *OpenSession) apply(m *Machine) Result {
 func (m *Machine) replace(c *OpenSession) {
 	m.endSession(c.Replaces)
 	for id, s := range m.sessions {
-		if s.Node == c.Node && bytes.Equal(s.Client, c.Client) && bytes.Equal(s.Instance, c.Instance) {
+		if s.IncarnationID == c.IncarnationID && bytes.Equal(s.Client, c.Client) && bytes.Equal(s.Instance, c.Instance) {
 			m.endSession(id)
 		}
 	}
@@ -155,22 +155,22 @@ func (c *CloseSession) apply(m *Machine) Result {
 }
 
 func (c *CloseSessionsOf) apply(m *Machine) Result {
-	m.closeSessionsOf(c.Node)
+	m.closeSessionsOf(c.IncarnationID)
 	return Result{}
 }
 
-func (m *Machine) closeSessionsOf(node string) {
+func (m *Machine) closeSessionsOf(incarnation string) {
 	for id, s := range m.sessions {
-		if s.Node == node {
+		if s.IncarnationID == incarnation {
 			m.endSession(id)
 		}
 	}
 }
 
 func (c *ForgetHsm) apply(m *Machine) Result {
-	m.closeSessionsOf(c.Node)
+	m.closeSessionsOf(c.IncarnationID)
 	for _, u := range m.users {
-		delete(u.Failures, c.Node)
+		delete(u.Failures, c.IncarnationID)
 	}
 	return Result{}
 }

@@ -27,7 +27,7 @@ type user struct {
 	// version.
 	Version uint64 `cbor:"5,keyasint"`
 	// Failures counts consecutive wrong passwords by HSM id. The user is locked there at hsmproto.MaxWrongPasswords. Earlier releases
-	// counted by node; FollowHsms converts these counts.
+	// counted by incarnation; FollowHsms converts these counts.
 	Failures map[string]int `cbor:"6,keyasint"`
 }
 
@@ -84,7 +84,7 @@ func userResult(u *user) Result {
 	return Result{User: &hsmproto.UserReply{User: u.Name, Role: u.Role}, PasswordVersion: u.Version}
 }
 
-// Users returns all users in order of creation, with the appliance user last. LockedOn holds HSM ids, or node names
+// Users returns all users in order of creation, with the appliance user last. LockedOn holds HSM ids, or incarnation IDs
 // until FollowHsms replaces them.
 func (m *Machine) Users() []hsmproto.User {
 	sorted := make([]*user, 0, len(m.users))

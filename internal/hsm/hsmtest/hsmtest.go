@@ -124,7 +124,7 @@ func (c *Cluster) join() {
 	c.t.Helper()
 	request := hsmproto.SetMembersRequest{Epoch: 1}
 	for _, h := range c.Hsms {
-		request.Members = append(request.Members, hsmproto.Member{HsmID: h.ID, Node: h.node, Address: h.Address, Hardware: h.hardware})
+		request.Members = append(request.Members, hsmproto.Member{HsmID: h.ID, IncarnationID: h.incarnation, Address: h.Address, Hardware: h.hardware})
 	}
 	for _, h := range c.Hsms {
 		conn := h.manage()

@@ -25,17 +25,17 @@ type Hsm struct {
 	ID      string
 	Address string // IP
 
-	cluster  *Cluster
-	node     string
-	dir      string
-	hardware []byte // DER certificate under the provider root
+	cluster     *Cluster
+	incarnation string
+	dir         string
+	hardware    []byte // DER certificate under the provider root
 
 	process *exec.Cmd // nil while the HSM is down
 	stdin   io.WriteCloser
 }
 
 func (c *Cluster) newHsm(address string) *Hsm {
-	h := &Hsm{ID: "hsm-" + randomID(11), Address: address, cluster: c, node: "node-" + randomID(11)}
+	h := &Hsm{ID: "hsm-" + randomID(11), Address: address, cluster: c, incarnation: "node-" + randomID(11)}
 	h.dir = filepath.Join(c.t.TempDir(), h.ID)
 	c.t.Cleanup(func() {
 		if h.process != nil {
@@ -110,7 +110,7 @@ func (h *Hsm) boot(create hsmproto.Create) {
 
 func (h *Hsm) config(create hsmproto.Create) hsmproto.BootConfig {
 	return hsmproto.BootConfig{
-		HsmID: h.ID, ClusterID: h.cluster.ID, Node: h.node, Address: h.Address, Dir: h.dir,
+		HsmID: h.ID, ClusterID: h.cluster.ID, IncarnationID: h.incarnation, Address: h.Address, Dir: h.dir,
 		HsmType: "hsm2m.medium", Mode: "FIPS", PlatformSecret: h.cluster.platform,
 		ProviderRoot: h.cluster.provider.certificate.Raw, ManufacturerRoot: h.cluster.manufacturer.certificate.Raw,
 		Create: create,
@@ -124,7 +124,7 @@ func (h *Hsm) certify(der []byte) hsmproto.BootCertificates {
 	h.cluster.must(err)
 	template := func() *x509.Certificate {
 		return &x509.Certificate{
-			Subject: pkix.Name{CommonName: h.node}, IsCA: true, BasicConstraintsValid: true,
+			Subject: pkix.Name{CommonName: h.incarnation}, IsCA: true, BasicConstraintsValid: true,
 			KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		}

@@ -58,7 +58,7 @@ type fakeFleet struct {
 
 func (f *fakeFleet) Admit(string) error { return nil }
 
-func (f *fakeFleet) Make(_ context.Context, m cloudhsm.Machine, _ hsmproto.Create, _ *cloudhsm.Backup) (cloudhsm.Hardware, error) {
+func (f *fakeFleet) Make(_ context.Context, spec cloudhsm.HsmSpec, _ hsmproto.Create, _ *cloudhsm.Backup) (cloudhsm.Hardware, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return cloudhsm.Hardware{}, err
@@ -73,9 +73,9 @@ func (f *fakeFleet) Make(_ context.Context, m cloudhsm.Machine, _ hsmproto.Creat
 	}
 	f.mu.Lock()
 	f.csr = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request}))
-	f.health[m.HsmID] = cloudhsm.Health{Live: true, Since: time.Now(), Status: hsmproto.StatusReply{Node: m.Node}}
+	f.health[spec.HsmID] = cloudhsm.Health{Live: true, Since: time.Now(), Status: hsmproto.StatusReply{IncarnationID: spec.IncarnationID}}
 	f.mu.Unlock()
-	return f.authority.CertifyHardware(m.Node, public)
+	return f.authority.CertifyHardware(spec.IncarnationID, public)
 }
 
 func (f *fakeFleet) set(id string, change func(*hsmproto.StatusReply)) error {
@@ -88,7 +88,7 @@ func (f *fakeFleet) set(id string, change func(*hsmproto.StatusReply)) error {
 }
 
 func (f *fakeFleet) SetMembers(_ context.Context, id string, r hsmproto.SetMembersRequest) error {
-	return f.set(id, func(s *hsmproto.StatusReply) { s.Epoch, s.Joined, s.Leader = r.Epoch, true, s.Node })
+	return f.set(id, func(s *hsmproto.StatusReply) { s.Epoch, s.Joined, s.Leader = r.Epoch, true, s.IncarnationID })
 }
 
 func (f *fakeFleet) TakeOver(ctx context.Context, id string, r hsmproto.TakeOverRequest) error {
@@ -111,7 +111,7 @@ func (f *fakeFleet) Health(id string) cloudhsm.Health {
 	return f.health[id]
 }
 
-func (f *fakeFleet) Run(cloudhsm.Machine)                       {}
+func (f *fakeFleet) Run(cloudhsm.HsmSpec)                       {}
 func (f *fakeFleet) Halt(context.Context, string, string) error { return nil }
 func (f *fakeFleet) Discard(context.Context, string) error      { return nil }
 func (f *fakeFleet) Backup(ctx context.Context, _ string, b *cloudhsm.Backup) (cloudhsm.Content, error) {

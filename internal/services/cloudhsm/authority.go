@@ -201,25 +201,25 @@ func (a *Authority) ManufacturerRoot() []byte { return a.manufacturer.certificat
 
 // CertifyHardware issues both certificates for an HSM's hardware key (DER SubjectPublicKeyInfo). They allow one more
 // level, because the hardware key certifies the HSM's partition key.
-func (a *Authority) CertifyHardware(node string, publicKey []byte) (Hardware, error) {
+func (a *Authority) CertifyHardware(incarnation string, publicKey []byte) (Hardware, error) {
 	key, err := x509.ParsePKIXPublicKey(publicKey)
 	if err != nil {
-		return Hardware{}, fmt.Errorf("reading the hardware key of %s: %w", node, err)
+		return Hardware{}, fmt.Errorf("reading the hardware key of %s: %w", incarnation, err)
 	}
 	var certificates [2][]byte
 	for i, r := range []root{a.provider, a.manufacturer} {
-		c, err := issue(a.hardwareTemplate(node), r, key)
+		c, err := issue(a.hardwareTemplate(incarnation), r, key)
 		if err != nil {
-			return Hardware{}, fmt.Errorf("certifying the hardware key of %s: %w", node, err)
+			return Hardware{}, fmt.Errorf("certifying the hardware key of %s: %w", incarnation, err)
 		}
 		certificates[i] = c.Raw
 	}
 	return Hardware{Provider: certificates[0], Manufacturer: certificates[1]}, nil
 }
 
-func (a *Authority) hardwareTemplate(node string) *x509.Certificate {
+func (a *Authority) hardwareTemplate(incarnation string) *x509.Certificate {
 	return &x509.Certificate{
-		Subject:               pkix.Name{Organization: []string{"keyward"}, CommonName: node},
+		Subject:               pkix.Name{Organization: []string{"keyward"}, CommonName: incarnation},
 		NotBefore:             a.now().Add(-clockTolerance),
 		NotAfter:              a.now().AddDate(hardwareYears, 0, 0),
 		KeyUsage:              x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,

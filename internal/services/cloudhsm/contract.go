@@ -46,7 +46,7 @@ type Cluster struct {
 
 	// Epoch is the version of the membership. The members are the HSMs with Member set.
 	Epoch uint64 `json:"epoch"`
-	// TakeOver is the Node that continues alone in this Epoch, because the cluster cannot elect a leader. It is empty
+	// TakeOver is the incarnation that continues alone in this Epoch, because the cluster cannot elect a leader. It is empty
 	// without a takeover.
 	TakeOver string `json:"takeOver,omitempty"`
 	// MinGroup is the Epoch of the newest takeover. HSMs in older replication groups must not acknowledge writes.
@@ -148,7 +148,7 @@ type Hsm struct {
 	State        types.HsmState `json:"state"`
 	StateMessage string         `json:"stateMessage,omitempty"`
 
-	// Incarnation is the HSM's current incarnation. Its Node is empty until the HSM has been created.
+	// Incarnation is the HSM's current incarnation. Its IncarnationID is empty until the HSM has been created.
 	Incarnation
 	// Member is true while the HSM belongs to the recorded membership.
 	Member bool `json:"member,omitempty"`
@@ -159,8 +159,8 @@ type Hsm struct {
 
 // Incarnation identifies the contents of an HSM's folder.
 type Incarnation struct {
-	// Node is the HSM's name among its peers. It is never reused.
-	Node string `json:"node,omitempty"`
+	// IncarnationID is the HSM's name among its peers. It is never reused.
+	IncarnationID string `json:"node,omitempty"`
 	// Hardware is the DER hardware certificate under the provider root.
 	Hardware []byte `json:"hardware,omitempty"`
 }
@@ -231,16 +231,16 @@ type Network interface {
 	ManagedInterfaces(ctx context.Context, requester string) (map[string]arn.Scope, error)
 }
 
-// Machine describes an HSM that a Fleet runs.
-type Machine struct {
-	HsmID     string
-	ClusterID string
-	Node      string
-	VpcID     string
-	Zone      string
-	Address   string // IP of its network interface in the VPC
-	HsmType   string
-	Mode      string
+// HsmSpec describes an HSM that a Fleet runs.
+type HsmSpec struct {
+	HsmID         string
+	ClusterID     string
+	IncarnationID string `json:"Node"` // the name in stored requests of package hosts
+	VpcID         string
+	Zone          string
+	Address       string // IP of its network interface in the VPC
+	HsmType       string
+	Mode          string
 }
 
 // Hardware holds the DER certificates of an HSM's hardware key.
@@ -273,12 +273,12 @@ type Fleet interface {
 	Admit(zone string) error
 	// Make creates and starts an HSM and supervises it like Run. It first deletes the data of an earlier incarnation.
 	// It returns when the HSM serves its ports, or *BadBackup if the backup cannot be restored. Only CreateRestore needs a backup.
-	Make(ctx context.Context, m Machine, create hsmproto.Create, backup *Backup) (Hardware, error)
+	Make(ctx context.Context, spec HsmSpec, create hsmproto.Create, backup *Backup) (Hardware, error)
 	// Run starts an existing HSM and restarts it whenever it ends. It does not start an HSM whose folder is gone.
-	Run(m Machine)
-	// Halt stops an HSM and its supervision if the HSM is still the incarnation node. If it returns nil, no process of
+	Run(spec HsmSpec)
+	// Halt stops an HSM and its supervision if the HSM is still this incarnation. If it returns nil, no process of
 	// that incarnation is running. The folder stays.
-	Halt(ctx context.Context, hsmID, node string) error
+	Halt(ctx context.Context, hsmID, incarnation string) error
 	// Discard stops the HSM and deletes its folder.
 	Discard(ctx context.Context, hsmID string) error
 	// HasFolder reports whether the HSM's folder exists.

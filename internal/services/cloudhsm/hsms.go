@@ -144,7 +144,7 @@ func (s *Service) deleteHsm(ctx context.Context, call *operation.Call, in *api.D
 		if err := h.enter(types.HsmStateDeleteInProgress, ""); err != nil {
 			return err
 		}
-		if !h.Member && h.Node != "" { // fenced: a new epoch informs the members that it will not return
+		if !h.Member && h.IncarnationID != "" { // fenced: a new epoch informs the members that it will not return
 			c.Epoch++
 		}
 		c.BackupDue = c.Serving() // the backup is made before the HSM is removed

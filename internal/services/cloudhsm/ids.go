@@ -24,7 +24,7 @@ func newID(prefix string) string {
 func newGroupID() string { return "sg-" + randomHex(9)[:17] }
 
 // newNode returns a name for a new incarnation of an HSM. It is random, so it never repeats, not even after a crash.
-func newNode(hsmID string) string { return hsmID + "." + randomHex(8) }
+func newIncarnationID(hsmID string) string { return hsmID + "." + randomHex(8) }
 
 func randomHex(bytes int) string {
 	random := make([]byte, bytes)

@@ -83,7 +83,7 @@ func (s situation) mayLeave(h *Hsm) bool {
 func (s situation) exclude(next *Cluster, h *Hsm) {
 	h.Member, h.InStep = false, false
 	next.Epoch++
-	if slices.ContainsFunc(next.Hsms, func(m Hsm) bool { return m.Member && m.Node == next.TakeOver }) {
+	if slices.ContainsFunc(next.Hsms, func(m Hsm) bool { return m.Member && m.IncarnationID == next.TakeOver }) {
 		return // the current takeover continues
 	}
 	next.TakeOver = ""
@@ -126,7 +126,7 @@ func (s situation) canElect(next *Cluster, successor *Hsm) bool {
 	}
 	voters, present := s.health[successor.ID].Status.Voters, 0
 	for i := range next.Hsms {
-		if m := &next.Hsms[i]; m.Member && slices.Contains(voters, m.Node) && !s.unresponsive(m) {
+		if m := &next.Hsms[i]; m.Member && slices.Contains(voters, m.IncarnationID) && !s.unresponsive(m) {
 			present++
 		}
 	}
@@ -161,7 +161,7 @@ func (s situation) isAhead(a, b *Hsm) bool {
 
 // takeOver makes successor continue the cluster alone. The other members must join it again.
 func (c *Cluster) takeOver(successor *Hsm) {
-	c.TakeOver, c.MinGroup = successor.Node, c.Epoch
+	c.TakeOver, c.MinGroup = successor.IncarnationID, c.Epoch
 	for i := range c.Hsms {
 		if m := &c.Hsms[i]; m.Member && m != successor {
 			m.InStep = false
@@ -179,7 +179,7 @@ func (s situation) finishTakeOver(next *Cluster) string {
 	}
 	for _, h := range next.Hsms {
 		status := s.health[h.ID].Status
-		if h.Node == next.TakeOver && h.Member && s.knowsMembership(&h) && status.Joined && status.Leader == h.Node &&
+		if h.IncarnationID == next.TakeOver && h.Member && s.knowsMembership(&h) && status.Joined && status.Leader == h.IncarnationID &&
 			s.onlyMembers(status.Voters) {
 			next.TakeOver = ""
 			return "HSM " + h.ID + " carries on"
@@ -188,9 +188,9 @@ func (s situation) finishTakeOver(next *Cluster) string {
 	return ""
 }
 
-func (s situation) onlyMembers(nodes []string) bool {
-	for _, node := range nodes {
-		if !slices.ContainsFunc(s.cluster.Hsms, func(h Hsm) bool { return h.Member && h.Node == node }) {
+func (s situation) onlyMembers(incarnations []string) bool {
+	for _, incarnation := range incarnations {
+		if !slices.ContainsFunc(s.cluster.Hsms, func(h Hsm) bool { return h.Member && h.IncarnationID == incarnation }) {
 			return false
 		}
 	}

@@ -132,7 +132,7 @@ func (s situation) removeSteps(h *Hsm) []step {
 // makeSteps creates an HSM that is not a member, or no longer one. It needs a live member to join. A fenced HSM whose
 // folder is gone is not created again, so that its owner notices the loss.
 func (s situation) makeSteps(h *Hsm) []step {
-	if s.cluster.State == types.ClusterStateUninitialized && s.isOnlyHsm(h) && h.Node == "" {
+	if s.cluster.State == types.ClusterStateUninitialized && s.isOnlyHsm(h) && h.IncarnationID == "" {
 		return []step{{action: actMake, hsm: h.ID, create: hsmproto.CreateFirst}}
 	}
 	if s.restoredFromBackup(h) {
@@ -164,7 +164,7 @@ func (s situation) runSteps(h *Hsm) []step {
 		return []step{{action: actRun, hsm: h.ID}}
 	}
 	if health.Status.Epoch < s.cluster.Epoch {
-		if s.cluster.TakeOver == h.Node {
+		if s.cluster.TakeOver == h.IncarnationID {
 			return []step{{action: actTakeOver, hsm: h.ID}}
 		}
 		return []step{{action: actSetMembers, hsm: h.ID}}
@@ -252,7 +252,7 @@ func fencedMessage(h Health) string {
 
 func (s situation) failureMessage(h *Hsm) string {
 	switch {
-	case h.Node == "":
+	case h.IncarnationID == "":
 		return "" // not made yet
 	case s.health[h.ID].FolderGone, s.lost(h):
 		return messageStorageGone
@@ -315,7 +315,7 @@ func (s situation) liveInStep(except string) *Hsm {
 // live reports whether the HSM answers and is the recorded incarnation.
 func (s situation) live(h *Hsm) bool {
 	health := s.health[h.ID]
-	return health.Live && health.Status.Node == h.Node
+	return health.Live && health.Status.IncarnationID == h.IncarnationID
 }
 
 // knowsMembership reports whether the HSM is live and has the current membership.
@@ -358,7 +358,7 @@ func (s situation) joined(h *Hsm) bool {
 		return false
 	}
 	status := s.health[other.ID].Status
-	return status.Progress.Group == s.health[h.ID].Status.Progress.Group && slices.Contains(status.Voters, h.Node)
+	return status.Progress.Group == s.health[h.ID].Status.Progress.Group && slices.Contains(status.Voters, h.IncarnationID)
 }
 
 // membershipApplied reports whether the current membership is in force, so that another change can follow: a live

@@ -17,7 +17,7 @@ var origin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // member returns an ACTIVE HSM that is a member in step.
 func member(id string) Hsm {
-	return Hsm{ID: id, State: types.HsmStateActive, Incarnation: Incarnation{Node: id + ".n"}, Member: true, InStep: true}
+	return Hsm{ID: id, State: types.HsmStateActive, Incarnation: Incarnation{IncarnationID: id + ".n"}, Member: true, InStep: true}
 }
 
 // at returns a situation in which all HSMs are healthy and know the membership.
@@ -31,14 +31,14 @@ func at(state types.ClusterState, hsms ...Hsm) *situation {
 	var voters []string
 	for _, h := range hsms {
 		if h.Member {
-			voters = append(voters, h.Node)
+			voters = append(voters, h.IncarnationID)
 		}
 	}
 	for _, h := range hsms {
-		s.folder[h.ID] = h.Node != ""
+		s.folder[h.ID] = h.IncarnationID != ""
 		if h.Member {
 			s.health[h.ID] = Health{Live: true, Since: origin, LeaderSeen: s.now, Status: hsmproto.StatusReply{
-				Node: h.Node, Joined: true, Initialized: true, Activated: true, Epoch: 7, Leader: voters[0], Voters: voters, LastIndex: 100,
+				IncarnationID: h.IncarnationID, Joined: true, Initialized: true, Activated: true, Epoch: 7, Leader: voters[0], Voters: voters, LastIndex: 100,
 			}}
 		}
 	}
@@ -170,7 +170,7 @@ func TestPlan(t *testing.T) {
 		"no HSM is fenced for one that lacks writes":                {at(updating, a, joining(b)).with("a", dead(time.Minute)), "record UPDATE_IN_PROGRESS 7 a:DEGRADED+ b:CREATE_IN_PROGRESS+-"},
 		"two of three HSMs need no takeover":                        {at(serves, a, b, c).with("c", dead(4*time.Second)), "record ACTIVE 8 a:ACTIVE+ b:ACTIVE+ c:DEGRADED-"},
 		"the last of three HSMs takes over":                         {at(serves, a, b, c).with("a", dead(4*time.Second)).with("c", lost), "record ACTIVE 8 >b.n a:DEGRADED- b:ACTIVE+ c:DEGRADED+-"},
-		"a process with another node name is not the HSM":           {at(serves, a, b).with("b", func(h *Health) { h.Status.Node = "x" }), ""},
+		"a process with another incarnation ID is not the HSM":      {at(serves, a, b).with("b", func(h *Health) { h.Status.IncarnationID = "x" }), ""},
 		"the survivor takes over":                                   {takingOver.unaware("a"), "take over a"},
 		"a takeover ends when the survivor leads":                   {takingOver.alone("a"), "record ACTIVE 7 a:ACTIVE+ b:DEGRADED-"},
 		"a takeover continues until the survivor leads":             {notLeading, ""},
@@ -258,8 +258,8 @@ func (s *situation) alone(id string) *situation {
 	return s.copy().with(id, func(h *Health) { h.Status.Leader, h.Status.Voters = id+".n", []string{id + ".n"} })
 }
 
-func (s *situation) takenOverBy(node string) *situation {
-	s.cluster.TakeOver = node
+func (s *situation) takenOverBy(incarnation string) *situation {
+	s.cluster.TakeOver = incarnation
 	return s
 }
 
@@ -269,9 +269,9 @@ func (s *situation) withoutLeader() *situation {
 }
 
 // voters sets the voters that all HSMs report.
-func (s *situation) voters(nodes ...string) *situation {
+func (s *situation) voters(incarnations ...string) *situation {
 	for id := range s.health {
-		s.with(id, func(h *Health) { h.Status.Voters = nodes })
+		s.with(id, func(h *Health) { h.Status.Voters = incarnations })
 	}
 	return s
 }
@@ -313,7 +313,7 @@ func TestDecisionsAreSafe(t *testing.T) {
 			t.Fatalf("cluster %s becomes %s", s.cluster.State, next.State)
 		}
 		if next.TakeOver != "" && next.TakeOver != s.cluster.TakeOver && !slices.ContainsFunc(next.Hsms, func(h Hsm) bool {
-			return h.Member && h.InStep && h.Node == next.TakeOver
+			return h.Member && h.InStep && h.IncarnationID == next.TakeOver
 		}) {
 			t.Fatalf("%s takes over without being in step", next.TakeOver)
 		}
@@ -365,7 +365,7 @@ func drawSituation(t *rapid.T) situation {
 		s.folder[h.ID] = rapid.Bool().Draw(t, "folder")
 		s.busy[h.ID] = rapid.Bool().Draw(t, "busy")
 		if h.Member && h.InStep && rapid.IntRange(0, 5).Draw(t, "takeover") == 0 {
-			s.cluster.TakeOver = h.Node
+			s.cluster.TakeOver = h.IncarnationID
 		}
 	}
 	s.cluster.BackupDue = rapid.Bool().Draw(t, "backup due")

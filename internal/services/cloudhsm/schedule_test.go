@@ -72,16 +72,16 @@ type play struct {
 // begin creates a healthy cluster.
 func (p *play) begin(size int) {
 	c := &Cluster{ID: "cluster-a", State: types.ClusterStateActive, Epoch: 1, LastBackup: time.Now()}
-	var nodes []string
+	var incarnations []string
 	for i := range size {
 		id := fmt.Sprintf("hsm-%d", i)
-		nodes = append(nodes, id+".first")
-		c.Hsms = append(c.Hsms, Hsm{ID: id, State: types.HsmStateActive, Incarnation: Incarnation{Node: nodes[i]}, Member: true, InStep: true})
+		incarnations = append(incarnations, id+".first")
+		c.Hsms = append(c.Hsms, Hsm{ID: id, State: types.HsmStateActive, Incarnation: Incarnation{IncarnationID: incarnations[i]}, Member: true, InStep: true})
 	}
 	for i, h := range c.Hsms {
 		p.fleet.hsms[h.ID] = &simulatedHSM{
-			id: h.ID, node: nodes[i], epoch: 1, members: nodes, joined: true, group: 1,
-			log: []logEntry{{voters: nodes}, {epoch: 1}}, committed: 2, health: Health{Since: time.Now()},
+			id: h.ID, incarnation: incarnations[i], epoch: 1, members: incarnations, joined: true, group: 1,
+			log: []logEntry{{voters: incarnations}, {epoch: 1}}, committed: 2, health: Health{Since: time.Now()},
 		}
 	}
 	p.store.cluster = c
@@ -183,7 +183,7 @@ func (p *play) recover() string {
 	c, _ := p.store.Cluster(p.t.Context(), arn.Scope{}, "")
 	text := "the cluster does not recover: " + planText([]step{{action: actRecord, cluster: c}})
 	for _, h := range p.fleet.inOrder() {
-		text += fmt.Sprintf("\n%s: %+v", h.node, h.health)
+		text += fmt.Sprintf("\n%s: %+v", h.incarnation, h.health)
 	}
 	return text
 }
@@ -199,7 +199,7 @@ func (p *play) lost() string {
 	}
 	for _, write := range p.fleet.acknowledged {
 		if !slices.ContainsFunc(newest.log, func(e logEntry) bool { return e.write == write }) {
-			return fmt.Sprintf("write %d was acknowledged, and %s lacks it", write, newest.node)
+			return fmt.Sprintf("write %d was acknowledged, and %s lacks it", write, newest.incarnation)
 		}
 	}
 	return ""

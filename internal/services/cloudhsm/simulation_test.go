@@ -34,11 +34,11 @@ const (
 )
 
 type simulatedHSM struct {
-	id, node string
-	halted   bool
-	restart  time.Time // when a killed process restarts; zero while it runs
-	frozen   bool      // stopped, like with SIGSTOP
-	isolated bool      // answers the control plane only
+	id, incarnation string
+	halted          bool
+	restart         time.Time // when a killed process restarts; zero while it runs
+	frozen          bool      // stopped, like with SIGSTOP
+	isolated        bool      // answers the control plane only
 
 	// The newest membership from the control plane.
 	epoch    uint64
@@ -66,7 +66,7 @@ type logEntry struct {
 }
 
 func (h *simulatedHSM) runs() bool  { return !h.halted && h.restart.IsZero() && !h.frozen }
-func (h *simulatedHSM) leads() bool { return h.leader == h.node }
+func (h *simulatedHSM) leads() bool { return h.leader == h.incarnation }
 
 func (h *simulatedHSM) leftBehind() bool { return h.group < h.minGroup }
 
@@ -97,7 +97,7 @@ func (h *simulatedHSM) append(e logEntry) {
 // connected reports whether two HSMs can communicate. Each must know that the other is a member.
 func connected(a, b *simulatedHSM) bool {
 	return a != b && a.runs() && b.runs() && !a.isolated && !b.isolated &&
-		slices.Contains(a.members, b.node) && slices.Contains(b.members, a.node)
+		slices.Contains(a.members, b.incarnation) && slices.Contains(b.members, a.incarnation)
 }
 
 // run simulates the HSMs until ctx ends.
@@ -130,9 +130,9 @@ func (s *simulation) inOrder() []*simulatedHSM {
 	return all
 }
 
-func (s *simulation) byNode(node string) *simulatedHSM {
+func (s *simulation) byIncarnation(incarnation string) *simulatedHSM {
 	for _, h := range s.hsms {
-		if h.node == node {
+		if h.incarnation == incarnation {
 			return h
 		}
 	}
@@ -150,7 +150,7 @@ func (s *simulation) replicate(h *simulatedHSM) {
 			s.campaign(h)
 		}
 	}
-	if slices.Contains(h.votersIn(h.committed), h.node) {
+	if slices.Contains(h.votersIn(h.committed), h.incarnation) {
 		h.joined = true
 	}
 }
@@ -158,18 +158,18 @@ func (s *simulation) replicate(h *simulatedHSM) {
 func (s *simulation) campaign(h *simulatedHSM) {
 	voters, term := h.voters(), h.term
 	var votes []*simulatedHSM
-	for _, node := range voters {
-		o := s.byNode(node)
+	for _, incarnation := range voters {
+		o := s.byIncarnation(incarnation)
 		if o == h || o != nil && connected(h, o) && o.group == h.group && o.leader == "" && !o.newerThan(h) {
 			votes = append(votes, o)
 			term = max(term, o.term)
 		}
 	}
-	if slices.Contains(voters, h.node) && 2*len(votes) > len(voters) {
+	if slices.Contains(voters, h.incarnation) && 2*len(votes) > len(voters) {
 		for _, o := range votes {
 			o.term = term + 1 // they vote for no other HSM in this term
 		}
-		h.leader, h.heard = h.node, time.Now()
+		h.leader, h.heard = h.incarnation, time.Now()
 		h.append(logEntry{})
 	}
 }
@@ -199,12 +199,12 @@ func (s *simulation) lead(h *simulatedHSM) {
 			continue
 		}
 		if o != h {
-			o.term, o.leader, o.heard = h.term, h.node, time.Now()
+			o.term, o.leader, o.heard = h.term, h.incarnation, time.Now()
 			if s.random.IntN(5) > 0 { // otherwise the message is late
 				o.log, o.committed = h.log, h.committed
 			}
 		}
-		if slices.Contains(voters, o.node) {
+		if slices.Contains(voters, o.incarnation) {
 			reached++
 			if len(o.log) == len(h.log) && o.lastTerm() == h.term {
 				stored++
@@ -232,9 +232,9 @@ func (s *simulation) lead(h *simulatedHSM) {
 func (s *simulation) acknowledge(h *simulatedHSM) {
 	newest := slices.IndexFunc(h.log, func(e logEntry) bool { return e.write == s.writes })
 	applied := newest >= 0 && newest < h.committed && h.epoch >= h.agreedEpoch()
-	for _, node := range h.voters() {
-		if node != h.node && slices.Contains(h.members, node) {
-			o := s.byNode(node)
+	for _, incarnation := range h.voters() {
+		if incarnation != h.incarnation && slices.Contains(h.members, incarnation) {
+			o := s.byIncarnation(incarnation)
 			applied = applied && o != nil && connected(h, o) && o.group == h.group && newest < o.committed
 		}
 	}
@@ -257,21 +257,21 @@ func (s *simulation) reconcile(h *simulatedHSM) {
 		}
 		return
 	}
-	for _, node := range voters {
-		if !slices.Contains(h.members, node) {
-			h.append(logEntry{voters: slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return v == node })})
+	for _, incarnation := range voters {
+		if !slices.Contains(h.members, incarnation) {
+			h.append(logEntry{voters: slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return v == incarnation })})
 			return
 		}
 	}
-	for _, node := range h.members {
-		o := s.byNode(node)
-		if slices.Contains(voters, node) || o == nil || !connected(h, o) || s.random.IntN(4) > 0 {
+	for _, incarnation := range h.members {
+		o := s.byIncarnation(incarnation)
+		if slices.Contains(voters, incarnation) || o == nil || !connected(h, o) || s.random.IntN(4) > 0 {
 			continue
 		}
 		if o.group < h.group && o.epoch >= h.group {
 			o.group, o.log, o.committed, o.joined, o.leader = h.group, nil, 0, false, ""
 		} else if o.group == h.group && len(o.log) > 0 {
-			h.append(logEntry{voters: append(slices.Clone(voters), node)})
+			h.append(logEntry{voters: append(slices.Clone(voters), incarnation)})
 			return
 		}
 	}
@@ -286,7 +286,7 @@ func (s *simulation) look(h *simulatedHSM) {
 	if live {
 		h.looked = time.Now()
 		h.health.Status = hsmproto.StatusReply{
-			Node: h.node, Joined: h.joined && slices.Contains(h.voters(), h.node), Initialized: true, Activated: true,
+			IncarnationID: h.incarnation, Joined: h.joined && slices.Contains(h.voters(), h.incarnation), Initialized: true, Activated: true,
 			Epoch: h.epoch, Voters: h.voters(), LastIndex: uint64(len(h.log)), Progress: hsmproto.Progress{Group: h.group},
 		}
 		if h.leader != "" && !h.leftBehind() {
@@ -300,11 +300,11 @@ func (s *simulation) look(h *simulatedHSM) {
 
 var errSimulated = errors.New("the HSM does not answer")
 
-func (s *simulation) Make(_ context.Context, m Machine, _ hsmproto.Create, _ *Backup) (Hardware, error) {
+func (s *simulation) Make(_ context.Context, spec HsmSpec, _ hsmproto.Create, _ *Backup) (Hardware, error) {
 	time.Sleep(time.Duration(50+s.below(400)) * time.Millisecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hsms[m.HsmID] = &simulatedHSM{id: m.HsmID, node: m.Node, health: Health{Since: time.Now()}}
+	s.hsms[spec.HsmID] = &simulatedHSM{id: spec.HsmID, incarnation: spec.IncarnationID, health: Health{Since: time.Now()}}
 	return Hardware{}, nil
 }
 
@@ -317,12 +317,12 @@ func (s *simulation) below(n int) int {
 // Admit: there is always a machine.
 func (s *simulation) Admit(string) error { return nil }
 
-func (s *simulation) Run(Machine) {} // run restarts killed HSMs
+func (s *simulation) Run(HsmSpec) {} // run restarts killed HSMs
 
-func (s *simulation) Halt(_ context.Context, id, node string) error {
+func (s *simulation) Halt(_ context.Context, id, incarnation string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h := s.hsms[id]; h != nil && h.node == node {
+	if h := s.hsms[id]; h != nil && h.incarnation == incarnation {
 		h.halted = true
 	}
 	return nil
@@ -363,12 +363,12 @@ func (s *simulation) TakeOver(_ context.Context, id string, r hsmproto.TakeOverR
 		if h.group == r.Epoch {
 			return nil
 		}
-		if !h.joined || !slices.Contains(h.voters(), h.node) {
+		if !h.joined || !slices.Contains(h.voters(), h.incarnation) {
 			return errors.New("the HSM has no data to continue with")
 		}
 		h.group, h.leader = r.Epoch, ""
 		h.term++
-		h.append(logEntry{voters: []string{h.node}})
+		h.append(logEntry{voters: []string{h.incarnation}})
 		h.committed = len(h.log)
 		return nil
 	})
@@ -387,7 +387,7 @@ func (s *simulation) tell(id string, r hsmproto.SetMembersRequest, do func(*simu
 	}
 	h.epoch, h.minGroup, h.members = r.Epoch, max(h.minGroup, r.MinGroup), nil
 	for _, m := range r.Members {
-		h.members = append(h.members, m.Node)
+		h.members = append(h.members, m.IncarnationID)
 	}
 	h.looked = time.Time{}
 	s.look(h)

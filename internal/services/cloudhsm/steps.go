@@ -27,7 +27,7 @@ func (k *keeper) execute(ctx context.Context, c *Cluster, st step) error {
 		return k.restoreHsm(ctx, c, c.hsm(st.hsm))
 	case actRun:
 		h := c.hsm(st.hsm)
-		k.fleet.Run(machine(c, h, h.Node))
+		k.fleet.Run(specOf(c, h, h.IncarnationID))
 		return nil
 	case actSetMembers, actTakeOver:
 		return k.setMembers(ctx, c, st)
@@ -97,8 +97,8 @@ func (c *Cluster) clearHsmCertificates() {
 // makeHsm creates an HSM and records it as a member. If the record cannot be stored, the next attempt deletes the HSM's
 // data.
 func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmproto.Create, backup *Backup) error {
-	m := machine(c, h, newNode(h.ID))
-	hardware, err := k.fleet.Make(ctx, m, create, backup)
+	spec := specOf(c, h, newIncarnationID(h.ID))
+	hardware, err := k.fleet.Make(ctx, spec, create, backup)
 	if err != nil {
 		return fmt.Errorf("creating the HSM: %w", err)
 	}
@@ -107,7 +107,7 @@ func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmprot
 		if h == nil || h.State == types.HsmStateDeleteInProgress || create != hsmproto.CreateJoin && c.hasMember() {
 			return nil // the HSM's deletion or the next attempt removes its data
 		}
-		h.Incarnation, h.Member = Incarnation{Node: m.Node, Hardware: hardware.Provider}, true
+		h.Incarnation, h.Member = Incarnation{IncarnationID: spec.IncarnationID, Hardware: hardware.Provider}, true
 		c.Epoch++
 		if create == hsmproto.CreateFirst {
 			c.ProviderHardware, c.ManufacturerHardware = PEM(hardware.Provider), PEM(hardware.Manufacturer)
@@ -120,9 +120,9 @@ func (c *Cluster) hasMember() bool {
 	return slices.ContainsFunc(c.Hsms, func(h Hsm) bool { return h.Member })
 }
 
-func machine(c *Cluster, h *Hsm, node string) Machine {
-	return Machine{
-		HsmID: h.ID, ClusterID: c.ID, Node: node, VpcID: c.VpcID, Zone: h.Zone, Address: h.EniIP, HsmType: c.HsmType, Mode: string(c.Mode),
+func specOf(c *Cluster, h *Hsm, incarnation string) HsmSpec {
+	return HsmSpec{
+		HsmID: h.ID, ClusterID: c.ID, IncarnationID: incarnation, VpcID: c.VpcID, Zone: h.Zone, Address: h.EniIP, HsmType: c.HsmType, Mode: string(c.Mode),
 	}
 }
 
@@ -133,10 +133,10 @@ func (k *keeper) setMembers(ctx context.Context, c *Cluster, st step) error {
 	for _, h := range c.Hsms {
 		if h.Member {
 			request.Members = append(request.Members, hsmproto.Member{
-				HsmID: h.ID, Node: h.Node, Address: h.EniIP, Hardware: h.Hardware,
+				HsmID: h.ID, IncarnationID: h.IncarnationID, Address: h.EniIP, Hardware: h.Hardware,
 			})
-		} else if h.Node != "" {
-			if err := k.fleet.Halt(ctx, h.ID, h.Node); err != nil {
+		} else if h.IncarnationID != "" {
+			if err := k.fleet.Halt(ctx, h.ID, h.IncarnationID); err != nil {
 				return fmt.Errorf("halting fenced HSM %s: %w", h.ID, err)
 			}
 			if h.State != types.HsmStateDeleteInProgress { // it will return, and keeps its lock-outs

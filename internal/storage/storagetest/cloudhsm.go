@@ -54,7 +54,7 @@ func newCluster(id string) *cloudhsm.Cluster {
 		SourceBackupID: "backup-s", BackupDue: true, Backup: "backup-b", LastBackup: instant.Add(-time.Minute),
 		Hsms: []cloudhsm.Hsm{{
 			ID: "hsm-a", Zone: "us-east-1a", SubnetID: "subnet-1", EniID: "eni-1", EniIP: "10.0.0.4", State: types.HsmStateActive,
-			StateMessage: "m", Incarnation: cloudhsm.Incarnation{Node: "node", Hardware: []byte{0, 255}},
+			StateMessage: "m", Incarnation: cloudhsm.Incarnation{IncarnationID: "node", Hardware: []byte{0, 255}},
 			Member: true, InStep: true,
 		}},
 	}

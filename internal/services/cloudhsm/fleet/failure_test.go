@@ -175,8 +175,8 @@ func TestFrozenHSMIsFencedAndRejoins(t *testing.T) {
 		t.Errorf("the frozen process still exists: %v", err)
 	}
 	after := w.record(cluster)
-	if after.Hsms[0].Node == before.Hsms[0].Node || after.Epoch <= before.Epoch {
-		t.Errorf("node %s, epoch %d; before %s, %d", after.Hsms[0].Node, after.Epoch, before.Hsms[0].Node, before.Epoch)
+	if after.Hsms[0].IncarnationID == before.Hsms[0].IncarnationID || after.Epoch <= before.Epoch {
+		t.Errorf("incarnation %s, epoch %d; before %s, %d", after.Hsms[0].IncarnationID, after.Epoch, before.Hsms[0].IncarnationID, before.Epoch)
 	}
 	w.lose(hsms[1])
 	w.await(cluster, "shows the loss", hsmInState(hsms[1], types.HsmStateDegraded))

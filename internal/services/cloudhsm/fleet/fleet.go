@@ -172,10 +172,10 @@ func (f *Fleet) register(u *unit) error {
 	if f.ctx.Err() != nil {
 		return errClosed
 	}
-	if f.halted[u.machine.Node] {
+	if f.halted[u.spec.IncarnationID] {
 		return errHalted
 	}
-	f.units[u.machine.HsmID] = u
+	f.units[u.spec.HsmID] = u
 	return nil
 }
 
@@ -188,7 +188,7 @@ func (f *Fleet) stopUnit(u *unit, gracefully bool) {
 	u.end(gracefully)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if id := u.machine.HsmID; f.units[id] == u {
+	if id := u.spec.HsmID; f.units[id] == u {
 		delete(f.units, id)
 	}
 }
@@ -210,21 +210,21 @@ func (f *Fleet) Admit(string) error { return nil }
 func (f *Fleet) Watching() time.Time { return f.began }
 
 // Make implements cloudhsm.Fleet.
-func (f *Fleet) Make(ctx context.Context, m cloudhsm.Machine, create hsmproto.Create, backup *cloudhsm.Backup) (cloudhsm.Hardware, error) {
-	defer f.lockHsm(m.HsmID)()
-	f.stopUnit(f.unit(m.HsmID), false)
-	if err := wipe(f.folder(m.HsmID)); err != nil {
-		return cloudhsm.Hardware{}, fmt.Errorf("emptying the folder of %s: %w", m.HsmID, err)
+func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto.Create, backup *cloudhsm.Backup) (cloudhsm.Hardware, error) {
+	defer f.lockHsm(spec.HsmID)()
+	f.stopUnit(f.unit(spec.HsmID), false)
+	if err := wipe(f.folder(spec.HsmID)); err != nil {
+		return cloudhsm.Hardware{}, fmt.Errorf("emptying the folder of %s: %w", spec.HsmID, err)
 	}
 	from := origin{create: create}
 	if create == hsmproto.CreateRestore {
-		from.backup = filepath.Join(f.folder(m.HsmID), "backup")
+		from.backup = filepath.Join(f.folder(spec.HsmID), "backup")
 		defer os.Remove(from.backup) // if this process dies, the next attempt empties the folder
 		if err := writeTo(from.backup, func(w io.Writer) error { return cloudhsm.ReadContents(ctx, f.config.Backups, backup, w) }); err != nil {
 			return cloudhsm.Hardware{}, fmt.Errorf("reading the backup: %w", err)
 		}
 	}
-	u := newUnit(f, m)
+	u := newUnit(f, spec)
 	p, hardware, err := u.start(ctx, from)
 	if err != nil {
 		return cloudhsm.Hardware{}, err
@@ -247,15 +247,15 @@ func writeTo(path string, write func(io.Writer) error) error {
 }
 
 // Run implements cloudhsm.Fleet.
-func (f *Fleet) Run(m cloudhsm.Machine) {
-	defer f.lockHsm(m.HsmID)()
-	if u := f.unit(m.HsmID); u != nil {
-		if u.machine == m {
+func (f *Fleet) Run(spec cloudhsm.HsmSpec) {
+	defer f.lockHsm(spec.HsmID)()
+	if u := f.unit(spec.HsmID); u != nil {
+		if u.spec == spec {
 			return
 		}
 		f.stopUnit(u, false)
 	}
-	if u := newUnit(f, m); f.register(u) == nil {
+	if u := newUnit(f, spec); f.register(u) == nil {
 		u.supervise(nil)
 	}
 }
@@ -268,12 +268,12 @@ func (f *Fleet) Stop(hsmID string) {
 
 // Halt implements cloudhsm.Fleet. It does not use lockHsm, because other HSMs of the cluster wait for it. A later Run
 // of this incarnation is refused.
-func (f *Fleet) Halt(_ context.Context, hsmID, node string) error {
+func (f *Fleet) Halt(_ context.Context, hsmID, incarnation string) error {
 	f.mu.Lock()
-	f.halted[node] = true
+	f.halted[incarnation] = true
 	u := f.units[hsmID]
 	f.mu.Unlock()
-	if u != nil && u.machine.Node == node {
+	if u != nil && u.spec.IncarnationID == incarnation {
 		f.stopUnit(u, false)
 	}
 	return nil

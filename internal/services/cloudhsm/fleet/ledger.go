@@ -31,7 +31,7 @@ type ledger struct {
 }
 
 type progress struct {
-	Node string `json:"node"`
+	IncarnationID string `json:"node"`
 	hsmproto.Progress
 }
 
@@ -51,10 +51,10 @@ func openLedger(ctx context.Context, settings cloudhsm.Settings, name string) (*
 }
 
 // get returns the progress of an incarnation, or zero if it is unknown.
-func (l *ledger) get(m cloudhsm.Machine) hsmproto.Progress {
+func (l *ledger) get(spec cloudhsm.HsmSpec) hsmproto.Progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if p := l.hsms[m.HsmID]; p.Node == m.Node {
+	if p := l.hsms[spec.HsmID]; p.IncarnationID == spec.IncarnationID {
 		return p.Progress
 	}
 	return hsmproto.Progress{}
@@ -62,18 +62,18 @@ func (l *ledger) get(m cloudhsm.Machine) hsmproto.Progress {
 
 // update records an HSM's report. It never goes back, because an HSM that has not replayed its log reports less than it
 // has.
-func (l *ledger) update(m cloudhsm.Machine, reported hsmproto.Progress) {
+func (l *ledger) update(spec cloudhsm.HsmSpec, reported hsmproto.Progress) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, next := l.hsms[m.HsmID], progress{m.Node, reported}
-	if before.Node == m.Node {
+	before, next := l.hsms[spec.HsmID], progress{spec.IncarnationID, reported}
+	if before.IncarnationID == spec.IncarnationID {
 		if reported.Before(before.Progress) {
 			next.Progress = before.Progress
 		}
 		next.Audit = max(before.Audit, reported.Audit)
 	}
 	if next != before {
-		l.hsms[m.HsmID], l.changed = next, true
+		l.hsms[spec.HsmID], l.changed = next, true
 	}
 }
 

@@ -24,7 +24,7 @@ func (f *Fleet) AcceptLoss(hsmID string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for id, other := range f.units {
-		if other.machine.ClusterID == u.machine.ClusterID && other.lastHealth().Live {
+		if other.spec.ClusterID == u.spec.ClusterID && other.lastHealth().Live {
 			return fmt.Errorf("HSM %s of the same cluster is running, and replaces %s", id, hsmID)
 		}
 	}

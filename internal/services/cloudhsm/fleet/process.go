@@ -49,12 +49,12 @@ type origin struct {
 func (u *unit) start(ctx context.Context, o origin) (*process, cloudhsm.Hardware, error) {
 	p, err := u.spawn()
 	if err != nil {
-		return nil, cloudhsm.Hardware{}, fmt.Errorf("starting HSM %s: %w", u.machine.HsmID, err)
+		return nil, cloudhsm.Hardware{}, fmt.Errorf("starting HSM %s: %w", u.spec.HsmID, err)
 	}
 	hardware, err := u.boot(ctx, p, o)
 	if err != nil {
 		p.kill()
-		return nil, cloudhsm.Hardware{}, fmt.Errorf("starting HSM %s: %w", u.machine.HsmID, err)
+		return nil, cloudhsm.Hardware{}, fmt.Errorf("starting HSM %s: %w", u.spec.HsmID, err)
 	}
 	return p, hardware, nil
 }
@@ -62,14 +62,14 @@ func (u *unit) start(ctx context.Context, o origin) (*process, cloudhsm.Hardware
 func (u *unit) spawn() (*process, error) {
 	f := u.fleet
 	// The id is only for the process list. The HSM gets its configuration on standard input.
-	args := append(slices.Clone(f.config.Executable[1:]), u.machine.HsmID)
+	args := append(slices.Clone(f.config.Executable[1:]), u.spec.HsmID)
 	cmd := exec.Command(f.config.Executable[0], args...)
 	limits, ended := memory.Lend()
 	cmd.Env = append(environment(), limits...)
 	// With its own process group, the HSM does not receive Ctrl-C. This process does, and shuts the HSMs down in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	p := &process{
-		cmd: cmd, log: &logFile{path: filepath.Join(f.folder(u.machine.HsmID), "hsm.log")},
+		cmd: cmd, log: &logFile{path: filepath.Join(f.folder(u.spec.HsmID), "hsm.log")},
 		hellos: make(chan hsmproto.BootHello, maxHellos), exited: make(chan struct{}),
 	}
 	cmd.Stderr = p.log
@@ -167,19 +167,19 @@ func (u *unit) boot(ctx context.Context, p *process, o origin) (hardware cloudhs
 		case hello.BadBackup:
 			return hardware, &cloudhsm.BadBackup{Reason: hello.Error}
 		case hello.Loss:
-			return hardware, dataLostError(u.machine.HsmID, hello.Error)
+			return hardware, dataLostError(u.spec.HsmID, hello.Error)
 		case hello.Error != "":
 			return hardware, errors.New(hello.Error)
 		case hello.Ready:
 			if hello.AuditLost {
-				u.fleet.config.Log.Error("an HSM has lost records of its audit log", "hsm", u.machine.HsmID)
+				u.fleet.config.Log.Error("an HSM has lost records of its audit log", "hsm", u.spec.HsmID)
 			}
 			u.enterAddresses(hello.Listens)
 			return hardware, nil
 		case hello.Reads > 0:
 			continue
 		}
-		hardware, err = u.fleet.config.Authority.CertifyHardware(u.machine.Node, hello.HardwareKey)
+		hardware, err = u.fleet.config.Authority.CertifyHardware(u.spec.IncarnationID, hello.HardwareKey)
 		if err != nil {
 			return hardware, err
 		}
@@ -191,8 +191,8 @@ func (u *unit) boot(ctx context.Context, p *process, o origin) (hardware cloudhs
 }
 
 func (u *unit) sendConfig(p *process, o origin) error {
-	m, f := u.machine, u.fleet
-	platform, err := f.config.PlatformSecret(m.HsmID)
+	spec, f := u.spec, u.fleet
+	platform, err := f.config.PlatformSecret(spec.HsmID)
 	if err != nil {
 		return fmt.Errorf("deriving its platform secret: %w", err)
 	}
@@ -209,12 +209,12 @@ func (u *unit) sendConfig(p *process, o origin) error {
 		}
 	}
 	return p.send(hsmproto.BootConfig{
-		HsmID: m.HsmID, ClusterID: m.ClusterID, Node: m.Node, Address: m.Address, Dir: f.folder(m.HsmID),
+		HsmID: spec.HsmID, ClusterID: spec.ClusterID, IncarnationID: spec.IncarnationID, Address: spec.Address, Dir: f.folder(spec.HsmID),
 		Listen: u.wantedAddresses(), AddressBook: f.addressesPath(), Supervisor: f.addresses.Supervisor(),
-		HsmType: m.HsmType, Mode: m.Mode, PlatformSecret: platform,
+		HsmType: spec.HsmType, Mode: spec.Mode, PlatformSecret: platform,
 		ProviderRoot: f.config.Authority.ProviderRoot(), ManufacturerRoot: f.config.Authority.ManufacturerRoot(),
 		ProviderShare: share, ManufacturerShares: sealedShares, Create: o.create, Backup: o.backup,
-		Progress: f.ledger.get(m), AcceptLoss: u.acceptLoss.Load(),
+		Progress: f.ledger.get(spec), AcceptLoss: u.acceptLoss.Load(),
 	})
 }
 
@@ -222,7 +222,7 @@ func (u *unit) sendConfig(p *process, o origin) error {
 func (u *unit) wantedAddresses() map[int]string {
 	wanted := make(map[int]string)
 	for _, port := range []int{hsmproto.ClientPort, hsmproto.ManagementPort, hsmproto.PeerPort} {
-		wanted[port] = u.fleet.addresses.Wanted(u.machine.HsmID, u.machine.Address, port)
+		wanted[port] = u.fleet.addresses.Wanted(u.spec.HsmID, u.spec.Address, port)
 	}
 	return wanted
 }
@@ -230,13 +230,13 @@ func (u *unit) wantedAddresses() map[int]string {
 // enterAddresses enters the HSM into the address book. The entry takes effect even if it cannot be stored. Only other HSMs
 // depend on the file.
 func (u *unit) enterAddresses(listens map[int]string) {
-	m := u.machine
+	spec := u.spec
 	for port, wanted := range u.wantedAddresses() {
 		if got := listens[port]; got != wanted && !strings.HasSuffix(wanted, ":0") && u.fleet.config.Host == "" {
-			u.fleet.config.Log.Warn("an HSM uses another address, because its own one is taken", "hsm", m.HsmID, "taken", wanted, "address", got)
+			u.fleet.config.Log.Warn("an HSM uses another address, because its own one is taken", "hsm", spec.HsmID, "taken", wanted, "address", got)
 		}
 	}
-	err := u.fleet.addresses.Put(addressbook.Entry{HsmID: m.HsmID, ClusterID: m.ClusterID, VpcID: m.VpcID, IP: m.Address, Listens: listens})
+	err := u.fleet.addresses.Put(addressbook.Entry{HsmID: spec.HsmID, ClusterID: spec.ClusterID, VpcID: spec.VpcID, IP: spec.Address, Listens: listens})
 	if err != nil {
 		u.fleet.config.Log.Warn("storing records about HSMs failed and will be retried", "error", err)
 	}

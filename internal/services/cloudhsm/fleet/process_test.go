@@ -21,7 +21,7 @@ func (discard) Close() error { return nil }
 // it reports progress.
 func TestStartIsLimitedByProgress(t *testing.T) {
 	w := newInstallation(t)
-	u := newUnit(w.fleet, cloudhsm.Machine{HsmID: "hsm-aaaaaaaaaaa"})
+	u := newUnit(w.fleet, cloudhsm.HsmSpec{HsmID: "hsm-aaaaaaaaaaa"})
 	for _, test := range []struct {
 		name    string
 		signs   int
@@ -52,20 +52,20 @@ func TestStartIsLimitedByProgress(t *testing.T) {
 // TestHaltedStaysHalted checks that a late Run does not restart a halted incarnation.
 func TestHaltedStaysHalted(t *testing.T) {
 	w := newInstallation(t)
-	m := cloudhsm.Machine{
-		HsmID: "hsm-aaaaaaaaaaa", ClusterID: "cluster-aaaaaaaaaaa", Node: "node-1", Address: w.block.Addr().Next().Next().String(),
+	spec := cloudhsm.HsmSpec{
+		HsmID: "hsm-aaaaaaaaaaa", ClusterID: "cluster-aaaaaaaaaaa", IncarnationID: "node-1", Address: w.block.Addr().Next().Next().String(),
 		HsmType: "hsm2m.medium", Mode: "FIPS",
 	}
-	hardware, err := w.fleet.Make(t.Context(), m, hsmproto.CreateFirst, nil)
+	hardware, err := w.fleet.Make(t.Context(), spec, hsmproto.CreateFirst, nil)
 	if err != nil || len(hardware.Provider) == 0 || len(hardware.Manufacturer) == 0 {
 		t.Fatal(err)
 	}
-	w.must(w.fleet.Halt(t.Context(), m.HsmID, "another-node"))
-	if w.fleet.unit(m.HsmID) == nil {
+	w.must(w.fleet.Halt(t.Context(), spec.HsmID, "another-node"))
+	if w.fleet.unit(spec.HsmID) == nil {
 		t.Error("halting another incarnation ended this one")
 	}
-	process := w.fleet.unit(m.HsmID).running.Load()
-	w.must(w.fleet.Halt(t.Context(), m.HsmID, m.Node))
+	process := w.fleet.unit(spec.HsmID).running.Load()
+	w.must(w.fleet.Halt(t.Context(), spec.HsmID, spec.IncarnationID))
 	if process != nil {
 		select {
 		case <-process.exited:
@@ -73,16 +73,16 @@ func TestHaltedStaysHalted(t *testing.T) {
 			t.Error("the process is still running")
 		}
 	}
-	w.fleet.Run(m)
-	if w.fleet.unit(m.HsmID) != nil {
+	w.fleet.Run(spec)
+	if w.fleet.unit(spec.HsmID) != nil {
 		t.Error("a halted incarnation runs again")
 	}
-	if !w.fleet.HasFolder(m.HsmID) {
+	if !w.fleet.HasFolder(spec.HsmID) {
 		t.Error("its folder is gone")
 	}
-	m.Node = "node-2"
-	if _, err := w.fleet.Make(t.Context(), m, hsmproto.CreateFirst, nil); err != nil {
+	spec.IncarnationID = "node-2"
+	if _, err := w.fleet.Make(t.Context(), spec, hsmproto.CreateFirst, nil); err != nil {
 		t.Errorf("another incarnation: %v", err)
 	}
-	w.must(w.fleet.Discard(t.Context(), m.HsmID))
+	w.must(w.fleet.Discard(t.Context(), spec.HsmID))
 }

@@ -30,11 +30,11 @@ const hangTime = 10 * time.Second
 
 // unit supervises one incarnation of an HSM.
 type unit struct {
-	fleet   *Fleet
-	machine cloudhsm.Machine
-	ctx     context.Context // ends with the supervision
-	cancel  context.CancelFunc
-	done    chan struct{} // closed when the supervision has ended
+	fleet  *Fleet
+	spec   cloudhsm.HsmSpec
+	ctx    context.Context // ends with the supervision
+	cancel context.CancelFunc
+	done   chan struct{} // closed when the supervision has ended
 
 	running  atomic.Pointer[process] // nil while there is no process
 	checking sync.Mutex              // held during a health check
@@ -47,8 +47,8 @@ type unit struct {
 	health     cloudhsm.Health
 }
 
-func newUnit(f *Fleet, m cloudhsm.Machine) *unit {
-	u := &unit{fleet: f, machine: m, done: make(chan struct{})}
+func newUnit(f *Fleet, spec cloudhsm.HsmSpec) *unit {
+	u := &unit{fleet: f, spec: spec, done: make(chan struct{})}
 	u.ctx, u.cancel = context.WithCancel(context.Background())
 	u.health = cloudhsm.Health{Since: time.Now(), Problem: "it is starting"}
 	return u
@@ -100,12 +100,12 @@ var (
 
 // restart starts the process again if the HSM's folder still exists.
 func (u *unit) restart() (*process, error) {
-	if !u.fleet.HasFolder(u.machine.HsmID) {
+	if !u.fleet.HasFolder(u.spec.HsmID) {
 		return nil, errFolderGone
 	}
 	p, _, err := u.start(u.ctx, origin{})
 	if err == nil && u.acceptLoss.Swap(false) {
-		u.fleet.ledger.forget(u.machine.HsmID)
+		u.fleet.ledger.forget(u.spec.HsmID)
 	}
 	return p, err
 }
@@ -142,7 +142,7 @@ func (u *unit) watch(p *process) error {
 			return u.ctx.Err()
 		case <-ticker.C:
 		}
-		if !u.fleet.HasFolder(u.machine.HsmID) {
+		if !u.fleet.HasFolder(u.spec.HsmID) {
 			p.kill()
 			return errFolderGone
 		}
@@ -184,7 +184,7 @@ func (u *unit) markDown(err error) {
 	}
 	lost, loss, before := errors.Is(err, errFolderGone), errors.Is(err, errDataLost), u.lastHealth().Problem
 	if u.updateHealth(func(h *cloudhsm.Health) { h.Live, h.FolderGone, h.DataLost, h.Problem = false, lost, loss, err.Error() }) || err.Error() != before {
-		u.fleet.config.Log.Warn("an HSM is down", "hsm", u.machine.HsmID, "cluster", u.machine.ClusterID, "error", err)
+		u.fleet.config.Log.Warn("an HSM is down", "hsm", u.spec.HsmID, "cluster", u.spec.ClusterID, "error", err)
 	}
 }
 
@@ -232,7 +232,7 @@ func (u *unit) checkHealth(ctx context.Context) {
 		u.updateHealth(func(h *cloudhsm.Health) { h.Live, h.Problem = false, "it does not answer: "+err.Error() })
 		return
 	}
-	u.fleet.ledger.update(u.machine, status.Progress)
+	u.fleet.ledger.update(u.spec, status.Progress)
 	u.updateHealth(func(h *cloudhsm.Health) {
 		h.Live, h.FolderGone, h.DataLost, h.Problem, h.Status = true, false, false, "", status
 		if status.Leader != "" {
@@ -246,8 +246,8 @@ func (u *unit) connect(ctx context.Context) error {
 	if c := u.connection(); c != nil {
 		return nil
 	}
-	m := u.machine
-	raw, err := u.fleet.addresses.Dial(ctx, m.VpcID, m.Address, hsmproto.ManagementPort, "")
+	spec := u.spec
+	raw, err := u.fleet.addresses.Dial(ctx, spec.VpcID, spec.Address, hsmproto.ManagementPort, "")
 	if err != nil {
 		return err
 	}
@@ -274,7 +274,7 @@ func (u *unit) trust() *tls.Config {
 				return errors.New("fleet: the HSM belongs to another installation")
 			}
 			leaf := state.PeerCertificates[0]
-			if hsmproto.HardwareName(leaf) != u.machine.Node {
+			if hsmproto.HardwareName(leaf) != u.spec.IncarnationID {
 				return errors.New("fleet: the certificate belongs to another HSM")
 			}
 			return leaf.CheckSignatureFrom(u.fleet.provider)

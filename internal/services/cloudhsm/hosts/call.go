@@ -33,9 +33,9 @@ const (
 
 // making is the body of methodMake.
 type making struct {
-	Machine cloudhsm.Machine
-	Create  hsmproto.Create
-	Backup  *contents
+	Spec   cloudhsm.HsmSpec `json:"Machine"`
+	Create hsmproto.Create
+	Backup *contents
 }
 
 // contents names the contents of a backup, which the machine reads or writes in the database.

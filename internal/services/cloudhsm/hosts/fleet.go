@@ -39,15 +39,15 @@ type Fleet struct {
 
 	mu      sync.Mutex // guards the fields below
 	running map[string]started
-	fenced  map[string]time.Time // by Node: when its fencing began
+	fenced  map[string]time.Time // by incarnation: when its fencing began
 	made    map[string]time.Time // by HSM: when this node had it made
 }
 
 // started is a request to run an HSM that has succeeded. A keeper repeats it until the HSM is live.
 type started struct {
-	machine cloudhsm.Machine
-	node    string // of the HSM's host
-	at      time.Time
+	spec cloudhsm.HsmSpec
+	node string // of the HSM's host
+	at   time.Time
 }
 
 // New returns a Fleet.
@@ -62,55 +62,55 @@ func New(store Store, addresses *addressbook.Book, log *slog.Logger) *Fleet {
 }
 
 // Run implements cloudhsm.Fleet.
-func (f *Fleet) Run(m cloudhsm.Machine) {
+func (f *Fleet) Run(spec cloudhsm.HsmSpec) {
 	v := f.view.Load()
-	p, known := v.place(m.HsmID)
+	p, known := v.place(spec.HsmID)
 	if !known || p.Gone || !v.ready(p.Host) {
 		return // Health says why the HSM is not live
 	}
 	node := v.beats[p.Host].node
 	f.mu.Lock()
-	last := f.running[m.HsmID]
+	last := f.running[spec.HsmID]
 	f.mu.Unlock()
-	if last.machine == m && last.node == node && time.Since(last.at) < runAgain {
+	if last.spec == spec && last.node == node && time.Since(last.at) < runAgain {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), runTime)
 	defer cancel()
-	if err := f.call(ctx, m.HsmID, methodRun, m, nil); err != nil {
-		f.log.Warn("starting an HSM failed and will be retried", "hsm", m.HsmID, "error", err)
+	if err := f.call(ctx, spec.HsmID, methodRun, spec, nil); err != nil {
+		f.log.Warn("starting an HSM failed and will be retried", "hsm", spec.HsmID, "error", err)
 		return
 	}
 	f.mu.Lock()
-	f.running[m.HsmID] = started{m, node, time.Now()}
+	f.running[spec.HsmID] = started{spec, node, time.Now()}
 	f.mu.Unlock()
 }
 
 // Make implements cloudhsm.Fleet.
-func (f *Fleet) Make(ctx context.Context, m cloudhsm.Machine, create hsmproto.Create, backup *cloudhsm.Backup) (hardware cloudhsm.Hardware, err error) {
-	if _, err := f.settle(ctx, m); err != nil {
+func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto.Create, backup *cloudhsm.Backup) (hardware cloudhsm.Hardware, err error) {
+	if _, err := f.settle(ctx, spec); err != nil {
 		return hardware, err
 	}
-	request := making{Machine: m, Create: create}
+	request := making{Spec: spec, Create: create}
 	if backup != nil {
 		request.Backup = &contents{backup.Scope, backup.ID, backup.State, backup.Content}
 	}
-	err = f.call(ctx, m.HsmID, methodMake, request, &hardware)
+	err = f.call(ctx, spec.HsmID, methodMake, request, &hardware)
 	f.mu.Lock()
-	delete(f.running, m.HsmID)
-	f.made[m.HsmID] = time.Now()
+	delete(f.running, spec.HsmID)
+	f.made[spec.HsmID] = time.Now()
 	f.mu.Unlock()
 	return hardware, err
 }
 
 // Halt implements cloudhsm.Fleet. If the HSM's machine does not confirm that the process has ended, the fencing takes effect nevertheless:
 // no node uses the HSM any longer, and no write is acknowledged with it.
-func (f *Fleet) Halt(ctx context.Context, hsmID, node string) error {
+func (f *Fleet) Halt(ctx context.Context, hsmID, incarnation string) error {
 	f.mu.Lock()
-	began := f.fenced[node]
+	began := f.fenced[incarnation]
 	if began.IsZero() {
 		began = time.Now()
-		f.fenced[node] = began
+		f.fenced[incarnation] = began
 	}
 	delete(f.running, hsmID)
 	f.mu.Unlock()
@@ -120,7 +120,7 @@ func (f *Fleet) Halt(ctx context.Context, hsmID, node string) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
-	if err := f.call(limited, hsmID, methodHalt, node, nil); err == nil {
+	if err := f.call(limited, hsmID, methodHalt, incarnation, nil); err == nil {
 		return nil
 	}
 	<-limited.Done()

@@ -17,7 +17,7 @@ func TestStoredFormat(t *testing.T) {
 		members = `"Epoch":2,"Members":[{"HsmID":"hsm-a","Node":"hsm-a.1","Address":"10.0.0.4","Hardware":"AQ=="}]`
 	)
 	for text, value := range map[string]any{
-		hsm: new(cloudhsm.Machine),
+		hsm: new(cloudhsm.HsmSpec),
 		`{"Machine":` + hsm + `,"Create":"restore","Backup":{"Scope":{"Account":"111122223333","Region":"us-east-1"},"ID":"backup-a","State":"READY",` +
 			`"Content":{"size":1,"sha256":"AQ=="}}}`: new(making),
 		`{` + members + `,"Absent":["hsm-b"],"MinGroup":1}`: new(hsmproto.SetMembersRequest),

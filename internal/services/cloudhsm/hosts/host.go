@@ -179,15 +179,15 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 	p := h.processes
 	switch r.Method {
 	case methodRun:
-		return nil, with(r, func(m cloudhsm.Machine) error { p.Run(m); return nil })
+		return nil, with(r, func(spec cloudhsm.HsmSpec) error { p.Run(spec); return nil })
 	case methodMake:
 		var in making
 		if err := json.Unmarshal(r.Body, &in); err != nil {
 			return nil, err
 		}
-		return p.Make(ctx, in.Machine, in.Create, in.Backup.record())
+		return p.Make(ctx, in.Spec, in.Create, in.Backup.record())
 	case methodHalt:
-		return nil, with(r, func(node string) error { return p.Halt(ctx, r.HsmID, node) })
+		return nil, with(r, func(incarnation string) error { return p.Halt(ctx, r.HsmID, incarnation) })
 	case methodDiscard:
 		return nil, p.Discard(ctx, r.HsmID)
 	case methodCertificates:

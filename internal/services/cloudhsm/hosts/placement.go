@@ -20,7 +20,7 @@ func letter(zone string) string { return zone[max(len(zone)-1, 0):] }
 
 // Admit implements cloudhsm.Fleet.
 func (f *Fleet) Admit(zone string) error {
-	if f.choose(cloudhsm.Machine{Zone: zone}) == "" {
+	if f.choose(cloudhsm.HsmSpec{Zone: zone}) == "" {
 		return &NoMachine{zone}
 	}
 	return nil
@@ -28,27 +28,27 @@ func (f *Fleet) Admit(zone string) error {
 
 // settle returns the machine on which an HSM is made: where it was, if that machine is alive, else another of its zone. The database has
 // the place before the machine gets the request.
-func (f *Fleet) settle(ctx context.Context, m cloudhsm.Machine) (host string, err error) {
+func (f *Fleet) settle(ctx context.Context, spec cloudhsm.HsmSpec) (host string, err error) {
 	v := f.view.Load()
-	if p, known := v.place(m.HsmID); known && !p.Gone && v.ready(p.Host) {
+	if p, known := v.place(spec.HsmID); known && !p.Gone && v.ready(p.Host) {
 		return p.Host, nil
 	}
-	host = f.choose(m)
+	host = f.choose(spec)
 	if host == "" {
-		return "", &NoMachine{m.Zone}
+		return "", &NoMachine{spec.Zone}
 	}
-	if err := f.store.Put(ctx, Place{HsmID: m.HsmID, Host: host}); err != nil {
-		return "", fmt.Errorf("choosing a machine for %s: %w", m.HsmID, err)
+	if err := f.store.Put(ctx, Place{HsmID: spec.HsmID, Host: host}); err != nil {
+		return "", fmt.Errorf("choosing a machine for %s: %w", spec.HsmID, err)
 	}
 	return host, f.refresh(ctx)
 }
 
 // choose returns a machine of the HSM's zone that runs no other HSM of the cluster if possible, and the fewest others, or "".
-func (f *Fleet) choose(m cloudhsm.Machine) (best string) {
+func (f *Fleet) choose(spec cloudhsm.HsmSpec) (best string) {
 	v := f.view.Load()
 	var lowest int
 	for _, host := range v.state.Machines {
-		if host.Zone != letter(m.Zone) || !v.ready(host.ID) {
+		if host.Zone != letter(spec.Zone) || !v.ready(host.ID) {
 			continue
 		}
 		load := 0
@@ -57,7 +57,7 @@ func (f *Fleet) choose(m cloudhsm.Machine) (best string) {
 				continue
 			}
 			load++
-			if r := v.report(p); r != nil && r.Entry.ClusterID == m.ClusterID && m.ClusterID != "" {
+			if r := v.report(p); r != nil && r.Entry.ClusterID == spec.ClusterID && spec.ClusterID != "" {
 				load += sameCluster
 			}
 		}

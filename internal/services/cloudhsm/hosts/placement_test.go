@@ -64,7 +64,7 @@ func TestChoose(t *testing.T) {
 		{"away from its own cluster", []computer{running("1", "own"), running("2", "x", "y", "z")}, "2"},
 		{"the fewest of its own cluster", []computer{running("1", "own", "own"), running("2", "own", "x", "y")}, "2"},
 	} {
-		if got := fleetOf(c.computers...).choose(cloudhsm.Machine{ClusterID: "own", Zone: "eu-west-1a"}); got != c.want {
+		if got := fleetOf(c.computers...).choose(cloudhsm.HsmSpec{ClusterID: "own", Zone: "eu-west-1a"}); got != c.want {
 			t.Errorf("%s: chose %q, want %q", c.name, got, c.want)
 		}
 	}
