@@ -16,9 +16,9 @@ const (
 	maxStreams = 100
 	// heartbeat is shorter than the time after which many proxies close a quiet connection (HTML Standard, "Server-sent events").
 	heartbeat = 15 * time.Second
-	// pause is the shortest time between two messages. It bounds how often browsers read a busy installation.
-	pause     = 100 * time.Millisecond
-	writeTime = 10 * time.Second
+	// minMessageInterval is the shortest time between two messages. It bounds how often browsers read a busy installation.
+	minMessageInterval = 100 * time.Millisecond
+	writeTime          = 10 * time.Second
 )
 
 // Kind is a kind of things that change. web/live.js knows which answers of the API each kind can change.
@@ -139,7 +139,7 @@ func (c *Changes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	for {
 		m, next := c.newest()
-		if send(w, control, m) != nil || !c.wait(ctx, time.After(pause), nil) || !c.wait(ctx, time.After(heartbeat), next) {
+		if send(w, control, m) != nil || !c.wait(ctx, time.After(minMessageInterval), nil) || !c.wait(ctx, time.After(heartbeat), next) {
 			return
 		}
 	}

@@ -129,8 +129,8 @@ func internalError(c *chain) []found {
 	return []found{f}
 }
 
-// recently is how long a failed use of a key counts as a current problem.
-const recently = 10 * time.Minute
+// recentFailureWindow is how long a failed use of a key counts as a current problem.
+const recentFailureWindow = 10 * time.Minute
 
 // noSession reports whether an error is KMS's when all sessions on the HSMs are busy.
 func noSession(code, message string) bool {
@@ -141,14 +141,14 @@ func noSession(code, message string) bool {
 // failed ones are rare. keyward knows the last failure.
 func sessionsExhausted(c *chain) []found {
 	var proof []Evidence
-	if last := c.Refused.Value; c.Now.Sub(last) < recently {
+	if last := c.Refused.Value; c.Now.Sub(last) < recentFailureWindow {
 		proof = append(proof, newEvidence(c.Refused.Source, last, "LastRefused "+date(last)))
 	}
 	if u := c.Use.Value; u != nil && noSession(u.Code, u.Message) {
 		proof = append(proof, c.Use.evidence(u.Message))
 	}
 	for _, e := range c.Events.Value {
-		if noSession(e.ErrorCode, e.ErrorMessage) && c.Now.Sub(e.Time) < recently {
+		if noSession(e.ErrorCode, e.ErrorMessage) && c.Now.Sub(e.Time) < recentFailureWindow {
 			proof = append(proof, c.eventEvidence(&e))
 			break
 		}

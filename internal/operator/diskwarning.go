@@ -18,14 +18,14 @@ type DiskForecast struct {
 	Full   time.Time
 }
 
-// fullSoon is the time before a full disk from which on there is a warning. docs/alerts.yml has the same. It is a week for people who look
+// diskFullHorizon is the time before a full disk from which on there is a warning. docs/alerts.yml has the same. It is a week for people who look
 // once a day.
-const fullSoon = 8 * 24 * time.Hour
+const diskFullHorizon = 8 * 24 * time.Hour
 
 // diskWarning returns a warning if the disk will be full soon, or "".
 func (s *Service) diskWarning() string {
 	f := s.config.Disk.Forecast()
-	if f.Full.IsZero() || f.Full.Sub(s.config.Clock.Now()) > fullSoon {
+	if f.Full.IsZero() || f.Full.Sub(s.config.Clock.Now()) > diskFullHorizon {
 		return ""
 	}
 	return fmt.Sprintf("The disk with %s fills by %.1f MB a day and will be full on %s. Then all calls are refused. Free some space, enlarge the disk, "+

@@ -40,8 +40,8 @@ func (s *Service) endBackup(ctx context.Context, c *operation.Call, in *EndBacku
 
 // Ages at which a missing backup is worth a warning. The first one needs a decision where to keep it.
 const (
-	oldBackup       = 48 * time.Hour
-	oldInstallation = 7 * 24 * time.Hour
+	maxBackupAge     = 48 * time.Hour
+	firstBackupGrace = 7 * 24 * time.Hour
 )
 
 // backupWarning returns a warning if keys could be lost because nobody makes backups, or "". Installations for rehearsals have no keys that
@@ -54,9 +54,9 @@ func (s *Service) backupWarning(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	limit := oldBackup
+	limit := maxBackupAge
 	if last.New {
-		limit = oldInstallation
+		limit = firstBackupGrace
 	}
 	if last.Elsewhere || s.config.Clock.Now().Sub(last.Time) < limit {
 		return "", nil

@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// closing is how long the logout may take. p11-kit waits three seconds for the end of the process.
-	closing = time.Second
-	// idle is the time without a call after which the process obeys SIGTERM. p11-kit sends it three seconds after the last call, if a forked
+	// logoutTimeout is how long the logout may take. p11-kit waits three seconds for the end of the process.
+	logoutTimeout = time.Second
+	// idleTimeout is the time without a call after which the process obeys SIGTERM. p11-kit sends it three seconds after the last call, if a forked
 	// child of the program keeps the connection open.
-	idle = 2500 * time.Millisecond
+	idleTimeout = 2500 * time.Millisecond
 )
 
 // Serve executes the calls of a program until it ends.
@@ -45,7 +45,7 @@ func Serve(ctx context.Context, in io.Reader, out, log io.Writer, clusters []tok
 	}()
 	select {
 	case <-closed:
-	case <-time.After(closing): // the HSMs end the login when the process has ended
+	case <-time.After(logoutTimeout): // the HSMs end the login when the process has ended
 	}
 	return err
 }
@@ -78,9 +78,9 @@ func (w *watch) left() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.calls > 0 {
-		return idle
+		return idleTimeout
 	}
-	return idle - time.Since(w.last)
+	return idleTimeout - time.Since(w.last)
 }
 
 // await returns when the program has ended, or is idle after the end of ctx.

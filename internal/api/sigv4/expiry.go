@@ -5,17 +5,17 @@ import "time"
 // MaxSkew is the largest accepted difference between the client's clock and ours, in either direction.
 const MaxSkew = 5 * time.Minute
 
-// presignedLife is how long a presigned request may be sent after its date, as at AWS. Clients that use such a request as proof of
+// presignedLifetime is how long a presigned request may be sent after its date, as at AWS. Clients that use such a request as proof of
 // their identity, like "aws eks get-token", reuse it for almost as long.
-const presignedLife = 15 * time.Minute
+const presignedLifetime = 15 * time.Minute
 
-// CheckTime checks the request's date against now. It must be within MaxSkew, but may be presignedLife ago if the request is
+// CheckTime checks the request's date against now. It must be within MaxSkew, but may be presignedLifetime ago if the request is
 // presigned.
 func (s *Signature) CheckTime(now time.Time) error {
 	now = now.UTC()
 	age, window := MaxSkew, "5 min."
 	if s.Presigned {
-		age, window = presignedLife, "15 min."
+		age, window = presignedLifetime, "15 min."
 	}
 	if limit := now.Add(-age).Truncate(time.Second); s.Time.Before(limit) {
 		return refuse(Expired, "Signature expired: %s is now earlier than %s (%s - %s)",

@@ -41,7 +41,7 @@ func (h *Handler) withReason(f *fault.Error, err error) *fault.Error {
 const (
 	refusalsPerSecond = 500
 	refusalsAtOnce    = 100 // before refusals are delayed
-	longestRefusal    = time.Second
+	maxRefusalDelay   = time.Second
 	// maxUnsigned is the largest body of an operation that needs no signature, in bytes. The largest parameters of
 	// AssumeRoleWithWebIdentity take about 100 KB when they are escaped.
 	maxUnsigned = 128 << 10
@@ -64,7 +64,7 @@ type refusalLimiter struct {
 }
 
 func newRefusalLimiter() refusalLimiter {
-	return refusalLimiter{queue: quota.NewQueue(quota.Rate{PerSecond: refusalsPerSecond, Burst: refusalsAtOnce}, longestRefusal)}
+	return refusalLimiter{queue: quota.NewQueue(quota.Rate{PerSecond: refusalsPerSecond, Burst: refusalsAtOnce}, maxRefusalDelay)}
 }
 
 // delay waits for the refusal's turn. If too many refusals wait already, it closes the connection after the answer

@@ -18,8 +18,8 @@ const (
 	Duration = 10 * time.Second
 	// renewAfter is the age at which a lease is renewed.
 	renewAfter = 3 * time.Second
-	// poll is the time between two attempts to take leases. Work that a node gives back stands still for this time.
-	poll = time.Second
+	// pollInterval is the time between two attempts to take leases. Work that a node gives back stands still for this time.
+	pollInterval = time.Second
 	// releaseTime limits the return of leases.
 	releaseTime = time.Second
 )
@@ -57,7 +57,7 @@ type Work map[string]func(context.Context)
 // Run does all work whose leases this node gets, until ctx ends. Then it gives the leases back.
 func Run(ctx context.Context, store Store, log *slog.Logger, work Work) {
 	h := holder{store: store, log: log, work: work, held: make(map[string]*held)}
-	tick := time.NewTicker(poll)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		h.update(ctx, time.Now())

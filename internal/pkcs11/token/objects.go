@@ -45,7 +45,7 @@ type known struct {
 }
 
 const (
-	freshness  = time.Second // how long an answer is used; other processes may change a key
+	cacheTTL   = time.Second // how long an answer is used; other processes may change a key
 	maxObjects = 4096        // after which old answers are dropped
 )
 
@@ -103,7 +103,7 @@ func (o *objects) recall(reference uint64) (hsmproto.Key, bool) {
 		return *k, true
 	}
 	k, ok := o.known[reference]
-	return k.key, ok && time.Since(k.read) < freshness
+	return k.key, ok && time.Since(k.read) < cacheTTL
 }
 
 // forget forgets what the HSMs last said about a key.

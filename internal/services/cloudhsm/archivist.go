@@ -106,7 +106,7 @@ func (a *archivist) maintainBackup(ctx context.Context, b *Backup, now time.Time
 	case b.State == types.BackupStateCreateInProgress && b.SourceBackup != "":
 		return a.copyContent(ctx, b, now)
 	case b.State == types.BackupStatePendingDeletion && due:
-		err := a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(keepDeleted)) })
+		err := a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
 		a.wake()
 		return err
 	case b.State == types.BackupStateDeleted:
@@ -130,7 +130,7 @@ func (a *archivist) copyContent(ctx context.Context, b *Backup, now time.Time) e
 	}
 	if errors.As(err, new(*BadBackup)) {
 		a.log.Warn("a backup cannot be copied", "backup", b.SourceBackup, "error", err)
-		return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(keepDeleted)) })
+		return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
 	}
 	if err != nil {
 		return fmt.Errorf("copying backup %s: %w", b.SourceBackup, err)

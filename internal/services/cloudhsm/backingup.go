@@ -107,7 +107,7 @@ func (c *Cluster) abandonBackup(tx Tx, now time.Time) error {
 		return err
 	}
 	c.Backup = ""
-	if err := b.enter(types.BackupStateDeleted, now.Add(keepDeleted)); err != nil {
+	if err := b.enter(types.BackupStateDeleted, now.Add(deletedRetention)); err != nil {
 		return err
 	}
 	return tx.UpdateBackup(b)

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	backupPoll = 50 * time.Millisecond // between two looks at backups that are being made
-	backupWait = makeTime + lastRetry  // enough for a repetition
+	backupPoll = 50 * time.Millisecond    // between two looks at backups that are being made
+	backupWait = makeTime + maxRetryDelay // enough for a repetition
 )
 
 // ClusterBackup is the newest backup of an activated cluster.

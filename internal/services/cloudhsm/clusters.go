@@ -23,8 +23,8 @@ const (
 	hsm2 = "hsm2m.medium"
 )
 
-// keepDeleted is how long a DELETED cluster can still be described.
-const keepDeleted = time.Hour
+// deletedRetention is how long a DELETED cluster can still be described.
+const deletedRetention = time.Hour
 
 // StateMessages of AWS.
 const (

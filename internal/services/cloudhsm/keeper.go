@@ -15,10 +15,10 @@ import (
 	"keyward/internal/base/fault"
 )
 
-// Time before a failed step is retried. It doubles from firstRetry to lastRetry.
+// Time before a failed step is retried. It doubles from firstRetryDelay to maxRetryDelay.
 const (
-	firstRetry = 500 * time.Millisecond
-	lastRetry  = 15 * time.Second
+	firstRetryDelay = 500 * time.Millisecond
+	maxRetryDelay   = 15 * time.Second
 )
 
 // Time limits of steps.
@@ -250,7 +250,7 @@ func (k *keeper) start(ctx context.Context, c *Cluster, st step) {
 	lane := cmp.Or(st.lane, st.hsm)
 	a := k.busy[lane]
 	if a == nil {
-		a = &attempt{backoff: delay.Backoff{First: firstRetry, Max: lastRetry}}
+		a = &attempt{backoff: delay.Backoff{First: firstRetryDelay, Max: maxRetryDelay}}
 		k.busy[lane] = a
 	}
 	a.running = true

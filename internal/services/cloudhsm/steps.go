@@ -70,7 +70,7 @@ func (k *keeper) cleanUp(ctx context.Context, c *Cluster) error {
 		return fmt.Errorf("deleting the security group: %w", err)
 	}
 	return k.updateRecord(ctx, func(_ Tx, c *Cluster) error {
-		c.Expires = k.now().Add(keepDeleted)
+		c.Expires = k.now().Add(deletedRetention)
 		return c.enter(types.ClusterStateDeleted, "")
 	})
 }

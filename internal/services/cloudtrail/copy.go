@@ -13,9 +13,9 @@ import (
 const (
 	// copyEvery is the time between two comparisons of the folder with the database.
 	copyEvery = time.Minute
-	// copyAgain is the age of files that need no further comparison. Files can be committed after others with larger numbers, and
+	// compareWindow is the age of files that need no further comparison. Files can be committed after others with larger numbers, and
 	// written long after they were planned.
-	copyAgain = time.Hour
+	compareWindow = time.Hour
 )
 
 // errOtherContent is returned for a copy that would differ from the original.
@@ -33,7 +33,7 @@ func (s *Service) copyFiles(ctx context.Context) error {
 		if f.Kind == Log && f.End.After(s.delivered) && !f.End.After(now) {
 			s.delivered = f.End
 		}
-		if old = old && f.Written && f.End.Before(now.Add(-copyAgain)); old {
+		if old = old && f.Written && f.End.Before(now.Add(-compareWindow)); old {
 			complete = f.Seq
 		}
 		if !f.Written || f.End.Before(now.Add(-Retention)) || removed.covers(f) {

@@ -22,8 +22,8 @@ type inventory struct {
 const pageSize = 1000
 
 const (
-	inventoryBefore = 300 * time.Millisecond // maximum wait for the first inventory while connecting
-	inventoryRetry  = 15 * time.Second       // delay after a failed inventory
+	firstInventoryTimeout = 300 * time.Millisecond // maximum wait for the first inventory while connecting
+	inventoryRetry        = 15 * time.Second       // delay after a failed inventory
 )
 
 // maxHeld limits the size of an inventory. A cluster holds at most 16,666 keys (CloudHSM User Guide, "AWS CloudHSM

@@ -199,7 +199,7 @@ func (l *link) resume(ctx context.Context, pool Pool) error {
 // takeFirstInventory takes an inventory before the store becomes CONNECTED, so that keys without material are never
 // shown as Enabled. If there are too many keys for that, the first inventory is taken in the background.
 func (l *link) takeFirstInventory(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, inventoryBefore)
+	ctx, cancel := context.WithTimeout(ctx, firstInventoryTimeout)
 	defer cancel()
 	if err := l.takeInventory(ctx); err != nil {
 		l.m.log.Debug("the first inventory of a key store takes place after it is connected", "keyStore", l.record.ID, "error", err)

@@ -21,9 +21,9 @@ const (
 	maxBatch = 4 << 20
 	// retryTime is the pause before an answered batch is written again.
 	retryTime = time.Second
-	// relaxedGather is how long a relaxed Recorder gathers events: no caller waits for them, and writing fifty events costs
+	// relaxedBatchDelay is how long a relaxed Recorder gathers events: no caller waits for them, and writing fifty events costs
 	// about as much as writing one.
-	relaxedGather = 20 * time.Millisecond
+	relaxedBatchDelay = 20 * time.Millisecond
 	// maxYields bounds how often the writer lets other goroutines run before it takes a batch.
 	maxYields = 8
 	// maxSpare is the largest buffer, in bytes, that is used again.
@@ -276,9 +276,9 @@ func (r *Recorder) yield() {
 	}
 }
 
-// gather waits for relaxedGather or Close.
+// gather waits for relaxedBatchDelay or Close.
 func (r *Recorder) gather() {
-	timer := time.NewTimer(relaxedGather)
+	timer := time.NewTimer(relaxedBatchDelay)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

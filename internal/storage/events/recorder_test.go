@@ -37,7 +37,7 @@ func TestRelaxedEventsWaitForASlowDisk(t *testing.T) {
 			}
 		}
 		record()
-		time.Sleep(relaxedGather)
+		time.Sleep(relaxedBatchDelay)
 		synctest.Wait()               // for the first write
 		fit := maxBatch/len(line) + 1 // a batch is full when it is larger than maxBatch
 		var recorded atomic.Int64

@@ -148,15 +148,15 @@ func (u *unit) boot(ctx context.Context, p *process, o origin) (hardware cloudhs
 	if err := u.sendConfig(p, o); err != nil {
 		return hardware, err
 	}
-	silence := time.NewTimer(bootTime)
-	defer silence.Stop()
+	timeout := time.NewTimer(bootTime)
+	defer timeout.Stop()
 	for {
 		var hello hsmproto.BootHello
 		var open bool
 		select {
 		case hello, open = <-p.hellos:
-			silence.Reset(bootTime)
-		case <-silence.C:
+			timeout.Reset(bootTime)
+		case <-timeout.C:
 			return hardware, fmt.Errorf("waiting for it to be ready: no progress for %s", bootTime)
 		case <-ctx.Done():
 			return hardware, fmt.Errorf("waiting for it to be ready: %w", context.Cause(ctx))

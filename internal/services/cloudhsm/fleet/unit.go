@@ -17,11 +17,11 @@ import (
 
 // Times of the supervision.
 const (
-	firstRestart  = 100 * time.Millisecond // pause after the end of a process; doubles each time
-	lastRestart   = 5 * time.Second
-	stableAfter   = 30 * time.Second // uptime after which the pause starts at firstRestart again
-	checkInterval = 250 * time.Millisecond
-	checkTimeout  = time.Second // an HSM that does not reply in this time is not live
+	firstRestartDelay = 100 * time.Millisecond // pause after the end of a process; doubles each time
+	maxRestartDelay   = 5 * time.Second
+	stableAfter       = 30 * time.Second // uptime after which the pause starts at firstRestartDelay again
+	checkInterval     = 250 * time.Millisecond
+	checkTimeout      = time.Second // an HSM that does not reply in this time is not live
 )
 
 // hangTime is how long a process may leave all status requests unanswered before it is killed and restarted. If other
@@ -72,7 +72,7 @@ func (u *unit) end(gracefully bool) {
 }
 
 func (u *unit) keepRunning(p *process) {
-	backoff := delay.Backoff{First: firstRestart, Max: lastRestart}
+	backoff := delay.Backoff{First: firstRestartDelay, Max: maxRestartDelay}
 	for p != nil || u.ctx.Err() == nil { // a running process is always watched to its end
 		var err error
 		if p == nil {

@@ -16,8 +16,8 @@ import (
 const (
 	// runTime limits a request to run an HSM. The machine answers at once, and starts the process afterwards.
 	runTime = 5 * time.Second
-	// runAgain is the time between two requests to run an HSM that does not become live. A machine that was cut off for long has stopped it.
-	runAgain = 5 * time.Second
+	// runRetryInterval is the time between two requests to run an HSM that does not become live. A machine that was cut off for long has stopped it.
+	runRetryInterval = 5 * time.Second
 	// fencingTime is how long an excluded HSM may still answer a node: until then, each node has read the changed record of the cluster, or
 	// refuses calls because its caches are too old (package follow).
 	fencingTime = 1500 * time.Millisecond
@@ -72,7 +72,7 @@ func (f *Fleet) Run(spec cloudhsm.HsmSpec) {
 	f.mu.Lock()
 	last := f.running[spec.HsmID]
 	f.mu.Unlock()
-	if last.spec == spec && last.node == node && time.Since(last.at) < runAgain {
+	if last.spec == spec && last.node == node && time.Since(last.at) < runRetryInterval {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), runTime)

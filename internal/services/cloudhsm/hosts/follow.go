@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// look is the time between two reads of the machines' beats, and lookForFirst if there are no machines.
-	look         = 500 * time.Millisecond
-	lookForFirst = 5 * time.Second
+	// refreshInterval is the time between two reads of the machines' beats, and idleRefreshInterval if there are no machines.
+	refreshInterval     = 500 * time.Millisecond
+	idleRefreshInterval = 5 * time.Second
 )
 
 // Follow keeps the Fleet up to date until ctx ends.
@@ -25,9 +25,9 @@ func (f *Fleet) Follow(ctx context.Context) {
 			f.log.Warn("reading the machines of HSMs failed", "error", err)
 		}
 		failing = err != nil
-		wait := look
+		wait := refreshInterval
 		if !failing && len(f.view.Load().state.Machines) == 0 {
-			wait = lookForFirst
+			wait = idleRefreshInterval
 		}
 		timer := time.NewTimer(wait)
 		select {

@@ -34,8 +34,8 @@ const (
 	reportEvery = time.Second
 	// requestPoll is the time after which requests are looked up without an announcement.
 	requestPoll = time.Second
-	// lonely is how long a machine may be cut off from the database before it stops its HSMs. Until then, operators can use them.
-	lonely = 10 * time.Minute
+	// maxIsolation is how long a machine may be cut off from the database before it stops its HSMs. Until then, operators can use them.
+	maxIsolation = 10 * time.Minute
 )
 
 // Host runs the HSMs of one machine.
@@ -87,7 +87,7 @@ func (h *Host) Run(ctx context.Context) {
 			h.report(ctx)
 		case <-report.C:
 			h.report(ctx)
-			if read := h.fleet.view.Load().read; !read.IsZero() && time.Since(read) > lonely {
+			if read := h.fleet.view.Load().read; !read.IsZero() && time.Since(read) > maxIsolation {
 				h.stopAll() // keepers start them again
 			}
 		}

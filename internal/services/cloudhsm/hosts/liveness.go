@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// silence is how long a machine's beat may stand still before its HSMs count as down. They are then fenced at once.
-	silence = 3 * time.Second
-	// gap is the time between two successful reads after which the node does not know what happened between them.
-	gap = time.Second
+	// beatTimeout is how long a machine's beat may stand still before its HSMs count as down. They are then fenced at once.
+	beatTimeout = 3 * time.Second
+	// maxReadGap is the time between two successful reads after which the node does not know what happened between them.
+	maxReadGap = time.Second
 )
 
 // view is what a node knows about all machines. It compares no clocks: what it sees changes at the time of this node.
@@ -39,7 +39,7 @@ type beat struct {
 // update returns the view after a successful read of the database.
 func (v view) update(state *State, now time.Time) view {
 	next := view{state: *state, since: v.since, read: now, beats: make(map[string]beat), hsms: make(map[string]cloudhsm.Health)}
-	if now.Sub(v.read) > gap {
+	if now.Sub(v.read) > maxReadGap {
 		next.since = now
 	}
 	for _, m := range state.Machines {
@@ -63,7 +63,7 @@ func (v *view) health(p Place, before cloudhsm.Health) cloudhsm.Health {
 	m, r := v.machine(p.Host), v.report(p)
 	b := v.beats[p.Host]
 	h := cloudhsm.Health{Since: before.Since, LeaderSeen: before.LeaderSeen, Status: before.Status}
-	quiet := v.read.Sub(later(b.changed, v.since)) >= silence
+	quiet := v.read.Sub(later(b.changed, v.since)) >= beatTimeout
 	switch {
 	case m == nil:
 		h.Problem = "its machine was removed"
@@ -121,7 +121,7 @@ func (v *view) report(p Place) *Report {
 // ready reports whether a machine executes requests.
 func (v *view) ready(id string) bool {
 	m, b := v.machine(id), v.beats[id]
-	return m != nil && m.Beat >= 0 && b.alive && v.read.Sub(b.changed) < silence
+	return m != nil && m.Beat >= 0 && b.alive && v.read.Sub(b.changed) < beatTimeout
 }
 
 // entries returns where HSMs listen, except those of machines that this node has not seen alive.

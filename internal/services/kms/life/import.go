@@ -21,8 +21,8 @@ import (
 	"keyward/internal/services/kms/material"
 )
 
-// longestImport is the maximum validity of imported material (AWS KMS API Reference, ImportKeyMaterial).
-const longestImport = 365 * 24 * time.Hour
+// maxImportValidity is the maximum validity of imported material (AWS KMS API Reference, ImportKeyMaterial).
+const maxImportValidity = 365 * 24 * time.Hour
 
 // importTime is the validity of an import token and its public key (AWS KMS API Reference, GetParametersForImport).
 const importTime = 24 * time.Hour
@@ -123,7 +123,7 @@ func checkImport(now time.Time, in *kms.ImportKeyMaterialInput) error {
 		return exception.Invalid("A validTo date must not be set if the ExpirationModel is KEY_MATERIAL_DOES_NOT_EXPIRE")
 	case expires && !in.ValidTo.After(now):
 		return exception.Invalid("ValidTo must be in the future")
-	case expires && in.ValidTo.After(now.Add(longestImport)):
+	case expires && in.ValidTo.After(now.Add(maxImportValidity)):
 		return exception.Invalid("ValidTo must be within 365 days from now")
 	case in.ImportType == types.ImportTypeNewKeyMaterial && in.KeyMaterialId != nil:
 		return exception.Invalid("A KeyMaterialId cannot be specified if the ImportType is NEW_KEY_MATERIAL")
