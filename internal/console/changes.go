@@ -38,7 +38,7 @@ const (
 )
 
 // Changes is a stream of server-sent events. It reports how many things of each kind changed in the installation, never which: browsers then
-// read again what they show, with the permissions of their users. So the stream needs no credentials.
+// reload their data, with the permissions of their users. So the stream needs no credentials.
 type Changes struct {
 	now func() time.Time
 

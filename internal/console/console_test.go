@@ -73,7 +73,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestNoFileIsUnused follows the imports from the page on, with those that scripts import later.
+// TestNoFileIsUnused follows all imports from the page, including dynamic imports.
 func TestNoFileIsUnused(t *testing.T) {
 	later := regexp.MustCompile(`import\('(.+?)'\)`)
 	all := map[string]file{}

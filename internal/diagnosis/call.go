@@ -84,7 +84,7 @@ var wordEnd = regexp.MustCompile(`([a-z])([A-Z])`)
 // kebab returns "custom-key-store-id" for "CustomKeyStoreId".
 func kebab(name string) string { return strings.ToLower(wordEnd.ReplaceAllString(name, "$1-$2")) }
 
-// with lets a step make calls after those that it has.
+// with appends calls to a step.
 func (s Step) with(calls ...Call) Step {
 	for _, c := range calls {
 		s.Calls = append(s.Calls, c)

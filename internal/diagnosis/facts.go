@@ -79,7 +79,7 @@ type Store struct {
 	Keys    Fact[[]kmstypes.KeyMetadata] // the store's KMS keys
 	// Material lists the labels of all keys in the HSMs. An administrator of the HSMs can see them, and KMS while the store is connected.
 	Material Fact[[]string]
-	// Deleted lists the ARNs of KMS keys that are proven to be deleted, among those that Material and Events name.
+	// Deleted lists the ARNs in Material and Events whose KMS keys are proven to be deleted.
 	Deleted Fact[[]string]
 	// Use is the result of a request that the HSMs of a connected store answer: nil if it succeeded.
 	Use Fact[*Failure]

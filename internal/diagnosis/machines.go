@@ -26,7 +26,7 @@ func (c *chain) offersHsms(zone string) bool {
 		slices.ContainsFunc(c.Machines.Value, func(m Machine) bool { return m.Ready && strings.HasSuffix(zone, m.Zone) })
 }
 
-// lacksMachine reports whether an HSM cannot work until somebody starts a machine. Replacing the HSM does not help then.
+// lacksMachine reports whether an HSM cannot work until an operator starts a machine. Replacing the HSM does not help then.
 func (c *chain) lacksMachine(h hsmtypes.Hsm) bool {
 	if m := c.machineOf(h); m != nil {
 		return !m.Ready

@@ -53,7 +53,7 @@ func (p *planner) mayHold(b hsmtypes.Backup, k kmstypes.KeyMetadata) bool {
 }
 
 // inCluster reports whether a cluster can have got a key that was created at a time. A cluster that was made from a backup has the keys of
-// that backup and its own, but not those that the old cluster got in between. The old cluster has no newer ones.
+// that backup and its own, but not the keys that the old cluster got in between. The old cluster has no newer ones.
 func (c *chain) inCluster(id string, created time.Time) bool {
 	if c.cluster() == nil || c.cluster().SourceBackupId == nil {
 		return true

@@ -39,7 +39,7 @@ func (m missingEntry) coveredBy(o missingEntry) bool {
 }
 
 // freeAddresses deletes network interfaces that are attached to nothing, until the full subnets have enough free addresses: for the store's
-// connection and new HSMs, and unless it is urgent, those that AWS recommends.
+// connection, for new HSMs and, unless the repair is urgent, for the reserve that AWS recommends.
 func (p *planner) freeAddresses(urgent bool) {
 	for _, subnet := range p.full {
 		needed := -p.freed[subnet]

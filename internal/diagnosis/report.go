@@ -25,7 +25,7 @@ type KeyStore struct {
 	Findings            []Finding `json:"findings"`
 	// Repair has the steps that are left to repair all findings. Findings that need the same step share it.
 	Repair []Step `json:"repair"`
-	// Reached is what exists already of a repair that somebody has begun.
+	// Reached is the progress of a repair that has already begun.
 	Reached []Evidence `json:"reached,omitempty"`
 	// Environment is the command that sets up a new shell on keyward's machine for the steps. It is empty if the reader has a shell already.
 	Environment string    `json:"environment,omitempty"`
@@ -108,9 +108,9 @@ type Step struct {
 	// Interrupts is set if the step ends the use of keys that work, until the store is connected again.
 	Interrupts bool `json:"interrupts,omitempty"`
 	// Waits is set if the steps after it cannot succeed before something has happened, which the next diagnosis sees: an HSM is active, or
-	// somebody has done what Purpose says.
+	// the operator has carried out Purpose.
 	Waits bool `json:"waits,omitempty"`
-	// Tidies is set if the step only removes what nobody needs. It can be done at any time.
+	// Tidies is set if the step only removes unused resources. It can be done at any time.
 	Tidies bool `json:"tidies,omitempty"`
 	// Calls are the changes that Command makes, in this order. They do not wait for their effects, and lack the conditions of steps that
 	// delete something.

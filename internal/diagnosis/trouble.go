@@ -15,7 +15,7 @@ type Trouble struct {
 	Message string
 	Keyless bool // it can only be caused in a key store without keys
 
-	Hints []string // for those who look for the cause in a drill, the least revealing first
+	Hints []string // for finding the cause in a drill, the least revealing first
 }
 
 // Troubles lists all that can be caused from here. Package drill has further ones.

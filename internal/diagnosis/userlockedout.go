@@ -2,7 +2,7 @@ package diagnosis
 
 import kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-// userLockedOut: somebody has tried wrong passwords of kmsuser, so the HSMs refuse even the right one.
+// userLockedOut: there were too many logins as kmsuser with a wrong password, so the HSMs refuse even the right one.
 var userLockedOut = Trouble{
 	Kind: Kind{
 		ID: "user-locked-out", Severity: SeverityBroken, Link: LinkUser, Guide: guidePassword, Runbook: "user-locked-out.md",

@@ -11,8 +11,8 @@ import (
 // GetCallerPermissionsInput names a KMS key by its ID, an alias or the ARN of either.
 type GetCallerPermissionsInput struct{ KeyId *string }
 
-// GetCallerPermissionsOutput has all actions of KMS that concern a key, such as "kms:Encrypt", and those that concern none. Without a key, it
-// has only the latter. Actions are among the allowed ones if they are under conditions that depend on the call, such as its encryption context.
+// GetCallerPermissionsOutput lists the KMS actions on a key, such as "kms:Encrypt", and the actions that need no key. Without a key, it lists
+// only the latter. An action counts as allowed if its conditions depend on the call, such as on the encryption context.
 type GetCallerPermissionsOutput struct{ Allowed, Denied []string }
 
 // getCallerPermissions needs no permission, because callers can find out the same by trying.

@@ -7,7 +7,7 @@ import (
 	"keyward/internal/api/policy"
 )
 
-// CheckPolicyInput has the text of a policy, which nobody needs to have stored.
+// CheckPolicyInput has the text of a policy, which need not be stored anywhere.
 type CheckPolicyInput struct {
 	PolicyDocument *string
 	PolicyType     *string // a key of policyTypes

@@ -63,7 +63,7 @@ func (v *visitor) Users(ctx context.Context, c *types.Cluster) (all []diagnosis.
 	return all, err
 }
 
-// Labels implements gather.HSMs. KMS is logged in as the user who has the keys if the key store is connected.
+// Labels implements gather.HSMs. While the key store is connected, KMS is logged in as the keys' owner.
 func (v *visitor) Labels(ctx context.Context, c *types.Cluster) ([]string, error) {
 	labels, connected, err := v.service.config.Stores.Labels(ctx, v.call.Scope, aws.ToString(c.ClusterId))
 	if err == nil && !connected {

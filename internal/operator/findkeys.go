@@ -40,7 +40,7 @@ type FindKeysOutput struct {
 	NextToken *string // nil on the last page
 }
 
-// FoundKey is a KMS key. Its members are those of KMS's KeyMetadata, and what the caller may read of its aliases, tags and last use.
+// FoundKey is a KMS key. It has members of KMS's KeyMetadata, and the key's aliases, tags and last use as far as the caller may read them.
 type FoundKey struct {
 	KeyId                    *string
 	Arn                      *string
@@ -74,7 +74,8 @@ func keyUse(last *keys.LastUse) *KeyUse {
 
 const foundPage = 100
 
-// findKeys lists the keys that the caller may describe, also to callers who may not list all. A token has the place of the last key, so that changes between two pages neither repeat nor skip others.
+// findKeys lists the keys that the caller may describe, even without permission to list all keys. A token has the place of the last key, so that
+// changes between two pages neither repeat nor skip others.
 func (s *Service) findKeys(ctx context.Context, c *operation.Call, in *FindKeysInput) (*FindKeysOutput, error) {
 	by, down := strings.CutPrefix(cmp.Or(aws.ToString(in.SortBy), "Alias"), "-")
 	order := catalog.Order{By: by, Down: down}

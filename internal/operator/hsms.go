@@ -27,7 +27,7 @@ func (s *Service) onHsm(row operation.Row) operation.Row {
 		id := reflect.ValueOf(in).Elem().FieldByName("HsmId").Interface().(*string)
 		cluster, err := s.clusterOf(ctx, c, *id)
 		if _, absent := fault.As(err); absent {
-			return []operation.Resource{{ARN: "*"}}, nil // who may not ask about it does not learn that it is absent
+			return []operation.Resource{{ARN: "*"}}, nil // unauthorized callers must not learn that it does not exist
 		}
 		if err != nil {
 			return nil, err

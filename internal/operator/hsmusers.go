@@ -37,7 +37,7 @@ func (s *Service) onCluster(row operation.Row) operation.Row {
 	return row.WithResources(func(ctx context.Context, c *operation.Call, in any) ([]operation.Resource, error) {
 		cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, *in.(*ListHsmUsersInput).ClusterId)
 		if errors.Is(err, fault.ErrNotFound) {
-			return []operation.Resource{{ARN: "*"}}, nil // who may not ask about it does not learn that it is absent
+			return []operation.Resource{{ARN: "*"}}, nil // unauthorized callers must not learn that it does not exist
 		}
 		if err != nil {
 			return nil, err

@@ -37,7 +37,7 @@ type DayOfUse struct {
 
 const usualDays = 30
 
-// getKeyUse returns who used a key. Only callers who may look up events and read the last use of the key get an answer.
+// getKeyUse returns the principals that used a key. The caller needs permission to look up events and to read the key's last use.
 func (s *Service) getKeyUse(ctx context.Context, c *operation.Call, in *GetKeyUseInput) (*GetKeyUseOutput, error) {
 	q := access.To("GetKeyLastUsage")
 	q.Accepts = access.ByAnyName

@@ -44,7 +44,7 @@ const (
 	firstBackupGrace = 7 * 24 * time.Hour
 )
 
-// backupWarning returns a warning if keys could be lost because nobody makes backups, or "". Installations for rehearsals have no keys that
+// backupWarning returns a warning if keys could be lost because there is no recent backup, or "". Installations for rehearsals have no keys that
 // matter.
 func (s *Service) backupWarning(ctx context.Context) (string, error) {
 	if s.config.Clock.Movable() {

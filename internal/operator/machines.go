@@ -11,7 +11,7 @@ import (
 	"keyward/internal/services/cloudhsm/hosts"
 )
 
-// Machines are the machines that run HSMs, if those of `keyward serve` do.
+// Machines are the machines that run the HSMs of `keyward serve`.
 type Machines interface {
 	Machines() []hosts.Status
 	Find(name string) (hosts.Status, bool)

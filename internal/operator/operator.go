@@ -66,7 +66,7 @@ type Files struct {
 	// Tool is the command that runs CloudHSM CLI. It has the path of the program, because a new shell may not find it.
 	Tool string
 	// AdminPassword returns the file with the password of the administrator whom keyward created in a cluster, or "". The key store's trust
-	// anchor identifies the cluster and those that are restored from its backups.
+	// anchor identifies the cluster and all clusters restored from its backups.
 	AdminPassword func(trustAnchor string) string
 }
 
@@ -92,7 +92,7 @@ type HSMs interface {
 
 // Trail is the audit trail's files.
 type Trail interface {
-	// Deliver writes what is due later.
+	// Deliver writes pending log files and digests now, before they are due.
 	Deliver(ctx context.Context) error
 	// CatchUp packs the events of all calls answered before into the database.
 	CatchUp(ctx context.Context) error
@@ -164,7 +164,7 @@ func (s *Service) API() operation.Service {
 			s.likeIAM(s.forOperators(operation.Write("CreateAccessKey", s.createAccessKey, "UserName", "AccessKeyId"))),
 			operation.Read("ListWarnings", s.listWarnings),
 			likeReading(operation.Read("ListKeyAccess", s.listKeyAccess, "KeyId", "MaxResults", "NextToken")),
-			operation.Read("CheckPolicy", s.checkPolicy, "PolicyType").WithOwnAuthorization(), // it tells nothing about the installation
+			operation.Read("CheckPolicy", s.checkPolicy, "PolicyType").WithOwnAuthorization(), // it reveals nothing about the installation
 			likeListKeys(operation.Read("ListEndingKeys", s.listEndingKeys, "WithinDays", "MaxResults", "NextToken")),
 			setCurrent(operation.Read("FindKeys", s.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",
 				"SortBy", "MaxResults", "NextToken")).WithOwnAuthorization(),
@@ -191,7 +191,7 @@ func (s *Service) forOperators(row operation.Row) operation.Row {
 	})
 }
 
-// forBackups is forOperators for what backups need, also those of a closed installation.
+// forBackups is like forOperators, but the operation also works in a closed installation, because backups need it.
 func (s *Service) forBackups(row operation.Row) operation.Row {
 	row.WhileClosed = true
 	return s.forOperators(row)

@@ -90,7 +90,7 @@ type ClusterBackup struct {
 
 // EndBackupInput says that the installation was backed up.
 type EndBackupInput struct {
-	Elsewhere *bool // it needs no `keyward admin backup`, so that nobody is warned
+	Elsewhere *bool // it is backed up without `keyward admin backup`; turns the warning off
 }
 
 // AdvanceClockInput says how far to move the clock.
@@ -198,7 +198,7 @@ type GetHsmAddressesOutput struct {
 }
 
 // CreateKeyInput asks for a KMS key with a given ID and, optionally, given material. The prefix "mrk-" makes a multi-Region key. The
-// other members are those of the KMS operation.
+// other members are the same as in the KMS operation.
 type CreateKeyInput struct {
 	KeyId            *string
 	KeyMaterial      []byte // raw bytes of a symmetric or HMAC key, PKCS #8 of others
@@ -243,7 +243,7 @@ type EndingKey struct {
 	Description *string
 	KeyState    *string
 	EndDate     *time.Time // nil if the key is deleted after its replicas
-	LastUse     *KeyUse    // nil if there is none since TrackingStartDate
+	LastUse     *KeyUse    // nil if the key was not used since TrackingStartDate
 	// TrackingStartDate is that of GetKeyLastUsage. It is nil if the caller may not read the last use.
 	TrackingStartDate *time.Time
 }

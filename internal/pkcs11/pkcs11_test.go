@@ -516,7 +516,7 @@ func testObjects(t *testing.T, c, other *client) {
 
 	testImports(t, c, s)
 
-	// A public key for the session, like those of OpenSSL, needs no HSM and no login.
+	// A public session key, such as OpenSSL creates, needs no HSM and no login.
 	stranger := c.open(readOnly)
 	imported := c.must("C_CreateObject", stranger, template{
 		{ck.CKA_CLASS, ck.CKO_PUBLIC_KEY}, {ck.CKA_KEY_TYPE, ck.CKK_EC}, {ck.CKA_EC_PARAMS, c.value(s, public, ck.CKA_EC_PARAMS)},

@@ -27,7 +27,7 @@ type File struct {
 	KeyStores []KeyStore `seed:"keyStores" help:"custom key stores, each with its own cluster of HSMs"`
 	Keys      []Key      `seed:"keys" help:"KMS keys"`
 
-	warnings []Mistake // about valid parts that may not do what they say
+	warnings []Mistake // about valid parts that may have an unintended effect
 }
 
 // User is an IAM user.

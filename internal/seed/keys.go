@@ -366,7 +366,7 @@ func applyTags(ctx context.Context, c *kms.Client, k *Key) error {
 	return err
 }
 
-// warnDisabled says that a change waits until somebody enables the key. The seeder does not enable it for a moment: others could use it then.
+// warnDisabled logs that a change is postponed until the key is enabled. The seeder does not enable it for a moment: others could use it then.
 // If keyward died in that moment, the key would stay enabled.
 func (s *Seeder) warnDisabled(k *Key, what string) {
 	s.log.Warn(what, "key", k.ID, "repair", "aws kms enable-key --region "+s.in(k.Region).Options().Region+" --key-id "+k.ID)

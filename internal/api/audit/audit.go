@@ -61,7 +61,7 @@ type Copy struct {
 	ID      string // see NewID; differs from the event's ID
 }
 
-// ServiceCaller is the Caller.Type of service events: actions of a service that nobody requested. Of the caller's other
+// ServiceCaller is the Caller.Type of service events: actions that a service takes without a request. Of the caller's other
 // fields, only Account is set.
 const ServiceCaller = "AWSService"
 

@@ -11,7 +11,7 @@ type Refusal struct {
 	Request policy.Request
 }
 
-// Refuse returns the error f for a request that policies deny. The request's condition keys must be those of the newest call of Globals.
+// Refuse returns the error f for a request that policies deny. The request's condition keys must come from the latest call of Globals.
 func (c *Call) Refuse(f *fault.Error, r *policy.Request) error {
 	refusal := &Refusal{f, *r}
 	keys := c.globals // the next call of Globals changes them

@@ -31,7 +31,7 @@ var (
 )
 
 // knownKeys are the condition keys of calls to KMS (IAM User Guide, "AWS global condition context keys", and AWS KMS Developer Guide, "AWS
-// KMS condition keys"). People choose the end of those that end with a colon or a slash.
+// KMS condition keys"). A key that ends with a colon or a slash is a prefix, which the policy's author completes.
 var knownKeys = map[string]valueType{
 	"aws:PrincipalArn": arnType, "aws:PrincipalAccount": accountType, "aws:PrincipalOrgPaths": nameType, "aws:PrincipalOrgID": nameType,
 	"aws:PrincipalTag/": chosenText, "aws:PrincipalIsAWSService": boolType, "aws:PrincipalServiceName": nameType,
@@ -61,8 +61,8 @@ var knownKeys = map[string]valueType{
 	"kms:ValidTo": timeType, "kms:ViaService": nameType, "kms:WrappingAlgorithm": nameType, "kms:WrappingKeySpec": nameType,
 }
 
-// ConditionKeys returns the condition keys of calls to KMS, each with the form of its values. People choose the end of those that end with a
-// colon or a slash.
+// ConditionKeys returns the condition keys of calls to KMS, each with the form of its values. A key that ends with a colon or a slash is a
+// prefix, which the policy's author completes.
 func ConditionKeys() map[string]string {
 	all := make(map[string]string, len(knownKeys))
 	for name, t := range knownKeys {

@@ -104,7 +104,7 @@ func (r *Request) Findings() (all []string) {
 	return all
 }
 
-// checkType returns an error if the operator compares other values than those of the condition key.
+// checkType returns an error if the operator does not fit the type of the condition key.
 func (c *Condition) checkType(t valueType) error {
 	var fits []valueType
 	switch name := strings.TrimPrefix(c.Operator, "Not"); {

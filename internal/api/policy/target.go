@@ -75,7 +75,8 @@ const (
 	small     = "abcdefghijklmnopqrstuvwxyz"
 )
 
-// word returns the form of a text in which every # is a digit, x a hex digit, ~ one or more letters of a Region and + those of an alias.
+// word returns the form of a text in which every # is a digit, x a hex digit, ~ one or more letters of a Region and + one or more characters of
+// an alias.
 func word(text string) (form []letter) {
 	for _, c := range text {
 		switch c {

@@ -20,7 +20,7 @@ const (
 var errBusy = fault.New("ThrottlingException", "Rate exceeded")
 
 // arrivals bounds the memory of all requests that are being received. Beyond the bound, the request that has been
-// arriving for the longest time is interrupted: clients that send what they announced take milliseconds.
+// arriving for the longest time is interrupted: a well-behaved client sends its body in milliseconds.
 type arrivals struct {
 	mu     sync.Mutex // guards the following fields and the fields of every arrival
 	size   int        // of all arrivals that were not interrupted, in bytes

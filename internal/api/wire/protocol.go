@@ -164,7 +164,7 @@ func (p jsonProtocol) internal(cause error) *fault.Error {
 	return fault.Internal(p.internalCode, cause, internalMsg)
 }
 
-// cborProtocol is Smithy's protocol RPC v2 CBOR. Its errors are those of the service in JSON.
+// cborProtocol is Smithy's protocol RPC v2 CBOR. It has the same errors as the service's JSON protocol.
 type cborProtocol struct{ jsonProtocol }
 
 func (cborProtocol) describe(h http.Header, body []byte, _ string) {
@@ -203,7 +203,7 @@ func (p cborProtocol) refuse(_ *exchange, f *fault.Error) []byte {
 	return body
 }
 
-// query is the AWS Query protocol. Its dialects are those of EC2 and of IAM and STS.
+// query is the AWS Query protocol. EC2 has one dialect, and IAM and STS share another.
 type query struct{ awsquery.Dialect }
 
 func (query) describe(h http.Header, _ []byte, _ string) { h["Content-Type"] = xmlTypes }

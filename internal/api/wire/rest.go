@@ -50,7 +50,7 @@ func (p restJSON) match(path string) (string, form) {
 
 // pathParameters returns nil if the path does not have the pattern's form.
 func pathParameters(pattern, path string) form {
-	if strings.Count(pattern, "/") != strings.Count(path, "/") { // counted first: anybody can send thousands of slashes
+	if strings.Count(pattern, "/") != strings.Count(path, "/") { // counted first: an unauthenticated client can send thousands of slashes
 		return nil
 	}
 	found, parts := form{}, strings.Split(path, "/")

@@ -16,7 +16,7 @@ import (
 const (
 	maxBody     = 1 << 20
 	readTimeout = 30 * time.Second // for a whole body
-	maxPooled   = 64 << 10         // largest buffer that is reused, except those of largeBody
+	maxPooled   = 64 << 10         // largest buffer that is reused, apart from buffers of size largeBody
 	largeBody   = maxBody + 512    // buffer size for bodies beyond maxPooled; the extra bytes let Read reach the end of the body
 )
 

@@ -132,7 +132,7 @@ func (w *writer) seal(last bool) error {
 func (w *writer) Close() error { return w.seal(true) }
 
 // Open returns the seals of a file and its data. Reading the data ends with io.EOF only if the file is complete and unchanged. Open returns
-// rootkey.ErrWrongSeal if the sealer is none of them.
+// rootkey.ErrWrongSeal if the sealer opens no seal.
 func Open(file io.Reader, by rootkey.Sealer) (*rootkey.Seals, io.Reader, error) {
 	if err := Is(file); err != nil {
 		return nil, nil, err
@@ -157,7 +157,7 @@ func Open(file io.Reader, by rootkey.Sealer) (*rootkey.Seals, io.Reader, error) 
 	return seals, &reader{pieces: p, from: bufio.NewReader(file), sealed: make([]byte, pieceSize+tagSize)}, err
 }
 
-// header reads what comes before the pieces. After an error it reads nothing more.
+// header reads the file's header, which precedes the pieces. After an error it reads nothing more.
 type header struct {
 	from io.Reader
 	read []byte

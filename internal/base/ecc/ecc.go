@@ -1,4 +1,4 @@
-// Package ecc implements ECDSA keys: those of the standard library, and those of secp256k1, which it lacks.
+// Package ecc implements ECDSA keys on the standard library's curves and on secp256k1, which that library lacks.
 //
 // Private keys are PKCS #8, public keys are SubjectPublicKeyInfo, both in DER. Signatures are in DER, too.
 package ecc

@@ -22,7 +22,7 @@ const childShare = 64 << 20
 // container is the memory that this process shares with its children.
 var container struct {
 	sync.Mutex
-	limit    int64 // 0 if there is none
+	limit    int64 // 0 without a limit
 	children int64
 }
 
@@ -45,7 +45,7 @@ func Respect() error {
 	return nil
 }
 
-// heap returns the limit of this process's heap. A tenth of the container is for what is not in Go's heap: the program itself, SQLite's
+// heap returns the limit of this process's heap. A tenth of the container is reserved for memory outside Go's heap: the program itself, SQLite's
 // pages and the kernel's buffers. That suffices only with what children leave of their shares, so one share is always set aside. With many
 // children in a small container, this process keeps half.
 func heap(limit, children int64) int64 {

@@ -48,7 +48,7 @@ var (
 	ErrOpener = errors.New("it is the one that opens the root key for this command")
 	// ErrNoSuchSeal is returned by Remove for an unknown ID.
 	ErrNoSuchSeal = errors.New("there is no such seal")
-	// errChanged is returned by OpenSeals if the list was not written by somebody who could open the root key.
+	// errChanged is returned by OpenSeals if the list was written without the root key.
 	errChanged = errors.New("rootkey: the list of seals is damaged, or was changed by another program: put it back from a copy")
 )
 
@@ -121,7 +121,7 @@ func (f *file) unlock(kind string, keys func(*entry) iter.Seq2[secret.Bytes, err
 	return root{}, 0, ErrWrongSeal
 }
 
-// mac authenticates the whole list. Otherwise, somebody who writes to the disk could exchange a seal for one of another installation.
+// mac authenticates the whole list. Otherwise, an attacker with write access could swap in a seal of another installation.
 func (s *Seals) mac() []byte {
 	list := *s.file
 	list.MAC = nil

@@ -102,7 +102,7 @@ func TestSeals(t *testing.T) {
 	}
 }
 
-// storing is a sealer that needs what it has stored.
+// storing is a sealer that depends on the data that it stored in its seal.
 type storing struct{ passphrase }
 
 func (storing) Kind() string { return "storing" }
@@ -160,7 +160,7 @@ func TestOneSealStaysReadable(t *testing.T) {
 	}
 }
 
-// TestChangedLists opens lists that somebody without a seal has changed. He has another root key under the same seals.
+// TestChangedLists opens lists changed by an attacker without a seal. The attacker has another root key under the same seals.
 func TestChangedLists(t *testing.T) {
 	dir := t.TempDir()
 	a, b := KeyFile(filepath.Join(dir, "a.key")), KeyFile(filepath.Join(dir, "b.key"))

@@ -40,7 +40,7 @@ func Command(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// Commandf formats a command like fmt.Sprintf. Each argument becomes a word, or a part of one, except those of type Shell.
+// Commandf formats a command like fmt.Sprintf. Each argument becomes a word, or a part of one, unless its type is Shell.
 func Commandf(format string, args ...any) string {
 	words := make([]any, len(args))
 	for n, arg := range args {

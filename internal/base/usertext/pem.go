@@ -83,8 +83,8 @@ func binaryFormat(data []byte) error {
 // objectID is the tag of an object identifier, with which PKCS #7 begins.
 var objectID = []byte{6}
 
-// firstElement returns the contents of an ASN.1 SEQUENCE, which all formats of certificates and keys are. Their first element tells the
-// formats apart. It returns nil for other data.
+// firstElement returns the contents of an ASN.1 SEQUENCE, which all formats of certificates and keys are. The first element identifies the
+// format. It returns nil for other data.
 func firstElement(data []byte) []byte {
 	if len(data) < 2 || data[0] != 0x30 {
 		return nil
@@ -125,7 +125,7 @@ func Certificates(data []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// Certificate returns the certificate in a PEM block. The error names what is there instead.
+// Certificate returns the certificate in a PEM block. If the block holds something else, the error names it.
 func Certificate(block *pem.Block) (*x509.Certificate, error) {
 	switch {
 	case strings.HasSuffix(block.Type, "CERTIFICATE REQUEST"):

@@ -1,5 +1,5 @@
 // Package usertext reads texts that people typed, pasted or saved: passphrases, paths, URLs, JSON, YAML and PEM. Editors, shells and web
-// pages change such texts in ways that nobody sees, so every text from a person goes through this package first.
+// pages change such texts invisibly, so every text from a person goes through this package first.
 package usertext
 
 import (
@@ -84,7 +84,7 @@ func Value(text string) (string, error) {
 
 const quotationMarks = "\"'`“”„‟‘’‚‛«»‹›"
 
-// invisible names a character that nobody sees, or returns "".
+// invisible returns the name of an invisible character, or "" for any other.
 func invisible(r rune) string {
 	switch r {
 	case '\n', '\r':

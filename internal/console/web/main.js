@@ -34,7 +34,7 @@ async function useLink(code) {
 addEventListener('hashchange', () => {
   const code = takeCode()
   if (!code) return
-  history.back() // to the page of before, with what was typed there
+  history.back() // to the previous page, with its input intact
   useLink(code)
 })
 

@@ -53,13 +53,13 @@ func (g *gatherer) readDeleted(ctx context.Context, scope arn.Scope, s *diagnosi
 }
 
 // maxProofs is the maximum number of KMS keys for which deleted calls DescribeKey. Every user of the HSMs can create any number of keys that
-// are labelled like those of KMS.
+// have labels like KMS's backing keys.
 const maxProofs = 100
 
 // keyID matches the IDs of KMS keys. To other names, DescribeKey also answers NotFoundException.
 var keyID = regexp.MustCompile(`^(mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 
-// deleted returns those of the given ARNs whose KMS key is deleted: ListKeys does not return it, DescribeKey answers NotFoundException, and
+// deleted returns each given ARN whose KMS key is deleted: ListKeys does not return it, DescribeKey answers NotFoundException, and
 // the trail has the event of its deletion. Without the event, the key may be newer than KMS's database, which was replaced by an older copy. A
 // refusal proves nothing. unknown is the most important reason if some could not be examined.
 func (g *gatherer) deleted(ctx context.Context, scope arn.Scope, named []string) (deleted []string, unknown *diagnosis.Missing) {
@@ -117,7 +117,7 @@ func (g *gatherer) deleted(ctx context.Context, scope arn.Scope, named []string)
 // maxDeletions is the maximum number of pages, of 50 events each, in which deletions looks for a key. CloudTrail allows two a second.
 const maxDeletions = 20
 
-// deletions returns those of the given ARNs of KMS keys that an event DeleteKey names, sorted.
+// deletions returns the given key ARNs that have a DeleteKey event, sorted.
 func deletions(ctx context.Context, trail *cloudtrail.Client, keys []string) (recorded []string, err error) {
 	pages := cloudtrail.NewLookupEventsPaginator(trail, &cloudtrail.LookupEventsInput{
 		LookupAttributes: []types.LookupAttribute{{AttributeKey: types.LookupAttributeKeyEventName, AttributeValue: aws.String("DeleteKey")}},

@@ -111,7 +111,7 @@ func find(all []hsmtypes.Cluster, id string) *hsmtypes.Cluster {
 }
 
 // related returns the other clusters that share a backup history with the store's, newest first. They have the same certificate. If the
-// store's cluster does not exist, they are those that were made from its backups.
+// store's cluster does not exist, related returns the clusters that were restored from its backups.
 func related(all []hsmtypes.Cluster, own *hsmtypes.Cluster, backups []hsmtypes.Backup, entry kmstypes.CustomKeyStoresListEntry) []hsmtypes.Cluster {
 	found := slices.DeleteFunc(slices.Clone(all), func(c hsmtypes.Cluster) bool {
 		restored := slices.ContainsFunc(backups, func(b hsmtypes.Backup) bool { return aws.ToString(b.BackupId) == aws.ToString(c.SourceBackupId) })
@@ -136,7 +136,7 @@ func maker(b hsmtypes.Backup) string {
 	return cmp.Or(aws.ToString(b.ClusterId), aws.ToString(b.SourceCluster))
 }
 
-// relatives returns the backups for restoring the store's cluster, newest first. They include those of its source cluster.
+// relatives returns the backups for restoring the store's cluster, newest first. They include the backups of its source cluster.
 func relatives(all []hsmtypes.Backup, entry kmstypes.CustomKeyStoresListEntry, cluster *hsmtypes.Cluster) []hsmtypes.Backup {
 	family := map[string]bool{aws.ToString(entry.CloudHsmClusterId): true}
 	if cluster != nil {

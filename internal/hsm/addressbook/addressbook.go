@@ -146,7 +146,7 @@ func NewShared(path, host string, earlier []Entry) *Book {
 // Supervisor returns a random name of this process (hsmproto.Protocol).
 func (b *Book) Supervisor() string { return b.supervisor }
 
-// SetOthers replaces the entries of other supervisors. It ignores those of this one.
+// SetOthers replaces the entries of other supervisors. It ignores this supervisor's entries.
 func (b *Book) SetOthers(all []Entry) {
 	all = slices.DeleteFunc(all, func(e Entry) bool { return e.Supervisor == b.supervisor })
 	b.mu.Lock()

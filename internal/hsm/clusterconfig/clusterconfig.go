@@ -80,7 +80,7 @@ func Save(dir string, c Config) error {
 	return durable.WriteFile(path+configSuffix, append(encoded, '\n'))
 }
 
-// Load reads a cluster's configuration from dir. It returns fs.ErrNotExist if there is none.
+// Load reads a cluster's configuration from dir. It returns fs.ErrNotExist if the cluster has no configuration there.
 func Load(dir, clusterID string) (Config, error) {
 	if !clusterIDs.MatchString(clusterID) {
 		return Config{}, fmt.Errorf("%q is not a cluster id", clusterID)

@@ -96,7 +96,7 @@ func TestECDSA(t *testing.T) {
 	}
 }
 
-// Each mechanism must restore what it has wrapped, and refuse it after any changed byte.
+// Each mechanism must unwrap its own output, and reject it if any byte was changed.
 func TestWrapping(t *testing.T) {
 	t.Parallel()
 	pair, err := hsmkey.GenerateRSA(2048)

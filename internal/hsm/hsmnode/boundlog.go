@@ -11,7 +11,7 @@ import (
 
 // boundLog is the replication log on disk. The leader seals a command before it knows the command's position in the
 // log. So each HSM binds every entry to its position when it stores the entry: it puts a tag in front of the entry's
-// own Extensions. Without the key, an attacker who can write to the disk cannot move, repeat or exchange entries.
+// own Extensions. Without the key, an attacker with write access to the disk cannot move, repeat or exchange entries.
 type boundLog struct {
 	*wal.WAL
 	binder sealer

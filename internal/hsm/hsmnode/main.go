@@ -153,7 +153,7 @@ type node struct {
 	hasher     *hasher
 	strangers  *quota.Queue // limits requests of unauthenticated clients
 	handshakes slots        // limits the processors that handshakes use
-	generating slots        // limits those that generate RSA keys
+	generating slots        // limits the CPUs that generate RSA keys
 	signing    slots        // limits the uses of private keys to the number of processors
 
 	group      atomic.Pointer[group] // nil until the HSM joins a cluster

@@ -48,7 +48,8 @@ func (b *OpenedBackup) Login(ctx context.Context, user string, password secret.B
 	return err
 }
 
-// CheckKey checks that the user could encrypt and decrypt with the key that has this id. It returns hsmproto.CodeKeyNotFound if there is none.
+// CheckKey checks that the user could encrypt and decrypt with the key that has this id. It returns hsmproto.CodeKeyNotFound if the key does not
+// exist.
 func (b *OpenedBackup) CheckKey(id []byte) error {
 	m, refusal := b.machine.Material(session, id, 0)
 	switch {

@@ -44,7 +44,8 @@ type ImportKeyRequest struct {
 	Lifetime Lifetime `cbor:"5,keyasint"`
 }
 
-// CopyKeyRequest adds a copy of a key. Attributes that Key does not set stay as they are. They cannot reveal more than those of the original.
+// CopyKeyRequest adds a copy of a key. Attributes that Key does not set stay as they are. The copy's attributes cannot expose more than the
+// original's.
 type CopyKeyRequest struct {
 	Reference uint64   `cbor:"1,keyasint"`
 	Key       NewKey   `cbor:"2,keyasint"`

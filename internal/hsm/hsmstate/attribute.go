@@ -40,7 +40,7 @@ var attributeNames = map[string]Attributes{
 	"unwrap": Unwrap, "derive": Derive, "trusted": Trusted, "wrap-with-trusted": WrapWithTrusted,
 }
 
-// rules are those of a class of keys (CloudHSM User Guide, "Supported attributes for CloudHSM CLI").
+// rules are the attribute rules for a class of keys (CloudHSM User Guide, "Supported attributes for CloudHSM CLI").
 type rules struct {
 	defaults Attributes
 	choices  Attributes // can be chosen when a key is created

@@ -117,7 +117,7 @@ type AddKeys struct {
 	Keys    []NewKey `cbor:"2,keyasint"`
 	// Temporary keys end with the last session of their client, and are in no backup.
 	Temporary bool `cbor:"3,keyasint,omitempty"`
-	// MinHsms and Hsms are those of GenerateKey.
+	// MinHsms and Hsms have the same meaning as in GenerateKey.
 	MinHsms int `cbor:"4,keyasint"`
 	Hsms    int `cbor:"5,keyasint"`
 	// Unwrapped is true for the key that unwrapping another one returned.

@@ -77,7 +77,7 @@ var mechanisms = map[ck.MechanismType]mechanism{
 	ck.CKM_AES_CBC:     {ciphers, aesBytes, hsmproto.TypeAES, hsmproto.MechanismAESCBC, 0},
 	ck.CKM_AES_CBC_PAD: {ciphers, aesBytes, hsmproto.TypeAES, hsmproto.MechanismAESCBCPad, 0},
 	ck.CKM_AES_CTR:     {ciphers, aesBytes, hsmproto.TypeAES, hsmproto.MechanismAESCTR, 0},
-	// The HSM chooses the IV of AES-GCM, and p11-kit cannot return it. So the program could never decrypt what it encrypts.
+	// The HSM chooses the IV of AES-GCM, and p11-kit cannot return it. So the program could never decrypt its own ciphertexts.
 	ck.CKM_AES_GCM: {ck.CKF_HW | ck.CKF_DECRYPT, aesBytes, hsmproto.TypeAES, hsmproto.MechanismAESGCM, 0},
 
 	ck.CKM_RSA_PKCS_KEY_PAIR_GEN:  {makesPairs, rsaBits, hsmproto.TypeRSA, 0, 0},
@@ -92,7 +92,7 @@ var mechanisms = map[ck.MechanismType]mechanism{
 	ck.CKM_SHA512: {flags: ck.CKF_DIGEST, hash: crypto.SHA512},
 }
 
-// mechanism returns a mechanism of the slot. It has no flags if there is none. Encryption with PKCS #1 v1.5 exists only outside of FIPS mode.
+// mechanism returns a mechanism of the slot. An unsupported mechanism has no flags. Encryption with PKCS #1 v1.5 exists only outside of FIPS mode.
 func (s *slot) mechanism(t ck.MechanismType) mechanism {
 	how := mechanisms[t]
 	if t == ck.CKM_RSA_PKCS && s.notFIPS.Load() {

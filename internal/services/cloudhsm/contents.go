@@ -61,7 +61,8 @@ func (w *contentWriter) Write(data []byte) (written int, err error) {
 	return written, nil
 }
 
-// StoreContents stores what write writes as the contents of a backup that is being made. It first deletes those of an interrupted attempt.
+// StoreContents stores the output of write as the contents of a backup that is being made. It first deletes any contents left by an interrupted
+// attempt.
 func StoreContents(ctx context.Context, store Store, b *Backup, write func(io.Writer) error) (Content, error) {
 	if err := dropContents(ctx, store, b); err != nil {
 		return Content{}, err

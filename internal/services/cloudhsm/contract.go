@@ -295,7 +295,7 @@ type Fleet interface {
 	SetMembers(ctx context.Context, hsmID string, r hsmproto.SetMembersRequest) error
 	TakeOver(ctx context.Context, hsmID string, r hsmproto.TakeOverRequest) error
 
-	// Backup makes a backup on an HSM and stores its contents as those of b (StoreContents).
+	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents).
 	Backup(ctx context.Context, hsmID string, b *Backup) (Content, error)
 }
 

@@ -39,7 +39,7 @@ type Config struct {
 	Authority *Authority
 	Quotas    Quotas
 	Timing    Timing
-	// PrincipalID returns the unique ID of the user, role or session with an ARN. ok is false if there is none.
+	// PrincipalID returns the unique ID of the user, role or session with an ARN. ok is false if the principal does not exist.
 	PrincipalID func(ctx context.Context, arn string) (id string, ok bool, err error)
 	// Hsm1 allows new clusters of type hsm1.medium, which AWS no longer offers.
 	Hsm1 bool

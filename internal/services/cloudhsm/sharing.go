@@ -116,7 +116,7 @@ func (s *backups) deleteResourcePolicy(ctx context.Context, call *operation.Call
 	return &api.DeleteResourcePolicyOutput{ResourceArn: in.ResourceArn, Policy: operation.Optional(removed)}, nil
 }
 
-// sharedWith reports whether the caller, who is in another account, may perform an action on the backup.
+// sharedWith reports whether a caller from another account may perform an action on the backup.
 func (b *Backup) sharedWith(call *operation.Call, action string) (bool, error) {
 	if b.Policy == "" {
 		return false, nil

@@ -49,7 +49,7 @@ type (
 	describeTrailsOutput map[string][]types.Trail
 )
 
-// describeTrails returns the only trail of the account and Region, which nobody can change.
+// describeTrails returns the only trail of the account and Region. The trail is read-only.
 func (s *Service) describeTrails(_ context.Context, call *operation.Call, in *describeTrailsInput) (*describeTrailsOutput, error) {
 	name := arn.ARN{Partition: arn.Partition, Service: "cloudtrail", Region: call.Scope.Region, Account: call.Scope.Account, Resource: "trail/" + TrailName}.String()
 	trails := []types.Trail{}

@@ -78,10 +78,10 @@ type Settings interface {
 	Setting(ctx context.Context, name string) ([]byte, error)
 }
 
-// Mark says which stored events were read. Events of changes and those of all other calls have separate numbers.
+// Mark says which stored events were read. Events of changes are numbered separately from all other events.
 type Mark struct {
 	// Changes are the numbers of the events of changes. A database may commit a change after others with larger numbers, so the
-	// largest number that was read does not tell which events were.
+	// largest number that was read does not identify the events that were read.
 	Changes []Numbers
 	// Call is the last number of the events of all other calls.
 	Call int64
@@ -99,7 +99,7 @@ func (m *Mark) AddChange(n int64) {
 	m.Changes = append(m.Changes, Numbers{n, n})
 }
 
-// Search describes the segments to find: those that have one of Terms and events between Start and End, both inclusive.
+// Search selects the segments that have one of Terms and events between Start and End, both inclusive.
 type Search struct {
 	Terms      []int64
 	ID         []byte // prefix of an event ID that must be in Segment.IDs; nil for any
@@ -130,7 +130,7 @@ type File struct {
 	Path   string    // relative to the trail's folder, with slashes: CloudTrail's object key
 	Start  time.Time // start of a digest's time range
 	End    time.Time // end of a digest's time range, or a log file's time of delivery
-	Digest int64     // the digest that lists a log file; 0 if there is none yet
+	Digest int64     // the digest that lists a log file; 0 until one does
 
 	Written   bool      // the following fields are set once this is true
 	Hash      string    // hex SHA-256 of the text

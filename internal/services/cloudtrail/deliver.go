@@ -52,7 +52,7 @@ func (s *Service) deliverDue(ctx context.Context) error {
 	return err
 }
 
-// hourlyScopes returns the scopes with new log files, and those of the installation's own Region, where monitors expect a digest every
+// hourlyScopes returns the scopes with new log files, and all scopes in the installation's own Region, where monitors expect a digest every
 // hour. Other Regions get no empty digests: clients can name any Region, and most of them do so only once.
 func (s *Service) hourlyScopes(ctx context.Context) ([]Undigested, error) {
 	scopes, err := s.config.Store.Undigested(ctx)

@@ -10,7 +10,7 @@ import (
 )
 
 // digestFile is the text of a digest (CloudTrail User Guide, "CloudTrail digest file structure"). keyward adds the
-// hashes of the compressed files. CloudTrail's hashes are those of the text, and some bits of a compressed file can
+// hashes of the compressed files. CloudTrail hashes only the text, and some bits of a compressed file can
 // change without changing the text.
 type digestFile struct {
 	AccountID             string    `json:"awsAccountId"`

@@ -18,7 +18,7 @@ import (
 )
 
 // TestEventsOfEarlierBuilds opens an installation in which events wait in the form of earlier builds: one in the database, and the others
-// in the journal. The records must equal those that earlier builds wrote.
+// in the journal. The records must equal the records that earlier builds wrote.
 func TestEventsOfEarlierBuilds(t *testing.T) {
 	w := newWorld(t)
 	waiting, err := os.ReadFile("testdata/earlier-events.txt")

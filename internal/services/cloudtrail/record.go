@@ -20,7 +20,7 @@ type facts struct {
 	readOnly                                               bool
 	resources                                              []resource
 	principal, errorCode                                   string // for KeyUse
-	subject                                                []byte // describes what was changed; valid until the next record is read
+	subject                                                []byte // describes the changed resource; valid until the next record is read
 }
 
 type resource struct {

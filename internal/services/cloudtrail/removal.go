@@ -63,7 +63,7 @@ func (s *Service) removeOld(ctx context.Context) error {
 	return nil
 }
 
-// removed returns what was removed from the folder.
+// removed returns the record of the files that were removed from the folder.
 func (s *Service) removed(ctx context.Context) (Removed, error) {
 	v, err := s.verifier(ctx)
 	if err != nil {
@@ -98,7 +98,7 @@ func (s *Service) markOld(ctx context.Context, r *Removed, after int64) (int64, 
 	}
 	if after < 0 {
 		after = r.Until
-		if len(r.Kept) > 0 { // somebody may have restored their files
+		if len(r.Kept) > 0 { // an operator may have restored their files
 			after = r.Kept[0] - 1
 		}
 	}
@@ -131,7 +131,7 @@ func (s *Service) markOld(ctx context.Context, r *Removed, after int64) (int64, 
 	return digests[len(digests)-1].Seq, s.writeRemoved(ctx, r)
 }
 
-// examine verifies a digest and its log files, and adds them to those that are removed or kept. It returns the first finding unless they were kept
+// examine verifies a digest and its log files, and records them in r as removed or kept. It returns the first finding unless they were kept
 // before.
 func (s *Service) examine(ctx context.Context, v *verifier, r *Removed, digest *File) (damaged []Finding, err error) {
 	logs, err := s.config.Store.Listed(ctx, digest)

@@ -196,7 +196,7 @@ func TestForgedFileInPlaceOfARemovedOne(t *testing.T) {
 	}
 }
 
-// TestForgedRemoval replaces the record of what was removed.
+// TestForgedRemoval replaces the record of removed files.
 func TestForgedRemoval(t *testing.T) {
 	w := newWorldOf(t, 1)
 	w.busyDays(4)

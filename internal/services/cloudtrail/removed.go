@@ -154,7 +154,7 @@ func (v *verifier) forgiveRemoved() {
 		if file == nil || !r.covers(file) {
 			return false
 		}
-		_, err := os.Lstat(v.file(f.Path)) // somebody may have added a file with the name of a removed one
+		_, err := os.Lstat(v.file(f.Path)) // an attacker may have added a file with the name of a removed one
 		return errors.Is(err, fs.ErrNotExist) || slices.Contains(r.Removing, f.Path)
 	})
 }

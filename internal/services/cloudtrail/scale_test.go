@@ -111,8 +111,8 @@ func (w *world) task(number, events int) (all []*audit.Event) {
 	return all
 }
 
-// compare does lookups of one kind in all worlds in turn. It reports their times relative to the first world. The times are those that a tenth
-// of the lookups do not exceed, which other programs influence little.
+// compare does lookups of one kind in all worlds in turn. It reports their times relative to the first world. Each time is the 10th percentile,
+// which other programs influence little.
 func compare(b *testing.B, worlds []*world, period time.Duration, kind string) {
 	random := rand.New(rand.NewPCG(1, 2))
 	took := make([][]time.Duration, len(worlds))

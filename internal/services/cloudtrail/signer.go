@@ -166,9 +166,9 @@ func ReadPublicKeys(text []byte) ([]PublicKey, error) {
 	return all, nil
 }
 
-// ProvenKeys returns the public keys that digests are signed with, or none before the first digest. Anyone who can write
-// to the database can change its list of public keys, so the key is derived from the private key, which is sealed under
-// the root key. Only its dates come from the list. They are zero if the list lacks the key.
+// ProvenKeys returns the public keys that digests are signed with, or none before the first digest. An attacker with write access to the
+// database can change its list of public keys, so the key is derived from the private key, which is sealed under the root key. Only its dates
+// come from the list. They are zero if the list lacks the key.
 func ProvenKeys(ctx context.Context, settings Settings, sealer Sealer) ([]PublicKey, error) {
 	key, err := openSigningKey(ctx, settings, sealer)
 	if errors.Is(err, fault.ErrNotFound) {

@@ -342,7 +342,7 @@ func (v *verifier) temporary(path string) bool {
 }
 
 // verifyUndigested checks a log file that is in no digest of the range. Either the next digest will list it, or
-// somebody added it.
+// keyward did not write it.
 func (v *verifier) verifyUndigested(path string, scope arn.Scope, at time.Time) {
 	f := v.known[path]
 	switch chain := v.digests[scope]; {

@@ -1,5 +1,5 @@
 // Package iamtoolbox implements IAM Toolbox, the API that explains why policies denied a request. The text of a refusal has an
-// authorization ID. The explanation is made at once, because policies may change before somebody asks for it.
+// authorization ID. The explanation is made at once, because policies may change before a caller requests it.
 package iamtoolbox
 
 import (

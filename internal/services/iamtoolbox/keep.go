@@ -42,7 +42,7 @@ type Refusal struct {
 type Store interface {
 	// AddRefusals ignores refusals that are stored already.
 	AddRefusals(context.Context, []Refusal) error
-	// Refusal returns fault.ErrNotFound if there is none with this ID.
+	// Refusal returns fault.ErrNotFound if no refusal has this ID.
 	Refusal(ctx context.Context, id string) (Refusal, error)
 	// PurgeRefusals deletes refusals from before then.
 	PurgeRefusals(ctx context.Context, then time.Time) error

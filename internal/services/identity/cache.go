@@ -41,7 +41,7 @@ func (e *entry) isNewUse(now time.Time) bool {
 	return now.UnixNano()-last >= int64(useInterval) && e.used.CompareAndSwap(last, now.UnixNano())
 }
 
-// check checks a request's session token, which is empty if there is none, and the session's expiry.
+// check checks a request's session token, which may be empty, and the session's expiry.
 func (e *entry) check(token string, now time.Time) error {
 	switch {
 	case (token == "") != (e.tokenHash == nil), token != "" && !sameToken(token, e.tokenHash):

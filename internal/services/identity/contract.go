@@ -182,7 +182,7 @@ type Session struct {
 
 // SessionFacts holds the properties that a session was created with.
 type SessionFacts struct {
-	// Kind tells which operation created the session: AssumeRole, GetSessionToken or GetFederationToken.
+	// Kind is the operation that created the session: AssumeRole, GetSessionToken or GetFederationToken.
 	Kind SessionKind `json:"kind"`
 	// Name is the name of a role's session or of a federated user.
 	Name string `json:"name,omitempty"`
@@ -224,7 +224,7 @@ type Store interface {
 	Reader
 	// Change runs fn in one transaction and stores the call's event in it; event is nil for background work. If Change
 	// returns nil, everything is durable, otherwise nothing is. It may run fn several times: it rolls back earlier runs
-	// and removes what they added to the event.
+	// and undoes their additions to the event.
 	Change(ctx context.Context, event *audit.Event, fn func(Tx) error) error
 	// NoteUses stores the last uses of access keys, by ID. It ignores keys that were deleted.
 	NoteUses(ctx context.Context, uses map[string]Use) error

@@ -14,7 +14,7 @@ import (
 type directory struct {
 	mu    sync.Mutex
 	seen  int64
-	known map[string]string // empty if there is none
+	known map[string]string // the value is empty if the principal does not exist
 }
 
 // maxNames limits the cache. If it is full, all entries are removed.

@@ -1,4 +1,4 @@
-// Package identity answers who is calling: it authenticates requests and returns their principals with all policies. It has the
+// Package identity identifies callers: it authenticates requests and returns their principals with all policies. It has the
 // records of accounts, users, groups, roles, policies and credentials. Package iam changes them, and package sts opens sessions.
 //
 // Secrets are sealed in the store and opened only here. Temporary credentials are stored as well, not encoded in their

@@ -179,7 +179,7 @@ func federate(p *policy.Principal, t *Session) {
 	}
 }
 
-// addSession adds the condition keys of a session. Its tags replace those of the role or user with the same key.
+// addSession adds the condition keys of a session. Session tags override role or user tags with the same key.
 func addSession(p *policy.Principal, t *Session) {
 	for key, values := range tagContext(t.Tags) {
 		p.Context[key] = values

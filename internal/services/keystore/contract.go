@@ -89,8 +89,8 @@ type Tx interface {
 	Update(*Record) error
 	// Delete removes the store and its unclaimed keys. It returns fault.ErrConflict if Version is not the current one.
 	Delete(*Record) error
-	// HasKeys reports whether the store has KMS keys, including those pending deletion and those that are being created: their
-	// backing keys are unclaimed and not abandoned.
+	// HasKeys reports whether the store has KMS keys, including keys pending deletion. A key that is being created also counts: its backing key is
+	// unclaimed and not abandoned.
 	HasKeys(scope arn.Scope, id string) (bool, error)
 	// InsertUnclaimed adds an unclaimed key. It returns fault.ErrNotFound if the store was deleted.
 	InsertUnclaimed(UnclaimedKey) error

@@ -59,7 +59,7 @@ var (
 		"The request was rejected because custom key stores of type EXTERNAL_KEY_STORE are not supported.")
 )
 
-// badAnchor says what is wrong with the trust anchor in a request. AWS documents no other exception for it.
+// badAnchor returns the error for an invalid trust anchor in a request. AWS documents no other exception for it.
 func badAnchor(problem string, args ...any) error {
 	return fault.New("IncorrectTrustAnchorException",
 		"The request was rejected because the trust anchor certificate in the request to create an CloudHSM key store "+problem, args...)

@@ -15,7 +15,7 @@ import (
 
 // Shared is what a Manager needs if others manage the same stores.
 type Shared struct {
-	// Fresh returns nil if this process has heard of all changes that were completed before the call.
+	// Fresh returns nil if this process has seen all changes that were completed before the call.
 	Fresh func(context.Context) error
 }
 
@@ -23,7 +23,7 @@ const (
 	instanceLength = 16
 	// unclaimedTime is how long CreateKey may need to claim a backing key, with all retries.
 	unclaimedTime = 10 * time.Minute
-	// endTime limits the end of other processes' sessions. That needs all HSMs, so those of a dead machine must be excluded first, perhaps by
+	// endTime limits the end of other processes' sessions. That needs all HSMs, so the HSMs of a dead machine must be excluded first, perhaps by
 	// a node that has to wait for the lease.
 	endTime = 30 * time.Second
 )

@@ -154,7 +154,7 @@ func TestPauseAtEveryPointOfAnAttempt(t *testing.T) {
 	}
 }
 
-// A process loses its lease in an outage of the database, and gets the next one. It must finish what it had begun.
+// A process loses its lease in an outage of the database, and gets the next one. It must finish the interrupted work.
 func TestLeaseReturnsToItsHolder(t *testing.T) {
 	n := newNodes(t)
 	id := n.made()

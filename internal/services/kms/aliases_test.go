@@ -146,7 +146,7 @@ func TestListAliasesPages(t *testing.T) {
 	}
 }
 
-// An AWS managed key is created when somebody first describes its alias. Its account can only read it.
+// An AWS managed key is created by the first DescribeKey of its alias. Its account can only read it.
 func TestAWSManagedKeys(t *testing.T) {
 	w := newWorld(t, kms.Limits{Keys: 1})
 	name := aws.String("alias/aws/s3")

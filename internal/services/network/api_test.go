@@ -211,7 +211,7 @@ func TestTags(t *testing.T) {
 	s.holds("DescribeTags", "Filter.1.Name=key&Filter.1.Value.1=half", "<tagSet></tagSet>") // none of the resources was tagged
 }
 
-// The requests are those of Terraform for aws_vpc, aws_subnet, aws_security_group with rules, aws_network_interface and
+// The test sends Terraform's requests for aws_vpc, aws_subnet, aws_security_group with rules, aws_network_interface and
 // their data sources: create, read until equal, change, delete, read until gone.
 func TestTerraformLifeCycle(t *testing.T) {
 	s := newSite(t)

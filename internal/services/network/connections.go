@@ -261,7 +261,7 @@ func (s *Service) recheck(ctx context.Context, c *conn) error {
 // enforceTime limits the time for checking all connections after a change.
 const enforceTime = 5 * time.Second
 
-// enforce closes the connections in a scope that the network no longer allows. It also closes those that it cannot
+// enforce closes the connections in a scope that the network no longer allows. It also closes connections that it cannot
 // check, because their owners reconnect.
 func (s *Service) enforce(ctx context.Context, scope arn.Scope) {
 	s.recheckAll(ctx, s.gate.announce(func(c *conn) bool { return c.route.scope == scope }))

@@ -145,7 +145,7 @@ type Store interface {
 	ManagedInterfaces(ctx context.Context, requester string) ([]*Interface, error)
 	// Change runs fn in one transaction and stores the call's event in it; event is nil for background work. If Change
 	// returns nil, everything is durable, otherwise nothing is. It may run fn several times: it rolls back earlier runs
-	// and removes what they added to the event.
+	// and undoes their additions to the event.
 	Change(ctx context.Context, event *audit.Event, fn func(Tx) error) error
 }
 

@@ -25,7 +25,7 @@ type Config struct {
 	// Connect opens a TCP connection to a port of an interface. If it is nil, a Service connects between the addresses of
 	// the interfaces, which must then exist on this machine.
 	Connect func(ctx context.Context, from, to *Interface, port int) (net.Conn, error)
-	// DefaultBlock chooses the addresses of a default VPC, /16 to /18. If it is nil, they are those of AWS.
+	// DefaultBlock chooses the addresses of a default VPC, /16 to /18. If it is nil, AWS's default block is used.
 	DefaultBlock func() netip.Prefix
 	// Log gets a warning for each connection that the network closes; nil discards them.
 	Log *slog.Logger

@@ -62,7 +62,7 @@ func (p Presence) joinGroup(ctx context.Context, tx Tx) (*Group, error) {
 	return g, insertGroup(ctx, tx, g, peer.VpcID)
 }
 
-// ownGroup returns the requester's group, or nil if there is none.
+// ownGroup returns the requester's group, or nil if it does not exist.
 func (p Presence) ownGroup(ctx context.Context, tx Tx) (*Group, error) {
 	all, err := tx.Groups(ctx, p.Scope)
 	if err != nil {

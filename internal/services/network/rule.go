@@ -348,7 +348,7 @@ func wrongDirection(id string, egress bool) error {
 		id, is, asked)
 }
 
-// withdraw removes the equal rule. If there is none, groups of the default VPC report this in the answer, others return
+// withdraw removes the equal rule. If no rule is equal, groups of the default VPC report this in the answer, others return
 // an error, as on AWS.
 func (o *revokeOutput) withdraw(g *Group, r Rule, inDefaultVPC bool) error {
 	at := g.index(r)

@@ -15,8 +15,8 @@ func invalid(format string, args ...any) error {
 	return fault.New("InvalidParameterException", format, args...)
 }
 
-// check rejects input that the service model allows. The messages are those of AWS's emulator (github.com/aws/aws-emulator), which
-// follow recorded answers.
+// check rejects input that the service model allows. The messages come from AWS's emulator (github.com/aws/aws-emulator), where they follow
+// recorded answers.
 func check(in *api.GetResourcesInput) error {
 	for _, name := range in.ResourceARNList {
 		if _, err := arn.Parse(name); err != nil {

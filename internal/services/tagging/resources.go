@@ -38,7 +38,7 @@ func (r *Resource) service() (name, kind string) {
 // batch is the number of keys that are in memory at once.
 const batch = 500
 
-// after returns the tagged resources of a scope whose ARNs are greater than last, sorted by ARN: first those of CloudHSM, then keys.
+// after returns the tagged resources of a scope whose ARNs are greater than last, sorted by ARN: first CloudHSM resources, then keys.
 func (r Resources) after(ctx context.Context, scope arn.Scope, last string) iter.Seq2[Resource, error] {
 	return func(yield func(Resource, error) bool) {
 		id, isKey := strings.CutPrefix(last, scope.Key(""))

@@ -148,7 +148,7 @@ func (l *poller) read(ctx context.Context, commit bool, into *follow.Result) (sn
 	return snapshot, here, requireStandby(l.conn.PgConn(), rows.Err())
 }
 
-// connect opens a connection if there is none. It may lead to another server, where the old snapshot means nothing.
+// connect opens a connection unless the current one is usable. It may lead to another server, where the old snapshot means nothing.
 func (l *poller) connect(ctx context.Context) error {
 	if l.conn != nil && !l.conn.IsClosed() && !l.servers.replaced(l.conn.PgConn()) {
 		return nil

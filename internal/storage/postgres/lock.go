@@ -22,7 +22,7 @@ const lockNumber = 0x6b657977617264 // "keyward"
 // that it cannot reach the server. The server notices it after 25 seconds, and only then lets another process in.
 const pingTime = 5 * time.Second
 
-// lock keeps other processes out of a database, because each caches what it has read. The server releases it when the connection
+// lock keeps other processes out of a database, because each process caches records. The server releases it when the connection
 // breaks.
 type lock struct {
 	mu      sync.Mutex // held while conn is used

@@ -20,7 +20,7 @@ import (
 // Target is an empty database in which an installation is restored.
 type Target struct {
 	URL string
-	// Settings are stored beside those of the copy.
+	// Settings are stored in addition to the copy's settings.
 	Settings map[string][]byte
 	// Mark is the name of a setting in the copy, which has a random value. A database with the same value was filled by an interrupted restore,
 	// and is emptied first.
@@ -121,7 +121,7 @@ func (t Target) isFilled(ctx context.Context, tx *sql.Tx, mark []byte) (filled b
 	return filled, err
 }
 
-// uncopied are the tables of running nodes, their machines and migrations, and those that triggers fill.
+// uncopied are the tables of running nodes, their machines and migrations, and the tables that triggers fill.
 var uncopied = []string{"node_batch", "node", "change_log", "server_run", "lease", "goose_db_version", "iam_list", "iam_list_length",
 	"hsm_host", "hsm_place", "hsm_call", "hsm_report"}
 

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// If somebody cancels a commit that waits for the synchronous standby, PostgreSQL reports success with a warning. The next failover may
+// If a commit is cancelled while it waits for the synchronous standby, PostgreSQL reports success with a warning. The next failover may
 // undo such a commit.
 
 // errNoStandby is returned for commits that the standby may not have.

@@ -23,7 +23,7 @@ func TestCancelledWaitForTheStandby(t *testing.T) {
 	}
 	changeNode := func(ctx context.Context) error { return node.PutSetting(ctx, "a", []byte("b")) }
 	changeUp := func(ctx context.Context) error { return up.PutSetting(ctx, "a", []byte("b")) }
-	// acknowledged calls all functions at the same time, and returns the names of those that succeed although their commits are interrupted.
+	// acknowledged calls all functions at the same time, and returns the names of the functions that succeed although their commits are interrupted.
 	acknowledged := func(how string, writes map[string]func(context.Context) error) (names []string) {
 		type result struct {
 			name string

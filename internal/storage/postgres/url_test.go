@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestURL reads URLs and settings as people save them, and refuses those that pgx would misread.
+// TestURL reads URLs and settings as people save them, and rejects any that pgx would misread.
 func TestURL(t *testing.T) {
 	for _, text := range []string{
 		"postgres://kw:p%40ss@db.example.com/keys?sslmode=disable", "\ufeffpostgresql://kw:p%40ss@db.example.com/keys?sslmode=disable\r\n",

@@ -154,7 +154,7 @@ func countChange(ctx context.Context, tx *sql.Tx, journal int64) (change int64, 
 	return change, nil
 }
 
-// acceptLoss continues the numbers of changes after those of the lost ones, and stores the event of the acceptance.
+// acceptLoss continues numbering after the last lost change, and stores the event of the acceptance.
 func acceptLoss(ctx context.Context, db *DB, a *Acceptance) error {
 	return db.Change(ctx, a.Event, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE change_count SET newest = ?`, a.Loss.Newest)

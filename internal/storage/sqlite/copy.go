@@ -86,7 +86,7 @@ func Check(ctx context.Context, path string) error {
 	})
 }
 
-// ReadSetting returns the value of a setting in a copy, or nil if there is none.
+// ReadSetting returns the value of a setting in a copy, or nil if the copy lacks it.
 func ReadSetting(ctx context.Context, path, name string) (value []byte, err error) {
 	err = Read(path, func(db *sql.DB) error {
 		err := db.QueryRowContext(ctx, `SELECT value FROM setting WHERE name = ?`, name).Scan(&value)

@@ -20,7 +20,7 @@ type Table struct {
 	Columns []string // without generated ones
 }
 
-// Tables returns all tables with data of an installation, except those that triggers fill. Each comes after those that its foreign keys
+// Tables returns all tables with data of an installation, except tables that triggers fill. Each comes after the tables that its foreign keys
 // reference.
 func Tables(ctx context.Context, db *sql.DB) (all []Table, err error) {
 	rows, err := db.QueryContext(ctx, `SELECT t.name, c.name FROM pragma_table_list t, pragma_table_xinfo(t.name) c

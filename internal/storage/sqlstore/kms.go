@@ -54,7 +54,7 @@ const (
 	// INDEXED BY: otherwise SQLite would scan all aliases of the account.
 	aliasesOfKey = `SELECT ` + aliasColumns + ` FROM kms_alias INDEXED BY kms_alias_key
 		WHERE account = ? AND region = ? AND key_id = ? AND name > ? ORDER BY name LIMIT ?`
-	// The conditions on deletion_ms and due_ms must be those of the indexes.
+	// The conditions on deletion_ms and due_ms must match the conditions of the partial indexes.
 	keysPendingDeletion = `SELECT count(*), coalesce(min(deletion_ms), 0) FROM kms_key WHERE deletion_ms > 0`
 	nextExpiry          = `SELECT coalesce((SELECT due_ms FROM kms_key WHERE due_ms > 0 AND deletion_ms = 0 AND origin = 'EXTERNAL'
 		ORDER BY due_ms LIMIT 1), 0)`

@@ -38,7 +38,7 @@ type Engine interface {
 
 // ChangeLog records the names of replaced records, so that other nodes remove them from their caches.
 type ChangeLog interface {
-	// Add adds a record to the log, as part of the transaction that replaces it. kind and ref are those of a service's Tx.Replaces.
+	// Add adds a record to the log, as part of the transaction that replaces it. kind and ref are the arguments of a service's Tx.Replaces.
 	Add(ctx context.Context, tx *sql.Tx, kind, ref string) error
 	// Announce is called after the commit of a transaction that added records.
 	Announce()

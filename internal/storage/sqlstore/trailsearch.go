@@ -13,8 +13,8 @@ import (
 )
 
 // A search reads the segments with a term in the order of trail_term's index, the latest first. Those that end long after the search's end
-// may still begin before it, so two other indexes find them: one has the few that are longer than cloudtrail.MaxSpan, and one those that are
-// longer than shortSpan, of which an hour has few. So a search begins shortly after its end, however many segments are newer.
+// may still begin before it, so two other indexes find them: one has the few that are longer than cloudtrail.MaxSpan, and the other has segments
+// that are longer than shortSpan, of which an hour has few. So a search begins shortly after its end, however many segments are newer.
 
 const shortSpan = time.Minute
 
@@ -27,7 +27,7 @@ const (
 	searchSegments = `SELECT ` + foundColumns + withTerm
 	newestFirst    = ` ORDER BY t.last_ms DESC, t.segment DESC LIMIT `
 
-	// longSegments and mediumSegments select those that begin before a time and end much later. Their first conditions are those of the indexes.
+	// longSegments and mediumSegments select segments that begin before a time and end much later. Their first conditions match the partial indexes.
 	longSegments = `SELECT ` + foundColumns + ` FROM trail_segment s
 		WHERE s.last_ms - s.first_ms > 3600000 AND s.first_ms <= ? AND s.last_ms > ?`
 	mediumSegments = `SELECT ` + foundColumns + ` FROM trail_segment s

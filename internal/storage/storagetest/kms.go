@@ -107,7 +107,7 @@ func wantEqual(t *testing.T, want, got any) {
 	}
 }
 
-// wantError checks that err is want, which may be nil.
+// wantError checks that err matches the expected error, which may be nil.
 func wantError(t *testing.T, what string, err, want error) {
 	t.Helper()
 	if !errors.Is(err, want) {

@@ -7,8 +7,8 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-// KMSShared is a store that several services use. It tells the others what each change of this one replaces, as the log of changes of a
-// database does.
+// KMSShared is a store that several services use. It notifies the other services of the records that each change replaces, like a database's
+// change log.
 type KMSShared struct {
 	keys.Store
 	Forget func(kind, ref string)

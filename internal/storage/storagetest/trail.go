@@ -397,7 +397,7 @@ func segmentExpiry(t *testing.T, e TrailEngine) {
 	wantEqual(t, []int{3, 0}, starts(left))
 }
 
-// keyUses counts uses when segments are packed, and when those of an earlier release are indexed.
+// keyUses counts uses when segments are packed, and when segments of an earlier release are indexed.
 func keyUses(t *testing.T, e TrailEngine) {
 	const day, term = 20_000, 7
 	use := func(day, succeeded, last int64) cloudtrail.KeyUse {

@@ -3,10 +3,10 @@
 //
 // An input field is named by its tag `query:"Name"`, or by its Go name without one. Elements of a list of scalars are
 // named Name.1, Name.2, …, or Name.member.1 as in IAM and STS. Fields of a list's structures are named Name.1.Field,
-// those of a structure Name.Field.
+// and fields of a nested structure Name.Field.
 //
 // An output field is named by its tag `xml:"name"`, or by its Go name. EC2's lists are written as
-// <name><item>…</item></name>, those of IAM and STS as <name><member>…</member></name>. Nil pointers and nil lists are
+// <name><item>…</item></name>, IAM's and STS's lists as <name><member>…</member></name>. Nil pointers and nil lists are
 // omitted, empty lists are empty elements, times are ISO 8601 with milliseconds.
 package awsquery
 

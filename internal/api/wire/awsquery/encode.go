@@ -97,7 +97,7 @@ func Side(f *fault.Error) string {
 	return "Sender"
 }
 
-// RESTError encodes an error for clients of the REST XML protocol, such as those of S3.
+// RESTError encodes an error for clients of the REST XML protocol, such as S3 clients.
 func RESTError(requestID string, f *fault.Error) []byte {
 	w := &writer{}
 	w.WriteString(header + "<Error>")

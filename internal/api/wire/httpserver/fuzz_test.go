@@ -174,7 +174,7 @@ func moody(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// FuzzServer checks that clients cannot tell this server from net/http's, whatever they send.
+// FuzzServer checks that this server responds like net/http's to any input.
 func FuzzServer(f *testing.F) {
 	for _, one := range cases {
 		if len(one.text) > 8<<10 {

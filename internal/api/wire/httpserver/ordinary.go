@@ -25,7 +25,7 @@ func headLength(text []byte) (length int) {
 	return 0
 }
 
-// ordinary reports whether this package answers r. net/http gets requests that need more than an answer, and those that
+// ordinary reports whether this package answers r. net/http gets requests that need more than an answer, and requests that
 // http.Server rejects although http.ReadRequest accepts them.
 func ordinary(r *http.Request, head []byte) bool {
 	return r.ContentLength > 0 && r.ContentLength <= maxBody && len(r.TransferEncoding) == 0 &&

@@ -82,8 +82,7 @@ func (w *response) write() error {
 	return err
 }
 
-// complete sets the server's own header fields. It replaces those that frame the answer, which the handler must not
-// choose.
+// complete sets the server's own header fields. It replaces the fields that frame the response, which the handler must not set.
 func (w *response) complete(again bool) {
 	h := w.header
 	for _, name := range [...]string{"Content-Length", "Transfer-Encoding", "Trailer"} {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unsynced reports whether a power failure could still undo changes of a file. It skips the test if the kernel cannot tell;
-// Linux can since 6.5.
+// Unsynced reports whether a power failure could still undo changes of a file. It skips the test if the kernel cannot report this; Linux can
+// since 6.5.
 func Unsynced(t testing.TB, path string) bool {
 	t.Helper()
 	f, err := os.Open(path)

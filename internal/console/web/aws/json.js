@@ -1,4 +1,4 @@
-// AWS's JSON protocol: times are seconds since 1970, and bytes are in base64. Only the names of members tell which they are.
+// AWS's JSON protocol: times are seconds since 1970, and bytes are in base64. Only a member's name identifies its type.
 import { Shown, fromBase64, toBase64 } from './values.js'
 
 const time = /(Date|Time|Timestamp|ValidTo|CountedSince|^At)$/

@@ -1,4 +1,4 @@
-// Texts as people paste and save them. Web pages, editors and JSON add characters that nobody sees or means.
+// Texts as people paste and save them. Web pages, editors and JSON add invisible or unintended characters.
 
 /** plain returns a text with ordinary spaces and line ends, and without byte order marks. @param {string} text */
 export const plain = text => text.replace(/\ufeff/g, '').replace(/\r\n?/g, '\n').replace(/[\u00a0\u2007\u202f]/g, ' ')

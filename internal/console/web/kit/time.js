@@ -1,4 +1,4 @@
-// All times are in UTC, like those of events, logs, commands and the doctor, so that readers can compare them.
+// All times are in UTC, as in events, logs, commands and the doctor, so that readers can compare them.
 import { html } from '../vendor/preact.js'
 
 // The Swedish format is 2026-12-22 09:14:05.

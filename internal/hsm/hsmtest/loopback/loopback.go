@@ -23,7 +23,7 @@ type Network struct {
 // Address returns the address with this last octet, which is at most 253.
 func (n *Network) Address(last int) string { return fmt.Sprintf("%s.%d", n.prefix, last) }
 
-// Reserve returns a network that nobody else uses until the test and its HSMs have ended.
+// Reserve returns a network for the test's exclusive use until the test and its HSMs have ended.
 func Reserve(t testing.TB) *Network {
 	t.Helper()
 	for x := 1; x < 255; x++ {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// ProgressSetting changes after users or keys in an HSM have changed, or somebody has logged in.
+	// ProgressSetting changes after users or keys in an HSM have changed, or a user has logged in.
 	ProgressSetting = "cloudhsm/progress"
 	ledgerEvery     = 5 * time.Second // time between writes, because each costs a transaction
 )

@@ -136,7 +136,7 @@ func (f *Fleet) await(ctx context.Context, host string, seq int64) (answer reply
 	}
 }
 
-// replies wakes those who wait for replies.
+// replies wakes the calls that wait for replies.
 type replies struct {
 	mu      sync.Mutex
 	waiting map[string]chan struct{} // by reference

@@ -226,7 +226,7 @@ func with[T any](r Request, fn func(T) error) error {
 	return fn(in)
 }
 
-// report stores what has changed about this machine's HSMs.
+// report stores the health and addresses of this machine's HSMs if they have changed.
 func (h *Host) report(ctx context.Context) {
 	entries := h.book.Own()
 	for _, p := range h.fleet.view.Load().state.Places {

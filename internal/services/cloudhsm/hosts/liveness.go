@@ -15,7 +15,7 @@ const (
 	maxReadGap = time.Second
 )
 
-// view is what a node knows about all machines. It compares no clocks: what it sees changes at the time of this node.
+// view is what a node knows about all machines. It never compares the clocks of machines: all times are this node's.
 type view struct {
 	state State
 	// since is when the newest series of reads without a gap began. An outage of the database silences all machines, and they return at
@@ -124,7 +124,7 @@ func (v *view) ready(id string) bool {
 	return m != nil && m.Beat >= 0 && b.alive && v.read.Sub(b.changed) < beatTimeout
 }
 
-// entries returns where HSMs listen, except those of machines that this node has not seen alive.
+// entries returns where HSMs listen, omitting machines that this node has not seen alive.
 func (v *view) entries() (all []addressbook.Entry) {
 	for _, r := range v.state.Reports {
 		if b := v.beats[r.Host]; b.alive && b.node == r.Node && r.Entry.HsmID != "" {

@@ -77,7 +77,7 @@ func TestUsersManageTheirOwnKeys(t *testing.T) {
 }
 
 // TestPoliciesMayUseAnyConditionKey uses policies of all kinds with condition keys that no service sets, and a trust
-// policy with those of identity providers.
+// policy with the condition keys of identity providers.
 func TestPoliciesMayUseAnyConditionKey(t *testing.T) {
 	w := identitytest.New(t)
 	admin, ctx := w.IAM(w.Admin), t.Context()

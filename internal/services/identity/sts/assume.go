@@ -185,7 +185,7 @@ func deniedRequest(
 
 // sessionActions returns the actions that need permission to open a session with these facts. Inherited tags and identities
 // count like those in the request (IAM User Guide, "Monitor and control actions taken with assumed roles" and "Pass
-// session tags in AWS STS"), so a role's trust policy decides what it accepts along a chain.
+// session tags in AWS STS"), so a role's trust policy controls which of them pass along a role chain.
 func sessionActions(f *identity.SessionFacts, op string) []string {
 	all := []string{op}
 	if len(f.Tags) > 0 {

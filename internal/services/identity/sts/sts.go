@@ -1,5 +1,4 @@
-// Package sts implements AWS Security Token Service: who may open a session of a role or user, for how long, and with which tags and
-// policies.
+// Package sts implements AWS Security Token Service. It authorizes sessions of roles and users, and limits their duration, tags and policies.
 package sts
 
 import (

@@ -9,7 +9,7 @@ import (
 	"keyward/internal/api/policy"
 )
 
-// OfCaller returns which actions the caller may perform on a key, such as "kms:Encrypt", and which of those that are not about a key. The key is
+// OfCaller returns the caller's allowed and denied actions: actions on a key, such as "kms:Encrypt", and actions that need no key. The key is
 // an ID, an alias or the ARN of either. Actions count as allowed if they are under conditions that depend on the call.
 func (s *Service) OfCaller(ctx context.Context, call *operation.Call, key string) (allowed, denied []string, err error) {
 	t, err := s.explainedKey(ctx, call, key)
@@ -20,7 +20,7 @@ func (s *Service) OfCaller(ctx context.Context, call *operation.Call, key string
 	for action := range actionsWithoutKey {
 		targets[action] = Target{ARN: "*", Account: call.Scope.Account}
 	}
-	for action := range fullNames() { // also those that the key does not support, because the caller may not be allowed to see its usage
+	for action := range fullNames() { // including actions that the key does not support, because the caller may not be allowed to see its usage
 		if key != "" && isOnKey(action) && action != "RetireGrant" { // which is about a grant
 			targets[action] = t
 		}

@@ -19,7 +19,7 @@ import (
 )
 
 // AWS services encrypt with AWS managed keys, whose aliases begin with alias/aws/. Here no service does, but clients such as Terraform
-// look them up. As in AWS, an alias has no key until somebody describes it (AWS KMS API Reference, DescribeKey). The key policy lets the
+// look them up. As in AWS, an alias has no key until the first DescribeKey (AWS KMS API Reference, DescribeKey). The key policy lets the
 // account only read the key.
 
 // awsService is a service with an AWS managed key.
@@ -32,7 +32,7 @@ type awsService struct {
 	grants   bool   // the service uses grants
 }
 
-// awsServices is sorted by name. The texts are those of keys in AWS.
+// awsServices is sorted by name. The texts are copied from keys in AWS.
 var awsServices = []awsService{
 	{"acm", "acm", "ACM", 4, "ACM private keys", true},
 	{"backup", "backup", "Backup", 1, "Backup data", true},

@@ -20,7 +20,7 @@ type EndingKey struct {
 	keys.Ending
 	Description string
 	State       types.KeyState
-	LastUse     keys.LastUse // zero if there is none since Tracked
+	LastUse     keys.LastUse // zero if the key was not used since Tracked
 	Tracked     time.Time    // zero if the caller may not read the last use
 }
 
@@ -33,7 +33,7 @@ type EndingKeys struct {
 	Next *keys.Ending
 }
 
-// EndingKeys reads up to limit of the caller's keys that end before a time, the next one first, and returns those that the caller may
+// EndingKeys reads up to limit of the caller's keys that end before a time, the next one first, and returns the keys that the caller may
 // describe. The list continues after the given key, or begins if that is nil. A key with new imported material that expires before it is
 // used may be on an earlier part than its time. The caller needs permission to list keys, which EndingKeys does not check.
 func (s *Service) EndingKeys(ctx context.Context, call *operation.Call, after *keys.Ending, before time.Time, limit int) (EndingKeys, error) {

@@ -29,13 +29,13 @@ type FoundKey struct {
 	*types.KeyMetadata
 	Aliases []string
 	Tags    []types.Tag
-	LastUse keys.LastUse // without the last seconds; zero if there is none
+	LastUse keys.LastUse // without the last seconds; zero if no use is recorded
 }
 
 // FoundKeys are the keys that match a filter.
 type FoundKeys struct {
 	Keys []FoundKey // in the order of their IDs
-	// Hidden is the number of keys that the caller may not describe. It does not depend on the filter, which would tell their properties.
+	// Hidden is the number of keys that the caller may not describe. It does not depend on the filter, because that would reveal their properties.
 	Hidden int
 }
 
@@ -121,7 +121,7 @@ func (s *Service) aliasesByKey(ctx context.Context, call *operation.Call) (map[s
 	return all, nil
 }
 
-// matches reports whether a key matches the filter. words are those of f.Text in lower case.
+// matches reports whether a key matches the filter. words is f.Text, split and in lower case.
 func (f *Filter) matches(k *FoundKey, words []string) bool {
 	oneOf := func(all []string, value string) bool { return len(all) == 0 || slices.Contains(all, value) }
 	store := aws.ToString(k.CustomKeyStoreId)

@@ -45,7 +45,7 @@ func New(c aws.Config) *Client {
 type Parameters map[string]string
 
 // Call performs an action, such as "DescribeSubnets". It decodes the response's XML into out, which is nil for actions without a
-// result. Refusals are smithy.APIErrors, like those of SDK clients.
+// result. Refusals are smithy.APIErrors, as in SDK clients.
 func (c *Client) Call(ctx context.Context, action string, in Parameters, out any) error {
 	text, status, err := c.send(ctx, action, in)
 	if err != nil {

@@ -1,4 +1,4 @@
-// An invitation is an access key that can only be exchanged for the user's own one, which nobody else ever sees.
+// An invitation is an access key that can only be exchanged for the user's own key, which only that user ever sees.
 import { dayOf, deriveDayBytes, importKey } from '../../aws/sigv4.js'
 import { fromBase64, toBase64 } from '../../aws/values.js'
 

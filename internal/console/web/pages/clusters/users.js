@@ -38,7 +38,7 @@ export function ClusterUsers({ cluster }) {
 export function LockOuts({ cluster }) {
   const read = readOf(cluster)
   const { output } = useRead(read)
-  // HSMs do not report changes of their users. Readers who come back from a shell see what they did there.
+  // HSMs do not report changes of their users. Reload on focus, so that changes made in a shell appear.
   useEffect(() => {
     const look = () => { if (read) refresh(read) }
     addEventListener('focus', look)

@@ -78,7 +78,7 @@ function FindDialog({ onClose }) {
   const [text, setText] = useState('')
   const [searching, setSearching] = useState(0)
   const [outcome, setOutcome] = useState(/** @type {Outcome | null} */ (null))
-  const newest = useRef(/** @type {string | null} */ ('')) // what is in the field; null after the dialog was closed
+  const newest = useRef(/** @type {string | null} */ ('')) // the field's text; null after the dialog was closed
   useEffect(() => {
     addEventListener('hashchange', onClose) // the reader went back, for example
     return () => {

@@ -1,4 +1,4 @@
-// Ways to a key for readers who may not see the whole installation.
+// Ways to find a key without permission to see the whole installation.
 import { address, go, href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'

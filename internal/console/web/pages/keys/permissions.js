@@ -1,4 +1,4 @@
-// What the reader may do with a key. Pages say it before somebody tries, and do not send calls that would be refused.
+// The user's permissions on a key. Pages show them in advance, and do not send calls that would be denied.
 import { operation } from '../../aws/operation.js'
 import { useRead } from '../../live.js'
 import { needs } from '../../problem.js'
