@@ -3,14 +3,17 @@
 //
 // Files:
 //
-//   - main.go, boot.go, folder.go: start of the process;
+//   - main.go, boot.go, folder.go: start of the process; loss.go: detection of lost votes and log entries;
 //   - device.go, seal.go: the HSM's own state, and the keys that seal everything;
 //   - certificate.go, trust.go: certificates of the ports, and verification of clients;
 //   - group.go, state.go, stream.go: Raft, its state machine and its transport; compact.go: snapshots by size;
-//   - propose.go: replicated changes; peer.go: requests between HSMs; member.go: membership of the group;
+//   - boundlog.go: the replication log on disk; announce.go: prompt notice of commits to followers;
+//   - propose.go: replicated changes; expiry.go: their deadlines; signal.go: waiting for a change;
+//   - peer.go: requests between HSMs; member.go: membership of the group;
 //   - port.go: limits of a port's connections; serve.go: a connection and its calls;
-//   - client.go, login.go, user.go, key.go, crypto.go: requests of clients;
-//   - hasher.go: password hashes; session.go: sessions of lost connections;
+//   - client.go, login.go, user.go, key.go, crypto.go, wrapping.go: requests of clients;
+//   - hasher.go: password hashes; iterations.go, quickhashes.go: their cost in releases and in tests;
+//   - session.go: sessions of lost connections;
 //   - manage.go: requests of the control plane;
 //   - backup.go, restore.go: backups of the cluster; openbackup.go: an HSM in memory, to check a backup;
 //   - auditlog.go: the log of management commands; auditspace.go: its files; auditnote.go: its records.
