@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Disk is the disk with the installation's folder. While it is full, all calls are refused.
+// Disk is the disk with the installation's directory. While it is full, all calls are refused.
 type Disk interface {
 	// Forecast is the zero value if the disk does not fill, or was not measured for long enough.
 	Forecast() DiskForecast

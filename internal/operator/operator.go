@@ -59,7 +59,7 @@ type Config struct {
 	Log    *slog.Logger
 }
 
-// Files are in the installation's folder, for the people who run it. Without a folder, there are none.
+// Files are in the installation's directory, for the people who run it. Without a directory, there are none.
 type Files struct {
 	// Environment returns the command that sets up a shell for a Region.
 	Environment func(region string) string

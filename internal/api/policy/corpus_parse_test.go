@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// This file parses the corpus, a folder of text files described in testdata/corpus/README.md.
+// This file parses the corpus, a directory of text files described in testdata/corpus/README.md.
 
 // corpus holds the parsed corpus.
 type corpus struct {

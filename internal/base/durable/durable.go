@@ -1,5 +1,5 @@
 // Package durable writes files so that a crash leaves either the old or the new contents. Files get mode 0600 and
-// folders 0700. A call returns after the contents and the file's name are synced to disk.
+// directories 0700. A call returns after the contents and the file's name are synced to disk.
 package durable
 
 import (
@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// WriteFile replaces the contents of path with data. It writes and syncs a temporary file in the same folder, renames
-// it to path and syncs the folder. If it returns an error, path has its old contents, unless only syncing the folder
+// WriteFile replaces the contents of path with data. It writes and syncs a temporary file in the same directory, renames
+// it to path and syncs the directory. If it returns an error, path has its old contents, unless only syncing the directory
 // failed.
 func WriteFile(path string, data []byte) (err error) {
 	dir := filepath.Dir(path)
@@ -58,7 +58,7 @@ func fill(f *os.File, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// Mkdir creates the folder path and its missing parents with mode 0700, and syncs the parents of the new folders.
+// Mkdir creates the directory path and its missing parents with mode 0700, and syncs the parents of the new directories.
 func Mkdir(path string) error {
 	path = filepath.Clean(path)
 	info, err := os.Stat(path)
@@ -81,7 +81,7 @@ func Mkdir(path string) error {
 }
 
 // SyncDir makes the creation, renaming and removal of files in dir durable. Some network file systems do so by themselves, and refuse to
-// sync folders.
+// sync directories.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

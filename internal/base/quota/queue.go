@@ -6,7 +6,7 @@ import (
 )
 
 // Queue delays requests that exceed a rate. It is for callers that have not authenticated: however many requests they send,
-// the work for them takes a bounded share of the processors.
+// the work for them takes a bounded share of the CPUs.
 type Queue struct {
 	rate    Rate
 	longest time.Duration

@@ -117,7 +117,7 @@ type Book struct {
 	unsaved bool
 }
 
-// PathIn returns the path of the book in an installation's data folder.
+// PathIn returns the path of the book in an installation's data directory.
 func PathIn(data string) string { return filepath.Join(data, "hsm-addresses.json") }
 
 // New returns a book that is stored in the file path, with the entries of an earlier Read. They are out of date, but HSMs

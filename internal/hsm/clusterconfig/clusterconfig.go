@@ -1,5 +1,5 @@
 // Package clusterconfig stores which HSM clusters a client knows, and how it reaches and verifies them. All clients of a
-// user share one folder. It holds two files for each cluster: ID.json, and ID.crt with the customer's CA certificate.
+// user share one directory. It holds two files for each cluster: ID.json, and ID.crt with the customer's CA certificate.
 package clusterconfig
 
 import (
@@ -38,8 +38,8 @@ const (
 	maxFileSize  = 1 << 20 // bytes
 )
 
-// Dir returns the folder of configurations: in the installation's data folder if KEYWARD_DATA is set, otherwise in the
-// user's configuration folder.
+// Dir returns the directory of configurations: in the installation's data directory if KEYWARD_DATA is set, otherwise in the
+// user's configuration directory.
 func Dir(getenv func(string) string) (string, error) {
 	if data := getenv("KEYWARD_DATA"); data != "" {
 		return DirIn(data), nil
@@ -54,7 +54,7 @@ func Dir(getenv func(string) string) (string, error) {
 	return filepath.Join(home, ".config", "keyward", "cloudhsm-cli"), nil
 }
 
-// DirIn returns the folder of configurations in an installation's data folder.
+// DirIn returns the directory of configurations in an installation's data directory.
 func DirIn(data string) string { return filepath.Join(data, "cloudhsm-cli") }
 
 // Save writes c to dir and replaces the cluster's earlier configuration. It creates dir if necessary.

@@ -192,7 +192,7 @@ func TestAuditLogRotates(t *testing.T) {
 		if newest != all[0].Sequence-1 {
 			t.Errorf("the log begins at %d, but reports missing records up to %d", all[0].Sequence, newest)
 		}
-		if files, err := os.ReadDir(dir); err != nil || len(files) != smallAudit.segments+1 { // and the folder of failures
+		if files, err := os.ReadDir(dir); err != nil || len(files) != smallAudit.segments+1 { // and the directory of failures
 			t.Errorf("%d segments, %v", len(files), err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// A space is a folder of segment files. A segment's name is the sequence number of its first record. A segment is a
+// A space is a directory of segment files. A segment's name is the sequence number of its first record. A segment is a
 // sequence of frames: the length, its complement (4 bytes each, big endian) and a sealed auditFrame. The complement
 // distinguishes a damaged length from a torn write. The seal binds a frame to the HSM, the space, the segment and its
 // position.
@@ -38,7 +38,7 @@ type auditLimits struct {
 	segments int
 }
 
-// auditPosition is a position in a replication log, which is identified by its folder.
+// auditPosition is a position in a replication log, which is identified by its directory.
 type auditPosition struct {
 	Dir   string `cbor:"1,keyasint"`
 	Index uint64 `cbor:"2,keyasint"`
@@ -84,7 +84,7 @@ type auditSpace struct {
 
 var errAuditDamaged = errors.New("hsmnode: the audit log is damaged")
 
-// open opens the folder and finds the end of the log. A new space has no segments.
+// open opens the directory and finds the end of the log. A new space has no segments.
 func (l *auditSpace) open() (err error) {
 	if err := durable.Mkdir(l.dir); err != nil {
 		return err

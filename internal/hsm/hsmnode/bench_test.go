@@ -30,7 +30,7 @@ func BenchmarkEncrypt(b *testing.B) {
 		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "ops/s")
 	}
 	b.Run("serial", func(b *testing.B) { run(b, 1) })
-	b.Run("64 callers", func(b *testing.B) { run(b, 32) }) // multiplied by the number of processors
+	b.Run("64 callers", func(b *testing.B) { run(b, 32) }) // multiplied by the number of CPUs
 }
 
 // BenchmarkEncryptInside measures encryption without the network, from the request's body to the reply's.

@@ -30,7 +30,7 @@ type client struct {
 	node    *node
 	visitor *visitor
 	change  sync.Mutex // one login or logout at a time
-	signing slots      // limits the processors that use private keys
+	signing slots      // limits the CPUs that use private keys
 	// session is the id of the connection's session, or nil. The cluster may have ended the session already.
 	session atomic.Pointer[string]
 }
@@ -55,7 +55,7 @@ func (c *client) inline(f hsmproto.Frame, more bool) bool {
 	case hsmproto.OpEncrypt, hsmproto.OpDecrypt, hsmproto.OpRandom, hsmproto.OpInfo:
 		return true
 	case hsmproto.OpSign:
-		// Of several signatures that were requested together, all but one are made on other processors.
+		// Of several signatures that were requested together, all but one are made on other CPUs.
 		return !more && c.signsQuickly(f.Body)
 	}
 	return false
@@ -110,7 +110,7 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (any, er
 	case hsmproto.OpShareKey:
 		return handle(ctx, body, c.shareKey)
 	case hsmproto.OpSign:
-		if c.signsQuickly(body) { // waiting for a processor would cost more
+		if c.signsQuickly(body) { // waiting for a CPU would cost more
 			return c.sign(g, body)
 		}
 		return slowly(ctx, c, func() (any, error) { return c.sign(g, body) })

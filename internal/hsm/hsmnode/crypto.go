@@ -134,8 +134,8 @@ func (c *client) verify(g *group, body []byte) (any, error) {
 	})
 }
 
-// slowly waits for a processor before it uses a private key, so that one client cannot take all of them. Because no more goroutines than
-// processors do so at the same time, what the HSMs send each other never waits behind many signatures.
+// slowly waits for a CPU before it uses a private key, so that one client cannot take all of them. Because no more goroutines than
+// CPUs do so at the same time, what the HSMs send each other never waits behind many signatures.
 func slowly[T any](ctx context.Context, c *client, use func() (T, error)) (result T, err error) {
 	leave, err := acquire(ctx, c.signing)
 	if err != nil {

@@ -33,7 +33,7 @@ type device struct {
 	// Attestation exists only in the first HSM of a cluster.
 	Attestation *attestation `cbor:"9,keyasint"`
 	// Group is the number of the replication group. A takeover creates a new group, numbered by the epoch of its
-	// membership. RaftDir is the group's folder.
+	// membership. RaftDir is the group's directory.
 	Group   uint64 `cbor:"10,keyasint"`
 	RaftDir string `cbor:"11,keyasint"`
 	// Start is what must be done before Raft can run.
@@ -178,12 +178,12 @@ func (v *vault) update(change func(*device) error) error {
 	return nil
 }
 
-// raftDir returns the folder of the current replication group.
+// raftDir returns the directory of the current replication group.
 func (v *vault) raftDir() string { return filepath.Join(v.dir, v.get().RaftDir) }
 
 func raftDirOf(group uint64) string { return fmt.Sprintf("raft-%d", group) }
 
-// removeOldGroups removes the folders of earlier replication groups.
+// removeOldGroups removes the directories of earlier replication groups.
 func (v *vault) removeOldGroups() error {
 	found, err := filepath.Glob(filepath.Join(v.dir, "raft-*"))
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package hsmnode implements the process of one HSM: the state machine of package hsmstate, replicated among the HSMs of a
-// cluster by Raft, with three TLS ports and a folder of sealed files.
+// cluster by Raft, with three TLS ports and a directory of sealed files.
 //
 // Files:
 //

@@ -12,12 +12,12 @@ import (
 	"keyward/internal/base/filelock"
 )
 
-// folderWait is how long an HSM waits until an earlier process has released the folder.
+// folderWait is how long an HSM waits until an earlier process has released the directory.
 const folderWait = 20 * time.Second
 
-// lockFolder creates the HSM's folder and locks it for this process. After its supervisor's death an HSM needs a moment
+// lockFolder creates the HSM's directory and locks it for this process. After its supervisor's death an HSM needs a moment
 // to shut down, and a new supervisor may start it again in the meantime. Without the lock, two processes would write to
-// the same files. The lock is on the folder itself, so it ends with the process and needs no file.
+// the same files. The lock is on the directory itself, so it ends with the process and needs no file.
 func lockFolder(ctx context.Context, dir string) (*os.File, error) {
 	if err := durable.Mkdir(dir); err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestFolderHasOneProcess checks that a restarted HSM waits until the earlier process has released the folder.
+// TestFolderHasOneProcess checks that a restarted HSM waits until the earlier process has released the directory.
 func TestFolderHasOneProcess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -60,14 +60,14 @@ type group struct {
 	work sync.WaitGroup
 }
 
-// storage is the group's folder.
+// storage is the group's directory.
 type storage struct {
 	log       *boundLog
-	meta      *metadb.BoltMetaDB // metadata of log; must be closed separately, and locks the folder while it is open
+	meta      *metadb.BoltMetaDB // metadata of log; must be closed separately, and locks the directory while it is open
 	snapshots *raft.FileSnapshotStore
 }
 
-// logFolder returns the folder of the replication log, inside the folder of its group.
+// logFolder returns the directory of the replication log, inside the directory of its group.
 func logFolder(dir string) string { return filepath.Join(dir, "log") }
 
 func openStorage(dir string, keys *keyring, logger hclog.Logger) (*storage, error) {

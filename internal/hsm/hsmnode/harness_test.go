@@ -294,7 +294,7 @@ func (p *process) end() {
 	}
 }
 
-// open opens the folder of an HSM that has ended, so that a test can reach into the HSM.
+// open opens the directory of an HSM that has ended, so that a test can reach into the HSM.
 func (p *process) open() *node {
 	t := p.fleet.t
 	t.Helper()

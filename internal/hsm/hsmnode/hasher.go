@@ -22,8 +22,8 @@ const (
 	hashWait      = 20 * time.Second
 )
 
-// hasher computes password hashes, at most one per processor at a time. Logins need no authentication, so they must not
-// take all processors from authenticated clients.
+// hasher computes password hashes, at most one per CPU at a time. Logins need no authentication, so they must not
+// take all CPUs from authenticated clients.
 type hasher struct {
 	slots chan struct{}
 	users sync.Map // chan struct{} by name, held by the login that is being verified

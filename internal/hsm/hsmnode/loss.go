@@ -74,7 +74,7 @@ func (s *storage) keepTerm() error {
 // checkLoss compares the end of the replication log with two other records. The audit log contains every acknowledged
 // change. Both logs are synced before the acknowledgement, in different files, so the replication log ends first only
 // if it is damaged: its library treats a damaged write as a torn one and cuts the log there. The control plane's record
-// is slightly older, but it is not part of an older copy of the HSM's folder.
+// is slightly older, but it is not part of an older copy of the HSM's directory.
 //
 // After an accepted loss the HSM is the only voter, because the entry that gave it a vote may be lost too.
 func (g *group) checkLoss(d *device) (*device, error) {
@@ -111,7 +111,7 @@ func (s *storage) lastIndex() (uint64, error) {
 	return last, nil
 }
 
-// lastApplied returns the newest applied entry of a replication log that the audit log knows. dir is that log's folder.
+// lastApplied returns the newest applied entry of a replication log that the audit log knows. dir is that log's directory.
 func (l *auditLog) lastApplied(dir string) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -152,9 +152,9 @@ type node struct {
 	sessions   *sessions
 	hasher     *hasher
 	strangers  *quota.Queue // limits requests of unauthenticated clients
-	handshakes slots        // limits the processors that handshakes use
+	handshakes slots        // limits the CPUs that handshakes use
 	generating slots        // limits the CPUs that generate RSA keys
-	signing    slots        // limits the uses of private keys to the number of processors
+	signing    slots        // limits the uses of private keys to the number of CPUs
 
 	group      atomic.Pointer[group] // nil until the HSM joins a cluster
 	regroup    sync.Mutex            // one change of group at a time

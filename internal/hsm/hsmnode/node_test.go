@@ -320,7 +320,7 @@ func selfSigned(t *testing.T, name string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{sign(t, template, template, &key.PublicKey, key).Raw}, PrivateKey: key}
 }
 
-// TestBootRefusals checks that an HSM does not start with an incomplete folder or another HSM's.
+// TestBootRefusals checks that an HSM does not start with an incomplete directory or another HSM's.
 func TestBootRefusals(t *testing.T) {
 	t.Parallel()
 	f := newCluster(t, 1)

@@ -154,7 +154,7 @@ func (v *visitor) work() (done func()) {
 	return func() { set(false) }
 }
 
-// slots limits how many handshakes use a processor at the same time. The other processors serve authenticated clients.
+// slots limits how many handshakes use a CPU at the same time. The other CPUs serve authenticated clients.
 type slots chan struct{}
 
 func newSlots() slots { return make(slots, max(1, runtime.GOMAXPROCS(0)/2)) }

@@ -17,7 +17,7 @@ import (
 
 // restore gives a new HSM the contents of a backup. The cluster's secrets go into the device file, which the caller
 // writes. The machine goes into a snapshot from which replication starts, with this HSM as the only voter. If there is
-// a crash before the device file is written, the folder contains no HSM and is emptied by the next attempt.
+// a crash before the device file is written, the directory contains no HSM and is emptied by the next attempt.
 func (d *device) restore(c *hsmproto.BootConfig) error {
 	content, machine, err := openBackup(c)
 	if err != nil {
@@ -85,7 +85,7 @@ type addresses struct{ raft.Transport }
 
 func (addresses) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
 
-// createRaftDir creates a replication folder with only a snapshot, in which this incarnation is the only voter.
+// createRaftDir creates a replication directory with only a snapshot, in which this incarnation is the only voter.
 func createRaftDir(dir, incarnation, ip string, snapshot sealedSnapshot) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return err

@@ -30,7 +30,7 @@ type BootConfig struct {
 	AddressBook string `json:"addressBook,omitempty"`
 	// Supervisor is the supervisor's name for Protocol.
 	Supervisor string `json:"supervisor,omitempty"`
-	Dir        string `json:"dir"`     // folder for the HSM's data, used by no other process
+	Dir        string `json:"dir"`     // directory for the HSM's data, used by no other process
 	HsmType    string `json:"hsmType"` // "hsm2m.medium"
 	Mode       string `json:"mode"`    // "FIPS" or "NON_FIPS"
 	// PlatformSecret, 32 bytes, is the supervisor's share of the key that seals the HSM's files.
@@ -44,7 +44,7 @@ type BootConfig struct {
 	// plane authenticate with certificates issued under ProviderRoot.
 	ProviderRoot     []byte `json:"providerRoot"`
 	ManufacturerRoot []byte `json:"manufacturerRoot"`
-	// Create selects how to create an HSM that has no folder yet. If it is empty, such an HSM does not start.
+	// Create selects how to create an HSM that has no directory yet. If it is empty, such an HSM does not start.
 	Create Create `json:"create,omitempty"`
 	// Backup is the path of the file with the backup that CreateRestore reads.
 	Backup string `json:"backup,omitempty"`

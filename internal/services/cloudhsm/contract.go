@@ -157,7 +157,7 @@ type Hsm struct {
 	InStep bool `json:"inStep,omitempty"`
 }
 
-// Incarnation identifies the contents of an HSM's folder.
+// Incarnation identifies the contents of an HSM's directory.
 type Incarnation struct {
 	// IncarnationID is the HSM's name among its peers. It is never reused.
 	IncarnationID string `json:"node,omitempty"`
@@ -256,7 +256,7 @@ type Health struct {
 	Since time.Time
 	// LeaderSeen is when the HSM last reported a leader, in real time.
 	LeaderSeen time.Time
-	// FolderGone is true if the HSM's folder is gone. The HSM will never answer again.
+	// FolderGone is true if the HSM's directory is gone. The HSM will never answer again.
 	FolderGone bool
 	// DataLost is true while the HSM does not start because it has lost data that it had acknowledged.
 	DataLost bool
@@ -274,14 +274,14 @@ type Fleet interface {
 	// Make creates and starts an HSM and supervises it like Run. It first deletes the data of an earlier incarnation.
 	// It returns when the HSM serves its ports, or *BadBackup if the backup cannot be restored. Only CreateRestore needs a backup.
 	Make(ctx context.Context, spec HsmSpec, create hsmproto.Create, backup *Backup) (Hardware, error)
-	// Run starts an existing HSM and restarts it whenever it ends. It does not start an HSM whose folder is gone.
+	// Run starts an existing HSM and restarts it whenever it ends. It does not start an HSM whose directory is gone.
 	Run(spec HsmSpec)
 	// Halt stops an HSM and its supervision if the HSM is still this incarnation. If it returns nil, no process of
-	// that incarnation is running. The folder stays.
+	// that incarnation is running. The directory stays.
 	Halt(ctx context.Context, hsmID, incarnation string) error
-	// Discard stops the HSM and deletes its folder.
+	// Discard stops the HSM and deletes its directory.
 	Discard(ctx context.Context, hsmID string) error
-	// HasFolder reports whether the HSM's folder exists.
+	// HasFolder reports whether the HSM's directory exists.
 	HasFolder(hsmID string) bool
 
 	Health(hsmID string) Health

@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 )
 
-// ImportBackups moves the contents of backups into the store from the folder in which earlier releases kept them, one file for each.
+// ImportBackups moves the contents of backups into the store from the directory in which earlier releases kept them, one file for each.
 // Call it before the service runs. It removes a file only when the stored contents are complete, so it goes on after a crash. Files that
 // are damaged or have no record stay, and are logged by each start.
 func ImportBackups(ctx context.Context, store Store, folder string, log *slog.Logger) error {

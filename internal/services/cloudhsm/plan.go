@@ -14,7 +14,7 @@ import (
 type situation struct {
 	cluster  *Cluster
 	health   map[string]Health // by HSM id
-	folder   map[string]bool   // by HSM id: whether its folder exists
+	folder   map[string]bool   // by HSM id: whether its directory exists
 	busy     map[string]bool   // lanes in which a step is running or waits for its retry
 	now      time.Time         // real time
 	watching time.Time         // Fleet.Watching
@@ -114,7 +114,7 @@ func (s situation) isLastHsm(h *Hsm) bool {
 	return !slices.ContainsFunc(s.cluster.Hsms, func(o Hsm) bool { return o.ID != h.ID && !s.lost(&o) })
 }
 
-// lost reports whether the HSM can never be a member again. It stays in the list until its owner deletes it. The folder of an HSM
+// lost reports whether the HSM can never be a member again. It stays in the list until its owner deletes it. The directory of an HSM
 // that is being created again is missing only for a moment.
 func (s situation) lost(h *Hsm) bool {
 	return !h.Member && h.State == types.HsmStateDegraded && !s.folder[h.ID] && !s.busy[h.ID]
@@ -130,7 +130,7 @@ func (s situation) removeSteps(h *Hsm) []step {
 }
 
 // makeSteps creates an HSM that is not a member, or no longer one. It needs a live member to join. A fenced HSM whose
-// folder is gone is not created again, so that its owner notices the loss.
+// directory is gone is not created again, so that its owner notices the loss.
 func (s situation) makeSteps(h *Hsm) []step {
 	if s.cluster.State == types.ClusterStateUninitialized && s.isOnlyHsm(h) && h.IncarnationID == "" {
 		return []step{{action: actMake, hsm: h.ID, create: hsmproto.CreateFirst}}
@@ -323,7 +323,7 @@ func (s situation) knowsMembership(h *Hsm) bool {
 	return s.live(h) && s.health[h.ID].Status.Epoch == s.cluster.Epoch
 }
 
-// unresponsive reports whether the HSM has been down for too long, or its folder is gone.
+// unresponsive reports whether the HSM has been down for too long, or its directory is gone.
 func (s situation) unresponsive(h *Hsm) bool {
 	health := s.health[h.ID]
 	return health.FolderGone || !health.Live && s.timedOut(health.Since)

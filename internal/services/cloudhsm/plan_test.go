@@ -329,7 +329,7 @@ func members(c *Cluster) (ids []string) {
 	return ids
 }
 
-// safe reports whether a member in step still has its folder.
+// safe reports whether a member in step still has its directory.
 func safe(s situation, c *Cluster) bool {
 	return slices.ContainsFunc(c.Hsms, func(h Hsm) bool { return h.Member && h.InStep && !s.health[h.ID].FolderGone })
 }

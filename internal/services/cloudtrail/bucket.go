@@ -13,7 +13,7 @@ import (
 	"keyward/internal/base/fault"
 )
 
-// The trail is a folder. Operators can copy it to an S3 bucket, where AWS's tools verify it (upload.go). Digests contain the bucket's name,
+// The trail is a directory. Operators can copy it to an S3 bucket, where AWS's tools verify it (upload.go). Digests contain the bucket's name,
 // so it is chosen before the first one.
 
 // defaultBucket is the name in all digests of earlier releases.

@@ -127,7 +127,7 @@ type File struct {
 	Seq    int64 // assigned by storage; larger is later
 	Scope  arn.Scope
 	Kind   Kind
-	Path   string    // relative to the trail's folder, with slashes: CloudTrail's object key
+	Path   string    // relative to the trail's directory, with slashes: CloudTrail's object key
 	Start  time.Time // start of a digest's time range
 	End    time.Time // end of a digest's time range, or a log file's time of delivery
 	Digest int64     // the digest that lists a log file; 0 until one does

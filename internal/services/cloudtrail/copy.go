@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Several nodes can deliver files to folders of their own. Any of them plans a file and writes it to its folder. The others then write
+// Several nodes can deliver files to directories of their own. Any of them plans a file and writes it to its directory. The others then write
 // the same file again, from the database.
 
 const (
-	// copyEvery is the time between two comparisons of the folder with the database.
+	// copyEvery is the time between two comparisons of the directory with the database.
 	copyEvery = time.Minute
 	// compareWindow is the age of files that need no further comparison. Files can be committed after others with larger numbers, and
 	// written long after they were planned.
@@ -21,7 +21,7 @@ const (
 // errOtherContent is returned for a copy that would differ from the original.
 var errOtherContent = errors.New("the database no longer has the events as they were delivered, or another release of keyward compressed them")
 
-// copyFiles writes the files of other nodes that the folder lacks. It skips files older than Retention, because their events may be
+// copyFiles writes the files of other nodes that the directory lacks. It skips files older than Retention, because their events may be
 // pruned. It also notes when any node last delivered log files.
 func (s *Service) copyFiles(ctx context.Context) error {
 	now := s.config.Now()
@@ -60,7 +60,7 @@ func (s *Service) copyFiles(ctx context.Context) error {
 	return nil
 }
 
-// has reports whether the folder has a file. The signature of a digest is written last.
+// has reports whether the directory has a file. The signature of a digest is written last.
 func (s *Service) has(f *File) (bool, error) {
 	path := f.Path
 	if f.Kind == Digest {

@@ -9,7 +9,7 @@ import (
 	trail "keyward/internal/services/cloudtrail"
 )
 
-// TestNodesCopyFiles lets two nodes with separate folders take turns. Each folder must get all files, and there must be one chain.
+// TestNodesCopyFiles lets two nodes with separate directories take turns. Each directory must get all files, and there must be one chain.
 func TestNodesCopyFiles(t *testing.T) {
 	w := newWorld(t)
 	folders := []string{w.trailDir(), filepath.Join(w.dir, "other")}

@@ -213,7 +213,7 @@ func (s *Service) writePlanned(ctx context.Context) error {
 // removeLeftovers deletes temporary files of an interrupted write.
 func (s *Service) removeLeftovers(f *File) error {
 	err := durable.RemoveLeftovers(s.file(f.Path))
-	if errors.Is(err, os.ErrNotExist) { // the folder is made later
+	if errors.Is(err, os.ErrNotExist) { // the directory is made later
 		return nil
 	}
 	return err
@@ -232,7 +232,7 @@ func (s *Service) write(ctx context.Context, f *File) error {
 	return s.config.Store.Written(ctx, f)
 }
 
-// writeFile writes a file to the folder. Repeating it results in the same file.
+// writeFile writes a file to the directory. Repeating it results in the same file.
 func (s *Service) writeFile(ctx context.Context, f *File) error {
 	var err error
 	if err = durable.Mkdir(filepath.Dir(s.file(f.Path))); err == nil {

@@ -1,5 +1,5 @@
 // Package cloudtrail is the audit trail. It packs CloudTrail's records into searchable segments, implements
-// LookupEvents, delivers log and digest files in CloudTrail's folder structure, and verifies them.
+// LookupEvents, delivers log and digest files in CloudTrail's directory structure, and verifies them.
 //
 // A record has three stages. Storage first stores it with its call, as a line (package audit). In the background,
 // lines are packed into compressed segments. The same transaction deletes the lines, so each record exists exactly

@@ -63,7 +63,7 @@ func (s *Service) removeOld(ctx context.Context) error {
 	return nil
 }
 
-// removed returns the record of the files that were removed from the folder.
+// removed returns the record of the files that were removed from the directory.
 func (s *Service) removed(ctx context.Context) (Removed, error) {
 	v, err := s.verifier(ctx)
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *Service) removed(ctx context.Context) (Removed, error) {
 	return r, nil
 }
 
-// verifier returns a verifier of the folder.
+// verifier returns a verifier of the directory.
 func (s *Service) verifier(ctx context.Context) (*verifier, error) {
 	keys, err := ProvenKeys(ctx, s.config.Store, s.config.Sealer)
 	return &verifier{Source: Source{Dir: s.config.Dir, Keys: keys, Store: s.config.Store}, listed: map[string]bool{}}, err
@@ -214,7 +214,7 @@ func (s *Service) finishRemoval(ctx context.Context, r *Removed) error {
 	if len(r.Removing) == 0 {
 		return nil
 	}
-	s.delivering.Lock() // deliveries make folders, which this removes if they are empty
+	s.delivering.Lock() // deliveries make directories, which this removes if they are empty
 	defer s.delivering.Unlock()
 	folders := map[string]bool{}
 	for _, path := range r.Removing {
@@ -233,7 +233,7 @@ func (s *Service) finishRemoval(ctx context.Context, r *Removed) error {
 	return s.writeRemoved(ctx, r)
 }
 
-// removeEmpty removes a folder and those above it if they are empty, and makes the removal of files durable.
+// removeEmpty removes a directory and those above it if they are empty, and makes the removal of files durable.
 func (s *Service) removeEmpty(folder string) error {
 	for folder != filepath.Clean(s.config.Dir) {
 		left, err := os.ReadDir(folder)

@@ -33,7 +33,7 @@ func (w *world) removeOld() {
 	}
 }
 
-// valid checks that Verify finds nothing, and that the folder has as many digests as it should.
+// valid checks that Verify finds nothing, and that the directory has as many digests as it should.
 func (w *world) valid(digests, removed int) {
 	w.Helper()
 	r := w.verify(true)

@@ -14,7 +14,7 @@ import (
 	"keyward/internal/base/durable"
 )
 
-// removedName is the file that proves which files of a folder keyward has removed. Each folder has its own.
+// removedName is the file that proves which files of a directory keyward has removed. Each directory has its own.
 const removedName = "removed.json"
 
 // Removed says which files were removed because of Config.Days.

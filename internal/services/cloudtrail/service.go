@@ -49,7 +49,7 @@ type Sealer interface {
 type Config struct {
 	Store  Store
 	Sealer Sealer
-	Dir    string // folder for delivered files, created with the first one; if empty, none are delivered
+	Dir    string // directory for delivered files, created with the first one; if empty, none are delivered
 	Bucket string // see ChooseBucket
 	// RegionSetting names the setting with the installation's own Region, which has a digest every hour even without events. It is not
 	// the Region itself, because the first start stores that after the trail has started.
@@ -73,11 +73,11 @@ type Service struct {
 	packing    sync.Mutex              // held while events are packed
 	attempts   atomic.Int64            // to pack events; counted when they begin
 	unpacked   atomic.Pointer[failure] // the newest one
-	complete   atomic.Int64            // when the folder last had all events that were due, in milliseconds since 1970
+	complete   atomic.Int64            // when the directory last had all events that were due, in milliseconds since 1970
 	delivering sync.Mutex              // held while files are planned and written; guards the following fields
 	delivered  time.Time               // last delivery of log files
-	compared   time.Time               // when copyFiles compared the folder with the database
-	copied     int64                   // number of the newest file up to which the folder is complete for good
+	compared   time.Time               // when copyFiles compared the directory with the database
+	copied     int64                   // number of the newest file up to which the directory is complete for good
 	signer     *signer                 // nil until first used
 }
 

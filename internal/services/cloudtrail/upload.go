@@ -15,7 +15,7 @@ type Objects interface {
 	Put(ctx context.Context, bucket, key string, body []byte, headers map[string]string) error
 }
 
-// Upload copies a trail's folder to the bucket that its digests name, and returns the number of new objects. A digest follows its log
+// Upload copies a trail's directory to the bucket that its digests name, and returns the number of new objects. A digest follows its log
 // files and the digests before it, so everything that a digest depends on is there before it. Log files wait until a digest lists them.
 func Upload(ctx context.Context, dir string, to Objects) (files int, err error) {
 	v := verifier{Source: Source{Dir: dir}, paths: map[string]bool{}, digests: map[arn.Scope][]*chained{}}

@@ -49,7 +49,7 @@ func TestInterruptedUploadGoesOn(t *testing.T) {
 	}
 }
 
-// TestUploadRefusesChangedFiles replaces a log file by another text, and by a link to a file outside of the trail's folder.
+// TestUploadRefusesChangedFiles replaces a log file by another text, and by a link to a file outside of the trail's directory.
 func TestUploadRefusesChangedFiles(t *testing.T) {
 	w := newWorld(t)
 	w.deliveries(1)

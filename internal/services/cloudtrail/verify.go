@@ -25,7 +25,7 @@ const (
 // Source is the input of Verify. If Store is nil, files are verified without the database. Then Verify cannot detect
 // that the newest ones were removed.
 type Source struct {
-	Dir   string // the trail's folder
+	Dir   string // the trail's directory
 	Keys  []PublicKey
 	Store interface {
 		Files(ctx context.Context, after int64, yield func(*File) error) error
@@ -39,7 +39,7 @@ type Source struct {
 
 // Finding is a problem in the trail.
 type Finding struct {
-	Path string // relative to the trail's folder
+	Path string // relative to the trail's directory
 	What string
 }
 
@@ -228,7 +228,7 @@ func (v *verifier) text(path string) (text, raw []byte, err error) {
 	return text, raw, err
 }
 
-// bytes reads a file with at most limit bytes. Someone may have replaced the file by anything, even by a link to a file outside of the folder.
+// bytes reads a file with at most limit bytes. Someone may have replaced the file by anything, even by a link to a file outside of the directory.
 func (v *verifier) bytes(path string, limit int64) (_ []byte, err error) {
 	folder, err := os.OpenRoot(v.Dir)
 	if err != nil {

@@ -82,7 +82,7 @@ func (w *world) service(store trail.Store) *trail.Service {
 	})
 }
 
-// node returns the service of a node that delivers files to a folder of its own.
+// node returns the service of a node that delivers files to a directory of its own.
 func (w *world) node(dir string) *trail.Service {
 	return trail.New(trail.Config{
 		Store: w.db.Trail(), Sealer: w.root, Dir: dir, Bucket: "trail", Shared: true, Days: w.days, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
@@ -220,7 +220,7 @@ func (w *world) verifyFolder(dir string, withDatabase bool) trail.Report {
 	return report
 }
 
-// files lists the delivered files, relative to the trail's folder.
+// files lists the delivered files, relative to the trail's directory.
 func (w *world) files() (all []string) {
 	w.Helper()
 	err := filepath.WalkDir(w.trailDir(), func(path string, d os.DirEntry, err error) error {

@@ -31,7 +31,7 @@ type JournalLog struct {
 	unsaved unsaved
 }
 
-// OpenJournal opens the log in a folder, which it creates if needed.
+// OpenJournal opens the log in a directory, which it creates if needed.
 func OpenJournal(ctx context.Context, dir string, c JournalConfig) (*JournalLog, error) {
 	if c.Explain == nil {
 		c.Explain = func(err error) error { return err }

@@ -53,7 +53,7 @@ type Journal struct {
 	preparing bool // prepare is running
 }
 
-// Open opens the journal in the folder dir, which it creates if necessary, and drops the records before from. It fails if a
+// Open opens the journal in the directory dir, which it creates if necessary, and drops the records before from. It fails if a
 // record is damaged and others follow it. It ignores a damaged last record, because an interrupted Append leaves one. All records
 // that it finds are durable when it returns.
 func Open(dir string, from Position) (*Journal, error) {

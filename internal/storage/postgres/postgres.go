@@ -1,4 +1,4 @@
-// Package postgres opens a PostgreSQL database for package sqlstore. The events' journal is in a folder.
+// Package postgres opens a PostgreSQL database for package sqlstore. The events' journal is in a directory.
 package postgres
 
 import (
@@ -31,7 +31,7 @@ const (
 type Options struct {
 	// Create creates the tables in an empty database. Without it, Open returns sqlstore.ErrEmpty.
 	Create bool
-	// Journal is the folder for the events of calls that change nothing, until they are packed into the trail.
+	// Journal is the directory for the events of calls that change nothing, until they are packed into the trail.
 	Journal string
 	// Events configures the writing of events.
 	Events events.RecorderOptions

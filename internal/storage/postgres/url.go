@@ -72,7 +72,7 @@ func readConfig(given string) (*pgx.ConnConfig, error) {
 	}
 	for _, server := range eachServer(config) {
 		impossible := " \t\r\n\"'`?#&=<>\u00a0"
-		if strings.HasPrefix(server.Host, "/") { // the folder of a socket, which may have an odd name
+		if strings.HasPrefix(server.Host, "/") { // the directory of a socket, which may have an odd name
 			impossible = "\u00a0"
 		}
 		if strings.ContainsAny(server.Host, impossible) {

@@ -69,7 +69,7 @@ func NewProxy(t testing.TB, database string, edit Edit) *Proxy {
 	return p
 }
 
-// at returns the URL of a database with another folder of its socket.
+// at returns the URL of a database with another directory of its socket.
 func at(t testing.TB, database, dir string) string {
 	u, err := url.Parse(database)
 	if err != nil {

@@ -23,13 +23,13 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// debian is the folder of the programs in Debian's package postgresql-15.
+// debian is the directory of the programs in Debian's package postgresql-15.
 const debian = "/usr/lib/postgresql/15/bin"
 
 // startTime is the time limit for starting or ending a server.
 const startTime = time.Minute
 
-// SocketName is the name of a server's socket in its folder.
+// SocketName is the name of a server's socket in its directory.
 const SocketName = ".s.PGSQL.5432"
 
 var errMissing = errors.New("PostgreSQL 15 is not installed")
@@ -101,10 +101,10 @@ func Database(t testing.TB, options string) (url string) {
 	return Shared(t).Database(t, options)
 }
 
-// URL returns the URL of a database whose server listens on a socket in a folder.
+// URL returns the URL of a database whose server listens on a socket in a directory.
 func URL(socket, name string) string { return "postgres:///" + name + "?user=postgres&host=" + socket }
 
-// Server is a PostgreSQL server without a TCP port. Its files are in a temporary folder.
+// Server is a PostgreSQL server without a TCP port. Its files are in a temporary directory.
 type Server struct {
 	dir       string
 	guard     *exec.Cmd
@@ -113,10 +113,10 @@ type Server struct {
 }
 
 // guard runs the server with the arguments. When its standard input ends, so also when the test process is killed, it stops the server
-// and removes the folder $0. If it cannot remove all of it, stop does.
+// and removes the directory $0. If it cannot remove all of it, stop does.
 const guard = `"$@" & while read -r _; do wait; "$@" & done; kill -INT $!; wait; rm -rf "$0" || true`
 
-// usual are the settings of all servers. With mmap, shared memory is in the server's folder, so a killed server leaves none behind.
+// usual are the settings of all servers. With mmap, shared memory is in the server's directory, so a killed server leaves none behind.
 var usual = []string{"listen_addresses=", "fsync=off", "max_connections=200", "log_min_messages=fatal", "dynamic_shared_memory_type=mmap"}
 
 // start returns a server that must be stopped also if there is an error.
@@ -124,7 +124,7 @@ func start(settings []string) (*Server, error) {
 	return startWith(settings, "initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C")
 }
 
-// startWith starts a server whose folder a program of PostgreSQL fills.
+// startWith starts a server whose directory a program of PostgreSQL fills.
 func startWith(settings []string, program string, options ...string) (*Server, error) {
 	fill, err := exec.LookPath(filepath.Join(debian, program))
 	if err != nil {

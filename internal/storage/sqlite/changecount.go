@@ -42,11 +42,11 @@ type Acceptance struct {
 	Event *audit.Event // records it
 }
 
-// changeNote is the name of the files with the number of the newest committed change. One is in the journal's folder, and one in
+// changeNote is the name of the files with the number of the newest committed change. One is in the journal's directory, and one in
 // each of Options.Witnesses.
 const changeNote = "newest-change"
 
-// compareChanges returns a Loss if the database at path lacks changes that are noted in one of the folders. It only reads the
+// compareChanges returns a Loss if the database at path lacks changes that are noted in one of the directories. It only reads the
 // database, so that the operator can still restore a good copy of the write-ahead log.
 func compareChanges(ctx context.Context, path string, folders []string) (_ *Loss, err error) {
 	newest, err := notedChange(folders)

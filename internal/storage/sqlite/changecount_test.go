@@ -11,7 +11,7 @@ import (
 	"keyward/internal/base/fault"
 )
 
-// killed returns a copy of the folder of an open database, which is what a killed process leaves behind.
+// killed returns a copy of the directory of an open database, which is what a killed process leaves behind.
 func killed(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "copy")

@@ -1,4 +1,4 @@
-// Package sqlite opens an SQLite file for package sqlstore. The events' journal is in a folder beside it.
+// Package sqlite opens an SQLite file for package sqlstore. The events' journal is in a directory beside it.
 //
 // There is one connection for writing and a pool for reading. Every transaction is durable when its commit returns (WAL,
 // synchronous=FULL).
@@ -40,7 +40,7 @@ type Options struct {
 	Create bool
 	// Events configures the writing of events.
 	Events events.RecorderOptions
-	// Witnesses are additional folders for the number of the newest change. If an operator restores only the database from an older
+	// Witnesses are additional directories for the number of the newest change. If an operator restores only the database from an older
 	// copy, the number shows the loss.
 	Witnesses []string
 	// Accept lets Open continue with a certain Loss.
@@ -133,7 +133,7 @@ func openReaders(path string) (*sql.DB, error) {
 	return db, nil
 }
 
-// journalFolder is the name of the journal's folder, next to the database.
+// journalFolder is the name of the journal's directory, next to the database.
 const journalFolder = "events"
 
 // OpenReadOnly opens the database at path, whether or not another process uses it. It does not update the schema. Only methods

@@ -238,7 +238,7 @@ func TestMigrationsRunOnce(t *testing.T) {
 	}
 }
 
-// TestFolderNames opens databases in folders whose names have a meaning in URIs.
+// TestFolderNames opens databases in directories whose names have a meaning in URIs.
 func TestFolderNames(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"a#b", "a?b", "a%41", "a b&c=d"} {

@@ -12,7 +12,7 @@ import (
 	"keyward/internal/storage/sqlite"
 )
 
-// Create creates an empty database, keyward.db in the folder dir, and returns its path. It copies one that has the current schema. Otherwise
+// Create creates an empty database, keyward.db in the directory dir, and returns its path. It copies one that has the current schema. Otherwise
 // the migrations would take most of the time of many tests.
 func Create(t testing.TB, dir string) (path string) {
 	t.Helper()

@@ -38,7 +38,7 @@ func RequireKnownSchema(ctx context.Context, db *sql.DB, files embed.FS) error {
 	return err
 }
 
-// Migrate brings a database's schema up to date. The migrations are in the folder "migrations" of files.
+// Migrate brings a database's schema up to date. The migrations are in the directory "migrations" of files.
 func Migrate(ctx context.Context, db *sql.DB, dialect goose.Dialect, files embed.FS) error {
 	migrations, err := readMigrations(files)
 	if err != nil {
@@ -94,7 +94,7 @@ func readMigrations(files embed.FS) (all []*goose.Migration, err error) {
 	return all, err
 }
 
-// migration is a file of the folder "migrations".
+// migration is a file of the directory "migrations".
 type migration struct {
 	version    int64
 	name, text string

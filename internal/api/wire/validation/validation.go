@@ -2,7 +2,7 @@
 // enumerations. It reports all violations of a request together, with AWS's texts. The services check rules that depend
 // on state or on several members, and bounds that differ from the model.
 //
-// The rules are the CSV files in this folder. Those of CloudHSM, IAM, IAM Toolbox, STS and tagging were written by hand
+// The rules are the CSV files in this directory. Those of CloudHSM, IAM, IAM Toolbox, STS and tagging were written by hand
 // from AWS's API references. Those of keyward belong to package operator.
 package validation
 

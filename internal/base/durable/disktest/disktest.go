@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Fill uses all free space of the file system of a folder, until release is called.
+// Fill uses all free space of the file system of a directory, until release is called.
 func Fill(t testing.TB, dir string) (release func()) {
 	t.Helper()
 	path := filepath.Join(dir, ".filler")

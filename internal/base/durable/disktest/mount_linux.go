@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mount mounts an empty file system of the given size in bytes on a folder until the test ends. It skips the test without root.
+// Mount mounts an empty file system of the given size in bytes on a directory until the test ends. It skips the test without root.
 func Mount(t testing.TB, dir string, size int) {
 	t.Helper()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", size)); err != nil {

@@ -40,7 +40,7 @@ func (w *installation) kill(hsm string, s syscall.Signal) {
 	w.must(syscall.Kill(w.pid(hsm), s))
 }
 
-// lose kills an HSM and deletes its folder.
+// lose kills an HSM and deletes its directory.
 func (w *installation) lose(hsm string) {
 	w.Helper()
 	w.must(os.RemoveAll(w.fleet.folder(hsm)))
@@ -228,7 +228,7 @@ func TestEverythingKilledAndRestarted(t *testing.T) {
 	w.hasUser(cluster, "alice")
 }
 
-// TestRestartWithoutOneOfTwo starts the installation after the folder of one of two HSMs was lost.
+// TestRestartWithoutOneOfTwo starts the installation after the directory of one of two HSMs was lost.
 func TestRestartWithoutOneOfTwo(t *testing.T) {
 	w := newInstallation(t)
 	cluster, hsms := w.activeCluster("a", "b")

@@ -2,7 +2,7 @@
 // management connection, and forwards requests of the control plane. Package cloudhsm decides which HSMs exist and
 // which cluster they belong to.
 //
-// An HSM's folder is DIR/hsms/<hsm id>. The HSM itself seals its contents. If the folder of an existing HSM is lost, it
+// An HSM's directory is DIR/hsms/<hsm id>. The HSM itself seals its contents. If the directory of an existing HSM is lost, it
 // is never created again.
 //
 // HSM processes exit at the end of their standard input, so they do not outlive this process for long.
@@ -30,14 +30,14 @@ import (
 
 // Config configures a Fleet. Fields without a default must be set.
 type Config struct {
-	// Dir is the installation's data folder.
+	// Dir is the installation's data directory.
 	Dir string
 	// Executable is the command that runs one HSM, with its first arguments.
 	Executable []string
 	// Authority issues the certificates of HSMs and the control plane.
 	Authority *cloudhsm.Authority
 	// PlatformSecret returns 32 bytes that are part of a key. For an HSM's id, it is the key that seals the HSM's
-	// folder; for "backups", the key that seals backups. The fleet wipes the result.
+	// directory; for "backups", the key that seals backups. The fleet wipes the result.
 	PlatformSecret func(name string) ([]byte, error)
 	// Settings stores the progress of the HSMs' data, and their share of the key for backups.
 	Settings cloudhsm.Settings
@@ -219,7 +219,7 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	from := origin{create: create}
 	if create == hsmproto.CreateRestore {
 		from.backup = filepath.Join(f.folder(spec.HsmID), "backup")
-		defer os.Remove(from.backup) // if this process dies, the next attempt empties the folder
+		defer os.Remove(from.backup) // if this process dies, the next attempt empties the directory
 		if err := writeTo(from.backup, func(w io.Writer) error { return cloudhsm.ReadContents(ctx, f.config.Backups, backup, w) }); err != nil {
 			return cloudhsm.Hardware{}, fmt.Errorf("reading the backup: %w", err)
 		}

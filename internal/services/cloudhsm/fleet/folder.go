@@ -13,13 +13,13 @@ import (
 // HasFolder implements cloudhsm.Fleet.
 func (f *Fleet) HasFolder(hsmID string) bool { return exists(f.folder(hsmID)) }
 
-// exists reports whether a folder exists. If that cannot be determined, it returns true.
+// exists reports whether a directory exists. If that cannot be determined, it returns true.
 func exists(dir string) bool {
 	_, err := os.Stat(dir)
 	return !errors.Is(err, os.ErrNotExist)
 }
 
-// Folders returns the HSMs that have a folder.
+// Folders returns the HSMs that have a directory.
 func (f *Fleet) Folders() (ids []string, err error) {
 	entries, err := os.ReadDir(f.folder(""))
 	for _, e := range entries {
@@ -28,7 +28,7 @@ func (f *Fleet) Folders() (ids []string, err error) {
 	return ids, err
 }
 
-// wipe empties dir and creates it if necessary. It never removes dir itself, so that after a crash the folder does not
+// wipe empties dir and creates it if necessary. It never removes dir itself, so that after a crash the directory does not
 // look lost.
 func wipe(dir string) error {
 	if err := durable.Mkdir(dir); err != nil {

@@ -52,7 +52,7 @@ func (clearSealer) Seal(_ string, plaintext []byte) ([]byte, error) {
 }
 func (clearSealer) Open(_ string, sealed []byte) ([]byte, error) { return slices.Clone(sealed), nil }
 
-// installation is a control plane with real HSM processes. It can be stopped and started again on the same folder.
+// installation is a control plane with real HSM processes. It can be stopped and started again on the same directory.
 type installation struct {
 	*testing.T
 	dir     string

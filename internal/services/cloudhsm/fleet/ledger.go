@@ -20,7 +20,7 @@ const (
 )
 
 // ledger stores the progress of each HSM's data in the database. A starting HSM gets its progress and can detect that
-// its folder is an older copy.
+// its directory is an older copy.
 type ledger struct {
 	settings cloudhsm.Settings
 	name     string // of the setting

@@ -9,7 +9,7 @@ import (
 const maxLog = 1 << 20
 
 // logFile receives the standard error of an HSM. Write never fails, because an HSM must not stop if its log cannot be
-// written. It does not create the HSM's folder, which would hide that the folder was lost.
+// written. It does not create the HSM's directory, which would hide that the directory was lost.
 type logFile struct {
 	path string
 

@@ -63,7 +63,7 @@ func (w *installation) reportLoss(cluster string, hsms []string) {
 	}
 }
 
-// TestOlderHsmsAreDetected replaces all HSM folders by older copies, which would bring back deleted users and old
+// TestOlderHsmsAreDetected replaces all HSM directories by older copies, which would bring back deleted users and old
 // passwords.
 func TestOlderHsmsAreDetected(t *testing.T) {
 	w := newInstallation(t)

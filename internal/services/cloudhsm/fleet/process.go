@@ -39,7 +39,7 @@ type process struct {
 	status error                   // exit status; set before exited is closed
 }
 
-// origin describes how to create a new HSM. It is zero for an HSM that has its folder.
+// origin describes how to create a new HSM. It is zero for an HSM that has its directory.
 type origin struct {
 	create hsmproto.Create
 	backup string // path of the backup to restore

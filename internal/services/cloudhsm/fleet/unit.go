@@ -98,7 +98,7 @@ var (
 	errHung       = errors.New("it hung and was killed")
 )
 
-// restart starts the process again if the HSM's folder still exists.
+// restart starts the process again if the HSM's directory still exists.
 func (u *unit) restart() (*process, error) {
 	if !u.fleet.HasFolder(u.spec.HsmID) {
 		return nil, errFolderGone
@@ -111,7 +111,7 @@ func (u *unit) restart() (*process, error) {
 }
 
 // watch checks a running process until it is dead and returns the reason. It kills the process if it hangs, or if its
-// folder is gone, because its writes would be lost.
+// directory is gone, because its writes would be lost.
 func (u *unit) watch(p *process) error {
 	u.running.Store(p)
 	defer u.running.Store(nil)

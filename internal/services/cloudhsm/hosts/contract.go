@@ -1,7 +1,7 @@
 // Package hosts runs the HSMs of an installation on the machines of its nodes.
 //
 // Every node has a Fleet. It knows from the database which machines run HSMs and how these are, and sends them requests as rows of the
-// database. A node with a folder for HSMs is also a Host: it executes the requests with a fleet.Fleet, which runs the processes, and
+// database. A node with a directory for HSMs is also a Host: it executes the requests with a fleet.Fleet, which runs the processes, and
 // reports on them. So a request survives any crash, no machine needs an open port for management, and a copy of the database cannot
 // command the HSMs of its original.
 //
@@ -17,7 +17,7 @@ import (
 
 // Machine is a machine that runs HSMs.
 type Machine struct {
-	ID      string // random; the file "host" in its folder has it
+	ID      string // random; the file "host" in its directory has it
 	Name    string // of the machine
 	Node    string // the process that runs the HSMs, which a restart replaces
 	Address string // at which the HSMs listen
@@ -30,7 +30,7 @@ type Machine struct {
 type Place struct {
 	HsmID string
 	Host  string
-	// Gone: the HSM was deleted, but its folder may still exist on the machine.
+	// Gone: the HSM was deleted, but its directory may still exist on the machine.
 	Gone bool
 }
 

@@ -127,7 +127,7 @@ func (f *Fleet) Halt(ctx context.Context, hsmID, incarnation string) error {
 	return ctx.Err()
 }
 
-// Discard implements cloudhsm.Fleet. A machine that is away deletes the folder when it returns.
+// Discard implements cloudhsm.Fleet. A machine that is away deletes the directory when it returns.
 func (f *Fleet) Discard(ctx context.Context, hsmID string) error {
 	v := f.view.Load()
 	p, known := v.place(hsmID)

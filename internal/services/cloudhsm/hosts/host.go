@@ -21,7 +21,7 @@ type Processes interface {
 	cloudhsm.Fleet
 	AuditLog(ctx context.Context, hsmID string, from uint64) (hsmproto.AuditLogReply, error)
 	AcceptLoss(hsmID string) error
-	// Folders returns the HSMs that have a folder.
+	// Folders returns the HSMs that have a directory.
 	Folders() ([]string, error)
 	// Stop stops an HSM until the next Run.
 	Stop(hsmID string)
@@ -46,7 +46,7 @@ type Host struct {
 	machine   Machine
 	log       *slog.Logger
 
-	displaced bool // another process has the machine's folder, or a copy of it; only Run uses this
+	displaced bool // another process has the machine's directory, or a copy of it; only Run uses this
 
 	mu      sync.Mutex // guards the fields below
 	busy    map[string]bool

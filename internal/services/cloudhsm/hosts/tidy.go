@@ -28,13 +28,13 @@ func (h *Host) keepRecord(ctx context.Context) {
 }
 
 // tidy removes the HSMs that were deleted or made on another machine while this one was away. An HSM without a record is stopped, but its
-// folder stays.
+// directory stays.
 func (h *Host) tidy(ctx context.Context) {
 	if h.displaced {
 		return
 	}
 	there := h.folders()
-	v := h.fleet.view.Load() // at least as new as the view in which a folder was made
+	v := h.fleet.view.Load() // at least as new as the view in which a directory was made
 	for _, id := range there {
 		if _, known := v.place(id); !known {
 			h.processes.Stop(id)
@@ -61,7 +61,7 @@ func (h *Host) stopAll() {
 	}
 }
 
-// folders returns the HSMs that have a folder on this machine.
+// folders returns the HSMs that have a directory on this machine.
 func (h *Host) folders() []string {
 	there, err := h.processes.Folders()
 	if err != nil {

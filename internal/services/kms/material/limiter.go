@@ -11,13 +11,13 @@ import (
 // maxWait is how long a request waits for a free slot before it is throttled.
 const maxWait = 20 * time.Second
 
-// limiter limits how many expensive operations run at once, so that short requests do not wait for a processor.
+// limiter limits how many expensive operations run at once, so that short requests do not wait for a CPU.
 type limiter chan struct{}
 
 // processors is GOMAXPROCS at the start of the process. `keyward up` raises it later, for threads that wait for the disk.
 var processors = runtime.GOMAXPROCS(0)
 
-// newLimiter returns a limiter whose number of slots is a share of the processors, but at least 1.
+// newLimiter returns a limiter whose number of slots is a share of the CPUs, but at least 1.
 func newLimiter(share float64) limiter {
 	return make(limiter, max(1, int(share*float64(processors))))
 }
