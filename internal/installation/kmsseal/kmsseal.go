@@ -21,6 +21,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/base/delay"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/services/kms/keys"
@@ -34,9 +35,9 @@ const Prefix = "aws-kms:"
 
 // Time limits. A start must not hang with the other KMS, but survive its restart.
 const (
-	answerTime = 10 * time.Second
-	patience   = time.Minute
-	maxPause   = 5 * time.Second
+	requestTimeout = 10 * time.Second
+	retryTimeout   = time.Minute
+	maxRetryDelay  = 5 * time.Second
 )
 
 // Errors of the sealer.
@@ -65,12 +66,12 @@ type Config struct {
 
 // sealer encrypts the seal's key with a key of the other KMS, and stores the ciphertext.
 type sealer struct {
-	ctx      context.Context // ends the calls. rootkey.Sealer has none, because other sealers only read files.
-	key      arn.ARN
-	client   *kms.Client
-	at       string // where the client calls, for messages
-	patience time.Duration
-	progress func(step string, usual time.Duration)
+	ctx          context.Context // ends the calls. rootkey.Sealer has none, because other sealers only read files.
+	key          arn.ARN
+	client       *kms.Client
+	at           string // where the client calls, for messages
+	retryTimeout time.Duration
+	progress     func(step string, usual time.Duration)
 }
 
 // New returns a sealer that calls the other KMS until ctx ends. Credentials and endpoint come from AWS's environment variables and files.
@@ -83,7 +84,7 @@ func New(ctx context.Context, c Config) (rootkey.Sealer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: reading the AWS configuration: %w", ErrKMS, err)
 	}
-	s := &sealer{ctx: ctx, key: key, patience: patience, progress: c.Progress}
+	s := &sealer{ctx: ctx, key: key, retryTimeout: retryTimeout, progress: c.Progress}
 	if s.progress == nil {
 		s.progress = func(string, time.Duration) {}
 	}
@@ -158,7 +159,7 @@ func encryptionContext(salt []byte) map[string]string {
 
 // call repeats a call while the other KMS does not answer, or answers that it is not able to at the moment.
 func (s *sealer) call(do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.patience)
+	ctx, cancel := context.WithTimeout(s.ctx, s.retryTimeout)
 	defer cancel()
 	defer s.progress("", 0)
 	s.progress("calling "+s.at+", which unlocks the root key", 0)
@@ -166,7 +167,8 @@ func (s *sealer) call(do func(context.Context) error) error {
 		return fmt.Errorf("%w: no credentials for %s in AWS's environment variables and files: %w", ErrKMS, s.at, err)
 	}
 	var cause error
-	for pause := maxPause / 16; ; pause = min(2*pause, maxPause) {
+	backoff := delay.Backoff{First: maxRetryDelay / 16, Max: maxRetryDelay}
+	for {
 		err := do(ctx)
 		switch {
 		case err == nil:
@@ -177,14 +179,12 @@ func (s *sealer) call(do func(context.Context) error) error {
 			return s.failure(err)
 		case cause == nil:
 			cause = s.failure(err)
-			s.progress(fmt.Sprintf("trying again for up to %v: %v", s.patience, cause), 0)
+			s.progress(fmt.Sprintf("trying again for up to %v: %v", s.retryTimeout, cause), 0)
 		case ctx.Err() == nil: // later, err only says that the time is over
 			cause = s.failure(err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return fmt.Errorf("%w (tried for %v)", cause, s.patience)
+		if !backoff.Sleep(ctx) {
+			return fmt.Errorf("%w (tried for %v)", cause, s.retryTimeout)
 		}
 	}
 }

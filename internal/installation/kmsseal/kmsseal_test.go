@@ -67,9 +67,9 @@ func TestFailuresHaveCauses(t *testing.T) {
 		server := httptest.NewServer(c.answer)
 		t.Setenv("AWS_ENDPOINT_URL_KMS", server.URL)
 		s := open(t, Config{Key: name})
-		s.patience = 2 * time.Second
+		s.retryTimeout = 2 * time.Second
 		if c.isFinal {
-			s.patience = time.Hour // it must not wait
+			s.retryTimeout = time.Hour // it must not wait
 		}
 		_, err := s.ExistingKey(nil, []byte("x"))
 		if !errors.Is(err, ErrKMS) || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), server.URL) {

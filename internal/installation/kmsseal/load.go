@@ -16,7 +16,7 @@ import (
 // load reads AWS's environment variables and files. If a profile is named, its endpoint and certificates count. The SDK would prefer the variables, which
 // may be those for calls to the installation itself.
 func load(ctx context.Context, region, profile string) (aws.Config, error) {
-	client := awshttp.NewBuildableClient().WithTimeout(answerTime)
+	client := awshttp.NewBuildableClient().WithTimeout(requestTimeout)
 	options := []func(*config.LoadOptions) error{config.WithRegion(region), config.WithHTTPClient(client)}
 	if profile == "" {
 		return config.LoadDefaultConfig(ctx, options...)

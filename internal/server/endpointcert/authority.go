@@ -28,8 +28,8 @@ import (
 const Setting = "endpoint authority"
 
 const (
-	authorityLife = 10 * 365 * 24 * time.Hour
-	leafLife      = 30 * 24 * time.Hour
+	authorityLifetime = 10 * 365 * 24 * time.Hour
+	leafLifetime      = 30 * 24 * time.Hour
 	// clockSkew is how far the clock of a client may be behind.
 	clockSkew = time.Hour
 )
@@ -170,7 +170,7 @@ func (a *Authority) certify() error {
 		PermittedDNSDomains:         slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.common, a.names)))),
 	}
 	var err error
-	a.certificate, err = a.sign(template, template, a.key, authorityLife)
+	a.certificate, err = a.sign(template, template, a.key, authorityLifetime)
 	return err
 }
 

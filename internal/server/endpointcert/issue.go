@@ -73,7 +73,7 @@ func (a *Authority) issue(s subject) (*tls.Certificate, error) {
 	if s.name != "" {
 		template.DNSNames = []string{s.name}
 	}
-	certificate, err := a.sign(template, a.certificate, key, leafLife)
+	certificate, err := a.sign(template, a.certificate, key, leafLifetime)
 	if err != nil {
 		return nil, err
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/secret"
@@ -431,8 +432,8 @@ func (b *builder) storeAfter(ctx context.Context, transient kmstypes.ConnectionS
 		if err != nil || store.ConnectionState != transient {
 			return store, err
 		}
-		if err := pause(ctx); err != nil {
-			return store, fmt.Errorf("the key store stays in state %s: %w", transient, err)
+		if !delay.Sleep(ctx, pollInterval) {
+			return store, fmt.Errorf("the key store stays in state %s: %w", transient, ctx.Err())
 		}
 	}
 }
@@ -464,7 +465,7 @@ func (b *builder) withHsms(ctx context.Context, id string, f func(*hsmclient.Clu
 		if err == nil {
 			err = f(client)
 		}
-		if !starting(err) || pause(ctx) != nil {
+		if !starting(err) || !delay.Sleep(ctx, pollInterval) {
 			return err
 		}
 	}
@@ -495,18 +496,9 @@ func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cl
 		if err != nil || reached(cluster) {
 			return cluster, err
 		}
-		if err := pause(ctx); err != nil {
-			return cluster, fmt.Errorf("cluster %s stays in state %s (%s): %w", id, cluster.State, aws.ToString(cluster.StateMessage), err)
+		if !delay.Sleep(ctx, pollInterval) {
+			return cluster, fmt.Errorf("cluster %s stays in state %s (%s): %w", id, cluster.State, aws.ToString(cluster.StateMessage), ctx.Err())
 		}
-	}
-}
-
-func pause(ctx context.Context) error {
-	select {
-	case <-time.After(pollInterval):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
