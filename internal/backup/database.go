@@ -16,7 +16,7 @@ type database interface {
 	Size(context.Context) (int64, error)
 	// Copy writes a consistent copy to a new file.
 	Copy(ctx context.Context, to string) error
-	// renew does what sqlite.Renew describes.
+	// renew updates the copy at path, like sqlite.Renew.
 	renew(ctx context.Context, path string, backups []string) (changed bool, err error)
 }
 

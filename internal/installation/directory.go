@@ -113,6 +113,7 @@ func (d directory) lostDatabase(later string, cause error) error {
 // madeAfterDatabase returns the path of a file or directory that the first start creates only after the database, or "" if none exists.
 // It also looks for the names in more. A first start that was killed earlier leaves the lock, seal.key, root.key and an unfinished database.
 func (d directory) madeAfterDatabase(more ...string) (string, error) {
+	// The packages above this one create the directories whose names have no constant here.
 	for _, name := range append(more, EventsDir, "hsms", "backups", "manufacturer", TrailDir, EnvFile, "ExampleKeyStore") {
 		if there, err := Exists(d.Path(name)); err != nil || there {
 			return d.Path(name), err

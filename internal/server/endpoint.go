@@ -178,7 +178,7 @@ func tlsConfig(certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error))
 	}
 }
 
-// environment returns the variables that a shell needs to call the installation as its administrator.
+// environment returns the environment variables that a shell needs to call the installation as its administrator.
 func (i *standalone) environment() installation.Environment {
 	return installation.Environment{
 		Endpoint: i.endpoint.URL, AccessKeyID: i.accessKeyID, SecretKey: i.secretKey, Region: i.data.Home.Region,

@@ -57,7 +57,7 @@ func TestMain(m *testing.M) {
 	postgrestest.Main(m)
 }
 
-// maxCrashes bounds the starts of TestFirstStartSurvivesCrashes: about twice as many as there are events.
+// maxCrashes limits the starts of TestFirstStartSurvivesCrashes: about twice as many as there are events.
 const maxCrashes = 60
 
 // TestFirstStartSurvivesCrashes kills the first start at each event that no earlier start reached: each step, each stored

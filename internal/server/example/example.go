@@ -36,10 +36,10 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// StoreName is the name of the example, and of the directory with its files in the data directory.
+// StoreName is the name of the example, and of its subdirectory in the data directory.
 const StoreName = "ExampleKeyStore"
 
-// OthersDir is the directory in the data directory that has a directory for each other key store.
+// OthersDir is the parent of the directories of all other key stores, in the data directory.
 const OthersDir = "key-stores"
 
 // Files in the directory.
