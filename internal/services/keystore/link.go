@@ -155,8 +155,11 @@ func (l *link) restore(ctx context.Context) {
 	}
 	if err != nil {
 		l.close(pool)
-		l.m.log.Error("a connected key store cannot log in to its cluster: disconnect it, set the kmsuser password, connect it",
-			"keyStore", l.record.ID, "error", err)
+		advice := "a connected key store cannot log in to its cluster: disconnect it, set the kmsuser password, connect it"
+		if pool == nil {
+			advice = "the record of a connected key store is damaged: restore a backup of the installation"
+		}
+		l.m.log.Error(advice, "keyStore", l.record.ID, "error", err)
 		l.settle(nil, err)
 		<-ctx.Done()
 		return
@@ -257,12 +260,12 @@ func (l *link) logOut(pool Pool) {
 func (l *link) open() (Pool, error) {
 	client, err := l.m.sealer.Open(purposeClient(l.record.ID), l.record.Client)
 	if err != nil {
-		return nil, fmt.Errorf("opening the client identity of %s: %w", l.record.ID, err)
+		return nil, damaged(l.record, fmt.Errorf("opening its client identity: %w", err))
 	}
-	return l.m.open(hsmclient.Config{
+	pool, err := l.m.open(hsmclient.Config{
 		Addresses:          l.addresses,
 		Dial:               l.dialler(),
-		TrustAnchor:        []byte(l.record.TrustAnchor),
+		TrustAnchor:        l.record.anchors(),
 		ClusterCertificate: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: l.record.ClusterCertificate}),
 		Supervisor:         func(address string) string { return l.m.supervisor(l.record.ClusterID, address) },
 		Client:             client,
@@ -272,6 +275,10 @@ func (l *link) open() (Pool, error) {
 		Refused:            l.m.refused,
 		Log:                l.m.log.With("keyStore", l.record.ID),
 	})
+	if err != nil {
+		return nil, damaged(l.record, err)
+	}
+	return pool, nil
 }
 
 // dialler returns a function that connects through the cluster's VPC, or nil for the default dialler if stores have no

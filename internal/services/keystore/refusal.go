@@ -108,6 +108,11 @@ func keyState(cause error, format string, args ...any) error {
 	return fault.New("KMSInvalidStateException", format, args...).Because(cause)
 }
 
+// damaged returns the error for all uses of a store whose record does not allow a connection.
+func damaged(r *Record, cause error) error {
+	return keyState(cause, "KMS cannot use the custom key store %s because its record is damaged (%v). Restore a backup of the installation.", r.ID, cause)
+}
+
 // addStoreDetails sets the event's additional data to the properties of the store that requests do not contain.
 func addStoreDetails(call *operation.Call, r *Record) {
 	call.Event.Additional = audit.Members{{Name: "customKeyStoreName", Value: r.Name}, {Name: "clusterId", Value: r.ClusterID}}
