@@ -125,7 +125,7 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (any, er
 	case hsmproto.OpConfirm:
 		return handle(ctx, body, c.confirm)
 	}
-	return nil, errUnknownOp
+	return nil, hsmproto.ErrUnknownOp
 }
 
 // confirm replicates a command without an effect. HSMs apply commands in order, so they have all earlier ones afterwards.

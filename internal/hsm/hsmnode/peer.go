@@ -140,7 +140,7 @@ func (s *peerService) call(ctx context.Context, op hsmproto.Op, body []byte) (an
 	case opClock:
 		return clockReply{Now: time.Now().UnixNano()}, nil
 	default:
-		return nil, errUnknownOp
+		return nil, hsmproto.ErrUnknownOp
 	}
 }
 

@@ -27,6 +27,8 @@ type state struct {
 	opened  func(*hsmstate.OpenSession)
 	auditor *auditor     // nil if nothing is recorded
 	logged  atomic.Int64 // bytes of the entries applied since the newest snapshot
+	// digest caches the machine's digest. It is set with the read lock of mu, and cleared with the write lock.
+	digest atomic.Pointer[string]
 
 	mu      sync.RWMutex // guards the fields below
 	machine *hsmstate.Machine
@@ -86,6 +88,9 @@ func (s *state) apply(index uint64, command hsmstate.Command) hsmstate.Result {
 	defer s.mu.Unlock()
 	s.index = index
 	before := s.auditor.sessionsHere(s.machine, command)
+	if s.machine.ChangesBackup(command) {
+		s.digest.Store(nil)
+	}
 	result := s.machine.Apply(command)
 	s.auditor.applied(index, s.machine, command, result, before)
 	s.ciphers.drop(result.Gone)
@@ -187,6 +192,7 @@ func (s *state) restore(source io.ReadCloser) error {
 	}
 	s.mu.Lock()
 	s.machine, s.index, s.voters, s.ciphers = machine, i.Index, i.Voters, newCipherCache()
+	s.digest.Store(nil)
 	s.auditor.restored(i.Index, i.Voters, machine)
 	s.mu.Unlock()
 	return nil

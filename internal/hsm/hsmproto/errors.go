@@ -60,3 +60,12 @@ func (e *Error) Is(target error) bool {
 
 // IsCode reports whether err is a refusal with this code.
 func IsCode(err error, code Code) bool { return errors.Is(err, &Error{Code: code}) }
+
+// ErrUnknownOp is the refusal of an operation that the HSM does not have.
+var ErrUnknownOp = &Error{Code: CodeBadRequest, Detail: "unknown operation"}
+
+// IsUnknownOp reports whether err is ErrUnknownOp. HSMs of earlier releases reply so to newer operations, and go on running.
+func IsUnknownOp(err error) bool {
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && *refusal == *ErrUnknownOp
+}

@@ -11,6 +11,8 @@ const (
 	OpBackup
 	OpAuditLog
 	OpCreateShare
+	OpDigest   // see Conn.Digest
+	OpManifest // see Conn.Manifest and Conn.BackupManifest
 )
 
 // Member is one HSM in the control plane's record of a cluster. Package hosts stores it as JSON.
