@@ -219,6 +219,9 @@ func (w *World) Facts() diagnosis.Facts {
 	if w.State == kmstypes.ConnectionStateTypeDisconnected {
 		s.LastError = known(w, "keyward:GetLastConnectionError", w.failure)
 	}
+	if c := w.Cluster(); w.State == kmstypes.ConnectionStateTypeConnected && c != nil && c.Password != w.kmsPassword {
+		s.Use = known(w, "kms:GenerateRandom", &diagnosis.Failure{Code: "KMSInvalidStateException", Message: "… The HSMs rejected the password of kmsuser."})
+	}
 	for _, id := range slices.Backward(slices.Sorted(maps.Keys(w.clusters))) {
 		if id != w.clusterID {
 			s.Relatives = append(s.Relatives, *w.describeCluster(id))
