@@ -98,13 +98,14 @@ func Healthy(t testing.TB) *World {
 	}
 	first := &Cluster{hsms: []string{zoneA, zoneB}, Locked: "false", contents: contents{User: true, Password: "by KMS"}}
 	w.clusters = map[string]*Cluster{firstCluster: first}
-	w.createKey("1", 2*time.Hour)
+	w.CreateKey("1", 2*time.Hour)
 	w.backUp(first, time.Hour)
-	w.createKey("2", 30*time.Minute)
+	w.CreateKey("2", 30*time.Minute)
 	return w
 }
 
-func (w *World) createKey(id string, age time.Duration) {
+// CreateKey adds a KMS key that has the given age.
+func (w *World) CreateKey(id string, age time.Duration) {
 	w.keys[scope.Key(id)] = w.Now.Add(-age)
 	w.Cluster().material = append(w.Cluster().material, scope.Key(id))
 }
@@ -120,6 +121,15 @@ func (w *World) backUp(c *Cluster, age time.Duration) {
 	}
 	w.backups = append(w.backups, backup{fmt.Sprintf("backup-%d", len(w.backups)), "READY", id, w.Now.Add(-age), kept})
 }
+
+// NextDay lets a day pass, on which the store's cluster makes a backup.
+func (w *World) NextDay() {
+	w.Now = w.Now.Add(24 * time.Hour)
+	w.backUp(w.Cluster(), time.Hour)
+}
+
+// DeleteMaterial deletes the material of the oldest key from the store's cluster.
+func (w *World) DeleteMaterial() { w.Cluster().material = w.Cluster().material[1:] }
 
 // Cluster returns the store's cluster, or nil.
 func (w *World) Cluster() *Cluster { return w.clusters[w.clusterID] }
