@@ -16,6 +16,7 @@
 //   - session.go: sessions of lost connections;
 //   - manage.go: requests of the control plane; manifest.go: lists of keys for it;
 //   - backup.go, restore.go: backups of the cluster; openbackup.go: an HSM in memory, to check a backup;
+//   - inspect.go: a process that only reads a backup, or the directory of a stopped HSM;
 //   - auditlog.go: the log of management commands; auditspace.go: its files; auditnote.go: its records.
 //
 // Key material is in the clear only in this process's memory, inside prepared ciphers. Everything that is written to

@@ -52,6 +52,13 @@ func run(ctx context.Context, boot *dialogue, log *slog.Logger) (err error) {
 	if err := boot.receive(&config); err != nil {
 		return err
 	}
+	if config.Inspect != nil {
+		found, err := inspect(ctx, &config, boot, log)
+		if err == nil {
+			boot.send(hsmproto.BootHello{Ready: true, Inspected: found})
+		}
+		return err
+	}
 	folder, err := lockFolder(ctx, config.Dir)
 	if err != nil {
 		return err

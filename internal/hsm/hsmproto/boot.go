@@ -52,6 +52,8 @@ type BootConfig struct {
 	Progress Progress `json:"progress,omitzero"`
 	// AcceptLoss lets the HSM start although it has lost data that it had acknowledged.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
+	// Inspect makes the process read Backup or Dir and exit.
+	Inspect *Inspection `json:"inspect,omitempty"`
 }
 
 // Create selects how a new HSM starts.
@@ -82,6 +84,8 @@ type BootHello struct {
 	Listens map[int]string `json:"listens,omitempty"`
 	// AuditLost is set with Ready if records of the HSM's audit log are missing.
 	AuditLost bool `json:"auditLost,omitempty"`
+	// Inspected is set with Ready after an Inspection.
+	Inspected *Inspected `json:"inspected,omitempty"`
 	// Reads is the number of entries read from the replicated log so far.
 	Reads uint64 `json:"reads,omitempty"`
 	Error string `json:"error,omitempty"`
