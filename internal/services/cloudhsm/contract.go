@@ -44,6 +44,8 @@ type Cluster struct {
 	// TrustAnchor is the customer's CA from InitializeCluster. No API returns it.
 	TrustAnchor string `json:"trustAnchor,omitempty"`
 
+	// Generation counts the starts from a backup, each of which begins a new log. The names of its HSMs' incarnations contain it.
+	Generation uint64 `json:"generation,omitempty"`
 	// Epoch is the version of the membership. The members are the HSMs with Member set.
 	Epoch uint64 `json:"epoch"`
 	// TakeOver is the incarnation that continues alone in this Epoch, because the cluster cannot elect a leader. It is empty
@@ -62,7 +64,7 @@ type Cluster struct {
 	BackupDue bool `json:"backupDue,omitempty"`
 	// Backup is the id of the backup that is being made, if any.
 	Backup string `json:"backup,omitempty"`
-	// LastBackup is when the newest backup was started.
+	// LastBackup is when the newest backup was started. Checkpoints do not count.
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 
 	Hsms []Hsm `json:"hsms,omitempty"`
@@ -101,6 +103,9 @@ type Backup struct {
 	Version int64 `json:"-"`
 	// Created is when the backup was made. A copy has its source's time.
 	Created time.Time `json:"-"`
+	// Serial orders the backups of a cluster, because clocks can be wrong. It is zero in copies, and if an earlier release has made the backup.
+	Serial int64 `json:"-"`
+	Kind   Kind  `json:"-"`
 
 	State types.BackupState `json:"state"`
 	// ClusterID is the cluster that was backed up. It is empty for a copy from another Region.
@@ -179,6 +184,10 @@ type Store interface {
 	AllBackups(ctx context.Context) ([]*Backup, error)
 	// BackupPart returns a part of a backup's contents. The first one has number 0.
 	BackupPart(ctx context.Context, id string, number int) ([]byte, error)
+	// Manifest returns the sealed manifest of a backup.
+	Manifest(ctx context.Context, id string) ([]byte, error)
+	// KmsKeys returns the KMS keys of all custom key stores, oldest first.
+	KmsKeys(ctx context.Context) ([]KmsKey, error)
 	// Change runs fn in one transaction and keeps the call's event in it; background work has none and passes nil. When Change
 	// returns nil, all of it is durable, else nothing is. It may run fn several times: earlier runs are rolled back, and what
 	// they added to the event is removed.
@@ -202,6 +211,8 @@ type Tx interface {
 	InsertBackup(*Backup) error
 	UpdateBackup(*Backup) error
 	DeleteBackup(*Backup) error
+	// PutManifest stores the sealed manifest of a backup, or replaces it. DeleteBackup deletes it.
+	PutManifest(id string, sealed []byte) error
 	// PutBackupPart stores a part of a backup's contents, or replaces it.
 	PutBackupPart(id string, number int, data []byte) error
 	// DeleteLastBackupPart deletes the part with the highest number. It returns fault.ErrNotFound if the backup has no contents.
@@ -295,7 +306,7 @@ type Fleet interface {
 	SetMembers(ctx context.Context, hsmID string, r hsmproto.SetMembersRequest) error
 	TakeOver(ctx context.Context, hsmID string, r hsmproto.TakeOverRequest) error
 
-	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents).
+	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents), with its manifest.
 	Backup(ctx context.Context, hsmID string, b *Backup) (Content, error)
 }
 

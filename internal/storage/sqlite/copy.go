@@ -47,11 +47,14 @@ func Renew(ctx context.Context, path, from string, backups []string) (changed bo
 		}
 		defer func() { _ = tx.Rollback() }() // without effect after the commit
 		for _, id := range backups {
-			for _, table := range []string{"backup", "backup_part"} {
+			for _, table := range []string{"backup", "backup_part", "cluster_copy"} {
 				if _, err := tx.ExecContext(ctx, `REPLACE INTO main.`+table+` SELECT * FROM origin.`+table+` WHERE id = ?`, id); err != nil {
 					return err
 				}
 			}
+		}
+		if _, err := tx.ExecContext(ctx, updateSerials); err != nil {
+			return err
 		}
 		if err := tx.QueryRowContext(ctx, changedPasswords).Scan(&changed); err != nil {
 			return err
@@ -65,6 +68,9 @@ func Renew(ctx context.Context, path, from string, backups []string) (changed bo
 }
 
 const (
+	// Backups of earlier releases get their serial numbers together with the next backup. Without them, they would count as newer.
+	updateSerials = `INSERT INTO main.cluster_copy SELECT id, serial, kind, x'' FROM origin.cluster_copy WHERE id IN (SELECT id FROM main.backup)
+		ON CONFLICT (id) DO UPDATE SET serial = excluded.serial WHERE serial = 0`
 	changedPasswords = `SELECT EXISTS (SELECT 1 FROM main.key_store c JOIN origin.key_store o USING (id)
 		WHERE (o.cluster_id, o.password, o.candidate) <> (c.cluster_id, c.password, c.candidate))`
 	// A store that was connected after the copy has no network interfaces in it. So it connects again.
