@@ -343,7 +343,7 @@ func TestRefusedPassword(t *testing.T) {
 	w.Disconnect()
 	w.Cluster().Locked = "true"
 	w.Connect()
-	script := `aws() { printf '<%s>' "$@" >&2; echo DISCONNECTED; }; keyward() { return ` + "$REFUSED; }\n"
+	script := `aws() { printf '<%s>' "$@" >&2; echo DISCONNECTED; }; openssl() { echo random; }; keyward() { return ` + "$REFUSED; }\n"
 	for _, s := range diagnose(w).Repair {
 		script += s.Command + "\n"
 	}

@@ -43,7 +43,6 @@ func TestScripts(t *testing.T) {
 		"single":   {1, []string{"alice"}},
 		"users":    {2, []string{"alice", "kmsuser"}},
 		"keys":     {2, []string{"alice", "bob"}},
-		"pairs":    {2, []string{"alice", "bob"}},
 	} {
 		t.Run(script, func(t *testing.T) {
 			t.Parallel()

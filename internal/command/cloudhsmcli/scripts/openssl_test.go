@@ -1,0 +1,17 @@
+//go:build long
+
+package scripts_test
+
+import (
+	"testing"
+
+	"keyward/internal/hsm/hsmtest"
+)
+
+// TestPairs runs the script about key pairs, which compares their results with openssl's.
+func TestPairs(t *testing.T) {
+	t.Parallel()
+	cluster := hsmtest.Start(t, 2)
+	cluster.Activate("alice", "bob")
+	run(t, cluster, "pairs")
+}
