@@ -12,7 +12,7 @@ func NeedTools(t testing.TB) {
 	t.Helper()
 	for _, tool := range []string{"bash", "aws", "openssl", "base64", "pgrep", "python3"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: apt-get install awscli openssl procps python3", tool)
+			t.Skipf("%s is not installed; make long-tests installs it", tool)
 		}
 	}
 	if version, ignores := awsVersion(); ignores {
