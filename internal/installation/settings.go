@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -93,10 +94,13 @@ type storedKey struct {
 func (i *Installation) AdministratorKey(ctx context.Context) (accessKeyID string, secretKey secret.Bytes, err error) {
 	var k storedKey
 	sealed, err := i.DB.Setting(ctx, AdministratorKeySetting)
-	if err == nil {
-		err = openJSON(i.Root, AdministratorKeySetting, sealed, &k)
+	if err != nil {
+		return "", secret.Bytes{}, err
 	}
-	return k.AccessKeyID, secret.New(k.Secret), err
+	if err := openJSON(i.Root, AdministratorKeySetting, sealed, &k); err != nil {
+		return "", secret.Bytes{}, fmt.Errorf("reading the administrator's access key: %w", err)
+	}
+	return k.AccessKeyID, secret.New(k.Secret), nil
 }
 
 // SetAdministratorKey stores the access key for EnvFile.
