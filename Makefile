@@ -20,7 +20,7 @@ test: ## the quick tests, which need only Go
 
 # Two parts run at a time, in an order in which one that waits runs beside one that computes. They share the programs that they
 # build (internal/keywardtest/build.go).
-long-tests: ## install what the long tests need, and run them: the next five targets
+long-tests: ## install what the long tests need, and run the next five targets, which need these programs
 	.ci/install
 	rm -rf dist/programs
 	mkdir -p dist/programs

@@ -6,7 +6,7 @@ import { Client } from '../../internal/console/web/aws/client.js'
 import { dayOf, deriveDayKey } from '../../internal/console/web/aws/sigv4.js'
 
 /** @param {string} name @returns {string} */
-const variable = name => process.env[name] ?? (() => { throw new Error(`${name} is not set: run go test ./e2e/console`) })()
+const variable = name => process.env[name] ?? (() => { throw new Error(`${name} is not set: run go test -tags long ./e2e/console`) })()
 
 export const endpoint = variable('AWS_ENDPOINT_URL')
 export const start = endpoint + '/console/'

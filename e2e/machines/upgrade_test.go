@@ -143,7 +143,7 @@ const lastRelease = "bc560dc"
 // TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store.
 func TestLastRelease(t *testing.T) {
 	if !*full {
-		t.Skip("compiling the last release takes minutes: go test ./e2e/machines -args -full")
+		t.Skip("compiling the last release takes minutes: go test -tags long ./e2e/machines -args -full")
 	}
 	t.Parallel()
 	s := &site{T: t, dir: t.TempDir(), database: postgrestest.Database(t, "")}

@@ -123,8 +123,8 @@ Priority: optional
 Description: key management service that is compatible with AWS KMS
  Programs that use AWS KMS, such as the AWS CLI, the SDKs, Terraform and SOPS,
  work with keyward once their endpoint is changed. Keys can be in custom key
- stores, which are clusters of hardware security modules (HSMs). The HSMs are
- processes of this machine.
+ stores, which are clusters of HSMs. These HSMs are software: processes that
+ behave like hardware security modules.
 `, r.version, b.arch, r.author, size/1024)
 }
 
