@@ -144,7 +144,7 @@ const lastRelease = "bc560dc"
 // TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store.
 func TestLastRelease(t *testing.T) {
 	if !*full {
-		t.Skip("compiling the last release takes minutes: go test ./e2e/machines -args -full")
+		t.Skip("compiling the last release takes minutes: go test -tags long ./e2e/machines -args -full")
 	}
 	t.Parallel()
 	s := &site{&sitetest.Site{T: t, Dir: t.TempDir(), Database: postgrestest.Database(t, ""), NoRetries: true}}
