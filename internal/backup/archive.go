@@ -3,11 +3,13 @@ package backup
 import (
 	"archive/tar"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -20,13 +22,15 @@ import (
 )
 
 // savedDirs are the directories of an installation that the database does not replace.
-var savedDirs = []string{example.StoreName, example.OthersDir, "cloudhsm-cli"}
-
-// releaseRecord is the record in the headers of the archive that names the release.
-const releaseRecord = "KEYWARD.release"
+var savedDirs = []string{example.StoreName, example.OthersDir, "cloudhsm-cli", HsmLogsDir}
 
 // writeArchive writes the content of the file.
 func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.Seals) error {
+	w.record.Gaps = w.Gaps
+	described, err := json.Marshal(w.record)
+	if err != nil {
+		return err
+	}
 	sealed, err := backupfile.NewWriter(to, seals)
 	if err != nil {
 		return err
@@ -36,10 +40,21 @@ func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.
 		return err
 	}
 	files := tar.NewWriter(compressed)
-	add := func(path, name string) error { return w.addFile(ctx, files, path, name) }
-	err = add(w.copyPath(), installation.SQLiteFile)
+	records := map[string]string{releaseRecord: w.Release, fileRecord: string(described)}
+	add := func(name string, size int64, content io.Reader) error {
+		if err := files.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600, ModTime: w.began, PAXRecords: records}); err != nil {
+			return err
+		}
+		records = nil
+		_, err := io.Copy(files, &cancellable{ctx, content})
+		return err
+	}
+	err = addFunc(add).file(w.copyPath(), installation.SQLiteFile)
 	if err == nil {
-		err = w.origin.files(add)
+		err = w.origin.files(addFunc(add).file)
+	}
+	if err == nil {
+		err = w.addHsmLogs(ctx, add)
 	}
 	if err != nil {
 		return errors.Join(err, compressed.Close())
@@ -47,19 +62,18 @@ func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.
 	return errors.Join(files.Close(), compressed.Close(), sealed.Close())
 }
 
-func (w *writer) addFile(ctx context.Context, to *tar.Writer, path, name string) error {
+// addFunc adds an entry to the archive.
+type addFunc func(name string, size int64, content io.Reader) error
+
+// file adds the file at path.
+func (add addFunc) file(path, name string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	info, err := file.Stat()
 	if err == nil {
-		err = to.WriteHeader(&tar.Header{
-			Name: name, Size: info.Size(), Mode: 0o600, ModTime: w.began, PAXRecords: map[string]string{releaseRecord: w.Release},
-		})
-	}
-	if err == nil {
-		_, err = io.Copy(to, &cancellable{ctx, file})
+		err = add(name, info.Size(), file)
 	}
 	return errors.Join(err, file.Close())
 }
@@ -70,8 +84,10 @@ type archive struct {
 	data  io.Reader      // decrypted
 
 	// extract sets these from the headers.
-	made    time.Time
-	release string
+	made       time.Time
+	release    string
+	record     record
+	hasHsmLogs bool
 }
 
 // openArchive opens a file with the passphrase in passphraseFile or, without one, with seal.
@@ -107,7 +123,13 @@ func (a *archive) extract(ctx context.Context, dir installation.Dir, temporary b
 		if !filepath.IsLocal(head.Name) {
 			return backupfile.ErrDamaged
 		}
-		a.made, a.release = head.ModTime, head.PAXRecords[releaseRecord]
+		if head.Name == installation.SQLiteFile {
+			a.made, a.release = head.ModTime, head.PAXRecords[releaseRecord]
+			if a.record, err = recordOf(head); err != nil {
+				return err
+			}
+		}
+		a.hasHsmLogs = a.hasHsmLogs || strings.HasPrefix(head.Name, HsmLogsDir+"/")
 		if temporary {
 			if head.Name != installation.SQLiteFile {
 				continue

@@ -2,10 +2,13 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
@@ -29,48 +32,67 @@ type Request struct {
 	AccessKeyID string
 }
 
+// Written is the result of Write.
+type Written struct {
+	Path     string
+	Gaps     []Gap   // the file is incomplete if there are any
+	Warnings []error // about other parts that the file lacks
+}
+
 // writer is a backup in progress.
 type writer struct {
 	Request
+	Written
 	origin   origin
 	database database
 	work     installation.Dir // a private directory, because the copy of the database is not encrypted
 	began    time.Time
-	clusters []operator.ClusterBackup
+	own      ownFiles
+	record   record
+	hsms     []string // IDs
 }
 
-// Write writes a backup of a running installation. It returns the file's path, and the backups of clusters in it.
-func Write(ctx context.Context, r Request) (path string, _ []operator.ClusterBackup, err error) {
+// Write writes a backup of a running installation. An incomplete file does not count as the installation's last backup, and replaces no complete
+// file.
+func Write(ctx context.Context, r Request) (_ Written, err error) {
 	w := writer{Request: r, began: time.Now().UTC()}
 	if w.origin, err = r.origin(); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	if err := w.checkTarget(); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	seals, err := w.seals(ctx)
 	if err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	if w.database, err = w.origin.database(ctx); err != nil {
-		return "", nil, err
+		return Written{}, err
+	}
+	if w.own, err = readOwnFiles(ctx, w.Config, seals.Key()); err != nil {
+		return Written{}, err
+	}
+	if !isDir(w.To) { // before the installation is closed
+		if err := w.own.requireReplaceable(w.To); err != nil {
+			return Written{}, err
+		}
 	}
 	var release func() error
 	if w.work, release, err = w.origin.workDir(); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	defer func() { err = errors.Join(err, w.removeCopy(), release()) }()
 	defer r.Progress("", 0)
 	if err := w.copyDatabase(ctx); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
-	path, err = w.writeFile(ctx, seals)
-	if path != "" { // the file is complete, even if an old one could not be removed
+	err = w.writeFile(ctx, seals)
+	if w.Path != "" && len(w.Gaps) == 0 { // the file is complete, even if an old one could not be removed
 		if unnoted := w.Call(ctx, "EndBackup", &operator.EndBackupInput{}, nil); unnoted != nil {
-			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", path, unnoted))
+			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", w.Path, unnoted))
 		}
 	}
-	return path, w.clusters, err
+	return w.Written, err
 }
 
 // seals returns the root key with all seals of the installation. If there is a passphrase for the backup, it opens the root key, too.
@@ -93,7 +115,10 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", w.PassphraseFile, err)
 	}
-	_, _, err = seals.Add(by)
+	added, isNew, err := seals.Add(by)
+	if isNew {
+		w.record.OwnSeal = added.ID
+	}
 	return seals, err
 }
 
@@ -116,9 +141,12 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 		return err
 	}
 	w.Progress("preparing the backup", 0)
-	if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{}, nil); err != nil {
+	// The file is listed before it exists. Otherwise a crash after the rename would leave a file that no later backup may replace.
+	var begun operator.BeginBackupOutput
+	if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{FileId: aws.String(rand.Text())}, &begun); err != nil {
 		return err
 	}
+	w.record.ID = aws.ToString(begun.FileId)
 	if err := w.origin.requireRunning(); err != nil {
 		return err
 	}
@@ -138,19 +166,27 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 		if err := w.Call(ctx, "BackUpClusters", &operator.BackUpClustersInput{}, &made); err != nil {
 			return err
 		}
-		w.clusters = made.Clusters
-		var ids []string
-		for _, c := range made.Clusters {
-			if c.BackupId != nil {
-				ids = append(ids, *c.BackupId)
-			}
-		}
 		var err error
-		if changed, err = w.database.renew(ctx, w.copyPath(), ids); err != nil {
+		if changed, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {
 			return err
 		}
 	}
 	return sqlite.Check(ctx, w.copyPath())
+}
+
+// noteClusters notes the gaps and the HSMs of the clusters, and returns the IDs of their backups.
+func (w *writer) noteClusters(clusters []operator.ClusterBackup) (backups []string) {
+	w.Gaps, w.hsms = nil, nil
+	for _, c := range clusters {
+		if c.BackupId != nil {
+			backups = append(backups, *c.BackupId)
+		}
+		if !aws.ToBool(c.Complete) {
+			w.Gaps = append(w.Gaps, Gap{aws.ToString(c.ClusterId), c.Created})
+		}
+		w.hsms = append(w.hsms, c.HsmIds...)
+	}
+	return backups
 }
 
 // requireSpace returns an error if the copy could fill the disk, on which the installation may need space for its changes.

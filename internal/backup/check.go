@@ -35,6 +35,7 @@ type Report struct {
 	Waiting int // keys without material: it was never imported, or was deleted
 	Stores  []CheckedStore
 	Faults  []Fault
+	Gaps    []Gap
 }
 
 // CheckedStore is a key store in a backup.
@@ -83,7 +84,7 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	c := checker{
-		Report: Report{Made: from.made, Release: from.release}, Installation: i,
+		Report: Report{Made: from.made, Release: from.release, Gaps: from.record.Gaps}, Installation: i,
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck),
 	}
 	return &c.Report, c.run(ctx, r.Progress)

@@ -33,8 +33,11 @@ type Restoration struct {
 
 // Restored describes an installation that was made from a backup.
 type Restored struct {
-	Made     time.Time      // when the backup was made
-	Unusable []StrandedKeys // in key stores of nodes, which need new HSMs
+	Made         time.Time      // when the backup was made
+	Unusable     []StrandedKeys // in key stores of nodes, which need new HSMs
+	Gaps         []Gap          // of the file
+	DroppedSeals []rootkey.Seal // of the original, which do not open this installation
+	HasHsmLogs   bool           // the file has HsmLogsDir, and so has the data directory if there is one
 }
 
 // sealer returns the configured seal, or the default one of dir.
@@ -190,13 +193,16 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err != nil {
 		return made, err
 	}
-	made.Made = from.made
+	made = Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs}
 	made.Unusable, err = t.settle(ctx, i)
-	if err := errors.Join(err, i.Close()); err != nil {
+	if err := errors.Join(err, i.ResetBackupFiles(ctx, from.record.ID), i.Close()); err != nil {
 		return made, err
 	}
 	sealed, err := from.seals.Replace(seal)
 	if err != nil {
+		return made, err
+	}
+	if made.DroppedSeals, err = from.otherSeals(seal); err != nil {
 		return made, err
 	}
 	if t.nodes {
@@ -215,6 +221,13 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 		return made, err
 	}
 	return made, t.remove(sqliteFiles...)
+}
+
+// otherSeals returns the seals of the original, except the one that sealer opens.
+func (a *archive) otherSeals(sealer rootkey.Sealer) ([]rootkey.Seal, error) {
+	all := a.seals.List()
+	kept, _, err := a.seals.Add(sealer) // returns the existing seal, if there is one
+	return slices.DeleteFunc(all, func(s rootkey.Seal) bool { return s.ID == kept.ID || s.ID == a.record.OwnSeal }), err
 }
 
 // fillPostgres copies the restored SQLite database into the PostgreSQL database, and adds settings.

@@ -31,11 +31,12 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
 	}
+	status := reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE")
 	if len(found.Faults) > 0 {
 		return hinted{errors.New("the backup is not complete"), `"Check a backup" in docs/backup.md explains each line; until then, do not restart ` +
 			"the installation, which may still be able to use these keys"}
 	}
-	return nil
+	return status
 }
 
 func describeBackup(text *strings.Builder, b *backup.Report) {

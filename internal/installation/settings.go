@@ -36,6 +36,8 @@ const (
 	RestoreSetting = "restore"
 	// lastBackupSetting has the time of the last backup or restore, or backedUpElsewhere. It is missing before the first one.
 	lastBackupSetting = "last backup"
+	// backupFilesSetting has the IDs of the installation's backup files, oldest first and separated by spaces.
+	backupFilesSetting = "backup files"
 )
 
 // storedHome returns the home of an installation whose first start was completed.

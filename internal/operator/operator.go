@@ -142,14 +142,14 @@ func (s *Service) API() operation.Service {
 			s.forOperators(operation.Write("CreateAccount", s.createAccount, "AccountId", "AccountName", "RootAccessKey")),
 			s.forOperators(operation.Read("ListAccounts", s.listAccounts, "NextToken")),
 			s.forOperators(operation.Write("DeliverTrail", s.deliverTrail)),
-			s.forBackups(operation.Write("BeginBackup", s.beginBackup, "Close")),
+			s.forBackups(operation.Write("BeginBackup", s.beginBackup, "Close", "FileId")),
 			s.forBackups(operation.Write("BackUpClusters", s.backUpClusters)),
 			s.forBackups(operation.Write("EndBackup", s.endBackup, "Elsewhere")),
 			s.forOperators(operation.Write("AdvanceClock", s.advanceClock, "Seconds")),
 			operation.Read("GetClock", s.getClock),
 			s.onPrincipal(operation.Read("ExplainPermission", s.explainPermission, "PrincipalArn", "ActionName", "KeyId")),
 			setCurrent(operation.Read("GetCallerPermissions", s.getCallerPermissions, "KeyId")).WithOwnAuthorization(),
-			s.onHsm(operation.Read("GetHsmAuditLog", s.getHsmAuditLog, "HsmId", "NextToken", "Newest")),
+			whileClosed(s.onHsm(operation.Read("GetHsmAuditLog", s.getHsmAuditLog, "HsmId", "NextToken", "Newest"))),
 			// Every user of the machine can see on which ports processes listen, so this needs no permission.
 			operation.Read("GetHsmAddresses", s.getHsmAddresses).WithOwnAuthorization(),
 			s.forOperators(operation.Read("ListMachines", s.listMachines)),
@@ -191,10 +191,15 @@ func (s *Service) forOperators(row operation.Row) operation.Row {
 	})
 }
 
-// forBackups is like forOperators, but the operation also works in a closed installation, because backups need it.
+// forBackups is like forOperators, but the operation also works in a closed installation.
 func (s *Service) forBackups(row operation.Row) operation.Row {
+	return whileClosed(s.forOperators(row))
+}
+
+// whileClosed lets an operation that backups need work in a closed installation.
+func whileClosed(row operation.Row) operation.Row {
 	row.WhileClosed = true
-	return s.forOperators(row)
+	return row
 }
 
 // likeIAM makes CreateAccessKey need IAM's permission, too. Otherwise callers without it could become administrators.

@@ -42,15 +42,6 @@ const (
 	maxRootKey = 64 << 10 // length of a root key file
 )
 
-// Is returns ErrForeign unless the file begins like a backup.
-func Is(file io.Reader) error {
-	start := make([]byte, len(magic))
-	if _, err := io.ReadFull(file, start); err != nil || string(start) != magic {
-		return ErrForeign
-	}
-	return nil
-}
-
 // NewWriter begins a file with the root key and its seals. Data that is written to the result is encrypted. Its Close
 // ends the file, and leaves to open.
 func NewWriter(to io.Writer, seals *rootkey.Seals) (io.WriteCloser, error) {
@@ -65,7 +56,7 @@ func NewWriter(to io.Writer, seals *rootkey.Seals) (io.WriteCloser, error) {
 		return nil, err
 	}
 	head = append(head, random...)
-	p, err := newPieces(seals, head)
+	p, err := newPieces(seals.Key(), head)
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +70,8 @@ type pieces struct {
 	next uint64
 }
 
-func newPieces(seals *rootkey.Seals, head []byte) (pieces, error) {
-	key := seals.Key().Derive(fmt.Sprintf("backup file %x", sha256.Sum256(head)))
+func newPieces(root rootkey.Key, head []byte) (pieces, error) {
+	key := root.Derive(fmt.Sprintf("backup file %x", sha256.Sum256(head)))
 	defer key.Wipe()
 	block, err := aes.NewCipher(key.Expose())
 	if err != nil {
@@ -134,34 +125,54 @@ func (w *writer) Close() error { return w.seal(true) }
 // Open returns the seals of a file and its data. Reading the data ends with io.EOF only if the file is complete and unchanged. Open returns
 // rootkey.ErrWrongSeal if the sealer opens no seal.
 func Open(file io.Reader, by rootkey.Sealer) (*rootkey.Seals, io.Reader, error) {
-	if err := Is(file); err != nil {
-		return nil, nil, err
-	}
-	h := header{from: file, read: []byte(magic)}
-	if v := h.next(1); h.err == nil && v[0] != version {
-		return nil, nil, fmt.Errorf("the backup has version %d, and this version of keyward reads version %d", v[0], version)
-	}
-	var sealed []byte
-	if length := h.next(4); h.err == nil {
-		sealed = h.next(binary.BigEndian.Uint32(length))
-	}
-	h.next(randoms)
-	if h.err != nil {
-		return nil, nil, h.err
-	}
-	seals, err := rootkey.OpenSeals(sealed, by)
+	h, err := readHeader(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	p, err := newPieces(seals, h.read)
-	return seals, &reader{pieces: p, from: bufio.NewReader(file), sealed: make([]byte, pieceSize+tagSize)}, err
+	seals, err := rootkey.OpenSeals(h.sealed, by)
+	if err != nil {
+		return nil, nil, err
+	}
+	data, err := h.data(seals.Key())
+	return seals, data, err
+}
+
+// OpenWithKey is like Open, but needs no seal. If the file has another root key, reading its data returns ErrDamaged.
+func OpenWithKey(file io.Reader, root rootkey.Key) (io.Reader, error) {
+	h, err := readHeader(file)
+	if err != nil {
+		return nil, err
+	}
+	return h.data(root)
 }
 
 // header reads the file's header, which precedes the pieces. After an error it reads nothing more.
 type header struct {
-	from io.Reader
-	read []byte
-	err  error
+	from   io.Reader
+	read   []byte
+	sealed []byte // the root key
+	err    error
+}
+
+func readHeader(file io.Reader) (*header, error) {
+	h := &header{from: file}
+	if string(h.next(uint32(len(magic)))) != magic {
+		return nil, ErrForeign
+	}
+	if v := h.next(1); h.err == nil && v[0] != version {
+		return nil, fmt.Errorf("the backup has version %d, and this version of keyward reads version %d", v[0], version)
+	}
+	if length := h.next(4); h.err == nil {
+		h.sealed = h.next(binary.BigEndian.Uint32(length))
+	}
+	h.next(randoms)
+	return h, h.err
+}
+
+// data returns the reader of the pieces that follow the header.
+func (h *header) data(root rootkey.Key) (io.Reader, error) {
+	p, err := newPieces(root, h.read)
+	return &reader{pieces: p, from: bufio.NewReader(h.from), sealed: make([]byte, pieceSize+tagSize)}, err
 }
 
 func (h *header) next(length uint32) []byte {
