@@ -115,6 +115,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The imported material of a KMS key expires in {{ $value | humanizeDuration }}. The key cannot be used after that.
+      - alert: KeyHeldBack
+        expr: max by (key, region) (keyward_key_held_back) == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The clock may be wrong, so the KMS key {{ $labels.key }} in {{ $labels.region }}, or its expired material, is not destroyed yet. Run: keyward clock show'
       - alert: ClusterCertificateExpires
         expr: keyward_cluster_certificate_remaining_seconds < 90 * 86400
         labels: {severity: ticket}
@@ -164,6 +170,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'No node does the background work "{{ $labels.lease }}".'
+      - alert: ClocksDiffer
+        expr: keyward_clock_difference_seconds != 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: The clocks of {{ $labels.instance }} and of the database differ by {{ $value | humanizeDuration }}.
       - alert: DatabaseSettingUnsafe
         expr: max by (setting) (keyward_database_setting_unsafe) == 1
         for: 5m

@@ -69,6 +69,7 @@ func TestOperatorsCalls(t *testing.T) {
 		{"BackUpClusters", &api.BackUpClustersInput{}, "AccessDeniedException"},
 		{"EndBackup", &api.EndBackupInput{}, "AccessDeniedException"},
 		{"AdvanceClock", &api.AdvanceClockInput{Seconds: aws.Int64(1)}, "AccessDeniedException"},
+		{"ConfirmClock", &api.ConfirmClockInput{}, "AccessDeniedException"},
 		{"GetClock", &api.GetClockInput{}, ""},
 		{"ExplainPermission", &api.ExplainPermissionInput{
 			PrincipalArn: aws.String("arn:aws:iam::111122223333:user/admin"), ActionName: aws.String("kms:ListKeys"),

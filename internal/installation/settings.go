@@ -28,6 +28,8 @@ const (
 	AdministratorKeySetting = "administrator access key"
 	// OffsetSetting keeps the clock's offset across restarts: time that has passed in a rehearsal stays passed.
 	OffsetSetting = "clock.offset"
+	// HorizonSetting has the time up to which data may be destroyed, a clock.Horizon.
+	HorizonSetting = "clock.horizon"
 	// ClosedSetting has the time at which the installation was closed. It is missing while the installation is open.
 	ClosedSetting = "closed"
 	// DiskSetting has measurements of the free space in the data directory.

@@ -48,6 +48,7 @@ type Config struct {
 	Machines     Machines // nil if the HSMs run on this machine
 	Trail        Trail
 	Clock        Clock
+	Horizon      Horizon
 	Secrets      KnownSecrets
 	Backups      Backups
 	Disk         Disk
@@ -146,6 +147,7 @@ func (s *Service) API() operation.Service {
 			s.forBackups(operation.Write("BackUpClusters", s.backUpClusters)),
 			s.forBackups(operation.Write("EndBackup", s.endBackup, "Elsewhere")),
 			s.forOperators(operation.Write("AdvanceClock", s.advanceClock, "Seconds")),
+			s.forOperators(operation.Write("ConfirmClock", s.confirmClock)),
 			operation.Read("GetClock", s.getClock),
 			s.onPrincipal(operation.Read("ExplainPermission", s.explainPermission, "PrincipalArn", "ActionName", "KeyId")),
 			setCurrent(operation.Read("GetCallerPermissions", s.getCallerPermissions, "KeyId")).WithOwnAuthorization(),

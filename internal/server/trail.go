@@ -24,7 +24,7 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 	}
 	i.trail = cloudtrail.New(cloudtrail.Config{
 		Store: i.data.DB.Trail(), Sealer: i.data.Root, Dir: dir, Bucket: bucket, Shared: shared,
-		Days: i.common.TrailDays, Now: i.clock.Now, Log: i.common.Log, RegionSetting: installation.RegionSetting,
+		Days: i.common.TrailDays, Now: i.clock.Now, Horizon: i.horizon.Time, Log: i.common.Log, RegionSetting: installation.RegionSetting,
 	})
 	i.onClose(func() error {
 		if dir == "" || i.work.isClosed() {

@@ -45,7 +45,9 @@ type Config struct {
 	Hsm1 bool
 	// Now is the service's clock. It determines when work is due. The health of HSMs is judged by real time.
 	Now func() time.Time
-	Log *slog.Logger
+	// Horizon returns the time up to which backups may expire and be deleted. Nil means Now.
+	Horizon func(context.Context) time.Time
+	Log     *slog.Logger
 }
 
 // Service implements the CloudHSM v2 API.
@@ -70,7 +72,10 @@ type Service struct {
 
 // New creates a service. Background work starts with Run.
 func New(c Config) *Service {
-	a := &archivist{store: c.Store, network: c.Network, now: c.Now, log: c.Log, signal: make(chan struct{}, 1)}
+	if c.Horizon == nil {
+		c.Horizon = func(context.Context) time.Time { return c.Now() }
+	}
+	a := &archivist{horizon: c.Horizon, store: c.Store, network: c.Network, now: c.Now, log: c.Log, signal: make(chan struct{}, 1)}
 	return &Service{
 		store: c.Store, network: c.Network, fleet: c.Fleet, authority: c.Authority,
 		quotas: Quotas{Clusters: cmp.Or(c.Quotas.Clusters, 4), Hsms: cmp.Or(c.Quotas.Hsms, 6)},

@@ -158,6 +158,7 @@ export const actions = [
   "keyward:BeginBackup",
   "keyward:CheckKeyMaterial",
   "keyward:CheckPolicy",
+  "keyward:ConfirmClock",
   "keyward:CreateAccessKey",
   "keyward:CreateAccount",
   "keyward:CreateKey",

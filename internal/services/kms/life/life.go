@@ -6,6 +6,7 @@
 package life
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -23,7 +24,9 @@ type Service struct {
 	Material material.Stores
 	Requests *access.RequestQuotas // nil means no limit
 	Now      keys.Clock
-	Log      *slog.Logger
+	// Horizon returns the time up to which keys and material may be destroyed. It is before Now while the clock may be wrong (held.go).
+	Horizon func(context.Context) time.Time
+	Log     *slog.Logger
 	// Settle is how long keys stay Creating or Updating. With zero, the state ends immediately.
 	Settle time.Duration
 	// MaxKeys, TagsPerKey and OnDemandRotations are resource quotas.

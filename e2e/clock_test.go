@@ -1,0 +1,79 @@
+//go:build long
+
+package e2e
+
+import (
+	"database/sql"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"keyward/internal/keywardtest"
+)
+
+// TestGapOfTheClock starts an installation after a night, and then with a clock that jumps over the waiting periods of two keys.
+func TestGapOfTheClock(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	doom := func(days int32) string {
+		made, err := i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+		if err == nil {
+			_, err = i.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: made.KeyMetadata.Arn, PendingWindowInDays: aws.Int32(days)})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return *made.KeyMetadata.KeyId
+	}
+	first, second, program := doom(7), doom(20), i.Binary
+	start := func(ahead time.Duration, args ...string) {
+		i = keywardtest.Start(t, keywardtest.Options{Data: i.Data, Args: append(args, "--empty"), Binary: keywardtest.WithWrongClock(t, program, ahead)})
+	}
+	run := func(script string) string { return i.Shell(t.TempDir(), "exec 2>&1; "+script, "") }
+	const metrics = `curl -fsS "$AWS_ENDPOINT_URL/metrics"`
+	left := func(n string) {
+		t.Helper()
+		i.Await(n+" keys to be left", func() bool { return strings.Contains(run(metrics), "\nkeyward_keys "+n+"\n") })
+	}
+	named := func(key string) {
+		t.Helper()
+		i.Await("the log to name the key", func() bool { return strings.Contains(i.Log(), key) })
+		for _, script := range []string{"keyward clock show", "keyward doctor || true", metrics} {
+			if said := run(script); !strings.Contains(said, key) {
+				t.Errorf("%s does not name the key:\n%s", script, said)
+			}
+		}
+	}
+
+	i.Stop()
+	start(12 * time.Hour)
+	if said := run("keyward clock show; keyward doctor || true") + i.Log(); strings.Contains(said, "clock confirm") || strings.Contains(said, "may be wrong") {
+		t.Errorf("after a night:\n%s", said)
+	}
+
+	i.Stop()
+	start(8 * day)
+	named(first)
+	if said := run("keyward clock confirm"); !strings.Contains(said, first) || strings.Contains(said, second) {
+		t.Errorf("clock confirm: %s", said)
+	}
+	left("1")
+
+	i.Stop()
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(i.Data, "keyward.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := db.Exec(`DELETE FROM setting WHERE name = 'clock.horizon'`); err != nil || db.Close() != nil { // earlier releases have none
+		t.Fatal(err)
+	}
+	start(21*day, "--dev")
+	named(second)
+	run("keyward clock advance 1s")
+	left("0")
+}

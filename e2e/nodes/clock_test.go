@@ -1,0 +1,52 @@
+//go:build long
+
+package nodes
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/storage/postgrestest"
+)
+
+// TestWrongClock runs a node that is eight days ahead, first alone and then beside a right one. Alone, it cannot know whether its own clock
+// or the database's is wrong.
+func TestWrongClock(t *testing.T) {
+	t.Parallel()
+	database := postgrestest.Database(t, "")
+	right := keywardtest.Nodes(t, database, 1, keywardtest.Options{})[0]
+	made, err := right.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := made.KeyMetadata.Arn
+	if _, err := right.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key, PendingWindowInDays: aws.Int32(7)}); err != nil {
+		t.Fatal(err)
+	}
+	right.Stop()
+
+	ahead := right.Join(database, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, right.Binary, 8*24*time.Hour)})
+	ready := func(node *keywardtest.Installation) bool {
+		answer, err := http.Get(node.Endpoint + "/readyz")
+		return err == nil && answer.Body.Close() == nil && answer.StatusCode == http.StatusOK
+	}
+	ahead.Await("the only node to serve, and to hold the key back", func() bool { return ready(ahead) && strings.Contains(ahead.Log(), *key) })
+	if text := metrics(t, ahead); !strings.Contains(text, "keyward_clock_difference_seconds 6912") {
+		t.Errorf("the metrics lack the difference:\n%s", text)
+	}
+	if said := ahead.Shell(t.TempDir(), "! keyward clock confirm 2>&1", ""); !strings.Contains(said, "Correct the wrong one first") {
+		t.Errorf("clock confirm: %s", said)
+	}
+
+	right.Up()
+	right.Await("the right node to take over", func() bool { return ready(right) && holds(t, right) && !ready(ahead) && !holds(t, ahead) })
+	if _, err := right.KMS().CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: key}); err != nil {
+		t.Error(err)
+	}
+}
