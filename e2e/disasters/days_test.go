@@ -1,0 +1,141 @@
+//go:build long
+
+package disasters
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/keywardtest/sitetest"
+	"keyward/internal/storage/postgrestest"
+)
+
+// day is something that happens to a healthy installation. It updates the model, and ends with a running machine in each zone. It repairs
+// nothing else.
+type day struct {
+	name   string
+	happen func(*run)
+}
+
+var days = []day{
+	{"save", func(r *run) { r.backUp(); r.dumpDatabase() }},
+	{"reboot", (*run).rebootEach},
+	{"lose-machine", func(r *run) { r.replace(r.off(r.pick())...) }},
+	{"restore-old-password", (*run).restoreOldPassword},
+	{"restore-file", (*run).restoreFile},
+	{"move", func(r *run) { r.backUp("--close"); r.restoreFile() }},
+}
+
+// pick returns a random machine, and lets the operator call another one.
+func (r *run) pick() *sitetest.Node {
+	n := r.Nodes[r.random.IntN(len(r.Nodes))]
+	r.Ask(r.Others(n)[0])
+	return n
+}
+
+// off takes the power from machines, and returns them.
+func (r *run) off(machines ...*sitetest.Node) []*sitetest.Node {
+	for _, n := range machines {
+		n.Kill()
+	}
+	return slices.Clone(machines)
+}
+
+// on starts machines at the same time.
+func (r *run) on(machines ...*sitetest.Node) {
+	for _, n := range machines {
+		n.Launch()
+	}
+	for _, n := range machines {
+		r.Must(n.Ready())
+	}
+}
+
+// replace starts machines with empty disks in the zones of machines that are off.
+func (r *run) replace(machines ...*sitetest.Node) {
+	for _, old := range machines {
+		r.zones[r.Join(r.TempDir(), "--hsm-zone", r.zones[old])] = r.zones[old]
+		r.Nodes = r.Others(old)
+	}
+}
+
+// rebootEach reboots one machine after the other. Each misses a key.
+func (r *run) rebootEach() {
+	for _, n := range slices.Clone(r.Nodes) {
+		r.Ask(r.Others(n)[0])
+		r.off(n)
+		r.AwaitActive(2)
+		r.createKey()
+		r.on(n)
+		r.AwaitActive(3)
+	}
+}
+
+// backUp writes a backup file, for which each cluster makes a backup.
+func (r *run) backUp(flags ...string) {
+	path := filepath.Join(r.TempDir(), "night.kwb")
+	r.Shell(fmt.Sprintf(`keyward admin backup --database "$DATABASE" --seal-key "$SEAL_KEY" --to '%s' %s`, path, strings.Join(flags, " ")))
+	r.keys.change(func(_ string, k *key) { k.inBackup = true })
+	r.file = saved{path, maps.Clone(r.keys)}
+}
+
+// restoreFile replaces the database and all machines. The old dump is not of the new database.
+func (r *run) restoreFile() {
+	old := r.off(r.Nodes...)
+	r.Database = postgrestest.Database(r, "")
+	r.Shell(fmt.Sprintf(`keyward admin restore '%s' --database '%s' --seal-key "$SEAL_KEY"`, r.file.path, r.Database))
+	r.replace(old...)
+	r.keys = maps.Clone(r.file.keys)
+	r.keys.change(func(_ string, k *key) { k.onDisks = false })
+	r.repair()
+	r.dumpDatabase()
+}
+
+const postgresTools = "PATH=/usr/lib/postgresql/15/bin:$PATH; "
+
+func (r *run) dumpDatabase() {
+	r.dump = saved{filepath.Join(r.TempDir(), "dump"), maps.Clone(r.keys)}
+	r.Shell(fmt.Sprintf(postgresTools+"pg_dump --create --clean --file '%s' '%s'", r.dump.path, r.Database))
+}
+
+// restoreDump replaces the database while the machines are off. KMS keys and cluster backups that are newer than the dump are gone.
+func (r *run) restoreDump() {
+	r.off(r.Nodes...)
+	r.Shell(fmt.Sprintf(postgresTools+`psql --quiet --set ON_ERROR_STOP=1 --command '\connect postgres' --file '%s' '%s'`, r.dump.path, r.Database))
+	r.on(r.Nodes...)
+	maps.DeleteFunc(r.keys, func(id string, k key) bool {
+		_, known := r.dump.keys[id]
+		return !known && !k.isPair()
+	})
+	r.keys.change(func(id string, k *key) { k.inBackup = r.dump.keys[id].inBackup })
+}
+
+// restoreOldPassword restores a dump that is older than the password of kmsuser. The doctor must report that first.
+func (r *run) restoreOldPassword() {
+	r.dumpDatabase()
+	r.reconnect("")
+	r.restoreDump()
+	r.awaitHsms()
+	r.until("the doctor to name the password", func() error {
+		k, err := r.examine()
+		if err == nil && (len(k.Findings) == 0 || k.Findings[0].Id != "invalid-credentials" || !strings.Contains(k.Repair[0].Command, "change-password")) {
+			return errors.New("it is not the first finding with the first step")
+		}
+		return err
+	})
+}
+
+// reconnect disconnects the key store, runs a script as kmsuser, and connects the store with a new password.
+func (r *run) reconnect(script string) {
+	r.Disconnect()
+	r.SetPassword("password2")
+	r.Shell("export CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password2\n" + script)
+	r.Connect("password2")
+	r.AwaitStore(types.ConnectionStateTypeConnected)
+}
