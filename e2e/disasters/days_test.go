@@ -9,9 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/sitetest"
 	"keyward/internal/storage/postgrestest"
 )
@@ -30,6 +34,7 @@ var days = []day{
 	{"restore-old-password", (*run).restoreOldPassword},
 	{"restore-file", (*run).restoreFile},
 	{"move", func(r *run) { r.backUp("--close"); r.restoreFile() }},
+	{"clock-ahead", (*run).clockAhead},
 }
 
 // pick returns a random machine, and lets the operator call another one.
@@ -138,4 +143,24 @@ func (r *run) reconnect(script string) {
 	r.Shell("export CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password2\n" + script)
 	r.Connect("password2")
 	r.AwaitStore(types.ConnectionStateTypeConnected)
+}
+
+// clockAhead lets one machine boot alone with a clock that is eight days ahead, while a key has seven days until its deletion.
+func (r *run) clockAhead() {
+	id := r.createKey()
+	_, err := r.Nodes[0].KMS().ScheduleKeyDeletion(r.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &id, PendingWindowInDays: aws.Int32(7)})
+	r.Must(err)
+	n := r.pick()
+	r.off(r.Nodes...)
+	ahead := n.Join(n.Network.URL, keywardtest.Options{
+		Binary: keywardtest.WithWrongClock(r, n.Binary, 8*24*time.Hour), Args: []string{"--hsms", n.Directory},
+	})
+	r.Await("the log to name the key that is due", func() bool { return strings.Contains(ahead.Log(), id) })
+	ahead.Kill()
+	r.on(r.Nodes...)
+	r.awaitHsms()
+	_, err = r.Nodes[0].KMS().CancelKeyDeletion(r.Context(), &kms.CancelKeyDeletionInput{KeyId: &id})
+	r.Must(err)
+	_, err = r.Nodes[0].KMS().EnableKey(r.Context(), &kms.EnableKeyInput{KeyId: &id})
+	r.Must(err)
 }
