@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
@@ -74,17 +72,20 @@ func (d directory) contains(path string) (bool, error) {
 }
 
 // requireSealOutside accepts keys in another KMS, and passphrases other than the one that the installation starts with: people know them.
+// Otherwise it checks the file of the seal that opened the root key, because the flags may also name one that is no seal.
 func (d directory) requireSealOutside(seals *rootkey.Seals) error {
-	if slices.ContainsFunc(seals.List(), func(s rootkey.Seal) bool {
-		return kmsseal.IsKind(s.Kind) || !s.Opener && strings.HasPrefix(s.Kind, "passphrase")
-	}) {
+	file := cmp.Or(d.seal.SealKey, d.Path(installation.SealKeyFile))
+	for _, s := range seals.List() {
+		if kmsseal.IsKind(s.Kind) || s.IsPassphrase() && !s.Opener {
+			return nil
+		}
+		if s.IsPassphrase() {
+			file = d.seal.SealPassphraseFile
+		}
+	}
+	if file == "" { // the passphrase is in an environment variable
 		return nil
 	}
-	file := cmp.Or(d.seal.SealPassphraseFile, d.seal.SealKey)
-	if file == "" && d.seal.NamesSeal() { // an environment variable
-		return nil
-	}
-	file = cmp.Or(file, d.Path(installation.SealKeyFile))
 	in, err := d.contains(file)
 	if err == nil && in {
 		err = fmt.Errorf("%w: %s", ErrSealWithin, file)
