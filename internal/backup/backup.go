@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -77,11 +76,18 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 			return Written{}, err
 		}
 	}
-	var release func() error
-	if w.work, release, err = w.origin.workDir(); err != nil {
+	size, err := w.database.Size(ctx)
+	if err != nil {
 		return Written{}, err
 	}
-	defer func() { err = errors.Join(err, w.removeCopy(), release()) }()
+	var release func() error
+	if w.work, release, err = w.origin.workDir(size); err != nil {
+		return Written{}, err
+	}
+	defer func() { err = errors.Join(err, release()) }()
+	if err := requireFree(w.work, size); err != nil { // the installation may need the space for its changes
+		return Written{}, err
+	}
 	defer r.Progress("", 0)
 	if err := w.copyDatabase(ctx); err != nil {
 		return Written{}, err
@@ -124,22 +130,9 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }
 
-// removeCopy also removes the files of an interrupted backup.
-func (w *writer) removeCopy() error {
-	for _, suffix := range []string{"", "-journal", newerSuffix} {
-		if err := os.Remove(w.copyPath() + suffix); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
 // copyDatabase makes a copy that has the newest backups of all clusters. They are made after the copy, because the material of a key is made
 // before its record: so they have the material of every key in the copy.
 func (w *writer) copyDatabase(ctx context.Context) error {
-	if err := errors.Join(w.removeCopy(), w.requireSpace(ctx)); err != nil {
-		return err
-	}
 	w.Progress("preparing the backup", 0)
 	// The file is listed before it exists. Otherwise a crash after the rename would leave a file that no later backup may replace.
 	var begun operator.BeginBackupOutput
@@ -187,13 +180,4 @@ func (w *writer) noteClusters(clusters []operator.ClusterBackup) (backups []stri
 		w.hsms = append(w.hsms, c.HsmIds...)
 	}
 	return backups
-}
-
-// requireSpace returns an error if the copy could fill the disk, on which the installation may need space for its changes.
-func (w *writer) requireSpace(ctx context.Context) error {
-	size, err := w.database.Size(ctx)
-	if err != nil {
-		return err
-	}
-	return requireFree(w.work, size)
 }

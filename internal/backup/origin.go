@@ -34,8 +34,8 @@ type origin interface {
 	requireSealOutside(*rootkey.Seals) error
 	// database returns the installation's database.
 	database(context.Context) (database, error)
-	// workDir returns a private directory that no other backup uses until release is called.
-	workDir() (dir installation.Dir, release func() error, err error)
+	// workDir returns a private directory for a database of this size. No other backup uses it until release is called, which removes the files.
+	workDir(size int64) (dir installation.Dir, release func() error, err error)
 	// requireRunning is called after an answer to Request.Call. It returns an error if that came from another installation.
 	requireRunning() error
 	// files calls add for each file that is saved beside the database, with its name in the archive.
@@ -101,7 +101,8 @@ func (d directory) database(context.Context) (database, error) {
 	return sqliteDatabase{d.Dir}, nil
 }
 
-func (d directory) workDir() (installation.Dir, func() error, error) {
+// workDir prefers the data directory, because the copy is not encrypted. It uses TMPDIR only if that is set, and the disk has too little room.
+func (d directory) workDir(size int64) (installation.Dir, func() error, error) {
 	dir := installation.Dir(d.Path("backup"))
 	if err := durable.Mkdir(string(dir)); err != nil {
 		return "", nil, err
@@ -113,7 +114,28 @@ func (d directory) workDir() (installation.Dir, func() error, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	return dir, lock.Close, nil
+	if err := removeCopies(dir); err != nil { // of an interrupted backup
+		return "", nil, errors.Join(err, lock.Close())
+	}
+	if os.Getenv("TMPDIR") == "" || requireFree(dir, size) == nil {
+		return dir, func() error { return errors.Join(removeCopies(dir), lock.Close()) }, nil
+	}
+	s, err := newScratch()
+	if err != nil {
+		return "", nil, errors.Join(err, lock.Close())
+	}
+	return s.dir(), func() error { return errors.Join(s.remove(), lock.Close()) }, nil
+}
+
+// removeCopies removes all files in a work directory except its lock.
+func removeCopies(dir installation.Dir) error {
+	files, err := os.ReadDir(string(dir))
+	for _, f := range files {
+		if f.Name() != installation.LockFile && f.Type().IsRegular() {
+			err = errors.Join(err, os.Remove(dir.Path(f.Name())))
+		}
+	}
+	return err
 }
 
 func (d directory) requireRunning() error {
@@ -164,7 +186,7 @@ func (n nodes) database(ctx context.Context) (database, error) {
 	return postgresDatabase{n.source}, err
 }
 
-func (nodes) workDir() (installation.Dir, func() error, error) {
+func (nodes) workDir(int64) (installation.Dir, func() error, error) {
 	s, err := newScratch()
 	if err != nil {
 		return "", nil, err

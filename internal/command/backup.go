@@ -112,7 +112,7 @@ const (
 	// callNode follows errors about the installation that a backup of a database calls.
 	callNode = "call a node that uses the database, with an access key of an operator: " +
 		"export AWS_ENDPOINT_URL=https://… AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…"
-	otherDisk = "free some space, or name a folder on another disk with the variable TMPDIR"
+	otherDisk = "free some space, or name a directory on another disk with the environment variable TMPDIR"
 )
 
 // reopen returns the command that reopens the installation.
