@@ -79,3 +79,21 @@ func (b backups) checkHsmLogs() {
 		b.t.Errorf("logins in the restored audit logs: %q", logs)
 	}
 }
+
+// TestOnlyTheFirstStartDecidesAboutTheExample starts an installation that began with --empty, and its restored copy, without that flag.
+func TestOnlyTheFirstStartDecidesAboutTheExample(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	dir := t.TempDir()
+	seal := []string{"--seal-key", filepath.Join(dir, "seal.key")}
+	first := keywardtest.Start(t, keywardtest.Options{Args: append(seal, "--empty")})
+	first.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; keyward admin restore b.kwb --data restored --seal-key seal.key", "")
+	first.Stop()
+	for _, data := range []string{first.Data, filepath.Join(dir, "restored")} {
+		i := keywardtest.Start(t, keywardtest.Options{Args: seal, Data: data})
+		if page, err := i.KMS().DescribeCustomKeyStores(t.Context(), nil); err != nil || len(page.CustomKeyStores) > 0 {
+			t.Errorf("%s has a key store, or %v", data, err)
+		}
+		i.Stop()
+	}
+}

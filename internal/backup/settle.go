@@ -75,13 +75,13 @@ func (t target) settle(ctx context.Context, i *installation.Installation) ([]Str
 	return nil, settleForUp(ctx, i)
 }
 
-// settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. Later
-// starts do not build the example.
+// settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. No
+// restored installation gets an example that its original lacks.
 func settleForUp(ctx context.Context, i *installation.Installation) error {
-	if created, err := i.CreateAdministratorKey(ctx); !created {
+	if _, err := i.CreateAdministratorKey(ctx); err != nil {
 		return err
 	}
-	return example.Skip(ctx, i.DB, i.Root)
+	return example.Skip(ctx, i.DB)
 }
 
 // settleForNodes takes the HSMs from an installation, because no machine of the nodes may run any. Backups of clusters stay.

@@ -135,12 +135,21 @@ func (i *standalone) buildStore(ctx context.Context, name string, hsms int) erro
 	return nil
 }
 
+// buildExample builds the example store, unless this start or the first one has Config.Empty.
+func (i *standalone) buildExample(ctx context.Context) error {
+	if i.config.Empty {
+		return example.Skip(ctx, i.data.DB)
+	}
+	if skipped, err := example.Skipped(ctx, i.data.DB); skipped || err != nil {
+		return err
+	}
+	return i.buildStore(ctx, example.StoreName, exampleHSMs)
+}
+
 // fill creates the example and the resources of the seed file.
 func (i *standalone) fill(ctx context.Context, seeds *seed.File) error {
-	if !i.config.Empty {
-		if err := i.buildStore(ctx, example.StoreName, exampleHSMs); err != nil {
-			return err
-		}
+	if err := i.buildExample(ctx); err != nil {
+		return err
 	}
 	if err := i.applySeeds(ctx, seeds); err != nil {
 		return err
