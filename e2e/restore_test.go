@@ -304,7 +304,10 @@ func (b backups) restoreAcrossKills() {
 			b.t.Errorf("a start after a restore that was killed at %s: %s", step, said)
 		}
 	}
-	b.i.Shell(b.dir, "keyward "+strings.Join(restore, " "), "")
+	said := b.i.Shell(b.dir, "keyward "+strings.Join(restore, " ")+" 2>&1", "")
+	if !strings.Contains(said, "are unlocked") || !strings.Contains(said, "restored/hsm-audit") {
+		b.t.Errorf("the restore does not say how the new HSMs differ: %s", said)
+	}
 	if said := b.i.Shell(b.dir, "! "+up+filepath.Join(b.i.Data, "seal.key")+" 2>&1", ""); !strings.Contains(said, "this seal does not open the root key") {
 		b.t.Errorf("a start with the original's seal: %s", said)
 	}

@@ -37,7 +37,8 @@ type Restored struct {
 	Unusable     []StrandedKeys // in key stores of nodes, which need new HSMs
 	Gaps         []Gap          // of the file
 	DroppedSeals []rootkey.Seal // of the original, which do not open this installation
-	HasHsmLogs   bool           // the file has HsmLogsDir, and so has the data directory if there is one
+	HasClusters  bool
+	HasHsmLogs   bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
 
 // sealer returns the configured seal, or the default one of dir.
@@ -193,9 +194,8 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err != nil {
 		return made, err
 	}
-	made = Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs}
-	made.Unusable, err = t.settle(ctx, i)
-	if err := errors.Join(err, i.ResetBackupFiles(ctx, from.record.ID), i.Close()); err != nil {
+	made, err = t.settle(ctx, i, from)
+	if err := errors.Join(err, i.Close()); err != nil {
 		return made, err
 	}
 	sealed, err := from.seals.Replace(seal)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"keyward/internal/installation"
@@ -61,18 +62,25 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time) er
 }
 
 // settle prepares the restored database for the command that will use it, which may not be the one that the backup was made of.
-func (t target) settle(ctx context.Context, i *installation.Installation) ([]StrandedKeys, error) {
+func (t target) settle(ctx context.Context, i *installation.Installation, from *archive) (Restored, error) {
+	made := Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs}
 	mark, err := os.ReadFile(t.dir.Path(installation.RestoringFile))
 	if err != nil {
-		return nil, err
+		return made, err
 	}
-	if err := i.DB.PutSetting(ctx, installation.RestoreSetting, mark); err != nil {
-		return nil, err
+	if err := errors.Join(i.DB.PutSetting(ctx, installation.RestoreSetting, mark), i.ResetBackupFiles(ctx, from.record.ID)); err != nil {
+		return made, err
 	}
+	clusters, err := i.DB.CloudHSM().AllClusters(ctx)
+	if err != nil {
+		return made, err
+	}
+	made.HasClusters = slices.ContainsFunc(clusters, (*cloudhsm.Cluster).Serving)
 	if t.nodes {
-		return settleForNodes(ctx, i)
+		made.Unusable, err = settleForNodes(ctx, i)
+		return made, err
 	}
-	return nil, settleForUp(ctx, i)
+	return made, settleForUp(ctx, i)
 }
 
 // settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. No

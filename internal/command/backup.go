@@ -208,6 +208,9 @@ func (c *restoreCommand) reportSeals(env Env, dropped []rootkey.Seal) {
 
 // reportHsms prints how the new HSMs differ from the original's.
 func (c *restoreCommand) reportHsms(env Env, made backup.Restored) {
+	if made.HasClusters {
+		_, _ = fmt.Fprintln(env.Stderr, "HSM users that were locked after failed logins are unlocked: change the passwords of those that were under attack")
+	}
 	if made.HasHsmLogs {
 		where := filepath.Join(c.Data, backup.HsmLogsDir)
 		if c.Data == "" {
