@@ -37,6 +37,7 @@ type Restored struct {
 	Unusable     []StrandedKeys // in key stores of nodes, which need new HSMs
 	Gaps         []Gap          // of the file
 	DroppedSeals []rootkey.Seal // of the original, which do not open this installation
+	Warnings     []error        // about parts that are not restored, other than keys
 	HasClusters  bool
 	HasHsmLogs   bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
@@ -92,6 +93,9 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 			return made, errors.Join(err, uncleared)
 		}
 		return made, errors.Join(err, t.end())
+	}
+	if err := t.placeTrail(); err != nil {
+		return made, err
 	}
 	return made, t.end()
 }
@@ -172,7 +176,7 @@ func (t target) requireEmpty() error {
 
 // clear removes everything that a restore creates, except its mark.
 func (t target) clear() error {
-	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.EventsDir}, savedDirs)...)
+	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.EventsDir, newTrailDir}, savedDirs)...)
 }
 
 func (t target) remove(names ...string) error {

@@ -80,6 +80,9 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		made.Unusable, err = settleForNodes(ctx, i)
 		return made, err
 	}
+	if err := t.writeTrail(ctx, i); err != nil {
+		made.Warnings = append(made.Warnings, err)
+	}
 	return made, settleForUp(ctx, i)
 }
 

@@ -111,8 +111,12 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 		}
 	}
 	if r := report.Removed; r.Digests > 0 {
-		if _, err := fmt.Fprintf(env.Stdout, "removed by --trail-days: %d digests and %d log files, with events from %s to %s\n",
-			r.Digests, r.Logs, r.Oldest.Format(time.RFC3339), r.Newest.Format(time.RFC3339)); err != nil {
+		cause := "removed by --trail-days"
+		if r.Restored {
+			cause = "not in the restored backup, or " + cause
+		}
+		if _, err := fmt.Fprintf(env.Stdout, "%s: %d digests and %d log files, with events from %s to %s\n",
+			cause, r.Digests, r.Logs, r.Oldest.Format(time.RFC3339), r.Newest.Format(time.RFC3339)); err != nil {
 			return err
 		}
 	}

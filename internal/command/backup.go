@@ -94,9 +94,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if _, err := fmt.Fprintln(env.Stdout, written.Path); err != nil {
 		return err
 	}
-	for _, w := range written.Warnings {
-		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(w.Error()))
-	}
+	reportWarnings(env, written.Warnings)
 	status := reportGaps(env, written.Gaps, "repeat this command when the cluster is ACTIVE")
 	if c.Close {
 		next := "restore this backup and use the new installation"
@@ -136,6 +134,12 @@ func (c *backupCommand) afterClosing(ctx context.Context, endpoint string, faile
 		return errors.New("the installation was reopened during the backup: what has changed since then is not in the file")
 	default:
 		return failed
+	}
+}
+
+func reportWarnings(env Env, warnings []error) {
+	for _, w := range warnings {
+		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(w.Error()))
 	}
 }
 
@@ -184,6 +188,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 			"  aws cloudhsmv2 create-hsm --cluster-id %s --availability-zone ZONE # for two zones\n"+
 			"  aws kms connect-custom-key-store --custom-key-store-id %s\n", terminal.Visible(s.StoreName), s.Keys, s.ClusterID, s.StoreID)
 	}
+	reportWarnings(env, made.Warnings)
 	c.reportSeals(env, made.DroppedSeals)
 	c.reportHsms(env, made)
 	status := reportGaps(env, made.Gaps, "keep the disks of its HSMs, which may have the only copies")
