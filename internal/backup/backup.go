@@ -24,6 +24,8 @@ type Request struct {
 	Close bool
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
 	PassphraseFile string
+	// EventsSince leaves out older events, unless it is zero.
+	EventsSince time.Time
 	// Release is stored in the backup, for example "keyward 0.1.0".
 	Release string
 	// Call calls an operation of the running installation, with the access key that has the ID AccessKeyID.
@@ -163,6 +165,9 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 		if changed, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {
 			return err
 		}
+	}
+	if err := sqlite.SplitEvents(ctx, w.copyPath(), w.work.Path(eventsFile), w.EventsSince); err != nil {
+		return err
 	}
 	return sqlite.Check(ctx, w.copyPath())
 }

@@ -36,6 +36,7 @@ type Report struct {
 	Stores  []CheckedStore
 	Faults  []Fault
 	Gaps    []Gap
+	Damaged error // wraps ErrEventsDamaged, or is nil
 }
 
 // CheckedStore is a key store in a backup.
@@ -78,13 +79,23 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	}
 	defer func() { err = errors.Join(err, private.remove()) }()
 	r.Progress("restoring the database", 0)
-	i, err := from.restoreDatabase(ctx, private.dir(), true)
+	var damaged error
+	err = from.extractKeys(ctx, private.dir(), true)
+	if err == nil && !r.WithoutEvents {
+		if err = from.extractEvents(ctx, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
+			damaged, err = err, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
+	}
+	i, err := from.openDatabase(ctx, private.dir())
 	if err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	c := checker{
-		Report: Report{Made: from.made, Release: from.release, Gaps: from.record.Gaps}, Installation: i,
+		Report: Report{Made: from.made, Release: from.release, Gaps: from.record.Gaps, Damaged: damaged}, Installation: i,
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck),
 	}
 	return &c.Report, c.run(ctx, r.Progress)

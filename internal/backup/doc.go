@@ -1,8 +1,8 @@
 // Package backup writes an installation into one encrypted file, restores it from there, and checks such files.
 //
-// A file is a compressed tar archive in the encryption of base/backupfile. It has a copy of the database, always in SQLite's format, the
-// operator's files for key stores, and the HSMs' audit logs. It has no HSMs: a restored installation creates them from the clusters' own backups, which are in the
-// database.
+// A file has two compressed tar archives in the encryption of base/backupfile. The first one has a copy of the database, always in SQLite's
+// format, and the operator's files for key stores. The second one has the events of that database, and the HSMs' audit logs. A file has no HSMs:
+// a restored installation creates them from the clusters' own backups, which are in the database.
 //
 //	backup.go    Write: the steps of a backup
 //	origin.go    the differences between `keyward up` and `keyward serve` during a backup

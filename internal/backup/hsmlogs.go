@@ -18,6 +18,9 @@ const HsmLogsDir = "hsm-audit"
 
 // addHsmLogs adds the audit log of each HSM to the archive. A log that cannot be read causes only a warning, because no key depends on it.
 func (w *writer) addHsmLogs(ctx context.Context, add addFunc) error {
+	if err := w.origin.files([]string{HsmLogsDir}, add.file); err != nil { // of earlier restores
+		return err
+	}
 	for _, id := range w.hsms {
 		log, err := w.readHsmLog(ctx, id)
 		if err != nil {

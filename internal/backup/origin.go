@@ -38,8 +38,8 @@ type origin interface {
 	workDir(size int64) (dir installation.Dir, release func() error, err error)
 	// requireRunning is called after an answer to Request.Call. It returns an error if that came from another installation.
 	requireRunning() error
-	// files calls add for each file that is saved beside the database, with its name in the archive.
-	files(add func(path, name string) error) error
+	// files calls add for each file in some subdirectories of the data directory, with its name in the archive.
+	files(dirs []string, add func(path, name string) error) error
 }
 
 func (r Request) origin() (origin, error) {
@@ -149,8 +149,8 @@ func (d directory) requireRunning() error {
 	return errors.Join(fmt.Errorf("%w: %s", ErrRunsElsewhere, d.Dir), lock.Close())
 }
 
-func (d directory) files(add func(path, name string) error) error {
-	for _, saved := range savedDirs {
+func (d directory) files(dirs []string, add func(path, name string) error) error {
+	for _, saved := range dirs {
 		there, err := installation.Exists(d.Path(saved))
 		if there {
 			err = fs.WalkDir(os.DirFS(string(d.Dir)), saved, func(name string, e fs.DirEntry, err error) error {
@@ -173,10 +173,10 @@ type nodes struct {
 	accessKeyID string // of Request.Call
 }
 
-func (nodes) contains(string) (bool, error)             { return false, nil }
-func (nodes) requireSealOutside(*rootkey.Seals) error   { return nil }
-func (nodes) requireRunning() error                     { return nil } // database has checked the access key
-func (nodes) files(func(path, name string) error) error { return nil }
+func (nodes) contains(string) (bool, error)                       { return false, nil }
+func (nodes) requireSealOutside(*rootkey.Seals) error             { return nil }
+func (nodes) requireRunning() error                               { return nil } // database has checked the access key
+func (nodes) files([]string, func(path, name string) error) error { return nil }
 
 func (n nodes) database(ctx context.Context) (database, error) {
 	known, err := n.source.HasCredentials(ctx, n.accessKeyID)

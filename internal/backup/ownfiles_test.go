@@ -35,7 +35,8 @@ func writeEmpty(t *testing.T, path string, seals *rootkey.Seals, r record) {
 	w := writer{origin: nodes{}, work: installation.Dir(t.TempDir()), record: r, Written: Written{Gaps: r.Gaps}}
 	file, err := os.Create(path)
 	if err == nil {
-		err = errors.Join(os.WriteFile(w.copyPath(), nil, 0o600), w.writeArchive(t.Context(), file, seals), file.Close())
+		err = errors.Join(os.WriteFile(w.copyPath(), nil, 0o600), os.WriteFile(w.work.Path(eventsFile), nil, 0o600),
+			w.writeArchive(t.Context(), file, seals), file.Close())
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -27,6 +27,8 @@ type Restoration struct {
 	// PassphraseFile has the passphrase that the backup was made with. If it is empty, the seal opens the backup.
 	PassphraseFile          string
 	installation.SealConfig // of the new installation
+	// WithoutEvents leaves out the events and the HSMs' audit logs, which may be damaged. It has no effect on files of releases before 0.4.0.
+	WithoutEvents bool
 	// Progress is as in installation.Config.
 	Progress func(step string, usual time.Duration)
 }
@@ -176,7 +178,7 @@ func (t target) requireEmpty() error {
 
 // clear removes everything that a restore creates, except its mark.
 func (t target) clear() error {
-	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.EventsDir, newTrailDir}, savedDirs)...)
+	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.SQLiteFile + "-journal", eventsFile, installation.EventsDir, newTrailDir, HsmLogsDir}, savedDirs)...)
 }
 
 func (t target) remove(names ...string) error {
@@ -194,7 +196,15 @@ func (t target) end() error { return t.remove(installation.RestoringFile) }
 // fill creates the installation. The root key is the last file: earlier releases do not know the mark, and do not start without the root key
 // either.
 func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (made Restored, err error) {
-	i, err := from.restoreDatabase(ctx, t.dir, t.nodes)
+	if err := from.extractKeys(ctx, t.dir, t.nodes); err != nil {
+		return made, err
+	}
+	if !t.WithoutEvents {
+		if err := from.extractEvents(ctx, t.dir, t.nodes); err != nil {
+			return made, err
+		}
+	}
+	i, err := from.openDatabase(ctx, t.dir)
 	if err != nil {
 		return made, err
 	}

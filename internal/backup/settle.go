@@ -14,6 +14,7 @@ import (
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/keystore"
+	"keyward/internal/storage/sqlite"
 )
 
 // minPendingWindow is how long keys that are pending deletion exist after a restore, at least.
@@ -25,9 +26,9 @@ type StrandedKeys struct {
 	Keys                          int
 }
 
-// restoreDatabase extracts the archive into dir, and opens and adapts its database.
-func (a *archive) restoreDatabase(ctx context.Context, dir installation.Dir, temporary bool) (*installation.Installation, error) {
-	if err := a.extract(ctx, dir, temporary); err != nil {
+// openDatabase opens and adapts the database that was extracted into dir.
+func (a *archive) openDatabase(ctx context.Context, dir installation.Dir) (*installation.Installation, error) {
+	if err := sqlite.ForgetEmptyLogs(ctx, dir.Path(installation.SQLiteFile)); err != nil {
 		return nil, err
 	}
 	i, err := installation.OpenCopy(ctx, dir, a.seals.Key())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"time"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
@@ -19,10 +20,11 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
-	Keep           int    `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
-	PassphraseFile string `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
-	Close          bool   `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
+	To             string  `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
+	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
+	PassphraseFile string  `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
+	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
+	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
 }
 
@@ -61,9 +63,13 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
+	var since time.Time
+	if c.EventDays != nil {
+		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
+	}
 	written, err := backup.Write(ctx, backup.Request{
 		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
-		To:     c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Close: c.Close, Release: "keyward " + Release,
+		To:     c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Close: c.Close, EventsSince: since, Release: "keyward " + Release,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return i.call(ctx, "backing up", operation, in, out)
 		},
@@ -163,6 +169,7 @@ type restoreCommand struct {
 	Database       string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
 	PassphraseFile string `help:"A file with the passphrase of the backup." placeholder:"FILE"`
 	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
+	WithoutEvents  bool   `help:"Leave out the events and the HSMs' audit logs, for example because they are damaged."`
 	sealFlags
 }
 
@@ -174,7 +181,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	}
 	from := backup.Restoration{
 		File: c.File, Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
-		Progress: commandProgress(env.Stderr).begin,
+		WithoutEvents: c.WithoutEvents, Progress: commandProgress(env.Stderr).begin,
 	}
 	if c.Check {
 		return c.explain(given, env, checkBackup(ctx, env, from))
@@ -257,6 +264,8 @@ func (c *restoreCommand) explain(given installationFlags, env Env, err error) er
 	switch {
 	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
+	case errors.Is(err, backup.ErrEventsDamaged):
+		return hinted{err, "use another copy of the file, or restore everything except the events: repeat the command with --without-events"}
 	case errors.Is(err, backup.ErrNotEmpty):
 		return hinted{err, terminal.Command("keyward", "admin", "restore", c.File, "--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):

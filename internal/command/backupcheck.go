@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 		return hinted{errors.New("the backup is not complete"), `"Check a backup" in docs/backup.md explains each line; until then, do not restart ` +
 			"the installation, which may still be able to use these keys"}
 	}
-	return status
+	return cmp.Or(found.Damaged, status)
 }
 
 func describeBackup(text *strings.Builder, b *backup.Report) {
