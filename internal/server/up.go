@@ -198,6 +198,7 @@ func (i *standalone) openClusters(ctx context.Context) error {
 		Settings:       i.data.DB,
 		Backups:        i.data.DB.CloudHSM(),
 		PlatformSecret: i.data.PlatformSecret,
+		Closed:         i.isClosed,
 		SingleAddress:  i.config.SingleAddress,
 		Log:            i.config.Log,
 	})

@@ -165,9 +165,10 @@ type node struct {
 
 	group      atomic.Pointer[group] // nil until the HSM joins a cluster
 	regroup    sync.Mutex            // one change of group at a time
-	reads      atomic.Uint64         // entries read from the replicated log
-	leadership signal                // the leader or the group may have changed
-	newMembers signal                // the control plane has sent a membership
+	readOnly   readOnly
+	reads      atomic.Uint64 // entries read from the replicated log
+	leadership signal        // the leader or the group may have changed
+	newMembers signal        // the control plane has sent a membership
 }
 
 func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, log *slog.Logger) (*node, error) {
@@ -177,6 +178,7 @@ func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, lo
 	n.config.PlatformSecret, n.config.ProviderShare = nil, nil
 	n.provider = secret.New(bytes.Clone(config.ProviderShare))
 	n.ctx, n.cancel = context.WithCancelCause(ctx)
+	n.readOnly.on = config.ReadOnly
 	n.peers, n.sessions = newPeers(n), newSessions(n)
 	var err error
 	if n.roots, err = parseRoots(&config); err != nil {

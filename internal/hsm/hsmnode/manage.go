@@ -62,6 +62,8 @@ func (m *manager) call(ctx context.Context, op hsmproto.Op, body []byte) (any, e
 		return m.node.digest()
 	case hsmproto.OpManifest:
 		return handle(ctx, body, m.readManifest)
+	case hsmproto.OpSetReadOnly:
+		return handle(ctx, body, m.node.readOnly.set)
 	case hsmproto.OpAuditLog:
 		return handle(ctx, body, m.readAudit)
 	default:

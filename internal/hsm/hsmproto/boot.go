@@ -52,6 +52,8 @@ type BootConfig struct {
 	Progress Progress `json:"progress,omitzero"`
 	// AcceptLoss lets the HSM start although it has lost data that it had acknowledged.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
+	// ReadOnly starts the HSM as after a SetReadOnlyRequest.
+	ReadOnly bool `json:"readOnly,omitempty"`
 	// Inspect makes the process read Backup or Dir and exit.
 	Inspect *Inspection `json:"inspect,omitempty"`
 }

@@ -32,6 +32,7 @@ const (
 	CodeBadCiphertext        Code = "BAD_CIPHERTEXT" // Decrypt: not encrypted under this key with this AAD
 	CodeBadRequest           Code = "BAD_REQUEST"    // malformed or over a limit
 	CodeNoSession            Code = "NO_SESSION"     // all sessions are in use; retry later
+	CodeReadOnly             Code = "READ_ONLY"      // see SetReadOnlyRequest; Detail is the text that the operators' shell prints
 	// CodeUnavailable means that the HSM cannot reach agreement with its cluster at the moment: there is no leader, or
 	// too few HSMs. The request had no effect, or its outcome is unknown. Reads and cryptography need no agreement once
 	// the HSM has joined and, after a start, replayed its log.

@@ -358,6 +358,8 @@ func (s *simulation) SetMembers(_ context.Context, id string, r hsmproto.SetMemb
 	return s.tell(id, r, func(*simulatedHSM) error { return nil })
 }
 
+func (s *simulation) FollowClosing(context.Context, string) error { return nil }
+
 func (s *simulation) TakeOver(_ context.Context, id string, r hsmproto.TakeOverRequest) error {
 	return s.tell(id, r, func(h *simulatedHSM) error {
 		if h.group == r.Epoch {

@@ -149,7 +149,7 @@ func clientError(err error, k *keys.Key) error {
 		return fault.New("LimitExceededException", "Your AWS CloudHSM cluster cannot hold any more keys.").Because(err)
 	case hsmproto.CodeIncorrectCredentials:
 		return keyState(err, textWrongPassword)
-	case hsmproto.CodeUnavailable, hsmproto.CodeNotLoggedIn, hsmproto.CodeUserLoggedIn, hsmproto.CodeUserExclusive:
+	case hsmproto.CodeUnavailable, hsmproto.CodeNotLoggedIn, hsmproto.CodeUserLoggedIn, hsmproto.CodeUserExclusive, hsmproto.CodeReadOnly:
 		return keyState(err, textUnreachable)
 	default:
 		return err

@@ -17,9 +17,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"keyward/internal/base/durable"
@@ -49,6 +52,8 @@ type Config struct {
 	Host string
 	// Ledger is the name of the setting with the progress of the HSMs' data. The default is ProgressSetting.
 	Ledger string
+	// Closed reports whether the installation is closed. Without it, the installation is always open.
+	Closed func(context.Context) (bool, error)
 	Log    *slog.Logger
 }
 
@@ -64,6 +69,9 @@ type Fleet struct {
 	work         sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc
+
+	readingClosed sync.Mutex  // held while closed is updated
+	closed        atomic.Bool // the last result of Config.Closed
 
 	mu     sync.Mutex // guards the fields below
 	units  map[string]*unit
@@ -113,6 +121,7 @@ func New(c Config) (*Fleet, error) {
 		c.Log.Warn("storing the addresses of HSMs failed", "error", err)
 	}
 	f.work.Go(f.keepRecords)
+	f.work.Go(f.keepReadOnly)
 	return f, nil
 }
 
@@ -126,14 +135,8 @@ func (f *Fleet) folder(hsmID string) string { return filepath.Join(f.config.Dir,
 // Close shuts down all HSMs in order, and kills an HSM that does not exit in time.
 func (f *Fleet) Close() error {
 	f.cancel()
-	f.mu.Lock()
-	var all []*unit
-	for _, u := range f.units {
-		all = append(all, u)
-	}
-	f.mu.Unlock()
 	var ended sync.WaitGroup
-	for _, u := range all {
+	for _, u := range f.allUnits() {
 		ended.Go(func() {
 			if u.lastHealth().Live {
 				u.checkHealth(context.Background()) // for its final progress
@@ -163,6 +166,12 @@ func (f *Fleet) unit(hsmID string) *unit {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.units[hsmID]
+}
+
+func (f *Fleet) allUnits() []*unit {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Values(f.units))
 }
 
 // register makes u the HSM's unit, unless it must not run. The caller then supervises it.
@@ -215,6 +224,9 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	f.stopUnit(f.unit(spec.HsmID), false)
 	if err := wipe(f.folder(spec.HsmID)); err != nil {
 		return cloudhsm.Hardware{}, fmt.Errorf("emptying the folder of %s: %w", spec.HsmID, err)
+	}
+	if err := f.readClosed(ctx); err != nil {
+		return cloudhsm.Hardware{}, err
 	}
 	from := origin{create: create}
 	if create == hsmproto.CreateRestore {
@@ -326,6 +338,9 @@ func (f *Fleet) callAndCheck(ctx context.Context, hsmID string, op hsmproto.Op, 
 	u := f.unit(hsmID)
 	if u == nil {
 		return errNotRunning
+	}
+	if err := u.setReadOnly(ctx); err != nil { // the installation may have closed while a new HSM started
+		return err
 	}
 	if err := u.call(ctx, op, r, nil); err != nil {
 		return err

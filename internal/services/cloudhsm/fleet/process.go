@@ -214,7 +214,7 @@ func (u *unit) sendConfig(p *process, o origin) error {
 		HsmType: spec.HsmType, Mode: spec.Mode, PlatformSecret: platform,
 		ProviderRoot: f.config.Authority.ProviderRoot(), ManufacturerRoot: f.config.Authority.ManufacturerRoot(),
 		ProviderShare: share, ManufacturerShares: sealedShares, Create: o.create, Backup: o.backup,
-		Progress: f.ledger.get(spec), AcceptLoss: u.acceptLoss.Load(),
+		Progress: f.ledger.get(spec), AcceptLoss: u.acceptLoss.Load(), ReadOnly: f.closed.Load(),
 	})
 }
 

@@ -41,6 +41,9 @@ type unit struct {
 
 	acceptLoss atomic.Bool // for the next start
 
+	settingReadOnly sync.Mutex // guards readOnly
+	readOnly        readOnlyState
+
 	mu         sync.Mutex // guards the fields below
 	gracefully bool       // whether to shut the process down in order or kill it
 	conn       *hsmproto.Conn

@@ -18,17 +18,18 @@ import (
 
 // Methods of requests. Their names have one meaning in all versions of the program.
 const (
-	methodRun          = "Run"
-	methodMake         = "Make"
-	methodHalt         = "Halt"
-	methodDiscard      = "Discard"
-	methodCertificates = "Certificates"
-	methodInitialize   = "Initialize"
-	methodSetMembers   = "SetMembers"
-	methodTakeOver     = "TakeOver"
-	methodBackup       = "Backup"
-	methodAuditLog     = "AuditLog"
-	methodAcceptLoss   = "AcceptLoss"
+	methodRun           = "Run"
+	methodMake          = "Make"
+	methodHalt          = "Halt"
+	methodDiscard       = "Discard"
+	methodCertificates  = "Certificates"
+	methodInitialize    = "Initialize"
+	methodSetMembers    = "SetMembers"
+	methodTakeOver      = "TakeOver"
+	methodBackup        = "Backup"
+	methodAuditLog      = "AuditLog"
+	methodAcceptLoss    = "AcceptLoss"
+	methodFollowClosing = "FollowClosing"
 )
 
 // making is the body of methodMake.
@@ -59,6 +60,9 @@ type reply struct {
 	BadBackup bool            `json:",omitempty"` // Error is the Reason of a *cloudhsm.BadBackup
 	Body      json.RawMessage `json:",omitempty"`
 }
+
+// earlierRelease begins the reply to an unknown method, in all versions of the program.
+const earlierRelease = "this machine has an earlier release, which cannot do "
 
 // errAway is returned for requests to machines that do not answer.
 var errAway = errors.New("the HSM's machine does not answer")
@@ -92,6 +96,8 @@ func (f *Fleet) call(ctx context.Context, hsmID, method string, in, out any) err
 		return fmt.Errorf("waiting for an HSM's machine: %w", err)
 	case answer.BadBackup:
 		return &cloudhsm.BadBackup{Reason: answer.Error}
+	case answer.Error == earlierRelease+method:
+		return fmt.Errorf("%s: %w", answer.Error, errors.ErrUnsupported)
 	case answer.Error != "":
 		return errors.New(answer.Error)
 	case out != nil:

@@ -197,6 +197,11 @@ func (f *Fleet) Backup(ctx context.Context, hsmID string, b *cloudhsm.Backup) (c
 	return content, err
 }
 
+// FollowClosing implements cloudhsm.Fleet.
+func (f *Fleet) FollowClosing(ctx context.Context, hsmID string) error {
+	return f.call(ctx, hsmID, methodFollowClosing, nil, nil)
+}
+
 // Addresses implements operator.HSMs.
 func (f *Fleet) Addresses() *addressbook.Book { return f.addresses }
 

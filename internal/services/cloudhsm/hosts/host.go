@@ -210,10 +210,12 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 			return nil, err
 		}
 		return p.AuditLog(ctx, r.HsmID, from)
+	case methodFollowClosing:
+		return nil, p.FollowClosing(ctx, r.HsmID)
 	case methodAcceptLoss:
 		return nil, p.AcceptLoss(r.HsmID)
 	default:
-		return nil, fmt.Errorf("this machine has an earlier release, which cannot do %s", r.Method)
+		return nil, errors.New(earlierRelease + r.Method)
 	}
 }
 
