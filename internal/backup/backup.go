@@ -155,14 +155,14 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 	if err := w.database.Copy(ctx, w.copyPath()); err != nil {
 		return err
 	}
-	for changed := true; changed; {
+	for stale := true; stale; {
 		w.Progress("backing up the clusters", 0)
 		var made operator.BackUpClustersOutput
 		if err := w.Call(ctx, "BackUpClusters", &operator.BackUpClustersInput{}, &made); err != nil {
 			return err
 		}
 		var err error
-		if changed, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {
+		if stale, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {
 			return err
 		}
 	}
