@@ -97,3 +97,32 @@ func TestOnlyTheFirstStartDecidesAboutTheExample(t *testing.T) {
 		i.Stop()
 	}
 }
+
+// TestCheckCountsKeysOfHsms checks a file with a key pair, and with an older backup of the cluster that has a deleted key. The test makes that
+// backup a fork, and the deleted key the material of a KMS key.
+func TestCheckCountsKeysOfHsms(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	dir := t.TempDir()
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--seal-key", filepath.Join(dir, "seal.key")}})
+	b := backups{t: t, i: i, dir: dir}
+	newStoreKey(t, i)
+	lost := newStoreKey(t, i)
+	i.Shell(dir, `export CLOUDHSM_ROLE=admin CLOUDHSM_PIN="admin:$(cat `+i.Data+`/ExampleKeyStore/admin-password)"
+		keyward cloudhsm-cli user create --username web --role crypto-user --password password1
+		export CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=web:password1
+		keyward cloudhsm-cli key generate-asymmetric-pair ec --curve prime256v1 --public-label public --private-label private
+		keyward cloudhsm-cli key generate-symmetric aes --label old --key-length-bytes 32 --attributes id=0x0123
+		keyward admin backup --to b.kwb --seal-key seal.key
+		keyward cloudhsm-cli key delete --filter attr.label=old`, "")
+	said := i.Shell(dir, "keyward admin restore --check b.kwb --seal-key seal.key", "")
+	if !strings.Contains(said, ": its backup has 3 keys that only HSMs have.\n") {
+		t.Errorf("the check: %s", said)
+	}
+	b.change(`UPDATE cluster_copy SET kind = ? WHERE kind = ''`, new("fork"))
+	b.change(`UPDATE kms_key SET backing_key_id = '0123' WHERE id = ?`, lost)
+	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; ! keyward admin restore --check b.kwb --seal-key seal.key", "")
+	if !strings.Contains(said, " has 1 key that the cluster lacks.\n") || !strings.Contains(said, " in the file has it\n") {
+		t.Errorf("the check of a file with a fork: %s", said)
+	}
+}

@@ -16,5 +16,6 @@
 //	settle.go    the changes to a restored database
 //	trail.go     the files of a restored audit trail
 //	check.go     Check: a trial restore that opens every key
+//	manifests.go the keys of clusters in a check
 //	scratch.go   temporary directories
 package backup
