@@ -34,7 +34,8 @@ type session struct {
 
 // perform runs one operation. It connects first, so that no password is typed before the HSM is verified.
 func (s *session) perform(ctx context.Context, o operation) (any, error) {
-	if _, ok := o.(offline); ok {
+	switch o.(type) {
+	case offline, *replicateCommand: // that uses the logins of two sessions
 		return o.run(ctx, s)
 	}
 	if err := s.connect(ctx); err != nil {
@@ -107,22 +108,22 @@ const (
 )
 
 // loginFromEnvironment logs in with CLOUDHSM_ROLE and CLOUDHSM_PIN ("user:password", split at the first colon). Without
-// them it does nothing, and a command that needs a login fails.
-func (s *session) loginFromEnvironment(ctx context.Context) error {
-	role, err := usertext.Value(s.env.Getenv(variableRole))
+// them it does nothing, and a command that needs a login fails. prefix begins the names of both variables.
+func (s *session) loginFromEnvironment(ctx context.Context, prefix string) error {
+	role, err := usertext.Value(s.env.Getenv(prefix + variableRole))
 	if err != nil {
-		return failf("%s cannot be used: %v", variableRole, err)
+		return failf("%s cannot be used: %v", prefix+variableRole, err)
 	}
-	user, password, err := ReadPin(s.env.Getenv)
+	user, password, err := readPin(s.env.Getenv, prefix+variablePin)
 	defer password.Wipe()
 	if err != nil || role == "" && user == "" {
 		return err
 	}
 	if user == "" {
-		return errPinForm
+		return pinFormError(prefix + variablePin)
 	}
 	if role != string(hsmproto.RoleAdmin) && role != string(hsmproto.RoleCryptoUser) {
-		return failf("%s must be admin or crypto-user", variableRole)
+		return failf("%s must be admin or crypto-user", prefix+variableRole)
 	}
 	if err := s.connect(ctx); err != nil {
 		return err
@@ -131,22 +132,28 @@ func (s *session) loginFromEnvironment(ctx context.Context) error {
 	return err
 }
 
-const errPinForm = failure(variablePin + " must have the form <user>:<password>")
+func pinFormError(variable string) error {
+	return failf("%s must have the form <user>:<password>", variable)
+}
 
 // ReadPin returns the user and the password in CLOUDHSM_PIN. The user is empty if the variable is.
 func ReadPin(getenv func(string) string) (user string, password secret.Bytes, err error) {
-	pin := string(usertext.Secret([]byte(getenv(variablePin))))
+	return readPin(getenv, variablePin)
+}
+
+func readPin(getenv func(string) string, variable string) (user string, password secret.Bytes, err error) {
+	pin := string(usertext.Secret([]byte(getenv(variable))))
 	if pin == "" {
 		return "", password, nil
 	}
 	name, rest, ok := strings.Cut(pin, ":")
 	if ok {
 		if user, err = usertext.Value(name); err != nil {
-			return "", password, failf("The user name in %s cannot be used: %v", variablePin, err)
+			return "", password, failf("The user name in %s cannot be used: %v", variable, err)
 		}
 	}
 	if user == "" {
-		return "", password, errPinForm
+		return "", password, pinFormError(variable)
 	}
 	return user, secret.FromString(rest), nil
 }

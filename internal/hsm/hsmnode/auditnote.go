@@ -102,6 +102,8 @@ func (w *auditor) describe(m *hsmstate.Machine, c hsmstate.Command, r hsmstate.R
 			record.Opcode = w.keyOpcode(m, c.Session, hsmproto.AuditGeneratePair)
 		}
 		return record, true
+	case *hsmstate.InsertKey:
+		return aboutKey(hsmproto.AuditInsertMasked, c.Session, r.Key.Reference, r.Key.ID), true
 	case *hsmstate.ChangeKey:
 		return aboutKey(hsmproto.AuditModifyObject, c.Session, r.Key.Reference, r.Key.ID), true
 	case *hsmstate.ShareKey:

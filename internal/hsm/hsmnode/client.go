@@ -122,6 +122,12 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (any, er
 		return handle(ctx, body, c.wrapKey)
 	case hsmproto.OpUnwrapKey:
 		return handle(ctx, body, c.unwrapKey)
+	case hsmproto.OpTicket:
+		return hsmproto.TicketReply{Ticket: c.ticket()}, c.loggedIn()
+	case hsmproto.OpExportKey:
+		return handle(ctx, body, c.exportKey)
+	case hsmproto.OpInsertKey:
+		return handle(ctx, body, c.insertKey)
 	case hsmproto.OpConfirm:
 		return handle(ctx, body, c.confirm)
 	}

@@ -40,7 +40,11 @@ func inspectBackup(c *hsmproto.BootConfig) (*hsmproto.Inspected, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &hsmproto.Inspected{Manifest: *manifest}, nil
+	found := &hsmproto.Inspected{Manifest: *manifest}
+	if c.Inspect.Export != nil {
+		found.Records, err = b.export(c.Inspect.Export)
+	}
+	return found, err
 }
 
 func (n *node) inspectDir() (*hsmproto.Inspected, error) {

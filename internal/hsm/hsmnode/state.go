@@ -24,9 +24,10 @@ type state struct {
 	keys    *keyring
 	applied *signal // fires after every change
 	// opened, if set, is called without the lock for every session that the cluster opened.
-	opened  func(*hsmstate.OpenSession)
-	auditor *auditor     // nil if nothing is recorded
-	logged  atomic.Int64 // bytes of the entries applied since the newest snapshot
+	opened   func(*hsmstate.OpenSession)
+	auditor  *auditor     // nil if nothing is recorded
+	logged   atomic.Int64 // bytes of the entries applied since the newest snapshot
+	inserted atomic.Bool  // one of those entries is an hsmstate.InsertKey
 	// digest caches the machine's digest. It is set with the read lock of mu, and cleared with the write lock.
 	digest atomic.Pointer[string]
 
@@ -50,6 +51,9 @@ func (s *state) Apply(entry *raft.Log) any {
 		panic(err)
 	}
 	s.logged.Add(int64(len(entry.Data)))
+	if _, ok := command.(*hsmstate.InsertKey); ok {
+		s.inserted.Store(true)
+	}
 	if expired(entry) {
 		s.skip(entry.Index)
 		return hsmstate.Result{Refusal: errExpired}
@@ -142,6 +146,7 @@ func (s *state) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, fmt.Errorf("hsmnode: encoding a snapshot: %w", err)
 	}
 	s.logged.Store(0)
+	s.inserted.Store(false)
 	return sealedSnapshot(s.keys.snapshot.seal(plain, nil)), nil
 }
 

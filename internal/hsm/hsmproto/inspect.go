@@ -12,6 +12,8 @@ type Inspection struct {
 	Scratch string `json:"scratch,omitempty"`
 	// Backup also makes a backup of Dir. That needs HsmType, Mode, ProviderShare and ManufacturerShares, and an initialized cluster.
 	Backup bool `json:"backup,omitempty"`
+	// Export also exports keys of BootConfig.Backup.
+	Export *Export `json:"export,omitempty"`
 }
 
 // MaxHello is the maximum size of a BootHello in bytes. The largest ones have a backup in base64, and its manifest.
@@ -22,6 +24,8 @@ type Inspected struct {
 	// Manifest has a Progress only for the directory of an HSM that has joined its cluster. That Progress is at least the last one that the HSM
 	// has reported, unless the directory is damaged or an old copy. An HSM that has not joined may have some keys nevertheless.
 	Manifest Manifest `json:"manifest"`
+	// Records are those of Inspection.Export, in its order.
+	Records [][]byte `json:"records,omitempty"`
 
 	// The members below are set only for a directory. The ids are empty if the HSM's creation did not get far enough to store them.
 	HsmID         string `json:"hsmId,omitempty"`
