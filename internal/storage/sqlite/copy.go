@@ -53,13 +53,13 @@ func Renew(ctx context.Context, path, from string, backups []string) (stale bool
 			if err := tx.QueryRowContext(ctx, `SELECT ? OR NOT EXISTS (`+readyBackup+`)`, stale, id).Scan(&stale); err != nil {
 				return err
 			}
-			for _, table := range []string{"backup", "backup_part", "cluster_copy"} {
+			for _, table := range []string{"backup", "backup_part"} {
 				if _, err := tx.ExecContext(ctx, `REPLACE INTO main.`+table+` SELECT * FROM origin.`+table+` WHERE id = ?`, id); err != nil {
 					return err
 				}
 			}
 		}
-		if _, err := tx.ExecContext(ctx, updateSerials); err != nil {
+		if err := renewCopies(ctx, tx, backups); err != nil {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, updateConnections); err != nil {
@@ -68,6 +68,22 @@ func Renew(ctx context.Context, path, from string, backups []string) (stale bool
 		return tx.Commit()
 	})
 	return stale, err
+}
+
+// renewCopies updates the table cluster_copy. The database lacks it while an installation of 0.3.0 runs after its program was replaced.
+func renewCopies(ctx context.Context, tx *sql.Tx, backups []string) error {
+	var exists bool
+	err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM main.sqlite_schema WHERE name = 'cluster_copy')`).Scan(&exists)
+	if err != nil || !exists {
+		return err
+	}
+	for _, id := range backups {
+		if _, err := tx.ExecContext(ctx, `REPLACE INTO main.cluster_copy SELECT * FROM origin.cluster_copy WHERE id = ?`, id); err != nil {
+			return err
+		}
+	}
+	_, err = tx.ExecContext(ctx, updateSerials)
+	return err
 }
 
 const (
