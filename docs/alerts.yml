@@ -142,13 +142,13 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. Without space, all calls fail.
+          summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. Without space, all calls fail, or a node's HSMs and trail do.
       - alert: DiskFullSoon
         expr: keyward_disk_remaining_seconds < 8 * 86400
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} if it goes on filling. Without space, all calls fail.
+          summary: The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} if it goes on filling. Without space, all calls fail, or a node's HSMs and trail do.
 
   - name: keyward-nodes # of keyward serve
     rules:

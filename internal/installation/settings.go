@@ -32,7 +32,7 @@ const (
 	HorizonSetting = "clock.horizon"
 	// ClosedSetting has the time at which the installation was closed. It is missing while the installation is open.
 	ClosedSetting = "closed"
-	// DiskSetting has measurements of the free space in the data directory.
+	// DiskSetting has measurements of the free space in the data directory, or in the directories of all nodes.
 	DiskSetting = "disk space"
 	// RestoreSetting has a random name of the restore that created the installation.
 	RestoreSetting = "restore"

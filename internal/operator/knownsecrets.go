@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -90,5 +89,9 @@ func (s *Service) warnings(ctx context.Context, c *operation.Call) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(append(all, s.diskWarning(), backup), func(warning string) bool { return warning == "" }), nil
+	disks, err := s.diskWarnings(ctx)
+	if all = append(all, disks...); backup != "" {
+		all = append(all, backup)
+	}
+	return all, err
 }

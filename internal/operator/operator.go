@@ -51,7 +51,7 @@ type Config struct {
 	Horizon      Horizon
 	Secrets      KnownSecrets
 	Backups      Backups
-	Disk         Disk
+	Disks        Disks
 	Closing      Closing
 	// Files are what people on the installation's machine have, for diagnoses.
 	Files Files

@@ -54,7 +54,7 @@ type core struct {
 	hsms         hsms
 	clock        *clock.Clock
 	horizon      *horizon
-	disk         *disk // with the data directory; a node of `keyward serve` has none
+	disks        operator.Disks
 	trail        *cloudtrail.Service
 	identity     *identity.Service
 	refusals     *iamtoolbox.Service
@@ -229,7 +229,7 @@ func (i *core) operator() *operator.Service {
 	return operator.New(operator.Config{
 		FirstAccount: i.data.Home.Account, Identity: i.identity, Keys: i.keys, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Trail: i.trail,
 		Clock: &rehearsalClock{Clock: i.clock, data: i.data, horizon: i.horizon, allowed: i.common.Dev}, Horizon: i.horizon, Secrets: knownSecrets{i},
-		Backups: i.data.Backups(), Disk: i.disk, Closing: closing{i}, Files: i.files,
+		Backups: i.data.Backups(), Disks: i.disks, Closing: closing{i}, Files: i.files,
 		Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
 		Log:    i.common.Log,
 	})

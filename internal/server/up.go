@@ -105,7 +105,7 @@ func open(ctx context.Context, c Config) (_ *standalone, err error) {
 			return nil, err
 		}
 	}
-	i.metrics.AddDirectory(i.data.Dir, i.disk, i.clock.Now)
+	i.metrics.AddDirectory(i.data.Dir)
 	i.metrics.AddTrail(i.trail)
 	return i, nil
 }

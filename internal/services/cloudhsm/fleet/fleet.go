@@ -102,8 +102,11 @@ func New(c Config) (*Fleet, error) {
 		return nil, err
 	}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	if err := errors.Join(durable.Mkdir(f.folder("")), f.writeRoots(), f.importShare()); err != nil {
+	if err := errors.Join(durable.Mkdir(f.folder("")), f.importShare()); err != nil {
 		return nil, err
+	}
+	if err := f.writeRoots(); err != nil { // a full disk must not keep the API from starting
+		c.Log.Warn("writing the roots of the HSMs' hardware certificates failed", "error", err)
 	}
 	if f.ledger, err = openLedger(f.ctx, c.Settings, cmp.Or(c.Ledger, ProgressSetting)); err != nil {
 		return nil, err
