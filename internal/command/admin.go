@@ -16,6 +16,7 @@ import (
 type adminCommand struct {
 	CreateStore createKeyStore  `cmd:"" group:"hsms" name:"create-key-store" help:"Create and connect a custom key store with a cluster of software HSMs."`
 	Machines    machinesCommand `cmd:"" group:"hsms" help:"List the machines that run HSMs for \"serve\"."`
+	Copies      copiesCommand   `cmd:"" group:"hsms" help:"List the backups and checkpoints of all clusters, and the KMS keys that they lack."`
 
 	Ready         readyCommand  `cmd:"" group:"repair" help:"Exit with status 0 if the installation is ready for requests."`
 	ForgetMachine forgetMachine `cmd:"" group:"repair" help:"Remove a lost machine and recreate its HSMs on others."`

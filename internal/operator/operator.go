@@ -155,6 +155,7 @@ func (s *Service) API() operation.Service {
 			// Every user of the machine can see on which ports processes listen, so this needs no permission.
 			operation.Read("GetHsmAddresses", s.getHsmAddresses).WithOwnAuthorization(),
 			s.forOperators(operation.Read("ListMachines", s.listMachines)),
+			s.forOperators(operation.Read("ListCopies", s.listCopies, "BackupId")),
 			s.forOperators(operation.Write("ForgetMachine", s.forgetMachine, "Machine", "AcceptLoss")),
 			s.onCluster(operation.Read("ListHsmUsers", s.listHsmUsers, "ClusterId")),
 			s.onHsm(operation.Write("AcceptHsmLoss", s.acceptHsmLoss, "HsmId")),

@@ -123,6 +123,11 @@ func (f *fakeFleet) Backup(ctx context.Context, _ string, b *cloudhsm.Backup) (c
 	})
 }
 
+func (f *fakeFleet) Digest(context.Context, string) (string, error) { return "", nil }
+func (f *fakeFleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
+	return cloudhsm.StoreManifest(ctx, f.store, f.authority, b, cloudhsm.NewManifest(&hsmproto.Manifest{}, "", b.Content))
+}
+
 func (f *fakeFleet) HasFolder(string) bool    { return true }
 func (f *fakeFleet) Changed() <-chan struct{} { return f.changed }
 func (f *fakeFleet) Watching() time.Time      { return time.Now() }

@@ -63,6 +63,7 @@ func (k *keeper) makeBackup(ctx context.Context, hsmID string) error {
 		return fmt.Errorf("making backup %s: %w", id, err)
 	}
 	defer k.archivist.wake() // the previous backup is no longer the newest and may expire
+	defer k.wakeCurator()
 	return k.updateRecord(ctx, func(tx Tx, c *Cluster) error {
 		if c.Backup != id {
 			return nil // abandoned meanwhile

@@ -311,6 +311,10 @@ type Fleet interface {
 
 	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents), with its manifest.
 	Backup(ctx context.Context, hsmID string, b *Backup) (Content, error)
+	// Digest returns the hsmproto.Manifest.Digest of a running HSM.
+	Digest(ctx context.Context, hsmID string) (string, error)
+	// Inspect computes and stores the manifest of a backup. It returns *BadBackup if the backup is damaged.
+	Inspect(ctx context.Context, b *Backup) error
 }
 
 // BadBackup is the reason why a backup can never be restored.

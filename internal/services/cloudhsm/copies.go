@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
@@ -98,11 +100,37 @@ const kmsUser = "kmsuser"
 
 // Lacking returns the KMS keys whose material is not among the keys of a manifest.
 func Lacking(held []hsmproto.ManifestKey, keys []KmsKey) []KmsKey {
+	ids := backingKeyIDs(held)
+	return slices.DeleteFunc(slices.Clone(keys), func(k KmsKey) bool { return ids[k.BackingKeyID] })
+}
+
+// holding returns the KMS keys whose material is among the keys of a manifest.
+func holding(held []hsmproto.ManifestKey, keys []KmsKey) []KmsKey {
+	ids := backingKeyIDs(held)
+	return slices.DeleteFunc(slices.Clone(keys), func(k KmsKey) bool { return !ids[k.BackingKeyID] })
+}
+
+func backingKeyIDs(held []hsmproto.ManifestKey) map[string]bool {
 	ids := make(map[string]bool)
 	for _, k := range held {
 		if k.Owner == kmsUser {
 			ids[hex.EncodeToString(k.ID)] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(keys), func(k KmsKey) bool { return ids[k.BackingKeyID] })
+	return ids
+}
+
+// maxNamed is the number of keys that a message names.
+const maxNamed = 20
+
+// nameKeys returns the IDs of KMS keys for a message.
+func nameKeys(keys []KmsKey) string {
+	var ids []string
+	for _, k := range keys[:min(len(keys), maxNamed)] {
+		ids = append(ids, k.ID)
+	}
+	if len(keys) > maxNamed {
+		ids = append(ids, fmt.Sprintf("and %d more that \"keyward admin copies --lacking BACKUP-ID\" lists", len(keys)-maxNamed))
+	}
+	return strings.Join(ids, ", ")
 }

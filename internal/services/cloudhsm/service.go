@@ -29,6 +29,10 @@ type Timing struct {
 	Grace time.Duration
 	// Tick is the time between two looks at a cluster if nothing wakes its keeper: 250 ms.
 	Tick time.Duration
+	// CheckpointDelay is the time from a change of users or keys to a checkpoint, by the service's clock: 10 s.
+	CheckpointDelay time.Duration
+	// CheckpointInterval is the minimum time between two checkpoints unless an HSM was fenced, by the service's clock: 2 min.
+	CheckpointInterval time.Duration
 }
 
 // Config configures a Service. Every field without a default must be set.
@@ -63,6 +67,7 @@ type Service struct {
 	log       *slog.Logger
 	backups   *backups
 	archivist *archivist
+	curating  chan struct{} // capacity 1; wakes the curator
 
 	mu      sync.Mutex         // guards the fields below
 	run     context.Context    // the context of Run; nil while Run is not active
@@ -83,8 +88,11 @@ func New(c Config) *Service {
 			Fence: cmp.Or(c.Timing.Fence, 3*time.Second),
 			Grace: cmp.Or(c.Timing.Grace, 10*time.Second),
 			Tick:  cmp.Or(c.Timing.Tick, 250*time.Millisecond),
+
+			CheckpointDelay:    cmp.Or(c.Timing.CheckpointDelay, 10*time.Second),
+			CheckpointInterval: cmp.Or(c.Timing.CheckpointInterval, 2*time.Minute),
 		},
-		hsm1: c.Hsm1, now: c.Now, log: c.Log, keepers: make(map[string]*keeper),
+		hsm1: c.Hsm1, now: c.Now, log: c.Log, keepers: make(map[string]*keeper), curating: make(chan struct{}, 1),
 		archivist: a, backups: &backups{store: c.Store, authority: c.Authority, archivist: a, principalID: c.PrincipalID},
 	}
 }

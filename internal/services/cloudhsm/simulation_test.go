@@ -350,6 +350,9 @@ func (s *simulation) Health(id string) Health {
 	return Health{}
 }
 
+// Digest is that of no backup, because the simulation has none.
+func (s *simulation) Digest(context.Context, string) (string, error) { return "", nil }
+
 func (s *simulation) Changed() <-chan struct{} { return s.changed }
 
 func (s *simulation) Watching() time.Time { return s.begun }

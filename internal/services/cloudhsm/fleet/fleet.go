@@ -66,6 +66,7 @@ type Fleet struct {
 	began        time.Time
 	ledger       *ledger
 	addresses    *addressbook.Book
+	inspecting   sync.Mutex // held while an inspection runs
 	work         sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc

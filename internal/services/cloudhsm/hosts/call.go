@@ -27,6 +27,8 @@ const (
 	methodSetMembers    = "SetMembers"
 	methodTakeOver      = "TakeOver"
 	methodBackup        = "Backup"
+	methodDigest        = "Digest"
+	methodInspect       = "Inspect" // concerns no HSM
 	methodAuditLog      = "AuditLog"
 	methodAcceptLoss    = "AcceptLoss"
 	methodFollowClosing = "FollowClosing"
@@ -45,13 +47,21 @@ type contents struct {
 	ID      string
 	State   types.BackupState
 	Content cloudhsm.Content
+	Mode    types.ClusterMode `json:",omitempty"`
+}
+
+func contentsOf(b *cloudhsm.Backup) *contents {
+	if b == nil {
+		return nil
+	}
+	return &contents{b.Scope, b.ID, b.State, b.Content, b.Mode}
 }
 
 func (c *contents) record() *cloudhsm.Backup {
 	if c == nil {
 		return nil
 	}
-	return &cloudhsm.Backup{Scope: c.Scope, ID: c.ID, State: c.State, Content: c.Content}
+	return &cloudhsm.Backup{Scope: c.Scope, ID: c.ID, State: c.State, Content: c.Content, Mode: c.Mode}
 }
 
 // reply is the answer to a request.
@@ -81,16 +91,21 @@ func (f *Fleet) call(ctx context.Context, hsmID, method string, in, out any) err
 	if !known || !v.ready(p.Host) {
 		return errAway
 	}
+	return f.callMachine(ctx, p.Host, hsmID, method, in, out)
+}
+
+// callMachine is call for a given machine. hsmID is empty if the request concerns no HSM.
+func (f *Fleet) callMachine(ctx context.Context, host, hsmID, method string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	seq, err := f.store.Send(ctx, Request{Host: p.Host, HsmID: hsmID, Method: method, Body: body})
+	seq, err := f.store.Send(ctx, Request{Host: host, HsmID: hsmID, Method: method, Body: body})
 	if err != nil {
 		return fmt.Errorf("sending a request to an HSM's machine: %w", err)
 	}
 	defer f.withdraw(ctx, seq)
-	answer, err := f.await(ctx, p.Host, seq)
+	answer, err := f.await(ctx, host, seq)
 	switch {
 	case err != nil:
 		return fmt.Errorf("waiting for an HSM's machine: %w", err)

@@ -91,11 +91,7 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	if _, err := f.settle(ctx, spec); err != nil {
 		return hardware, err
 	}
-	request := making{Spec: spec, Create: create}
-	if backup != nil {
-		request.Backup = &contents{backup.Scope, backup.ID, backup.State, backup.Content}
-	}
-	err = f.call(ctx, spec.HsmID, methodMake, request, &hardware)
+	err = f.call(ctx, spec.HsmID, methodMake, making{Spec: spec, Create: create, Backup: contentsOf(backup)}, &hardware)
 	f.mu.Lock()
 	delete(f.running, spec.HsmID)
 	f.made[spec.HsmID] = time.Now()
@@ -193,13 +189,30 @@ func (f *Fleet) TakeOver(ctx context.Context, hsmID string, r hsmproto.TakeOverR
 
 // Backup implements cloudhsm.Fleet.
 func (f *Fleet) Backup(ctx context.Context, hsmID string, b *cloudhsm.Backup) (content cloudhsm.Content, err error) {
-	err = f.call(ctx, hsmID, methodBackup, contents{b.Scope, b.ID, b.State, b.Content}, &content)
+	err = f.call(ctx, hsmID, methodBackup, contentsOf(b), &content)
 	return content, err
 }
 
 // FollowClosing implements cloudhsm.Fleet.
 func (f *Fleet) FollowClosing(ctx context.Context, hsmID string) error {
 	return f.call(ctx, hsmID, methodFollowClosing, nil, nil)
+}
+
+// Digest implements cloudhsm.Fleet.
+func (f *Fleet) Digest(ctx context.Context, hsmID string) (digest string, err error) {
+	err = f.call(ctx, hsmID, methodDigest, nil, &digest)
+	return digest, err
+}
+
+// Inspect implements cloudhsm.Fleet. It tries all machines, because some may have an earlier release or a full disk.
+func (f *Fleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
+	err := errors.New("no machine runs HSMs")
+	for _, host := range ids(f.view.Load()) {
+		if err = f.callMachine(ctx, host, "", methodInspect, contentsOf(b), nil); err == nil || errors.As(err, new(*cloudhsm.BadBackup)) {
+			break
+		}
+	}
+	return err
 }
 
 // Addresses implements operator.HSMs.

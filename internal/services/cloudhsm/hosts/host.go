@@ -173,7 +173,7 @@ func (h *Host) isRecorded() bool {
 }
 
 func (h *Host) do(ctx context.Context, r Request) (any, error) {
-	if !h.has(r.HsmID) {
+	if r.HsmID != "" && !h.has(r.HsmID) {
 		return nil, fmt.Errorf("%s does not belong on %s", r.HsmID, h.machine.Name)
 	}
 	p := h.processes
@@ -204,6 +204,10 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 			return nil, err
 		}
 		return p.Backup(ctx, r.HsmID, in.record())
+	case methodDigest:
+		return p.Digest(ctx, r.HsmID)
+	case methodInspect:
+		return nil, with(r, func(in contents) error { return p.Inspect(ctx, in.record()) })
 	case methodAuditLog:
 		var from uint64
 		if err := json.Unmarshal(r.Body, &from); err != nil {
