@@ -12,9 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
-	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -79,11 +77,11 @@ func (s *site) replace(old *node) {
 	s.Nodes = s.Others(old)
 }
 
-// loseAll replaces all machines by new ones of the same names. The HSMs are made from their backup.
+// loseAll replaces all machines by new ones of the same names. The HSMs are made from their checkpoint.
 func (s *site) loseAll() {
 	box, err := s.Nodes[0].KMS().Encrypt(s.Context(), &kms.EncryptInput{KeyId: &s.Key, Plaintext: []byte("old")})
 	s.Must(err)
-	s.Must(operatorclient.New(s.Nodes[0].Config()).Call(s.Context(), "BackUpClusters", &operator.BackUpClustersInput{}, nil))
+	s.awaitCopy(`checkpoint .* latest`) // the backups of a new key store lack even kmsuser
 	for _, n := range s.Nodes {
 		n.Kill()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/terminal"
 	"keyward/internal/operator"
 )
 
@@ -46,6 +47,16 @@ func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", aws.ToString(one.ClusterId), aws.ToString(one.BackupId), aws.ToString(one.Kind),
 			aws.ToTime(one.Created).UTC().Format(time.RFC3339), keys, note)
+	}
+	for _, d := range out.Directories {
+		place := aws.ToString(d.Path)
+		if d.Machine != nil {
+			place += " on " + *d.Machine
+		}
+		if d.ClusterId != nil {
+			place += fmt.Sprintf(", with %d key(s) of %s,", aws.ToInt32(d.Keys), *d.ClusterId)
+		}
+		fmt.Fprintln(table, terminal.Visible("The directory "+place+" is in no backup: "+aws.ToString(d.Problem)))
 	}
 	return table.Flush()
 }

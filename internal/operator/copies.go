@@ -19,7 +19,17 @@ type ListCopiesInput struct {
 
 // ListCopiesOutput has the copies of all clusters. Those of a cluster are sorted newest first.
 type ListCopiesOutput struct {
-	Copies []ClusterCopy
+	Copies      []ClusterCopy
+	Directories []StrayDirectory
+}
+
+// StrayDirectory is the directory of a former HSM that stays on its machine, because it cannot become a backup.
+type StrayDirectory struct {
+	Machine   *string // missing for `keyward up`
+	Path      *string
+	ClusterId *string // missing if it cannot be read
+	Keys      *int32
+	Problem   *string
 }
 
 // ClusterCopy is a backup of a cluster, which the CloudHSM API may omit.
@@ -43,7 +53,16 @@ func (s *Service) listCopies(ctx context.Context, _ *operation.Call, in *ListCop
 	if err != nil {
 		return nil, err
 	}
-	out := &ListCopiesOutput{Copies: []ClusterCopy{}}
+	strays, err := s.config.HSMs.Strays(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &ListCopiesOutput{Copies: []ClusterCopy{}, Directories: []StrayDirectory{}}
+	for _, d := range strays {
+		out.Directories = append(out.Directories, StrayDirectory{
+			Machine: operation.Optional(d.Machine), Path: &d.Path, ClusterId: operation.Optional(d.ClusterID), Keys: aws.Int32(int32(d.Keys)), Problem: &d.Problem,
+		})
+	}
 	for _, c := range all {
 		for _, one := range c.Copies {
 			if in.BackupId == nil || *in.BackupId == one.Backup.ID {

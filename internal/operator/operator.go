@@ -85,6 +85,8 @@ type Stores interface {
 type HSMs interface {
 	// AuditLog reads a page of an HSM's own log of management commands, from a sequence number on.
 	AuditLog(ctx context.Context, hsmID string, from uint64) (hsmproto.AuditLogReply, error)
+	// Strays returns the directories of former HSMs that cannot become backups.
+	Strays(ctx context.Context) ([]cloudhsm.Stray, error)
 	// Addresses returns where the HSMs listen.
 	Addresses() *addressbook.Book
 	// AcceptLoss lets an HSM start without data that it lost. Its error says why that is refused.

@@ -200,6 +200,7 @@ func (i *standalone) openClusters(ctx context.Context) error {
 		PlatformSecret: i.data.PlatformSecret,
 		Closed:         i.isClosed,
 		SingleAddress:  i.config.SingleAddress,
+		Now:            i.clock.Now,
 		Log:            i.config.Log,
 	})
 	if err != nil {

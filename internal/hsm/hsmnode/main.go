@@ -39,7 +39,10 @@ func Main(ctx context.Context, stdin io.Reader, stdout io.Writer, log *slog.Logg
 	boot := &dialogue{in: bufio.NewReaderSize(stdin, maxBootLine), out: json.NewEncoder(stdout)}
 	err := run(ctx, boot, log)
 	if err != nil {
-		boot.send(hsmproto.BootHello{Error: err.Error(), BadBackup: errors.As(err, new(*badBackup)), Loss: errors.As(err, new(lossError))})
+		boot.send(hsmproto.BootHello{
+			Error: err.Error(), BadBackup: errors.As(err, new(*badBackup)), Loss: errors.As(err, new(lossError)),
+			Replaced: errors.Is(err, errOtherDevice) || errors.Is(err, errNoDevice),
+		})
 	}
 	return errors.Join(err, boot.failure())
 }

@@ -95,6 +95,8 @@ type BootHello struct {
 	BadBackup bool `json:"badBackup,omitempty"`
 	// Loss is set with Error if the HSM has lost data that it had acknowledged.
 	Loss bool `json:"loss,omitempty"`
+	// Replaced is set with Error if the directory has another incarnation, or none.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // Protocol returns the ALPN protocol of ClientPort and ManagementPort. A connection that names it succeeds only if the HSM

@@ -271,6 +271,14 @@ type Health struct {
 	FolderGone bool
 	// DataLost is true while the HSM does not start because it has lost data that it had acknowledged.
 	DataLost bool
+	// Replaced is true if the HSM's directory has another incarnation, or none. That happens after a restore of the database.
+	Replaced bool `json:",omitempty"`
+	// Reached is the progress that the incarnation has last reported. It is set with FolderGone and Replaced.
+	Reached hsmproto.Progress `json:",omitzero"`
+	// Unread is true until its machine has deposited the HSM's directories. It does that only if they are no member's.
+	Unread bool `json:",omitempty"`
+	// Forgotten is true if the HSM has no machine.
+	Forgotten bool `json:"-"`
 	// Problem is the reason why the HSM is not live, for people.
 	Problem string
 	// Status is the HSM's latest report. It is valid only while Live is true.
@@ -282,7 +290,7 @@ type Health struct {
 type Fleet interface {
 	// Admit returns the reason, for the caller of CreateHsm, why there is no room for another HSM in an Availability Zone, or nil.
 	Admit(zone string) error
-	// Make creates and starts an HSM and supervises it like Run. It first deletes the data of an earlier incarnation.
+	// Make creates and starts an HSM and supervises it like Run. It first retires the data of an earlier incarnation.
 	// It returns when the HSM serves its ports, or *BadBackup if the backup cannot be restored. Only CreateRestore needs a backup.
 	Make(ctx context.Context, spec HsmSpec, create hsmproto.Create, backup *Backup) (Hardware, error)
 	// Run starts an existing HSM and restarts it whenever it ends. It does not start an HSM whose directory is gone.
@@ -290,7 +298,7 @@ type Fleet interface {
 	// Halt stops an HSM and its supervision if the HSM is still this incarnation. If it returns nil, no process of
 	// that incarnation is running. The directory stays.
 	Halt(ctx context.Context, hsmID, incarnation string) error
-	// Discard stops the HSM and deletes its directory.
+	// Discard stops the HSM and retires its directory. The Fleet keeps a retired directory until Deposit releases it.
 	Discard(ctx context.Context, hsmID string) error
 	// HasFolder reports whether the HSM's directory exists.
 	HasFolder(hsmID string) bool

@@ -13,8 +13,12 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// inspectRetry is the time before the next attempt to compute a manifest.
-const inspectRetry = time.Minute
+const (
+	// reviewTick is the time between two reviews if nothing wakes the curator.
+	reviewTick = 2500 * time.Millisecond
+	// inspectRetry is the time before the next attempt to compute a manifest.
+	inspectRetry = time.Minute
+)
 
 // curator decides by their manifests which hidden backups a cluster needs. It orders checkpoints (checkpoint.go), and judges the
 // directories of former members (directories.go). Its fields are only caches, so another node can continue at any time.
@@ -28,7 +32,7 @@ type curator struct {
 // curate works until ctx ends.
 func (s *Service) curate(ctx context.Context) {
 	u := &curator{Service: s, watches: make(map[string]*watch), described: make(map[string]bool), failed: make(map[string]time.Time)}
-	ticker := time.NewTicker(s.timing.CheckpointDelay / 4)
+	ticker := time.NewTicker(min(reviewTick, s.timing.CheckpointDelay))
 	defer ticker.Stop()
 	reported := ""
 	for {
@@ -83,10 +87,12 @@ func (u *curator) review(ctx context.Context) error {
 
 func (u *curator) reviewCluster(ctx context.Context, c *Cluster, all []*Backup, w *watch) error {
 	s := u.observe(c, nil)
-	if err := u.replaceCheckpoints(ctx, c, all); err != nil {
-		return err // a further checkpoint could not replace them either
+	w.current = false
+	err := u.replaceCheckpoints(ctx, c, all)
+	if err == nil { // otherwise checkpoints would pile up
+		err = u.orderCheckpoint(ctx, s, all, w)
 	}
-	return u.orderCheckpoint(ctx, s, all, w)
+	return errors.Join(err, u.judgeDirectories(ctx, s, all, w.current), u.resume(ctx, s, all))
 }
 
 // describeOne computes the manifest of one backup that has none, such as a backup of an earlier release. Other work goes first, because

@@ -16,10 +16,15 @@ const idLength = 11
 func newID(prefix string) string {
 	random := make([]byte, idLength)
 	_, _ = rand.Read(random) // never fails: crypto/rand ends the program instead
-	for i, b := range random {
-		random[i] = idAlphabet[b%32]
+	return formatID(prefix, random)
+}
+
+func formatID(prefix string, random []byte) string {
+	id := []byte(prefix)
+	for _, b := range random {
+		id = append(id, idAlphabet[b%32])
 	}
-	return prefix + string(random)
+	return string(id)
 }
 
 // newGroupID returns an id in the format of EC2.

@@ -63,3 +63,12 @@ func (s *Service) describeCopy(ctx context.Context, b *Backup, keys []KmsKey) (C
 	}
 	return Copy{Backup: b, Known: true, Keys: len(m.Keys), Lacks: Lacking(m.Keys, keys)}, nil
 }
+
+// Stray is the directory of a former HSM that stays on its machine, because it cannot become a backup.
+type Stray struct {
+	Machine   string // empty for this one
+	Path      string
+	ClusterID string // empty if the directory cannot be read
+	Keys      int
+	Problem   string
+}

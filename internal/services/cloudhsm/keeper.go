@@ -203,11 +203,12 @@ func (k *keeper) busyLanes() map[string]bool {
 func (s *Service) observe(c *Cluster, busy map[string]bool) situation {
 	seen := situation{
 		cluster: c, now: time.Now(), watching: s.fleet.Watching(), clock: s.now(), timing: s.timing,
-		health: make(map[string]Health), folder: make(map[string]bool), busy: busy,
+		health: make(map[string]Health), folder: make(map[string]bool), unplaced: make(map[string]bool), busy: busy,
 	}
 	for _, h := range c.Hsms {
 		seen.health[h.ID] = s.fleet.Health(h.ID)
 		seen.folder[h.ID] = s.fleet.HasFolder(h.ID)
+		seen.unplaced[h.ID] = !c.hasMember() && s.fleet.Admit(h.Zone) != nil
 	}
 	return seen
 }

@@ -94,7 +94,7 @@ func (c *Cluster) clearHsmCertificates() {
 	c.ClusterCSR, c.HsmCertificate, c.ProviderHardware, c.ManufacturerHardware = "", "", "", ""
 }
 
-// makeHsm creates an HSM and records it as a member. If the record cannot be stored, the next attempt deletes the HSM's
+// makeHsm creates an HSM and records it as a member. If the record cannot be stored, the next attempt retires the HSM's
 // data.
 func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmproto.Create, backup *Backup) error {
 	spec := specOf(c, h, newIncarnationID(h.ID, c.Generation))

@@ -3,7 +3,7 @@
 // which cluster they belong to.
 //
 // An HSM's directory is DIR/hsms/<hsm id>. The HSM itself seals its contents. If the directory of an existing HSM is lost, it
-// is never created again.
+// is never created again. When an HSM is replaced or deleted, its directory moves to DIR/hsms/retired until its keys are safe (sweep.go).
 //
 // HSM processes exit at the end of their standard input, so they do not outlive this process for long.
 package fleet
@@ -54,7 +54,9 @@ type Config struct {
 	Ledger string
 	// Closed reports whether the installation is closed. Without it, the installation is always open.
 	Closed func(context.Context) (bool, error)
-	Log    *slog.Logger
+	// Now is the service's clock. The default is time.Now.
+	Now func() time.Time
+	Log *slog.Logger
 }
 
 // Fleet implements cloudhsm.Fleet.
@@ -67,6 +69,8 @@ type Fleet struct {
 	ledger       *ledger
 	addresses    *addressbook.Book
 	inspecting   sync.Mutex // held while an inspection runs
+	retiring     sync.Mutex // held while entries of retiredDir are created or finished
+	strays       atomic.Pointer[[]cloudhsm.Stray]
 	work         sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc
@@ -78,6 +82,7 @@ type Fleet struct {
 	units  map[string]*unit
 	locks  map[string]*sync.Mutex // by HSM id; locked while the HSM is created, started or removed
 	halted map[string]bool        // nodes that must never run again
+	read   map[string]bool        // HSMs whose directories the sweeper has deposited since they last ran
 }
 
 // Errors of register.
@@ -93,7 +98,7 @@ func New(c Config) (*Fleet, error) {
 	}
 	f := &Fleet{
 		config: c, began: time.Now(), changed: make(chan struct{}, 1),
-		units: make(map[string]*unit), locks: make(map[string]*sync.Mutex), halted: make(map[string]bool),
+		units: make(map[string]*unit), locks: make(map[string]*sync.Mutex), halted: make(map[string]bool), read: make(map[string]bool),
 	}
 	var err error
 	if f.provider, err = x509.ParseCertificate(c.Authority.ProviderRoot()); err != nil {
@@ -124,8 +129,11 @@ func New(c Config) (*Fleet, error) {
 	if err := f.addresses.Save(); err != nil { // keepRecords retries it
 		c.Log.Warn("storing the addresses of HSMs failed", "error", err)
 	}
+	s := newSweeper(f)
+	s.listRetired() // before HSMs start, it gives a directory to those whose retirement was interrupted
 	f.work.Go(f.keepRecords)
 	f.work.Go(f.keepReadOnly)
+	f.work.Go(s.run)
 	return f, nil
 }
 
@@ -189,6 +197,7 @@ func (f *Fleet) register(u *unit) error {
 		return errHalted
 	}
 	f.units[u.spec.HsmID] = u
+	delete(f.read, u.spec.HsmID)
 	return nil
 }
 
@@ -226,8 +235,8 @@ func (f *Fleet) Watching() time.Time { return f.began }
 func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto.Create, backup *cloudhsm.Backup) (cloudhsm.Hardware, error) {
 	defer f.lockHsm(spec.HsmID)()
 	f.stopUnit(f.unit(spec.HsmID), false)
-	if err := wipe(f.folder(spec.HsmID)); err != nil {
-		return cloudhsm.Hardware{}, fmt.Errorf("emptying the folder of %s: %w", spec.HsmID, err)
+	if err := f.retire(spec.HsmID); err != nil {
+		return cloudhsm.Hardware{}, fmt.Errorf("retiring the directory of %s: %w", spec.HsmID, err)
 	}
 	if err := f.readClosed(ctx); err != nil {
 		return cloudhsm.Hardware{}, err
@@ -235,7 +244,7 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	from := origin{create: create}
 	if create == hsmproto.CreateRestore {
 		from.backup = filepath.Join(f.folder(spec.HsmID), "backup")
-		defer os.Remove(from.backup) // if this process dies, the next attempt empties the directory
+		defer os.Remove(from.backup) // if this process dies, the next attempt retires the directory
 		if err := writeTo(from.backup, func(w io.Writer) error { return cloudhsm.ReadContents(ctx, f.config.Backups, backup, w) }); err != nil {
 			return cloudhsm.Hardware{}, fmt.Errorf("reading the backup: %w", err)
 		}
@@ -297,11 +306,14 @@ func (f *Fleet) Halt(_ context.Context, hsmID, incarnation string) error {
 
 // Health implements cloudhsm.Fleet.
 func (f *Fleet) Health(hsmID string) cloudhsm.Health {
-	u := f.unit(hsmID)
-	if u == nil {
-		return cloudhsm.Health{Problem: "it is not running"}
+	h := cloudhsm.Health{Problem: "it is not running"}
+	if u := f.unit(hsmID); u != nil {
+		if h = u.lastHealth(); h.Replaced || h.FolderGone {
+			h.Reached = f.ledger.get(u.spec)
+		}
 	}
-	return u.lastHealth()
+	h.Unread = !f.isRead(hsmID) && f.HasFolder(hsmID)
+	return h
 }
 
 // errNotRunning is returned for requests to an HSM without a management connection.

@@ -168,6 +168,8 @@ func (u *unit) boot(ctx context.Context, p *process, o origin) (hardware cloudhs
 			return hardware, &cloudhsm.BadBackup{Reason: hello.Error}
 		case hello.Loss:
 			return hardware, dataLostError(u.spec.HsmID, hello.Error)
+		case hello.Replaced:
+			return hardware, fmt.Errorf("%w: %s", errReplaced, hello.Error)
 		case hello.Error != "":
 			return hardware, errors.New(hello.Error)
 		case hello.Ready:

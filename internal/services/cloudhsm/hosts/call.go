@@ -29,6 +29,7 @@ const (
 	methodBackup        = "Backup"
 	methodDigest        = "Digest"
 	methodInspect       = "Inspect" // concerns no HSM
+	methodStrays        = "Strays"  // concerns no HSM
 	methodAuditLog      = "AuditLog"
 	methodAcceptLoss    = "AcceptLoss"
 	methodFollowClosing = "FollowClosing"

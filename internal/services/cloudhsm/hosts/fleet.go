@@ -123,7 +123,7 @@ func (f *Fleet) Halt(ctx context.Context, hsmID, incarnation string) error {
 	return ctx.Err()
 }
 
-// Discard implements cloudhsm.Fleet. A machine that is away deletes the directory when it returns.
+// Discard implements cloudhsm.Fleet. A machine that is away retires the directory when it returns.
 func (f *Fleet) Discard(ctx context.Context, hsmID string) error {
 	v := f.view.Load()
 	p, known := v.place(hsmID)
@@ -150,7 +150,7 @@ func (f *Fleet) HasFolder(hsmID string) bool { return !f.Health(hsmID).FolderGon
 func (f *Fleet) Health(hsmID string) cloudhsm.Health {
 	h, known := f.view.Load().hsms[hsmID]
 	if !known {
-		return cloudhsm.Health{Problem: "no machine runs it"}
+		return cloudhsm.Health{Problem: "no machine runs it", Forgotten: true}
 	}
 	if !h.Live {
 		f.mu.Lock()
@@ -217,6 +217,22 @@ func (f *Fleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
 
 // Addresses implements operator.HSMs.
 func (f *Fleet) Addresses() *addressbook.Book { return f.addresses }
+
+// Strays implements operator.HSMs. It omits machines that do not answer, or have an earlier release.
+func (f *Fleet) Strays(ctx context.Context) (all []cloudhsm.Stray, err error) {
+	for _, m := range f.Machines() {
+		var strays []cloudhsm.Stray
+		limited, cancel := context.WithTimeout(ctx, runTime)
+		if m.Ready && f.callMachine(limited, m.ID, "", methodStrays, nil, &strays) == nil {
+			for _, s := range strays {
+				s.Machine = m.Name
+				all = append(all, s)
+			}
+		}
+		cancel()
+	}
+	return all, ctx.Err()
+}
 
 // AuditLog implements operator.HSMs.
 func (f *Fleet) AuditLog(ctx context.Context, hsmID string, from uint64) (page hsmproto.AuditLogReply, err error) {

@@ -21,6 +21,7 @@ type Processes interface {
 	cloudhsm.Fleet
 	AuditLog(ctx context.Context, hsmID string, from uint64) (hsmproto.AuditLogReply, error)
 	AcceptLoss(hsmID string) error
+	Strays(ctx context.Context) ([]cloudhsm.Stray, error)
 	// Folders returns the HSMs that have a directory.
 	Folders() ([]string, error)
 	// Stop stops an HSM until the next Run.
@@ -208,6 +209,8 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 		return p.Digest(ctx, r.HsmID)
 	case methodInspect:
 		return nil, with(r, func(in contents) error { return p.Inspect(ctx, in.record()) })
+	case methodStrays:
+		return p.Strays(ctx)
 	case methodAuditLog:
 		var from uint64
 		if err := json.Unmarshal(r.Body, &from); err != nil {

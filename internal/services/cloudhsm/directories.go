@@ -1,0 +1,93 @@
+package cloudhsm
+
+import (
+	"context"
+	"slices"
+
+	"keyward/internal/hsm/hsmproto"
+)
+
+// directories returns the cluster's backups of kind Directory that wait for a decision.
+func (c *Cluster) directories(all []*Backup) []*Backup {
+	return slices.DeleteFunc(c.ownBackups(all), func(b *Backup) bool { return b.Kind != Directory || !b.hasContents() })
+}
+
+// judgeDirectories decides on the directories of former members, once the cluster has gone on without them. current is true if the latest
+// backup has all that the cluster has.
+func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Backup, current bool) error {
+	c := s.cluster
+	if len(c.Hsms) > 0 && s.liveInStep("") == nil {
+		return nil // the cluster may have to start again from one of them
+	}
+	latest := c.latestBackup(all)
+	for _, b := range c.directories(all) {
+		// Until a checkpoint has followed, the cluster may have keys that no backup has.
+		final := current || len(c.Hsms) == 0 || latest != nil && latest.ClusterID == c.ID && c.rank(latest) > b.Serial
+		var others []*Backup
+		if latest != nil {
+			others = append(others, latest)
+		}
+		if final {
+			others = append(others, slices.DeleteFunc(c.copies(all), (*Backup).Hidden)...)
+		}
+		m, err := u.manifest(ctx, b)
+		if err != nil {
+			return err
+		}
+		last, err := u.onlyIn(ctx, m.Keys, others)
+		switch {
+		case err != nil:
+		case len(last) == 0:
+			err = u.discard(ctx, b, others)
+		case final:
+			u.log.Warn("a former HSM had keys that its cluster lacks, so its directory became a backup", "cluster", c.ID, "backup", b.ID, "keys", len(last))
+			return u.list(ctx, b, Fork) // the next review compares the others with it
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resume starts a cluster again whose members no longer exist because the database was restored. Their machines have the directories
+// of later incarnations. It does nothing unless a copy has all that the members had reported.
+func (u *curator) resume(ctx context.Context, s situation, all []*Backup) error {
+	c := s.cluster
+	if !c.Serving() || !s.membersReplaced() || s.unread() || len(c.directories(all)) == 0 {
+		return nil
+	}
+	b, m, err := u.bestCopy(ctx, c, all)
+	if err != nil || b == nil {
+		return err
+	}
+	for _, h := range c.Hsms {
+		if h.Member && m.behind(NewManifest(&hsmproto.Manifest{Progress: s.health[h.ID].Reached}, h.IncarnationID, Content{})) {
+			return nil
+		}
+	}
+	u.log.Warn("the database is older than the HSMs' directories, so the cluster starts again from the newest of them", "cluster", c.ID, "backup", b.ID)
+	return u.StartAgain(ctx, Loss{Cluster: c, Copy: Copy{Backup: b}})
+}
+
+// membersReplaced reports whether no member can ever run again, and a machine has said so of one.
+func (s situation) membersReplaced() (reported bool) {
+	for _, h := range s.cluster.Hsms {
+		switch health := s.health[h.ID]; {
+		case !h.Member, health.Forgotten:
+		case health.Replaced || health.FolderGone:
+			reported = true
+		default:
+			return false
+		}
+	}
+	return reported && s.timedOut(s.watching)
+}
+
+// unread reports whether a machine is about to deposit a directory of the cluster.
+func (s situation) unread() bool {
+	return slices.ContainsFunc(s.cluster.Hsms, func(h Hsm) bool {
+		health := s.health[h.ID]
+		return health.Unread && (!h.Member || health.Replaced)
+	})
+}
