@@ -117,7 +117,8 @@ func (u *curator) replaceCheckpoints(ctx context.Context, c *Cluster, all []*Bac
 		switch {
 		case b.Kind != Checkpoint || b.State != types.BackupStateReady:
 		case b != latest:
-			err = u.replaceCheckpoint(ctx, b, latest, slices.DeleteFunc(c.copies(all), (*Backup).Hidden))
+			listed := slices.DeleteFunc(c.copies(all), func(b *Backup) bool { return b.Hidden() || b.State != types.BackupStateReady })
+			err = u.replaceCheckpoint(ctx, b, latest, listed)
 		case len(c.Hsms) == 0:
 			err = u.list(ctx, b, Ordinary)
 		}

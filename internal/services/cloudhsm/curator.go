@@ -133,11 +133,11 @@ func (u *curator) manifest(ctx context.Context, b *Backup) (*Manifest, error) {
 	return m, nil
 }
 
-// onlyIn returns those of the keys that none of the READY backups has. A backup without a manifest has none.
+// onlyIn returns those of the keys that none of the backups has. A backup without a manifest has none.
 func (u *curator) onlyIn(ctx context.Context, keys []hsmproto.ManifestKey, backups []*Backup) ([]hsmproto.ManifestKey, error) {
 	for _, b := range backups {
-		if len(keys) == 0 || b.State != types.BackupStateReady {
-			continue
+		if len(keys) == 0 {
+			break
 		}
 		m, err := u.Manifest(ctx, b)
 		if errors.Is(err, ErrNoManifest) {

@@ -27,7 +27,7 @@ func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Back
 		if latest != nil {
 			others = append(others, latest)
 		}
-		if final {
+		if final { // including those that are PENDING_DELETION, because their owner has given up their keys
 			others = append(others, slices.DeleteFunc(c.copies(all), (*Backup).Hidden)...)
 		}
 		m, err := u.manifest(ctx, b)

@@ -177,6 +177,7 @@ export const actions = [
   "keyward:GetKeyUse",
   "keyward:GetLastConnectionError",
   "keyward:ListAccounts",
+  "keyward:ListCopies",
   "keyward:ListEndingKeys",
   "keyward:ListHsmUsers",
   "keyward:ListKeyAccess",
