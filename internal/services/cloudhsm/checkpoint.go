@@ -32,7 +32,7 @@ type watch struct {
 func (u *curator) orderCheckpoint(ctx context.Context, s situation, all []*Backup, w *watch) error {
 	c, now := s.cluster, s.clock
 	w.noteMembers(c)
-	if !c.Serving() || c.backupPending() || !s.membershipApplied() {
+	if !c.Serving() || c.backupPending() || !s.membershipApplied() || s.health[s.liveInStep("").ID].Status.Leader == "" {
 		return nil
 	}
 	if err := u.readDigests(ctx, s, c.latestBackup(all), w); err != nil {

@@ -13,7 +13,7 @@ import (
 	"keyward/internal/base/fault"
 )
 
-// depositWait limits how long Losses waits for machines to deposit directories. They begin when the last HSM is DEGRADED.
+// depositWait limits how long Losses waits for machines to deposit directories.
 const depositWait = 25 * time.Second
 
 // Loss is a cluster none of whose members can go on, with the copy from which it would start again. Its Backup is nil if there is none.

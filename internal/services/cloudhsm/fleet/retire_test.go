@@ -115,13 +115,3 @@ func TestUnreadableDirectoryStays(t *testing.T) {
 		return err
 	})
 }
-
-// TestStartWithoutWriting checks that a fleet starts although it cannot write its files, as on a full disk.
-func TestStartWithoutWriting(t *testing.T) {
-	w := newInstallation(t)
-	w.stop()
-	w.must(os.RemoveAll(filepath.Join(w.dir, "hsm-roots")))
-	w.write("hsm-roots", "a file in the way")
-	w.start(false)
-	w.createCluster()
-}

@@ -19,6 +19,8 @@ import (
 
 const (
 	sweepInterval = time.Second
+	// replaceSweeps is the number of sweeps for which an HSM may be replaced before its directory is read in place, which would delay that.
+	replaceSweeps = 5
 	sweepTime     = time.Minute // limits the work on one directory
 )
 
@@ -28,6 +30,7 @@ type sweeper struct {
 	*Fleet
 	depositor cloudhsm.Depositor
 	known     map[string]*swept // by path
+	stopped   map[string]int    // by HSM that is no member: for how many sweeps
 	untidy    string            // the last error of listRetired
 }
 
@@ -111,8 +114,8 @@ func (s *sweeper) listRetired() (names []string) {
 	return names
 }
 
-// idle returns the HSMs whose directories belong to no member, and will not be retired soon: the database does not have them, or their
-// cluster has no active HSM that they could join. It halts fenced HSMs, whose machine may have been away when that was ordered.
+// idle returns the HSMs whose directories belong to no member, and are not about to be retired. It halts fenced HSMs, whose machine may have
+// been away when that was ordered.
 func (s *sweeper) idle() map[string]bool {
 	ids, _ := s.Folders() // the next sweep tries again
 	if len(ids) == 0 {
@@ -128,15 +131,21 @@ func (s *sweeper) idle() map[string]bool {
 	for _, id := range ids {
 		idle[id] = true
 	}
+	stopped := make(map[string]int)
 	for _, c := range clusters {
 		for _, h := range c.Hsms {
-			if len(c.ActiveHsms()) > 0 || h.Member && !s.Health(h.ID).Replaced {
+			if !idle[h.ID] || h.Member && !s.Health(h.ID).Replaced {
 				delete(idle, h.ID)
-			} else if idle[h.ID] && !h.Member && h.IncarnationID != "" {
+				continue
+			}
+			if stopped[h.ID] = s.stopped[h.ID] + 1; len(c.ActiveHsms()) > 0 && stopped[h.ID] <= replaceSweeps {
+				delete(idle, h.ID)
+			} else if !h.Member && h.IncarnationID != "" {
 				_ = s.Halt(ctx, h.ID, h.IncarnationID) // never fails
 			}
 		}
 	}
+	s.stopped = stopped
 	return idle
 }
 
