@@ -21,6 +21,7 @@ type adminCommand struct {
 	Ready         readyCommand  `cmd:"" group:"repair" help:"Exit with status 0 if the installation is ready for requests."`
 	ForgetMachine forgetMachine `cmd:"" group:"repair" help:"Remove a lost machine and recreate its HSMs on others."`
 	AcceptLoss    acceptLoss    `cmd:"" group:"repair" help:"Let an HSM start after it lost data that no other HSM has."`
+	RestoreKeys   restoreKeys   `cmd:"" group:"repair" help:"Put lost keys back into a running cluster, from its backups."`
 
 	CreateAccount createAccount  `cmd:"" group:"accounts" help:"Create an account with the user \"admin\"."`
 	ListAccounts  listAccounts   `cmd:"" group:"accounts" help:"List the accounts."`

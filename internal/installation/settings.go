@@ -36,6 +36,8 @@ const (
 	DiskSetting = "disk space"
 	// RestoreSetting has a random name of the restore that created the installation.
 	RestoreSetting = "restore"
+	// RestoredKeysSetting has the cluster whose keys were restored last. Other nodes take inventories when it is stored.
+	RestoredKeysSetting = "restored keys"
 	// lastBackupSetting has the time of the last backup or restore, or backedUpElsewhere. It is missing before the first one.
 	lastBackupSetting = "last backup"
 	// backupFilesSetting has the IDs of the installation's backup files, oldest first and separated by spaces.

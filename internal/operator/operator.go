@@ -53,6 +53,8 @@ type Config struct {
 	Backups      Backups
 	Disks        Disks
 	Closing      Closing
+	// Restored makes the key store on a cluster notice that keys were restored.
+	Restored func(ctx context.Context, clusterID string) error
 	// Files are what people on the installation's machine have, for diagnoses.
 	Files Files
 	// Within returns an HTTP client for reads on behalf of a call (wire.Handler.Within).
@@ -160,6 +162,7 @@ func (s *Service) API() operation.Service {
 			s.forOperators(operation.Read("ListCopies", s.listCopies, "BackupId")),
 			s.forOperators(operation.Write("ForgetMachine", s.forgetMachine, "Machine", "AcceptLoss")),
 			s.onCluster(operation.Read("ListHsmUsers", s.listHsmUsers, "ClusterId")),
+			s.onCluster(operation.Write("RestoreKeys", s.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun")),
 			s.onHsm(operation.Write("AcceptHsmLoss", s.acceptHsmLoss, "HsmId")),
 			operation.Read("GetKeyStoreSessions", s.getKeyStoreSessions, "CustomKeyStoreId"),
 			operation.Read("GetLastConnectionError", s.getLastConnectionError, "CustomKeyStoreId"),

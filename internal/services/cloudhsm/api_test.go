@@ -91,6 +91,14 @@ func (f *fakeFleet) SetMembers(_ context.Context, id string, r hsmproto.SetMembe
 	return f.set(id, func(s *hsmproto.StatusReply) { s.Epoch, s.Joined, s.Leader = r.Epoch, true, s.IncarnationID })
 }
 
+func (f *fakeFleet) Manifest(context.Context, string) (*hsmproto.Manifest, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (f *fakeFleet) ExportKeys(context.Context, string, *cloudhsm.Backup, hsmproto.Export) ([][]byte, error) {
+	return nil, errors.ErrUnsupported
+}
+
 func (f *fakeFleet) FollowClosing(context.Context, string) error { return nil }
 
 func (f *fakeFleet) TakeOver(ctx context.Context, id string, r hsmproto.TakeOverRequest) error {

@@ -323,6 +323,10 @@ type Fleet interface {
 	Digest(ctx context.Context, hsmID string) (string, error)
 	// Inspect computes and stores the manifest of a backup. It returns *BadBackup if the backup is damaged.
 	Inspect(ctx context.Context, b *Backup) error
+	// Manifest returns the manifest of a running HSM.
+	Manifest(ctx context.Context, hsmID string) (*hsmproto.Manifest, error)
+	// ExportKeys returns the records of keys in a backup, which it opens on an HSM's machine. It returns *BadBackup if the backup is damaged.
+	ExportKeys(ctx context.Context, hsmID string, b *Backup, keys hsmproto.Export) ([][]byte, error)
 }
 
 // BadBackup is the reason why a backup can never be restored.

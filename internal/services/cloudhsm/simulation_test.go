@@ -361,6 +361,14 @@ func (s *simulation) SetMembers(_ context.Context, id string, r hsmproto.SetMemb
 	return s.tell(id, r, func(*simulatedHSM) error { return nil })
 }
 
+func (s *simulation) Manifest(context.Context, string) (*hsmproto.Manifest, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (s *simulation) ExportKeys(context.Context, string, *Backup, hsmproto.Export) ([][]byte, error) {
+	return nil, errors.ErrUnsupported
+}
+
 func (s *simulation) FollowClosing(context.Context, string) error { return nil }
 
 func (s *simulation) TakeOver(_ context.Context, id string, r hsmproto.TakeOverRequest) error {

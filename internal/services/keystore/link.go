@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
@@ -40,6 +39,7 @@ type link struct {
 	inventoryMu sync.Mutex                // held by takeInventory
 	inventory   atomic.Pointer[inventory] // nil until the first inventory
 	newKeys     sync.Map                  // backing key IDs created after the latest inventory
+	recount     chan struct{}             // capacity 1; the next inventory is due
 
 	turn atomic.Pointer[chan struct{}] // set while the cluster's HSMs are read again after a change; closed afterwards
 }
@@ -48,6 +48,7 @@ type link struct {
 func (m *Manager) startLink(r *Record) *link {
 	ctx, cancel := context.WithCancel(m.life)
 	l := &link{m: m, record: r, began: time.Now(), early: m.starting, cancel: cancel, ended: make(chan struct{}), settled: make(chan struct{})}
+	l.recount = make(chan struct{}, 1)
 	if r.State == connection.Connecting {
 		l.lead = m.leading
 	}
@@ -217,7 +218,10 @@ func (l *link) keep(ctx context.Context) {
 		if !counted {
 			next = min(next, inventoryRetry)
 		}
-		if !delay.Sleep(ctx, next) {
+		select {
+		case <-time.After(next):
+		case <-l.recount:
+		case <-ctx.Done():
 			return
 		}
 		counted = l.tryInventory(ctx)

@@ -183,6 +183,7 @@ export const actions = [
   "keyward:ListKeyAccess",
   "keyward:ListMachines",
   "keyward:ListWarnings",
+  "keyward:RestoreKeys",
   "kms:CancelKeyDeletion",
   "kms:ConnectCustomKeyStore",
   "kms:CreateAlias",

@@ -26,14 +26,19 @@ func (f *Fleet) Digest(ctx context.Context, hsmID string) (string, error) {
 
 // Inspect implements cloudhsm.Fleet.
 func (f *Fleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
-	found, err := f.inspect(ctx, func(c *hsmproto.BootConfig, scratch string) error {
-		c.Backup, c.Mode = scratch, string(b.Mode)
-		return writeTo(c.Backup, func(w io.Writer) error { return cloudhsm.ReadContents(ctx, f.config.Backups, b, w) })
-	})
+	found, err := f.inspectBackup(ctx, b, nil)
 	if err != nil {
 		return err
 	}
 	return cloudhsm.StoreManifest(ctx, f.config.Backups, f.config.Authority, b, cloudhsm.NewManifest(&found.Manifest, "", b.Content))
+}
+
+// inspectBackup opens a backup in an HSM process. export may be nil.
+func (f *Fleet) inspectBackup(ctx context.Context, b *cloudhsm.Backup, export *hsmproto.Export) (*hsmproto.Inspected, error) {
+	return f.inspect(ctx, func(c *hsmproto.BootConfig, scratch string) error {
+		c.Backup, c.Mode, c.Inspect.Export = scratch, string(b.Mode), export
+		return writeTo(c.Backup, func(w io.Writer) error { return cloudhsm.ReadContents(ctx, f.config.Backups, b, w) })
+	})
 }
 
 // inspect runs an HSM process that only reads a backup or a directory. prepare names that in the configuration, and may create scratch.

@@ -30,6 +30,8 @@ const (
 	methodDigest        = "Digest"
 	methodInspect       = "Inspect" // concerns no HSM
 	methodStrays        = "Strays"  // concerns no HSM
+	methodManifest      = "Manifest"
+	methodExportKeys    = "ExportKeys"
 	methodAuditLog      = "AuditLog"
 	methodAcceptLoss    = "AcceptLoss"
 	methodFollowClosing = "FollowClosing"
@@ -40,6 +42,12 @@ type making struct {
 	Spec   cloudhsm.HsmSpec `json:"Machine"`
 	Create hsmproto.Create
 	Backup *contents
+}
+
+// exporting is the body of methodExportKeys.
+type exporting struct {
+	Backup contents
+	Keys   hsmproto.Export
 }
 
 // contents names the contents of a backup, which the machine reads or writes in the database.

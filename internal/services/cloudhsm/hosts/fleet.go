@@ -193,6 +193,18 @@ func (f *Fleet) Backup(ctx context.Context, hsmID string, b *cloudhsm.Backup) (c
 	return content, err
 }
 
+// Manifest implements cloudhsm.Fleet.
+func (f *Fleet) Manifest(ctx context.Context, hsmID string) (m *hsmproto.Manifest, err error) {
+	err = f.call(ctx, hsmID, methodManifest, nil, &m)
+	return m, err
+}
+
+// ExportKeys implements cloudhsm.Fleet.
+func (f *Fleet) ExportKeys(ctx context.Context, hsmID string, b *cloudhsm.Backup, keys hsmproto.Export) (records [][]byte, err error) {
+	err = f.call(ctx, hsmID, methodExportKeys, exporting{*contentsOf(b), keys}, &records)
+	return records, err
+}
+
 // FollowClosing implements cloudhsm.Fleet.
 func (f *Fleet) FollowClosing(ctx context.Context, hsmID string) error {
 	return f.call(ctx, hsmID, methodFollowClosing, nil, nil)

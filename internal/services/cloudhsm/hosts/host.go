@@ -211,6 +211,14 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 		return nil, with(r, func(in contents) error { return p.Inspect(ctx, in.record()) })
 	case methodStrays:
 		return p.Strays(ctx)
+	case methodManifest:
+		return p.Manifest(ctx, r.HsmID)
+	case methodExportKeys:
+		var in exporting
+		if err := json.Unmarshal(r.Body, &in); err != nil {
+			return nil, err
+		}
+		return p.ExportKeys(ctx, r.HsmID, in.Backup.record(), in.Keys)
 	case methodAuditLog:
 		var from uint64
 		if err := json.Unmarshal(r.Body, &from); err != nil {
