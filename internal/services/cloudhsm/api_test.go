@@ -54,6 +54,7 @@ type fakeFleet struct {
 	mu     sync.Mutex
 	health map[string]cloudhsm.Health
 	csr    string
+	digest string // of all HSMs; that of backups is empty
 }
 
 func (f *fakeFleet) Admit(string) error { return nil }
@@ -131,7 +132,12 @@ func (f *fakeFleet) Backup(ctx context.Context, _ string, b *cloudhsm.Backup) (c
 	})
 }
 
-func (f *fakeFleet) Digest(context.Context, string) (string, error) { return "", nil }
+func (f *fakeFleet) Digest(context.Context, string) (string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.digest, nil
+}
+
 func (f *fakeFleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
 	return cloudhsm.StoreManifest(ctx, f.store, f.authority, b, cloudhsm.NewManifest(&hsmproto.Manifest{}, "", b.Content))
 }

@@ -150,9 +150,18 @@ func (k *keeper) restoreHsm(ctx context.Context, c *Cluster, h *Hsm) error {
 	return err
 }
 
+// generation returns Generation, even if a node of an earlier release has dropped it from the record.
+func (c *Cluster) generation() uint64 {
+	highest := c.Generation
+	for _, h := range c.Hsms {
+		highest = max(highest, generationOf(h.IncarnationID))
+	}
+	return highest
+}
+
 // nextGeneration returns a generation above all known ones. After a restore of the database, copies can be ahead of the cluster's record.
 func (k *keeper) nextGeneration(ctx context.Context, c *Cluster, all []*Backup) (uint64, error) {
-	highest, latest := c.Generation, c.latestBackup(all)
+	highest, latest := c.generation(), c.latestBackup(all)
 	for _, b := range c.ownBackups(all) {
 		if b != latest && b.Kind == Ordinary {
 			continue

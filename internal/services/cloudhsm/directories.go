@@ -2,6 +2,7 @@ package cloudhsm
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"keyward/internal/hsm/hsmproto"
@@ -41,7 +42,8 @@ func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Back
 			err = u.discard(ctx, b, others)
 		case final:
 			u.log.Warn("a former HSM had keys that its cluster lacks, so its directory became a backup", "cluster", c.ID, "backup", b.ID, "keys", len(last))
-			return u.list(ctx, b, Fork) // the next review compares the others with it
+			// A new backup follows, because clients of the API take the newest one. The next review compares other directories with the fork.
+			return errors.Join(u.list(ctx, b, Fork), u.requestBackup(ctx, c))
 		}
 		if err != nil {
 			return err

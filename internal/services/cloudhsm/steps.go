@@ -97,7 +97,7 @@ func (c *Cluster) clearHsmCertificates() {
 // makeHsm creates an HSM and records it as a member. If the record cannot be stored, the next attempt retires the HSM's
 // data.
 func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmproto.Create, backup *Backup) error {
-	spec := specOf(c, h, newIncarnationID(h.ID, c.Generation))
+	spec := specOf(c, h, newIncarnationID(h.ID, c.generation()))
 	hardware, err := k.fleet.Make(ctx, spec, create, backup)
 	if err != nil {
 		return fmt.Errorf("creating the HSM: %w", err)
