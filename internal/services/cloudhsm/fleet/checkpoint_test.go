@@ -91,6 +91,7 @@ func TestCheckpoints(t *testing.T) {
 func TestMissingManifest(t *testing.T) {
 	w := newInstallation(t)
 	cluster, hsms := w.activeCluster("a")
+	w.awaitBackups(cluster, 1)
 	w.createUser(w.asAdmin(cluster), "alice")
 	w.createKey(cluster, "old")
 	w.deleteHsm(cluster, hsms[0])

@@ -33,6 +33,12 @@ func (w *installation) awaitTidy(cluster string) {
 func TestRebootsLeaveNothing(t *testing.T) {
 	w := newInstallation(t, cloudhsm.Timing{Grace: time.Millisecond})
 	cluster, hsms := w.activeCluster("a", "b")
+	w.eventually("no backup is due", func(context.Context) error {
+		if c := w.record(cluster); c.BackupDue || c.Backup != "" {
+			return errors.New("one is")
+		}
+		return nil
+	})
 	w.createUser(w.asAdmin(cluster), "alice")
 	sealed := w.createKey(cluster, "key")
 	listed := len(w.backups(cluster))
