@@ -279,9 +279,10 @@ func TestAlertsOfAWrongClock(t *testing.T) {
 	useDeletedKey(t, node.KMS())
 	node.Stop()
 	node = node.Join(url, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, node.Binary, 31*24*time.Hour)})
-	if fire := firing(t, scrape(t, node)); !slices.Contains(fire, "KeyHeldBack") || !slices.Contains(fire, "ClocksDiffer") {
-		t.Errorf("only %v fire", fire)
-	}
+	node.Await("both alerts", func() bool { // the first node outvotes this one for some seconds after its end
+		fire := firing(t, scrape(t, node))
+		return slices.Contains(fire, "KeyHeldBack") && slices.Contains(fire, "ClocksDiffer")
+	})
 }
 
 // TestAlertsOfASilentProcess has the metric of Prometheus for a process that does not answer.
