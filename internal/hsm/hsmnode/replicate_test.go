@@ -2,6 +2,7 @@ package hsmnode
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -82,6 +83,7 @@ func TestReplication(t *testing.T) {
 	altered[len(altered)/2] ^= 1
 	_, err = cloneAlice.insert(altered)
 	refused(t, err, hsmproto.CodeBadCiphertext)
+	inserted := first.manifest().Progress.Applied + 1 // or later
 
 	got, err := cloneAlice.insert(record)
 	var found hsmproto.FindKeysReply
@@ -98,22 +100,28 @@ func TestReplication(t *testing.T) {
 	_, err = admin.replicate(as(f, "carol").generate("", nil, 1).Reference, cloneAdmin)
 	refused(t, err, hsmproto.CodeBadRequest) // the clone lacks the owner
 
-	// An HSM that joins later gets a snapshot instead of the command, which earlier releases do not know.
-	await(t, func() bool { return first.hasSnapshotAfter(firstEntry) })
+	// Earlier releases do not know the command, so it must not stay in the log.
+	await(t, func() bool { return first.hasSnapshotWith(inserted) })
 	late := clone.add(hsmproto.CreateJoin)
 	clone.setMembers(clone.hsms...)
 	late.until("joined", voters(3))
 	if text, err := late.client().login("bob", hsmproto.RoleCryptoUser, userPassword).decrypt(id, sealed); err != nil || text != "text" {
 		t.Errorf("in the clone: %q, %v", text, err)
 	}
+	first.end()
+	g := first.open().replicate(t)
+	oldest, err := g.storage.log.FirstIndex()
+	if err := errors.Join(err, g.close()); err != nil || oldest > 0 && oldest <= inserted {
+		t.Errorf("the key is in entry %d, and the log begins with %d: %v", inserted, oldest, err)
+	}
 }
 
-// hasSnapshotAfter reports whether the HSM has a snapshot with a later entry.
-func (p *process) hasSnapshotAfter(index int) bool {
+// hasSnapshotWith reports whether the HSM has a snapshot that covers an entry.
+func (p *process) hasSnapshotWith(index uint64) bool {
 	files, _ := filepath.Glob(filepath.Join(p.config.Dir, "raft-*", "snapshots", "*[0-9]")) // the pattern is valid
 	return slices.ContainsFunc(files, func(name string) bool {
-		var term, last int
+		var term, last uint64
 		_, err := fmt.Sscanf(filepath.Base(name), "%d-%d-", &term, &last)
-		return err == nil && last > index
+		return err == nil && last >= index
 	})
 }
