@@ -84,5 +84,9 @@ func TestSurvivorsDie(t *testing.T) {
 
 	b.Up()
 	s.AwaitActive(2)
-	s.awaitCopy(`fork .* 0 *\n`)
+	var newer string
+	s.Await("a key in the new cluster", func() bool { newer, _ = s.Create(c.KMS()); return newer != "" })
+	s.awaitCopy(` fork `)
+	s.Shell("keyward admin restore-keys --cluster " + *s.Cluster().ClusterId)
+	s.Await("the lost key and the newer one to work", func() bool { return s.Use(c.KMS(), late) == nil && s.Use(c.KMS(), newer) == nil })
 }
