@@ -53,14 +53,14 @@ func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Back
 }
 
 // resume starts a cluster again whose members no longer exist because the database was restored. Their machines have the directories
-// of later incarnations. It does nothing unless a copy has all that the members had reported.
+// of later incarnations. It does nothing unless one of them has all that the members had reported.
 func (u *curator) resume(ctx context.Context, s situation, all []*Backup) error {
 	c := s.cluster
 	if !c.Serving() || !s.membersReplaced() || s.unread() || len(c.directories(all)) == 0 {
 		return nil
 	}
 	b, m, err := u.bestCopy(ctx, c, all)
-	if err != nil || b == nil {
+	if err != nil || b.Kind != Directory { // then the directories are the older ones, not the database
 		return err
 	}
 	for _, h := range c.Hsms {
