@@ -9,7 +9,7 @@ import (
 
 // keysRestored makes the key store on a cluster notice restored keys: in this process before it returns, and in other nodes a moment later.
 func (i *core) keysRestored(ctx context.Context, clusterID string) error {
-	if err := i.stores.TakeInventory(ctx, clusterID); err != nil {
+	if err := i.stores.TakeInventoryOf(ctx, clusterID); err != nil {
 		return err
 	}
 	i.changes.Note(console.Keys)
@@ -21,7 +21,7 @@ func (n *node) followRestoredKeys(ctx context.Context, changed <-chan struct{}) 
 	for {
 		select {
 		case <-changed:
-			n.stores.Recount()
+			n.stores.StartInventories()
 		case <-ctx.Done():
 			return
 		}

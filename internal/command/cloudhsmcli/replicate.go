@@ -13,18 +13,21 @@ type replicateCommand struct {
 	Destination string   `name:"destination-cluster-id" required:"" type:"value" placeholder:"ID" help:"A clone of that cluster. Single commands log in to it with DESTINATION_CLOUDHSM_ROLE and DESTINATION_CLOUDHSM_PIN."`
 }
 
-// destinationPrefix begins the names of the environment variables with the credentials for the destination.
-const destinationPrefix = "DESTINATION_"
+// Environment variables with the credentials for the destination.
+const (
+	destinationRole = "DESTINATION_CLOUDHSM_ROLE"
+	destinationPin  = "DESTINATION_CLOUDHSM_PIN"
+)
 
 // logIn logs in to both clusters for a single command.
 func (c *replicateCommand) logIn(ctx context.Context, s *session) error {
 	s.options.ClusterID = c.Source
-	if err := s.loginFromEnvironment(ctx, ""); err != nil || c.Source == c.Destination {
+	if err := s.loginFromEnvironment(ctx); err != nil || c.Source == c.Destination {
 		return err
 	}
 	destination := s.sessionFor(ctx, c.Destination)
 	destination.options.HsmCaCert = s.options.HsmCaCert // clones have the same certificate
-	return destination.loginFromEnvironment(ctx, destinationPrefix)
+	return destination.loginWith(ctx, variable{destinationRole, s.env.Getenv(destinationRole)}, variable{destinationPin, s.env.Getenv(destinationPin)})
 }
 
 func (c *replicateCommand) run(ctx context.Context, s *session) (any, error) {
@@ -36,7 +39,7 @@ func (c *replicateCommand) run(ctx context.Context, s *session) (any, error) {
 		return nil, failf("%s on the source cluster %s", textNotLoggedIn, c.Source)
 	}
 	if destination.user == nil {
-		return nil, failf("%s on the destination cluster %s. Single commands need %s%s and %[3]s%[5]s", textNotLoggedIn, c.Destination, destinationPrefix, variableRole, variablePin)
+		return nil, failf("%s on the destination cluster %s. Single commands need %s and %s", textNotLoggedIn, c.Destination, destinationRole, destinationPin)
 	}
 	key, err := source.findOne(ctx, c.Filter)
 	if err != nil {

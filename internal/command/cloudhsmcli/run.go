@@ -125,7 +125,7 @@ func (s *session) runSingle(ctx context.Context, o operation) int {
 	case *replicateCommand:
 		err = o.logIn(ctx, s)
 	case loginNeeded:
-		err = s.loginFromEnvironment(ctx, "")
+		err = s.loginFromEnvironment(ctx)
 	}
 	if err != nil {
 		return s.env.answer(nil, err)

@@ -69,8 +69,8 @@ func (l *link) takeInventory(ctx context.Context) error {
 	return l.removeAbandoned(ctx, v)
 }
 
-// TakeInventory takes an inventory of a cluster now, if a key store is logged in to it.
-func (m *Manager) TakeInventory(ctx context.Context, clusterID string) error {
+// TakeInventoryOf takes an inventory of a cluster now, if a key store is logged in to it.
+func (m *Manager) TakeInventoryOf(ctx context.Context, clusterID string) error {
 	for _, e := range *m.view.Load() {
 		if e.record.ClusterID != clusterID || !e.usable {
 			continue
@@ -82,8 +82,8 @@ func (m *Manager) TakeInventory(ctx context.Context, clusterID string) error {
 	return nil
 }
 
-// Recount starts inventories of all key stores. It does not block.
-func (m *Manager) Recount() {
+// StartInventories starts inventories of all key stores. It does not block.
+func (m *Manager) StartInventories() {
 	for _, e := range *m.view.Load() {
 		if e.link != nil {
 			select {
