@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"time"
 
 	"keyward/internal/base/durable"
 )
@@ -11,8 +12,8 @@ import (
 // Rewrite fills an empty directory with the files that the database lists as delivered, for an installation that was restored from a backup.
 //
 // The oldest files cannot be written if their events were pruned, or left out of the backup. Rewrite records them as removed, so that Verify
-// accepts the directory. It returns the number of other files that it could not write, because their events are damaged or another release
-// compressed them differently. Verify reports these as missing.
+// accepts the directory. It returns the number of other files that it could not write, because their events are damaged or deleted, or another
+// release compressed them differently. Verify reports these as missing.
 func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 	if err := durable.Mkdir(s.config.Dir); err != nil {
 		return 0, err
@@ -31,9 +32,17 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 			return err
 		})
 	}
+	var kept time.Time // the earliest end of a log file that still has its events
 	err = each(Log, func(f *File) error {
 		pruned, err := s.rewriteLog(ctx, f)
-		if pruned {
+		switch {
+		case !pruned:
+			if kept.IsZero() || f.Newest.Before(kept) {
+				kept = f.Newest
+			}
+		case !kept.IsZero() && f.Oldest.After(kept): // pruning and backups drop the oldest events first, so someone has deleted these
+			return errOtherContent
+		default:
 			r.Until = max(r.Until, f.Digest)
 		}
 		return err

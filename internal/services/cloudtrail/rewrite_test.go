@@ -21,6 +21,7 @@ func TestRewrite(t *testing.T) {
 		{"all events", `SELECT 1`, 0, 0},
 		{"the oldest events pruned", `DELETE FROM trail_segment WHERE file = (SELECT min(file) FROM trail_segment)`, 1, 0},
 		{"the newest events damaged", `UPDATE trail_segment SET data = x'00' WHERE file = (SELECT max(file) FROM trail_segment)`, 1, 1},
+		{"the newest events deleted", `DELETE FROM trail_segment WHERE file = (SELECT max(file) FROM trail_segment)`, 1, 1},
 	} {
 		db, err := sql.Open("sqlite", "file:"+filepath.Join(w.dir, "keyward.db"))
 		if err == nil {
