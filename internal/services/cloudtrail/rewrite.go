@@ -19,10 +19,10 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 		return 0, err
 	}
 	r := Removed{Restored: true}
-	// each calls do with the written files of a kind. The next delivery writes the others.
+	// each calls do with the files of a kind.
 	each := func(kind Kind, do func(*File) error) error {
 		return s.config.Store.Files(ctx, 0, func(f *File) error {
-			if f.Kind != kind || !f.Written {
+			if f.Kind != kind {
 				return nil
 			}
 			err := do(f)
@@ -34,6 +34,9 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 	}
 	var kept time.Time // the earliest end of a log file that still has its events
 	err = each(Log, func(f *File) error {
+		if !f.Written { // the next delivery writes it
+			return nil
+		}
 		pruned, err := s.rewriteLog(ctx, f)
 		switch {
 		case !pruned:
@@ -51,13 +54,17 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 		return missing, err
 	}
 	err = each(Digest, func(f *File) error {
-		if !r.covers(f) {
+		switch {
+		case r.covers(f):
+			logs, err := s.config.Store.Listed(ctx, f)
+			r.remove(f, logs)
+			r.Last = f.Path
+			return err
+		case f.Written:
 			return s.writeFile(ctx, f)
+		default:
+			return nil
 		}
-		logs, err := s.config.Store.Listed(ctx, f)
-		r.remove(f, logs)
-		r.Last = f.Path
-		return err
 	})
 	if err != nil {
 		return missing, err

@@ -22,6 +22,8 @@ func TestRewrite(t *testing.T) {
 		{"the oldest events pruned", `DELETE FROM trail_segment WHERE file = (SELECT min(file) FROM trail_segment)`, 1, 0},
 		{"the newest events damaged", `UPDATE trail_segment SET data = x'00' WHERE file = (SELECT max(file) FROM trail_segment)`, 1, 1},
 		{"the newest events deleted", `DELETE FROM trail_segment WHERE file = (SELECT max(file) FROM trail_segment)`, 1, 1},
+		{"no events, and a planned digest", `DELETE FROM trail_segment;
+			UPDATE trail_file SET written = 0 WHERE seq = (SELECT max(digest) FROM trail_file)`, original.Digests, 0},
 	} {
 		db, err := sql.Open("sqlite", "file:"+filepath.Join(w.dir, "keyward.db"))
 		if err == nil {
