@@ -69,16 +69,19 @@ func (o ownFiles) requireReplaceable(path string) error {
 	return nil
 }
 
-// removeOld removes the installation's files of a series that are older than its newest keep complete ones. The file made counts as the newest.
+// removeOld removes the installation's files of a series that are older than its newest keep complete ones, counted from the file made.
 // The list orders the files, because the times in their names may be wrong.
-func (o ownFiles) removeOld(dir, series, made string, keep int) error {
+func (o ownFiles) removeOld(dir, series string, made record, keep int) error {
+	if i := slices.Index(o.ids, made.ID); i >= 0 {
+		o.ids = o.ids[:i] // another node's backup may have begun later and ended earlier
+	}
 	entries, err := os.ReadDir(dir) // sorted by name, which is the order of the files of earlier releases
 	if err != nil {
 		return err
 	}
 	var files []ownFile
 	for _, e := range entries {
-		if e.Name() == made || !e.Type().IsRegular() || !inSeries(e.Name(), series) {
+		if e.Name() == made.Name || !e.Type().IsRegular() || !inSeries(e.Name(), series) {
 			continue
 		}
 		if f, err := o.identify(filepath.Join(dir, e.Name())); err == nil {

@@ -45,7 +45,7 @@ func writeEmpty(t *testing.T, path string, seals *rootkey.Seals, r record) {
 
 func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 	dir, seals := t.TempDir(), newSeals(t)
-	own := ownFiles{seals.Key(), []string{"ahead", "renamed", "old gap", "kept", "gap", "made"}}
+	own := ownFiles{seals.Key(), []string{"ahead", "renamed", "old gap", "kept", "gap", "made", "later", "latest"}}
 	name := func(year string) string { return "keyward-" + year + "0101T000000Z.kwb" }
 	gaps := []Gap{{ClusterID: "cluster-abcdefghijk"}}
 	files := []struct {
@@ -64,11 +64,13 @@ func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 		{"the previous complete file", name("2011"), seals, record{ID: "kept", Name: name("2011")}, true},
 		{"a later incomplete file", name("2012"), seals, record{ID: "gap", Name: name("2012"), Gaps: gaps}, true},
 		{"the new file", name("2000"), seals, record{ID: "made", Name: name("2000")}, true},
+		{"a file that was begun after the new one", name("2013"), seals, record{ID: "later", Name: name("2013")}, true},
+		{"the file that was begun last", name("2014"), seals, record{ID: "latest", Name: name("2014")}, true},
 	}
 	for _, f := range files {
 		writeEmpty(t, filepath.Join(dir, f.name), f.seals, f.record)
 	}
-	if err := own.removeOld(dir, "keyward-", name("2000"), 2); err != nil {
+	if err := own.removeOld(dir, "keyward-", record{ID: "made", Name: name("2000")}, 2); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "*"))

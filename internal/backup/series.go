@@ -86,7 +86,7 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	if w.Keep == 0 || len(w.Gaps) > 0 {
 		return nil
 	}
-	return w.own.removeOld(dir, series, w.record.Name, w.Keep)
+	return w.own.removeOld(dir, series, w.record, w.Keep)
 }
 
 // chooseName returns the name of the file in dir. An incomplete file gets a name beside an existing Request.To.
