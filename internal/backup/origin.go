@@ -117,7 +117,11 @@ func (d directory) workDir(size int64) (installation.Dir, func() error, error) {
 	if err := removeCopies(dir); err != nil { // of an interrupted backup
 		return "", nil, errors.Join(err, lock.Close())
 	}
-	if os.Getenv("TMPDIR") == "" || requireFree(dir, size) == nil {
+	tmp := os.Getenv("TMPDIR")
+	if tmp != "" {
+		_ = removeScratches(tmp) // an interrupted backup may have used it; its errors matter only if this one does, and then newScratch returns them
+	}
+	if tmp == "" || requireFree(dir, size) == nil {
 		return dir, func() error { return errors.Join(removeCopies(dir), lock.Close()) }, nil
 	}
 	s, err := newScratch()
