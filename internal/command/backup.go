@@ -226,7 +226,7 @@ func (c *restoreCommand) reportHsms(env Env, made backup.Restored) {
 	if made.HasHsmLogs {
 		where := filepath.Join(c.Data, backup.HsmLogsDir)
 		if c.Data == "" {
-			where = "the backup's file: keep it, and restore it with --data DIR to read them"
+			where = "the backup's file: keep it under another name, and restore it with --data DIR to read them"
 		}
 		_, _ = fmt.Fprintln(env.Stderr, "the new HSMs start with empty audit logs; the original's are in", terminal.Visible(where))
 	}
