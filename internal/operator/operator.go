@@ -163,6 +163,7 @@ func (s *Service) API() operation.Service {
 			s.forOperators(operation.Write("ForgetMachine", s.forgetMachine, "Machine", "AcceptLoss")),
 			s.onCluster(operation.Read("ListHsmUsers", s.listHsmUsers, "ClusterId")),
 			s.onCluster(operation.Write("RestoreKeys", s.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun")),
+			s.onCluster(operation.Read("FindLostKeys", s.findLostKeys, "ClusterId")),
 			s.onHsm(operation.Write("AcceptHsmLoss", s.acceptHsmLoss, "HsmId")),
 			operation.Read("GetKeyStoreSessions", s.getKeyStoreSessions, "CustomKeyStoreId"),
 			operation.Read("GetLastConnectionError", s.getLastConnectionError, "CustomKeyStoreId"),

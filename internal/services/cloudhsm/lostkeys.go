@@ -57,6 +57,9 @@ func (s *Service) LostKeys(ctx context.Context, c *Cluster, choice KeyChoice) (l
 	}
 	search := newKeySearch(held, Lacking(held.Keys, wanted), choice)
 	for _, b := range copies {
+		if b.Kind != Fork && len(search.lacking)+len(choice.Labels) == 0 && !search.programs {
+			continue // the usual case in a diagnosis, which should not read every manifest
+		}
 		m, err := s.manifestOf(ctx, b)
 		if _, damaged := errors.AsType[*BadBackup](err); damaged && choice.BackupID == "" {
 			s.log.Warn("a backup is damaged, so lost keys are not looked for in it", "backup", b.ID, "error", err)

@@ -167,6 +167,7 @@ export const actions = [
   "keyward:EndBackup",
   "keyward:ExplainPermission",
   "keyward:FindKeys",
+  "keyward:FindLostKeys",
   "keyward:ForgetMachine",
   "keyward:GetCallerPermissions",
   "keyward:GetClock",
