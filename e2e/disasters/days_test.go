@@ -30,10 +30,15 @@ type day struct {
 var days = []day{
 	{"save", func(r *run) { r.backUp(); r.dumpDatabase() }},
 	{"reboot", (*run).rebootEach},
-	{"lose-machine", func(r *run) { r.replace(r.off(r.pick())...) }},
+	{"lose-machine", (*run).loseMachine},
+	{"lose-survivor", (*run).loseSurvivor},
+	{"lose-all-machines", (*run).loseAllMachines},
+	{"disk-returns", (*run).diskReturns},
+	{"restore-dump", (*run).restoreDump},
 	{"restore-old-password", (*run).restoreOldPassword},
 	{"restore-file", (*run).restoreFile},
 	{"move", func(r *run) { r.backUp("--close"); r.restoreFile() }},
+	{"delete-material", (*run).deleteMaterial},
 	{"clock-ahead", (*run).clockAhead},
 }
 
@@ -80,6 +85,52 @@ func (r *run) rebootEach() {
 		r.on(n)
 		r.AwaitActive(3)
 	}
+}
+
+func (r *run) loseMachine() {
+	lost := r.off(r.pick())
+	r.AwaitActive(2)
+	r.replace(lost...)
+}
+
+// loseSurvivor is a power failure after which one machine boots first, goes on alone, and then fails for good.
+func (r *run) loseSurvivor() {
+	first := r.pick()
+	r.off(r.Nodes...)
+	r.on(first)
+	r.Ask(first)
+	r.until("the first machine to go on alone", func() error {
+		if active := r.Active(); active != 1 {
+			return fmt.Errorf("%d HSMs are active", active)
+		}
+		return r.Use(first.KMS(), r.Key)
+	})
+	r.off(first)
+	r.on(r.Others(first)...)
+	r.replace(first)
+}
+
+func (r *run) loseAllMachines() {
+	r.replace(r.off(r.Nodes...)...)
+	r.keys.change(func(_ string, k *key) { k.onDisks = false })
+}
+
+// diskReturns loses all machines and goes on without their newest keys. Later, one of the machines starts again.
+func (r *run) diskReturns() {
+	found, before := r.pick(), maps.Clone(r.keys)
+	r.loseAllMachines()
+	r.repair()
+	r.createKey()
+	r.on(found)
+	r.Nodes = append(r.Nodes, found)
+	for id, k := range before {
+		if _, kept := r.keys[id]; !kept && !k.isPair() {
+			r.keys[id] = k
+		}
+	}
+	r.restoreKeys()
+	r.Nodes = r.Others(found)
+	r.off(found)
 }
 
 // backUp writes a backup file, for which each cluster makes a backup.
@@ -143,6 +194,18 @@ func (r *run) reconnect(script string) {
 	r.Shell("export CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password2\n" + script)
 	r.Connect("password2")
 	r.AwaitStore(types.ConnectionStateTypeConnected)
+}
+
+// deleteMaterial deletes the material of a key that one backup has. The newest backup lacks it, and another key is newer than both.
+func (r *run) deleteMaterial() {
+	id := r.createKey()
+	r.backUp()
+	described, err := r.Nodes[0].KMS().DescribeKey(r.Context(), &kms.DescribeKeyInput{KeyId: &id})
+	r.Must(err)
+	r.reconnect("keyward cloudhsm-cli key delete --filter attr.label=" + *described.KeyMetadata.Arn)
+	r.backUp()
+	r.createKey()
+	r.keys.change(func(other string, k *key) { k.onDisks = other != id })
 }
 
 // clockAhead lets one machine boot alone with a clock that is eight days ahead, while a key has seven days until its deletion.

@@ -67,8 +67,6 @@ func (r *run) examine() (diagnosis.KeyStore, error) {
 
 // repair brings the installation back to three active HSMs with all keys of the model.
 func (r *run) repair() {
-	r.awaitHsms()
-	r.excuse()
 	r.restoreKeys()
 	r.addHsms()
 }
@@ -76,6 +74,8 @@ func (r *run) repair() {
 // restoreKeys follows the doctor until all keys of the model work.
 func (r *run) restoreKeys() {
 	r.until("the keys to work", func() error {
+		r.awaitHsms()
+		r.excuse()
 		failed := r.check()
 		if failed != nil {
 			return errors.Join(failed, r.followDoctor())
@@ -110,7 +110,11 @@ func (r *run) awaitHsms() {
 			return fmt.Errorf("the machines are\n%s", listed)
 		}
 		if c := r.Cluster(); c.State == hsmtypes.ClusterStateActive && r.Active() == len(c.Hsms) {
-			return nil
+			if len(c.Hsms) == 0 {
+				return nil
+			}
+			_, err := r.paste("keyward cloudhsm-cli user list") // the API needs some seconds to notice a loss
+			return err
 		}
 		return errors.Join(errors.New("not all are active"), r.forgetMachines())
 	})
