@@ -254,6 +254,7 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	if err != nil {
 		return cloudhsm.Hardware{}, err
 	}
+	u.health.Since = time.Now() // a slow start must not count as silence, or the HSM is fenced and made again for ever
 	if err := f.register(u); err != nil {
 		p.kill()
 		return cloudhsm.Hardware{}, err
