@@ -3,12 +3,14 @@
 package nodes
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
@@ -49,4 +51,36 @@ func TestWrongClock(t *testing.T) {
 	if _, err := right.KMS().CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: key}); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestClockBehind schedules a deletion on a node that is eight days behind. By its own clock, the waiting period would have ended yesterday.
+func TestClockBehind(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	database := postgrestest.Database(t, "")
+	right := keywardtest.Nodes(t, database, 1, keywardtest.Options{})[0]
+	made, err := right.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	right.Stop()
+	behind := right.Join(database, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, right.Binary, -8*day)})
+	began := time.Now()
+	client := kms.New(behind.KMS().Options(), func(o *kms.Options) { o.HTTPSignerV4, o.AuthSchemes = signerBehind(8*day), nil })
+	out, err := client.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: made.KeyMetadata.Arn, PendingWindowInDays: aws.Int32(7)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if wait := out.DeletionDate.Sub(began); wait.Round(day) != 7*day {
+		t.Errorf("the key is deleted in %v", wait)
+	}
+}
+
+// signerBehind signs like a client whose clock is behind by this time.
+type signerBehind time.Duration
+
+func (s signerBehind) SignHTTP(
+	ctx context.Context, c aws.Credentials, r *http.Request, hash, service, region string, _ time.Time, options ...func(*v4.SignerOptions),
+) error {
+	return v4.NewSigner().SignHTTP(ctx, c, r, hash, service, region, time.Now().Add(-time.Duration(s)), options...)
 }

@@ -186,7 +186,7 @@ func (i *core) openKeyStores(ctx context.Context) error {
 func (i *core) openKeys(context.Context) error {
 	i.keys = kms.New(kms.Config{
 		Store: i.data.DB.KMS(), Root: i.data.Root, Directory: i.identity, Default: material.NewDefaultStore(i.data.Root), Stores: i.stores,
-		Now: i.clock.Now, Horizon: i.horizon.Time, Log: i.common.Log, Settle: i.common.SettleTime,
+		Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.waitFrom, Log: i.common.Log, Settle: i.common.SettleTime,
 		Limits: i.quotas.limits, Requests: i.quotas.requests,
 	})
 	i.clock.OnMove(i.keys.Life.Wake)

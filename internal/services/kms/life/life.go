@@ -26,7 +26,9 @@ type Service struct {
 	Now      keys.Clock
 	// Horizon returns the time up to which keys and material may be destroyed. It is before Now while the clock may be wrong (held.go).
 	Horizon func(context.Context) time.Time
-	Log     *slog.Logger
+	// WaitFrom returns the start of a waiting period. It is after Now while this node's clock may be behind.
+	WaitFrom func(context.Context) (time.Time, error)
+	Log      *slog.Logger
 	// Settle is how long keys stay Creating or Updating. With zero, the state ends immediately.
 	Settle time.Duration
 	// MaxKeys, TagsPerKey and OnDemandRotations are resource quotas.
