@@ -279,7 +279,7 @@ func TestAlertsOfAWrongClock(t *testing.T) {
 	useDeletedKey(t, node.KMS())
 	node.Stop()
 	node = node.Join(url, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, node.Binary, 31*24*time.Hour)})
-	node.Await("both alerts", func() bool { // the first node outvotes this one for some seconds after its end
+	node.Await("both alerts", func() bool {
 		fire := firing(t, scrape(t, node))
 		return slices.Contains(fire, "KeyHeldBack") && slices.Contains(fire, "ClocksDiffer")
 	})

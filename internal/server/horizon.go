@@ -36,7 +36,7 @@ type horizon struct {
 
 	held       atomic.Bool  // Time has held background work back
 	difference atomic.Int64 // reading.difference at the last check
-	outvoted   atomic.Bool  // this node's clock differs from the database's, and that of another node does not
+	outvoted   atomic.Bool  // this node's clock differs from the database's, and those of half the nodes do not
 
 	mu    sync.Mutex // guards the fields below
 	text  []byte     // of the setting

@@ -43,8 +43,8 @@ func (n *node) watchClock(ctx context.Context) error {
 	return nil
 }
 
-// compareClocks decides whether this node is outvoted. If no node agrees with the database, its clock may be the wrong one, so all nodes go on
-// serving. After an error, the last decision stays.
+// compareClocks decides whether this node is outvoted. If most nodes differ from the database, its clock may be the wrong one, so all
+// nodes go on serving. After an error, the last decision stays.
 func (h *horizon) compareClocks(ctx context.Context) error {
 	_, _, difference, err := h.readClocks(ctx)
 	if err != nil {
@@ -61,9 +61,9 @@ func (h *horizon) compareClocks(ctx context.Context) error {
 	if !differed {
 		h.log.Error("this node's clock differs from the database's, so the node destroys nothing: correct the wrong clock", "ahead", difference)
 	}
-	outvoted, err := h.data.Node.OtherAgreesWithClock(ctx)
+	outvoted, err := h.data.Node.Outvoted(ctx)
 	if err == nil && h.outvoted.Swap(outvoted) != outvoted && outvoted {
-		h.log.Error("another node has the database's time, so this node is not ready until its clock is corrected")
+		h.log.Error("at least half of the nodes have the database's time, so this node is not ready until its clock is corrected")
 	}
 	return err
 }
