@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"database/sql"
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -49,6 +50,17 @@ func TestGapOfTheClock(t *testing.T) {
 			}
 		}
 	}
+	horizon := func(query string) (value string) {
+		t.Helper()
+		db, err := sql.Open("sqlite", "file:"+filepath.Join(i.Data, "keyward.db"))
+		if err == nil {
+			err = errors.Join(db.QueryRow(query).Scan(&value), db.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
 
 	i.Stop()
 	start(12 * time.Hour)
@@ -57,6 +69,9 @@ func TestGapOfTheClock(t *testing.T) {
 	}
 
 	i.Stop()
+	if stored := horizon(`SELECT value FROM setting WHERE name = 'clock.horizon'`); !strings.Contains(stored, `"waited"`) {
+		t.Errorf("a short run does not count: %s", stored)
+	}
 	start(8 * day)
 	named(first)
 	if said := run("keyward clock confirm"); !strings.Contains(said, first) || strings.Contains(said, second) {
@@ -65,13 +80,7 @@ func TestGapOfTheClock(t *testing.T) {
 	left("1")
 
 	i.Stop()
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(i.Data, "keyward.db"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := db.Exec(`DELETE FROM setting WHERE name = 'clock.horizon'`); err != nil || db.Close() != nil { // earlier releases have none
-		t.Fatal(err)
-	}
+	horizon(`DELETE FROM setting WHERE name = 'clock.horizon' RETURNING value`) // earlier releases have none
 	start(21*day, "--dev")
 	named(second)
 	run("keyward clock advance 1s")

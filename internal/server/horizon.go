@@ -21,8 +21,9 @@ import (
 )
 
 const (
-	clockInterval   = 5 * time.Second  // between two checks of the clock
-	horizonInterval = 10 * time.Minute // between two writes of the horizon
+	clockInterval    = 5 * time.Second  // between two checks of the clock
+	horizonInterval  = 10 * time.Minute // between two writes of the horizon
+	lastStoreTimeout = 2 * time.Second  // for the write when the installation stops
 	// maxClockDifference is how far the clock of a node may be from that of the database.
 	maxClockDifference = time.Minute
 )
@@ -116,15 +117,19 @@ func (h *horizon) Time(ctx context.Context) time.Time {
 	return r.current.At.Add(h.clock.Offset())
 }
 
-// keep stores the horizon until ctx ends. It wakes background work when a wait has ended.
+// keep stores the horizon whenever it has moved far enough, or a wait has begun or ended, until ctx ends.
+// It wakes background work when a wait has ended.
 func (h *horizon) keep(ctx context.Context) {
+	defer h.storeWait(ctx)
 	for failed := false; ; {
 		r, err := h.read(ctx)
 		if err == nil {
 			if !r.holds() && h.held.Swap(false) {
 				h.clock.Advance(0)
 			}
-			err = h.store(ctx, r)
+			if r.current.Waits() != r.stored.Waits() || r.current.At.Sub(r.stored.At).Abs() >= horizonInterval {
+				err = h.store(ctx, r)
+			}
 		}
 		if err != nil && !failed && ctx.Err() == nil {
 			h.log.Error("storing how far the clock is trusted failed; it is tried again", "error", err)
@@ -136,9 +141,18 @@ func (h *horizon) keep(ctx context.Context) {
 	}
 }
 
-// store writes the horizon if it has moved far enough, or a wait has begun or ended.
+// storeWait stores the progress of a wait after ctx has ended, so that runs shorter than horizonInterval count too.
+func (h *horizon) storeWait(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastStoreTimeout)
+	defer cancel()
+	if r, err := h.read(ctx); err == nil && r.current.Waits() {
+		_ = h.store(ctx, r) // a failure only makes the wait longer
+	}
+}
+
+// store writes the horizon, unless this node's clock differs from the database's.
 func (h *horizon) store(ctx context.Context, r reading) error {
-	if r.difference != 0 || r.current.Waits() == r.stored.Waits() && r.current.At.Sub(r.stored.At).Abs() < horizonInterval {
+	if r.difference != 0 {
 		return nil
 	}
 	text, err := json.Marshal(r.current)
