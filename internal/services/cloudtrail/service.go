@@ -61,7 +61,9 @@ type Config struct {
 	Now  func() time.Time
 	// Horizon returns the time from which the age of events and files is counted when they are removed. Nil means Now.
 	Horizon func(context.Context) time.Time
-	Log     *slog.Logger
+	// ClockWrong reports whether Now is known to be wrong. Then no files are delivered, because their dates would stay in the chain of digests.
+	ClockWrong func() bool
+	Log        *slog.Logger
 }
 
 // Service manages the trail. It may be used concurrently.
@@ -92,6 +94,9 @@ type failure struct {
 func New(c Config) *Service {
 	if c.Horizon == nil {
 		c.Horizon = func(context.Context) time.Time { return c.Now() }
+	}
+	if c.ClockWrong == nil {
+		c.ClockWrong = func() bool { return false }
 	}
 	s := &Service{config: c, lookups: quota.NewBuckets[arn.Scope](maxLookups), wake: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
 	s.complete.Store(c.Now().UnixMilli())
