@@ -37,6 +37,7 @@ func TestDamagedRecord(t *testing.T) {
 			_, err := w.m.RandomOf(t.Context(), w.record(id).Scope, id, 1)
 			w.wants(err, "KMSInvalidStateException")
 			contains(t, text(err), cause)
+			contains(t, text(err), "Keep the key store and its cluster")
 			w.must(w.disconnect(id))
 			w.await(id, connection.Disconnected)
 			if code := w.failing(id); code == types.ConnectionErrorCodeTypeNetworkErrors {

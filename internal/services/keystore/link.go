@@ -158,7 +158,8 @@ func (l *link) restore(ctx context.Context) {
 		l.close(pool)
 		advice := "a connected key store cannot log in to its cluster: disconnect it, set the kmsuser password, connect it"
 		if pool == nil {
-			advice = "the record of a connected key store is damaged: restore a backup of the installation"
+			advice = "the record of a connected key store is damaged: keep the store and its cluster, which have all keys; " +
+				"a backup of the installation lacks newer keys, so restore it only beside this installation, never in its place"
 		}
 		l.m.log.Error(advice, "keyStore", l.record.ID, "error", err)
 		l.settle(nil, err)

@@ -113,7 +113,8 @@ func keyState(cause error, format string, args ...any) error {
 
 // damaged returns the error for all uses of a store whose record does not allow a connection.
 func damaged(r *Record, cause error) error {
-	return keyState(cause, "KMS cannot use the custom key store %s because its record is damaged (%v). Restore a backup of the installation.", r.ID, cause)
+	return keyState(cause, "KMS cannot use the custom key store %s because its record is damaged (%v). "+
+		"Keep the key store and its cluster, which still has the key material, and contact the operator of this installation.", r.ID, cause)
 }
 
 // addStoreDetails sets the event's additional data to the properties of the store that requests do not contain.
