@@ -50,7 +50,7 @@ var otherwise = []string{
 	"KeywardDown", "EventsNotWritten", "CallsFail", "DiskNearlyFull", "DiskFullSoon", "TrailNotDelivered", "InstallationNotBackedUp",
 	"HsmUserNearLockOut", "ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested",
 	"KeyMaterialExpires", "ClusterCertificateExpires", "EndpointCertificateExpires", "NodeCutOff", "WorkNotDone",
-	"DatabaseSettingUnsafe", "MachineAway", "KeyHeldBack", "ClocksDiffer",
+	"DatabaseSettingUnsafe", "MachineAway", "KeyHeldBack", "ClockJumped", "ClocksDiffer",
 }
 
 // TestAlertsOfKeyStores evaluates the alerts with Prometheus's own engine on the metrics of an installation, first healthy, then in each

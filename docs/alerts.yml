@@ -118,9 +118,15 @@ groups:
       - alert: KeyHeldBack
         expr: max by (key, region) (keyward_key_held_back) == 1
         for: 1m
-        labels: {severity: page}
+        labels: {severity: ticket}
         annotations:
           summary: 'The clock may be wrong, so the KMS key {{ $labels.key }} in {{ $labels.region }}, or its expired material, is not destroyed yet. Run: keyward clock show'
+      - alert: ClockJumped
+        expr: max(keyward_clock_gap_seconds) > 7 * 86400 or (max(keyward_clock_gap_seconds) > 86400 and count(keyward_key_held_back))
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The clock has skipped {{ $value | humanizeDuration }}. Within a day, keys, backups and events are destroyed by the new date. Run: keyward clock show'
       - alert: ClusterCertificateExpires
         expr: keyward_cluster_certificate_remaining_seconds < 90 * 86400
         labels: {severity: ticket}

@@ -16,7 +16,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestGapOfTheClock starts an installation after a night, and then with a clock that jumps over the waiting periods of two keys.
+// TestGapOfTheClock starts an installation after a night, then with a clock that jumps over the waiting periods of two keys, and a year later.
 func TestGapOfTheClock(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
@@ -85,4 +85,15 @@ func TestGapOfTheClock(t *testing.T) {
 	named(second)
 	run("keyward clock advance 1s")
 	left("0")
+
+	i.Stop()
+	start(400 * day) // no key is due, but all events are
+	i.Await("the log to warn", func() bool { return strings.Contains(i.Log(), "skipped more than a week") })
+	for _, c := range [][2]string{
+		{metrics, "keyward_clock_gap_seconds 3.27"}, {"keyward doctor || true", "The clock has skipped"}, {"keyward clock confirm", "removes the events"},
+	} {
+		if said := run(c[0]); !strings.Contains(said, c[1]) {
+			t.Errorf("%s does not say %q:\n%s", c[0], c[1], said)
+		}
+	}
 }

@@ -38,6 +38,12 @@ func (c *clockConfirm) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "reading the clock", "GetClock", &operator.GetClockInput{}, &clock); err != nil {
 		return err
 	}
+	if clock.Warning != nil {
+		const removes = "Confirming the clock removes the events, trail files and backups of clusters that are too old by its date."
+		if _, err := fmt.Fprintln(env.Stderr, removes); err != nil {
+			return err
+		}
+	}
 	if err := printHeldBack(env, "Confirming the clock destroys these keys or their expired material:", clock.HeldBack); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
+	"keyward/internal/base/clock"
 	"keyward/internal/base/fault"
 )
 
@@ -41,7 +42,7 @@ func (s *Service) confirmClock(ctx context.Context, c *operation.Call, _ *Confir
 	return s.clock(), err
 }
 
-// heldBack returns a warning about the clock, and the ARNs of the keys that wait for it. A gap that holds no key back is worth no warning.
+// heldBack returns a warning about the clock, and the ARNs of the keys that wait for it. A short gap that holds no key back is worth no warning.
 func (s *Service) heldBack(ctx context.Context) (warning string, arns []string, err error) {
 	doubt, err := s.config.Horizon.Doubt(ctx)
 	if err != nil || doubt == (ClockDoubt{}) {
@@ -58,10 +59,14 @@ func (s *Service) heldBack(ctx context.Context) (warning string, arns []string, 
 		if len(arns) > 0 {
 			warning += " These keys are due for deletion, or their material has expired: " + someOf(arns)
 		}
-	case len(arns) > 0:
-		warning = fmt.Sprintf("The clock has skipped %s: it is wrong, keyward was off, or the database is an older copy. So keyward waits for another %s "+
-			"of running time before it destroys these keys or their expired material: %s. To keep a key, run: aws kms cancel-key-deletion --key-id KEY. "+
-			"If the date is right, end the wait with: keyward clock confirm", doubt.Gap.Round(time.Minute), doubt.Wait.Round(time.Minute), someOf(arns))
+	case len(arns) > 0 || doubt.Gap > clock.LongGap:
+		warning = fmt.Sprintf("The clock has skipped %s: it is wrong, keyward was off, or the database is an older copy. So keyward waits for up to %s "+
+			"of running time before it removes the events, trail files and backups of clusters that are too old by this date. ",
+			doubt.Gap.Round(time.Minute), doubt.Wait.Round(time.Minute))
+		if len(arns) > 0 {
+			warning += "It also destroys these keys or their expired material: " + someOf(arns) + ". To keep a key, run: aws kms cancel-key-deletion --key-id KEY. "
+		}
+		warning += "If the date is wrong, correct it. If it is right, end the wait with: keyward clock confirm"
 	}
 	return warning, arns, err
 }

@@ -37,6 +37,7 @@ type horizon struct {
 
 	held       atomic.Bool  // Time has held background work back
 	difference atomic.Int64 // reading.difference at the last check
+	gap        atomic.Int64 // reading.gap at the last check
 	outvoted   atomic.Bool  // this node's clock differs from the database's, and those of half the nodes do not
 
 	mu    sync.Mutex // guards the fields below
@@ -56,11 +57,20 @@ type reading struct {
 // holds reports whether the horizon is behind this machine's clock.
 func (r reading) holds() bool { return r.difference != 0 || r.current.Waits() }
 
+// gap returns how far the horizon is behind during a wait. It is zero on a node whose clock differs, because other nodes may be right.
+func (r reading) gap() time.Duration {
+	if r.difference != 0 || !r.current.Waits() {
+		return 0
+	}
+	return r.local.Sub(r.current.At)
+}
+
 // openHorizon stores the first horizon, before this process records an event.
 func (i *core) openHorizon(ctx context.Context) error {
 	i.horizon = &horizon{data: i.data, clock: i.clock, log: i.common.Log}
 	_, _ = i.horizon.read(ctx) // keep tries again, and logs the error
 	i.background(i.work.whileOpen(i.horizon.keep))
+	i.metrics.AddClockGap(func() time.Duration { return time.Duration(i.horizon.gap.Load()) })
 	return nil
 }
 
@@ -124,6 +134,7 @@ func (h *horizon) keep(ctx context.Context) {
 	for failed := false; ; {
 		r, err := h.read(ctx)
 		if err == nil {
+			h.noteGap(r)
 			if !r.holds() && h.held.Swap(false) {
 				h.clock.Advance(0)
 			}
@@ -138,6 +149,14 @@ func (h *horizon) keep(ctx context.Context) {
 		if !delay.Sleep(ctx, clockInterval) {
 			return
 		}
+	}
+}
+
+// noteGap keeps the gap for the metrics, and logs it when it has become long.
+func (h *horizon) noteGap(r reading) {
+	if before := time.Duration(h.gap.Swap(int64(r.gap()))); before <= clock.LongGap && r.gap() > clock.LongGap {
+		h.log.Warn(`the clock has skipped more than a week; if it is wrong, correct it before old events and backups are removed: see "keyward clock show"`,
+			"lastRun", r.current.At)
 	}
 }
 
@@ -163,7 +182,7 @@ func (h *horizon) store(ctx context.Context, r reading) error {
 		return nil // another node was faster
 	}
 	if err == nil && r.current.Waits() && !r.stored.Waits() {
-		h.log.Info("the clock is far ahead of the last run, so deletions that became due in between wait for 24 hours", "lastRun", r.current.At)
+		h.log.Info("the clock is far ahead of the last run, so deletions that became due in between wait", "lastRun", r.current.At)
 	}
 	return err
 }
@@ -177,7 +196,7 @@ func (h *horizon) Doubt(ctx context.Context) (operator.ClockDoubt, error) {
 	if r.difference != 0 {
 		return operator.ClockDoubt{Difference: r.difference}, nil
 	}
-	return operator.ClockDoubt{Gap: r.local.Sub(r.current.At), Wait: clock.GapWait - r.current.Waited}, nil
+	return operator.ClockDoubt{Gap: r.gap(), Wait: r.current.Remaining(r.local)}, nil
 }
 
 // Confirm implements operator.Horizon.

@@ -7,6 +7,8 @@ const (
 	MaxGap = time.Hour
 	// GapWait is the running time after which a Horizon skips a larger gap.
 	GapWait = 24 * time.Hour
+	// LongGap is the largest gap that is worth no warning unless keys wait. docs/alerts.yml has the same.
+	LongGap = 7 * 24 * time.Hour
 )
 
 // Horizon is the time up to which background work may destroy data whose date has come. It follows a clock, except over a gap: a wrong
@@ -39,3 +41,11 @@ func (h Horizon) Follow(now time.Time, ran time.Duration) Horizon {
 
 // Waits reports whether the horizon is behind the clock.
 func (h Horizon) Waits() bool { return h.Gap != 0 }
+
+// Remaining returns the running time until a horizon that waits reaches the clock, which shows now.
+func (h Horizon) Remaining(now time.Time) time.Duration {
+	if now.Sub(h.At)-h.Gap > MaxGap { // a second gap
+		return 2*GapWait - h.Waited
+	}
+	return GapWait - h.Waited
+}

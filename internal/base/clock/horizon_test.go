@@ -31,3 +31,14 @@ func TestHorizon(t *testing.T) {
 		}
 	}
 }
+
+func TestRemaining(t *testing.T) {
+	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	first := clock.Horizon{At: start}.Follow(start.Add(2*time.Hour), 0)
+	for second, want := range map[time.Duration]time.Duration{0: 23 * time.Hour, 5 * time.Hour: 47 * time.Hour} {
+		now := start.Add(3*time.Hour + second)
+		if got := first.Follow(now, time.Hour).Remaining(now); got != want {
+			t.Errorf("after a second gap of %v, %v remain instead of %v", second, got, want)
+		}
+	}
+}

@@ -43,6 +43,12 @@ func (m *Metrics) AddServices(s Services) {
 	m.addGauge("keyward_known_secrets", "1 if the installation ever got key material or access keys from a file.", w.knownSecrets)
 }
 
+// AddClockGap registers the metric of the horizon.
+func (m *Metrics) AddClockGap(gap func() time.Duration) {
+	m.addGauge("keyward_clock_gap_seconds", "How far destruction by date is held behind the clock, because the clock skipped that time; otherwise 0.",
+		func() float64 { return gap().Seconds() })
+}
+
 // warnings computes metrics from records on each scrape. Their labels are IDs of existing key stores and clusters, so deleted ones cost no
 // memory.
 type warnings struct{ Services }
