@@ -145,6 +145,7 @@ type Event struct {
 	ErrorCode    string
 	ErrorMessage string
 	Key          string // the ARN of the KMS key that the event is about
+	Cluster      string // the ID of the store's cluster, in events about a key store
 	// Orphaned is set in a DeleteKey event if KMS could not delete the key's material from the cluster.
 	Orphaned bool
 }

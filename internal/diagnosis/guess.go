@@ -24,7 +24,7 @@ const (
 var usesMaterial = []string{"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext"}
 
 // mayHold reports whether a backup may have the material of a key that was lost. It must be newer than the key, and older than the first use
-// that failed since the last successful one. No earlier repair may have ruled it out.
+// that failed since the last successful one. No earlier repair may have tried it, or a copy of it.
 func (c *chain) mayHold(b hsmtypes.Backup, k kmstypes.KeyMetadata) bool {
 	made, created := aws.ToTime(b.CreateTimestamp), aws.ToTime(k.CreationDate)
 	if made.Before(created) || aws.ToString(b.ClusterId) == c.clusterID() && c.leftBehind(k) {
@@ -33,9 +33,23 @@ func (c *chain) mayHold(b hsmtypes.Backup, k kmstypes.KeyMetadata) bool {
 	if own := c.cluster(); own != nil && own.SourceBackupId != nil && aws.ToString(b.ClusterId) != c.clusterID() && !created.Before(aws.ToTime(own.CreateTimestamp)) {
 		return false // the key was created in the store's cluster, not in the older one
 	}
-	worked, failed := c.lastUses(k)
-	return (failed.IsZero() || !made.After(failed)) && !slices.ContainsFunc(c.tried(), func(t hsmtypes.Cluster) bool {
-		return worked.Before(aws.ToTime(t.CreateTimestamp)) && c.rulesOut(t, b, created)
+	_, failed := c.lastUses(k)
+	return (failed.IsZero() || !made.After(failed)) && !slices.ContainsFunc(c.against(b, k), func(t hsmtypes.Cluster) bool {
+		restored := aws.ToTime(t.CreateTimestamp)
+		copied := aws.ToString(b.ClusterId) == aws.ToString(t.ClusterId) && made.Sub(restored) < repairTime
+		return aws.ToString(b.BackupId) == aws.ToString(t.SourceBackupId) || copied || !failed.IsZero() && failed.Before(restored)
+	})
+}
+
+// repairTime is how long a restored cluster takes to get its HSMs. The backups that it makes meanwhile are copies of its source.
+const repairTime = time.Hour
+
+// against returns the restored clusters that suggest that a backup lacks a key, because no event shows that the key worked in them. That is no
+// proof: the key may have been idle, and lost later.
+func (c *chain) against(b hsmtypes.Backup, k kmstypes.KeyMetadata) []hsmtypes.Cluster {
+	worked, _ := c.lastUses(k)
+	return slices.DeleteFunc(c.tried(), func(t hsmtypes.Cluster) bool {
+		return !worked.Before(aws.ToTime(t.CreateTimestamp)) || !c.rulesOut(t, b, aws.ToTime(k.CreationDate))
 	})
 }
 
@@ -53,20 +67,22 @@ func (c *chain) lastUses(k kmstypes.KeyMetadata) (worked, failed time.Time) {
 	return time.Time{}, failed
 }
 
-// tried returns the clusters that the store has used: its own, and related ones that existed when it last connected.
+// tried returns the clusters that the store has used: its own, and related ones to which it has connected.
 func (c *chain) tried() (all []hsmtypes.Cluster) {
 	if c.cluster() != nil {
 		all = append(all, *c.cluster())
 	}
 	for _, r := range c.Relatives {
-		if last := c.lastEvent("ConnectCustomKeyStore"); last != nil && aws.ToTime(r.CreateTimestamp).Before(last.Time) {
+		if slices.ContainsFunc(c.Events.Value, func(e Event) bool {
+			return e.Name == "ConnectCustomKeyStore" && e.ErrorCode == "" && e.Cluster == aws.ToString(r.ClusterId)
+		}) {
 			all = append(all, r)
 		}
 	}
 	return all
 }
 
-// rulesOut reports whether a backup must lack a key, given that the key never worked in a restored cluster. If the cluster's source is newer
+// rulesOut reports whether a backup must lack a key, given that a restored cluster never had the key. If the cluster's source is newer
 // than the key, the key was already lost. Then it is not in the source, in later backups of the same cluster, or in those of the restored one.
 func (c *chain) rulesOut(restored hsmtypes.Cluster, b hsmtypes.Backup, keyCreated time.Time) bool {
 	source := c.source(&restored)

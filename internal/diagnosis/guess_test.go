@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/diagnosistest"
 )
@@ -83,5 +85,39 @@ func TestOnlyCryptographicCallsCount(t *testing.T) {
 	}
 	if all := show(diagnosis.Diagnose(f).KeyStores[0].Repair); !strings.Contains(all, "--source-backup-id backup-0 ") {
 		t.Error(all)
+	}
+}
+
+// A repair brings a key back, nobody uses it, and it is lost again. The first backup has expired, so the daily one of the restored cluster is left.
+func TestIdleKeyInRestoredCluster(t *testing.T) {
+	w := diagnosistest.Healthy(t)
+	w.NextDay()
+	w.DeleteMaterial()
+	first := follow(w)
+	w.NextDay()
+	w.DeleteMaterial()
+	f := w.Facts()
+	f.Stores[0].Backups.Value = slices.DeleteFunc(f.Stores[0].Backups.Value, func(b hsmtypes.Backup) bool { return *b.BackupId == "backup-0" })
+	all := show(diagnosis.Diagnose(f).KeyStores[0].Repair)
+	if daily := *f.Stores[0].Backups.Value[0].BackupId; !strings.Contains(all, "--source-backup-id "+daily+" ") {
+		t.Errorf("after %v:\n%s", first, all)
+	}
+}
+
+// A clone to which the store never connected says nothing about its source.
+func TestCloneIsNotTried(t *testing.T) {
+	w := diagnosistest.Healthy(t)
+	w.NextDay()
+	w.DeleteMaterial()
+	for _, s := range diagnose(w).Repair {
+		if sourceBackup.MatchString(s.Command) {
+			w.Do(s)
+		}
+	}
+	w.Now = w.Now.Add(time.Minute)
+	w.Disconnect()
+	w.Connect()
+	if got := follow(w); !slices.Equal(got, []string{"backup-1"}) {
+		t.Errorf("restored %v", got)
 	}
 }

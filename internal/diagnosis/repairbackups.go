@@ -24,6 +24,9 @@ func (p *planner) chooseBackup() *hsmtypes.Backup {
 	if len(all) == 0 {
 		return nil
 	}
+	if better := slices.DeleteFunc(slices.Clone(all), p.unlikely); len(better) > 0 {
+		all = better
+	}
 	likely := slices.IndexFunc(all, func(b hsmtypes.Backup) bool { return !p.restore.lost || !p.sinceConnecting(b) })
 	return &all[max(likely, 0)]
 }
@@ -32,6 +35,13 @@ func (p *planner) chooseBackup() *hsmtypes.Backup {
 func (p *planner) suits(b *hsmtypes.Backup) bool {
 	return !p.restore.lost || !slices.ContainsFunc(p.Keys.Value, func(k kmstypes.KeyMetadata) bool {
 		return k.KeyState == kmstypes.KeyStateUnavailable && !p.mayHold(*b, k)
+	})
+}
+
+// unlikely reports whether an earlier move suggests that a backup lacks a key that the repair must bring back.
+func (p *planner) unlikely(b hsmtypes.Backup) bool {
+	return p.restore.lost && slices.ContainsFunc(p.Keys.Value, func(k kmstypes.KeyMetadata) bool {
+		return k.KeyState == kmstypes.KeyStateUnavailable && len(p.against(b, k)) > 0
 	})
 }
 

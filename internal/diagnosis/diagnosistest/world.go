@@ -135,7 +135,7 @@ func (w *World) DeleteMaterial() { w.Cluster().material = w.Cluster().material[1
 func (w *World) Cluster() *Cluster { return w.clusters[w.clusterID] }
 
 func (w *World) event(name string) {
-	w.events = slices.Insert(w.events, 0, diagnosis.Event{Name: name, Time: w.Now, By: "user/ops"})
+	w.events = slices.Insert(w.events, 0, diagnosis.Event{Name: name, Time: w.Now, By: "user/ops", Cluster: w.clusterID})
 }
 
 // Disconnect ends the connection.
