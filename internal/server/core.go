@@ -164,7 +164,7 @@ func (i *core) openIdentity() {
 func (i *core) openClusters(authority *cloudhsm.Authority) {
 	i.clusters = cloudhsm.New(cloudhsm.Config{
 		Store: i.data.DB.CloudHSM(), Network: i.network, Fleet: i.hsms, Authority: authority,
-		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Horizon: i.horizon.Time, Log: i.common.Log,
+		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.waitFrom, Log: i.common.Log,
 	})
 	i.clock.OnMove(i.clusters.Wake)
 	i.alone("clusters", i.clusters.Run)

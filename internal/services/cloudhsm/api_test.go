@@ -155,9 +155,10 @@ type plane struct {
 	fleet   *fakeFleet
 	rows    map[string]operation.Row
 	subnets []string
-	ahead   atomic.Int64 // lead of the service's clock over real time, in nanoseconds
-	gap     atomic.Int64 // between the horizon and the clock, in nanoseconds
-	rounds  atomic.Int64 // of the archivist
+	ahead   atomic.Int64  // lead of the service's clock over real time, in nanoseconds
+	behind  time.Duration // of the clock, compared with the database's
+	gap     atomic.Int64  // between the horizon and the clock, in nanoseconds
+	rounds  atomic.Int64  // of the archivist
 }
 
 func (p *plane) now() time.Time { return time.Now().Add(time.Duration(p.ahead.Load())) }
@@ -186,7 +187,7 @@ func newPlane(t *testing.T, quotas cloudhsm.Quotas) *plane {
 	p.service = cloudhsm.New(cloudhsm.Config{
 		Store: storagetest.CloudHSMTwice{Store: p.db.CloudHSM()}, Network: p.network, Fleet: p.fleet, Authority: authority, Quotas: quotas,
 		Timing: cloudhsm.Timing{Tick: 5 * time.Millisecond}, Now: p.now, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
-		Horizon: p.horizon,
+		Horizon: p.horizon, WaitFrom: func(context.Context) (time.Time, error) { return p.now().Add(p.behind), nil },
 		PrincipalID: func(_ context.Context, name string) (string, bool, error) {
 			return "AIDAFIRST", strings.HasSuffix(name, ":user/ann"), nil
 		},

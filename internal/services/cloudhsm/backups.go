@@ -26,6 +26,7 @@ type backups struct {
 	authority   *Authority
 	archivist   *archivist
 	principalID func(ctx context.Context, arn string) (id string, ok bool, err error)
+	waitFrom    func(context.Context) (time.Time, error) // Config.WaitFrom
 }
 
 // pendingDeletion is how long a deleted backup can be restored (CloudHSM API Reference, "DeleteBackup").
@@ -189,11 +190,18 @@ func (s *backups) changeBackup(ctx context.Context, call *operation.Call, id str
 }
 
 func (s *backups) deleteBackup(ctx context.Context, call *operation.Call, in *api.DeleteBackupInput) (*api.DeleteBackupOutput, error) {
+	from := call.Time
+	if s.waitFrom != nil {
+		var err error
+		if from, err = s.waitFrom(ctx); err != nil {
+			return nil, fmt.Errorf("cloudhsm: reading the time: %w", err)
+		}
+	}
 	b, err := s.changeBackup(ctx, call, aws.ToString(in.BackupId), func(b *Backup) error {
 		if err := b.require("DeleteBackup", types.BackupStateReady); err != nil {
 			return err
 		}
-		return b.enter(types.BackupStatePendingDeletion, call.Time.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
+		return b.enter(types.BackupStatePendingDeletion, from.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
 	})
 	if err != nil {
 		return nil, err

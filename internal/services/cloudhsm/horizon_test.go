@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	api "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/services/cloudhsm"
@@ -35,4 +36,15 @@ func TestBackupsWaitForTheHorizon(t *testing.T) {
 	p.service.Wake()
 	p.awaitBackups(scope, "the first expires", inStates(ready, pending))
 	jump(8*day, ready, ready, pending)
+}
+
+func TestDeletedBackupWaitsByTheLaterClock(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	p.serving()
+	b := p.awaitBackups(scope, "one", inStates(ready))[0]
+	p.behind = 8 * day
+	gone := mustCall[api.DeleteBackupOutput](p, "DeleteBackup", &api.DeleteBackupInput{BackupId: b.BackupId}).Backup
+	if wait := gone.DeleteTimestamp.Sub(p.now().Add(p.behind)); wait.Round(day) != 7*day {
+		t.Errorf("the backup is deleted in %v", wait)
+	}
 }

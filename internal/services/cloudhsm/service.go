@@ -51,7 +51,9 @@ type Config struct {
 	Now func() time.Time
 	// Horizon returns the time up to which backups may expire and be deleted. Nil means Now.
 	Horizon func(context.Context) time.Time
-	Log     *slog.Logger
+	// WaitFrom returns the start of the days in which a deleted backup can be restored. Nil means the time of the call.
+	WaitFrom func(context.Context) (time.Time, error)
+	Log      *slog.Logger
 }
 
 // Service implements the CloudHSM v2 API.
@@ -93,7 +95,7 @@ func New(c Config) *Service {
 			CheckpointInterval: cmp.Or(c.Timing.CheckpointInterval, 2*time.Minute),
 		},
 		hsm1: c.Hsm1, now: c.Now, log: c.Log, keepers: make(map[string]*keeper), curating: make(chan struct{}, 1),
-		archivist: a, backups: &backups{store: c.Store, authority: c.Authority, archivist: a, principalID: c.PrincipalID},
+		archivist: a, backups: &backups{store: c.Store, authority: c.Authority, archivist: a, principalID: c.PrincipalID, waitFrom: c.WaitFrom},
 	}
 }
 
