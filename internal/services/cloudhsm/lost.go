@@ -126,13 +126,34 @@ func (c *Cluster) makeLatest(tx Tx, id string) error {
 	if !slices.ContainsFunc(c.directories(all), func(b *Backup) bool { return b.ID == id }) {
 		return fault.New("ConflictException", "The copies of %s have just changed. Try again.", c.ID)
 	}
+	b := all[slices.IndexFunc(all, func(b *Backup) bool { return b.ID == id })]
+	b.Serial, b.Kind, b.State = serial, Ordinary, types.BackupStateReady
+	if err := tx.UpdateBackup(b); err != nil {
+		return err
+	}
+	return c.keepCheckpoints(tx)
+}
+
+// PrepareLoss must be called before an HSM goes on without data that it has lost. The next checkpoint would replace the one with that data.
+func (s *Service) PrepareLoss(ctx context.Context, hsmID string) error {
+	c, err := s.ClusterOf(ctx, hsmID)
+	if err != nil || s.fleet.Health(hsmID).Live { // then it has lost nothing
+		return err
+	}
+	return s.store.Change(ctx, nil, c.keepCheckpoints)
+}
+
+// keepCheckpoints makes the cluster's checkpoints ordinary backups.
+func (c *Cluster) keepCheckpoints(tx Tx) error {
+	all, err := tx.Backups(c.Scope)
+	if err != nil {
+		return err
+	}
 	for _, b := range c.ownBackups(all) {
-		if b.ID == id {
-			b.Serial = serial
-		} else if b.Kind != Checkpoint || b.State != types.BackupStateReady {
+		if b.Kind != Checkpoint || b.State != types.BackupStateReady {
 			continue
 		}
-		b.Kind, b.State = Ordinary, types.BackupStateReady
+		b.Kind = Ordinary
 		if err := tx.UpdateBackup(b); err != nil {
 			return err
 		}
