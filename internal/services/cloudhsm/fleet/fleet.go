@@ -313,7 +313,8 @@ func (f *Fleet) Health(hsmID string) cloudhsm.Health {
 			h.Reached = f.ledger.get(u.spec)
 		}
 	}
-	h.Unread = !f.isRead(hsmID) && f.HasFolder(hsmID)
+	read, _ := f.isRead(hsmID)
+	h.Unread = !read && f.HasFolder(hsmID)
 	return h
 }
 

@@ -48,7 +48,7 @@ func (f *Fleet) Folders() (ids []string, err error) {
 func (f *Fleet) retire(hsmID string) error {
 	f.retiring.Lock()
 	defer f.retiring.Unlock()
-	f.markRead(hsmID, false)
+	f.forgetRead(hsmID)
 	if err := f.finishMove(hsmID); err != nil {
 		return err
 	}

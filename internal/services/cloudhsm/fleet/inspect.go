@@ -65,6 +65,11 @@ func (f *Fleet) inspect(ctx context.Context, prepare func(c *hsmproto.BootConfig
 	return f.runInspection(ctx, &c)
 }
 
+// unreadable is an error that the HSM process has reported, as for a directory that is damaged, or on a full disk.
+type unreadable struct{ error }
+
+var errNoResult = errors.New("the HSM process ended without a result")
+
 func (f *Fleet) runInspection(ctx context.Context, c *hsmproto.BootConfig) (*hsmproto.Inspected, error) {
 	line, err := json.Marshal(c)
 	if err != nil {
@@ -78,11 +83,11 @@ func (f *Fleet) runInspection(ctx context.Context, c *hsmproto.BootConfig) (*hsm
 		var hello hsmproto.BootHello
 		switch err := hellos.Decode(&hello); {
 		case err != nil:
-			return nil, fmt.Errorf("the HSM process ended without a result: %w", exitReason(exit))
+			return nil, fmt.Errorf("%w: %w", errNoResult, exitReason(exit))
 		case hello.BadBackup:
 			return nil, &cloudhsm.BadBackup{Reason: hello.Error}
 		case hello.Error != "":
-			return nil, errors.New(hello.Error)
+			return nil, unreadable{errors.New(hello.Error)}
 		case hello.Inspected != nil:
 			return hello.Inspected, nil
 		}

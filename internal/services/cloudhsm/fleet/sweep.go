@@ -22,6 +22,8 @@ const (
 	// replaceSweeps is the number of sweeps for which an HSM may be replaced before its directory is read in place, which would delay that.
 	replaceSweeps = 5
 	sweepTime     = time.Minute // limits the work on one directory
+	// maxCrashes is the number of inspections in a row that may end without a result before a directory counts as unreadable.
+	maxCrashes = 10
 )
 
 // sweeper deposits the directories that belong to no member (cloudhsm.Depositor), and removes retired ones that are released. It only
@@ -38,6 +40,8 @@ type sweeper struct {
 type swept struct {
 	found    *hsmproto.Inspected
 	released bool
+	read     bool // the last result of deposit
+	crashes  int
 	backoff  delay.Backoff
 	next     time.Time // earliest retry after a problem
 	problem  string
@@ -76,7 +80,7 @@ func (s *sweeper) sweep() {
 	for hsmID := range s.idle() {
 		done := s.lockHsm(hsmID)
 		if u := s.unit(hsmID); u == nil || u.lastHealth().Replaced { // else it was started meanwhile
-			if !s.isRead(hsmID) {
+			if _, visited := s.isRead(hsmID); !visited {
 				delete(previous, s.folder(hsmID)) // it may have had another incarnation
 			}
 			visit(hsmID, s.folder(hsmID))
@@ -152,7 +156,7 @@ func (s *sweeper) idle() map[string]bool {
 // deposit deposits a directory. read is false if that must be tried again before the cluster can choose among its copies.
 func (s *sweeper) deposit(hsmID, path string, d *swept) (released, read bool) {
 	if d.released || time.Now().Before(d.next) {
-		return d.released, true
+		return d.released, d.read
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, sweepTime)
 	defer cancel()
@@ -167,18 +171,19 @@ func (s *sweeper) deposit(hsmID, path string, d *swept) (released, read bool) {
 		})
 	}
 	if err == nil || s.ctx.Err() != nil {
-		d.problem, d.released = "", released
-		return released, err == nil
+		d.problem, d.released, d.read, d.crashes = "", released, err == nil, 0
+		return released, d.read
 	}
 	if d.next = time.Now().Add(d.backoff.Next()); d.problem != err.Error() {
 		d.problem = err.Error()
 		s.config.Log.Warn("the directory of a former HSM stays, because it may have the last copy of keys", "directory", path, "error", err)
 	}
-	return false, errors.As(err, new(unreadable)) || errors.Is(err, cloudhsm.ErrUnknownCluster)
+	if errors.Is(err, errNoResult) {
+		d.crashes++
+	}
+	d.read = errors.As(err, new(unreadable)) || errors.Is(err, cloudhsm.ErrUnknownCluster) || d.crashes >= maxCrashes
+	return false, d.read
 }
-
-// unreadable is the error for a directory that is damaged, or on a full disk.
-type unreadable struct{ error }
 
 // readDirectory inspects a directory. With its cluster, it also makes a backup.
 func (f *Fleet) readDirectory(ctx context.Context, hsmID, path string, cluster *cloudhsm.Cluster) (*hsmproto.Inspected, error) {
@@ -191,7 +196,7 @@ func (f *Fleet) readDirectory(ctx context.Context, hsmID, path string, cluster *
 		return err
 	})
 	if err != nil {
-		return nil, unreadable{fmt.Errorf("reading it: %w", err)}
+		return nil, fmt.Errorf("reading it: %w", err)
 	}
 	if len(found.Share) == 0 {
 		return found, nil
@@ -206,15 +211,21 @@ func (f *Fleet) readDirectory(ctx context.Context, hsmID, path string, cluster *
 func (f *Fleet) markRead(hsmID string, read bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if delete(f.read, hsmID); read {
-		f.read[hsmID] = true
-	}
+	f.read[hsmID] = read
 }
 
-func (f *Fleet) isRead(hsmID string) bool {
+func (f *Fleet) forgetRead(hsmID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.read[hsmID]
+	delete(f.read, hsmID)
+}
+
+// isRead returns the last result of markRead. visited is false if there is none since the HSM's directory was retired.
+func (f *Fleet) isRead(hsmID string) (read, visited bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	read, visited = f.read[hsmID]
+	return read, visited
 }
 
 // publish sets the result of Strays.
