@@ -83,6 +83,12 @@ func TestReplication(t *testing.T) {
 	altered[len(altered)/2] ^= 1
 	_, err = cloneAlice.insert(altered)
 	refused(t, err, hsmproto.CodeBadCiphertext)
+	_, err = cloneAlice.insert(record) // it is trusted
+	refused(t, err, hsmproto.CodeKeyAttribute)
+	admin.must(hsmproto.OpChangeKey, hsmproto.ChangeKeyRequest{Reference: reference, Set: map[string]bool{"trusted": false}}, nil)
+	if record, err = alice.export(reference, cloneAlice); err != nil {
+		t.Fatal(err)
+	}
 	inserted := first.manifest().Progress.Applied + 1 // or later
 
 	got, err := cloneAlice.insert(record)
@@ -95,6 +101,11 @@ func TestReplication(t *testing.T) {
 	}
 	if again, err := admin.replicate(reference, cloneAdmin); err != nil || again.Reference != got.Reference || again.Owner != "" {
 		t.Errorf("an admin's repetition: %+v, %v", again, err)
+	}
+	trusted := alice.generate("", nil, 1).Reference
+	admin.must(hsmproto.OpChangeKey, hsmproto.ChangeKeyRequest{Reference: trusted, Set: map[string]bool{"trusted": true}}, nil)
+	if _, err := admin.replicate(trusted, cloneAdmin); err != nil {
+		t.Errorf("an admin cannot replicate a trusted key: %v", err)
 	}
 	admin.must(hsmproto.OpCreateUser, hsmproto.UserRequest{User: "carol", Role: hsmproto.RoleCryptoUser, Password: []byte(userPassword)}, nil)
 	_, err = admin.replicate(as(f, "carol").generate("", nil, 1).Reference, cloneAdmin)

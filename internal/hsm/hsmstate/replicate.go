@@ -92,6 +92,9 @@ func (c *InsertKey) check(m *Machine) *hsmproto.Error {
 	if err := m.checkID(k.class(), k.ID); err != nil {
 		return err
 	}
+	if k.Attributes.Has(Trusted) && s.Role != hsmproto.RoleAdmin { // an admin may have withdrawn the trust since the export
+		return refusal(hsmproto.CodeKeyAttribute, "Only an admin can replicate a trusted key")
+	}
 	return m.checkSpace(k.class())
 }
 
