@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
+	"keyward/internal/hsm/hsmproto"
 )
 
 // depositWait limits how long Losses waits for machines to deposit directories.
@@ -69,10 +70,10 @@ func (s *Service) lossOf(ctx context.Context, c *Cluster) (Loss, error) {
 }
 
 // bestCopy returns the latest backup or the directory of a former member, whichever has come furthest, or nil. The position in the
-// manifest is zero if it is unknown.
+// manifest is zero if it is unknown. Such a backup may be newer than any directory, so it only yields to one that has all its keys.
 func (s *Service) bestCopy(ctx context.Context, c *Cluster, all []*Backup) (best *Backup, position *Manifest, err error) {
-	candidates := c.directories(all)
-	if latest := c.latestBackup(all); latest != nil {
+	candidates, latest, backedUp := c.directories(all), c.latestBackup(all), new(Manifest)
+	if latest != nil {
 		candidates = slices.Insert(candidates, 0, latest)
 	}
 	for _, b := range candidates {
@@ -83,9 +84,15 @@ func (s *Service) bestCopy(ctx context.Context, c *Cluster, all []*Backup) (best
 		if err != nil {
 			return nil, nil, err
 		}
+		if b == latest {
+			backedUp = m
+		}
 		if best == nil || position.behind(m) {
 			best, position = b, m
 		}
+	}
+	if best != latest && backedUp.Progress == (hsmproto.Progress{}) && len(backedUp.KeysNotIn(&position.Manifest)) > 0 {
+		return latest, backedUp, nil
 	}
 	return best, position, nil
 }
