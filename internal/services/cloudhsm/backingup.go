@@ -135,6 +135,9 @@ func (k *keeper) restoreHsm(ctx context.Context, c *Cluster, h *Hsm) error {
 	if err != nil {
 		return err
 	}
+	if adopted, err := k.adoptDirectory(ctx, c, all); adopted || err != nil {
+		return err // the next plan repeats the step
+	}
 	b := c.latestBackup(all)
 	if b == nil {
 		return k.failRestore(ctx, h.ID, "There is no READY backup from which the HSM could be restored.")

@@ -26,6 +26,8 @@ type watch struct {
 	ordered time.Time // the last checkpoint
 	members []string  // incarnations at the last review
 	fenced  bool      // a member has left since the last checkpoint
+
+	declined string // what resume has last logged
 }
 
 // orderCheckpoint records a checkpoint if one is due. The keeper makes it like an interrupted backup.

@@ -92,7 +92,7 @@ func (u *curator) reviewCluster(ctx context.Context, c *Cluster, all []*Backup, 
 	if err == nil { // otherwise checkpoints would pile up
 		err = u.orderCheckpoint(ctx, s, all, w)
 	}
-	return errors.Join(err, u.judgeDirectories(ctx, s, all, w.current), u.resume(ctx, s, all))
+	return errors.Join(err, u.judgeDirectories(ctx, s, all, w.current), u.resume(ctx, s, all, w))
 }
 
 // describeOne computes the manifest of one backup that has none, such as a backup of an earlier release. Other work goes first, because
@@ -134,12 +134,12 @@ func (u *curator) manifest(ctx context.Context, b *Backup) (*Manifest, error) {
 }
 
 // onlyIn returns those of the keys that none of the backups has. A backup without a manifest has none.
-func (u *curator) onlyIn(ctx context.Context, keys []hsmproto.ManifestKey, backups []*Backup) ([]hsmproto.ManifestKey, error) {
+func (s *Service) onlyIn(ctx context.Context, keys []hsmproto.ManifestKey, backups []*Backup) ([]hsmproto.ManifestKey, error) {
 	for _, b := range backups {
 		if len(keys) == 0 {
 			break
 		}
-		m, err := u.Manifest(ctx, b)
+		m, err := s.Manifest(ctx, b)
 		if errors.Is(err, ErrNoManifest) {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -19,6 +20,11 @@ func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Back
 	c := s.cluster
 	if len(c.Hsms) > 0 && s.liveInStep("") == nil {
 		return nil // the cluster may have to start again from one of them
+	}
+	if len(c.Hsms) == 0 {
+		if adopted, err := u.adoptDirectory(ctx, c, all); adopted || err != nil {
+			return err
+		}
 	}
 	latest := c.latestBackup(all)
 	for _, b := range c.directories(all) {
@@ -52,20 +58,57 @@ func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Back
 	return nil
 }
 
+// adoptDirectory makes a directory the latest backup of a cluster without members, if it is the best copy and would otherwise become a fork.
+func (s *Service) adoptDirectory(ctx context.Context, c *Cluster, all []*Backup) (adopted bool, err error) {
+	if len(c.directories(all)) == 0 {
+		return false, nil
+	}
+	b, m, err := s.bestCopy(ctx, c, all)
+	if err != nil || b.Kind != Directory {
+		return false, err
+	}
+	others := slices.DeleteFunc(c.copies(all), func(b *Backup) bool { return b.Kind == Directory })
+	if last, err := s.onlyIn(ctx, m.Keys, others); err != nil || len(last) == 0 {
+		return false, err
+	}
+	s.log.Warn("a former HSM had keys that no backup has, so its directory becomes the latest backup", "cluster", c.ID, "backup", b.ID)
+	err = s.store.Change(ctx, nil, func(tx Tx) error {
+		now, err := tx.Cluster(c.Scope, c.ID)
+		if err != nil {
+			return err
+		}
+		if now.Version != c.Version { // an HSM may have been restored meanwhile
+			return fault.ErrConflict
+		}
+		return c.makeLatest(tx, b.ID)
+	})
+	return err == nil, err
+}
+
 // resume starts a cluster again whose members no longer exist because the database was restored. Their machines have the directories
 // of later incarnations. It does nothing unless one of them has all that the members had reported.
-func (u *curator) resume(ctx context.Context, s situation, all []*Backup) error {
+func (u *curator) resume(ctx context.Context, s situation, all []*Backup, w *watch) error {
 	c := s.cluster
 	if !c.Serving() || !s.membersReplaced() || s.unread() || len(c.directories(all)) == 0 {
 		return nil
 	}
 	b, m, err := u.bestCopy(ctx, c, all)
-	if err != nil || b.Kind != Directory { // then the directories are the older ones, not the database
+	if err != nil {
 		return err
+	}
+	decline := func(reason string) error {
+		if w.declined != b.ID+reason {
+			w.declined = b.ID + reason
+			u.log.Warn("no HSM of a cluster can start, and the cluster does not start again by itself", "cluster", c.ID, "copy", b.ID, "reason", reason)
+		}
+		return nil
+	}
+	if b.Kind != Directory {
+		return decline("the directories of its HSMs may be older than its latest backup")
 	}
 	for _, h := range c.Hsms {
 		if h.Member && m.behind(NewManifest(&hsmproto.Manifest{Progress: s.health[h.ID].Reached}, h.IncarnationID, Content{})) {
-			return nil
+			return decline("its newest copy lacks changes that " + h.ID + " had reported")
 		}
 	}
 	u.log.Warn("the database is older than the HSMs' directories, so the cluster starts again from the newest of them", "cluster", c.ID, "backup", b.ID)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
 )
@@ -74,5 +76,28 @@ func TestBackupWithoutPosition(t *testing.T) {
 		if got := lost[0]; (got.Backup.Kind == cloudhsm.Directory) != slices.Contains(keys, "b") {
 			t.Errorf("with a directory of the keys %q: %s", keys, got.Describe())
 		}
+	}
+}
+
+// TestDirectoryAheadOfTheBackup checks that a cluster without members goes on from a directory with newer keys, instead of making it a fork.
+func TestDirectoryAheadOfTheBackup(t *testing.T) {
+	for name, leave := range map[string]func(*cloudhsm.Cluster){
+		"no HSM": func(c *cloudhsm.Cluster) { c.Hsms = nil },
+		"a new HSM": func(c *cloudhsm.Cluster) {
+			h := &c.Hsms[0]
+			h.Incarnation, h.Member, h.InStep, h.State = cloudhsm.Incarnation{}, false, false, types.HsmStateCreateInProgress
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPlane(t, cloudhsm.Quotas{})
+			c := p.stranded("a")
+			_, err := p.deposit(c, manifestOf(1, "a", "b"), nil)
+			p.must(err)
+			p.updateRecord(c.ID, leave)
+			copies := p.awaitCopies(c, func(copies []*cloudhsm.Backup) bool { return !slices.ContainsFunc(copies, (*cloudhsm.Backup).Hidden) })
+			if len(copies) < 2 || slices.ContainsFunc(copies, func(b *cloudhsm.Backup) bool { return b.Kind == cloudhsm.Fork }) {
+				t.Errorf("the newest of %d copies has the kind %q", len(copies), copies[0].Kind)
+			}
+		})
 	}
 }
