@@ -89,7 +89,7 @@ func (s *Service) adoptDirectory(ctx context.Context, c *Cluster, all []*Backup)
 // of later incarnations. It does nothing unless one of them has all that the members had reported.
 func (u *curator) resume(ctx context.Context, s situation, all []*Backup, w *watch) error {
 	c := s.cluster
-	if !c.Serving() || !s.membersReplaced() || s.unread() || len(c.directories(all)) == 0 {
+	if !c.Serving() || !s.membersReplaced() || s.unread() != "" || len(c.directories(all)) == 0 {
 		return nil
 	}
 	b, m, err := u.bestCopy(ctx, c, all)
@@ -129,10 +129,12 @@ func (s situation) membersReplaced() (reported bool) {
 	return reported && s.timedOut(s.watching)
 }
 
-// unread reports whether a machine is about to deposit a directory of the cluster.
-func (s situation) unread() bool {
-	return slices.ContainsFunc(s.cluster.Hsms, func(h Hsm) bool {
-		health := s.health[h.ID]
-		return health.Unread && (!h.Member || health.Replaced)
-	})
+// unread returns an HSM whose machine is about to deposit its directory, or an empty string.
+func (s situation) unread() string {
+	for _, h := range s.cluster.Hsms {
+		if health := s.health[h.ID]; health.Unread && (!h.Member || health.Replaced) {
+			return h.ID
+		}
+	}
+	return ""
 }

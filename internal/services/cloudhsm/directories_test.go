@@ -2,6 +2,7 @@ package cloudhsm_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,5 +100,15 @@ func TestDirectoryAheadOfTheBackup(t *testing.T) {
 				t.Errorf("the newest of %d copies has the kind %q", len(copies), copies[0].Kind)
 			}
 		})
+	}
+}
+
+// TestLossesWaitForDirectories checks that no copy is chosen while a disk is being read.
+func TestLossesWaitForDirectories(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	id := p.stranded().Hsms[0].ID
+	p.fleet.setHealth(id, cloudhsm.Health{Replaced: true, Unread: true})
+	if lost, err := p.service.Losses(t.Context(), nil); err == nil || !strings.Contains(err.Error(), id+" is still being read") {
+		t.Errorf("%d losses, %v", len(lost), err)
 	}
 }

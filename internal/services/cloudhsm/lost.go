@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
@@ -14,8 +13,8 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// depositWait limits how long Losses waits for machines to deposit directories.
-const depositWait = 25 * time.Second
+// depositTicks limits how long Losses waits for machines to deposit directories, in units of Timing.Tick.
+const depositTicks = 100
 
 // Loss is a cluster none of whose members can go on, with the copy from which it would start again. Its Backup is nil if there is none.
 type Loss struct {
@@ -24,13 +23,13 @@ type Loss struct {
 	KmsKeys int // in the cluster's key store
 }
 
-// Losses returns the clusters that cannot go on if only the given HSMs remain.
+// Losses returns the clusters that cannot go on if only the given HSMs remain. It refuses while a better copy of one may still arrive.
 func (s *Service) Losses(ctx context.Context, remaining []string) (lost []Loss, err error) {
 	all, err := s.store.AllClusters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, depositWait)
+	waiting, cancel := context.WithTimeout(ctx, depositTicks*s.timing.Tick)
 	defer cancel()
 	for _, c := range all {
 		seen := s.observe(c, nil)
@@ -41,7 +40,11 @@ func (s *Service) Losses(ctx context.Context, remaining []string) (lost []Loss, 
 		if !slices.ContainsFunc(c.Hsms, gone) || slices.ContainsFunc(c.Hsms, complete) {
 			continue
 		}
-		for s.observe(c, nil).unread() && delay.Sleep(waiting, s.timing.Tick) {
+		for id := seen.unread(); id != ""; id = s.observe(c, nil).unread() {
+			if !delay.Sleep(waiting, s.timing.Tick) {
+				return nil, fault.New("ConflictException", "The directory of HSM %s is still being read, and may have the newest keys of %s. "+
+					"Try again in a minute. To go on without it, stop the node of its machine first.", id, c.ID)
+			}
 		}
 		loss, err := s.lossOf(ctx, c)
 		if err != nil {
