@@ -106,6 +106,8 @@ func (a *archivist) maintainBackup(ctx context.Context, b *Backup, now, horizon 
 	switch {
 	case b.State == types.BackupStateCreateInProgress && b.SourceBackup != "":
 		return a.copyContent(ctx, b, now)
+	case b.State == types.BackupStateCreateInProgress && b.Kind == Directory && !b.hasContents() && horizon.After(b.Created.Add(depositLife)):
+		return a.store.Change(ctx, nil, func(tx Tx) error { return forgetDeposit(tx, b) })
 	case b.State == types.BackupStatePendingDeletion && due:
 		err := a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
 		a.wake()

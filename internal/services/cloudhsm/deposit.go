@@ -100,3 +100,22 @@ func (d Depositor) fill(ctx context.Context, b *Backup, found *hsmproto.Inspecte
 		return tx.UpdateBackup(&next)
 	})
 }
+
+// depositLife is the time after which an interrupted deposit is forgotten.
+const depositLife = 24 * time.Hour
+
+// forgetDeposit removes an interrupted deposit, so that its machine begins again if it returns. The state DELETED would release the directory.
+// It needs only one transaction, because the machine may be storing parts.
+func forgetDeposit(tx Tx, b *Backup) error {
+	now, err := tx.Backup(b.Scope, b.ID)
+	if err != nil || now.Version != b.Version {
+		return err
+	}
+	for err == nil {
+		err = tx.DeleteLastBackupPart(b.ID)
+	}
+	if !errors.Is(err, fault.ErrNotFound) {
+		return err
+	}
+	return tx.DeleteBackup(now)
+}

@@ -1,6 +1,7 @@
 package cloudhsm_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -110,5 +111,23 @@ func TestLossesWaitForDirectories(t *testing.T) {
 	p.fleet.setHealth(id, cloudhsm.Health{Replaced: true, Unread: true})
 	if lost, err := p.service.Losses(t.Context(), nil); err == nil || !strings.Contains(err.Error(), id+" is still being read") {
 		t.Errorf("%d losses, %v", len(lost), err)
+	}
+}
+
+// TestInterruptedDeposit checks that half a deposit ends after a day, and that its directory is not released by that.
+func TestInterruptedDeposit(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	c, m, crash := p.stranded(), manifestOf(1, "a"), errors.New("crash")
+	p.updateRecord(c.ID, func(c *cloudhsm.Cluster) { c.Hsms = nil })
+	if _, err := p.deposit(c, m, crash); !errors.Is(err, crash) {
+		t.Fatal(err)
+	}
+	p.advance(2 * day)
+	p.awaitCopies(c, func([]*cloudhsm.Backup) bool {
+		all, err := p.fleet.store.AllBackups(t.Context())
+		return err == nil && !slices.ContainsFunc(all, (*cloudhsm.Backup).Hidden)
+	})
+	if released, err := p.deposit(c, m, nil); released || err != nil {
+		t.Errorf("released %t, %v", released, err)
 	}
 }
