@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -18,20 +19,28 @@ const (
 	reviewTick = 2500 * time.Millisecond
 	// inspectRetry is the time before the next attempt to compute a manifest.
 	inspectRetry = time.Minute
+	// damagedRetry replaces it if the backup is damaged.
+	damagedRetry = 24 * time.Hour
 )
 
 // curator decides by their manifests which hidden backups a cluster needs. It orders checkpoints (checkpoint.go), and judges the
 // directories of former members (directories.go). Its fields are only caches, so another node can continue at any time.
 type curator struct {
 	*Service
-	watches   map[string]*watch    // by cluster
-	described map[string]bool      // backups that have a manifest
-	failed    map[string]time.Time // by backup: when computing its manifest failed
+	watches   map[string]*watch  // by cluster
+	described map[string]bool    // backups that have a manifest
+	failed    map[string]failure // by backup
+}
+
+// failure is a failed attempt to compute a manifest.
+type failure struct {
+	err   error
+	retry time.Time
 }
 
 // curate works until ctx ends.
 func (s *Service) curate(ctx context.Context) {
-	u := &curator{Service: s, watches: make(map[string]*watch), described: make(map[string]bool), failed: make(map[string]time.Time)}
+	u := &curator{Service: s, watches: make(map[string]*watch), described: make(map[string]bool), failed: make(map[string]failure)}
 	ticker := time.NewTicker(min(reviewTick, s.timing.CheckpointDelay))
 	defer ticker.Stop()
 	reported := ""
@@ -103,8 +112,9 @@ func (u *curator) describeOne(ctx context.Context, all []*Backup) error {
 		described[b.ID] = u.described[b.ID]
 	}
 	u.described = described
+	maps.DeleteFunc(u.failed, func(_ string, f failure) bool { return time.Now().After(f.retry) })
 	for _, b := range slices.Backward(all) {
-		if b.hasContents() && !described[b.ID] && time.Since(u.failed[b.ID]) > inspectRetry {
+		if b.hasContents() && !described[b.ID] && u.failed[b.ID].err == nil {
 			_, err := u.manifest(ctx, b)
 			if err == nil {
 				u.wakeCurator()
@@ -118,12 +128,16 @@ func (u *curator) describeOne(ctx context.Context, all []*Backup) error {
 // manifest returns the manifest of a backup, and computes it if necessary.
 func (u *curator) manifest(ctx context.Context, b *Backup) (*Manifest, error) {
 	m, err := u.Manifest(ctx, b)
-	if errors.Is(err, ErrNoManifest) && time.Since(u.failed[b.ID]) > inspectRetry {
+	if last := u.failed[b.ID]; errors.Is(err, ErrNoManifest) && time.Now().Before(last.retry) {
+		err = fmt.Errorf("%w: %w", err, last.err)
+	} else if errors.Is(err, ErrNoManifest) {
 		if err = u.fleet.Inspect(ctx, b); err == nil {
 			m, err = u.Manifest(ctx, b)
 		}
-		if err != nil {
-			u.failed[b.ID] = time.Now()
+		if errors.As(err, new(*BadBackup)) {
+			u.failed[b.ID] = failure{err, time.Now().Add(damagedRetry)}
+		} else if err != nil {
+			u.failed[b.ID] = failure{err, time.Now().Add(inspectRetry)}
 		}
 	}
 	if err != nil {
