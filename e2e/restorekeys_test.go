@@ -107,6 +107,10 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	newer := encryptText(t, i, newStoreKey(t, i))
 	l.backUp()
 
+	negative := &api.RestoreKeysInput{ClusterId: &l.cluster, Username: aws.String("admin"), Password: aws.String("password"), NextToken: aws.String("-1")}
+	if code := refusal(t, operatorclient.New(i.Config()).Call(t.Context(), "RestoreKeys", negative, nil)); code != "ValidationException" {
+		t.Errorf("a negative NextToken: %q", code)
+	}
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
 	l.expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "has no admin web", "status 1")
 	l.expect(restore+" --dry-run", "would restore the material of KMS key "+*lost.KeyId, "status 0")

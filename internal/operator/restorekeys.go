@@ -56,7 +56,7 @@ const (
 // restoreKeys inserts lost keys from backups into a running cluster. A token is the number of keys that earlier calls have left lost.
 func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *RestoreKeysInput) (_ *RestoreKeysOutput, err error) {
 	left, err := strconv.Atoi(cmp.Or(aws.ToString(in.NextToken), "0"))
-	if err != nil {
+	if err != nil || left < 0 {
 		return nil, fault.New("ValidationException", "Invalid NextToken.")
 	}
 	cluster, err := s.runningCluster(ctx, c, *in.ClusterId, "take keys")
