@@ -84,7 +84,7 @@ func (k *keeper) makeBackup(ctx context.Context, hsmID string) error {
 func (k *keeper) beginBackup(ctx context.Context) (id string, err error) {
 	err = k.updateRecord(ctx, func(tx Tx, c *Cluster) error {
 		now := k.now().Truncate(time.Millisecond).UTC()
-		if id = c.Backup; id != "" || !c.needsBackup(now) {
+		if id = c.Backup; id != "" || !c.needsBackup(now) || !c.hasMember() {
 			return nil
 		}
 		id = newID("backup-")
