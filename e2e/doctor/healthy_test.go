@@ -36,16 +36,12 @@ func TestHealthy(t *testing.T) {
 	t.Run("without keyward's own operations", func(t *testing.T) { withoutOwn(t, i) })
 }
 
-// hsmState returns the audit logs and the users of the HSMs. It leaves out backups, because a checkpoint can begin at any moment.
+// hsmState returns the audit logs and the users of the HSMs.
 func hsmState(t *testing.T, i *keywardtest.Installation) string {
 	t.Helper()
 	all := i.Shell(t.TempDir(), "keyward cloudhsm-cli user list", "")
 	for _, h := range i.HSMs() {
-		for entry := range strings.SplitSeq(i.Shell(t.TempDir(), "keyward admin hsm-audit --hsm "+h.ID, ""), "Time: ") {
-			if !strings.Contains(entry, "CN_BACKUP_") {
-				all += entry
-			}
-		}
+		all += i.Shell(t.TempDir(), "keyward admin hsm-audit --hsm "+h.ID, "")
 	}
 	return all
 }

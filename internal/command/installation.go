@@ -159,7 +159,6 @@ var lists = map[string]string{
 	"GetHsmAuditLog":    listHSMs,
 	"AcceptHsmLoss":     listHSMs,
 	"ExplainPermission": "aws kms list-keys",
-	"RestoreKeys":       "keyward admin copies",
 	"ForgetMachine":     "keyward admin machines",
 }
 

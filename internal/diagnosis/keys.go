@@ -33,29 +33,19 @@ func list(ids []string) string {
 func keyID(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
 
 func materialDeleted(c *chain) []found {
-	lost := make(map[string]bool) // keyward knows these before its next inventory makes them Unavailable
-	for _, m := range c.Lost.Value.Material {
-		lost[m.KeyId] = true
-	}
-	var ids []string
-	for _, k := range c.Keys.Value {
-		if id := keyID(aws.ToString(k.Arn)); k.KeyState == kmstypes.KeyStateUnavailable || lost[id] && k.KeyState != kmstypes.KeyStatePendingDeletion {
-			ids = append(ids, id)
-		}
-	}
-	if !c.connected() || len(ids) == 0 {
+	missing := c.keysIn(kmstypes.KeyStateUnavailable)
+	if !c.connected() || len(missing) == 0 {
 		return nil
 	}
-	f := found{sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(ids))}
-	if len(c.keysIn(kmstypes.KeyStateUnavailable)) > 0 {
-		f.evidence = []Evidence{c.Keys.evidence("KeyState Unavailable, although the key store is CONNECTED")}
+	var ids []string
+	for _, arn := range missing {
+		ids = append(ids, keyID(arn))
 	}
-	if c.insertsKeys() {
-		c.insertMaterial(&f, ids)
-	} else {
-		f.needs = needs{reconnect: true, restore: &restoration{lost: true}}
-	}
-	return []found{f}
+	return []found{{
+		sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(ids)),
+		evidence: []Evidence{c.Keys.evidence("KeyState Unavailable, although the key store is CONNECTED")},
+		needs:    needs{reconnect: true, restore: &restoration{lost: true}},
+	}}
 }
 
 func keyDisabled(c *chain) []found {

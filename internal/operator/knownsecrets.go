@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -71,27 +72,15 @@ func (s *Service) warnings(ctx context.Context, c *operation.Call) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	all := []string{}
 	if !since.IsZero() {
-		all = append(all, SecretsWarning(since))
+		return []string{SecretsWarning(since)}, nil
 	}
 	if !s.isOperator(c) {
-		return all, nil
-	}
-	clock, _, err := s.heldBack(ctx)
-	if clock != "" {
-		all = append(all, clock)
-	}
-	if err != nil || !since.IsZero() {
-		return all, err
+		return []string{}, nil
 	}
 	backup, err := s.backupWarning(ctx)
 	if err != nil {
 		return nil, err
 	}
-	disks, err := s.diskWarnings(ctx)
-	if all = append(all, disks...); backup != "" {
-		all = append(all, backup)
-	}
-	return all, err
+	return slices.DeleteFunc([]string{s.diskWarning(), backup}, func(warning string) bool { return warning == "" }), nil
 }

@@ -34,8 +34,7 @@ type session struct {
 
 // perform runs one operation. It connects first, so that no password is typed before the HSM is verified.
 func (s *session) perform(ctx context.Context, o operation) (any, error) {
-	switch o.(type) {
-	case offline, *replicateCommand: // that uses the logins of two sessions
+	if _, ok := o.(offline); ok {
 		return o.run(ctx, s)
 	}
 	if err := s.connect(ctx); err != nil {
@@ -107,31 +106,23 @@ const (
 	variablePin  = "CLOUDHSM_PIN"
 )
 
-// variable is an environment variable.
-type variable struct{ name, value string }
-
-// loginFromEnvironment logs in with CLOUDHSM_ROLE and CLOUDHSM_PIN.
+// loginFromEnvironment logs in with CLOUDHSM_ROLE and CLOUDHSM_PIN ("user:password", split at the first colon). Without
+// them it does nothing, and a command that needs a login fails.
 func (s *session) loginFromEnvironment(ctx context.Context) error {
-	return s.loginWith(ctx, variable{variableRole, s.env.Getenv(variableRole)}, variable{variablePin, s.env.Getenv(variablePin)})
-}
-
-// loginWith logs in with a role and a PIN ("user:password", split at the first colon). Without them it does nothing, and a command that
-// needs a login fails.
-func (s *session) loginWith(ctx context.Context, roleVariable, pin variable) error {
-	role, err := usertext.Value(roleVariable.value)
+	role, err := usertext.Value(s.env.Getenv(variableRole))
 	if err != nil {
-		return failf("%s cannot be used: %v", roleVariable.name, err)
+		return failf("%s cannot be used: %v", variableRole, err)
 	}
-	user, password, err := parsePin(pin)
+	user, password, err := ReadPin(s.env.Getenv)
 	defer password.Wipe()
 	if err != nil || role == "" && user == "" {
 		return err
 	}
 	if user == "" {
-		return pinFormError(pin)
+		return errPinForm
 	}
 	if role != string(hsmproto.RoleAdmin) && role != string(hsmproto.RoleCryptoUser) {
-		return failf("%s must be admin or crypto-user", roleVariable.name)
+		return failf("%s must be admin or crypto-user", variableRole)
 	}
 	if err := s.connect(ctx); err != nil {
 		return err
@@ -140,28 +131,22 @@ func (s *session) loginWith(ctx context.Context, roleVariable, pin variable) err
 	return err
 }
 
-func pinFormError(v variable) error {
-	return failf("%s must have the form <user>:<password>", v.name)
-}
+const errPinForm = failure(variablePin + " must have the form <user>:<password>")
 
 // ReadPin returns the user and the password in CLOUDHSM_PIN. The user is empty if the variable is.
 func ReadPin(getenv func(string) string) (user string, password secret.Bytes, err error) {
-	return parsePin(variable{variablePin, getenv(variablePin)})
-}
-
-func parsePin(v variable) (user string, password secret.Bytes, err error) {
-	pin := string(usertext.Secret([]byte(v.value)))
+	pin := string(usertext.Secret([]byte(getenv(variablePin))))
 	if pin == "" {
 		return "", password, nil
 	}
 	name, rest, ok := strings.Cut(pin, ":")
 	if ok {
 		if user, err = usertext.Value(name); err != nil {
-			return "", password, failf("The user name in %s cannot be used: %v", v.name, err)
+			return "", password, failf("The user name in %s cannot be used: %v", variablePin, err)
 		}
 	}
 	if user == "" {
-		return "", password, pinFormError(v)
+		return "", password, errPinForm
 	}
 	return user, secret.FromString(rest), nil
 }

@@ -1,7 +1,6 @@
 package cloudtrail_test
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -44,10 +43,8 @@ type world struct {
 	root rootkey.Key
 	now  time.Time
 	*trail.Service
-	kept    []string  // IDs of events, oldest first
-	days    int       // trail.Config.Days
-	horizon time.Time // zero means now
-	wrong   bool      // trail.Config.ClockWrong
+	kept []string // IDs of events, oldest first
+	days int      // trail.Config.Days
 }
 
 func newWorld(t testing.TB) *world {
@@ -81,8 +78,7 @@ func (w *world) open() {
 func (w *world) service(store trail.Store) *trail.Service {
 	return trail.New(trail.Config{
 		Store: store, Sealer: w.root, Dir: w.trailDir(), Bucket: "trail", Days: w.days, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
-		RegionSetting: regionSetting, Horizon: func(context.Context) time.Time { return cmp.Or(w.horizon, w.now) },
-		ClockWrong: func() bool { return w.wrong },
+		RegionSetting: regionSetting,
 	})
 }
 

@@ -22,17 +22,17 @@ import (
 // pid returns the process id of an HSM. It waits until the HSM is running.
 func (w *installation) pid(hsm string) int {
 	w.Helper()
-	var p *process
-	w.eventually(hsm+" runs", func(context.Context) error {
+	deadline := time.Now().Add(maxWait)
+	for time.Now().Before(deadline) {
 		if u := w.fleet.unit(hsm); u != nil {
-			p = u.running.Load()
+			if p := u.running.Load(); p != nil {
+				return p.cmd.Process.Pid
+			}
 		}
-		if p == nil {
-			return errNotRunning
-		}
-		return nil
-	})
-	return p.cmd.Process.Pid
+		<-w.fleet.Changed()
+	}
+	w.Fatalf("HSM %s does not run", hsm)
+	return 0
 }
 
 func (w *installation) kill(hsm string, s syscall.Signal) {

@@ -66,14 +66,13 @@ func (v *view) health(p Place, before cloudhsm.Health) cloudhsm.Health {
 	quiet := v.read.Sub(later(b.changed, v.since)) >= beatTimeout
 	switch {
 	case m == nil:
-		h.Problem, h.Forgotten = "its machine was removed", true
+		h.Problem = "its machine was removed"
 	case quiet || m.Beat < 0:
 		h.Problem = "its machine " + m.Name + " does not reach the database"
 	case r == nil || r.Node != m.Node || !b.alive:
-		h.Problem, h.Unread = "it is starting on "+m.Name, true
+		h.Problem = "it is starting on " + m.Name
 	default:
 		h.Live, h.FolderGone, h.DataLost, h.Problem, h.Status = r.Health.Live, r.Health.FolderGone, r.Health.DataLost, r.Health.Problem, r.Health.Status
-		h.Replaced, h.Reached, h.Unread = r.Health.Replaced, r.Health.Reached, r.Health.Unread
 	}
 	if h.Live && h.Status.Leader != "" {
 		h.LeaderSeen = b.changed // the machine may have died since
