@@ -123,7 +123,8 @@ func (s *site) copyDatabase() {
 	s.shell(fmt.Sprintf("PATH=/usr/lib/postgresql/15/bin:$PATH; pg_dump '%s' | psql --quiet --set ON_ERROR_STOP=1 '%s'", s.database, database))
 	stray := s.nodes[0].Join(database, keywardtest.Options{})
 	s.await("the copy to give up its HSMs", func() bool { return strings.Count(stray.Log(), "is not well") >= 3 })
-	if after, _ := s.logins(); after != before || !strings.Contains(stray.Log(), "no HSM has the address") {
+	s.await("the copy's attempt to connect", func() bool { return strings.Contains(stray.Log(), "cannot reach its cluster") })
+	if after, _ := s.logins(); after != before {
 		s.Errorf("%d logins at the original's HSMs:\n%s", after-before, stray.Log())
 	}
 	stray.Stop()

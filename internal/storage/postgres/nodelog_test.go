@@ -97,6 +97,9 @@ func TestNodesPackTogether(t *testing.T) {
 		})
 	}
 	running.Wait()
+	for _, id := range packAll(t, all[0]) { // a node that lost its last conflict has left an event
+		packed <- id
+	}
 	close(packed)
 	count := map[string]int{}
 	for id := range packed {
