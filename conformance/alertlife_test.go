@@ -45,6 +45,11 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_requests_total{instance="a", code="InvalidClientTokenId"} 0x4 0+60x5 300x15`},
 	{"UnusableKeyRequested", "firing 2m, ended 6m", `keyward_unusable_key_calls_total 0x1 1x9`},
 	{"KeyMaterialExpires", "pending 1m, firing 6m, ended 8m", `keyward_key_material_remaining_seconds 604800-60x7 _`},
+	{"KeyHeldBack", "pending 1m, firing 2m, ended 4m", `keyward_key_held_back{key="a", region="us-east-1"} _ 1x2 _`},
+	{"ClockJumped", "pending 3m, firing 4m, ended 5m, pending 6m, firing 7m, ended 8m", `
+		keyward_clock_gap_seconds 7200 7200 90000 90000 90000 0 700000 700000 0
+		keyward_key_held_back{key="a", region="us-east-1"} 1 1 _ 1 1 _ _ _ _`},
+	{"ClocksDiffer", "pending 1m, firing 2m, ended 3m", `keyward_clock_difference_seconds 0 -90 90 0`},
 	{"ClusterCertificateExpires", "firing 1m, ended 2m", `keyward_cluster_certificate_remaining_seconds{cluster="a"} 7776000-60x1 311040000`},
 	{"EndpointCertificateExpires", "firing 1m, ended 2m", `keyward_endpoint_certificate_remaining_seconds 1209600-60x1 7776000`},
 	{"TrailNotDelivered", "pending 1m, firing 6m, ended 7m", `keyward_trail_delivery_age_seconds 1200+60x6 0`},

@@ -50,7 +50,7 @@ var otherwise = []string{
 	"KeywardDown", "EventsNotWritten", "CallsFail", "DiskNearlyFull", "DiskFullSoon", "TrailNotDelivered", "InstallationNotBackedUp",
 	"HsmUserNearLockOut", "ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested",
 	"KeyMaterialExpires", "ClusterCertificateExpires", "EndpointCertificateExpires", "NodeCutOff", "WorkNotDone",
-	"DatabaseSettingUnsafe", "MachineAway",
+	"DatabaseSettingUnsafe", "MachineAway", "KeyHeldBack", "ClockJumped", "ClocksDiffer",
 }
 
 // TestAlertsOfKeyStores evaluates the alerts with Prometheus's own engine on the metrics of an installation, first healthy, then in each
@@ -269,6 +269,20 @@ func TestAlertsOfNodes(t *testing.T) {
 	await("NodeCutOff", "WorkNotDone")
 	database.Restart(t)
 	await()
+}
+
+// TestAlertsOfAWrongClock replaces a node by one whose clock is beyond the waiting period of a key.
+func TestAlertsOfAWrongClock(t *testing.T) {
+	t.Parallel()
+	url := postgrestest.Database(t, "")
+	node := keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0]
+	useDeletedKey(t, node.KMS())
+	node.Stop()
+	node = node.Join(url, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, node.Binary, 31*24*time.Hour)})
+	node.Await("both alerts", func() bool {
+		fire := firing(t, scrape(t, node))
+		return slices.Contains(fire, "KeyHeldBack") && slices.Contains(fire, "ClocksDiffer")
+	})
 }
 
 // TestAlertsOfASilentProcess has the metric of Prometheus for a process that does not answer.

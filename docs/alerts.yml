@@ -115,6 +115,18 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The imported material of a KMS key expires in {{ $value | humanizeDuration }}. The key cannot be used after that.
+      - alert: KeyHeldBack
+        expr: max by (key, region) (keyward_key_held_back) == 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The clock may be wrong, so the KMS key {{ $labels.key }} in {{ $labels.region }}, or its expired material, is not destroyed yet. Run: keyward clock show'
+      - alert: ClockJumped
+        expr: max(keyward_clock_gap_seconds) > 7 * 86400 or (max(keyward_clock_gap_seconds) > 86400 and count(keyward_key_held_back))
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The clock has skipped {{ $value | humanizeDuration }}. Within a day, keys, backups and events are destroyed by the new date. Run: keyward clock show'
       - alert: ClusterCertificateExpires
         expr: keyward_cluster_certificate_remaining_seconds < 90 * 86400
         labels: {severity: ticket}
@@ -136,13 +148,13 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. Without space, all calls fail.
+          summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. Without space, all calls fail, or a node's HSMs and trail do.
       - alert: DiskFullSoon
         expr: keyward_disk_remaining_seconds < 8 * 86400
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} if it goes on filling. Without space, all calls fail.
+          summary: The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} if it goes on filling. Without space, all calls fail, or a node's HSMs and trail do.
 
   - name: keyward-nodes # of keyward serve
     rules:
@@ -164,6 +176,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'No node does the background work "{{ $labels.lease }}".'
+      - alert: ClocksDiffer
+        expr: keyward_clock_difference_seconds != 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: The clocks of {{ $labels.instance }} and of the database differ by {{ $value | humanizeDuration }}.
       - alert: DatabaseSettingUnsafe
         expr: max by (setting) (keyward_database_setting_unsafe) == 1
         for: 5m

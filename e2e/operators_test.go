@@ -69,6 +69,7 @@ func TestOperatorsCalls(t *testing.T) {
 		{"BackUpClusters", &api.BackUpClustersInput{}, "AccessDeniedException"},
 		{"EndBackup", &api.EndBackupInput{}, "AccessDeniedException"},
 		{"AdvanceClock", &api.AdvanceClockInput{Seconds: aws.Int64(1)}, "AccessDeniedException"},
+		{"ConfirmClock", &api.ConfirmClockInput{}, "AccessDeniedException"},
 		{"GetClock", &api.GetClockInput{}, ""},
 		{"ExplainPermission", &api.ExplainPermissionInput{
 			PrincipalArn: aws.String("arn:aws:iam::111122223333:user/admin"), ActionName: aws.String("kms:ListKeys"),
@@ -80,6 +81,8 @@ func TestOperatorsCalls(t *testing.T) {
 		{"GetKeyUse", &api.GetKeyUseInput{KeyId: aws.String("alias/none")}, "NotFoundException"},
 		{"GetHsmAuditLog", &api.GetHsmAuditLogInput{HsmId: hsm}, "NotFoundException"},
 		{"AcceptHsmLoss", &api.AcceptHsmLossInput{HsmId: hsm}, "NotFoundException"},
+		{"RestoreKeys", &api.RestoreKeysInput{ClusterId: aws.String("cluster-abcdefghijk"), Username: aws.String("admin"), Password: aws.String("password")}, "NotFoundException"},
+		{"FindLostKeys", &api.FindLostKeysInput{ClusterId: aws.String("cluster-abcdefghijk")}, "NotFoundException"},
 		{"ListHsmUsers", &api.ListHsmUsersInput{ClusterId: aws.String("cluster-abcdefghijk")}, "NotFoundException"},
 	} {
 		if code := refusal(t, operatorclient.New(alice).Call(t.Context(), call.operation, call.in, nil)); code != "AccessDeniedException" {

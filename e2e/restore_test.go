@@ -55,6 +55,7 @@ func TestBackupAndRestore(t *testing.T) {
 	b.backUpClosed()
 	made := lastBackup(t, i)
 	b.restoreAcrossKills()
+	b.checkHsmLogs()
 	b.check()
 
 	copied := keywardtest.Start(t, keywardtest.Options{Data: b.path("restored"), Args: []string{"--dev", "--seal-key", b.path("new.key")}})
@@ -248,12 +249,7 @@ func (b backups) backUpWithoutHsms() {
 		b.t.Fatal(err)
 	}
 	b.i.Await("the HSMs to fail", func() bool { return exampleCluster(b.t, b.i).State == hsmtypes.ClusterStateDegraded })
-	said := b.i.Shell(b.dir, `status=0
-keyward admin backup --to without-hsms.kwb --passphrase-file passphrase 2>&1 || status=$?
-echo status $status`, "")
-	if !strings.Contains(said, "warning: no HSM of cluster-") || !strings.HasSuffix(said, "\nstatus 75\n") {
-		b.t.Errorf("a backup without HSMs: %s", said)
-	}
+	b.backUpIncomplete()
 }
 
 // backUpClosed closes the installation with a backup that is killed, and repeats it. Then it reopens the installation.
@@ -308,7 +304,10 @@ func (b backups) restoreAcrossKills() {
 			b.t.Errorf("a start after a restore that was killed at %s: %s", step, said)
 		}
 	}
-	b.i.Shell(b.dir, "keyward "+strings.Join(restore, " "), "")
+	said := b.i.Shell(b.dir, "keyward "+strings.Join(restore, " ")+" 2>&1", "")
+	if !strings.Contains(said, "are unlocked") || !strings.Contains(said, "restored/hsm-audit") {
+		b.t.Errorf("the restore does not say how the new HSMs differ: %s", said)
+	}
 	if said := b.i.Shell(b.dir, "! "+up+filepath.Join(b.i.Data, "seal.key")+" 2>&1", ""); !strings.Contains(said, "this seal does not open the root key") {
 		b.t.Errorf("a start with the original's seal: %s", said)
 	}

@@ -32,6 +32,10 @@ func (b backups) check() {
 	})
 	b.i.Shell(b.dir, "keyward admin backup --to damaged.kwb --passphrase-file passphrase", "")
 
+	for _, key := range []*string{plain, rotated, stored} { // later backups have no faults
+		b.change(`DELETE FROM kms_key WHERE id = ?`, key)
+	}
+
 	command := []string{"admin", "restore", "--check", "damaged.kwb", "--passphrase-file", "passphrase"}
 	before := b.files()
 	b.i.Shell(b.dir, "export TMPDIR=$PWD; keyward "+strings.Join(command, " ")+` & until compgen -G "keyward-temporary-*/keyward.db" || ! kill -0 $!; do :; done

@@ -11,7 +11,7 @@ const page = await signedIn(`key-stores/${store}`)
 const clusters = async () => (await aws('cloudhsmv2', 'DescribeClusters', {})).Clusters.map(({ ClusterId }) => ClusterId)
 
 /** The drills whose repair restores a backup to a new cluster. */
-const restoring = ['subnet-not-found', 'cluster-deleted', 'cluster-not-found', 'material-deleted']
+const restoring = ['subnet-not-found', 'cluster-deleted', 'cluster-not-found']
 
 /** endProcess ends a process that a drill has left running. @param {string} name */
 const endProcess = name => process.kill(parseInt(readFileSync(`${data}/drill/${name}.pid`, 'utf8')))

@@ -36,12 +36,16 @@ func TestHealthy(t *testing.T) {
 	t.Run("without keyward's own operations", func(t *testing.T) { withoutOwn(t, i) })
 }
 
-// hsmState returns the audit logs and the users of the HSMs.
+// hsmState returns the audit logs and the users of the HSMs. It leaves out backups, because a checkpoint can begin at any moment.
 func hsmState(t *testing.T, i *keywardtest.Installation) string {
 	t.Helper()
 	all := i.Shell(t.TempDir(), "keyward cloudhsm-cli user list", "")
 	for _, h := range i.HSMs() {
-		all += i.Shell(t.TempDir(), "keyward admin hsm-audit --hsm "+h.ID, "")
+		for entry := range strings.SplitSeq(i.Shell(t.TempDir(), "keyward admin hsm-audit --hsm "+h.ID, ""), "Time: ") {
+			if !strings.Contains(entry, "CN_BACKUP_") {
+				all += entry
+			}
+		}
 	}
 	return all
 }

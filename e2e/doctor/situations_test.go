@@ -5,7 +5,6 @@ package doctor
 import (
 	"cmp"
 	"flag"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -214,15 +213,11 @@ func settle(t *testing.T, i *keywardtest.Installation) {
 // paste pastes the commands of a repair into a shell, and types the administrator's password when it is asked for.
 func paste(t *testing.T, i *keywardtest.Installation, steps []diagnosis.Step) {
 	t.Helper()
-	var script strings.Builder
+	var commands []string
 	for _, s := range steps {
-		if s.Command != "" {
-			script.WriteString(s.Command + "\n")
-		}
+		commands = append(commands, s.Command)
 	}
-	bash := exec.CommandContext(t.Context(), "bash", "-e", "-c", script.String())
-	bash.Dir, bash.Env, bash.Stdin = t.TempDir(), i.Env(), strings.NewReader(administrator(t, i)+"\n")
-	if out, err := bash.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s\n%s", err, &script, out)
+	if _, err := i.Paste(t.TempDir(), administrator(t, i), commands...); err != nil {
+		t.Error(err)
 	}
 }

@@ -21,6 +21,8 @@ var packaged = strings.Fields(`
 	usr/bin/keyward
 	usr/lib/systemd/system/keyward-backup.service
 	usr/lib/systemd/system/keyward-backup.timer
+	usr/lib/systemd/system/keyward-node-backup.service
+	usr/lib/systemd/system/keyward-node-backup.timer
 	usr/lib/systemd/system/keyward-node.service
 	usr/lib/systemd/system/keyward.service
 	usr/share/bash-completion/completions/keyward

@@ -49,6 +49,7 @@ func TestPackage(t *testing.T) {
 	}
 
 	server.backUp(page("backup.md", "backup-timer"))
+	server.run(page("operations.md", "package-seal") + "test -s /etc/keyward/seal-options; systemctl start keyward-backup")
 
 	before := server.run(process)
 	server.run("dpkg --install /root/keyward_*.deb")
@@ -60,6 +61,11 @@ func TestPackage(t *testing.T) {
 	}
 	server.run("systemctl stop keyward")
 	server.run(createDatabase + page("many-nodes.md", "node-package") + "AWS_ENDPOINT_URL=https://localhost:4766 keyward admin ready; test -s /var/lib/keyward/hsms/host")
+	server.run(`eval "$(keyward admin recover --database postgres://postgres@127.0.0.1/keyward --seal-key /etc/keyward/seal.key)"
+		export AWS_ENDPOINT_URL=https://localhost:4766 AWS_CA_BUNDLE=/etc/keyward/tls.crt
+		trap 'journalctl --unit=keyward-node-backup >&2' EXIT
+		before=$(ls /var/backups/keyward | wc --lines)
+		` + page("backup.md", "node-backup-timer") + `test "$(ls /var/backups/keyward | wc --lines)" = $((before + 1))`)
 
 	server.run(`echo 'KEYWARD_OPTIONS="--listen 0.0.0.0:4767"' >>/etc/keyward/node`) // both services run from now on
 	server.stop()

@@ -21,9 +21,9 @@ func TestOutages(t *testing.T) {
 		mend := s.cutDatabase()
 		<-time.After(seconds * time.Second) // the length of the fault
 		mend()
-		s.awaitUse(fmt.Sprintf("after %d s without the database", seconds))
+		s.AwaitUse(fmt.Sprintf("after %d s without the database", seconds))
 	}
-	s.mustCreate(s.nodes[0])
+	s.MustCreate(s.Nodes[0])
 	if excluded := s.exclusions(); excluded != 0 {
 		t.Errorf("outages of the database excluded %d HSMs", excluded)
 	}
@@ -32,12 +32,12 @@ func TestOutages(t *testing.T) {
 }
 
 func (s *site) cutDatabase() (mend func()) {
-	for _, n := range s.nodes {
-		n.network.Cut()
+	for _, n := range s.Nodes {
+		n.Network.Cut()
 	}
 	return func() {
-		for _, n := range s.nodes {
-			n.network.Mend()
+		for _, n := range s.Nodes {
+			n.Network.Mend()
 		}
 	}
 }
@@ -46,24 +46,24 @@ func (s *site) cutDatabase() (mend func()) {
 // paused one must change nothing when it goes on.
 func (s *site) pauseHolder() {
 	paused := s.holder("stores")
-	awake, dead := s.others(paused)[0], s.others(paused)[1]
-	s.ask(awake)
+	awake, dead := s.Others(paused)[0], s.Others(paused)[1]
+	s.Ask(awake)
 	resume := paused.Pause()
 	long := time.After(choose(0, 30*time.Second))
 	dead.Kill()
-	s.disconnect()
-	s.awaitActive(1)
-	s.setPassword("password1")
-	s.shell("CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli key list --max-items 1")
+	s.Disconnect()
+	s.AwaitActive(1)
+	s.SetPassword("password1")
+	s.Shell("CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli key list --max-items 1")
 	<-long
 	resume()
 	dead.Up()
-	s.awaitActive(3)
-	if store, err := s.describeStore(); store.ConnectionState != types.ConnectionStateTypeDisconnected {
+	s.AwaitActive(3)
+	if store, err := s.DescribeStore(); store.ConnectionState != types.ConnectionStateTypeDisconnected {
 		s.Errorf("a node that was paused made the store %s: %v", store.ConnectionState, err)
 	}
-	s.connect("password1")
-	s.awaitUse("after the machines have returned")
+	s.Connect("password1")
+	s.AwaitUse("after the machines have returned")
 	if excluded := s.exclusions(); excluded != 2 {
 		s.Errorf("%d HSMs were excluded instead of those of the paused and the dead machine", excluded)
 	}
@@ -74,34 +74,34 @@ func (s *site) pauseHolder() {
 func (s *site) useShellWithoutDatabase() {
 	shell := exec.CommandContext(s.Context(), "bash", "-c", `HOME=$PWD; { echo login --username admin --role admin --password "$(cat payments/admin-password)"; cat; } |
 		keyward cloudhsm-cli interactive > session 2>&1`)
-	shell.Dir, shell.Env = s.dir, s.nodes[0].Env()
+	shell.Dir, shell.Env = s.Dir, s.Nodes[0].Env()
 	keys, err := shell.StdinPipe()
-	s.must(err)
-	s.must(shell.Start())
+	s.Must(err)
+	s.Must(shell.Start())
 	defer func() { _, _ = keys.Close(), shell.Wait() }() // the session has its results
 	printed := func(text string) func() bool {
-		return func() bool { return strings.Contains(s.shell("cat session || true"), text) }
+		return func() bool { return strings.Contains(s.Shell("cat session || true"), text) }
 	}
-	s.await("the login", printed(`"username": "admin"`))
+	s.Await("the login", printed(`"username": "admin"`))
 	mend := s.cutDatabase()
 	defer mend()
 	cut := time.Now()
-	s.await("the node to refuse calls", func() bool { return s.active() == 0 })
+	s.Await("the node to refuse calls", func() bool { return s.Active() == 0 })
 	_, err = io.WriteString(keys, "user create --username night --role crypto-user --password password2\n")
-	s.must(err)
-	s.await("a user to be created without the database", printed(`"username": "night"`))
+	s.Must(err)
+	s.Await("a user to be created without the database", printed(`"username": "night"`))
 	if !*full {
 		return
 	}
 	<-time.After(time.Until(cut.Add(10*time.Minute - 10*time.Second)))
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		if len(n.HSMs()) != 1 {
 			s.Error("a machine stopped its HSM too early")
 		}
 	}
-	for _, n := range s.nodes {
-		s.await("a machine to stop its HSM", func() bool { return len(n.HSMs()) == 0 })
+	for _, n := range s.Nodes {
+		s.Await("a machine to stop its HSM", func() bool { return len(n.HSMs()) == 0 })
 	}
 	mend()
-	s.awaitUse("after ten minutes without the database")
+	s.AwaitUse("after ten minutes without the database")
 }

@@ -19,10 +19,10 @@ import (
 func TestFiveNodes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.awaitSessions(3, s.nodes...)
+	s.awaitSessions(3, s.Nodes...)
 	before, _ := s.logins()
-	s.join("")
-	s.join("")
+	s.Join("")
+	s.Join("")
 	s.shareKeys()
 	if after, _ := s.logins(); after-before != 2*3 {
 		t.Errorf("%d logins instead of one for each new node and HSM", after-before)
@@ -34,10 +34,10 @@ func TestFiveNodes(t *testing.T) {
 // logins counts the logins of kmsuser in the HSMs' audit logs.
 func (s *site) logins() (accepted, failed int) {
 	s.Helper()
-	for _, h := range s.cluster().Hsms {
+	for _, h := range s.Cluster().Hsms {
 		for in := (operator.GetHsmAuditLogInput{HsmId: h.HsmId}); ; {
 			var out operator.GetHsmAuditLogOutput
-			s.must(operatorclient.New(s.nodes[0].Config()).Call(s.Context(), "GetHsmAuditLog", &in, &out))
+			s.Must(operatorclient.New(s.Nodes[0].Config()).Call(s.Context(), "GetHsmAuditLog", &in, &out))
 			for _, e := range out.Entries {
 				if e.Opcode == hsmproto.AuditLogin && e.User == "kmsuser" {
 					accepted, failed = accepted+1-min(e.Failed, 1), failed+e.Failed
@@ -53,14 +53,14 @@ func (s *site) logins() (accepted, failed int) {
 
 // shareKeys uses new keys through all nodes at once.
 func (s *site) shareKeys() {
-	s.awaitSessions(3, s.nodes...)
-	end := s.keepUsing(s.nodes...)
+	s.awaitSessions(3, s.Nodes...)
+	end := s.keepUsing(s.Nodes...)
 	defer end()
 	long := time.After(choose(0, 10*time.Minute))
 	for n := range choose(10, 200) {
-		key := s.mustCreate(s.nodes[n%len(s.nodes)])
-		for _, other := range s.nodes {
-			s.must(s.use(other.KMS(), key))
+		key := s.MustCreate(s.Nodes[n%len(s.Nodes)])
+		for _, other := range s.Nodes {
+			s.Must(s.Use(other.KMS(), key))
 		}
 	}
 	<-long
@@ -68,25 +68,25 @@ func (s *site) shareKeys() {
 
 // changePasswordBehindNodes cuts all nodes off from the HSMs by the security group, changes the password of kmsuser, and lets them return.
 func (s *site) changePasswordBehindNodes() {
-	group := *s.cluster().SecurityGroup
+	group := *s.Cluster().SecurityGroup
 	change := func(action string) {
-		s.must(ec2client.New(s.nodes[4].Config()).Call(s.Context(), action, ec2client.Parameters{
+		s.Must(ec2client.New(s.Nodes[4].Config()).Call(s.Context(), action, ec2client.Parameters{
 			"GroupId": group, "IpPermissions.1.IpProtocol": "tcp", "IpPermissions.1.FromPort": "2223", "IpPermissions.1.ToPort": "2225",
 			"IpPermissions.1.Groups.1.GroupId": group,
 		}, nil))
 	}
 	change("RevokeSecurityGroupIngress")
 	revoked := time.Now()
-	for _, n := range s.nodes {
-		s.await("a node to close its connections", func() bool { return strings.Count(n.Log(), "the network no longer allows") >= 3 })
+	for _, n := range s.Nodes {
+		s.Await("a node to close its connections", func() bool { return strings.Count(n.Log(), "the network no longer allows") >= 3 })
 	}
 	if took := time.Since(revoked); took > 3*time.Second {
 		s.Errorf("nodes kept their connections for %v", took)
 	}
-	s.setPassword("password1")
+	s.SetPassword("password1")
 	change("AuthorizeSecurityGroupIngress")
-	for _, n := range s.nodes {
-		s.await("a node to try its password", func() bool { return strings.Contains(n.Log(), "the password has changed") })
+	for _, n := range s.Nodes {
+		s.Await("a node to try its password", func() bool { return strings.Contains(n.Log(), "the password has changed") })
 	}
 	if _, failed := s.logins(); failed != 0 {
 		s.Errorf("old passwords cost %d logins", failed)
@@ -94,12 +94,12 @@ func (s *site) changePasswordBehindNodes() {
 }
 
 func (s *site) giveWrongPassword() {
-	s.disconnect()
-	s.connect("password2")
-	s.awaitStore(types.ConnectionStateTypeFailed)
-	s.disconnect()
-	s.connect("password1")
-	s.awaitUse("with the right password")
+	s.Disconnect()
+	s.Connect("password2")
+	s.AwaitStore(types.ConnectionStateTypeFailed)
+	s.Disconnect()
+	s.Connect("password1")
+	s.AwaitUse("with the right password")
 	if _, failed := s.logins(); failed != 1 {
 		s.Errorf("a wrong password cost %d logins", failed)
 	}

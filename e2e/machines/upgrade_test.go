@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/sitetest"
 	"keyward/internal/services/network/ec2client"
 	"keyward/internal/storage/postgrestest"
 )
@@ -29,14 +30,14 @@ import (
 func TestRestarts(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	witness := s.join("")
-	s.ask(witness)
+	witness := s.Join("")
+	s.Ask(witness)
 	end := s.keepUsing(witness)
-	for _, n := range s.others(witness) {
+	for _, n := range s.Others(witness) {
 		n.Stop()
-		s.mustCreate(witness)
+		s.MustCreate(witness)
 		n.Up()
-		if active := s.active(); active != 3 {
+		if active := s.Active(); active != 3 {
 			t.Errorf("a machine is ready with %d active HSMs", active)
 		}
 	}
@@ -49,26 +50,26 @@ func TestRestarts(t *testing.T) {
 func TestStopWhileCreating(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	database, err := pgx.Connect(t.Context(), s.database)
-	s.must(err)
+	database, err := pgx.Connect(t.Context(), s.Database)
+	s.Must(err)
 	defer func() { _ = database.Close(t.Context()) }()
 	lost := s.holder("clusters")
-	s.ask(s.others(lost)[0])
-	s.awaitSessions(3, s.nodes[0])
-	witness := s.others(lost)[1]
+	s.Ask(s.Others(lost)[0])
+	s.awaitSessions(3, s.Nodes[0])
+	witness := s.Others(lost)[1]
 	resume := sync.OnceFunc(witness.Pause()) // otherwise it would exclude the frozen HSM
 	defer resume()
 	defer lost.Freeze()()
 	answered := make(chan error, 1)
 	go func() {
-		_, err := s.create(s.nodes[0].Installation.KMS())
+		_, err := s.Create(s.Nodes[0].Installation.KMS())
 		answered <- err
 	}()
-	s.await("CreateKey to begin", func() (begun bool) {
-		s.must(database.QueryRow(t.Context(), "SELECT count(*) > 0 FROM unclaimed_backing_key").Scan(&begun))
+	s.Await("CreateKey to begin", func() (begun bool) {
+		s.Must(database.QueryRow(t.Context(), "SELECT count(*) > 0 FROM unclaimed_backing_key").Scan(&begun))
 		return begun || len(answered) > 0
 	})
-	s.nodes[0].Stop()
+	s.Nodes[0].Stop()
 	if err := <-answered; !errors.As(err, new(*types.DependencyTimeoutException)) {
 		t.Errorf("CreateKey: %v", err)
 	}
@@ -85,17 +86,17 @@ func TestStopWhileCreating(t *testing.T) {
 
 // takeTurns creates HSMs and keys while the node that manages HSMs restarts. Nothing may be lost, and nothing left behind.
 func (s *site) takeTurns() {
-	id, interfaces := s.cluster().ClusterId, s.interfaces()
+	id, interfaces := s.Cluster().ClusterId, s.interfaces()
 	var keys []string
 	for range choose(2, 100) {
 		holder := s.holder("clusters")
-		s.ask(s.others(holder)[0])
-		client := s.nodes[0].CloudHSM()
+		s.Ask(s.Others(holder)[0])
+		client := s.Nodes[0].CloudHSM()
 		made, err := client.CreateHsm(s.Context(), &cloudhsmv2.CreateHsmInput{ClusterId: id, AvailabilityZone: aws.String("us-east-1b")})
-		s.must(err)
+		s.Must(err)
 		holder.Terminate()
-		s.await("a new key", func() bool { // right after another HSM has left, the rest may need a takeover
-			key, err := s.create(s.nodes[0].KMS())
+		s.Await("a new key", func() bool { // right after another HSM has left, the rest may need a takeover
+			key, err := s.Create(s.Nodes[0].KMS())
 			if err == nil {
 				keys = append(keys, key)
 			}
@@ -103,21 +104,21 @@ func (s *site) takeTurns() {
 		})
 		holder.Wait()
 		holder.Up()
-		s.awaitActive(4)
+		s.AwaitActive(4)
 		_, err = client.DeleteHsm(s.Context(), &cloudhsmv2.DeleteHsmInput{ClusterId: id, HsmId: made.Hsm.HsmId})
-		s.must(err)
-		s.await("the HSM to be deleted", func() bool { return len(s.cluster().Hsms) == 3 })
+		s.Must(err)
+		s.Await("the HSM to be deleted", func() bool { return len(s.Cluster().Hsms) == 3 })
 	}
 	for _, key := range keys {
-		s.must(s.use(s.nodes[0].KMS(), key))
+		s.Must(s.Use(s.Nodes[0].KMS(), key))
 	}
 	if left := s.interfaces(); !slices.Equal(left, interfaces) {
 		s.Errorf("the network interfaces were %v, and are %v", interfaces, left)
 	}
 	backups := 0
-	for pages := cloudhsmv2.NewDescribeBackupsPaginator(s.nodes[0].CloudHSM(), &cloudhsmv2.DescribeBackupsInput{}); pages.HasMorePages(); {
+	for pages := cloudhsmv2.NewDescribeBackupsPaginator(s.Nodes[0].CloudHSM(), &cloudhsmv2.DescribeBackupsInput{}); pages.HasMorePages(); {
 		page, err := pages.NextPage(s.Context())
-		s.must(err)
+		s.Must(err)
 		backups += len(slices.DeleteFunc(page.Backups, func(b hsmtypes.Backup) bool { return b.BackupState != hsmtypes.BackupStateReady }))
 	}
 	if backups <= len(keys) {
@@ -130,7 +131,7 @@ func (s *site) interfaces() []string {
 	var found struct {
 		IDs []string `xml:"networkInterfaceSet>item>networkInterfaceId"`
 	}
-	s.must(ec2client.New(s.nodes[0].Config()).Call(s.Context(), "DescribeNetworkInterfaces", nil, &found))
+	s.Must(ec2client.New(s.Nodes[0].Config()).Call(s.Context(), "DescribeNetworkInterfaces", nil, &found))
 	if len(found.IDs) == 0 {
 		s.Fatal("there are no network interfaces")
 	}
@@ -146,31 +147,31 @@ func TestLastRelease(t *testing.T) {
 		t.Skip("compiling the last release takes minutes: go test -tags long ./e2e/machines -args -full")
 	}
 	t.Parallel()
-	s := &site{T: t, dir: t.TempDir(), database: postgrestest.Database(t, "")}
-	binary := filepath.Join(s.dir, "keyward")
+	s := &site{&sitetest.Site{T: t, Dir: t.TempDir(), Database: postgrestest.Database(t, ""), NoRetries: true}}
+	binary := filepath.Join(s.Dir, "keyward")
 	build := exec.Command("bash", "-euc", `git archive "$0" | tar -xC "$1"; CGO_ENABLED=0 go build -C "$1" -o "$2" ./cmd/keyward`, lastRelease, t.TempDir(), binary)
 	build.Dir = keywardtest.ModuleRoot(t)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	old := &node{Installation: keywardtest.Nodes(t, s.database, 1, keywardtest.Options{Binary: binary})[0]}
-	s.nodes = []*node{old}
+	old := &node{Installation: keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary})[0], NoRetries: true}
+	s.Nodes = []*node{old}
 	made, err := old.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
-	s.must(err)
-	s.key = *made.KeyMetadata.KeyId
+	s.Must(err)
+	s.Key = *made.KeyMetadata.KeyId
 	end := s.keepUsing(old)
 	for range 3 {
-		s.ask(s.join(t.TempDir()))
+		s.Ask(s.Join(t.TempDir()))
 	}
-	s.store = s.nodes[0].CreateKeyStore(s.dir)
-	inStore := s.mustCreate(s.nodes[0])
-	s.awaitUse("with both releases")
+	s.Store = s.Nodes[0].CreateKeyStore(s.Dir)
+	inStore := s.MustCreate(s.Nodes[0])
+	s.AwaitUse("with both releases")
 	end()
-	_, err = s.nodes[0].KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &s.key})
-	s.must(err)
-	s.await("the old node to refuse a disabled key", func() bool { return s.use(old.KMS(), s.key) != nil })
+	_, err = s.Nodes[0].KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &s.Key})
+	s.Must(err)
+	s.Await("the old node to refuse a disabled key", func() bool { return s.Use(old.KMS(), s.Key) != nil })
 	old.Stop()
-	for _, n := range s.others(old) {
-		s.must(s.use(n.KMS(), inStore))
+	for _, n := range s.Others(old) {
+		s.Must(s.Use(n.KMS(), inStore))
 	}
 }

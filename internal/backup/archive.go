@@ -3,11 +3,13 @@ package backup
 import (
 	"archive/tar"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -17,61 +19,100 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
 	"keyward/internal/server/example"
+	"keyward/internal/storage/sqlite"
 )
 
 // savedDirs are the directories of an installation that the database does not replace.
 var savedDirs = []string{example.StoreName, example.OthersDir, "cloudhsm-cli"}
 
-// releaseRecord is the record in the headers of the archive that names the release.
-const releaseRecord = "KEYWARD.release"
+// eventsFile is the name, in the archive and beside the database, of the result of sqlite.SplitEvents.
+const eventsFile = "events.db"
 
-// writeArchive writes the content of the file.
+// ErrEventsDamaged is returned by Restore for a file of which only Restoration.WithoutEvents can be restored.
+var ErrEventsDamaged = errors.New("the keys in the file can be read, but its events cannot")
+
+// writeArchive writes the content of the file. Events are most of it, and have a section of their own, so that damage among them costs no key.
 func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.Seals) error {
+	w.record.Gaps = w.Gaps
+	described, err := json.Marshal(w.record)
+	if err != nil {
+		return err
+	}
 	sealed, err := backupfile.NewWriter(to, seals)
 	if err != nil {
 		return err
 	}
-	compressed, err := zstd.NewWriter(sealed)
+	err = w.writeSection(ctx, sealed, map[string]string{releaseRecord: w.Release, fileRecord: string(described)}, func(add addFunc) error {
+		if err := add.file(w.copyPath(), installation.SQLiteFile); err != nil {
+			return err
+		}
+		return w.origin.files(savedDirs, add.file)
+	})
+	if err == nil {
+		err = sealed.NextSection()
+	}
+	if err != nil {
+		return err
+	}
+	err = w.writeSection(ctx, sealed, nil, func(add addFunc) error {
+		if err := add.file(w.work.Path(eventsFile), eventsFile); err != nil {
+			return err
+		}
+		return w.addHsmLogs(ctx, add)
+	})
+	if err != nil {
+		return err
+	}
+	return sealed.Close()
+}
+
+// writeSection writes a compressed tar archive with the entries that fill adds. The first one gets the PAX records.
+func (w *writer) writeSection(ctx context.Context, to io.Writer, records map[string]string, fill func(addFunc) error) error {
+	compressed, err := zstd.NewWriter(to)
 	if err != nil {
 		return err
 	}
 	files := tar.NewWriter(compressed)
-	add := func(path, name string) error { return w.addFile(ctx, files, path, name) }
-	err = add(w.copyPath(), installation.SQLiteFile)
+	err = fill(func(name string, size int64, content io.Reader) error {
+		if err := files.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600, ModTime: w.began, PAXRecords: records}); err != nil {
+			return err
+		}
+		records = nil
+		_, err := io.Copy(files, &cancellable{ctx, content})
+		return err
+	})
 	if err == nil {
-		err = w.origin.files(add)
+		err = files.Close()
 	}
-	if err != nil {
-		return errors.Join(err, compressed.Close())
-	}
-	return errors.Join(files.Close(), compressed.Close(), sealed.Close())
+	return errors.Join(err, compressed.Close())
 }
 
-func (w *writer) addFile(ctx context.Context, to *tar.Writer, path, name string) error {
+// addFunc adds an entry to the archive.
+type addFunc func(name string, size int64, content io.Reader) error
+
+// file adds the file at path.
+func (add addFunc) file(path, name string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	info, err := file.Stat()
 	if err == nil {
-		err = to.WriteHeader(&tar.Header{
-			Name: name, Size: info.Size(), Mode: 0o600, ModTime: w.began, PAXRecords: map[string]string{releaseRecord: w.Release},
-		})
-	}
-	if err == nil {
-		_, err = io.Copy(to, &cancellable{ctx, file})
+		err = add(name, info.Size(), file)
 	}
 	return errors.Join(err, file.Close())
 }
 
 // archive is a backup file that is open for reading.
 type archive struct {
-	seals *rootkey.Seals // of the installation's root key
-	data  io.Reader      // decrypted
+	seals *rootkey.Seals     // of the installation's root key
+	data  *backupfile.Reader // decrypted
 
-	// extract sets these from the headers.
-	made    time.Time
-	release string
+	// Extracting sets these from the headers.
+	made       time.Time
+	release    string
+	record     record
+	hasHsmLogs bool
 }
 
 // openArchive opens a file with the passphrase in passphraseFile or, without one, with seal.
@@ -88,9 +129,39 @@ func openArchive(file *os.File, passphraseFile string, seal rootkey.Sealer) (a *
 	return a, nil
 }
 
-// extract writes the files of the archive into dir. If that is temporary, it gets only the database, because the other files have passwords
-// in clear, and only if its disk has room: an installation may run on the same one.
-func (a *archive) extract(ctx context.Context, dir installation.Dir, temporary bool) error {
+// extractKeys writes the first section into dir. In files of releases before 0.4.0, its database has the events, too.
+func (a *archive) extractKeys(ctx context.Context, dir installation.Dir, temporary bool) error {
+	return a.readSection(ctx, func(head *tar.Header, content io.Reader) (err error) {
+		if head.Name == installation.SQLiteFile {
+			a.made, a.release = head.ModTime, head.PAXRecords[releaseRecord]
+			if a.record, err = recordOf(head); err != nil {
+				return err
+			}
+		}
+		return extractFile(dir, temporary, head, content)
+	})
+}
+
+// extractEvents adds the second section to dir, and to the database there.
+func (a *archive) extractEvents(ctx context.Context, dir installation.Dir, temporary bool) error {
+	if !a.data.NextSection() {
+		return nil
+	}
+	err := a.readSection(ctx, func(head *tar.Header, content io.Reader) error {
+		a.hasHsmLogs = a.hasHsmLogs || strings.HasPrefix(head.Name, HsmLogsDir+"/")
+		return extractFile(dir, temporary, head, content)
+	})
+	if errors.Is(err, backupfile.ErrDamaged) {
+		return fmt.Errorf("%w: %w", ErrEventsDamaged, err)
+	}
+	if err != nil {
+		return err
+	}
+	return sqlite.JoinEvents(ctx, dir.Path(installation.SQLiteFile), dir.Path(eventsFile))
+}
+
+// readSection calls read with each entry of the current section.
+func (a *archive) readSection(ctx context.Context, read func(*tar.Header, io.Reader) error) error {
 	plain, err := zstd.NewReader(&cancellable{ctx, a.data})
 	if err != nil {
 		return err
@@ -107,21 +178,26 @@ func (a *archive) extract(ctx context.Context, dir installation.Dir, temporary b
 		if !filepath.IsLocal(head.Name) {
 			return backupfile.ErrDamaged
 		}
-		a.made, a.release = head.ModTime, head.PAXRecords[releaseRecord]
-		if temporary {
-			if head.Name != installation.SQLiteFile {
-				continue
-			}
-			if err := requireFree(dir, head.Size); err != nil {
-				return err
-			}
-		}
-		if err := writeStream(dir.Path(head.Name), files); err != nil {
+		if err := read(head, files); err != nil {
 			return err
 		}
 	}
-	_, err = io.Copy(io.Discard, plain) // only its end shows that the file is complete
+	_, err = io.Copy(io.Discard, plain) // only its end shows that the section is complete
 	return err
+}
+
+// extractFile writes an entry into dir. If that is temporary, it gets only the database and its events, because other files have passwords in
+// clear, and only if its disk has room: an installation may run on the same one.
+func extractFile(dir installation.Dir, temporary bool, head *tar.Header, content io.Reader) error {
+	if temporary {
+		if head.Name != installation.SQLiteFile && head.Name != eventsFile {
+			return nil
+		}
+		if err := requireFree(dir, head.Size); err != nil {
+			return err
+		}
+	}
+	return writeStream(dir.Path(head.Name), content)
 }
 
 func writeStream(path string, from io.Reader) error {

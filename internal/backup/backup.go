@@ -2,10 +2,12 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
@@ -22,6 +24,8 @@ type Request struct {
 	Close bool
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
 	PassphraseFile string
+	// EventsSince leaves out older events, unless it is zero.
+	EventsSince time.Time
 	// Release is stored in the backup, for example "keyward 0.1.0".
 	Release string
 	// Call calls an operation of the running installation, with the access key that has the ID AccessKeyID.
@@ -29,48 +33,74 @@ type Request struct {
 	AccessKeyID string
 }
 
+// Written is the result of Write.
+type Written struct {
+	Path     string
+	Gaps     []Gap   // the file is incomplete if there are any
+	Warnings []error // about other parts that the file lacks
+}
+
 // writer is a backup in progress.
 type writer struct {
 	Request
+	Written
 	origin   origin
 	database database
 	work     installation.Dir // a private directory, because the copy of the database is not encrypted
 	began    time.Time
-	clusters []operator.ClusterBackup
+	own      ownFiles
+	record   record
+	hsms     []string // IDs
 }
 
-// Write writes a backup of a running installation. It returns the file's path, and the backups of clusters in it.
-func Write(ctx context.Context, r Request) (path string, _ []operator.ClusterBackup, err error) {
+// Write writes a backup of a running installation. An incomplete file does not count as the installation's last backup, and replaces no complete
+// file.
+func Write(ctx context.Context, r Request) (_ Written, err error) {
 	w := writer{Request: r, began: time.Now().UTC()}
 	if w.origin, err = r.origin(); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	if err := w.checkTarget(); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	seals, err := w.seals(ctx)
 	if err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
 	if w.database, err = w.origin.database(ctx); err != nil {
-		return "", nil, err
+		return Written{}, err
 	}
-	var release func() error
-	if w.work, release, err = w.origin.workDir(); err != nil {
-		return "", nil, err
+	if w.own, err = readOwnFiles(ctx, w.Config, seals.Key()); err != nil {
+		return Written{}, err
 	}
-	defer func() { err = errors.Join(err, w.removeCopy(), release()) }()
-	defer r.Progress("", 0)
-	if err := w.copyDatabase(ctx); err != nil {
-		return "", nil, err
-	}
-	path, err = w.writeFile(ctx, seals)
-	if path != "" { // the file is complete, even if an old one could not be removed
-		if unnoted := w.Call(ctx, "EndBackup", &operator.EndBackupInput{}, nil); unnoted != nil {
-			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", path, unnoted))
+	if !isDir(w.To) { // before the installation is closed
+		if err := w.own.requireReplaceable(w.To); err != nil {
+			return Written{}, err
 		}
 	}
-	return path, w.clusters, err
+	size, err := w.database.Size(ctx)
+	if err != nil {
+		return Written{}, err
+	}
+	var release func() error
+	if w.work, release, err = w.origin.workDir(size); err != nil {
+		return Written{}, err
+	}
+	defer func() { err = errors.Join(err, release()) }()
+	if err := requireFree(w.work, size); err != nil { // the installation may need the space for its changes
+		return Written{}, err
+	}
+	defer r.Progress("", 0)
+	if err := w.copyDatabase(ctx); err != nil {
+		return Written{}, err
+	}
+	err = w.writeFile(ctx, seals)
+	if w.Path != "" && len(w.Gaps) == 0 { // the file is complete, even if an old one could not be removed
+		if unnoted := w.Call(ctx, "EndBackup", &operator.EndBackupInput{}, nil); unnoted != nil {
+			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", w.Path, unnoted))
+		}
+	}
+	return w.Written, err
 }
 
 // seals returns the root key with all seals of the installation. If there is a passphrase for the backup, it opens the root key, too.
@@ -93,32 +123,25 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", w.PassphraseFile, err)
 	}
-	_, _, err = seals.Add(by)
+	added, isNew, err := seals.Add(by)
+	if isNew {
+		w.record.OwnSeal = added.ID
+	}
 	return seals, err
 }
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }
 
-// removeCopy also removes the files of an interrupted backup.
-func (w *writer) removeCopy() error {
-	for _, suffix := range []string{"", "-journal", newerSuffix} {
-		if err := os.Remove(w.copyPath() + suffix); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
 // copyDatabase makes a copy that has the newest backups of all clusters. They are made after the copy, because the material of a key is made
 // before its record: so they have the material of every key in the copy.
 func (w *writer) copyDatabase(ctx context.Context) error {
-	if err := errors.Join(w.removeCopy(), w.requireSpace(ctx)); err != nil {
-		return err
-	}
 	w.Progress("preparing the backup", 0)
-	if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{}, nil); err != nil {
+	// The file is listed before it exists. Otherwise a crash after the rename would leave a file that no later backup may replace.
+	var begun operator.BeginBackupOutput
+	if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{FileId: aws.String(rand.Text())}, &begun); err != nil {
 		return err
 	}
+	w.record.ID = aws.ToString(begun.FileId)
 	if err := w.origin.requireRunning(); err != nil {
 		return err
 	}
@@ -132,32 +155,34 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 	if err := w.database.Copy(ctx, w.copyPath()); err != nil {
 		return err
 	}
-	for changed := true; changed; {
+	for stale := true; stale; {
 		w.Progress("backing up the clusters", 0)
 		var made operator.BackUpClustersOutput
 		if err := w.Call(ctx, "BackUpClusters", &operator.BackUpClustersInput{}, &made); err != nil {
 			return err
 		}
-		w.clusters = made.Clusters
-		var ids []string
-		for _, c := range made.Clusters {
-			if c.BackupId != nil {
-				ids = append(ids, *c.BackupId)
-			}
-		}
 		var err error
-		if changed, err = w.database.renew(ctx, w.copyPath(), ids); err != nil {
+		if stale, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {
 			return err
 		}
+	}
+	if err := sqlite.SplitEvents(ctx, w.copyPath(), w.work.Path(eventsFile), w.EventsSince); err != nil {
+		return err
 	}
 	return sqlite.Check(ctx, w.copyPath())
 }
 
-// requireSpace returns an error if the copy could fill the disk, on which the installation may need space for its changes.
-func (w *writer) requireSpace(ctx context.Context) error {
-	size, err := w.database.Size(ctx)
-	if err != nil {
-		return err
+// noteClusters notes the gaps and the HSMs of the clusters, and returns the IDs of their backups.
+func (w *writer) noteClusters(clusters []operator.ClusterBackup) (backups []string) {
+	w.Gaps, w.hsms = nil, nil
+	for _, c := range clusters {
+		if c.BackupId != nil {
+			backups = append(backups, *c.BackupId)
+		}
+		if !aws.ToBool(c.Complete) {
+			w.Gaps = append(w.Gaps, Gap{aws.ToString(c.ClusterId), c.Created})
+		}
+		w.hsms = append(w.hsms, c.HsmIds...)
 	}
-	return requireFree(w.work, size)
+	return backups
 }

@@ -28,13 +28,16 @@ import (
 
 // Report is the result of Check.
 type Report struct {
-	Made    time.Time
-	Release string // that made it, for example "keyward 0.1.0"
-	Keys    int
-	Open    int // keys that an installation could use after a restore
-	Waiting int // keys without material: it was never imported, or was deleted
-	Stores  []CheckedStore
-	Faults  []Fault
+	Made     time.Time
+	Release  string // that made it, for example "keyward 0.1.0"
+	Keys     int
+	Open     int // keys that an installation could use after a restore
+	Waiting  int // keys without material: it was never imported, or was deleted
+	Stores   []CheckedStore
+	Clusters []CheckedCluster
+	Faults   []Fault
+	Gaps     []Gap
+	Damaged  error // wraps ErrEventsDamaged, or is nil
 }
 
 // CheckedStore is a key store in a backup.
@@ -77,14 +80,24 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	}
 	defer func() { err = errors.Join(err, private.remove()) }()
 	r.Progress("restoring the database", 0)
-	i, err := from.restoreDatabase(ctx, private.dir(), true)
+	var damaged error
+	err = from.extractKeys(ctx, private.dir(), true)
+	if err == nil && !r.WithoutEvents {
+		if err = from.extractEvents(ctx, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
+			damaged, err = err, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
+	}
+	i, err := from.openDatabase(ctx, private.dir())
 	if err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	c := checker{
-		Report: Report{Made: from.made, Release: from.release}, Installation: i,
-		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck),
+		Report: Report{Made: from.made, Release: from.release, Gaps: from.record.Gaps, Damaged: damaged}, Installation: i,
+		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
 	return &c.Report, c.run(ctx, r.Progress)
 }
@@ -96,6 +109,8 @@ type checker struct {
 	records  keys.Store // of DB
 	material *material.DefaultStore
 	stores   map[string]*storeCheck // by ID
+	// elsewhere has a backup in the file for IDs of keys, in hex, that the restored HSMs lack.
+	elsewhere map[string]string
 }
 
 // storeCheck is a key store with a restored HSM of its cluster.
@@ -187,6 +202,9 @@ func (c *checker) openClusters(ctx context.Context, stores []*keystore.Record) e
 		if hsm == nil {
 			c.addFault(cluster.ID, fault)
 			continue
+		}
+		if err := c.countKeys(ctx, cluster, hsm); err != nil {
+			return err
 		}
 		for _, s := range stores {
 			if s.ClusterID != cluster.ID {
@@ -298,6 +316,9 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 			r.fault = "its key store " + k.StoreID + " is missing"
 		} else {
 			r.fault = r.store.openKey(k)
+		}
+		if backup := c.elsewhere[k.Material.BackingKeyID]; r.fault != "" && backup != "" {
+			r.fault += "; " + backup + " in the file has it"
 		}
 	case !k.Material.Present() && k.Imported():
 		r.waits = true

@@ -17,7 +17,7 @@ type database interface {
 	// Copy writes a consistent copy to a new file.
 	Copy(ctx context.Context, to string) error
 	// renew updates the copy at path, like sqlite.Renew.
-	renew(ctx context.Context, path string, backups []string) (changed bool, err error)
+	renew(ctx context.Context, path string, backups []string) (stale bool, err error)
 }
 
 // sqliteDatabase is the database in a data directory.
@@ -37,7 +37,7 @@ func (s sqliteDatabase) renew(ctx context.Context, path string, backups []string
 
 type postgresDatabase struct{ postgres.Source }
 
-func (s postgresDatabase) renew(ctx context.Context, path string, backups []string) (changed bool, err error) {
+func (s postgresDatabase) renew(ctx context.Context, path string, backups []string) (stale bool, err error) {
 	newer := path + newerSuffix
 	defer func() { err = errors.Join(err, os.Remove(newer)) }()
 	if err := s.CopyChanges(ctx, newer, backups); err != nil {

@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
@@ -36,12 +34,12 @@ type origin interface {
 	requireSealOutside(*rootkey.Seals) error
 	// database returns the installation's database.
 	database(context.Context) (database, error)
-	// workDir returns a private directory that no other backup uses until release is called.
-	workDir() (dir installation.Dir, release func() error, err error)
+	// workDir returns a private directory for a database of this size. No other backup uses it until release is called, which removes the files.
+	workDir(size int64) (dir installation.Dir, release func() error, err error)
 	// requireRunning is called after an answer to Request.Call. It returns an error if that came from another installation.
 	requireRunning() error
-	// files calls add for each file that is saved beside the database, with its name in the archive.
-	files(add func(path, name string) error) error
+	// files calls add for each file in some subdirectories of the data directory, with its name in the archive.
+	files(dirs []string, add func(path, name string) error) error
 }
 
 func (r Request) origin() (origin, error) {
@@ -74,17 +72,20 @@ func (d directory) contains(path string) (bool, error) {
 }
 
 // requireSealOutside accepts keys in another KMS, and passphrases other than the one that the installation starts with: people know them.
+// Otherwise it checks the file of the seal that opened the root key, because the flags may also name one that is no seal.
 func (d directory) requireSealOutside(seals *rootkey.Seals) error {
-	if slices.ContainsFunc(seals.List(), func(s rootkey.Seal) bool {
-		return kmsseal.IsKind(s.Kind) || !s.Opener && strings.HasPrefix(s.Kind, "passphrase")
-	}) {
+	file := cmp.Or(d.seal.SealKey, d.Path(installation.SealKeyFile))
+	for _, s := range seals.List() {
+		if kmsseal.IsKind(s.Kind) || s.IsPassphrase() && !s.Opener {
+			return nil
+		}
+		if s.IsPassphrase() {
+			file = d.seal.SealPassphraseFile
+		}
+	}
+	if file == "" { // the passphrase is in an environment variable
 		return nil
 	}
-	file := cmp.Or(d.seal.SealPassphraseFile, d.seal.SealKey)
-	if file == "" && d.seal.NamesSeal() { // an environment variable
-		return nil
-	}
-	file = cmp.Or(file, d.Path(installation.SealKeyFile))
 	in, err := d.contains(file)
 	if err == nil && in {
 		err = fmt.Errorf("%w: %s", ErrSealWithin, file)
@@ -100,7 +101,8 @@ func (d directory) database(context.Context) (database, error) {
 	return sqliteDatabase{d.Dir}, nil
 }
 
-func (d directory) workDir() (installation.Dir, func() error, error) {
+// workDir prefers the data directory, because the copy is not encrypted. It uses TMPDIR only if that is set, and the disk has too little room.
+func (d directory) workDir(size int64) (installation.Dir, func() error, error) {
 	dir := installation.Dir(d.Path("backup"))
 	if err := durable.Mkdir(string(dir)); err != nil {
 		return "", nil, err
@@ -112,7 +114,32 @@ func (d directory) workDir() (installation.Dir, func() error, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	return dir, lock.Close, nil
+	if err := removeCopies(dir); err != nil { // of an interrupted backup
+		return "", nil, errors.Join(err, lock.Close())
+	}
+	tmp := os.Getenv("TMPDIR")
+	if tmp != "" {
+		_ = removeScratches(tmp) // an interrupted backup may have used it; its errors matter only if this one does, and then newScratch returns them
+	}
+	if tmp == "" || requireFree(dir, size) == nil {
+		return dir, func() error { return errors.Join(removeCopies(dir), lock.Close()) }, nil
+	}
+	s, err := newScratch()
+	if err != nil {
+		return "", nil, errors.Join(err, lock.Close())
+	}
+	return s.dir(), func() error { return errors.Join(s.remove(), lock.Close()) }, nil
+}
+
+// removeCopies removes all files in a work directory except its lock.
+func removeCopies(dir installation.Dir) error {
+	files, err := os.ReadDir(string(dir))
+	for _, f := range files {
+		if f.Name() != installation.LockFile && f.Type().IsRegular() {
+			err = errors.Join(err, os.Remove(dir.Path(f.Name())))
+		}
+	}
+	return err
 }
 
 func (d directory) requireRunning() error {
@@ -126,8 +153,8 @@ func (d directory) requireRunning() error {
 	return errors.Join(fmt.Errorf("%w: %s", ErrRunsElsewhere, d.Dir), lock.Close())
 }
 
-func (d directory) files(add func(path, name string) error) error {
-	for _, saved := range savedDirs {
+func (d directory) files(dirs []string, add func(path, name string) error) error {
+	for _, saved := range dirs {
 		there, err := installation.Exists(d.Path(saved))
 		if there {
 			err = fs.WalkDir(os.DirFS(string(d.Dir)), saved, func(name string, e fs.DirEntry, err error) error {
@@ -150,10 +177,10 @@ type nodes struct {
 	accessKeyID string // of Request.Call
 }
 
-func (nodes) contains(string) (bool, error)             { return false, nil }
-func (nodes) requireSealOutside(*rootkey.Seals) error   { return nil }
-func (nodes) requireRunning() error                     { return nil } // database has checked the access key
-func (nodes) files(func(path, name string) error) error { return nil }
+func (nodes) contains(string) (bool, error)                       { return false, nil }
+func (nodes) requireSealOutside(*rootkey.Seals) error             { return nil }
+func (nodes) requireRunning() error                               { return nil } // database has checked the access key
+func (nodes) files([]string, func(path, name string) error) error { return nil }
 
 func (n nodes) database(ctx context.Context) (database, error) {
 	known, err := n.source.HasCredentials(ctx, n.accessKeyID)
@@ -163,7 +190,7 @@ func (n nodes) database(ctx context.Context) (database, error) {
 	return postgresDatabase{n.source}, err
 }
 
-func (nodes) workDir() (installation.Dir, func() error, error) {
+func (nodes) workDir(int64) (installation.Dir, func() error, error) {
 	s, err := newScratch()
 	if err != nil {
 		return "", nil, err

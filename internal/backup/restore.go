@@ -27,14 +27,21 @@ type Restoration struct {
 	// PassphraseFile has the passphrase that the backup was made with. If it is empty, the seal opens the backup.
 	PassphraseFile          string
 	installation.SealConfig // of the new installation
+	// WithoutEvents leaves out the events and the HSMs' audit logs, which may be damaged. It has no effect on files of releases before 0.4.0.
+	WithoutEvents bool
 	// Progress is as in installation.Config.
 	Progress func(step string, usual time.Duration)
 }
 
 // Restored describes an installation that was made from a backup.
 type Restored struct {
-	Made     time.Time      // when the backup was made
-	Unusable []StrandedKeys // in key stores of nodes, which need new HSMs
+	Made         time.Time      // when the backup was made
+	Unusable     []StrandedKeys // in key stores of nodes, which need new HSMs
+	Gaps         []Gap          // of the file
+	DroppedSeals []rootkey.Seal // of the original, which do not open this installation
+	Warnings     []error        // about parts that are not restored, other than keys
+	HasClusters  bool
+	HasHsmLogs   bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
 
 // sealer returns the configured seal, or the default one of dir.
@@ -88,6 +95,9 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 			return made, errors.Join(err, uncleared)
 		}
 		return made, errors.Join(err, t.end())
+	}
+	if err := t.placeTrail(); err != nil {
+		return made, err
 	}
 	return made, t.end()
 }
@@ -168,7 +178,7 @@ func (t target) requireEmpty() error {
 
 // clear removes everything that a restore creates, except its mark.
 func (t target) clear() error {
-	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.EventsDir}, savedDirs)...)
+	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.SQLiteFile + "-journal", eventsFile, installation.EventsDir, newTrailDir, HsmLogsDir}, savedDirs)...)
 }
 
 func (t target) remove(names ...string) error {
@@ -186,17 +196,27 @@ func (t target) end() error { return t.remove(installation.RestoringFile) }
 // fill creates the installation. The root key is the last file: earlier releases do not know the mark, and do not start without the root key
 // either.
 func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (made Restored, err error) {
-	i, err := from.restoreDatabase(ctx, t.dir, t.nodes)
+	if err := from.extractKeys(ctx, t.dir, t.nodes); err != nil {
+		return made, err
+	}
+	if !t.WithoutEvents {
+		if err := from.extractEvents(ctx, t.dir, t.nodes); err != nil {
+			return made, err
+		}
+	}
+	i, err := from.openDatabase(ctx, t.dir)
 	if err != nil {
 		return made, err
 	}
-	made.Made = from.made
-	made.Unusable, err = t.settle(ctx, i)
+	made, err = t.settle(ctx, i, from)
 	if err := errors.Join(err, i.Close()); err != nil {
 		return made, err
 	}
 	sealed, err := from.seals.Replace(seal)
 	if err != nil {
+		return made, err
+	}
+	if made.DroppedSeals, err = from.otherSeals(seal); err != nil {
 		return made, err
 	}
 	if t.nodes {
@@ -215,6 +235,13 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 		return made, err
 	}
 	return made, t.remove(sqliteFiles...)
+}
+
+// otherSeals returns the seals of the original, except the one that sealer opens.
+func (a *archive) otherSeals(sealer rootkey.Sealer) ([]rootkey.Seal, error) {
+	all := a.seals.List()
+	kept, _, err := a.seals.Add(sealer) // returns the existing seal, if there is one
+	return slices.DeleteFunc(all, func(s rootkey.Seal) bool { return s.ID == kept.ID || s.ID == a.record.OwnSeal }), err
 }
 
 // fillPostgres copies the restored SQLite database into the PostgreSQL database, and adds settings.

@@ -5,14 +5,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
-	"keyward/internal/base/backupfile"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/filelock"
 	"keyward/internal/base/rootkey"
@@ -20,26 +17,20 @@ import (
 	"keyward/internal/storage/sqlite"
 )
 
-// fileSuffix ends the names of backups in a directory.
-const fileSuffix = ".kwb"
+const (
+	fileSuffix = ".kwb"
+	timeLayout = "20060102T150405Z"
+	nameLayout = timeLayout + fileSuffix // of the name of a file in a series, after the series
+)
 
-// checkTarget returns an error if the file must not be written to Request.To.
+// checkTarget returns an error if the directory of Request.To is no place for the file.
 func (w *writer) checkTarget() error {
 	dir := w.To
-	info, err := os.Stat(w.To)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		dir = filepath.Dir(w.To)
-	case err != nil:
-		return err
-	case !info.IsDir():
-		dir = filepath.Dir(w.To)
-		if err := isBackup(w.To); err != nil {
-			return fmt.Errorf("%s exists and is not replaced: %w", w.To, err)
+	if !isDir(w.To) {
+		if w.Keep > 0 {
+			return fmt.Errorf("--keep needs --to with an existing folder, and %s is none", w.To)
 		}
-	}
-	if w.Keep > 0 && dir != w.To {
-		return fmt.Errorf("--keep needs --to with an existing folder, and %s is none", w.To)
+		dir = filepath.Dir(w.To)
 	}
 	in, err := w.origin.contains(dir)
 	switch {
@@ -52,46 +43,66 @@ func (w *writer) checkTarget() error {
 	}
 }
 
-func isBackup(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(backupfile.Is(f), f.Close())
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
-// writeFile writes the file under another name, which the next backup uses again, and renames it when it is complete.
-func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (path string, err error) {
+// writeFile writes the file under another name, which the next backup uses again. Then it renames the file, and sets w.Path.
+func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error) {
 	w.Progress("writing the backup", 0)
-	dir, name, series := filepath.Dir(w.To), filepath.Base(w.To), ""
-	unfinished := filepath.Join(dir, "."+name+".unfinished")
-	if info, err := os.Stat(w.To); err == nil && info.IsDir() {
+	dir, series := filepath.Dir(w.To), ""
+	unfinished := filepath.Join(dir, "."+filepath.Base(w.To)+".unfinished")
+	if isDir(w.To) {
 		if series, err = w.series(ctx, seals.Key()); err != nil {
-			return "", err
+			return err
 		}
 		dir = w.To
 		unfinished = filepath.Join(dir, "."+series+"unfinished")
 	}
 	file, err := openUnfinished(unfinished)
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	err = w.writeArchive(ctx, file, seals)
+	// Until the lock was taken, other nodes could write files.
+	if w.own, err = readOwnFiles(ctx, w.Config, seals.Key()); err == nil {
+		w.record.Name, err = w.chooseName(dir, series)
+	}
+	if err == nil {
+		err = w.writeArchive(ctx, file, seals)
+	}
 	if err == nil {
 		err = file.Sync()
 	}
-	if err == nil && series != "" {
-		name, err = freeName(dir, series, w.began)
-	}
 	if err != nil {
-		return "", errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(unfinished))
+		return errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(unfinished))
 	}
-	path = filepath.Join(dir, name)
+	path := filepath.Join(dir, w.record.Name)
 	if err := errors.Join(os.Rename(unfinished, path), durable.SyncDir(dir)); err != nil { // while the file is locked
+		return err
+	}
+	w.Path = path
+	if w.Keep == 0 || len(w.Gaps) > 0 {
+		return nil
+	}
+	return w.own.removeOld(dir, series, w.record, w.Keep)
+}
+
+// chooseName returns the name of the file in dir. An incomplete file gets a name beside an existing Request.To.
+func (w *writer) chooseName(dir, series string) (string, error) {
+	if series != "" {
+		return freeName(dir, series, w.began)
+	}
+	name := filepath.Base(w.To)
+	there, err := installation.Exists(w.To)
+	if err != nil {
 		return "", err
 	}
-	return path, removeOld(dir, series, name, w.Keep)
+	if there && len(w.Gaps) > 0 {
+		name = strings.TrimSuffix(name, fileSuffix) + "-incomplete" + fileSuffix
+	}
+	return name, w.own.requireReplaceable(filepath.Join(dir, name))
 }
 
 // openUnfinished opens and locks the file that becomes the backup. Timers of several nodes may start backups at the same time.
@@ -121,7 +132,7 @@ func openUnfinished(path string) (*os.File, error) {
 // freeName returns a name for a backup of this time, or of one of the next seconds if there are others.
 func freeName(dir, series string, at time.Time) (string, error) {
 	for {
-		name := series + at.Format("20060102T150405Z") + fileSuffix
+		name := series + at.Format(nameLayout)
 		if there, err := installation.Exists(filepath.Join(dir, name)); !there || err != nil {
 			return name, err
 		}
@@ -136,23 +147,4 @@ func (w *writer) series(ctx context.Context, root rootkey.Key) (string, error) {
 	name := root.Derive("backups " + string(restore))
 	defer name.Wipe()
 	return "keyward-" + hex.EncodeToString(name.Expose()[:4]) + "-", err
-}
-
-// removeOld removes the oldest files of a series, so that keep of them stay. 0 means all. The file made always stays, even if others have later
-// names because the clock was wrong.
-func removeOld(dir, series, made string, keep int) error {
-	if keep == 0 {
-		return nil
-	}
-	files, err := os.ReadDir(dir) // sorted by name, and so by time
-	if err != nil {
-		return err
-	}
-	files = slices.DeleteFunc(files, func(f fs.DirEntry) bool {
-		return f.Name() == made || !strings.HasPrefix(f.Name(), series) || !strings.HasSuffix(f.Name(), fileSuffix)
-	})
-	for _, old := range files[:max(0, len(files)+1-keep)] {
-		err = errors.Join(err, os.Remove(filepath.Join(dir, old.Name())))
-	}
-	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"keyward/internal/installation"
@@ -13,6 +14,7 @@ import (
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/keystore"
+	"keyward/internal/storage/sqlite"
 )
 
 // minPendingWindow is how long keys that are pending deletion exist after a restore, at least.
@@ -24,9 +26,9 @@ type StrandedKeys struct {
 	Keys                          int
 }
 
-// restoreDatabase extracts the archive into dir, and opens and adapts its database.
-func (a *archive) restoreDatabase(ctx context.Context, dir installation.Dir, temporary bool) (*installation.Installation, error) {
-	if err := a.extract(ctx, dir, temporary); err != nil {
+// openDatabase opens and adapts the database that was extracted into dir.
+func (a *archive) openDatabase(ctx context.Context, dir installation.Dir) (*installation.Installation, error) {
+	if err := sqlite.ForgetEmptyLogs(ctx, dir.Path(installation.SQLiteFile)); err != nil {
 		return nil, err
 	}
 	i, err := installation.OpenCopy(ctx, dir, a.seals.Key())
@@ -61,27 +63,37 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time) er
 }
 
 // settle prepares the restored database for the command that will use it, which may not be the one that the backup was made of.
-func (t target) settle(ctx context.Context, i *installation.Installation) ([]StrandedKeys, error) {
+func (t target) settle(ctx context.Context, i *installation.Installation, from *archive) (Restored, error) {
+	made := Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs}
 	mark, err := os.ReadFile(t.dir.Path(installation.RestoringFile))
 	if err != nil {
-		return nil, err
+		return made, err
 	}
-	if err := i.DB.PutSetting(ctx, installation.RestoreSetting, mark); err != nil {
-		return nil, err
+	if err := errors.Join(i.DB.PutSetting(ctx, installation.RestoreSetting, mark), i.ResetBackupFiles(ctx, from.record.ID)); err != nil {
+		return made, err
 	}
+	clusters, err := i.DB.CloudHSM().AllClusters(ctx)
+	if err != nil {
+		return made, err
+	}
+	made.HasClusters = slices.ContainsFunc(clusters, (*cloudhsm.Cluster).Serving)
 	if t.nodes {
-		return settleForNodes(ctx, i)
+		made.Unusable, err = settleForNodes(ctx, i)
+		return made, err
 	}
-	return nil, settleForUp(ctx, i)
+	if err := t.writeTrail(ctx, i); err != nil {
+		made.Warnings = append(made.Warnings, err)
+	}
+	return made, settleForUp(ctx, i)
 }
 
-// settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. Later
-// starts do not build the example.
+// settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. No
+// restored installation gets an example that its original lacks.
 func settleForUp(ctx context.Context, i *installation.Installation) error {
-	if created, err := i.CreateAdministratorKey(ctx); !created {
+	if _, err := i.CreateAdministratorKey(ctx); err != nil {
 		return err
 	}
-	return example.Skip(ctx, i.DB, i.Root)
+	return example.Skip(ctx, i.DB)
 }
 
 // settleForNodes takes the HSMs from an installation, because no machine of the nodes may run any. Backups of clusters stay.

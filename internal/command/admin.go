@@ -16,10 +16,12 @@ import (
 type adminCommand struct {
 	CreateStore createKeyStore  `cmd:"" group:"hsms" name:"create-key-store" help:"Create and connect a custom key store with a cluster of software HSMs."`
 	Machines    machinesCommand `cmd:"" group:"hsms" help:"List the machines that run HSMs for \"serve\"."`
+	Copies      copiesCommand   `cmd:"" group:"hsms" help:"List the backups and checkpoints of all clusters, and the KMS keys that they lack."`
 
 	Ready         readyCommand  `cmd:"" group:"repair" help:"Exit with status 0 if the installation is ready for requests."`
 	ForgetMachine forgetMachine `cmd:"" group:"repair" help:"Remove a lost machine and recreate its HSMs on others."`
 	AcceptLoss    acceptLoss    `cmd:"" group:"repair" help:"Let an HSM start after it lost data that no other HSM has."`
+	RestoreKeys   restoreKeys   `cmd:"" group:"repair" help:"Put lost keys back into a running cluster, from its backups."`
 
 	CreateAccount createAccount  `cmd:"" group:"accounts" help:"Create an account with the user \"admin\"."`
 	ListAccounts  listAccounts   `cmd:"" group:"accounts" help:"List the accounts."`
@@ -111,8 +113,12 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 		}
 	}
 	if r := report.Removed; r.Digests > 0 {
-		if _, err := fmt.Fprintf(env.Stdout, "removed by --trail-days: %d digests and %d log files, with events from %s to %s\n",
-			r.Digests, r.Logs, r.Oldest.Format(time.RFC3339), r.Newest.Format(time.RFC3339)); err != nil {
+		cause := "removed by --trail-days"
+		if r.Restored {
+			cause = "not in the restored backup, or " + cause
+		}
+		if _, err := fmt.Fprintf(env.Stdout, "%s: %d digests and %d log files, with events from %s to %s\n",
+			cause, r.Digests, r.Logs, r.Oldest.Format(time.RFC3339), r.Newest.Format(time.RFC3339)); err != nil {
 			return err
 		}
 	}

@@ -1,28 +1,30 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
+	"path/filepath"
+	"time"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
-	"keyward/internal/operator"
+	"keyward/internal/installation/kmsseal"
 	"keyward/internal/server"
 	"keyward/internal/storage/postgres"
 )
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
-	Keep           int    `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
-	PassphraseFile string `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
-	Close          bool   `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
+	To             string  `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
+	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
+	PassphraseFile string  `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
+	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
+	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
 }
 
@@ -32,7 +34,8 @@ const statusIncomplete = 75
 
 // Help implements kong.HelpProvider.
 func (*backupCommand) Help() string {
-	return "The file contains all keys. The exit status is 75 if it was written but may lack the newest keys of a cluster that has no healthy HSM."
+	return "The file contains all keys. The exit status is 75 if it was written but may lack the newest keys of a cluster that has no healthy HSM. " +
+		"Such a file replaces no other, and does not count as the last backup."
 }
 
 // Validate is called by the parser.
@@ -60,9 +63,13 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	path, clusters, err := backup.Write(ctx, backup.Request{
+	var since time.Time
+	if c.EventDays != nil {
+		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
+	}
+	written, err := backup.Write(ctx, backup.Request{
 		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
-		To:     c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Close: c.Close, Release: "keyward " + Release,
+		To:     c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Close: c.Close, EventsSince: since, Release: "keyward " + Release,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return i.call(ctx, "backing up", operation, in, out)
 		},
@@ -77,6 +84,8 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
 	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
+	case errors.Is(err, backup.ErrNotReplaced):
+		return hinted{err, "the file may have keys that this installation lacks: move it away, or name another file or a directory with --to"}
 	case errors.Is(err, backup.ErrRunsElsewhere):
 		return hinted{err, "name the folder of the running installation with --data DIR"}
 	case errors.Is(err, backup.ErrOtherDatabase):
@@ -88,18 +97,17 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	case err != nil:
 		return c.explain(env, "backing up", err)
 	}
-	if _, err := fmt.Fprintln(env.Stdout, path); err != nil {
+	if _, err := fmt.Fprintln(env.Stdout, written.Path); err != nil {
 		return err
 	}
-	status := error(nil)
-	for _, b := range clusters {
-		if !aws.ToBool(b.Complete) {
-			_, _ = fmt.Fprintln(env.Stderr, incomplete(&b))
-			status = exitStatus(statusIncomplete)
-		}
-	}
+	reportWarnings(env, written.Warnings)
+	status := reportGaps(env, written.Gaps, "repeat this command when the cluster is ACTIVE")
 	if c.Close {
-		_, _ = fmt.Fprintf(env.Stderr, "the installation is closed: restore this backup and use the new installation; to go back to this one: %s\n", c.reopen())
+		next := "restore this backup and use the new installation"
+		if status != nil {
+			next = "a move with this backup would lose keys"
+		}
+		_, _ = fmt.Fprintf(env.Stderr, "the installation is closed: %s; to go back to this one: %s\n", next, c.reopen())
 	}
 	return status
 }
@@ -108,7 +116,7 @@ const (
 	// callNode follows errors about the installation that a backup of a database calls.
 	callNode = "call a node that uses the database, with an access key of an operator: " +
 		"export AWS_ENDPOINT_URL=https://… AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…"
-	otherDisk = "free some space, or name a folder on another disk with the variable TMPDIR"
+	otherDisk = "free some space, or name a directory on another disk with the environment variable TMPDIR"
 )
 
 // reopen returns the command that reopens the installation.
@@ -135,13 +143,23 @@ func (c *backupCommand) afterClosing(ctx context.Context, endpoint string, faile
 	}
 }
 
-// incomplete warns of a cluster that has no new backup.
-func incomplete(b *operator.ClusterBackup) string {
-	what := "no backup of it is in the file"
-	if b.Created != nil {
-		what = "keys that were created after " + b.Created.UTC().Format("2006-01-02 15:04 UTC") + " are not in the file"
+func reportWarnings(env Env, warnings []error) {
+	for _, w := range warnings {
+		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(w.Error()))
 	}
-	return fmt.Sprintf("warning: no HSM of %s could make a backup, so %s; repeat this command when the cluster is ACTIVE", aws.ToString(b.ClusterId), what)
+}
+
+// reportGaps prints a warning with the advice for each gap of a file. It returns statusIncomplete if there are any.
+func reportGaps(env Env, gaps []backup.Gap, advice string) (status error) {
+	for _, g := range gaps {
+		what := "no backup of it is in the file"
+		if g.Since != nil {
+			what = "keys that were created after " + g.Since.UTC().Format("2006-01-02 15:04 UTC") + " are not in the file"
+		}
+		_, _ = fmt.Fprintf(env.Stderr, "warning: no HSM of %s could make a backup, so %s; %s\n", terminal.Visible(g.ClusterID), what, advice)
+		status = exitStatus(statusIncomplete)
+	}
+	return status
 }
 
 // restoreCommand is `keyward admin restore`.
@@ -151,6 +169,7 @@ type restoreCommand struct {
 	Database       string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
 	PassphraseFile string `help:"A file with the passphrase of the backup." placeholder:"FILE"`
 	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
+	WithoutEvents  bool   `help:"Leave out the events and the HSMs' audit logs, for example because they are damaged."`
 	sealFlags
 }
 
@@ -162,7 +181,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	}
 	from := backup.Restoration{
 		File: c.File, Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
-		Progress: commandProgress(env.Stderr).begin,
+		WithoutEvents: c.WithoutEvents, Progress: commandProgress(env.Stderr).begin,
 	}
 	if c.Check {
 		return c.explain(given, env, checkBackup(ctx, env, from))
@@ -176,33 +195,67 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 			"  aws cloudhsmv2 create-hsm --cluster-id %s --availability-zone ZONE # for two zones\n"+
 			"  aws kms connect-custom-key-store --custom-key-store-id %s\n", terminal.Visible(s.StoreName), s.Keys, s.ClusterID, s.StoreID)
 	}
+	reportWarnings(env, made.Warnings)
+	c.reportSeals(env, made.DroppedSeals)
+	c.reportHsms(env, made)
+	status := reportGaps(env, made.Gaps, "keep the disks of its HSMs, which may have the only copies")
 	_, err = fmt.Fprintf(env.Stdout, "The installation is as it was on %s. Everything since then is undone: also access keys that were\n"+
 		"deactivated and permissions that were removed are valid again. To start it:\n%s\n", made.Made.UTC().Format("2006-01-02 15:04 UTC"), c.start(env))
-	return err
+	return cmp.Or(err, status)
+}
+
+// reportSeals prints each seal that the restore has dropped, with the command that adds it again.
+func (c *restoreCommand) reportSeals(env Env, dropped []rootkey.Seal) {
+	for _, s := range dropped {
+		flag := "--new-seal-key FILE"
+		if key, ok := kmsseal.KeyOf(s.Kind); ok {
+			flag = terminal.Command("--new-seal", key)
+		} else if s.IsPassphrase() {
+			flag = "--new-seal-passphrase-file FILE"
+		}
+		_, _ = fmt.Fprintf(env.Stderr, "the original's seal %s opens neither this installation nor its backups; to add it again:\n  %s %s\n",
+			terminal.Visible(s.String()), c.command("admin", "seal", "add"), flag)
+	}
+}
+
+// reportHsms prints how the new HSMs differ from the original's.
+func (c *restoreCommand) reportHsms(env Env, made backup.Restored) {
+	if made.HasClusters {
+		_, _ = fmt.Fprintln(env.Stderr, "HSM users that were locked after failed logins are unlocked: change the passwords of those that were under attack")
+	}
+	if made.HasHsmLogs {
+		where := filepath.Join(c.Data, backup.HsmLogsDir)
+		if c.Data == "" {
+			where = "the backup's file: keep it under another name, and restore it with --data DIR to read them"
+		}
+		_, _ = fmt.Fprintln(env.Stderr, "the new HSMs start with empty audit logs; the original's are in", terminal.Visible(where))
+	}
 }
 
 // start returns the command that starts the restored installation.
 func (c *restoreCommand) start(env Env) string {
-	start := []string{"keyward", "up", "--data", c.Data}
+	switch {
+	case c.Data == "":
+		return c.command("serve")
+	case env.Getenv("KEYWARD_DATABASE") != "": // keyward up would use that database
+		return "unset KEYWARD_DATABASE; " + c.command("up")
+	default:
+		return c.command("up")
+	}
+}
+
+// command returns a command of keyward with the flags that name the restored installation and its seal.
+func (c *restoreCommand) command(words ...string) string {
+	words = append([]string{"keyward"}, words...)
+	for _, flag := range [][]string{{"--data", c.Data}, {"--seal-key", c.SealKey}, {"--seal-passphrase-file", c.SealPassphraseFile}, {"--seal", c.Seal}} {
+		if flag[1] != "" {
+			words = append(words, flag...)
+		}
+	}
 	if c.Data == "" {
-		start = []string{"keyward", "serve"}
+		return terminal.Command(words...) + " --database URL" // which may contain a password
 	}
-	if c.SealKey != "" {
-		start = append(start, "--seal-key", c.SealKey)
-	}
-	if c.SealPassphraseFile != "" {
-		start = append(start, "--seal-passphrase-file", c.SealPassphraseFile)
-	}
-	if c.Seal != "" {
-		start = append(start, "--seal", c.Seal)
-	}
-	if c.Data == "" {
-		return terminal.Command(start...) + " --database URL" // which may contain a password
-	}
-	if env.Getenv("KEYWARD_DATABASE") != "" { // keyward up would use that database
-		return "unset KEYWARD_DATABASE; " + terminal.Command(start...)
-	}
-	return terminal.Command(start...)
+	return terminal.Command(words...)
 }
 
 // explain adds what to do about an error.
@@ -211,6 +264,8 @@ func (c *restoreCommand) explain(given installationFlags, env Env, err error) er
 	switch {
 	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
+	case errors.Is(err, backup.ErrEventsDamaged):
+		return hinted{err, "use another copy of the file, or restore everything except the events: repeat the command with --without-events"}
 	case errors.Is(err, backup.ErrNotEmpty):
 		return hinted{err, terminal.Command("keyward", "admin", "restore", c.File, "--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,11 +32,12 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
 	}
+	status := reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE")
 	if len(found.Faults) > 0 {
 		return hinted{errors.New("the backup is not complete"), `"Check a backup" in docs/backup.md explains each line; until then, do not restart ` +
 			"the installation, which may still be able to use these keys"}
 	}
-	return nil
+	return cmp.Or(found.Damaged, status)
 }
 
 func describeBackup(text *strings.Builder, b *backup.Report) {
@@ -49,22 +51,33 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 	if b.Waiting > 0 {
 		state += ", " + thousands(b.Waiting) + " without imported material"
 	}
-	noun := "keys"
-	if b.Keys == 1 {
-		noun = "key"
-	}
-	_, _ = fmt.Fprintf(text, "%s %s: %s.\n", thousands(b.Keys), noun, state)
+	_, _ = fmt.Fprintf(text, "%s: %s.\n", numberOfKeys(b.Keys), state)
 	for _, s := range b.Stores {
 		if s.Keys == 0 {
 			continue
 		}
 		_, _ = fmt.Fprintf(text, "%s: %s of %s keys are in the cluster's backup.\n", terminal.Visible(s.Name), thousands(s.Found), thousands(s.Keys))
 	}
+	for _, c := range b.Clusters {
+		if c.Keys > 0 {
+			_, _ = fmt.Fprintf(text, "%s: its backup has %s that only HSMs have.\n", c.ID, numberOfKeys(c.Keys))
+		}
+		for _, f := range c.Forks {
+			_, _ = fmt.Fprintf(text, "%s: the fork %s has %s that the cluster lacks.\n", c.ID, f.BackupID, numberOfKeys(f.Keys))
+		}
+	}
 	by := ""
 	if b.Release != "" { // builds before 0.3.0 did not store it
 		by = " by " + terminal.Visible(b.Release)
 	}
 	_, _ = fmt.Fprintf(text, "Made %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
+}
+
+func numberOfKeys(n int) string {
+	if n == 1 {
+		return "1 key"
+	}
+	return thousands(n) + " keys"
 }
 
 // thousands writes a number like 1,204.

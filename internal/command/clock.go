@@ -15,7 +15,8 @@ import (
 // clockCommand is `keyward clock …`.
 type clockCommand struct {
 	Advance clockAdvance `cmd:"" help:"Advance the clock. Needs \"keyward up --dev\"."`
-	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time."`
+	Confirm clockConfirm `cmd:"" help:"Confirm the date after a gap, and destroy the keys that became due in it."`
+	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time, and the keys that wait because it may be wrong."`
 }
 
 type clockAdvance struct {
@@ -24,6 +25,39 @@ type clockAdvance struct {
 }
 
 type clockShow struct{ installationFlags }
+
+type clockConfirm struct{ installationFlags }
+
+// Run names the keys that wait, and ends the wait.
+func (c *clockConfirm) Run(ctx context.Context, env Env) error {
+	i, err := c.open(ctx, env)
+	if err != nil {
+		return err
+	}
+	var clock operator.ClockOutput
+	if err := i.call(ctx, "reading the clock", "GetClock", &operator.GetClockInput{}, &clock); err != nil {
+		return err
+	}
+	if clock.Warning != nil {
+		const removes = "Confirming the clock removes the events, trail files and backups of clusters that are too old by its date."
+		if _, err := fmt.Fprintln(env.Stderr, removes); err != nil {
+			return err
+		}
+	}
+	if err := printHeldBack(env, "Confirming the clock destroys these keys or their expired material:", clock.HeldBack); err != nil {
+		return err
+	}
+	return c.print(ctx, env, "confirming the clock", "ConfirmClock", &operator.ConfirmClockInput{})
+}
+
+// printHeldBack prints a heading and the ARNs of keys, if there are any.
+func printHeldBack(env Env, heading string, arns []string) error {
+	if len(arns) == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(env.Stderr, "%s\n  %s\n", heading, strings.Join(arns, "\n  "))
+	return err
+}
 
 // Run moves the clock.
 func (c *clockAdvance) Run(ctx context.Context, env Env) error {
@@ -50,8 +84,13 @@ func (f installationFlags) print(ctx context.Context, env Env, doing, operation 
 		return err
 	}
 	ahead := time.Duration(aws.ToInt64(clock.SecondsAhead)) * time.Second
-	_, err = fmt.Fprintf(env.Stdout, "%s (%s ahead)\n", aws.ToTime(clock.Time).Format(time.RFC3339), ahead)
-	return err
+	if _, err := fmt.Fprintf(env.Stdout, "%s (%s ahead)\n", aws.ToTime(clock.Time).Format(time.RFC3339), ahead); err != nil || clock.Warning == nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(env.Stderr, *clock.Warning); err != nil {
+		return err
+	}
+	return printHeldBack(env, "All keys that wait:", clock.HeldBack)
 }
 
 // maxAdvance is the longest step: the waiting periods of KMS end within a year.

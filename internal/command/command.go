@@ -54,7 +54,7 @@ type commands struct {
 	Doctor doctorCommand `cmd:"" group:"repair" meant:"diagnose,check,status,fix" help:"Diagnose and repair custom key stores, on keyward or on AWS."`
 	Admin  adminCommand  `cmd:"" help:"Manage an installation."`
 
-	Clock clockCommand `cmd:"" group:"test" help:"Read the installation's clock, or advance it."`
+	Clock clockCommand `cmd:"" group:"test" help:"Read, confirm or advance the installation's clock."`
 	Load  loadCommand  `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
 	Drill drillCommand `cmd:"" group:"test" help:"Practice repairing a broken key store. Needs \"keyward up --dev\"."`
 

@@ -159,6 +159,7 @@ var lists = map[string]string{
 	"GetHsmAuditLog":    listHSMs,
 	"AcceptHsmLoss":     listHSMs,
 	"ExplainPermission": "aws kms list-keys",
+	"RestoreKeys":       "keyward admin copies",
 	"ForgetMachine":     "keyward admin machines",
 }
 

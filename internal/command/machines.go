@@ -40,7 +40,7 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 // forgetMachine is `keyward admin forget-machine`.
 type forgetMachine struct {
 	Machine    string `arg:"" help:"The machine's name in \"admin machines\"."`
-	AcceptLoss bool   `help:"Restore clusters from their newest backups if no other machine has their newest users and keys."`
+	AcceptLoss bool   `help:"Restart clusters from their newest remaining copies if no other machine has their newest users and keys."`
 	installationFlags
 }
 

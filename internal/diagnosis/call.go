@@ -13,9 +13,10 @@ import (
 
 // Variables of the shell in which repairs run. In inputs of calls they have no quotes.
 const (
-	newCluster  terminal.Shell = `"$CLUSTER"` // the cluster that the repair creates
-	newBackup   terminal.Shell = `"$BACKUP"`  // the backup that the old cluster makes for it
-	newPassword terminal.Shell = `"$NEW"`     // of kmsuser
+	newCluster    terminal.Shell = `"$CLUSTER"` // the cluster that the repair creates
+	newBackup     terminal.Shell = `"$BACKUP"`  // the backup that the old cluster makes for it
+	newPassword   terminal.Shell = `"$NEW"`     // of kmsuser
+	adminPassword terminal.Shell = `"$ADMIN"`   // of the HSMs' administrator
 )
 
 // awsCall returns a call of an AWS API. input has the names of its members, each followed by the value.

@@ -85,5 +85,6 @@ var Catalogue = []Kind{
 	{"expiring-certificate", SeverityAtRisk, LinkCluster, guideCertificate, "early-warnings.md", expiringCertificate, nil},
 	{"no-backup", SeverityAtRisk, LinkBackups, guideBackups, "early-warnings.md", noBackup, nil},
 	{"old-backup", SeverityAtRisk, LinkBackups, guideBackups, "early-warnings.md", oldBackup, nil},
+	{"fork", SeverityAtRisk, LinkBackups, guideBackups, "recovery.md", forks, nil},
 	{"orphans", SeverityAtRisk, LinkKeys, guideOrphans, "orphans.md", orphans, nil},
 }

@@ -356,3 +356,13 @@ func TestRefusedPassword(t *testing.T) {
 		}
 	}
 }
+
+// After a restore of only the database or only the HSMs, the store is CONNECTED with a password that kmsuser does not have.
+func TestWrongPasswordOfAConnectedStore(t *testing.T) {
+	w := diagnosistest.Healthy(t)
+	w.Cluster().Password = "of another day"
+	if first := diagnose(w).Repair[0].Command; !strings.Contains(first, "change-password") {
+		t.Error(first)
+	}
+	checkRepair(w, "invalid-credentials")
+}

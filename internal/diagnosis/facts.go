@@ -81,6 +81,8 @@ type Store struct {
 	Material Fact[[]string]
 	// Deleted lists the ARNs in Material and Events whose KMS keys are proven to be deleted.
 	Deleted Fact[[]string]
+	// Lost is what only keyward knows about backups. It is read if the store is connected. If it is Missing, the server is keyward all the same.
+	Lost Fact[LostKeys]
 	// Use is the result of a request that the HSMs of a connected store answer: nil if it succeeded.
 	Use Fact[*Failure]
 	// Refused is when KMS last rejected the use of a key because all sessions on the HSMs were busy. It is zero if it never did.
@@ -143,6 +145,7 @@ type Event struct {
 	ErrorCode    string
 	ErrorMessage string
 	Key          string // the ARN of the KMS key that the event is about
+	Cluster      string // the ID of the store's cluster, in events about a key store
 	// Orphaned is set in a DeleteKey event if KMS could not delete the key's material from the cluster.
 	Orphaned bool
 }

@@ -1,22 +1,30 @@
 package diagnosis
 
 import (
+	"strings"
+
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/hsm/hsmproto"
 )
 
+// passwordRejected is part of keyward's message if a connected store has a wrong password. That follows a restore of only the database, or
+// only the HSMs. KMS then stops logging in, so that kmsuser is not locked out.
+const passwordRejected = "rejected the password of kmsuser"
+
 // invalidCredentials: the password that KMS has is not kmsuser's.
 var invalidCredentials = Trouble{
 	Kind: Kind{
 		ID: "invalid-credentials", Severity: SeverityBroken, Link: LinkUser, Guide: guidePassword, Runbook: "invalid-credentials.md",
+		explains: []string{"keys-fail"},
 		look: func(c *chain) []found {
-			if !c.failed(kmstypes.ConnectionErrorCodeTypeInvalidCredentials) {
+			rejected := c.Use.Value != nil && strings.Contains(c.Use.Value.Message, passwordRejected) && (c.kmsuser() != nil || !c.Users.Known())
+			if !rejected && !c.failed(kmstypes.ConnectionErrorCodeTypeInvalidCredentials) {
 				return nil
 			}
 			f := found{
 				sentence: "The password that KMS has is not kmsuser's.",
-				evidence: c.status(), needs: needs{reconnect: true, password: true},
+				evidence: append(c.failedUse(), c.status()...), needs: needs{reconnect: true, password: true},
 			}
 			if e := c.lastEntry(hsmproto.AuditChangePswd); e != nil {
 				f.evidence = append(f.evidence, c.logEvidence(e, "kmsuser's password was changed"))

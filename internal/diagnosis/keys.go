@@ -33,19 +33,29 @@ func list(ids []string) string {
 func keyID(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
 
 func materialDeleted(c *chain) []found {
-	missing := c.keysIn(kmstypes.KeyStateUnavailable)
-	if !c.connected() || len(missing) == 0 {
-		return nil
+	lost := make(map[string]bool) // keyward knows these before its next inventory makes them Unavailable
+	for _, m := range c.Lost.Value.Material {
+		lost[m.KeyId] = true
 	}
 	var ids []string
-	for _, arn := range missing {
-		ids = append(ids, keyID(arn))
+	for _, k := range c.Keys.Value {
+		if id := keyID(aws.ToString(k.Arn)); k.KeyState == kmstypes.KeyStateUnavailable || lost[id] && k.KeyState != kmstypes.KeyStatePendingDeletion {
+			ids = append(ids, id)
+		}
 	}
-	return []found{{
-		sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(ids)),
-		evidence: []Evidence{c.Keys.evidence("KeyState Unavailable, although the key store is CONNECTED")},
-		needs:    needs{reconnect: true, restore: &restoration{lost: true}},
-	}}
+	if !c.connected() || len(ids) == 0 {
+		return nil
+	}
+	f := found{sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(ids))}
+	if len(c.keysIn(kmstypes.KeyStateUnavailable)) > 0 {
+		f.evidence = []Evidence{c.Keys.evidence("KeyState Unavailable, although the key store is CONNECTED")}
+	}
+	if c.insertsKeys() {
+		c.insertMaterial(&f, ids)
+	} else {
+		f.needs = needs{reconnect: true, restore: &restoration{lost: true}}
+	}
+	return []found{f}
 }
 
 func keyDisabled(c *chain) []found {

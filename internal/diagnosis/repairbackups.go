@@ -1,8 +1,9 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -19,11 +20,15 @@ func (p *planner) undeleteBackup() {
 // chooseBackup returns the newest backup that can have the required keys, or nil. One that is being deleted is the last resort.
 func (p *planner) chooseBackup() *hsmtypes.Backup {
 	all := slices.Concat(p.backups(hsmtypes.BackupStateReady), p.backups(hsmtypes.BackupStatePendingDeletion))
-	at := slices.IndexFunc(all, func(b hsmtypes.Backup) bool { return p.suits(&b) })
-	if at < 0 {
+	all = slices.DeleteFunc(all, func(b hsmtypes.Backup) bool { return !p.suits(&b) })
+	if len(all) == 0 {
 		return nil
 	}
-	return &all[at]
+	if better := slices.DeleteFunc(slices.Clone(all), p.unlikely); len(better) > 0 {
+		all = better
+	}
+	likely := slices.IndexFunc(all, func(b hsmtypes.Backup) bool { return !p.restore.lost || !p.sinceConnecting(b) })
+	return &all[max(likely, 0)]
 }
 
 // suits reports whether a backup may have all keys that the repair must bring back.
@@ -33,57 +38,51 @@ func (p *planner) suits(b *hsmtypes.Backup) bool {
 	})
 }
 
-// mayHold reports whether a backup may have the material of a key that was lost. It must be newer than the key, and older than
-// the first use that failed since the last successful one.
-func (p *planner) mayHold(b hsmtypes.Backup, k kmstypes.KeyMetadata) bool {
-	made := aws.ToTime(b.CreateTimestamp)
-	if made.Before(aws.ToTime(k.CreationDate)) || !p.inCluster(aws.ToString(b.ClusterId), aws.ToTime(k.CreationDate)) {
-		return false
-	}
-	for _, e := range p.Events.Value { // newest first
-		switch {
-		case e.Key != aws.ToString(k.Arn):
-		case e.ErrorCode == "":
-			return true
-		case e.ErrorCode == "KMSInvalidStateException" && made.After(e.Time):
-			return false
-		}
-	}
-	return true
+// unlikely reports whether an earlier move suggests that a backup lacks a key that the repair must bring back.
+func (p *planner) unlikely(b hsmtypes.Backup) bool {
+	return p.restore.lost && slices.ContainsFunc(p.Keys.Value, func(k kmstypes.KeyMetadata) bool {
+		return k.KeyState == kmstypes.KeyStateUnavailable && len(p.against(b, k)) > 0
+	})
 }
 
-// inCluster reports whether a cluster can have got a key that was created at a time. A cluster that was made from a backup has the keys of
-// that backup and its own, but not the keys that the old cluster got in between. The old cluster has no newer ones.
-func (c *chain) inCluster(id string, created time.Time) bool {
-	if c.cluster() == nil || c.cluster().SourceBackupId == nil {
-		return true
+// createdAfter returns the IDs of the store's KMS keys that are newer than a backup.
+func (p *planner) createdAfter(b *hsmtypes.Backup) (ids []string) {
+	for _, k := range p.Keys.Value {
+		if aws.ToTime(k.CreationDate).After(aws.ToTime(b.CreateTimestamp)) {
+			ids = append(ids, keyID(aws.ToString(k.Arn)))
+		}
 	}
-	began := aws.ToTime(c.cluster().CreateTimestamp)
-	if id != c.clusterID() {
-		return created.Before(began)
-	}
-	source := slices.IndexFunc(c.Backups.Value, func(b hsmtypes.Backup) bool { return aws.ToString(b.BackupId) == *c.cluster().SourceBackupId })
-	return source < 0 || created.After(began) || created.Before(aws.ToTime(c.Backups.Value[source].CreateTimestamp))
+	return ids
 }
 
 // newerKeys returns the number of the store's KMS keys that a backup cannot have. If the keys are unknown, it is 1 if KMS may have created some
 // since. Only a connected store gets new keys.
-func (p *planner) newerKeys(b *hsmtypes.Backup) (n int) {
+func (p *planner) newerKeys(b *hsmtypes.Backup) int {
 	if !p.Keys.Known() {
 		since := p.Now.Add(-maxBackupAge)
 		if last := p.lastEvent("ConnectCustomKeyStore"); last != nil {
 			since = last.Time
 		}
 		if aws.ToTime(b.CreateTimestamp).Before(since) {
-			n = 1
+			return 1
 		}
 	}
-	for _, k := range p.Keys.Value {
-		if aws.ToTime(k.CreationDate).After(aws.ToTime(b.CreateTimestamp)) {
-			n++
-		}
+	return len(p.createdAfter(b))
+}
+
+// warnOfNewerKeys names the KMS keys that a move to a cluster from the backup makes unavailable.
+func (p *planner) warnOfNewerKeys(b *hsmtypes.Backup) {
+	if p.newerKeys(b) == 0 {
+		return
 	}
-	return n
+	text := "Consider that KMS keys that were created after this backup will be Unavailable."
+	if ids := p.createdAfter(b); len(ids) > 0 {
+		text = fmt.Sprintf("Consider that the move makes %s Unavailable that this backup is too old for: %s.", count(len(ids), "KMS key"), strings.Join(ids, ", "))
+	}
+	if len(p.activeHsms()) > 0 {
+		text += fmt.Sprintf(" Keep %s, which has their material. %s", p.clusterID(), replicateAdvice)
+	}
+	p.add(Step{Purpose: text})
 }
 
 // needsFresh reports whether the old cluster should make another backup first.

@@ -9,12 +9,22 @@ import (
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 )
 
+const otherRegions = "Look for copies in other Regions: aws cloudhsmv2 describe-backups --region REGION"
+
 // restoreCluster gives the store another cluster, which is made from a backup. If such a cluster exists already, the repair uses it. It
 // reports whether that is possible.
 func (p *planner) restoreCluster() bool {
+	if p.restore.lost {
+		p.nameOldCluster()
+	}
 	backup := p.chooseBackup()
+	if backup == nil && p.restore.lost {
+		p.add(Step{Purpose: "Judging by dates, the audit trail and earlier repairs, no backup has the material of all these keys. " +
+			"To be sure, restore a backup to a cluster and look for their ARNs with \"key list\" of CloudHSM CLI. " + otherRegions})
+		return false
+	}
 	if backup == nil {
-		p.add(Step{Purpose: "No backup is known that could replace the cluster. Look for copies in other Regions: aws cloudhsmv2 describe-backups --region REGION"})
+		p.add(Step{Purpose: "No backup is known that could replace the cluster. " + otherRegions})
 		return false
 	}
 	cluster, source := p.restored(backup)
@@ -36,11 +46,10 @@ func (p *planner) restoreCluster() bool {
 // cluster from the given backup would have.
 func (p *planner) restored(best *hsmtypes.Backup) (*hsmtypes.Cluster, *hsmtypes.Backup) {
 	for _, c := range p.Relatives {
-		at := slices.IndexFunc(p.Backups.Value, func(b hsmtypes.Backup) bool { return aws.ToString(b.BackupId) == aws.ToString(c.SourceBackupId) })
-		if at < 0 || !p.hasSubnets(&c) {
+		source := p.source(&c)
+		if source == nil || !p.hasSubnets(&c) {
 			continue
 		}
-		source := &p.Backups.Value[at]
 		if p.restore.lost {
 			// Clusters of earlier repairs may lack the keys, like the one that the store uses.
 			last := p.lastEvent("ConnectCustomKeyStore")
@@ -89,10 +98,14 @@ func (p *planner) createCluster(backup *hsmtypes.Backup) *hsmtypes.Cluster {
 	if p.needsFresh(backup) {
 		p.freshBackup(*backup.BackupId)
 		source, of = newBackup, "the new backup"
-	} else if lost := p.newerKeys(backup); lost > 0 {
-		p.add(Step{Purpose: fmt.Sprintf("Consider that %s of the store were created after this backup. They will be Unavailable.", count(lost, "KMS key"))})
+	} else {
+		p.warnOfNewerKeys(backup)
 	}
-	create := Step{Purpose: fmt.Sprintf("Create a cluster from %s. It has the users and keys of that time.", of)}.with(
+	purpose := fmt.Sprintf("Create a cluster from %s. It has the users and keys of that time.", of)
+	if p.restore.lost {
+		purpose += " " + guessed
+	}
+	create := Step{Purpose: purpose}.with(
 		awsCall("cloudhsmv2", "CreateCluster", "HsmType", aws.ToString(backup.HsmType), "Mode", backup.Mode, "SourceBackupId", source,
 			"SubnetIds", []string{subnets[0].ID, subnets[1].ID}),
 	)

@@ -25,13 +25,15 @@ func (p *planner) purposeOfPassword() string {
 }
 
 // askPassword says which password the commands of a step ask for, and where it is.
-func (p *planner) askPassword() string {
+func (c *chain) askPassword() string {
 	text := "The commands ask for the password of admin, the administrator of the HSMs."
-	if p.AdminPassword != "" {
-		text += " Unless somebody has changed it, it is in the file " + p.AdminPassword + "."
+	if c.AdminPassword != "" {
+		text += " Unless somebody has changed it, it is in the file " + c.AdminPassword + "."
 	}
 	return text + " What you type stays invisible."
 }
+
+const readAdminPassword = `printf 'Password of admin: ' && read -rs ADMIN && echo`
 
 // Beginnings of commands that log in to the HSMs.
 const (
@@ -51,7 +53,7 @@ func (p *planner) setPassword(s Step) Step {
 	if p.moved || p.unconfigured() || p.Environment != "" && p.cluster() != nil && p.cluster().SourceBackupId != nil {
 		s = s.line(p.trust(p.target))
 	}
-	s = s.line(`printf 'Password of admin: ' && read -rs ADMIN && echo && NEW=$(openssl rand -hex 16)`)
+	s = s.line(readAdminPassword + ` && NEW=$(openssl rand -hex 16)`)
 	s = p.disconnect(s)
 	s.Cost = strings.TrimSpace(s.Cost + " " + p.askPassword())
 	if p.user {

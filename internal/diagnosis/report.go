@@ -122,10 +122,10 @@ const CloudHsmCli = "cloudhsm-cli"
 
 // Call is a call of an API, so that programs can do a step without a shell.
 type Call struct {
-	Service   string `json:"service"`   // as the AWS CLI names it, or CloudHsmCli
+	Service   string `json:"service"`   // as the AWS CLI names it, "keyward", or CloudHsmCli
 	Operation string `json:"operation"` // "CreateHsm", or "user create"
 	// Input has the members of the operation's input. Values that begin with $ are variables: $CLUSTER is the cluster that an earlier
-	// step creates, $BACKUP the backup that it makes, and $NEW the new password of kmsuser.
+	// step creates, $BACKUP the backup that it makes, $NEW the new password of kmsuser, and $ADMIN the password of the HSMs' administrator.
 	Input json.RawMessage `json:"input"`
 
 	command string

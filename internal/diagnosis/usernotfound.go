@@ -6,7 +6,7 @@ import kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 var userNotFound = Trouble{
 	Kind: Kind{
 		ID: "user-not-found", Severity: SeverityBroken, Link: LinkUser, Guide: guideConnection, Runbook: "user-not-found.md",
-		explains: []string{"reconnect"},
+		explains: []string{"reconnect", "keys-fail"},
 		look: func(c *chain) []found {
 			user, reported := c.kmsuser(), c.failed(kmstypes.ConnectionErrorCodeTypeUserNotFound)
 			f := found{evidence: c.status(), needs: needs{reconnect: true}}

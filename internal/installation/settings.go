@@ -28,14 +28,20 @@ const (
 	AdministratorKeySetting = "administrator access key"
 	// OffsetSetting keeps the clock's offset across restarts: time that has passed in a rehearsal stays passed.
 	OffsetSetting = "clock.offset"
+	// HorizonSetting has the time up to which data may be destroyed, a clock.Horizon.
+	HorizonSetting = "clock.horizon"
 	// ClosedSetting has the time at which the installation was closed. It is missing while the installation is open.
 	ClosedSetting = "closed"
-	// DiskSetting has measurements of the free space in the data directory.
+	// DiskSetting has measurements of the free space in the data directory, or in the directories of all nodes.
 	DiskSetting = "disk space"
 	// RestoreSetting has a random name of the restore that created the installation.
 	RestoreSetting = "restore"
+	// RestoredKeysSetting has the cluster whose keys were restored last. Other nodes take inventories when it is stored.
+	RestoredKeysSetting = "restored keys"
 	// lastBackupSetting has the time of the last backup or restore, or backedUpElsewhere. It is missing before the first one.
 	lastBackupSetting = "last backup"
+	// backupFilesSetting has the IDs of the installation's backup files, oldest first and separated by spaces.
+	backupFilesSetting = "backup files"
 )
 
 // storedHome returns the home of an installation whose first start was completed.

@@ -4,19 +4,25 @@ import (
 	"context"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/api/operation"
 )
 
 // beginBackup packs all events into the database, from which `keyward admin backup` then makes its copy. If asked to, it closes the
 // installation before.
-func (s *Service) beginBackup(ctx context.Context, c *operation.Call, in *BeginBackupInput) (*operation.Void, error) {
+func (s *Service) beginBackup(ctx context.Context, c *operation.Call, in *BeginBackupInput) (*BeginBackupOutput, error) {
+	if in.FileId != nil {
+		if err := s.config.Backups.AddFile(ctx, *in.FileId); err != nil {
+			return nil, err
+		}
+	}
 	if aws.ToBool(in.Close) {
 		if err := s.config.Closing.Close(ctx, c.Event); err != nil {
 			return nil, err
 		}
 	}
-	return nil, s.config.Trail.CatchUp(ctx)
+	return &BeginBackupOutput{in.FileId}, s.config.Trail.CatchUp(ctx)
 }
 
 // backUpClusters makes a backup of each activated cluster.
@@ -30,6 +36,11 @@ func (s *Service) backUpClusters(ctx context.Context, _ *operation.Call, _ *Back
 		r := ClusterBackup{ClusterId: &b.Cluster.ID, Complete: &b.Complete}
 		if b.Backup != nil {
 			r.BackupId, r.Created = &b.Backup.ID, &b.Backup.Created
+		}
+		for _, h := range b.Cluster.Hsms {
+			if h.State == types.HsmStateActive || h.State == types.HsmStateDegraded {
+				r.HsmIds = append(r.HsmIds, h.ID)
+			}
 		}
 		out.Clusters = append(out.Clusters, r)
 	}

@@ -25,8 +25,14 @@ func (s *Service) advanceClock(ctx context.Context, c *operation.Call, in *Advan
 	return s.clock(), nil
 }
 
-func (s *Service) getClock(context.Context, *operation.Call, *GetClockInput) (*ClockOutput, error) {
-	return s.clock(), nil
+func (s *Service) getClock(ctx context.Context, c *operation.Call, _ *GetClockInput) (*ClockOutput, error) {
+	out := s.clock()
+	if !s.isOperator(c) {
+		return out, nil
+	}
+	warning, held, err := s.heldBack(ctx)
+	out.Warning, out.HeldBack = operation.Optional(warning), held
+	return out, err
 }
 
 func (s *Service) clock() *ClockOutput {

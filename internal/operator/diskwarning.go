@@ -1,33 +1,41 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"time"
 )
 
-// Disk is the disk with the installation's directory. While it is full, all calls are refused.
-type Disk interface {
-	// Forecast is the zero value if the disk does not fill, or was not measured for long enough.
-	Forecast() DiskForecast
+// Disks are the disk with the installation's directory, or those with the directories of all nodes.
+type Disks interface {
+	Forecasts(ctx context.Context) ([]DiskForecast, error)
 }
 
 // DiskForecast says when a disk will be full.
 type DiskForecast struct {
 	Folder string
-	Daily  float64 // growth in bytes
-	Full   time.Time
+	Daily  float64   // growth in bytes
+	Full   time.Time // zero if the disk does not fill, or was not measured for long enough
+	OfNode bool
 }
 
 // diskFullHorizon is the time before a full disk from which on there is a warning. docs/alerts.yml has the same. It is a week for people who look
 // once a day.
 const diskFullHorizon = 8 * 24 * time.Hour
 
-// diskWarning returns a warning if the disk will be full soon, or "".
-func (s *Service) diskWarning() string {
-	f := s.config.Disk.Forecast()
-	if f.Full.IsZero() || f.Full.Sub(s.config.Clock.Now()) > diskFullHorizon {
-		return ""
+// diskWarnings returns a warning for each disk that will be full soon.
+func (s *Service) diskWarnings(ctx context.Context) (all []string, err error) {
+	forecasts, err := s.config.Disks.Forecasts(ctx)
+	for _, f := range forecasts {
+		if f.Full.IsZero() || f.Full.Sub(s.config.Clock.Now()) > diskFullHorizon {
+			continue
+		}
+		outcome := "all calls are refused"
+		if f.OfNode {
+			outcome = "HSMs on it fail, and it gets no more files of the audit trail"
+		}
+		all = append(all, fmt.Sprintf("The disk with %s fills by %.1f MB a day and will be full on %s. Then %s. Free some space, enlarge the disk, "+
+			"or let keyward remove old files of the audit trail with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly), outcome))
 	}
-	return fmt.Sprintf("The disk with %s fills by %.1f MB a day and will be full on %s. Then all calls are refused. Free some space, enlarge the disk, "+
-		"or let keyward remove old files of the audit trail with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly))
+	return all, err
 }

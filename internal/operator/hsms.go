@@ -108,6 +108,9 @@ func (s *Service) acceptHsmLoss(ctx context.Context, c *operation.Call, in *Acce
 	if err := s.about(ctx, c, *in.HsmId); err != nil {
 		return nil, err
 	}
+	if err := s.config.Clusters.PrepareLoss(ctx, *in.HsmId); err != nil {
+		return nil, err
+	}
 	if err := s.config.HSMs.AcceptLoss(*in.HsmId); err != nil {
 		return nil, fault.New("ConflictException", "%s", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"reflect"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -32,10 +33,11 @@ type HsmUser struct {
 // usersTime bounds the reading of the users. Clients need up to this time to find an HSM that answers.
 const usersTime = 10 * time.Second
 
-// onCluster makes the row ask for permission on the cluster that the input of ListHsmUsers names.
+// onCluster makes the row ask for permission on the cluster that the input names by its member ClusterId.
 func (s *Service) onCluster(row operation.Row) operation.Row {
 	return row.WithResources(func(ctx context.Context, c *operation.Call, in any) ([]operation.Resource, error) {
-		cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, *in.(*ListHsmUsersInput).ClusterId)
+		id := reflect.ValueOf(in).Elem().FieldByName("ClusterId").Interface().(*string)
+		cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, *id)
 		if errors.Is(err, fault.ErrNotFound) {
 			return []operation.Resource{{ARN: "*"}}, nil // unauthorized callers must not learn that it does not exist
 		}
@@ -46,26 +48,33 @@ func (s *Service) onCluster(row operation.Row) operation.Row {
 	})
 }
 
-// listHsmUsers lists the users of a cluster's HSMs. The HSMs need no login for that.
-func (s *Service) listHsmUsers(ctx context.Context, c *operation.Call, in *ListHsmUsersInput) (*ListHsmUsersOutput, error) {
-	cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, *in.ClusterId)
+// runningCluster returns a cluster with an active HSM, and notes it in the call's event. need says what that HSM should do.
+func (s *Service) runningCluster(ctx context.Context, c *operation.Call, id, need string) (*cloudhsm.Cluster, error) {
+	cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, id)
 	if errors.Is(err, fault.ErrNotFound) {
-		return nil, fault.New("NotFoundException", "Cluster %s does not exist.", *in.ClusterId)
+		return nil, fault.New("NotFoundException", "Cluster %s does not exist.", id)
 	}
 	if err != nil {
 		return nil, err
 	}
 	c.AddResource("AWS::CloudHSM::Cluster", cluster.ARN())
 	if len(cluster.ActiveHsms()) == 0 {
-		return nil, fault.New("ConflictException", "Cluster %s has no active HSM, which could list its users.", cluster.ID)
+		return nil, fault.New("ConflictException", "Cluster %s has no active HSM, which could %s.", cluster.ID, need)
+	}
+	return cluster, nil
+}
+
+// listHsmUsers lists the users of a cluster's HSMs. The HSMs need no login for that.
+func (s *Service) listHsmUsers(ctx context.Context, c *operation.Call, in *ListHsmUsersInput) (*ListHsmUsersOutput, error) {
+	cluster, err := s.runningCluster(ctx, c, *in.ClusterId, "list its users")
+	if err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, usersTime)
 	defer cancel()
 	found, err := s.usersOf(ctx, cluster)
 	if err != nil {
-		f := fault.New("HsmUnavailableException", "No HSM of cluster %s answers. Its StateMessage says why.", cluster.ID)
-		f.Status = 503
-		return nil, f.Because(err)
+		return nil, hsmFault(err, "No HSM of cluster %s answers. Its StateMessage says why.", cluster.ID)
 	}
 	out := &ListHsmUsersOutput{Users: make([]HsmUser, len(found.Users))}
 	for n, u := range found.Users {
@@ -78,6 +87,16 @@ func (s *Service) listHsmUsers(ctx context.Context, c *operation.Call, in *ListH
 
 // usersOf asks the HSMs of a cluster for their users.
 func (s *Service) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (found hsmproto.ListUsersReply, err error) {
+	client, err := s.connect(ctx, cluster)
+	if err != nil {
+		return found, err
+	}
+	defer func() { err = errors.Join(err, client.Close()) }()
+	return client.Users(ctx)
+}
+
+// connect connects to the active HSMs of a cluster.
+func (s *Service) connect(ctx context.Context, cluster *cloudhsm.Cluster) (*hsmclient.Cluster, error) {
 	book := s.config.HSMs.Addresses()
 	client, err := hsmclient.New(hsmclient.Config{
 		TrustAnchor: []byte(cluster.TrustAnchor), ClusterCertificate: []byte(cluster.ClusterCertificate),
@@ -94,11 +113,10 @@ func (s *Service) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (found
 		Log: s.config.Log,
 	})
 	if err != nil {
-		return found, err
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, client.Close()) }()
 	if err := client.Connect(ctx); err != nil {
-		return found, err
+		return nil, errors.Join(err, client.Close())
 	}
-	return client.Users(ctx)
+	return client, nil
 }

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -72,15 +71,27 @@ func (s *Service) warnings(ctx context.Context, c *operation.Call) ([]string, er
 	if err != nil {
 		return nil, err
 	}
+	all := []string{}
 	if !since.IsZero() {
-		return []string{SecretsWarning(since)}, nil
+		all = append(all, SecretsWarning(since))
 	}
 	if !s.isOperator(c) {
-		return []string{}, nil
+		return all, nil
+	}
+	clock, _, err := s.heldBack(ctx)
+	if clock != "" {
+		all = append(all, clock)
+	}
+	if err != nil || !since.IsZero() {
+		return all, err
 	}
 	backup, err := s.backupWarning(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc([]string{s.diskWarning(), backup}, func(warning string) bool { return warning == "" }), nil
+	disks, err := s.diskWarnings(ctx)
+	if all = append(all, disks...); backup != "" {
+		all = append(all, backup)
+	}
+	return all, err
 }

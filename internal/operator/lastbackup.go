@@ -27,6 +27,8 @@ type Backups interface {
 	Last(ctx context.Context) (LastBackup, error)
 	// Note stores a backup, and the event in the same transaction.
 	Note(ctx context.Context, event *audit.Event, b LastBackup) error
+	// AddFile appends an ID to the list of the installation's backup files, unless it is there.
+	AddFile(ctx context.Context, id string) error
 }
 
 // endBackup notes that the file of a backup is complete.

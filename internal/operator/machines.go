@@ -64,10 +64,10 @@ func (s *Service) forgetMachine(ctx context.Context, _ *operation.Call, in *Forg
 			backups[n] = c.Describe()
 		}
 		return nil, fault.New("DataLossException", "Only %s has the newest users and keys of %d cluster(s). What is not in their newest backups would be lost: %s.",
-			m.Name, len(lost), strings.Join(backups, ", "))
+			m.Name, len(lost), strings.Join(backups, "; "))
 	}
 	for _, c := range lost {
-		if err := s.config.Clusters.StartAgain(ctx, c.Cluster); err != nil {
+		if err := s.config.Clusters.StartAgain(ctx, c); err != nil {
 			return nil, err
 		}
 	}

@@ -48,10 +48,13 @@ type Config struct {
 	Machines     Machines // nil if the HSMs run on this machine
 	Trail        Trail
 	Clock        Clock
+	Horizon      Horizon
 	Secrets      KnownSecrets
 	Backups      Backups
-	Disk         Disk
+	Disks        Disks
 	Closing      Closing
+	// Restored makes the key store on a cluster notice that keys were restored.
+	Restored func(ctx context.Context, clusterID string) error
 	// Files are what people on the installation's machine have, for diagnoses.
 	Files Files
 	// Within returns an HTTP client for reads on behalf of a call (wire.Handler.Within).
@@ -84,6 +87,8 @@ type Stores interface {
 type HSMs interface {
 	// AuditLog reads a page of an HSM's own log of management commands, from a sequence number on.
 	AuditLog(ctx context.Context, hsmID string, from uint64) (hsmproto.AuditLogReply, error)
+	// Strays returns the directories of former HSMs that cannot become backups.
+	Strays(ctx context.Context) ([]cloudhsm.Stray, error)
 	// Addresses returns where the HSMs listen.
 	Addresses() *addressbook.Book
 	// AcceptLoss lets an HSM start without data that it lost. Its error says why that is refused.
@@ -142,19 +147,23 @@ func (s *Service) API() operation.Service {
 			s.forOperators(operation.Write("CreateAccount", s.createAccount, "AccountId", "AccountName", "RootAccessKey")),
 			s.forOperators(operation.Read("ListAccounts", s.listAccounts, "NextToken")),
 			s.forOperators(operation.Write("DeliverTrail", s.deliverTrail)),
-			s.forBackups(operation.Write("BeginBackup", s.beginBackup, "Close")),
+			s.forBackups(operation.Write("BeginBackup", s.beginBackup, "Close", "FileId")),
 			s.forBackups(operation.Write("BackUpClusters", s.backUpClusters)),
 			s.forBackups(operation.Write("EndBackup", s.endBackup, "Elsewhere")),
 			s.forOperators(operation.Write("AdvanceClock", s.advanceClock, "Seconds")),
+			s.forOperators(operation.Write("ConfirmClock", s.confirmClock)),
 			operation.Read("GetClock", s.getClock),
 			s.onPrincipal(operation.Read("ExplainPermission", s.explainPermission, "PrincipalArn", "ActionName", "KeyId")),
 			setCurrent(operation.Read("GetCallerPermissions", s.getCallerPermissions, "KeyId")).WithOwnAuthorization(),
-			s.onHsm(operation.Read("GetHsmAuditLog", s.getHsmAuditLog, "HsmId", "NextToken", "Newest")),
+			whileClosed(s.onHsm(operation.Read("GetHsmAuditLog", s.getHsmAuditLog, "HsmId", "NextToken", "Newest"))),
 			// Every user of the machine can see on which ports processes listen, so this needs no permission.
 			operation.Read("GetHsmAddresses", s.getHsmAddresses).WithOwnAuthorization(),
 			s.forOperators(operation.Read("ListMachines", s.listMachines)),
+			s.forOperators(operation.Read("ListCopies", s.listCopies, "BackupId")),
 			s.forOperators(operation.Write("ForgetMachine", s.forgetMachine, "Machine", "AcceptLoss")),
 			s.onCluster(operation.Read("ListHsmUsers", s.listHsmUsers, "ClusterId")),
+			s.onCluster(operation.Write("RestoreKeys", s.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun")),
+			s.onCluster(operation.Read("FindLostKeys", s.findLostKeys, "ClusterId")),
 			s.onHsm(operation.Write("AcceptHsmLoss", s.acceptHsmLoss, "HsmId")),
 			operation.Read("GetKeyStoreSessions", s.getKeyStoreSessions, "CustomKeyStoreId"),
 			operation.Read("GetLastConnectionError", s.getLastConnectionError, "CustomKeyStoreId"),
@@ -191,10 +200,15 @@ func (s *Service) forOperators(row operation.Row) operation.Row {
 	})
 }
 
-// forBackups is like forOperators, but the operation also works in a closed installation, because backups need it.
+// forBackups is like forOperators, but the operation also works in a closed installation.
 func (s *Service) forBackups(row operation.Row) operation.Row {
+	return whileClosed(s.forOperators(row))
+}
+
+// whileClosed lets an operation that backups need work in a closed installation.
+func whileClosed(row operation.Row) operation.Row {
 	row.WhileClosed = true
-	return s.forOperators(row)
+	return row
 }
 
 // likeIAM makes CreateAccessKey need IAM's permission, too. Otherwise callers without it could become administrators.

@@ -69,9 +69,16 @@ type ForgetMachineInput struct {
 // DeliverTrailInput is empty.
 type DeliverTrailInput struct{}
 
-// BeginBackupInput says whether the installation moves.
+// BeginBackupInput names the file of a backup, and says whether the installation moves.
 type BeginBackupInput struct {
 	Close *bool // serve no more calls until the installation is reopened
+	// FileId is added to the list of the installation's files, which later backups may replace or remove.
+	FileId *string
+}
+
+// BeginBackupOutput confirms the input.
+type BeginBackupOutput struct {
+	FileId *string // releases before 0.4.0 have no list, and return none
 }
 
 // BackUpClustersInput is empty.
@@ -85,7 +92,8 @@ type ClusterBackup struct {
 	ClusterId *string
 	BackupId  *string // nil, as Created is, if the cluster has no backup
 	Created   *time.Time
-	Complete  *bool // false if no HSM could make a new backup, so that newer keys may be missing in this one
+	Complete  *bool    // false if no HSM could make a new backup, so that newer keys may be missing in this one
+	HsmIds    []string // of the HSMs that are ACTIVE or DEGRADED
 }
 
 // EndBackupInput says that the installation was backed up.
@@ -104,6 +112,10 @@ type ClockOutput struct {
 	Time         *time.Time
 	SecondsAhead *int64 // of the machine's clock
 	Movable      *bool  // AdvanceClock is allowed: keyward up runs with --dev
+	// Warning says why the clock is not trusted, and HeldBack has the ARNs of the keys that wait for it. Only GetClock returns them, and only to
+	// principals of the first account.
+	Warning  *string
+	HeldBack []string
 }
 
 // ExplainPermissionInput is a question about a permission on keys.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -30,6 +31,7 @@ func (i *core) openClock(ctx context.Context) error {
 type rehearsalClock struct {
 	*clock.Clock
 	data    *installation.Installation
+	horizon *horizon
 	allowed bool       // by --dev
 	moving  sync.Mutex // held from the reading of the offset until it is changed
 }
@@ -51,6 +53,10 @@ func (c *rehearsalClock) Advance(ctx context.Context, event *audit.Event, by tim
 	offset := max(stored, c.Offset()) + by
 	if offset > maxOffset {
 		return fault.New("ValidationException", "The clock would be more than a hundred years ahead.")
+	}
+	// A rehearsal must not wait for a gap, such as the last weekend.
+	if err := c.horizon.Confirm(ctx, nil); err != nil && !errors.Is(err, operator.ErrClocksDiffer) {
+		return err
 	}
 	// Stored first: the clock must not run back at the next start.
 	if err := c.data.DB.ChangeSetting(ctx, event, installation.OffsetSetting, []byte(offset.String())); err != nil {

@@ -31,6 +31,12 @@ func (i *core) requireOpen(ctx context.Context) error {
 	return err
 }
 
+// isClosed reports whether the installation is closed.
+func (i *core) isClosed(ctx context.Context) (bool, error) {
+	since, err := i.data.ClosedSince(ctx)
+	return since != "", err
+}
+
 // closeTimeout limits how long the installation waits for calls that began before it was closed. Those that wait for HSMs may take half a minute.
 const closeTimeout = time.Minute
 
@@ -58,7 +64,8 @@ func (c closing) Close(ctx context.Context, event *audit.Event) error {
 }
 
 // closeHere refuses calls to this process, and waits until those in progress have ended. Then it ends the work that would change keys or the
-// audit trail. When it returns, their events and the last uses of access keys are in the database.
+// audit trail, and makes the HSMs refuse changes of users and keys. When it returns, the calls' events and the last uses of access keys are in
+// the database.
 //
 // All other work goes on, because the new installation lacks nothing without its results. Key stores may get new passwords: the backup
 // begins again if that happens before it has their clusters, and later only the old HSMs have the password. HSMs are replaced and backed up, which
@@ -73,12 +80,23 @@ func (i *core) closeHere(ctx context.Context) error {
 	if err := i.work.close(ctx); err != nil {
 		return err
 	}
+	if err := i.clusters.FollowClosing(ctx); err != nil {
+		return err
+	}
 	return i.trail.CatchUp(ctx)
 }
+
+// reopenTimeout limits how long calls wait for HSMs to accept changes again. An HSM that misses it follows by itself.
+const reopenTimeout = 3 * time.Second
 
 // openHere serves calls again.
 func (i *core) openHere() {
 	if i.calls.isClosed() {
+		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
+		defer cancel()
+		if err := i.clusters.FollowClosing(ctx); err != nil {
+			i.common.Log.Warn("an HSM does not accept changes again yet", "error", err)
+		}
 		i.common.Log.Info("the installation is open again")
 	}
 	i.work.open()

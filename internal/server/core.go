@@ -53,7 +53,8 @@ type core struct {
 	data         *installation.Installation
 	hsms         hsms
 	clock        *clock.Clock
-	disk         *disk // with the data directory; a node of `keyward serve` has none
+	horizon      *horizon
+	disks        operator.Disks
 	trail        *cloudtrail.Service
 	identity     *identity.Service
 	refusals     *iamtoolbox.Service
@@ -163,7 +164,7 @@ func (i *core) openIdentity() {
 func (i *core) openClusters(authority *cloudhsm.Authority) {
 	i.clusters = cloudhsm.New(cloudhsm.Config{
 		Store: i.data.DB.CloudHSM(), Network: i.network, Fleet: i.hsms, Authority: authority,
-		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Log: i.common.Log,
+		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.waitFrom, Log: i.common.Log,
 	})
 	i.clock.OnMove(i.clusters.Wake)
 	i.alone("clusters", i.clusters.Run)
@@ -185,7 +186,7 @@ func (i *core) openKeyStores(ctx context.Context) error {
 func (i *core) openKeys(context.Context) error {
 	i.keys = kms.New(kms.Config{
 		Store: i.data.DB.KMS(), Root: i.data.Root, Directory: i.identity, Default: material.NewDefaultStore(i.data.Root), Stores: i.stores,
-		Now: i.clock.Now, Log: i.common.Log, Settle: i.common.SettleTime,
+		Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.waitFrom, Log: i.common.Log, Settle: i.common.SettleTime,
 		Limits: i.quotas.limits, Requests: i.quotas.requests,
 	})
 	i.clock.OnMove(i.keys.Life.Wake)
@@ -227,17 +228,18 @@ func (i *core) tagging() *tagging.Service {
 func (i *core) operator() *operator.Service {
 	return operator.New(operator.Config{
 		FirstAccount: i.data.Home.Account, Identity: i.identity, Keys: i.keys, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Trail: i.trail,
-		Clock: &rehearsalClock{Clock: i.clock, data: i.data, allowed: i.common.Dev}, Secrets: knownSecrets{i},
-		Backups: i.data.Backups(), Disk: i.disk, Closing: closing{i}, Files: i.files,
-		Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
-		Log:    i.common.Log,
+		Clock: &rehearsalClock{Clock: i.clock, data: i.data, horizon: i.horizon, allowed: i.common.Dev}, Horizon: i.horizon, Secrets: knownSecrets{i},
+		Backups: i.data.Backups(), Disks: i.disks, Closing: closing{i}, Files: i.files,
+		Restored: i.keysRestored,
+		Within:   func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
+		Log:      i.common.Log,
 	})
 }
 
 func (i *core) openHandler(context.Context) (err error) {
 	i.metrics.AddServices(metrics.Services{
 		DB: i.data.DB, Stores: i.stores, Clusters: i.clusters, Keys: i.keys, Backups: i.data.Backups(), Secrets: knownSecrets{i},
-		Clock: i.clock, Closed: i.calls.isClosed, Log: i.common.Log,
+		Clock: i.clock, Outvoted: i.horizon.outvoted.Load, Closed: i.calls.isClosed, Log: i.common.Log,
 	})
 	i.handler, err = wire.New(wire.Config{
 		Services:      i.services(),

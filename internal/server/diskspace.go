@@ -14,7 +14,7 @@ import (
 	"keyward/internal/operator"
 )
 
-// disk measures how fast the disk with the data directory fills.
+// disk measures how fast the disk with a directory fills.
 type disk struct {
 	dir installation.Dir
 	now func() time.Time
@@ -36,14 +36,28 @@ const (
 	minMarkInterval = 12 * time.Hour     // between two marks that show a growth
 )
 
-// openDisk begins to measure. Marks of earlier processes are in the database.
+// openDisk begins to measure the disk with the data directory. Marks of earlier processes are in the database.
 func (i *standalone) openDisk(ctx context.Context) error {
-	i.disk = &disk{dir: i.data.Dir, now: i.clock.Now}
+	d := &disk{dir: i.data.Dir, now: i.clock.Now}
 	text, err := i.data.DB.Setting(ctx, installation.DiskSetting)
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return err
 	}
-	_ = json.Unmarshal(text, &i.disk.marks) // without them, the measurement begins again
+	_ = json.Unmarshal(text, &d.marks) // without them, the measurement begins again
+	i.disks = d
+	i.metrics.AddDisk("", d.dir, d.forecast, i.clock.Now)
+	i.watchDisk(d, func(ctx context.Context, marks []diskMark) error {
+		text, err := json.Marshal(marks)
+		if err != nil {
+			return err
+		}
+		return i.data.DB.PutSetting(ctx, installation.DiskSetting, text)
+	})
+	return nil
+}
+
+// watchDisk measures a disk in the background, and stores its marks when they change.
+func (i *core) watchDisk(d *disk, store func(context.Context, []diskMark) error) {
 	moved := make(chan struct{}, 1)
 	i.clock.OnMove(func() {
 		select {
@@ -51,34 +65,26 @@ func (i *standalone) openDisk(ctx context.Context) error {
 		default:
 		}
 	})
-	i.background(i.work.whileOpen(func(ctx context.Context) { i.watchDisk(ctx, moved) }))
-	return nil
-}
-
-// watchDisk measures and stores the marks until ctx ends.
-func (i *standalone) watchDisk(ctx context.Context, moved <-chan struct{}) {
-	ticker := time.NewTicker(diskInterval)
-	defer ticker.Stop()
-	var stored []diskMark
-	for {
-		if marks := i.disk.measure(); !slices.Equal(marks, stored) {
-			text, err := json.Marshal(marks)
-			if err == nil {
-				err = i.data.DB.PutSetting(ctx, installation.DiskSetting, text)
+	i.background(i.work.whileOpen(func(ctx context.Context) {
+		ticker := time.NewTicker(diskInterval)
+		defer ticker.Stop()
+		var stored []diskMark
+		for {
+			if marks := d.measure(); !slices.Equal(marks, stored) {
+				if err := store(ctx, marks); err == nil {
+					stored = marks
+				} else if ctx.Err() == nil {
+					i.common.Log.Error("storing how fast the disk fills failed; it is tried again", "error", err)
+				}
 			}
-			if err == nil {
-				stored = marks
-			} else if ctx.Err() == nil {
-				i.common.Log.Error("storing how fast the disk fills failed; it is tried again", "error", err)
+			select {
+			case <-ticker.C:
+			case <-moved:
+			case <-ctx.Done():
+				return
 			}
 		}
-		select {
-		case <-ticker.C:
-		case <-moved:
-		case <-ctx.Done():
-			return
-		}
-	}
+	}))
 }
 
 // measure returns the marks, the present one included.
@@ -106,12 +112,11 @@ func addMark(marks []diskMark, now diskMark) []diskMark {
 	return append(marks, now)
 }
 
-// Forecast implements operator.Disk. Nodes of `keyward serve` have no disk.
-func (d *disk) Forecast() operator.DiskForecast {
-	if d == nil {
-		return operator.DiskForecast{}
-	}
-	return forecast(string(d.dir), d.measure())
+func (d *disk) forecast() operator.DiskForecast { return forecast(string(d.dir), d.measure()) }
+
+// Forecasts implements operator.Disks.
+func (d *disk) Forecasts(context.Context) ([]operator.DiskForecast, error) {
+	return []operator.DiskForecast{d.forecast()}, nil
 }
 
 // forecast assumes that the disk goes on filling as in the last day or the last week, whichever was faster.

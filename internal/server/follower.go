@@ -15,8 +15,9 @@ const firstPollTimeout = 10 * time.Second
 // openFollower keeps the caches up to date with the changes of other nodes.
 func (n *node) openFollower(ctx context.Context) error {
 	moved, closed := settingCache{installation.OffsetSetting, make(chan struct{}, 1)}, settingCache{installation.ClosedSetting, make(chan struct{}, 1)}
+	restored := settingCache{installation.RestoredKeysSetting, make(chan struct{}, 1)}
 	n.follower = follow.New(follow.Config{
-		Log: n.data.Node.ChangeLog(), Caches: []follow.Cache{n.identity, n.keys, moved, closed, n.fleet, watchers{
+		Log: n.data.Node.ChangeLog(), Caches: []follow.Cache{n.identity, n.keys, moved, closed, restored, n.fleet, watchers{
 			sqlstore.ClusterStore: n.clustersChanged, sqlstore.KeyStoreStore: n.stores.Notice, sqlstore.NetworkStore: n.network.CheckConnections,
 		}},
 		Changed: n.noteAll, Nodes: n.quotas.requests.Share, Removed: n.fail, Logger: n.config.Log,
@@ -25,6 +26,7 @@ func (n *node) openFollower(ctx context.Context) error {
 	n.background(n.follower.Run)
 	n.background(func(ctx context.Context) { n.followClock(ctx, moved.changed) })
 	n.background(func(ctx context.Context) { n.followClosing(ctx, closed.changed) })
+	n.background(func(ctx context.Context) { n.followRestoredKeys(ctx, restored.changed) })
 	ctx, cancel := context.WithTimeout(ctx, firstPollTimeout)
 	defer cancel()
 	for {

@@ -33,11 +33,11 @@ func TestNodesBecomeUp(t *testing.T) {
 		Config: dataOf(nodes), To: filepath.Join(t.TempDir(), "nodes.kwb"), AccessKeyID: "another installation's",
 		Call: func(context.Context, string, any, any) error { return nil },
 	}
-	if _, _, err := backup.Write(t.Context(), request); !errors.Is(err, backup.ErrOtherDatabase) {
+	if _, err := backup.Write(t.Context(), request); !errors.Is(err, backup.ErrOtherDatabase) {
 		t.Errorf("a backup that calls nodes with another database: %v", err)
 	}
 	request.AccessKeyID = key.AccessKeyID
-	if _, _, err := backup.Write(t.Context(), request); err != nil {
+	if _, err := backup.Write(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}
 

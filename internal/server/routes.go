@@ -64,6 +64,10 @@ func (i *core) ready(w http.ResponseWriter, r *http.Request) {
 		answerText(w, http.StatusServiceUnavailable, "this machine's HSMs are starting\n")
 		return
 	}
+	if i.horizon.outvoted.Load() {
+		answerText(w, http.StatusServiceUnavailable, "this machine's clock is wrong\n")
+		return
+	}
 	if i.calls.isClosed() {
 		answerText(w, http.StatusServiceUnavailable, ErrClosed.Error()+"\n")
 		return

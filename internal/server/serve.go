@@ -128,8 +128,8 @@ func openNode(ctx context.Context, c NodeConfig) (_ *node, err error) {
 		}
 	}()
 	for _, part := range []func(context.Context) error{
-		n.openData, n.requireOpen, n.openClock, n.openFiles, n.openAccounts, n.openHome, n.openHardware, n.openKeyStores,
-		n.openKeys, n.openFollower, n.openHandler, n.checkSettings,
+		n.openData, n.requireOpen, n.openClock, n.openHorizon, n.watchClock, n.openFiles, n.openAccounts, n.openHome, n.openHardware, n.openKeyStores,
+		n.openKeys, n.openFollower, n.openDisks, n.openHandler, n.checkSettings,
 	} {
 		if err := part(ctx); err != nil {
 			return nil, err
@@ -150,7 +150,7 @@ func (n *node) startWork() {
 		n.leased[name] = n.metrics.AddLease(name, run)
 	}
 	var running sync.WaitGroup
-	running.Go(func() { lease.Run(ctx, n.data.Node.Leases(), n.config.Log, n.leased) })
+	running.Go(func() { lease.Run(ctx, leasesOnTime{n.data.Node.Leases(), n.horizon}, n.config.Log, n.leased) })
 	n.endWork = func() {
 		cancel()
 		running.Wait()

@@ -24,10 +24,11 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 	}
 	i.trail = cloudtrail.New(cloudtrail.Config{
 		Store: i.data.DB.Trail(), Sealer: i.data.Root, Dir: dir, Bucket: bucket, Shared: shared,
-		Days: i.common.TrailDays, Now: i.clock.Now, Log: i.common.Log, RegionSetting: installation.RegionSetting,
+		Days: i.common.TrailDays, Now: i.clock.Now, Horizon: i.horizon.Time, Log: i.common.Log, RegionSetting: installation.RegionSetting,
+		ClockWrong: i.horizon.outvoted.Load,
 	})
 	i.onClose(func() error {
-		if dir == "" || i.work.isClosed() {
+		if dir == "" || i.work.isClosed() || i.horizon.outvoted.Load() {
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), lastDeliveryTimeout)

@@ -98,14 +98,14 @@ func open(ctx context.Context, c Config) (_ *standalone, err error) {
 		}
 	}()
 	for _, part := range []func(context.Context) error{
-		i.openData, i.requireOpen, i.openClock, i.openDisk, i.openFiles, i.openIdentity, i.openHome,
+		i.openData, i.requireOpen, i.openClock, i.openHorizon, i.openDisk, i.openFiles, i.openIdentity, i.openHome,
 		i.openNetwork, i.openClusters, i.openKeyStores, i.openKeys, i.openHandler, i.checkSettings,
 	} {
 		if err := part(ctx); err != nil {
 			return nil, err
 		}
 	}
-	i.metrics.AddDirectory(i.data.Dir, i.disk, i.clock.Now)
+	i.metrics.AddDirectory(i.data.Dir)
 	i.metrics.AddTrail(i.trail)
 	return i, nil
 }
@@ -135,12 +135,21 @@ func (i *standalone) buildStore(ctx context.Context, name string, hsms int) erro
 	return nil
 }
 
+// buildExample builds the example store, unless this start or the first one has Config.Empty.
+func (i *standalone) buildExample(ctx context.Context) error {
+	if i.config.Empty {
+		return example.Skip(ctx, i.data.DB)
+	}
+	if skipped, err := example.Skipped(ctx, i.data.DB); skipped || err != nil {
+		return err
+	}
+	return i.buildStore(ctx, example.StoreName, exampleHSMs)
+}
+
 // fill creates the example and the resources of the seed file.
 func (i *standalone) fill(ctx context.Context, seeds *seed.File) error {
-	if !i.config.Empty {
-		if err := i.buildStore(ctx, example.StoreName, exampleHSMs); err != nil {
-			return err
-		}
+	if err := i.buildExample(ctx); err != nil {
+		return err
 	}
 	if err := i.applySeeds(ctx, seeds); err != nil {
 		return err
@@ -189,7 +198,9 @@ func (i *standalone) openClusters(ctx context.Context) error {
 		Settings:       i.data.DB,
 		Backups:        i.data.DB.CloudHSM(),
 		PlatformSecret: i.data.PlatformSecret,
+		Closed:         i.isClosed,
 		SingleAddress:  i.config.SingleAddress,
+		Now:            i.clock.Now,
 		Log:            i.config.Log,
 	})
 	if err != nil {

@@ -21,6 +21,10 @@ var (
 	backupUnitFile []byte
 	//go:embed files/keyward-backup.timer
 	backupTimerFile []byte
+	//go:embed files/keyward-node-backup.service
+	nodeBackupUnitFile []byte
+	//go:embed files/keyward-node-backup.timer
+	nodeBackupTimerFile []byte
 	//go:embed files/default
 	defaultFile []byte
 	//go:embed files/default-backup
@@ -83,6 +87,8 @@ func (r *release) debianContent(b binary) ([]file, error) {
 		{name: "usr/lib/systemd/system/keyward-node.service", mode: 0o644, data: nodeUnitFile},
 		{name: "usr/lib/systemd/system/keyward-backup.service", mode: 0o644, data: backupUnitFile},
 		{name: "usr/lib/systemd/system/keyward-backup.timer", mode: 0o644, data: backupTimerFile},
+		{name: "usr/lib/systemd/system/keyward-node-backup.service", mode: 0o644, data: nodeBackupUnitFile},
+		{name: "usr/lib/systemd/system/keyward-node-backup.timer", mode: 0o644, data: nodeBackupTimerFile},
 		{name: "etc/default/keyward", mode: 0o644, data: defaultFile},
 		{name: "etc/default/keyward-backup", mode: 0o644, data: defaultBackupFile},
 		{name: "usr/share/man/man1/keyward.1.gz", mode: 0o644, data: manual},

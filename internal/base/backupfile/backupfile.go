@@ -1,18 +1,22 @@
 // Package backupfile defines the file of `keyward admin backup`: encrypted data of any length, which is written and read as a stream.
 //
 //	"KWBACKUP"    8 bytes
-//	version       1 byte: 1
+//	version       1 byte: 2
 //	root key      the length (4 bytes, big-endian) and the content of a root key file
 //	random bytes  32
-//	pieces        1 MiB of data and a tag of 16 bytes each; only the last one may be shorter
+//	pieces        each has a mark (1 byte), a length (3 bytes, big-endian), up to 1 MiB of data and a tag of 16 bytes
 //
 // Each seal of the root key opens the file. The pieces are encrypted with AES-256-GCM. Their key is derived from the root key and a hash
-// of everything before them. The nonce is the number of the piece, and a mark on the last one. So a file that was cut, reordered or
-// changed does not open.
+// of everything before them. The nonce is the number of the piece and its mark. So a reader notices if a file was cut, reordered or changed.
+//
+// The data has sections. A mark ends each of them, and another one the file. A section can be read although a later one is damaged.
+//
+// Version 1 has one section. Its pieces have neither mark nor length: all except the last one are full.
 package backupfile
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
@@ -33,27 +37,25 @@ var (
 )
 
 const (
-	magic     = "KWBACKUP"
-	version   = 1
-	randoms   = 32
-	pieceSize = 1 << 20
-	tagSize   = 16
+	magic      = "KWBACKUP"
+	version    = 2
+	randoms    = 32
+	pieceSize  = 1 << 20
+	tagSize    = 16
+	prefixSize = 4 // mark and length
 
 	maxRootKey = 64 << 10 // length of a root key file
 )
 
-// Is returns ErrForeign unless the file begins like a backup.
-func Is(file io.Reader) error {
-	start := make([]byte, len(magic))
-	if _, err := io.ReadFull(file, start); err != nil || string(start) != magic {
-		return ErrForeign
-	}
-	return nil
-}
+// Marks of pieces.
+const (
+	goesOn byte = iota
+	endsFile
+	endsSection
+)
 
-// NewWriter begins a file with the root key and its seals. Data that is written to the result is encrypted. Its Close
-// ends the file, and leaves to open.
-func NewWriter(to io.Writer, seals *rootkey.Seals) (io.WriteCloser, error) {
+// NewWriter begins a file with the root key and its seals.
+func NewWriter(to io.Writer, seals *rootkey.Seals) (*Writer, error) {
 	sealed, err := seals.Content()
 	if err != nil {
 		return nil, err
@@ -65,12 +67,12 @@ func NewWriter(to io.Writer, seals *rootkey.Seals) (io.WriteCloser, error) {
 		return nil, err
 	}
 	head = append(head, random...)
-	p, err := newPieces(seals, head)
+	p, err := newPieces(seals.Key(), head)
 	if err != nil {
 		return nil, err
 	}
 	_, err = to.Write(head)
-	return &writer{pieces: p, to: to, data: make([]byte, 0, pieceSize+tagSize)}, err
+	return &Writer{pieces: p, to: to, data: make([]byte, 0, pieceSize+tagSize)}, err
 }
 
 // pieces encrypts or decrypts the pieces of a file in their order.
@@ -79,8 +81,8 @@ type pieces struct {
 	next uint64
 }
 
-func newPieces(seals *rootkey.Seals, head []byte) (pieces, error) {
-	key := seals.Key().Derive(fmt.Sprintf("backup file %x", sha256.Sum256(head)))
+func newPieces(root rootkey.Key, head []byte) (pieces, error) {
+	key := root.Derive(fmt.Sprintf("backup file %x", sha256.Sum256(head)))
 	defer key.Wipe()
 	block, err := aes.NewCipher(key.Expose())
 	if err != nil {
@@ -91,27 +93,26 @@ func newPieces(seals *rootkey.Seals, head []byte) (pieces, error) {
 }
 
 // nonce returns the nonce of the next piece.
-func (p *pieces) nonce(last bool) []byte {
+func (p *pieces) nonce(mark byte) []byte {
 	nonce := make([]byte, p.NonceSize())
 	binary.BigEndian.PutUint64(nonce, p.next)
-	if last {
-		nonce[len(nonce)-1] = 1
-	}
+	nonce[len(nonce)-1] = mark
 	p.next++
 	return nonce
 }
 
-type writer struct {
+// Writer encrypts the data of a file.
+type Writer struct {
 	pieces
 	to   io.Writer
 	data []byte // of the next piece
 }
 
 // Write implements io.Writer. A full piece is kept until more data follows, because it may be the last one.
-func (w *writer) Write(data []byte) (n int, err error) {
+func (w *Writer) Write(data []byte) (n int, err error) {
 	for n < len(data) {
 		if len(w.data) == pieceSize {
-			if err := w.seal(false); err != nil {
+			if err := w.seal(goesOn); err != nil {
 				return n, err
 			}
 		}
@@ -122,46 +123,72 @@ func (w *writer) Write(data []byte) (n int, err error) {
 	return n, nil
 }
 
-func (w *writer) seal(last bool) error {
-	_, err := w.to.Write(w.Seal(w.data[:0], w.nonce(last), w.data, nil))
+func (w *Writer) seal(mark byte) error {
+	sealed := w.Seal(w.data[:0], w.nonce(mark), w.data, nil)
 	w.data = w.data[:0]
+	if _, err := w.to.Write(binary.BigEndian.AppendUint32(nil, uint32(mark)<<24|uint32(len(sealed)))); err != nil {
+		return err
+	}
+	_, err := w.to.Write(sealed)
 	return err
 }
 
-// Close implements io.Closer.
-func (w *writer) Close() error { return w.seal(true) }
+// NextSection ends a section, and begins another one.
+func (w *Writer) NextSection() error { return w.seal(endsSection) }
 
-// Open returns the seals of a file and its data. Reading the data ends with io.EOF only if the file is complete and unchanged. Open returns
-// rootkey.ErrWrongSeal if the sealer opens no seal.
-func Open(file io.Reader, by rootkey.Sealer) (*rootkey.Seals, io.Reader, error) {
-	if err := Is(file); err != nil {
-		return nil, nil, err
-	}
-	h := header{from: file, read: []byte(magic)}
-	if v := h.next(1); h.err == nil && v[0] != version {
-		return nil, nil, fmt.Errorf("the backup has version %d, and this version of keyward reads version %d", v[0], version)
-	}
-	var sealed []byte
-	if length := h.next(4); h.err == nil {
-		sealed = h.next(binary.BigEndian.Uint32(length))
-	}
-	h.next(randoms)
-	if h.err != nil {
-		return nil, nil, h.err
-	}
-	seals, err := rootkey.OpenSeals(sealed, by)
+// Close ends the last section and the file. It does not close the underlying writer.
+func (w *Writer) Close() error { return w.seal(endsFile) }
+
+// Open returns the seals of a file and its data. It returns rootkey.ErrWrongSeal if the sealer opens no seal.
+func Open(file io.Reader, by rootkey.Sealer) (*rootkey.Seals, *Reader, error) {
+	h, err := readHeader(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	p, err := newPieces(seals, h.read)
-	return seals, &reader{pieces: p, from: bufio.NewReader(file), sealed: make([]byte, pieceSize+tagSize)}, err
+	seals, err := rootkey.OpenSeals(h.sealed, by)
+	if err != nil {
+		return nil, nil, err
+	}
+	data, err := h.data(seals.Key())
+	return seals, data, err
+}
+
+// OpenWithKey is like Open, but needs no seal. If the file has another root key, reading its data returns ErrDamaged.
+func OpenWithKey(file io.Reader, root rootkey.Key) (*Reader, error) {
+	h, err := readHeader(file)
+	if err != nil {
+		return nil, err
+	}
+	return h.data(root)
 }
 
 // header reads the file's header, which precedes the pieces. After an error it reads nothing more.
 type header struct {
-	from io.Reader
-	read []byte
-	err  error
+	from   io.Reader
+	read   []byte
+	sealed []byte // the root key
+	err    error
+}
+
+func readHeader(file io.Reader) (*header, error) {
+	h := &header{from: file}
+	if string(h.next(uint32(len(magic)))) != magic {
+		return nil, ErrForeign
+	}
+	if v := h.next(1); h.err == nil && (v[0] == 0 || v[0] > version) {
+		return nil, fmt.Errorf("the backup has version %d, and this version of keyward reads versions up to %d", v[0], version)
+	}
+	if length := h.next(4); h.err == nil {
+		h.sealed = h.next(binary.BigEndian.Uint32(length))
+	}
+	h.next(randoms)
+	return h, h.err
+}
+
+// data returns the reader of the pieces that follow the header.
+func (h *header) data(root rootkey.Key) (*Reader, error) {
+	p, err := newPieces(root, h.read)
+	return &Reader{pieces: p, version: h.read[len(magic)], from: bufio.NewReader(h.from), sealed: make([]byte, pieceSize+tagSize)}, err
 }
 
 func (h *header) next(length uint32) []byte {
@@ -187,40 +214,84 @@ func damaged(err error) error {
 	return err
 }
 
-type reader struct {
+// Reader decrypts the data of a file.
+type Reader struct {
 	pieces
-	from   *bufio.Reader
-	sealed []byte // the buffer for a piece
-	data   []byte // the rest of the current piece
-	err    error  // after it
+	version byte
+	from    *bufio.Reader
+	sealed  []byte // the buffer for a piece
+	data    []byte // the rest of the current piece
+	mark    byte   // of the current piece
+	err     error
 }
 
-// Read implements io.Reader.
-func (r *reader) Read(to []byte) (int, error) {
+// Read reads the current section. It returns io.EOF only if the section is complete and unchanged.
+func (r *Reader) Read(to []byte) (int, error) {
 	for len(r.data) == 0 {
 		if r.err != nil {
 			return 0, r.err
 		}
-		r.data, r.err = r.piece()
+		if r.mark != goesOn {
+			return 0, io.EOF
+		}
+		r.err = r.readPiece()
 	}
 	n := copy(to, r.data)
 	r.data = r.data[n:]
 	return n, nil
 }
 
-// piece returns the next piece, with io.EOF if it is the last one.
-func (r *reader) piece() ([]byte, error) {
+// NextSection goes to the next section after Read has returned io.EOF. It reports whether there is one.
+func (r *Reader) NextSection() bool {
+	if r.mark != endsSection {
+		return false
+	}
+	r.mark = goesOn
+	return true
+}
+
+func (r *Reader) readPiece() error {
+	read := r.readSealed
+	if r.version == 1 {
+		read = r.readSealedV1
+	}
+	sealed, mark, err := read()
+	if err != nil {
+		return damaged(err)
+	}
+	if mark == endsFile {
+		if _, err := r.from.Peek(1); !errors.Is(err, io.EOF) {
+			return cmp.Or(err, ErrDamaged)
+		}
+	}
+	data, err := r.Open(sealed[:0], r.nonce(mark), sealed, nil)
+	if err != nil {
+		return ErrDamaged
+	}
+	r.data, r.mark = data, mark
+	return nil
+}
+
+func (r *Reader) readSealed() (sealed []byte, mark byte, err error) {
+	var prefix [prefixSize]byte
+	if _, err := io.ReadFull(r.from, prefix[:]); err != nil {
+		return nil, 0, err
+	}
+	length := int(binary.BigEndian.Uint32(prefix[:]) & (1<<24 - 1))
+	if length > len(r.sealed) {
+		return nil, 0, ErrDamaged
+	}
+	_, err = io.ReadFull(r.from, r.sealed[:length])
+	return r.sealed[:length], prefix[0], err
+}
+
+func (r *Reader) readSealedV1() (sealed []byte, mark byte, err error) {
 	n, err := io.ReadFull(r.from, r.sealed)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, damaged(err)
+		return nil, 0, err
 	}
-	_, after := r.from.Peek(1)
-	if after != nil && !errors.Is(after, io.EOF) {
-		return nil, after
+	if _, err = r.from.Peek(1); errors.Is(err, io.EOF) {
+		return r.sealed[:n], endsFile, nil
 	}
-	data, err := r.Open(r.sealed[:0], r.nonce(after != nil), r.sealed[:n], nil)
-	if err != nil {
-		return nil, ErrDamaged
-	}
-	return data, after
+	return r.sealed[:n], goesOn, err
 }

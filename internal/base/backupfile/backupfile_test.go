@@ -3,7 +3,6 @@ package backupfile
 import (
 	"bytes"
 	"errors"
-	"io"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -40,12 +39,17 @@ func newWorld(t *testing.T) world {
 	return world{root, []rootkey.Sealer{first, second}}
 }
 
-func (w world) write(t *testing.T, data []byte) []byte {
+func (w world) write(t *testing.T, sections ...[]byte) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	to, err := NewWriter(&file, w.root)
-	if err == nil {
-		_, err = to.Write(data)
+	for n, data := range sections {
+		if err == nil && n > 0 {
+			err = to.NextSection()
+		}
+		if err == nil {
+			_, err = to.Write(data)
+		}
 	}
 	if err == nil {
 		err = to.Close()
@@ -61,7 +65,11 @@ func read(file []byte, by rootkey.Sealer) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return io.ReadAll(data)
+	var all bytes.Buffer
+	for more := true; more && err == nil; more = data.NextSection() {
+		_, err = all.ReadFrom(data)
+	}
+	return all.Bytes(), err
 }
 
 func TestEachSealOpensTheFile(t *testing.T) {
@@ -102,13 +110,13 @@ func (w world) refusedAt(t *testing.T, at int, whole []byte) {
 
 func TestOnlyWholeFilesOpen(t *testing.T) {
 	w := newWorld(t)
-	short := w.write(t, []byte("content"))
+	short := w.write(t, []byte("keys"), []byte("events"))
 	for at := range short {
 		w.refusedAt(t, at, short)
 	}
 	whole := w.write(t, make([]byte, 2*pieceSize+100))
-	const sealed = pieceSize + tagSize
-	head := len(whole) - 2*sealed - 100 - tagSize
+	const sealed = prefixSize + pieceSize + tagSize
+	head := len(whole) - 2*sealed - prefixSize - 100 - tagSize
 	for _, at := range []int{head + sealed - 1, head + sealed, head + sealed + 1, head + 2*sealed, len(whole) - 1} {
 		w.refusedAt(t, at, whole)
 	}
@@ -116,6 +124,20 @@ func TestOnlyWholeFilesOpen(t *testing.T) {
 	first, second, last := whole[head:head+sealed], whole[head+sealed:head+2*sealed], whole[head+2*sealed:]
 	w.refused(t, "reordered", head, slices.Concat(whole[:head], second, first, last))
 	w.refused(t, "shortened", head, slices.Concat(whole[:head], second, last))
+}
+
+func TestDamageSparesEarlierSections(t *testing.T) {
+	w := newWorld(t)
+	whole := w.write(t, []byte("keys"), []byte("events"))
+	for at := len(whole) - prefixSize - len("events") - tagSize; at < len(whole); at++ {
+		changed := bytes.Clone(whole)
+		changed[at] ^= 1
+		for _, file := range [][]byte{changed, whole[:at]} {
+			if got, err := read(file, w.seals[0]); string(got) != "keys" || !errors.Is(err, ErrDamaged) {
+				t.Errorf("damaged at %d: %q, %v", at, got, err)
+			}
+		}
+	}
 }
 
 func FuzzOpen(f *testing.F) {

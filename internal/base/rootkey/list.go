@@ -34,6 +34,9 @@ func (s Seal) String() string {
 	return fmt.Sprintf("%d (%s)", s.ID, kindName(s.Kind))
 }
 
+// IsPassphrase reports whether a passphrase opens the seal.
+func (s Seal) IsPassphrase() bool { return kindName(s.Kind) == "passphrase" }
+
 // kindName returns a sealer's kind without its parameters.
 func kindName(kind string) string {
 	name, _, _ := strings.Cut(kind, " (")

@@ -73,6 +73,7 @@ type keyCommands struct {
 	GeneratePair      pairCommands        `cmd:"" name:"generate-asymmetric-pair" help:"Generate a key pair."`
 	GenerateFile      generateFileCommand `cmd:"" name:"generate-file" help:"Write a public key, or a reference to a private key, to a file."`
 	Import            importCommands      `cmd:"" help:"Import a public key."`
+	Replicate         replicateCommand    `cmd:"" help:"Copy a key with all its attributes to a clone of its cluster."`
 	SetAttribute      setAttributeCommand `cmd:"" name:"set-attribute" help:"Change an attribute of a key."`
 	Share             shareCommand        `cmd:"" help:"Share a key with another crypto user."`
 	Unshare           unshareCommand      `cmd:"" help:"Stop sharing a key with a crypto user."`

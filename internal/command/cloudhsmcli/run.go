@@ -120,10 +120,15 @@ func (e *Env) configure(ctx context.Context, args []string) int {
 
 // runSingle runs one command. If the command needs a login, it uses the credentials in the environment.
 func (s *session) runSingle(ctx context.Context, o operation) int {
-	if _, ok := o.(loginNeeded); ok {
-		if err := s.loginFromEnvironment(ctx); err != nil {
-			return s.env.answer(nil, err)
-		}
+	var err error
+	switch o := o.(type) {
+	case *replicateCommand:
+		err = o.logIn(ctx, s)
+	case loginNeeded:
+		err = s.loginFromEnvironment(ctx)
+	}
+	if err != nil {
+		return s.env.answer(nil, err)
 	}
 	data, err := s.perform(ctx, o)
 	status := s.env.answer(data, err)

@@ -34,7 +34,8 @@ type session struct {
 
 // perform runs one operation. It connects first, so that no password is typed before the HSM is verified.
 func (s *session) perform(ctx context.Context, o operation) (any, error) {
-	if _, ok := o.(offline); ok {
+	switch o.(type) {
+	case offline, *replicateCommand: // that uses the logins of two sessions
 		return o.run(ctx, s)
 	}
 	if err := s.connect(ctx); err != nil {
@@ -106,23 +107,31 @@ const (
 	variablePin  = "CLOUDHSM_PIN"
 )
 
-// loginFromEnvironment logs in with CLOUDHSM_ROLE and CLOUDHSM_PIN ("user:password", split at the first colon). Without
-// them it does nothing, and a command that needs a login fails.
+// variable is an environment variable.
+type variable struct{ name, value string }
+
+// loginFromEnvironment logs in with CLOUDHSM_ROLE and CLOUDHSM_PIN.
 func (s *session) loginFromEnvironment(ctx context.Context) error {
-	role, err := usertext.Value(s.env.Getenv(variableRole))
+	return s.loginWith(ctx, variable{variableRole, s.env.Getenv(variableRole)}, variable{variablePin, s.env.Getenv(variablePin)})
+}
+
+// loginWith logs in with a role and a PIN ("user:password", split at the first colon). Without them it does nothing, and a command that
+// needs a login fails.
+func (s *session) loginWith(ctx context.Context, roleVariable, pin variable) error {
+	role, err := usertext.Value(roleVariable.value)
 	if err != nil {
-		return failf("%s cannot be used: %v", variableRole, err)
+		return failf("%s cannot be used: %v", roleVariable.name, err)
 	}
-	user, password, err := ReadPin(s.env.Getenv)
+	user, password, err := parsePin(pin)
 	defer password.Wipe()
 	if err != nil || role == "" && user == "" {
 		return err
 	}
 	if user == "" {
-		return errPinForm
+		return pinFormError(pin)
 	}
 	if role != string(hsmproto.RoleAdmin) && role != string(hsmproto.RoleCryptoUser) {
-		return failf("%s must be admin or crypto-user", variableRole)
+		return failf("%s must be admin or crypto-user", roleVariable.name)
 	}
 	if err := s.connect(ctx); err != nil {
 		return err
@@ -131,22 +140,28 @@ func (s *session) loginFromEnvironment(ctx context.Context) error {
 	return err
 }
 
-const errPinForm = failure(variablePin + " must have the form <user>:<password>")
+func pinFormError(v variable) error {
+	return failf("%s must have the form <user>:<password>", v.name)
+}
 
 // ReadPin returns the user and the password in CLOUDHSM_PIN. The user is empty if the variable is.
 func ReadPin(getenv func(string) string) (user string, password secret.Bytes, err error) {
-	pin := string(usertext.Secret([]byte(getenv(variablePin))))
+	return parsePin(variable{variablePin, getenv(variablePin)})
+}
+
+func parsePin(v variable) (user string, password secret.Bytes, err error) {
+	pin := string(usertext.Secret([]byte(v.value)))
 	if pin == "" {
 		return "", password, nil
 	}
 	name, rest, ok := strings.Cut(pin, ":")
 	if ok {
 		if user, err = usertext.Value(name); err != nil {
-			return "", password, failf("The user name in %s cannot be used: %v", variablePin, err)
+			return "", password, failf("The user name in %s cannot be used: %v", v.name, err)
 		}
 	}
 	if user == "" {
-		return "", password, errPinForm
+		return "", password, pinFormError(v)
 	}
 	return user, secret.FromString(rest), nil
 }

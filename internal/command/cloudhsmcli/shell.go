@@ -187,6 +187,8 @@ func (s *session) execute(ctx context.Context, line string) (quit bool) {
 		return true
 	case *helpCommand:
 		_ = s.help(&shellGrammar{}, command)
+	case *replicateCommand:
+		_ = s.env.answer(s.perform(ctx, command))
 	case operation:
 		s.last = s.sessionFor(ctx, grammar.ClusterID)
 		_ = s.env.answer(s.last.perform(ctx, command))

@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/operator"
 )
 
 // repair is a plan in progress.
@@ -67,6 +68,11 @@ var performs = map[string]func(context.Context, *repair, input) error{
 	},
 	"RestoreBackup": func(ctx context.Context, r *repair, in input) error {
 		return r.clusters.restoreBackup(ctx, in.BackupId)
+	},
+	"RestoreKeys": func(ctx context.Context, r *repair, in input) error {
+		r.report("CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$ADMIN keyward admin restore-keys --cluster %s", in.ClusterId)
+		login := &operator.RestoreKeysInput{ClusterId: &in.ClusterId, Username: aws.String("admin"), Password: aws.String(string(r.cli.admin.Expose()))}
+		return r.operator.Call(ctx, "RestoreKeys", login, nil) // the next diagnosis sees keys that remain lost
 	},
 	"RevokeSecurityGroupIngress":    func(ctx context.Context, r *repair, _ input) error { return r.vpc.cutGroup(ctx, r.before) },
 	"AuthorizeSecurityGroupIngress": func(ctx context.Context, r *repair, _ input) error { return r.vpc.repairGroup(ctx, r.before) },

@@ -77,7 +77,7 @@ func (s *Site) heal(ctx context.Context, deleteOrphans bool) error {
 	done := make(map[string]bool)
 	var failed error // the latest attempt
 	for {
-		plan, err := s.plan(ctx, deleteOrphans)
+		plan, err := s.awaitPlan(ctx, deleteOrphans)
 		if err != nil {
 			return err
 		}
@@ -98,6 +98,21 @@ func (s *Site) heal(ctx context.Context, deleteOrphans bool) error {
 		}
 		failed, resorts = resorts[0](ctx), resorts[1:]
 	}
+}
+
+// awaitPlan returns the doctor's plan. If HSMs are missing, it waits for one, because the doctor has no call to offer while a cluster elects a leader.
+func (s *Site) awaitPlan(ctx context.Context, deleteOrphans bool) (plan []call, err error) {
+	err = await(ctx, "the doctor's next step", recoveryTimeout, func() (bool, error) {
+		if plan, err = s.plan(ctx, deleteOrphans); len(plan) > 0 || err != nil {
+			return true, err
+		}
+		problem, err := s.lacksHSMs(ctx)
+		return problem == "", err
+	})
+	if errors.Is(err, errStays) {
+		err = nil
+	}
+	return plan, err
 }
 
 // recoveryTimeout is how long a connected key store may need to reach its HSMs again.

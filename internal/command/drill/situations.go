@@ -59,7 +59,7 @@ var others = []*Situation{
 		Hints: []string{
 			"The key store is CONNECTED, and other keys in it work. The KeyState of this key says more.",
 			"The HSMs no longer have the key's material.",
-			"A backup of the cluster still has it.",
+			"A backup of the cluster still has it. On AWS, move the key store to a cluster from that backup. keyward also has `admin restore-keys`.",
 		},
 	},
 	{

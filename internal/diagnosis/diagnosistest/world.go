@@ -98,13 +98,14 @@ func Healthy(t testing.TB) *World {
 	}
 	first := &Cluster{hsms: []string{zoneA, zoneB}, Locked: "false", contents: contents{User: true, Password: "by KMS"}}
 	w.clusters = map[string]*Cluster{firstCluster: first}
-	w.createKey("1", 2*time.Hour)
+	w.CreateKey("1", 2*time.Hour)
 	w.backUp(first, time.Hour)
-	w.createKey("2", 30*time.Minute)
+	w.CreateKey("2", 30*time.Minute)
 	return w
 }
 
-func (w *World) createKey(id string, age time.Duration) {
+// CreateKey adds a KMS key that has the given age.
+func (w *World) CreateKey(id string, age time.Duration) {
 	w.keys[scope.Key(id)] = w.Now.Add(-age)
 	w.Cluster().material = append(w.Cluster().material, scope.Key(id))
 }
@@ -121,11 +122,20 @@ func (w *World) backUp(c *Cluster, age time.Duration) {
 	w.backups = append(w.backups, backup{fmt.Sprintf("backup-%d", len(w.backups)), "READY", id, w.Now.Add(-age), kept})
 }
 
+// NextDay lets a day pass, on which the store's cluster makes a backup.
+func (w *World) NextDay() {
+	w.Now = w.Now.Add(24 * time.Hour)
+	w.backUp(w.Cluster(), time.Hour)
+}
+
+// DeleteMaterial deletes the material of the oldest key from the store's cluster.
+func (w *World) DeleteMaterial() { w.Cluster().material = w.Cluster().material[1:] }
+
 // Cluster returns the store's cluster, or nil.
 func (w *World) Cluster() *Cluster { return w.clusters[w.clusterID] }
 
 func (w *World) event(name string) {
-	w.events = slices.Insert(w.events, 0, diagnosis.Event{Name: name, Time: w.Now, By: "user/ops"})
+	w.events = slices.Insert(w.events, 0, diagnosis.Event{Name: name, Time: w.Now, By: "user/ops", Cluster: w.clusterID})
 }
 
 // Disconnect ends the connection.
@@ -218,6 +228,9 @@ func (w *World) Facts() diagnosis.Facts {
 	}
 	if w.State == kmstypes.ConnectionStateTypeDisconnected {
 		s.LastError = known(w, "keyward:GetLastConnectionError", w.failure)
+	}
+	if c := w.Cluster(); w.State == kmstypes.ConnectionStateTypeConnected && c != nil && c.Password != w.kmsPassword {
+		s.Use = known(w, "kms:GenerateRandom", &diagnosis.Failure{Code: "KMSInvalidStateException", Message: "… The HSMs rejected the password of kmsuser."})
 	}
 	for _, id := range slices.Backward(slices.Sorted(maps.Keys(w.clusters))) {
 		if id != w.clusterID {

@@ -132,6 +132,7 @@ func parseEvent(e types.Event) record {
 		RequestParameters struct{ CustomKeyStoreID string }
 		AdditionalData    struct {
 			CustomKeyStoreID          string
+			ClusterID                 string
 			BackingKeysDeletionStatus string
 		} `json:"additionalEventData"`
 		Resources []struct{ ARN string }
@@ -143,7 +144,7 @@ func parseEvent(e types.Event) record {
 	if caller, err := arn.Parse(body.UserIdentity.ARN); err == nil {
 		r.By = caller.Resource
 	}
-	r.ErrorCode, r.ErrorMessage = body.ErrorCode, body.ErrorMessage
+	r.ErrorCode, r.ErrorMessage, r.Cluster = body.ErrorCode, body.ErrorMessage, body.AdditionalData.ClusterID
 	r.store = cmp.Or(body.RequestParameters.CustomKeyStoreID, body.AdditionalData.CustomKeyStoreID)
 	r.Orphaned = r.Name == "DeleteKey" && strings.Contains(body.AdditionalData.BackingKeysDeletionStatus, "FAILURE")
 	if len(body.Resources) > 0 {

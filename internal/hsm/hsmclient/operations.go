@@ -192,6 +192,18 @@ func (c *Cluster) AddKeys(ctx context.Context, request hsmproto.Addition) ([]hsm
 	return reply.Keys, err
 }
 
+// Ticket returns the ticket for keys that AddKeys will insert. Both use the same HSM, unless it is lost meanwhile.
+func (c *Cluster) Ticket(ctx context.Context) ([]byte, error) {
+	var reply hsmproto.TicketReply
+	err := c.callOnce(ctx, needLogin, hsmproto.OpTicket, hsmproto.Empty{}, &reply)
+	return reply.Ticket, err
+}
+
+// ExportKey returns the sealed record of a key, for an hsmproto.InsertKeyRequest to a clone of the cluster.
+func (c *Cluster) ExportKey(ctx context.Context, request hsmproto.ExportKeyRequest) ([]byte, error) {
+	return c.crypt(ctx, hsmproto.OpExportKey, &request)
+}
+
 // ChangeKey changes attributes of a key. It may return ErrAmbiguous. A repeated request could undo a later change.
 func (c *Cluster) ChangeKey(ctx context.Context, request hsmproto.ChangeKeyRequest) error {
 	return c.callOnce(ctx, needLogin, hsmproto.OpChangeKey, &request, nil)

@@ -102,6 +102,8 @@ func (w *auditor) describe(m *hsmstate.Machine, c hsmstate.Command, r hsmstate.R
 			record.Opcode = w.keyOpcode(m, c.Session, hsmproto.AuditGeneratePair)
 		}
 		return record, true
+	case *hsmstate.InsertKey:
+		return aboutKey(hsmproto.AuditInsertMasked, c.Session, r.Key.Reference, r.Key.ID), true
 	case *hsmstate.ChangeKey:
 		return aboutKey(hsmproto.AuditModifyObject, c.Session, r.Key.Reference, r.Key.ID), true
 	case *hsmstate.ShareKey:
@@ -309,13 +311,17 @@ func (c *client) recordMissing(
 }
 
 // recordBackup makes a backup and records it before it leaves the HSM.
-func (n *node) recordBackup(share []byte) ([]byte, error) {
-	backup, err := n.makeBackup(share)
+func (n *node) recordBackup(share []byte) ([]byte, *hsmproto.Manifest, error) {
+	g, err := n.joinedGroup()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	backup, manifest, err := n.makeBackup(g, share)
+	if err != nil {
+		return nil, nil, err
 	}
 	err = n.audit.record(hsmproto.AuditRecord{Opcode: hsmproto.AuditBackupBegin}, hsmproto.AuditRecord{Opcode: hsmproto.AuditBackupEnd})
-	return backup, n.auditError(err)
+	return backup, manifest, n.auditError(err)
 }
 
 func (m *manager) readAudit(_ context.Context, q *hsmproto.AuditLogRequest) (any, error) {

@@ -3,6 +3,7 @@ package hsmnode
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -229,66 +230,50 @@ func (k *backupKeys) open(data []byte, mode string) (*backupContent, error) {
 
 // readBackup returns a piece of a backup. Offset 0 makes a new backup.
 func (m *manager) readBackup(_ context.Context, q *hsmproto.BackupRequest) (any, error) {
-	backup := m.currentBackup()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if q.Offset == 0 {
-		var err error
-		if backup, err = m.node.recordBackup(q.Share); err != nil {
+		backup, manifest, err := m.node.recordBackup(q.Share)
+		if err != nil {
 			return nil, err
 		}
-		m.setBackup(backup)
+		m.backup, m.backupSum, m.backupManifest = backup, sha256.Sum256(backup), manifest
 	}
+	backup := m.backup
 	if q.Offset < 0 || q.Offset >= len(backup) {
 		return nil, &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "no backup is being read there"}
 	}
 	end := min(q.Offset+hsmproto.BackupChunk, len(backup))
 	if end == len(backup) {
-		m.setBackup(nil)
+		m.backup = nil
 	}
 	return hsmproto.BackupReply{Data: backup[q.Offset:end], Size: len(backup)}, nil
 }
 
-func (m *manager) setBackup(backup []byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.backup = backup
-}
-
-func (m *manager) currentBackup() []byte {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.backup
-}
-
-// makeBackup seals the cluster's current state. It contains every acknowledged change, because all joined HSMs apply a
+// makeBackup seals the state of a group. That of a joined HSM contains every acknowledged change, because all joined HSMs apply a
 // change before it is acknowledged.
-func (n *node) makeBackup(share []byte) ([]byte, error) {
-	g := n.group.Load()
-	if g == nil || !g.joined() {
-		return nil, unavailable("the HSM has not joined its cluster yet")
-	}
+func (n *node) makeBackup(g *group, share []byte) ([]byte, *hsmproto.Manifest, error) {
 	keys, err := deriveBackupKeys(n.provider, share)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	content := backupContent{Secrets: *n.vault.get().Secrets}
-	var initialized bool
-	g.state.read(func(m *hsmstate.Machine) {
-		certificate, _ := m.ClusterCertificate()
-		initialized = certificate != ""
+	manifest, err := g.manifest(func(m *hsmstate.Machine) (err error) {
+		if certificate, _ := m.ClusterCertificate(); certificate == "" {
+			return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "the cluster is not initialized"}
+		}
 		content.Machine, err = m.Backup()
+		return err
 	})
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("hsmnode: making a backup: %w", err)
-	case !initialized:
-		return nil, &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "the cluster is not initialized"}
+	if err != nil {
+		return nil, nil, fmt.Errorf("hsmnode: making a backup: %w", err)
 	}
 	c := n.config
 	backup, err := keys.seal(backupHeader{ClusterID: c.ClusterID, HsmID: c.HsmID, HsmType: c.HsmType, Mode: c.Mode}, &content)
 	if err == nil && len(backup) > hsmproto.MaxBackup {
 		err = errors.New("hsmnode: the backup is too large")
 	}
-	return backup, err
+	return backup, manifest, err
 }
 
 // readBackupFile reads a backup file of at most hsmproto.MaxBackup bytes.

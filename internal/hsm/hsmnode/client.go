@@ -122,10 +122,16 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (any, er
 		return handle(ctx, body, c.wrapKey)
 	case hsmproto.OpUnwrapKey:
 		return handle(ctx, body, c.unwrapKey)
+	case hsmproto.OpTicket:
+		return hsmproto.TicketReply{Ticket: c.ticket()}, c.loggedIn()
+	case hsmproto.OpExportKey:
+		return handle(ctx, body, c.exportKey)
+	case hsmproto.OpInsertKey:
+		return handle(ctx, body, c.insertKey)
 	case hsmproto.OpConfirm:
 		return handle(ctx, body, c.confirm)
 	}
-	return nil, errUnknownOp
+	return nil, hsmproto.ErrUnknownOp
 }
 
 // confirm replicates a command without an effect. HSMs apply commands in order, so they have all earlier ones afterwards.
@@ -133,7 +139,9 @@ func (c *client) confirm(ctx context.Context, _ *hsmproto.Empty) (any, error) {
 	if err := c.loggedIn(); err != nil {
 		return nil, err
 	}
-	_, err := c.node.propose(ctx, &hsmstate.CloseSession{}) // no session has the empty ID
+	// The reply acknowledges an earlier change, which a read-only HSM must not do.
+	always := func(*hsmstate.Machine, hsmstate.Command) bool { return true }
+	_, err := c.node.proposeForClient(ctx, &hsmstate.CloseSession{}, always) // no session has the empty ID
 	return hsmproto.Empty{}, err
 }
 
@@ -143,7 +151,7 @@ func (c *client) propose(ctx context.Context, command hsmstate.Command) (hsmstat
 	if err := c.check(command); err != nil {
 		return hsmstate.Result{}, err
 	}
-	result, err := c.node.propose(ctx, command)
+	result, err := c.node.proposeForClient(ctx, command, lostInMove)
 	if err == nil && result.Refusal != nil {
 		err = result.Refusal
 	}

@@ -11,11 +11,12 @@
 //   - propose.go: replicated changes; expiry.go: their deadlines; signal.go: waiting for a change;
 //   - peer.go: requests between HSMs; member.go: membership of the group;
 //   - port.go: limits of a port's connections; serve.go: a connection and its calls;
-//   - client.go, login.go, user.go, key.go, crypto.go, wrapping.go: requests of clients;
+//   - client.go, login.go, user.go, key.go, crypto.go, wrapping.go, replicate.go: requests of clients;
 //   - hasher.go: password hashes; iterations.go, quickhashes.go: their cost in releases and in tests;
 //   - session.go: sessions of lost connections;
-//   - manage.go: requests of the control plane;
+//   - manage.go: requests of the control plane; manifest.go: lists of keys for it; readonly.go: a closed installation;
 //   - backup.go, restore.go: backups of the cluster; openbackup.go: an HSM in memory, to check a backup;
+//   - inspect.go: a process that only reads a backup, or the directory of a stopped HSM;
 //   - auditlog.go: the log of management commands; auditspace.go: its files; auditnote.go: its records.
 //
 // Key material is in the clear only in this process's memory, inside prepared ciphers. Everything that is written to

@@ -22,6 +22,11 @@ func lockFolder(ctx context.Context, dir string) (*os.File, error) {
 	if err := durable.Mkdir(dir); err != nil {
 		return nil, err
 	}
+	return lockExisting(ctx, dir)
+}
+
+// lockExisting locks a directory like lockFolder, but does not create it.
+func lockExisting(ctx context.Context, dir string) (*os.File, error) {
 	folder, err := os.Open(dir)
 	if err != nil {
 		return nil, err

@@ -38,6 +38,8 @@ func FuzzStranger(f *testing.F) {
 		hsmproto.OpCopyKey:        hsmproto.CopyKeyRequest{Reference: 1, Key: hsmproto.NewKey{ID: []byte("id")}},
 		hsmproto.OpDeriveKey:      hsmproto.DeriveKeyRequest{Reference: 1, Type: hsmproto.TypeAES, Length: 32},
 		hsmproto.OpVerify:         hsmproto.CryptRequest{Reference: 1, Mechanism: hsmproto.MechanismAESCMAC, AAD: []byte("mac"), Data: []byte("x")},
+		hsmproto.OpExportKey:      hsmproto.ExportKeyRequest{Reference: 1},
+		hsmproto.OpInsertKey:      hsmproto.InsertKeyRequest{Record: make([]byte, 64)},
 		hsmproto.OpDeleteKey:      hsmproto.DeleteKeyRequest{Reference: 1},
 		hsmproto.OpEncrypt:        hsmproto.CryptRequest{Reference: 1, Mechanism: hsmproto.MechanismAESGCM, Data: []byte("x")},
 		hsmproto.OpRandom:         hsmproto.RandomRequest{Length: 32},

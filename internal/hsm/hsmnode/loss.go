@@ -24,22 +24,32 @@ func (e lossError) Error() string { return "hsmnode: " + string(e) }
 //
 // If an operator has accepted the loss, the HSM continues alone with its newest snapshot. The rest of the log stays beside the new one.
 func (n *node) checkVotes() error {
+	if lost, err := lacksVotes(n.vault.raftDir()); err != nil || !lost {
+		return err
+	}
+	if err := n.acceptLoss(lostVotes, auditPosition{}); err != nil {
+		return err
+	}
 	logs := logFolder(n.vault.raftDir())
-	segments, err := filepath.Glob(filepath.Join(logs, "*.wal"))
-	if err != nil || len(segments) == 0 {
-		return err
-	}
-	info, err := os.Stat(filepath.Join(logs, metadb.FileName))
-	if err != nil && !errors.Is(err, os.ErrNotExist) || err == nil && info.Size() > 0 {
-		return err
-	}
-	if err := n.acceptLoss(metadb.FileName+" is gone, although the log has entries", auditPosition{}); err != nil {
-		return err
-	}
 	if err := os.Rename(logs, fmt.Sprintf("%s.lost-%d", logs, time.Now().Unix())); err != nil {
 		return err
 	}
 	return durable.SyncDir(n.vault.raftDir())
+}
+
+const lostVotes = metadb.FileName + " is gone, although the log has entries"
+
+// lacksVotes reports whether the log in a group's directory has entries, but no metadata.
+func lacksVotes(dir string) (bool, error) {
+	segments, err := filepath.Glob(filepath.Join(logFolder(dir), "*.wal"))
+	if err != nil || len(segments) == 0 {
+		return false, err
+	}
+	info, err := os.Stat(filepath.Join(logFolder(dir), metadb.FileName))
+	if errors.Is(err, os.ErrNotExist) {
+		return true, nil
+	}
+	return err == nil && info.Size() == 0, err
 }
 
 // acceptLoss returns a lossError unless an operator has accepted the loss. Then the HSM will continue as the only voter, and its audit

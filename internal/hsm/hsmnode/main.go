@@ -39,7 +39,10 @@ func Main(ctx context.Context, stdin io.Reader, stdout io.Writer, log *slog.Logg
 	boot := &dialogue{in: bufio.NewReaderSize(stdin, maxBootLine), out: json.NewEncoder(stdout)}
 	err := run(ctx, boot, log)
 	if err != nil {
-		boot.send(hsmproto.BootHello{Error: err.Error(), BadBackup: errors.As(err, new(*badBackup)), Loss: errors.As(err, new(lossError))})
+		boot.send(hsmproto.BootHello{
+			Error: err.Error(), BadBackup: errors.As(err, new(*badBackup)), Loss: errors.As(err, new(lossError)),
+			Replaced: errors.Is(err, errOtherDevice) || errors.Is(err, errNoDevice),
+		})
 	}
 	return errors.Join(err, boot.failure())
 }
@@ -50,6 +53,13 @@ func run(ctx context.Context, boot *dialogue, log *slog.Logger) (err error) {
 	}
 	var config hsmproto.BootConfig
 	if err := boot.receive(&config); err != nil {
+		return err
+	}
+	if config.Inspect != nil {
+		found, err := inspect(ctx, &config, boot, log)
+		if err == nil {
+			boot.send(hsmproto.BootHello{Ready: true, Inspected: found})
+		}
 		return err
 	}
 	folder, err := lockFolder(ctx, config.Dir)
@@ -158,9 +168,10 @@ type node struct {
 
 	group      atomic.Pointer[group] // nil until the HSM joins a cluster
 	regroup    sync.Mutex            // one change of group at a time
-	reads      atomic.Uint64         // entries read from the replicated log
-	leadership signal                // the leader or the group may have changed
-	newMembers signal                // the control plane has sent a membership
+	readOnly   readOnly
+	reads      atomic.Uint64 // entries read from the replicated log
+	leadership signal        // the leader or the group may have changed
+	newMembers signal        // the control plane has sent a membership
 }
 
 func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, log *slog.Logger) (*node, error) {
@@ -170,6 +181,7 @@ func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, lo
 	n.config.PlatformSecret, n.config.ProviderShare = nil, nil
 	n.provider = secret.New(bytes.Clone(config.ProviderShare))
 	n.ctx, n.cancel = context.WithCancelCause(ctx)
+	n.readOnly.on = config.ReadOnly
 	n.peers, n.sessions = newPeers(n), newSessions(n)
 	var err error
 	if n.roots, err = parseRoots(&config); err != nil {

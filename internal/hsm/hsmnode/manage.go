@@ -2,6 +2,7 @@ package hsmnode
 
 import (
 	"context"
+	"crypto/sha256"
 	"net"
 	"sync"
 
@@ -23,15 +24,18 @@ func (n *node) acceptManagement(l net.Listener) {
 type manager struct {
 	node *node
 
-	mu     sync.Mutex // guards backup
-	backup []byte     // the backup that is being read
+	mu             sync.Mutex         // guards the fields below
+	backup         []byte             // the backup that is being read
+	backupSum      [sha256.Size]byte  // of the newest backup
+	backupManifest *hsmproto.Manifest // of the newest backup
+	manifest       *hsmproto.Manifest // the newest one of the running HSM
 }
 
 func (m *manager) inline(hsmproto.Frame, bool) bool { return false }
 
 func (m *manager) authenticated() bool { return true }
 
-func (m *manager) close() { m.setBackup(nil) }
+func (m *manager) close() {}
 
 func (m *manager) call(ctx context.Context, op hsmproto.Op, body []byte) (any, error) {
 	switch op {
@@ -54,10 +58,16 @@ func (m *manager) call(ctx context.Context, op hsmproto.Op, body []byte) (any, e
 		return hsmproto.CreateShareReply{Share: share}, err
 	case hsmproto.OpBackup:
 		return handle(ctx, body, m.readBackup)
+	case hsmproto.OpDigest:
+		return m.node.digest()
+	case hsmproto.OpManifest:
+		return handle(ctx, body, m.readManifest)
+	case hsmproto.OpSetReadOnly:
+		return handle(ctx, body, m.node.readOnly.set)
 	case hsmproto.OpAuditLog:
 		return handle(ctx, body, m.readAudit)
 	default:
-		return nil, errUnknownOp
+		return nil, hsmproto.ErrUnknownOp
 	}
 }
 

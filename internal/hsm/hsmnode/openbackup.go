@@ -30,6 +30,9 @@ func OpenBackup(c *hsmproto.BootConfig) (*OpenedBackup, error) {
 	return &OpenedBackup{machine, keys}, err
 }
 
+// Manifest returns the backup's manifest. Its Progress is zero.
+func (b *OpenedBackup) Manifest() (*hsmproto.Manifest, error) { return b.machine.Manifest() }
+
 // Login logs in as a crypto user. It returns hsmproto.CodeIncorrectCredentials for an unknown user or a wrong password. The user's keys can be
 // checked even after a wrong password.
 func (b *OpenedBackup) Login(ctx context.Context, user string, password secret.Bytes) error {

@@ -21,6 +21,7 @@ const (
 	opApplied
 	opEnroll
 	opClock
+	opKnowsInsertKey // request and reply are empty
 )
 
 const appliedLimit = 30 * time.Second // callers have their own, shorter limit
@@ -137,10 +138,12 @@ func (s *peerService) call(ctx context.Context, op hsmproto.Op, body []byte) (an
 		return handle(ctx, body, s.applied)
 	case opEnroll:
 		return handle(ctx, body, s.enroll)
+	case opKnowsInsertKey:
+		return hsmproto.Empty{}, nil
 	case opClock:
 		return clockReply{Now: time.Now().UnixNano()}, nil
 	default:
-		return nil, errUnknownOp
+		return nil, hsmproto.ErrUnknownOp
 	}
 }
 

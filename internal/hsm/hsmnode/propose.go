@@ -164,6 +164,8 @@ func (g *group) setHsmCount(command []byte) ([]byte, error) {
 	switch c := c.(type) {
 	case *hsmstate.GenerateKey:
 		c.Hsms = hsms
+	case *hsmstate.InsertKey:
+		c.Hsms = hsms
 	case *hsmstate.AddKeys:
 		c.Hsms = hsms
 	default:

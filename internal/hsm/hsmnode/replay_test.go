@@ -26,7 +26,7 @@ func TestClientsWaitForTheReplay(t *testing.T) {
 	await(t, func() bool { _, sessions := counts(); return sessions > 0 })
 	_, err := (&client{node: n}).call(t.Context(), hsmproto.OpInfo, nil)
 	refused(t, err, hsmproto.CodeUnavailable)
-	_, err = n.makeBackup(nil)
+	_, _, err = n.recordBackup(nil)
 	refused(t, err, hsmproto.CodeUnavailable)
 	n.sessions.mu.Unlock()
 	await(t, g.ready)

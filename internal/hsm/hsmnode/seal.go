@@ -22,6 +22,7 @@ const (
 	purposeEnroll   = "keyward hsm enrolment v1"
 	purposeShare    = "keyward hsm manufacturer share v1"
 	purposeBackup   = "keyward hsm backup v1"
+	purposeRecord   = "keyward hsm key record v1"
 	purposeAudit    = "keyward hsm audit log v1"
 )
 
@@ -70,12 +71,13 @@ type keyring struct {
 	log      sealer // commands in the replication log
 	binder   sealer // tags that bind log entries to their positions on disk
 	snapshot sealer // snapshots of the machine
+	record   sealer // keys on their way to a clone of the cluster
 }
 
 func newKeyring(masking secret.Bytes) (*keyring, error) {
 	var k keyring
 	for purpose, s := range map[string]*sealer{
-		purposeWrap: &k.wrap, purposeLog: &k.log, purposeBinding: &k.binder, purposeSnapshot: &k.snapshot,
+		purposeWrap: &k.wrap, purposeLog: &k.log, purposeBinding: &k.binder, purposeSnapshot: &k.snapshot, purposeRecord: &k.record,
 	} {
 		var err error
 		if *s, err = newSealer(masking, nil, purpose); err != nil {

@@ -33,8 +33,6 @@ const (
 	strangerWait = time.Second
 )
 
-var errUnknownOp = &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "unknown operation"}
-
 // service handles the calls of one connection.
 type service interface {
 	// inline reports whether the connection's reader executes a request itself, because that takes only microseconds.

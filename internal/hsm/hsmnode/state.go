@@ -24,9 +24,12 @@ type state struct {
 	keys    *keyring
 	applied *signal // fires after every change
 	// opened, if set, is called without the lock for every session that the cluster opened.
-	opened  func(*hsmstate.OpenSession)
-	auditor *auditor     // nil if nothing is recorded
-	logged  atomic.Int64 // bytes of the entries applied since the newest snapshot
+	opened   func(*hsmstate.OpenSession)
+	auditor  *auditor     // nil if nothing is recorded
+	logged   atomic.Int64 // bytes of the entries applied since the newest snapshot
+	inserted atomic.Bool  // one of those entries is an hsmstate.InsertKey
+	// digest caches the machine's digest. It is set with the read lock of mu, and cleared with the write lock.
+	digest atomic.Pointer[string]
 
 	mu      sync.RWMutex // guards the fields below
 	machine *hsmstate.Machine
@@ -48,6 +51,9 @@ func (s *state) Apply(entry *raft.Log) any {
 		panic(err)
 	}
 	s.logged.Add(int64(len(entry.Data)))
+	if _, ok := command.(*hsmstate.InsertKey); ok {
+		s.inserted.Store(true)
+	}
 	if expired(entry) {
 		s.skip(entry.Index)
 		return hsmstate.Result{Refusal: errExpired}
@@ -86,6 +92,9 @@ func (s *state) apply(index uint64, command hsmstate.Command) hsmstate.Result {
 	defer s.mu.Unlock()
 	s.index = index
 	before := s.auditor.sessionsHere(s.machine, command)
+	if s.machine.ChangesBackup(command) {
+		s.digest.Store(nil)
+	}
 	result := s.machine.Apply(command)
 	s.auditor.applied(index, s.machine, command, result, before)
 	s.ciphers.drop(result.Gone)
@@ -137,6 +146,7 @@ func (s *state) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, fmt.Errorf("hsmnode: encoding a snapshot: %w", err)
 	}
 	s.logged.Store(0)
+	s.inserted.Store(false)
 	return sealedSnapshot(s.keys.snapshot.seal(plain, nil)), nil
 }
 
@@ -187,6 +197,7 @@ func (s *state) restore(source io.ReadCloser) error {
 	}
 	s.mu.Lock()
 	s.machine, s.index, s.voters, s.ciphers = machine, i.Index, i.Voters, newCipherCache()
+	s.digest.Store(nil)
 	s.auditor.restored(i.Index, i.Voters, machine)
 	s.mu.Unlock()
 	return nil

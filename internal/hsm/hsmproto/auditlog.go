@@ -47,6 +47,7 @@ const (
 	AuditWrapKey       AuditOpcode = "CN_WRAP_KEY"
 	AuditUnwrapKey     AuditOpcode = "CN_UNWRAP_KEY"
 	AuditInsertMasked  AuditOpcode = "CN_INSERT_MASKED_OBJECT_USER"
+	AuditExtractMasked AuditOpcode = "CN_EXTRACT_MASKED_OBJECT_USER"
 	AuditDestroyObject AuditOpcode = "CN_DESTROY_OBJECT"
 	AuditBackupBegin   AuditOpcode = "CN_BACKUP_BEGIN"
 	AuditBackupEnd     AuditOpcode = "CN_BACKUP_END"

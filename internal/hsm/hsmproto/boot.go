@@ -52,6 +52,10 @@ type BootConfig struct {
 	Progress Progress `json:"progress,omitzero"`
 	// AcceptLoss lets the HSM start although it has lost data that it had acknowledged.
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
+	// ReadOnly starts the HSM as after a SetReadOnlyRequest.
+	ReadOnly bool `json:"readOnly,omitempty"`
+	// Inspect makes the process read Backup or Dir and exit.
+	Inspect *Inspection `json:"inspect,omitempty"`
 }
 
 // Create selects how a new HSM starts.
@@ -82,6 +86,8 @@ type BootHello struct {
 	Listens map[int]string `json:"listens,omitempty"`
 	// AuditLost is set with Ready if records of the HSM's audit log are missing.
 	AuditLost bool `json:"auditLost,omitempty"`
+	// Inspected is set with Ready after an Inspection.
+	Inspected *Inspected `json:"inspected,omitempty"`
 	// Reads is the number of entries read from the replicated log so far.
 	Reads uint64 `json:"reads,omitempty"`
 	Error string `json:"error,omitempty"`
@@ -89,6 +95,8 @@ type BootHello struct {
 	BadBackup bool `json:"badBackup,omitempty"`
 	// Loss is set with Error if the HSM has lost data that it had acknowledged.
 	Loss bool `json:"loss,omitempty"`
+	// Replaced is set with Error if the directory has another incarnation, or none.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // Protocol returns the ALPN protocol of ClientPort and ManagementPort. A connection that names it succeeds only if the HSM

@@ -32,6 +32,7 @@ const (
 	CodeBadCiphertext        Code = "BAD_CIPHERTEXT" // Decrypt: not encrypted under this key with this AAD
 	CodeBadRequest           Code = "BAD_REQUEST"    // malformed or over a limit
 	CodeNoSession            Code = "NO_SESSION"     // all sessions are in use; retry later
+	CodeReadOnly             Code = "READ_ONLY"      // see SetReadOnlyRequest; Detail is the text that the operators' shell prints
 	// CodeUnavailable means that the HSM cannot reach agreement with its cluster at the moment: there is no leader, or
 	// too few HSMs. The request had no effect, or its outcome is unknown. Reads and cryptography need no agreement once
 	// the HSM has joined and, after a start, replayed its log.
@@ -60,3 +61,12 @@ func (e *Error) Is(target error) bool {
 
 // IsCode reports whether err is a refusal with this code.
 func IsCode(err error, code Code) bool { return errors.Is(err, &Error{Code: code}) }
+
+// ErrUnknownOp is the refusal of an operation that the HSM does not have.
+var ErrUnknownOp = &Error{Code: CodeBadRequest, Detail: "unknown operation"}
+
+// IsUnknownOp reports whether err is ErrUnknownOp. HSMs of earlier releases reply so to newer operations, and go on running.
+func IsUnknownOp(err error) bool {
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && *refusal == *ErrUnknownOp
+}

@@ -11,6 +11,9 @@ const (
 	OpBackup
 	OpAuditLog
 	OpCreateShare
+	OpDigest   // see Conn.Digest
+	OpManifest // see Conn.Manifest and Conn.BackupManifest
+	OpSetReadOnly
 )
 
 // Member is one HSM in the control plane's record of a cluster. Package hosts stores it as JSON.
@@ -94,6 +97,12 @@ type SetMembersRequest struct {
 // TakeOverRequest makes one survivor continue alone after the majority was lost for good. It keeps all its data and
 // adds the other Members anew. The control plane records the membership first and sends this request to one HSM only.
 type TakeOverRequest = SetMembersRequest
+
+// SetReadOnlyRequest makes an HSM refuse its clients' changes of users and token keys with CodeReadOnly, or accept them again. The HSM replies
+// when the changes that it has begun have ended. Logins, session keys and cryptography are not affected.
+type SetReadOnlyRequest struct {
+	ReadOnly bool `cbor:"1,keyasint"`
+}
 
 // BackupChunk is the maximum size of the Data of a BackupReply, MaxBackup that of a whole backup, in bytes.
 const (

@@ -73,6 +73,9 @@ const (
 	OpVerify // Verify a MAC. The request's AAD is the MAC; BAD_CIPHERTEXT means that it is wrong.
 	// OpConfirm replies when every HSM has all changes that this one has. Request and reply are Empty.
 	OpConfirm
+	OpTicket
+	OpExportKey
+	OpInsertKey
 )
 
 // Role is the role of a user, in the words of the operators' shell.

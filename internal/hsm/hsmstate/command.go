@@ -139,6 +139,16 @@ type NewKey struct {
 	Imported   bool            `cbor:"11,keyasint,omitempty"` // as in GenerateKey
 }
 
+// InsertKey adds a key that Machine.Export has returned in a clone of the cluster, unless its owner has it. Session must be an admin's or the
+// owner's. HSMs of earlier releases do not know this command, but they can read the snapshots after it.
+type InsertKey struct {
+	Session string `cbor:"1,keyasint"`
+	Record  []byte `cbor:"2,keyasint"`
+	// MinHsms and Hsms have the same meaning as in GenerateKey.
+	MinHsms int `cbor:"3,keyasint"`
+	Hsms    int `cbor:"4,keyasint"`
+}
+
 // ChangeKey changes attributes of a key. Members that are nil stay as they are.
 type ChangeKey struct {
 	Session   string          `cbor:"1,keyasint"`
@@ -195,6 +205,7 @@ const (
 	kindAddKeys
 	kindChangeKey
 	kindShareKey
+	kindInsertKey
 )
 
 type envelope struct {
@@ -242,6 +253,8 @@ func kindOf(c Command) kind {
 		return kindChangeKey
 	case *ShareKey:
 		return kindShareKey
+	case *InsertKey:
+		return kindInsertKey
 	default:
 		return 0
 	}
@@ -283,6 +296,8 @@ func newCommand(k kind) Command {
 		return new(ChangeKey)
 	case kindShareKey:
 		return new(ShareKey)
+	case kindInsertKey:
+		return new(InsertKey)
 	default:
 		return nil
 	}

@@ -45,7 +45,10 @@ func (m *Machine) Snapshot() ([]byte, error) { return encoder.Marshal(m.state())
 
 // Backup returns a Snapshot without sessions, their keys, lock-outs and memberships, which belong to HSMs that will not exist after
 // a restore. It keeps users with their passwords, keys and the cluster's certificate.
-func (m *Machine) Backup() ([]byte, error) {
+func (m *Machine) Backup() ([]byte, error) { return encoder.Marshal(m.lasting()) }
+
+// lasting returns the content of a Backup.
+func (m *Machine) lasting() state {
 	s := m.state()
 	s.Sessions, s.Epoch = nil, 0
 	s.Keys = slices.DeleteFunc(s.Keys, func(k *key) bool { return len(k.Client) > 0 })
@@ -54,7 +57,7 @@ func (m *Machine) Backup() ([]byte, error) {
 		unlocked.Failures = nil
 		s.Users[i] = &unlocked
 	}
-	return encoder.Marshal(s)
+	return s
 }
 
 func (m *Machine) state() state {

@@ -55,6 +55,12 @@ const kind = "KMS key "
 // IsKind reports whether a rootkey.Seal's kind is that of a key in another KMS.
 func IsKind(k string) bool { return strings.HasPrefix(k, kind) }
 
+// KeyOf returns the Config.Key of a seal of this kind, and false for other kinds.
+func KeyOf(k string) (string, bool) {
+	key, ok := strings.CutPrefix(k, kind)
+	return Prefix + key, ok
+}
+
 // Config is the input of New.
 type Config struct {
 	Key string // Prefix and the key's ARN

@@ -27,6 +27,7 @@ var generalErrors = returnCodes{
 	hsmproto.CodeCapacity:             ck.CKR_DEVICE_MEMORY,
 	hsmproto.CodeBadCiphertext:        ck.CKR_ENCRYPTED_DATA_INVALID,
 	hsmproto.CodeBadRequest:           ck.CKR_ARGUMENTS_BAD,
+	hsmproto.CodeReadOnly:             ck.CKR_TOKEN_WRITE_PROTECTED,
 	hsmproto.CodeNoSession:            ck.CKR_FUNCTION_FAILED,
 }
 

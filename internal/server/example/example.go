@@ -168,10 +168,26 @@ func Build(ctx context.Context, c Config) error {
 	return b.save(ctx)
 }
 
-// Skip lets later calls of Build do nothing for the example store.
-func Skip(ctx context.Context, settings Settings, sealer Sealer) error {
-	b := &builder{Config: Config{Name: StoreName, Settings: settings, Sealer: sealer}, state: state{Done: true}}
-	return b.save(ctx)
+// skippedSetting exists if the installation began without the example store.
+const skippedSetting = "no example store"
+
+// Skip records that the installation has no example store, unless Build has begun one.
+func Skip(ctx context.Context, settings Settings) error {
+	for _, name := range []string{skippedSetting, Setting(StoreName)} {
+		if _, err := settings.Setting(ctx, name); !errors.Is(err, fault.ErrNotFound) {
+			return err
+		}
+	}
+	return settings.PutSetting(ctx, skippedSetting, []byte("true"))
+}
+
+// Skipped reports whether Skip has recorded that. A seed file or an operator can still build a store with the example's name.
+func Skipped(ctx context.Context, settings Settings) (bool, error) {
+	_, err := settings.Setting(ctx, skippedSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (b *builder) load(ctx context.Context) error {

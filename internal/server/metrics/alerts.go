@@ -28,6 +28,7 @@ type Services struct {
 	Backups  operator.Backups
 	Secrets  operator.KnownSecrets
 	Clock    *clock.Clock
+	Outvoted func() bool // reports whether this node's clock is known to be wrong
 	Closed   func() bool // reports whether the installation refuses calls
 	Log      *slog.Logger
 }
@@ -40,6 +41,12 @@ func (m *Metrics) AddServices(s Services) {
 		func() float64 { return s.Clock.Offset().Seconds() })
 	m.addGauge("keyward_closed", "1 if the installation serves no calls, because it was closed to move.", func() float64 { return oneIf(s.Closed()) })
 	m.addGauge("keyward_known_secrets", "1 if the installation ever got key material or access keys from a file.", w.knownSecrets)
+}
+
+// AddClockGap registers the metric of the horizon.
+func (m *Metrics) AddClockGap(gap func() time.Duration) {
+	m.addGauge("keyward_clock_gap_seconds", "How far destruction by date is held behind the clock, because the clock skipped that time; otherwise 0.",
+		func() float64 { return gap().Seconds() })
 }
 
 // warnings computes metrics from records on each scrape. Their labels are IDs of existing key stores and clusters, so deleted ones cost no
@@ -67,6 +74,7 @@ var (
 	doomedKeys  = describe("keyward_keys_pending_deletion", "KMS keys that are pending deletion.")
 	deletion    = describe("keyward_key_deletion_remaining_seconds", "Time until the next KMS key is deleted. It is missing if no key is pending deletion.")
 	expiry      = describe("keyward_key_material_remaining_seconds", "Time until the next imported key material expires. It is missing if none does.")
+	heldBack    = describe("keyward_key_held_back", "1 for the first KMS keys that are not deleted, or keep expired material, because the clock may be wrong.", "key", "region")
 	backupTime  = describe("keyward_last_backup_timestamp_seconds", "When the installation was last backed up or restored, or else created. It is missing if it is backed up in another way.")
 )
 
@@ -79,7 +87,7 @@ func (w warnings) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		storeState, storeError, storeInfo, storeHsms, storeFree, storeBusy,
 		hsmCount, hsmZones, backupAge, certLeft, freeInNet, guesses, userGuesses,
-		allKeys, doomedKeys, deletion, expiry, backupTime,
+		allKeys, doomedKeys, deletion, expiry, heldBack, backupTime,
 	} {
 		to <- d
 	}
@@ -98,6 +106,9 @@ func (w warnings) Collect(to chan<- prometheus.Metric) {
 	}
 	if err == nil {
 		err = w.collectBackup(ctx, to)
+	}
+	if err == nil && !w.Outvoted() {
+		err = w.collectHeldBack(ctx, to)
 	}
 	if err != nil {
 		w.Log.Error("computing metrics failed", "error", err)
@@ -182,6 +193,17 @@ func (w warnings) collectKeys(ctx context.Context, to chan<- prometheus.Metric) 
 		to <- gauge(expiry, c.NextExpiry.Sub(w.Clock.Now()).Seconds())
 	}
 	return nil
+}
+
+// maxHeldBack limits the series of heldBack.
+const maxHeldBack = 20
+
+func (w warnings) collectHeldBack(ctx context.Context, to chan<- prometheus.Metric) error {
+	held, err := w.Keys.Life.HeldBack(ctx)
+	for _, k := range held[:min(len(held), maxHeldBack)] {
+		to <- gauge(heldBack, 1, k.ID, k.Scope.Region)
+	}
+	return err
 }
 
 func (w warnings) collectBackup(ctx context.Context, to chan<- prometheus.Metric) error {

@@ -97,17 +97,27 @@ func (m *Metrics) AddTrail(t *cloudtrail.Service) {
 		func() float64 { return t.DeliveryAge().Seconds() })
 }
 
-// AddDirectory registers the metrics of a data directory and its disk. The size of the database is 0 for PostgreSQL.
-func (m *Metrics) AddDirectory(dir installation.Dir, disk operator.Disk, now func() time.Time) {
+// AddDirectory registers the metric of a data directory. The size of the database is 0 for PostgreSQL.
+func (m *Metrics) AddDirectory(dir installation.Dir) {
 	m.addGauge("keyward_database_bytes", "Size of the SQLite database, its write-ahead log not included.",
 		func() float64 { return float64(dir.FileSize(installation.SQLiteFile)) })
-	m.addGauge("keyward_disk_bytes", "Size of the file system with the data folder.",
+}
+
+// AddDisk registers the metrics of the disk with a directory. use is the label of a node's directory, and empty for a data directory.
+func (m *Metrics) AddDisk(use string, dir installation.Dir, forecast func() operator.DiskForecast, now func() time.Time) {
+	labels := prometheus.Labels{}
+	if use != "" {
+		labels["directory"] = use
+	}
+	add := func(name, help string, read func() float64) {
+		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, read))
+	}
+	add("keyward_disk_bytes", "Size of the file system with the data directory, or with a node's directory.",
 		func() float64 { size, _ := dir.Space(); return size })
-	m.addGauge("keyward_disk_free_bytes", "Free space in the file system with the data folder. Without any, all calls fail.",
-		func() float64 { _, free := dir.Space(); return free })
-	m.addGauge("keyward_disk_remaining_seconds", "Time until the disk is full if it goes on filling as in the last day or week; +Inf if it does not fill.",
+	add("keyward_disk_free_bytes", "Free space in this file system.", func() float64 { _, free := dir.Space(); return free })
+	add("keyward_disk_remaining_seconds", "Time until the disk is full if it goes on filling as in the last day or week; +Inf if it does not fill.",
 		func() float64 {
-			if f := disk.Forecast(); !f.Full.IsZero() {
+			if f := forecast(); !f.Full.IsZero() {
 				return f.Full.Sub(now()).Seconds()
 			}
 			return math.Inf(1)

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"context"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,6 +16,12 @@ func (m *Metrics) AddNode(f *follow.Follower, fleet *hosts.Fleet) {
 		func() float64 { return f.Age().Seconds() })
 	m.addGauge("keyward_nodes", "Nodes that use the database.", func() float64 { return float64(f.Nodes()) })
 	m.registry.MustRegister(machines{fleet})
+}
+
+// AddClockDifference registers the metric of a node's clock.
+func (m *Metrics) AddClockDifference(ahead func() time.Duration) {
+	m.addGauge("keyward_clock_difference_seconds", "How far the node's clock is ahead of the database's; 0 if they are within a minute.",
+		func() float64 { return ahead().Seconds() })
 }
 
 // AddLease returns run with a metric that shows whether this node does the work of the lease.

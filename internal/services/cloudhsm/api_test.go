@@ -54,6 +54,7 @@ type fakeFleet struct {
 	mu     sync.Mutex
 	health map[string]cloudhsm.Health
 	csr    string
+	digest string // of all HSMs; that of backups is empty
 }
 
 func (f *fakeFleet) Admit(string) error { return nil }
@@ -91,6 +92,16 @@ func (f *fakeFleet) SetMembers(_ context.Context, id string, r hsmproto.SetMembe
 	return f.set(id, func(s *hsmproto.StatusReply) { s.Epoch, s.Joined, s.Leader = r.Epoch, true, s.IncarnationID })
 }
 
+func (f *fakeFleet) Manifest(context.Context, string) (*hsmproto.Manifest, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (f *fakeFleet) ExportKeys(context.Context, string, *cloudhsm.Backup, hsmproto.Export) ([][]byte, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (f *fakeFleet) FollowClosing(context.Context, string) error { return nil }
+
 func (f *fakeFleet) TakeOver(ctx context.Context, id string, r hsmproto.TakeOverRequest) error {
 	return f.SetMembers(ctx, id, r)
 }
@@ -121,6 +132,16 @@ func (f *fakeFleet) Backup(ctx context.Context, _ string, b *cloudhsm.Backup) (c
 	})
 }
 
+func (f *fakeFleet) Digest(context.Context, string) (string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.digest, nil
+}
+
+func (f *fakeFleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
+	return cloudhsm.StoreManifest(ctx, f.store, f.authority, b, cloudhsm.NewManifest(&hsmproto.Manifest{}, "", b.Content))
+}
+
 func (f *fakeFleet) HasFolder(string) bool    { return true }
 func (f *fakeFleet) Changed() <-chan struct{} { return f.changed }
 func (f *fakeFleet) Watching() time.Time      { return time.Now() }
@@ -134,7 +155,10 @@ type plane struct {
 	fleet   *fakeFleet
 	rows    map[string]operation.Row
 	subnets []string
-	ahead   atomic.Int64 // lead of the service's clock over real time, in nanoseconds
+	ahead   atomic.Int64  // lead of the service's clock over real time, in nanoseconds
+	behind  time.Duration // of the clock, compared with the database's
+	gap     atomic.Int64  // between the horizon and the clock, in nanoseconds
+	rounds  atomic.Int64  // of the archivist
 }
 
 func (p *plane) now() time.Time { return time.Now().Add(time.Duration(p.ahead.Load())) }
@@ -163,6 +187,7 @@ func newPlane(t *testing.T, quotas cloudhsm.Quotas) *plane {
 	p.service = cloudhsm.New(cloudhsm.Config{
 		Store: storagetest.CloudHSMTwice{Store: p.db.CloudHSM()}, Network: p.network, Fleet: p.fleet, Authority: authority, Quotas: quotas,
 		Timing: cloudhsm.Timing{Tick: 5 * time.Millisecond}, Now: p.now, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
+		Horizon: p.horizon, WaitFrom: func(context.Context) (time.Time, error) { return p.now().Add(p.behind), nil },
 		PrincipalID: func(_ context.Context, name string) (string, bool, error) {
 			return "AIDAFIRST", strings.HasSuffix(name, ":user/ann"), nil
 		},

@@ -22,6 +22,7 @@ type archivist struct {
 	store   Store
 	network Network
 	now     func() time.Time
+	horizon func(context.Context) time.Time
 	log     *slog.Logger
 	signal  chan struct{} // capacity 1; wakes run
 }
@@ -65,15 +66,15 @@ func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Sc
 	for _, c := range clusters { // another process may have created it, and ended
 		found(c.Scope, c.ID)
 	}
-	now := a.now()
+	now, horizon := a.now(), a.horizon(ctx)
 	var failed error
-	for _, b := range expired(backups, clusters, now) {
+	for _, b := range expired(backups, clusters, horizon) {
 		failed = errors.Join(failed, a.updateBackup(ctx, b, func(b *Backup) error {
 			return b.enter(types.BackupStatePendingDeletion, now.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
 		}))
 	}
 	for _, b := range backups {
-		failed = errors.Join(failed, a.maintainBackup(ctx, b, now))
+		failed = errors.Join(failed, a.maintainBackup(ctx, b, now, horizon))
 	}
 	return failed
 }
@@ -100,11 +101,13 @@ func (a *archivist) updateBackup(ctx context.Context, b *Backup, fn func(*Backup
 
 // maintainBackup does the due work on one backup. The contents of a DELETED backup are deleted after its state is stored, and before
 // its record.
-func (a *archivist) maintainBackup(ctx context.Context, b *Backup, now time.Time) error {
-	due := !b.Removal.IsZero() && now.After(b.Removal)
+func (a *archivist) maintainBackup(ctx context.Context, b *Backup, now, horizon time.Time) error {
+	due := !b.Removal.IsZero() && horizon.After(b.Removal)
 	switch {
 	case b.State == types.BackupStateCreateInProgress && b.SourceBackup != "":
 		return a.copyContent(ctx, b, now)
+	case b.State == types.BackupStateCreateInProgress && b.Kind == Directory && !b.hasContents() && horizon.After(b.Created.Add(depositLife)):
+		return a.store.Change(ctx, nil, func(tx Tx) error { return forgetDeposit(tx, b) })
 	case b.State == types.BackupStatePendingDeletion && due:
 		err := a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
 		a.wake()

@@ -54,6 +54,7 @@ type Authority struct {
 	provider, manufacturer root
 	tokenKey               []byte // authenticates page tokens
 	now                    func() time.Time
+	sealer                 Sealer
 }
 
 type root struct {
@@ -89,10 +90,10 @@ func OpenAuthority(ctx context.Context, settings Settings, sealer Sealer, now fu
 	if err := json.Unmarshal(plain, &kept); err != nil {
 		return nil, fmt.Errorf("reading the hardware roots: %w", err)
 	}
-	return kept.open(now)
+	return kept.open(sealer, now)
 }
 
-func (s *sealedAuthority) open(now func() time.Time) (*Authority, error) {
+func (s *sealedAuthority) open(sealer Sealer, now func() time.Time) (*Authority, error) {
 	provider, err := openRoot(s.Provider, s.ProviderKey)
 	if err != nil {
 		return nil, fmt.Errorf("reading the provider root: %w", err)
@@ -101,7 +102,7 @@ func (s *sealedAuthority) open(now func() time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the manufacturer root: %w", err)
 	}
-	return &Authority{provider: provider, manufacturer: manufacturer, tokenKey: s.TokenKey, now: now}, nil
+	return &Authority{provider: provider, manufacturer: manufacturer, tokenKey: s.TokenKey, now: now, sealer: sealer}, nil
 }
 
 func openRoot(der, keyDER []byte) (root, error) {

@@ -17,9 +17,10 @@ const backupEvery = 24 * time.Hour
 // backupPending reports whether a backup of the cluster is due or in progress.
 func (c *Cluster) backupPending() bool { return c.Backup != "" || c.BackupDue }
 
-// needsBackup reports whether a backup must be started or finished at this time of the service's clock.
+// needsBackup reports whether a backup must be started or finished at this time of the service's clock. A LastBackup in the future means
+// that the clock was wrong, or is wrong now.
 func (c *Cluster) needsBackup(now time.Time) bool {
-	return c.Serving() && (c.backupPending() || !now.Before(c.LastBackup.Add(backupEvery)))
+	return c.Serving() && (c.backupPending() || !now.Before(c.LastBackup.Add(backupEvery)) || now.Before(c.LastBackup))
 }
 
 // backupSteps returns the step that makes a due backup. Any live HSM that holds every acknowledged write can make it.
@@ -62,6 +63,7 @@ func (k *keeper) makeBackup(ctx context.Context, hsmID string) error {
 		return fmt.Errorf("making backup %s: %w", id, err)
 	}
 	defer k.archivist.wake() // the previous backup is no longer the newest and may expire
+	defer k.wakeCurator()
 	return k.updateRecord(ctx, func(tx Tx, c *Cluster) error {
 		if c.Backup != id {
 			return nil // abandoned meanwhile
@@ -82,17 +84,30 @@ func (k *keeper) makeBackup(ctx context.Context, hsmID string) error {
 func (k *keeper) beginBackup(ctx context.Context) (id string, err error) {
 	err = k.updateRecord(ctx, func(tx Tx, c *Cluster) error {
 		now := k.now().Truncate(time.Millisecond).UTC()
-		if id = c.Backup; id != "" || !c.needsBackup(now) {
+		if id = c.Backup; id != "" || !c.needsBackup(now) || !c.hasMember() {
 			return nil
 		}
 		id = newID("backup-")
+		if _, err := c.insertBackup(tx, id, Ordinary, now); err != nil {
+			return err
+		}
 		c.Backup, c.BackupDue, c.LastBackup = id, false, now
-		return tx.InsertBackup(&Backup{
-			Scope: c.Scope, ID: id, Created: now, State: types.BackupStateCreateInProgress, ClusterID: c.ID,
-			HsmType: c.HsmType, Mode: c.Mode, ClusterCertificate: c.ClusterCertificate, TrustAnchor: c.TrustAnchor,
-		})
+		return nil
 	})
 	return id, err
+}
+
+// insertBackup records a backup without contents as the cluster's newest.
+func (c *Cluster) insertBackup(tx Tx, id string, kind Kind, now time.Time) (*Backup, error) {
+	serial, err := c.nextSerial(tx)
+	if err != nil {
+		return nil, err
+	}
+	b := &Backup{
+		Scope: c.Scope, ID: id, Created: now.Truncate(time.Millisecond).UTC(), Serial: serial, Kind: kind, State: types.BackupStateCreateInProgress,
+		ClusterID: c.ID, HsmType: c.HsmType, Mode: c.Mode, ClusterCertificate: c.ClusterCertificate, TrustAnchor: c.TrustAnchor,
+	}
+	return b, tx.InsertBackup(b)
 }
 
 // abandonBackup ends a backup that cannot be made because no HSM is left. Its record stays as DELETED until the
@@ -120,15 +135,50 @@ func (k *keeper) restoreHsm(ctx context.Context, c *Cluster, h *Hsm) error {
 	if err != nil {
 		return err
 	}
+	if adopted, err := k.adoptDirectory(ctx, c, all); adopted || err != nil {
+		return err // the next plan repeats the step
+	}
 	b := c.latestBackup(all)
 	if b == nil {
 		return k.failRestore(ctx, h.ID, "There is no READY backup from which the HSM could be restored.")
 	}
-	err = k.makeHsm(ctx, c, h, hsmproto.CreateRestore, b)
+	next := c.clone()
+	if next.Generation, err = k.nextGeneration(ctx, c, all); err != nil {
+		return err
+	}
+	err = k.makeHsm(ctx, next, h, hsmproto.CreateRestore, b)
 	if bad, ok := errors.AsType[*BadBackup](err); ok {
 		return k.failRestore(ctx, h.ID, fmt.Sprintf("Backup %s cannot be restored: %s", b.ID, bad.Reason))
 	}
 	return err
+}
+
+// generation returns Generation, even if a node of an earlier release has dropped it from the record.
+func (c *Cluster) generation() uint64 {
+	highest := c.Generation
+	for _, h := range c.Hsms {
+		highest = max(highest, generationOf(h.IncarnationID))
+	}
+	return highest
+}
+
+// nextGeneration returns a generation above all known ones. After a restore of the database, copies can be ahead of the cluster's record.
+func (k *keeper) nextGeneration(ctx context.Context, c *Cluster, all []*Backup) (uint64, error) {
+	highest, latest := c.generation(), c.latestBackup(all)
+	for _, b := range c.ownBackups(all) {
+		if b != latest && b.Kind == Ordinary {
+			continue
+		}
+		m, err := k.Manifest(ctx, b)
+		if errors.Is(err, ErrNoManifest) {
+			continue
+		}
+		if err != nil {
+			return 0, err
+		}
+		highest = max(highest, m.Generation)
+	}
+	return highest + 1, nil
 }
 
 // maxStateMessage is the maximum length of a StateMessage in characters (CloudHSM API Reference, "Hsm").

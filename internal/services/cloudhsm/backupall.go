@@ -82,8 +82,11 @@ func (s *Service) newestBackups(ctx context.Context, clusters []*Cluster, before
 		if err != nil {
 			return nil, false, err
 		}
-		b := now.latestBackup(all)
+		b := now.newestBackup(all, Ordinary) // a checkpoint may be deleted before the caller has copied it
 		fresh := b != nil && !slices.ContainsFunc(before, func(old *Backup) bool { return old.ID == b.ID })
+		if !fresh {
+			b = now.latestBackup(all)
+		}
 		complete := fresh || len(now.Hsms) == 0
 		newest = append(newest, ClusterBackup{now, b, complete})
 		hopeless := now.State == types.ClusterStateDegraded && len(now.ActiveHsms()) == 0

@@ -26,6 +26,7 @@ type backups struct {
 	authority   *Authority
 	archivist   *archivist
 	principalID func(ctx context.Context, arn string) (id string, ok bool, err error)
+	waitFrom    func(context.Context) (time.Time, error) // Config.WaitFrom
 }
 
 // pendingDeletion is how long a deleted backup can be restored (CloudHSM API Reference, "DeleteBackup").
@@ -63,7 +64,7 @@ func backupNotFound(id string) *fault.Error {
 // findBackup returns a backup that is not DELETED. Only DescribeBackups shows DELETED ones.
 func findBackup(read func(arn.Scope, string) (*Backup, error), scope arn.Scope, id string) (*Backup, error) {
 	b, err := read(scope, id)
-	if errors.Is(err, fault.ErrNotFound) || (err == nil && b.State == types.BackupStateDeleted) {
+	if errors.Is(err, fault.ErrNotFound) || (err == nil && (b.State == types.BackupStateDeleted || b.Hidden())) {
 		return nil, backupNotFound(id)
 	}
 	return b, err
@@ -93,22 +94,6 @@ func (s *backups) checkBackup(ctx context.Context, b *Backup) error {
 		return invalid("Backup %s cannot be restored: %s", b.ID, bad.Reason).Because(err)
 	}
 	return err
-}
-
-// latestBackup returns the backup that the cluster's next first HSM is restored from: the cluster's own newest one, or
-// else the one that the cluster was created from, which may be another account's. It returns nil if there is neither.
-func (c *Cluster) latestBackup(all []*Backup) *Backup {
-	var own, source *Backup
-	for _, b := range all { // oldest first
-		switch {
-		case b.State != types.BackupStateReady:
-		case b.ClusterID == c.ID:
-			own = b
-		case b.ID == c.SourceBackupID:
-			source = b
-		}
-	}
-	return cmp.Or(own, source)
 }
 
 // backupFilters maps the filters of DescribeBackups to the values that they compare.
@@ -162,7 +147,8 @@ func (s *backups) describeBackups(ctx context.Context, call *operation.Call, in 
 }
 
 func (s *backups) ownBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
-	return s.store.Backups(ctx, call.Scope)
+	all, err := s.store.Backups(ctx, call.Scope)
+	return slices.DeleteFunc(all, (*Backup).Hidden), err
 }
 
 // oldestFirst and newestFirst return sort keys.
@@ -204,11 +190,18 @@ func (s *backups) changeBackup(ctx context.Context, call *operation.Call, id str
 }
 
 func (s *backups) deleteBackup(ctx context.Context, call *operation.Call, in *api.DeleteBackupInput) (*api.DeleteBackupOutput, error) {
+	from := call.Time
+	if s.waitFrom != nil {
+		var err error
+		if from, err = s.waitFrom(ctx); err != nil {
+			return nil, fmt.Errorf("cloudhsm: reading the time: %w", err)
+		}
+	}
 	b, err := s.changeBackup(ctx, call, aws.ToString(in.BackupId), func(b *Backup) error {
 		if err := b.require("DeleteBackup", types.BackupStateReady); err != nil {
 			return err
 		}
-		return b.enter(types.BackupStatePendingDeletion, call.Time.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
+		return b.enter(types.BackupStatePendingDeletion, from.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
 	})
 	if err != nil {
 		return nil, err
@@ -283,7 +276,7 @@ func (s *backups) copyBackupToRegion(ctx context.Context, call *operation.Call, 
 // copyTo returns the record of a new copy. Given tags replace the source's.
 func (b *Backup) copyTo(to arn.Scope, tags []types.Tag, now time.Time) (*Backup, error) {
 	c := *b
-	c.Scope, c.ID, c.Version = to, newID("backup-"), 0
+	c.Scope, c.ID, c.Version, c.Serial, c.Kind = to, newID("backup-"), 0, 0, Ordinary
 	c.State, c.ClusterID, c.NeverExpires = types.BackupStateCreateInProgress, "", false
 	c.Policy, c.Bound = "", nil
 	c.Copied = now.Truncate(time.Millisecond).UTC()

@@ -126,7 +126,7 @@ func TestBackupLife(t *testing.T) {
 		t.Errorf("the restored backup is %s with deletion time %v", back.BackupState, back.DeleteTimestamp)
 	}
 	mustCall[api.DeleteBackupOutput](p, "DeleteBackup", &api.DeleteBackupInput{BackupId: b.BackupId})
-	p.updateRecord(cluster, func(c *cloudhsm.Cluster) { c.LastBackup = p.now().Add(30 * day) }) // no daily backups in this test
+	p.updateRecord(cluster, func(c *cloudhsm.Cluster) { c.Hsms = nil }) // no daily backups in this test
 	p.advance(7*day + time.Minute)
 	p.awaitBackups(scope, "deleted", inStates(deleted))
 	p.refused(notFound, *b.BackupId, "RestoreBackup", &api.RestoreBackupInput{BackupId: b.BackupId})
@@ -414,4 +414,43 @@ func TestMappingOutlivesItsSubnet(t *testing.T) {
 	if c.SubnetMapping["us-east-1b"] != p.subnets[1] || err != nil || !slices.Equal(missing, []string{p.subnets[1]}) {
 		t.Errorf("mapping %v, missing subnets %v, %v", c.SubnetMapping, missing, err)
 	}
+}
+
+// TestClockWasAhead corrects a clock that was a month ahead. The backup with the wrong date must not count as the newest.
+func TestClockWasAhead(t *testing.T) {
+	for name, numbered := range map[string]bool{"this release": true, "an earlier release": false} {
+		t.Run(name, func(t *testing.T) {
+			p := newPlane(t, cloudhsm.Quotas{})
+			id := p.serving()
+			p.awaitBackups(scope, "the first", inStates(ready))
+			p.advance(30 * day)
+			p.awaitBackups(scope, "one with a wrong date", inStates(ready, ready))
+			p.advance(-30*day + time.Minute)
+			last := p.awaitBackups(scope, "one after the correction", inStates(ready, ready, ready))[1]
+			if !numbered {
+				p.dropSerials()
+			}
+			lost, err := p.service.Losses(t.Context(), nil)
+			p.must(err)
+			if got := lost[0].Backup.ID; got != *last.BackupId {
+				t.Errorf("the cluster would be restored from %s, not from %s", got, *last.BackupId)
+			}
+			p.updateRecord(id, func(c *cloudhsm.Cluster) { c.Hsms = nil }) // no further backups
+			p.advance(200 * day)
+			p.awaitBackups(scope, "all but the last one to expire", inStates(pending, ready, pending))
+		})
+	}
+}
+
+// dropSerials makes all backups look like those of an earlier release.
+func (p *plane) dropSerials() {
+	p.Helper()
+	p.must(p.db.CloudHSM().Change(p.Context(), nil, func(tx cloudhsm.Tx) error {
+		all, err := tx.Backups(scope)
+		for _, b := range all {
+			b.Serial = 0
+			err = errors.Join(err, tx.UpdateBackup(b))
+		}
+		return err
+	}))
 }

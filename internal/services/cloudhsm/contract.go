@@ -44,6 +44,8 @@ type Cluster struct {
 	// TrustAnchor is the customer's CA from InitializeCluster. No API returns it.
 	TrustAnchor string `json:"trustAnchor,omitempty"`
 
+	// Generation counts the starts from a backup, each of which begins a new log. The names of its HSMs' incarnations contain it.
+	Generation uint64 `json:"generation,omitempty"`
 	// Epoch is the version of the membership. The members are the HSMs with Member set.
 	Epoch uint64 `json:"epoch"`
 	// TakeOver is the incarnation that continues alone in this Epoch, because the cluster cannot elect a leader. It is empty
@@ -62,7 +64,7 @@ type Cluster struct {
 	BackupDue bool `json:"backupDue,omitempty"`
 	// Backup is the id of the backup that is being made, if any.
 	Backup string `json:"backup,omitempty"`
-	// LastBackup is when the newest backup was started.
+	// LastBackup is when the newest backup was started. Checkpoints do not count.
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 
 	Hsms []Hsm `json:"hsms,omitempty"`
@@ -101,6 +103,9 @@ type Backup struct {
 	Version int64 `json:"-"`
 	// Created is when the backup was made. A copy has its source's time.
 	Created time.Time `json:"-"`
+	// Serial orders the backups of a cluster, because clocks can be wrong. It is zero in copies, and if an earlier release has made the backup.
+	Serial int64 `json:"-"`
+	Kind   Kind  `json:"-"`
 
 	State types.BackupState `json:"state"`
 	// ClusterID is the cluster that was backed up. It is empty for a copy from another Region.
@@ -179,6 +184,10 @@ type Store interface {
 	AllBackups(ctx context.Context) ([]*Backup, error)
 	// BackupPart returns a part of a backup's contents. The first one has number 0.
 	BackupPart(ctx context.Context, id string, number int) ([]byte, error)
+	// Manifest returns the sealed manifest of a backup.
+	Manifest(ctx context.Context, id string) ([]byte, error)
+	// KmsKeys returns the KMS keys of all custom key stores, oldest first.
+	KmsKeys(ctx context.Context) ([]KmsKey, error)
 	// Change runs fn in one transaction and keeps the call's event in it; background work has none and passes nil. When Change
 	// returns nil, all of it is durable, else nothing is. It may run fn several times: earlier runs are rolled back, and what
 	// they added to the event is removed.
@@ -202,6 +211,8 @@ type Tx interface {
 	InsertBackup(*Backup) error
 	UpdateBackup(*Backup) error
 	DeleteBackup(*Backup) error
+	// PutManifest stores the sealed manifest of a backup, or replaces it. DeleteBackup deletes it.
+	PutManifest(id string, sealed []byte) error
 	// PutBackupPart stores a part of a backup's contents, or replaces it.
 	PutBackupPart(id string, number int, data []byte) error
 	// DeleteLastBackupPart deletes the part with the highest number. It returns fault.ErrNotFound if the backup has no contents.
@@ -260,6 +271,14 @@ type Health struct {
 	FolderGone bool
 	// DataLost is true while the HSM does not start because it has lost data that it had acknowledged.
 	DataLost bool
+	// Replaced is true if the HSM's directory has another incarnation, or none. That happens after a restore of the database.
+	Replaced bool `json:",omitempty"`
+	// Reached is the progress that the incarnation has last reported. It is set with FolderGone and Replaced.
+	Reached hsmproto.Progress `json:",omitzero"`
+	// Unread is true until its machine has deposited the HSM's directories. It does that only if they are no member's.
+	Unread bool `json:",omitempty"`
+	// Forgotten is true if the HSM has no machine.
+	Forgotten bool `json:"-"`
 	// Problem is the reason why the HSM is not live, for people.
 	Problem string
 	// Status is the HSM's latest report. It is valid only while Live is true.
@@ -271,7 +290,7 @@ type Health struct {
 type Fleet interface {
 	// Admit returns the reason, for the caller of CreateHsm, why there is no room for another HSM in an Availability Zone, or nil.
 	Admit(zone string) error
-	// Make creates and starts an HSM and supervises it like Run. It first deletes the data of an earlier incarnation.
+	// Make creates and starts an HSM and supervises it like Run. It first retires the data of an earlier incarnation.
 	// It returns when the HSM serves its ports, or *BadBackup if the backup cannot be restored. Only CreateRestore needs a backup.
 	Make(ctx context.Context, spec HsmSpec, create hsmproto.Create, backup *Backup) (Hardware, error)
 	// Run starts an existing HSM and restarts it whenever it ends. It does not start an HSM whose directory is gone.
@@ -279,7 +298,7 @@ type Fleet interface {
 	// Halt stops an HSM and its supervision if the HSM is still this incarnation. If it returns nil, no process of
 	// that incarnation is running. The directory stays.
 	Halt(ctx context.Context, hsmID, incarnation string) error
-	// Discard stops the HSM and deletes its directory.
+	// Discard stops the HSM and retires its directory. The Fleet keeps a retired directory until Deposit releases it.
 	Discard(ctx context.Context, hsmID string) error
 	// HasFolder reports whether the HSM's directory exists.
 	HasFolder(hsmID string) bool
@@ -294,9 +313,20 @@ type Fleet interface {
 	Initialize(ctx context.Context, hsmID string, r hsmproto.InitializeRequest) error
 	SetMembers(ctx context.Context, hsmID string, r hsmproto.SetMembersRequest) error
 	TakeOver(ctx context.Context, hsmID string, r hsmproto.TakeOverRequest) error
+	// FollowClosing makes an HSM read-only if the installation is closed, and writable if it is open. Even after an error, an HSM that its
+	// machine starts later follows. It returns errors.ErrUnsupported for a machine of an earlier release.
+	FollowClosing(ctx context.Context, hsmID string) error
 
-	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents).
+	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents), with its manifest.
 	Backup(ctx context.Context, hsmID string, b *Backup) (Content, error)
+	// Digest returns the hsmproto.Manifest.Digest of a running HSM.
+	Digest(ctx context.Context, hsmID string) (string, error)
+	// Inspect computes and stores the manifest of a backup. It returns *BadBackup if the backup is damaged.
+	Inspect(ctx context.Context, b *Backup) error
+	// Manifest returns the manifest of a running HSM.
+	Manifest(ctx context.Context, hsmID string) (*hsmproto.Manifest, error)
+	// ExportKeys returns the records of keys in a backup, which it opens on an HSM's machine. It returns *BadBackup if the backup is damaged.
+	ExportKeys(ctx context.Context, hsmID string, b *Backup, keys hsmproto.Export) ([][]byte, error)
 }
 
 // BadBackup is the reason why a backup can never be restored.

@@ -37,6 +37,7 @@ func (s *Service) Run(ctx context.Context) {
 	s.run = ctx // before the clusters are listed, so that a new cluster starts its keeper itself
 	s.mu.Unlock()
 	s.group.Go(func() { s.archivist.run(ctx, s.wake) }) // it starts the keepers of all clusters
+	s.group.Go(func() { s.curate(ctx) })
 	s.relay(ctx)
 	// After this, wake starts no more keepers, so the group only shrinks.
 	s.mu.Lock()
@@ -55,6 +56,7 @@ func (s *Service) Wake() {
 }
 
 func (s *Service) wakeKeepers() {
+	s.wakeCurator()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, k := range s.keepers {
@@ -198,16 +200,17 @@ func (k *keeper) busyLanes() map[string]bool {
 	return busy
 }
 
-func (k *keeper) observe(c *Cluster, busy map[string]bool) situation {
-	s := situation{
-		cluster: c, now: time.Now(), watching: k.fleet.Watching(), clock: k.now(), timing: k.timing,
-		health: make(map[string]Health), folder: make(map[string]bool), busy: busy,
+func (s *Service) observe(c *Cluster, busy map[string]bool) situation {
+	seen := situation{
+		cluster: c, now: time.Now(), watching: s.fleet.Watching(), clock: s.now(), timing: s.timing,
+		health: make(map[string]Health), folder: make(map[string]bool), unplaced: make(map[string]bool), busy: busy,
 	}
 	for _, h := range c.Hsms {
-		s.health[h.ID] = k.fleet.Health(h.ID)
-		s.folder[h.ID] = k.fleet.HasFolder(h.ID)
+		seen.health[h.ID] = s.fleet.Health(h.ID)
+		seen.folder[h.ID] = s.fleet.HasFolder(h.ID)
+		seen.unplaced[h.ID] = !c.hasMember() && s.fleet.Admit(h.Zone) != nil
 	}
-	return s
+	return seen
 }
 
 // record stores a decision. If the cluster has changed since the decision was made, it does nothing; the next plan

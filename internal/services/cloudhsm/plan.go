@@ -15,6 +15,7 @@ type situation struct {
 	cluster  *Cluster
 	health   map[string]Health // by HSM id
 	folder   map[string]bool   // by HSM id: whether its directory exists
+	unplaced map[string]bool   // by HSM id: no machine of its zone could run it; set only while the cluster has no member
 	busy     map[string]bool   // lanes in which a step is running or waits for its retry
 	now      time.Time         // real time
 	watching time.Time         // Fleet.Watching
@@ -145,13 +146,13 @@ func (s situation) makeSteps(h *Hsm) []step {
 }
 
 // restoredFromBackup reports whether h is the HSM that starts an activated cluster without members again: the first one
-// in state CREATE_IN_PROGRESS.
+// in state CREATE_IN_PROGRESS that a machine can run.
 func (s situation) restoredFromBackup(h *Hsm) bool {
 	if !s.cluster.Serving() || s.cluster.hasMember() {
 		return false
 	}
 	for i := range s.cluster.Hsms {
-		if o := &s.cluster.Hsms[i]; o.State == types.HsmStateCreateInProgress {
+		if o := &s.cluster.Hsms[i]; o.State == types.HsmStateCreateInProgress && !s.unplaced[o.ID] {
 			return o.ID == h.ID
 		}
 	}

@@ -69,6 +69,10 @@ func (c *Cluster) rebuild(tx Tx, now time.Time) error {
 			h.State, h.StateMessage = types.HsmStateCreateInProgress, ""
 		}
 	}
+	// A backup file has the newest backup together with an older record of the cluster, in which that backup may still be in progress.
+	if b, err := tx.Backup(c.Scope, c.Backup); err == nil && b.State == types.BackupStateReady {
+		c.Backup = ""
+	}
 	if err := c.abandonBackup(tx, now); err != nil {
 		return err
 	}

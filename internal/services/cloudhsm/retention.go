@@ -32,21 +32,16 @@ func checkRetention(p *types.BackupRetentionPolicy) (string, error) {
 // expired returns the READY backups that are older than their cluster's retention period, except each cluster's newest
 // backup and backups with NeverExpires. Copies, and backups of deleted clusters, have no retention period.
 func expired(backups []*Backup, clusters []*Cluster, now time.Time) []*Backup {
-	days := make(map[string]int)
+	days, newest := make(map[string]int), make(map[string]*Backup)
 	for _, c := range clusters {
 		if c.State != types.ClusterStateDeleted {
 			days[c.ID], _ = strconv.Atoi(c.RetentionDays) // valid since it was set
-		}
-	}
-	newest := make(map[string]*Backup)
-	for _, b := range backups { // oldest first
-		if b.State == types.BackupStateReady {
-			newest[b.ClusterID] = b
+			newest[c.ID] = c.newestBackup(backups, Ordinary)
 		}
 	}
 	var old []*Backup
 	for _, b := range backups {
-		if b.State == types.BackupStateReady && !b.NeverExpires && days[b.ClusterID] > 0 && newest[b.ClusterID] != b &&
+		if b.State == types.BackupStateReady && !b.NeverExpires && !b.Hidden() && days[b.ClusterID] > 0 && newest[b.ClusterID] != b &&
 			now.After(b.Created.AddDate(0, 0, days[b.ClusterID])) {
 			old = append(old, b)
 		}

@@ -29,6 +29,10 @@ type Timing struct {
 	Grace time.Duration
 	// Tick is the time between two looks at a cluster if nothing wakes its keeper: 250 ms.
 	Tick time.Duration
+	// CheckpointDelay is the time from a change of users or keys to a checkpoint, by the service's clock: 10 s.
+	CheckpointDelay time.Duration
+	// CheckpointInterval is the minimum time between two checkpoints unless an HSM was fenced, by the service's clock: 2 min.
+	CheckpointInterval time.Duration
 }
 
 // Config configures a Service. Every field without a default must be set.
@@ -45,7 +49,11 @@ type Config struct {
 	Hsm1 bool
 	// Now is the service's clock. It determines when work is due. The health of HSMs is judged by real time.
 	Now func() time.Time
-	Log *slog.Logger
+	// Horizon returns the time up to which backups may expire and be deleted. Nil means Now.
+	Horizon func(context.Context) time.Time
+	// WaitFrom returns the start of the days in which a deleted backup can be restored. Nil means the time of the call.
+	WaitFrom func(context.Context) (time.Time, error)
+	Log      *slog.Logger
 }
 
 // Service implements the CloudHSM v2 API.
@@ -61,6 +69,7 @@ type Service struct {
 	log       *slog.Logger
 	backups   *backups
 	archivist *archivist
+	curating  chan struct{} // capacity 1; wakes the curator
 
 	mu      sync.Mutex         // guards the fields below
 	run     context.Context    // the context of Run; nil while Run is not active
@@ -70,7 +79,10 @@ type Service struct {
 
 // New creates a service. Background work starts with Run.
 func New(c Config) *Service {
-	a := &archivist{store: c.Store, network: c.Network, now: c.Now, log: c.Log, signal: make(chan struct{}, 1)}
+	if c.Horizon == nil {
+		c.Horizon = func(context.Context) time.Time { return c.Now() }
+	}
+	a := &archivist{horizon: c.Horizon, store: c.Store, network: c.Network, now: c.Now, log: c.Log, signal: make(chan struct{}, 1)}
 	return &Service{
 		store: c.Store, network: c.Network, fleet: c.Fleet, authority: c.Authority,
 		quotas: Quotas{Clusters: cmp.Or(c.Quotas.Clusters, 4), Hsms: cmp.Or(c.Quotas.Hsms, 6)},
@@ -78,9 +90,12 @@ func New(c Config) *Service {
 			Fence: cmp.Or(c.Timing.Fence, 3*time.Second),
 			Grace: cmp.Or(c.Timing.Grace, 10*time.Second),
 			Tick:  cmp.Or(c.Timing.Tick, 250*time.Millisecond),
+
+			CheckpointDelay:    cmp.Or(c.Timing.CheckpointDelay, 10*time.Second),
+			CheckpointInterval: cmp.Or(c.Timing.CheckpointInterval, 2*time.Minute),
 		},
-		hsm1: c.Hsm1, now: c.Now, log: c.Log, keepers: make(map[string]*keeper),
-		archivist: a, backups: &backups{store: c.Store, authority: c.Authority, archivist: a, principalID: c.PrincipalID},
+		hsm1: c.Hsm1, now: c.Now, log: c.Log, keepers: make(map[string]*keeper), curating: make(chan struct{}, 1),
+		archivist: a, backups: &backups{store: c.Store, authority: c.Authority, archivist: a, principalID: c.PrincipalID, waitFrom: c.WaitFrom},
 	}
 }
 

@@ -350,6 +350,9 @@ func (s *simulation) Health(id string) Health {
 	return Health{}
 }
 
+// Digest is that of no backup, because the simulation has none.
+func (s *simulation) Digest(context.Context, string) (string, error) { return "", nil }
+
 func (s *simulation) Changed() <-chan struct{} { return s.changed }
 
 func (s *simulation) Watching() time.Time { return s.begun }
@@ -357,6 +360,16 @@ func (s *simulation) Watching() time.Time { return s.begun }
 func (s *simulation) SetMembers(_ context.Context, id string, r hsmproto.SetMembersRequest) error {
 	return s.tell(id, r, func(*simulatedHSM) error { return nil })
 }
+
+func (s *simulation) Manifest(context.Context, string) (*hsmproto.Manifest, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (s *simulation) ExportKeys(context.Context, string, *Backup, hsmproto.Export) ([][]byte, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (s *simulation) FollowClosing(context.Context, string) error { return nil }
 
 func (s *simulation) TakeOver(_ context.Context, id string, r hsmproto.TakeOverRequest) error {
 	return s.tell(id, r, func(h *simulatedHSM) error {

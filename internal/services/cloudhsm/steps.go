@@ -94,10 +94,10 @@ func (c *Cluster) clearHsmCertificates() {
 	c.ClusterCSR, c.HsmCertificate, c.ProviderHardware, c.ManufacturerHardware = "", "", "", ""
 }
 
-// makeHsm creates an HSM and records it as a member. If the record cannot be stored, the next attempt deletes the HSM's
+// makeHsm creates an HSM and records it as a member. If the record cannot be stored, the next attempt retires the HSM's
 // data.
 func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmproto.Create, backup *Backup) error {
-	spec := specOf(c, h, newIncarnationID(h.ID))
+	spec := specOf(c, h, newIncarnationID(h.ID, c.generation()))
 	hardware, err := k.fleet.Make(ctx, spec, create, backup)
 	if err != nil {
 		return fmt.Errorf("creating the HSM: %w", err)
@@ -108,7 +108,7 @@ func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmprot
 			return nil // the HSM's deletion or the next attempt removes its data
 		}
 		h.Incarnation, h.Member = Incarnation{IncarnationID: spec.IncarnationID, Hardware: hardware.Provider}, true
-		c.Epoch++
+		c.Epoch, c.Generation = c.Epoch+1, generationOf(spec.IncarnationID)
 		if create == hsmproto.CreateFirst {
 			c.ProviderHardware, c.ManufacturerHardware = PEM(hardware.Provider), PEM(hardware.Manufacturer)
 		}

@@ -26,7 +26,7 @@ func (s *Service) logsDue() bool {
 func (s *Service) deliverDue(ctx context.Context) error {
 	s.delivering.Lock()
 	defer s.delivering.Unlock()
-	if s.config.Dir == "" {
+	if s.config.Dir == "" || s.config.ClockWrong() {
 		return nil
 	}
 	now := s.config.Now()
@@ -93,10 +93,15 @@ func digestDue(last *File, open Undigested, now time.Time) bool {
 
 var errNoFolder = fault.New("ValidationException", "This node delivers no files: send the request to one that was started with --trail.")
 
+var errWrongClock = fault.New("ValidationException", "This node delivers no files while its clock is wrong: correct it, or send the request to another node.")
+
 // Deliver writes the events of all calls answered before into log files, and digests for log files without one.
 func (s *Service) Deliver(ctx context.Context) error {
 	if s.config.Dir == "" {
 		return errNoFolder
+	}
+	if s.config.ClockWrong() {
+		return errWrongClock
 	}
 	if err := s.CatchUp(ctx); err != nil {
 		return err

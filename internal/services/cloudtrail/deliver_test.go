@@ -317,3 +317,16 @@ func TestEndlessLoad(t *testing.T) {
 		t.Error("nothing is delivered")
 	}
 }
+
+func TestNoDeliveryWithAWrongClock(t *testing.T) {
+	w := newWorld(t)
+	w.keep("Encrypt", nil)
+	w.deliver()
+	before := len(w.files())
+	w.keep("Decrypt", nil)
+	w.wrong, w.now = true, w.now.AddDate(0, 0, 8)
+	w.runOnce()
+	if err := w.Deliver(t.Context()); err == nil || len(w.files()) != before {
+		t.Errorf("Deliver returns %v, and there are %d files instead of %d", err, len(w.files()), before)
+	}
+}

@@ -1,18 +1,12 @@
 package cloudtrail
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // DeliverDue runs the periodic delivery.
 var DeliverDue = (*Service).deliverDue
 
 // Prune runs the periodic pruning.
 var Prune = (*Service).prune
-
-// Wait makes Prune behave as if the machine had run for a while.
-func Wait(s *Service, d time.Duration) { s.pruned.at = s.pruned.at.Add(-d) }
 
 // Pack builds segments.
 var Pack = pack

@@ -3,7 +3,6 @@ package cloudtrail
 import (
 	"context"
 	"slices"
-	"time"
 )
 
 const (
@@ -11,15 +10,7 @@ const (
 	pruneAtOnce = 10
 	// prunePerRound is twice the number of full segments that a round can pack, so the database does not grow under endless load.
 	prunePerRound = 2 * packBytes / segmentText
-	// pruneSpeed is how much faster than time events may expire. If the machine has a wrong date for an hour, a day of events is lost instead of all.
-	pruneSpeed = 24
 )
-
-// pruned is the time up to which events were pruned.
-type pruned struct {
-	upTo time.Time // of events, by the installation's clock
-	at   time.Time // by the machine's monotonic clock
-}
 
 // prune deletes some segments that are in files and too old for lookups, and reports whether there may be more. If no process delivers files, it
 // deletes all that are too old.
@@ -43,22 +34,10 @@ func (s *Service) prune(ctx context.Context) (more bool, err error) {
 
 // expired returns the oldest segments that may be pruned now.
 func (s *Service) expired(ctx context.Context) ([]*Segment, error) {
-	end, now := s.config.Now().Add(-Retention), time.Now()
-	old, err := s.config.Store.Expired(ctx, end, s.config.Dir == "", pruneAtOnce)
-	if err != nil {
+	old, err := s.config.Store.Expired(ctx, s.config.Now().Add(-Retention), s.config.Dir == "", pruneAtOnce)
+	if err != nil || len(old) == 0 {
 		return nil, err
 	}
-	if len(old) > 0 {
-		if s.pruned.at.IsZero() {
-			s.pruned = pruned{old[0].Last, now.Add(-time.Hour)}
-		}
-		if earliest := old[0].Last.Add(-Retention); s.pruned.upTo.Before(earliest) {
-			s.pruned.upTo = earliest // after a date in 1970, pruning would take years to arrive
-		}
-		if limit := s.pruned.upTo.Add(pruneSpeed * now.Sub(s.pruned.at)); limit.Before(end) {
-			end = limit
-		}
-	}
-	s.pruned = pruned{end, now}
+	end := s.config.Horizon(ctx).Add(-Retention)
 	return slices.DeleteFunc(old, func(segment *Segment) bool { return !segment.Last.Before(end) }), nil
 }

@@ -25,20 +25,29 @@ func TestPruningKeepsUp(t *testing.T) {
 	}
 }
 
-// TestPruningAfterAnEarlyDate starts on a machine that has the date of 1970 until its clock is set.
-func TestPruningAfterAnEarlyDate(t *testing.T) {
+func TestNothingIsRemovedBeyondTheHorizon(t *testing.T) {
 	w := newWorld(t)
-	w.keep("Encrypt", nil)
-	w.deliver()
-	right := w.now.Add(trail.Retention + time.Hour)
-	w.now = time.Unix(0, 0)
-	w.prune()
-	w.now = right
-	w.prune()
-	trail.Wait(w.Service, 4*24*time.Hour)
-	w.prune()
-	if n := w.count(allSegments); n != 0 {
-		t.Errorf("%d segments are left after four days", n)
+	w.days, w.horizon = 1, w.now
+	w.Service = w.service(w.db.Trail())
+	for range 4 {
+		w.keep("Encrypt", nil)
+		w.deliver()
+		w.now = w.now.Add(trail.Retention + time.Hour)
+	}
+	left := func() (segments, files int) {
+		w.prune()
+		if err := trail.RemoveOld(w.Service, t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return w.count(allSegments), len(w.files())
+	}
+	all := len(w.files())
+	if segments, files := left(); segments != 4 || files != all {
+		t.Errorf("%d of 4 segments and %d of %d files are left", segments, files, all)
+	}
+	w.horizon = w.now
+	if segments, files := left(); segments != 0 || files >= all {
+		t.Errorf("at the horizon, %d segments and %d of %d files are left", segments, files, all)
 	}
 }
 

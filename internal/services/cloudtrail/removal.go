@@ -151,11 +151,15 @@ func (s *Service) examine(ctx context.Context, v *verifier, r *Removed, digest *
 }
 
 // oldest returns the number of the newest file that is too old, or 0. Config.Days counts the days on which files were delivered, not those on
-// the calendar: if the machine has a wrong date for a while, that adds a day, not years. after is the number of a file that was too old before.
+// the calendar: if the machine has a wrong date for a while, that adds a day, not years. Days after the horizon do not count. after is the number
+// of a file that was too old before.
 func (s *Service) oldest(ctx context.Context, after int64) (int64, error) {
 	newest := map[int64]int64{} // file of each day
+	today := DayOf(s.config.Horizon(ctx))
 	err := s.config.Store.Files(ctx, after, func(f *File) error {
-		newest[DayOf(f.End)] = f.Seq
+		if day := DayOf(f.End); day <= today {
+			newest[day] = f.Seq
+		}
 		return nil
 	})
 	days := make([]int64, 0, len(newest))

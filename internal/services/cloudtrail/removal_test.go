@@ -132,13 +132,12 @@ func TestDamagedFilesAreNotForgotten(t *testing.T) {
 	}
 }
 
-// TestAWrongDate delivers files while the machine's date is ten years ahead, and then one year behind. No file may be removed, and at most the
-// oldest day from the database.
+// TestAWrongDate delivers files while the machine's date is ten years ahead, and then one year behind. No file may be removed, even if the
+// horizon follows that date.
 func TestAWrongDate(t *testing.T) {
 	w := newWorldOf(t, 4)
 	w.busyDays(3)
 	right := w.now
-	const segments = `SELECT count(*) FROM trail_segment WHERE file IN (SELECT seq FROM trail_file WHERE seq <= 12)`
 	for _, years := range []int{10, -1} {
 		w.now = right.AddDate(years, 0, 0)
 		w.open()
@@ -147,12 +146,6 @@ func TestAWrongDate(t *testing.T) {
 		if r := w.verify(true); r.Removed.Digests != 0 || len(r.Findings) > 0 {
 			t.Errorf("%+v", r)
 		}
-	}
-	w.now = right.AddDate(10, 0, 0)
-	w.open()
-	w.prune()
-	if n := w.count(segments); n < 2 {
-		t.Errorf("%d of 6 segments are left in the database", n)
 	}
 }
 

@@ -24,6 +24,9 @@ type Removed struct {
 	Oldest  time.Time `json:"oldest"` // of the events in these files
 	Newest  time.Time `json:"newest"`
 
+	// Restored is set if some of the files were not removed, but could not be written again after a restore; see Service.Rewrite.
+	Restored bool `json:"restored,omitempty"`
+
 	Last     string   `json:"last"`     // the newest digest that was old enough
 	Until    int64    `json:"until"`    // its number in the database (File.Seq)
 	Kept     []int64  `json:"kept"`     // numbers of older digests that were not removed, because a file was missing or changed

@@ -59,7 +59,11 @@ type Config struct {
 	// Days is how many days with files stay in Dir, besides the present one. Older files are removed; see removal.go. 0 keeps all.
 	Days int
 	Now  func() time.Time
-	Log  *slog.Logger
+	// Horizon returns the time from which the age of events and files is counted when they are removed. Nil means Now.
+	Horizon func(context.Context) time.Time
+	// ClockWrong reports whether Now is known to be wrong. Then no files are delivered, because their dates would stay in the chain of digests.
+	ClockWrong func() bool
+	Log        *slog.Logger
 }
 
 // Service manages the trail. It may be used concurrently.
@@ -69,7 +73,6 @@ type Service struct {
 	wake    chan struct{} // for Run; capacity 1
 	moved   chan struct{} // for RunRemoval; capacity 1
 
-	pruned     pruned                  // only for Run
 	packing    sync.Mutex              // held while events are packed
 	attempts   atomic.Int64            // to pack events; counted when they begin
 	unpacked   atomic.Pointer[failure] // the newest one
@@ -89,6 +92,12 @@ type failure struct {
 
 // New returns a Service.
 func New(c Config) *Service {
+	if c.Horizon == nil {
+		c.Horizon = func(context.Context) time.Time { return c.Now() }
+	}
+	if c.ClockWrong == nil {
+		c.ClockWrong = func() bool { return false }
+	}
 	s := &Service{config: c, lookups: quota.NewBuckets[arn.Scope](maxLookups), wake: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
 	s.complete.Store(c.Now().UnixMilli())
 	return s

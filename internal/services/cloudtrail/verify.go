@@ -153,6 +153,18 @@ func (v *verifier) within(start, end time.Time) bool {
 	return (v.From.IsZero() || !end.Before(v.From)) && (v.To.IsZero() || !start.After(v.To))
 }
 
+// beforeRange reports whether a file was delivered before the range to verify. The first digest in the range names such files, which an
+// operator may have removed.
+func (v *verifier) beforeRange(path string) bool {
+	kind, _, at, ok := readPath(path)
+	if f := v.known[path]; f != nil {
+		at = f.End
+	} else if kind == Log { // its name has only the minute
+		at = at.Add(time.Minute - time.Nanosecond)
+	}
+	return ok && at.Before(v.From)
+}
+
 // verifyChain verifies the digests of one scope, oldest first.
 func (v *verifier) verifyChain(chain []*chained) {
 	var previous *chained
@@ -270,7 +282,9 @@ func (v *verifier) verifyLink(c, previous *chained) {
 	case named == "" && previous != nil:
 		v.addFinding(c.path, "begins a new chain, though %s is before it", previous.path)
 	case named != "" && (previous == nil || previous.path != named):
-		v.addFinding(named, "missing: %s names it as the digest before it", c.path)
+		if !v.beforeRange(named) {
+			v.addFinding(named, "missing: %s names it as the digest before it", c.path)
+		}
 	case previous != nil && previous.file != nil && (deref(c.file.PreviousHashValue) != previous.hash ||
 		deref(c.file.PreviousFileHash) != previous.compressed || deref(c.file.PreviousSignature) != previous.meta.Signature):
 		v.addFinding(previous.path, "changed: %s holds another hash or signature of it", c.path)
@@ -298,7 +312,9 @@ func (v *verifier) verifyLogs(c *chained) {
 func (v *verifier) verifyLog(path, hash, fileHash, by string) {
 	text, raw, err := v.text(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		v.addFinding(path, "missing: %s lists it", by)
+		if !v.beforeRange(path) {
+			v.addFinding(path, "missing: %s lists it", by)
+		}
 		return
 	}
 	v.report.Logs++

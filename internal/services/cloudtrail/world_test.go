@@ -1,6 +1,7 @@
 package cloudtrail_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -43,8 +44,10 @@ type world struct {
 	root rootkey.Key
 	now  time.Time
 	*trail.Service
-	kept []string // IDs of events, oldest first
-	days int      // trail.Config.Days
+	kept    []string  // IDs of events, oldest first
+	days    int       // trail.Config.Days
+	horizon time.Time // zero means now
+	wrong   bool      // trail.Config.ClockWrong
 }
 
 func newWorld(t testing.TB) *world {
@@ -78,7 +81,8 @@ func (w *world) open() {
 func (w *world) service(store trail.Store) *trail.Service {
 	return trail.New(trail.Config{
 		Store: store, Sealer: w.root, Dir: w.trailDir(), Bucket: "trail", Days: w.days, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
-		RegionSetting: regionSetting,
+		RegionSetting: regionSetting, Horizon: func(context.Context) time.Time { return cmp.Or(w.horizon, w.now) },
+		ClockWrong: func() bool { return w.wrong },
 	})
 }
 

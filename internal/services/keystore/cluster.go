@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"time"
 
@@ -109,6 +110,22 @@ func checkTrustAnchor(text string, cluster *x509.Certificate, now time.Time) err
 		return badAnchor("cannot verify the cluster's certificate: %v.", err)
 	}
 	return nil
+}
+
+// anchors returns the trust anchor in PEM. Earlier releases ignored blocks that are cut off or not in base64, so anchors leaves those out.
+func (r *Record) anchors() []byte {
+	text := []byte(r.TrustAnchor)
+	if _, err := usertext.Certificates(text); err == nil {
+		return text
+	}
+	var whole []byte
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		whole = append(whole, pem.EncodeToMemory(block)...)
+	}
+	if whole == nil {
+		return text // for an error that describes it
+	}
+	return whole
 }
 
 // related reports whether the cluster shares a backup history with the store's cluster. Such clusters have the same

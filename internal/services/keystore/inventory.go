@@ -69,6 +69,31 @@ func (l *link) takeInventory(ctx context.Context) error {
 	return l.removeAbandoned(ctx, v)
 }
 
+// TakeInventoryOf takes an inventory of a cluster now, if a key store is logged in to it.
+func (m *Manager) TakeInventoryOf(ctx context.Context, clusterID string) error {
+	for _, e := range *m.view.Load() {
+		if e.record.ClusterID != clusterID || !e.usable {
+			continue
+		}
+		if _, err := e.link.ready(ctx); err == nil { // otherwise, an inventory follows its login
+			return e.link.takeInventory(ctx)
+		}
+	}
+	return nil
+}
+
+// StartInventories starts inventories of all key stores. It does not block.
+func (m *Manager) StartInventories() {
+	for _, e := range *m.view.Load() {
+		if e.link != nil {
+			select {
+			case e.link.recount <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
 // readInventory reads all keys of kmsuser, page by page. If the total changes, it starts again: a key deleted in
 // between may have moved another one to a page that was already read.
 func readInventory(ctx context.Context, pool Pool) (*inventory, error) {

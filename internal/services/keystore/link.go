@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
@@ -40,6 +39,7 @@ type link struct {
 	inventoryMu sync.Mutex                // held by takeInventory
 	inventory   atomic.Pointer[inventory] // nil until the first inventory
 	newKeys     sync.Map                  // backing key IDs created after the latest inventory
+	recount     chan struct{}             // capacity 1; the next inventory is due
 
 	turn atomic.Pointer[chan struct{}] // set while the cluster's HSMs are read again after a change; closed afterwards
 }
@@ -48,6 +48,7 @@ type link struct {
 func (m *Manager) startLink(r *Record) *link {
 	ctx, cancel := context.WithCancel(m.life)
 	l := &link{m: m, record: r, began: time.Now(), early: m.starting, cancel: cancel, ended: make(chan struct{}), settled: make(chan struct{})}
+	l.recount = make(chan struct{}, 1)
 	if r.State == connection.Connecting {
 		l.lead = m.leading
 	}
@@ -155,8 +156,12 @@ func (l *link) restore(ctx context.Context) {
 	}
 	if err != nil {
 		l.close(pool)
-		l.m.log.Error("a connected key store cannot log in to its cluster: disconnect it, set the kmsuser password, connect it",
-			"keyStore", l.record.ID, "error", err)
+		advice := "a connected key store cannot log in to its cluster: disconnect it, set the kmsuser password, connect it"
+		if pool == nil {
+			advice = "the record of a connected key store is damaged: keep the store and its cluster, which have all keys; " +
+				"a backup of the installation lacks newer keys, so restore it only beside this installation, never in its place"
+		}
+		l.m.log.Error(advice, "keyStore", l.record.ID, "error", err)
 		l.settle(nil, err)
 		<-ctx.Done()
 		return
@@ -214,7 +219,10 @@ func (l *link) keep(ctx context.Context) {
 		if !counted {
 			next = min(next, inventoryRetry)
 		}
-		if !delay.Sleep(ctx, next) {
+		select {
+		case <-time.After(next):
+		case <-l.recount:
+		case <-ctx.Done():
 			return
 		}
 		counted = l.tryInventory(ctx)
@@ -257,12 +265,12 @@ func (l *link) logOut(pool Pool) {
 func (l *link) open() (Pool, error) {
 	client, err := l.m.sealer.Open(purposeClient(l.record.ID), l.record.Client)
 	if err != nil {
-		return nil, fmt.Errorf("opening the client identity of %s: %w", l.record.ID, err)
+		return nil, damaged(l.record, fmt.Errorf("opening its client identity: %w", err))
 	}
-	return l.m.open(hsmclient.Config{
+	pool, err := l.m.open(hsmclient.Config{
 		Addresses:          l.addresses,
 		Dial:               l.dialler(),
-		TrustAnchor:        []byte(l.record.TrustAnchor),
+		TrustAnchor:        l.record.anchors(),
 		ClusterCertificate: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: l.record.ClusterCertificate}),
 		Supervisor:         func(address string) string { return l.m.supervisor(l.record.ClusterID, address) },
 		Client:             client,
@@ -272,6 +280,10 @@ func (l *link) open() (Pool, error) {
 		Refused:            l.m.refused,
 		Log:                l.m.log.With("keyStore", l.record.ID),
 	})
+	if err != nil {
+		return nil, damaged(l.record, err)
+	}
+	return pool, nil
 }
 
 // dialler returns a function that connects through the cluster's VPC, or nil for the default dialler if stores have no

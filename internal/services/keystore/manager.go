@@ -145,7 +145,7 @@ func New(c Config) *Manager {
 	}
 	m.timing.complete()
 	if m.open == nil {
-		m.open = func(c hsmclient.Config) (Pool, error) { return hsmclient.New(c) }
+		m.open = openPool
 	}
 	if m.now == nil {
 		m.now = time.Now
@@ -165,6 +165,15 @@ func New(c Config) *Manager {
 	}
 	m.view.Store(&map[string]*entry{})
 	return m
+}
+
+// openPool is the default of Config.Open.
+func openPool(c hsmclient.Config) (Pool, error) {
+	cluster, err := hsmclient.New(c)
+	if err != nil {
+		return nil, err // a nil *Cluster would be a Pool that is not nil
+	}
+	return cluster, nil
 }
 
 // Start loads all records and resumes unfinished work. It continues attempts to connect, restores the connections of

@@ -91,6 +91,9 @@ func invalid(format string, args ...any) error {
 const (
 	textUnreachable = "KMS cannot communicate with your CloudHSM cluster. This might be a transient network issue. " +
 		"If you see this error repeatedly, verify that the Network ACLs and the security group rules for the VPC of your AWS CloudHSM cluster are correct."
+	// textWrongPassword adds the cause, because the network is not at fault. It follows a restore of only the database, or only the HSMs.
+	textWrongPassword = textUnreachable + " The HSMs rejected the password of kmsuser."
+
 	textLockedOut = "KMS cannot communicate with your AWS CloudHSM cluster because the kmsuser is locked out. " +
 		"If you see this error repeatedly, disconnect the AWS CloudHSM key store and reset the kmsuser account password. " +
 		"Update the kmsuser password for the custom key store and retry the request."
@@ -106,6 +109,12 @@ func tooMany(limit, usage int) error {
 
 func keyState(cause error, format string, args ...any) error {
 	return fault.New("KMSInvalidStateException", format, args...).Because(cause)
+}
+
+// damaged returns the error for all uses of a store whose record does not allow a connection.
+func damaged(r *Record, cause error) error {
+	return keyState(cause, "KMS cannot use the custom key store %s because its record is damaged (%v). "+
+		"Keep the key store and its cluster, which still has the key material, and contact the operator of this installation.", r.ID, cause)
 }
 
 // addStoreDetails sets the event's additional data to the properties of the store that requests do not contain.
@@ -139,8 +148,9 @@ func clientError(err error, k *keys.Key) error {
 		return misconfigured(needTwoHsms)
 	case hsmproto.CodeCapacity:
 		return fault.New("LimitExceededException", "Your AWS CloudHSM cluster cannot hold any more keys.").Because(err)
-	case hsmproto.CodeUnavailable, hsmproto.CodeNotLoggedIn, hsmproto.CodeIncorrectCredentials,
-		hsmproto.CodeUserLoggedIn, hsmproto.CodeUserExclusive:
+	case hsmproto.CodeIncorrectCredentials:
+		return keyState(err, textWrongPassword)
+	case hsmproto.CodeUnavailable, hsmproto.CodeNotLoggedIn, hsmproto.CodeUserLoggedIn, hsmproto.CodeUserExclusive, hsmproto.CodeReadOnly:
 		return keyState(err, textUnreachable)
 	default:
 		return err

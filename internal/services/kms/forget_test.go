@@ -71,7 +71,7 @@ func TestFirstGrantOfAnotherNode(t *testing.T) {
 	const alice = "arn:aws:iam::111122223333:user/alice"
 	w := newWorld(t, kms.Limits{})
 	made := w.createKind(few[0])
-	node := keys.NewRecords(w.store, w.stores)
+	node := keys.NewRecords(w.store, w.stores, w.clock)
 	k, err := node.Key(t.Context(), keys.KeyRef{Scope: w.scope, ID: *made.KeyId})
 	if err != nil {
 		t.Fatal(err)

@@ -70,7 +70,8 @@ type world struct {
 	// directory is nil unless a test sets it.
 	directory access.Directory
 	rows      map[string]operation.Row
-	scope     arn.Scope // scope of calls
+	scope     arn.Scope     // scope of calls
+	gap       time.Duration // between the horizon and the clock
 	// requests holds the request quotas for the next restart.
 	requests *access.RequestQuotas
 	// settle is Config.Settle for the next restart.
@@ -127,6 +128,7 @@ func (w *world) start(limits kms.Limits, forget func(kind, ref string) bool) (*k
 	s := kms.New(kms.Config{
 		Store: store, Root: w.root, Directory: w.directory, Default: material.NewDefaultStore(w.root), Stores: w.stores, Now: w.clock,
 		Log: slog.New(slog.DiscardHandler), Limits: limits, Requests: w.requests, Settle: w.settle,
+		Horizon: func(context.Context) time.Time { return w.clock().Add(-w.gap) },
 	})
 	rows := map[string]operation.Row{}
 	for _, row := range s.API().Rows {

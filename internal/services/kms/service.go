@@ -2,6 +2,7 @@ package kms
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -42,8 +43,12 @@ type Config struct {
 	// Stores holds the keys of custom key stores. It may be nil only if no key and no request names one.
 	Stores keys.KeyStores
 	Now    func() time.Time
-	Log    *slog.Logger
-	Limits Limits
+	// Horizon returns the time up to which keys and imported material may be destroyed. Nil means Now.
+	Horizon func(context.Context) time.Time
+	// WaitFrom returns the start of the waiting period of a key that is scheduled for deletion. Nil means Now.
+	WaitFrom func(context.Context) (time.Time, error)
+	Log      *slog.Logger
+	Limits   Limits
 	// Settle is how long keys stay Creating or Updating. With zero, the state ends immediately.
 	Settle time.Duration
 	// Requests limits request rates. Nil means no limit.
@@ -64,7 +69,13 @@ type Service struct {
 
 // New returns a Service. Life.Run must run for its background work.
 func New(c Config) *Service {
-	records, limits := keys.NewRecords(c.Store, c.Stores), c.Limits.withDefaults()
+	if c.Horizon == nil {
+		c.Horizon = func(context.Context) time.Time { return c.Now() }
+	}
+	if c.WaitFrom == nil {
+		c.WaitFrom = func(context.Context) (time.Time, error) { return c.Now(), nil }
+	}
+	records, limits := keys.NewRecords(c.Store, c.Stores, c.Now), c.Limits.withDefaults()
 	stores := material.Stores{Default: c.Default, Custom: c.Stores}
 	a := &access.Service{
 		Records: records, Store: c.Store, Directory: c.Directory, Tokens: access.Tokens{Key: c.Root.Derive("kms grant tokens")},
@@ -83,7 +94,7 @@ func New(c Config) *Service {
 		Life: &life.Service{
 			Access: a, Records: records, Store: c.Store, Material: stores, Requests: c.Requests, Now: c.Now, Log: c.Log, Settle: c.Settle,
 			MaxKeys: limits.Keys, TagsPerKey: limits.TagsPerKey, OnDemandRotations: limits.OnDemandRotations,
-			Woken: make(chan struct{}, 1),
+			Horizon: c.Horizon, WaitFrom: c.WaitFrom, Woken: make(chan struct{}, 1),
 		},
 		records: records, standard: c.Default, requests: c.Requests,
 	}

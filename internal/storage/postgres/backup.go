@@ -34,12 +34,12 @@ func (s Source) Copy(ctx context.Context, to string) error {
 	})
 }
 
-// CopyChanges writes what sqlite.Renew needs to a new SQLite file: the key stores, and some backups of clusters.
+// CopyChanges writes what sqlite.Renew needs to a new SQLite file: the key stores, some backups of clusters, and the order of all.
 func (s Source) CopyChanges(ctx context.Context, to string, backups []string) error {
 	return s.copy(ctx, to, func(tx *sql.Tx, copied *sql.DB, t sqlite.Table) (err error) {
 		var rows *tableRows
 		switch t.Name {
-		case "key_store":
+		case "key_store", "cluster_copy":
 			rows, err = readTable(ctx, tx, t, "")
 		case "backup", "backup_part":
 			rows, err = readTable(ctx, tx, t, ` WHERE id = ANY ($1)`, backups)

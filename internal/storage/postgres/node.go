@@ -36,6 +36,7 @@ type Node struct {
 	// ID identifies this use of the database. Its row in the table node exists until Close.
 	ID string
 
+	read   *sql.DB
 	log    *nodeLog
 	engine nodeEngine
 	poller *poller
@@ -99,7 +100,7 @@ func Join(ctx context.Context, url string, o NodeOptions) (*Node, error) {
 		Write: write, Read: read, Events: log, Engine: e, Dialect: dialect, Limits: nodeLimits, ChangeLog: newAnnouncer(write),
 	})
 	return &Node{
-		DB: db, advisor: advisor{e.control, nodeConnections}, ID: e.id, log: log, engine: e, poller: newPoller(config, servers, e.id),
+		DB: db, advisor: advisor{e.control, nodeConnections}, ID: e.id, read: read, log: log, engine: e, poller: newPoller(config, servers, e.id),
 	}, nil
 }
 

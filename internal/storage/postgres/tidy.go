@@ -15,6 +15,9 @@ func (n *Node) Tidy(ctx context.Context) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM hsm_call WHERE sent < clock_timestamp() - interval '10 minutes'`); err != nil {
 			return err
 		}
+		if _, err := tx.ExecContext(ctx, `DELETE FROM lease WHERE name LIKE 'clock:%' AND holder NOT IN (SELECT id FROM node)`); err != nil {
+			return err
+		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM change_log WHERE xid < (SELECT min(horizon) FROM node)`)
 		return err
 	})

@@ -34,9 +34,9 @@ func using(path, parameters string, do func(*sql.DB) error) error {
 }
 
 // Renew adds newer backups of clusters to a copy of the database at from. It also updates the connections of key stores with the passwords
-// with which they log in to their clusters, and reports whether any password had changed. If so, the backups may be older than the
-// passwords.
-func Renew(ctx context.Context, path, from string, backups []string) (changed bool, err error) {
+// with which they log in to their clusters. It reports whether the caller must repeat it with newer backups: if a password had changed, the
+// backups may be older than the password, and a checkpoint may have been replaced already.
+func Renew(ctx context.Context, path, from string, backups []string) (stale bool, err error) {
 	err = using(path, "", func(db *sql.DB) error {
 		if _, err := db.ExecContext(ctx, `ATTACH ? AS origin`, URI(from, "mode=ro")); err != nil {
 			return err
@@ -46,14 +46,20 @@ func Renew(ctx context.Context, path, from string, backups []string) (changed bo
 			return err
 		}
 		defer func() { _ = tx.Rollback() }() // without effect after the commit
+		if err := tx.QueryRowContext(ctx, changedPasswords).Scan(&stale); err != nil {
+			return err
+		}
 		for _, id := range backups {
+			if err := tx.QueryRowContext(ctx, `SELECT ? OR NOT EXISTS (`+readyBackup+`)`, stale, id).Scan(&stale); err != nil {
+				return err
+			}
 			for _, table := range []string{"backup", "backup_part"} {
 				if _, err := tx.ExecContext(ctx, `REPLACE INTO main.`+table+` SELECT * FROM origin.`+table+` WHERE id = ?`, id); err != nil {
 					return err
 				}
 			}
 		}
-		if err := tx.QueryRowContext(ctx, changedPasswords).Scan(&changed); err != nil {
+		if err := renewCopies(ctx, tx, backups); err != nil {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, updateConnections); err != nil {
@@ -61,10 +67,30 @@ func Renew(ctx context.Context, path, from string, backups []string) (changed bo
 		}
 		return tx.Commit()
 	})
-	return changed, err
+	return stale, err
+}
+
+// renewCopies updates the table cluster_copy. The database lacks it while an installation of 0.3.0 runs after its program was replaced.
+func renewCopies(ctx context.Context, tx *sql.Tx, backups []string) error {
+	var exists bool
+	err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM main.sqlite_schema WHERE name = 'cluster_copy')`).Scan(&exists)
+	if err != nil || !exists {
+		return err
+	}
+	for _, id := range backups {
+		if _, err := tx.ExecContext(ctx, `REPLACE INTO main.cluster_copy SELECT * FROM origin.cluster_copy WHERE id = ?`, id); err != nil {
+			return err
+		}
+	}
+	_, err = tx.ExecContext(ctx, updateSerials)
+	return err
 }
 
 const (
+	// Backups of earlier releases get their serial numbers together with the next backup. Without them, they would count as newer.
+	updateSerials = `INSERT INTO main.cluster_copy SELECT id, serial, kind, x'' FROM origin.cluster_copy WHERE id IN (SELECT id FROM main.backup)
+		ON CONFLICT (id) DO UPDATE SET serial = excluded.serial WHERE serial = 0`
+	readyBackup      = `SELECT 1 FROM origin.backup WHERE id = ? AND body ->> '$.state' = 'READY'`
 	changedPasswords = `SELECT EXISTS (SELECT 1 FROM main.key_store c JOIN origin.key_store o USING (id)
 		WHERE (o.cluster_id, o.password, o.candidate) <> (c.cluster_id, c.password, c.candidate))`
 	// A store that was connected after the copy has no network interfaces in it. So it connects again.

@@ -75,7 +75,7 @@ func Create(ctx context.Context, path string, fill func(*sql.DB) error) error {
 	if err := durable.WriteFile(path, nil); err != nil { // SQLite would create a file that others can read
 		return err
 	}
-	return using(path, "_pragma=journal_mode(off)&_pragma=synchronous(off)", func(db *sql.DB) error {
+	return using(path, unsynced, func(db *sql.DB) error {
 		if err := sqlstore.Migrate(ctx, db, goose.DialectSQLite3, migrations); err != nil {
 			return err
 		}

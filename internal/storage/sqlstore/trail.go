@@ -118,6 +118,13 @@ func (t Trail) Expired(ctx context.Context, before time.Time, undelivered bool, 
 	return collect(rows, err, scanSegment)
 }
 
+// Newest returns the time of the newest packed event, or zero.
+func (t Trail) Newest(ctx context.Context) (time.Time, error) {
+	var last int64
+	err := t.read.QueryRowContext(ctx, `SELECT coalesce(max(last_ms), 0) FROM trail_segment`).Scan(&last)
+	return fromMillis(last), err
+}
+
 // Prune implements cloudtrail.Store.
 func (t Trail) Prune(ctx context.Context, segments []*cloudtrail.Segment) error {
 	return t.change(ctx, nil, func(tx transaction) error {

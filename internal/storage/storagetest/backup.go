@@ -18,7 +18,7 @@ import (
 
 func newBackup(id string) *cloudhsm.Backup {
 	return &cloudhsm.Backup{
-		Scope: here, ID: "backup-" + id, Created: instant, State: types.BackupStatePendingDeletion, ClusterID: "cluster-a",
+		Scope: here, ID: "backup-" + id, Created: instant, Serial: 3, Kind: cloudhsm.Fork, State: types.BackupStatePendingDeletion, ClusterID: "cluster-a",
 		HsmType: "hsm2m.medium", Mode: types.ClusterModeFips, ClusterCertificate: "certificate", TrustAnchor: "anchor",
 		NeverExpires: true, Removal: instant.Add(time.Hour), Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("")}},
 		Content: cloudhsm.Content{Size: 7, SHA256: []byte{0, 255}},
@@ -40,6 +40,7 @@ func backupRoundTrip(t *testing.T, e ClusterEngine) {
 		}
 	}
 	check("inserted")
+	want.Serial, want.Kind = 4, cloudhsm.Ordinary
 	want.State, want.Removal, want.Tags, want.ClusterID = types.BackupStateReady, time.Time{}, nil, ""
 	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error {
 		if err := tx.UpdateBackup(want); err != nil {

@@ -36,7 +36,18 @@ func (f *Fleet) Backup(ctx context.Context, hsmID string, b *cloudhsm.Backup) (c
 	if c == nil {
 		return cloudhsm.Content{}, errNotRunning
 	}
-	return cloudhsm.StoreContents(ctx, f.config.Backups, b, func(w io.Writer) error { return f.readBackup(ctx, hsmID, c, w) })
+	content, err := cloudhsm.StoreContents(ctx, f.config.Backups, b, func(w io.Writer) error { return f.readBackup(ctx, hsmID, c, w) })
+	if err != nil {
+		return content, err
+	}
+	m, err := c.BackupManifest(ctx, content.SHA256)
+	if err == nil {
+		err = cloudhsm.StoreManifest(ctx, f.config.Backups, f.config.Authority, b, cloudhsm.NewManifest(m, u.spec.IncarnationID, content))
+	}
+	if err != nil && ctx.Err() == nil {
+		f.config.Log.Warn("a backup has no manifest yet", "backup", b.ID, "hsm", hsmID, "error", err)
+	}
+	return content, ctx.Err()
 }
 
 func (f *Fleet) readBackup(ctx context.Context, hsmID string, c *hsmproto.Conn, w io.Writer) error {

@@ -22,17 +22,17 @@ import (
 // pid returns the process id of an HSM. It waits until the HSM is running.
 func (w *installation) pid(hsm string) int {
 	w.Helper()
-	deadline := time.Now().Add(maxWait)
-	for time.Now().Before(deadline) {
+	var p *process
+	w.eventually(hsm+" runs", func(context.Context) error {
 		if u := w.fleet.unit(hsm); u != nil {
-			if p := u.running.Load(); p != nil {
-				return p.cmd.Process.Pid
-			}
+			p = u.running.Load()
 		}
-		<-w.fleet.Changed()
-	}
-	w.Fatalf("HSM %s does not run", hsm)
-	return 0
+		if p == nil {
+			return errNotRunning
+		}
+		return nil
+	})
+	return p.cmd.Process.Pid
 }
 
 func (w *installation) kill(hsm string, s syscall.Signal) {

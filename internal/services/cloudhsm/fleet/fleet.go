@@ -3,7 +3,7 @@
 // which cluster they belong to.
 //
 // An HSM's directory is DIR/hsms/<hsm id>. The HSM itself seals its contents. If the directory of an existing HSM is lost, it
-// is never created again.
+// is never created again. When an HSM is replaced or deleted, its directory moves to DIR/hsms/retired until its keys are safe (sweep.go).
 //
 // HSM processes exit at the end of their standard input, so they do not outlive this process for long.
 package fleet
@@ -17,9 +17,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"keyward/internal/base/durable"
@@ -49,7 +52,11 @@ type Config struct {
 	Host string
 	// Ledger is the name of the setting with the progress of the HSMs' data. The default is ProgressSetting.
 	Ledger string
-	Log    *slog.Logger
+	// Closed reports whether the installation is closed. Without it, the installation is always open.
+	Closed func(context.Context) (bool, error)
+	// Now is the service's clock. The default is time.Now.
+	Now func() time.Time
+	Log *slog.Logger
 }
 
 // Fleet implements cloudhsm.Fleet.
@@ -61,14 +68,21 @@ type Fleet struct {
 	began        time.Time
 	ledger       *ledger
 	addresses    *addressbook.Book
+	inspecting   sync.Mutex // held while an inspection runs
+	retiring     sync.Mutex // held while entries of retiredDir are created or finished
+	strays       atomic.Pointer[[]cloudhsm.Stray]
 	work         sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc
+
+	readingClosed sync.Mutex  // held while closed is updated
+	closed        atomic.Bool // the last result of Config.Closed
 
 	mu     sync.Mutex // guards the fields below
 	units  map[string]*unit
 	locks  map[string]*sync.Mutex // by HSM id; locked while the HSM is created, started or removed
 	halted map[string]bool        // nodes that must never run again
+	read   map[string]bool        // HSMs whose directories the sweeper has deposited since they last ran
 }
 
 // Errors of register.
@@ -84,7 +98,7 @@ func New(c Config) (*Fleet, error) {
 	}
 	f := &Fleet{
 		config: c, began: time.Now(), changed: make(chan struct{}, 1),
-		units: make(map[string]*unit), locks: make(map[string]*sync.Mutex), halted: make(map[string]bool),
+		units: make(map[string]*unit), locks: make(map[string]*sync.Mutex), halted: make(map[string]bool), read: make(map[string]bool),
 	}
 	var err error
 	if f.provider, err = x509.ParseCertificate(c.Authority.ProviderRoot()); err != nil {
@@ -94,8 +108,11 @@ func New(c Config) (*Fleet, error) {
 		return nil, err
 	}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	if err := errors.Join(durable.Mkdir(f.folder("")), f.writeRoots(), f.importShare()); err != nil {
+	if err := errors.Join(durable.Mkdir(f.folder("")), f.importShare()); err != nil {
 		return nil, err
+	}
+	if err := f.writeRoots(); err != nil { // a full disk must not keep the API from starting
+		c.Log.Warn("writing the roots of the HSMs' hardware certificates failed", "error", err)
 	}
 	if f.ledger, err = openLedger(f.ctx, c.Settings, cmp.Or(c.Ledger, ProgressSetting)); err != nil {
 		return nil, err
@@ -112,7 +129,11 @@ func New(c Config) (*Fleet, error) {
 	if err := f.addresses.Save(); err != nil { // keepRecords retries it
 		c.Log.Warn("storing the addresses of HSMs failed", "error", err)
 	}
+	s := newSweeper(f)
+	s.listRetired() // before HSMs start, it gives a directory to those whose retirement was interrupted
 	f.work.Go(f.keepRecords)
+	f.work.Go(f.keepReadOnly)
+	f.work.Go(s.run)
 	return f, nil
 }
 
@@ -126,14 +147,8 @@ func (f *Fleet) folder(hsmID string) string { return filepath.Join(f.config.Dir,
 // Close shuts down all HSMs in order, and kills an HSM that does not exit in time.
 func (f *Fleet) Close() error {
 	f.cancel()
-	f.mu.Lock()
-	var all []*unit
-	for _, u := range f.units {
-		all = append(all, u)
-	}
-	f.mu.Unlock()
 	var ended sync.WaitGroup
-	for _, u := range all {
+	for _, u := range f.allUnits() {
 		ended.Go(func() {
 			if u.lastHealth().Live {
 				u.checkHealth(context.Background()) // for its final progress
@@ -165,6 +180,12 @@ func (f *Fleet) unit(hsmID string) *unit {
 	return f.units[hsmID]
 }
 
+func (f *Fleet) allUnits() []*unit {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Values(f.units))
+}
+
 // register makes u the HSM's unit, unless it must not run. The caller then supervises it.
 func (f *Fleet) register(u *unit) error {
 	f.mu.Lock()
@@ -176,6 +197,7 @@ func (f *Fleet) register(u *unit) error {
 		return errHalted
 	}
 	f.units[u.spec.HsmID] = u
+	delete(f.read, u.spec.HsmID)
 	return nil
 }
 
@@ -213,13 +235,16 @@ func (f *Fleet) Watching() time.Time { return f.began }
 func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto.Create, backup *cloudhsm.Backup) (cloudhsm.Hardware, error) {
 	defer f.lockHsm(spec.HsmID)()
 	f.stopUnit(f.unit(spec.HsmID), false)
-	if err := wipe(f.folder(spec.HsmID)); err != nil {
-		return cloudhsm.Hardware{}, fmt.Errorf("emptying the folder of %s: %w", spec.HsmID, err)
+	if err := f.retire(spec.HsmID); err != nil {
+		return cloudhsm.Hardware{}, fmt.Errorf("retiring the directory of %s: %w", spec.HsmID, err)
+	}
+	if err := f.readClosed(ctx); err != nil {
+		return cloudhsm.Hardware{}, err
 	}
 	from := origin{create: create}
 	if create == hsmproto.CreateRestore {
 		from.backup = filepath.Join(f.folder(spec.HsmID), "backup")
-		defer os.Remove(from.backup) // if this process dies, the next attempt empties the directory
+		defer os.Remove(from.backup) // if this process dies, the next attempt retires the directory
 		if err := writeTo(from.backup, func(w io.Writer) error { return cloudhsm.ReadContents(ctx, f.config.Backups, backup, w) }); err != nil {
 			return cloudhsm.Hardware{}, fmt.Errorf("reading the backup: %w", err)
 		}
@@ -229,6 +254,7 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	if err != nil {
 		return cloudhsm.Hardware{}, err
 	}
+	u.health.Since = time.Now() // a slow start must not count as silence, or the HSM is fenced and made again for ever
 	if err := f.register(u); err != nil {
 		p.kill()
 		return cloudhsm.Hardware{}, err
@@ -281,11 +307,15 @@ func (f *Fleet) Halt(_ context.Context, hsmID, incarnation string) error {
 
 // Health implements cloudhsm.Fleet.
 func (f *Fleet) Health(hsmID string) cloudhsm.Health {
-	u := f.unit(hsmID)
-	if u == nil {
-		return cloudhsm.Health{Problem: "it is not running"}
+	h := cloudhsm.Health{Problem: "it is not running"}
+	if u := f.unit(hsmID); u != nil {
+		if h = u.lastHealth(); h.Replaced || h.FolderGone {
+			h.Reached = f.ledger.get(u.spec)
+		}
 	}
-	return u.lastHealth()
+	read, _ := f.isRead(hsmID)
+	h.Unread = !read && f.HasFolder(hsmID)
+	return h
 }
 
 // errNotRunning is returned for requests to an HSM without a management connection.
@@ -326,6 +356,9 @@ func (f *Fleet) callAndCheck(ctx context.Context, hsmID string, op hsmproto.Op, 
 	u := f.unit(hsmID)
 	if u == nil {
 		return errNotRunning
+	}
+	if err := u.setReadOnly(ctx); err != nil { // the installation may have closed while a new HSM started
+		return err
 	}
 	if err := u.call(ctx, op, r, nil); err != nil {
 		return err

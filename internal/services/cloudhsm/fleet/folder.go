@@ -2,16 +2,30 @@ package fleet
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"keyward/internal/base/durable"
 )
 
-// HasFolder implements cloudhsm.Fleet.
-func (f *Fleet) HasFolder(hsmID string) bool { return exists(f.folder(hsmID)) }
+const (
+	// retiredDir is beside the directories of HSMs, so it is on their file system. Its entries are named <hsm id>.<random>.
+	retiredDir = "retired"
+	// Suffixes of its entries.
+	moving   = ".moving"   // the HSM has no new directory yet
+	removing = ".removing" // it was released, and may be incomplete
+)
+
+func (f *Fleet) retired(name string) string { return filepath.Join(f.folder(retiredDir), name) }
+
+// HasFolder implements cloudhsm.Fleet. It looks in the order in which retire works, so a directory never seems lost in between.
+func (f *Fleet) HasFolder(hsmID string) bool {
+	return exists(f.folder(hsmID)) || exists(f.retired(hsmID+moving)) || exists(f.folder(hsmID))
+}
 
 // exists reports whether a directory exists. If that cannot be determined, it returns true.
 func exists(dir string) bool {
@@ -23,27 +37,53 @@ func exists(dir string) bool {
 func (f *Fleet) Folders() (ids []string, err error) {
 	entries, err := os.ReadDir(f.folder(""))
 	for _, e := range entries {
-		ids = append(ids, e.Name())
+		if e.IsDir() && strings.HasPrefix(e.Name(), "hsm-") {
+			ids = append(ids, e.Name())
+		}
 	}
 	return ids, err
 }
 
-// wipe empties dir and creates it if necessary. It never removes dir itself, so that after a crash the directory does not
-// look lost.
-func wipe(dir string) error {
-	if err := durable.Mkdir(dir); err != nil {
+// retire moves the directory of an HSM that does not run to retiredDir, and gives the HSM an empty one. The caller holds lockHsm.
+func (f *Fleet) retire(hsmID string) error {
+	f.retiring.Lock()
+	defer f.retiring.Unlock()
+	f.forgetRead(hsmID)
+	if err := f.finishMove(hsmID); err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(dir)
-	if err != nil {
+	entries, err := os.ReadDir(f.folder(hsmID))
+	if errors.Is(err, os.ErrNotExist) {
+		return durable.Mkdir(f.folder(hsmID))
+	}
+	if err != nil || len(entries) == 0 {
 		return err
 	}
-	for _, e := range entries {
-		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
+	if err := durable.Mkdir(f.retired("")); err != nil {
+		return err
 	}
-	return durable.SyncDir(dir)
+	if err := rename(f.folder(hsmID), f.retired(hsmID+moving)); err != nil {
+		return err
+	}
+	return f.finishMove(hsmID)
+}
+
+// finishMove completes retire, also after a crash. The caller holds f.retiring.
+func (f *Fleet) finishMove(hsmID string) error {
+	if !exists(f.retired(hsmID + moving)) {
+		return nil
+	}
+	if err := durable.Mkdir(f.folder(hsmID)); err != nil {
+		return err
+	}
+	return rename(f.retired(hsmID+moving), f.retired(hsmID+"."+strings.ToLower(rand.Text())))
+}
+
+func rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
 }
 
 // Discard implements cloudhsm.Fleet.
@@ -53,6 +93,12 @@ func (f *Fleet) Discard(_ context.Context, hsmID string) error {
 	f.ledger.forget(hsmID)
 	if err := f.addresses.Remove(hsmID); err != nil {
 		f.config.Log.Warn("storing records about HSMs failed and will be retried", "error", err)
+	}
+	if !f.HasFolder(hsmID) {
+		return nil
+	}
+	if err := f.retire(hsmID); err != nil {
+		return fmt.Errorf("retiring the directory of %s: %w", hsmID, err)
 	}
 	return remove(f.folder(hsmID))
 }

@@ -54,7 +54,7 @@ func (clearSealer) Open(_ string, sealed []byte) ([]byte, error) { return slices
 
 // installation is a control plane with real HSM processes. It can be stopped and started again on the same directory.
 type installation struct {
-	*testing.T
+	testing.TB
 	dir     string
 	block   netip.Prefix
 	timing  cloudhsm.Timing
@@ -72,7 +72,11 @@ type installation struct {
 // newInstallation starts an installation and makes the test parallel, because the tests mostly wait for HSMs.
 func newInstallation(t *testing.T, timing ...cloudhsm.Timing) *installation {
 	t.Parallel()
-	w := &installation{T: t, dir: t.TempDir()}
+	return startInstallation(t, timing...)
+}
+
+func startInstallation(t testing.TB, timing ...cloudhsm.Timing) *installation {
+	w := &installation{TB: t, dir: t.TempDir()}
 	for _, w.timing = range timing {
 	}
 	w.block = network.LoopbackBlock()

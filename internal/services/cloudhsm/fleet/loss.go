@@ -9,6 +9,9 @@ import (
 // the cluster has all data, this one is fenced and created again, like an HSM that does not answer.
 var errDataLost = errors.New("it has lost data")
 
+// errReplaced is returned if an HSM does not start because its directory has another incarnation, or none.
+var errReplaced = errors.New("its directory does not match the database")
+
 func dataLostError(hsmID, reason string) error {
 	return fmt.Errorf("%w: %s. Other HSMs of its cluster replace it; if all have lost data, put their folders back from a copy, "+
 		"or choose one to go on with: keyward admin accept-loss --hsm %s", errDataLost, reason, hsmID)

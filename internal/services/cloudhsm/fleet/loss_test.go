@@ -4,6 +4,8 @@ package fleet
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,22 +66,32 @@ func (w *installation) reportLoss(cluster string, hsms []string) {
 }
 
 // TestOlderHsmsAreDetected replaces all HSM directories by older copies, which would bring back deleted users and old
-// passwords.
+// passwords. A key that only the checkpoint has must outlive the next one.
 func TestOlderHsmsAreDetected(t *testing.T) {
-	w := newInstallation(t)
+	w := newInstallation(t, quickCheckpoints)
 	cluster, hsms := w.activeCluster("a", "b")
+	w.eventually("no backup is due", func(context.Context) error {
+		if c := w.record(cluster); c.BackupDue || c.Backup != "" {
+			return errors.New("one is")
+		}
+		return nil
+	})
 	w.stop()
 	folder, older := filepath.Join(w.dir, "hsms"), filepath.Join(t.TempDir(), "hsms")
 	w.must(os.CopyFS(older, os.DirFS(folder)))
 	w.start(false)
 	w.createUser(w.asAdmin(cluster), "alice")
+	w.createKey(cluster, "key")
+	w.awaitCopies(cluster, "key", cloudhsm.Checkpoint)
 	w.stop()
 	w.must(os.RemoveAll(folder))
 	w.must(os.CopyFS(folder, os.DirFS(older)))
 	w.start(false)
 	w.reportLoss(cluster, hsms)
+	w.must(w.service.PrepareLoss(t.Context(), hsms[1]))
 	w.must(w.fleet.AcceptLoss(hsms[1]))
 	w.await(cluster, "is whole", active(hsms...))
+	w.awaitCopies(cluster, "key", cloudhsm.Ordinary)
 	w.restart()
 	w.createUser(w.asAdmin(cluster), "alice") // the older copy does not have her
 }

@@ -168,6 +168,8 @@ func (u *unit) boot(ctx context.Context, p *process, o origin) (hardware cloudhs
 			return hardware, &cloudhsm.BadBackup{Reason: hello.Error}
 		case hello.Loss:
 			return hardware, dataLostError(u.spec.HsmID, hello.Error)
+		case hello.Replaced:
+			return hardware, fmt.Errorf("%w: %s", errReplaced, hello.Error)
 		case hello.Error != "":
 			return hardware, errors.New(hello.Error)
 		case hello.Ready:
@@ -214,7 +216,7 @@ func (u *unit) sendConfig(p *process, o origin) error {
 		HsmType: spec.HsmType, Mode: spec.Mode, PlatformSecret: platform,
 		ProviderRoot: f.config.Authority.ProviderRoot(), ManufacturerRoot: f.config.Authority.ManufacturerRoot(),
 		ProviderShare: share, ManufacturerShares: sealedShares, Create: o.create, Backup: o.backup,
-		Progress: f.ledger.get(spec), AcceptLoss: u.acceptLoss.Load(),
+		Progress: f.ledger.get(spec), AcceptLoss: u.acceptLoss.Load(), ReadOnly: f.closed.Load(),
 	})
 }
 

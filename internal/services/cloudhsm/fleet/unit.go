@@ -41,6 +41,9 @@ type unit struct {
 
 	acceptLoss atomic.Bool // for the next start
 
+	settingReadOnly sync.Mutex // guards readOnly
+	readOnly        readOnlyState
+
 	mu         sync.Mutex // guards the fields below
 	gracefully bool       // whether to shut the process down in order or kill it
 	conn       *hsmproto.Conn
@@ -183,7 +186,9 @@ func (u *unit) markDown(err error) {
 		return
 	}
 	lost, loss, before := errors.Is(err, errFolderGone), errors.Is(err, errDataLost), u.lastHealth().Problem
-	if u.updateHealth(func(h *cloudhsm.Health) { h.Live, h.FolderGone, h.DataLost, h.Problem = false, lost, loss, err.Error() }) || err.Error() != before {
+	if u.updateHealth(func(h *cloudhsm.Health) {
+		h.Live, h.FolderGone, h.DataLost, h.Replaced, h.Problem = false, lost, loss, errors.Is(err, errReplaced), err.Error()
+	}) || err.Error() != before {
 		u.fleet.config.Log.Warn("an HSM is down", "hsm", u.spec.HsmID, "cluster", u.spec.ClusterID, "error", err)
 	}
 }
@@ -234,7 +239,7 @@ func (u *unit) checkHealth(ctx context.Context) {
 	}
 	u.fleet.ledger.update(u.spec, status.Progress)
 	u.updateHealth(func(h *cloudhsm.Health) {
-		h.Live, h.FolderGone, h.DataLost, h.Problem, h.Status = true, false, false, "", status
+		h.Live, h.FolderGone, h.DataLost, h.Replaced, h.Problem, h.Status = true, false, false, false, "", status
 		if status.Leader != "" {
 			h.LeaderSeen = time.Now()
 		}

@@ -18,17 +18,23 @@ import (
 
 // Methods of requests. Their names have one meaning in all versions of the program.
 const (
-	methodRun          = "Run"
-	methodMake         = "Make"
-	methodHalt         = "Halt"
-	methodDiscard      = "Discard"
-	methodCertificates = "Certificates"
-	methodInitialize   = "Initialize"
-	methodSetMembers   = "SetMembers"
-	methodTakeOver     = "TakeOver"
-	methodBackup       = "Backup"
-	methodAuditLog     = "AuditLog"
-	methodAcceptLoss   = "AcceptLoss"
+	methodRun           = "Run"
+	methodMake          = "Make"
+	methodHalt          = "Halt"
+	methodDiscard       = "Discard"
+	methodCertificates  = "Certificates"
+	methodInitialize    = "Initialize"
+	methodSetMembers    = "SetMembers"
+	methodTakeOver      = "TakeOver"
+	methodBackup        = "Backup"
+	methodDigest        = "Digest"
+	methodInspect       = "Inspect" // concerns no HSM
+	methodStrays        = "Strays"  // concerns no HSM
+	methodManifest      = "Manifest"
+	methodExportKeys    = "ExportKeys"
+	methodAuditLog      = "AuditLog"
+	methodAcceptLoss    = "AcceptLoss"
+	methodFollowClosing = "FollowClosing"
 )
 
 // making is the body of methodMake.
@@ -38,19 +44,33 @@ type making struct {
 	Backup *contents
 }
 
+// exporting is the body of methodExportKeys.
+type exporting struct {
+	Backup contents
+	Keys   hsmproto.Export
+}
+
 // contents names the contents of a backup, which the machine reads or writes in the database.
 type contents struct {
 	Scope   arn.Scope
 	ID      string
 	State   types.BackupState
 	Content cloudhsm.Content
+	Mode    types.ClusterMode `json:",omitempty"`
+}
+
+func contentsOf(b *cloudhsm.Backup) *contents {
+	if b == nil {
+		return nil
+	}
+	return &contents{b.Scope, b.ID, b.State, b.Content, b.Mode}
 }
 
 func (c *contents) record() *cloudhsm.Backup {
 	if c == nil {
 		return nil
 	}
-	return &cloudhsm.Backup{Scope: c.Scope, ID: c.ID, State: c.State, Content: c.Content}
+	return &cloudhsm.Backup{Scope: c.Scope, ID: c.ID, State: c.State, Content: c.Content, Mode: c.Mode}
 }
 
 // reply is the answer to a request.
@@ -59,6 +79,9 @@ type reply struct {
 	BadBackup bool            `json:",omitempty"` // Error is the Reason of a *cloudhsm.BadBackup
 	Body      json.RawMessage `json:",omitempty"`
 }
+
+// earlierRelease begins the reply to an unknown method, in all versions of the program.
+const earlierRelease = "this machine has an earlier release, which cannot do "
 
 // errAway is returned for requests to machines that do not answer.
 var errAway = errors.New("the HSM's machine does not answer")
@@ -77,21 +100,28 @@ func (f *Fleet) call(ctx context.Context, hsmID, method string, in, out any) err
 	if !known || !v.ready(p.Host) {
 		return errAway
 	}
+	return f.callMachine(ctx, p.Host, hsmID, method, in, out)
+}
+
+// callMachine is call for a given machine. hsmID is empty if the request concerns no HSM.
+func (f *Fleet) callMachine(ctx context.Context, host, hsmID, method string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	seq, err := f.store.Send(ctx, Request{Host: p.Host, HsmID: hsmID, Method: method, Body: body})
+	seq, err := f.store.Send(ctx, Request{Host: host, HsmID: hsmID, Method: method, Body: body})
 	if err != nil {
 		return fmt.Errorf("sending a request to an HSM's machine: %w", err)
 	}
 	defer f.withdraw(ctx, seq)
-	answer, err := f.await(ctx, p.Host, seq)
+	answer, err := f.await(ctx, host, seq)
 	switch {
 	case err != nil:
 		return fmt.Errorf("waiting for an HSM's machine: %w", err)
 	case answer.BadBackup:
 		return &cloudhsm.BadBackup{Reason: answer.Error}
+	case answer.Error == earlierRelease+method:
+		return fmt.Errorf("%s: %w", answer.Error, errors.ErrUnsupported)
 	case answer.Error != "":
 		return errors.New(answer.Error)
 	case out != nil:

@@ -91,11 +91,7 @@ func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto
 	if _, err := f.settle(ctx, spec); err != nil {
 		return hardware, err
 	}
-	request := making{Spec: spec, Create: create}
-	if backup != nil {
-		request.Backup = &contents{backup.Scope, backup.ID, backup.State, backup.Content}
-	}
-	err = f.call(ctx, spec.HsmID, methodMake, request, &hardware)
+	err = f.call(ctx, spec.HsmID, methodMake, making{Spec: spec, Create: create, Backup: contentsOf(backup)}, &hardware)
 	f.mu.Lock()
 	delete(f.running, spec.HsmID)
 	f.made[spec.HsmID] = time.Now()
@@ -127,7 +123,7 @@ func (f *Fleet) Halt(ctx context.Context, hsmID, incarnation string) error {
 	return ctx.Err()
 }
 
-// Discard implements cloudhsm.Fleet. A machine that is away deletes the directory when it returns.
+// Discard implements cloudhsm.Fleet. A machine that is away retires the directory when it returns.
 func (f *Fleet) Discard(ctx context.Context, hsmID string) error {
 	v := f.view.Load()
 	p, known := v.place(hsmID)
@@ -154,7 +150,7 @@ func (f *Fleet) HasFolder(hsmID string) bool { return !f.Health(hsmID).FolderGon
 func (f *Fleet) Health(hsmID string) cloudhsm.Health {
 	h, known := f.view.Load().hsms[hsmID]
 	if !known {
-		return cloudhsm.Health{Problem: "no machine runs it"}
+		return cloudhsm.Health{Problem: "no machine runs it", Forgotten: true}
 	}
 	if !h.Live {
 		f.mu.Lock()
@@ -193,12 +189,62 @@ func (f *Fleet) TakeOver(ctx context.Context, hsmID string, r hsmproto.TakeOverR
 
 // Backup implements cloudhsm.Fleet.
 func (f *Fleet) Backup(ctx context.Context, hsmID string, b *cloudhsm.Backup) (content cloudhsm.Content, err error) {
-	err = f.call(ctx, hsmID, methodBackup, contents{b.Scope, b.ID, b.State, b.Content}, &content)
+	err = f.call(ctx, hsmID, methodBackup, contentsOf(b), &content)
 	return content, err
+}
+
+// Manifest implements cloudhsm.Fleet.
+func (f *Fleet) Manifest(ctx context.Context, hsmID string) (m *hsmproto.Manifest, err error) {
+	err = f.call(ctx, hsmID, methodManifest, nil, &m)
+	return m, err
+}
+
+// ExportKeys implements cloudhsm.Fleet.
+func (f *Fleet) ExportKeys(ctx context.Context, hsmID string, b *cloudhsm.Backup, keys hsmproto.Export) (records [][]byte, err error) {
+	err = f.call(ctx, hsmID, methodExportKeys, exporting{*contentsOf(b), keys}, &records)
+	return records, err
+}
+
+// FollowClosing implements cloudhsm.Fleet.
+func (f *Fleet) FollowClosing(ctx context.Context, hsmID string) error {
+	return f.call(ctx, hsmID, methodFollowClosing, nil, nil)
+}
+
+// Digest implements cloudhsm.Fleet.
+func (f *Fleet) Digest(ctx context.Context, hsmID string) (digest string, err error) {
+	err = f.call(ctx, hsmID, methodDigest, nil, &digest)
+	return digest, err
+}
+
+// Inspect implements cloudhsm.Fleet. It tries all machines, because some may have an earlier release or a full disk.
+func (f *Fleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
+	err := errors.New("no machine runs HSMs")
+	for _, host := range ids(f.view.Load()) {
+		if err = f.callMachine(ctx, host, "", methodInspect, contentsOf(b), nil); err == nil || errors.As(err, new(*cloudhsm.BadBackup)) {
+			break
+		}
+	}
+	return err
 }
 
 // Addresses implements operator.HSMs.
 func (f *Fleet) Addresses() *addressbook.Book { return f.addresses }
+
+// Strays implements operator.HSMs. It omits machines that do not answer, or have an earlier release.
+func (f *Fleet) Strays(ctx context.Context) (all []cloudhsm.Stray, err error) {
+	for _, m := range f.Machines() {
+		var strays []cloudhsm.Stray
+		limited, cancel := context.WithTimeout(ctx, runTime)
+		if m.Ready && f.callMachine(limited, m.ID, "", methodStrays, nil, &strays) == nil {
+			for _, s := range strays {
+				s.Machine = m.Name
+				all = append(all, s)
+			}
+		}
+		cancel()
+	}
+	return all, ctx.Err()
+}
 
 // AuditLog implements operator.HSMs.
 func (f *Fleet) AuditLog(ctx context.Context, hsmID string, from uint64) (page hsmproto.AuditLogReply, err error) {

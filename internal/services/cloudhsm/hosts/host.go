@@ -21,6 +21,7 @@ type Processes interface {
 	cloudhsm.Fleet
 	AuditLog(ctx context.Context, hsmID string, from uint64) (hsmproto.AuditLogReply, error)
 	AcceptLoss(hsmID string) error
+	Strays(ctx context.Context) ([]cloudhsm.Stray, error)
 	// Folders returns the HSMs that have a directory.
 	Folders() ([]string, error)
 	// Stop stops an HSM until the next Run.
@@ -173,7 +174,7 @@ func (h *Host) isRecorded() bool {
 }
 
 func (h *Host) do(ctx context.Context, r Request) (any, error) {
-	if !h.has(r.HsmID) {
+	if r.HsmID != "" && !h.has(r.HsmID) {
 		return nil, fmt.Errorf("%s does not belong on %s", r.HsmID, h.machine.Name)
 	}
 	p := h.processes
@@ -204,16 +205,32 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 			return nil, err
 		}
 		return p.Backup(ctx, r.HsmID, in.record())
+	case methodDigest:
+		return p.Digest(ctx, r.HsmID)
+	case methodInspect:
+		return nil, with(r, func(in contents) error { return p.Inspect(ctx, in.record()) })
+	case methodStrays:
+		return p.Strays(ctx)
+	case methodManifest:
+		return p.Manifest(ctx, r.HsmID)
+	case methodExportKeys:
+		var in exporting
+		if err := json.Unmarshal(r.Body, &in); err != nil {
+			return nil, err
+		}
+		return p.ExportKeys(ctx, r.HsmID, in.Backup.record(), in.Keys)
 	case methodAuditLog:
 		var from uint64
 		if err := json.Unmarshal(r.Body, &from); err != nil {
 			return nil, err
 		}
 		return p.AuditLog(ctx, r.HsmID, from)
+	case methodFollowClosing:
+		return nil, p.FollowClosing(ctx, r.HsmID)
 	case methodAcceptLoss:
 		return nil, p.AcceptLoss(r.HsmID)
 	default:
-		return nil, fmt.Errorf("this machine has an earlier release, which cannot do %s", r.Method)
+		return nil, errors.New(earlierRelease + r.Method)
 	}
 }
 

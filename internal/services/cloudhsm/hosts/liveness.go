@@ -66,13 +66,14 @@ func (v *view) health(p Place, before cloudhsm.Health) cloudhsm.Health {
 	quiet := v.read.Sub(later(b.changed, v.since)) >= beatTimeout
 	switch {
 	case m == nil:
-		h.Problem = "its machine was removed"
+		h.Problem, h.Forgotten = "its machine was removed", true
 	case quiet || m.Beat < 0:
 		h.Problem = "its machine " + m.Name + " does not reach the database"
 	case r == nil || r.Node != m.Node || !b.alive:
-		h.Problem = "it is starting on " + m.Name
+		h.Problem, h.Unread = "it is starting on "+m.Name, true
 	default:
 		h.Live, h.FolderGone, h.DataLost, h.Problem, h.Status = r.Health.Live, r.Health.FolderGone, r.Health.DataLost, r.Health.Problem, r.Health.Status
+		h.Replaced, h.Reached, h.Unread = r.Health.Replaced, r.Health.Reached, r.Health.Unread
 	}
 	if h.Live && h.Status.Leader != "" {
 		h.LeaderSeen = b.changed // the machine may have died since

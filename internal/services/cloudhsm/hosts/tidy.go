@@ -27,7 +27,7 @@ func (h *Host) keepRecord(ctx context.Context) {
 	}
 }
 
-// tidy removes the HSMs that were deleted or made on another machine while this one was away. An HSM without a record is stopped, but its
+// tidy discards the HSMs that were deleted or made on another machine while this one was away. An HSM without a record is stopped, but its
 // directory stays.
 func (h *Host) tidy(ctx context.Context) {
 	if h.displaced {

@@ -26,7 +26,7 @@ func prepared(t *testing.T, all *Records, bound map[string]string) *Snapshot {
 
 // Keys with equal policies share the compiled one, unless its principals are others. The cache counts it once, until no key has it.
 func TestEqualPoliciesAreShared(t *testing.T) {
-	all := NewRecords(nil, nil)
+	all := NewRecords(nil, nil, nil)
 	first, second := prepared(t, all, nil), prepared(t, all, nil)
 	alice, bob := prepared(t, all, map[string]string{"arn:aws:iam::111122223333:user/a": "AIDA1"}), prepared(t, all, map[string]string{"arn:aws:iam::111122223333:user/a": "AIDA2"})
 	if first.Compiled != second.Compiled || alice.Compiled == first.Compiled || alice.Compiled == bob.Compiled {
@@ -52,7 +52,7 @@ func TestEqualPoliciesAreShared(t *testing.T) {
 
 // Policies that no key has any more are garbage.
 func TestUnusedPoliciesAreForgotten(t *testing.T) {
-	all := NewRecords(nil, nil)
+	all := NewRecords(nil, nil, nil)
 	for n := range 100 {
 		prepared(t, all, map[string]string{"arn:aws:iam::111122223333:user/a": fmt.Sprint("AIDA", n)})
 	}

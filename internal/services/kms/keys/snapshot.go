@@ -132,6 +132,7 @@ func (g GrantRef) ofKey() GrantRef {
 type Records struct {
 	store   Store
 	stores  KeyStores
+	now     Clock
 	keys    *Cache[KeyRef, *Snapshot]
 	aliases *Cache[AliasRef, string]
 	labels  *Cache[KeyRef, []string] // names of a key's aliases
@@ -143,11 +144,12 @@ type Records struct {
 }
 
 // NewRecords returns the records of a store.
-func NewRecords(store Store, stores KeyStores) *Records {
+func NewRecords(store Store, stores KeyStores, now Clock) *Records {
 	budget := NewBudget(memory.Part(cachedPercent, cachedBytes))
 	all := &Records{
 		store:   store,
 		stores:  stores,
+		now:     now,
 		keys:    NewCache[KeyRef](budget, (*Snapshot).weight),
 		aliases: NewCache[AliasRef](budget, func(string) int64 { return entryShare + aliasShare }),
 		owners:  NewCache[KeyRef](budget, func(arn.Scope) int64 { return entryShare }),

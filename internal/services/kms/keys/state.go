@@ -14,10 +14,16 @@ import (
 )
 
 // State returns the key state that clients see. It is Unavailable if the material cannot be reached, unless the key is
-// pending deletion (AWS KMS Developer Guide, "Key states of AWS KMS keys").
+// pending deletion (AWS KMS Developer Guide, "Key states of AWS KMS keys"). It is PendingImport from the moment at which imported material
+// expires, although the material may be deleted much later.
 func (s *Records) State(k *Key) types.KeyState {
 	if k.State != types.KeyStatePendingDeletion && k.StoreID != "" && !s.stores.Available(k) {
 		return types.KeyStateUnavailable
+	}
+	if k.Imported() && k.State != types.KeyStatePendingDeletion && k.State != types.KeyStatePendingReplicaDeletion {
+		if _, validTo := k.Expiration(); validTo != nil && !validTo.After(s.now()) {
+			return types.KeyStatePendingImport
+		}
 	}
 	return k.State
 }

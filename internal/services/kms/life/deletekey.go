@@ -43,12 +43,16 @@ func (s *Service) ScheduleKeyDeletion(
 	if err != nil {
 		return nil, err
 	}
+	from, err := s.WaitFrom(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("kms: reading the time: %w", err)
+	}
 	scheduled, err := s.Records.AlterFamily(ctx, call, "ScheduleKeyDeletion", k, func(_ keys.Tx, k *keys.Key, family []*keys.Key, response *audit.Members) error {
 		if k.Primary() && len(family) > 1 {
 			become(k, types.KeyStatePendingReplicaDeletion)
 			k.PendingWindow = int(days)
 		} else {
-			s.startDeletion(k, int(days))
+			startDeletion(k, from, int(days))
 		}
 		response.Add("keyState", k.State)
 		response.Add("deletionDate", deletionDate(k))
@@ -65,9 +69,9 @@ func (s *Service) ScheduleKeyDeletion(
 }
 
 // startDeletion starts the waiting period.
-func (s *Service) startDeletion(k *keys.Key, days int) {
+func startDeletion(k *keys.Key, from time.Time, days int) {
 	become(k, types.KeyStatePendingDeletion)
-	k.DeletionDate, k.PendingWindow = s.Now.Instant().AddDate(0, 0, days), 0
+	k.DeletionDate, k.PendingWindow = from.UTC().Truncate(time.Millisecond).AddDate(0, 0, days), 0
 }
 
 // deletionDate returns nil for a primary key that waits until its last replica is deleted.
@@ -148,12 +152,12 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 }
 
 // startPrimaryDeletion starts the waiting period of a primary key in state PendingReplicaDeletion once it is the only
-// key left.
+// key left. It needs no WaitFrom, because a node whose clock differs deletes no replica.
 func (s *Service) startPrimaryDeletion(tx keys.Tx, left []*keys.Key) error {
 	if len(left) != 1 || left[0].State != types.KeyStatePendingReplicaDeletion {
 		return nil
 	}
-	s.startDeletion(left[0], left[0].PendingWindow)
+	startDeletion(left[0], s.Now(), left[0].PendingWindow)
 	return tx.UpdateKey(left[0])
 }
 

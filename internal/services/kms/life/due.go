@@ -27,11 +27,14 @@ func (s *Service) Wake() {
 
 // Run carries out due changes of keys until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	var held map[string]bool
 	for {
 		began := s.Now()
 		err := s.CatchUp(ctx)
+		var unlogged error
+		held, unlogged = s.logHeldBack(ctx, held)
 		pause, later := s.nextPause(ctx, began)
-		if err = errors.Join(err, later); err != nil && ctx.Err() == nil {
+		if err = errors.Join(err, unlogged, later); err != nil && ctx.Err() == nil {
 			s.Log.Error("background key maintenance failed", "error", err)
 		}
 		next := time.NewTimer(pause)
@@ -51,7 +54,7 @@ func (s *Service) Run(ctx context.Context) {
 // began: CatchUp failed to carry them out.
 func (s *Service) nextPause(ctx context.Context, began time.Time) (time.Duration, error) {
 	now := s.Now()
-	soon, err := s.Store.Due(ctx, now.Add(dueInterval), dueBatch)
+	soon, err := s.Store.Due(ctx, now.Add(dueInterval), batchBehind(s.Horizon(ctx), now))
 	if err != nil {
 		return dueInterval, fmt.Errorf("kms: reading the next due keys: %w", err)
 	}
@@ -73,12 +76,13 @@ func (s *Service) CatchUp(ctx context.Context) error {
 	}
 	var failed error
 	for tries := 0; tries < keys.Attempts; {
-		due, err := s.Store.Due(ctx, s.Now(), dueBatch)
+		now, horizon := s.Now(), s.Horizon(ctx)
+		due, err := s.Store.Due(ctx, now, batchBehind(horizon, now))
 		if err != nil {
 			return fmt.Errorf("kms: reading the due keys: %w", err)
 		}
 		var done, overtaken bool
-		switch done, overtaken, failed = s.runAllDue(ctx, due); {
+		switch done, overtaken, failed = s.runAllDue(ctx, due, horizon); {
 		case done: // the same key may have another due change
 			tries = 0
 		case overtaken:
@@ -92,9 +96,10 @@ func (s *Service) CatchUp(ctx context.Context) error {
 
 // runAllDue carries out one due change for each key. It reports whether any succeeded and whether any key had changed
 // in the meantime. A failure for one key does not affect the others.
-func (s *Service) runAllDue(ctx context.Context, due []*keys.Key) (done, overtaken bool, failed error) {
+func (s *Service) runAllDue(ctx context.Context, due []*keys.Key, horizon time.Time) (done, overtaken bool, failed error) {
 	for _, k := range due {
-		switch err := s.runDue(ctx, k); {
+		switch err := s.runDue(ctx, k, horizon); {
+		case errors.Is(err, errHeld):
 		case err == nil:
 			done = true
 		case errors.Is(err, fault.ErrConflict) || errors.Is(err, errNotDue):
@@ -111,15 +116,17 @@ var errNotDue = errors.New("kms: not due any more")
 
 // runDue carries out one due change of k. The caller searches again for further changes, and after errNotDue or
 // fault.ErrConflict.
-func (s *Service) runDue(ctx context.Context, k *keys.Key) error {
+func (s *Service) runDue(ctx context.Context, k *keys.Key, horizon time.Time) error {
 	now := s.Now()
-	switch gone := expiredMaterial(k, now); {
-	case isDue(k.DeletionDate, now):
+	switch gone := expiredMaterial(k, horizon); {
+	case isDue(k.DeletionDate, horizon):
 		return s.delete(ctx, k)
 	case isDue(k.Settles, now):
 		return s.endTransient(ctx, k)
 	case gone != nil:
 		return s.expire(ctx, k, gone.ID)
+	case ends(k, now): // no rotation either, which might make expired material the current one
+		return errHeld
 	case k.RotationAllowed() && (isDue(k.Rotation.Started, now) || isDue(k.Rotation.Next, now)):
 		return s.rotate(ctx, k)
 	default: // the clock was set back

@@ -6,6 +6,7 @@
 package life
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -23,6 +24,10 @@ type Service struct {
 	Material material.Stores
 	Requests *access.RequestQuotas // nil means no limit
 	Now      keys.Clock
+	// Horizon returns the time up to which keys and material may be destroyed. It is before Now while the clock may be wrong (held.go).
+	Horizon func(context.Context) time.Time
+	// WaitFrom returns the start of a waiting period. It is after Now while this node's clock may be behind.
+	WaitFrom func(context.Context) (time.Time, error)
 	Log      *slog.Logger
 	// Settle is how long keys stay Creating or Updating. With zero, the state ends immediately.
 	Settle time.Duration

@@ -1,0 +1,99 @@
+//go:build long
+
+// Package disasters puts a key store on three machines through a series of bad days. After each day, an operator runs only the commands
+// that keyward prints. The rule is in model_test.go, the days are in days_test.go, and the operator is in operator_test.go.
+package disasters
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/sitetest"
+	"keyward/internal/storage/postgrestest"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "the first seed")
+	seeds     = flag.Uint64("seeds", 3, "the number of seeds")
+	length    = flag.Int("days", third, "the number of days for each seed")
+	only      = flag.String("only", "", "names of days, separated by commas, instead of those that the seed draws")
+)
+
+func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
+
+func TestDisasters(t *testing.T) {
+	keywardtest.NeedTools(t)
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			plan := draw(seed, *length)
+			if *only != "" {
+				plan = named(t, strings.Split(*only, ","))
+			}
+			r := begin(t, seed)
+			for n, d := range plan {
+				t.Logf("day %d: %s", n+1, d.name)
+				r.printed.Reset()
+				d.happen(r)
+				r.repair()
+				r.createKeys()
+			}
+		})
+	}
+}
+
+// third is a third of the number of days, rounded up.
+var third = (len(days) + 2) / 3
+
+// draw deals days from shuffled decks. The seeds 0 to 2, 3 to 5 and so on share their first deck, so that three short runs include every day.
+func draw(seed uint64, n int) []day {
+	shuffled := func(random *rand.Rand) []day {
+		deck := slices.Clone(days)
+		random.Shuffle(len(deck), func(a, b int) { deck[a], deck[b] = deck[b], deck[a] })
+		return deck
+	}
+	plan := shuffled(rand.New(rand.NewPCG(seed/3, 0)))[int(seed%3)*third:]
+	for random := rand.New(rand.NewPCG(seed, 1)); len(plan) < n; {
+		plan = append(plan, shuffled(random)...)
+	}
+	return plan[:n]
+}
+
+func named(t *testing.T, names []string) (plan []day) {
+	for _, name := range names {
+		at := slices.IndexFunc(days, func(d day) bool { return d.name == name })
+		if at < 0 {
+			t.Fatalf("no day is named %q", name)
+		}
+		plan = append(plan, days[at])
+	}
+	return plan
+}
+
+// run is an installation with its model.
+type run struct {
+	*sitetest.Site
+	random  *rand.Rand
+	zones   map[*sitetest.Node]string
+	keys    model
+	dump    saved           // the newest dump of the database
+	file    saved           // the newest file of keyward admin backup
+	printed strings.Builder // the output of today's commands
+}
+
+// begin starts an installation that has a backup file, a dump, and keys that are newer than both.
+func begin(t *testing.T, seed uint64) *run {
+	r := &run{Site: sitetest.New(t, false), random: rand.New(rand.NewPCG(seed, 2)), keys: model{}}
+	r.zones = map[*sitetest.Node]string{r.Nodes[0]: "a", r.Nodes[1]: "b", r.Nodes[2]: "c"}
+	r.Shell("keyward cloudhsm-cli user create --username web --role crypto-user --password password1")
+	r.createKeys()
+	r.backUp()
+	r.dumpDatabase()
+	r.createKeys()
+	return r
+}

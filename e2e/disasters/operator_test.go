@@ -1,0 +1,156 @@
+//go:build long
+
+package disasters
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
+	"keyward/internal/base/delay"
+	"keyward/internal/diagnosis"
+)
+
+// patience limits each wait. It allows for a busy machine.
+const patience = 3 * time.Minute
+
+// until repeats try until it succeeds. Unlike Await, it reports the last error.
+func (r *run) until(what string, try func() error) {
+	r.Helper()
+	deadline := time.Now().Add(patience)
+	for err := try(); err != nil; err = try() {
+		if time.Now().After(deadline) || !delay.Sleep(r.Context(), 500*time.Millisecond) {
+			report, _ := r.paste("keyward doctor") // its status is that of the key store
+			r.Fatalf("waited in vain for %s: %v\n%s", what, err, report)
+		}
+	}
+}
+
+// paste runs commands in the operator's shell, which has no login to the HSMs.
+func (r *run) paste(commands ...string) (string, error) {
+	password, err := os.ReadFile(filepath.Join(r.Dir, "payments", "admin-password"))
+	r.Must(err)
+	return r.Nodes[0].Paste(r.Dir, strings.TrimSpace(string(password)), append([]string{"export HOME=$PWD"}, commands...)...)
+}
+
+// follow runs commands that keyward has printed, and keeps their output.
+func (r *run) follow(commands ...string) (string, error) {
+	out, err := r.paste(commands...)
+	r.Logf("$ %s\n%s", strings.Join(commands, "\n$ "), out)
+	r.printed.WriteString(out)
+	return out, err
+}
+
+// examine returns the doctor's diagnosis. No day may bring kmsuser near a lock-out.
+func (r *run) examine() (diagnosis.KeyStore, error) {
+	out, _ := r.paste("keyward doctor --json") // its status is that of the key store
+	var report diagnosis.Report
+	if json.Unmarshal([]byte(out), &report) != nil || len(report.KeyStores) != 1 {
+		return diagnosis.KeyStore{}, fmt.Errorf("the doctor printed %q", out)
+	}
+	for _, f := range report.KeyStores[0].Findings {
+		if strings.Contains(f.Id, "lock") {
+			r.Fatal(f.Sentence)
+		}
+	}
+	return report.KeyStores[0], nil
+}
+
+// repair brings the installation back to three active HSMs with all keys of the model.
+func (r *run) repair() {
+	r.restoreKeys()
+	r.addHsms()
+}
+
+// restoreKeys follows the doctor until all keys of the model work.
+func (r *run) restoreKeys() {
+	r.until("the keys to work", func() error {
+		r.awaitHsms()
+		r.excuse()
+		failed := r.check()
+		if failed != nil {
+			return errors.Join(failed, r.followDoctor())
+		}
+		return nil
+	})
+	r.keys.change(func(_ string, k *key) { k.onDisks = true })
+}
+
+// followDoctor pastes the steps that bring keys back.
+func (r *run) followDoctor() error {
+	k, err := r.examine()
+	if !slices.ContainsFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Severity == diagnosis.SeverityBroken }) {
+		return err
+	}
+	var commands []string
+	for _, s := range k.Repair {
+		if s.Command != "" && !s.Deletes {
+			commands = append(commands, s.Command)
+		}
+	}
+	if len(commands) > 0 {
+		_, err = r.follow(commands...)
+	}
+	return err
+}
+
+// awaitHsms waits until all HSMs are active. They return by themselves, unless the doctor says to forget machines.
+func (r *run) awaitHsms() {
+	r.until("the HSMs", func() error {
+		if listed, _ := r.paste("keyward admin machines"); strings.Count(listed, " ready ") != len(r.Nodes) {
+			return fmt.Errorf("the machines are\n%s", listed)
+		}
+		if c := r.Cluster(); c.State == hsmtypes.ClusterStateActive && r.Active() == len(c.Hsms) {
+			if len(c.Hsms) == 0 {
+				return nil
+			}
+			_, err := r.paste("keyward cloudhsm-cli user list") // the API needs some seconds to notice a loss
+			return err
+		}
+		return errors.Join(errors.New("not all are active"), r.forgetMachines())
+	})
+}
+
+// forgetMachines runs the doctor's commands that forget machines. It accepts a loss when a refusal says how.
+func (r *run) forgetMachines() error {
+	k, err := r.examine()
+	for _, s := range k.Repair {
+		for command := range strings.Lines(s.Command) {
+			if err != nil || !strings.HasPrefix(command, "keyward admin forget-machine ") {
+				break
+			}
+			var out string
+			if out, err = r.follow(command); err != nil && strings.Contains(out, "--accept-loss") {
+				_, err = r.follow(strings.TrimSpace(command) + " --accept-loss")
+			}
+		}
+	}
+	return err
+}
+
+// addHsms gives each machine an HSM. After a restore, the doctor creates only the two that a key store needs.
+func (r *run) addHsms() {
+	r.until("three active HSMs", func() error {
+		c := r.Cluster()
+		for _, n := range r.Nodes {
+			zone := "us-east-1" + r.zones[n]
+			if !slices.ContainsFunc(c.Hsms, func(h hsmtypes.Hsm) bool { return aws.ToString(h.AvailabilityZone) == zone }) {
+				_, err := n.CloudHSM().CreateHsm(r.Context(), &cloudhsmv2.CreateHsmInput{ClusterId: c.ClusterId, AvailabilityZone: &zone})
+				return errors.Join(errors.New("no HSM is in "+zone), err)
+			}
+		}
+		if active := r.Active(); active != len(r.Nodes) {
+			return fmt.Errorf("%d are active", active)
+		}
+		return nil
+	})
+}

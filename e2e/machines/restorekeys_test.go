@@ -1,0 +1,54 @@
+//go:build long
+
+package machines
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/operator"
+)
+
+// TestRestoreKeys restores deleted material through a node without HSMs. All nodes must notice that long before their next inventory. Then the
+// installation closes, and the HSMs of all machines become read-only.
+func TestRestoreKeys(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.Ask(s.Join("", "--dev"))
+	s.Shell("keyward clock advance 1h") // nodes do not miss the material of new keys
+	client, cluster := operatorclient.New(s.Nodes[0].Config()), s.Cluster()
+	s.Must(client.Call(t.Context(), "BackUpClusters", &operator.BackUpClustersInput{}, nil))
+	s.Shell("keyward clock advance 1h || true")
+	s.Disconnect()
+	s.SetPassword("password1")
+	s.Shell("CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:password1 keyward cloudhsm-cli key delete --filter attr.class=secret-key")
+	s.Connect("password1")
+	s.AwaitStore(types.ConnectionStateTypeConnected)
+	for _, n := range s.Nodes {
+		s.Await("the key to be unavailable", func() bool {
+			out, err := n.KMS().DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: &s.Key})
+			return err == nil && out.KeyMetadata.KeyState == types.KeyStateUnavailable
+		})
+	}
+	if said := s.Shell("keyward admin restore-keys --cluster " + *cluster.ClusterId); !strings.Contains(said, "restored the material of KMS key "+s.Key) {
+		t.Errorf("restore-keys: %s", said)
+	}
+	s.AwaitUse("after restore-keys")
+
+	var hsms operator.GetHsmAddressesOutput
+	s.Must(client.Call(t.Context(), "GetHsmAddresses", &operator.GetHsmAddressesInput{}, &hsms))
+	s.Must(client.Call(t.Context(), "BeginBackup", &operator.BeginBackupInput{Close: aws.Bool(true)}, nil))
+	for _, h := range hsms.Hsms {
+		said := s.Shell("keyward cloudhsm-cli user create --username late --role crypto-user --password password1 -a " + *h.Address + " || true")
+		if !strings.Contains(said, "because the installation is closed") {
+			t.Errorf("%s: %s", *h.HsmId, said)
+		}
+	}
+	s.Shell(`keyward admin reopen --database "$DATABASE" --seal-key "$SEAL_KEY"`)
+	s.Await("a new key", func() bool { _, err := s.Create(s.Nodes[0].KMS()); return err == nil })
+}

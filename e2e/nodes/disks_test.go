@@ -1,0 +1,39 @@
+//go:build long
+
+package nodes
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"keyward/internal/base/durable/disktest"
+	"keyward/internal/keywardtest"
+	"keyward/internal/storage/postgrestest"
+)
+
+// TestDiskOfHSMsFills uses a quarter of a node's disk in a day. Another node must warn of it. With a full disk, the node must still start.
+func TestDiskOfHSMsFills(t *testing.T) {
+	dir, database := t.TempDir(), postgrestest.Database(t, "")
+	disktest.Mount(t, dir, 16<<20)
+	other := keywardtest.Nodes(t, database, 1, keywardtest.Options{Args: []string{"--dev"}})[0]
+	node := other.Join(database, keywardtest.Options{Args: []string{"--hsms", filepath.Join(dir, "hsms"), "--trail", t.TempDir()}})
+	for _, series := range []string{`keyward_disk_bytes{directory="hsms"} 1.6777216e+07`, `keyward_disk_free_bytes{directory="trail"}`} {
+		if !strings.Contains(metrics(t, node), series) {
+			t.Errorf("the metrics lack %s", series)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dir, "day"), make([]byte, 4<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	other.Shell(t.TempDir(), "keyward clock advance 1d", "")
+	other.Await("a warning", func() bool {
+		return strings.Contains(other.Shell(t.TempDir(), "keyward doctor 2>&1 || true", ""), filepath.Join(dir, "hsms"))
+	})
+
+	node.Stop()
+	disktest.Fill(t, dir)
+	node.Up()
+	node.Shell(t.TempDir(), "keyward admin list-accounts", "")
+}

@@ -1,0 +1,160 @@
+//go:build long
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/keywardtest"
+	api "keyward/internal/operator"
+)
+
+// lostKeys is an installation in whose example cluster keys are deleted and restored.
+type lostKeys struct {
+	*keywardtest.Installation
+	t            *testing.T
+	dir, cluster string
+}
+
+// shell runs a script with $CLUSTER, and with the logins of the HSMs' users as commands.
+func (l lostKeys) shell(script string) string {
+	l.t.Helper()
+	return l.Shell(l.dir, `CLUSTER=`+l.cluster+`
+admin() { CLOUDHSM_ROLE=admin CLOUDHSM_PIN="admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")" keyward "$@"; }
+as() { CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=$1:password1 keyward cloudhsm-cli "${@:2}"; }
+`+script, "")
+}
+
+// expect runs a script and checks that its output has all parts.
+func (l lostKeys) expect(script string, parts ...string) string {
+	l.t.Helper()
+	said := l.shell("{ " + script + "; } 2>&1 && echo status 0 || echo status $?")
+	for _, part := range parts {
+		if !strings.Contains(said, part) {
+			l.t.Errorf("%s: the output lacks %q:\n%s", script, part, said)
+		}
+	}
+	return said
+}
+
+func (l lostKeys) backUp() string {
+	l.t.Helper()
+	var out api.BackUpClustersOutput
+	if err := operatorclient.New(l.Config()).Call(l.t.Context(), "BackUpClusters", &api.BackUpClustersInput{}, &out); err != nil {
+		l.t.Fatal(err)
+	}
+	return *out.Clusters[0].BackupId
+}
+
+// deleteMaterial deletes the material of a KMS key as AWS's guide describes.
+func (l lostKeys) deleteMaterial(key *types.KeyMetadata) {
+	l.t.Helper()
+	await := func(state types.ConnectionStateType, err error) {
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		l.Await(string(state), func() bool {
+			out, err := l.KMS().DescribeCustomKeyStores(l.t.Context(), &kms.DescribeCustomKeyStoresInput{})
+			return err == nil && out.CustomKeyStores[0].ConnectionState == state
+		})
+	}
+	ctx, store := l.t.Context(), key.CustomKeyStoreId
+	_, err := l.KMS().DisconnectCustomKeyStore(ctx, &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: store})
+	await(types.ConnectionStateTypeDisconnected, err)
+	l.shell(`admin cloudhsm-cli user change-password --username kmsuser --role crypto-user --password password1
+as kmsuser key delete --filter attr.label=` + *key.Arn)
+	if _, err = l.KMS().UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: store, KeyStorePassword: aws.String("password1")}); err == nil {
+		_, err = l.KMS().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: store})
+	}
+	await(types.ConnectionStateTypeConnected, err)
+	l.Await("the key to be unavailable", func() bool { return l.describe(key.KeyId).KeyState == types.KeyStateUnavailable })
+}
+
+func (l lostKeys) describe(id *string) *types.KeyMetadata {
+	l.t.Helper()
+	out, err := l.KMS().DescribeKey(l.t.Context(), &kms.DescribeKeyInput{KeyId: id})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return out.KeyMetadata
+}
+
+// TestRestoreKeys brings back deleted material that later backups lack, while the key store stays connected. Keys that were deleted on purpose
+// return only if they are named. In the end, a key moves to a clone.
+func TestRestoreKeys(t *testing.T) {
+	t.Parallel()
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	l := lostKeys{i, t, t.TempDir(), *exampleCluster(t, i).ClusterId}
+	lost, deleted := l.describe(newStoreKey(t, i)), l.describe(newStoreKey(t, i))
+	sealed := encryptText(t, i, lost.KeyId)
+	l.shell(`admin cloudhsm-cli user create --username web --role crypto-user --password password1
+as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --private-label tls --private-attributes sign=true`)
+	holding := l.backUp()
+	l.shell(`as web key delete --filter attr.label=tls attr.class=private-key`)
+	if _, err := i.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: deleted.KeyId, PendingWindowInDays: aws.Int32(7)}); err != nil {
+		t.Fatal(err)
+	}
+	l.shell("keyward clock advance 8d")
+	i.Await("the deletion", func() bool { return !strings.Contains(l.shell("admin cloudhsm-cli key list"), *deleted.Arn) })
+	l.deleteMaterial(lost)
+	newer := encryptText(t, i, newStoreKey(t, i))
+	l.backUp()
+
+	negative := &api.RestoreKeysInput{ClusterId: &l.cluster, Username: aws.String("admin"), Password: aws.String("password"), NextToken: aws.String("-1")}
+	if code := refusal(t, operatorclient.New(i.Config()).Call(t.Context(), "RestoreKeys", negative, nil)); code != "ValidationException" {
+		t.Errorf("a negative NextToken: %q", code)
+	}
+	const restore = "admin admin restore-keys --cluster $CLUSTER"
+	l.expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "has no admin web", "status 1")
+	l.expect(restore+" --dry-run", "would restore the material of KMS key "+*lost.KeyId, "status 0")
+	if state := l.describe(lost.KeyId).KeyState; state != types.KeyStateUnavailable {
+		t.Fatalf("after a refusal and a dry run, the key is %s", state)
+	}
+	if said := l.expect(restore, "restored the material of KMS key "+*lost.KeyId, "status 0"); strings.Count(said, "restored") != 1 {
+		t.Errorf("other keys were restored:\n%s", said)
+	}
+	checkDecrypts(t, i, sealed)
+	checkDecrypts(t, i, newer)
+	l.expect(restore, "No KMS key lacks its material", "status 0")
+	if said := l.expect(restore+" --backup "+holding, `restored private-key "tls" of web`, "status 0"); strings.Count(said, "restored") != 1 {
+		t.Errorf("other keys were restored:\n%s", said)
+	}
+	l.expect("as web crypto sign ecdsa --key-filter attr.label=tls attr.class=private-key --hash-function sha256 --data YQ==", "status 0")
+	l.expect(restore+" --key "+*deleted.KeyId, "is no KMS key", "status 1")
+	l.expect(restore+" --label none --label "+*deleted.Arn, `restored secret-key "`+*deleted.Arn, `cannot restore key "none"`, "status 1")
+	l.replicate(holding)
+}
+
+// replicate creates a clone from a backup, and copies a newer key to it.
+func (l lostKeys) replicate(backup string) {
+	ctx, original := l.t.Context(), exampleCluster(l.t, l.Installation)
+	made, err := l.CloudHSM().CreateCluster(ctx, &cloudhsmv2.CreateClusterInput{
+		HsmType: original.HsmType, Mode: original.Mode, SourceBackupId: &backup, SubnetIds: []string{*original.Hsms[0].SubnetId},
+	})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	clone := made.Cluster.ClusterId
+	l.Await("the clone", func() bool {
+		_, err := l.CloudHSM().CreateHsm(ctx, &cloudhsmv2.CreateHsmInput{ClusterId: clone, AvailabilityZone: original.Hsms[0].AvailabilityZone})
+		return err == nil
+	})
+	l.shell(`as web key generate-symmetric aes --label newer --key-length-bytes 32 --attributes extractable=false
+keyward cloudhsm-cli configure-cli add-cluster --cluster-id ` + *clone + ` --hsm-ca-cert "$KEYWARD_DATA/ExampleKeyStore/customerCA.crt" --disable-key-availability-check`)
+	l.Await("its HSM", func() bool {
+		return strings.Contains(l.expect("keyward cloudhsm-cli user list --cluster-id "+*clone), "status 0")
+	})
+	replicate := "key replicate --filter attr.label=newer --source-cluster-id $CLUSTER --destination-cluster-id " + *clone
+	l.expect("as web "+replicate, "not logged in on the destination", "DESTINATION_CLOUDHSM_PIN", "status 1")
+	l.expect("DESTINATION_CLOUDHSM_ROLE=crypto-user DESTINATION_CLOUDHSM_PIN=web:password1 as web "+replicate,
+		"Successfully replicated key", `"never-extractable": true`, "status 0")
+	login := "login --username web --role crypto-user --password password1 --cluster-id "
+	l.expect(`printf '%s\n' "`+login+`$CLUSTER" "`+login+*clone+`" "`+replicate+`" | keyward cloudhsm-cli interactive`, "Successfully replicated key")
+}

@@ -1,0 +1,67 @@
+package backup
+
+import (
+	"archive/tar"
+	"encoding/json"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"keyward/internal/base/backupfile"
+	"keyward/internal/base/rootkey"
+)
+
+// Names of PAX records in the first header of the archive.
+const (
+	releaseRecord = "KEYWARD.release" // the release that wrote the file
+	fileRecord    = "KEYWARD.file"    // record, as JSON
+)
+
+// record describes a file. It is the zero value for files of releases before 0.4.0.
+type record struct {
+	// ID is the file's entry in the installation's list of its files. It is empty if the installation ran a release without that list.
+	ID   string `json:"id,omitempty"`
+	Name string `json:"name"` // without the directory
+	Gaps []Gap  `json:"gaps,omitempty"`
+	// OwnSeal is the seal for Request.PassphraseFile, or 0. The installation does not have this seal.
+	OwnSeal int `json:"ownSeal,omitempty"`
+}
+
+// Gap is a cluster whose HSMs could not make a backup for a file. A file with a gap is incomplete.
+type Gap struct {
+	ClusterID string `json:"clusterId"`
+	// Since is the time of the cluster's backup in the file, or nil if there is none. The file lacks newer users and keys.
+	Since *time.Time `json:"since,omitempty"`
+}
+
+func recordOf(head *tar.Header) (r record, err error) {
+	if text, ok := head.PAXRecords[fileRecord]; ok {
+		err = json.Unmarshal([]byte(text), &r)
+	}
+	return r, err
+}
+
+// readRecord returns the record of a file that was written with this root key. It reads only the beginning of the file.
+func readRecord(path string, root rootkey.Key) (_ record, err error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return record{}, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	data, err := backupfile.OpenWithKey(file, root)
+	if err != nil {
+		return record{}, err
+	}
+	plain, err := zstd.NewReader(data, zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return record{}, err
+	}
+	defer plain.Close()
+	head, err := tar.NewReader(plain).Next()
+	if err != nil {
+		return record{}, err
+	}
+	return recordOf(head)
+}

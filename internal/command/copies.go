@@ -1,0 +1,76 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/base/terminal"
+	"keyward/internal/operator"
+)
+
+// copiesCommand is `keyward admin copies`.
+type copiesCommand struct {
+	Lacking string `help:"Print the IDs of the KMS keys whose material this backup lacks." placeholder:"BACKUP-ID"`
+	installationFlags
+}
+
+// Run prints a table.
+func (c *copiesCommand) Run(ctx context.Context, env Env) error {
+	i, err := c.open(ctx, env)
+	if err != nil {
+		return err
+	}
+	var out operator.ListCopiesOutput
+	if err := i.call(ctx, "listing the copies of clusters", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
+		return err
+	}
+	if c.Lacking != "" {
+		return c.printLacking(env, out.Copies)
+	}
+	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "CLUSTER\tCOPY\tKIND\tMADE\tKEYS\tKMS KEYS LACKING\tNOTE")
+	for _, one := range out.Copies {
+		keys, note := "?\t?", ""
+		if one.Keys != nil {
+			keys = fmt.Sprintf("%d\t%d", *one.Keys, aws.ToInt32(one.LackingKeys))
+		}
+		if aws.ToBool(one.Latest) {
+			note = "latest"
+		} else if aws.ToString(one.State) == "PENDING_DELETION" {
+			note = "pending deletion"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", aws.ToString(one.ClusterId), aws.ToString(one.BackupId), aws.ToString(one.Kind),
+			aws.ToTime(one.Created).UTC().Format(time.RFC3339), keys, note)
+	}
+	for _, d := range out.Directories {
+		place := aws.ToString(d.Path)
+		if d.Machine != nil {
+			place += " on " + *d.Machine
+		}
+		if d.ClusterId != nil {
+			place += fmt.Sprintf(", with %d key(s) of %s,", aws.ToInt32(d.Keys), *d.ClusterId)
+		}
+		fmt.Fprintln(table, terminal.Visible("The directory "+place+" is in no backup: "+aws.ToString(d.Problem)))
+	}
+	return table.Flush()
+}
+
+func (c *copiesCommand) printLacking(env Env, copies []operator.ClusterCopy) error {
+	if len(copies) == 0 || copies[0].Keys == nil {
+		return hinted{fmt.Errorf("the keys of %s are unknown", c.Lacking), "keyward admin copies"}
+	}
+	var text strings.Builder
+	for _, one := range copies { // clones list their source, too
+		for _, id := range one.LackingKeyIds {
+			text.WriteString(id + "\n")
+		}
+	}
+	_, err := fmt.Fprint(env.Stdout, text.String())
+	return err
+}

@@ -1,0 +1,43 @@
+package gather
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/aws/smithy-go"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/diagnosis"
+)
+
+// readLostKeys reads which backups have the keys that the cluster of a connected store lacks. With AWS or an earlier keyward, the fact is not
+// read. Other errors make it Missing if KMS keys lack their material, so that a passing failure does not lead to a move of the store.
+func (g *gatherer) readLostKeys(ctx context.Context, s *diagnosis.Store) diagnosis.Fact[diagnosis.LostKeys] {
+	if g.AWS.BaseEndpoint == nil {
+		return diagnosis.Fact[diagnosis.LostKeys]{}
+	}
+	in := struct{ ClusterId *string }{s.Entry.CloudHsmClusterId}
+	var err error
+	f := read(ctx, "keyward:FindLostKeys", func(ctx context.Context) (out diagnosis.LostKeys, _ error) {
+		err = operatorclient.New(g.AWS).Call(ctx, "FindLostKeys", &in, &out)
+		return out, err
+	})
+	unavailable := slices.ContainsFunc(s.Keys.Value, func(k kmstypes.KeyMetadata) bool { return k.KeyState == kmstypes.KeyStateUnavailable })
+	if !unavailable || !hasFindLostKeys(err) {
+		f.Missing = nil
+	}
+	return f
+}
+
+// hasFindLostKeys reports whether an error of FindLostKeys is from a server that has the operation.
+func hasFindLostKeys(err error) bool {
+	refused, ok := errors.AsType[smithy.APIError](err)
+	if !ok {
+		return errors.Is(err, context.DeadlineExceeded)
+	}
+	return strings.Contains(refused.ErrorMessage(), "keyward:FindLostKeys") || // a lack of permission
+		slices.Contains([]string{"ConflictException", "HsmUnavailableException", "InternalFailure"}, refused.ErrorCode())
+}

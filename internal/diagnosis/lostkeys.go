@@ -1,0 +1,91 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"keyward/internal/base/terminal"
+)
+
+// LostKeys are keys that a cluster lacks, according to the manifests of its backups. The operation FindLostKeys returns it.
+type LostKeys struct {
+	Material []LostMaterial
+	Forks    []Fork
+}
+
+// LostMaterial is the material of a KMS key.
+type LostMaterial struct {
+	KeyId    string
+	BackupId string // the newest backup that has it, unless there is a Problem
+	Problem  string // why it cannot be restored
+}
+
+// Fork is a backup of a former HSM.
+type Fork struct {
+	BackupId string
+	Labels   []string // of the keys of programs that the cluster lacks
+}
+
+// insertsKeys reports whether the server is a keyward that can insert keys from backups into a running cluster.
+func (c *chain) insertsKeys() bool { return c.Lost.Known() || c.Lost.Missing != nil }
+
+// insertMaterial completes the finding about KMS keys without material. The store stays connected, and its other keys go on working.
+func (c *chain) insertMaterial(f *found, ids []string) {
+	var hopeless []string
+	for _, m := range c.Lost.Value.Material {
+		switch {
+		case !slices.Contains(ids, m.KeyId):
+		case m.Problem != "":
+			hopeless = append(hopeless, m.KeyId)
+			f.evidence = append(f.evidence, c.Lost.evidence(m.KeyId+": "+m.Problem))
+		default:
+			f.evidence = append(f.evidence, c.Lost.evidence(m.BackupId+" has the material of "+m.KeyId))
+		}
+	}
+	f.evidence = f.evidence[:min(len(f.evidence), 1+listed)]
+	var options []string
+	ids = slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(hopeless, id) })
+	if slices.ContainsFunc(c.Lost.Value.Material, func(m LostMaterial) bool { return m.Problem != "" }) {
+		for _, id := range ids {
+			options = append(options, "--key", id) // otherwise the command fails because of the others
+		}
+	}
+	if len(hopeless) > 0 {
+		f.needs.advice = []string{fmt.Sprintf("No backup of this installation can bring back the material of %s. If a machine that had it still exists, "+
+			"start its node. An older file of \"keyward admin backup\" may have it, too. Otherwise schedule the deletion of these KMS keys.", list(hopeless))}
+	}
+	if len(ids) > 0 {
+		purpose := fmt.Sprintf("Copy the material of %s from backups into the cluster. The key store stays connected, and its other keys go on working.", count(len(ids), "KMS key"))
+		step := c.restoreKeys(purpose, options...)
+		step.Calls = []Call{newCall("", "keyward", "RestoreKeys", []any{"ClusterId", c.clusterID(), "Username", "admin", "Password", adminPassword})}
+		f.needs.steps = []Step{step}
+	}
+}
+
+// restoreKeys returns a step that runs `keyward admin restore-keys`.
+func (c *chain) restoreKeys(purpose string, options ...string) Step {
+	program, own := strings.CutSuffix(c.Tool, " cloudhsm-cli")
+	if !own {
+		program = "keyward"
+	}
+	return Step{Purpose: purpose, Cost: c.askPassword()}.line(readAdminPassword).
+		line(string(asAdmin) + program + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
+}
+
+// forks finds keys of programs that only the backup of a former HSM has. They are lost when that backup expires.
+func forks(c *chain) (all []found) {
+	for _, fork := range c.Lost.Value.Forks {
+		var labels []string
+		for _, label := range slices.Compact(slices.Sorted(slices.Values(fork.Labels))) {
+			labels = append(labels, fmt.Sprintf("%q", label))
+		}
+		all = append(all, found{
+			sentence: fmt.Sprintf("A former HSM had %s that the cluster lacks: %s.", count(len(fork.Labels), "key"), list(labels)),
+			evidence: []Evidence{c.Lost.evidence(fork.BackupId + " is a fork")},
+			needs: needs{steps: []Step{c.restoreKeys(fmt.Sprintf("Copy the keys of the fork %s into the cluster; --dry-run lists them. "+
+				"If they were deleted on purpose, delete this backup instead.", fork.BackupId), "--backup", fork.BackupId)}},
+		})
+	}
+	return all
+}

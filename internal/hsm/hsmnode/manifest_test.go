@@ -1,0 +1,132 @@
+package hsmnode
+
+import (
+	"crypto/sha256"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"keyward/internal/base/secret"
+	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/hsm/hsmstate"
+)
+
+// manifest returns the manifest of a running HSM, and checks that its digest is the one for polling.
+func (p *process) manifest() *hsmproto.Manifest {
+	t := p.fleet.t
+	t.Helper()
+	p.serves()
+	p.until("reachable", joined)
+	manifest, err := p.managed.Manifest(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if polled, err := p.managed.Digest(t.Context()); err != nil || polled.Digest != manifest.Digest {
+		t.Fatalf("the manifest has digest %s, but polling returns %v, %v", manifest.Digest, polled, err)
+	}
+	return manifest
+}
+
+func TestManifest(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, 2, "cu")
+	p := f.hsms[0]
+	empty := p.manifest()
+	c := p.client().login("cu", hsmproto.RoleCryptoUser, userPassword)
+	refused(t, p.client().tryLogin("cu", hsmproto.RoleCryptoUser, "wrongPassword", false), hsmproto.CodeIncorrectCredentials)
+	c.must(hsmproto.OpGenerateSecret, hsmproto.GenerateSecretRequest{Type: hsmproto.TypeAES, Length: 32, Lifetime: hsmproto.Lifetime{Session: true}}, nil)
+	if m := p.manifest(); m.Digest != empty.Digest || len(m.Keys) != 0 || !empty.Progress.Before(m.Progress) {
+		t.Errorf("logins and a session key changed %+v to %+v", empty, m)
+	}
+
+	key := c.generate("label", []byte("id"), 0)
+	saved := p.manifest()
+	if keys := saved.KeysNotIn(empty); len(keys) != 1 || keys[0].Owner != "cu" || keys[0].Label != "label" || string(keys[0].ID) != "id" {
+		t.Fatalf("the new keys are %+v", keys)
+	}
+	if other := f.hsms[1].manifest(); other.Digest != saved.Digest || saved.Digest == empty.Digest {
+		t.Errorf("digests: %s before the key, then %s and %s", empty.Digest, saved.Digest, other.Digest)
+	}
+	config := p.config
+	config.Backup = p.takeBackup()
+	c.must(hsmproto.OpChangeKey, hsmproto.ChangeKeyRequest{Reference: key.Reference, Label: new("renamed")}, nil)
+	if m := p.manifest(); m.Digest == saved.Digest || len(m.KeysNotIn(saved)) != 0 {
+		t.Errorf("a new label changed %+v to %+v", saved, m)
+	}
+
+	data, err := os.ReadFile(config.Backup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum := sha256.Sum256(data)
+	if m, err := p.managed.BackupManifest(t.Context(), sum[:]); err != nil || m.Digest != saved.Digest || !reflect.DeepEqual(m.Keys, saved.Keys) {
+		t.Errorf("the backup's manifest is %+v, %v", m, err)
+	}
+	_, err = p.managed.BackupManifest(t.Context(), []byte("another backup"))
+	refused(t, err, hsmproto.CodeConflict)
+	opened, err := OpenBackup(&config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m, err := opened.Manifest(); err != nil || m.Digest != saved.Digest || !reflect.DeepEqual(m.Keys, saved.Keys) {
+		t.Errorf("the opened backup's manifest is %+v, %v", m, err)
+	}
+}
+
+// fullBackup returns a backup of the cluster with as many keys as it can have.
+func (p *process) fullBackup() string {
+	t, config := p.fleet.t, p.config
+	must := func(err error) {
+		if t.Helper(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	config.Backup = p.takeBackup()
+	content, m, err := openBackup(&config)
+	must(err)
+	must((&OpenedBackup{machine: m}).Login(t.Context(), "cu", secret.FromString(userPassword)))
+	for range hsmstate.MaxKeys {
+		m.Apply(&hsmstate.GenerateKey{
+			Session: session, Label: strings.Repeat("l", 75), ID: random(32), Length: 32, CheckValue: random(3), Wrapped: random(72), Hsms: 2,
+		})
+	}
+	content.Machine, err = m.Backup()
+	must(err)
+	keys, err := deriveBackupKeys(secret.New(config.ProviderShare), config.ManufacturerShares)
+	must(err)
+	data, err := keys.seal(backupHeader{Mode: config.Mode}, content)
+	must(err)
+	return p.fleet.write(data)
+}
+
+func TestManifestOfAFullCluster(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, 1, "cu")
+	full := f.from(f.hsms[0].fullBackup())
+	p := full.add(hsmproto.CreateRestore)
+	full.setMembers(p)
+	running := p.manifest()
+	config := p.config
+	config.Inspect = new(hsmproto.Inspection)
+	if stored := inspectWith(t, config).Inspected.Manifest; len(running.Keys) != hsmstate.MaxKeys || !reflect.DeepEqual(running.Keys, stored.Keys) {
+		t.Errorf("the HSM lists %d keys, and its backup %d, or others", len(running.Keys), len(stored.Keys))
+	}
+}
+
+func TestLargestManifestPageFitsIntoAFrame(t *testing.T) {
+	var reply hsmproto.ManifestReply
+	for range hsmproto.ManifestPage {
+		reply.Page.Keys = append(reply.Page.Keys, hsmproto.ManifestKey{
+			Hash: strings.Repeat("0", 2*sha256.Size), Owner: strings.Repeat("u", 31), Class: hsmproto.ClassCertificate,
+			ID: make([]byte, hsmstate.MaxID), Label: strings.Repeat("𝄞", hsmstate.MaxLabel),
+		})
+	}
+	body, err := hsmproto.Marshal(reply)
+	if err == nil {
+		err = hsmproto.Unmarshal(body, &reply)
+	}
+	if err != nil || len(body) > hsmproto.MaxFrame {
+		t.Errorf("%d bytes, %v", len(body), err)
+	}
+}

@@ -1,0 +1,65 @@
+package hsmstate
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+
+	"keyward/internal/hsm/hsmproto"
+)
+
+// Digest returns hsmproto.Manifest.Digest.
+func (m *Machine) Digest() (string, error) {
+	s := m.lasting()
+	s.Reference = 0 // session keys use up references, too
+	hash := sha256.New()
+	if err := encoder.NewEncoder(hash).Encode(s); err != nil {
+		return "", err
+	}
+	return hex.EncodeToString(hash.Sum(nil)), nil
+}
+
+// Manifest returns the manifest of a Backup. Its Progress is zero.
+func (m *Machine) Manifest() (*hsmproto.Manifest, error) {
+	digest, err := m.Digest()
+	if err != nil {
+		return nil, err
+	}
+	manifest := &hsmproto.Manifest{Digest: digest}
+	for _, reference := range m.order {
+		if k := m.keys[reference]; len(k.Client) == 0 {
+			manifest.Keys = append(manifest.Keys, hsmproto.ManifestKey{
+				Hash: k.hash(), Owner: k.Owner, Class: k.class(), ID: bytes.Clone(k.ID), Label: k.Label,
+			})
+		}
+	}
+	return manifest, nil
+}
+
+// hash returns hsmproto.ManifestKey.Hash.
+func (k *key) hash() string {
+	material := k.Wrapped
+	if k.isPublic() {
+		material = k.Public
+	}
+	sum := sha256.Sum256(material)
+	return hex.EncodeToString(sum[:])
+}
+
+// ChangesBackup reports whether a command may change the users or token keys. All other commands leave the Digest as it is.
+func (m *Machine) ChangesBackup(c Command) bool {
+	switch c := c.(type) {
+	case *LoginFailed, *OpenSession, *CloseSession, *CloseSessionsOf, *ForgetHsm, *FollowHsms, *FollowMembership:
+		return false
+	case *AddKeys:
+		return !c.Temporary
+	case *ChangeKey:
+		return m.temporary[c.Reference] == nil || c.Set["token"]
+	case *ShareKey:
+		return m.temporary[c.Reference] == nil
+	case *DeleteKey:
+		return m.temporary[c.Reference] == nil
+	default:
+		return true
+	}
+}

@@ -1,0 +1,91 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/services/cloudhsm"
+)
+
+// ListCopiesInput may name a backup.
+type ListCopiesInput struct {
+	// BackupId selects one copy, whose LackingKeyIds are then set.
+	BackupId *string
+}
+
+// ListCopiesOutput has the copies of all clusters. Those of a cluster are sorted newest first.
+type ListCopiesOutput struct {
+	Copies      []ClusterCopy
+	Directories []StrayDirectory
+}
+
+// StrayDirectory is the directory of a former HSM that stays on its machine, because it cannot become a backup.
+type StrayDirectory struct {
+	Machine   *string // missing for `keyward up`
+	Path      *string
+	ClusterId *string // missing if it cannot be read
+	Keys      *int32
+	Problem   *string
+}
+
+// ClusterCopy is a backup of a cluster, which the CloudHSM API may omit.
+type ClusterCopy struct {
+	ClusterId *string
+	BackupId  *string
+	Kind      *string // backup, checkpoint, directory or fork
+	State     *string
+	Created   *time.Time
+	Latest    *bool // a new first HSM would be restored from it
+
+	// The members below are missing until the backup's manifest is computed.
+	Keys *int32
+	// LackingKeys counts the KMS keys of the cluster's key store whose material the copy lacks.
+	LackingKeys   *int32
+	LackingKeyIds []string
+}
+
+func (s *Service) listCopies(ctx context.Context, _ *operation.Call, in *ListCopiesInput) (*ListCopiesOutput, error) {
+	all, err := s.config.Clusters.AllCopies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	strays, err := s.config.HSMs.Strays(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &ListCopiesOutput{Copies: []ClusterCopy{}, Directories: []StrayDirectory{}}
+	for _, d := range strays {
+		out.Directories = append(out.Directories, StrayDirectory{
+			Machine: operation.Optional(d.Machine), Path: &d.Path, ClusterId: operation.Optional(d.ClusterID), Keys: aws.Int32(int32(d.Keys)), Problem: &d.Problem,
+		})
+	}
+	for _, c := range all {
+		for _, one := range c.Copies {
+			if in.BackupId == nil || *in.BackupId == one.Backup.ID {
+				out.Copies = append(out.Copies, renderCopy(c, one, in.BackupId != nil))
+			}
+		}
+	}
+	return out, nil
+}
+
+func renderCopy(c cloudhsm.ClusterCopies, one cloudhsm.Copy, withKeys bool) ClusterCopy {
+	b := one.Backup
+	out := ClusterCopy{
+		ClusterId: &c.Cluster.ID, BackupId: &b.ID, Kind: aws.String(cmp.Or(string(b.Kind), "backup")), State: aws.String(string(b.State)),
+		Created: &b.Created, Latest: aws.Bool(b == c.Latest),
+	}
+	if one.Known {
+		out.Keys, out.LackingKeys = aws.Int32(int32(one.Keys)), aws.Int32(int32(len(one.Lacks)))
+	}
+	if withKeys {
+		for _, k := range one.Lacks {
+			out.LackingKeyIds = append(out.LackingKeyIds, k.ID)
+		}
+	}
+	return out
+}

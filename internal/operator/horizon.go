@@ -1,0 +1,81 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"keyward/internal/api/audit"
+	"keyward/internal/api/operation"
+	"keyward/internal/base/clock"
+	"keyward/internal/base/fault"
+)
+
+// Horizon holds back destruction by date while the clock may be wrong (clock.Horizon).
+type Horizon interface {
+	// Doubt is the zero value while the clock is trusted.
+	Doubt(ctx context.Context) (ClockDoubt, error)
+	// Confirm moves the horizon to the clock, and keeps the event in the same transaction. It may return ErrClocksDiffer.
+	Confirm(ctx context.Context, event *audit.Event) error
+}
+
+// ErrClocksDiffer is returned by Horizon.Confirm on a node whose clock is not the database's.
+var ErrClocksDiffer = errors.New("the clocks of the node and the database differ")
+
+// ClockDoubt is the reason why a clock is not trusted: either a Difference or a Gap.
+type ClockDoubt struct {
+	Difference time.Duration // by which the node is ahead of the database
+	Gap        time.Duration // between the horizon and the clock
+	Wait       time.Duration // running time until a gap is skipped
+}
+
+// ConfirmClockInput is empty.
+type ConfirmClockInput struct{}
+
+func (s *Service) confirmClock(ctx context.Context, c *operation.Call, _ *ConfirmClockInput) (*ClockOutput, error) {
+	err := s.config.Horizon.Confirm(ctx, c.Event)
+	if errors.Is(err, ErrClocksDiffer) {
+		return nil, fault.New("UnsupportedOperationException", "The clocks of this node and of the database differ. Correct the wrong one first.")
+	}
+	return s.clock(), err
+}
+
+// heldBack returns a warning about the clock, and the ARNs of the keys that wait for it. A short gap that holds no key back is worth no warning.
+func (s *Service) heldBack(ctx context.Context) (warning string, arns []string, err error) {
+	doubt, err := s.config.Horizon.Doubt(ctx)
+	if err != nil || doubt == (ClockDoubt{}) {
+		return "", nil, err
+	}
+	held, err := s.config.Keys.Life.HeldBack(ctx)
+	for _, k := range held {
+		arns = append(arns, k.ARN())
+	}
+	switch {
+	case doubt.Difference != 0:
+		warning = fmt.Sprintf("The clocks of this node and of the database differ by %s. The node destroys nothing until the wrong one is corrected.",
+			doubt.Difference.Abs())
+		if len(arns) > 0 {
+			warning += " These keys are due for deletion, or their material has expired: " + someOf(arns)
+		}
+	case len(arns) > 0 || doubt.Gap > clock.LongGap:
+		warning = fmt.Sprintf("The clock has skipped %s: it is wrong, keyward was off, or the database is an older copy. So keyward waits for up to %s "+
+			"of running time before it removes the events, trail files and backups of clusters that are too old by this date. ",
+			doubt.Gap.Round(time.Minute), doubt.Wait.Round(time.Minute))
+		if len(arns) > 0 {
+			warning += "It also destroys these keys or their expired material: " + someOf(arns) + ". To keep a key, run: aws kms cancel-key-deletion --key-id KEY. "
+		}
+		warning += "If the date is wrong, correct it. If it is right, end the wait with: keyward clock confirm"
+	}
+	return warning, arns, err
+}
+
+// someOf lists the first keys.
+func someOf(arns []string) string {
+	const named = 5
+	if len(arns) <= named {
+		return strings.Join(arns, ", ")
+	}
+	return fmt.Sprintf(`%s and %d others, which "keyward clock show" lists`, strings.Join(arns[:named], ", "), len(arns)-named)
+}

@@ -1,0 +1,196 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
+	"keyward/internal/base/secret"
+	"keyward/internal/hsm/hsmclient"
+	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/services/cloudhsm"
+)
+
+// RestoreKeysInput selects keys as cloudhsm.KeyChoice does, and has the login of an admin of the cluster's HSMs.
+type RestoreKeysInput struct {
+	ClusterId *string
+	KeyIds    []string
+	Labels    []string
+	BackupId  *string
+	Username  *string
+	Password  *string
+	DryRun    *bool // only list the keys
+	NextToken *string
+}
+
+// RestoreKeysOutput has the keys that one call has dealt with.
+type RestoreKeysOutput struct {
+	Keys []RestoredKey
+	// Forks are backups with keys of programs that the cluster lacks, and that were not chosen.
+	Forks     []string
+	NextToken *string
+}
+
+// RestoredKey is a key that the cluster lacked.
+type RestoredKey struct {
+	KeyId    *string // of the KMS key, if this is its material
+	Label    *string
+	Owner    *string
+	Class    *string
+	BackupId *string // from which it was restored, unless there is a Problem
+	Problem  *string
+}
+
+const (
+	restoreBatch = 250 // keys per call; their names fit into its event
+	restoreTime  = 2 * time.Minute
+)
+
+// restoreKeys inserts lost keys from backups into a running cluster. A token is the number of keys that earlier calls have left lost.
+func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *RestoreKeysInput) (_ *RestoreKeysOutput, err error) {
+	left, err := strconv.Atoi(cmp.Or(aws.ToString(in.NextToken), "0"))
+	if err != nil || left < 0 {
+		return nil, fault.New("ValidationException", "Invalid NextToken.")
+	}
+	cluster, err := s.runningCluster(ctx, c, *in.ClusterId, "take keys")
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, restoreTime)
+	defer cancel()
+	client, err := s.logInAsAdmin(ctx, cluster, in)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		_ = client.Logout(ctx) // closing the connections ends the login, too
+		err = errors.Join(err, client.Close())
+	}()
+	lost, forks, err := s.config.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{KmsKeys: in.KeyIds, Labels: in.Labels, BackupID: aws.ToString(in.BackupId)})
+	if err != nil {
+		return nil, err
+	}
+	lost = lost[min(left, len(lost)):]
+	batch, dry := lost[:min(restoreBatch, len(lost))], aws.ToBool(in.DryRun)
+	if !dry {
+		var restored []string
+		err := s.insertKeys(ctx, cluster, client, batch, func(k *cloudhsm.LostKey) { restored = append(restored, cmp.Or(k.KmsKey, k.Label)) })
+		c.Event.Additional.Add("restoredKeys", restored)
+		if err := errors.Join(err, s.config.Restored(ctx, cluster.ID)); err != nil {
+			return nil, hsmFault(err, "Restoring keys in cluster %s was interrupted after %d keys. Repeat it.", cluster.ID, len(restored))
+		}
+	}
+	out := &RestoreKeysOutput{Keys: []RestoredKey{}, Forks: forks}
+	for _, k := range batch {
+		described := RestoredKey{KeyId: optional(k.KmsKey), Label: &k.Label, Owner: optional(k.Owner), Class: optional(k.Class), Problem: optional(k.Problem)}
+		if k.Problem == "" {
+			described.BackupId = &k.Backups[0].ID
+		}
+		if k.Problem != "" || dry {
+			left++
+		}
+		out.Keys = append(out.Keys, described)
+	}
+	if len(batch) < len(lost) {
+		out.NextToken = aws.String(strconv.Itoa(left))
+	}
+	return out, nil
+}
+
+func optional(text string) *string {
+	if text == "" {
+		return nil
+	}
+	return &text
+}
+
+// hsmFault returns the exception for HSMs that do not answer.
+func hsmFault(cause error, format string, args ...any) error {
+	f := fault.New("HsmUnavailableException", format, args...)
+	f.Status = 503
+	return f.Because(cause)
+}
+
+func (s *Service) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster, in *RestoreKeysInput) (*hsmclient.Cluster, error) {
+	password := secret.FromString(*in.Password)
+	defer password.Wipe()
+	client, err := s.connect(ctx, cluster)
+	if err == nil {
+		if _, err = client.Login(ctx, hsmclient.Credentials{User: *in.Username, Role: hsmproto.RoleAdmin, Password: password}); err == nil {
+			return client, nil
+		}
+		err = errors.Join(err, client.Close())
+	}
+	switch {
+	case hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials):
+		return nil, fault.New("HsmLoginException", "Cluster %s has no admin %s with this password. %d wrong passwords in a row lock a user.",
+			cluster.ID, *in.Username, hsmproto.MaxWrongPasswords)
+	case hsmproto.IsCode(err, hsmproto.CodeLocked):
+		return nil, fault.New("HsmLoginException", "The admin %s of cluster %s is locked. Another admin can set a new password.", *in.Username, cluster.ID)
+	}
+	return nil, hsmFault(err, "The HSMs of cluster %s do not answer. Its StateMessage says why.", cluster.ID)
+}
+
+// insertKeys inserts each key from the first of its backups that is not damaged, or sets its Problem. It calls done for each inserted key.
+func (s *Service) insertKeys(ctx context.Context, cluster *cloudhsm.Cluster, client *hsmclient.Cluster, keys []cloudhsm.LostKey, done func(*cloudhsm.LostKey)) error {
+	ticket, err := client.Ticket(ctx)
+	if err != nil {
+		return err
+	}
+	var waiting []*cloudhsm.LostKey
+	for i := range keys {
+		if keys[i].Problem == "" {
+			waiting = append(waiting, &keys[i])
+		}
+	}
+	for len(waiting) > 0 {
+		b, export := waiting[0].Backups[0], hsmproto.Export{Ticket: ticket}
+		var batch []*cloudhsm.LostKey
+		waiting = slices.DeleteFunc(waiting, func(k *cloudhsm.LostKey) bool {
+			if k.Backups[0] == b {
+				batch, export.Keys = append(batch, k), append(export.Keys, k.ManifestKey)
+			}
+			return k.Backups[0] == b
+		})
+		records, err := s.config.Clusters.ExportKeys(ctx, cluster, b, export)
+		bad, damaged := errors.AsType[*cloudhsm.BadBackup](err)
+		if err != nil && !damaged {
+			return err
+		}
+		for i, k := range batch {
+			switch {
+			case damaged && len(k.Backups) > 1:
+				k.Backups, waiting = k.Backups[1:], append(waiting, k)
+			case damaged:
+				k.Problem = "backup " + b.ID + " cannot be read: " + bad.Reason
+			default:
+				if k.Problem, err = insertKey(ctx, client, records[i]); err != nil {
+					return err
+				}
+				if k.Problem == "" {
+					done(k)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// insertKey inserts one key. problem is the reason why the HSMs refuse it.
+func insertKey(ctx context.Context, client *hsmclient.Cluster, record []byte) (problem string, err error) {
+	_, err = client.AddKeys(ctx, &hsmproto.InsertKeyRequest{Record: record, MinHsms: 1}) // the backup has a second copy
+	if refusal, ok := errors.AsType[*hsmproto.Error](err); ok && !errors.Is(err, hsmclient.ErrAmbiguous) {
+		switch refusal.Code {
+		case hsmproto.CodeBadRequest, hsmproto.CodeKeyExists, hsmproto.CodeCapacity:
+			return refusal.Detail, nil
+		}
+	}
+	return "", err
+}

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"keyward/internal/base/delay"
+	"keyward/internal/nodes/lease"
+)
+
+// readClocks returns the time that the horizon follows, which on nodes is the database's, and this machine's. The difference is zero unless it
+// exceeds maxClockDifference.
+func (h *horizon) readClocks(ctx context.Context) (now, local time.Time, difference time.Duration, err error) {
+	before := time.Now().UTC()
+	if h.data.Node == nil {
+		return before, before, 0, nil
+	}
+	now, err = h.data.Node.Now(ctx)
+	local = time.Now().UTC()
+	// The process may have been paused during the query.
+	if err == nil && (before.Sub(now) > maxClockDifference || now.Sub(local) > maxClockDifference) {
+		difference = local.Sub(now).Round(time.Second)
+	}
+	return now.UTC(), local, difference, err
+}
+
+// waitFrom returns the start of a waiting period by the installation's clock. It uses the later of this machine's time and the database's,
+// because a clock that is behind would shorten the period.
+func (h *horizon) waitFrom(ctx context.Context) (time.Time, error) {
+	_, local, difference, err := h.readClocks(ctx)
+	return local.Add(h.clock.Offset() - min(difference, 0)), err
+}
+
+// watchClock compares this node's clock with the database's, first before the node takes a lease.
+func (n *node) watchClock(ctx context.Context) error {
+	_ = n.horizon.compareClocks(ctx) // horizon.keep logs errors of the database
+	n.background(func(ctx context.Context) {
+		for delay.Sleep(ctx, clockInterval) {
+			_ = n.horizon.compareClocks(ctx)
+		}
+	})
+	n.metrics.AddClockDifference(func() time.Duration { return time.Duration(n.horizon.difference.Load()) })
+	return nil
+}
+
+// compareClocks decides whether this node is outvoted. If most nodes differ from the database, its clock may be the wrong one, so all
+// nodes go on serving. After an error, the last decision stays.
+func (h *horizon) compareClocks(ctx context.Context) error {
+	_, _, difference, err := h.readClocks(ctx)
+	if err != nil {
+		return err
+	}
+	differed := h.difference.Swap(int64(difference)) != 0
+	if difference == 0 {
+		if differed {
+			h.log.Info("this node's clock agrees with the database's again")
+		}
+		h.outvoted.Store(false)
+		return h.data.Node.AgreeWithClock(ctx)
+	}
+	if !differed {
+		h.log.Error("this node's clock differs from the database's, so the node destroys nothing: correct the wrong clock", "ahead", difference)
+	}
+	outvoted, err := h.data.Node.Outvoted(ctx)
+	if err == nil && h.outvoted.Swap(outvoted) != outvoted && outvoted {
+		h.log.Error("at least half of the nodes have the database's time, so this node is not ready until its clock is corrected")
+	}
+	return err
+}
+
+// leasesOnTime gives a node no leases while its clock is outvoted.
+type leasesOnTime struct {
+	lease.Store
+	horizon *horizon
+}
+
+// Take implements lease.Store.
+func (l leasesOnTime) Take(ctx context.Context, names []string) (map[string]int64, error) {
+	if l.horizon.outvoted.Load() {
+		return map[string]int64{}, nil
+	}
+	return l.Store.Take(ctx, names)
+}

@@ -1,0 +1,50 @@
+package cloudhsm_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	api "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
+	"keyward/internal/services/cloudhsm"
+)
+
+func (p *plane) horizon(context.Context) time.Time {
+	p.rounds.Add(1)
+	return p.now().Add(-time.Duration(p.gap.Load()))
+}
+
+func TestBackupsWaitForTheHorizon(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	p.serving()
+	p.awaitBackups(scope, "one", inStates(ready))
+	// jump moves the clock without the horizon, and checks the states after the archivist has seen them.
+	jump := func(by time.Duration, want ...string) {
+		p.gap.Store(int64(by))
+		p.advance(by)
+		p.awaitBackups(scope, "a daily backup", inStates(want...))
+		until := p.rounds.Load() + 2
+		p.awaitBackups(scope, "nothing ends in the gap", func(all []types.Backup) bool {
+			p.service.Wake()
+			return p.rounds.Load() > until && inStates(want...)(all)
+		})
+	}
+	jump(100*day, ready, ready)
+	p.gap.Store(0)
+	p.service.Wake()
+	p.awaitBackups(scope, "the first expires", inStates(ready, pending))
+	jump(8*day, ready, ready, pending)
+}
+
+func TestDeletedBackupWaitsByTheLaterClock(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	p.serving()
+	b := p.awaitBackups(scope, "one", inStates(ready))[0]
+	p.behind = 8 * day
+	gone := mustCall[api.DeleteBackupOutput](p, "DeleteBackup", &api.DeleteBackupInput{BackupId: b.BackupId}).Backup
+	if wait := gone.DeleteTimestamp.Sub(p.now().Add(p.behind)); wait.Round(day) != 7*day {
+		t.Errorf("the backup is deleted in %v", wait)
+	}
+}

@@ -1,0 +1,92 @@
+package cloudtrail
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"keyward/internal/base/durable"
+)
+
+// Rewrite fills an empty directory with the files that the database lists as delivered, for an installation that was restored from a backup.
+//
+// The oldest files cannot be written if their events were pruned, or left out of the backup. Rewrite records them as removed, so that Verify
+// accepts the directory. It returns the number of other files that it could not write, because their events are damaged or deleted, or another
+// release compressed them differently. Verify reports these as missing.
+func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
+	if err := durable.Mkdir(s.config.Dir); err != nil {
+		return 0, err
+	}
+	r := Removed{Restored: true}
+	// each calls do with the files of a kind.
+	each := func(kind Kind, do func(*File) error) error {
+		return s.config.Store.Files(ctx, 0, func(f *File) error {
+			if f.Kind != kind {
+				return nil
+			}
+			err := do(f)
+			if errors.Is(err, errOtherContent) {
+				missing, err = missing+1, nil
+			}
+			return err
+		})
+	}
+	var kept time.Time // the earliest end of a log file that still has its events
+	err = each(Log, func(f *File) error {
+		if !f.Written { // the next delivery writes it
+			return nil
+		}
+		pruned, err := s.rewriteLog(ctx, f)
+		switch {
+		case !pruned:
+			if kept.IsZero() || f.Newest.Before(kept) {
+				kept = f.Newest
+			}
+		case !kept.IsZero() && f.Oldest.After(kept): // pruning and backups drop the oldest events first, so someone has deleted these
+			return errOtherContent
+		default:
+			r.Until = max(r.Until, f.Digest)
+		}
+		return err
+	})
+	if err != nil {
+		return missing, err
+	}
+	err = each(Digest, func(f *File) error {
+		switch {
+		case r.covers(f):
+			logs, err := s.config.Store.Listed(ctx, f)
+			r.remove(f, logs)
+			r.Last = f.Path
+			return err
+		case f.Written:
+			return s.writeFile(ctx, f)
+		default:
+			return nil
+		}
+	})
+	if err != nil {
+		return missing, err
+	}
+	return missing, s.finishRemoval(ctx, &r)
+}
+
+// rewriteLog writes a log file again, unless some of its events were pruned.
+func (s *Service) rewriteLog(ctx context.Context, f *File) (pruned bool, err error) {
+	segments, err := s.config.Store.Contents(ctx, f)
+	if err != nil || len(segments) == 0 {
+		return err == nil, err
+	}
+	text, err := logText(segments)
+	if err != nil {
+		return false, errors.Join(errOtherContent, err)
+	}
+	if hexSHA256(text) != f.Hash && f.Oldest.Before(s.config.Now().Add(-Retention)) {
+		return true, nil
+	}
+	if err := durable.Mkdir(filepath.Dir(s.file(f.Path))); err != nil {
+		return false, err
+	}
+	return false, s.writeCompressed(f, text)
+}
