@@ -274,7 +274,11 @@ func (s situation) detectLeader(next *Cluster) string {
 	for i := range next.Hsms {
 		h := &next.Hsms[i]
 		health := s.health[h.ID]
-		if s.live(h) && health.Status.Leader != "" || !s.timedOut(health.LeaderSeen.Add(s.timing.Fence)) {
+		seen := health.LeaderSeen
+		if seen.IsZero() && h.InStep && s.live(h) {
+			seen = health.Since // it has just started, and is electing its first leader
+		}
+		if s.live(h) && health.Status.Leader != "" || !s.timedOut(seen.Add(s.timing.Fence)) {
 			leaderless = false
 		}
 	}

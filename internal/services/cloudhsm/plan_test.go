@@ -62,6 +62,10 @@ func unled(silence time.Duration) func(*Health) {
 	return func(h *Health) { h.Status.Leader, h.LeaderSeen = "", origin.Add(time.Hour-silence) }
 }
 
+func justStarted(h *Health) {
+	h.Status.Leader, h.LeaderSeen, h.Since = "", time.Time{}, origin.Add(time.Hour)
+}
+
 func longer(h *Health)    { h.Status.LastIndex++ }
 func notJoined(h *Health) { h.Status.Joined = false }
 
@@ -187,6 +191,7 @@ func TestPlan(t *testing.T) {
 		"no takeover before the HSM knows the membership":           {at(serves, a).with("a", unled(4*time.Second)).unaware("a"), "set members a"},
 		"a cluster is DEGRADED if a takeover fails":                 {at(serves, a).with("a", unled(7*time.Second)).takenOverBy("a.n"), "record DEGRADED 7 >a.n a:ACTIVE+"},
 		"a takeover has as much time as an election":                {at(serves, a).with("a", unled(5*time.Second)).takenOverBy("a.n"), ""},
+		"a restored HSM has time for its first election":            {at(serves, a).with("a", justStarted), ""},
 		"a cluster with a leader again is ACTIVE":                   {at(degraded, a).withoutLeader(), "record ACTIVE 7 a:ACTIVE+"},
 		"an HSM that is cut off from the leader is fenced":          {at(serves, a, b, c).with("c", unled(4*time.Second)), "record ACTIVE 8 a:ACTIVE+ b:ACTIVE+ c:DEGRADED-"},
 		"a DEGRADED member that returns is ACTIVE":                  {at(degraded, sick(a)), "record ACTIVE 7 a:ACTIVE+"},

@@ -109,6 +109,9 @@ func (k *keeper) makeHsm(ctx context.Context, c *Cluster, h *Hsm, create hsmprot
 		}
 		h.Incarnation, h.Member = Incarnation{IncarnationID: spec.IncarnationID, Hardware: hardware.Provider}, true
 		c.Epoch, c.Generation = c.Epoch+1, generationOf(spec.IncarnationID)
+		if create != hsmproto.CreateJoin {
+			c.MinGroup = 0 // the HSM begins with group 0, which earlier takeovers must not leave behind
+		}
 		if create == hsmproto.CreateFirst {
 			c.ProviderHardware, c.ManufacturerHardware = PEM(hardware.Provider), PEM(hardware.Manufacturer)
 		}

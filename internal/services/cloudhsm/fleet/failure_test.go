@@ -257,6 +257,9 @@ func TestLastHSMIsRestored(t *testing.T) {
 	first := w.createHsm(cluster, "c")
 	w.await(cluster, "has an HSM again", active(first))
 	w.createUser(w.asAdmin(cluster), "bob")
+	if group := w.fleet.Health(first).Status.Progress.Group; group != 0 {
+		t.Errorf("the restored HSM had no leader until it took over as group %d", group)
+	}
 	second := w.createHsm(cluster, "a")
 	w.await(cluster, "has two HSMs", active(first, second))
 	w.restart()
