@@ -1,7 +1,10 @@
 package hsmnode
 
 import (
+	"os"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"keyward/internal/base/delay"
 )
@@ -52,4 +55,18 @@ func (g *group) shortenLog(trailing uint64) error {
 		return restored
 	}
 	return err
+}
+
+// snapshotStore keeps the snapshots in the directory of a group.
+type snapshotStore struct {
+	*raft.FileSnapshotStore
+	dir string
+}
+
+// Create fails if the directory is gone. Raft's store would create it again with its parents, which would hide the loss of the HSM's data.
+func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	if _, err := os.Stat(s.dir); err != nil {
+		return nil, err
+	}
+	return s.FileSnapshotStore.Create(v, index, term, c, cIndex, t)
 }

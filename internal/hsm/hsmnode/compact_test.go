@@ -1,11 +1,15 @@
 package hsmnode
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
@@ -45,5 +49,21 @@ func TestSnapshotsFollowTheLogsSize(t *testing.T) {
 		if _, err := c.encrypt(id(i), "text"); err != nil {
 			t.Errorf("key %d after the snapshot: %v", i, err)
 		}
+	}
+}
+
+// TestSnapshotsHideNoLoss checks that a snapshot does not create a lost directory again.
+func TestSnapshotsHideNoLoss(t *testing.T) {
+	t.Parallel()
+	p := newCluster(t, 1).hsms[0]
+	p.end()
+	g := p.open().replicate(t)
+	defer g.close()
+	if err := os.Rename(p.config.Dir, filepath.Join(t.TempDir(), "lost")); err != nil {
+		t.Fatal(err)
+	}
+	_, err := g.storage.snapshots.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, addresses{})
+	if _, found := os.Stat(p.config.Dir); err == nil || !errors.Is(found, os.ErrNotExist) {
+		t.Errorf("making a snapshot: %v; looking for the directory: %v", err, found)
 	}
 }

@@ -64,7 +64,7 @@ type group struct {
 type storage struct {
 	log       *boundLog
 	meta      *metadb.BoltMetaDB // metadata of log; must be closed separately, and locks the directory while it is open
-	snapshots *raft.FileSnapshotStore
+	snapshots snapshotStore
 }
 
 // logFolder returns the directory of the replication log, inside the directory of its group.
@@ -84,7 +84,7 @@ func openStorage(dir string, keys *keyring, logger hclog.Logger) (*storage, erro
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("hsmnode: opening the snapshots: %w", err), log.Close(), meta.Close())
 	}
-	return &storage{&boundLog{WAL: log, binder: keys.binder, reads: new(atomic.Uint64)}, meta, snapshots}, nil
+	return &storage{&boundLog{WAL: log, binder: keys.binder, reads: new(atomic.Uint64)}, meta, snapshotStore{snapshots, dir}}, nil
 }
 
 func (s *storage) close() error { return errors.Join(s.log.Close(), s.meta.Close()) }

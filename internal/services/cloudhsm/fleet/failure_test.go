@@ -4,7 +4,9 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -124,6 +126,24 @@ func TestKilledHSMComesBackUnfenced(t *testing.T) {
 	if after := w.record(cluster).Epoch; after != before {
 		t.Errorf("the membership changed: epoch %d, then %d", before, after)
 	}
+}
+
+// TestDirectoryIsReplaced checks that an HSM does not go on writing to files that no longer have a name.
+func TestDirectoryIsReplaced(t *testing.T) {
+	w := newInstallation(t)
+	cluster, hsms := w.activeCluster("a", "b")
+	w.createUser(w.asAdmin(cluster), "alice")
+	dir, before := w.fleet.folder(hsms[0]), w.pid(hsms[0])
+	w.must(os.Rename(dir, filepath.Join(t.TempDir(), "lost")))
+	w.must(os.Mkdir(dir, 0o700))
+	w.eventually("the HSM is killed", func(context.Context) error {
+		if syscall.Kill(before, 0) == nil {
+			return errors.New("it runs")
+		}
+		return nil
+	})
+	w.createUser(w.asAdmin(cluster), "bob")
+	w.hasUser(cluster, "alice")
 }
 
 // TestHSMDeadForGood checks that one live HSM is enough: the survivor of two continues, and a new HSM replaces the dead

@@ -27,6 +27,15 @@ func (f *Fleet) HasFolder(hsmID string) bool {
 	return exists(f.folder(hsmID)) || exists(f.retired(hsmID+moving)) || exists(f.folder(hsmID))
 }
 
+// watchFolder returns a function that reports whether another directory has taken the place of the HSM's since this call.
+func (f *Fleet) watchFolder(hsmID string) (swapped func() bool) {
+	first, unknown := os.Stat(f.folder(hsmID))
+	return func() bool {
+		now, err := os.Stat(f.folder(hsmID))
+		return unknown == nil && err == nil && !os.SameFile(first, now)
+	}
+}
+
 // exists reports whether a directory exists. If that cannot be determined, it returns true.
 func exists(dir string) bool {
 	_, err := os.Stat(dir)

@@ -98,6 +98,7 @@ func (u *unit) keepRunning(p *process) {
 // Reasons why a running process is killed.
 var (
 	errFolderGone = errors.New("its folder is gone")
+	errSwapped    = errors.New("its directory was replaced while it ran")
 	errHung       = errors.New("it hung and was killed")
 )
 
@@ -114,7 +115,7 @@ func (u *unit) restart() (*process, error) {
 }
 
 // watch checks a running process until it is dead and returns the reason. It kills the process if it hangs, or if its
-// directory is gone, because its writes would be lost.
+// directory is gone or replaced, because its writes would be lost.
 func (u *unit) watch(p *process) error {
 	u.running.Store(p)
 	defer u.running.Store(nil)
@@ -130,7 +131,7 @@ func (u *unit) watch(p *process) error {
 	}()
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
-	answered := time.Now()
+	answered, swapped := time.Now(), u.fleet.watchFolder(u.spec.HsmID)
 	for {
 		u.checkHealth(ctx)
 		checked := time.Now()
@@ -148,6 +149,10 @@ func (u *unit) watch(p *process) error {
 		if !u.fleet.HasFolder(u.spec.HsmID) {
 			p.kill()
 			return errFolderGone
+		}
+		if swapped() {
+			p.kill()
+			return errSwapped
 		}
 		paused := time.Since(checked) > hangTime // this process itself did not run
 		if time.Since(answered) > hangTime && !paused {
