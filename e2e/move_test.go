@@ -44,7 +44,7 @@ func TestMoveThroughPostgres(t *testing.T) {
 	checkDecrypts(t, node, sealed)
 	stop = load(t, node, *plain, 2)
 	for range 2 {
-		node.Shell(b.dir, `keyward admin backup --database "$DATABASE" --seal-key "$SEAL_KEY" --to .`, "")
+		node.Shell(b.dir, `KEYWARD_DATABASE=$DATABASE keyward admin backup --database-from-env --seal-key "$SEAL_KEY" --to .`, "")
 	}
 	stop()
 	if made := b.complete(); len(made) != 2 {
