@@ -5,6 +5,7 @@ package e2e
 import (
 	"database/sql"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 )
 
 // TestGapOfTheClock starts an installation after a night, then with a clock that jumps over the waiting periods of two keys, and a year later.
+// In between, an old copy of the data directory brings a destroyed key back. In the end, the clock goes back.
 func TestGapOfTheClock(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
@@ -72,6 +74,8 @@ func TestGapOfTheClock(t *testing.T) {
 	if stored := horizon(`SELECT value FROM setting WHERE name = 'clock.horizon'`); !strings.Contains(stored, `"waited"`) {
 		t.Errorf("a short run does not count: %s", stored)
 	}
+	old := filepath.Join(t.TempDir(), "old")
+	run(fmt.Sprintf("cp -a '%s' '%s'", i.Data, old))
 	start(8 * day)
 	named(first)
 	if said := run("keyward clock confirm"); !strings.Contains(said, first) || strings.Contains(said, second) {
@@ -80,11 +84,20 @@ func TestGapOfTheClock(t *testing.T) {
 	left("1")
 
 	i.Stop()
+	run(fmt.Sprintf("rm -r '%s'; mv '%s' '%[1]s'", i.Data, old))
+	start(8 * day)
+	named(first)
+	if _, err := i.KMSAhead(8*day).CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: &first}); err != nil {
+		t.Fatal(err)
+	}
+	run("keyward clock confirm")
+
+	i.Stop()
 	horizon(`DELETE FROM setting WHERE name = 'clock.horizon' RETURNING value`) // earlier releases have none
 	start(21*day, "--dev")
 	named(second)
 	run("keyward clock advance 1s")
-	left("0")
+	left("1")
 
 	i.Stop()
 	start(400 * day) // no key is due, but all events are
@@ -95,5 +108,18 @@ func TestGapOfTheClock(t *testing.T) {
 		if said := run(c[0]); !strings.Contains(said, c[1]) {
 			t.Errorf("%s does not say %q:\n%s", c[0], c[1], said)
 		}
+	}
+
+	i.Stop()
+	start(397 * day)
+	out, err := i.KMSAhead(397*day).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &first, PendingWindowInDays: aws.Int32(7)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if wait := time.Until(*out.DeletionDate) - 400*day; wait.Round(day) != 7*day {
+		t.Errorf("once the clock is corrected, the key is deleted in %v", wait)
+	}
+	if said := run("keyward clock show; keyward clock confirm >/dev/null 2>&1; keyward clock show"); strings.Count(said, "has gone back") != 1 {
+		t.Errorf("before and after the confirmation:\n%s", said)
 	}
 }

@@ -24,11 +24,12 @@ type Horizon interface {
 // ErrClocksDiffer is returned by Horizon.Confirm on a node whose clock is not the database's.
 var ErrClocksDiffer = errors.New("the clocks of the node and the database differ")
 
-// ClockDoubt is the reason why a clock is not trusted: either a Difference or a Gap.
+// ClockDoubt is the reason why a clock is not trusted: either a Difference, or a Gap, Behind or both.
 type ClockDoubt struct {
 	Difference time.Duration // by which the node is ahead of the database
 	Gap        time.Duration // between the horizon and the clock
 	Wait       time.Duration // running time until a gap is skipped
+	Behind     time.Duration // by which the clock has gone back
 }
 
 // ConfirmClockInput is empty.
@@ -67,6 +68,9 @@ func (s *Service) heldBack(ctx context.Context) (warning string, arns []string, 
 			warning += "It also destroys these keys or their expired material: " + someOf(arns) + ". To keep a key, run: aws kms cancel-key-deletion --key-id KEY. "
 		}
 		warning += "If the date is wrong, correct it. If it is right, end the wait with: keyward clock confirm"
+	case doubt.Behind != 0:
+		warning = fmt.Sprintf("The clock has gone back by %s, so the waiting periods of new deletions end that much later. "+
+			"If the date is wrong, correct it. If it is right, run: keyward clock confirm", doubt.Behind.Round(time.Minute))
 	}
 	return warning, arns, err
 }

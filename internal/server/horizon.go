@@ -98,14 +98,14 @@ func (h *horizon) read(ctx context.Context) (r reading, err error) {
 	return r, nil
 }
 
-// begin stores the first horizon. In a database of an earlier release, that is the time of the newest event.
+// begin stores the first horizon. In a database of an earlier release, that is the time of the newest event, unless it is in the future.
 func (h *horizon) begin(ctx context.Context, now time.Time) ([]byte, error) {
 	newest, err := h.data.DB.Trail().Newest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if !newest.IsZero() {
-		now = newest.Add(-h.clock.Offset())
+	if last := newest.Add(-h.clock.Offset()); !newest.IsZero() && last.Before(now) {
+		now = last
 	}
 	text, err := json.Marshal(clock.Horizon{At: now})
 	if err != nil {
@@ -190,13 +190,17 @@ func (h *horizon) store(ctx context.Context, r reading) error {
 // Doubt implements operator.Horizon.
 func (h *horizon) Doubt(ctx context.Context) (operator.ClockDoubt, error) {
 	r, err := h.read(ctx)
-	if err != nil || !r.holds() {
+	if err != nil {
 		return operator.ClockDoubt{}, err
 	}
 	if r.difference != 0 {
 		return operator.ClockDoubt{Difference: r.difference}, nil
 	}
-	return operator.ClockDoubt{Gap: r.gap(), Wait: r.current.Remaining(r.local)}, nil
+	doubt := operator.ClockDoubt{Behind: r.current.Behind(r.local)}
+	if r.current.Waits() {
+		doubt.Gap, doubt.Wait = r.gap(), r.current.Remaining(r.local)
+	}
+	return doubt, nil
 }
 
 // Confirm implements operator.Horizon.

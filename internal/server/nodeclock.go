@@ -24,11 +24,11 @@ func (h *horizon) readClocks(ctx context.Context) (now, local time.Time, differe
 	return now.UTC(), local, difference, err
 }
 
-// waitFrom returns the start of a waiting period by the installation's clock. It uses the later of this machine's time and the database's,
-// because a clock that is behind would shorten the period.
+// waitFrom returns the start of a waiting period by the installation's clock. It uses the latest of this machine's time, the database's,
+// and the time from which the clock has gone back, because a clock that is behind would shorten the period.
 func (h *horizon) waitFrom(ctx context.Context) (time.Time, error) {
-	_, local, difference, err := h.readClocks(ctx)
-	return local.Add(h.clock.Offset() - min(difference, 0)), err
+	r, err := h.read(ctx)
+	return r.local.Add(h.clock.Offset() + max(-r.difference, r.current.Behind(r.local))), err
 }
 
 // watchClock compares this node's clock with the database's, first before the node takes a lease.

@@ -1,6 +1,9 @@
 package clock
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// MaxGap is the largest step forward that a Horizon follows at once.
@@ -19,11 +22,23 @@ type Horizon struct {
 	Gap time.Duration `json:"gap,omitzero"`
 	// Waited is the running time since then.
 	Waited time.Duration `json:"waited,omitzero"`
+	// Reached is the time that the clock would show if it had not gone back. It is zero unless the clock is more than MaxGap behind that.
+	Reached time.Time `json:"reached,omitzero"`
 }
 
 // Follow returns the horizon after the installation has run for a time, at the end of which the clock shows now. A clock that goes back takes
 // the horizon with it. A gap that opens during a wait gets a wait of its own afterwards, so a machine that is off every night catches up.
 func (h Horizon) Follow(now time.Time, ran time.Duration) Horizon {
+	next := h.follow(now, ran)
+	next.Reached = time.Time{}
+	if reached := cmp.Or(h.Reached, h.At).Add(ran); reached.Sub(now) > MaxGap {
+		next.Reached = reached
+	}
+	return next
+}
+
+// follow is Follow without Reached.
+func (h Horizon) follow(now time.Time, ran time.Duration) Horizon {
 	h.At, h.Waited = h.At.Add(ran), h.Waited+ran
 	if h.Waited >= GapWait {
 		h = Horizon{At: h.At.Add(h.Gap)}
@@ -38,6 +53,10 @@ func (h Horizon) Follow(now time.Time, ran time.Duration) Horizon {
 		return h
 	}
 }
+
+// Behind returns how far the clock, which shows now, has gone back. A waiting period must begin that much later, or the correction of
+// the clock would shorten it.
+func (h Horizon) Behind(now time.Time) time.Duration { return max(h.Reached.Sub(now), 0) }
 
 // Waits reports whether the horizon is behind the clock.
 func (h Horizon) Waits() bool { return h.Gap != 0 }

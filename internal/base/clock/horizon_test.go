@@ -42,3 +42,22 @@ func TestRemaining(t *testing.T) {
 		}
 	}
 }
+
+func TestBehind(t *testing.T) {
+	const hour, day = time.Hour, 24 * time.Hour
+	type step struct{ jump, ran, behind time.Duration }
+	for name, steps := range map[string][]step{
+		"a small step":       {{-hour, 0, 0}},
+		"until corrected":    {{-3 * day, 0, 3 * day}, {0, 10 * day, 3 * day}, {-day, 0, 4 * day}, {2 * day, hour, 2 * day}, {2 * day, 0, 0}},
+		"ahead, and correct": {{8 * day, 0, 0}, {-8 * day, hour, 0}},
+	} {
+		now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+		h := clock.Horizon{At: now}
+		for n, s := range steps {
+			now = now.Add(s.jump + s.ran)
+			if h = h.Follow(now, s.ran); h.Behind(now) != s.behind {
+				t.Errorf("%s, step %d: the clock is %v behind instead of %v", name, n, h.Behind(now), s.behind)
+			}
+		}
+	}
+}

@@ -121,6 +121,10 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 	for _, a := range aliases {
 		t.Aliases = append(t.Aliases, keys.AliasRef{Scope: k.Scope, Name: a.Name})
 	}
+	from, err := s.WaitFrom(ctx)
+	if err != nil {
+		return fmt.Errorf("kms: reading the time: %w", err)
+	}
 	var event *audit.Event
 	if k.StoreID == "" {
 		event = deletionEvent(s.Now(), k)
@@ -140,7 +144,7 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 		if err := updatePending(tx, left); err != nil { // pending material no longer waits for the deleted replica
 			return err
 		}
-		return s.startPrimaryDeletion(tx, left)
+		return startPrimaryDeletion(tx, left, from)
 	}, t)
 	if err != nil {
 		return fmt.Errorf("kms: deleting %s: %w", k.ARN(), err)
@@ -152,12 +156,12 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 }
 
 // startPrimaryDeletion starts the waiting period of a primary key in state PendingReplicaDeletion once it is the only
-// key left. It needs no WaitFrom, because a node whose clock differs deletes no replica.
-func (s *Service) startPrimaryDeletion(tx keys.Tx, left []*keys.Key) error {
+// key left.
+func startPrimaryDeletion(tx keys.Tx, left []*keys.Key, from time.Time) error {
 	if len(left) != 1 || left[0].State != types.KeyStatePendingReplicaDeletion {
 		return nil
 	}
-	startDeletion(left[0], s.Now(), left[0].PendingWindow)
+	startDeletion(left[0], from, left[0].PendingWindow)
 	return tx.UpdateKey(left[0])
 }
 
