@@ -3,14 +3,12 @@
 package nodes
 
 import (
-	"context"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
@@ -66,8 +64,7 @@ func TestClockBehind(t *testing.T) {
 	right.Stop()
 	behind := right.Join(database, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, right.Binary, -8*day)})
 	began := time.Now()
-	client := kms.New(behind.KMS().Options(), func(o *kms.Options) { o.HTTPSignerV4, o.AuthSchemes = signerBehind(8*day), nil })
-	out, err := client.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: made.KeyMetadata.Arn, PendingWindowInDays: aws.Int32(7)})
+	out, err := behind.KMSAhead(-8*day).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: made.KeyMetadata.Arn, PendingWindowInDays: aws.Int32(7)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,11 +73,40 @@ func TestClockBehind(t *testing.T) {
 	}
 }
 
-// signerBehind signs like a client whose clock is behind by this time.
-type signerBehind time.Duration
+// TestDumpOnAServerThatIsAhead restores a dump on a server whose clock is eight days ahead. For nodes with the right time, the database's
+// clock is wrong. For a node with the server's time, the dump is eight days old. A key is due by that time, and both keep it.
+func TestDumpOnAServerThatIsAhead(t *testing.T) {
+	t.Parallel()
+	const ahead = 8 * 24 * time.Hour
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	database := postgrestest.StartAhead(t, ahead).Database(t, "")
+	first := keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{})[0]
+	made, err := first.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+	must(made, err)
+	key := made.KeyMetadata.Arn
+	must(first.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key, PendingWindowInDays: aws.Int32(7)}))
+	first.Stop()
+	first.Shell(t.TempDir(), `PATH=/usr/lib/postgresql/15/bin:$PATH; pg_dump "$DATABASE" | psql --quiet --set ON_ERROR_STOP=1 '`+database+`'`, "")
 
-func (s signerBehind) SignHTTP(
-	ctx context.Context, c aws.Credentials, r *http.Request, hash, service, region string, _ time.Time, options ...func(*v4.SignerOptions),
-) error {
-	return v4.NewSigner().SignHTTP(ctx, c, r, hash, service, region, time.Now().Add(-time.Duration(s)), options...)
+	right := []*keywardtest.Installation{first.Join(database, keywardtest.Options{}), first.Join(database, keywardtest.Options{})}
+	for n, node := range right {
+		if said := node.Shell(t.TempDir(), "keyward admin ready; keyward clock show 2>&1", ""); !strings.Contains(said, "differ by 192h") {
+			t.Errorf("clock show: %s", said)
+		}
+		made, err := node.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+		must(made, err)
+		must(right[1-n].KMS().GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{KeyId: made.KeyMetadata.Arn, NumberOfBytes: aws.Int32(32)}))
+	}
+	for _, node := range right {
+		node.Stop()
+	}
+
+	later := first.Join(database, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, first.Binary, ahead)})
+	later.Await("the log to name the key", func() bool { return strings.Contains(later.Log(), *key) })
+	must(later.KMSAhead(ahead).CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: key}))
 }

@@ -59,7 +59,7 @@ func Main(m *testing.M, cleanup ...func()) {
 // Shared returns the server that the tests of this process share. It skips the test if PostgreSQL is not installed.
 func Shared(t testing.TB) *Server {
 	t.Helper()
-	shared.once.Do(func() { shared.server, shared.err = start(nil) })
+	shared.once.Do(func() { shared.server, shared.err = start(nil, nil) })
 	check(t, shared.err)
 	return shared.server
 }
@@ -67,7 +67,18 @@ func Shared(t testing.TB) *Server {
 // Start starts a server that only this test uses. settings have the form name=value. It skips the test like Shared.
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
-	s, err := start(settings)
+	s, err := start(nil, settings)
+	return s.until(t, err)
+}
+
+// StartAhead is Start for a server whose clock is ahead. It skips the test if Debian's package libfaketime is not installed.
+func StartAhead(t testing.TB, ahead time.Duration) *Server {
+	t.Helper()
+	library, _ := filepath.Glob("/usr/lib/*/faketime/libfaketime.so.1") // the pattern is valid
+	if len(library) == 0 {
+		t.Skip("libfaketime is not installed")
+	}
+	s, err := start([]string{"LD_PRELOAD=" + library[0], fmt.Sprintf("FAKETIME=%+d", ahead/time.Second), "FAKETIME_DONT_FAKE_MONOTONIC=1"}, nil)
 	return s.until(t, err)
 }
 
@@ -119,13 +130,13 @@ const guard = `"$@" & while read -r _; do wait; "$@" & done; kill -INT $!; wait;
 // usual are the settings of all servers. With mmap, shared memory is in the server's directory, so a killed server leaves none behind.
 var usual = []string{"listen_addresses=", "fsync=off", "max_connections=200", "log_min_messages=fatal", "dynamic_shared_memory_type=mmap"}
 
-// start returns a server that must be stopped also if there is an error.
-func start(settings []string) (*Server, error) {
-	return startWith(settings, "initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C")
+// start returns a server that must be stopped also if there is an error. env and settings have the form name=value.
+func start(env, settings []string) (*Server, error) {
+	return startWith(env, settings, "initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C")
 }
 
 // startWith starts a server whose directory a program of PostgreSQL fills.
-func startWith(settings []string, program string, options ...string) (*Server, error) {
+func startWith(env, settings []string, program string, options ...string) (*Server, error) {
 	fill, err := exec.LookPath(filepath.Join(debian, program))
 	if err != nil {
 		return nil, errMissing
@@ -143,7 +154,7 @@ func startWith(settings []string, program string, options ...string) (*Server, e
 	if out, err := create.CombinedOutput(); err != nil {
 		return s, fmt.Errorf("%s: %w\n%s", program, err, out)
 	}
-	args := []string{"-c", guard, s.dir, filepath.Join(debian, "postgres"), "-D", s.data(), "-k", s.dir}
+	args := slices.Concat([]string{"-c", guard, s.dir, "env"}, env, []string{filepath.Join(debian, "postgres"), "-D", s.data(), "-k", s.dir})
 	for _, setting := range slices.Concat(usual, settings) {
 		args = append(args, "-c", setting)
 	}
