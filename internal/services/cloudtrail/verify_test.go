@@ -16,6 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
+
 	trail "keyward/internal/services/cloudtrail"
 )
 
@@ -255,6 +258,33 @@ func TestVerifyARange(t *testing.T) {
 		r, err := trail.Verify(t.Context(), s)
 		if err != nil || len(r.Findings) != 0 || r.Digests != c.digests {
 			t.Errorf("%v to %v: %+v, %v; want %d digests", c.from, c.to, r, err, c.digests)
+		}
+	}
+}
+
+// TestVerifyAfterADigestFromTheFuture corrects a clock that was eight days ahead. Later digests continue the chain at its wrong date.
+func TestVerifyAfterADigestFromTheFuture(t *testing.T) {
+	w := newWorld(t)
+	w.deliveries(1)
+	corrected := w.now
+	w.now = w.now.AddDate(0, 0, 8)
+	w.deliveries(1)
+	w.now = corrected
+	w.open() // a running process measures time with the monotonic clock, which this test does not have
+	w.deliveries(3)
+	w.keep("Encrypt", nil)
+	w.deliver()
+	keys, err := trail.ProvenKeys(t.Context(), w.db.Trail(), w.root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found := w.all(cloudtrail.LookupEventsInput{StartTime: &corrected, EndTime: aws.Time(w.now)}); len(found) != 31 {
+		t.Errorf("%d of 31 events since the correction are found", len(found))
+	}
+	for _, span := range [][2]time.Time{{}, {corrected, {}}, {{}, w.now}, {corrected.Add(time.Hour), w.now}} {
+		r, err := trail.Verify(t.Context(), trail.Source{Dir: w.trailDir(), Keys: keys, Store: w.db.Trail(), Now: w.now, From: span[0], To: span[1]})
+		if err != nil || len(r.Findings) != 0 || r.Undigested != 0 || r.Records < 21 {
+			t.Errorf("%v: %+v, %v", span, r, err)
 		}
 	}
 }
