@@ -14,6 +14,11 @@ type hsmAuditCommand struct {
 	installationFlags
 }
 
+// Help implements kong.HelpProvider.
+func (*hsmAuditCommand) Help() string {
+	return "After \"admin restore\", the log starts again. To read the earlier records: gzip -dc DIR/hsm-audit/HSM-ID-*.log.gz"
+}
+
 // Run prints the log's records, oldest first, with an empty line after each.
 func (c *hsmAuditCommand) Run(ctx context.Context, env Env) error {
 	i, err := c.open(ctx, env)
