@@ -83,6 +83,9 @@ func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *Restor
 		var restored []string
 		err := s.insertKeys(ctx, cluster, client, batch, func(k *cloudhsm.LostKey) { restored = append(restored, cmp.Or(k.KmsKey, k.Label)) })
 		c.Event.Additional.Add("restoredKeys", restored)
+		if hsmproto.IsUnknownOp(err) {
+			return nil, fault.New("ConflictException", "An HSM of cluster %s has an earlier release: upgrade its machine first.", cluster.ID)
+		}
 		if err := errors.Join(err, s.config.Restored(ctx, cluster.ID)); err != nil {
 			return nil, hsmFault(err, "Restoring keys in cluster %s was interrupted after %d keys. Repeat it.", cluster.ID, len(restored))
 		}
