@@ -147,8 +147,12 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 	}
 	if w.Close { // now it is known which installation that closes
 		w.Progress("closing the installation", 0)
-		if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{Close: &w.Close}, nil); err != nil {
+		if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{Close: &w.Close}, &begun); err != nil {
 			return err
+		}
+		if !aws.ToBool(begun.HsmsClosed) {
+			w.Warnings = append(w.Warnings, errors.New("HSMs of an earlier release still accept new users and keys, which this file would lack: "+
+				"before a move, stop the programs that use HSMs directly or upgrade all machines, and repeat this command"))
 		}
 	}
 	w.Progress("copying the database", 0)

@@ -17,12 +17,18 @@ func (s *Service) beginBackup(ctx context.Context, c *operation.Call, in *BeginB
 			return nil, err
 		}
 	}
+	out := &BeginBackupOutput{FileId: in.FileId}
 	if aws.ToBool(in.Close) {
 		if err := s.config.Closing.Close(ctx, c.Event); err != nil {
 			return nil, err
 		}
+		ignored, err := s.config.Clusters.FollowClosing(ctx) // repeated for its result
+		if err != nil {
+			return nil, err
+		}
+		out.HsmsClosed = aws.Bool(!ignored)
 	}
-	return &BeginBackupOutput{in.FileId}, s.config.Trail.CatchUp(ctx)
+	return out, s.config.Trail.CatchUp(ctx)
 }
 
 // backUpClusters makes a backup of each activated cluster.

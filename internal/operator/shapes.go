@@ -79,6 +79,8 @@ type BeginBackupInput struct {
 // BeginBackupOutput confirms the input.
 type BeginBackupOutput struct {
 	FileId *string // releases before 0.4.0 have no list, and return none
+	// HsmsClosed is true if Close has made all HSMs refuse changes. Those of releases before 0.4.0 do not, and such nodes return none.
+	HsmsClosed *bool
 }
 
 // BackUpClustersInput is empty.

@@ -80,7 +80,7 @@ func (i *core) closeHere(ctx context.Context) error {
 	if err := i.work.close(ctx); err != nil {
 		return err
 	}
-	if err := i.clusters.FollowClosing(ctx); err != nil {
+	if _, err := i.clusters.FollowClosing(ctx); err != nil {
 		return err
 	}
 	return i.trail.CatchUp(ctx)
@@ -94,7 +94,7 @@ func (i *core) openHere() {
 	if i.calls.isClosed() {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 		defer cancel()
-		if err := i.clusters.FollowClosing(ctx); err != nil {
+		if _, err := i.clusters.FollowClosing(ctx); err != nil {
 			i.common.Log.Warn("an HSM does not accept changes again yet", "error", err)
 		}
 		i.common.Log.Info("the installation is open again")
