@@ -3,10 +3,14 @@
 package machines
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"keyward/internal/diagnosis"
 )
 
 // awaitCopy waits until a line of `admin copies` matches.
@@ -26,6 +30,13 @@ func forget(n *node) string {
 	return `keyward admin forget-machine "$(cat '` + n.Directory + `/host')"`
 }
 
+// Commands for a crypto user and her keys.
+const (
+	createAlice = "keyward cloudhsm-cli user create --username alice --role crypto-user --password a-good-password\n"
+	alice       = "CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=alice:a-good-password keyward cloudhsm-cli key "
+	createPair  = alice + "generate-asymmetric-pair ec --curve secp256r1 --public-label later-public --private-label later-private\n"
+)
+
 // TestDatabaseIsRestored restores a dump that knows none of the HSMs' incarnations, because each machine was rebooted since.
 func TestDatabaseIsRestored(t *testing.T) {
 	t.Parallel()
@@ -39,9 +50,7 @@ func TestDatabaseIsRestored(t *testing.T) {
 		rebooted.Up()
 		s.AwaitActive(3)
 	}
-	const alice = "CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=alice:a-good-password keyward cloudhsm-cli key "
-	s.Shell("keyward cloudhsm-cli user create --username alice --role crypto-user --password a-good-password\n" +
-		alice + "generate-asymmetric-pair ec --curve secp256r1 --public-label later-public --private-label later-private")
+	s.Shell(createAlice + createPair)
 	for _, n := range s.Nodes {
 		n.Kill()
 	}
@@ -59,15 +68,17 @@ func TestDatabaseIsRestored(t *testing.T) {
 	}
 }
 
-// TestSurvivorsDie continues with the disk of a fenced HSM. One of the lost disks returns later, with a key that no other copy has.
+// TestSurvivorsDie continues with the disk of a fenced HSM. One of the lost disks returns later, with keys that no other copy has.
 func TestSurvivorsDie(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	a, b, c := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	s.Shell(createAlice)
 	c.Kill()
 	s.AwaitActive(2)
 	var late string
 	s.Await("a key without the third HSM", func() bool { late, _ = s.Create(a.KMS()); return late != "" })
+	s.Shell(createPair)
 	a.Kill()
 	b.Kill()
 	s.postgres(`psql "$DB" -c "UPDATE cluster SET body = (body::jsonb - 'backup')::text;
@@ -89,4 +100,25 @@ func TestSurvivorsDie(t *testing.T) {
 	s.awaitCopy(` fork `)
 	s.Shell("keyward admin restore-keys --cluster " + *s.Cluster().ClusterId)
 	s.Await("the lost key and the newer one to work", func() bool { return s.Use(c.KMS(), late) == nil && s.Use(c.KMS(), newer) == nil })
+	s.followFork()
+}
+
+// followFork checks that the doctor names alice's lost pair, and that its command brings the pair back and ends the finding.
+func (s *site) followFork() {
+	examine := func() (k diagnosis.KeyStore, fork int) {
+		var report diagnosis.Report
+		s.Must(json.Unmarshal([]byte(s.Shell("keyward doctor --json || true")), &report))
+		k = report.KeyStores[0]
+		return k, slices.IndexFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Id == "fork" })
+	}
+	k, fork := examine()
+	step := slices.IndexFunc(k.Repair, func(s diagnosis.Step) bool { return strings.Contains(s.Command, " --backup ") })
+	if fork < 0 || step < 0 || !strings.Contains(k.Findings[fork].Sentence, "later-private") {
+		s.Fatalf("the doctor finds %+v, and advises %+v", k.Findings, k.Repair)
+	}
+	_, err := s.Nodes[0].Paste(s.Dir, strings.TrimSpace(s.Shell("cat payments/admin-password")), "export HOME=$PWD", k.Repair[step].Command)
+	s.Must(err)
+	if k, fork = examine(); fork >= 0 || !strings.Contains(s.Shell(alice+"list"), "later-private") {
+		s.Errorf("the pair is not restored, or the doctor still misses it: %+v", k.Findings)
+	}
 }

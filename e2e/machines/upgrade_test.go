@@ -141,7 +141,8 @@ func (s *site) interfaces() []string {
 // lastRelease is the commit of the newest release.
 const lastRelease = "bc560dc"
 
-// TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store.
+// TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store. One of its
+// HSMs runs on the old node's machine, which is upgraded at the end.
 func TestLastRelease(t *testing.T) {
 	if !*full {
 		t.Skip("compiling the last release takes minutes: go test -tags long ./e2e/machines -args -full")
@@ -154,14 +155,15 @@ func TestLastRelease(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	old := &node{Installation: keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary})[0], NoRetries: true}
+	first := keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary, Machines: s.Dir, Args: []string{"--hsm-zone", "b"}})[0]
+	old := &node{Installation: first, Directory: filepath.Join(s.Dir, "0"), NoRetries: true}
 	s.Nodes = []*node{old}
 	made, err := old.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
 	s.Must(err)
 	s.Key = *made.KeyMetadata.KeyId
 	end := s.keepUsing(old)
-	for range 3 {
-		s.Ask(s.Join(t.TempDir()))
+	for _, zone := range []string{"a", "c"} {
+		s.Ask(s.Join(t.TempDir(), "--hsm-zone", zone))
 	}
 	s.Store = s.Nodes[0].CreateKeyStore(s.Dir)
 	inStore := s.MustCreate(s.Nodes[0])
@@ -170,8 +172,42 @@ func TestLastRelease(t *testing.T) {
 	_, err = s.Nodes[0].KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &s.Key})
 	s.Must(err)
 	s.Await("the old node to refuse a disabled key", func() bool { return s.Use(old.KMS(), s.Key) != nil })
+	restore := s.besideOldHsm(old)
 	old.Stop()
-	for _, n := range s.Others(old) {
+	s.Nodes = s.Others(old)
+	s.Join(old.Directory)
+	s.AwaitActive(2)
+	for _, n := range s.Nodes {
 		s.Must(s.Use(n.KMS(), inStore))
 	}
+	s.Shell(restore)
+}
+
+// besideOldHsm tries what an HSM of the last release does not know: closing, and inserting a key. It returns the command that is refused.
+func (s *site) besideOldHsm(old *node) (restore string) {
+	s.Shell(createAlice + createPair)
+	said := s.Shell(`keyward admin backup --database "$DATABASE" --seal-key "$SEAL_KEY" --to move.kwb --close 2>&1
+		keyward admin reopen --database "$DATABASE" --seal-key "$SEAL_KEY"`)
+	if !strings.Contains(said, "warning: HSMs of an earlier release still accept") {
+		s.Errorf("backup --close: %s", said)
+	}
+	s.Await("the installation to open", func() bool { _, err := s.Create(s.Nodes[0].KMS()); return err == nil })
+	s.Shell(alice + "delete --filter attr.label=later-private")
+	cluster, before := s.Cluster(), old.HSMs()
+	restore = "keyward admin restore-keys --label later-private --cluster " + *cluster.ClusterId
+	refused := func(by string) {
+		if said := s.Shell("! " + restore + " 2>&1"); !strings.Contains(said, by+" has an earlier release: upgrade its machine first") {
+			s.Errorf("restore-keys: %s", said)
+		}
+	}
+	refused("HSM " + before[0].ID) // the command calls the HSM in the first zone, which asks the others
+	first := slices.IndexFunc(cluster.Hsms, func(h hsmtypes.Hsm) bool { return *h.AvailabilityZone == "us-east-1a" })
+	_, err := s.Nodes[0].CloudHSM().DeleteHsm(s.Context(), &cloudhsmv2.DeleteHsmInput{ClusterId: cluster.ClusterId, HsmId: cluster.Hsms[first].HsmId})
+	s.Must(err)
+	s.Await("the old HSM to be the first", func() bool { return len(s.Cluster().Hsms) == 2 })
+	refused("An HSM of cluster " + *cluster.ClusterId)
+	if after := old.HSMs(); !slices.Equal(before, after) {
+		s.Errorf("the old machine had the processes %v, and has %v", before, after)
+	}
+	return restore
 }
