@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -130,6 +131,35 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	l.expect(restore+" --key "+*deleted.KeyId, "is no KMS key", "status 1")
 	l.expect(restore+" --label none --label "+*deleted.Arn, `restored secret-key "`+*deleted.Arn, `cannot restore key "none"`, "status 1")
 	l.replicate(holding)
+}
+
+// TestDeletedKeyLeavesCheckpoints lets KMS delete a key whose last copy is a checkpoint. Then no copy may keep it, hidden or listed.
+func TestDeletedKeyLeavesCheckpoints(t *testing.T) {
+	t.Parallel()
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	l := lostKeys{i, t, t.TempDir(), *exampleCluster(t, i).ClusterId}
+	doomed := l.describe(newStoreKey(t, i))
+	if _, err := i.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: doomed.KeyId, PendingWindowInDays: aws.Int32(7)}); err != nil {
+		t.Fatal(err)
+	}
+	l.shell("keyward clock advance 167h")
+	l.backUp() // so that no daily backup follows
+	newStoreKey(t, i)
+	keys := strings.Count(l.shell("admin cloudhsm-cli key list"), `"key-reference"`)
+	onlyCheckpoint := func(keys int) bool {
+		return l.shell(`keyward admin copies | awk 'NR > 1 && !/pending deletion/ { print $3, $5 }'`) == fmt.Sprintln("checkpoint", keys)
+	}
+	l.shell("keyward clock advance 2m")
+	i.Await("a checkpoint to be the last copy", func() bool {
+		for _, id := range strings.Fields(l.shell(`keyward admin copies | awk '$3 == "backup" && !/pending deletion/ { print $2 }'`)) {
+			_, _ = i.CloudHSM().DeleteBackup(t.Context(), &cloudhsmv2.DeleteBackupInput{BackupId: &id}) // repeated if it stays
+		}
+		return onlyCheckpoint(keys)
+	})
+	l.shell("keyward clock advance 1h")
+	i.Await("the deletion", func() bool { return !strings.Contains(l.shell("admin cloudhsm-cli key list"), *doomed.Arn) })
+	l.shell("keyward clock advance 2m") // Await allows the third minute
+	i.Await("the only copy to be a checkpoint without the key", func() bool { return onlyCheckpoint(keys - 1) })
 }
 
 // replicate creates a clone from a backup, and copies a newer key to it.

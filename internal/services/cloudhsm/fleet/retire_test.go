@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/api/audit"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
 )
@@ -61,23 +62,33 @@ func TestRebootsLeaveNothing(t *testing.T) {
 	}
 }
 
-// TestRetiringIsInterrupted starts from what a crash leaves while the only directory with a key is retired. The key must reach a backup.
+// TestRetiringIsInterrupted starts from what a crash leaves after each step while the only directory with a key is retired. The key must reach
+// a backup. TestRestoreIsTakenUpAgain continues from there.
 func TestRetiringIsInterrupted(t *testing.T) {
-	for _, step := range []string{"before the new directory", "after the new directory", "while it is stored"} {
-		t.Run(step, func(t *testing.T) {
+	onDisk := []string{"the move", "the new directory", "the final name"}
+	for done, step := range append(onDisk, "the record", "the contents", "the manifest", "the deposit") {
+		t.Run("after "+step, func(t *testing.T) {
 			w := newInstallation(t, cloudhsm.Timing{Grace: time.Millisecond, CheckpointDelay: time.Hour})
 			cluster, hsms := w.activeCluster("a")
 			w.awaitBackups(cluster, 1)
 			w.createUser(w.asAdmin(cluster), "alice")
 			sealed := w.createKey(cluster, "key")
 			w.stop()
-			w.must(os.Mkdir(w.fleet.retired(""), 0o700))
-			w.must(os.Rename(w.fleet.folder(hsms[0]), w.fleet.retired(hsms[0]+moving)))
-			if step != "before the new directory" {
+			// An earlier directory was released, and is half removed.
+			w.must(os.MkdirAll(w.fleet.retired(hsms[0]+".earlier"+removing+"/rest"), 0o700))
+			path := w.fleet.retired(hsms[0] + moving)
+			w.must(os.Rename(w.fleet.folder(hsms[0]), path))
+			if done >= 1 {
 				w.must(os.Mkdir(w.fleet.folder(hsms[0]), 0o700))
 			}
-			if step == "while it is stored" {
-				w.depositPartly(hsms[0], w.fleet.retired(hsms[0]+moving))
+			if done >= 2 {
+				path = w.fleet.retired(hsms[0] + ".final")
+				w.must(os.Rename(w.fleet.retired(hsms[0]+moving), path))
+			}
+			if done >= len(onDisk) {
+				if err := w.depositPartly(hsms[0], path, done-len(onDisk)+1); (err == nil) != (step == "the deposit") {
+					t.Fatalf("a deposit has other steps than this test: %v", err)
+				}
 			}
 			w.start(false)
 			w.awaitCopies(cluster, "key", cloudhsm.Ordinary)
@@ -88,21 +99,41 @@ func TestRetiringIsInterrupted(t *testing.T) {
 	}
 }
 
-// depositPartly deposits a directory of a stopped installation, and ends after the record is stored.
-func (w *installation) depositPartly(hsm, path string) {
+// depositPartly deposits a directory of a stopped installation, and loses the database after a number of commits.
+func (w *installation) depositPartly(hsm, path string, commits int) error {
 	w.Helper()
 	w.openDatabase(false)
 	defer func() { w.must(w.db.Close()) }()
 	w.fleet.config.Settings = w.db
 	found, err := w.fleet.readDirectory(w.Context(), hsm, path, nil)
 	w.must(err)
-	crash := errors.New("crash")
-	_, err = cloudhsm.Depositor{Store: w.db.CloudHSM(), Now: time.Now}.Deposit(w.Context(), found, func(*cloudhsm.Cluster) (*hsmproto.Inspected, error) {
-		return nil, crash
+	d := cloudhsm.Depositor{Store: &dyingStore{w.db.CloudHSM(), commits}, Authority: w.fleet.config.Authority, Now: time.Now}
+	_, err = d.Deposit(w.Context(), found, func(c *cloudhsm.Cluster) (*hsmproto.Inspected, error) {
+		return w.fleet.readDirectory(w.Context(), hsm, path, c)
 	})
-	if !errors.Is(err, crash) {
-		w.Fatal(err)
+	if !errors.Is(err, errCrash) {
+		w.must(err)
 	}
+	return err
+}
+
+var errCrash = errors.New("crash")
+
+// dyingStore allows a number of commits.
+type dyingStore struct {
+	cloudhsm.Store
+	commits int
+}
+
+func (s *dyingStore) Change(ctx context.Context, event *audit.Event, fn func(cloudhsm.Tx) error) error {
+	if s.commits == 0 {
+		return errCrash
+	}
+	err := s.Store.Change(ctx, event, fn)
+	if err == nil {
+		s.commits--
+	}
+	return err
 }
 
 // TestUnreadableDirectoryStays checks that a retired directory whose keys are unknown is listed instead of removed.
