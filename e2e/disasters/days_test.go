@@ -32,7 +32,7 @@ var days = []day{
 	{"reboot", (*run).rebootEach},
 	{"lose-machine", (*run).loseMachine},
 	{"lose-survivor", (*run).loseSurvivor},
-	{"lose-all-machines", (*run).loseAllMachines},
+	{"lose-all-machines", func(r *run) { r.passThreeMinutes(); r.loseAllMachines() }},
 	{"disk-returns", (*run).diskReturns},
 	{"restore-dump", (*run).restoreDump},
 	{"restore-old-password", (*run).restoreOldPassword},
@@ -108,6 +108,20 @@ func (r *run) loseSurvivor() {
 	r.off(first)
 	r.on(r.Others(first)...)
 	r.replace(first)
+}
+
+// passThreeMinutes creates a key, and lets the time pass after which the database must have all keys. It skips two minutes, and ends the
+// third early if keyward says that it has copied the key. The model relies on the time alone.
+func (r *run) passThreeMinutes() {
+	id, n := r.createKey(), r.Nodes[0]
+	rehearsal := n.Join(n.Network.URL, keywardtest.Options{Args: []string{"--dev"}})
+	rehearsal.Shell(r.Dir, "keyward clock advance 2m", "")
+	rehearsal.Stop()
+	r.withinAMinute(func() bool {
+		lacking, err := r.paste(`keyward admin copies --lacking "$(keyward admin copies | awk '/latest$/ { print $2 }')"`)
+		return err == nil && !strings.Contains(lacking, id)
+	})
+	r.keys.change(func(_ string, k *key) { k.inBackup = true })
 }
 
 func (r *run) loseAllMachines() {
@@ -218,7 +232,9 @@ func (r *run) clockAhead() {
 	ahead := n.Join(n.Network.URL, keywardtest.Options{
 		Binary: keywardtest.WithWrongClock(r, n.Binary, 8*24*time.Hour), Args: []string{"--hsms", n.Directory},
 	})
-	r.Await("the log to name the key that is due", func() bool { return strings.Contains(ahead.Log(), id) })
+	if !r.withinAMinute(func() bool { return strings.Contains(ahead.Log(), id) }) {
+		r.Error("the log does not name the key that is due")
+	}
 	ahead.Kill()
 	r.on(r.Nodes...)
 	r.awaitHsms()

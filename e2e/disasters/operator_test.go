@@ -35,6 +35,16 @@ func (r *run) until(what string, try func() error) {
 	}
 }
 
+// withinAMinute waits for a claim of keyward. The day goes on without it, to show what happens to the keys.
+func (r *run) withinAMinute(claimed func() bool) bool {
+	for deadline := time.Now().Add(time.Minute); !claimed(); {
+		if time.Now().After(deadline) || !delay.Sleep(r.Context(), 200*time.Millisecond) {
+			return false
+		}
+	}
+	return true
+}
+
 // paste runs commands in the operator's shell, which has no login to the HSMs.
 func (r *run) paste(commands ...string) (string, error) {
 	password, err := os.ReadFile(filepath.Join(r.Dir, "payments", "admin-password"))
