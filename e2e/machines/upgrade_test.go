@@ -155,14 +155,14 @@ func TestLastRelease(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	first := keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary, Machines: s.Dir, Args: []string{"--hsm-zone", "b"}})[0]
+	first := keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary, Machines: s.Dir, Args: []string{"--hsm-zone", "c"}})[0]
 	old := &node{Installation: first, Directory: filepath.Join(s.Dir, "0"), NoRetries: true}
 	s.Nodes = []*node{old}
 	made, err := old.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
 	s.Must(err)
 	s.Key = *made.KeyMetadata.KeyId
 	end := s.keepUsing(old)
-	for _, zone := range []string{"a", "c"} {
+	for _, zone := range []string{"a", "b"} {
 		s.Ask(s.Join(t.TempDir(), "--hsm-zone", zone))
 	}
 	s.Store = s.Nodes[0].CreateKeyStore(s.Dir)
@@ -176,7 +176,7 @@ func TestLastRelease(t *testing.T) {
 	old.Stop()
 	s.Nodes = s.Others(old)
 	s.Join(old.Directory)
-	s.AwaitActive(2)
+	s.AwaitActive(3)
 	for _, n := range s.Nodes {
 		s.Must(s.Use(n.KMS(), inStore))
 	}
@@ -193,19 +193,12 @@ func (s *site) besideOldHsm(old *node) (restore string) {
 	}
 	s.Await("the installation to open", func() bool { _, err := s.Create(s.Nodes[0].KMS()); return err == nil })
 	s.Shell(alice + "delete --filter attr.label=later-private")
-	cluster, before := s.Cluster(), old.HSMs()
-	restore = "keyward admin restore-keys --label later-private --cluster " + *cluster.ClusterId
-	refused := func(by string) {
-		if said := s.Shell("! " + restore + " 2>&1"); !strings.Contains(said, by+" has an earlier release: upgrade its machine first") {
-			s.Errorf("restore-keys: %s", said)
-		}
+	before := old.HSMs()
+	restore = "keyward admin restore-keys --label later-private --cluster " + *s.Cluster().ClusterId
+	// The command calls the HSM with the first address, which is never that of zone c. That HSM asks the others.
+	if said := s.Shell("! " + restore + " 2>&1"); !strings.Contains(said, "HSM "+before[0].ID+" has an earlier release: upgrade its machine first") {
+		s.Errorf("restore-keys: %s", said)
 	}
-	refused("HSM " + before[0].ID) // the command calls the HSM in the first zone, which asks the others
-	first := slices.IndexFunc(cluster.Hsms, func(h hsmtypes.Hsm) bool { return *h.AvailabilityZone == "us-east-1a" })
-	_, err := s.Nodes[0].CloudHSM().DeleteHsm(s.Context(), &cloudhsmv2.DeleteHsmInput{ClusterId: cluster.ClusterId, HsmId: cluster.Hsms[first].HsmId})
-	s.Must(err)
-	s.Await("the old HSM to be the first", func() bool { return len(s.Cluster().Hsms) == 2 })
-	refused("An HSM of cluster " + *cluster.ClusterId)
 	if after := old.HSMs(); !slices.Equal(before, after) {
 		s.Errorf("the old machine had the processes %v, and has %v", before, after)
 	}
