@@ -56,7 +56,7 @@ func (a advisor) Advice(ctx context.Context) (all []Advice, err error) {
 		into = append(into, &values[n])
 	}
 	err = a.db.QueryRowContext(ctx, `SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
-		(SELECT count(*) FROM node)`+columns.String()).Scan(into...)
+		(SELECT count(*) FROM node WHERE seen > clock_timestamp() - interval '5 s')`+columns.String()).Scan(into...)
 	if err != nil {
 		return nil, fmt.Errorf("reading the settings of the database's server: %w", err)
 	}

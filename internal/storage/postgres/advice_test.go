@@ -36,3 +36,24 @@ func TestAdvice(t *testing.T) {
 		}
 	}
 }
+
+// TestAdviceIgnoresDeadNodes has rows of more nodes than the server has connections for, as after many crashes.
+func TestAdviceIgnoresDeadNodes(t *testing.T) {
+	node := join(t, postgrestest.Database(t, ""))
+	for _, c := range []struct {
+		statement string
+		warns     bool
+	}{
+		{`INSERT INTO node (id, seen) SELECT n::text, clock_timestamp() + interval '1 hour' FROM generate_series(1, 100) AS n`, true},
+		{`UPDATE node SET seen = clock_timestamp() - interval '10 s' WHERE length(id) <= 3`, false},
+	} {
+		if _, err := node.engine.control.Exec(c.statement); err != nil {
+			t.Fatal(err)
+		}
+		all, err := node.Advice(t.Context())
+		warns := slices.ContainsFunc(all, func(a Advice) bool { return a.Setting == "max_connections" && a.Warning != "" })
+		if err != nil || warns != c.warns {
+			t.Errorf("after %s: %v, %v", c.statement, all, err)
+		}
+	}
+}
