@@ -29,6 +29,7 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	if config.ValidateConnect == nil && len(eachServer(config)) > 1 {
 		config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}
+	config.RuntimeParams["client_encoding"] = "UTF8" // the default is the database's encoding, and pgx works with no other
 	config.OnNotice = noteCancelledWait
 	addCheck(config, awaitCommits)
 	return config, nil

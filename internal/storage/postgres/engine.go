@@ -14,6 +14,7 @@ import (
 // SQLSTATE codes (PostgreSQL documentation, "PostgreSQL Error Codes").
 const (
 	invalidCharacter     = "22021"
+	untranslatable       = "22P05"
 	uniqueViolation      = "23505"
 	invalidPassword      = "28P01"
 	serializationFailure = "40001"
@@ -59,6 +60,8 @@ func (engine) Explain(err error) error {
 	switch sqlState(err) {
 	case invalidCharacter: // requests are valid UTF-8, so it is the one character that PostgreSQL cannot store
 		return fault.New("ValidationException", "The request contains the character U+0000, which the database cannot store.").Because(err)
+	case untranslatable:
+		return fault.New("ValidationException", "The request contains a character that the database cannot store, because its encoding is not UTF8.").Because(err)
 	case diskFull:
 		return fmt.Errorf("the disk of the database server is full, and calls are refused until there is space: free some: %w", err)
 	default:

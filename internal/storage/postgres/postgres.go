@@ -2,6 +2,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"embed"
@@ -92,7 +93,8 @@ func OpenReadOnly(ctx context.Context, url string) (*sqlstore.DB, error) {
 	return sqlstore.New(sqlstore.Config{Read: pool(config, readers), Dialect: dialect}), nil
 }
 
-// requireTables returns sqlstore.ErrEmpty for a database without tables, and errPooler behind a pooler that would lose changes.
+// requireTables returns sqlstore.ErrEmpty for a database without tables, and errPooler behind a pooler that would lose changes. It
+// refuses an unsuitable encoding only while the database is empty, so that existing data always opens.
 func requireTables(ctx context.Context, config *pgx.ConnConfig) (err error) {
 	conn, err := anyServer{config: config}.open(ctx)
 	if err != nil {
@@ -106,10 +108,10 @@ func requireTables(ctx context.Context, config *pgx.ConnConfig) (err error) {
 	if err := conn.QueryRow(ctx, `SELECT to_regclass('setting') IS NOT NULL`).Scan(&there); err != nil {
 		return fmt.Errorf("reading the database's schema: %w", err)
 	}
-	if !there {
-		return sqlstore.ErrEmpty
+	if there {
+		return nil
 	}
-	return nil
+	return cmp.Or(requireUnicode(conn), sqlstore.ErrEmpty)
 }
 
 func pool(config *pgx.ConnConfig, connections int, options ...stdlib.OptionOpenDB) *sql.DB {

@@ -1,0 +1,17 @@
+package postgres
+
+import (
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// requireUnicode returns an error if the database cannot store all characters. SQL_ASCII can, because it stores bytes as they come.
+func requireUnicode(conn *pgx.Conn) error {
+	encoding := conn.PgConn().ParameterStatus("server_encoding")
+	if encoding == "UTF8" || encoding == "SQL_ASCII" || encoding == "" { // a proxy may not report it
+		return nil
+	}
+	return fmt.Errorf("the database has the encoding %s, which lacks characters that descriptions and tags may have; it is empty, so drop it "+
+		"and create it again: createdb --encoding UTF8 --locale C --template template0 NAME", encoding)
+}
