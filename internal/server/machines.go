@@ -30,7 +30,7 @@ func (n *node) openHardware(ctx context.Context) error {
 		return err
 	}
 	if n.config.HSMs == "" {
-		n.fleet = hosts.New(n.data.Node.Hosts(), addressbook.NewShared("", "", nil), n.config.Log)
+		n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), addressbook.NewShared("", "", nil), n.config.Log)
 	} else if err := n.openMachine(ctx, authority); err != nil {
 		return fmt.Errorf("running HSMs in %s: %w", n.config.HSMs, err)
 	}
@@ -77,12 +77,12 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 		return err
 	}
 	n.onClose(processes.Close)
-	n.fleet = hosts.New(n.data.Node.Hosts(), processes.Addresses(), n.config.Log)
+	n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), processes.Addresses(), n.config.Log)
 	if m, err = n.data.Node.Hosts().Enter(ctx, m); err != nil {
 		return err
 	}
 	n.host = m.ID
-	n.background(hosts.NewHost(n.fleet, processes, m, n.config.Log).Run)
+	n.background(hosts.NewHost(n.fleet, processes, m, n.config.HSMZone == "", n.config.Log).Run)
 	return nil
 }
 

@@ -29,6 +29,7 @@ type NodeConfig struct {
 	// HSMAddress is this machine's address for the other machines. If it is empty, it is that of the connection to the database.
 	HSMAddress string
 	// HSMZone is the last letter of the machine's Availability Zone. If it is empty, the first start chooses the one with the fewest machines.
+	// While such a machine has no HSM, it moves to a zone that needs it.
 	HSMZone string
 	// Executable is the command, with its leading arguments, that runs one HSM.
 	Executable []string

@@ -97,6 +97,18 @@ func (s hostStore) Enter(ctx context.Context, m hosts.Machine) (hosts.Machine, e
 	return m, err
 }
 
+// Move implements hosts.Store.
+func (s hostStore) Move(ctx context.Context, m hosts.Machine) (moved bool, err error) {
+	err = s.change(ctx, hosts.StateRef, func(tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `WITH moved AS (
+			UPDATE hsm_host SET zone = ?3 WHERE id = ?1 AND node = ?2
+			AND NOT EXISTS (SELECT FROM hsm_place WHERE host = ?1 AND gone = 0)
+			AND NOT EXISTS (SELECT FROM hsm_host o JOIN node n ON n.id = o.node WHERE o.zone = ?3 AND n.seen > clock_timestamp() - interval '3 s')
+			RETURNING id) SELECT EXISTS (SELECT FROM moved)`, m.ID, m.Node, m.Zone).Scan(&moved)
+	})
+	return moved, err
+}
+
 // Forget implements hosts.Store.
 func (s hostStore) Forget(ctx context.Context, id string) error {
 	return s.change(ctx, hosts.StateRef, func(tx *sql.Tx) error {

@@ -36,19 +36,28 @@ type progress struct {
 }
 
 func openLedger(ctx context.Context, settings cloudhsm.Settings, name string) (*ledger, error) {
-	l := &ledger{settings: settings, name: name, hsms: make(map[string]progress)}
-	text, err := settings.Setting(ctx, name)
-	if errors.Is(err, fault.ErrNotFound) {
-		return l, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &l.hsms)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading the progress of HSMs: %w", err)
-	}
-	return l, nil
+	l := &ledger{settings: settings, name: name}
+	return l, l.read(ctx)
 }
+
+// read replaces the ledger by the stored one.
+func (l *ledger) read(ctx context.Context) error {
+	stored := make(map[string]progress)
+	text, err := l.settings.Setting(ctx, l.name)
+	if err == nil {
+		err = json.Unmarshal(text, &stored)
+	}
+	if err != nil && !errors.Is(err, fault.ErrNotFound) {
+		return fmt.Errorf("reading the progress of HSMs: %w", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hsms, l.changed = stored, false
+	return nil
+}
+
+// ReadProgress reads the progress of the HSMs' data again, after a process with a copy of their directories has run them. No HSM may run.
+func (f *Fleet) ReadProgress(ctx context.Context) error { return f.ledger.read(ctx) }
 
 // get returns the progress of an incarnation, or zero if it is unknown.
 func (l *ledger) get(spec cloudhsm.HsmSpec) hsmproto.Progress {

@@ -5,7 +5,7 @@
 // reports on them. So a request survives any crash, no machine needs an open port for management, and a copy of the database cannot
 // command the HSMs of its original.
 //
-// Only the holder of the lease "clusters" decides where an HSM runs, and when it starts.
+// Only the holder of the lease "clusters" decides where an HSM runs, and when it starts. A machine decides its own zone.
 package hosts
 
 import (
@@ -42,6 +42,8 @@ type Report struct {
 	// Health has no times, because machines have different clocks.
 	Health cloudhsm.Health   `json:"health"`
 	Entry  addressbook.Entry `json:"entry"` // empty until the HSM has started
+	// BootID names the running kernel, so it is the same for nodes on one computer. It is empty except on Linux.
+	BootID string `json:"bootId,omitempty"`
 }
 
 // State is what the database has about all machines.
@@ -65,6 +67,8 @@ type Store interface {
 	State(ctx context.Context) (*State, error)
 	// Enter adds a machine, or replaces its record. An empty zone becomes the one that the record has, or else that with the fewest machines that run.
 	Enter(ctx context.Context, m Machine) (Machine, error)
+	// Move gives a machine the zone m.Zone, unless it has HSMs or another node than m.Node, or a machine of that zone runs.
+	Move(ctx context.Context, m Machine) (moved bool, err error)
 	// Forget removes a machine with its places and reports.
 	Forget(ctx context.Context, id string) error
 	Put(ctx context.Context, p Place) error

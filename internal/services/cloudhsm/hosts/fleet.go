@@ -26,11 +26,13 @@ const (
 // Fleet implements cloudhsm.Fleet for one node. It knows the machines while Follow runs.
 type Fleet struct {
 	store     Store
+	clusters  Clusters
 	addresses *addressbook.Book
 	log       *slog.Logger
 
 	view    atomic.Pointer[view]
 	reading sync.Mutex    // held while the view is replaced
+	placing sync.Mutex    // held while a machine is chosen for an HSM
 	changed chan struct{} // capacity 1; see Changed
 	noticed chan struct{} // capacity 1; the machines have changed
 	seen    chan struct{} // capacity 1; for the Host of this node: the view was replaced
@@ -50,10 +52,15 @@ type started struct {
 	at   time.Time
 }
 
+// Clusters reads the records of clusters.
+type Clusters interface {
+	AllClusters(ctx context.Context) ([]*cloudhsm.Cluster, error)
+}
+
 // New returns a Fleet.
-func New(store Store, addresses *addressbook.Book, log *slog.Logger) *Fleet {
+func New(store Store, clusters Clusters, addresses *addressbook.Book, log *slog.Logger) *Fleet {
 	f := &Fleet{
-		store: store, addresses: addresses, log: log,
+		store: store, clusters: clusters, addresses: addresses, log: log,
 		changed: make(chan struct{}, 1), noticed: make(chan struct{}, 1), seen: make(chan struct{}, 1), orders: make(chan struct{}, 1),
 		running: make(map[string]started), fenced: make(map[string]time.Time), made: make(map[string]time.Time),
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"reflect"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +28,8 @@ type Processes interface {
 	Folders() ([]string, error)
 	// Stop stops an HSM until the next Run.
 	Stop(hsmID string)
+	// ReadProgress reads how far the HSMs of this machine have come, which another process may have changed.
+	ReadProgress(ctx context.Context) error
 }
 
 const (
@@ -45,9 +49,13 @@ type Host struct {
 	processes Processes
 	book      *addressbook.Book
 	machine   Machine
+	spare     bool // nobody has chosen the machine's zone
+	bootID    string
 	log       *slog.Logger
 
-	displaced bool // another process has the machine's directory, or a copy of it; only Run uses this
+	// Only Run uses these fields.
+	displaced bool   // another process has the machine's directory, or a copy of it
+	zone      string // the current one, which may differ from that of machine
 
 	mu      sync.Mutex // guards the fields below
 	busy    map[string]bool
@@ -62,9 +70,13 @@ type sent struct {
 	at time.Time
 }
 
-// NewHost returns the Host of a node that has a Fleet. m is the machine as Enter returned it.
-func NewHost(f *Fleet, p Processes, m Machine, log *slog.Logger) *Host {
-	return &Host{fleet: f, processes: p, book: f.addresses, machine: m, log: log, busy: make(map[string]bool), reports: make(map[string]sent)}
+// NewHost returns the Host of a node that has a Fleet. m is the machine as Enter returned it. A spare may change its zone while it has no HSM.
+func NewHost(f *Fleet, p Processes, m Machine, spare bool, log *slog.Logger) *Host {
+	bootID, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // only Linux has it
+	return &Host{
+		fleet: f, processes: p, book: f.addresses, machine: m, spare: spare, bootID: strings.TrimSpace(string(bootID)), log: log, zone: m.Zone,
+		busy: make(map[string]bool), reports: make(map[string]sent),
+	}
 }
 
 // Run executes the requests to this machine until ctx ends, and then waits for those in progress.
@@ -81,6 +93,7 @@ func (h *Host) Run(ctx context.Context) {
 			h.execute(ctx)
 		case <-poll.C:
 			h.execute(ctx)
+			h.standIn(ctx)
 		case <-h.fleet.seen:
 			h.keepRecord(ctx)
 			h.tidy(ctx)
@@ -250,7 +263,7 @@ func (h *Host) report(ctx context.Context) {
 		if !h.has(p.HsmID) {
 			continue
 		}
-		r := Report{HsmID: p.HsmID, Host: h.machine.ID, Node: h.machine.Node, Health: h.processes.Health(p.HsmID)}
+		r := Report{HsmID: p.HsmID, Host: h.machine.ID, Node: h.machine.Node, Health: h.processes.Health(p.HsmID), BootID: h.bootID}
 		r.Health.Since, r.Health.LeaderSeen = time.Time{}, time.Time{}
 		if e, err := addressbook.Find(entries, p.HsmID); err == nil && e.Supervisor != "" {
 			r.Entry = e

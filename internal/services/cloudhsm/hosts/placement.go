@@ -3,7 +3,10 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/services/cloudhsm"
 )
@@ -20,56 +23,84 @@ func letter(zone string) string { return zone[max(len(zone)-1, 0):] }
 
 // Admit implements cloudhsm.Fleet.
 func (f *Fleet) Admit(zone string) error {
-	if f.choose(cloudhsm.HsmSpec{Zone: zone}) == "" {
+	if f.view.Load().choose(cloudhsm.HsmSpec{Zone: zone}, nil) == "" {
 		return &NoMachine{zone}
 	}
 	return nil
 }
 
-// settle returns the machine on which an HSM is made: where it was, if that machine is alive, else another of its zone. The database has
-// the place before the machine gets the request.
+// settle returns the machine on which an HSM is made. The database has the place before the machine gets the request.
 func (f *Fleet) settle(ctx context.Context, spec cloudhsm.HsmSpec) (host string, err error) {
-	v := f.view.Load()
-	if p, known := v.place(spec.HsmID); known && !p.Gone && v.ready(p.Host) {
-		return p.Host, nil
-	}
-	host = f.choose(spec)
-	if host == "" {
-		return "", &NoMachine{spec.Zone}
-	}
-	if err := f.store.Put(ctx, Place{HsmID: spec.HsmID, Host: host}); err != nil {
+	f.placing.Lock() // HSMs that are made at the same time must see each other's places
+	defer f.placing.Unlock()
+	siblings, err := f.siblings(ctx, spec)
+	if err != nil {
 		return "", fmt.Errorf("choosing a machine for %s: %w", spec.HsmID, err)
 	}
-	return host, f.refresh(ctx)
+	v := f.view.Load()
+	if host = v.choose(spec, siblings); host == "" {
+		return "", &NoMachine{spec.Zone}
+	}
+	place := Place{HsmID: spec.HsmID, Host: host}
+	if slices.Contains(v.state.Places, place) {
+		return host, nil
+	}
+	if err := f.store.Put(ctx, place); err != nil {
+		return "", fmt.Errorf("choosing a machine for %s: %w", spec.HsmID, err)
+	}
+	if err := f.refresh(ctx); err != nil {
+		return "", err
+	}
+	if m := f.view.Load().machine(host); m == nil || m.Zone != letter(spec.Zone) { // a spare has just left the zone
+		return "", &NoMachine{spec.Zone}
+	}
+	return host, nil
 }
 
-// choose returns a machine of the HSM's zone that runs no other HSM of the cluster if possible, and the fewest others, or "".
-func (f *Fleet) choose(spec cloudhsm.HsmSpec) (best string) {
-	v := f.view.Load()
-	var lowest int
+// siblings returns the other HSMs of an HSM's cluster that will stay.
+func (f *Fleet) siblings(ctx context.Context, spec cloudhsm.HsmSpec) (ids []string, err error) {
+	all, err := f.clusters.AllClusters(ctx)
+	for _, c := range all {
+		for _, h := range c.Hsms {
+			if c.ID == spec.ClusterID && h.ID != spec.HsmID && h.State != types.HsmStateDeleteInProgress {
+				ids = append(ids, h.ID)
+			}
+		}
+	}
+	return ids, err
+}
+
+// choose returns the best machine of the HSM's zone, or "" if none is ready. It has the fewest siblings in its directory, and then at its
+// address, which nodes on one computer share. Among such machines, the HSM stays where it is, or goes to the one with the fewest HSMs.
+func (v *view) choose(spec cloudhsm.HsmSpec, siblings []string) (best string) {
+	var lowest []int
 	for _, host := range v.state.Machines {
 		if host.Zone != letter(spec.Zone) || !v.ready(host.ID) {
 			continue
 		}
-		load := 0
+		inDirectory, atAddress, moves, load := 0, 0, 1, 0
 		for _, p := range v.state.Places {
-			if p.Host != host.ID || p.Gone {
-				continue
-			}
-			load++
-			if r := v.report(p); r != nil && r.Entry.ClusterID == spec.ClusterID && spec.ClusterID != "" {
-				load += sameCluster
+			m, sibling := v.machine(p.Host), slices.Contains(siblings, p.HsmID)
+			switch {
+			case p.Gone || m == nil:
+			case m.ID != host.ID:
+				if sibling && m.Address == host.Address {
+					atAddress++
+				}
+			case sibling:
+				inDirectory++
+			case p.HsmID == spec.HsmID:
+				moves = 0
+			default:
+				load++
 			}
 		}
-		if best == "" || load < lowest {
-			best, lowest = host.ID, load
+		if cost := []int{inDirectory, atAddress, moves, load}; best == "" || slices.Compare(cost, lowest) < 0 {
+			best, lowest = host.ID, cost
 		}
 	}
 	return best
 }
-
-// sameCluster is how many HSMs of other clusters weigh as much as one of the same cluster.
-const sameCluster = 1000
 
 // Machines returns all machines, sorted by name, with the IDs of their HSMs.
 func (f *Fleet) Machines() (all []Status) {
@@ -79,6 +110,9 @@ func (f *Fleet) Machines() (all []Status) {
 		for _, p := range v.state.Places {
 			if p.Host == m.ID && !p.Gone {
 				s.Hsms = append(s.Hsms, p.HsmID)
+			}
+			if r := v.report(p); r != nil && r.Node == m.Node {
+				s.BootID = r.BootID
 			}
 		}
 		all = append(all, s)
@@ -91,6 +125,8 @@ type Status struct {
 	Machine
 	Ready bool
 	Hsms  []string
+	// BootID is that of the machine's reports, or "".
+	BootID string
 }
 
 // Remove removes a machine that will not return. Its HSMs are made anew on others.

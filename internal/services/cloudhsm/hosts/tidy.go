@@ -5,28 +5,6 @@ import (
 	"slices"
 )
 
-// keepRecord enters the machine again if it was forgotten while it was cut off. If another process has entered it, this one stops its HSMs.
-func (h *Host) keepRecord(ctx context.Context) {
-	m := h.fleet.view.Load().machine(h.machine.ID)
-	displaced := m != nil && m.Node != h.machine.Node
-	if displaced && !h.displaced {
-		h.log.Error("another node has a copy of this machine's folder for HSMs, so this one runs none: give it an empty folder, and start it again",
-			"other", m.Name, "address", m.Address)
-	}
-	if h.displaced = displaced; displaced {
-		h.stopAll()
-	}
-	if m != nil {
-		return
-	}
-	h.mu.Lock()
-	clear(h.reports) // they were removed with the machine
-	h.mu.Unlock()
-	if _, err := h.fleet.store.Enter(ctx, h.machine); err != nil && ctx.Err() == nil {
-		h.log.Warn("entering this machine again failed and will be retried", "error", err)
-	}
-}
-
 // tidy discards the HSMs that were deleted or made on another machine while this one was away. An HSM without a record is stopped, but its
 // directory stays.
 func (h *Host) tidy(ctx context.Context) {
