@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"keyward/internal/command/clusters"
@@ -17,10 +18,11 @@ type offline interface{ needsNoHsm() }
 // configureCommand is `configure`. Omitted options keep their values, except the addresses: without any, each command asks the control
 // plane.
 type configureCommand struct {
-	Region   string `type:"value" placeholder:"REGION" help:"The Region of the CloudHSM API."`
-	Endpoint string `type:"value" placeholder:"URL" help:"The endpoint of the CloudHSM API."`
-	Label    string `type:"value" placeholder:"LABEL" help:"The label of the cluster's PKCS #11 token (default: hsm1)."`
-	Enable   bool   `name:"enable-key-availability-check" help:"Undo --disable-key-availability-check: allow only keys that exist on at least two HSMs."`
+	Machines []string `type:"addresses" placeholder:"NAME" help:"Names or IP addresses of the machines that run HSMs for keyward serve, separated by commas. Needs no access key."`
+	Region   string   `type:"value" placeholder:"REGION" help:"The Region of the CloudHSM API."`
+	Endpoint string   `type:"value" placeholder:"URL" help:"The endpoint of the CloudHSM API."`
+	Label    string   `type:"value" placeholder:"LABEL" help:"The label of the cluster's PKCS #11 token (default: hsm1)."`
+	Enable   bool     `name:"enable-key-availability-check" help:"Undo --disable-key-availability-check: allow only keys that exist on at least two HSMs."`
 }
 
 func (*configureCommand) needsNoHsm() {}
@@ -52,7 +54,9 @@ func (c *configureCommand) configure(s *session, save func(clusters.Places, clus
 	if kept, err = s.options.choice().Over(kept); err != nil {
 		return nil, err
 	}
-	c.apply(&kept)
+	if err := c.apply(&kept, s.options); err != nil {
+		return nil, err
+	}
 	if kept.TrustAnchor == "" {
 		if kept.TrustAnchor, err = clusters.ReadCustomerCA(); err != nil {
 			return nil, err
@@ -67,7 +71,24 @@ func (c *configureCommand) configure(s *session, save func(clusters.Places, clus
 	return messageAnswer{"Configuration saved"}, nil
 }
 
-func (c *configureCommand) apply(to *clusterconfig.Config) {
+// hostName matches the names of DNS.
+var hostName = regexp.MustCompile(`^\w[\w.-]{0,253}$`)
+
+func (c *configureCommand) apply(to *clusterconfig.Config, options globals) error {
+	for _, machine := range c.Machines {
+		if _, err := netip.ParseAddr(machine); err != nil && !hostName.MatchString(machine) {
+			return failf("--machines needs names or IP addresses without ports, such as kms1,10.0.1.12, and not %q", machine)
+		}
+	}
+	switch {
+	case len(c.Machines) == 0:
+	case len(options.Address) > 0:
+		return failure("Give either --machines or --address")
+	case to.ClusterID == "":
+		return failure("Machines may run HSMs of several clusters: add --cluster-id ID")
+	default:
+		to.Addresses, to.Machines = nil, c.Machines
+	}
 	if c.Region != "" {
 		to.Region = c.Region
 	}
@@ -80,6 +101,7 @@ func (c *configureCommand) apply(to *clusterconfig.Config) {
 	if c.Enable {
 		to.DisableKeyAvailabilityCheck = false
 	}
+	return nil
 }
 
 // standardCommand is `configure-cli` without a subcommand. It sets which cluster commands without --cluster-id are for. As on AWS,
@@ -111,10 +133,12 @@ func (c *standardCommand) run(ctx context.Context, s *session) (any, error) {
 		}
 	}
 	if s.options.ClusterID != "" || len(s.options.Address) > 0 {
-		kept.ClusterID, kept.Addresses = s.options.ClusterID, s.options.Address
+		kept.ClusterID, kept.Addresses, kept.Machines = s.options.ClusterID, s.options.Address, nil
 	}
 	kept.DisableKeyAvailabilityCheck = kept.DisableKeyAvailabilityCheck || s.options.DisableKeyAvailabilityCheck
-	c.apply(&kept.Config)
+	if err := c.apply(&kept.Config, s.options); err != nil {
+		return nil, err
+	}
 	if s.options.HsmCaCert != "" {
 		if _, err := clusters.ReadCA(s.options.HsmCaCert); err != nil {
 			return nil, err
@@ -123,7 +147,7 @@ func (c *standardCommand) run(ctx context.Context, s *session) (any, error) {
 			return nil, err
 		}
 	}
-	if s.options.ClusterID != "" && len(s.options.Address) == 0 {
+	if s.options.ClusterID != "" && len(s.options.Address) == 0 && len(c.Machines) == 0 {
 		kept.Addresses, _, err = clusters.ActiveHsms(ctx, kept.Config, clusters.At(c.Endpoint))
 		if errors.Is(err, textUnreachable) {
 			return nil, failf("Cluster %s has no active HSM: create one with aws cloudhsmv2 create-hsm", kept.ClusterID)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/hsmclient"
@@ -61,7 +62,7 @@ func errorText(err error) string {
 	case errors.Is(err, context.Canceled):
 		return textInterrupted.Error()
 	case errors.Is(err, hsmclient.ErrUnreachable):
-		return textUnreachable.Error()
+		return unreachableText(hsmclient.Tried(err))
 	case errors.As(err, &login) && errors.As(err, &refusal):
 		return loginText(refusal)
 	case errors.As(err, &refusal):
@@ -69,6 +70,18 @@ func errorText(err error) string {
 	default:
 		return err.Error()
 	}
+}
+
+// unreachableText names the addresses that were tried. Those of a VPC lead to HSMs of `keyward serve` only with the control plane's help.
+func unreachableText(tried []string) string {
+	if len(tried) == 0 {
+		return textUnreachable.Error()
+	}
+	text := fmt.Sprintf("%s. Tried %s.", textUnreachable, strings.Join(tried, ", "))
+	if strings.Contains(text, fmt.Sprintf(":%d ", hsmproto.ClientPort)) {
+		text += " If the HSMs run on machines of keyward serve, name those: configure-cli --cluster-id ID --machines NAME,NAME"
+	}
+	return text
 }
 
 func loginText(refusal *hsmproto.Error) string {

@@ -19,7 +19,7 @@ type Choice struct {
 // Over returns c with the settings of the choice.
 func (o Choice) Over(c clusterconfig.Config) (clusterconfig.Config, error) {
 	if len(o.Addresses) > 0 {
-		c.Addresses = o.Addresses
+		c.Addresses, c.Machines = o.Addresses, nil
 	}
 	c.DisableKeyAvailabilityCheck = c.DisableKeyAvailabilityCheck || o.DisableKeyAvailabilityCheck
 	if o.CAFile == "" {
@@ -44,7 +44,7 @@ func Choose(ctx context.Context, where Places, choice Choice) (*Target, error) {
 	if t.Config, err = choice.Over(t.Config); err != nil {
 		return nil, err
 	}
-	if len(t.Addresses) == 0 {
+	if len(t.Addresses) == 0 && len(t.Machines) == 0 {
 		if _, err := newControlPlane(ctx, t.Config); err != nil {
 			return nil, err
 		}

@@ -33,8 +33,8 @@ func (s Standard) NamesCluster() bool { return s.ClusterID != "" || len(s.Addres
 
 // over returns c with the settings of configure-cli that are set.
 func (s Standard) over(c clusterconfig.Config) (clusterconfig.Config, error) {
-	if len(s.Addresses) > 0 {
-		c.Addresses = s.Addresses
+	if len(s.Addresses) > 0 || len(s.Machines) > 0 {
+		c.Addresses, c.Machines = s.Addresses, s.Machines
 	}
 	c.Region = cmp.Or(s.Region, c.Region)
 	c.Endpoint = cmp.Or(s.Endpoint, c.Endpoint)

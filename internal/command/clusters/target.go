@@ -41,6 +41,10 @@ func (t *Target) Connect(ctx context.Context, c hsmclient.Config) (*hsmclient.Cl
 		c.Supervisor = t.local.supervisor
 		return t.connect(ctx, c, nil)
 	}
+	if len(t.Machines) > 0 {
+		c.Machines, c.ClusterID = t.Machines, t.ClusterID
+		return t.connect(ctx, c, nil)
+	}
 	addresses, certificate := t.Addresses, ""
 	if len(addresses) == 0 {
 		if addresses, certificate, err = ActiveHsms(ctx, t.Config); err != nil {

@@ -132,8 +132,11 @@ func New(path string, single bool, earlier []Entry) *Book {
 	return b
 }
 
-// sharedPorts are the ports of HSMs that other machines reach.
-const sharedPorts = "2200-2299"
+// The ports of HSMs that other machines reach. A new HSM takes the lowest free ones.
+const (
+	FirstSharedPort = 2200
+	LastSharedPort  = 2299
+)
 
 // NewShared returns a book of HSMs that other machines reach at a host's address. Without a path, the book has no file, and all its HSMs run
 // on other machines.
@@ -226,9 +229,9 @@ func (b *Book) wantedByOthers(hsmID string, port int) string {
 	defer b.mu.Unlock()
 	host, earlier, err := net.SplitHostPort(b.entries[hsmID].Listens[port])
 	if err != nil || host != b.shared {
-		earlier = "2200"
+		earlier = strconv.Itoa(FirstSharedPort)
 	}
-	return net.JoinHostPort(b.shared, earlier+","+sharedPorts)
+	return net.JoinHostPort(b.shared, fmt.Sprintf("%s,%d-%d", earlier, FirstSharedPort, LastSharedPort))
 }
 
 // Put replaces the entry of an HSM.

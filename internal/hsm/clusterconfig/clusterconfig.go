@@ -21,9 +21,11 @@ type Config struct {
 	ClusterID string `json:"clusterId"`
 	// Addresses of the HSMs, each an IP or host:port. If there are none, clients ask the control plane on each start.
 	Addresses []string `json:"addresses,omitempty"`
-	Region    string   `json:"region,omitempty"`   // of the control plane; defaults to the AWS environment's
-	Endpoint  string   `json:"endpoint,omitempty"` // URL of the control plane; the AWS environment's takes precedence
-	Label     string   `json:"label,omitempty"`    // of the cluster's token in PKCS #11
+	// Machines are names or IPs of the machines that run the HSMs. Clients search them, and need neither Addresses nor the control plane.
+	Machines []string `json:"machines,omitempty"`
+	Region   string   `json:"region,omitempty"`   // of the control plane; defaults to the AWS environment's
+	Endpoint string   `json:"endpoint,omitempty"` // URL of the control plane; the AWS environment's takes precedence
+	Label    string   `json:"label,omitempty"`    // of the cluster's token in PKCS #11
 	// DisableKeyAvailabilityCheck allows the use of keys that exist on only one HSM.
 	DisableKeyAvailabilityCheck bool `json:"disableKeyAvailabilityCheck,omitempty"`
 	// TrustAnchor is the customer's CA certificate in PEM. It is stored in a file of its own.

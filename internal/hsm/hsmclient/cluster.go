@@ -59,6 +59,9 @@ func newCluster(cfg Config, config *tls.Config) *Cluster {
 	}
 	c.dialer = dialer{cfg: &c.cfg, tls: config, timing: &c.timing}
 	c.sessions.cfg = &c.cfg
+	if len(cfg.Machines) > 0 {
+		c.cfg.Addresses = c.search
+	}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.view.Store(&view{changed: make(chan struct{})})
 	return c

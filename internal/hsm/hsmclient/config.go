@@ -33,6 +33,11 @@ type Config struct {
 	// Addresses returns the HSMs as IPs or host:port (default port: hsmproto.ClientPort). It is called by Connect,
 	// after a connection was lost, and every Refresh.
 	Addresses func(ctx context.Context) ([]string, error)
+	// Machines are names or IPs of machines that run HSMs for `keyward serve`. If there are any, the Cluster searches them for the HSMs of
+	// ClusterID instead of calling Addresses.
+	Machines []string
+	// ClusterID is optional without Machines. If it is set, each connection is checked for it before a password is sent.
+	ClusterID string
 	// TrustAnchor holds one or more PEM certificates, usually the customer's CA. An HSM's certificate must chain to one
 	// of them, and its common name must be that of an HSM partition. Host names and key usages are not checked. A
 	// cluster certificate with another common name can itself be an anchor.
@@ -73,6 +78,7 @@ type timing struct {
 	failover  time.Duration // without a reply, before a repeatable call tries another HSM
 	noReply   time.Duration // without a reply to a heartbeat or logout, before the connection is closed
 	lookup    time.Duration // for Config.Addresses
+	nextPort  time.Duration // between two ports of a machine in a search
 	login     time.Duration // for one login on one HSM
 	change    time.Duration // for one change of users or keys, which the HSMs must agree on
 	confirm   time.Duration // for all HSMs to have a new key; longer than the control plane needs to replace its own node and exclude an HSM
@@ -88,6 +94,7 @@ var defaultTiming = timing{
 	failover:  500 * time.Millisecond,
 	noReply:   3 * time.Second,
 	lookup:    15 * time.Second,
+	nextPort:  10 * time.Millisecond,
 	login:     10 * time.Second,
 	change:    30 * time.Second,
 	confirm:   25 * time.Second,
@@ -105,8 +112,8 @@ func (t *timing) pauses() retry.Backoff {
 
 // New creates a Cluster. It does not connect.
 func New(cfg Config) (*Cluster, error) {
-	if cfg.Addresses == nil {
-		return nil, errors.New("hsmclient: Config.Addresses is not set")
+	if cfg.Addresses == nil && (len(cfg.Machines) == 0 || cfg.ClusterID == "") {
+		return nil, errors.New("hsmclient: Config has neither Addresses nor Machines and ClusterID")
 	}
 	if err := cfg.complete(); err != nil {
 		return nil, err

@@ -48,6 +48,35 @@ func withPort(address string) string {
 
 // dial opens a verified connection to one HSM.
 func (d *dialer) dial(ctx context.Context, address string) (*hsmproto.Conn, error) {
+	if d.cfg.ClusterID == "" {
+		return d.handshake(ctx, address)
+	}
+	conn, _, err := d.identify(ctx, address)
+	return conn, err
+}
+
+// identify opens a connection to an HSM of the cluster Config.ClusterID. The certificate cannot show that, because clusters may share a CA, and
+// clones even share the certificate.
+func (d *dialer) identify(ctx context.Context, address string) (conn *hsmproto.Conn, info hsmproto.InfoReply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, d.timing.connect)
+	defer cancel()
+	if conn, err = d.handshake(ctx, address); err != nil {
+		return nil, info, err
+	}
+	if err = conn.Call(ctx, hsmproto.OpInfo, hsmproto.Empty{}, &info); err == nil && info.ClusterID != d.cfg.ClusterID {
+		err = errOtherCluster
+	}
+	if err != nil {
+		conn.Close()
+		return nil, info, err
+	}
+	return conn, info, nil
+}
+
+var errOtherCluster = errors.New("the HSM belongs to another cluster")
+
+// handshake opens a connection to a server with a trusted certificate.
+func (d *dialer) handshake(ctx context.Context, address string) (*hsmproto.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timing.connect)
 	defer cancel()
 	raw, err := d.cfg.Dial(ctx, "tcp", address)

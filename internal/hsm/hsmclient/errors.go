@@ -1,9 +1,13 @@
 package hsmclient
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
+	"syscall"
 
 	"keyward/internal/hsm/hsmproto"
 )
@@ -49,21 +53,74 @@ type reason struct {
 	err     error
 }
 
+// unreachableError is ErrUnreachable or ErrUntrusted with a reason for each address.
+type unreachableError struct {
+	kind    error
+	reasons []reason
+}
+
+func (e *unreachableError) Unwrap() error { return e.kind }
+
+func (e *unreachableError) Error() string {
+	texts := make([]string, len(e.reasons))
+	for i, r := range e.reasons {
+		texts[i] = fmt.Sprintf("%s: %v", r.address, r.err)
+	}
+	return fmt.Sprintf("%v (%s)", e.kind, strings.Join(texts, "; "))
+}
+
 // unreachable combines the reasons into one error. If one of them is an untrusted certificate, the error is
 // ErrUntrusted, because the operator has to look at that first.
 func unreachable(reasons []reason) error {
 	if len(reasons) == 0 {
 		return fmt.Errorf("%w: no HSMs are listed", ErrUnreachable)
 	}
-	kind := ErrUnreachable
-	texts := make([]string, len(reasons))
-	for i, r := range reasons {
-		if errors.Is(r.err, ErrUntrusted) {
-			kind = ErrUntrusted
-		}
-		texts[i] = fmt.Sprintf("%s: %v", r.address, r.err)
+	if slices.ContainsFunc(reasons, func(r reason) bool { return errors.Is(r.err, ErrUntrusted) }) {
+		return &unreachableError{ErrUntrusted, reasons}
 	}
-	return fmt.Errorf("%w (%s)", kind, strings.Join(texts, "; "))
+	return &unreachableError{ErrUnreachable, reasons}
+}
+
+// Tried returns the addresses that an ErrUnreachable is about, each with its cause, such as "10.0.1.12:2223 (connection refused)".
+func Tried(err error) (addresses []string) {
+	if e, ok := errors.AsType[*unreachableError](err); ok {
+		for _, r := range e.reasons {
+			addresses = append(addresses, fmt.Sprintf("%s (%s)", r.address, causeText(r.err)))
+		}
+	}
+	return addresses
+}
+
+// causes are the usual reasons for a failed connection, the most specific first.
+var causes = []struct {
+	err  error
+	text string
+}{
+	{errUnavailable, "the HSM has not joined its cluster"},
+	{errOtherCluster, "an HSM of another cluster"},
+	{ErrUntrusted, "a certificate that the configured CA did not sign"},
+	{context.DeadlineExceeded, "no answer"},
+	{os.ErrDeadlineExceeded, "no answer"},
+	{syscall.EHOSTUNREACH, "no route"},
+	{syscall.ENETUNREACH, "no route"},
+	{syscall.ECONNREFUSED, "connection refused"},
+}
+
+// causeOf returns the index of an error in causes, or len(causes).
+func causeOf(err error) int {
+	for i, c := range causes {
+		if errors.Is(err, c.err) {
+			return i
+		}
+	}
+	return len(causes)
+}
+
+func causeText(err error) string {
+	if i := causeOf(err); i < len(causes) {
+		return causes[i].text
+	}
+	return fmt.Sprint(err)
 }
 
 // isLost reports whether the connection broke during the call.

@@ -124,6 +124,9 @@ type fakeHsm struct {
 	failures int            // wrong passwords of kmsuser
 	asked    []hsmproto.Op  // except Info, which is also the heartbeat
 	logins   map[string]int // by password
+
+	clusterID string   // for Info
+	members   []string // for Info
 }
 
 func newFakeCluster(t testing.TB, n int) (*fakeCluster, []*fakeHsm) {
@@ -298,7 +301,9 @@ func (h *fakeHsm) execute(user *string, frame hsmproto.Frame) (any, error) {
 	c := h.cluster
 	switch frame.Op {
 	case hsmproto.OpInfo:
-		return hsmproto.InfoReply{HsmID: h.address}, nil
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return hsmproto.InfoReply{HsmID: h.address, ClusterID: h.clusterID, Members: h.members}, nil
 	case hsmproto.OpListUsers:
 		return hsmproto.ListUsersReply{Users: []hsmproto.User{{Name: "kmsuser", Role: hsmproto.RoleCryptoUser}}}, nil
 	case hsmproto.OpLogin:
