@@ -139,7 +139,7 @@ func (c *backupCommand) reopen() string {
 
 // afterClosing returns the error of a backup with --close. failed is the backup's own error.
 func (c *backupCommand) afterClosing(ctx context.Context, endpoint string, failed error) error {
-	state := requestReady(context.WithoutCancel(ctx), endpoint)
+	state := requestReady(context.WithoutCancel(ctx), endpoint, readyPath)
 	switch {
 	case failed != nil && errors.Is(state, server.ErrClosed):
 		return hinted{

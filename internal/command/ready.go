@@ -12,21 +12,37 @@ import (
 	"path/filepath"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/installation"
 	"keyward/internal/server"
 )
 
 const (
-	readyTimeout = 10 * time.Second // limits a health check
-	maxReason    = 1 << 10          // of the text that says why an installation is not ready, in bytes
+	readyPath     = "/readyz"
+	readyTimeout  = 10 * time.Second       // limits a health check
+	readyInterval = 500 * time.Millisecond // between the checks of --wait
+	maxReason     = 1 << 10                // of the text that says why an installation is not ready, in bytes
 )
 
 // readyCommand is `keyward admin ready`. Containers without a shell need it for health checks.
-type readyCommand struct{ installationFlags }
+type readyCommand struct {
+	HSMs bool          `name:"hsms" help:"Also require that the HSMs of the node's machine have joined their clusters, as in a rolling upgrade."`
+	Wait time.Duration `placeholder:"DURATION" help:"Repeat the check until it succeeds, for at most this time, such as 3m."`
+	installationFlags
+}
 
-// Run requests /readyz, which needs no access key and leaves no event. The endpoint is that of --data, of
-// AWS_ENDPOINT_URL or of the default folder, in this order.
+// Run returns the result of the last check.
 func (c readyCommand) Run(ctx context.Context, env Env) error {
+	for deadline := time.Now().Add(c.Wait); ; {
+		if err := c.check(ctx, env); err == nil || !time.Now().Before(deadline) || !delay.Sleep(ctx, readyInterval) {
+			return err
+		}
+	}
+}
+
+// check requests /readyz, which needs no access key and leaves no event. The endpoint is that of --data, of
+// AWS_ENDPOINT_URL or of the default folder, in this order.
+func (c readyCommand) check(ctx context.Context, env Env) error {
 	i := &connection{dir: c.dir(env)}
 	var endpoint string
 	if c.Data == "" {
@@ -39,7 +55,11 @@ func (c readyCommand) Run(ctx context.Context, env Env) error {
 		}
 		endpoint = i.local.Endpoint
 	}
-	err := requestReady(ctx, endpoint)
+	path := readyPath
+	if c.HSMs {
+		path += "/hsms"
+	}
+	err := requestReady(ctx, endpoint, path)
 	if _, silent := errors.AsType[*url.Error](err); silent && i.local.Endpoint != "" {
 		return i.notRunning(err)
 	}
@@ -49,14 +69,20 @@ func (c readyCommand) Run(ctx context.Context, env Env) error {
 		}
 		return hinted{err, reopenFolder(i.dir)}
 	}
+	if c.HSMs && errors.Is(err, errNotReady) {
+		return hinted{err, "leave the other machines running; for the cause: keyward admin machines; keyward doctor"}
+	}
 	return err
 }
 
+// errNotReady is the answer of a process that runs, but fails a health check.
+var errNotReady = errors.New("not ready")
+
 // requestReady returns an error unless an installation at the endpoint is ready to serve requests.
-func requestReady(ctx context.Context, endpoint string) error {
+func requestReady(ctx context.Context, endpoint, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/readyz", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+path, nil)
 	if err != nil {
 		return err
 	}
@@ -74,5 +100,8 @@ func requestReady(ctx context.Context, endpoint string) error {
 	if string(bytes.TrimSpace(reason)) == server.ErrClosed.Error() {
 		return fmt.Errorf("%s is not ready: %w", endpoint, server.ErrClosed)
 	}
-	return fmt.Errorf("%s is not ready: status %s: %s", endpoint, answer.Status, bytes.TrimSpace(reason))
+	if answer.StatusCode != http.StatusServiceUnavailable && path != readyPath {
+		return fmt.Errorf("%s does not serve %s (status %s): the check needs keyward 0.4.0 or later there", endpoint, path, answer.Status)
+	}
+	return fmt.Errorf("%s is %w: status %s: %s", endpoint, errNotReady, answer.Status, bytes.TrimSpace(reason))
 }

@@ -81,7 +81,7 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 // can call that installation, not to start it.
 func callsAnother(ctx context.Context, env Env) bool {
 	endpoint := env.Getenv("AWS_ENDPOINT_URL")
-	return endpoint != "" && requestReady(ctx, endpoint) == nil
+	return endpoint != "" && requestReady(ctx, endpoint, readyPath) == nil
 }
 
 // sameFolder reports whether both paths lead to one folder.

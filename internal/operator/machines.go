@@ -30,10 +30,18 @@ func (s *Service) listMachines(context.Context, *operation.Call, *ListMachinesIn
 			state = "ready"
 		}
 		out.Machines = append(out.Machines, Machine{
-			MachineId: &m.ID, Name: &m.Name, Address: &m.Address, Zone: &m.Zone, State: &state, HsmIds: append([]string{}, m.Hsms...),
+			MachineId: &m.ID, Name: &m.Name, Label: &m.Label, Address: &m.Address, Zone: &m.Zone, State: &state,
+			HsmIds: append([]string{}, m.Hsms...), Fault: machineFault(m.Fault),
 		})
 	}
 	return out, nil
+}
+
+func machineFault(f hosts.Fault) *MachineFault {
+	if f.Code == "" {
+		return nil
+	}
+	return &MachineFault{Code: &f.Code, Message: aws.String(strings.ToUpper(f.Cause[:1]) + f.Cause[1:] + "."), Remedy: &f.Remedy}
 }
 
 // forgetMachine lets the HSMs of a machine be made anew on others.
@@ -46,7 +54,7 @@ func (s *Service) forgetMachine(ctx context.Context, _ *operation.Call, in *Forg
 		return nil, fault.New("NotFoundException", "No machine is named %s.", *in.Machine)
 	}
 	if m.Ready {
-		return nil, fault.New("ConflictException", "%s runs. To take it out of service, stop its node first.", m.Name)
+		return nil, fault.New("ConflictException", "%s runs. To take it out of service, stop its node first.", m.Label)
 	}
 	var remaining []string // other machines may have been forgotten before
 	for _, other := range s.config.Machines.Machines() {
@@ -64,7 +72,7 @@ func (s *Service) forgetMachine(ctx context.Context, _ *operation.Call, in *Forg
 			backups[n] = c.Describe()
 		}
 		return nil, fault.New("DataLossException", "Only %s has the newest users and keys of %d cluster(s). What is not in their newest backups would be lost: %s.",
-			m.Name, len(lost), strings.Join(backups, "; "))
+			m.Label, len(lost), strings.Join(backups, "; "))
 	}
 	for _, c := range lost {
 		if err := s.config.Clusters.StartAgain(ctx, c); err != nil {

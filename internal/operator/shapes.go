@@ -55,8 +55,17 @@ type Machine struct {
 	Name      *string
 	Address   *string // at which other machines reach the HSMs
 	Zone      *string // the last letter of the Availability Zone
-	State     *string // ready or away
+	Label     *string // the name in messages; followed by the beginning of the ID if another machine has the name
+	State     *string // ready or away: whether it reaches the database
 	HsmIds    []string
+	Fault     *MachineFault
+}
+
+// MachineFault is why the HSMs of a machine cannot work although it reaches the database.
+type MachineFault struct {
+	Code    *string // wrong-address, blocked or failing
+	Message *string
+	Remedy  *string
 }
 
 // ForgetMachineInput names a machine that will not return, by its name or ID.

@@ -67,6 +67,7 @@ type core struct {
 	server       *httpserver.Server // nil before the endpoint is open
 	metrics      *metrics.Metrics
 	machines     operator.Machines // nil if the HSMs run on this machine
+	host         string            // ID of this machine, if it is one of machines
 	draining     atomic.Bool       // the process is about to end, and still serves requests
 	joining      atomic.Bool       // the machine's HSMs are not in step with their clusters yet
 	changes      *console.Changes

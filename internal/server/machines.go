@@ -8,11 +8,13 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
+	"keyward/internal/console"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/installation"
 	"keyward/internal/services/cloudhsm"
@@ -30,7 +32,7 @@ func (n *node) openHardware(ctx context.Context) error {
 		return err
 	}
 	if n.config.HSMs == "" {
-		n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), addressbook.NewShared("", "", nil), n.config.Log)
+		n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), addressbook.NewShared("", "", nil), n.config.Log, n.showMachines)
 	} else if err := n.openMachine(ctx, authority); err != nil {
 		return fmt.Errorf("running HSMs in %s: %w", n.config.HSMs, err)
 	}
@@ -77,14 +79,18 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 		return err
 	}
 	n.onClose(processes.Close)
-	n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), processes.Addresses(), n.config.Log)
+	n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), processes.Addresses(), n.config.Log, n.showMachines)
 	if m, err = n.data.Node.Hosts().Enter(ctx, m); err != nil {
 		return err
 	}
 	n.host = m.ID
 	n.background(hosts.NewHost(n.fleet, processes, m, n.config.HSMZone == "", n.config.Log).Run)
+	n.background(func(ctx context.Context) { n.fleet.Check(ctx, m) })
 	return nil
 }
+
+// showMachines lets open consoles read machines and clusters again. No record changes when a machine goes away or gets a fault.
+func (n *node) showMachines() { n.changes.Note(console.Clusters) }
 
 const (
 	inStepTimeout      = time.Minute // limits how long a starting node waits for its HSMs
@@ -101,17 +107,30 @@ func (n *node) awaitHSMs(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, inStepTimeout)
 	defer cancel()
 	for {
-		mine, known := n.fleet.Find(n.host)
-		if known && mine.Ready {
-			if waiting, err := n.clusters.NotInStep(ctx, mine.Hsms); err == nil && len(waiting) == 0 {
-				return
-			}
+		if _, waiting, err := n.ownHSMs(ctx); err == nil && len(waiting) == 0 {
+			return
 		}
 		if !delay.Sleep(ctx, inStepPollInterval) {
 			n.config.Log.Warn("this machine's HSMs are not in step with the others of their clusters yet")
 			return
 		}
 	}
+}
+
+// ownHSMs returns the status of this machine, and its HSMs that are not in step with their clusters.
+func (i *core) ownHSMs(ctx context.Context) (mine hosts.Status, waiting []string, err error) {
+	if i.machines == nil { // all HSMs run here
+		waiting, err = i.clusters.NotInStep(ctx)
+		return mine, waiting, err
+	}
+	if i.host == "" {
+		return mine, nil, nil
+	}
+	if mine, _ = i.machines.Find(i.host); !mine.Ready {
+		return mine, nil, errors.New("the machine is not recorded as running yet")
+	}
+	waiting, err = i.clusters.NotInStep(ctx)
+	return mine, slices.DeleteFunc(waiting, func(id string) bool { return !slices.Contains(mine.Hsms, id) }), err
 }
 
 // machineID returns the ID of the machine with a directory for HSMs, which it creates.

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+	"fmt"
 	"log"
 	"log/slog"
 	"net/http"
@@ -17,7 +19,8 @@ import (
 func (i *core) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerText(w, http.StatusOK, "ok\n") })
-	mux.HandleFunc("GET /readyz", i.ready)
+	mux.HandleFunc("GET /readyz", readiness(i.whyNotReady))
+	mux.HandleFunc("GET /readyz/hsms", readiness(i.whyHSMsNotReady))
 	mux.Handle("GET /metrics", i.knownHost(i.metrics.Handler()))
 	mux.Handle("GET /console/", i.knownHost(console.Handler(i.changes)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -50,34 +53,52 @@ func (i *core) knownHost(h http.Handler) http.Handler {
 	})
 }
 
-// ready reports whether calls are served and the database answers.
-func (i *core) ready(w http.ResponseWriter, r *http.Request) {
+// readiness answers a health check. whyNot returns the reason of a failure, or "". Anybody can read it.
+func readiness(whyNot func(context.Context) string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if why := whyNot(r.Context()); why != "" {
+			answerText(w, http.StatusServiceUnavailable, why+"\n")
+			return
+		}
+		answerText(w, http.StatusOK, "ok\n")
+	}
+}
+
+// whyNotReady returns "" if calls are served and the database answers.
+func (i *core) whyNotReady(ctx context.Context) string {
+	switch {
+	case i.draining.Load():
+		return "this process is about to end"
+	case i.joining.Load():
+		return "this machine's HSMs are starting"
+	case i.horizon.outvoted.Load():
+		return "this machine's clock is wrong"
+	case i.calls.isClosed():
+		return ErrClosed.Error()
+	}
 	ping := i.data.DB.Ping
 	if i.caches != nil {
 		ping = i.caches.Fresh // also fails if the server was replaced and does not know it
 	}
-	if i.draining.Load() {
-		answerText(w, http.StatusServiceUnavailable, "this process is about to end\n")
-		return
-	}
-	if i.joining.Load() {
-		answerText(w, http.StatusServiceUnavailable, "this machine's HSMs are starting\n")
-		return
-	}
-	if i.horizon.outvoted.Load() {
-		answerText(w, http.StatusServiceUnavailable, "this machine's clock is wrong\n")
-		return
-	}
-	if i.calls.isClosed() {
-		answerText(w, http.StatusServiceUnavailable, ErrClosed.Error()+"\n")
-		return
-	}
-	if err := ping(r.Context()); err != nil {
+	if err := ping(ctx); err != nil {
 		i.common.Log.Error("readiness check failed", "error", err)
-		answerText(w, http.StatusServiceUnavailable, "the database does not answer\n")
-		return
+		return "the database does not answer"
 	}
-	answerText(w, http.StatusOK, "ok\n")
+	return ""
+}
+
+// whyHSMsNotReady returns "" if the process is ready, and this machine's HSMs are in step with their clusters.
+func (i *core) whyHSMsNotReady(ctx context.Context) string {
+	mine, waiting, err := i.ownHSMs(ctx)
+	switch {
+	case mine.Fault.Code != "":
+		return "this machine has the state " + mine.Fault.Code
+	case err != nil:
+		return "the state of this machine's HSMs is not known yet"
+	case len(waiting) > 0:
+		return fmt.Sprintf("%d HSM(s) of this machine have not joined their clusters", len(waiting))
+	}
+	return i.whyNotReady(ctx)
 }
 
 func answerText(w http.ResponseWriter, status int, text string) {

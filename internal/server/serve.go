@@ -43,7 +43,6 @@ type node struct {
 	config   NodeConfig
 	follower *follow.Follower
 	fleet    *hosts.Fleet // runs the HSMs of all nodes
-	host     string       // ID of this machine, if it runs HSMs
 	leased   lease.Work   // see core.alone
 	// endWork ends the work of this node and gives its leases back.
 	endWork func()

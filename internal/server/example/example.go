@@ -513,7 +513,13 @@ func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cl
 			return cluster, err
 		}
 		if !delay.Sleep(ctx, pollInterval) {
-			return cluster, fmt.Errorf("cluster %s stays in state %s (%s): %w", id, cluster.State, aws.ToString(cluster.StateMessage), ctx.Err())
+			why := aws.ToString(cluster.StateMessage)
+			for _, h := range cluster.Hsms {
+				if h.State != hsmtypes.HsmStateActive && h.StateMessage != nil {
+					why = *h.HsmId + ": " + *h.StateMessage
+				}
+			}
+			return cluster, fmt.Errorf("cluster %s stays in state %s (%s): %w", id, cluster.State, why, ctx.Err())
 		}
 	}
 }

@@ -270,7 +270,7 @@ func (s *Service) describeClusters(ctx context.Context, call *operation.Call, in
 	}
 	out := &api.DescribeClustersOutput{Clusters: make([]types.Cluster, 0, len(page)), NextToken: token}
 	for _, c := range page {
-		out.Clusters = append(out.Clusters, c.wire())
+		out.Clusters = append(out.Clusters, s.describe(c))
 	}
 	return out, nil
 }

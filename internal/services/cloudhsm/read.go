@@ -63,8 +63,8 @@ func (s *Service) ClusterOf(ctx context.Context, hsmID string) (*Cluster, error)
 	return nil, fault.ErrNotFound
 }
 
-// NotInStep returns the given HSMs that have not all acknowledged changes of their clusters, or do not answer.
-func (s *Service) NotInStep(ctx context.Context, hsmIDs []string) (waiting []string, err error) {
+// NotInStep returns the HSMs that have not all acknowledged changes of their clusters, or do not answer.
+func (s *Service) NotInStep(ctx context.Context) (waiting []string, err error) {
 	all, err := s.store.AllClusters(ctx)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (s *Service) NotInStep(ctx context.Context, hsmIDs []string) (waiting []str
 		for _, h := range c.Hsms {
 			health := s.fleet.Health(h.ID)
 			serves := health.Live && health.Status.Leader != "" && (health.Status.Activated || !c.Serving()) // after it has replayed its log
-			if slices.Contains(hsmIDs, h.ID) && !(h.InStep && serves) {
+			if !h.InStep || !serves {
 				waiting = append(waiting, h.ID)
 			}
 		}

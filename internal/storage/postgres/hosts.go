@@ -41,10 +41,16 @@ func (s hostStore) State(ctx context.Context) (*hosts.State, error) {
 	state := new(hosts.State)
 	err := each(ctx, s.read, func(rows *sql.Rows) error {
 		var m hosts.Machine
-		err := rows.Scan(&m.ID, &m.Name, &m.Node, &m.Address, &m.Zone, &m.Beat)
+		var checked []byte
+		err := rows.Scan(&m.ID, &m.Name, &m.Node, &m.Address, &m.Zone, &m.Beat, &checked)
 		state.Machines = append(state.Machines, m)
-		return err
-	}, `SELECT h.id, h.name, h.node, h.address, h.zone, coalesce(n.beat, -1) FROM hsm_host h LEFT JOIN node n ON n.id = h.node ORDER BY h.name, h.id`)
+		if err != nil || len(checked) == 0 {
+			return err
+		}
+		state.Checks = append(state.Checks, hosts.Checked{Host: m.ID})
+		return json.Unmarshal(checked, &state.Checks[len(state.Checks)-1])
+	}, `SELECT h.id, h.name, h.node, h.address, h.zone, coalesce(n.beat, -1), h.checked
+		FROM hsm_host h LEFT JOIN node n ON n.id = h.node ORDER BY h.name, h.id`)
 	if err != nil || len(state.Machines) == 0 {
 		return state, err
 	}
@@ -143,6 +149,15 @@ func (s hostStore) Report(ctx context.Context, r hosts.Report) error {
 	}
 	return s.exec(ctx, hosts.StateRef, `INSERT INTO hsm_report (hsm, host, node, report) VALUES (?, ?, ?, ?)
 		ON CONFLICT (hsm) DO UPDATE SET host = excluded.host, node = excluded.node, report = excluded.report`, r.HsmID, r.Host, r.Node, string(text))
+}
+
+// PutChecked implements hosts.Store.
+func (s hostStore) PutChecked(ctx context.Context, c hosts.Checked) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return s.exec(ctx, hosts.StateRef, `UPDATE hsm_host SET checked = ? WHERE id = ? AND node = ?`, string(text), c.Host, c.Node)
 }
 
 // Send implements hosts.Store.

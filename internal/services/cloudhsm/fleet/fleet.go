@@ -80,9 +80,10 @@ type Fleet struct {
 
 	mu     sync.Mutex // guards the fields below
 	units  map[string]*unit
-	locks  map[string]*sync.Mutex // by HSM id; locked while the HSM is created, started or removed
-	halted map[string]bool        // nodes that must never run again
-	read   map[string]bool        // HSMs whose directories the sweeper has deposited since they last ran
+	locks  map[string]*sync.Mutex  // by HSM id; locked while the HSM is created, started or removed
+	halted map[string]bool         // nodes that must never run again
+	read   map[string]bool         // HSMs whose directories the sweeper has deposited since they last ran
+	failed map[string]failedStarts // by HSM id
 }
 
 // Errors of register.
@@ -99,6 +100,7 @@ func New(c Config) (*Fleet, error) {
 	f := &Fleet{
 		config: c, began: time.Now(), changed: make(chan struct{}, 1),
 		units: make(map[string]*unit), locks: make(map[string]*sync.Mutex), halted: make(map[string]bool), read: make(map[string]bool),
+		failed: make(map[string]failedStarts),
 	}
 	var err error
 	if f.provider, err = x509.ParseCertificate(c.Authority.ProviderRoot()); err != nil {
@@ -232,8 +234,9 @@ func (f *Fleet) Admit(string) error { return nil }
 func (f *Fleet) Watching() time.Time { return f.began }
 
 // Make implements cloudhsm.Fleet.
-func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto.Create, backup *cloudhsm.Backup) (cloudhsm.Hardware, error) {
+func (f *Fleet) Make(ctx context.Context, spec cloudhsm.HsmSpec, create hsmproto.Create, backup *cloudhsm.Backup) (_ cloudhsm.Hardware, err error) {
 	defer f.lockHsm(spec.HsmID)()
+	defer func() { f.noteStart(ctx, spec.HsmID, err) }()
 	f.stopUnit(f.unit(spec.HsmID), false)
 	if err := f.retire(spec.HsmID); err != nil {
 		return cloudhsm.Hardware{}, fmt.Errorf("retiring the directory of %s: %w", spec.HsmID, err)
@@ -312,6 +315,9 @@ func (f *Fleet) Health(hsmID string) cloudhsm.Health {
 		if h = u.lastHealth(); h.Replaced || h.FolderGone {
 			h.Reached = f.ledger.get(u.spec)
 		}
+	}
+	if !h.Live {
+		h.StartError = f.startError(hsmID)
 	}
 	read, _ := f.isRead(hsmID)
 	h.Unread = !read && f.HasFolder(hsmID)

@@ -100,6 +100,7 @@ func (f *Fleet) Discard(_ context.Context, hsmID string) error {
 	defer f.lockHsm(hsmID)()
 	f.stopUnit(f.unit(hsmID), false)
 	f.ledger.forget(hsmID)
+	f.noteStart(context.Background(), hsmID, nil) // ends a series of failures
 	if err := f.addresses.Remove(hsmID); err != nil {
 		f.config.Log.Warn("storing records about HSMs failed and will be retried", "error", err)
 	}

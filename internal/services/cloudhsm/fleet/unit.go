@@ -80,6 +80,7 @@ func (u *unit) keepRunning(p *process) {
 		var err error
 		if p == nil {
 			p, err = u.restart()
+			u.fleet.noteStart(u.ctx, u.spec.HsmID, err)
 		}
 		if p != nil {
 			since := time.Now()

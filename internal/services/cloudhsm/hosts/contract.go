@@ -46,11 +46,22 @@ type Report struct {
 	BootID string `json:"bootId,omitempty"`
 }
 
+// Checked is what a machine has found wrong with its network.
+type Checked struct {
+	Host string `json:"-"`
+	Node string `json:"node"` // the process that checked
+	// AddressGone: the machine does not have Machine.Address.
+	AddressGone bool `json:"addressGone,omitempty"`
+	// Unreached says why connections to other machines fail, by their Machine.Node.
+	Unreached map[string]string `json:"unreached,omitempty"`
+}
+
 // State is what the database has about all machines.
 type State struct {
 	Machines []Machine
 	Places   []Place
 	Reports  []Report
+	Checks   []Checked
 }
 
 // Request is a request to the machine of an HSM.
@@ -75,6 +86,8 @@ type Store interface {
 	// Remove removes the place of an HSM and its report.
 	Remove(ctx context.Context, hsmID string) error
 	Report(ctx context.Context, r Report) error
+	// PutChecked replaces the result of a machine's check, unless its record names another node.
+	PutChecked(ctx context.Context, c Checked) error
 
 	// Send stores a request and returns its number.
 	Send(ctx context.Context, r Request) (int64, error)

@@ -29,6 +29,7 @@ type Fleet struct {
 	clusters  Clusters
 	addresses *addressbook.Book
 	log       *slog.Logger
+	onStatus  func()
 
 	view    atomic.Pointer[view]
 	reading sync.Mutex    // held while the view is replaced
@@ -57,10 +58,10 @@ type Clusters interface {
 	AllClusters(ctx context.Context) ([]*cloudhsm.Cluster, error)
 }
 
-// New returns a Fleet.
-func New(store Store, clusters Clusters, addresses *addressbook.Book, log *slog.Logger) *Fleet {
+// New returns a Fleet. It calls onStatus after the readiness or the Fault of a machine has changed.
+func New(store Store, clusters Clusters, addresses *addressbook.Book, log *slog.Logger, onStatus func()) *Fleet {
 	f := &Fleet{
-		store: store, clusters: clusters, addresses: addresses, log: log,
+		store: store, clusters: clusters, addresses: addresses, log: log, onStatus: onStatus,
 		changed: make(chan struct{}, 1), noticed: make(chan struct{}, 1), seen: make(chan struct{}, 1), orders: make(chan struct{}, 1),
 		running: make(map[string]started), fenced: make(map[string]time.Time), made: make(map[string]time.Time),
 	}

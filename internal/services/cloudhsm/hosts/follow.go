@@ -58,6 +58,9 @@ func (f *Fleet) refresh(ctx context.Context) error {
 	if !maps.EqualFunc(old.hsms, next.hsms, func(a, b cloudhsm.Health) bool { return !relevant(a, b) }) || !slices.Equal(ids(old), ids(&next)) {
 		notify(f.changed)
 	}
+	if !maps.Equal(old.faults, next.faults) || !slices.Equal(ids(old), ids(&next)) {
+		f.onStatus()
+	}
 	return nil
 }
 

@@ -20,10 +20,11 @@ type view struct {
 	state State
 	// since is when the newest series of reads without a gap began. An outage of the database silences all machines, and they return at
 	// different times.
-	since time.Time
-	read  time.Time
-	beats map[string]beat // by machine
-	hsms  map[string]cloudhsm.Health
+	since  time.Time
+	read   time.Time
+	beats  map[string]beat // by machine
+	hsms   map[string]cloudhsm.Health
+	faults map[string]Fault // by machine
 }
 
 // beat is what a node has seen of a machine's process.
@@ -52,6 +53,10 @@ func (v view) update(state *State, now time.Time) view {
 		}
 		next.beats[m.ID] = b
 	}
+	next.faults = make(map[string]Fault)
+	for _, m := range state.Machines {
+		next.faults[m.ID] = next.fault(&m)
+	}
 	for _, p := range state.Places {
 		next.hsms[p.HsmID] = next.health(p, v.hsms[p.HsmID])
 	}
@@ -68,12 +73,19 @@ func (v *view) health(p Place, before cloudhsm.Health) cloudhsm.Health {
 	case m == nil:
 		h.Problem, h.Forgotten = "its machine was removed", true
 	case quiet || m.Beat < 0:
-		h.Problem = "its machine " + m.Name + " does not reach the database"
+		h.Problem = "its machine " + v.name(m) + " does not reach the database"
+		h.MachineFault = h.Problem
 	case r == nil || r.Node != m.Node || !b.alive:
 		h.Problem, h.Unread = "it is starting on "+m.Name, true
 	default:
 		h.Live, h.FolderGone, h.DataLost, h.Problem, h.Status = r.Health.Live, r.Health.FolderGone, r.Health.DataLost, r.Health.Problem, r.Health.Status
 		h.Replaced, h.Reached, h.Unread = r.Health.Replaced, r.Health.Reached, r.Health.Unread
+		if r.Health.StartError != "" {
+			h.StartError = "on the machine " + v.name(m) + ": " + r.Health.StartError
+		}
+	}
+	if f := v.faults[p.Host]; f.Code == FaultAddress || f.Code == FaultBlocked {
+		h.MachineFault, h.Unreachable = f.Cause, f.Code == FaultBlocked || h.Live
 	}
 	if h.Live && h.Status.Leader != "" {
 		h.LeaderSeen = b.changed // the machine may have died since

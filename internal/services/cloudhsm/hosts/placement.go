@@ -106,7 +106,7 @@ func (v *view) choose(spec cloudhsm.HsmSpec, siblings []string) (best string) {
 func (f *Fleet) Machines() (all []Status) {
 	v := f.view.Load()
 	for _, m := range v.state.Machines {
-		s := Status{Machine: m, Ready: v.ready(m.ID)}
+		s := Status{Machine: m, Label: v.name(&m), Ready: v.ready(m.ID), Fault: v.faults[m.ID]}
 		for _, p := range v.state.Places {
 			if p.Host == m.ID && !p.Gone {
 				s.Hsms = append(s.Hsms, p.HsmID)
@@ -123,7 +123,9 @@ func (f *Fleet) Machines() (all []Status) {
 // Status is a machine with its HSMs.
 type Status struct {
 	Machine
+	Label string // the name in messages, which no other machine has
 	Ready bool
+	Fault Fault
 	Hsms  []string
 	// BootID is that of the machine's reports, or "".
 	BootID string
@@ -140,7 +142,7 @@ func (f *Fleet) Remove(ctx context.Context, id string) error {
 // Find returns the machine with an ID or name. A new machine often has the name of the one that it replaces, which is then meant.
 func (f *Fleet) Find(name string) (found Status, known bool) {
 	for _, s := range f.Machines() {
-		if s.ID == name {
+		if s.ID == name || s.Label == name {
 			return s, true
 		}
 		if strings.EqualFold(s.Name, name) && (!known || found.Ready) {

@@ -1,0 +1,126 @@
+package hosts
+
+import (
+	"net"
+	"strings"
+	"testing"
+)
+
+// checkedBy returns the view of the machines a, b and c. "ab" in failed means that a does not reach b.
+func checkedBy(failed string, change func(*State)) (v view) {
+	for n := range 2 {
+		var s State
+		for _, id := range []string{"a", "b", "c"} {
+			s.Machines = append(s.Machines, Machine{ID: id, Name: "kms-" + id, Node: id, Address: "192.0.2.1", Beat: int64(n)})
+			c := Checked{Host: id, Node: id, Unreached: map[string]string{}}
+			for pair := range strings.FieldsSeq(failed) {
+				if pair[:1] == id {
+					c.Unreached[pair[1:]] = reasonRefused
+				}
+			}
+			s.Checks = append(s.Checks, c)
+		}
+		if change != nil {
+			change(&s)
+		}
+		v = v.update(&s, second(n))
+	}
+	return v
+}
+
+func TestFault(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, failed string
+		change       func(*State)
+		want         string
+	}{
+		{"all is well", "", nil, ""},
+		{"nothing gets in", "ac bc", nil, "c blocked"},
+		{"nothing gets out", "ca cb", nil, "c blocked"},
+		{"both directions", "ac bc ca cb", nil, "c blocked"},
+		{"one path", "ac", nil, "c blocked"},
+		{"two firewalls", "ab cb ac bc", nil, "b blocked, c blocked"},
+		{"three firewalls", "ab ac ba bc ca cb", nil, "a blocked, b blocked, c blocked"},
+		{"the others have release 0.3.0", "ca cb", func(s *State) { s.Checks = s.Checks[2:] }, "c blocked"},
+		{"the machine is off", "ac bc ca cb", func(s *State) { s.Machines[2].Beat = -1 }, ""},
+		{"its node has restarted", "ac bc ca cb", func(s *State) { s.Machines[2].Node = "new" }, ""},
+		{"its address is gone", "ac bc ca cb", func(s *State) { s.Checks[2].AddressGone = true }, "c wrong-address"},
+		{"it has the loopback address", "ac bc", func(s *State) { s.Machines[2].Address = "127.0.0.1" }, "c wrong-address"},
+		{"an HSM cannot start", "", func(s *State) {
+			s.Places, s.Reports = []Place{{HsmID: "hsm", Host: "c"}}, []Report{{HsmID: "hsm", Host: "c", Node: "c"}}
+			s.Reports[0].Health.StartError = "the disk is full"
+		}, "c failing"},
+	} {
+		v := checkedBy(c.failed, c.change)
+		var got []string
+		for _, m := range v.state.Machines {
+			if f := v.faults[m.ID]; f.Code != "" {
+				got = append(got, m.ID+" "+f.Code)
+			}
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// TestMisses checks that only the network causes an alarm.
+func TestMisses(t *testing.T) {
+	t.Parallel()
+	restart := func(s *State) { s.Machines[0].Node = "second" }
+	for _, c := range []struct {
+		name     string
+		readings []reading // a check ends after each
+		passes   int       // the second of a check that succeeds
+		alarm    bool
+	}{
+		{"a firewall", []reading{{2, 3, nil}, {3, 4, nil}, {4, 5, nil}}, 0, true},
+		{"lost packets", []reading{{2, 3, nil}, {3, 4, nil}, {4, 5, nil}, {5, 6, nil}, {6, 7, nil}}, 4, false},
+		{"the machine loses power", stalled(3, 2, 9), 0, false},
+		{"this machine reads nothing new", []reading{{2, 3, nil}, {2, 3, nil}, {2, 3, nil}, {3, 9, nil}}, 0, false},
+		{"the node restarts", []reading{{2, 3, nil}, {3, 4, nil}, {4, 1, restart}, {5, 2, restart}}, 0, false},
+	} {
+		var missed misses
+		alarm := false
+		for n, r := range c.readings {
+			v := replay(afterStart(c.readings[:n+1]...))
+			failures := map[string]string{"first": reasonSilent, "second": reasonSilent}
+			if r.second == c.passes {
+				clear(failures)
+			}
+			missed = missed.update(&v, failures)
+			alarm = alarm || len(missed.lasting()) > 0
+		}
+		if alarm != c.alarm {
+			t.Errorf("%s: alarm %v", c.name, alarm)
+		}
+	}
+}
+
+func TestProbe(t *testing.T) {
+	t.Parallel()
+	busy, err := net.Listen("tcp", "127.0.0.1:0") // it accepts nothing
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	conn, err := net.Dial("tcp", busy.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	open, closed := busy.Addr().String(), conn.LocalAddr().String()
+	for _, c := range []struct {
+		listeners, own []string
+		want           string
+	}{
+		{[]string{open}, nil, ""},
+		{[]string{open, closed}, nil, reasonRefused},
+		{[]string{open}, []string{open}, reasonOwn},
+	} {
+		if got := probe(t.Context(), "127.0.0.1", c.listeners, c.own); got != c.want {
+			t.Errorf("%v beside %v: %q, want %q", c.listeners, c.own, got, c.want)
+		}
+	}
+}

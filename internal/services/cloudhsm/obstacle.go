@@ -1,0 +1,48 @@
+package cloudhsm
+
+import (
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+)
+
+// Beginnings of the StateMessage of an HSM that works again once the cause is removed. Package diagnosis knows them.
+const (
+	messageCannotStart = "The HSM cannot start: "
+	messageCannotJoin  = "The HSM cannot join its cluster: "
+)
+
+// describe is Cluster.wire with the reasons why HSMs cannot start or join. These are not stored, so none outlasts its cause.
+func (s *Service) describe(c *Cluster) types.Cluster {
+	out := c.wire()
+	for i := range c.Hsms {
+		if message := obstacle(c, &c.Hsms[i], s.fleet.Health); message != "" {
+			message = strings.ToValidUTF8(message[:min(len(message), maxStateMessage)], "")
+			out.Hsms[i].StateMessage = &message
+		}
+	}
+	return out
+}
+
+// obstacle returns the StateMessage of an HSM that something keeps from becoming active, or "".
+func obstacle(c *Cluster, h *Hsm, health func(hsmID string) Health) string {
+	own := health(h.ID)
+	switch {
+	case h.State != types.HsmStateDegraded && h.State != types.HsmStateCreateInProgress:
+		return ""
+	case own.FolderGone, own.DataLost, h.State == types.HsmStateDegraded && h.IncarnationID == "":
+		return "" // its data or its backup is lost, as the record says
+	case own.MachineFault != "" && !own.Unreachable:
+		return messageCannotStart + own.MachineFault + "."
+	case own.StartError != "":
+		return messageCannotStart + own.StartError + "."
+	case own.Unreachable:
+		return messageCannotJoin + own.MachineFault + "."
+	}
+	for _, o := range c.Hsms {
+		if other := health(o.ID); own.Live && o.InStep && other.Unreachable {
+			return messageCannotJoin + other.MachineFault + "."
+		}
+	}
+	return ""
+}
