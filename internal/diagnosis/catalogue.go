@@ -55,6 +55,9 @@ var Catalogue = []Kind{
 	{"cluster-deleted", SeverityBroken, LinkCluster, guideConnection, "cluster-deleted.md", clusterDeleted, []string{"reconnect", "keys-fail", "no-backup", "old-backup"}},
 	{"subnet-not-found", SeverityBroken, LinkNetwork, guideConnection, "subnet-not-found.md", subnetNotFound, []string{"reconnect"}},
 	{"insufficient-addresses", SeverityBroken, LinkNetwork, guideConnection, "insufficient-addresses.md", insufficientAddresses, []string{"reconnect", "subnet-nearly-full"}},
+	{"machines-fail", SeverityBroken, LinkHsms, guideFailing, "early-warnings.md", machinesFail, []string{
+		"insufficient-hsms", "no-active-hsm", "network-errors", "internal-error", "reconnect", "keys-fail", "hsm-degraded", "one-hsm", "one-zone",
+	}},
 	{"no-machine", SeverityBroken, LinkHsms, guideFailing, "early-warnings.md", noMachine, []string{"insufficient-hsms", "no-active-hsm", "reconnect", "hsm-degraded", "keys-fail"}},
 	{"insufficient-hsms", SeverityBroken, LinkHsms, guideConnection, "insufficient-hsms.md", insufficientHsms, []string{"reconnect", "hsm-degraded"}},
 	{"no-active-hsm", SeverityBroken, LinkHsms, guideFailing, "no-active-hsm.md", noActiveHsm, []string{"hsm-degraded", "keys-fail"}},
@@ -73,6 +76,7 @@ var Catalogue = []Kind{
 	{"disconnected", SeverityBroken, LinkStore, guideUnavailable, "unavailable.md", disconnected, nil},
 	{"material-deleted", SeverityBroken, LinkKeys, guideMaterial, "recovery.md", materialDeleted, nil},
 
+	{"machine-fault", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", machineFault, []string{"one-hsm", "one-zone"}},
 	{"missing-rule", SeverityAtRisk, LinkNetwork, guideRequirements, "network-cut.md", missingRule, nil},
 	{"unreachable-hsm", SeverityAtRisk, LinkNetwork, guideOperation, "network-cut.md", unreachableHsm, nil},
 	{"subnet-nearly-full", SeverityAtRisk, LinkNetwork, guideRequirements, "early-warnings.md", subnetNearlyFull, nil},

@@ -10,6 +10,7 @@ import (
 	"math/big"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,8 +54,13 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"fork": func(_ *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].Lost.Value.Forks = []diagnosis.Fork{{BackupId: "backup-1", Labels: []string{"web"}}}
 	},
-	"machine-away": machinesAway(1),
-	"no-machine":   machinesAway(2),
+	"machine-away":  machinesAway(1),
+	"no-machine":    machinesAway(2),
+	"machine-fault": machinesBlocked(1),
+	"machines-fail": func(t *testing.T, f *diagnosis.Facts) { // the node that is asked is the blocked one
+		machinesBlocked(1)(t, f)
+		failedUse("KMSInvalidStateException", "…")(t, f)
+	},
 	"old-backup": func(_ *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].Backups.Value[0].CreateTimestamp = aws.Time(f.Now.AddDate(0, 0, -2))
 	},
@@ -71,6 +77,35 @@ func machinesAway(n int) func(*testing.T, *diagnosis.Facts) {
 				h.State = hsmtypes.HsmStateDegraded
 			}
 			s.Machines.Value = append(s.Machines.Value, diagnosis.Machine{Name: fmt.Sprint("kms", i), Ready: i >= n, HsmIds: []string{*h.HsmId}})
+		}
+	}
+}
+
+// machinesBlocked gives each HSM a machine. The first n are behind a firewall.
+func machinesBlocked(n int) func(*testing.T, *diagnosis.Facts) {
+	return func(t *testing.T, f *diagnosis.Facts) {
+		machinesAway(n)(t, f)
+		for i := range n {
+			m := &f.Stores[0].Machines.Value[i]
+			m.Ready, m.Fault = true, &diagnosis.MachineFault{Code: "blocked", Message: "It is not reached.", Remedy: "Open the ports."}
+		}
+	}
+}
+
+// TestCannotStart has only the StateMessage, as with keyward up or without the permission to list machines.
+func TestCannotStart(t *testing.T) {
+	for failing, id := range map[int]string{1: "machine-fault", 2: "machines-fail"} {
+		f := diagnosistest.Healthy(t).Facts()
+		for i := range failing {
+			h := &f.Stores[0].Cluster.Value.Hsms[i]
+			h.State, h.StateMessage = hsmtypes.HsmStateDegraded, aws.String("The HSM cannot start: no space left on device.")
+		}
+		k := diagnosis.Diagnose(f).KeyStores[0]
+		if !slices.Equal(ids(k), []string{id}) || len(k.Findings) != failing || !strings.HasSuffix(k.Findings[0].Sentence, "cannot start: no space left on device.") {
+			t.Errorf("%d HSMs: %+v", failing, k.Findings)
+		}
+		if slices.ContainsFunc(k.Repair, func(s diagnosis.Step) bool { return s.Command != "" }) {
+			t.Errorf("%d HSMs: no command removes the cause, but the steps are %+v", failing, k.Repair)
 		}
 	}
 }

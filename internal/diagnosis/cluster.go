@@ -98,7 +98,7 @@ func hsmDegraded(c *chain) []found {
 	var all []found
 	degraded := c.hsms(hsmtypes.HsmStateDegraded)
 	for _, h := range degraded {
-		if c.lacksMachine(h) {
+		if c.lacksMachine(h) || c.obstructed(h) {
 			continue
 		}
 		all = append(all, found{

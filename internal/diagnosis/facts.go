@@ -104,11 +104,16 @@ type Key struct {
 
 // Machine is a machine that runs HSMs.
 type Machine struct {
-	Name   string
+	ID     string
+	Name   string // no other machine has it
 	Zone   string // the last letter of the Availability Zone
 	Ready  bool   // it reaches the database
 	HsmIds []string
+	Fault  *MachineFault
 }
+
+// MachineFault is why the HSMs of a machine cannot work although it reaches the database.
+type MachineFault struct{ Code, Message, Remedy string }
 
 // Failure is an error of an AWS API.
 type Failure struct{ Code, Message string }

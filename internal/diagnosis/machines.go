@@ -23,7 +23,7 @@ func (c *chain) machineOf(h hsmtypes.Hsm) *Machine {
 // offersHsms reports whether an HSM can be created in an Availability Zone, as far as is known.
 func (c *chain) offersHsms(zone string) bool {
 	return len(c.Machines.Value) == 0 ||
-		slices.ContainsFunc(c.Machines.Value, func(m Machine) bool { return m.Ready && strings.HasSuffix(zone, m.Zone) })
+		slices.ContainsFunc(c.Machines.Value, func(m Machine) bool { return m.Ready && m.Fault == nil && strings.HasSuffix(zone, m.Zone) })
 }
 
 // lacksMachine reports whether an HSM cannot work until an operator starts a machine. Replacing the HSM does not help then.
@@ -77,8 +77,8 @@ func noMachine(c *chain) []found {
 	for _, h := range c.hsms(hsmtypes.HsmStateDegraded) {
 		if m := c.machineOf(h); m != nil && !m.Ready {
 			names = append(names, m.Name)
-			forget = append(forget, terminal.Command("keyward", "admin", "forget-machine", m.Name))
-			evidence = append(evidence, c.Machines.evidence(fmt.Sprintf("%s, which runs %s, is away", m.Name, aws.ToString(h.HsmId))))
+			forget = append(forget, terminal.Command("keyward", "admin", "forget-machine", m.ID))
+			evidence = append(evidence, c.Machines.evidence(fmt.Sprintf("%s (ID %s), which runs %s, is away", m.Name, m.ID, aws.ToString(h.HsmId))))
 		}
 	}
 	if len(names) == 0 {

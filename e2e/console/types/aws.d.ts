@@ -100,7 +100,10 @@ declare global {
     /** A user of a cluster's HSMs. Locked is "inconsistent" if only some HSMs have locked it out. */
     type HsmUser = { Username: string; Role: string; Locked: 'true' | 'false' | 'inconsistent'; LockedOn: string[] }
     /** A machine of `keyward serve` that runs HSMs. */
-    type Machine = { Name: string; Address: string; State: 'ready' | 'away'; HsmIds: string[] }
+    type Machine = {
+      Name: string; Label?: string; Address: string; State: 'ready' | 'away'; HsmIds: string[]
+      Fault?: { Code: 'blocked' | 'wrong-address' | 'failing'; Message: string; Remedy: string }
+    }
     /** Several words in Text must all occur. SortBy is a member of FoundKey, with "-" before it for descending order. */
     type FindKeys = {
       Text?: string; KeyStates?: string[]; CustomKeyStoreId?: string; Origins?: string[]; KeySpecs?: string[]; TagKey?: string; TagValue?: string

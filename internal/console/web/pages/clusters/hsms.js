@@ -47,10 +47,16 @@ export function ClusterHsms({ cluster }) {
     ${open && (open.hsm ? html`<${DeleteHsm} cluster=${cluster} hsm=${open.hsm} onClose=${close} />` : html`<${CreateHsm} cluster=${cluster} onClose=${close} />`)}`
 }
 
-/** Machine shows the name, state and address of an HSM's machine. @param {{ of?: AWS.Machine }} props */
-const Machine = ({ of }) => (of ? html`
-  ${of.Name} <${Status} is=${of.State === 'ready' ? 'well' : 'broken'}>${of.State === 'ready' ? 'Ready' : 'Away'}<//>
-  <small class="flows">${of.Address}</small>` : '-')
+/** Machine shows the name and state of an HSM's machine, and its address or the remedy of its fault. @param {{ of?: AWS.Machine }} props */
+function Machine({ of }) {
+  if (!of) return '-'
+  const state = of.Fault?.Code ?? of.State
+  return html`
+    ${of.Label ?? of.Name} <${Status} is=${state === 'ready' ? 'well' : 'broken'}>${machineStates[state]}<//>
+    <small class="flows">${of.Fault?.Remedy ?? of.Address}</small>`
+}
+
+const machineStates = { ready: 'Ready', away: 'Away', blocked: 'Blocked', 'wrong-address': 'Wrong address', failing: 'Failing' }
 
 /** whyNoHsm returns why a cluster cannot have another HSM now. @param {AWS.Cluster} cluster */
 export const whyNoHsm = cluster =>

@@ -1,0 +1,91 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
+)
+
+// namesObstacle reports whether an HSM's StateMessage says what keeps it from starting or joining. Only keyward has such messages.
+func namesObstacle(h hsmtypes.Hsm) bool {
+	message := aws.ToString(h.StateMessage)
+	return strings.HasPrefix(message, "The HSM cannot start: ") || strings.HasPrefix(message, "The HSM cannot join its cluster: ")
+}
+
+// cutOff reports whether the network keeps all HSMs of a machine from working. Other faults concern single HSMs.
+func (m *Machine) cutOff() bool { return m != nil && m.Fault != nil && m.Fault.Code != "failing" }
+
+// obstructed reports whether an HSM returns once a cause outside of it is removed. A new HSM would fail in the same way.
+func (c *chain) obstructed(h hsmtypes.Hsm) bool { return namesObstacle(h) || c.machineOf(h).cutOff() }
+
+// obstacles finds the machines of the cluster that are cut off, and else the HSMs that cannot start or join.
+func (c *chain) obstacles() (all []found) {
+	if c.cluster() == nil {
+		return nil
+	}
+	const returns = " The HSMs then return by themselves."
+	for i := range c.Machines.Value {
+		m := &c.Machines.Value[i]
+		hsms := slices.DeleteFunc(slices.Clone(c.cluster().Hsms), func(h hsmtypes.Hsm) bool { return c.machineOf(h) != m })
+		if !m.cutOff() || len(hsms) == 0 && c.Use.Value == nil { // its node may be the one that cannot use the keys
+			continue
+		}
+		f := found{sentence: m.Fault.Message, needs: needs{machines: []Step{{Purpose: m.Fault.Remedy + returns, Waits: true}}}}
+		f.evidence = append(f.evidence, c.Machines.evidence(fmt.Sprintf("%s has the state %s", m.Name, m.Fault.Code)))
+		for _, h := range hsms {
+			f.evidence = append(f.evidence, c.Cluster.evidence(fmt.Sprintf("its HSM %s is %s", aws.ToString(h.HsmId), h.State)))
+		}
+		all = append(all, f)
+	}
+	anyCutOff := len(all) > 0
+	for _, h := range c.cluster().Hsms {
+		m, id := c.machineOf(h), aws.ToString(h.HsmId)
+		if !namesObstacle(h) || m.cutOff() || m != nil && (!m.Ready && h.State == hsmtypes.HsmStateDegraded || m.Fault == nil && anyCutOff) {
+			continue // another finding has the cause
+		}
+		where := "the machine that runs " + id
+		if m != nil {
+			where = m.Name
+		}
+		remedy := "Remove this cause on " + where + ". keyward keeps trying, so the HSM then returns by itself."
+		if len(c.activeHsms()) == 0 {
+			remedy += " If the HSM's own files are damaged, see docs/disaster-recovery.md."
+		}
+		all = append(all, found{
+			sentence: strings.Replace(*h.StateMessage, "The HSM", fmt.Sprintf("The HSM %s in %s", id, aws.ToString(h.AvailabilityZone)), 1),
+			evidence: []Evidence{c.Cluster.evidence(fmt.Sprintf("%s is %s", id, h.State))},
+			needs:    needs{machines: []Step{{Purpose: remedy, Waits: true}}},
+		})
+	}
+	return all
+}
+
+// lacksHsms reports whether KMS cannot use keys for lack of an HSM that it reaches.
+func (c *chain) lacksHsms() bool {
+	return len(c.activeHsms()) == 0 || c.Use.Value != nil && slices.ContainsFunc(c.Machines.Value, func(m Machine) bool { return m.cutOff() }) ||
+		c.failed(kmstypes.ConnectionErrorCodeTypeNetworkErrors) || c.failed(kmstypes.ConnectionErrorCodeTypeInternalError)
+}
+
+// machinesFail finds the obstacles of a key store that does not work.
+func machinesFail(c *chain) []found {
+	if !c.lacksHsms() {
+		return nil
+	}
+	all := c.obstacles()
+	for i := range all {
+		all[i].needs.reconnect = !c.connected()
+	}
+	return all
+}
+
+// machineFault finds the obstacles of a key store whose other HSMs still work.
+func machineFault(c *chain) []found {
+	if c.lacksHsms() {
+		return nil
+	}
+	return c.obstacles()
+}
