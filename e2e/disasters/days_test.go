@@ -40,6 +40,9 @@ var days = []day{
 	{"move", func(r *run) { r.backUp("--close"); r.restoreFile() }},
 	{"delete-material", (*run).deleteMaterial},
 	{"clock-ahead", (*run).clockAhead},
+	{"firewall", (*run).firewall},
+	{"new-address", (*run).newAddress},
+	{"cannot-start", (*run).cannotStart},
 }
 
 // pick returns a random machine, and lets the operator call another one.

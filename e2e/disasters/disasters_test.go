@@ -28,6 +28,9 @@ func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 
 func TestDisasters(t *testing.T) {
 	keywardtest.NeedTools(t)
+	if !keywardtest.InOwnNetwork(t) {
+		return
+	}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -38,6 +39,24 @@ func InOwnNetwork(t *testing.T) bool {
 		t.Error(err)
 	}
 	return false
+}
+
+// addresses counts the calls of NewAddress.
+var addresses atomic.Int32
+
+// NewAddress adds an IP address to the network of InOwnNetwork, until remove is called.
+func NewAddress(t testing.TB) (address string, remove func()) {
+	t.Helper()
+	address = fmt.Sprint("192.0.2.", addresses.Add(1))
+	ip := func(verb string) {
+		if os.Getenv(ownNetwork) == "" {
+			t.Fatal("NewAddress needs InOwnNetwork")
+		} else if out, err := exec.Command("ip", "address", verb, address+"/32", "dev", "lo").CombinedOutput(); err != nil {
+			t.Fatalf("ip address %s %s: %v\n%s", verb, address, err, out)
+		}
+	}
+	ip("add")
+	return address, func() { ip("delete") }
 }
 
 // Filter drops the packets that match one of some rules of nftables, until mend is called. The name must be unique meanwhile.
