@@ -61,6 +61,8 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 		machinesBlocked(1)(t, f)
 		failedUse("KMSInvalidStateException", "…")(t, f)
 	},
+	"shared-machine": onMachines(oneAddress),
+	"wrong-zone":     onMachines(otherZone),
 	"old-backup": func(_ *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].Backups.Value[0].CreateTimestamp = aws.Time(f.Now.AddDate(0, 0, -2))
 	},

@@ -70,7 +70,7 @@ type Store struct {
 	// AdminPassword is the file with the password of the HSMs' administrator, if keyward created that user.
 	AdminPassword string
 
-	// Machines run the HSMs of `keyward serve`. They are read only if the cluster lacks HSMs.
+	// Machines run the HSMs of `keyward serve`.
 	Machines Fact[[]Machine]
 
 	Backups Fact[[]hsmtypes.Backup]      // the READY backups from which the cluster can be restored, newest first
@@ -110,6 +110,8 @@ type Machine struct {
 	Ready  bool   // it reaches the database
 	HsmIds []string
 	Fault  *MachineFault
+	// Nodes on one computer have the same BootID, and usually the same Address. Both may be unknown.
+	Address, BootID string
 }
 
 // MachineFault is why the HSMs of a machine cannot work although it reaches the database.

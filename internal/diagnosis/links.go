@@ -144,7 +144,7 @@ func networkText(c *chain) string {
 
 func hsmsText(c *chain) string {
 	active := c.activeHsms()
-	text := fmt.Sprintf("%d active in %s", len(active), count(len(zones(active)), "zone"))
+	text := fmt.Sprintf("%d active %s", len(active), c.spread())
 	if creating := len(c.hsms(hsmtypes.HsmStateCreateInProgress)); creating > 0 {
 		text += fmt.Sprintf(", %d being created", creating)
 	}

@@ -31,7 +31,7 @@ func (s *Service) listMachines(context.Context, *operation.Call, *ListMachinesIn
 		}
 		out.Machines = append(out.Machines, Machine{
 			MachineId: &m.ID, Name: &m.Name, Label: &m.Label, Address: &m.Address, Zone: &m.Zone, State: &state,
-			HsmIds: append([]string{}, m.Hsms...), Fault: machineFault(m.Fault),
+			HsmIds: append([]string{}, m.Hsms...), Fault: machineFault(m.Fault), BootId: operation.Optional(m.BootID),
 		})
 	}
 	return out, nil

@@ -59,6 +59,7 @@ type Machine struct {
 	State     *string // ready or away: whether it reaches the database
 	HsmIds    []string
 	Fault     *MachineFault
+	BootId    *string // the same for nodes on one computer; missing if it is unknown
 }
 
 // MachineFault is why the HSMs of a machine cannot work although it reaches the database.

@@ -16,15 +16,16 @@ func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.
 	f := read(ctx, "keyward:ListMachines", func(ctx context.Context) (all []diagnosis.Machine, err error) {
 		var out struct {
 			Machines []struct {
-				MachineId, Name, Label, Zone, State string
-				Fault                               *diagnosis.MachineFault
-				HsmIds                              []string
+				MachineId, Name, Label, Zone, State, Address, BootId string
+				Fault                                                *diagnosis.MachineFault
+				HsmIds                                               []string
 			}
 		}
 		err = operatorclient.New(g.AWS).Call(ctx, "ListMachines", &struct{}{}, &out)
 		for _, m := range out.Machines {
 			all = append(all, diagnosis.Machine{
 				ID: m.MachineId, Name: cmp.Or(m.Label, m.Name), Zone: m.Zone, Ready: m.State == "ready", HsmIds: m.HsmIds, Fault: m.Fault,
+				Address: m.Address, BootID: m.BootId,
 			})
 		}
 		return all, err

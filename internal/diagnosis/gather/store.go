@@ -82,16 +82,11 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 	if s.Cluster.Value != nil && slices.ContainsFunc(s.Cluster.Value.Hsms, isActive) {
 		reads.Go(func() error { g.askHsms(ctx, &s); return nil })
 	}
-	if s.Cluster.Value != nil && lacksHsms(s.Cluster.Value) {
+	if s.Cluster.Value != nil {
 		reads.Go(func() error { s.Machines = g.readMachines(ctx); return nil })
 	}
 	_ = reads.Wait() // errors are in the facts
 	return s
-}
-
-// lacksHsms reports whether a cluster has a degraded HSM, or fewer than two.
-func lacksHsms(c *hsmtypes.Cluster) bool {
-	return len(c.Hsms) < 2 || slices.ContainsFunc(c.Hsms, func(h hsmtypes.Hsm) bool { return h.State == hsmtypes.HsmStateDegraded })
 }
 
 // exists reports whether a cluster is neither deleted nor being deleted. The API shows deleted clusters for a while.
