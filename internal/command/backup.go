@@ -26,8 +26,7 @@ type backupCommand struct {
 	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
 	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
-	// KEYWARD_DATABASE alone selects nothing, because "up" reads it too, and its backups need the data directory.
-	DatabaseFromEnv bool `help:"Read --database from KEYWARD_DATABASE, so that other users of the machine cannot see its password."`
+	databaseFromEnv
 }
 
 // statusIncomplete is the exit status if keys may be missing in the backup. Service managers report it as a failure, and systemd by its name in
@@ -45,19 +44,14 @@ func (c *backupCommand) Validate() error {
 	if c.Keep < 0 {
 		return errors.New("--keep needs the number of backups that stay")
 	}
-	if c.DatabaseFromEnv && (c.Data != "" || c.Database != "") {
-		return errors.New("--database-from-env replaces --data and --database: give only one of them")
-	}
-	return c.rootKeyFlags.Validate()
+	return c.validateWith(&c.rootKeyFlags)
 }
 
 // Run prints the path of the backup.
 func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	given := c.installationFlags
-	if c.DatabaseFromEnv {
-		if c.Database = env.Getenv("KEYWARD_DATABASE"); c.Database == "" {
-			return hinted{errors.New("--database-from-env needs KEYWARD_DATABASE, which is not set"), "export KEYWARD_DATABASE=postgres://…"}
-		}
+	if err := c.setDatabase(env, &c.rootKeyFlags); err != nil {
+		return err
 	}
 	if c.Database == "" {
 		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation

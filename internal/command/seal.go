@@ -184,3 +184,25 @@ func (f *rootKeyFlags) explain(env Env, what string, err error) error {
 	}
 	return hinted{err, hint}
 }
+
+// databaseFromEnv is a flag beside rootKeyFlags. KEYWARD_DATABASE alone selects nothing, because "up" reads it too, and its installation needs the
+// data directory.
+type databaseFromEnv struct {
+	DatabaseFromEnv bool `help:"Read --database from KEYWARD_DATABASE, so that other users of the machine cannot see its password."`
+}
+
+func (d databaseFromEnv) validateWith(f *rootKeyFlags) error {
+	if d.DatabaseFromEnv && (f.Data != "" || f.Database != "") {
+		return errors.New("--database-from-env replaces --data and --database: give only one of them")
+	}
+	return f.Validate()
+}
+
+func (d databaseFromEnv) setDatabase(env Env, f *rootKeyFlags) error {
+	if d.DatabaseFromEnv {
+		if f.Database = env.Getenv("KEYWARD_DATABASE"); f.Database == "" {
+			return hinted{errors.New("--database-from-env needs KEYWARD_DATABASE, which is not set"), "export KEYWARD_DATABASE=postgres://…"}
+		}
+	}
+	return nil
+}
