@@ -1,6 +1,19 @@
 # Three nodes that run HSMs for those of kubernetes.yaml, with the same secrets. docs/many-nodes.md explains them. All nodes must reach the
 # TCP ports 2200 to 2299 of these pods.
 
+# The name keyward-hsms has the addresses of all pods, for `configure-cli --machines`.
+apiVersion: v1
+kind: Service
+metadata:
+  name: keyward-hsms
+  labels: { app: keyward-hsms }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # HSMs also work while their node has no database
+  selector: { app: keyward-hsms }
+  ports:
+    - { name: https, port: 4766 }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -25,10 +38,18 @@ spec:
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 60
+      # A pod waits rather than share a worker with another.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: keyward-hsms }
+      # DoNotSchedule would leave out workers without a zone, and strand pods whose volumes are in one zone already.
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: keyward-hsms }
       securityContext:
