@@ -32,7 +32,7 @@ type Config struct {
 	AWS  aws.Config // endpoint, Region and credentials
 	HSMs HSMs
 	// InStores returns the account's KMS keys that are in custom key stores, and how many others the caller may not describe. If it is nil,
-	// DescribeKey is called for each key of the account.
+	// they are read from the endpoint.
 	InStores func(context.Context) (found []kmstypes.KeyMetadata, hidden int, err error)
 	// Tool and Environment: see diagnosis.Facts.
 	Tool, Environment string

@@ -13,17 +13,26 @@ import (
 	"github.com/aws/smithy-go"
 	"golang.org/x/sync/errgroup"
 
+	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
 )
 
-// readKeys describes the account's KMS keys that are in a custom key store. No API lists the keys of a store.
+// readKeys describes the account's KMS keys that are in a custom key store. AWS has no operation that lists them, so without keyward's
+// FindKeys it describes each key of the account.
 func (g *gatherer) readKeys(ctx context.Context) {
 	g.keys = read(ctx, "kms:ListKeys", func(ctx context.Context) (found []kmstypes.KeyMetadata, err error) {
-		if g.InStores != nil {
-			if _, err = g.kms.ListKeys(ctx, &kms.ListKeysInput{Limit: aws.Int32(1)}); err == nil { // the caller may list keys
-				found, g.hidden, err = g.InStores(ctx)
+		if g.AWS.BaseEndpoint != nil {
+			// Without this permission, FindKeys does not count the keys that it leaves out.
+			if _, err = g.kms.ListKeys(ctx, &kms.ListKeysInput{Limit: aws.Int32(1)}); err != nil {
+				return nil, err
 			}
-			return found, err
+			if g.InStores != nil {
+				found, g.hidden, err = g.InStores(ctx)
+				return found, err
+			}
+			if found, g.hidden, err = FindKeys(ctx, g.AWS, kmstypes.OriginTypeAwsCloudhsm); err == nil {
+				return found, nil
+			}
 		}
 		ids, err := listKeys(ctx, g.kms)
 		if err != nil {
@@ -35,6 +44,38 @@ func (g *gatherer) readKeys(ctx context.Context) {
 		}
 		return g.describeKeys(ctx, ids)
 	})
+}
+
+// foundPage is the number of keys in a page of FindKeys. With the longest descriptions, a page has about 4 MB.
+const foundPage = 500
+
+// FindKeys returns the customer managed keys with one of the origins, or all of them, and the number of keys of any origin that the caller may
+// not describe. It needs only permissions of KMS. AWS and the first releases of keyward lack the operation. Of each key's metadata, it returns
+// the members of operator.FoundKey.
+func FindKeys(ctx context.Context, c aws.Config, origins ...kmstypes.OriginType) (found []kmstypes.KeyMetadata, hidden int, err error) {
+	in := struct {
+		Origins    []kmstypes.OriginType
+		SortBy     string
+		MaxResults int64
+		NextToken  *string
+	}{Origins: origins, SortBy: "KeyId", MaxResults: foundPage} // a key's place in other orders can change between two pages
+	for client := operatorclient.New(c); ; {
+		var page struct {
+			Keys      []kmstypes.KeyMetadata
+			Hidden    *int64
+			NextToken *string
+		}
+		if err := client.Call(ctx, "FindKeys", &in, &page); err != nil {
+			return nil, 0, err
+		}
+		if page.Hidden == nil {
+			return nil, 0, errors.New("FindKeys: the answer is not keyward's")
+		}
+		found = append(found, page.Keys...)
+		if in.NextToken = page.NextToken; in.NextToken == nil {
+			return found, int(*page.Hidden), nil
+		}
+	}
 }
 
 // listKeys returns the ARNs of all KMS keys of the account and Region.
