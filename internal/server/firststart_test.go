@@ -27,6 +27,7 @@ import (
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest"
 	"keyward/internal/server/example"
 	"keyward/internal/storage/postgrestest"
 )
@@ -85,6 +86,41 @@ func TestFirstStartSurvivesCrashes(t *testing.T) {
 		}
 	}
 	useExample(t, data)
+}
+
+// A first start that continues finds its cluster, also on a later page of the list.
+func TestFirstStartFindsItsCluster(t *testing.T) {
+	t.Parallel()
+	e := reopen(t, filepath.Join(t.TempDir(), "data"), "/nonexistent")
+	client := e.CloudHSM
+	subnets, err := e.Subnets(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.CreateCluster(t.Context(), &cloudhsmv2.CreateClusterInput{HsmType: aws.String("hsm2m.medium"), Mode: "FIPS", SubnetIds: subnets}); err != nil {
+		t.Fatal(err)
+	}
+	e.CloudHSM = cloudhsmv2.New(client.Options(), cloudhsmv2.WithAPIOptions(keywardtest.OneClusterPerPage))
+	for range 2 {
+		ctx, interrupt := context.WithCancel(t.Context())
+		e.Progress = func(step string, _ time.Duration) {
+			if step == "starting the first HSM" {
+				interrupt()
+			}
+		}
+		err := example.Build(ctx, e)
+		interrupt()
+		if !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+	}
+	page, err := client.DescribeClusters(t.Context(), &cloudhsmv2.DescribeClustersInput{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(page.Clusters) != 2 {
+		t.Errorf("%d clusters instead of 2", len(page.Clusters))
+	}
 }
 
 // failToConnect leaves the example store in state FAILED: its HSMs cannot run.

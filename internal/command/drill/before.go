@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/diagnosis/gather"
 	"keyward/internal/services/network/ec2client"
 )
 
@@ -20,7 +21,7 @@ type Before struct {
 	Store      string             `json:"store"`      // ID of the key store
 	KeyARN     string             `json:"key"`        // of the drill's key; empty if the situation needs a key store without keys
 	Ciphertext []byte             `json:"ciphertext"` // of plaintext
-	Keys       []string           `json:"keys"`       // IDs of usable keys in the key store, among the first maxKeys; see Secure
+	Keys       []string           `json:"keys"`       // IDs of usable keys in the key store; see Secure
 	Backup     string             `json:"backup"`     // a backup of the cluster with all these keys; see Secure
 	HSMs       int                `json:"hsms"`       // their number in the key store's cluster
 	VPC        string             `json:"vpc"`
@@ -129,28 +130,22 @@ func (s *Site) usable(k *types.KeyMetadata) bool {
 	return k.KeyState == types.KeyStateEnabled && aws.ToString(k.CustomKeyStoreId) == s.Before.Store
 }
 
-// maxKeys is the maximum number of KMS keys that are examined.
-const maxKeys = 1000
-
-// allKeys returns the KMS keys of the account and Region.
-func (s *Site) allKeys(ctx context.Context) (all []*types.KeyMetadata, err error) {
-	page, err := s.kms.ListKeys(ctx, &kms.ListKeysInput{Limit: aws.Int32(maxKeys)})
-	if err != nil {
-		return nil, err
+// allKeys returns the customer managed keys of the account and Region: those with one of the origins, or all. It fails if it cannot see
+// every key, because a drill could harm the others unnoticed.
+func (s *Site) allKeys(ctx context.Context, origins ...types.OriginType) (all []*types.KeyMetadata, err error) {
+	found, hidden, err := gather.FindKeys(ctx, s.AWS, origins...)
+	if hidden > 0 {
+		return nil, fmt.Errorf("the policies of %d of the KMS keys do not allow the administrator kms:DescribeKey, which a drill needs", hidden)
 	}
-	for _, listed := range page.Keys {
-		found, err := s.kms.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: listed.KeyId})
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, found.KeyMetadata)
+	for n := range found {
+		all = append(all, &found[n])
 	}
-	return all, nil
+	return all, err
 }
 
 // storeKeys returns the KMS keys in the key store.
 func (s *Site) storeKeys(ctx context.Context) ([]*types.KeyMetadata, error) {
-	all, err := s.allKeys(ctx)
+	all, err := s.allKeys(ctx, types.OriginTypeAwsCloudhsm)
 	return slices.DeleteFunc(all, func(k *types.KeyMetadata) bool { return aws.ToString(k.CustomKeyStoreId) != s.Before.Store }), err
 }
 

@@ -149,14 +149,16 @@ func (s *clusters) relatedClusters(ctx context.Context, c types.Cluster) (relate
 	if c.Certificates == nil {
 		return nil, nil // it was deleted
 	}
-	page, err := s.hsm.DescribeClusters(ctx, &cloudhsmv2.DescribeClustersInput{})
-	if err != nil {
-		return nil, err
-	}
-	for _, o := range page.Clusters {
-		if o.State != types.ClusterStateDeleted && *o.ClusterId != *c.ClusterId && o.Certificates != nil &&
-			aws.ToString(o.Certificates.ClusterCertificate) == aws.ToString(c.Certificates.ClusterCertificate) {
-			related = append(related, o)
+	for pages := cloudhsmv2.NewDescribeClustersPaginator(s.hsm, &cloudhsmv2.DescribeClustersInput{}); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range page.Clusters {
+			if o.State != types.ClusterStateDeleted && *o.ClusterId != *c.ClusterId && o.Certificates != nil &&
+				aws.ToString(o.Certificates.ClusterCertificate) == aws.ToString(c.Certificates.ClusterCertificate) {
+				related = append(related, o)
+			}
 		}
 	}
 	return related, nil

@@ -251,14 +251,16 @@ func (b *builder) makeFiles(ctx context.Context, _ *string) error {
 func password() []byte { return []byte(rand.Text()[:20]) }
 
 func (b *builder) createCluster(ctx context.Context, id *string) error {
-	page, err := b.CloudHSM.DescribeClusters(ctx, &cloudhsmv2.DescribeClustersInput{})
-	if err != nil {
-		return err
-	}
-	for _, c := range page.Clusters {
-		tagged := slices.ContainsFunc(c.TagList, func(t hsmtypes.Tag) bool { return aws.ToString(t.Key) == clusterTag && aws.ToString(t.Value) == b.Name })
-		if tagged && c.State != hsmtypes.ClusterStateDeleted {
-			*id = aws.ToString(c.ClusterId)
+	for pages := cloudhsmv2.NewDescribeClustersPaginator(b.CloudHSM, &cloudhsmv2.DescribeClustersInput{}); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return err
+		}
+		for _, c := range page.Clusters {
+			tagged := slices.ContainsFunc(c.TagList, func(t hsmtypes.Tag) bool { return aws.ToString(t.Key) == clusterTag && aws.ToString(t.Value) == b.Name })
+			if tagged && c.State != hsmtypes.ClusterStateDeleted {
+				*id = aws.ToString(c.ClusterId)
+			}
 		}
 	}
 	if *id == "" {
@@ -275,7 +277,7 @@ func (b *builder) createCluster(ctx context.Context, id *string) error {
 		}
 		*id = aws.ToString(made.Cluster.ClusterId)
 	}
-	_, err = b.await(ctx, *id, func(c hsmtypes.Cluster) bool { return c.State != hsmtypes.ClusterStateCreateInProgress })
+	_, err := b.await(ctx, *id, func(c hsmtypes.Cluster) bool { return c.State != hsmtypes.ClusterStateCreateInProgress })
 	return err
 }
 

@@ -2,6 +2,7 @@
 package ec2client
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -45,28 +46,38 @@ func New(c aws.Config) *Client {
 type Parameters map[string]string
 
 // Call performs an action, such as "DescribeSubnets". It decodes the response's XML into out, which is nil for actions without a
-// result. Refusals are smithy.APIErrors, as in SDK clients.
+// result. The lists in out get the items of all pages. Refusals are smithy.APIErrors, as in SDK clients.
 func (c *Client) Call(ctx context.Context, action string, in Parameters, out any) error {
-	text, status, err := c.send(ctx, action, in)
-	if err != nil {
-		return fmt.Errorf("%s: %w", action, err)
+	for token := ""; ; {
+		text, status, err := c.send(ctx, action, in, token)
+		if err != nil {
+			return fmt.Errorf("%s: %w", action, err)
+		}
+		if status != http.StatusOK {
+			return fmt.Errorf("%s: %w", action, refusal(status, text))
+		}
+		if out == nil {
+			return nil
+		}
+		var page struct {
+			NextToken string `xml:"nextToken"`
+		}
+		if err := cmp.Or(xml.Unmarshal(text, out), xml.Unmarshal(text, &page)); err != nil { // Unmarshal appends to slices
+			return fmt.Errorf("%s: reading the response: %w", action, err)
+		}
+		if token = page.NextToken; token == "" {
+			return nil
+		}
 	}
-	if status != http.StatusOK {
-		return fmt.Errorf("%s: %w", action, refusal(status, text))
-	}
-	if out == nil {
-		return nil
-	}
-	if err := xml.Unmarshal(text, out); err != nil {
-		return fmt.Errorf("%s: reading the response: %w", action, err)
-	}
-	return nil
 }
 
-func (c *Client) send(ctx context.Context, action string, in Parameters) (text []byte, status int, err error) {
+func (c *Client) send(ctx context.Context, action string, in Parameters, token string) (text []byte, status int, err error) {
 	form := url.Values{"Action": {action}, "Version": {version}}
 	for name, value := range in {
 		form.Set(name, value)
+	}
+	if token != "" {
+		form.Set("NextToken", token)
 	}
 	body := form.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.endpoint(), strings.NewReader(body))
