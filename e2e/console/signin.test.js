@@ -138,6 +138,32 @@ test('all tabs share a sign-in', async () => {
   assert.equal(await heading(second).count(), 0)
 })
 
+test('a misspelt address signs nobody out', async () => {
+  const page = await signedIn()
+  const nowhere = 'There is no such page'
+  const addresses = [
+    ['#/us-east1/keys', nowhere], ['#/keys', 'Customer managed keys'], ['#/US-EAST-1', nowhere], ['#keys', 'Overview'], ['#/us-east-1%2F/keys', nowhere],
+    ['#/xx-nowhere-9/keys', 'Customer managed keys'], [`#/${region}/100%`, nowhere],
+  ]
+  for (const [address, name] of addresses) {
+    await page.goto(start + address)
+    await page.getByRole('heading', { name }).waitFor()
+  }
+  for (const address of ['#/us-east1/keys', '#/%/keys']) {
+    await page.goto(start + address)
+    await page.reload()
+    await page.getByRole('heading', { name: nowhere }).waitFor()
+  }
+  await page.getByRole('link', { name: 'Go to the start page' }).press('Enter')
+  await heading(page).waitFor()
+
+  await page.keyboard.press('/')
+  await page.getByLabel('ID, ARN, alias or name').fill('arn:aws:kms:us-east1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab')
+  await page.keyboard.press('Enter')
+  await page.getByText('us-east1 is not the name of a Region').waitFor()
+  await callIn(page, 'sts', 'GetCallerIdentity', {})
+})
+
 test('an access key that is deactivated', async () => {
   await callIn(admin, 'iam', 'CreateUser', { UserName: 'leaver' })
   const { AccessKey } = await callIn(admin, 'iam', 'CreateAccessKey', { UserName: 'leaver' })

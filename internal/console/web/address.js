@@ -1,15 +1,25 @@
 // Addresses of pages: #/us-east-1/key-stores/cks-…
 import { mayLeave } from './kit/unsaved.js'
+import { isRegion } from './regions.js'
 import { useEffect, useState } from './vendor/preact.js'
 
-/** @returns {{ region: string, parts: string[] }} */
-function read() {
-  const [, region = '', ...parts] = location.hash.replace(/\/$/, '').split('/').map(decodeURIComponent)
-  return { region, parts }
+/** decode returns a part of an address. A stray % stays as it is. @param {string} part */
+function decode(part) {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    return part
+  }
 }
 
-/** address is the current page's. The Region is empty if the address has none. */
-export let address = read()
+/** @param {string} otherwise the Region of an address that begins with none @returns {{ region: string, parts: string[] }} */
+function read(otherwise) {
+  const parts = location.hash.replace(/\/$/, '').split('/').slice(1).map(decode)
+  return isRegion(parts[0] ?? '') ? { region: parts[0], parts: parts.slice(1) } : { region: otherwise, parts }
+}
+
+/** address is the current page's. If it names no Region, the Region is empty until begin is called. */
+export let address = read('')
 
 /** href returns the address of a page in the current Region. @param {...string} parts */
 export const href = (...parts) => hrefIn(address.region, ...parts)
@@ -40,15 +50,15 @@ addEventListener('hashchange', () => {
   if (isLink()) return
   const previous = hrefIn(address.region, ...address.parts)
   if (location.hash !== previous && !mayLeave()) return history.replaceState(null, '', previous)
-  address = read()
+  address = read(address.region)
   for (const follow of followers) follow(address)
 })
 
-/** begin opens the start page of a Region, unless the address names a page. @param {string} region */
+/** begin sets the Region, unless the address names one. @param {string} region */
 export function begin(region) {
   if (address.region) return
-  history.replaceState(null, '', hrefIn(region))
-  address = read()
+  address = read(region)
+  if (!address.parts.length) history.replaceState(null, '', hrefIn(region))
 }
 
 /** useAddress returns the address, and renders again when it changes. */

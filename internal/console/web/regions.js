@@ -10,3 +10,6 @@ export const regions = {
   'eu-west-2': 'Europe (London)', 'eu-west-3': 'Europe (Paris)', 'il-central-1': 'Israel (Tel Aviv)', 'me-central-1': 'Middle East (UAE)',
   'me-south-1': 'Middle East (Bahrain)', 'sa-east-1': 'South America (São Paulo)',
 }
+
+/** isRegion reports whether a name has the form of a Region, like sigv4.ValidRegion in the server. @param {string} name */
+export const isRegion = name => name.length <= 32 && /^([a-z]+-){2,3}\d+$/.test(name)

@@ -3,6 +3,7 @@ import { Client, Refusal } from './aws/client.js'
 import { DayOver, dayOf, deriveDayKey, importKey } from './aws/sigv4.js'
 import { fromBase64 } from './aws/values.js'
 import * as kept from './kept.js'
+import { isRegion } from './regions.js'
 
 /**
  * @typedef {object} Session
@@ -110,6 +111,8 @@ const invalid = /^(UnrecognizedClientException|InvalidClientTokenId|ExpiredToken
 export async function call(operation, region) {
   const used = client
   if (!used) throw new Error('Nobody is signed in.')
+  // The server would refuse the signature, with the same code as for a wrong access key.
+  if (!isRegion(region)) throw new Error(`${region} is not the name of a Region, such as us-east-1.`)
   try {
     return await used.call(operation, region)
   } catch (error) {
