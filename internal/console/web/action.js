@@ -9,6 +9,7 @@ import { Dialog } from './kit/dialog.js'
 import { TextField } from './kit/fields.js'
 import { bare } from './kit/pasted.js'
 import { useUnsaved } from './kit/unsaved.js'
+import { hurry } from './live.js'
 import { Problem } from './problem.js'
 import * as session from './session.js'
 import { html, useRef, useState } from './vendor/preact.js'
@@ -50,6 +51,7 @@ export function usePerform(onDone) {
       setState({ busy: false, error: /** @type {Error} */ (error) })
     } finally {
       running.current = false
+      hurry()
     }
   }
   return { perform, ...state }

@@ -45,3 +45,9 @@ export function isAffected({ operation, answer: { error } }, before, now) {
   const own = kindsOf(operation)?.split(' ')
   return changed.some(kind => kind === 'anything' || !own || own.includes(kind) || (error && kind === 'identity'))
 }
+
+/** onlyRare returns the counts without the kinds that applications change all day. @param {Counts} counts @returns {Counts} */
+export const onlyRare = ({ keys, grants, identity, ...rare }) => rare
+
+/** isOfOneKey reports whether an answer differs only after a change of one key, and not after its use. @param {AWS.AnyOperation} operation */
+export const isOfOneKey = ({ name, input }) => 'KeyId' in input && name !== 'GetKeyLastUsage' && name !== 'GetKeyUse'

@@ -1,6 +1,6 @@
 // What pages show of the installation. Each answer is read once for all parts of a page that need it, and again after a change.
 import { address } from './address.js'
-import { isAffected } from './affected.js'
+import { isAffected, isOfOneKey, onlyRare } from './affected.js'
 import { callAll } from './aws/pages.js'
 import { equal } from './aws/values.js'
 import * as changes from './changes.js'
@@ -21,8 +21,8 @@ const reads = /** @type {Map<string, Read>} */ (new Map())
 /** The pause after a long list, as a multiple of the time that reading it took. */
 const longRest = 4
 
-/** Nobody reads all pages of these lists at once. */
-const longLists = /^(LookupEvents|GetHistory|FindKeys)$/
+/** isEndless reports whether a list is too long to read all its pages: events, and the keys of a whole Region. @param {AWS.AnyOperation} operation */
+const isEndless = ({ name, input }) => name === 'LookupEvents' || name === 'GetHistory' || (name === 'FindKeys' && !('CustomKeyStoreId' in input))
 
 class Read {
   /** @type {Answer<any>} */
@@ -54,7 +54,7 @@ class Read {
       if (!this.answer.output) this.#show({ first: structuredClone(first) }) // the other pages are added to it
     }
     try {
-      this.#show({ output: await (longLists.test(this.operation.name) ? call(this.operation) : callAll(call, this.operation, begin)) })
+      this.#show({ output: await (isEndless(this.operation) ? call(this.operation) : callAll(call, this.operation, begin)) })
     } catch (error) {
       this.#show({ output: this.answer.output, error: /** @type {Error} */ (error) })
     }
@@ -70,6 +70,7 @@ class Read {
   /** #show replaces the answer, unless it is the same as before. @param {Answer<any>} next */
   #show(next) {
     if (!next.error && equal(next, this.answer)) return
+    if (this.answer.output && !next.error && isOfOneKey(this.operation)) hurry()
     this.answer = next
     this.draw()
   }
@@ -108,8 +109,8 @@ export async function readOnce(operation) {
 }
 
 /**
- * useRead returns the answer of an operation that only reads, and renders again when it changes. Lists are complete, except longLists.
- * Without an operation, the answer is empty.
+ * useRead returns the answer of an operation that only reads, and renders again when it changes. Lists are complete, except
+ * endless ones. Without an operation, the answer is empty.
  *
  * @template {AWS.Service} S @template {AWS.Name<S>} N
  * @param {AWS.Operation<S, N> | null | undefined | false} operation @param {string} [region] the page's if not given
@@ -145,25 +146,57 @@ export function useReads(operations, region = address.region) {
 
 /** Changes within this time are read together. */
 const pause = 500
-/** @type {ReturnType<typeof setTimeout> | undefined} */
-let planned
-let last = 0
+/**
+ * Applications change keys, grants and users all day, and the stream does not say which. So a page follows these changes in rounds. The first
+ * freeRounds come at once. Then each round is followed by a rest of callTime for each of its calls, but at most maxRest. Quiet times give free
+ * rounds back.
+ */
+const freeRounds = 5
+const callTime = 1500
+const maxRest = 20_000
+
 /** Answers that are older than a change. @type {Set<string>} */
 const outdated = new Set()
+/** Answers that are older than a frequent change, and wait for the next round. @type {Set<string>} */
+const waiting = new Set()
+/** @type {ReturnType<typeof setTimeout> | undefined} */
+let planned
+let last = -pause
+/** The latest round: its time, its rest, and the free rounds that it left. */
+let round = { at: 0, rest: 0, free: freeRounds }
+
+const nextRound = () => (round.free >= 1 ? 0 : round.at + round.rest)
+
+function plan() {
+  clearTimeout(planned)
+  const due = Math.max(last + pause, outdated.size ? 0 : nextRound())
+  if (outdated.size || waiting.size) planned = setTimeout(readAgain, Math.max(0, due - performance.now()))
+}
 
 function readAgain() {
-  if (!outdated.size) return
-  planned ??= setTimeout(() => {
-    planned = undefined
-    last = Date.now()
-    for (const key of outdated) {
-      const read = reads.get(key)
-      if (read?.watchers.size) read.run()
-      else reads.delete(key)
-    }
-    outdated.clear()
-  }, Math.max(0, last + pause - Date.now()))
+  last = performance.now()
+  if (waiting.size && last >= nextRound()) {
+    const free = round.rest ? Math.min(round.free + (last - round.at) / round.rest, freeRounds) : freeRounds
+    round = { at: last, rest: Math.min(waiting.size * callTime, maxRest), free: Math.max(free - 1, 0) }
+    for (const key of waiting) outdated.add(key)
+  }
+  for (const key of outdated) {
+    const read = reads.get(key)
+    if (read?.watchers.size) read.run()
+    else reads.delete(key)
+    waiting.delete(key)
+  }
+  outdated.clear()
+  plan()
 }
+
+/** hurry ends the rest between rounds, because the next changes probably concern the reader. */
+export function hurry() {
+  round = { at: 0, rest: 0, free: freeRounds }
+  plan()
+}
+
+addEventListener('hashchange', hurry)
 
 /** @param {import('./changes.js').Message} message */
 const minuteOf = ({ now }) => Math.floor(now / 60_000)
@@ -175,8 +208,11 @@ changes.onState(before => {
   if (before.message && minuteOf(message) !== minuteOf(before.message)) for (const read of reads.values()) read.draw()
   // The first message comes after the first reads. These are older than the last change if the page is.
   const known = before.lost || (!before.message && message.quiet <= performance.now()) ? undefined : before.message?.changes ?? message.changes
-  for (const [key, read] of reads) if (!known || isAffected(read, known, message.changes)) outdated.add(key)
-  readAgain()
+  for (const [key, read] of reads) {
+    if (!known || isAffected(read, known, onlyRare(message.changes))) outdated.add(key)
+    else if (isAffected(read, known, message.changes)) (read.watchers.size ? waiting : outdated).add(key) // unwatched answers are dropped
+  }
+  plan()
 })
 session.onChange(() => {
   reads.clear()

@@ -32,7 +32,7 @@ const short = 10
  * @param {any} [props.filter] replaces the filter of the table, if the rows are already selected
  * @param {() => void} [props.readMore] reads further rows; undefined if there are none
  * @param {Sort} [props.order] how the rows are sorted at first; by the first column if not given
- * @param {1 | 2} [props.level] the level of the heading; short tables of level 2 have no tools
+ * @param {1 | 2} [props.level] the level of the heading; short tables of level 2 have no tools, unless they have onView
  * @param {(view: { query: import('./filter.js').Query, sort: Sort }) => void} [props.onView] gets what the reader filters and sorts by
  */
 export function Table({ title, rows, id, columns, empty, actions, selected = new Set(), onSelect, filter, readMore, level = 1, order: given, onView }) {
@@ -46,7 +46,8 @@ export function Table({ title, rows, id, columns, empty, actions, selected = new
   const pages = Math.max(1, Math.ceil(found.length / preferences.pageSize))
   const at = Math.min(page, pages - 1)
   const visible = found.slice(at * preferences.pageSize, (at + 1) * preferences.pageSize)
-  const hasTools = filter || (rows ?? []).length > (level === 1 ? 0 : short)
+  const filtered = query.text !== '' || query.filters.length > 0 // onView may have left only the rows that match
+  const hasTools = filter || filtered || (rows ?? []).length > (level === 1 || onView ? 0 : short)
   const shown = columns.filter(column => preferences.columns.includes(column.name))
   const atEnd = readMore && rows && (at + 1) * preferences.pageSize >= rows.length
   useEffect(() => { if (atEnd) readMore() }, [atEnd, rows?.length])
@@ -67,7 +68,7 @@ export function Table({ title, rows, id, columns, empty, actions, selected = new
           <${Paging} at=${at} pages=${pages} onChange=${setPage} />
           <${PreferencesButton} ...${{ title, columns, preferences }} onChange=${setPreferences} />
         </div>`}
-      ${rows?.length ? html`
+      ${rows && (rows.length || filtered) ? html`
         <div class="scroll" tabindex="0" role="group" aria-label=${title}>
           <table class=${preferences.wrap ? 'wrap' : ''}>
             <thead><tr>

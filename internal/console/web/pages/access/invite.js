@@ -8,12 +8,12 @@ import { TextField } from '../../kit/fields.js'
 import { Notice } from '../../kit/notice.js'
 import { Table } from '../../kit/table.js'
 import { Time } from '../../kit/time.js'
-import { useRead } from '../../live.js'
 import { linkTo } from '../../invitation.js'
 import { Problem } from '../../problem.js'
 import { session } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { Choices } from '../keys/choices.js'
+import { MoreKeys, useFoundKeys } from '../keys/found.js'
 import { encode, endOf } from './invitationcode.js'
 import { permissionsFor } from './invitationpolicy.js'
 import { userName } from './users.js'
@@ -75,14 +75,22 @@ export function Invite() {
     </div>`
 }
 
+/** @param {AWS.FoundKey} key */
+const aliasesOf = key => key.Aliases?.map(alias => alias.replace('alias/', '')) ?? []
+
 /** @param {{ selected: Set<string>, onSelect: (ids: Set<string>) => void }} props */
 function KeyPicker({ selected, onSelect }) {
-  const { output, error } = useRead(operation('keyward', 'FindKeys', { MaxResults: 1000 }))
+  const { output, error, onView } = useFoundKeys()
   /** @type {import('../../kit/table.js').Column<AWS.FoundKey>[]} */
-  const columns = [{ name: 'Alias', value: key => key.Aliases?.[0]?.replace('alias/', '') ?? '-' }, { name: 'Key ID', value: key => key.KeyId, cell: key => html`<code>${key.KeyId}</code>` }]
+  const columns = [
+    { name: 'Alias', value: aliasesOf, cell: key => aliasesOf(key).join(', ') || '-' },
+    { name: 'Key ID', value: key => key.KeyId, cell: key => html`<code>${key.KeyId}</code>` },
+  ]
   return html`
     <${Problem} error=${error} />
-    <${Table} title="KMS keys" level=${2} rows=${output?.Keys} id=${(/** @type {AWS.FoundKey} */ key) => key.KeyId} ...${{ columns, selected, onSelect }} empty=${html`<p>There are no KMS keys in this Region.</p><a class="button" href=${href('keys', 'create')}>Create key</a>`} />`
+    <${MoreKeys} output=${output} />
+    <${Table} title="KMS keys" level=${2} rows=${output?.Keys} id=${(/** @type {AWS.FoundKey} */ key) => key.KeyId} ...${{ columns, selected, onSelect, onView }}
+      empty=${html`<p>There are no KMS keys in this Region.</p><a class="button" href=${href('keys', 'create')}>Create key</a>`} />`
 }
 
 /** Invited shows the link, this once. @param {Invitation} props */

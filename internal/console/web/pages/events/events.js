@@ -81,6 +81,17 @@ function useListing(listing) {
   return { events: known?.events, error: error ?? failure, busy: !!reading.current, readOlder: known?.next ? readOlder : undefined }
 }
 
+/**
+ * useFirst returns the newest event of a listing that matches. It reads older pages until it has one.
+ *
+ * @param {ReturnType<typeof useListing>} listing @param {(event: Event) => boolean} matches
+ */
+export function useFirst({ events, readOlder }, matches) {
+  const found = events?.find(matches)
+  useEffect(() => { if (!found) readOlder?.() }, [!found, events?.at(-1)?.EventId])
+  return found
+}
+
 /** Parts of the network, which several clusters can use. */
 const shared = /^(vpc|subnet|sg|acl)-/
 const cluster = /\bcluster-[0-9a-z]{8,}/

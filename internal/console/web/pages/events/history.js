@@ -26,7 +26,7 @@ export function History({ title = 'History', ids, marks = [], limit }) {
     <section class="history" aria-label=${title}>
       <h2>${title}</h2>
       <${Problem} error=${error} />
-      ${events && !lines.length && html`<p>Nothing has changed in the last 90 days.</p>`}
+      ${events && !lines.length && !readOlder && html`<p>Nothing has changed in the last 90 days.</p>`}
       <ol>
         ${fold(lines.toSorted((a, b) => Number(b.at) - Number(a.at))).slice(0, limit).map(line => html`
           <li class=${line.error ? 'broken' : ''}>

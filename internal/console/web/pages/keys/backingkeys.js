@@ -11,17 +11,14 @@ import { lookupBy, recordOf } from '../events/events.js'
 /** backingKeyOf returns the id of the key material that an event used, or undefined. @param {Event | undefined} event */
 export const backingKeyOf = event => /backingKeyId\W+(\w+)/.exec(event?.CloudTrailEvent ?? '')?.[1]
 
-const maxPages = 20 // CloudTrail returns two pages of 50 events a second
-
-/** eventsNamed reads the events with a name, newest first. @param {LookUp} lookUp @param {string} name @returns {AsyncGenerator<Event>} */
+/** eventsNamed reads the events with a name, newest first, at CloudTrail's rate of 100 a second. @param {LookUp} lookUp @param {string} name @returns {AsyncGenerator<Event>} */
 async function* eventsNamed(lookUp, name) {
   let NextToken = /** @type {string | undefined} */ (undefined)
-  for (let page = 0; page < maxPages; page++) {
+  do {
     const output = await lookUp({ ...lookupBy('EventName', name), NextToken })
     yield* output.Events
     NextToken = output.NextToken
-    if (!NextToken) return
-  }
+  } while (NextToken)
 }
 
 /** keyOf returns the id of the KMS key that a CreateKey event created. @param {Event} event @returns {string | undefined} */
@@ -41,23 +38,24 @@ export async function findBackingKey(id, lookUp) {
  * useBackingKeys returns the ids of key material by KMS key, for keys of the last 90 days. It reads them while wanted is true, or after a call
  * of want.
  *
- * @param {boolean} wanted @param {string[]} keys
+ * @param {boolean} wanted @param {string[]} keys those in key stores
  */
 export function useBackingKeys(wanted, keys) {
   const [known, setKnown] = useState(/** @type {Map<string, string>} */ (new Map()))
   const [shown, setShown] = useState(false)
   useEffect(() => {
-    if (!wanted && !shown) return
+    const missing = new Set(keys.filter(key => !known.has(key)))
+    if ((!wanted && !shown) || !missing.size) return
     const { region } = address
     const read = async () => {
-      const found = new Map()
       for await (const event of eventsNamed(input => session.call(operation('cloudtrail', 'LookupEvents', input), region), 'CreateKey')) {
-        const id = backingKeyOf(event)
-        if (id) found.set(keyOf(event), id)
+        const [key = '', id] = [keyOf(event), backingKeyOf(event)]
+        if (id && missing.delete(key)) setKnown(before => new Map(before).set(key, id))
+        if (!missing.size) return
       }
-      setKnown(found)
     }
     read().catch(() => {}) // the cells stay empty
+    return () => missing.clear()
   }, [wanted || shown, keys.length])
   return { known, want: () => setShown(true) }
 }

@@ -25,7 +25,8 @@ export function useOpened(key) {
 
 /** OwnKeys lists the keys that the reader may see or has opened before, and opens others by their names. */
 export function OwnKeys() {
-  const found = useRead(operation('keyward', 'FindKeys', { MaxResults: 100 })).output?.Keys ?? []
+  const { output } = useRead(operation('keyward', 'FindKeys', { MaxResults: 100 }))
+  const found = output?.Keys ?? []
   const [opened, setOpened] = useState(/** @type {OwnKey[]} */ ([]))
   const [text, setText] = useState('')
   useEffect(() => { kept.read(place()).then((before = []) => setOpened(before)) }, [])
@@ -43,6 +44,7 @@ export function OwnKeys() {
     <section class="panel" aria-label="Your KMS keys">
       <h2>Your KMS keys</h2>
       ${keys.length > 0 && html`<ul>${keys.map(({ id, name }) => html`<li key=${id}><a href=${href('keys', id)}><bdi>${name}</bdi></a></li>`)}</ul>`}
+      ${output?.NextToken && html`<p><a href=${href('keys')}>All ${output.Total.toLocaleString('en')} keys</a></p>`}
       <form onSubmit=${open}>
         <${TextField} label=${keys.length ? 'Open another key' : 'Open a key'} value=${text} onInput=${setText} required autocomplete="off"
           hint="The key ID, ARN or alias, such as alias/shop. Whoever lets you use the key knows it." />

@@ -4,6 +4,7 @@ import { Id } from '../../../kit/copy.js'
 import { useRead } from '../../../live.js'
 import { Unread } from '../../../problem.js'
 import { html } from '../../../vendor/preact.js'
+import { lookupBy, useFirst, useLookup } from '../../events/events.js'
 import { ConnectionState } from '../../keystores/state.js'
 import { backingKeyOf } from '../backingkeys.js'
 import { originOf, typeOf, usageOf } from '../words.js'
@@ -64,14 +65,17 @@ function BackingKey({ metadata: { KeyId, CreationDate } }) {
   const usage = useRead(operation('kms', 'GetKeyLastUsage', { KeyId }))
   const id = usage.output?.KeyLastUsage?.CloudTrailEventId
   const around = { StartTime: new Date(Number(CreationDate) - 2000), EndTime: new Date(Number(CreationDate) + 2000) }
-  const lookup = id ? { LookupAttributes: [{ AttributeKey: /** @type {const} */ ('EventId'), AttributeValue: id }] }
-    : { LookupAttributes: [{ AttributeKey: /** @type {const} */ ('EventName'), AttributeValue: 'CreateKey' }], ...around }
-  const { output, error } = useRead((usage.output || usage.error) && operation('cloudtrail', 'LookupEvents', lookup))
-  const backingKey = backingKeyOf(output?.Events.find(event => event.CloudTrailEvent.includes(KeyId)))
-  return html`
-    <div class="wide"><dt>Backing key ID</dt>
-      <dd>${backingKey ? html`<${Id}>${backingKey}<//>` : output ? 'Unknown: no event of the last 90 days has it. The event of the next use will.' : error && html`<${Unread} error=${error} />`}</dd>
-    </div>`
+  const lookup = id ? lookupBy('EventId', id) : { ...lookupBy('EventName', 'CreateKey'), ...around }
+  return html`<div class="wide"><dt>Backing key ID</dt><dd>${(usage.output || usage.error) && html`<${BackingKeyIn} lookup=${lookup} id=${KeyId} />`}</dd></div>`
+}
+
+/** @param {{ lookup: import('../../events/events.js').Lookup, id: string }} props id is the KMS key's */
+function BackingKeyIn({ lookup, id }) {
+  const listing = useLookup(lookup)
+  const backingKey = backingKeyOf(useFirst(listing, event => event.CloudTrailEvent.includes(id)))
+  if (backingKey) return html`<${Id}>${backingKey}<//>`
+  if (listing.error) return html`<${Unread} error=${listing.error} />`
+  return listing.events && !listing.busy && 'Unknown: no event of the last 90 days has it. The event of the next use will.'
 }
 
 /** @param {KeyProps} props */

@@ -1,0 +1,103 @@
+// Large and busy installations: lists with several pages, and changes of others.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { keyboardOf } from './keyboard.js'
+import { aws, callsOf, createKey, region, scripts, signedIn, start } from './setup.js'
+
+const [{ CustomKeyStoreId: store }] = (await aws('kms', 'DescribeCustomKeyStores', {})).CustomKeyStores
+const keys = /** @type {string[]} */ ([])
+for (const name of ['a', 'b', 'c', 'other']) {
+  const TargetKeyId = await createKey(name === 'other' ? {} : { Origin: 'AWS_CLOUDHSM', CustomKeyStoreId: store })
+  await aws('kms', 'CreateAlias', { AliasName: `alias/app/${name}`, TargetKeyId })
+  keys.push(TargetKeyId)
+}
+const [first, , third, other] = keys
+
+const page = await signedIn()
+const { open, press, section, tick } = keyboardOf(page)
+// With two keys or events on a page, a few are many.
+await page.evaluate(async scripts => {
+  const { Client: { prototype } } = await import(scripts + 'aws/client.js')
+  const { call } = prototype
+  prototype.call = function (/** @type {AWS.AnyOperation} */ operation, /** @type {string} */ region) {
+    const short = /^(FindKeys|GetHistory|LookupEvents)$/.test(operation.name)
+    return call.call(this, short ? { ...operation, input: { ...operation.input, MaxResults: 2 } } : operation, region)
+  }
+}, scripts)
+
+test('an invitation for a key beyond the first page', async () => {
+  await open('keys')
+  const filter = page.getByPlaceholder(/^Filter/)
+  await filter.fill('no such key')
+  await page.getByText('2 of 4 keys are shown').waitFor({ state: 'detached' })
+  await page.getByRole('heading', { name: 'Customer managed keys (0)' }).waitFor()
+  await filter.fill('app/c')
+  await page.getByRole('row', { name: third }).waitFor()
+
+  await open('invite')
+  await tick('Only certain keys', 'radio')
+  await page.getByText('2 of 4 keys are shown').waitFor()
+  await page.getByLabel('User name').fill('alice')
+  for (const name of ['app/other', 'app/c']) {
+    await filter.fill(name)
+    await tick(`Select ${name}`)
+  }
+  await press('Create invitation')
+  await page.getByText('Whoever opens it first becomes alice').waitFor()
+  for (const [id, count] of /** @type {const} */ ([[first, 0], [third, 1], [other, 1]])) {
+    const { Principals } = await aws('keyward', 'ListKeyAccess', { KeyId: id })
+    assert.equal(Principals.filter(one => JSON.stringify(one).includes('user/alice')).length, count)
+  }
+})
+
+test('a key store lists all its keys', async () => {
+  await open(`key-stores/${store}`)
+  await section('KMS keys').getByRole('heading', { name: 'KMS keys (3)' }).waitFor()
+})
+
+test('the id in the HSMs of a key that was created together with others', async () => {
+  const id = await createKey({ Origin: 'AWS_CLOUDHSM', CustomKeyStoreId: store })
+  await Promise.all([createKey(), createKey()])
+  await open(`keys/${id}/cryptography`)
+  await page.getByText(/^[\da-f]{64}$/).waitFor()
+})
+
+test('pages make less than a call a second while another key changes twice a second', async () => {
+  const context = (await signedIn()).context()
+  await context.clock.install()
+  const tabs = []
+  for (const [at, text] of [[`keys/${first}`, 'CreateAlias'], ['', 'Everything is well'], ['keys', 'app/other'], [`key-stores/${store}`, 'app/a']]) {
+    const tab = await context.newPage()
+    await tab.goto(`${start}#/${region}/${at}`)
+    await tab.getByText(text).first().waitFor()
+    tabs.push({ at, tab, calls: callsOf(tab) })
+  }
+  const [{ tab }] = tabs
+  const stream = await tab.evaluateHandle(scripts => import(scripts + 'changes.js'), scripts)
+  /** change changes the other key, for some seconds of the browser's clock. @param {number} seconds */
+  const change = async seconds => {
+    for (const end = await tab.evaluate(() => Date.now()) + 1000 * seconds; await tab.evaluate(() => Date.now()) < end;) {
+      const before = await stream.evaluate(({ state }) => state.message?.changes.keys ?? 0)
+      await aws('kms', 'UpdateKeyDescription', { KeyId: other, Description: String(before) })
+      await stream.evaluate((changes, before) => changes.state.message?.changes.keys > before || new Promise(changes.onState), before)
+      await context.clock.runFor(400)
+    }
+  }
+  await change(10)
+  for (const { calls } of tabs) calls.length = 0
+  await change(30)
+  for (const { at, calls } of tabs) assert.ok(calls.length > 0 && calls.length < 30, `${at}: ${calls.length} calls: ${[...new Set(calls)]}`)
+
+  await aws('kms', 'UpdateKeyDescription', { KeyId: first, Description: 'Its own change' })
+  await context.clock.runFor(10_000)
+  await tab.getByText('Its own change').waitFor()
+  await context.close()
+})
+
+test('the state of an unavailable key, from an event beyond the first page', async () => {
+  await aws('kms', 'DisableKey', { KeyId: first })
+  for (const Description of ['one', 'two', 'three']) await aws('kms', 'UpdateKeyDescription', { KeyId: first, Description })
+  await aws('kms', 'DisconnectCustomKeyStore', { CustomKeyStoreId: store })
+  await open(`keys/${first}`)
+  await page.getByText('Then the key will be Disabled.').waitFor()
+})

@@ -1,0 +1,43 @@
+// The keys of a Region, for tables. If there are too many for the browser, the server searches them.
+import { operation } from '../../aws/operation.js'
+import { everything } from '../../kit/filter.js'
+import { Notice } from '../../kit/notice.js'
+import { bare } from '../../kit/pasted.js'
+import { useRead } from '../../live.js'
+import { html, useEffect, useState } from '../../vendor/preact.js'
+
+/** @typedef {{ query: import('../../kit/filter.js').Query, sort: import('../../kit/table.js').Sort }} View */
+
+/** The browser filters and sorts this many keys. If there are more, the server selects them. */
+const MaxResults = 5000
+/** The longest text that FindKeys accepts. */
+const maxText = 256
+
+/** Orders of the server by column. @type {Record<string, string>} */
+const orders = {
+  Aliases: 'Alias', 'Key ID': 'KeyId', Status: 'KeyState', 'Key spec': 'KeySpec', 'Key usage': 'KeyUsage', Origin: 'Origin', 'Creation date': 'CreationDate',
+  'Expiration date': 'ValidTo', 'Last use': 'LastUse',
+}
+
+const typingTime = 300
+
+/** useFoundKeys returns the keys of the Region; if there are too many, those that the reader looks for. Pass onView to their table. */
+export function useFoundKeys() {
+  const [view, onView] = useState(/** @type {View} */ ({ query: everything, sort: { column: '', down: false } }))
+  const { query, sort } = view
+  const all = useRead(operation('keyward', 'FindKeys', { MaxResults }))
+  const [Text, setText] = useState('')
+  useEffect(() => {
+    const typing = setTimeout(() => setText(query.text.includes(' =') ? '' : bare(query.text).slice(0, maxText)), typingTime)
+    return () => clearTimeout(typing)
+  }, [query.text])
+  const SortBy = (sort.down ? '-' : '') + (orders[sort.column] ?? 'Alias')
+  const some = useRead(!!all.output?.NextToken && operation('keyward', 'FindKeys', { MaxResults, SortBy, ...(Text && { Text }) }))
+  return { ...(some.output || some.error ? some : all), view, onView }
+}
+
+/** MoreKeys says how to find the keys that a table lacks. @param {{ output?: AWS.Output<'keyward', 'FindKeys'> }} props */
+export const MoreKeys = ({ output }) => output?.NextToken && html`
+  <${Notice} is="atRisk" title=${`${output.Keys.length.toLocaleString('en')} of ${output.Total.toLocaleString('en')} keys are shown`}>
+    Type a part of an alias or ID to find others. Filters by column cover only the keys shown.
+  <//>`
