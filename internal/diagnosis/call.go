@@ -94,11 +94,6 @@ func (s Step) with(calls ...Call) Step {
 	return s
 }
 
-// then adds a command to a step, usually one that waits for the effect of its calls.
-func (s Step) then(format string, args ...any) Step {
-	return s.line(terminal.Commandf(format, args...))
-}
-
 // line adds a line. Shells read all lines before they run the first one, so that a pasted line cannot become the answer to a question of
 // the one before it. They stop at the first command that fails.
 func (s Step) line(command string) Step {

@@ -343,7 +343,8 @@ func TestRefusedPassword(t *testing.T) {
 	w.Disconnect()
 	w.Cluster().Locked = "true"
 	w.Connect()
-	script := `aws() { printf '<%s>' "$@" >&2; echo DISCONNECTED; }; openssl() { echo random; }; keyward() { return ` + "$REFUSED; }\n"
+	script := `aws() { printf '<%s>' "$@" >&2; case $2 in connect*) state=CONNECTED;; disconnect*) state=DISCONNECTED;; esac; echo $state; }
+openssl() { echo random; }; keyward() { return ` + "$REFUSED; }\n"
 	for _, s := range diagnose(w).Repair {
 		script += s.Command + "\n"
 	}

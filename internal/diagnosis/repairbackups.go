@@ -98,6 +98,5 @@ func (p *planner) freshBackup(newest string) {
 	} else {
 		s = s.with(awsCall("cloudhsmv2", "CreateHsm", "ClusterId", p.clusterID(), "AvailabilityZone", zones(p.activeHsms())[0]))
 	}
-	p.add(s.then("BACKUP=%s; while [ \"$BACKUP\" = %[1]s ]; do sleep 2; BACKUP=$(aws cloudhsmv2 describe-backups --filters clusterIds=%[2]s,states=READY --query 'Backups[0].BackupId' --output text); done",
-		newest, p.clusterID()))
+	p.add(s.line(awaitBackup(p.clusterID(), newest)))
 }

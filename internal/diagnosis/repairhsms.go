@@ -7,8 +7,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-
-	"keyward/internal/base/terminal"
 )
 
 // createHsm creates the n-th HSM of the repair. It only waits if one is being created already.
@@ -37,11 +35,6 @@ func (p *planner) awaitHsm(active int) {
 }
 
 const costOfHsm = "On AWS, an HSM needs some minutes, and costs money by the hour."
-
-// awaitHsms returns a command that waits until a cluster has a number of active HSMs.
-func awaitHsms(cluster any, n int) string {
-	return terminal.Commandf("until test 0$(aws cloudhsmv2 describe-clusters --filters clusterIds=%s --query 'length(Clusters[0].Hsms[?State==`ACTIVE`])') -ge %d; do sleep 2; done", cluster, n)
-}
 
 // zonesForHsms returns the zones in which the cluster has a subnet. Those without an HSM are first, those without a machine last.
 func (p *planner) zonesForHsms() []string {

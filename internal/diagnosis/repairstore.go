@@ -12,7 +12,7 @@ func (p *planner) reconnectStore() {
 		return
 	}
 	if p.is(kmstypes.ConnectionStateTypeConnecting) {
-		p.add(Step{Purpose: "KMS is connecting the key store. Wait for the result.", Waits: true}.then(whileConnecting, p.id()))
+		p.add(Step{Purpose: "KMS is connecting the key store. Wait for the result.", Waits: true}.line(awaitConnected(p.id())))
 		return
 	}
 	if p.logout {
@@ -52,13 +52,11 @@ func (p *planner) disconnect(s Step) Step {
 	if !p.is(kmstypes.ConnectionStateTypeDisconnecting) {
 		s = s.with(awsCall("kms", "DisconnectCustomKeyStore", "CustomKeyStoreId", p.id()))
 	}
-	return s.then("until aws kms describe-custom-key-stores --custom-key-store-id %s | grep -qw DISCONNECTED; do sleep 1; done", p.id())
+	return s.line(awaitDisconnected(p.id()))
 }
 
-const whileConnecting = "while aws kms describe-custom-key-stores --custom-key-store-id %s | grep -qw CONNECTING; do sleep 1; done"
-
 func (p *planner) connect(s Step) Step {
-	return s.with(awsCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", p.id())).then(whileConnecting, p.id())
+	return s.with(awsCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", p.id())).line(awaitConnected(p.id()))
 }
 
 func (p *planner) targetName() string {
