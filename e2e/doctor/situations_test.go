@@ -144,6 +144,9 @@ func heal(t *testing.T, i *keywardtest.Installation, s *drill.Situation) {
 	if broken := k.Findings[0].Severity == diagnosis.SeverityBroken; broken != (status == 1) || !broken != (status == 3) {
 		t.Errorf("status %d", status)
 	}
+	if s.Name == "hsm-lost" && !strings.HasPrefix(k.Repair[0].Purpose, "Delete hsm-") {
+		t.Errorf("for %v, the first step is: %s", k.Findings[0].Evidence, k.Repair[0].Purpose)
+	}
 	if slices.ContainsFunc(k.Repair, func(s diagnosis.Step) bool { return s.Command == "" }) {
 		endProcesses(t, i) // the step is manual
 	}

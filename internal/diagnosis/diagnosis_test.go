@@ -367,3 +367,19 @@ func TestWrongPasswordOfAConnectedStore(t *testing.T) {
 	}
 	checkRepair(w, "invalid-credentials")
 }
+
+// An HSM that does not answer may return. One without storage cannot.
+func TestNoWaitForLostStorage(t *testing.T) {
+	w := diagnosistest.Healthy(t)
+	w.Arise(diagnosistest.WhileConnected, situation("hsm-degraded"))
+	for message, want := range map[string]string{
+		"The HSM does not answer.":                                 "Wait some minutes: hsm-1 ",
+		"The HSM's storage is gone: delete it and create another.": "Delete hsm-1,",
+	} {
+		f := w.Facts()
+		f.Stores[0].Cluster.Value.Hsms[1].StateMessage = &message
+		if all := show(diagnosis.Diagnose(f).KeyStores[0].Repair); !strings.HasPrefix(all, want) {
+			t.Errorf("%s\n%s", message, all)
+		}
+	}
+}

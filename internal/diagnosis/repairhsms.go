@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -63,13 +64,18 @@ func (p *planner) addHsms() {
 	}
 }
 
+// storageGone is part of keyward's StateMessage for an HSM that cannot return.
+const storageGone = "storage is gone"
+
 func (p *planner) replaceHsms() {
 	for n, h := range p.replace {
-		id, zone := aws.ToString(h.HsmId), aws.ToString(h.AvailabilityZone)
-		p.add(Step{Purpose: fmt.Sprintf("Wait some minutes: %s is usually repaired by itself. If it remains DEGRADED, delete it.", id), Deletes: true}.with(
-			awsCall("cloudhsmv2", "DeleteHsm", "ClusterId", p.target, "HsmId", id),
-		))
-		p.addHsm("If you deleted it: ", zone, len(p.activeHsms())+n+1)
+		id := aws.ToString(h.HsmId)
+		purpose, condition := fmt.Sprintf("Wait some minutes: %s is usually repaired by itself. If it remains DEGRADED, delete it.", id), "If you deleted it: "
+		if strings.Contains(aws.ToString(h.StateMessage), storageGone) {
+			purpose, condition = fmt.Sprintf("Delete %s, which cannot return without its storage. The active HSMs have all its keys.", id), ""
+		}
+		p.add(Step{Purpose: purpose, Deletes: true}.with(awsCall("cloudhsmv2", "DeleteHsm", "ClusterId", p.target, "HsmId", id)))
+		p.addHsm(condition, aws.ToString(h.AvailabilityZone), len(p.activeHsms())+n+1)
 	}
 }
 
