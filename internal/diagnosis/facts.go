@@ -15,7 +15,7 @@ import (
 // Facts describe the custom key stores of an account in a Region.
 type Facts struct {
 	Scope  arn.Scope
-	Now    time.Time
+	Now    time.Time // by the clock of the services, like the dates of keys, backups and events
 	Stores []Store
 	// Tool is the command that runs CloudHSM CLI, such as "keyward cloudhsm-cli", with quotes where a shell needs them. Repairs contain it.
 	Tool string
@@ -88,7 +88,7 @@ type Store struct {
 	// Refused is when KMS last rejected the use of a key because all sessions on the HSMs were busy. It is zero if it never did.
 	Refused Fact[time.Time]
 	Events  Fact[[]Event]    // that concern the store, newest first
-	Log     Fact[[]LogEntry] // of the HSMs, about kmsuser, oldest first
+	Log     Fact[[]LogEntry] // of the HSMs, about kmsuser; each HSM's entries are in the order of its log
 	Key     *Key             // nil if the diagnosis is about the whole store
 	Unseen  []Unknown        // what else could not be read
 }
@@ -157,7 +157,10 @@ type Event struct {
 	Orphaned bool
 }
 
-// LogEntry is an entry of an HSM's audit log.
+// before reports whether the event was certainly before a time. Events have whole seconds.
+func (e *Event) before(t time.Time) bool { return !e.Time.Add(time.Second).After(t) }
+
+// LogEntry is an entry of an HSM's audit log. Its time is that of the HSM's machine, so no decision may compare it with other dates.
 type LogEntry struct {
 	HsmId   string
 	Time    time.Time // of the last attempt, if several failed

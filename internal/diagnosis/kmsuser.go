@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -37,21 +38,21 @@ func userMfa(c *chain) []found {
 	}}
 }
 
-// lastEntry returns the newest successful entry of the audit log with the opcode, or nil.
-func (c *chain) lastEntry(opcode hsmproto.AuditOpcode) *LogEntry {
-	for _, e := range slices.Backward(c.Log.Value) {
-		if e.Opcode == opcode && e.Failed == 0 {
-			return &e
+// lastEntry returns the successful entry of the audit logs with the opcode and the latest time, or nil. It is only good for evidence.
+func (c *chain) lastEntry(opcode hsmproto.AuditOpcode) (last *LogEntry) {
+	for _, e := range c.Log.Value {
+		if e.Opcode == opcode && e.Failed == 0 && (last == nil || !e.Time.Before(last.Time)) {
+			last = &e
 		}
 	}
-	return nil
+	return last
 }
 
 func (c *chain) logEvidence(e *LogEntry, text string) Evidence {
 	return newEvidence("audit log of "+e.HsmId, e.Time, text)
 }
 
-// openSession returns the newest login that has not ended, or nil.
+// openSession returns a login that has not ended, or nil.
 func (c *chain) openSession() *LogEntry {
 	ended := make(map[string]bool)
 	for _, e := range slices.Backward(c.Log.Value) {
@@ -80,26 +81,26 @@ func nearLockOut(c *chain) []found {
 	if c.failed(kmstypes.ConnectionErrorCodeTypeUserLoggedIn) {
 		return nil // the attempts of KMS failed, but not because of a wrong password
 	}
-	failures := make(map[string]int) // by HSM, since the last success
-	var last LogEntry
+	failures := make(map[string]LogEntry) // by HSM: the last failure, with the sum since the last success
 	for _, e := range c.Log.Value {
 		switch {
 		case e.Failed > 0:
-			failures[e.HsmId] += e.Failed
-			if failures[e.HsmId] >= warnFailures {
-				last = e
-			}
+			e.Failed += failures[e.HsmId].Failed
+			failures[e.HsmId] = e
 		case e.Opcode == hsmproto.AuditLogin || e.Opcode == hsmproto.AuditChangePswd:
-			failures[e.HsmId] = 0
-			if last.HsmId == e.HsmId {
-				last = LogEntry{}
-			}
+			delete(failures, e.HsmId)
 		}
 	}
-	if last.HsmId == "" {
+	var worst LogEntry
+	for _, id := range slices.Sorted(maps.Keys(failures)) {
+		if failures[id].Failed > worst.Failed {
+			worst = failures[id]
+		}
+	}
+	if worst.Failed < warnFailures {
 		return nil
 	}
-	f.sentence = fmt.Sprintf("%d logins as kmsuser have failed in a row. The HSM locks the user after %d.", failures[last.HsmId], hsmproto.MaxWrongPasswords)
-	f.evidence = []Evidence{c.logEvidence(&last, "the login failed")}
+	f.sentence = fmt.Sprintf("%d logins as kmsuser have failed in a row. The HSM locks the user after %d.", worst.Failed, hsmproto.MaxWrongPasswords)
+	f.evidence = []Evidence{c.logEvidence(&worst, "the login failed")}
 	return []found{f}
 }

@@ -3,12 +3,13 @@ package diagnosis
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/hsm/hsmproto"
 )
 
 func (p *planner) purposeOfPassword() string {
@@ -73,18 +74,34 @@ func (p *planner) kmsuserCall(command, member string, value any) Call {
 	return p.cliCall(asAdmin, "user "+command, "Username", "kmsuser", "Role", "crypto-user", member, value)
 }
 
-// hasPassword reports whether kmsuser has the password in the backup that KMS knows. KMS changes it when it connects.
+// hasPassword reports whether a backup is known to have the password of kmsuser that KMS has. It compares the backup's date with the
+// audit trail, which has the same clock. The HSMs' audit logs have their machines' clocks.
 func (p *planner) hasPassword(b *hsmtypes.Backup) bool {
 	made := aws.ToTime(b.CreateTimestamp)
-	if changed := p.lastEntry(hsmproto.AuditChangePswd); changed != nil {
-		return p.needsFresh(b) || changed.Time.Before(made)
-	}
-	if p.Cluster.Known() && p.cluster() == nil && aws.ToString(b.BackupId) == aws.ToString(p.Backups.Value[0].BackupId) {
+	switch updated := p.lastEvent("UpdateCustomKeyStore"); {
+	case p.needsFresh(b):
+		return true
+	case aws.ToString(b.ClusterId) != p.clusterID(), updated != nil && !updated.before(made):
+		return false
+	case p.Cluster.Known() && p.cluster() == nil && aws.ToString(b.BackupId) == aws.ToString(p.Backups.Value[0].BackupId):
 		return true // the last HSM of the cluster left it, so no later connection succeeded
 	}
-	last := p.lastEvent("ConnectCustomKeyStore") // the trail forgets old ones
-	return p.needsFresh(b) || p.Events.Known() && (last == nil || last.Time.Before(made))
+	// KMS changes the password while it connects.
+	last := p.lastEvent("ConnectCustomKeyStore", "DisconnectCustomKeyStore")
+	switch {
+	case last == nil:
+		return p.Events.Known() && p.age(*b) < maxBackupAge // the trail forgets old events
+	case last.Name == "ConnectCustomKeyStore" && !p.is(kmstypes.ConnectionStateTypeFailed):
+		return last.before(made.Add(-connectTime))
+	case last.before(made):
+		return true
+	}
+	last = p.lastEvent("ConnectCustomKeyStore")
+	return last != nil && last.before(made.Add(-connectTime))
 }
+
+// connectTime is how long KMS may take to connect (AWS KMS API Reference, ConnectCustomKeyStore).
+const connectTime = 20 * time.Minute
 
 // unconfigured reports whether CloudHSM CLI lacks the CA certificate of the cluster.
 func (c *chain) unconfigured() bool {

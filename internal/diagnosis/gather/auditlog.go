@@ -39,9 +39,7 @@ func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.
 			}
 			all = append(all, out.Entries...)
 		}
-		all = slices.DeleteFunc(all, func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" })
-		slices.SortStableFunc(all, func(a, b diagnosis.LogEntry) int { return a.Time.Compare(b.Time) })
-		return all, nil
+		return slices.DeleteFunc(all, func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" }), nil
 	})
 	f.Missing = nil
 	return f

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
@@ -75,7 +76,8 @@ type gatherer struct {
 	hsm   *cloudhsmv2.Client
 	trail *cloudtrail.Client
 	ec2   *ec2client.Client
-	now   time.Time // of the services
+	now   time.Time     // of the services
+	skew  time.Duration // by how much the header Date of KMS is ahead of this machine
 
 	clusters diagnosis.Fact[[]hsmtypes.Cluster]
 	backups  diagnosis.Fact[[]hsmtypes.Backup]
@@ -94,7 +96,6 @@ type Subject struct {
 func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error) {
 	g := &gatherer{
 		Config: c, kms: kms.NewFromConfig(c.AWS), hsm: cloudhsmv2.NewFromConfig(c.AWS), trail: NewTrail(c.AWS), ec2: ec2client.New(c.AWS),
-		now: c.Now,
 	}
 	f := diagnosis.Facts{Tool: c.Tool, Environment: c.Environment, Scope: arn.Scope{Region: c.AWS.Region}}
 	var key *diagnosis.Key
@@ -115,6 +116,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	reads.Go(func() error { g.readKeys(ctx); return nil })
 	reads.Go(func() error { g.readEvents(ctx, stores); return nil })
 	_ = reads.Wait() // errors are in the facts
+	g.now = g.readClock(ctx)
 	f.Now = g.now
 	f.Stores = make([]diagnosis.Store, len(stores))
 	for n, entry := range stores {
@@ -146,6 +148,7 @@ func (g *gatherer) stores(ctx context.Context, store string) ([]kmstypes.CustomK
 			return nil, fmt.Errorf("listing the custom key stores: %w", err)
 		}
 		all = append(all, page.CustomKeyStores...)
+		g.skew, _ = middleware.GetAttemptSkew(page.ResultMetadata)
 	}
 	return all, nil
 }

@@ -34,11 +34,9 @@ func NewTrail(c aws.Config) *cloudtrail.Client {
 	})
 }
 
-// readEvents reads the newest events that matter: connections, failed deletions of material, and failed uses of keys. The newest
-// event of KMS shows the time of the services.
+// readEvents reads the newest events that matter: connections, failed deletions of material, and failed uses of keys.
 func (g *gatherer) readEvents(ctx context.Context, stores []kmstypes.CustomKeyStoresListEntry) {
 	if len(stores) == 0 {
-		g.now = cmp.Or(g.now, time.Now())
 		return
 	}
 	g.events = read(ctx, "cloudtrail:LookupEvents", func(ctx context.Context) (all []record, err error) {
@@ -53,19 +51,13 @@ func (g *gatherer) readEvents(ctx context.Context, stores []kmstypes.CustomKeySt
 			}
 			all = append(all, found...)
 		}
-		if !g.now.IsZero() {
+		if !g.Now.IsZero() {
 			return all, nil
 		}
 		found, err := g.lookUp(ctx, types.LookupAttributeKeyEventSource, "kms.amazonaws.com")
 		return append(all, found...), err
 	})
 	sortEvents(g.events.Value)
-	if !g.now.IsZero() {
-		return
-	}
-	if g.now = time.Now(); len(g.events.Value) > 0 && g.events.Value[0].Time.After(g.now) {
-		g.now = g.events.Value[0].Time
-	}
 }
 
 func isDisconnected(s kmstypes.CustomKeyStoresListEntry) bool {
