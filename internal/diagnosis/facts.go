@@ -17,12 +17,24 @@ type Facts struct {
 	Scope  arn.Scope
 	Now    time.Time // by the clock of the services, like the dates of keys, backups and events
 	Stores []Store
+	// Quotas are unknown with AWS. Usage is zero if the clusters are unknown.
+	Quotas Fact[Quotas]
+	Usage  Usage
 	// Tool is the command that runs CloudHSM CLI, such as "keyward cloudhsm-cli", with quotes where a shell needs them. Repairs contain it.
 	Tool string
 	// Environment is the command that sets up a shell for the steps. See KeyStore.Environment.
 	Environment string
 	// KeepAll leaves out repairs whose purpose is to delete something.
 	KeepAll bool
+}
+
+// Quotas limit the resources of an account in a Region. The operation GetClusterQuotas returns them.
+type Quotas struct{ Clusters, Hsms int }
+
+// Usage is what counts for Quotas.
+type Usage struct {
+	Clusters, Hsms int
+	Deleting       int // how many of the HSMs are being deleted
 }
 
 // DefaultTool is keyward's own CloudHSM CLI.

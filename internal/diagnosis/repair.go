@@ -5,13 +5,14 @@ package diagnosis
 // still serve some of its keys. Steps that bring no keys back come last.
 //
 // The rules for each part of the chain are in repairnetwork.go, repaircluster.go, repairhsms.go, repairuser.go, repairbackups.go and
-// repairstore.go. tidy.go has the steps that can be done at any time.
+// repairstore.go. quotas.go makes room for new clusters and HSMs. tidy.go has the steps that can be done at any time.
 type planner struct {
 	*chain
 	needs
 	target  any            // the cluster to which the store will be connected: its ID, or newCluster
 	moved   bool           // this is not the store's cluster yet
 	freed   map[string]int // planned deletions of network interfaces, by subnet
+	emptied []string       // related clusters whose HSMs are deleted for the quota
 	planned []Step
 	reached []Evidence
 }
@@ -26,6 +27,7 @@ func (n needs) plan(c *chain) *planner {
 	urgent := n.broken && n.restore == nil // first only what keys need, and the rest after they are back
 	p.freeAddresses(urgent)
 	if n.restore != nil && !p.restoreCluster() {
+		p.respectQuotas()
 		return p
 	}
 	if n.restore == nil && n.hsm {
@@ -46,6 +48,7 @@ func (n needs) plan(c *chain) *planner {
 	for _, text := range n.advice {
 		p.add(Step{Purpose: text})
 	}
+	p.respectQuotas()
 	p.tidy()
 	return p
 }

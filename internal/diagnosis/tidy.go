@@ -2,8 +2,10 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/terminal"
@@ -14,14 +16,37 @@ func (p *planner) tidy() {
 	if len(p.orphans) > 0 {
 		p.deleteOrphans()
 	}
-	if p.KeepAll {
+	// Until the store works, another cluster may have the best copy of its keys.
+	if p.KeepAll || p.broken || !p.connected() {
 		return
 	}
+	for _, c := range p.spareClusters() {
+		s := emptyCluster(c, fmt.Sprintf("The key store does not use %s, which has a copy of its keys. "+
+			"When all its KMS keys can be used, and nothing else needs this cluster, delete its HSMs.", aws.ToString(c.ClusterId)))
+		s.Tidies = true
+		p.add(s)
+	}
+}
+
+// spareClusters returns the related clusters that the repair neither uses nor empties, with the HSMs that can be deleted.
+func (p *planner) spareClusters() (all []hsmtypes.Cluster) {
 	for _, c := range p.Relatives {
-		if len(c.Hsms) > 0 && aws.ToString(c.ClusterId) != p.target {
-			p.add(Step{Tidies: true, Purpose: fmt.Sprintf("The key store does not use %s, which has a copy of its keys. When all its KMS keys can be used, and nothing else needs this cluster, delete its HSMs. The last one leaves a backup.", aws.ToString(c.ClusterId))})
+		// The last working HSM must be deleted last, because it makes the backup.
+		c.Hsms = slices.Concat(hsmsOf(&c, hsmtypes.HsmStateDegraded), hsmsOf(&c, hsmtypes.HsmStateActive))
+		if id := aws.ToString(c.ClusterId); len(c.Hsms) > 0 && id != p.target && !slices.Contains(p.emptied, id) {
+			all = append(all, c)
 		}
 	}
+	return all
+}
+
+// emptyCluster returns a step that deletes the HSMs of a cluster.
+func emptyCluster(c hsmtypes.Cluster, purpose string) Step {
+	s := Step{Purpose: purpose + " The last one leaves a backup.", Deletes: true}
+	for _, h := range c.Hsms {
+		s = s.with(awsCall("cloudhsmv2", "DeleteHsm", "ClusterId", aws.ToString(c.ClusterId), "HsmId", aws.ToString(h.HsmId)))
+	}
+	return s
 }
 
 // deleteOrphans deletes the material of deleted KMS keys. It is one step, so that the store is not left disconnected. When it begins, the

@@ -51,6 +51,12 @@ func awaitHsms(cluster any, n int) string {
 	return await(clusterQuery(cluster, "Hsms[].State"), enough+reached+"*CREATE_IN_PROGRESS*"+pending, "An HSM is not active")
 }
 
+// awaitDeletions returns a command that waits until no HSM of the account is being deleted.
+func awaitDeletions() string {
+	const query = "aws cloudhsmv2 describe-clusters --query 'length(Clusters[].Hsms[?State==`DELETE_IN_PROGRESS`][])'"
+	return await(query, "*[1-9]*"+pending+"0*"+reached, "An HSM is not deleted")
+}
+
 // awaitBackup returns commands that wait until a cluster has a newer backup, and set newBackup to its ID.
 func awaitBackup(cluster, newest string) string {
 	query := terminal.Commandf("aws cloudhsmv2 describe-backups --filters clusterIds=%s,states=READY --no-paginate --query 'Backups[0].BackupId'", cluster)

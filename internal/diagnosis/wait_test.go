@@ -16,10 +16,12 @@ func TestWaitsEnd(t *testing.T) {
 		"The key store is not disconnected": {"DISCONNECTED", "DISCONNECTING", "CONNECTING"},
 		"The cluster is not active":         {"ACTIVE", "CREATE_IN_PROGRESS", "DELETED"},
 		"An HSM is not active":              {"ACTIVE DEGRADED ACTIVE ACTIVE", "DEGRADED CREATE_IN_PROGRESS", "DEGRADED"},
+		"An HSM is not deleted":             {"0", "2", ""},
 		"There is no new backup":            {"backup-9", "backup-0", ""},
 	}
 	loops := make(map[string]bool)
 	for _, w := range diagnosistest.All(t) {
+		w.Quotas.Hsms = 2
 		for line := range strings.Lines(show(diagnose(w).Repair)) {
 			if strings.Contains(line, "sleep") {
 				loops[strings.TrimSuffix(strings.TrimSpace(line), " &&")] = true

@@ -164,6 +164,7 @@ func (s *Service) API() operation.Service {
 			s.onCluster(operation.Read("ListHsmUsers", s.listHsmUsers, "ClusterId")),
 			s.onCluster(operation.Write("RestoreKeys", s.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun")),
 			s.onCluster(operation.Read("FindLostKeys", s.findLostKeys, "ClusterId")),
+			likeDescribeClusters(operation.Read("GetClusterQuotas", s.getClusterQuotas)),
 			s.onHsm(operation.Write("AcceptHsmLoss", s.acceptHsmLoss, "HsmId")),
 			operation.Read("GetKeyStoreSessions", s.getKeyStoreSessions, "CustomKeyStoreId"),
 			operation.Read("GetLastConnectionError", s.getLastConnectionError, "CustomKeyStoreId"),

@@ -21,8 +21,8 @@ type finding struct {
 }
 
 type step struct {
-	Deletes, Tidies bool
-	Calls           []call
+	Deletes bool
+	Calls   []call
 }
 
 // call is a call of a repair or a cause. See diagnosis.Call.
@@ -83,10 +83,8 @@ func (s *Site) plan(ctx context.Context, deleteOrphans bool) (all []call, err er
 		steps = ours[0].Repair // the next plan is for the others
 	}
 	for _, one := range steps {
-		for _, c := range one.Calls {
-			if !one.Deletes || deleteOrphans && one.Tidies {
-				all = append(all, c)
-			}
+		if !one.Deletes || deleteOrphans && slices.ContainsFunc(one.Calls, func(c call) bool { return c.Operation == "key delete" }) {
+			all = append(all, one.Calls...)
 		}
 	}
 	return all, nil

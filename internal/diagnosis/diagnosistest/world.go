@@ -26,11 +26,12 @@ import (
 // World is a small model of a key store and its cluster. Situations change it, Facts shows what a diagnosis could read, and Do has
 // the effects of the calls in repairs. So a test can check that a repair leads to a healthy store.
 type World struct {
-	T     testing.TB
-	Now   time.Time
-	State kmstypes.ConnectionStateType
-	Code  kmstypes.ConnectionErrorCodeType
-	Built int // clusters that repairs have created
+	T      testing.TB
+	Now    time.Time
+	State  kmstypes.ConnectionStateType
+	Code   kmstypes.ConnectionErrorCodeType
+	Quotas diagnosis.Quotas
+	Built  int // clusters that repairs have created
 	// Inbound and Outbound report whether the cluster's security group has the required rules. Entries belong to the network ACL.
 	Inbound, Outbound bool
 	Entries           []network.Entry
@@ -94,7 +95,7 @@ func Healthy(t testing.TB) *World {
 		keys: map[string]time.Time{}, subnets: map[string]int{"subnet-a": 250, "subnet-b": 250, "subnet-c": 251}, unused: map[string]string{},
 		Inbound: true, Outbound: true, kmsPassword: "by KMS", clusterID: firstCluster,
 		Entries:   []network.Entry{{Number: 100, Protocol: "-1", CIDR: netip.MustParsePrefix("0.0.0.0/0")}, {Number: 100, Egress: true, Protocol: "-1", CIDR: netip.MustParsePrefix("0.0.0.0/0")}},
-		variables: map[string]string{"NEW": repaired},
+		variables: map[string]string{"NEW": repaired}, Quotas: diagnosis.Quotas{Clusters: 10, Hsms: 20},
 	}
 	first := &Cluster{hsms: []string{zoneA, zoneB}, Locked: "false", contents: contents{User: true, Password: "by KMS"}}
 	w.clusters = map[string]*Cluster{firstCluster: first}
@@ -264,7 +265,17 @@ func (w *World) Facts() diagnosis.Facts {
 		s.Material = known(w, "key list", c.material)
 		s.Deleted = known(w, "kms:DescribeKey", slices.DeleteFunc(slices.Clone(c.material), func(key string) bool { return !w.keys[key].IsZero() }))
 	}
-	return diagnosis.Facts{Scope: scope, Now: w.Now, Stores: []diagnosis.Store{s}, Tool: diagnosis.DefaultTool}
+	return diagnosis.Facts{
+		Scope: scope, Now: w.Now, Stores: []diagnosis.Store{s}, Tool: diagnosis.DefaultTool, Quotas: known(w, "keyward:GetClusterQuotas", w.Quotas), Usage: w.usage(),
+	}
+}
+
+func (w *World) usage() diagnosis.Usage {
+	u := diagnosis.Usage{Clusters: len(w.clusters)}
+	for _, c := range w.clusters {
+		u.Hsms += len(c.hsms) + len(c.degraded)
+	}
+	return u
 }
 
 func (w *World) describeCluster(id string) *hsmtypes.Cluster {
@@ -382,6 +393,9 @@ var effects = map[string]func(*World, input){
 		delete(w.unused, in.NetworkInterfaceId)
 	},
 	"CreateHsm": func(w *World, in input) {
+		if w.usage().Hsms >= w.Quotas.Hsms {
+			w.T.Fatal("the quota of HSMs is reached")
+		}
 		c := w.clusters[in.ClusterId]
 		if len(c.hsms) > 0 {
 			w.Now = w.Now.Add(time.Minute)
@@ -390,7 +404,13 @@ var effects = map[string]func(*World, input){
 		}
 		c.hsms = append(c.hsms, in.AvailabilityZone)
 	},
-	"DeleteHsm": func(w *World, _ input) { w.Cluster().degraded = nil },
+	"DeleteHsm": func(w *World, in input) {
+		if c := w.clusters[in.ClusterId]; len(c.degraded) > 0 {
+			c.degraded = c.degraded[1:]
+		} else {
+			c.hsms = c.hsms[1:]
+		}
+	},
 	"CreateCluster": func(w *World, in input) {
 		at := slices.IndexFunc(w.backups, func(b backup) bool { return b.id == in.SourceBackupId })
 		if w.backups[at].state != "READY" {

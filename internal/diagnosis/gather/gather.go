@@ -113,11 +113,12 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	var reads errgroup.Group
 	reads.Go(func() error { f.Scope.Account = g.account(ctx); return nil })
 	reads.Go(func() error { g.readClusters(ctx); return nil })
+	reads.Go(func() error { f.Quotas = g.readQuotas(ctx); return nil })
 	reads.Go(func() error { g.readKeys(ctx); return nil })
 	reads.Go(func() error { g.readEvents(ctx, stores); return nil })
 	_ = reads.Wait() // errors are in the facts
 	g.now = g.readClock(ctx)
-	f.Now = g.now
+	f.Now, f.Usage = g.now, usage(g.clusters.Value)
 	f.Stores = make([]diagnosis.Store, len(stores))
 	for n, entry := range stores {
 		reads.Go(func() error {

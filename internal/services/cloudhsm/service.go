@@ -18,6 +18,9 @@ type Quotas struct {
 	Hsms     int // 6
 }
 
+// Quotas returns the quotas that apply.
+func (s *Service) Quotas() Quotas { return s.quotas }
+
 // maxHsmsPerCluster is the maximum number of HSMs in a cluster (CloudHSM User Guide, "AWS CloudHSM quotas").
 const maxHsmsPerCluster = 28
 

@@ -171,6 +171,7 @@ export const actions = [
   "keyward:ForgetMachine",
   "keyward:GetCallerPermissions",
   "keyward:GetClock",
+  "keyward:GetClusterQuotas",
   "keyward:GetHistory",
   "keyward:GetHsmAddresses",
   "keyward:GetHsmAuditLog",
