@@ -94,7 +94,10 @@ func TestRestoreKeys(t *testing.T) {
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
 	l := lostKeys{i, t, t.TempDir(), *exampleCluster(t, i).ClusterId}
 	lost, deleted := l.describe(newStoreKey(t, i)), l.describe(newStoreKey(t, i))
-	sealed := encryptText(t, i, lost.KeyId)
+	sealed, name := encryptText(t, i, lost.KeyId), *lost.KeyId+" (alias/shop)"
+	if _, err := i.KMS().CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: aws.String("alias/shop"), TargetKeyId: lost.KeyId}); err != nil {
+		t.Fatal(err)
+	}
 	l.shell(`admin cloudhsm-cli user create --username web --role crypto-user --password password1
 as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --private-label tls --private-attributes sign=true`)
 	holding := l.backUp()
@@ -114,11 +117,12 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	}
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
 	l.expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "has no admin web", "status 1")
-	l.expect(restore+" --dry-run", "would restore the material of KMS key "+*lost.KeyId, "status 0")
+	l.expect("keyward doctor --json", "no material for 1 KMS key: "+name, "status 1")
+	l.expect(restore+" --dry-run", "would restore the material of KMS key "+name, "status 0")
 	if state := l.describe(lost.KeyId).KeyState; state != types.KeyStateUnavailable {
 		t.Fatalf("after a refusal and a dry run, the key is %s", state)
 	}
-	if said := l.expect(restore, "restored the material of KMS key "+*lost.KeyId, "status 0"); strings.Count(said, "restored") != 1 {
+	if said := l.expect(restore, "restored the material of KMS key "+name, "status 0"); strings.Count(said, "restored") != 1 {
 		t.Errorf("other keys were restored:\n%s", said)
 	}
 	checkDecrypts(t, i, sealed)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/hardening"
 	"keyward/internal/hsm/hsmnode"
@@ -283,7 +284,7 @@ func (c *checker) openKeys(ctx context.Context) error {
 	for n, r := range results {
 		switch {
 		case r.fault != "":
-			c.addFault(all[n].ARN(), r.fault)
+			c.addFault(c.keyName(ctx, &all[n]), r.fault)
 		case r.waits:
 			c.Waiting++
 		default:
@@ -297,6 +298,15 @@ func (c *checker) openKeys(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// keyName returns the ARN of a key, with an alias if one can be read.
+func (c *checker) keyName(ctx context.Context, k *keys.Key) string {
+	aliases, err := c.records.Aliases(ctx, k.Scope, k.ID, "", 1)
+	if err != nil || len(aliases) == 0 {
+		return k.ARN()
+	}
+	return arn.KeyWithAlias(k.ARN(), aliases[0].Name)
 }
 
 // keyCheck is the result for one key.

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"golang.org/x/term"
 
+	"keyward/internal/base/arn"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
@@ -74,7 +75,7 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 }
 
 func (c *restoreKeys) describe(k operator.RestoredKey) string {
-	name := "the material of KMS key " + aws.ToString(k.KeyId)
+	name := "the material of KMS key " + arn.KeyWithAlias(aws.ToString(k.KeyId), terminal.Visible(aws.ToString(k.Alias)))
 	switch {
 	case k.KeyId != nil:
 	case k.Owner != nil:

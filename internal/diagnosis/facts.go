@@ -89,6 +89,8 @@ type Store struct {
 	Network Fact[Network]                // of the cluster's VPC
 	Users   Fact[[]User]                 // of the HSMs
 	Keys    Fact[[]kmstypes.KeyMetadata] // the store's KMS keys
+	// Aliases has an alias for IDs of KMS keys. It is read only if keys lack their material.
+	Aliases map[string]string
 	// Material lists the labels of all keys in the HSMs. An administrator of the HSMs can see them, and KMS while the store is connected.
 	Material Fact[[]string]
 	// Deleted lists the ARNs in Material and Events whose KMS keys are proven to be deleted.

@@ -129,6 +129,6 @@ func (p *planner) nameOldCluster() {
 	}
 	if len(ids) > 0 {
 		p.add(Step{Purpose: fmt.Sprintf("The last move left the material of %s in %s. Keep that cluster and its backups. %s "+
-			"Another move gives up the keys that the last one brought back.", strings.Join(ids, ", "), aws.ToString(p.source(p.cluster()).ClusterId), replicateAdvice)})
+			"Another move gives up the keys that the last one brought back.", strings.Join(p.keyNames(ids), ", "), aws.ToString(p.source(p.cluster()).ClusterId), replicateAdvice)})
 	}
 }

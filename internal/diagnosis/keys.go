@@ -7,6 +7,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/base/arn"
 )
 
 // keysIn returns the ARNs of the store's KMS keys in a state.
@@ -30,7 +32,22 @@ func list(ids []string) string {
 	return strings.Join(ids, ", ")
 }
 
-func keyID(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
+func keyID(keyARN string) string { return keyARN[strings.LastIndexByte(keyARN, '/')+1:] }
+
+func (c *chain) keyName(id string) string { return arn.KeyWithAlias(id, c.Aliases[id]) }
+
+// keyNames names KMS keys for a sentence. Those with an alias are first, because a list may be cut short.
+func (c *chain) keyNames(ids []string) []string {
+	var named, others []string
+	for _, id := range ids {
+		if c.Aliases[id] == "" {
+			others = append(others, id)
+		} else {
+			named = append(named, c.keyName(id))
+		}
+	}
+	return append(named, others...)
+}
 
 func materialDeleted(c *chain) []found {
 	lost := make(map[string]bool) // keyward knows these before its next inventory makes them Unavailable
@@ -46,7 +63,7 @@ func materialDeleted(c *chain) []found {
 	if !c.connected() || len(ids) == 0 {
 		return nil
 	}
-	f := found{sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(ids))}
+	f := found{sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(c.keyNames(ids)))}
 	if len(c.keysIn(kmstypes.KeyStateUnavailable)) > 0 {
 		f.evidence = []Evidence{c.Keys.evidence("KeyState Unavailable, although the key store is CONNECTED")}
 	}

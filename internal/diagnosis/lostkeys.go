@@ -17,6 +17,7 @@ type LostKeys struct {
 // LostMaterial is the material of a KMS key.
 type LostMaterial struct {
 	KeyId    string
+	Alias    string // of the KMS key, if it has one
 	BackupId string // the newest backup that has it, unless there is a Problem
 	Problem  string // why it cannot be restored
 }
@@ -38,9 +39,9 @@ func (c *chain) insertMaterial(f *found, ids []string) {
 		case !slices.Contains(ids, m.KeyId):
 		case m.Problem != "":
 			hopeless = append(hopeless, m.KeyId)
-			f.evidence = append(f.evidence, c.Lost.evidence(m.KeyId+": "+m.Problem))
+			f.evidence = append(f.evidence, c.Lost.evidence(c.keyName(m.KeyId)+": "+m.Problem))
 		default:
-			f.evidence = append(f.evidence, c.Lost.evidence(m.BackupId+" has the material of "+m.KeyId))
+			f.evidence = append(f.evidence, c.Lost.evidence(m.BackupId+" has the material of "+c.keyName(m.KeyId)))
 		}
 	}
 	f.evidence = f.evidence[:min(len(f.evidence), 1+listed)]
@@ -53,7 +54,7 @@ func (c *chain) insertMaterial(f *found, ids []string) {
 	}
 	if len(hopeless) > 0 {
 		f.needs.advice = []string{fmt.Sprintf("No backup of this installation can bring back the material of %s. If a machine that had it still exists, "+
-			"start its node. An older file of \"keyward admin backup\" may have it, too. Otherwise schedule the deletion of these KMS keys.", list(hopeless))}
+			"start its node. An older file of \"keyward admin backup\" may have it, too. Otherwise schedule the deletion of these KMS keys.", list(c.keyNames(hopeless)))}
 	}
 	if len(ids) > 0 {
 		purpose := fmt.Sprintf("Copy the material of %s from backups into the cluster. The key store stays connected, and its other keys go on working.", count(len(ids), "KMS key"))

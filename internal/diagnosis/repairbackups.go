@@ -77,7 +77,7 @@ func (p *planner) warnOfNewerKeys(b *hsmtypes.Backup) {
 	}
 	text := "Consider that KMS keys that were created after this backup will be Unavailable."
 	if ids := p.createdAfter(b); len(ids) > 0 {
-		text = fmt.Sprintf("Consider that the move makes %s Unavailable that this backup is too old for: %s.", count(len(ids), "KMS key"), strings.Join(ids, ", "))
+		text = fmt.Sprintf("Consider that the move makes %s Unavailable that this backup is too old for: %s.", count(len(ids), "KMS key"), strings.Join(p.keyNames(ids), ", "))
 	}
 	if len(p.activeHsms()) > 0 {
 		text += fmt.Sprintf(" Keep %s, which has their material. %s", p.clusterID(), replicateAdvice)

@@ -27,7 +27,7 @@ func (s *Service) findLostKeys(ctx context.Context, c *operation.Call, in *FindL
 	}
 	lost, _, err := s.config.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{})
 	for _, k := range lost {
-		material := diagnosis.LostMaterial{KeyId: k.KmsKey, Problem: k.Problem}
+		material := diagnosis.LostMaterial{KeyId: k.KmsKey, Alias: k.Alias, Problem: k.Problem}
 		if k.Problem == "" {
 			material.BackupId = k.Backups[0].ID
 		}

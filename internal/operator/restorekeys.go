@@ -41,6 +41,7 @@ type RestoreKeysOutput struct {
 // RestoredKey is a key that the cluster lacked.
 type RestoredKey struct {
 	KeyId    *string // of the KMS key, if this is its material
+	Alias    *string // of that KMS key
 	Label    *string
 	Owner    *string
 	Class    *string
@@ -92,7 +93,9 @@ func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *Restor
 	}
 	out := &RestoreKeysOutput{Keys: []RestoredKey{}, Forks: forks}
 	for _, k := range batch {
-		described := RestoredKey{KeyId: optional(k.KmsKey), Label: &k.Label, Owner: optional(k.Owner), Class: optional(k.Class), Problem: optional(k.Problem)}
+		described := RestoredKey{
+			KeyId: optional(k.KmsKey), Alias: optional(k.Alias), Label: &k.Label, Owner: optional(k.Owner), Class: optional(k.Class), Problem: optional(k.Problem),
+		}
 		if k.Problem == "" {
 			described.BackupId = &k.Backups[0].ID
 		}

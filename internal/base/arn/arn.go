@@ -80,3 +80,11 @@ func User(account, name string) string { return IAM(account, "user/"+name) }
 
 // Root returns the ARN of an account's root user. In a policy it stands for the whole account.
 func Root(account string) string { return IAM(account, "root") }
+
+// KeyWithAlias names a KMS key in messages: its ID or ARN, followed by an alias if it has one. People know keys by their aliases.
+func KeyWithAlias(key, alias string) string {
+	if alias == "" {
+		return key
+	}
+	return key + " (" + alias + ")"
+}

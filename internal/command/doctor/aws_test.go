@@ -144,6 +144,9 @@ func TestAWS(t *testing.T) {
 			if diff := cmp.Diff(id, got); diff != "" {
 				t.Errorf("(-want +got):\n%s\n%+v", diff, k)
 			}
+			if id == "material-deleted" && !strings.Contains(k.Findings[0].Sentence, "ab (alias/shop)") {
+				t.Errorf("the key's alias is missing: %s", k.Findings[0].Sentence)
+			}
 			for _, u := range k.Unknown {
 				if !u.Optional {
 					t.Errorf("unknown: %+v", u)

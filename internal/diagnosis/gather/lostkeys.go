@@ -1,11 +1,14 @@
 package gather
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/smithy-go"
 
@@ -25,11 +28,39 @@ func (g *gatherer) readLostKeys(ctx context.Context, s *diagnosis.Store) diagnos
 		err = operatorclient.New(g.AWS).Call(ctx, "FindLostKeys", &in, &out)
 		return out, err
 	})
-	unavailable := slices.ContainsFunc(s.Keys.Value, func(k kmstypes.KeyMetadata) bool { return k.KeyState == kmstypes.KeyStateUnavailable })
-	if !unavailable || !hasFindLostKeys(err) {
+	if !hasUnavailableKeys(s) || !hasFindLostKeys(err) {
 		f.Missing = nil
 	}
 	return f
+}
+
+func hasUnavailableKeys(s *diagnosis.Store) bool {
+	return slices.ContainsFunc(s.Keys.Value, func(k kmstypes.KeyMetadata) bool { return k.KeyState == kmstypes.KeyStateUnavailable })
+}
+
+// readAliases returns aliases by key ID if a connected store has lost keys. keyward has sent them with s.Lost. If KMS does not list them, the
+// report has only IDs.
+func (g *gatherer) readAliases(ctx context.Context, s *diagnosis.Store) map[string]string {
+	aliases := make(map[string]string)
+	for _, m := range s.Lost.Value.Material {
+		aliases[m.KeyId] = m.Alias
+	}
+	if s.Lost.Known() || !hasUnavailableKeys(s) {
+		return aliases
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	for pages := kms.NewListAliasesPaginator(g.kms, &kms.ListAliasesInput{Limit: aws.Int32(100)}); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			break
+		}
+		for _, a := range page.Aliases {
+			id := aws.ToString(a.TargetKeyId)
+			aliases[id] = cmp.Or(aliases[id], aws.ToString(a.AliasName))
+		}
+	}
+	return aliases
 }
 
 // hasFindLostKeys reports whether an error of FindLostKeys is from a server that has the operation.

@@ -71,7 +71,11 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 	if entry.ConnectionState == kmstypes.ConnectionStateTypeConnected {
 		reads.Go(func() error { s.Use = g.tryHsms(ctx, entry.CustomKeyStoreId); return nil })
 		reads.Go(func() error { s.Refused = g.readSessions(ctx, entry.CustomKeyStoreId); return nil })
-		reads.Go(func() error { s.Lost = g.readLostKeys(ctx, &s); return nil })
+		reads.Go(func() error {
+			s.Lost = g.readLostKeys(ctx, &s)
+			s.Aliases = g.readAliases(ctx, &s)
+			return nil
+		})
 	}
 	if entry.ConnectionState == kmstypes.ConnectionStateTypeDisconnected {
 		reads.Go(func() error { s.LastError = g.readLastError(ctx, entry.CustomKeyStoreId); return nil })

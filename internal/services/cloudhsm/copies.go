@@ -87,6 +87,7 @@ type KmsKey struct {
 	ID           string
 	BackingKeyID string // the ID of its material in the cluster, in hex
 	ClusterID    string // of its key store
+	Alias        string // the first in alphabetical order, if it has any
 }
 
 // KmsKeys returns the KMS keys of the cluster's key store, oldest first.
@@ -123,11 +124,11 @@ func backingKeyIDs(held []hsmproto.ManifestKey) map[string]bool {
 // maxNamed is the number of keys that a message names.
 const maxNamed = 20
 
-// nameKeys returns the IDs of KMS keys for a message.
+// nameKeys returns the IDs and aliases of KMS keys for a message.
 func nameKeys(keys []KmsKey) string {
 	var ids []string
 	for _, k := range keys[:min(len(keys), maxNamed)] {
-		ids = append(ids, k.ID)
+		ids = append(ids, arn.KeyWithAlias(k.ID, k.Alias))
 	}
 	if len(keys) > maxNamed {
 		ids = append(ids, fmt.Sprintf("and %d more that \"keyward admin copies --lacking BACKUP-ID\" lists", len(keys)-maxNamed))

@@ -25,6 +25,7 @@ type KeyChoice struct {
 type LostKey struct {
 	hsmproto.ManifestKey
 	KmsKey string // ID of the KMS key whose material this is, if any
+	Alias  string // of that KMS key, if any
 	// Backups have the key, newest first. There are none if Problem says why the key cannot be restored.
 	Backups []*Backup
 	Problem string
@@ -108,7 +109,7 @@ func (s *Service) manifestOf(ctx context.Context, b *Backup) (*Manifest, error) 
 type keySearch struct {
 	held     map[string]bool   // by hash: the cluster has the key
 	lacking  []KmsKey          // chosen KMS keys without material in the cluster
-	material map[string]string // by backing key ID: those of them that no backup has had so far
+	material map[string]KmsKey // by backing key ID: those of them that no backup has had so far
 	labels   []string          // chosen labels that no backup has had so far
 	programs bool              // the keys of all users but kmsuser are chosen
 	lost     []LostKey
@@ -117,14 +118,14 @@ type keySearch struct {
 
 func newKeySearch(held *hsmproto.Manifest, lacking []KmsKey, choice KeyChoice) *keySearch {
 	s := &keySearch{
-		held: make(map[string]bool), lacking: lacking, material: make(map[string]string), places: make(map[string]int),
+		held: make(map[string]bool), lacking: lacking, material: make(map[string]KmsKey), places: make(map[string]int),
 		labels: slices.Clone(choice.Labels), programs: choice.BackupID != "" && len(choice.KmsKeys)+len(choice.Labels) == 0,
 	}
 	for _, k := range held.Keys {
 		s.held[k.Hash] = true
 	}
 	for _, k := range lacking {
-		s.material[k.BackingKeyID] = k.ID
+		s.material[k.BackingKeyID] = k
 	}
 	return s
 }
@@ -134,7 +135,7 @@ func (s *keySearch) add(b *Backup, keys []hsmproto.ManifestKey) (left bool) {
 	for _, k := range keys {
 		found := LostKey{ManifestKey: k, Backups: []*Backup{b}}
 		if id := hex.EncodeToString(k.ID); k.Owner == kmsUser && k.Class == hsmproto.ClassSecret {
-			found.KmsKey = s.material[id]
+			found.KmsKey, found.Alias = s.material[id].ID, s.material[id].Alias
 			delete(s.material, id)
 		}
 		place, known := s.places[k.Hash]
@@ -162,8 +163,8 @@ func (s *keySearch) add(b *Backup, keys []hsmproto.ManifestKey) (left bool) {
 func (s *keySearch) result() []LostKey {
 	const problem = "no backup has it"
 	for _, k := range s.lacking {
-		if s.material[k.BackingKeyID] != "" {
-			s.lost = append(s.lost, LostKey{ManifestKey: hsmproto.ManifestKey{Owner: kmsUser, Label: k.Scope.Key(k.ID)}, KmsKey: k.ID, Problem: problem})
+		if _, missing := s.material[k.BackingKeyID]; missing {
+			s.lost = append(s.lost, LostKey{ManifestKey: hsmproto.ManifestKey{Owner: kmsUser, Label: k.Scope.Key(k.ID)}, KmsKey: k.ID, Alias: k.Alias, Problem: problem})
 		}
 	}
 	for _, label := range s.labels {

@@ -26,7 +26,9 @@ const (
 		ON CONFLICT (id) DO UPDATE SET manifest = excluded.manifest`
 	selectManifest = `SELECT manifest FROM cluster_copy WHERE id = ? AND length(manifest) > 0`
 	deleteCopy     = `DELETE FROM cluster_copy WHERE id = ?`
-	selectKmsKeys  = `SELECT k.account, k.region, k.id, k.backing_key_id, s.cluster_id FROM key_store s JOIN kms_key k ON k.store_id = s.id
+	selectKmsKeys  = `SELECT k.account, k.region, k.id, k.backing_key_id, s.cluster_id,
+		(SELECT coalesce(min(a.name), '') FROM kms_alias a WHERE a.account = k.account AND a.region = k.region AND a.key_id = k.id)
+		FROM key_store s JOIN kms_key k ON k.store_id = s.id
 		WHERE k.store_id <> '' ORDER BY k.created_ms, k.id`
 
 	selectBackupPart = `SELECT data FROM backup_part WHERE id = ? AND part = ?`
@@ -60,7 +62,7 @@ func (s clusters) Manifest(ctx context.Context, id string) (sealed []byte, err e
 func (s clusters) KmsKeys(ctx context.Context) ([]cloudhsm.KmsKey, error) {
 	rows, err := s.db.read.QueryContext(ctx, selectKmsKeys)
 	return collect(rows, err, func(row scanner) (k cloudhsm.KmsKey, err error) {
-		err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID, &k.BackingKeyID, &k.ClusterID)
+		err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID, &k.BackingKeyID, &k.ClusterID, &k.Alias)
 		return k, err
 	})
 }
