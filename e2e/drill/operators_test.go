@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/typist"
 )
@@ -177,6 +180,26 @@ done`)
 	s.script("aws cloudhsmv2 create-hsm --cluster-id $CLUSTER --availability-zone us-east-1a\nhsms 3 || false") // makes a backup without the key
 	if out := s.must("stop"); strings.Count(out, "create-cluster") > 1 {
 		t.Errorf("the key store moved more than once:\n%s", out)
+	}
+}
+
+// TestOrphansSpareOtherKeys starts the drill that moves the clock only if that deletes no other key.
+func TestOrphansSpareOtherKeys(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	s.Shell(t.TempDir(), "keyward clock advance 25d", "") // so that the test's clock would give another answer
+	made, err := s.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := made.KeyMetadata.KeyId
+	if _, err := s.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key, PendingWindowInDays: aws.Int32(15)}); err != nil {
+		t.Fatal(err)
+	}
+	s.must("start", "orphans")
+	s.must("stop")
+	if _, stderr, status := s.drill("start", "orphans"); status != 1 || !strings.Contains(stderr, "cancel-key-deletion --key-id "+*key) {
+		t.Errorf("seven days before the deletion of a key, the start ends with status %d and says %q", status, stderr)
 	}
 }
 

@@ -16,12 +16,25 @@ import (
 // waitingPeriod is the shortest waiting period for the deletion of a key, in days.
 const waitingPeriod = 7
 
-// requireNoDeletions returns an error if KMS would delete other keys when the clock is moved.
+// clockMove is by how much the drill advances the clock.
+const clockMove = (waitingPeriod + 1) * 24 * time.Hour
+
+// requireNoDeletions returns an error if KMS would delete other keys or imported material when the clock is moved.
 func requireNoDeletions(ctx context.Context, s *Site) error {
+	var clock operator.ClockOutput
+	if err := s.operator.Call(ctx, "GetClock", &operator.GetClockInput{}, &clock); err != nil {
+		return err
+	}
+	end := aws.ToTime(clock.Time).Add(clockMove + time.Hour) // the drill takes some time, too
 	all, err := s.allKeys(ctx)
 	for _, k := range all {
-		if k.KeyState == types.KeyStatePendingDeletion {
-			return fmt.Errorf("the clock would be moved, and KMS would delete key %s, which is pending deletion", *k.KeyId)
+		switch {
+		case k.DeletionDate != nil && k.DeletionDate.Before(end):
+			return fmt.Errorf("the clock would be moved by %d days, and KMS would delete key %s; to keep it: aws kms cancel-key-deletion --key-id %[2]s",
+				waitingPeriod+1, *k.KeyId)
+		case k.ValidTo != nil && k.ValidTo.Before(end) && k.KeyState != types.KeyStatePendingImport:
+			return fmt.Errorf("the clock would be moved by %d days, and the imported material of key %s would expire; import it again with a later date",
+				waitingPeriod+1, *k.KeyId)
 		}
 	}
 	return err
@@ -40,7 +53,7 @@ func leaveMaterial(ctx context.Context, s *Site) error {
 	if err := s.disconnect(ctx); err != nil {
 		return err
 	}
-	move := &operator.AdvanceClockInput{Seconds: aws.Int64(int64((waitingPeriod + 1) * 24 * time.Hour / time.Second))}
+	move := &operator.AdvanceClockInput{Seconds: aws.Int64(int64(clockMove / time.Second))}
 	if err := s.operator.Call(ctx, "AdvanceClock", move, nil); err != nil {
 		return err
 	}
