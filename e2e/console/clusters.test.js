@@ -158,6 +158,8 @@ describe('clusters and backups', () => {
     await step('Create the crypto user').getByText('interactive').waitFor()
     const [shell, login, create] = await commands(step('Create the crypto user'))
     assert.match(type(shell, [login, 'example-admin-1', create, password, password]), /"username": "kmsuser"/)
+    await page.evaluate(() => dispatchEvent(new Event('focus'))) // the reader returns from the terminal
+    await step('Create the crypto user').getByText('interactive').waitFor({ state: 'detached' })
     await press('Create HSM', step('second Availability Zone'))
     await inDialog('Create')
     await cells('Active', 2)

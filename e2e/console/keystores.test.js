@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { look } from './look.js'
 import { followRepair, leave } from './repair.js'
 import { aws, data, endpoint, keyward, signedIn } from './setup.js'
@@ -16,6 +17,8 @@ const link = title => page.getByRole('region', { name: 'The way of a request' })
 
 /** connection waits for the connection state beside the title. @param {string} state */
 const connection = state => page.getByRole('main').getByText(state, { exact: true }).first().waitFor()
+
+const clusterOfStore = async () => (await aws('kms', 'DescribeCustomKeyStores', {})).CustomKeyStores[0].CloudHsmClusterId
 
 /** choose selects a key store action. @param {string} action */
 async function choose(action) {
@@ -102,13 +105,36 @@ describe('custom key stores', () => {
     await link('kmsuser').getByText('Well', { exact: true }).waitFor()
   })
 
+  test('the cluster that the store has left', async () => {
+    const old = await clusterOfStore()
+    keyward('drill', 'start', 'subnet-not-found')
+    await link('Network').getByText('Broken', { exact: true }).waitFor()
+    await followRepair(page)
+    await page.locator('.tidy').getByRole('link', { name: old }).click()
+    await page.getByRole('button', { name: 'Use in ExampleKeyStore' }).waitFor()
+    assert.equal(await page.getByText('Create the crypto user').count(), 0)
+    await look(page, 'cluster-left')
+
+    await page.goBack()
+    const tidy = page.getByRole('button', { name: 'Delete HSMs' })
+    await tidy.waitFor()
+    await look(page, 'key-store-tidy')
+    await tidy.click()
+    await press('Delete HSMs')
+    await page.getByRole('heading', { name: 'Tidy up' }).waitFor({ state: 'detached' })
+    while ((await aws('cloudhsmv2', 'DescribeClusters', { Filters: { clusterIds: [old] } })).Clusters[0].Hsms.length) await pause(100)
+    await aws('cloudhsmv2', 'DeleteCluster', { ClusterId: old })
+    assert.match(keyward('drill', 'check'), /Everything works again/)
+  })
+
   test('recover from a backup', async () => {
     keyward('drill', 'start', 'cluster-deleted')
     await link('Cluster').getByText('Broken', { exact: true }).waitFor()
-    const clusters = async () => (await aws('cloudhsmv2', 'DescribeClusters', {})).Clusters.filter(({ State }) => State !== 'DELETED').length
+    const clusters = async () => (await aws('cloudhsmv2', 'DescribeClusters', {})).Clusters.filter(({ State }) => !State.startsWith('DELETE')).length
     const before = await clusters()
     await followRepair(page, leave)
     assert.equal(await clusters(), before + 1)
+    assert.match(keyward('cloudhsm-cli', 'user', 'list', '--cluster-id', await clusterOfStore()), /kmsuser/)
     assert.match(keyward('drill', 'check'), /Everything works again/)
   })
 

@@ -1,6 +1,7 @@
 // How tests repair a key store: they do the next step that its page shows.
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { look } from './look.js'
 import { aws, createKey, data, start } from './setup.js'
 
 /** @typedef {import('playwright-core').Page} Page */
@@ -8,7 +9,7 @@ import { aws, createKey, data, start } from './setup.js'
 /** run runs the commands of a step in a new shell, and types the administrator's password where the step says that it is. @param {import('playwright-core').Locator} step */
 async function run(step) {
   const [, file] = /in the file (\S+)\.\s/.exec(await step.innerText()) ?? []
-  execFileSync('bash', ['--norc', '-c', await step.locator('pre').innerText()], { cwd: data, env: { PATH: process.env.PATH }, input: readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
+  execFileSync('bash', ['--norc', '-c', await step.locator('pre').first().innerText()], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
 }
 
 /** leave makes the page forget what the reader did: 60 other changes, another page, and a reload. @param {Page} page */
@@ -24,14 +25,18 @@ export async function leave(page) {
 
 /** followRepair does the next step that the page shows until nothing is left to do. @param {Page} page @param {typeof leave} [between] runs between two steps */
 export async function followRepair(page, between) {
-  const next = page.locator('.repair :is(li[aria-current=step], .tidy:has(.command))')
+  const next = page.locator('.repair :is(li[aria-current=step], .tidy:has(.command))').first()
   const well = page.getByRole('heading', { name: 'Everything is well' })
   const button = next.locator('.button').getByRole('button')
   for (;;) {
-    await button.and(page.locator(':not([aria-disabled])')).or(next.locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
+    await button.and(page.locator(':not([aria-disabled])')).or(next.filter({ hasNot: page.locator('.do') }).locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
     if (await well.count()) return
-    const command = await next.locator('pre').innerText() // steps can have the same purpose
+    const command = await next.locator('pre').last().innerText() // steps can have the same purpose
     if (await button.count()) {
+      if (await next.getByText('CA certificate').count()) {
+        await look(page, 'key-store-move')
+        await run(next)
+      }
       const name = await button.innerText()
       await button.click()
       const dialog = page.getByRole('dialog')

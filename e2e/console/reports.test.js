@@ -67,6 +67,13 @@ test('each finding stands at its link, with its repair', async () => {
   await page.context().close()
 })
 
+test('a step that has a button shows the commands that the button cannot run', () => {
+  for (const step of reports.flatMap(({ Repair }) => Repair).filter(step => operationsOf(step).length > 0)) {
+    const rest = (step.Command ?? '').replace(step.Configure ?? '', '').split(' &&\n').filter(line => line && !/^(\(SECONDS|BACKUP)=/.test(line))
+    assert.equal(rest.length, operationsOf(step).length, step.Command)
+  }
+})
+
 /** Commands that the AWS CLI writes in another way than the input of the operation. @type {Record<string, (input: any) => string>} */
 const shorter = {
   AuthorizeSecurityGroupIngress: ({ GroupId, IpPermissions: [{ IpProtocol, FromPort, ToPort, UserIdGroupPairs: [source] }] }) =>

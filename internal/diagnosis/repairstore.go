@@ -24,7 +24,7 @@ func (p *planner) reconnectStore() {
 		p.add(p.setPassword(Step{Purpose: p.purposeOfPassword()}))
 	case p.moved:
 		s := p.disconnect(Step{Purpose: fmt.Sprintf("Let the key store use %s.", p.targetName())})
-		p.add(s.with(awsCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target)).line(p.trust(p.target)))
+		p.add(p.configure(s.with(awsCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))))
 	case p.is(kmstypes.ConnectionStateTypeDisconnecting):
 		p.add(p.disconnect(Step{Purpose: "Wait until the key store is disconnected.", Waits: true}))
 	case !p.is(kmstypes.ConnectionStateTypeDisconnected):

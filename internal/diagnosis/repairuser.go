@@ -52,7 +52,7 @@ func (p *planner) setPassword(s Step) Step {
 	}
 	// The reader of a page may have restored the cluster without a shell.
 	if p.moved || p.unconfigured() || p.Environment != "" && p.cluster() != nil && p.cluster().SourceBackupId != nil {
-		s = s.line(p.trust(p.target))
+		s = p.configure(s)
 	}
 	s = s.line(readAdminPassword + ` && NEW=$(openssl rand -hex 16)`)
 	s = p.disconnect(s)
@@ -106,6 +106,12 @@ const connectTime = 20 * time.Minute
 // unconfigured reports whether CloudHSM CLI lacks the CA certificate of the cluster.
 func (c *chain) unconfigured() bool {
 	return c.Users.Missing != nil && c.Users.Missing.Untrusted
+}
+
+// configure lets a step configure CloudHSM CLI for the cluster of the repair.
+func (p *planner) configure(s Step) Step {
+	s.Configure = p.trust(p.target)
+	return s.line(s.Configure)
 }
 
 // trust returns the command that gives CloudHSM CLI the CA certificate of a cluster. KMS has it as the store's trust anchor.

@@ -115,6 +115,8 @@ type Step struct {
 	// Calls are the changes that Command makes, in this order. They do not wait for their effects, and lack the conditions of steps that
 	// delete something.
 	Calls []Call `json:"calls,omitempty"`
+	// Configure is the part of Command that gives CloudHSM CLI the CA certificate of a cluster. No call can do that for the reader's shell.
+	Configure string `json:"configure,omitempty"`
 }
 
 // CloudHsmCli is the service of calls that are commands of CloudHSM CLI.

@@ -2,11 +2,13 @@ import { address, href } from '../../address.js'
 import { Button } from '../../kit/button.js'
 import { Command } from '../../kit/copy.js'
 import { Icon } from '../../kit/icon.js'
+import { useRead } from '../../live.js'
 import * as session from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { isActivated } from './clusters.js'
 import { CreateHsm, whyNoHsm } from './hsms.js'
-import { UseCluster } from './use.js'
+import { UseCluster, useRelatedStores } from './use.js'
+import { usersOf } from './users.js'
 
 /**
  * Setup leads from a new cluster to a custom key store. Only a shell can make the users of the HSMs, so that their passwords stay out of
@@ -17,6 +19,9 @@ import { UseCluster } from './use.js'
 export function Setup({ cluster }) {
   const [creating, setCreating] = useState(false)
   const { ClusterId: id, State, Hsms } = cluster
+  const users = useRead(usersOf(cluster)).output?.Users
+  const [related] = useRelatedStores(cluster)
+  const hasUsers = cluster.SourceBackupId || related // those of a backup, or of its time in the key store
   const zones = new Set(Hsms.filter(hsm => hsm.State === 'ACTIVE').map(hsm => hsm.AvailabilityZone)).size
   const initialized = State === 'INITIALIZED' || isActivated(cluster)
   const shell = `keyward cloudhsm-cli --cluster-id ${id}`
@@ -35,6 +40,7 @@ export function Setup({ cluster }) {
     },
     {
       text: html`Create the crypto user <code>kmsuser</code>, as which KMS logs in. The first command opens a shell for the other two.`,
+      done: users?.some(({ Username, Role }) => Username === 'kmsuser' && Role === 'crypto-user'),
       content: isActivated(cluster) && html`
         <${Command}>${`${shell} interactive`}<//>
         <${Command}>login --username admin --role admin<//>
@@ -43,16 +49,18 @@ export function Setup({ cluster }) {
   ]
   /** @type {{ text: any, done?: boolean, content?: any }[]} */
   const steps = [
-    ...(cluster.SourceBackupId ? restored : made),
+    ...(hasUsers ? restored : made),
     { text: 'Create an HSM in a second Availability Zone. A custom key store needs active HSMs in two.', done: zones > 1, content: create },
     {
-      text: cluster.SourceBackupId ? 'Use this cluster in a custom key store, and connect the key store.' : 'Create a custom key store.',
+      text: hasUsers ? 'Use this cluster in a custom key store, and connect the key store.' : 'Create a custom key store.',
       content: isActivated(cluster) && zones > 1 && html`<${UseCluster} cluster=${cluster} />`,
     },
   ]
   return html`
     <section class="setup">
       <h2>From this cluster to a key store</h2>
+      ${related && html`
+        <p><a href=${href('key-stores', related.CustomKeyStoreId)}>${related.CustomKeyStoreName}</a> has another cluster with the same backup history. These steps move it to this one.</p>`}
       <ol>
         ${steps.map(({ text, done, content }) => html`
           <li class=${done ? 'done' : ''}><p>${done && html`<${Icon} name="well" />`} ${text}</p>${!done && content}</li>`)}

@@ -8,12 +8,22 @@ import { EditKeyStore, isRelated } from '../keystores/edit.js'
 /** @param {AWS.KeyStore} store */
 const mustDisconnect = ({ ConnectionState }) => ConnectionState !== 'DISCONNECTED'
 
-/** UseCluster puts a cluster from a backup into the key store that used the original cluster. Other clusters need a new key store. @param {{ cluster: AWS.Cluster }} props */
-export function UseCluster({ cluster }) {
+/**
+ * useRelatedStores returns the key stores that can move to a cluster, because they use its original or a clone of it. Only a cluster from a backup
+ * can replace a deleted one.
+ *
+ * @param {AWS.Cluster} cluster
+ */
+export function useRelatedStores(cluster) {
   const clusters = useRead(operation('cloudhsmv2', 'DescribeClusters')).output?.Clusters ?? []
   const stores = useRead(operation('kms', 'DescribeCustomKeyStores')).output?.CustomKeyStores ?? []
+  return stores.filter(store => isRelated(cluster, store, clusters) && (cluster.SourceBackupId || clusters.some(one => one.ClusterId === store.CloudHsmClusterId)))
+}
+
+/** UseCluster puts a cluster into a related key store. Other clusters need a new key store. @param {{ cluster: AWS.Cluster }} props */
+export function UseCluster({ cluster }) {
+  const related = useRelatedStores(cluster)
   const [open, setOpen] = useState(/** @type {AWS.KeyStore | null} */ (null))
-  const related = cluster.SourceBackupId ? stores.filter(store => isRelated(cluster, store, clusters)) : []
   if (!related.length) return html`<a class="button primary" href=${href('key-stores', 'create')}>Create key store</a>`
   return html`
     ${related.map(store => html`

@@ -10,13 +10,13 @@ import { Problem } from '../../problem.js'
 import { html, useEffect } from '../../vendor/preact.js'
 import { isActivated, useStoresOf } from './clusters.js'
 
-/** readOf returns the operation that lists the users of a cluster's HSMs, if one could answer. It needs no login. @param {AWS.Cluster} cluster */
-const readOf = cluster =>
+/** usersOf returns the operation that lists the users of a cluster's HSMs, if one could answer. It needs no login. @param {AWS.Cluster} cluster */
+export const usersOf = cluster =>
   isActivated(cluster) && cluster.Hsms.some(hsm => hsm.State === 'ACTIVE') && operation('keyward', 'ListHsmUsers', { ClusterId: cluster.ClusterId })
 
 /** ClusterUsers is the tab HSM users. @param {{ cluster: AWS.Cluster }} props */
 export function ClusterUsers({ cluster }) {
-  const read = readOf(cluster)
+  const read = usersOf(cluster)
   const { output, error } = useRead(read)
   /** @type {import('../../kit/table.js').Column<AWS.HsmUser>[]} */
   const columns = [
@@ -36,7 +36,7 @@ export function ClusterUsers({ cluster }) {
 
 /** LockOuts says which users are locked out, and how to unlock them. @param {{ cluster: AWS.Cluster }} props */
 export function LockOuts({ cluster }) {
-  const read = readOf(cluster)
+  const read = usersOf(cluster)
   const { output } = useRead(read)
   // HSMs do not report changes of their users. Reload on focus, so that changes made in a shell appear.
   useEffect(() => {

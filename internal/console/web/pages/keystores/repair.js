@@ -17,6 +17,7 @@ export function Repair({ diagnosis, children }) {
   const unseen = diagnosis.Unknown.filter(one => !one.Optional)
   const urgent = steps.filter(step => !step.Tidies)
   const tidying = steps.filter(step => step.Tidies)
+  const works = diagnosis.ConnectionState === 'CONNECTED' && !findings.some(({ Severity }) => Severity === 'broken')
   const changing = links.find(({ State }) => State === 'busy')
   return html`
     <section class="repair">
@@ -31,7 +32,7 @@ export function Repair({ diagnosis, children }) {
         ${tidying.map(step => html`
           <div key=${step.Command ?? step.Purpose} class="tidy">
             <p><${WithLinks}>${step.Purpose}<//> <small>${step.Cost}</small></p>
-            ${!urgent.length && html`<${StepAction} step=${step} store=${diagnosis} />`}
+            ${works ? html`<${StepAction} step=${step} store=${diagnosis} />` : html`<p><small>Repair the key store first.</small></p>`}
           </div>`)}`}
       ${children}
     </section>`

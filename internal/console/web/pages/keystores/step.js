@@ -37,19 +37,19 @@ export function StepAction({ step, store }) {
   })
   const [asking, setAsking] = useState(false)
   const operations = operationsOf(step)
-  if (!operations.length) {
-    return step.Command && html`
-      <p><small>In a terminal${store.Environment && " on keyward's machine"}:</small></p>
-      <${Command}>${[store.Environment, step.Command].filter(Boolean).join(' &&\n')}<//>`
-  }
+  const inTerminal = (/** @type {string} */ lead, /** @type {string} */ command) => html`
+    <p><small>${lead} a terminal${store.Environment && " on keyward's machine"}:</small></p>
+    <${Command}>${[store.Environment, command].filter(Boolean).join(' &&\n')}<//>`
+  if (!operations.length) return step.Command && inTerminal('In', step.Command)
 
   const { name } = operations[operations.length - 1]
-  const label = labels[name] ?? name
+  const label = name === 'DeleteHsm' && operations.length > 1 ? 'Delete HSMs' : labels[name] ?? name
   const done = () => {
     setAsking(false)
     perform([examine])
   }
   return html`
+    ${step.Configure && inTerminal('CloudHSM CLI needs the CA certificate of the new cluster, which the button cannot give it. First run this in', step.Configure)}
     <div class="do">
       <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes || step.Interrupts ? setAsking(true) : perform([...operations, examine]))}>${label}<//>
       <${CommandsFor} operations=${operations} />
