@@ -14,13 +14,14 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// withoutOwn examines an endpoint that only has operations of AWS. The result must be the same.
-func withoutOwn(t *testing.T, i *keywardtest.Installation) {
+// likeAWS starts an endpoint that only has operations of AWS. It returns the variable that selects it, and a count of the other calls.
+func likeAWS(t *testing.T, i *keywardtest.Installation) (variable string, refused *atomic.Int64) {
+	t.Helper()
 	target, err := url.Parse(*i.Config().BaseEndpoint)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var refused atomic.Int64
+	refused = new(atomic.Int64)
 	forward := httputil.NewSingleHostReverseProxy(target)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.Header.Get("X-Amz-Target"), "Keyward.") {
@@ -30,9 +31,15 @@ func withoutOwn(t *testing.T, i *keywardtest.Installation) {
 		}
 		forward.ServeHTTP(w, r)
 	}))
-	defer proxy.Close()
+	t.Cleanup(proxy.Close)
+	return "AWS_ENDPOINT_URL=" + proxy.URL, refused
+}
+
+// withoutOwn examines an endpoint that only has operations of AWS. The result must be the same.
+func withoutOwn(t *testing.T, i *keywardtest.Installation) {
+	endpoint, refused := likeAWS(t, i)
 	all, _ := examine(t, i)
-	k, status := examine(t, i, "AWS_ENDPOINT_URL="+proxy.URL)
+	k, status := examine(t, i, endpoint)
 	if refused.Load() == 0 || status != 0 {
 		t.Errorf("%d refused calls, status %d, %v", refused.Load(), status, ids(k))
 	}
