@@ -60,7 +60,8 @@ export function Setup({ cluster }) {
     <section class="setup">
       <h2>From this cluster to a key store</h2>
       ${related && html`
-        <p><a href=${href('key-stores', related.CustomKeyStoreId)}>${related.CustomKeyStoreName}</a> has another cluster with the same backup history. These steps move it to this one.</p>`}
+        <p><a href=${href('key-stores', related.CustomKeyStoreId)}>${related.CustomKeyStoreName}</a> has another cluster with the same backup history. These steps move it to this one.
+          KMS keys whose material this cluster lacks then become Unavailable.</p>`}
       <ol>
         ${steps.map(({ text, done, content }) => html`
           <li class=${done ? 'done' : ''}><p>${done && html`<${Icon} name="well" />`} ${text}</p>${!done && content}</li>`)}
