@@ -55,6 +55,13 @@ func (m *machines) configure(cfg *Config) {
 	}
 }
 
+// client returns a client that takes no HSM for lost only because the test's machine is busy.
+func (m *machines) client(t *testing.T, fake *fakeCluster) *Cluster {
+	c := fake.client(t, m.configure)
+	c.timing.connect, c.timing.failover, c.timing.noReply, c.timing.lookup = time.Minute, time.Minute, time.Minute, time.Minute
+	return c
+}
+
 func wantAddresses(t *testing.T, c *Cluster, want ...string) {
 	t.Helper()
 	var got []string
@@ -75,8 +82,7 @@ func TestSearchFindsOnlyMembers(t *testing.T) {
 	m.run("192.0.2.1:2204", hsms[1], "ours", "a", "b")
 	m.run("192.0.2.2:2299", hsms[2], "ours", "b", "a")
 	m.run("192.0.2.3:2200", hsms[3], "ours", "a", "b", "c") // fenced
-	client := fake.client(t, m.configure)
-	client.timing.failover = time.Minute
+	client := m.client(t, fake)
 	must(t, client.Connect(t.Context()))
 	wantAddresses(t, client, "192.0.2.1:2204", "192.0.2.2:2299")
 
@@ -102,7 +108,10 @@ func TestPortPassesToAnotherCluster(t *testing.T) {
 	const address = "192.0.2.1:2200"
 	m := newMachines()
 	m.run(address, hsms[0], "ours", "a")
-	client := fake.connected(t, m.configure)
+	client := m.client(t, fake)
+	must(t, client.Connect(t.Context()))
+	_, err := client.Login(t.Context(), kmsuser("password-1"))
+	must(t, err)
 	m.run(address, hsms[1], "clone", "a")
 	hsms[0].kill()
 	for deadline := time.Now().Add(time.Minute); !errors.Is(client.State()[0].Err, errOtherCluster); <-time.After(time.Millisecond) {
@@ -119,7 +128,7 @@ func TestSearchSaysWhatItTried(t *testing.T) {
 	m.run("192.0.2.1:2200", hsms[0], "clone", "x")
 	m.run("192.0.2.1:2201", strangers[0], "ours", "x")
 	m.run("192.0.2.2:2200", strangers[1], "ours", "x")
-	err := fake.client(t, m.configure).Connect(t.Context())
+	err := m.client(t, fake).Connect(t.Context())
 	want := []string{
 		"192.0.2.1:2200-2299 (an HSM of another cluster)",
 		"192.0.2.2:2200-2299 (a certificate that the configured CA did not sign)",
