@@ -124,6 +124,18 @@ func TestReadmeListsAllPages(t *testing.T) {
 	})
 }
 
+// TestLoopsEnd looks for commands in the pages that would wait for ever if something is broken.
+func TestLoopsEnd(t *testing.T) {
+	endless := regexp.MustCompile(`^\s*(until|while) .*; do sleep [\d.]+; done`)
+	walk(t, ".md", func(path string) {
+		for _, line := range lines(t, path) {
+			if endless.MatchString(line) {
+				t.Errorf("%s has a loop without a limit: %s", path, line)
+			}
+		}
+	})
+}
+
 // link is the target of a relative link. Its path is relative to the repository.
 type link struct{ path, anchor string }
 
