@@ -31,6 +31,7 @@ func TestOnlyOurOwnPathsAreRedirected(t *testing.T) {
 		{"POST //healthz", "", "UnknownOperationException", 400},
 		{"GET /healthz", "", "ok", 200},
 		{"GET /readyz", "", "ok", 200},
+		{"GET /readyz/hsms", "", "ok", 200},
 		{"GET /metrics", "", "# HELP", 200},
 		{"GET /console", "/console/", "", 307},
 		{"GET /console/", "", "<html", 200},

@@ -159,7 +159,7 @@ func (old misses) update(v *view, failures map[string]string) misses {
 			continue
 		}
 		one := old[m.Node]
-		if one.beat != m.Beat {
+		if one.beat != m.Beat && one.count < missLimit { // later reasons may alternate, because firewalls limit their rejections
 			one = miss{one.count + 1, m.Beat, failures[m.Node]}
 		}
 		next[m.Node] = one

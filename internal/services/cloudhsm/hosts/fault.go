@@ -20,6 +20,9 @@ const (
 	FaultStart   = "failing"       // an HSM cannot start
 )
 
+// cutsOff reports whether the fault concerns all HSMs of the machine.
+func (f Fault) cutsOff() bool { return f.Code == FaultAddress || f.Code == FaultBlocked }
+
 const ports = "TCP ports 2200 to 2299"
 
 // fault returns the fault of a machine.

@@ -4,6 +4,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"keyward/internal/services/cloudhsm"
 )
 
 // checkedBy returns the view of the machines a, b and c. "ab" in failed means that a does not reach b.
@@ -62,6 +64,13 @@ func TestFault(t *testing.T) {
 		if strings.Join(got, ", ") != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestChooseAvoidsFirewall(t *testing.T) {
+	t.Parallel()
+	if v := checkedBy("ba ca", nil); v.choose(cloudhsm.HsmSpec{}, nil) != "b" {
+		t.Error("a new HSM goes to the blocked machine")
 	}
 }
 

@@ -84,7 +84,7 @@ func (v *view) health(p Place, before cloudhsm.Health) cloudhsm.Health {
 			h.StartError = "on the machine " + v.name(m) + ": " + r.Health.StartError
 		}
 	}
-	if f := v.faults[p.Host]; f.Code == FaultAddress || f.Code == FaultBlocked {
+	if f := v.faults[p.Host]; f.cutsOff() {
 		h.MachineFault, h.Unreachable = f.Cause, f.Code == FaultBlocked || h.Live
 	}
 	if h.Live && h.Status.Leader != "" {

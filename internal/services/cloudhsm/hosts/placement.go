@@ -70,15 +70,19 @@ func (f *Fleet) siblings(ctx context.Context, spec cloudhsm.HsmSpec) (ids []stri
 	return ids, err
 }
 
-// choose returns the best machine of the HSM's zone, or "" if none is ready. It has the fewest siblings in its directory, and then at its
-// address, which nodes on one computer share. Among such machines, the HSM stays where it is, or goes to the one with the fewest HSMs.
+// choose returns the best machine of the HSM's zone, or "" if none is ready. It has the fewest siblings in its directory, then a network that
+// works, and then the fewest siblings at its address, which nodes on one computer share.
+// Among such machines, the HSM stays where it is, or goes to the one with the fewest HSMs.
 func (v *view) choose(spec cloudhsm.HsmSpec, siblings []string) (best string) {
 	var lowest []int
 	for _, host := range v.state.Machines {
 		if host.Zone != letter(spec.Zone) || !v.ready(host.ID) {
 			continue
 		}
-		inDirectory, atAddress, moves, load := 0, 0, 1, 0
+		inDirectory, cutOff, atAddress, moves, load := 0, 0, 0, 1, 0
+		if v.faults[host.ID].cutsOff() {
+			cutOff = 1
+		}
 		for _, p := range v.state.Places {
 			m, sibling := v.machine(p.Host), slices.Contains(siblings, p.HsmID)
 			switch {
@@ -95,7 +99,7 @@ func (v *view) choose(spec cloudhsm.HsmSpec, siblings []string) (best string) {
 				load++
 			}
 		}
-		if cost := []int{inDirectory, atAddress, moves, load}; best == "" || slices.Compare(cost, lowest) < 0 {
+		if cost := []int{inDirectory, cutOff, atAddress, moves, load}; best == "" || slices.Compare(cost, lowest) < 0 {
 			best, lowest = host.ID, cost
 		}
 	}
