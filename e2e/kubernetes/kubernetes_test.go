@@ -17,11 +17,7 @@ import (
 
 func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 
-const (
-	manual = "../../docs/many-nodes.md"
-	// earlier is the commit of 0.3.0, whose files let two HSM pods share a worker.
-	earlier = "bc560dc"
-)
+const manual = "../../docs/many-nodes.md"
 
 // TestKubernetes installs the files of 0.3.0, upgrades them, lets the scheduler place new pods, and creates a key store as the manual says.
 func TestKubernetes(t *testing.T) {
@@ -39,12 +35,12 @@ func TestKubernetes(t *testing.T) {
 		c.addVolume(fmt.Sprint("volume", n))
 	}
 
-	// Two workers without zones.
+	// Two workers without zones. The files of 0.3.0 let two HSM pods share one.
 	c.addWorker("a1", 64, "")
 	c.addWorker("a2", 64, "")
-	c.shell(fmt.Sprintf(`for file in kubernetes{,-hsms}.yaml; do git -C %q show %s:tools/release/files/$file | sed s/VERSION/old/ > $file; done
+	c.shell(fmt.Sprintf(`for file in kubernetes{,-hsms}.yaml; do sed s/VERSION/old/ %q/e2e/kubernetes/testdata/0.3.0/$file > $file; done
 head -c 32 /dev/urandom > seal.key
-`, root, earlier) + c.commands("kubernetes") + "kubectl apply -f kubernetes-hsms.yaml")
+`, root) + c.commands("kubernetes") + "kubectl apply -f kubernetes-hsms.yaml")
 	c.settle("the pods of 0.3.0", running("old"))
 
 	c.shell(fmt.Sprintf(`for file in kubernetes{,-hsms}.yaml; do
