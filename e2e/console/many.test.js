@@ -74,19 +74,19 @@ test('pages make less than a call a second while another key changes twice a sec
   }
   const [{ tab }] = tabs
   const stream = await tab.evaluateHandle(scripts => import(scripts + 'changes.js'), scripts)
-  /** change changes the other key, for some seconds of the browser's clock. @param {number} seconds */
-  const change = async seconds => {
-    for (const end = await tab.evaluate(() => Date.now()) + 1000 * seconds; await tab.evaluate(() => Date.now()) < end;) {
-      const before = await stream.evaluate(({ state }) => state.message?.changes.keys ?? 0)
-      await aws('kms', 'UpdateKeyDescription', { KeyId: other, Description: String(before) })
-      await stream.evaluate((changes, before) => changes.state.message?.changes.keys > before || new Promise(changes.onState), before)
-      await context.clock.runFor(400)
-    }
+  const change = async () => {
+    const before = await stream.evaluate(({ state }) => state.message?.changes.keys ?? 0)
+    await aws('kms', 'UpdateKeyDescription', { KeyId: other, Description: String(before) })
+    await stream.evaluate((changes, before) => changes.state.message?.changes.keys > before || new Promise(changes.onState), before)
+    await context.clock.runFor(400)
   }
-  await change(10)
+  const seconds = () => tab.evaluate(() => performance.now() / 1000)
+  for (let n = 0; n < 15; n++) await change() // pages follow the first changes at once
   for (const { calls } of tabs) calls.length = 0
-  await change(30)
-  for (const { at, calls } of tabs) assert.ok(calls.length > 0 && calls.length < 30, `${at}: ${calls.length} calls: ${[...new Set(calls)]}`)
+  const began = await seconds()
+  while (await seconds() < began + 30) await change()
+  const time = await seconds() - began
+  for (const { at, calls } of tabs) assert.ok(calls.length > 0 && calls.length < time, `${at}: ${calls.length} calls in ${time} s: ${[...new Set(calls)]}`)
 
   await aws('kms', 'UpdateKeyDescription', { KeyId: first, Description: 'Its own change' })
   await context.clock.runFor(10_000)
