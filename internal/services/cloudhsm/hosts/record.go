@@ -69,7 +69,7 @@ func (h *Host) standIn(ctx context.Context) {
 	v := h.fleet.view.Load()
 	own := v.machine(h.machine.ID)
 	busy := slices.ContainsFunc(v.state.Places, func(p Place) bool { return p.Host == h.machine.ID && !p.Gone })
-	if !h.spare || busy || own == nil || own.Node != h.machine.Node {
+	if !h.spare || busy || own == nil || own.Node != h.machine.Node || v.faults[own.ID].cutsOff() {
 		return
 	}
 	clusters, err := h.fleet.clusters.AllClusters(ctx)
