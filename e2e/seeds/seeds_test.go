@@ -206,7 +206,7 @@ func conflicts(t *testing.T, i *keywardtest.Installation) {
 		{"other material", "material: 5c", "material: 6c", "material: key " + app + " exists with other material"},
 		{"other key store", "    keyStore: Payments", "", "exists with AWS_CLOUDHSM"},
 		{"unknown key store", "keyStore: Payments", "keyStore: Payment", "there is no key store Payment; add it to keyStores"},
-		{"new key store", "keyStores:", "keyStores:\n  - name: Orders", "key store Orders does not exist, and only keyward up creates key stores"},
+		{"new key store", "keyStores:", "keyStores:\n  - name: Orders", "key store Orders does not exist, and a seed file creates key stores only at the start"},
 		{"unknown principal", "user/app}", "user/ap}", "the principal arn:aws:iam::111122223333:user/ap does not exist"},
 		{"policy that locks out", "spec: ECC_NIST_P256", everybody + "\n    spec: ECC_NIST_P256", "user/admin may not call kms:DescribeKey"},
 		{"unknown managed policy", "name: app", "name: app\n    policies: [ReadOnly]", "there is no policy ReadOnly"},
@@ -215,8 +215,8 @@ func conflicts(t *testing.T, i *keywardtest.Installation) {
 			"admin applies seed files, which need all permissions"},
 		{"other secret", "everybody-knows", "nobody-knows", "access key AKIAEXAMPLEAPP000001 exists with another secret"},
 		{"new access key without --dev", "users:", "users:\n  - name: guest\n    accessKey: {id: AKIAEXAMPLEGUEST0001, secret: everybody-knows-this-too}",
-			"secret: only keyward up --seed, or a keyward that runs with --dev, accepts new secrets"},
-		{"new material without --dev", app, strings.Replace(app, "1", "2", 1), "material: only keyward up --seed"},
+			"secret: after its start, keyward accepts new secrets from a file only with --dev"},
+		{"new material without --dev", app, strings.Replace(app, "1", "2", 1), "material: after its start, keyward accepts new secrets"},
 		{"access key of another user", "name: app", "name: other", "access key AKIAEXAMPLEAPP000001 belongs to arn:aws:iam::111122223333:user/app"},
 	} {
 		t.Run(m.name, func(t *testing.T) {

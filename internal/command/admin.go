@@ -81,7 +81,7 @@ type trailKeys struct {
 }
 
 // sealHint follows errors about the root key.
-const sealHint = "name what unlocks the root key as for `keyward up`, with --seal-key FILE, --seal-passphrase-file FILE or --seal aws-kms:ARN"
+const sealHint = "name what unlocks the root key as for the start of keyward, with --seal-key FILE, --seal-passphrase-file FILE or --seal aws-kms:ARN"
 
 // Run prints every finding, a line each, and a summary. Findings and signatures that prove nothing make the exit status 1.
 func (c *trailVerify) Run(ctx context.Context, env Env) error {

@@ -60,6 +60,9 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if c.Database != "" && (errors.Is(err, fs.ErrNotExist) || err == nil && i.shell == nil) {
 		return hinted{errors.New("the shell names no node of keyward serve"), callNode}
 	}
+	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) {
+		return hinted{fmt.Errorf("no installation has run in %s", c.Data), "name its data folder with --data DIR, or the database of its nodes with --database URL"}
+	}
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // clockCommand is `keyward clock …`.
 type clockCommand struct {
-	Advance clockAdvance `cmd:"" help:"Advance the clock. Needs \"keyward up --dev\"."`
+	Advance clockAdvance `cmd:"" help:"Advance the clock. Needs an installation that runs with --dev."`
 	Confirm clockConfirm `cmd:"" help:"Confirm the date after a jump of the clock, and destroy the keys that became due in a gap."`
 	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time, and the keys that wait because it may be wrong."`
 }

@@ -232,12 +232,12 @@ func awsEnvironment(ctx context.Context) (aws.Config, error) {
 	return c, nil
 }
 
-const environmentHint = "for an installation of keyward: source keyward-data/env"
+const environmentHint = "for an installation of keyward: source keyward-data/env, or for its nodes: export AWS_ENDPOINT_URL, AWS_REGION and an access key"
 
 // explain adds what to do to an error of a diagnosis that found no key stores.
 func (c *doctorCommand) explain(err error, account aws.Config) error {
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && account.BaseEndpoint != nil {
-		return hinted{err, "is keyward running? Start it with keyward up, and load its environment again: source keyward-data/env"}
+		return hinted{err, "is keyward running at AWS_ENDPOINT_URL? Start it, or name another node. With a data directory, load it again: source keyward-data/env"}
 	}
 	if refused, ok := errors.AsType[smithy.APIError](err); ok && refused.ErrorCode() == "CustomKeyStoreNotFoundException" {
 		return hinted{err, "aws kms describe-custom-key-stores"}

@@ -119,6 +119,8 @@ type drillSession struct {
 	unlock   func() error
 }
 
+const newRehearsal = "practise on a new installation: keyward up --dev --data rehearsal --listen 127.0.0.1:0"
+
 // openDrill opens the installation with its administrator's key, whatever the shell has. report receives commands; see drill.Config.
 func (f installationFlags) openDrill(ctx context.Context, env Env, report func(command string)) (_ *drillSession, err error) {
 	dir, err := filepath.Abs(f.dir(env))
@@ -126,6 +128,9 @@ func (f installationFlags) openDrill(ctx context.Context, env Env, report func(c
 		return nil, err
 	}
 	i, err := installationFlags{Data: dir}.open(ctx, env)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, hinted{fmt.Errorf("drills need the data directory of an installation, and %s is none; they do not work against nodes of keyward serve", dir), newRehearsal}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +215,7 @@ func (d *drillSession) save() error {
 func (d *drillSession) explain(err error) error {
 	switch {
 	case errors.Is(err, drill.ErrHasKeys):
-		return hinted{err, "practise on a new installation: keyward up --dev --data rehearsal --listen 127.0.0.1:0"}
+		return hinted{err, newRehearsal}
 	case errors.Is(err, drill.ErrNotHealthy):
 		return hinted{err, "repair it first: docs/troubleshooting.md"}
 	default:

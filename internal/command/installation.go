@@ -34,6 +34,22 @@ func (f installationFlags) dir(env Env) string {
 	return cmp.Or(f.Data, env.Getenv(dataVariable), installation.DefaultData)
 }
 
+// isNamed reports whether the user has named the data folder.
+func (f installationFlags) isNamed(env Env) bool {
+	return f.Data != "" || env.Getenv(dataVariable) != ""
+}
+
+// notFound explains why DIR/env cannot be read. Whoever names no folder may mean nodes, and must not be told to start a new installation.
+func (f installationFlags) notFound(env Env, cause error) error {
+	if f.isNamed(env) || !errors.Is(cause, os.ErrNotExist) {
+		return (&connection{dir: f.dir(env)}).notRunning(cause)
+	}
+	return hinted{
+		fmt.Errorf("no installation is named, and none has run in %s: %w", f.dir(env), cause),
+		"export AWS_ENDPOINT_URL=URL, or name the data folder of an installation on this machine with --data DIR",
+	}
+}
+
 // asOwner returns this command for the owner of the data folder. The variable KEYWARD_DATA would get lost.
 func (f installationFlags) asOwner(env Env) string {
 	command := append([]string{"sudo", "-u", otherOwner(f.dir(env)), "keyward"}, env.Args...)
@@ -78,7 +94,7 @@ func (f installationFlags) open(ctx context.Context, env Env) (*connection, erro
 	case endpoint == "" && errors.Is(missing, os.ErrPermission):
 		return nil, missing // another user's installation
 	case endpoint == "":
-		return nil, i.notRunning(missing)
+		return nil, f.notFound(env, missing)
 	}
 	if named == endpoint {
 		i.shell = shell.Credentials
@@ -174,6 +190,12 @@ func (i *connection) hint(operation, code string) string {
 	case "DataLossException":
 		return "start the machine again if you can; to go on with the backups, add --accept-loss"
 	case "UnsupportedOperationException":
+		if operation == "ConfirmClock" { // the message says what to do
+			return ""
+		}
+		if *i.config.BaseEndpoint != i.local.Endpoint {
+			return "if the installation is for tests, start it again with --dev"
+		}
 		return terminal.Command("keyward", "up", "--dev", "--data", i.dir)
 	case "UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException", "AccessDeniedException":
 		if elsewhere {

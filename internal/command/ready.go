@@ -51,7 +51,7 @@ func (c readyCommand) check(ctx context.Context, env Env) error {
 	if endpoint == "" {
 		var err error
 		if i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env")); err != nil {
-			return i.notRunning(err)
+			return c.notFound(env, err)
 		}
 		endpoint = i.local.Endpoint
 	}

@@ -33,7 +33,7 @@ func (c *seedCommand) Run(ctx context.Context, env Env) error {
 	if err = seeder.Check(ctx, false); err == nil {
 		err = seeder.Apply(ctx)
 	}
-	if _, unreachable := errors.AsType[*net.OpError](err); unreachable {
+	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && *i.config.BaseEndpoint == i.local.Endpoint {
 		return i.notRunning(err)
 	}
 	if refused, ok := errors.AsType[smithy.APIError](err); ok {

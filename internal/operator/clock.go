@@ -17,7 +17,7 @@ var ErrNotRehearsal = errors.New("the clock moves only in rehearsals")
 func (s *Service) advanceClock(ctx context.Context, c *operation.Call, in *AdvanceClockInput) (*ClockOutput, error) {
 	err := s.config.Clock.Advance(ctx, c.Event, time.Duration(*in.Seconds)*time.Second)
 	if errors.Is(err, ErrNotRehearsal) {
-		return nil, fault.New("UnsupportedOperationException", "The clock can be moved only while keyward up runs with --dev.")
+		return nil, fault.New("UnsupportedOperationException", "The clock can be moved only while keyward runs with --dev.")
 	}
 	if err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ func (s *Service) admitSecret() error {
 		return nil
 	}
 	return fault.New("UnsupportedOperationException",
-		"Key material and access keys that people know are accepted only from keyward up --seed, or while keyward runs with --dev.")
+		"Key material and access keys that people know are accepted only while keyward runs with --dev, or from a seed file at its start.")
 }
 
 func (s *Service) createKey(ctx context.Context, c *operation.Call, in *CreateKeyInput) (*awskms.CreateKeyOutput, error) {

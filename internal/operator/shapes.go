@@ -123,7 +123,7 @@ type GetClockInput struct{}
 type ClockOutput struct {
 	Time         *time.Time
 	SecondsAhead *int64 // of the machine's clock
-	Movable      *bool  // AdvanceClock is allowed: keyward up runs with --dev
+	Movable      *bool  // AdvanceClock is allowed: keyward runs with --dev
 	// Warning says why the clock is not trusted, and HeldBack has the ARNs of the keys that wait for it. Only GetClock returns them, and only to
 	// principals of the first account.
 	Warning  *string

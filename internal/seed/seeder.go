@@ -102,7 +102,7 @@ func (s *Seeder) check(ctx context.Context, starting bool) (err error) {
 	}
 	for _, store := range s.file.KeyStores {
 		if s.stores[store.Name] == "" && !starting {
-			s.note(store.line("name"), "key store %s does not exist, and only keyward up creates key stores; start it with --seed, or remove this key store", store.Name)
+			s.note(store.line("name"), "key store %s does not exist, and a seed file creates key stores only at the start; create it with keyward admin create-key-store, or remove it", store.Name)
 		}
 	}
 	for i := range s.file.Users {
@@ -144,7 +144,7 @@ func (s *Seeder) eachKey(ctx context.Context, do func(context.Context, *Key) err
 // checkNewSecret notes a known secret that the installation lacks and would refuse.
 func (s *Seeder) checkNewSecret(line int, field string) {
 	if !s.takesSecrets {
-		s.note(line, "%s: only keyward up --seed, or a keyward that runs with --dev, accepts new secrets from a file; start it so, or remove this field", field)
+		s.note(line, "%s: after its start, keyward accepts new secrets from a file only with --dev; start it so, or remove this field", field)
 	}
 }
 

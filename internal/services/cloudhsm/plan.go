@@ -239,7 +239,7 @@ func (s situation) detectFailure(next *Cluster) string {
 const (
 	messageStorageGone = "The HSM's storage is gone: delete it and create another."
 	messageSilent      = "The HSM does not answer."
-	messageLoss        = "The HSM has lost data that it had acknowledged, and no other HSM can replace it. The log of keyward up says how to go on."
+	messageLoss        = "The HSM has lost data that it had acknowledged, and no other HSM can replace it. The log of keyward on its machine says how to go on."
 	messageRejoining   = "The HSM is being taken in again."
 	messageCutOff      = "The HSM lost contact with the other HSMs and was taken out of the cluster. It is being made anew."
 )
