@@ -90,7 +90,9 @@ func TestSurvivorsDie(t *testing.T) {
 	if !strings.Contains(refusal, "directory of a former HSM") || !strings.Contains(refusal, late) || strings.Contains(refusal, s.Key) {
 		t.Errorf("%s is lost and %s is not, but the refusal is: %s", late, s.Key, refusal)
 	}
-	s.Shell(forget(b) + " --accept-loss")
+	if said := s.Shell(forget(b) + " --accept-loss 2>&1"); !strings.Contains(said, "--hsm-zone b") {
+		t.Errorf("the zone b has no machine, but the command says: %s", said)
+	}
 	s.AwaitUse("from the disk of a fenced HSM")
 
 	b.Up()

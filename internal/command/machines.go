@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -56,11 +57,24 @@ type forgetMachine struct {
 	installationFlags
 }
 
-// Run removes the machine. Its HSMs appear on other machines within seconds.
+// Run removes the machine. Its HSMs appear on other machines of its zone within seconds.
 func (c *forgetMachine) Run(ctx context.Context, env Env) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err
 	}
-	return i.call(ctx, "forgetting "+c.Machine, "ForgetMachine", &operator.ForgetMachineInput{Machine: &c.Machine, AcceptLoss: &c.AcceptLoss}, nil)
+	var before, after operator.ListMachinesOutput
+	_ = i.Call(ctx, "ListMachines", &operator.ListMachinesInput{}, &before) // only for the note; the caller may lack the permission
+	err = i.call(ctx, "forgetting "+c.Machine, "ForgetMachine", &operator.ForgetMachineInput{Machine: &c.Machine, AcceptLoss: &c.AcceptLoss}, nil)
+	if err != nil || i.Call(ctx, "ListMachines", &operator.ListMachinesInput{}, &after) != nil {
+		return err
+	}
+	for _, m := range before.Machines {
+		zone := aws.ToString(m.Zone)
+		if len(m.HsmIds) > 0 && !slices.ContainsFunc(after.Machines, func(o operator.Machine) bool { return aws.ToString(o.Zone) == zone }) {
+			fmt.Fprintf(env.Stderr, "its HSMs wait for a machine in the zone %[1]s: keyward serve --hsms DIR --hsm-zone %[1]s\n", terminal.Visible(zone))
+			break
+		}
+	}
+	return nil
 }
