@@ -20,7 +20,7 @@ type serveCommand struct {
 	Trail      string `help:"Write the audit trail's files to this directory. Each node's directory gets the files of all nodes." placeholder:"DIR"`
 	HSMs       string `name:"hsms" help:"Run software HSMs on this machine, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
 	HSMAddress string `name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
-	HSMZone    string `name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
+	HSMZone    string `name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines, or one in which an HSM waits" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
 	endpointFlags
 	Seed  string        `hidden:"" help:"Rejected: use \"admin seed\"."`
 	Drain time.Duration `help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
