@@ -132,6 +132,11 @@ func missingPermission(t *testing.T, i *keywardtest.Installation) {
 	if !strings.Contains(out, "? cluster  unknown: no permission for cloudhsm:DescribeClusters") {
 		t.Error(out)
 	}
+	// Only a use of the HSMs shows that a connected key store has an old password.
+	_, variables = user(t, i, "idle", fmt.Sprintf(everythingBut, "kms:GenerateRandom"))
+	if out, status := run(t, i, variables, "doctor"); status != 0 || !strings.Contains(out, "Not seen: whether KMS can log in as kmsuser") {
+		t.Errorf("status %d:\n%s", status, out)
+	}
 }
 
 // operation calls DiagnoseKeyStore with different permissions.

@@ -166,7 +166,11 @@ func (g *gatherer) tryHsms(ctx context.Context, store *string) diagnosis.Fact[*d
 	})
 	refused, ok := errors.AsType[smithy.APIError](err)
 	switch {
-	case ok && (isDenied(refused.ErrorCode()) || refused.ErrorCode() == "CustomKeyStoreInvalidStateException"): // disconnected meanwhile
+	case ok && isDenied(refused.ErrorCode()):
+		reason := missing(f.Source, err)
+		reason.Why = "whether KMS can log in as kmsuser and use the HSMs: " + reason.Why
+		return diagnosis.Fact[*diagnosis.Failure]{Missing: reason}
+	case ok && refused.ErrorCode() == "CustomKeyStoreInvalidStateException": // disconnected meanwhile
 		return diagnosis.Fact[*diagnosis.Failure]{} // the other facts are enough
 	case ok:
 		f.Value = &diagnosis.Failure{Code: refused.ErrorCode(), Message: refused.ErrorMessage()}
