@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
 	"keyward/internal/keywardtest"
 )
 
@@ -119,10 +121,13 @@ func TestCheckCountsKeysOfHsms(t *testing.T) {
 	if !strings.Contains(said, ": its backup has 3 keys that only HSMs have.\n") {
 		t.Errorf("the check: %s", said)
 	}
+	if _, err := i.KMS().CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new("alias/shop"), TargetKeyId: lost}); err != nil {
+		t.Fatal(err)
+	}
 	b.change(`UPDATE cluster_copy SET kind = ? WHERE kind = ''`, new("fork"))
 	b.change(`UPDATE kms_key SET backing_key_id = '0123' WHERE id = ?`, lost)
 	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; ! keyward admin restore --check b.kwb --seal-key seal.key", "")
-	if !strings.Contains(said, " has 1 key that the cluster lacks.\n") || !strings.Contains(said, " in the file has it\n") {
+	if !strings.Contains(said, " has 1 key that the cluster lacks.\n") || !strings.Contains(said, " in the file has it\n") || !strings.Contains(said, " (alias/shop)") {
 		t.Errorf("the check of a file with a fork: %s", said)
 	}
 }

@@ -131,3 +131,11 @@ func TestInterruptedDeposit(t *testing.T) {
 		t.Errorf("released %t, %v", released, err)
 	}
 }
+
+func TestLossNamesAliases(t *testing.T) {
+	lacks := []cloudhsm.KmsKey{{ID: "1", Alias: "alias/shop"}, {ID: "2"}}
+	loss := cloudhsm.Loss{Cluster: &cloudhsm.Cluster{ID: "cluster-1"}, Copy: cloudhsm.Copy{Known: true, Lacks: lacks}, KmsKeys: 3}
+	if got := loss.Describe(); !strings.HasSuffix(got, "would lose 2 of its 3 KMS key(s): 1 (alias/shop), 2") {
+		t.Error(got)
+	}
+}
