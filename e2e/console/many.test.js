@@ -94,6 +94,20 @@ test('pages make less than a call a second while another key changes twice a sec
   await context.close()
 })
 
+test('a new key is no change of its key store, which pages would follow at once', async () => {
+  const counts = () => page.evaluate(() => new Promise(resolve => {
+    const stream = new EventSource('changes')
+    stream.onmessage = ({ data }) => {
+      stream.close()
+      resolve(JSON.parse(data).changes)
+    }
+  }))
+  const before = await counts()
+  await createKey({ Origin: 'AWS_CLOUDHSM', CustomKeyStoreId: store })
+  const after = await counts()
+  assert.deepEqual([after.keys > before.keys, after.keyStores], [true, before.keyStores])
+})
+
 test('the state of an unavailable key, from an event beyond the first page', async () => {
   await aws('kms', 'DisableKey', { KeyId: first })
   for (const Description of ['one', 'two', 'three']) await aws('kms', 'UpdateKeyDescription', { KeyId: first, Description })

@@ -41,7 +41,7 @@ func (s keyStores) AllKeyStores(ctx context.Context) ([]*keystore.Record, error)
 }
 
 func (s keyStores) Change(ctx context.Context, event *audit.Event, fn func(keystore.Tx) error) error {
-	return s.db.changeUncached(ctx, event, KeyStoreStore, func(t transaction) error { return fn(keyStoreTx{t}) })
+	return s.db.change(ctx, event, func(t transaction) error { return fn(keyStoreTx{t}) })
 }
 
 func readKeyStore(ctx context.Context, q queryer, scope arn.Scope, id string) (*keystore.Record, error) {
@@ -70,6 +70,9 @@ func scanKeyStore(row scanner) (*keystore.Record, error) {
 // keyStoreTx implements keystore.Tx.
 type keyStoreTx struct{ transaction }
 
+// changed reports a change of a key store to consoles and other nodes. They ignore unclaimed keys, which each CreateKey in a store records.
+func (t keyStoreTx) changed() error { return t.Replaces(Uncached, KeyStoreStore) }
+
 func (t keyStoreTx) KeyStore(scope arn.Scope, id string) (*keystore.Record, error) {
 	return readKeyStore(t.ctx, t.tx, scope, id)
 }
@@ -86,7 +89,7 @@ func (t keyStoreTx) Insert(r *keystore.Record) error {
 		return err
 	}
 	r.Version = 1
-	return nil
+	return t.changed()
 }
 
 func (t keyStoreTx) Update(r *keystore.Record) error {
@@ -96,14 +99,17 @@ func (t keyStoreTx) Update(r *keystore.Record) error {
 		return err
 	}
 	r.Version++
-	return nil
+	return t.changed()
 }
 
 func (t keyStoreTx) Delete(r *keystore.Record) error {
 	if err := t.swap(deleteKeyStore, r.Scope.Account, r.Scope.Region, r.ID, r.Version); err != nil {
 		return err
 	}
-	return t.exec(`DELETE FROM unclaimed_backing_key WHERE store_id = ?`, r.ID)
+	if err := t.exec(`DELETE FROM unclaimed_backing_key WHERE store_id = ?`, r.ID); err != nil {
+		return err
+	}
+	return t.changed()
 }
 
 func (t keyStoreTx) HasKeys(scope arn.Scope, id string) (bool, error) {
