@@ -96,6 +96,29 @@ func TestOlderHsmsAreDetected(t *testing.T) {
 	w.createUser(w.asAdmin(cluster), "alice") // the older copy does not have her
 }
 
+// TestProgressOfAClone stores progress as a clone of the machine does. The HSM's directory is then an older copy, and must not start.
+func TestProgressOfAClone(t *testing.T) {
+	w := newInstallation(t)
+	cluster, hsms := w.activeCluster("a")
+	spec, reached := w.fleet.unit(hsms[0]).spec, w.fleet.Health(hsms[0]).Status.Progress
+	w.stop()
+	w.openDatabase(false)
+	original, err := openLedger(t.Context(), w.db, ProgressSetting)
+	w.must(err)
+	clone, err := openLedger(t.Context(), w.db, ProgressSetting)
+	w.must(err)
+	reached.Applied += 1000
+	clone.update(spec, reached)
+	w.must(clone.write(t.Context()))
+	w.must(original.read(t.Context()))
+	if got := original.get(spec); got.Applied != reached.Applied {
+		t.Errorf("the original knows the progress %+v, want %+v", got, reached)
+	}
+	w.must(w.db.Close())
+	w.start(false)
+	w.reportLoss(cluster, hsms)
+}
+
 // TestHsmsAheadOfTheDatabase checks that HSMs can still join after the database was replaced by an older copy.
 func TestHsmsAheadOfTheDatabase(t *testing.T) {
 	w := newInstallation(t)
