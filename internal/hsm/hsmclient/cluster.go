@@ -208,6 +208,9 @@ func (c *Cluster) nextLookup() time.Duration {
 	if len(c.members) == 0 || slices.ContainsFunc(c.sortedLocked(), func(m *member) bool { return m.link == nil }) {
 		return c.timing.refresh
 	}
+	if len(c.cfg.Machines) > 0 && c.cfg.Refresh < 0 { // a search leaves out HSMs that are away, so they are not missing
+		return c.timing.refresh
+	}
 	return c.cfg.Refresh
 }
 

@@ -60,7 +60,7 @@ type Config struct {
 	// MaxSessions is the maximum number of calls in progress; zero means hsmproto.MaxSessionsPerConnection.
 	MaxSessions int
 	// Refresh is the time between calls of Addresses while all HSMs are connected; zero means five seconds, negative
-	// never.
+	// never, or every second with Machines.
 	Refresh time.Duration
 	// Now is the clock for the validity of certificates and for HsmState.Since; nil means time.Now.
 	Now func() time.Time

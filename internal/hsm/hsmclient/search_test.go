@@ -42,7 +42,7 @@ func (m *machines) dialled() map[string]int {
 }
 
 func (m *machines) configure(cfg *Config) {
-	cfg.Addresses, cfg.Machines, cfg.ClusterID, cfg.Refresh = nil, []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}, "ours", -1
+	cfg.Addresses, cfg.Machines, cfg.ClusterID, cfg.Refresh = nil, []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}, "ours", time.Hour
 	cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		m.mu.Lock()
 		h := m.ports[address]
@@ -119,6 +119,18 @@ func TestPortPassesToAnotherCluster(t *testing.T) {
 			t.Fatalf("the client did not refuse the other cluster: %+v", client.State())
 		}
 	}
+}
+
+// TestSearchFindsHsmThatReturns uses the settings of cloudhsm-cli, whose interactive mode may outlast a restart of an HSM.
+func TestSearchFindsHsmThatReturns(t *testing.T) {
+	fake, hsms := newFakeCluster(t, 2)
+	m := newMachines()
+	m.run("192.0.2.1:2200", hsms[0], "ours", "a", "b")
+	client := m.client(t, fake)
+	client.cfg.Refresh = -1
+	must(t, client.Connect(t.Context()))
+	m.run("192.0.2.2:2200", hsms[1], "ours", "a", "b")
+	eventually(t, client, "a search finds the second HSM", func(states []HsmState) bool { return len(states) == 2 })
 }
 
 func TestSearchSaysWhatItTried(t *testing.T) {
