@@ -57,11 +57,14 @@ type enrollRequest struct {
 type peers struct {
 	node *node
 
-	mu    sync.Mutex
-	conns map[string]*hsmproto.Conn
+	mu        sync.Mutex
+	conns     map[string]*hsmproto.Conn
+	addresses map[string]string // of conns, "IP:port"
 }
 
-func newPeers(n *node) *peers { return &peers{node: n, conns: make(map[string]*hsmproto.Conn)} }
+func newPeers(n *node) *peers {
+	return &peers{node: n, conns: make(map[string]*hsmproto.Conn), addresses: make(map[string]string)}
+}
 
 // get returns a connection that was usable a moment ago.
 func (p *peers) get(ctx context.Context, m hsmproto.Member) (*hsmproto.Conn, error) {
@@ -72,7 +75,7 @@ func (p *peers) get(ctx context.Context, m hsmproto.Member) (*hsmproto.Conn, err
 	if err != nil {
 		return nil, err
 	}
-	return p.keep(m.IncarnationID, hsmproto.NewConn(raw)), nil
+	return p.keep(m.IncarnationID, raw.RemoteAddr().String(), hsmproto.NewConn(raw)), nil
 }
 
 func (p *peers) existing(incarnation string) *hsmproto.Conn {
@@ -85,15 +88,26 @@ func (p *peers) existing(incarnation string) *hsmproto.Conn {
 }
 
 // keep stores c. If another goroutine has stored a connection meanwhile, it returns that one.
-func (p *peers) keep(incarnation string, c *hsmproto.Conn) *hsmproto.Conn {
+func (p *peers) keep(incarnation, address string, c *hsmproto.Conn) *hsmproto.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if other := p.conns[incarnation]; other != nil && other.Err() == nil {
 		c.Close()
 		return other
 	}
-	p.conns[incarnation] = c
+	p.conns[incarnation], p.addresses[incarnation] = c, address
 	return c
+}
+
+// dropIfMoved closes the connection to a member that listens elsewhere now. After its machine has got a new address, nothing answers at the old
+// one, and TCP needs a quarter of an hour to give up.
+func (p *peers) dropIfMoved(m hsmproto.Member) {
+	entry, err := p.node.entryOf(m)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c := p.conns[m.IncarnationID]; err == nil && c != nil && entry.Listens[hsmproto.PeerPort] != p.addresses[m.IncarnationID] {
+		c.Close()
+	}
 }
 
 func (n *node) callPeer(ctx context.Context, m hsmproto.Member, op hsmproto.Op, in, out any) error {
@@ -101,7 +115,10 @@ func (n *node) callPeer(ctx context.Context, m hsmproto.Member, op hsmproto.Op, 
 	if err != nil {
 		return err
 	}
-	return c.Call(ctx, op, in, out)
+	if err = c.Call(ctx, op, in, out); err != nil && ctx.Err() != nil {
+		n.peers.dropIfMoved(m)
+	}
+	return err
 }
 
 // servePeer serves a connection to the peer port after the handshake.

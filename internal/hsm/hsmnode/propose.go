@@ -81,6 +81,7 @@ func (n *node) forward(ctx context.Context, g *group, leader hsmproto.Member, co
 	}
 	deadline, err := deadlineOf(ctx, conn)
 	if err != nil {
+		n.peers.dropIfMoved(leader)
 		return hsmstate.Result{}, errNotProposed
 	}
 	var result hsmstate.Result
