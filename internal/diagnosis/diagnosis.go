@@ -46,6 +46,7 @@ func examine(c *chain) KeyStore {
 	}
 	k.Links = c.links(found)
 	p := all.plan(c)
+	p.tidyClusters()
 	k.Repair, k.Reached = append(k.Repair, p.planned...), p.reached
 	return k
 }

@@ -46,8 +46,8 @@ func calls(operation string, steps ...Step) (n int) {
 // freeHsms adds steps that make room for one HSM if they can, and returns the usage after them. Only a known quota justifies a deletion.
 func (p *planner) freeHsms(used Usage, quota int) Usage {
 	for _, c := range p.spareClusters() {
-		if !p.Quotas.Known() || used.Hsms-used.Deleting < quota {
-			break
+		if !p.Quotas.Known() || used.Hsms-used.Deleting < quota || !p.mayEmpty(c) {
+			continue
 		}
 		id := aws.ToString(c.ClusterId)
 		p.add(emptyCluster(c, fmt.Sprintf("The account has reached its quota of %s. The key store does not use %s: if nothing else needs it, delete its HSMs.",

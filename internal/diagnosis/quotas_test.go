@@ -76,3 +76,30 @@ func TestStepsForQuotas(t *testing.T) {
 		}
 	}
 }
+
+// A clone may serve other programs, a cluster without an active HSM leaves no backup, and lost keys may be in the old cluster.
+func TestClustersThatStay(t *testing.T) {
+	for name, change := range map[string]func(*diagnosis.Store){
+		"never used": func(s *diagnosis.Store) { s.Relatives[0].ClusterId = new("cluster-zzzzzzzzzzz") },
+		"no active HSM": func(s *diagnosis.Store) {
+			s.Relatives[0].Hsms[0].State, s.Relatives[0].Hsms[1].State = "DEGRADED", "DEGRADED"
+		},
+		"a lost key": func(s *diagnosis.Store) { s.Keys.Value[1].KeyState = "Unavailable" },
+	} {
+		for _, quota := range []int{3, 20} {
+			w := moved(t)
+			w.Arise(diagnosistest.WhileConnected, situation("one-hsm"))
+			w.Quotas.Hsms = quota
+			f := w.Facts()
+			change(&f.Stores[0])
+			k := diagnosis.Diagnose(f).KeyStores[0]
+			all := show(k.Repair)
+			for _, one := range k.Findings {
+				all += show(one.Repair)
+			}
+			if strings.Contains(all, "delete-hsm") || !strings.Contains(all, "create-hsm") {
+				t.Errorf("%s, with a quota of %d:\n%s", name, quota, all)
+			}
+		}
+	}
+}

@@ -49,7 +49,9 @@ func (n needs) plan(c *chain) *planner {
 		p.add(Step{Purpose: text})
 	}
 	p.respectQuotas()
-	p.tidy()
+	if len(n.orphans) > 0 {
+		p.deleteOrphans()
+	}
 	return p
 }
 

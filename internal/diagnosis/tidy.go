@@ -11,18 +11,18 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// tidy adds what can be done at any time: deleting the material of deleted keys, and the HSMs of clusters that no longer have a purpose.
-func (p *planner) tidy() {
-	if len(p.orphans) > 0 {
-		p.deleteOrphans()
-	}
-	// Until the store works, another cluster may have the best copy of its keys.
+// tidyClusters advises to delete the HSMs of clusters that no longer have a purpose. It needs the plan for all findings: until the store
+// works, another cluster may have the best copy of its keys.
+func (p *planner) tidyClusters() {
 	if p.KeepAll || p.broken || !p.connected() {
 		return
 	}
 	for _, c := range p.spareClusters() {
-		s := emptyCluster(c, fmt.Sprintf("The key store does not use %s, which has a copy of its keys. "+
-			"When all its KMS keys can be used, and nothing else needs this cluster, delete its HSMs.", aws.ToString(c.ClusterId)))
+		s := Step{Purpose: fmt.Sprintf("The key store does not use %s, which has a copy of its keys. "+
+			"When all its KMS keys can be used, and nothing else needs this cluster, delete its HSMs.", aws.ToString(c.ClusterId))}
+		if p.mayEmpty(c) {
+			s = emptyCluster(c, s.Purpose)
+		}
 		s.Tidies = true
 		p.add(s)
 	}
@@ -38,6 +38,13 @@ func (p *planner) spareClusters() (all []hsmtypes.Cluster) {
 		}
 	}
 	return all
+}
+
+// mayEmpty reports whether a step may have commands that delete the HSMs of a spare cluster. The audit trail must show that the store has
+// used it, because other clones are there for other programs. It needs an active HSM for its last backup, and may be needed for lost keys.
+func (c *chain) mayEmpty(spare hsmtypes.Cluster) bool {
+	used := slices.ContainsFunc(c.Events.Value, func(e Event) bool { return e.ErrorCode == "" && e.Cluster == aws.ToString(spare.ClusterId) })
+	return used && len(hsmsOf(&spare, hsmtypes.HsmStateActive)) > 0 && len(materialDeleted(c)) == 0
 }
 
 // emptyCluster returns a step that deletes the HSMs of a cluster.
