@@ -121,3 +121,21 @@ func TestCloneIsNotTried(t *testing.T) {
 		t.Errorf("restored %v", got)
 	}
 }
+
+// A cluster that the store has left goes on making backups, which lack the keys that were created since.
+func TestOwnBackupBeforeNewerOneOfTheOldCluster(t *testing.T) {
+	w := moved(t)
+	w.Now = w.Now.Add(time.Hour)
+	w.CreateKey("3", 0)
+	w.NextDay()
+	f := w.Facts()
+	s := &f.Stores[0]
+	own, old := s.Backups.Value[0], s.Backups.Value[0]
+	old.BackupId, old.ClusterId, old.CreateTimestamp = new("backup-old"), s.Relatives[0].ClusterId, &w.Now
+	s.Backups.Value = slices.Insert(s.Backups.Value, 0, old)
+	s.Network.Value.Subnets = s.Network.Value.Subnets[1:]
+	s.Entry.ConnectionState, s.Entry.ConnectionErrorCode = "FAILED", "SUBNET_NOT_FOUND"
+	if all := show(diagnosis.Diagnose(f).KeyStores[0].Repair); !strings.Contains(all, "--source-backup-id "+*own.BackupId+" ") {
+		t.Errorf("want a cluster from %s:\n%s", *own.BackupId, all)
+	}
+}

@@ -20,6 +20,9 @@ func (p *planner) undeleteBackup() {
 // chooseBackup returns the newest backup that can have the required keys, or nil. One that is being deleted is the last resort.
 func (p *planner) chooseBackup() *hsmtypes.Backup {
 	all := slices.Concat(p.backups(hsmtypes.BackupStateReady), p.backups(hsmtypes.BackupStatePendingDeletion))
+	if own := slices.Concat(p.ownBackups(hsmtypes.BackupStateReady), p.ownBackups(hsmtypes.BackupStatePendingDeletion)); len(own) > 0 && !p.restore.lost {
+		all = own // a cluster that the store has left may have newer backups, but not newer keys
+	}
 	all = slices.DeleteFunc(all, func(b hsmtypes.Backup) bool { return !p.suits(&b) })
 	if len(all) == 0 {
 		return nil
