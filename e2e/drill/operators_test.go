@@ -183,7 +183,7 @@ done`)
 	}
 }
 
-// TestOrphansSpareOtherKeys starts the drill that moves the clock only if that deletes no other key.
+// TestOrphansSpareOtherKeys starts the drill that moves the clock only if that deletes no other key and no imported material.
 func TestOrphansSpareOtherKeys(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -200,6 +200,18 @@ func TestOrphansSpareOtherKeys(t *testing.T) {
 	s.must("stop")
 	if _, stderr, status := s.drill("start", "orphans"); status != 1 || !strings.Contains(stderr, "cancel-key-deletion --key-id "+*key) {
 		t.Errorf("seven days before the deletion of a key, the start ends with status %d and says %q", status, stderr)
+	}
+	s.Shell(t.TempDir(), "aws kms cancel-key-deletion --key-id "+*key, "")
+	imported := strings.TrimSpace(s.Shell(t.TempDir(), `KEY=$(aws kms create-key --origin EXTERNAL --query KeyMetadata.KeyId --output text)
+aws kms get-parameters-for-import --key-id $KEY --wrapping-algorithm RSAES_OAEP_SHA_1 --wrapping-key-spec RSA_2048 \
+  --query '[PublicKey, ImportToken]' --output text > parameters
+cut -f1 parameters | base64 -d > public; cut -f2 parameters | base64 -d > token
+openssl rand 32 | openssl pkeyutl -encrypt -pubin -keyform DER -inkey public -pkeyopt rsa_padding_mode:oaep -out wrapped
+aws kms import-key-material --key-id $KEY --import-token fileb://token --encrypted-key-material fileb://wrapped \
+  --valid-to $(($(date +%s) + (25 + 8 + 7) * 86400)) > /dev/null
+echo $KEY`, ""))
+	if _, stderr, status := s.drill("start", "orphans"); status != 1 || !strings.Contains(stderr, "material of key "+imported+" would expire") {
+		t.Errorf("seven days before imported material expires, the start ends with status %d and says %q", status, stderr)
 	}
 }
 
