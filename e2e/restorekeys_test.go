@@ -109,7 +109,8 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	i.Await("the deletion", func() bool { return !strings.Contains(l.shell("admin cloudhsm-cli key list"), *deleted.Arn) })
 	l.deleteMaterial(lost)
 	newer := encryptText(t, i, newStoreKey(t, i))
-	l.backUp()
+	lacking := "keyward admin copies --lacking " + l.backUp() + " || true" // until its manifest is computed
+	i.Await("the backup to lack the key", func() bool { return l.shell(lacking) == name+"\n" })
 
 	negative := &api.RestoreKeysInput{ClusterId: &l.cluster, Username: aws.String("admin"), Password: aws.String("password"), NextToken: aws.String("-1")}
 	if code := refusal(t, operatorclient.New(i.Config()).Call(t.Context(), "RestoreKeys", negative, nil)); code != "ValidationException" {

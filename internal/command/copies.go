@@ -10,13 +10,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/arn"
 	"keyward/internal/base/terminal"
 	"keyward/internal/operator"
 )
 
 // copiesCommand is `keyward admin copies`.
 type copiesCommand struct {
-	Lacking string `help:"Print the IDs of the KMS keys whose material this backup lacks." placeholder:"BACKUP-ID"`
+	Lacking string `help:"Print the IDs and aliases of the KMS keys whose material this backup lacks." placeholder:"BACKUP-ID"`
 	installationFlags
 }
 
@@ -67,8 +68,8 @@ func (c *copiesCommand) printLacking(env Env, copies []operator.ClusterCopy) err
 	}
 	var text strings.Builder
 	for _, one := range copies { // clones list their source, too
-		for _, id := range one.LackingKeyIds {
-			text.WriteString(id + "\n")
+		for _, k := range one.Lacking {
+			text.WriteString(arn.KeyWithAlias(aws.ToString(k.KeyId), terminal.Visible(aws.ToString(k.Alias))) + "\n")
 		}
 	}
 	_, err := fmt.Fprint(env.Stdout, text.String())

@@ -13,7 +13,7 @@ import (
 
 // ListCopiesInput may name a backup.
 type ListCopiesInput struct {
-	// BackupId selects one copy, whose LackingKeyIds are then set.
+	// BackupId selects one copy, whose Lacking is then set.
 	BackupId *string
 }
 
@@ -44,8 +44,14 @@ type ClusterCopy struct {
 	// The members below are missing until the backup's manifest is computed.
 	Keys *int32
 	// LackingKeys counts the KMS keys of the cluster's key store whose material the copy lacks.
-	LackingKeys   *int32
-	LackingKeyIds []string
+	LackingKeys *int32
+	Lacking     []LackingKey
+}
+
+// LackingKey is a KMS key whose material a copy lacks.
+type LackingKey struct {
+	KeyId *string
+	Alias *string // if it has one
 }
 
 func (s *Service) listCopies(ctx context.Context, _ *operation.Call, in *ListCopiesInput) (*ListCopiesOutput, error) {
@@ -84,7 +90,7 @@ func renderCopy(c cloudhsm.ClusterCopies, one cloudhsm.Copy, withKeys bool) Clus
 	}
 	if withKeys {
 		for _, k := range one.Lacks {
-			out.LackingKeyIds = append(out.LackingKeyIds, k.ID)
+			out.Lacking = append(out.Lacking, LackingKey{KeyId: &k.ID, Alias: operation.Optional(k.Alias)})
 		}
 	}
 	return out
