@@ -94,6 +94,25 @@ func machinesBlocked(n int) func(*testing.T, *diagnosis.Facts) {
 	}
 }
 
+// TestBlockedLeader has a firewall that lets the leader's packets out, so that all HSMs stay active.
+func TestBlockedLeader(t *testing.T) {
+	for _, c := range []struct {
+		blocked      int
+		state        hsmtypes.HsmState
+		warns, stops bool
+	}{{1, hsmtypes.HsmStateActive, true, true}, {2, hsmtypes.HsmStateActive, true, false}, {1, hsmtypes.HsmStateDegraded, false, false}} {
+		f := diagnosistest.Healthy(t).Facts()
+		machinesBlocked(c.blocked)(t, &f)
+		for i := range c.blocked {
+			f.Stores[0].Cluster.Value.Hsms[i].State = c.state
+		}
+		found := diagnosis.Diagnose(f).KeyStores[0].Findings[0]
+		if strings.Contains(found.Sentence, "CreateKey") != c.warns || strings.Contains(found.Repair[0].Purpose, "stop the node") != c.stops {
+			t.Errorf("%+v: %+v", c, found)
+		}
+	}
+}
+
 // TestCannotStart has only the StateMessage, as with keyward up or without the permission to list machines.
 func TestCannotStart(t *testing.T) {
 	for failing, id := range map[int]string{1: "machine-fault", 2: "machines-fail"} {

@@ -34,7 +34,8 @@ func (c *chain) obstacles() (all []found) {
 		if !m.cutOff() || len(hsms) == 0 && c.Use.Value == nil { // its node may be the one that cannot use the keys
 			continue
 		}
-		f := found{sentence: m.Fault.Message, needs: needs{machines: []Step{{Purpose: m.Fault.Remedy + returns, Waits: true}}}}
+		effect, relief := c.whileBlocked(m)
+		f := found{sentence: m.Fault.Message + effect, needs: needs{machines: []Step{{Purpose: m.Fault.Remedy + returns + relief, Waits: true}}}}
 		f.evidence = append(f.evidence, c.Machines.evidence(fmt.Sprintf("%s has the state %s", m.Name, m.Fault.Code)))
 		for _, h := range hsms {
 			f.evidence = append(f.evidence, c.Cluster.evidence(fmt.Sprintf("its HSM %s is %s", aws.ToString(h.HsmId), h.State)))
@@ -62,6 +63,19 @@ func (c *chain) obstacles() (all []found) {
 		})
 	}
 	return all
+}
+
+// whileBlocked returns sentences about a blocked machine with an active HSM: what may fail, and what helps until the ports are open. A leader
+// whose own connections work is not fenced, although the other HSMs cannot forward logins and changes to it.
+func (c *chain) whileBlocked(m *Machine) (effect, relief string) {
+	active := c.activeHsms()
+	if m.Fault.Code != "blocked" || !slices.ContainsFunc(active, func(h hsmtypes.Hsm) bool { return c.machineOf(h) == m }) {
+		return "", ""
+	}
+	if slices.ContainsFunc(active, func(h hsmtypes.Hsm) bool { o := c.machineOf(h); return o != nil && o.Ready && o.Fault == nil }) {
+		relief = " If logins fail and this takes time, stop the node on " + m.Name + " until then: the other HSMs go on without it."
+	}
+	return " If its HSM leads the cluster, CreateKey and new logins fail, so a node that restarts cannot use the keys.", relief
 }
 
 // lacksHsms reports whether KMS cannot use keys for lack of an HSM that it reaches.
