@@ -20,7 +20,7 @@ func (i *core) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answerText(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", readiness(i.whyNotReady))
-	mux.HandleFunc("GET /readyz/hsms", readiness(i.whyHSMsNotReady))
+	mux.HandleFunc("GET /readyz/hsms", readiness(inTurn(i.whyHSMsNotReady)))
 	mux.Handle("GET /metrics", i.knownHost(i.metrics.Handler()))
 	mux.Handle("GET /console/", i.knownHost(console.Handler(i.changes)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -61,6 +61,20 @@ func readiness(whyNot func(context.Context) string) http.HandlerFunc {
 			return
 		}
 		answerText(w, http.StatusOK, "ok\n")
+	}
+}
+
+// inTurn runs one check at a time, so that strangers cannot occupy the connections to the database with it.
+func inTurn(whyNot func(context.Context) string) func(context.Context) string {
+	turn := make(chan struct{}, 1)
+	return func(ctx context.Context) string {
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+			return whyNot(ctx)
+		case <-ctx.Done():
+			return "other checks are in progress"
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -43,6 +44,23 @@ func TestOnlyOurOwnPathsAreRedirected(t *testing.T) {
 		routes.ServeHTTP(w, r)
 		if got := w.Header().Get("Location"); w.Code != c.status || got != c.location || !strings.Contains(w.Body.String(), c.says) {
 			t.Errorf("%s: %d %q\n%.200s", c.request, w.Code, got, w.Body)
+		}
+	}
+}
+
+func TestChecksTakeTurns(t *testing.T) {
+	gaveUp, cancel := context.WithCancel(t.Context())
+	cancel()
+	var check func(context.Context) string
+	check = inTurn(func(ctx context.Context) string {
+		if ctx == gaveUp {
+			return "two checks run at once"
+		}
+		return check(gaveUp)
+	})
+	for range 2 {
+		if got := check(t.Context()); got != "other checks are in progress" {
+			t.Error(got)
 		}
 	}
 }
