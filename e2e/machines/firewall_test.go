@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -48,9 +49,9 @@ func TestFirewall(t *testing.T) {
 		return slices.ContainsFunc(s.Cluster().Hsms, func(h hsmtypes.Hsm) bool { return strings.Contains(aws.ToString(h.StateMessage), cause) })
 	})
 	s.Await("only that machine to be blamed", func() bool {
-		listed := s.Shell("keyward admin machines")
+		listed := s.Shell("keyward admin machines 2>&1")
 		return strings.Count(listed, " ready ") == 2 && strings.Count(listed, " blocked ") == 1 && strings.Contains(listed, cause) &&
-			strings.Contains(listed, string(id))
+			regexp.MustCompile(`(?m)^\S+/`+string(id[:6])+` .* blocked `).MatchString(listed)
 	})
 	for _, n := range []*node{s.Nodes[0], walled} {
 		s.Await("the doctor's first finding to name the cause", func() bool {

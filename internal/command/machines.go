@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 // machinesCommand is `keyward admin machines`.
 type machinesCommand struct{ installationFlags }
 
-// Run prints a table, and below it the faults of machines.
+// Run prints a table. The faults of machines follow on standard error, because scripts read the table.
 func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
@@ -30,21 +31,20 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 		return hinted{errors.New("no machine runs HSMs for nodes of keyward serve"), "keyward serve --hsms DIR …, on each machine that should"}
 	}
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "MACHINE\tADDRESS\tZONE\tSTATE\tHSMS\tID")
+	fmt.Fprintln(table, "MACHINE\tADDRESS\tZONE\tSTATE\tHSMS")
 	for _, m := range out.Machines {
-		state := m.State
+		name, state := cmp.Or(m.Label, m.Name), m.State // nodes of 0.3.0 send no label
 		if m.Fault != nil {
 			state = m.Fault.Code
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\n", terminal.Visible(aws.ToString(m.Name)), aws.ToString(m.Address), aws.ToString(m.Zone),
-			aws.ToString(state), len(m.HsmIds), terminal.Visible(aws.ToString(m.MachineId)))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\n", terminal.Visible(aws.ToString(name)), aws.ToString(m.Address), aws.ToString(m.Zone), aws.ToString(state), len(m.HsmIds))
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
 	for _, m := range out.Machines {
 		if m.Fault != nil {
-			fmt.Fprintf(env.Stdout, "\n%s\n%s\n", terminal.Visible(aws.ToString(m.Fault.Message)), terminal.Visible(aws.ToString(m.Fault.Remedy)))
+			fmt.Fprintf(env.Stderr, "\n%s\n%s\n", terminal.Visible(aws.ToString(m.Fault.Message)), terminal.Visible(aws.ToString(m.Fault.Remedy)))
 		}
 	}
 	return nil
@@ -52,7 +52,7 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 
 // forgetMachine is `keyward admin forget-machine`.
 type forgetMachine struct {
-	Machine    string `arg:"" help:"The machine's ID or name in \"admin machines\"."`
+	Machine    string `arg:"" help:"The machine's name in \"admin machines\", or its ID."`
 	AcceptLoss bool   `help:"Restart clusters from their newest remaining copies if no other machine has their newest users and keys."`
 	installationFlags
 }
