@@ -17,6 +17,7 @@ type watch struct {
 	progress hsmproto.Progress // of the HSM when it reported digest
 	hsm      string            // its incarnation
 	digest   string
+	unread   time.Time // by the real clock: since when reading the digests fails
 
 	latest       string // the ID of latestBackup
 	latestDigest string
@@ -38,8 +39,15 @@ func (u *curator) orderCheckpoint(ctx context.Context, s situation, all []*Backu
 		return nil
 	}
 	if err := u.readDigests(ctx, s, c.latestBackup(all), w); err != nil {
+		if w.unread.IsZero() {
+			w.unread = s.now
+		}
+		if s.now.Sub(w.unread) < stepTime {
+			return nil // no reason to warn: the HSM may be starting or leaving
+		}
 		return err
 	}
+	w.unread = time.Time{}
 	if w.current = w.digest == w.latestDigest; w.current {
 		w.changed, w.fenced = time.Time{}, false
 		return nil
