@@ -102,7 +102,7 @@ type Store struct {
 	// Refused is when KMS last rejected the use of a key because all sessions on the HSMs were busy. It is zero if it never did.
 	Refused Fact[time.Time]
 	Events  Fact[[]Event]    // that concern the store, newest first
-	Log     Fact[[]LogEntry] // of the HSMs, about kmsuser; each HSM's entries are in the order of its log
+	Log     Fact[[]LogEntry] // of the HSMs, about kmsuser; by HSM, and then oldest first
 	Key     *Key             // nil if the diagnosis is about the whole store
 	Unseen  []Unknown        // what else could not be read
 }

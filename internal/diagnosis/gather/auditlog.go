@@ -37,6 +37,8 @@ func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.
 			if out.Entries == nil {
 				return nil, errors.New("the server is an earlier keyward, which returns only texts")
 			}
+			// An HSM records repeated failures late, with the time of the last one.
+			slices.SortStableFunc(out.Entries, func(a, b diagnosis.LogEntry) int { return a.Time.Compare(b.Time) })
 			all = append(all, out.Entries...)
 		}
 		return slices.DeleteFunc(all, func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" }), nil
