@@ -6,10 +6,18 @@ import { aws, createKey, data, start } from './setup.js'
 
 /** @typedef {import('playwright-core').Page} Page */
 
-/** run runs the commands of a step in a new shell, and types the administrator's password where the step says that it is. @param {import('playwright-core').Locator} step */
+/**
+ * run runs the commands of a step in a new shell, and types the administrator's password where the step says that it is. It returns false if
+ * the page has moved on to a step without commands for a terminal.
+ *
+ * @param {import('playwright-core').Locator} step
+ */
 async function run(step) {
-  const [, file] = /in the file (\S+)\.\s/.exec(await step.innerText()) ?? []
-  execFileSync('bash', ['--norc', '-c', await step.locator('pre').first().innerText()], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
+  const [text, commands] = await step.evaluateAll(([one]) => [one, one?.querySelector('pre')].map(part => (part instanceof HTMLElement ? part.innerText : '')))
+  if (!commands.includes('source')) return false
+  const [, file] = /in the file (\S+)\.\s/.exec(text) ?? []
+  execFileSync('bash', ['--norc', '-c', commands], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
+  return true
 }
 
 /** leave makes the page forget what the reader did: 60 other changes, another page, and a reload. @param {Page} page */
@@ -42,8 +50,8 @@ export async function followRepair(page, between) {
       const dialog = page.getByRole('dialog')
       await dialog.or(next.locator('[aria-busy]')).or(next.filter({ hasNotText: command })).or(well).first().waitFor()
       if (await dialog.count()) await dialog.getByRole('button', { name, exact: true }).click()
-    } else {
-      await run(next)
+    } else if (!await run(next)) {
+      continue
     }
     await next.filter({ hasText: command }).waitFor({ state: 'detached' })
     await between?.(page)
