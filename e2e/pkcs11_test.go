@@ -80,6 +80,17 @@ func TestPKCS11(t *testing.T) {
 		}
 	})
 	t.Run("java", func(t *testing.T) { signWithJava(t, i, r.Dir) })
+	t.Run("extractable keys", func(t *testing.T) {
+		const check = "export CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=$(cat owner-pin)\nkeyward pkcs11 check\n"
+		if printed := i.Shell(r.Dir, check, ""); !strings.Contains(printed, "no extractable private key") {
+			t.Errorf("after all recipes:\n%s", printed)
+		}
+		const generate = `pkcs11-tool --module "$KEYWARD_PKCS11_MODULE" --login --pin "$(cat owner-pin)" --keypairgen --key-type EC:prime256v1 --label loose`
+		warning := regexp.MustCompile(`(?m)^! keys +the private key "loose" \(0x[0-9a-f]{16}\) of owner is extractable\n +next: `)
+		if printed := i.Shell(r.Dir, generate+"\n"+check, ""); !warning.MatchString(printed) { // Shell requires the status 0
+			t.Error(printed)
+		}
+	})
 	t.Run("forks", func(t *testing.T) {
 		script, err := filepath.Abs("testdata/pkcs11-forks.py")
 		if err != nil {
@@ -108,7 +119,8 @@ openssl x509 -req -in release.csr -CA ca.pem -CAkey ca.key -CAcreateserial -out 
 cat release.crt ca.pem > chain.pem
 `
 	script := strings.Replace(keywardtest.Script(keywardtest.Blocks(t, page, "java", "sh")), imports, authority+imports, 1)
-	printed := i.Shell(dir, "export CLOUDHSM_PIN=$(cat web/pin)\npython3 -m zipfile -c program.jar message\n"+script+"jarsigner -verify program.jar", "")
+	script = strings.ReplaceAll(script, "./keyward", "keyward")
+	printed := i.Shell(dir, "export CLOUDHSM_ROLE=crypto-user\npython3 -m zipfile -c program.jar message\n"+script+"jarsigner -verify program.jar", "")
 	if !strings.Contains(printed, "jar verified.") {
 		t.Error(printed)
 	}

@@ -30,6 +30,7 @@ const (
 	markWell    = "✓"
 	markBroken  = "✗"
 	markUnknown = "·"
+	markWarning = "!" // programs work, so the exit status is 0
 )
 
 // Run prints a line for each thing that a program needs. The exit status is 1 if one is missing.
@@ -116,7 +117,12 @@ func checkCluster(ctx context.Context, env Env, t *clusters.Target) []finding {
 	}
 	defer func() { _ = hsms.Close() }() // always returns nil
 	text := fmt.Sprintf("%s, token %s, %d HSMs", t.ClusterID, t.TokenLabel(), len(hsms.State()))
-	return []finding{{markWell, "cluster", text, ""}, checkLogin(ctx, env, hsms)}
+	login := checkLogin(ctx, env, hsms)
+	found := []finding{{markWell, "cluster", text, ""}, login}
+	if login.mark == markWell {
+		found = append(found, checkKeys(ctx, hsms)...)
+	}
+	return found
 }
 
 func checkLogin(ctx context.Context, env Env, hsms *hsmclient.Cluster) finding {
@@ -132,4 +138,28 @@ func checkLogin(ctx context.Context, env Env, hsms *hsmclient.Cluster) finding {
 		return finding{markBroken, "login", user + ": " + cloudhsmcli.Explain(err, true), ""}
 	}
 	return finding{markWell, "login", user, ""}
+}
+
+// checkKeys warns of each extractable private key that the user owns or may use.
+func checkKeys(ctx context.Context, hsms *hsmclient.Cluster) (found []finding) {
+	request := hsmproto.FindKeysRequest{Class: new(hsmproto.ClassPrivate), Attributes: map[string]bool{"extractable": true, "token": true}}
+	for {
+		page, err := hsms.FindKeys(ctx, request)
+		if err != nil {
+			return append(found, finding{markUnknown, "keys", "not checked: " + cloudhsmcli.Explain(err, false), ""})
+		}
+		for _, k := range page.Keys {
+			text := fmt.Sprintf("the private key %q (0x%016x) of %s is extractable", k.Label, k.Reference, k.Owner)
+			found = append(found, finding{markWarning, "keys", text, ""})
+		}
+		request.Offset += len(page.Keys)
+		if len(page.Keys) == 0 || request.Offset >= page.Total {
+			break
+		}
+	}
+	if len(found) == 0 {
+		return []finding{{markWell, "keys", "this user has no extractable private key", ""}}
+	}
+	found[len(found)-1].next = "the owner's password can export such keys; replace them (docs/pkcs11.md#extractable-keys)"
+	return found
 }
