@@ -7,6 +7,8 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
+	"math/big"
 	"strings"
 
 	"keyward/internal/base/ecc"
@@ -34,21 +36,32 @@ type messageOptions struct {
 }
 
 // digest returns the hash of the data.
-func (o *messageOptions) digest() ([]byte, error) {
-	content, err := data(o.Data, o.DataPath)
-	if err != nil {
-		return nil, err
+func (o *messageOptions) digest(ctx context.Context) ([]byte, error) {
+	h := hashOf(o.Hash).New()
+	switch {
+	case o.DataType == "digest":
+		return o.givenDigest(h.Size())
+	case o.DataPath != "":
+		err := hashFile(ctx, h, o.DataPath)
+		return h.Sum(nil), err
 	}
-	hash := hashOf(o.Hash)
-	if o.DataType == "raw" {
-		h := hash.New()
-		h.Write(content)
-		return h.Sum(nil), nil
+	content, err := decodeOption(o.Data)
+	h.Write(content)
+	return h.Sum(nil), err
+}
+
+// givenDigest returns data that is already hashed. Its file must be binary: hexadecimal digits are also Base64, of a digest of another size.
+func (o *messageOptions) givenDigest(size int) ([]byte, error) {
+	digest, err := decodeOption(o.Data)
+	advice := ""
+	if o.DataPath != "" {
+		digest, err = readInput(o.DataPath, "a digest")
+		advice = ". The file must be binary: openssl dgst -" + o.Hash + " -binary -out FILE MESSAGE"
 	}
-	if len(content) != hash.Size() {
-		return nil, failf("The data has %d bytes, and a digest of %s has %d", len(content), o.Hash, hash.Size())
+	if err == nil && len(digest) != size {
+		err = failf("The data has %d bytes, and a digest of %s has %d%s", len(digest), o.Hash, size, advice)
 	}
-	return content, nil
+	return digest, err
 }
 
 // scheme is how a digest is signed.
@@ -63,7 +76,7 @@ type signAnswer struct {
 }
 
 func (o *messageOptions) sign(ctx context.Context, s *session, how scheme) (any, error) {
-	digest, err := o.digest()
+	digest, err := o.digest(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -93,11 +106,11 @@ type signatureOptions struct {
 
 // verify uses the public key here. The HSM only says whether the key may verify.
 func (o *messageOptions) verify(ctx context.Context, s *session, given signatureOptions, how scheme) (any, error) {
-	digest, err := o.digest()
+	digest, err := o.digest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	signature, err := data(given.Signature, given.SignaturePath)
+	signature, err := data(given.Signature, given.SignaturePath, "a signature")
 	if err != nil {
 		return nil, err
 	}
@@ -108,26 +121,45 @@ func (o *messageOptions) verify(ctx context.Context, s *session, given signature
 	if key.Class != hsmproto.ClassPublic || !key.Attributes["verify"] {
 		return nil, failure("The key is not a public key with the attribute verify")
 	}
-	if !how.valid(key.Public, hashOf(o.Hash), digest, signature) {
-		return nil, failure("Signature verification failed")
+	if err := how.verify(key.Public, hashOf(o.Hash), digest, signature); err != nil {
+		return nil, err
 	}
 	return messageAnswer{"Signature verified successfully"}, nil
 }
 
-func (how scheme) valid(public []byte, hash crypto.Hash, digest, signature []byte) bool {
+// verify returns an error unless the signature is valid. The error says so if the signature's format is the reason.
+func (how scheme) verify(public []byte, hash crypto.Hash, digest, signature []byte) error {
 	if how.mechanism == hsmproto.MechanismECDSA {
-		k, err := ecc.ParsePublic(public)
-		return err == nil && hsmkey.VerifyECDSA(k, digest, signature)
+		return verifyECDSA(public, digest, signature)
 	}
 	parsed, err := x509.ParsePKIXPublicKey(public)
 	k, ok := parsed.(*rsa.PublicKey)
-	if err != nil || !ok {
-		return false
+	switch {
+	case err != nil || !ok:
+		return failf("%s: the key is not an RSA key", textBadSignature)
+	case len(signature) != k.Size():
+		return signatureFormatError(signature, fmt.Sprintf("have %d", k.Size()))
+	case how.mechanism == hsmproto.MechanismRSAPKCS && rsa.VerifyPKCS1v15(k, hash, digest, signature) == nil,
+		how.mechanism == hsmproto.MechanismRSAPSS && hsmkey.VerifyPSS(k, hash, how.salt, digest, signature):
+		return nil
 	}
-	if how.mechanism == hsmproto.MechanismRSAPKCS {
-		return rsa.VerifyPKCS1v15(k, hash, digest, signature) == nil
+	return textBadSignature
+}
+
+func verifyECDSA(public, digest, signature []byte) error {
+	k, err := ecc.ParsePublic(public)
+	if err != nil {
+		return failf("%s: the key is not an EC key", textBadSignature)
 	}
-	return hsmkey.VerifyPSS(k, hash, how.salt, digest, signature)
+	// HSMs write r‖s, and openssl and KMS write DER.
+	if hsmkey.VerifyECDSA(k, digest, signature) || k.Verify(digest, signature) {
+		return nil
+	}
+	var parts struct{ R, S *big.Int }
+	if size := len(k.Point()) - 1; len(signature) != size && !isDER(signature, &parts) {
+		return signatureFormatError(signature, fmt.Sprintf("have %d or are in DER", size))
+	}
+	return textBadSignature
 }
 
 // pssOptions are the further options of RSA-PSS.

@@ -6,6 +6,8 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
+	"hash"
+	"io"
 	"io/fs"
 	"net/url"
 	"os"
@@ -14,10 +16,38 @@ import (
 	"keyward/internal/hsm/hsmproto"
 )
 
-// readInput reads a file that the operator named.
-func readInput(path string) ([]byte, error) {
-	content, err := os.ReadFile(path)
+// maxFile is the maximum size in bytes of a file with a key, a signature or a digest. The largest key has about 3 KiB.
+const maxFile = 64 << 10
+
+// readInput reads a file of at most maxFile bytes. It may be a pipe. what names the expected contents, such as "a signature".
+func readInput(path, what string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, fileError(path, err)
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	content, err := io.ReadAll(io.LimitReader(file, maxFile+1))
+	if len(content) > maxFile {
+		return nil, failf("%s has more than %d KiB, which is too much for %s. Check the name of the file.", path, maxFile>>10, what)
+	}
 	return content, fileError(path, err)
+}
+
+// hashFile writes a file of any size to h, until ctx ends.
+func hashFile(ctx context.Context, h hash.Hash, path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return fileError(path, err)
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	for ctx.Err() == nil {
+		if _, err := io.CopyN(h, file, 1<<20); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return fileError(path, err)
+		}
+	}
+	return ctx.Err()
 }
 
 // fileError returns an error without the name of the system call.
@@ -28,11 +58,17 @@ func fileError(path string, err error) error {
 	return err
 }
 
-// data reads an option's Base64 text, or the file that the other option names.
-func data(text, path string) ([]byte, error) {
-	if path != "" {
-		return readInput(path)
+// data reads an option's Base64 text, or the file that the other option names, which is binary or Base64.
+func data(text, path, what string) ([]byte, error) {
+	if path == "" {
+		return decodeOption(text)
 	}
+	content, err := readInput(path, what)
+	return fromBase64(content), err
+}
+
+// decodeOption decodes an option's Base64 text.
+func decodeOption(text string) ([]byte, error) {
 	decoded, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
 	if err != nil {
 		return nil, failure("The data is not Base64. To name a file, use the option that ends with -path.")

@@ -2,11 +2,8 @@ package cloudhsmcli
 
 import (
 	"context"
-	"crypto/x509"
-	"strings"
 
 	"keyward/internal/base/ecc"
-	"keyward/internal/base/usertext"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 )
@@ -201,16 +198,12 @@ func (i *importPemCommand) run(ctx context.Context, s *session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	der, err := publicKeyIn(i.Path)
+	made, err := i.publicKey()
 	if err != nil {
 		return nil, err
 	}
-	made, err := hsmkey.Public(der)
-	if wanted, _, _ := strings.Cut(i.Class, "-"); err != nil || made.Type != wanted {
-		return nil, failf("%s has no public key of class %s that an HSM supports", i.Path, i.Class)
-	}
 	described, err := s.add(ctx, &hsmproto.ImportKeyRequest{
-		Class: hsmproto.ClassPublic, Type: made.Type, Material: der, Key: k, Lifetime: new(newKeyOptions).lifetime(s),
+		Class: hsmproto.ClassPublic, Type: made.Type, Material: made.Public, Key: k, Lifetime: new(newKeyOptions).lifetime(s),
 	})
 	if err != nil {
 		return nil, err
@@ -218,23 +211,24 @@ func (i *importPemCommand) run(ctx context.Context, s *session) (any, error) {
 	return importAnswer{described, "Successfully imported key"}, nil
 }
 
-// publicKeyIn returns the public key in a PEM file.
-func publicKeyIn(path string) ([]byte, error) {
-	content, err := readInput(path)
+// publicKey returns the key in the file, if it has the right class and HSMs support it.
+func (i *importPemCommand) publicKey() (hsmkey.Material, error) {
+	content, err := readInput(i.Path, "a public key")
 	if err != nil {
-		return nil, err
+		return hsmkey.Material{}, err
 	}
-	blocks, err := usertext.PEM(content)
+	der, err := parsePublicKey(content)
 	if err != nil {
-		return nil, failf("%s: %v", path, err)
+		return hsmkey.Material{}, failf("%s: %v", i.Path, err)
 	}
-	switch block := blocks[0]; block.Type {
-	case "PUBLIC KEY":
-		return block.Bytes, nil
-	case "RSA PUBLIC KEY":
-		if k, err := x509.ParsePKCS1PublicKey(block.Bytes); err == nil {
-			return x509.MarshalPKIXPublicKey(k)
-		}
+	made, err := hsmkey.Public(der)
+	switch {
+	case err != nil:
+		err = failf("%s has no public key of class %s that an HSM supports: RSA with 2048 to 4096 bits, or EC on a NIST curve or secp256k1. "+
+			"Convert an EC key with a compressed point or explicit parameters: "+
+			"openssl ec -pubin -in FILE -conv_form uncompressed -param_enc named_curve -out FILE.pem", i.Path, i.Class)
+	case made.Type+"-public" != i.Class:
+		err = failf("%s has no public key of class %s. Use --key-type-class %s-public", i.Path, i.Class, made.Type)
 	}
-	return nil, failf("%s begins with %s, not with a public key", path, blocks[0].Type)
+	return made, err
 }

@@ -130,6 +130,9 @@ func readLine(r *bufio.Reader) (string, error) {
 // newInput returns a reader of the lines of in. It converts UTF-16, which Windows calls Unicode.
 func newInput(in io.Reader) *bufio.Reader { return bufio.NewReaderSize(&input{source: in}, maxLine) }
 
+// maxUTF16 is the maximum size in bytes of an input in UTF-16, which is converted in memory.
+const maxUTF16 = 4 << 20
+
 type input struct{ source io.Reader }
 
 // Read converts a text that begins with a byte that no UTF-8 contains. Such a text comes from a file, so it can be read to its end first.
@@ -138,9 +141,12 @@ func (i *input) Read(p []byte) (int, error) {
 	if n == 0 || p[0] < 0xfe {
 		return n, err
 	}
-	rest, err := io.ReadAll(i.source)
+	rest, err := io.ReadAll(io.LimitReader(i.source, maxUTF16))
 	if err != nil {
 		return 0, err
+	}
+	if len(rest) == maxUTF16 {
+		return 0, fmt.Errorf("the input is not text in UTF-8, and has more than %d MiB; check the name of the file, or save it as UTF-8", maxUTF16>>20)
 	}
 	text, err := usertext.Decode(append(bytes.Clone(p[:n]), rest...))
 	if err != nil {

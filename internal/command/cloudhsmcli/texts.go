@@ -25,6 +25,7 @@ const (
 	textAmbiguous      = failure("The cluster did not confirm the request, which may or may not have been carried out")
 	textUnavailable    = failure("The cluster cannot carry out the request at the moment")
 	textInterrupted    = failure("Interrupted")
+	textBadSignature   = failure("Signature verification failed")
 	textNotDestroyable = failure("The key is not destroyable")
 )
 

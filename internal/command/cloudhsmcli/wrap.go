@@ -170,9 +170,12 @@ func (o *unwrapOptions) unwrap(ctx context.Context, s *session, iv []byte, compl
 	if o.Class == "des3" {
 		return nil, failure("keyward's HSMs have no 3DES keys")
 	}
-	wrapped, err := data(o.Data, o.DataPath)
+	wrapped, err := data(o.Data, o.DataPath, "a wrapped key")
 	if err != nil {
 		return nil, err
+	}
+	if isJSON(wrapped) {
+		return nil, failure("The file is JSON. Save only the wrapped key: jq -r .data.wrapped_key_data FILE > FILE.key")
 	}
 	k, err := newKey(o.Label, o.Attributes, o.Share)
 	if err != nil {
@@ -192,6 +195,10 @@ func (o *unwrapOptions) unwrap(ctx context.Context, s *session, iv []byte, compl
 		return nil, err
 	}
 	added, err := s.add(ctx, &q)
+	if q.Class == hsmproto.ClassPrivate && hsmproto.IsCode(err, hsmproto.CodeBadRequest) && strings.Contains(errorText(err), "material") {
+		return nil, failf("%s. A private key must be in PKCS #8 and DER before it is wrapped: openssl pkcs8 -topk8 -nocrypt -in KEY -outform der -out KEY.der",
+			errorText(err))
+	}
 	if err != nil {
 		return nil, err
 	}
