@@ -126,7 +126,7 @@ func smallCommands(a *assault) {
 		{hsmproto.OpGeneratePair, hsmproto.GeneratePairRequest{Bits: 4096}},
 		{hsmproto.OpSign, hsmproto.CryptRequest{Reference: 1, Mechanism: hsmproto.MechanismECDSA, Data: make([]byte, 32)}},
 		{hsmproto.OpVerify, hsmproto.CryptRequest{Reference: 1, Mechanism: hsmproto.MechanismHMAC + hsmproto.SHA256, AAD: make([]byte, 32)}},
-		{hsmproto.OpFindKeys, hsmproto.FindKeysRequest{}}, // finds certificates
+		{hsmproto.OpFindKeys, hsmproto.FindKeysRequest{}}, // finds public keys and certificates
 		{hsmproto.OpLogout, hsmproto.Empty{}}, {hsmproto.OpRandom, hsmproto.RandomRequest{Length: hsmproto.MaxData}},
 		{hsmproto.OpActivate, hsmproto.ActivateRequest{Password: []byte("password")}},
 	})

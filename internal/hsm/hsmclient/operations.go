@@ -244,11 +244,9 @@ func (c *Cluster) FindKeys(ctx context.Context, request hsmproto.FindKeysRequest
 	return reply, err
 }
 
-// FindCertificates returns one page of the cluster's certificates. It needs no login.
-func (c *Cluster) FindCertificates(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
+// FindPublic returns one page of the public keys and certificates that need no login. HSMs of 0.3.0 return no keys, but also private certificates.
+func (c *Cluster) FindPublic(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
 	var reply hsmproto.FindKeysReply
-	class := hsmproto.ClassCertificate
-	request.Class = &class
 	err := c.call(ctx, needConn, hsmproto.OpFindKeys, &request, &reply)
 	return reply, err
 }

@@ -18,8 +18,8 @@ const (
 )
 
 // FindKeys returns the matching keys that the session's user can see. Crypto users see their own and shared keys.
-// Admins see the reference and label of every key. Without a session, only certificates can be seen. A page may be
-// shorter than requested although more keys follow; Offset counts matches.
+// Admins see the reference and label of every key. Without a session, only public keys and certificates can be seen. A
+// page may be shorter than requested although more keys follow; Offset counts matches.
 func (m *Machine) FindKeys(session string, q *hsmproto.FindKeysRequest) (*hsmproto.FindKeysReply, *hsmproto.Error) {
 	s, limit := &Session{}, strangerBytes
 	if session != "" {
@@ -53,10 +53,10 @@ func (m *Machine) FindKeys(session string, q *hsmproto.FindKeysRequest) (*hsmpro
 // candidates returns the references of keys that may match, in ascending order.
 func (m *Machine) candidates(s *Session, q *hsmproto.FindKeysRequest) []uint64 {
 	switch {
-	case s.User == "":
-		return m.public
 	case q.Reference != nil:
 		return []uint64{*q.Reference}
+	case s.User == "":
+		return m.public
 	case q.ID != nil && len(*q.ID) > 0:
 		return m.ids[string(*q.ID)]
 	default:

@@ -37,8 +37,12 @@ func (k *key) class() string { return cmp.Or(k.Class, hsmproto.ClassSecret) }
 
 func (k *key) keyType() string { return cmp.Or(k.Type, hsmproto.TypeAES) }
 
-// visibleTo reports whether a crypto user can see and use the key.
+// visibleTo reports whether a crypto user can see and use the key. Without a user, only public keys and certificates that are not private are
+// visible, unless they end with a session. The attribute private of public keys does not count: it is true by default.
 func (k *key) visibleTo(user string) bool {
+	if user == "" {
+		return k.isPublic() && len(k.Client) == 0 && (k.class() == hsmproto.ClassPublic || !k.Attributes.Has(Private))
+	}
 	return k.Owner == user || slices.Contains(k.SharedWith, user) || k.isPublic()
 }
 
@@ -102,7 +106,7 @@ func (m *Machine) addKey(k *key) {
 	if len(k.Client) > 0 {
 		m.temporary[k.Reference] = k
 	}
-	if k.class() == hsmproto.ClassCertificate {
+	if k.isPublic() {
 		m.public = append(m.public, k.Reference)
 	}
 	m.noteID(k)

@@ -52,7 +52,7 @@ type Machine struct {
 	ids       map[string][]uint64 // references of keys with an id, in ascending order
 	classes   map[string]int      // numbers of keys
 	temporary map[uint64]*key     // session keys
-	public    []uint64            // references of certificates in ascending order
+	public    []uint64            // references of public keys and certificates in ascending order
 	ended     bool                // a session has ended during the current command
 	reference uint64              // of the newest key
 	identity  identity

@@ -3,6 +3,7 @@ package token
 import (
 	"bytes"
 	"crypto/rsa"
+	"crypto/sha1"
 	"crypto/x509"
 	"encoding/asn1"
 	"math/big"
@@ -99,9 +100,9 @@ func constant(of kinds, value []byte) attribute {
 var attributes = map[ck.AttributeType]attribute{
 	ck.CKA_CLASS:      {of: anyObject, read: func(k *hsmproto.Key) []byte { return ck.Number(kindOf(k).class) }},
 	ck.CKA_LABEL:      {of: anyObject, role: name, read: func(k *hsmproto.Key) []byte { return []byte(k.Label) }},
-	ck.CKA_ID:         {of: anyObject, role: name, read: func(k *hsmproto.Key) []byte { return append([]byte{}, k.ID...) }},
+	ck.CKA_ID:         {of: anyObject, role: name, read: idOf},
 	ck.CKA_TOKEN:      {of: anyObject, read: func(k *hsmproto.Key) []byte { return ck.Bool(!k.Session) }},
-	ck.CKA_PRIVATE:    boolean(anyObject, "private"),
+	ck.CKA_PRIVATE:    {of: anyObject, role: choice, name: "private", read: func(k *hsmproto.Key) []byte { return ck.Bool(isPrivate(k)) }},
 	ck.CKA_MODIFIABLE: boolean(anyObject, "modifiable"),
 
 	ck.CKA_DESTROYABLE: boolean(anyObject, "destroyable"),
@@ -162,6 +163,30 @@ func never(of kinds) attribute {
 	a := constant(of, ck.Bool(false))
 	a.role = ignored
 	return a
+}
+
+// isPrivate reports whether an object needs a login. Public keys never do, whatever is stored: OpenSSH logs in only if it finds no public key and
+// no certificate, so it would miss the others.
+func isPrivate(k *hsmproto.Key) bool {
+	return k.Class != hsmproto.ClassPublic && k.Attributes["private"]
+}
+
+// idOf returns the ID of an object. Programs find the private key of a public key or certificate by its ID, so they would take any pair without
+// one. These objects show the SHA-1 hash of their SubjectPublicKeyInfo instead.
+func idOf(k *hsmproto.Key) []byte {
+	if len(k.ID) > 0 || k.Class == hsmproto.ClassSecret {
+		return append([]byte{}, k.ID...)
+	}
+	public := k.Public
+	if k.Class == hsmproto.ClassCertificate {
+		c, err := x509.ParseCertificate(k.Public)
+		if err != nil {
+			return []byte{}
+		}
+		public = c.RawSubjectPublicKeyInfo
+	}
+	sum := sha1.Sum(public)
+	return sum[:]
 }
 
 // isSensitive returns true for all private keys, because PKCS #11 never reveals them. Java reads the values of other keys.
@@ -229,18 +254,21 @@ func read(k *hsmproto.Key, t ck.AttributeType) ([]byte, ck.Error) {
 	return nil, ck.CKR_ATTRIBUTE_SENSITIVE
 }
 
-// matches reports whether an object has all attributes of a template.
-func matches(k *hsmproto.Key, template []ck.Attribute) bool {
+// matches reports whether an object has all attributes of a template. Programs also search with the values that they stored, so these match too:
+// the empty ID and, after a login, CKA_PRIVATE of a public key.
+func matches(k *hsmproto.Key, template []ck.Attribute, loggedIn bool) bool {
 	for _, wanted := range template {
-		if value, err := read(k, wanted.Type); err != 0 || !bytes.Equal(value, wanted.Value) {
+		stored := wanted.Type == ck.CKA_ID && bytes.Equal(wanted.Value, k.ID) ||
+			wanted.Type == ck.CKA_PRIVATE && loggedIn && bytes.Equal(wanted.Value, ck.Bool(k.Attributes["private"]))
+		if value, err := read(k, wanted.Type); err != 0 || !stored && !bytes.Equal(value, wanted.Value) {
 			return false
 		}
 	}
 	return true
 }
 
-// requestFor returns a request that finds at least the objects that match a template, so that HSMs send few others.
-func requestFor(template []ck.Attribute) hsmproto.FindKeysRequest {
+// requestsFor returns requests that find at least the objects that match a template, each once, so that HSMs send few others.
+func requestsFor(template []ck.Attribute) []hsmproto.FindKeysRequest {
 	var q hsmproto.FindKeysRequest
 	for _, a := range template {
 		switch a.Type {
@@ -259,5 +287,10 @@ func requestFor(template []ck.Attribute) hsmproto.FindKeysRequest {
 			}
 		}
 	}
-	return q
+	if q.ID == nil || len(*q.ID) != sha1.Size {
+		return []hsmproto.FindKeysRequest{q}
+	}
+	derived := q // HSMs do not know the IDs that idOf derives
+	derived.ID = &[]byte{}
+	return []hsmproto.FindKeysRequest{q, derived}
 }

@@ -12,21 +12,27 @@ import (
 // object returns the object with a handle.
 func (s *slot) object(ctx context.Context, handle uint64) (hsmproto.Key, error) {
 	reference := handle &^ sessionObject
-	if k, ok := s.objects.recall(reference); ok {
+	if k, ok := s.objects.recall(reference); ok && !s.hides(&k) {
 		return k, nil
 	}
 	page, err := s.page(ctx, hsmproto.FindKeysRequest{Reference: &reference})
 	switch {
 	case err != nil:
 		return hsmproto.Key{}, s.failure(generalErrors, err)
-	case len(page.Keys) == 0 || s.objects.isForeign(&page.Keys[0]):
+	case len(page.Keys) == 0 || s.hides(&page.Keys[0]):
 		return hsmproto.Key{}, ck.CKR_OBJECT_HANDLE_INVALID
 	}
 	s.objects.remember(page.Keys)
 	return page.Keys[0], nil
 }
 
-// page returns a page of objects. Without a login, these are certificates.
+// hides reports whether the program must not see an object that an HSM has described.
+func (s *slot) hides(k *hsmproto.Key) bool {
+	_, noLogin := s.use()
+	return s.objects.isForeign(k) || noLogin != nil && isPrivate(k)
+}
+
+// page returns a page of objects. Without a login, these are public keys and certificates.
 func (s *slot) page(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
 	hsms, err := s.user(ctx)
 	switch {
@@ -35,7 +41,7 @@ func (s *slot) page(ctx context.Context, request hsmproto.FindKeysRequest) (hsmp
 	case err != ck.CKR_USER_NOT_LOGGED_IN:
 		return hsmproto.FindKeysReply{}, err
 	}
-	if request.Class != nil && *request.Class != hsmproto.ClassCertificate {
+	if request.Class != nil && *request.Class != hsmproto.ClassCertificate && *request.Class != hsmproto.ClassPublic {
 		return hsmproto.FindKeysReply{}, nil
 	}
 	s.access.Lock()
@@ -44,7 +50,7 @@ func (s *slot) page(ctx context.Context, request hsmproto.FindKeysRequest) (hsmp
 	if err != nil {
 		return hsmproto.FindKeysReply{}, err
 	}
-	return hsms.FindCertificates(ctx, request)
+	return hsms.FindPublic(ctx, request)
 }
 
 // search is a search for objects with the handles that the program has not read yet.
@@ -65,7 +71,19 @@ func (s *session) find(ctx context.Context, call *rpc.Call) (rpc.Reply, error) {
 // matching returns the handles of all objects that match a template.
 func (s *slot) matching(ctx context.Context, template []ck.Attribute) ([]uint64, error) {
 	handles := s.objects.localMatching(template)
-	request := requestFor(template)
+	for _, request := range requestsFor(template) {
+		found, err := s.matchingIn(ctx, request, template)
+		if err != nil {
+			return nil, err
+		}
+		handles = append(handles, found...)
+	}
+	return handles, nil
+}
+
+// matchingIn returns the handles of the objects that a request finds and that match a template.
+func (s *slot) matchingIn(ctx context.Context, request hsmproto.FindKeysRequest, template []ck.Attribute) (handles []uint64, _ error) {
+	_, noLogin := s.use()
 	for {
 		page, err := s.page(ctx, request)
 		if err != nil {
@@ -73,7 +91,7 @@ func (s *slot) matching(ctx context.Context, template []ck.Attribute) ([]uint64,
 		}
 		s.objects.remember(page.Keys)
 		for i := range page.Keys {
-			if matches(&page.Keys[i], template) && !s.objects.isForeign(&page.Keys[i]) {
+			if matches(&page.Keys[i], template, noLogin == nil) && !s.hides(&page.Keys[i]) {
 				handles = append(handles, handleOf(&page.Keys[i]))
 			}
 		}

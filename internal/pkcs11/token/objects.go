@@ -181,7 +181,7 @@ func (o *objects) localMatching(template []ck.Attribute) []uint64 {
 	defer o.mu.Unlock()
 	var handles []uint64
 	for _, k := range o.local {
-		if matches(k, template) {
+		if matches(k, template, false) {
 			handles = append(handles, handleOf(k))
 		}
 	}

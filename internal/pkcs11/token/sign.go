@@ -94,13 +94,18 @@ func (s *slot) usable(ctx context.Context, handle uint64, m *ck.Mechanism, flag 
 	if how.flags&flag == 0 {
 		return hsmproto.Key{}, how, ck.CKR_MECHANISM_INVALID
 	}
+	var noLogin error
 	if !isLocal(handle) {
-		if _, err := s.user(ctx); err != nil {
-			return hsmproto.Key{}, how, err
-		}
+		_, noLogin = s.user(ctx)
+	}
+	// Public keys verify and encrypt in this process, which needs no login.
+	if noLogin != nil && (noLogin != ck.CKR_USER_NOT_LOGGED_IN || flag != ck.CKF_VERIFY && flag != ck.CKF_ENCRYPT) {
+		return hsmproto.Key{}, how, noLogin
 	}
 	k, err := s.object(ctx, handle)
 	switch {
+	case noLogin != nil && k.Class != hsmproto.ClassPublic:
+		return hsmproto.Key{}, how, noLogin
 	case err == ck.CKR_OBJECT_HANDLE_INVALID:
 		err = ck.CKR_KEY_HANDLE_INVALID
 	case err != nil:

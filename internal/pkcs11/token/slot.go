@@ -35,7 +35,7 @@ type HSMs interface {
 	Login(ctx context.Context, credentials hsmclient.Credentials) (hsmproto.LoginReply, error)
 	Logout(ctx context.Context) error
 	FindKeys(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error)
-	FindCertificates(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error)
+	FindPublic(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error)
 	AddKeys(ctx context.Context, request hsmproto.Addition) ([]hsmproto.Key, error)
 	ChangeKey(ctx context.Context, request hsmproto.ChangeKeyRequest) error
 	DeleteKey(ctx context.Context, reference uint64) error
