@@ -524,6 +524,16 @@ func testObjects(t *testing.T, c, other *client) {
 		{ck.CKA_EC_POINT, c.value(s, public, ck.CKA_EC_POINT)},
 	})[0].(uint64)
 	sign(c, s, private, imported)
+	c.refused(ck.CKR_ATTRIBUTE_READ_ONLY, "C_SetAttributeValue", s, imported, template{{ck.CKA_TRUSTED, true}})
+	for _, key := range []uint64{imported, kept} { // the same rules hold in this process and in the HSMs
+		c.must("C_SetAttributeValue", s, key, template{{ck.CKA_MODIFIABLE, false}})
+		c.refused(ck.CKR_TEMPLATE_INCONSISTENT, "C_CopyObject", s, key, template{{ck.CKA_MODIFIABLE, true}})
+		for _, token := range []bool{false, true} {
+			frozen := c.must("C_CopyObject", s, key, template{{ck.CKA_LABEL, "frozen"}, {ck.CKA_TOKEN, token}})[0]
+			c.refused(ck.CKR_TEMPLATE_INCONSISTENT, "C_CopyObject", s, frozen, template{{ck.CKA_DERIVE, true}})
+			c.must("C_DestroyObject", s, frozen)
+		}
+	}
 	c.must("C_CloseSession", stranger)
 	c.refused(ck.CKR_OBJECT_HANDLE_INVALID, "C_DestroyObject", s, imported)
 

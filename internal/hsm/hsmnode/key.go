@@ -117,11 +117,11 @@ func (c *client) copyKey(ctx context.Context, q *hsmproto.CopyKeyRequest) (any, 
 		return nil, asRefusal(err)
 	}
 	defer made.Secret.Wipe()
-	set, refusal := original.Attributes.Copied(original.Class, q.Key.Set)
+	attributes, refusal := original.Attributes.Copied(original.Class, q.Key.Set)
 	if refusal != nil {
 		return nil, refusal
 	}
-	q.Key.Set = set
+	q.Key.Set = attributes.ByName()
 	k := c.describe(original.Class, &q.Key, &made)
 	k.Imported = true
 	return c.addKeys(ctx, q.Lifetime, k)

@@ -45,7 +45,7 @@ type ImportKeyRequest struct {
 }
 
 // CopyKeyRequest adds a copy of a key. Attributes that Key does not set stay as they are. The copy's attributes cannot expose more than the
-// original's.
+// original's, and cannot differ from them if the original is not modifiable.
 type CopyKeyRequest struct {
 	Reference uint64   `cbor:"1,keyasint"`
 	Key       NewKey   `cbor:"2,keyasint"`

@@ -29,7 +29,7 @@ func (c *AddKeys) check(m *Machine) *hsmproto.Error {
 }
 
 func (k *NewKey) check(m *Machine, owner string) *hsmproto.Error {
-	_, known := rulesOf[k.Class]
+	_, known := classNames[k.Class]
 	switch {
 	case !known || len(k.Wrapped) > maxWrapped || len(k.Public) > maxPublic ||
 		isPublic(k.Class) != (len(k.Wrapped) == 0) || (k.Class == hsmproto.ClassSecret) != (len(k.Public) == 0):
@@ -48,7 +48,7 @@ func (k *NewKey) check(m *Machine, owner string) *hsmproto.Error {
 			return err
 		}
 	}
-	_, err := newAttributes(k.Class, k.Set, k.Imported)
+	_, err := NewAttributes(k.Class, k.Set, k.Imported)
 	return err
 }
 
@@ -97,7 +97,7 @@ func (c *AddKeys) apply(m *Machine) Result {
 	var r Result
 	for i := range c.Keys {
 		n := &c.Keys[i]
-		attributes, _ := newAttributes(n.Class, n.Set, n.Imported) // checked already
+		attributes, _ := NewAttributes(n.Class, n.Set, n.Imported) // checked already
 		m.reference++
 		k := &key{
 			Reference: m.reference, ID: n.ID, Label: n.Label, Owner: s.User, Length: n.Length, Attributes: attributes,

@@ -2,6 +2,8 @@ package hsmstate
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"keyward/internal/hsm/hsmproto"
 )
@@ -33,72 +35,125 @@ const (
 	allAttributes = 1<<iota - 1
 )
 
-var attributeNames = map[string]Attributes{
-	"token": Token, "private": Private, "sensitive": Sensitive, "always-sensitive": AlwaysSensitive,
-	"extractable": Extractable, "never-extractable": NeverExtractable, "local": Local, "modifiable": Modifiable,
-	"destroyable": Destroyable, "encrypt": Encrypt, "decrypt": Decrypt, "sign": Sign, "verify": Verify, "wrap": Wrap,
-	"unwrap": Unwrap, "derive": Derive, "trusted": Trusted, "wrap-with-trusted": WrapWithTrusted,
-}
-
-// rules are the attribute rules for a class of keys (CloudHSM User Guide, "Supported attributes for CloudHSM CLI").
-type rules struct {
-	defaults Attributes
-	choices  Attributes // can be chosen when a key is created
-}
-
-// general are the choices for keys of every class.
-const general = Private | Modifiable | Destroyable
-
-// Token is no choice: hsmstate.AddKeys says whether keys are temporary.
-var rulesOf = map[string]rules{
-	hsmproto.ClassSecret: {
-		Token | Private | Sensitive | Extractable | Modifiable | Destroyable | Sign | Verify,
-		general | Sensitive | Extractable | Encrypt | Decrypt | Sign | Verify | Wrap | Unwrap | Derive | WrapWithTrusted,
-	},
-	hsmproto.ClassPrivate: {
-		Token | Private | Sensitive | Extractable | Modifiable | Destroyable,
-		general | Sensitive | Extractable | Decrypt | Sign | Unwrap | Derive | WrapWithTrusted,
-	},
-	hsmproto.ClassPublic: {
-		Token | Private | Extractable | Modifiable | Destroyable,
-		general | Encrypt | Verify | Wrap | Derive,
-	},
-	hsmproto.ClassCertificate: {Token | Modifiable | Destroyable, general},
-}
+// classes is a set of classes of keys.
+type classes uint8
 
 const (
-	// changeable can change after the creation of a key, if its class has them at all.
-	changeable = Destroyable | Encrypt | Decrypt | Sign | Verify | Wrap | Unwrap | Derive
-	onlyOn     = Token | WrapWithTrusted // can only become true
-	onlyOff    = Modifiable              // can only become false
+	secret classes = 1 << iota
+	private
+	public
+	certificate
+
+	keys = secret | private | public
+	all  = keys | certificate
 )
+
+var classNames = map[string]classes{
+	hsmproto.ClassSecret: secret, hsmproto.ClassPrivate: private, hsmproto.ClassPublic: public, hsmproto.ClassCertificate: certificate,
+}
+
+// ways says which other value a user can give an attribute.
+type ways uint8
+
+const (
+	never   ways = 0
+	toTrue  ways = 1
+	toFalse ways = 2
+	both         = toTrue | toFalse
+)
+
+// A rule says who can do what with an attribute. Asking for the value that an attribute has anyway is always allowed.
+type rule struct {
+	name string
+	bit  Attributes
+	on   classes // it is true by default in these
+	of   classes // it can have another value in these:
+	// in a key that is generated, imported, unwrapped or derived; in a key that its owner changes; in a copy
+	create, change, copy ways
+}
+
+// rules follow the CloudHSM User Guide ("Supported attributes for CloudHSM CLI") and, for copies, PKCS #11 2.40 (section 4.1.3, and the
+// footnotes of table 10). In addition, nothing can be changed in a key that is not modifiable, or in its copy.
+//
+// Logs are replayed with these rules, so only the column copy can change: an HSM applies that one before it proposes a command.
+var rules = []rule{
+	// name, bit, on, of, create, change, copy
+	{"token", Token, all, all, never, toTrue, never}, // for new keys, AddKeys.Temporary decides
+	{"private", Private, keys, all, both, never, both},
+	{"modifiable", Modifiable, all, all, both, toFalse, toFalse},
+	{"destroyable", Destroyable, all, all, both, both, both},
+	{"sensitive", Sensitive, secret | private, secret | private, both, never, toTrue},
+	{"extractable", Extractable, keys, secret | private, both, never, toFalse},
+	{"wrap-with-trusted", WrapWithTrusted, 0, secret | private, both, toTrue, toTrue},
+	{"trusted", Trusted, 0, secret | public, never, never, never}, // only admins change it, and a copy loses it
+	{"encrypt", Encrypt, 0, secret | public, both, both, both},
+	{"decrypt", Decrypt, 0, secret | private, both, both, both},
+	{"sign", Sign, secret, secret | private, both, both, both},
+	{"verify", Verify, secret, secret | public, both, both, both},
+	{"wrap", Wrap, 0, secret | public, both, both, both},
+	{"unwrap", Unwrap, 0, secret | private, both, both, both},
+	{"derive", Derive, 0, keys, both, both, both},
+	// Only generated keys can have these.
+	{"local", Local, 0, 0, never, never, never},
+	{"always-sensitive", AlwaysSensitive, 0, 0, never, never, never},
+	{"never-extractable", NeverExtractable, 0, 0, never, never, never},
+}
+
+// ruleFor returns the rule of the attribute with this name, or nil.
+func ruleFor(name string) *rule {
+	for i := range rules {
+		if rules[i].name == name {
+			return &rules[i]
+		}
+	}
+	return nil
+}
+
+func (r *rule) appliesTo(class string) bool { return r.of&classNames[class] != 0 }
+
+// where returns the attributes whose rules meet a condition.
+func where(holds func(*rule) bool) (a Attributes) {
+	for i := range rules {
+		if holds(&rules[i]) {
+			a |= rules[i].bit
+		}
+	}
+	return a
+}
+
+func defaults(class string) Attributes {
+	return where(func(r *rule) bool { return r.on&classNames[class] != 0 })
+}
+
+// AttributesOf reverses Attributes.ByName.
+func AttributesOf(named map[string]bool) Attributes {
+	return where(func(r *rule) bool { return named[r.name] })
+}
+
+// ByName returns all attributes by name.
+func (a Attributes) ByName() map[string]bool {
+	named := make(map[string]bool, len(rules))
+	for _, r := range rules {
+		named[r.name] = a.Has(r.bit)
+	}
+	return named
+}
 
 // Has reports whether all of b are set.
 func (a Attributes) Has(b Attributes) bool { return a&b == b }
 
 // Require returns a refusal that names the attribute use, unless it is true.
 func (a Attributes) Require(use Attributes) *hsmproto.Error {
-	for name, bit := range attributeNames {
-		if bit == use && !a.Has(bit) {
-			return refusal(hsmproto.CodeKeyAttribute, fmt.Sprintf("The key's attribute %s is false", name))
-		}
+	if a.Has(use) {
+		return nil
 	}
-	return nil
+	i := slices.IndexFunc(rules, func(r rule) bool { return r.bit == use })
+	return refusal(hsmproto.CodeKeyAttribute, fmt.Sprintf("The key's attribute %s is false", rules[i].name))
 }
 
-// byName returns all attributes by name.
-func (a Attributes) byName() map[string]bool {
-	named := make(map[string]bool, len(attributeNames))
-	for name, bit := range attributeNames {
-		named[name] = a.Has(bit)
-	}
-	return named
-}
-
-// newAttributes returns the attributes of a new key.
-func newAttributes(class string, set map[string]bool, imported bool) (Attributes, *hsmproto.Error) {
-	r := rulesOf[class]
-	a, err := r.defaults.with(set, func(bit Attributes, _ bool) bool { return r.choices.Has(bit) })
+// NewAttributes returns the attributes of a new key. Keys that were not generated count as imported.
+func NewAttributes(class string, set map[string]bool, imported bool) (Attributes, *hsmproto.Error) {
+	a, err := defaults(class).with(class, set, func(r *rule) ways { return r.create })
 	if err != nil || imported {
 		return a, err
 	}
@@ -112,50 +167,43 @@ func newAttributes(class string, set map[string]bool, imported bool) (Attributes
 	return a, nil
 }
 
-// Copied returns what to set for a copy of a key, whose user changes some attributes. The copy is protected as well as the key.
-func (a Attributes) Copied(class string, changes map[string]bool) (map[string]bool, *hsmproto.Error) {
-	set := make(map[string]bool)
-	for name, bit := range attributeNames {
-		if rulesOf[class].choices.Has(bit) {
-			set[name] = a.Has(bit)
-		}
-	}
-	for name, value := range changes {
-		bit := attributeNames[name]
-		weaker := value && bit == Extractable || !value && (bit == Sensitive || bit == WrapWithTrusted)
-		if weaker && a.Has(bit) != value {
-			return nil, refusal(hsmproto.CodeKeyAttribute, fmt.Sprintf("Attribute %s cannot be modified", name))
-		}
-		set[name] = value
-	}
-	return set, nil
+// Changed returns the attributes after a change by the key's owner.
+func (a Attributes) Changed(class string, set map[string]bool) (Attributes, *hsmproto.Error) {
+	return a.with(class, set, func(r *rule) ways { return r.change })
 }
 
-// changed returns the attributes after a change by the key's owner.
-func (a Attributes) changed(class string, set map[string]bool) (Attributes, *hsmproto.Error) {
-	r := rulesOf[class]
-	return a.with(set, func(bit Attributes, value bool) bool {
-		one := Attributes(changeable | onlyOff)
-		if value {
-			one = changeable | onlyOn
-		}
-		return one.Has(bit) && (r.defaults | r.choices).Has(bit)
-	})
+// Copied returns the attributes of a copy. It is a new key, so it inherits only what can be chosen for one.
+func (a Attributes) Copied(class string, set map[string]bool) (Attributes, *hsmproto.Error) {
+	inherited := where(func(r *rule) bool { return r.create != never })
+	return (a&inherited | defaults(class)&^inherited).with(class, set, func(r *rule) ways { return r.copy })
 }
 
-// with sets attributes, if they have the value already or allowed returns true.
-func (a Attributes) with(set map[string]bool, allowed func(bit Attributes, value bool) bool) (Attributes, *hsmproto.Error) {
-	for name, value := range set {
-		bit, known := attributeNames[name]
+// with sets attributes as far as one column of the rules allows.
+func (a Attributes) with(class string, set map[string]bool, column func(*rule) ways) (Attributes, *hsmproto.Error) {
+	result := a
+	for _, name := range slices.Sorted(maps.Keys(set)) { // so that all HSMs give the same reason
+		r, way := ruleFor(name), toFalse
+		if set[name] {
+			way = toTrue
+		}
 		switch {
-		case !known:
+		case r == nil:
 			return 0, refusal(hsmproto.CodeKeyAttribute, "unknown attribute")
-		case a.Has(bit) == value:
-		case allowed(bit, value):
-			a ^= bit
+		case a.Has(r.bit) == set[name]:
+		case !a.Has(Modifiable):
+			return 0, a.checkModifiable()
+		case r.appliesTo(class) && column(r)&way != 0:
+			result ^= r.bit
 		default:
 			return 0, refusal(hsmproto.CodeKeyAttribute, fmt.Sprintf("Attribute %s cannot be modified", name))
 		}
 	}
-	return a, nil
+	return result, nil
+}
+
+func (a Attributes) checkModifiable() *hsmproto.Error {
+	if !a.Has(Modifiable) {
+		return refusal(hsmproto.CodeKeyAttribute, "The key is not modifiable")
+	}
+	return nil
 }

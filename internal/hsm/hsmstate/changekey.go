@@ -14,7 +14,7 @@ func (c *ChangeKey) check(m *Machine) *hsmproto.Error {
 	if err != nil {
 		return err
 	}
-	err = k.checkModifiable()
+	err = k.Attributes.checkModifiable()
 	if err == nil && c.Label != nil {
 		err = checkNames(*c.Label, nil)
 	}
@@ -25,16 +25,9 @@ func (c *ChangeKey) check(m *Machine) *hsmproto.Error {
 		}
 	}
 	if err == nil {
-		_, err = k.Attributes.changed(k.class(), c.Set)
+		_, err = k.Attributes.Changed(k.class(), c.Set)
 	}
 	return err
-}
-
-func (k *key) checkModifiable() *hsmproto.Error {
-	if !k.Attributes.Has(Modifiable) {
-		return refusal(hsmproto.CodeKeyAttribute, "The key is not modifiable")
-	}
-	return nil
 }
 
 // checkTrust checks the only change that an admin can make: whether a key is trusted to wrap others.
@@ -46,10 +39,10 @@ func (c *ChangeKey) checkTrust(m *Machine) *hsmproto.Error {
 		return refusal(hsmproto.CodeKeyNotFound, "")
 	case !trust || len(c.Set) > 1 || c.Label != nil || c.ID != nil:
 		return refusal(hsmproto.CodePermission, "Operation not permitted for the current user role")
-	case k.class() != hsmproto.ClassSecret && k.class() != hsmproto.ClassPublic:
+	case !ruleFor("trusted").appliesTo(k.class()):
 		return refusal(hsmproto.CodeKeyAttribute, "Attribute trusted cannot be modified")
 	}
-	return k.checkModifiable()
+	return k.Attributes.checkModifiable()
 }
 
 func (c *ChangeKey) apply(m *Machine) Result {
@@ -57,7 +50,7 @@ func (c *ChangeKey) apply(m *Machine) Result {
 	if trusted, ok := c.Set["trusted"]; ok && trusted != k.Attributes.Has(Trusted) { // by an admin
 		k.Attributes ^= Trusted
 	} else {
-		k.Attributes, _ = k.Attributes.changed(k.class(), c.Set) // checked already
+		k.Attributes, _ = k.Attributes.Changed(k.class(), c.Set) // checked already
 	}
 	if k.Attributes.Has(Token) {
 		k.Client = nil

@@ -80,13 +80,13 @@ func newFilter(s *Session, q *hsmproto.FindKeysRequest) (*filter, *hsmproto.Erro
 		f.max = maxPage
 	}
 	for name, value := range q.Attributes {
-		bit, known := attributeNames[name]
-		if !known {
+		r := ruleFor(name)
+		if r == nil {
 			return nil, refusal(hsmproto.CodeBadRequest, "unknown attribute")
 		}
-		f.given |= bit
+		f.given |= r.bit
 		if value {
-			f.on |= bit
+			f.on |= r.bit
 		}
 	}
 	return f, nil

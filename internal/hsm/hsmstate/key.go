@@ -56,7 +56,7 @@ func (k *key) describe() hsmproto.Key {
 	return hsmproto.Key{
 		Reference: k.Reference, Owner: k.Owner, SharedWith: slices.Clone(k.SharedWith), Class: k.class(), Type: k.keyType(),
 		Label: k.Label, ID: bytes.Clone(k.ID), Length: k.Length, CheckValue: bytes.Clone(k.CheckValue),
-		Attributes: k.Attributes.byName(), Public: bytes.Clone(k.Public), Session: len(k.Client) > 0,
+		Attributes: k.Attributes.ByName(), Public: bytes.Clone(k.Public), Session: len(k.Client) > 0,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/rpc"
 )
@@ -35,11 +36,12 @@ func (s *session) copy(ctx context.Context, call *rpc.Call) (rpc.Reply, error) {
 
 // importPublic copies a public key that only this process knows.
 func (s *session) importPublic(ctx context.Context, k *hsmproto.Key, t *template) (rpc.Reply, error) {
-	for name, on := range k.Attributes {
-		if _, given := t.names.Set[name]; !given {
-			t.names.Set[name] = on
-		}
+	copied, refusal := hsmstate.AttributesOf(k.Attributes).Copied(k.Class, t.names.Set)
+	if refusal != nil {
+		return nil, s.slot.failure(createErrors, refusal)
 	}
+	t.names.Set = copied.ByName()
+	delete(t.names.Set, "private") // follows from where the copy is
 	kind := kindOf(k)
 	return s.put(ctx, &kind, t, k.Public)
 }
@@ -101,7 +103,7 @@ func (s *session) change(ctx context.Context, call *rpc.Call) (rpc.Reply, error)
 		return nil, ck.CKR_ATTRIBUTE_READ_ONLY
 	}
 	if isLocal(k.Reference) {
-		return nil, s.slot.objects.changeLocal(&q)
+		return nil, s.slot.failure(changeErrors, s.slot.objects.changeLocal(&q))
 	}
 	hsms, err := s.slot.use()
 	if err != nil {

@@ -3,9 +3,11 @@ package token
 import (
 	"bytes"
 	"context"
+	"maps"
 
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/rpc"
 )
@@ -94,15 +96,15 @@ func (s *session) keep(kind *objectKind, t *template, der []byte) (uint64, error
 	if err != nil || made.Type != kind.hsmType {
 		return 0, ck.CKR_ATTRIBUTE_VALUE_INVALID
 	}
+	set := map[string]bool{"private": false, "encrypt": true, "verify": true} // programs omit the uses and then use the key
+	maps.Copy(set, t.names.Set)
+	attributes, refusal := hsmstate.NewAttributes(kind.hsmClass, set, true)
+	if refusal != nil {
+		return 0, s.slot.failure(createErrors, refusal)
+	}
 	k := hsmproto.Key{
 		Class: kind.hsmClass, Type: kind.hsmType, Label: t.names.Label, ID: t.names.ID, Length: made.PublicLength, CheckValue: made.CheckValue,
-		Public: bytes.Clone(der), Session: true, Attributes: map[string]bool{"modifiable": true, "destroyable": true},
-	}
-	for _, use := range []string{"encrypt", "verify"} {
-		k.Attributes[use] = true // programs omit them and then use the key
-	}
-	for name, on := range t.names.Set {
-		k.Attributes[name] = on
+		Public: bytes.Clone(der), Session: true, Attributes: (attributes &^ hsmstate.Token).ByName(),
 	}
 	reference := s.slot.objects.keep(k)
 	s.slot.objects.own(reference, s)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/pkcs11/ck"
 )
 
@@ -162,9 +163,12 @@ func (o *objects) changeLocal(q *hsmproto.ChangeKeyRequest) error {
 	case q.Set["token"]:
 		return ck.CKR_ATTRIBUTE_READ_ONLY // C_CopyObject makes a token object
 	}
+	attributes, refusal := hsmstate.AttributesOf(k.Attributes).Changed(k.Class, q.Set)
+	if refusal != nil {
+		return refusal
+	}
 	changed := *k
-	changed.Attributes = maps.Clone(k.Attributes)
-	maps.Copy(changed.Attributes, q.Set)
+	changed.Attributes = attributes.ByName()
 	if q.Label != nil {
 		changed.Label = *q.Label
 	}
