@@ -10,6 +10,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/asn1"
+	"errors"
 
 	"keyward/internal/base/pkcs8"
 )
@@ -50,10 +51,16 @@ type PublicKey interface {
 	Verify(digest, signature []byte) bool
 }
 
+// ErrCurve is returned by Generate for a curve that is not supported.
+var ErrCurve = errors.New("ecc: unknown curve")
+
 // Generate returns a new key.
 func Generate(c Curve) (PrivateKey, error) {
 	if c == Secp256k1 {
 		return generateKoblitz()
+	}
+	if standard[c] == nil {
+		return nil, ErrCurve
 	}
 	private, err := ecdsa.GenerateKey(standard[c], rand.Reader)
 	if err != nil {

@@ -17,6 +17,9 @@ import (
 const (
 	minModulus, maxModulus, modulusStep = 2048, 4096, 256 // bits
 
+	// maxEncoding limits a private key in PKCS #8, whose parser computes with numbers of any size. A key of 4096 bits has about 2,400 bytes.
+	maxEncoding = 4096
+
 	// MinExponent is the minimum public exponent (FIPS 186-5, section 5.1), and that of generated keys.
 	MinExponent = 1<<16 + 1
 )
@@ -44,6 +47,9 @@ func IsModulus(bits int) bool {
 }
 
 func parseRSA(material []byte) (*rsaKey, error) {
+	if len(material) > maxEncoding {
+		return nil, ErrMaterial
+	}
 	k, err := pkcs8.ParseStandard[*rsa.PrivateKey](material)
 	if err != nil || !IsModulus(k.N.BitLen()) || len(k.Primes) != 2 || k.E < MinExponent || k.Validate() != nil {
 		return nil, ErrMaterial

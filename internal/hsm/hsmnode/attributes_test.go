@@ -261,8 +261,3 @@ func TestUsesNeedTheirAttributes(t *testing.T) {
 		}
 	}
 }
-
-type request struct {
-	op      hsmproto.Op
-	message any
-}

@@ -2,7 +2,9 @@ package hsmnode
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -61,7 +63,14 @@ func (c *client) inline(f hsmproto.Frame, more bool) bool {
 	return false
 }
 
-func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (any, error) {
+// call survives a panic, because a client would repeat its request until it has ended every HSM. The shared state stays whole: requests only
+// read it, and another goroutine applies commands.
+func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (_ any, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("hsmnode: panic in operation %d: %v\n%s", op, cause, debug.Stack())
+		}
+	}()
 	g := c.node.group.Load()
 	if g == nil || !g.ready() {
 		return nil, unavailable("the HSM has not joined its cluster yet")

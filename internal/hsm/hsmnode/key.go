@@ -145,11 +145,11 @@ func (c *client) deriveKey(ctx context.Context, q *hsmproto.DeriveKeyRequest) (a
 		return nil, asRefusal(hsmkey.ErrMechanism) // a public key
 	}
 	deriver, ok := k.(hsmkey.Deriver)
-	if !ok {
+	if !ok || q.Hash > hsmproto.SHA512 || len(q.Info) > maxAAD {
 		return nil, asRefusal(hsmkey.ErrMechanism)
 	}
 	_, hash := (hsmproto.MechanismHMAC + q.Hash).Split()
-	secret, err := deriver.Derive(q.Public, hash, q.Info, q.Length)
+	secret, err := slowly(ctx, c, func() ([]byte, error) { return deriver.Derive(q.Public, hash, q.Info, q.Length) })
 	if err != nil {
 		return nil, asRefusal(err)
 	}
@@ -190,7 +190,11 @@ func imported(class, keyType string, material []byte) (hsmkey.Material, error) {
 		}
 		return hsmkey.Material{Type: hsmproto.TypeX509, Public: material, PublicLength: len(material)}, nil
 	case hsmproto.ClassPublic:
-		return hsmkey.Public(material)
+		made, err := hsmkey.Public(material)
+		if err == nil && made.Type != keyType {
+			err = hsmkey.ErrMaterial
+		}
+		return made, err
 	default:
 		made, err := hsmkey.Import(keyType, material)
 		if err == nil && (class == hsmproto.ClassPrivate) != (len(made.Public) > 0) {
@@ -239,6 +243,8 @@ func asRefusal(err error) error {
 	switch {
 	case errors.Is(err, hsmkey.ErrMaterial):
 		return errMaterial
+	case errors.Is(err, ecc.ErrCurve):
+		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "unknown curve"}
 	case errors.Is(err, hsmkey.ErrMechanism):
 		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "mechanism not possible with this key"}
 	case errors.Is(err, hsmkey.ErrData):
