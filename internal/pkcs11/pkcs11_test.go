@@ -557,8 +557,14 @@ func testObjects(t *testing.T, c, other *client) {
 	c.refused(ck.CKR_ATTRIBUTE_READ_ONLY, "C_GenerateKey", s, secret, template{{ck.CKA_VALUE_LEN, 32}, {ck.CKA_LOCAL, true}})
 	c.refused(ck.CKR_TEMPLATE_INCONSISTENT, "C_GenerateKey", s, secret, template{{ck.CKA_VALUE_LEN, 32}, {0x7fff, []byte{1}}})
 	own := c.must("C_GenerateKey", reader, secret, template{{ck.CKA_VALUE_LEN, 32}})[0]
+	c.refused(ck.CKR_SESSION_READ_ONLY, "C_SetAttributeValue", reader, own, template{{ck.CKA_TOKEN, true}})
+	promoted := c.must("C_GenerateKey", reader, secret, template{{ck.CKA_VALUE_LEN, 32}, {ck.CKA_LABEL, "promoted"}})[0]
+	c.must("C_SetAttributeValue", s, promoted, template{{ck.CKA_TOKEN, true}})
 	c.must("C_CloseSession", reader)
 	c.refused(ck.CKR_OBJECT_HANDLE_INVALID, "C_DestroyObject", s, own) // it ended with its session
+	if found := other.find(viewer, template{{ck.CKA_LABEL, "promoted"}}); len(found) != 1 {
+		t.Error("a key that became a token key ended with its session")
+	}
 }
 
 // testImports signs with private keys that were made elsewhere. Nobody can read them again.

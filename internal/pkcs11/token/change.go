@@ -2,6 +2,7 @@ package token
 
 import (
 	"context"
+	"errors"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
@@ -105,10 +106,17 @@ func (s *session) change(ctx context.Context, call *rpc.Call) (rpc.Reply, error)
 	if isLocal(k.Reference) {
 		return nil, s.slot.failure(changeErrors, s.slot.objects.changeLocal(&q))
 	}
+	if t.token && !s.writable {
+		return nil, ck.CKR_SESSION_READ_ONLY
+	}
 	hsms, err := s.slot.use()
 	if err != nil {
 		return nil, err
 	}
 	defer s.slot.objects.forget(k.Reference)
-	return nil, s.slot.failure(changeErrors, hsms.ChangeKey(ctx, q))
+	err = s.slot.failure(changeErrors, hsms.ChangeKey(ctx, q))
+	if t.token && (err == nil || errors.Is(err, ck.CKR_DEVICE_ERROR)) { // without an answer, it may be a token key too
+		s.slot.objects.disown(k.Reference)
+	}
+	return nil, err
 }

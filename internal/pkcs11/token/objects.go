@@ -64,6 +64,13 @@ func (o *objects) own(reference uint64, by *session) {
 	o.owners[reference] = by
 }
 
+// disown keeps an object from being deleted at the end of its session.
+func (o *objects) disown(reference uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.owners, reference)
+}
+
 // takeOwn returns the session objects of a session that ends.
 func (o *objects) takeOwn(by *session) (references []uint64) {
 	o.mu.Lock()
