@@ -8,6 +8,7 @@ import (
 	"crypto/sha1"
 	"crypto/x509"
 	"slices"
+	"sync"
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
@@ -53,6 +54,21 @@ func testPublicObjects(t *testing.T, cluster *hsmtest.Cluster) {
 			t.Errorf("without a login, an HSM shows %+v, %v", page, err)
 		}
 	}
+
+	var threads sync.WaitGroup // more than an HSM serves at once without a login
+	for range 16 {
+		own := stranger.open(readOnly)
+		threads.Go(func() {
+			for range 10 {
+				_, err := stranger.call("C_FindObjectsInit", own, template{{ck.CKA_LABEL, label}})
+				if _, ended := stranger.call("C_FindObjectsFinal", own); err != nil || ended != nil {
+					t.Errorf("one of many searches without a login: %v, %v", err, ended)
+					return
+				}
+			}
+		})
+	}
+	threads.Wait()
 
 	how := mechanism{kind: ck.CKM_ECDSA_SHA256}
 	c.must("C_SignInit", s, how, private)

@@ -44,9 +44,9 @@ func (s *slot) page(ctx context.Context, request hsmproto.FindKeysRequest) (hsmp
 	if request.Class != nil && *request.Class != hsmproto.ClassCertificate && *request.Class != hsmproto.ClassPublic {
 		return hsmproto.FindKeysReply{}, nil
 	}
-	s.access.Lock()
+	s.access.Lock() // until the answer: without a login, HSMs refuse many requests at once
+	defer s.access.Unlock()
 	hsms, err = s.connect(ctx, time.Time{})
-	s.access.Unlock()
 	if err != nil {
 		return hsmproto.FindKeysReply{}, err
 	}

@@ -56,7 +56,7 @@ type slot struct {
 	// wrongPIN is true after a login with a wrong PIN, until one succeeds.
 	wrongPIN atomic.Bool
 
-	access sync.Mutex // held while connecting, logging in and logging out
+	access sync.Mutex // held while connecting, logging in, logging out, and searching without a login
 	// pending is the login that failed because no HSM answered, or nil. access guards it.
 	pending *hsmclient.Credentials
 
