@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -132,14 +133,16 @@ func CheckTrustAnchor(anchor string) error {
 	return err
 }
 
-// readSmall reads a file of at most maxFileSize bytes.
+// readSmall reads a file of at most maxFileSize bytes. It may be a pipe.
 func readSmall(path string) ([]byte, error) {
-	info, err := os.Stat(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() > maxFileSize {
-		return nil, fmt.Errorf("%s has %d bytes, more than %d", path, info.Size(), maxFileSize)
+	defer func() { _ = file.Close() }() // it was only read
+	content, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	if len(content) > maxFileSize {
+		return nil, fmt.Errorf("%s has more than %d bytes", path, maxFileSize)
 	}
-	return os.ReadFile(path)
+	return content, err
 }

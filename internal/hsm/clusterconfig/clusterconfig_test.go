@@ -85,6 +85,12 @@ func TestSaveRejectsBadConfigurations(t *testing.T) {
 	}
 }
 
+func TestEndlessTrustAnchor(t *testing.T) {
+	if anchor, err := ReadTrustAnchor("/dev/zero"); err == nil || errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("got %d bytes, %v", len(anchor), err)
+	}
+}
+
 func TestDir(t *testing.T) {
 	for _, test := range []struct {
 		env  map[string]string
