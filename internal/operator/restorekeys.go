@@ -94,7 +94,8 @@ func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *Restor
 	out := &RestoreKeysOutput{Keys: []RestoredKey{}, Forks: forks}
 	for _, k := range batch {
 		described := RestoredKey{
-			KeyId: optional(k.KmsKey), Alias: optional(k.Alias), Label: &k.Label, Owner: optional(k.Owner), Class: optional(k.Class), Problem: optional(k.Problem),
+			KeyId: operation.Optional(k.KmsKey), Alias: operation.Optional(k.Alias), Label: &k.Label,
+			Owner: operation.Optional(k.Owner), Class: operation.Optional(k.Class), Problem: operation.Optional(k.Problem),
 		}
 		if k.Problem == "" {
 			described.BackupId = &k.Backups[0].ID
@@ -108,13 +109,6 @@ func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *Restor
 		out.NextToken = aws.String(strconv.Itoa(left))
 	}
 	return out, nil
-}
-
-func optional(text string) *string {
-	if text == "" {
-		return nil
-	}
-	return &text
 }
 
 // hsmFault returns the exception for HSMs that do not answer.

@@ -26,10 +26,11 @@ func (s *Service) describe(c *Cluster) types.Cluster {
 
 // obstacle returns the StateMessage of an HSM that something keeps from becoming active, or "".
 func obstacle(c *Cluster, h *Hsm, health func(hsmID string) Health) string {
+	if h.State != types.HsmStateDegraded && h.State != types.HsmStateCreateInProgress {
+		return ""
+	}
 	own := health(h.ID)
 	switch {
-	case h.State != types.HsmStateDegraded && h.State != types.HsmStateCreateInProgress:
-		return ""
 	case own.FolderGone, own.DataLost, h.State == types.HsmStateDegraded && h.IncarnationID == "":
 		return "" // its data or its backup is lost, as the record says
 	case own.MachineFault != "" && !own.Unreachable:

@@ -6,10 +6,12 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
 
+	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -19,7 +21,7 @@ const (
 	// missLimit is the number of checks in a row that must fail before a machine counts as not reached.
 	missLimit = 3
 	// idlePort is tried on machines without a running HSM. It is the last of their ports, so a refusal proves that packets arrive.
-	idlePort = "2299"
+	idlePort = addressbook.LastSharedPort
 )
 
 // Check tests until ctx ends whether this machine has its address and reaches the HSMs of the others, and stores the result. It only opens
@@ -106,7 +108,7 @@ const (
 // probe returns why the listeners of the machine at an IP address cannot be reached, or "". own are the listeners of this machine.
 func probe(ctx context.Context, ip string, listeners, own []string) string {
 	if len(listeners) == 0 {
-		if reason := dial(ctx, net.JoinHostPort(ip, idlePort)); reason != reasonRefused {
+		if reason := dial(ctx, net.JoinHostPort(ip, strconv.Itoa(idlePort))); reason != reasonRefused {
 			return reason
 		}
 	}

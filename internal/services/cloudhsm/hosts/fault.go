@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"keyward/internal/hsm/addressbook"
 )
 
 // Fault is why the HSMs of a machine cannot work although it reaches the database. It is zero if there is none.
@@ -23,7 +25,7 @@ const (
 // cutsOff reports whether the fault concerns all HSMs of the machine.
 func (f Fault) cutsOff() bool { return f.Code == FaultAddress || f.Code == FaultBlocked }
 
-const ports = "TCP ports 2200 to 2299"
+var ports = fmt.Sprintf("TCP ports %d to %d", addressbook.FirstSharedPort, addressbook.LastSharedPort)
 
 // fault returns the fault of a machine.
 func (v *view) fault(m *Machine) Fault {
