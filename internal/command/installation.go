@@ -39,7 +39,7 @@ func (f installationFlags) isNamed(env Env) bool {
 	return f.Data != "" || env.Getenv(dataVariable) != ""
 }
 
-// notFound explains why DIR/env cannot be read. Whoever names no folder may mean nodes, and must not be told to start a new installation.
+// notFound explains why DIR/env cannot be read. A user who names no directory may be using nodes, so the hint does not suggest a new installation.
 func (f installationFlags) notFound(env Env, cause error) error {
 	if f.isNamed(env) || !errors.Is(cause, os.ErrNotExist) {
 		return (&connection{dir: f.dir(env)}).notRunning(cause)

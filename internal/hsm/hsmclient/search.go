@@ -16,7 +16,7 @@ import (
 )
 
 // search implements Config.Addresses for Config.Machines. It asks the connected HSMs first, and tries the machines' ports only while a member
-// of the cluster is missing. Names and ports only suggest where to look: dialer.identify decides what is an HSM of the cluster.
+// of the cluster is missing. Names and ports are not trusted: dialer.identify checks each server.
 func (c *Cluster) search(ctx context.Context) ([]string, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

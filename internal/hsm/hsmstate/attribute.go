@@ -62,7 +62,7 @@ const (
 	both         = toTrue | toFalse
 )
 
-// A rule says who can do what with an attribute. Asking for the value that an attribute has anyway is always allowed.
+// A rule lists the allowed changes of an attribute. Setting an attribute to its current value is always allowed.
 type rule struct {
 	name string
 	bit  Attributes

@@ -283,7 +283,7 @@ type Health struct {
 	Problem string
 	// StartError is the error of the last attempt to create or start the HSM, if several in a row have failed.
 	StartError string `json:",omitempty"`
-	// MachineFault is a clause that says what is wrong with the HSM's machine. With Unreachable, it can run HSMs, but connections fail.
+	// MachineFault describes a fault of the HSM's machine. Unreachable is true if the machine can run HSMs, but connections fail.
 	MachineFault string `json:"-"`
 	Unreachable  bool   `json:"-"`
 	// Status is the HSM's latest report. It is valid only while Live is true.

@@ -109,7 +109,7 @@ func (s *Service) manifestOf(ctx context.Context, b *Backup) (*Manifest, error) 
 type keySearch struct {
 	held     map[string]bool   // by hash: the cluster has the key
 	lacking  []KmsKey          // chosen KMS keys without material in the cluster
-	material map[string]KmsKey // by backing key ID: those of them that no backup has had so far
+	material map[string]KmsKey // by backing key ID: lacking keys that were not found in a backup yet
 	labels   []string          // chosen labels that no backup has had so far
 	programs bool              // the keys of all users but kmsuser are chosen
 	lost     []LostKey

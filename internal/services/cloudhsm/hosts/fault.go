@@ -8,7 +8,7 @@ import (
 	"keyward/internal/hsm/addressbook"
 )
 
-// Fault is why the HSMs of a machine cannot work although it reaches the database. It is zero if there is none.
+// Fault describes a problem that stops the HSMs of a machine that still reaches the database. The zero value means no problem.
 type Fault struct {
 	Code   string // one of the constants below
 	Cause  string // a clause that names the machine
@@ -118,7 +118,7 @@ func (v *view) checked(m *Machine) Checked {
 	return Checked{}
 }
 
-// shortID is how many characters of its ID tell a machine from others of its name.
+// shortID is the length of the ID prefix that distinguishes machines with the same name.
 const shortID = 6
 
 // name returns the name of a machine in messages. If another machine has it too, the beginning of the ID follows.

@@ -49,7 +49,7 @@ type Host struct {
 	processes Processes
 	book      *addressbook.Book
 	machine   Machine
-	spare     bool // nobody has chosen the machine's zone
+	spare     bool // the node was started without --hsm-zone
 	bootID    string
 	log       *slog.Logger
 

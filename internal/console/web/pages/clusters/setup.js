@@ -21,7 +21,7 @@ export function Setup({ cluster }) {
   const { ClusterId: id, State, Hsms } = cluster
   const users = useRead(usersOf(cluster)).output?.Users
   const [related] = useRelatedStores(cluster)
-  const hasUsers = cluster.SourceBackupId || related // those of a backup, or of its time in the key store
+  const hasUsers = cluster.SourceBackupId || related // it was restored from a backup, or a key store has used it
   const zones = new Set(Hsms.filter(hsm => hsm.State === 'ACTIVE').map(hsm => hsm.AvailabilityZone)).size
   const initialized = State === 'INITIALIZED' || isActivated(cluster)
   const shell = `keyward cloudhsm-cli --cluster-id ${id}`
