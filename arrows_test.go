@@ -32,7 +32,7 @@ func imports(t *testing.T) map[string]map[string][]string {
 		if !strings.HasPrefix(from, "keyward/") {
 			continue
 		}
-		if strings.HasSuffix(from, "test") {
+		if strings.HasSuffix(from, "test") || strings.Contains(from, "/keywardtest/") {
 			t.Errorf("the program contains %s, which is for tests", from)
 		}
 		for _, to := range packages[1:] {

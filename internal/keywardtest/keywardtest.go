@@ -24,11 +24,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/operator"
 )
 
 // startTime limits the time until an installation is ready, including the example key store on the first start.
 const startTime = 2 * time.Minute
+
+var errSlowStart = fmt.Errorf("keyward up is not ready after %v", startTime)
 
 // Options of Start.
 type Options struct {
@@ -106,9 +109,7 @@ func Prepare(t testing.TB, o Options) *Installation {
 func (i *Installation) Up() {
 	i.T.Helper()
 	i.Launch()
-	if err := i.Ready(); err != nil {
-		i.T.Fatalf("%v:\n%s", err, i.Log())
-	}
+	i.AwaitReady()
 }
 
 // Launch starts the process without waiting until it is ready.
@@ -147,6 +148,18 @@ func (i *Installation) Launch() {
 	}()
 }
 
+// AwaitReady fails the test unless the launched process becomes ready.
+func (i *Installation) AwaitReady() {
+	i.T.Helper()
+	err := i.Ready()
+	if errors.Is(err, errSlowStart) {
+		wait.Timeout(i.T, "%v:\n%s", err, i.Log())
+	}
+	if err != nil {
+		i.T.Fatalf("%v:\n%s", err, i.Log())
+	}
+}
+
 // Ready waits until the launched process serves requests. It returns an error if the process ends before, or after startTime.
 func (i *Installation) Ready() error {
 	i.T.Helper()
@@ -156,7 +169,7 @@ func (i *Installation) Ready() error {
 	case <-i.exited:
 		return errors.New("keyward up ended before it was ready")
 	case <-time.After(startTime):
-		return fmt.Errorf("keyward up is not ready after %v", startTime)
+		return errSlowStart
 	}
 	if i.options.command == nil {
 		i.readEnv()
@@ -261,11 +274,7 @@ func (i *Installation) Terminate() {
 // Wait fails the test unless the process exits with status 0 within 30 seconds.
 func (i *Installation) Wait() {
 	i.T.Helper()
-	select {
-	case <-i.exited:
-	case <-time.After(30 * time.Second):
-		i.T.Fatal("keyward up does not end after SIGTERM")
-	}
+	wait.Receive(i.T, 30*time.Second, "keyward up to end after SIGTERM", i.exited)
 	if code := i.process.ProcessState.ExitCode(); code != 0 {
 		i.T.Errorf("keyward up ended with status %d:\n%s", code, i.Log())
 	}
@@ -427,32 +436,25 @@ func (i *Installation) Supervisor() string {
 // if the script fails.
 func (i *Installation) Shell(dir, script, stdin string) string {
 	i.T.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	const scriptTime = 3 * time.Minute
+	ctx, cancel := context.WithTimeout(context.Background(), scriptTime)
 	defer cancel()
 	bash := exec.CommandContext(ctx, "bash", "-eu", "-o", "pipefail", "-c", script)
 	bash.Dir, bash.Env, bash.Stdin = dir, i.Env(), strings.NewReader(stdin)
 	var stdout, stderr strings.Builder
 	bash.Stdout, bash.Stderr = &stdout, io.MultiWriter(&stderr)
 	if err := bash.Run(); err != nil {
-		i.T.Fatalf("%v\n--- script\n%s\n--- stdout\n%s\n--- stderr\n%s", err, script, &stdout, &stderr)
+		details := fmt.Sprintf("--- script\n%s\n--- stdout\n%s\n--- stderr\n%s", script, &stdout, &stderr)
+		if ctx.Err() != nil {
+			wait.Timeout(i.T, "waited %v for a script:\n%s", scriptTime, details)
+		}
+		i.T.Fatalf("%v\n%s", err, details)
 	}
 	return stdout.String()
 }
 
-// Await calls reached until it returns true. It fails the test after a minute, with the text "waited a minute for " and what. Calls that
-// take long, such as commands, leave as much time for the work that they wait for.
+// Await is wait.For in the installation's test.
 func (i *Installation) Await(what string, reached func() bool) {
 	i.T.Helper()
-	deadline := time.After(time.Minute)
-	for {
-		began := time.Now()
-		if reached() {
-			return
-		}
-		select {
-		case <-time.After(min(max(time.Since(began), 50*time.Millisecond), time.Second)):
-		case <-deadline:
-			i.T.Fatal(fmt.Sprint("waited a minute for ", what))
-		}
-	}
+	wait.For(i.T, what, reached)
 }

@@ -51,9 +51,7 @@ func NodesAt(t testing.TB, databases []string, o Options) []*Installation {
 		nodes[n] = launchNode(t, databases[n], options)
 	}
 	for _, node := range nodes {
-		if err := node.Ready(); err != nil {
-			t.Fatalf("%v:\n%s", err, node.Log())
-		}
+		node.AwaitReady()
 	}
 	environment := recoverAccess(t, o.Binary, databases[0], o.Seal)
 	for _, node := range nodes {
@@ -69,9 +67,7 @@ func (i *Installation) Join(database string, o Options) *Installation {
 	node := launchNode(i.T, database, o)
 	node.env = maps.Clone(i.env)
 	node.env["DATABASE"] = database
-	if err := node.Ready(); err != nil {
-		i.T.Fatalf("%v:\n%s", err, node.Log())
-	}
+	node.AwaitReady()
 	return node
 }
 
