@@ -1,7 +1,6 @@
 //go:build long
 
-// Package runbooks follows the pages in docs/runbooks. It is separate from package e2e because it takes minutes and go test runs
-// packages in parallel.
+// Package runbooks follows the pages in docs/runbooks.
 package runbooks
 
 import (

@@ -1,0 +1,34 @@
+//go:build long
+
+package commands
+
+import (
+	"testing"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/typist"
+)
+
+// TestGettingStarted types the commands of docs/getting-started.md into a terminal, and then those of AWS's guide.
+func TestGettingStarted(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	r := typist.NewReader(t, i)
+	r.Excerpts = true
+	r.Follow(t, "../../docs/getting-started.md", "getting-started")
+	followCloudHSMGuide(t, i)
+}
+
+// TestTour types the commands of README.md and docs/tour.md. Each page gets a new terminal, because readers may start with either.
+func TestTour(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	i := keywardtest.Start(t, keywardtest.Options{})
+	for _, page := range []string{"../../README.md", "../../docs/tour.md"} {
+		r := typist.NewReader(t, i)
+		r.Excerpts = true
+		r.UseZsh()
+		r.Follow(t, page, "tour")
+	}
+}
