@@ -1,0 +1,63 @@
+// Command gate runs the long tests, which .ci/suites.txt divides into a core and suites by topic. It prints the command that repeats
+// each failure, and where the time went. Run it in the root of the repository; .ci/run and the Makefile do.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+const usage = `usage:
+  gate run SUITE...               run suites; "all" stands for the core and all others
+  gate repeat BUILD PACKAGE [TEST...]
+                                  run tests of one package, as a suite does
+  gate list                       print the names of the suites
+  gate changed                    print the suites that guard the files whose names are on standard input
+  gate report                     report on the output of go test -json, which is on standard input
+  gate measure PROGRAM ARG...     run a test program, and print its processor time for the report`
+
+func main() {
+	if err := execute(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "gate:", err)
+		os.Exit(1)
+	}
+}
+
+func execute(args []string) error {
+	if len(args) == 0 {
+		return errors.New(usage)
+	}
+	command, args := args[0], args[1:]
+	switch {
+	case command == "measure" && len(args) > 0:
+		return measure(args)
+	case command == "report":
+		return reportQuickTests(os.Stdout, os.Stdin)
+	}
+	t, err := readTable(os.DirFS("."))
+	if err != nil {
+		return err
+	}
+	switch {
+	case command == "list":
+		fmt.Println(strings.Join(t.suites, "\n"))
+		return nil
+	case command == "changed":
+		return printChanged(os.Stdout, os.Stdin, t)
+	case command == "repeat" && len(args) >= 2:
+		return run(os.Stdout, t, []job{t.single(args[0], args[1], args[2:])})
+	case command == "run" && len(args) > 0:
+		if slices.Contains(args, "all") {
+			args = t.suites
+		}
+		jobs, err := t.jobs(args)
+		if err != nil {
+			return err
+		}
+		return run(os.Stdout, t, jobs)
+	}
+	return errors.New(usage)
+}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+// maxRepeats is the number of tests that may run out of time in one run. More than that is no accident.
+const maxRepeats = 2
+
+// run runs jobs and reports on them.
+func run(out io.Writer, t *table, jobs []job) error {
+	w, err := newWorkshop()
+	if err != nil {
+		return err
+	}
+	report := newReport(out, t.maySkip)
+	if err := w.compile(jobs); err != nil {
+		return cmp.Or(os.RemoveAll(w.temporary), err)
+	}
+	fmt.Fprintf(out, "compiled the tests in %.0f s\n", time.Since(report.began).Seconds())
+	scheduler{processors: runtime.NumCPU(), idleShare: idleMeter()}.run(jobs, w.do, report.add)
+	for _, first := range toRepeat(report.results, t.neverRepeat) {
+		fmt.Fprintf(out, "repeating alone what ran out of time: %s\n", strings.Join(first.failures(), " "))
+		report.addRepetition(first, w.do(t.single(first.build, first.target, first.failures())))
+	}
+	if err := report.finish(); err != nil {
+		return fmt.Errorf("%w; their temporary files are in %s", err, w.temporary) // with the data of a failed fault run
+	}
+	return os.RemoveAll(w.temporary)
+}
+
+// toRepeat returns the failed jobs, if a second attempt can let the run pass.
+func toRepeat(results []*result, neverRepeat []string) (failed []*result) {
+	tests := 0
+	for _, r := range results {
+		if r.ok {
+			continue
+		}
+		if !r.onlyTimeouts() || slices.Contains(neverRepeat, r.target) {
+			return nil
+		}
+		failed, tests = append(failed, r), tests+len(r.failures())
+	}
+	if tests > maxRepeats {
+		return nil
+	}
+	return failed
+}
+
+// do runs a job. The times of its result include linking.
+func (w workshop) do(j job) *result {
+	command := exec.Command("make", j.target)
+	if j.build != makeTarget {
+		command = w.testCommand(j)
+	}
+	began := time.Now()
+	output, err := command.CombinedOutput()
+	r := newResult(j)
+	_ = readEvents(bytes.NewReader(output), r.add) // reading from memory does not fail
+	r.ok, r.wall = err == nil, time.Since(began)
+	if command.ProcessState == nil {
+		r.output = append(r.output, err.Error()+"\n")
+	} else {
+		r.processor = processorTime(command.ProcessState)
+	}
+	if absent := r.absentTests(); r.ok && absent != "" {
+		r.ok, r.output = false, append(r.output, absent+"\n")
+	}
+	return r
+}
+
+// absentTests returns a message if a job lacks tests that it should have run.
+func (r *result) absentTests() string {
+	for _, name := range r.tests {
+		if r.byName[name] == nil {
+			return name + " did not run"
+		}
+	}
+	if len(r.ran) == 0 && r.build != makeTarget {
+		return "no test ran"
+	}
+	return ""
+}
+
+// reportQuickTests reports on the events of `go test ./...`. None of its tests may be skipped.
+func reportQuickTests(out io.Writer, events io.Reader) error {
+	report := newReport(out, nil)
+	running := map[string]*result{}
+	err := readEvents(events, func(e event) {
+		if e.Package == "" { // from the compiler
+			fmt.Fprint(out, e.Output)
+			return
+		}
+		r := running[e.Package]
+		if r == nil {
+			_, dir, _ := strings.Cut(e.Package, "/")
+			r = newResult(job{row: row{suite: quick, build: plain, target: cmp.Or(dir, ".")}})
+			running[e.Package] = r
+		}
+		r.add(e)
+		if e.Test == "" && (e.Action == "pass" || e.Action == "fail") {
+			report.add(r)
+		}
+	})
+	return cmp.Or(err, report.finish())
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// TestEveryLongTestIsInASuite reads the repository's own table.
+func TestEveryLongTestIsInASuite(t *testing.T) {
+	if _, err := readTable(os.DirFS("../../..")); err != nil {
+		t.Error(err)
+	}
+}
+
+const sampleTable = `
+guards go.mod
+
+suite core
+plain shares e2e/nodes TestRevoke # a comment
+race  waits  internal/hsm
+
+suite nodes
+guards internal/nodes
+plain  waits  e2e/nodes
+
+suite rest
+race shares internal/...
+make alone  fuzz
+`
+
+// testFile returns a file with tests, after a line such as a build constraint.
+func testFile(first string, tests ...string) *fstest.MapFile {
+	text := first + "\n\npackage sample\n"
+	for _, name := range tests {
+		text += fmt.Sprintf("func %s(t *testing.T) {}\n", name)
+	}
+	return &fstest.MapFile{Data: []byte(text)}
+}
+
+func sampleRepository(moreRows string, moreFiles fstest.MapFS) fstest.MapFS {
+	files := fstest.MapFS{
+		tableFile:                    {Data: []byte(sampleTable + moreRows)},
+		"go.mod":                     {},
+		"cmd/main_test.go":           testFile("", "TestQuick"),
+		"e2e/nodes/nodes_test.go":    testFile("//go:build long", "TestRevoke", "TestPage"),
+		"e2e/nodes/page_test.go":     testFile(`// reads "../../docs/many-nodes.md"`),
+		"internal/hsm/hsm_test.go":   testFile("", "TestLogin"),
+		"internal/nodes/one_test.go": testFile("", "TestLease"),
+	}
+	maps.Copy(files, moreFiles)
+	return files
+}
+
+func TestEachTestHasOneJob(t *testing.T) {
+	table, err := readTable(sampleRepository("", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	jobs, err := table.jobs(table.suites)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got strings.Builder
+	for _, j := range jobs {
+		fmt.Fprintln(&got, j.suite, j, j.tests, "without", j.skip)
+	}
+	const want = `core plain e2e/nodes [TestRevoke] without []
+core race internal/hsm [] without []
+nodes plain e2e/nodes [] without [TestRevoke]
+rest race internal/nodes [] without []
+rest make fuzz [] without []
+`
+	if got.String() != want {
+		t.Errorf("the jobs are\n%swant\n%s", &got, want)
+	}
+	if _, err := table.jobs([]string{"node"}); !strings.Contains(fmt.Sprint(err), "all core nodes rest") {
+		t.Errorf("the error for an unknown suite is %v", err)
+	}
+}
+
+func TestMistakesInTheTable(t *testing.T) {
+	twoTests := fstest.MapFS{"e2e/new/new_test.go": testFile("//go:build long", "TestOne", "TestTwo")}
+	for _, test := range []struct {
+		rows  string
+		files fstest.MapFS
+		want  string
+	}{
+		{files: twoTests, want: "TestOne in e2e/new is in no suite"},
+		{rows: "plain shares e2e/new TestOne", files: twoTests, want: "TestTwo in e2e/new is in no suite"},
+		{files: fstest.MapFS{"tools/new/new_test.go": testFile("", "TestTool")}, want: "TestTool in tools/new is in no suite"},
+		{rows: "plain shares e2e/nodes TestGone", want: "e2e/nodes has no TestGone"},
+		{rows: "plain shares e2e/gone", want: "e2e/gone has no tests"},
+		{rows: "plain shares e2e/nodes", want: "e2e/nodes has no tests for the suite rest"},
+		{rows: "guards internal/gone", want: "internal/gone, which does not exist"},
+		{rows: "plain e2e/nodes TestPage", want: tableFile + ":15:"},
+	} {
+		if _, err := readTable(sampleRepository(test.rows, test.files)); !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("the error is %v, want %q", err, test.want)
+		}
+	}
+}
+
+func TestChangedFilesChooseSuites(t *testing.T) {
+	table, err := readTable(sampleRepository("", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{
+		"":                          "",
+		"LICENSE":                   "core",
+		"go.mod":                    "core nodes rest",
+		"internal/nodes/lease.go":   "core nodes rest",
+		"internal/nodesmith/a.go":   "core",
+		"e2e/nodes/testdata/a b.sh": "core nodes",
+		"docs/many-nodes.md":        "core nodes",
+	} {
+		var out strings.Builder
+		if err := printChanged(&out, strings.NewReader(file+"\n"), table); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(strings.Fields(out.String()), " "); got != want {
+			t.Errorf("%q is guarded by %q, want %q", file, got, want)
+		}
+	}
+}
