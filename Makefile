@@ -3,11 +3,14 @@
 SHELL = bash
 .SHELLFLAGS = -o pipefail -c
 
-.PHONY: build library help static test check site long-tests installations race fips clients tools fuzz lint newest-sdk replacements bench faults ci release
+# As in .ci/run, so that both share Go's cache, in all clones.
+export GOFLAGS += -trimpath
+
+.PHONY: build library help static test check site suite suites long-tests fuzz lint newest-sdk replacements bench faults ci release
 .PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test
 
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
-	CGO_ENABLED=0 go build -trimpath -o dist/ ./cmd/keyward ./cmd/keyward-device
+	CGO_ENABLED=0 go build -o dist/ ./cmd/keyward ./cmd/keyward-device
 	@if [[ $$(uname) == Linux ]] && $(CC) -E -D_GNU_SOURCE -include spawn.h - </dev/null 2>/dev/null | grep addclosefrom_np >/dev/null; then $(MAKE) --no-print-directory library; \
 	else echo 'Left out libkeyward-pkcs11.so, which needs Linux, glibc 2.34 and a C compiler. p11-kit can replace it: docs/pkcs11.md'; fi
 
@@ -36,62 +39,16 @@ site: ## the manual as a site with search, in dist/site; needs Material for MkDo
 	cp -R *.md LICENSE docs dist/pages
 	mkdocs build
 
-# Two parts run at a time, in an order in which one that waits runs beside one that computes. They share the programs that they
-# build (internal/keywardtest/build.go).
-long-tests: ## install what the long tests need, and run the next five targets, which need these programs
-	.ci/install
-	rm -rf dist/programs
-	mkdir -p dist/programs
-	KEYWARD_PROGRAMS=$(CURDIR)/dist/programs $(MAKE) -k -j2 installations race clients fips tools
+suite: ## the long tests of one suite of .ci/suites.txt, as in NAME=core; installs what they need
+	@[[ '$(NAME)' ]] || { echo "Name a suite, as in: make suite NAME=core. The suites are:" $$(.ci/gate list) >&2; exit 2; }
+	.ci/install $(NAME)
+	.ci/gate run $(NAME)
 
-installations race clients tools: export PATH := $(CURDIR)/dist/conda/bin:$(PATH):/usr/sbin
-installations race: export KEYWARD_RACEFLAGS = $(RACEFLAGS)
+suites: ## the suites that guard what has changed since a commit, as in SINCE=origin/main; work can go on meanwhile
+	.ci/changed '$(SINCE)'
 
-# `make lint` runs vet. Go would reuse results although a program that the test builds has changed.
-LONG = -tags long -count=1 -vet=off -timeout 100m -json
-# REPORT fails if a test was skipped that the file does not list.
-REPORT = dist/testreport -expected .ci/expected-skips
-
-# The race detector skips SQLite, which is C translated to Go with its data outside Go's heap, and the core of Go's
-# cryptography. Checking them tripled the processor time of tests that use the database. It also skips password hashing (package stretch). pgconn
-# and go-jose compile the same generic function, and the linker keeps one of the copies. The YAML parser, which starts no goroutines, needs
-# several times as long with the race detector for the long files that tests let it refuse.
-RACEFLAGS = -race \
-	-gcflags=modernc.org/sqlite/lib=-race=false \
-	-gcflags=modernc.org/libc/...=-race=false \
-	-gcflags=modernc.org/memory=-race=false \
-	-gcflags=crypto/internal/fips140/...=-race=false \
-	-gcflags=crypto/pbkdf2=-race=false \
-	-gcflags=keyward/internal/base/stretch=-race=false \
-	-gcflags=github.com/jackc/pgx/v5/pgconn=-race=false \
-	-gcflags=github.com/go-jose/go-jose/v4=-race=false \
-	-gcflags=go.yaml.in/yaml/v4/...=-race=false
-
-# Programs with the race detector would sleep for a second before they exit.
-export GORACE = atexit_sleep_ms=0
-
-# The tests in e2e are clients of keyward's processes, some of which have the race detector (keywardtest.Options.Race). Only those
-# of the doctor run keyward's code themselves.
-CLIENTS = $(shell go list -tags long ./e2e/... | grep -v /doctor)
-
-installations: dist/testreport ## whole installations, from outside; one package more at a time than CPUs, because they wait
-	CGO_ENABLED=0 go test $(LONG) -p $$(($$(nproc) + 1)) $(CLIENTS) | $(REPORT)
-
-race: dist/testreport ## all other quick and long tests, with the race detector
-	go test $(LONG) $(RACEFLAGS) ./e2e/doctor ./internal/... | $(REPORT)
-
-clients: dist/testreport ## sops, cosign, Vault, AWS's SDKs and other clients
-	go -C conformance/clients tool -n sops
-	go -C conformance/clients tool -n cosign
-	go -C conformance test $(LONG) ./... | $(REPORT)
-
-DISK = $(TMPDIR)
-ENCRYPTING = $(addprefix ./internal/,base/xaes base/rootkey/... hsm/hsmstate hsm/hsmnode services/kms/...)
-fips: dist/testreport ## the packages that encrypt, with approved cryptography only; DISK is their temporary directory
-	TMPDIR=$(DISK) CGO_ENABLED=0 GODEBUG=fips140=on go test $(LONG) $(ENCRYPTING) | $(REPORT)
-
-tools: dist/testreport ## the tools of the build
-	go -C tools test $(LONG) ./... | $(REPORT)
+long-tests: ## the core and all suites
+	$(MAKE) suite NAME=all
 
 # An interrupt ends the run, because -fuzztime sometimes reports its own deadline as a failure (golang/go#75804).
 fuzz: ## compare the API's HTTP server with net/http's, on generated requests for a minute
@@ -111,9 +68,6 @@ lint: dist/staticcheck ## gofmt, vet and staticcheck, in all modules, and GCC's 
 
 dist/staticcheck: tools/go.mod
 	go build -C tools -o ../$@ honnef.co/go/tools/cmd/staticcheck
-
-dist/testreport: tools/testreport/main.go
-	go build -C tools -o ../$@ ./testreport
 
 # The modules of AWS's SDK for the services that keyward serves.
 SDK = $(addprefix github.com/aws/aws-sdk-go-v2/service/,cloudhsmv2 cloudtrail ec2 iam kms resourcegroupstaggingapi sts)

@@ -23,10 +23,29 @@ jobs:
       - run: make check
 
   # The long tests need Debian 12 and root, so they run only on commits that a maintainer has pushed or chosen.
-  all:
+  list:
     if: github.event_name != 'pull_request'
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 5
+    outputs:
+      suites: ${{ steps.list.outputs.suites }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - id: list
+        shell: bash
+        run: .ci/gate list | jq --raw-input --null-input --raw-output '"suites=\([inputs])"' >>"$GITHUB_OUTPUT"
+
+  suite:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
     container:
       image: node:20-bookworm
       options: --privileged --init
@@ -39,7 +58,10 @@ jobs:
         with:
           go-version-file: go.mod
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      - if: matrix.suite == 'core'
+        run: .ci/run
+      - if: matrix.suite != 'core'
+        run: make suite NAME=${{ matrix.suite }}
 
   vulnerabilities:
     if: github.event_name != 'pull_request'

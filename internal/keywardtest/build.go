@@ -36,7 +36,7 @@ var builds = struct {
 	made map[string]string
 }{made: map[string]string{}}
 
-// build builds keyward. With race it uses the race detector if the tests do, or if KEYWARD_RACEFLAGS has flags for it (see the Makefile).
+// build builds keyward. With race it uses the race detector if the tests do, or if KEYWARD_RACEFLAGS has flags for it (see gate/builds.go).
 // Everything then takes several times as long, so only tests that look for data races should set it.
 func build(t testing.TB, race bool, tag string) string {
 	t.Helper()

@@ -1,4 +1,4 @@
-// Package stretch makes guessing passwords expensive. It is a package of its own so that `make race` can compile it without the race
+// Package stretch makes guessing passwords expensive. It is a package of its own so that the long tests can compile it without the race
 // detector, with which a hash takes several times as long.
 package stretch
 
