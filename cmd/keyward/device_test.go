@@ -13,6 +13,7 @@ import (
 	"github.com/creack/pty"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/devicetest"
 )
@@ -69,7 +70,7 @@ func TestDeviceCheck(t *testing.T) {
 func TestWithoutDeviceProgram(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	alone := filepath.Join(t.TempDir(), "keyward")
 	expect(t, exec.Command("cp", binary, alone), 0)
 	uri, _, _ := devicetest.Fake{}.Install(t)
@@ -80,7 +81,7 @@ func TestWithoutDeviceProgram(t *testing.T) {
 func TestWrongPIN(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	uri, library, pinFile := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: []string{"--empty", "--seal", uri}})
 	hasWrongPINs := func(want int) {
@@ -95,12 +96,12 @@ func TestWrongPIN(t *testing.T) {
 		{"backup", "--to", "."}, {"restore", "--check", backup}, {"restore", backup, "--data", "restored"},
 		{"recover"}, {"trail", "verify"}, {"trail", "keys"}, {"seal", "add", "--new-seal", uri},
 	} {
-		must(t, os.WriteFile(pinFile, []byte(devicetest.PIN+"?"), 0o600))
+		must.Do(t, os.WriteFile(pinFile, []byte(devicetest.PIN+"?"), 0o600))
 		command := keyward(t, append(append([]string{"admin"}, args...), "--seal", uri)...)
 		command.Dir, command.Env = backups, i.Env()
 		expect(t, command, 77, "the PIN is wrong")
 		hasWrongPINs(1)
-		must(t, os.WriteFile(pinFile, []byte(devicetest.PIN), 0o600))
+		must.Do(t, os.WriteFile(pinFile, []byte(devicetest.PIN), 0o600))
 		expect(t, keyward(t, "device", "check", uri), 0)
 	}
 	i.Stop()
@@ -108,20 +109,20 @@ func TestWrongPIN(t *testing.T) {
 		t.Errorf("the PIN is in %v, or in the log:\n%s", files, i.Log())
 	}
 	sealed, err := os.ReadFile(filepath.Join(i.Data, "root.key"))
-	must(t, err)
+	must.Do(t, err)
 	up := func() *exec.Cmd { return keyward(t, "up", "--data", i.Data, "--listen", "127.0.0.1:0", "--seal", uri) }
 
-	must(t, os.WriteFile(pinFile, []byte(devicetest.PIN+"?"), 0o600))
+	must.Do(t, os.WriteFile(pinFile, []byte(devicetest.PIN+"?"), 0o600))
 	for n := 1; n < devicetest.Tries; n++ {
 		expect(t, up(), 77, "the PIN is wrong", "hint: correct the file")
 		hasWrongPINs(n)
 	}
 	check := func(typed string) *exec.Cmd {
 		keyboard, terminal, err := pty.Open()
-		must(t, err)
-		t.Cleanup(func() { must(t, errors.Join(keyboard.Close(), terminal.Close())) })
+		must.Do(t, err)
+		t.Cleanup(func() { must.Do(t, errors.Join(keyboard.Close(), terminal.Close())) })
 		_, err = keyboard.WriteString(typed)
-		must(t, err)
+		must.Do(t, err)
 		command := keyward(t, "device", "check", uri)
 		command.Stdin = terminal
 		return command
@@ -134,7 +135,7 @@ func TestWrongPIN(t *testing.T) {
 		t.Errorf("root.key has changed: %v", err)
 	}
 
-	must(t, os.WriteFile(pinFile, []byte(devicetest.PIN), 0o600))
+	must.Do(t, os.WriteFile(pinFile, []byte(devicetest.PIN), 0o600))
 	expect(t, check("yes\n"), 0, "One more wrong PIN locks the token")
 	hasWrongPINs(0)
 	i.Up()
@@ -156,7 +157,7 @@ func TestOnlyPINErrorsForbidARestart(t *testing.T) {
 func TestRenamedToken(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	old, library, _ := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: []string{"--empty", "--seal", old}})
 	i.Stop()
@@ -179,7 +180,7 @@ func TestRenamedToken(t *testing.T) {
 func TestRotationWithDevice(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	uri, _, _ := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: []string{"--empty", "--seal", uri}})
 	i.Shell(t.TempDir(), "keyward admin rotate-root-key", "")
@@ -198,7 +199,7 @@ func TestDeviceFails(t *testing.T) {
 		data := filepath.Join(t.TempDir(), "data")
 		expect(t, keyward(t, "up", "--data", data, "--listen", "127.0.0.1:0", "--seal", uri), 1, `logging in to token "fake": `+want, "hint: check the device")
 		fake, err := devicetest.Read(library)
-		must(t, err)
+		must.Do(t, err)
 		if err := syscall.Kill(fake.PID, 0); fake.Logins != 1 || !errors.Is(err, syscall.ESRCH) {
 			t.Errorf("%d logins, and the process: %v", fake.Logins, err)
 		}
@@ -215,14 +216,14 @@ func TestPINFiles(t *testing.T) {
 	for _, scheme := range []string{"file:", "file://", "file://localhost"} {
 		expect(t, keyward(t, "device", "check", strings.Replace(uri, pinFile, scheme+pinFile, 1)), 0)
 	}
-	must(t, os.WriteFile(pinFile, []byte("\ufeff"+devicetest.PIN+"\r\n"), 0o600))
+	must.Do(t, os.WriteFile(pinFile, []byte("\ufeff"+devicetest.PIN+"\r\n"), 0o600))
 	expect(t, keyward(t, "device", "check", uri), 0)
 	for content, want := range map[string]string{
 		"\n":                             "is empty",
 		devicetest.PIN + "\n\n":          "has several lines",
 		"# the PIN\r\n" + devicetest.PIN: "has several lines",
 	} {
-		must(t, os.WriteFile(pinFile, []byte(content), 0o600))
+		must.Do(t, os.WriteFile(pinFile, []byte(content), 0o600))
 		expect(t, keyward(t, "device", "check", uri), 1, want)
 	}
 	if fake, err := devicetest.Read(library); err != nil || fake.Wrong != 0 {
@@ -241,7 +242,7 @@ func TestMisspeltSeal(t *testing.T) {
 func TestDeviceAsOnlySeal(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	uri, _, _ := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: []string{"--empty", "--seal", uri}})
 	dir := t.TempDir()

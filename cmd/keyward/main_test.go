@@ -12,6 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/devicetest"
 )
 
@@ -25,15 +26,15 @@ func TestMain(m *testing.M) {
 func TestMainJob(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary})
 	store := exampleStore{t, i}
 	id := store.await(types.ConnectionStateTypeConnected).CustomKeyStoreId
 
 	key, err := i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: id})
-	must(t, err)
+	must.Do(t, err)
 	box, err := i.KMS().Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyMetadata.KeyId, Plaintext: []byte("attack at dawn")})
-	must(t, err)
+	must.Do(t, err)
 	decrypt := func() error {
 		out, err := i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box.CiphertextBlob})
 		if err == nil && string(out.Plaintext) != "attack at dawn" {
@@ -41,7 +42,7 @@ func TestMainJob(t *testing.T) {
 		}
 		return err
 	}
-	must(t, decrypt())
+	must.Do(t, decrypt())
 
 	i.Kill()
 	i.Up()
@@ -63,10 +64,10 @@ func TestMainJob(t *testing.T) {
 
 	store.disconnect(id)
 	_, err = i.KMS().UpdateCustomKeyStore(t.Context(), &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: id, KeyStorePassword: aws.String("changedByHand1\r\n")}) // as from file://
-	must(t, err)
+	must.Do(t, err)
 	store.connect(id)
 	store.await(types.ConnectionStateTypeConnected)
-	must(t, decrypt())
+	must.Do(t, decrypt())
 }
 
 // exampleStore is the only key store of a new installation.
@@ -79,7 +80,7 @@ func (s exampleStore) await(state types.ConnectionStateType) (store types.Custom
 	s.t.Helper()
 	s.i.Await("the state "+string(state), func() bool {
 		out, err := s.i.KMS().DescribeCustomKeyStores(s.t.Context(), &kms.DescribeCustomKeyStoresInput{})
-		must(s.t, err)
+		must.Do(s.t, err)
 		store = out.CustomKeyStores[0]
 		return store.ConnectionState == state
 	})
@@ -89,19 +90,12 @@ func (s exampleStore) await(state types.ConnectionStateType) (store types.Custom
 func (s exampleStore) connect(id *string) {
 	s.t.Helper()
 	_, err := s.i.KMS().ConnectCustomKeyStore(s.t.Context(), &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: id})
-	must(s.t, err)
+	must.Do(s.t, err)
 }
 
 func (s exampleStore) disconnect(id *string) {
 	s.t.Helper()
 	_, err := s.i.KMS().DisconnectCustomKeyStore(s.t.Context(), &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: id})
-	must(s.t, err)
+	must.Do(s.t, err)
 	s.await(types.ConnectionStateTypeDisconnected)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/devicetest"
 )
 
@@ -14,10 +15,10 @@ import (
 func TestTrialsSpareThePIN(t *testing.T) {
 	t.Parallel()
 	binary, err := exec.LookPath("keyward")
-	must(t, err)
+	must.Do(t, err)
 	uri, library, pinFile := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: []string{"--empty", "--seal", uri}})
-	must(t, os.WriteFile(pinFile, []byte("another PIN"), 0o600))
+	must.Do(t, os.WriteFile(pinFile, []byte("another PIN"), 0o600))
 	for range devicetest.Tries {
 		out := strings.Join(strings.Fields(i.Shell(t.TempDir(), "keyward doctor || echo status $?", "")), " ")
 		if !strings.Contains(out, "Do not stop keyward") || !strings.Contains(out, "this PIN is not tried again") || !strings.HasSuffix(out, "status 3") {
@@ -27,6 +28,6 @@ func TestTrialsSpareThePIN(t *testing.T) {
 	if fake, err := devicetest.Read(library); err != nil || fake.Wrong != 1 {
 		t.Errorf("the token is %+v, %v; want one wrong PIN", fake, err)
 	}
-	must(t, os.WriteFile(pinFile, []byte(devicetest.PIN), 0o600))
+	must.Do(t, os.WriteFile(pinFile, []byte(devicetest.PIN), 0o600))
 	i.Shell(t.TempDir(), "keyward doctor", "")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // p11Kit is the variable with the program that p11-kit's PKCS #11 library starts.
@@ -63,8 +64,8 @@ func (p peer) load(b *testing.B) *token {
 	b.Helper()
 	module := filepath.Join(b.TempDir(), "client.so")
 	content, err := os.ReadFile(p.library)
-	must(b, err)
-	must(b, os.WriteFile(module, content, 0o600))
+	must.Do(b, err)
+	must.Do(b, os.WriteFile(module, content, 0o600))
 	b.Setenv(p11Kit, p.address)
 	return newToken(b, module, p.pin)
 }

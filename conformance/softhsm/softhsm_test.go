@@ -23,6 +23,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestMain(m *testing.M) {
@@ -181,8 +182,8 @@ func initSoftHSM(t testing.TB) {
 	}
 	dir := t.TempDir()
 	tokens, config := filepath.Join(dir, "tokens"), filepath.Join(dir, "softhsm2.conf")
-	must(t, os.Mkdir(tokens, 0o700))
-	must(t, os.WriteFile(config, []byte("directories.tokendir = "+tokens+"\nlog.level = ERROR\n"), 0o600))
+	must.Do(t, os.Mkdir(tokens, 0o700))
+	must.Do(t, os.WriteFile(config, []byte("directories.tokendir = "+tokens+"\nlog.level = ERROR\n"), 0o600))
 	t.Setenv("SOFTHSM2_CONF", config)
 	init := exec.Command("softhsm2-util", "--init-token", "--free", "--label", "bench", "--so-pin", softHSMPin, "--pin", softHSMPin)
 	if out, err := init.CombinedOutput(); err != nil {
@@ -203,17 +204,17 @@ func newToken(b *testing.B, path, pin string) *token {
 	if module == nil {
 		b.Fatalf("%s cannot be loaded", path)
 	}
-	must(b, module.Initialize())
+	must.Do(b, module.Initialize())
 	b.Cleanup(func() { _ = module.Finalize(); module.Destroy() }) // the process ends soon
 	slots, err := module.GetSlotList(true)
-	must(b, err)
+	must.Do(b, err)
 	s := &token{Ctx: module}
 	for range callers {
 		session, err := module.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
-		must(b, err)
+		must.Do(b, err)
 		s.sessions = append(s.sessions, session)
 	}
-	must(b, module.Login(s.sessions[0], pkcs11.CKU_USER, pin))
+	must.Do(b, module.Login(s.sessions[0], pkcs11.CKU_USER, pin))
 	yes := func(types ...uint) (template []*pkcs11.Attribute) {
 		for _, t := range types {
 			template = append(template, pkcs11.NewAttribute(t, true))
@@ -224,22 +225,15 @@ func newToken(b *testing.B, path, pin string) *token {
 	_, s.rsa, err = module.GenerateKeyPair(s.sessions[0], []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, nil)}, []*pkcs11.Attribute{
 		pkcs11.NewAttribute(pkcs11.CKA_MODULUS_BITS, 2048), pkcs11.NewAttribute(pkcs11.CKA_PUBLIC_EXPONENT, []byte{1, 0, 1}),
 	}, signs)
-	must(b, err)
+	must.Do(b, err)
 	p256 := []byte{6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7}
 	_, s.ec, err = module.GenerateKeyPair(s.sessions[0], []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil)},
 		[]*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_EC_PARAMS, p256)}, signs)
-	must(b, err)
+	must.Do(b, err)
 	s.aes, err = module.GenerateKey(s.sessions[0], []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)},
 		append(yes(pkcs11.CKA_ENCRYPT), pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, 32)))
-	must(b, err)
+	must.Do(b, err)
 	return s
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 var digest = sha256.Sum256([]byte("message"))

@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestMain(m *testing.M) {
@@ -175,7 +176,7 @@ func signedCall(b *testing.B, address, operation string, input map[string]any, c
 	r, body := post(address, "/", input)
 	r.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	r.Header.Set("X-Amz-Target", "TrentService."+operation)
-	return must(r, v4.NewSigner().SignHTTP(b.Context(), caller, r, fmt.Sprintf("%x", sha256.Sum256(body)), "kms", "us-east-1", time.Now()))
+	return must.Get(r, v4.NewSigner().SignHTTP(b.Context(), caller, r, fmt.Sprintf("%x", sha256.Sum256(body)), "kms", "us-east-1", time.Now()))
 }
 
 // send returns the JSON of the answer to a request.
@@ -196,11 +197,11 @@ func send(client *http.Client, r *http.Request) (output map[string]any, _ error)
 
 // post returns a request with a body of JSON.
 func post(address, path string, input map[string]any) (r *http.Request, body []byte) {
-	body = must(json.Marshal(input))
-	return must(http.NewRequest(http.MethodPost, "http://"+address+path, bytes.NewReader(body))), body
+	body = must.Get(json.Marshal(input))
+	return must.Get(http.NewRequest(http.MethodPost, "http://"+address+path, bytes.NewReader(body))), body
 }
 
 func onWire(r *http.Request) []byte {
 	var wire bytes.Buffer
-	return must(&wire, r.Write(&wire)).Bytes()
+	return must.Get(&wire, r.Write(&wire)).Bytes()
 }

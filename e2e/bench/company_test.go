@@ -27,6 +27,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // This file has the keys, callers and calls of BenchmarkRealistic.
@@ -75,8 +77,8 @@ type company struct {
 
 func newCompany(b *testing.B, admin aws.Config) (c company) {
 	ctx, users, keys := b.Context(), iam.NewFromConfig(admin), kms.NewFromConfig(admin)
-	deployer := must(users.CreateUser(ctx, &iam.CreateUserInput{UserName: aws.String("deployer")})).User // the root user can assume no role
-	access := must(users.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: deployer.UserName})).AccessKey
+	deployer := must.Get(users.CreateUser(ctx, &iam.CreateUserInput{UserName: aws.String("deployer")})).User // the root user can assume no role
+	access := must.Get(users.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: deployer.UserName})).AccessKey
 	sessions := sts.NewFromConfig(admin, func(o *sts.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(*access.AccessKeyId, *access.SecretAccessKey, "")
 	})
@@ -86,13 +88,13 @@ func newCompany(b *testing.B, admin aws.Config) (c company) {
 		trust := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + *deployer.Arn + `"},"Action":"sts:AssumeRole"}}`
 		policy := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":["kms:Encrypt","kms:Decrypt","kms:GenerateDataKey*"],` +
 			`"Resource":"arn:aws:kms:us-east-1:` + account + `:key/*","Condition":{"StringEquals":{"kms:EncryptionContext:service":"` + name + `"}}}}`
-		role := must(users.CreateRole(ctx, &iam.CreateRoleInput{RoleName: &name, AssumeRolePolicyDocument: &trust})).Role.Arn
-		must(users.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: &name, PolicyName: aws.String("keys"), PolicyDocument: &policy}))
-		roles, c.callers = append(roles, role), append(c.callers, must(stscreds.NewAssumeRoleProvider(sessions, *role).Retrieve(ctx)))
+		role := must.Get(users.CreateRole(ctx, &iam.CreateRoleInput{RoleName: &name, AssumeRolePolicyDocument: &trust})).Role.Arn
+		must.Get(users.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: &name, PolicyName: aws.String("keys"), PolicyDocument: &policy}))
+		roles, c.callers = append(roles, role), append(c.callers, must.Get(stscreds.NewAssumeRoleProvider(sessions, *role).Retrieve(ctx)))
 	}
 	for n := range companyKeys {
-		key := must(keys.CreateKey(ctx, &kms.CreateKeyInput{})).KeyMetadata.Arn
-		must(keys.CreateGrant(ctx, &kms.CreateGrantInput{
+		key := must.Get(keys.CreateKey(ctx, &kms.CreateKeyInput{})).KeyMetadata.Arn
+		must.Get(keys.CreateGrant(ctx, &kms.CreateGrantInput{
 			KeyId: key, GranteePrincipal: roles[grantee(n)], Operations: []types.GrantOperation{"Decrypt"},
 			Constraints: &types.GrantConstraints{EncryptionContextSubset: contextOf(n)},
 		}))
@@ -120,14 +122,14 @@ func (c company) requests(b *testing.B, client *http.Client, address string) [][
 		return r
 	}
 	for key := range c.keys {
-		ciphertexts = append(ciphertexts, must(send(client, request("GenerateDataKey", key, owner(key))))["CiphertextBlob"])
+		ciphertexts = append(ciphertexts, must.Get(send(client, request("GenerateDataKey", key, owner(key))))["CiphertextBlob"])
 	}
 	return mix(request)
 }
 
 // requests creates the keys, and returns the mix. All calls have the root token.
 func (v *vault) requests() [][]byte {
-	associated := func(key int) []byte { return must(json.Marshal(contextOf(key))) }
+	associated := func(key int) []byte { return must.Get(json.Marshal(contextOf(key))) }
 	var ciphertexts []any
 	for key := range companyKeys { // the first encryption creates a key
 		ciphertexts = append(ciphertexts, v.call(fmt.Sprint("transit/encrypt/k", key), map[string]any{"plaintext": digest, "associated_data": associated(key)})["ciphertext"])
@@ -149,12 +151,12 @@ const pairFile = "endpoint.pem"
 
 // writePair writes pairFile for 127.0.0.1 into dir, and returns the configuration of its clients.
 func writePair(dir string) *tls.Config {
-	key := must(ecdsa.GenerateKey(elliptic.P256(), cryptorand.Reader))
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), cryptorand.Reader))
 	template := &x509.Certificate{NotBefore: time.Now(), NotAfter: time.Now().AddDate(1, 0, 0), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	text := slices.Concat(
-		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(cryptorand.Reader, template, template, key.Public(), key))}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))}))
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must.Get(x509.CreateCertificate(cryptorand.Reader, template, template, key.Public(), key))}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must.Get(x509.MarshalPKCS8PrivateKey(key))}))
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(text, os.WriteFile(filepath.Join(dir, pairFile), text, 0o600)))
+	roots.AppendCertsFromPEM(must.Get(text, os.WriteFile(filepath.Join(dir, pairFile), text, 0o600)))
 	return &tls.Config{RootCAs: roots}
 }

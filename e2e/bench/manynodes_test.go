@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -46,9 +47,9 @@ func startFleet(b *testing.B, count int, o keywardtest.Options) *fleet {
 	server := postgrestest.Start(b, "max_connections=100", "shared_preload_libraries=pg_stat_statements")
 	server.Execute(b, "CREATE USER keyward")
 	database := server.Database(b, "OWNER keyward")
-	f := &fleet{admin: must(pgx.Connect(b.Context(), database))}
+	f := &fleet{admin: must.Get(pgx.Connect(b.Context(), database))}
 	b.Cleanup(func() { _ = f.admin.PgConn().Conn().Close() })
-	must(f.admin.Exec(b.Context(), "CREATE EXTENSION pg_stat_statements"))
+	must.Get(f.admin.Exec(b.Context(), "CREATE EXTENSION pg_stat_statements"))
 	for _, node := range keywardtest.Nodes(b, strings.Replace(database, "user=postgres", "user=keyward", 1), count, o) {
 		f.clients, f.keys = append(f.clients, node.KMS()), append(f.keys, createKey(b, node, false))
 	}

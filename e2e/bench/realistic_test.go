@@ -20,6 +20,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 	"keyward/internal/storage/sqlite"
 )
@@ -40,12 +41,12 @@ func BenchmarkRealistic(b *testing.B) {
 		suffix := []string{"", "-baseline"}[n]
 		b.Run("up"+suffix, func(b *testing.B) {
 			i := keywardtest.Start(b, keywardtest.Options{Binary: binary, Args: append(args, "--empty")})
-			r.keyward(b, i, must(sql.Open("sqlite", sqlite.URI(filepath.Join(i.Data, "keyward.db"), "mode=ro&_pragma=busy_timeout(10000)"))), nil)
+			r.keyward(b, i, must.Get(sql.Open("sqlite", sqlite.URI(filepath.Join(i.Data, "keyward.db"), "mode=ro&_pragma=busy_timeout(10000)"))), nil)
 		})
 		b.Run("serve"+suffix, func(b *testing.B) {
 			server := postgrestest.Start(b, "fsync=on")
 			url := server.Database(b, "")
-			r.keyward(b, keywardtest.Nodes(b, url, 1, keywardtest.Options{Binary: binary, Args: args})[0], must(sql.Open("pgx", url)), server)
+			r.keyward(b, keywardtest.Nodes(b, url, 1, keywardtest.Options{Binary: binary, Args: args})[0], must.Get(sql.Open("pgx", url)), server)
 		})
 	}
 	b.Run("vault", r.vault)
@@ -68,7 +69,7 @@ func (r *realistic) keyward(b *testing.B, i *keywardtest.Installation, db *sql.D
 	defer func() { _ = db.Close() }()
 	packed := func() (events int) {
 		err := db.QueryRowContext(b.Context(), `SELECT sum(count) FROM trail_segment`).Scan(&events)
-		return must(events, err)
+		return must.Get(events, err)
 	}
 	admin, address := i.Config(), strings.TrimPrefix(i.Endpoint, "https://")
 	admin.HTTPClient = r.client
@@ -109,14 +110,14 @@ func (r *realistic) vault(b *testing.B) {
 	}
 	address, config := acmetest.FreeAddress(b), filepath.Join(r.dir, "vault.json")
 	text := fmt.Appendf(nil, `{"listener":[{"tcp":{"address":%q,"tls_cert_file":%q,"tls_key_file":%[2]q}}]}`, address, filepath.Join(r.dir, pairFile))
-	v := startVault(b, "-config", must(config, os.WriteFile(config, text, 0o600)))
+	v := startVault(b, "-config", must.Get(config, os.WriteFile(config, text, 0o600)))
 	if v == nil {
 		b.SkipNow()
 	}
 	s := &side{name: v.name, pids: v.pids}
 	r.besideBare(b, s, address, v.requests(), func(load Load) {
 		for b.Loop() {
-			s.results = append(s.results, must(load.Run(realisticTurn/3)))
+			s.results = append(s.results, must.Get(load.Run(realisticTurn/3)))
 		}
 	})
 }
@@ -124,15 +125,15 @@ func (r *realistic) vault(b *testing.B) {
 // besideBare calls run, which adds the results of s, between two runs of the bare server, and reports both.
 func (r *realistic) besideBare(b *testing.B, s *side, address string, requests [][]byte, run func(Load)) {
 	with := func(s *side, address string, requests [][]byte, run func(Load)) {
-		load := must(Dial(b.Context(), &tls.Dialer{Config: r.tls}, address, requests, *connections))
+		load := must.Get(Dial(b.Context(), &tls.Dialer{Config: r.tls}, address, requests, *connections))
 		defer load.Close()
 		s.count(b, func() { run(load) })
 	}
 	bareAddress, pids := startBare(b, netHTTPS, r.dir, r.like.callers[0], r.recordSize)
 	reference, bareRequests := &side{name: "durable bare", pids: pids}, r.like.requests(b, r.client, bareAddress)
-	runBare := func(load Load) { reference.results = append(reference.results, must(load.Run(*bareTime))) }
+	runBare := func(load Load) { reference.results = append(reference.results, must.Get(load.Run(*bareTime))) }
 
-	with(new(side), bareAddress, bareRequests, func(load Load) { must(load.Run(realisticTurn)) }) // writes the journal's files
+	with(new(side), bareAddress, bareRequests, func(load Load) { must.Get(load.Run(realisticTurn)) }) // writes the journal's files
 	stealBefore, allBefore := machineTicks(b)
 	with(reference, bareAddress, bareRequests, runBare)
 	with(s, address, requests, run)
@@ -154,7 +155,7 @@ func databaseTime(b *testing.B, server *postgrestest.Server) (all time.Duration)
 			continue // it has exited, and its parent has its time
 		}
 		for _, ticks := range strings.Fields(string(stat))[13:17] {
-			all += time.Duration(must(strconv.Atoi(ticks))) * 10 * time.Millisecond
+			all += time.Duration(must.Get(strconv.Atoi(ticks))) * 10 * time.Millisecond
 		}
 	}
 	return all

@@ -30,6 +30,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/events"
 	"keyward/internal/storage/journal"
 )
@@ -39,11 +40,11 @@ const bareVariable = "KEYWARD_BENCH_BARE"
 
 // serveBare serves on the inherited listener until it is killed. It records each call in dir, unless recordSize is 0.
 func serveBare(accessKeyID, secretKey, dir, recordSize, server string) {
-	var handler http.Handler = must(bare.New(accessKeyID, secret.FromString(secretKey), time.Now))
-	if size := must(strconv.Atoi(recordSize)); size > 0 {
+	var handler http.Handler = must.Get(bare.New(accessKeyID, secret.FromString(secretKey), time.Now))
+	if size := must.Get(strconv.Atoi(recordSize)); size > 0 {
 		handler = durably(handler, filepath.Join(dir, "events"), size)
 	}
-	listener := must(net.FileListener(os.NewFile(3, "listener")))
+	listener := must.Get(net.FileListener(os.NewFile(3, "listener")))
 	if server == ownHTTP {
 		panic(httpserver.New(handler, &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute, WriteTimeout: time.Minute}).Serve(listener))
 	}
@@ -60,20 +61,13 @@ const (
 	ownHTTP  = "httpserver"
 )
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 // durably makes a constant record of size bytes durable for each call, with keyward's own batching and journal. It never reads the records,
 // and reuses the journal's files at once, which is the cheapest case.
 func durably(next http.Handler, dir string, size int) http.Handler {
-	log := must(journal.Open(dir, 0))
+	log := must.Get(journal.Open(dir, 0))
 	recorder := events.NewRecorder(func(b events.Batch) error { return errors.Join(log.Append(b.Events), log.Drop(log.End())) }, events.RecorderOptions{})
 	record := audit.Event{Time: time.Now()}
-	padding := bytes.Repeat([]byte{'1'}, size-len(must(record.AppendLines(nil)))+len("null"))
+	padding := bytes.Repeat([]byte{'1'}, size-len(must.Get(record.AppendLines(nil)))+len("null"))
 	record.Request = audit.Members{{Value: jsontext.Value(padding)}}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(w, r) // both servers send a short answer only when the handler returns
@@ -94,8 +88,8 @@ func bareSide(b *testing.B, name, httpServer string, like *target, recordSize in
 
 func startBare(b *testing.B, httpServer, dir string, caller aws.Credentials, recordSize int) (address string, pids []int) {
 	b.Helper()
-	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
-	file := must(listener.File())
+	listener := must.Get(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	file := must.Get(listener.File())
 	server := exec.Command(os.Args[0], caller.AccessKeyID, caller.SecretAccessKey, dir, strconv.Itoa(recordSize), httpServer)
 	server.Env, server.Stderr, server.ExtraFiles = append(os.Environ(), bareVariable+"=1"), os.Stderr, []*os.File{file}
 	pids = start(b, server)
@@ -120,7 +114,7 @@ func start(b *testing.B, server *exec.Cmd) (pids []int) {
 
 // signingLoop signs digests with RSA-2048 on all CPUs, without a server or a client.
 func signingLoop() *side {
-	key := must(rsa.GenerateKey(rand.Reader, 2048))
+	key := must.Get(rsa.GenerateKey(rand.Reader, 2048))
 	return &side{name: "Go's loop", pids: []int{os.Getpid()}, load: func() Result {
 		var calls atomic.Int64
 		var all sync.WaitGroup
@@ -128,7 +122,7 @@ func signingLoop() *side {
 		for range runtime.GOMAXPROCS(0) {
 			all.Go(func() {
 				for ; time.Since(began) < turn; calls.Add(1) {
-					must(rsa.SignPKCS1v15(nil, key, crypto.SHA256, digest))
+					must.Get(rsa.SignPKCS1v15(nil, key, crypto.SHA256, digest))
 				}
 			})
 		}
@@ -150,7 +144,7 @@ func startVault(b *testing.B, args ...string) *vault {
 		b.Log("no row for Vault, which is not installed; .ci/install installs it")
 		return nil
 	}
-	name := string(regexp.MustCompile(`Vault v[0-9.]+`).Find(must(exec.Command("vault", "version").Output())))
+	name := string(regexp.MustCompile(`Vault v[0-9.]+`).Find(must.Get(exec.Command("vault", "version").Output())))
 	v, dir := &vault{name: name, address: acmetest.FreeAddress(b), token: rand.Text()}, b.TempDir()
 	server := exec.Command("vault", append([]string{"server", "-dev", "-dev-no-store-token", "-dev-listen-address", v.address, "-dev-root-token-id", v.token}, args...)...)
 	server.Env = []string{"HOME=" + dir}
@@ -170,7 +164,7 @@ func (v *vault) request(path string, input map[string]any) *http.Request {
 }
 
 func (v *vault) call(path string, input map[string]any) map[string]any {
-	data, _ := must(send(http.DefaultClient, v.request(path, input)))["data"].(map[string]any)
+	data, _ := must.Get(send(http.DefaultClient, v.request(path, input)))["data"].(map[string]any)
 	return data
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 )
 
@@ -93,7 +94,7 @@ func (l *laptop) renews(script string) {
 
 // expireAWSLogin makes the stored credentials of `aws login` look expired, and returns their access key ID.
 func (l *laptop) expireAWSLogin() string {
-	file := must(filepath.Glob(filepath.Join(l.home, ".aws/login/cache/*.json")))[0]
+	file := must.Get(filepath.Glob(filepath.Join(l.home, ".aws/login/cache/*.json")))[0]
 	text := padKey(read(file))
 	write(l.t, file, regexp.MustCompile(`"expiresAt": ?"\d{4}`).ReplaceAllString(text, `"expiresAt": "2020`))
 	return regexp.MustCompile(`ASIA\w+`).FindString(text)
@@ -103,8 +104,8 @@ func (l *laptop) expireAWSLogin() string {
 // cannot renew one of 256 sign-ins.
 func padKey(cache string) string {
 	return regexp.MustCompile(`"-----BEGIN EC PRIVATE KEY[^"]*"`).ReplaceAllStringFunc(cache, func(quoted string) string {
-		block, _ := pem.Decode([]byte(must(strconv.Unquote(quoted))))
-		block.Bytes = must(x509.MarshalECPrivateKey(must(x509.ParseECPrivateKey(block.Bytes))))
+		block, _ := pem.Decode([]byte(must.Get(strconv.Unquote(quoted))))
+		block.Bytes = must.Get(x509.MarshalECPrivateKey(must.Get(x509.ParseECPrivateKey(block.Bytes))))
 		return strconv.Quote(string(pem.EncodeToMemory(block)))
 	})
 }
@@ -121,7 +122,7 @@ func sdkProgram(ctx context.Context) error {
 	return err
 }
 
-var runSDKProgram = fmt.Sprintf("AWS_PROFILE=keyward %s=1 '%s'", sdkProgramVariable, must(os.Executable()))
+var runSDKProgram = fmt.Sprintf("AWS_PROFILE=keyward %s=1 '%s'", sdkProgramVariable, must.Get(os.Executable()))
 
 // followManual signs Ada in with `aws login`, with and without a browser on her machine. The CLI, the SDK and keyward then renew her credentials.
 func (o *office) followManual(t *testing.T) (*laptop, *browser) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"keyward/internal/base/usertext"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/identity/oauth/pages"
 )
 
@@ -32,11 +33,11 @@ type browser struct {
 
 // newBrowser returns a browser that trusts a CA's file. It reaches hostName through the route, which may be nil.
 func newBrowser(t *testing.T, person, issuer string, pages providerPages, caFile string, via *route) *browser {
-	b := &browser{t: t, person: person, provider: must(url.Parse(issuer)).Host, pages: pages}
+	b := &browser{t: t, person: person, provider: must.Get(url.Parse(issuer)).Host, pages: pages}
 	b.client = &http.Client{
-		Jar: must(cookiejar.New(nil)), Timeout: time.Minute,
+		Jar: must.Get(cookiejar.New(nil)), Timeout: time.Minute,
 		Transport: &http.Transport{
-			TLSClientConfig: &tls.Config{RootCAs: must(usertext.Roots([]byte(read(caFile))))}, DisableKeepAlives: true,
+			TLSClientConfig: &tls.Config{RootCAs: must.Get(usertext.Roots([]byte(read(caFile))))}, DisableKeepAlives: true,
 			Proxy: func(r *http.Request) (*url.URL, error) {
 				if r.URL.Host != hostName {
 					return nil, nil
@@ -64,7 +65,7 @@ type page struct {
 // open follows a link and its redirects. At the provider, the person signs in.
 func (b *browser) open(link string) page {
 	b.t.Helper()
-	if must(url.Parse(link)).Host == b.provider {
+	if must.Get(url.Parse(link)).Host == b.provider {
 		link = b.pages(link, b.person).String()
 	}
 	return b.show(b.client.Get(link))
@@ -79,7 +80,7 @@ func (b *browser) show(response *http.Response, err error) page {
 	if provider, err := response.Location(); err == nil {
 		return b.open(provider.String())
 	}
-	return page{b, response.Request.URL, string(must(io.ReadAll(response.Body)))}
+	return page{b, response.Request.URL, string(must.Get(io.ReadAll(response.Body)))}
 }
 
 var (
@@ -113,7 +114,7 @@ func (p page) answer(answer string) page {
 		return html.UnescapeString(found[1])
 	}
 	form := url.Values{pages.FieldTicket: {find(ticket)}, pages.FieldRole: {find(firstRole)}, pages.FieldAnswer: {answer}}
-	request := must(http.NewRequest(http.MethodPost, must(p.url.Parse(find(formAction))).String(), strings.NewReader(form.Encode())))
+	request := must.Get(http.NewRequest(http.MethodPost, must.Get(p.url.Parse(find(formAction))).String(), strings.NewReader(form.Encode())))
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.Header.Set("Origin", p.url.Scheme+"://"+p.url.Host)
 	return p.show(p.client.Do(request))

@@ -20,6 +20,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/keywardtest/typist"
 	"keyward/internal/storage/postgrestest"
@@ -84,9 +85,9 @@ func TestCompany(t *testing.T) {
 
 	ada, route := newLaptop(t, i, provider, "ada"), newRoute(t, adaIP, balancer)
 	write(t, filepath.Join(ada.home, "root_ca.crt"), read(ca.RootFile))
-	publicKey := sha256.Sum256(must(ca.Served(balancer.Address, hostName)).RawSubjectPublicKeyInfo)
+	publicKey := sha256.Sum256(must.Get(ca.Served(balancer.Address, hostName)).RawSubjectPublicKeyInfo)
 	ada.env = append(append(ada.env, route.env()...), "TRUSTED_KEY="+base64.StdEncoding.EncodeToString(publicKey[:]))
-	console := "node '" + must(filepath.Abs("../console/colleague.js")) + "' https://" + hostName + "/console/ ada"
+	console := "node '" + must.Get(filepath.Abs("../console/colleague.js")) + "' https://" + hostName + "/console/ ada"
 	ada.run(console).succeeds("KMS answered")
 	ada.useAWSLogin(manual(t, "profile", "ini"))
 	browser := newBrowser(t, "ada", provider.Issuer, provider.SignIn, ca.RootFile, route)
@@ -168,7 +169,7 @@ func (r *route) env() []string {
 	return []string{"HTTPS_PROXY=" + r.url, "https_proxy=" + r.url, "NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1"}
 }
 
-func read(path string) string { return string(must(os.ReadFile(path))) }
+func read(path string) string { return string(must.Get(os.ReadFile(path))) }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/storage/postgrestest"
 )
@@ -31,13 +32,6 @@ func TestMain(m *testing.M) {
 	} else if err := sdkProgram(context.Background()); err != nil {
 		log.Fatal(err)
 	}
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 // laptop is a person's machine. It has keyward and the AWS CLI, but no access key.
@@ -114,9 +108,9 @@ func (l *laptop) loginInBrowser(args string, change func(url.Values)) result {
 			change(query)
 			back.RawQuery = query.Encode()
 		}
-		page := must(http.Get(back.String()))
+		page := must.Get(http.Get(back.String()))
 		defer func() { _ = page.Body.Close() }()
-		if text := must(io.ReadAll(page.Body)); !strings.Contains(string(text), "close this page") {
+		if text := must.Get(io.ReadAll(page.Body)); !strings.Contains(string(text), "close this page") {
 			l.t.Errorf("the browser shows %q", text)
 		}
 	})
@@ -125,7 +119,7 @@ func (l *laptop) loginInBrowser(args string, change func(url.Values)) result {
 // signIn runs a script that prints a link, and types the text that browse returns for it.
 func (l *laptop) signIn(script string, browse func(link string) string) result {
 	command := l.command(script)
-	keyboard := must(command.StdinPipe())
+	keyboard := must.Get(command.StdinPipe())
 	return l.converse(command, func(next func() string) {
 		_, _ = fmt.Fprintln(keyboard, browse(next())) // a command that needs no code may have ended
 	})
@@ -134,7 +128,7 @@ func (l *laptop) signIn(script string, browse func(link string) string) result {
 // abandon runs a script that prints a link, and kills it after browse.
 func (l *laptop) abandon(script string, browse func(link string)) {
 	command := l.command(script)
-	must(command.StdinPipe()) // it waits for a code
+	must.Get(command.StdinPipe()) // it waits for a code
 	l.converse(command, func(next func() string) {
 		browse(next())
 		if err := command.Cancel(); err != nil {
@@ -149,7 +143,7 @@ func (l *laptop) interact(script string, act func(next func() string)) result {
 
 // converse runs a command, and lets act read the links and the indented codes that it prints.
 func (l *laptop) converse(command *exec.Cmd, act func(next func() string)) result {
-	pipe := must(command.StdoutPipe())
+	pipe := must.Get(command.StdoutPipe())
 	command.Stderr = command.Stdout
 	if err := command.Start(); err != nil {
 		l.t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 
 	"keyward/internal/command/login"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 )
 
@@ -29,7 +30,7 @@ const (
 func (l *laptop) sessionFile() string { return filepath.Join(l.home, ".aws/keyward/keyward.json") }
 
 func (l *laptop) session() (s login.Session) {
-	if err := json.Unmarshal(must(os.ReadFile(l.sessionFile())), &s); err != nil {
+	if err := json.Unmarshal(must.Get(os.ReadFile(l.sessionFile())), &s); err != nil {
 		l.t.Fatal(err)
 	}
 	return s
@@ -113,7 +114,7 @@ func TestDirectLogin(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _, _ = keyboard.Close(), terminal.Close() }()
-		must(keyboard.WriteString("3\n2\n"))
+		must.Get(keyboard.WriteString("3\n2\n"))
 		bob.stdin, bob.env = terminal, append(bob.env, "BROWSER=false")
 		bob.login(here+" --device").succeeds("Which role? Which role?", "with the role payroll")
 		bob.stdin = nil
@@ -191,11 +192,11 @@ func TestDirectLogin(t *testing.T) {
 		lee := person(t, "lee", "payroll")
 		lee.run("keyward login").fails("keyward login URL")
 		lee.run("keyward login " + i.Endpoint).fails("--ca-bundle")
-		port := must(url.Parse(i.Endpoint)).Port()
+		port := must.Get(url.Parse(i.Endpoint)).Port()
 		lee.run("keyward login http://0.0.0.0:"+port).fails("without HTTPS", "keyward login https://0.0.0.0:"+port)
 		lee.run("timeout 30 keyward login " + imitation(t, provider, "a\ncredential_process = false")).fails("is not the name of a Region")
 		lee.run("keyward login " + here + " --provider other").fails("--provider with one of: Example")
-		lee.run("keyward login " + here + " --port " + must(url.Parse(provider.Issuer)).Port()).fails("address already in use")
+		lee.run("keyward login " + here + " --port " + must.Get(url.Parse(provider.Issuer)).Port()).fails("address already in use")
 		lee.run("keyward login " + here + " --profile ../other").fails("must consist of letters")
 		lee.run(`mkdir .aws; printf '[work]\naws_access_key_id = a\naws_secret_access_key = b\n' >.aws/credentials`).succeeds()
 		lee.run("keyward login " + here + " --profile work").fails("has other credentials")

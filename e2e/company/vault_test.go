@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/must"
 )
 
 // vault is HashiCorp Vault as an identity provider, with Ada in the group key-users. It demands a client secret and the exact redirect URI, and
@@ -35,7 +36,7 @@ func startVault(t *testing.T, i *keywardtest.Installation) *vault {
 	address := acmetest.FreeAddress(t)
 	v := &vault{t: t, url: "http://" + address, issuer: "http://" + address + "/v1/identity/oidc/provider/staff"}
 	server := exec.CommandContext(t.Context(), "vault", "server", "-dev", "-dev-no-store-token", "-dev-root-token-id", vaultRoot, "-dev-listen-address", address)
-	log := must(os.Create(filepath.Join(t.TempDir(), "vault.log")))
+	log := must.Get(os.Create(filepath.Join(t.TempDir(), "vault.log")))
 	defer func() { _ = log.Close() }() // the server has its own descriptor
 	server.Env, server.Stdout, server.Stderr = []string{"HOME=" + t.TempDir()}, log, log
 	if err := server.Start(); err != nil {
@@ -78,11 +79,11 @@ func (v *vault) call(token, path, body string) (answer vaultAnswer) {
 	if body == "" {
 		method = http.MethodGet
 	}
-	request := must(http.NewRequestWithContext(v.t.Context(), method, v.url+"/v1/"+path, strings.NewReader(body)))
+	request := must.Get(http.NewRequestWithContext(v.t.Context(), method, v.url+"/v1/"+path, strings.NewReader(body)))
 	request.Header.Set("X-Vault-Token", token)
-	response := must(http.DefaultClient.Do(request))
+	response := must.Get(http.DefaultClient.Do(request))
 	defer func() { _ = response.Body.Close() }()
-	text := must(io.ReadAll(response.Body))
+	text := must.Get(io.ReadAll(response.Body))
 	if response.StatusCode != http.StatusNoContent && (response.StatusCode != http.StatusOK || json.Unmarshal(text, &answer) != nil) {
 		v.t.Fatalf("Vault's %s: %s: %s", path, response.Status, text)
 	}
@@ -95,10 +96,10 @@ func (v *vault) allowRedirect(uri string) {
 
 // signIn makes the calls of the script on Vault's authorization page.
 func (v *vault) signIn(address, name string) *url.URL {
-	request := must(url.Parse(address))
+	request := must.Get(url.Parse(address))
 	token := v.call("", "auth/userpass/login/"+name, `{"password": "secret"}`).Auth.Token
 	answer := v.call(token, "identity/oidc/provider/staff/authorize?"+request.RawQuery, "")
-	back := must(url.Parse(request.Query().Get("redirect_uri")))
+	back := must.Get(url.Parse(request.Query().Get("redirect_uri")))
 	back.RawQuery = url.Values{"code": {answer.Code}, "state": {answer.State}}.Encode()
 	return back
 }

@@ -20,6 +20,7 @@ import (
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/operator"
 )
 
@@ -38,16 +39,6 @@ func TestFailingCalls(t *testing.T) {
 	t.Run("deleted material", c.deletedMaterial)
 	t.Run("lost permission", c.lostPermission)
 	t.Run("mistakes of callers", c.mistakes)
-}
-
-func must[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
 }
 
 // encrypt calls Encrypt n times, and expects an error code or, if that is empty, success.
@@ -81,9 +72,9 @@ func (c clinic) expect(t *testing.T, status int, variables, args []string, texts
 
 func (c clinic) disabledKey(t *testing.T) {
 	keys := createKeys(t, c.Installation, 2, kms.CreateKeyInput{})
-	must(c.KMS().CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: aws.String(alias), TargetKeyId: &keys[0]}))(t)
+	must.Value(c.KMS().CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: aws.String(alias), TargetKeyId: &keys[0]}))(t)
 	shop, _ := user(t, c.Installation, "shop", fmt.Sprintf(everythingBut, "kms:DisableKey"))
-	must(kms.NewFromConfig(c.guard).DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &keys[0]}))(t)
+	must.Value(kms.NewFromConfig(c.guard).DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &keys[0]}))(t)
 	if _, err := kms.NewFromConfig(shop).DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &keys[0]}); err == nil {
 		t.Fatal("shop may disable the key")
 	}
@@ -106,7 +97,7 @@ func (c clinic) disabledKey(t *testing.T) {
 		t.Errorf("DiagnoseKeyStore: %+v, %v", served, err)
 	}
 
-	must(c.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &keys[0]}))(t)
+	must.Value(c.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &keys[0]}))(t)
 	out, _ := run(t, c.Installation, nil, "doctor", "--json")
 	var found diagnosis.Report
 	if err := json.Unmarshal([]byte(out), &found); err != nil || len(found.Clients.Repair) != 1 {
@@ -118,9 +109,9 @@ func (c clinic) disabledKey(t *testing.T) {
 	}
 	for _, call := range step.Calls {
 		if call.Operation == "CancelKeyDeletion" {
-			must(c.KMS().CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: &keys[0]}))(t)
+			must.Value(c.KMS().CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: &keys[0]}))(t)
 		} else {
-			must(c.KMS().EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: &keys[0]}))(t)
+			must.Value(c.KMS().EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: &keys[0]}))(t)
 		}
 	}
 	c.expect(t, 0, nil, nil, "· calls ended: 3 calls")
@@ -128,17 +119,17 @@ func (c clinic) disabledKey(t *testing.T) {
 
 func (c clinic) deletedMaterial(t *testing.T) {
 	key := createKeys(t, c.Installation, 1, kms.CreateKeyInput{Origin: "EXTERNAL"})[0]
-	given := must(c.KMS().GetParametersForImport(t.Context(), &kms.GetParametersForImportInput{KeyId: &key, WrappingAlgorithm: "RSAES_OAEP_SHA_256", WrappingKeySpec: "RSA_2048"}))(t)
-	public := must(x509.ParsePKIXPublicKey(given.PublicKey))(t).(*rsa.PublicKey)
+	given := must.Value(c.KMS().GetParametersForImport(t.Context(), &kms.GetParametersForImportInput{KeyId: &key, WrappingAlgorithm: "RSAES_OAEP_SHA_256", WrappingKeySpec: "RSA_2048"}))(t)
+	public := must.Value(x509.ParsePKIXPublicKey(given.PublicKey))(t).(*rsa.PublicKey)
 	material := &kms.ImportKeyMaterialInput{
 		KeyId: &key, ImportToken: given.ImportToken, ExpirationModel: "KEY_MATERIAL_DOES_NOT_EXPIRE",
-		EncryptedKeyMaterial: must(rsa.EncryptOAEP(sha256.New(), rand.Reader, public, make([]byte, 32), nil))(t),
+		EncryptedKeyMaterial: must.Value(rsa.EncryptOAEP(sha256.New(), rand.Reader, public, make([]byte, 32), nil))(t),
 	}
-	must(c.KMS().ImportKeyMaterial(t.Context(), material))(t)
-	must(kms.NewFromConfig(c.guard).DeleteImportedKeyMaterial(t.Context(), &kms.DeleteImportedKeyMaterialInput{KeyId: &key}))(t)
+	must.Value(c.KMS().ImportKeyMaterial(t.Context(), material))(t)
+	must.Value(kms.NewFromConfig(c.guard).DeleteImportedKeyMaterial(t.Context(), &kms.DeleteImportedKeyMaterialInput{KeyId: &key}))(t)
 	encrypt(t, c.Config(), key, "a", 1, "KMSInvalidStateException")
 	c.expect(t, 1, nil, nil, "1 call with "+key, "has no key material", "user/guard deleted the key's material", "Do 1. Import")
-	must(c.KMS().ImportKeyMaterial(t.Context(), material))(t)
+	must.Value(c.KMS().ImportKeyMaterial(t.Context(), material))(t)
 }
 
 const onlyTenantA = `{"Version": "2012-10-17", "Statement": [
@@ -150,11 +141,11 @@ func (c clinic) lostPermission(t *testing.T) {
 	app, _ := user(t, c.Installation, "app", onlyTenantA)
 	encrypt(t, app, key, "a", 1, "")
 	guard := iam.NewFromConfig(c.guard)
-	must(guard.DeleteUserPolicy(t.Context(), &iam.DeleteUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p")}))(t)
+	must.Value(guard.DeleteUserPolicy(t.Context(), &iam.DeleteUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p")}))(t)
 	encrypt(t, app, key, "a", 2, "AccessDenied")
 	encrypt(t, c.Config(), key, "a", 300, "")
 	c.expect(t, 3, nil, nil, "2 calls with "+key+" failed with AccessDenied", "user/app may no longer call Encrypt", "first refusal, user/guard called DeleteUserPolicy", "Do 1.", "user/guard")
-	must(guard.PutUserPolicy(t.Context(), &iam.PutUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p"), PolicyDocument: aws.String(onlyTenantA)}))(t)
+	must.Value(guard.PutUserPolicy(t.Context(), &iam.PutUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p"), PolicyDocument: aws.String(onlyTenantA)}))(t)
 	c.expect(t, 0, nil, []string{"--key", key}, "✓ KMS key", "· calls ended:")
 }
 

@@ -23,6 +23,7 @@ import (
 	"keyward/internal/api/xks"
 	"keyward/internal/api/xks/xkstest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/provision"
 )
 
@@ -105,12 +106,12 @@ func TestFixEnablesOnlyOnPurpose(t *testing.T) {
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 	keys := createKeys(t, i, 2, kms.CreateKeyInput{})
 	for _, key := range keys {
-		must(i.KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &key}))(t)
+		must.Value(i.KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &key}))(t)
 		encrypt(t, i.Config(), key, "a", 1, "DisabledException")
 	}
 	enabled := func() (n int) {
 		for _, key := range keys {
-			if must(i.KMS().DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: &key}))(t).KeyMetadata.Enabled {
+			if must.Value(i.KMS().DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: &key}))(t).KeyMetadata.Enabled {
 				n++
 			}
 		}

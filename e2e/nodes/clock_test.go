@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -78,18 +79,12 @@ func TestClockBehind(t *testing.T) {
 func TestDumpOnAServerThatIsAhead(t *testing.T) {
 	t.Parallel()
 	const ahead = 8 * 24 * time.Hour
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	database := postgrestest.StartAhead(t, ahead).Database(t, "")
 	first := keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{})[0]
 	made, err := first.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
-	must(made, err)
+	must.Do(t, err)
 	key := made.KeyMetadata.Arn
-	must(first.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key, PendingWindowInDays: aws.Int32(7)}))
+	must.Value(first.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key, PendingWindowInDays: aws.Int32(7)}))(t)
 	first.Stop()
 	first.Shell(t.TempDir(), `PATH=/usr/lib/postgresql/15/bin:$PATH; pg_dump "$DATABASE" | psql --quiet --set ON_ERROR_STOP=1 '`+database+`'`, "")
 
@@ -99,8 +94,8 @@ func TestDumpOnAServerThatIsAhead(t *testing.T) {
 			t.Errorf("clock show: %s", said)
 		}
 		made, err := node.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
-		must(made, err)
-		must(right[1-n].KMS().GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{KeyId: made.KeyMetadata.Arn, NumberOfBytes: aws.Int32(32)}))
+		must.Do(t, err)
+		must.Value(right[1-n].KMS().GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{KeyId: made.KeyMetadata.Arn, NumberOfBytes: aws.Int32(32)}))(t)
 	}
 	for _, node := range right {
 		node.Stop()
@@ -108,5 +103,5 @@ func TestDumpOnAServerThatIsAhead(t *testing.T) {
 
 	later := first.Join(database, keywardtest.Options{Binary: keywardtest.WithWrongClock(t, first.Binary, ahead)})
 	later.Await("the log to name the key", func() bool { return strings.Contains(later.Log(), *key) })
-	must(later.KMSAhead(ahead).CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: key}))
+	must.Value(later.KMSAhead(ahead).CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: key}))(t)
 }

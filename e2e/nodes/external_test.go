@@ -21,35 +21,30 @@ import (
 	"keyward/internal/api/xks"
 	"keyward/internal/api/xks/xkstest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
 // TestExternalKeyStore uses an external key store at two nodes, and replaces its credential and the root key under load.
 func TestExternalKeyStore(t *testing.T) {
 	t.Parallel()
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	proxy, database, ctx := xkstest.Start(t), postgrestest.Database(t, ""), t.Context()
 	nodes := keywardtest.Nodes(t, database, 2, keywardtest.Options{Args: proxy.Flags(t)})
 	first := nodes[0].KMS()
 
 	db, err := sql.Open("pgx", database)
-	must(db, err)
-	defer func() { must(nil, db.Close()) }()
-	must(db.Exec(`INSERT INTO node (id) VALUES ('earlier')`)) // as earlier releases join
+	must.Do(t, err)
+	defer func() { must.Do(t, db.Close()) }()
+	must.Value(db.Exec(`INSERT INTO node (id) VALUES ('earlier')`))(t) // as earlier releases join
 	if _, err := first.CreateCustomKeyStore(ctx, xkstest.Store("Outside")); err == nil || !strings.Contains(err.Error(), "Upgrade all nodes first") {
 		t.Fatalf("beside an earlier release: %v", err)
 	}
-	must(db.Exec(`DELETE FROM node WHERE id = 'earlier'`))
+	must.Value(db.Exec(`DELETE FROM node WHERE id = 'earlier'`))(t)
 
 	store, err := first.CreateCustomKeyStore(ctx, xkstest.Store("Outside"))
-	must(store, err)
+	must.Do(t, err)
 	id := store.CustomKeyStoreId
-	must(nodes[1].KMS().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: id}))
+	must.Value(nodes[1].KMS().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: id}))(t)
 	var key *kms.CreateKeyOutput
 	nodes[0].Await("a key in the store", func() bool {
 		key, err = first.CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeExternalKeyStore, CustomKeyStoreId: id, XksKeyId: aws.String("payroll")})
@@ -59,7 +54,7 @@ func TestExternalKeyStore(t *testing.T) {
 		t.Errorf("the key is %+v", m)
 	}
 	sealed, err := first.Encrypt(ctx, &kms.EncryptInput{KeyId: key.KeyMetadata.KeyId, Plaintext: []byte("message")})
-	must(sealed, err)
+	must.Do(t, err)
 	decrypt := &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob}
 	nodes[1].Await("the other node to decrypt", func() bool { _, err := nodes[1].KMS().Decrypt(ctx, decrypt); return err == nil })
 
@@ -82,29 +77,29 @@ func TestExternalKeyStore(t *testing.T) {
 	old := xkstest.AccessKeyID
 	for n, next := range []string{"AAAAAAAAAAAAAAAAAAAA", "BBBBBBBBBBBBBBBBBBBB"} {
 		proxy.Credentials.Store(next, xkstest.Secret+next)
-		must(nodes[n].KMS().UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{
+		must.Value(nodes[n].KMS().UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{
 			CustomKeyStoreId: id, XksProxyAuthenticationCredential: xkstest.Credential(next, xkstest.Secret+next),
-		}))
+		}))(t)
 		proxy.Credentials.Delete(old)
 		old = next
 		enough := calls.Load() + 50
 		nodes[0].Await("more calls", func() bool { return calls.Load() > enough || t.Failed() })
 	}
 	nodes[0].Shell(t.TempDir(), "keyward admin rotate-root-key", "")
-	must(first.UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: id, XksProxyUriPath: aws.String(xks.PathSuffix)})) // opens the credential
+	must.Value(first.UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: id, XksProxyUriPath: aws.String(xks.PathSuffix)}))(t) // opens the credential
 	end()
 
 	response, err := http.Get(*nodes[1].Config().BaseEndpoint + "/metrics")
-	must(response, err)
+	must.Do(t, err)
 	seen, err := io.ReadAll(response.Body)
-	must(nil, err)
-	must(nil, response.Body.Close())
+	must.Do(t, err)
+	must.Do(t, response.Body.Close())
 	for _, name := range []string{"CreateCustomKeyStore", "UpdateCustomKeyStore", "CreateKey", "Encrypt"} {
 		nodes[0].Await("the event "+name, func() bool {
 			out, err := cloudtrail.NewFromConfig(nodes[0].Config()).LookupEvents(ctx, &cloudtrail.LookupEventsInput{
 				LookupAttributes: []trailtypes.LookupAttribute{{AttributeKey: trailtypes.LookupAttributeKeyEventName, AttributeValue: &name}},
 			})
-			must(out, err)
+			must.Do(t, err)
 			for _, e := range out.Events {
 				seen = append(seen, *e.CloudTrailEvent...)
 			}

@@ -23,6 +23,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
 )
@@ -101,42 +102,36 @@ func TestWorkIsDoneOnce(t *testing.T) {
 // events.
 func dueKeys(t *testing.T, c *kms.Client, each int) map[string][]string {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	create := func(origin types.OriginType) *string {
 		made, err := c.CreateKey(t.Context(), &kms.CreateKeyInput{Origin: origin})
-		must(err)
+		must.Do(t, err)
 		return made.KeyMetadata.KeyId
 	}
 	keys := map[string][]string{}
 	for range each {
 		id := create(types.OriginTypeAwsKms)
 		_, err := c.EnableKeyRotation(t.Context(), &kms.EnableKeyRotationInput{KeyId: id})
-		must(err)
+		must.Do(t, err)
 		keys["RotateKey"] = append(keys["RotateKey"], *id)
 
 		id = create(types.OriginTypeAwsKms)
 		_, err = c.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: id})
-		must(err)
+		must.Do(t, err)
 		keys["DeleteKey"] = append(keys["DeleteKey"], *id)
 
 		id = create(types.OriginTypeExternal)
 		p, err := c.GetParametersForImport(t.Context(), &kms.GetParametersForImportInput{
 			KeyId: id, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 		})
-		must(err)
+		must.Do(t, err)
 		public, err := x509.ParsePKIXPublicKey(p.PublicKey)
-		must(err)
+		must.Do(t, err)
 		wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), make([]byte, 32), nil)
-		must(err)
+		must.Do(t, err)
 		_, err = c.ImportKeyMaterial(t.Context(), &kms.ImportKeyMaterialInput{
 			KeyId: id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ValidTo: aws.Time(time.Now().Add(30 * 24 * time.Hour)),
 		})
-		must(err)
+		must.Do(t, err)
 		keys["DeleteExpiredKeyMaterial"] = append(keys["DeleteExpiredKeyMaterial"], *id)
 	}
 	return keys

@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/keywardtest/must"
 )
 
 var encrypts = []types.GrantOperation{types.GrantOperationEncrypt}
@@ -21,15 +23,15 @@ func compareGrants(c *comparison) {
 	c.same("a dry run", create(nil, true, both...), "400 DryRunOperationException: The request would have succeeded, but the DryRun option is set.")
 
 	named := create(aws.String("named"), false, both...)
-	first := must(api.CreateGrant(c.Context(), named))
+	first := must.Get(api.CreateGrant(c.Context(), named))
 	c.same("the same name and properties again", named, `{"GrantId": "`+*first.GrantId+`", "GrantToken": "…"}`)
 	c.same("the same name, and the operations in another order", create(aws.String("named"), false, types.GrantOperationDecrypt, types.GrantOperationEncrypt),
 		`{"GrantId": "`+*first.GrantId+`", "GrantToken": "…"}`)
 	c.same("a grant", &kms.RevokeGrantInput{KeyId: key.KeyId, GrantId: first.GrantId}, `{}`)
 	c.same("the same name and properties after the grant was revoked", named, `{"GrantId": "`+*first.GrantId+`", "GrantToken": "…"}`)
-	must(api.RevokeGrant(c.Context(), &kms.RevokeGrantInput{KeyId: key.KeyId, GrantId: first.GrantId}))
+	must.Get(api.RevokeGrant(c.Context(), &kms.RevokeGrantInput{KeyId: key.KeyId, GrantId: first.GrantId}))
 
-	unnamed := must(api.CreateGrant(c.Context(), create(nil, false, both...)))
+	unnamed := must.Get(api.CreateGrant(c.Context(), create(nil, false, both...)))
 	list := func(limit int32) *kms.ListGrantsInput { return &kms.ListGrantsInput{KeyId: key.KeyId, Limit: &limit} }
 	c.same("a grant without name; the operations are sorted", list(1000), `{"Truncated": false, "Grants": [{"KeyId": "`+*key.Arn+`",
 		"GrantId": "`+*unnamed.GrantId+`", "Name": "", "CreationDate": "…", "GranteePrincipal": "`+root+`", "IssuingAccount": "`+root+`",

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/xks/xkstest"
+	"keyward/internal/keywardtest/must"
 )
 
 func compareRotations(c *comparison) {
@@ -35,11 +36,11 @@ type wrapped struct{ token, material []byte }
 
 func (c *comparison) wrap(key *types.KeyMetadata, material []byte) wrapped {
 	c.Helper()
-	p := must(kms.NewFromConfig(c.config).GetParametersForImport(c.Context(), &kms.GetParametersForImportInput{
+	p := must.Get(kms.NewFromConfig(c.config).GetParametersForImport(c.Context(), &kms.GetParametersForImportInput{
 		KeyId: key.KeyId, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 	}))
-	public := must(x509.ParsePKIXPublicKey(p.PublicKey)).(*rsa.PublicKey)
-	return wrapped{p.ImportToken, must(rsa.EncryptOAEP(sha256.New(), rand.Reader, public, material, nil))}
+	public := must.Get(x509.ParsePKIXPublicKey(p.PublicKey)).(*rsa.PublicKey)
+	return wrapped{p.ImportToken, must.Get(rsa.EncryptOAEP(sha256.New(), rand.Reader, public, material, nil))}
 }
 
 func compareImports(c *comparison) {
@@ -71,13 +72,13 @@ func compareImports(c *comparison) {
 	c.same("the token of another key", load(other, w, ""), "400 InvalidImportTokenException")
 	c.same("the token of another wrapping key", load(key, wrapped{w2.token, w.material}, ""), "400 InvalidCiphertextException")
 
-	id := must(kms.NewFromConfig(c.config).ImportKeyMaterial(c.Context(), load(key, w, ""))).KeyMaterialId
+	id := must.Get(kms.NewFromConfig(c.config).ImportKeyMaterial(c.Context(), load(key, w, ""))).KeyMaterialId
 	c.same("another material than before", load(key, c.wrap(key, second), types.ImportTypeExistingKeyMaterial),
 		"400 IncorrectKeyMaterialException: Imported key material does not have the expected identifier ("+*id+").")
 	c.same("imported material without another that waits", &kms.RotateKeyOnDemandInput{KeyId: key.KeyId},
 		"400 KMSInvalidStateException: No available key material pending rotation for the key: "+*key.Arn+".")
 	next := load(key, c.wrap(key, second), types.ImportTypeNewKeyMaterial)
-	waiting := must(kms.NewFromConfig(c.config).ImportKeyMaterial(c.Context(), next)).KeyMaterialId
+	waiting := must.Get(kms.NewFromConfig(c.config).ImportKeyMaterial(c.Context(), next)).KeyMaterialId
 	c.same("new material twice", next, "400 IncorrectKeyMaterialException: Key material (id: "+*waiting+") being imported as NEW_KEY_MATERIAL is already associated with KMS key "+*key.Arn+".")
 	c.same("new material while other material waits for a rotation", load(key, c.wrap(key, make([]byte, 32)), types.ImportTypeNewKeyMaterial),
 		"400 KMSInvalidStateException: New key material (id: …) cannot be imported into KMS key "+*key.Arn+", because another key material (id: "+*waiting+") is pending rotation.")
@@ -94,7 +95,7 @@ func compareReplicas(c *comparison) {
 	replica := keyIn(elsewhere, *key.KeyId)
 	c.same("a single-Region key", replicate(single, elsewhere), "400 UnsupportedOperationException: "+*single.Arn+" is not a multi-region key.")
 	c.same("a single-Region key", move(single, elsewhere), "400 UnsupportedOperationException: "+*single.Arn+" is not a multi-region key.")
-	must(kms.NewFromConfig(c.config).ReplicateKey(c.Context(), replicate(key, elsewhere)))
+	must.Get(kms.NewFromConfig(c.config).ReplicateKey(c.Context(), replicate(key, elsewhere)))
 	c.same("a Region that has a replica", replicate(key, elsewhere), "400 AlreadyExistsException: You can create only one replica of each primary key in each AWS Region.")
 	c.same("a Region without a replica", move(key, "eu-west-1"), "400 ValidationException: "+*key.KeyId+" does not have a replica key in the specified Region.")
 	replicas.same("a replica", replicate(key, "eu-west-1"), "400 UnsupportedOperationException: "+replica+" is not a multi-region primary key.")
@@ -102,9 +103,9 @@ func compareReplicas(c *comparison) {
 		"400 UnsupportedOperationException: "+replica+" is a multi-region replica key which is not valid for EnableKeyRotation.")
 	replicas.same("a replica", move(key, region), "400 KMSInvalidStateException: "+replica+" is not a multi-Region primary key.")
 
-	must(kms.NewFromConfig(replicas.config).DisableKey(c.Context(), &kms.DisableKeyInput{KeyId: key.KeyId}))
+	must.Get(kms.NewFromConfig(replicas.config).DisableKey(c.Context(), &kms.DisableKeyInput{KeyId: key.KeyId}))
 	c.same("a disabled replica", move(key, elsewhere), "400 DisabledException: "+replica+" is disabled.")
-	must(kms.NewFromConfig(c.config).DisableKey(c.Context(), &kms.DisableKeyInput{KeyId: key.KeyId}))
+	must.Get(kms.NewFromConfig(c.config).DisableKey(c.Context(), &kms.DisableKeyInput{KeyId: key.KeyId}))
 	c.same("a disabled key", replicate(key, "eu-west-1"), "400 DisabledException: "+*key.Arn+" is disabled.")
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/keywardtest/must"
 )
 
 const (
@@ -46,20 +48,13 @@ func compareKMS(c *comparison) {
 // key creates a key.
 func (c *comparison) key(input kms.CreateKeyInput) *types.KeyMetadata {
 	c.Helper()
-	return must(kms.NewFromConfig(c.config).CreateKey(c.Context(), &input)).KeyMetadata
+	return must.Get(kms.NewFromConfig(c.config).CreateKey(c.Context(), &input)).KeyMetadata
 }
 
 // symmetric creates a key with the default properties.
 func (c *comparison) symmetric() *types.KeyMetadata {
 	c.Helper()
 	return c.key(kms.CreateKeyInput{})
-}
-
-func must[T any](out T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return out
 }
 
 func keyIn(region, id string) string { return "arn:aws:kms:" + region + ":" + account + ":key/" + id }

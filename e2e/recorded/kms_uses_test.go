@@ -10,6 +10,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/keywardtest/must"
 )
 
 const (
@@ -47,7 +49,7 @@ func compareEncryption(c *comparison) {
 	c.same("a dry run", &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x"), DryRun: aws.Bool(true)}, dryRun)
 
 	context := map[string]string{"stage": "test"}
-	blob := must(kms.NewFromConfig(c.config).Encrypt(c.Context(), encrypt(key, 1, "", context))).CiphertextBlob
+	blob := must.Get(kms.NewFromConfig(c.config).Encrypt(c.Context(), encrypt(key, 1, "", context))).CiphertextBlob
 	decrypt := func(key *string, blob []byte, context map[string]string) *kms.DecryptInput {
 		return &kms.DecryptInput{KeyId: key, CiphertextBlob: blob, EncryptionContext: context}
 	}
@@ -87,7 +89,7 @@ func compareRSAEncryption(c *comparison) {
 	c.same("an RSA key with an encryption context", encrypt(1, types.EncryptionAlgorithmSpecRsaesOaepSha256, map[string]string{"a": "b"}),
 		"400 ValidationException: EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs.")
 	c.same("an RSA key without algorithm", encrypt(1, "", nil), "400 InvalidKeyUsageException: Algorithm SYMMETRIC_DEFAULT is incompatible with key spec RSA_2048.")
-	blob := must(kms.NewFromConfig(c.config).Encrypt(c.Context(), encrypt(1, types.EncryptionAlgorithmSpecRsaesOaepSha256, nil))).CiphertextBlob
+	blob := must.Get(kms.NewFromConfig(c.config).Encrypt(c.Context(), encrypt(1, types.EncryptionAlgorithmSpecRsaesOaepSha256, nil))).CiphertextBlob
 	decrypt := func(key *string, algorithm types.EncryptionAlgorithmSpec) *kms.DecryptInput {
 		return &kms.DecryptInput{KeyId: key, CiphertextBlob: blob, EncryptionAlgorithm: algorithm}
 	}
@@ -140,7 +142,7 @@ func compareSignatures(c *comparison) {
 	c.same("an algorithm of another key spec", sign(key, 1, raw, types.SigningAlgorithmSpecEcdsaSha256),
 		"400 InvalidKeyUsageException: Algorithm ECDSA_SHA_256 is incompatible with key spec ECC_NIST_P384.")
 	c.same("an encryption key", sign(symmetric, 1, raw, sha384), wrongUsage(symmetric, "Sign"))
-	signature := must(api.Sign(c.Context(), sign(key, 1, raw, sha384))).Signature
+	signature := must.Get(api.Sign(c.Context(), sign(key, 1, raw, sha384))).Signature
 	verify := func(size int) *kms.VerifyInput {
 		return &kms.VerifyInput{KeyId: key.KeyId, Message: make([]byte, size), Signature: signature, SigningAlgorithm: sha384}
 	}
@@ -169,14 +171,14 @@ func compareMACs(c *comparison, symmetric *types.KeyMetadata) {
 	c.same("an empty message", generate(key, 0, sha256), tooShort("message"))
 	c.same("an algorithm of another key spec", generate(key, 1, types.MacAlgorithmSpecHmacSha512), "400 InvalidKeyUsageException: Algorithm HMAC_SHA_512 is incompatible with key spec HMAC_256.")
 	c.same("an encryption key", generate(symmetric, 1, sha256), wrongUsage(symmetric, "GenerateMac"))
-	mac := must(kms.NewFromConfig(c.config).GenerateMac(c.Context(), generate(key, 1, sha256))).Mac
+	mac := must.Get(kms.NewFromConfig(c.config).GenerateMac(c.Context(), generate(key, 1, sha256))).Mac
 	verify := func(size int, algorithm types.MacAlgorithmSpec) *kms.VerifyMacInput {
 		return &kms.VerifyMacInput{KeyId: key.KeyId, Message: make([]byte, size), Mac: mac, MacAlgorithm: algorithm}
 	}
 	c.same("a MAC", verify(1, sha256), `{"KeyId": "`+*key.Arn+`", "MacAlgorithm": "HMAC_SHA_256", "MacValid": true}`)
 	c.same("another message", verify(2, sha256), "400 KMSInvalidMacException")
 	c.same("an algorithm of another key spec", verify(1, types.MacAlgorithmSpecHmacSha512), "400 InvalidKeyUsageException: Algorithm HMAC_SHA_512 is incompatible with key spec HMAC_256.")
-	blob := must(kms.NewFromConfig(c.config).Encrypt(c.Context(), &kms.EncryptInput{KeyId: symmetric.KeyId, Plaintext: []byte("x")})).CiphertextBlob
+	blob := must.Get(kms.NewFromConfig(c.config).Encrypt(c.Context(), &kms.EncryptInput{KeyId: symmetric.KeyId, Plaintext: []byte("x")})).CiphertextBlob
 	c.same("an HMAC key", &kms.DecryptInput{KeyId: key.KeyId, CiphertextBlob: blob}, incorrectKey)
 }
 
@@ -186,7 +188,7 @@ func compareAgreements(c *comparison) {
 		return c.key(kms.CreateKeyInput{KeySpec: types.KeySpecEccNistP256, KeyUsage: usage})
 	}
 	key, signer, symmetric := curve(types.KeyUsageTypeKeyAgreement), curve(types.KeyUsageTypeSignVerify), c.symmetric()
-	peer := must(api.GetPublicKey(c.Context(), &kms.GetPublicKeyInput{KeyId: curve(types.KeyUsageTypeKeyAgreement).KeyId})).PublicKey
+	peer := must.Get(api.GetPublicKey(c.Context(), &kms.GetPublicKeyInput{KeyId: curve(types.KeyUsageTypeKeyAgreement).KeyId})).PublicKey
 	derive := func(key *types.KeyMetadata, algorithm types.KeyAgreementAlgorithmSpec, peer []byte) *kms.DeriveSharedSecretInput {
 		return &kms.DeriveSharedSecretInput{KeyId: key.KeyId, KeyAgreementAlgorithm: algorithm, PublicKey: peer}
 	}
@@ -202,7 +204,7 @@ func compareAgreements(c *comparison) {
 	encapsulate := func(key *types.KeyMetadata) *kms.EncapsulateInput {
 		return &kms.EncapsulateInput{KeyId: key.KeyId, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem}
 	}
-	blob := must(api.Encapsulate(c.Context(), encapsulate(kem))).SharedSecretCiphertextBlob
+	blob := must.Get(api.Encapsulate(c.Context(), encapsulate(kem))).SharedSecretCiphertextBlob
 	decapsulate := func(key *types.KeyMetadata, blob []byte) *kms.DecapsulateInput {
 		return &kms.DecapsulateInput{KeyId: key.KeyId, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem, SharedSecretCiphertextBlob: blob}
 	}

@@ -14,13 +14,14 @@ import (
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
 )
 
 func finished(t *testing.T, i *keywardtest.Installation) int64 {
 	var out operator.GetRootKeyRotationOutput
-	must(0, operatorclient.New(i.DrillConfig()).Call(t.Context(), "GetRootKeyRotation", &operator.GetRootKeyRotationInput{}, &out))
+	must.Do(t, operatorclient.New(i.DrillConfig()).Call(t.Context(), "GetRootKeyRotation", &operator.GetRootKeyRotationInput{}, &out))
 	return *out.Finished
 }
 
@@ -41,12 +42,12 @@ const (
 func TestNodes(t *testing.T) {
 	t.Parallel()
 	dir, url := t.TempDir(), postgrestest.Database(t, "")
-	db := must(sql.Open("pgx", url))
+	db := must.Get(sql.Open("pgx", url))
 	db.SetMaxOpenConns(1) // which holds the gates
-	defer func() { must(0, db.Close()) }()
-	exec := func(statement string) { must(db.ExecContext(t.Context(), statement)) }
+	defer func() { must.Do(t, db.Close()) }()
+	exec := func(statement string) { must.Get(db.ExecContext(t.Context(), statement)) }
 	exists := func(rows string) (found bool) {
-		must(0, db.QueryRowContext(t.Context(), "SELECT EXISTS (SELECT FROM "+rows+")").Scan(&found))
+		must.Do(t, db.QueryRowContext(t.Context(), "SELECT EXISTS (SELECT FROM "+rows+")").Scan(&found))
 		return found
 	}
 	const waiting = "pg_stat_activity WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))"
@@ -63,15 +64,15 @@ keyward admin seal add --database "$DATABASE" --seal-key "$SEAL_KEY" --new-seal-
 	rotating := func(rotate func()) {
 		t.Helper()
 		var content []byte
-		must(0, db.QueryRowContext(t.Context(), "SELECT value FROM setting WHERE name = 'root key'").Scan(&content))
-		old := must(rootkey.Unseal(content, rootkey.KeyFile(filepath.Join(dir, "b.key"))))
+		must.Do(t, db.QueryRowContext(t.Context(), "SELECT value FROM setting WHERE name = 'root key'").Scan(&content))
+		old := must.Get(rootkey.Unseal(content, rootkey.KeyFile(filepath.Join(dir, "b.key"))))
 		rotate()
 		requireCovered(t, db, old)
-		must(kms.NewFromConfig(b.DrillConfig()).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
+		must.Get(kms.NewFromConfig(b.DrillConfig()).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
 	}
 	begin := func() int64 {
 		var out operator.RotateRootKeyOutput
-		must(0, operatorclient.New(a.Config()).Call(t.Context(), "RotateRootKey", &operator.RotateRootKeyInput{}, &out))
+		must.Do(t, operatorclient.New(a.Config()).Call(t.Context(), "RotateRootKey", &operator.RotateRootKeyInput{}, &out))
 		return *out.Secret
 	}
 
@@ -98,7 +99,7 @@ keyward admin seal add --database "$DATABASE" --seal-key "$SEAL_KEY" --new-seal-
 			return exists("pg_stat_activity WHERE query LIKE 'SELECT l.virtualxid%' AND datname = current_database()") || finished(t, a) == secret
 		})
 		exec("SELECT pg_advisory_unlock_all()")
-		must(0, <-created)
+		must.Do(t, <-created)
 		a.Await("the rotation to finish", func() bool { return finished(t, a) == secret })
 		box = encrypt(t, a, createKey(t, a))
 	})
@@ -111,7 +112,7 @@ keyward admin seal add --database "$DATABASE" --seal-key "$SEAL_KEY" --new-seal-
 		resume := b.Pause()
 		a.Shell(dir, "keyward admin rotate-root-key", "")
 		resume()
-		must(kms.NewFromConfig(b.DrillConfig()).CreateKey(t.Context(), &kms.CreateKeyInput{}))
+		must.Get(kms.NewFromConfig(b.DrillConfig()).CreateKey(t.Context(), &kms.CreateKeyInput{}))
 	})
 	rotating(func() { // kill -9 before the secret is current, among the rows, and before the end
 		exec("SELECT pg_advisory_lock(" + progressGate + ")")

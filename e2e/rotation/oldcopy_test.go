@@ -23,6 +23,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudhsm/fleet"
 	"keyward/internal/storage/postgrestest"
@@ -44,13 +45,13 @@ keyward admin seal add --new-seal-passphrase-file paper; keyward admin backup --
 	i.AwaitHSMs()
 	i.Shell(dir, "keyward admin rotate-root-key; keyward admin backup --to after.kwb", "")
 	config := installation.Config{Data: copied, Log: slog.New(slog.DiscardHandler), Progress: func(string, time.Duration) {}}
-	old := must(installation.Open(t.Context(), config, installation.Options{Mode: installation.Change}))
-	defer func() { must(0, old.Close()) }()
+	old := must.Get(installation.Open(t.Context(), config, installation.Options{Mode: installation.Change}))
+	defer func() { must.Do(t, old.Close()) }()
 
-	controlPlane := must(must(cloudhsm.OpenAuthority(t.Context(), old.DB, old.Root, time.Now)).ControlPlane())
-	hsms := must(addressbook.Read(addressbook.PathIn(data)))
+	controlPlane := must.Get(must.Get(cloudhsm.OpenAuthority(t.Context(), old.DB, old.Root, time.Now)).ControlPlane())
+	hsms := must.Get(addressbook.Read(addressbook.PathIn(data)))
 	for _, hsm := range hsms {
-		raw := must(hsm.Dial(t.Context(), hsmproto.ManagementPort, ""))
+		raw := must.Get(hsm.Dial(t.Context(), hsmproto.ManagementPort, ""))
 		conn := hsmproto.NewConn(tls.Client(raw, &tls.Config{Certificates: []tls.Certificate{controlPlane}, InsecureSkipVerify: true}))
 		if conn.Call(t.Context(), hsmproto.OpStatus, hsmproto.Empty{}, new(hsmproto.StatusReply)) == nil || hsm.PeerKey == "" {
 			t.Errorf("%s accepts the old copy, or has no peer key: %q", hsm.HsmID, hsm.PeerKey)
@@ -59,11 +60,11 @@ keyward admin seal add --new-seal-passphrase-file paper; keyward admin backup --
 	}
 
 	// The cluster has not changed, but its backup from before has the old key.
-	now := must(installation.Open(t.Context(), installation.Config{Data: data, Log: config.Log, Progress: config.Progress}, installation.Options{Mode: installation.Read}))
-	defer func() { must(0, now.Close()) }()
+	now := must.Get(installation.Open(t.Context(), installation.Config{Data: data, Log: config.Log, Progress: config.Progress}, installation.Options{Mode: installation.Read}))
+	defer func() { must.Do(t, now.Close()) }()
 	var opens []bool
-	for _, b := range must(now.DB.CloudHSM().AllBackups(t.Context())) {
-		file := must(os.Create(filepath.Join(dir, b.ID)))
+	for _, b := range must.Get(now.DB.CloudHSM().AllBackups(t.Context())) {
+		file := must.Get(os.Create(filepath.Join(dir, b.ID)))
 		if err := errors.Join(cloudhsm.ReadContents(t.Context(), now.DB.CloudHSM(), b, file), file.Close()); err == nil {
 			_, err = fleet.OpenBackup(t.Context(), fleet.Config{Settings: old.DB, PlatformSecret: old.PlatformSecret}, b.Mode, file.Name())
 			opens = append(opens, err == nil)
@@ -88,21 +89,21 @@ func TestOlderRows(t *testing.T) {
 	t.Run("up", func(t *testing.T) {
 		t.Parallel()
 		i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-		testOlderRows(t, i, must(sql.Open("sqlite", sqlite.URI(filepath.Join(i.Data, "keyward.db"), "_pragma=busy_timeout(10000)"))))
+		testOlderRows(t, i, must.Get(sql.Open("sqlite", sqlite.URI(filepath.Join(i.Data, "keyward.db"), "_pragma=busy_timeout(10000)"))))
 	})
 	t.Run("serve", func(t *testing.T) {
 		t.Parallel()
 		url := postgrestest.Database(t, "")
-		testOlderRows(t, keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0], must(sql.Open("pgx", url)))
+		testOlderRows(t, keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0], must.Get(sql.Open("pgx", url)))
 	})
 }
 
 func testOlderRows(t *testing.T, i *keywardtest.Installation, db *sql.DB) {
-	defer func() { must(0, db.Close()) }()
+	defer func() { must.Do(t, db.Close()) }()
 	ctx, users := t.Context(), iam.NewFromConfig(i.Config())
-	must(users.CreateUser(ctx, &iam.CreateUserInput{UserName: new("thief")}))
-	access := must(users.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: new("thief")})).AccessKey
-	session := must(sts.NewFromConfig(i.Config()).GetSessionToken(ctx, &sts.GetSessionTokenInput{})).Credentials
+	must.Get(users.CreateUser(ctx, &iam.CreateUserInput{UserName: new("thief")}))
+	access := must.Get(users.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: new("thief")})).AccessKey
+	session := must.Get(sts.NewFromConfig(i.Config()).GetSessionToken(ctx, &sts.GetSessionTokenInput{})).Credentials
 	key := createKey(t, i)
 	box := encrypt(t, i, key)
 	signs := func(id, secret, token string) error {
@@ -126,16 +127,16 @@ func testOlderRows(t *testing.T, i *keywardtest.Installation, db *sql.DB) {
 		}, nil},
 	}
 	for n, r := range rows {
-		must(0, db.QueryRowContext(ctx, "SELECT "+r.column+" FROM "+r.table+" WHERE id = $1", r.id).Scan(&rows[n].old))
+		must.Do(t, db.QueryRowContext(ctx, "SELECT "+r.column+" FROM "+r.table+" WHERE id = $1", r.id).Scan(&rows[n].old))
 	}
 	i.Shell(t.TempDir(), "keyward admin rotate-root-key", "")
 	i.Stop()
 	for _, r := range rows {
-		must(db.ExecContext(ctx, "UPDATE "+r.table+" SET "+r.column+" = $1 WHERE id = $2", r.old, r.id))
+		must.Get(db.ExecContext(ctx, "UPDATE "+r.table+" SET "+r.column+" = $1 WHERE id = $2", r.old, r.id))
 	}
 	i.Up()
 	// Neither a change of the row nor another rotation makes it valid.
-	must(i.KMS().UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: key, Description: new("changed")}))
+	must.Get(i.KMS().UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: key, Description: new("changed")}))
 	i.Shell(t.TempDir(), "keyward admin rotate-root-key", "")
 	for _, r := range rows {
 		if err := r.use(); err == nil || !strings.Contains(err.Error(), r.refusal) {
@@ -147,7 +148,7 @@ func testOlderRows(t *testing.T, i *keywardtest.Installation, db *sql.DB) {
 	}
 
 	i.Stop()
-	must(db.ExecContext(ctx, keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", "accept-older-rows", "sql"))))
+	must.Get(db.ExecContext(ctx, keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", "accept-older-rows", "sql"))))
 	i.Up()
 	i.Await("the rotation to finish again", func() bool { return finished(t, i) == 3 })
 	for _, r := range rows {

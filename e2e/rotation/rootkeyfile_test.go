@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 	"keyward/internal/storage/sqlite"
 )
@@ -65,20 +66,20 @@ keyward admin restore-root-key other.kwb --data keyward-data --passphrase-file b
 [ ! -e keyward-data/root.key ]
 `+sealsPage(t, "root-key")+`cmp newest keyward-data/root.key`, "")
 	i.Up()
-	must(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
+	must.Get(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
 
 	// The database of an earlier release has no spare.
 	i.Shell(dir, "keyward admin backup --to new.kwb --passphrase-file backup-passphrase", "")
 	i.Stop()
-	db := must(sql.Open("sqlite", sqlite.URI(filepath.Join(data, "keyward.db"), "")))
-	must(db.ExecContext(t.Context(), "DELETE FROM setting WHERE name = 'spare root key'"))
-	must(0, db.Close())
+	db := must.Get(sql.Open("sqlite", sqlite.URI(filepath.Join(data, "keyward.db"), "")))
+	must.Get(db.ExecContext(t.Context(), "DELETE FROM setting WHERE name = 'spare root key'"))
+	must.Do(t, db.Close())
 	i.Shell(dir, `rm keyward-data/root.key
 keyward admin restore-root-key old.kwb --passphrase-file backup-passphrase 2>said && exit 1
 grep -q '^hint: name a backup of this installation from after the last rotation' said
 keyward admin restore-root-key new.kwb --passphrase-file backup-passphrase | grep 'its seals: 1 (key file)$'`, "")
 	i.Up()
-	must(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
+	must.Get(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
 }
 
 const revivedWarning = "a seal that was removed unlocks the root key again"
@@ -119,13 +120,13 @@ func TestOlderDatabaseRevivesASeal(t *testing.T) {
 	t.Parallel()
 	dir, url := t.TempDir(), postgrestest.Database(t, "")
 	seal := filepath.Join(dir, "seal.key")
-	must(0, os.WriteFile(seal, []byte(strings.Repeat("k", 32)), 0o600))
+	must.Do(t, os.WriteFile(seal, []byte(strings.Repeat("k", 32)), 0o600))
 	node := keywardtest.Nodes(t, url, 1, keywardtest.Options{Seal: seal, Machines: t.TempDir()})[0]
-	db := must(sql.Open("pgx", url))
-	defer func() { must(0, db.Close()) }()
+	db := must.Get(sql.Open("pgx", url))
+	defer func() { must.Do(t, db.Close()) }()
 	flags := " --seal-key seal.key --database '" + url + "'"
 	node.Shell(dir, "keyward admin seal add --new-seal-key stolen.key"+flags, "")
-	must(db.ExecContext(t.Context(), "CREATE TABLE dump AS SELECT value FROM setting WHERE name = 'root key'"))
+	must.Get(db.ExecContext(t.Context(), "CREATE TABLE dump AS SELECT value FROM setting WHERE name = 'root key'"))
 	node.Stop()
 	node.Up()
 	node.Shell(dir, "keyward admin seal remove 2"+flags, "")
@@ -135,7 +136,7 @@ func TestOlderDatabaseRevivesASeal(t *testing.T) {
 	if strings.Contains(node.Log(), "seal remove") {
 		t.Errorf("before the restore: %s", node.Log())
 	}
-	must(db.ExecContext(t.Context(), "UPDATE setting SET value = (SELECT value FROM dump) WHERE name = 'root key'"))
+	must.Get(db.ExecContext(t.Context(), "UPDATE setting SET value = (SELECT value FROM dump) WHERE name = 'root key'"))
 	node.Up()
 	if log := node.Log(); !strings.Contains(log, revivedWarning) || !strings.Contains(log, "keyward admin seal remove 2 --database URL") {
 		t.Errorf("after the restore: %s", log)

@@ -19,24 +19,18 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
 func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func encrypt(t *testing.T, i *keywardtest.Installation, key *string) []byte {
-	return must(i.KMS().Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})).CiphertextBlob
+	return must.Get(i.KMS().Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})).CiphertextBlob
 }
 
 func createKey(t *testing.T, i *keywardtest.Installation) *string {
-	return must(i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})).KeyMetadata.KeyId
+	return must.Get(i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})).KeyMetadata.KeyId
 }
 
 // load creates, changes and uses keys at each node until stop is called. Each call goes to the next node, and none is retried.
@@ -106,16 +100,16 @@ var otherMaterial = regexp.MustCompile(`"wrapped":"([^"]*)"`)
 func requireCovered(t *testing.T, db *sql.DB, old *rootkey.Ring) (checked int) {
 	t.Helper()
 	for _, query := range sealedValues {
-		rows := must(db.QueryContext(t.Context(), query))
+		rows := must.Get(db.QueryContext(t.Context(), query))
 		for rows.Next() {
 			var id string
 			var value []byte
-			must(0, rows.Scan(&id, &value))
+			must.Do(t, rows.Scan(&id, &value))
 			values := [][]byte{value}
 			if utf8.Valid(value) {
 				values = nil
 				for _, m := range otherMaterial.FindAllSubmatch(value, -1) {
-					values = append(values, must(base64.StdEncoding.DecodeString(string(m[1]))))
+					values = append(values, must.Get(base64.StdEncoding.DecodeString(string(m[1]))))
 				}
 			}
 			for _, v := range values {
@@ -125,7 +119,7 @@ func requireCovered(t *testing.T, db *sql.DB, old *rootkey.Ring) (checked int) {
 				}
 			}
 		}
-		must(0, rows.Err())
+		must.Do(t, rows.Err())
 	}
 	return checked
 }
@@ -155,7 +149,7 @@ func TestManyKeys(t *testing.T) {
 				client := kms.NewFromConfig(nodes[0].DrillConfig(), func(o *kms.Options) { o.Region = region })
 				fill.Go(func() {
 					for range *manyKeys / len(regions) {
-						must(client.CreateKey(t.Context(), &kms.CreateKeyInput{}))
+						must.Get(client.CreateKey(t.Context(), &kms.CreateKeyInput{}))
 					}
 				})
 			}

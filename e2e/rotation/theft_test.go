@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // The tests of a theft copy an installation, type "After a theft", and try everything with the copy. Each try belongs to a row of the page's
@@ -25,7 +26,7 @@ type try[Scene any] struct {
 
 // theftRows returns the second cells of a table of the page, by the first ones.
 func theftRows(heading string) map[string]string {
-	_, section, _ := strings.Cut(string(must(os.ReadFile(theftPage))), "\n### "+heading+"\n")
+	_, section, _ := strings.Cut(string(must.Get(os.ReadFile(theftPage))), "\n### "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	_, section, _ = strings.Cut(section, "|---|\n")
 	rows := map[string]string{}

@@ -19,6 +19,7 @@ import (
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -78,8 +79,8 @@ func TestStolenDatabase(t *testing.T) {
 		return c
 	}
 	first.Await("a certificate", func() bool { return served() != nil })
-	db := must(sql.Open("pgx", url))
-	defer func() { must(0, db.Close()) }()
+	db := must.Get(sql.Open("pgx", url))
+	defer func() { must.Do(t, db.Close()) }()
 	s.steal(db, strings.TrimSpace(shell(first, `echo "$SEAL_KEY"`)))
 	s.session = openSession(t, s.config())
 	shell(s.other, "keyward admin trail deliver") // this node has signed with the old key
@@ -87,11 +88,11 @@ func TestStolenDatabase(t *testing.T) {
 
 	shell(first, step(t, "rotate"))
 	for release, seal := range map[string]string{"0.3.0": "NULL", "0.4.0": "1"} {
-		must(db.Exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")"))
+		must.Get(db.Exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")"))
 		if out := shell(first, "! "+step(t, "replace")); !strings.Contains(out, "Nothing was replaced: a node of an earlier release runs") {
 			t.Errorf("beside %s: %s", release, out)
 		}
-		must(db.Exec("DELETE FROM node WHERE id = 'earlier'"))
+		must.Get(db.Exec("DELETE FROM node WHERE id = 'earlier'"))
 	}
 	out := shell(first, step(t, "replace"))
 	for _, want := range []string{"ended all sessions: 1\n", "the CA has deactivated and revoked the old ones", "from before that rotation, and still work: AKIA"} {
@@ -121,10 +122,10 @@ keyward admin trail verify --database "$DATABASE" --seal-key "$SEAL_KEY" --trail
 // steal reads the keys for ACME.
 func (s *nodeTheft) steal(db *sql.DB, seal string) {
 	setting := func(name string) (value []byte) {
-		must(0, db.QueryRow("SELECT value FROM setting WHERE name = $1", name).Scan(&value))
+		must.Do(s, db.QueryRow("SELECT value FROM setting WHERE name = $1", name).Scan(&value))
 		return value
 	}
-	root := must(rootkey.Unseal(setting("root key"), rootkey.KeyFile(seal)))
+	root := must.Get(rootkey.Unseal(setting("root key"), rootkey.KeyFile(seal)))
 	var state struct {
 		Accounts     map[string][]byte
 		Certificates map[string]struct {
@@ -134,9 +135,9 @@ func (s *nodeTheft) steal(db *sql.DB, seal string) {
 			}
 		}
 	}
-	must(0, json.Unmarshal(must(root.Open(sealedsetting.EndpointACME, setting(sealedsetting.EndpointACME))), &state))
-	s.account = &acme.Client{Key: must(x509.ParseECPrivateKey(state.Accounts[s.ca.Directory])), DirectoryURL: s.ca.Directory, HTTPClient: s.ca.Client()}
+	must.Do(s, json.Unmarshal(must.Get(root.Open(sealedsetting.EndpointACME, setting(sealedsetting.EndpointACME))), &state))
+	s.account = &acme.Client{Key: must.Get(x509.ParseECPrivateKey(state.Accounts[s.ca.Directory])), DirectoryURL: s.ca.Directory, HTTPClient: s.ca.Client()}
 	for _, c := range state.Certificates {
-		s.certificate = tls.Certificate{Certificate: c.Pair.Chain, PrivateKey: must(x509.ParseECPrivateKey(c.Pair.Key)), Leaf: must(x509.ParseCertificate(c.Pair.Chain[0]))}
+		s.certificate = tls.Certificate{Certificate: c.Pair.Chain, PrivateKey: must.Get(x509.ParseECPrivateKey(c.Pair.Key)), Leaf: must.Get(x509.ParseCertificate(c.Pair.Chain[0]))}
 	}
 }

@@ -32,6 +32,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/provision"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudhsm/fleet"
@@ -65,7 +66,7 @@ var directoryTries = []try[*theft]{
 	{rowPlanted, (*theft).plantSession},
 	{rowAccessKeys, func(s *theft) error { return whoAmI(s.T, s.as(keyIn(s.path("stolen")))) }},
 	{rowAccessKeys, func(s *theft) error { return whoAmI(s.T, s.as(s.user)) }},
-	{rowLogin, func(s *theft) error { return s.logIn(admin(must(provision.ReadAdminPassword(s.path("stolen"))))) }},
+	{rowLogin, func(s *theft) error { return s.logIn(admin(must.Get(provision.ReadAdminPassword(s.path("stolen"))))) }},
 	{rowSessions, func(s *theft) error { return whoAmI(s.T, s.as(s.session)) }},
 	{rowImport, func(s *theft) error { return s.importWith(s.token) }},
 	{rowImport, func(s *theft) error { return s.importWith(s.importToken(s.thief)) }},
@@ -88,28 +89,28 @@ var directoryTries = []try[*theft]{
 
 // disconnectedTries need a disconnected key store, which otherwise keeps everybody from logging in as kmsuser.
 var disconnectedTries = []try[*theft]{{rowLogin, func(s *theft) error {
-	record := must(s.stolen.DB.KeyStores().KeyStore(s.Context(), s.stolen.Home, *s.store.CustomKeyStoreId))
-	return s.logIn(must(keystore.Logins(s.stolen.Root, record))[0])
+	record := must.Get(s.stolen.DB.KeyStores().KeyStore(s.Context(), s.stolen.Home, *s.store.CustomKeyStoreId))
+	return s.logIn(must.Get(keystore.Logins(s.stolen.Root, record))[0])
 }}}
 
 func (s *theft) hsms(i *keywardtest.Installation) []addressbook.Entry {
-	return must(addressbook.Read(addressbook.PathIn(i.Data)))
+	return must.Get(addressbook.Read(addressbook.PathIn(i.Data)))
 }
 
 func (s *theft) authority() *cloudhsm.Authority {
-	return must(cloudhsm.OpenAuthority(s.Context(), s.stolen.DB, s.stolen.Root, time.Now))
+	return must.Get(cloudhsm.OpenAuthority(s.Context(), s.stolen.DB, s.stolen.Root, time.Now))
 }
 
 func (s *theft) commandHSM() error {
-	raw := must(s.hsms(s.owner)[0].Dial(s.Context(), hsmproto.ManagementPort, ""))
-	conn := hsmproto.NewConn(tls.Client(raw, &tls.Config{Certificates: []tls.Certificate{must(s.authority().ControlPlane())}, InsecureSkipVerify: true}))
+	raw := must.Get(s.hsms(s.owner)[0].Dial(s.Context(), hsmproto.ManagementPort, ""))
+	conn := hsmproto.NewConn(tls.Client(raw, &tls.Config{Certificates: []tls.Certificate{must.Get(s.authority().ControlPlane())}, InsecureSkipVerify: true}))
 	defer conn.Close()
 	return conn.Call(s.Context(), hsmproto.OpStatus, hsmproto.Empty{}, new(hsmproto.StatusReply))
 }
 
 func (s *theft) certifyHardware() error {
-	key := must(x509.ParseCertificate(s.authority().ProviderRoot())).RawSubjectPublicKeyInfo // any key will do
-	forged := must(x509.ParseCertificate(must(s.authority().CertifyHardware("forged", key)).Provider))
+	key := must.Get(x509.ParseCertificate(s.authority().ProviderRoot())).RawSubjectPublicKeyInfo // any key will do
+	forged := must.Get(x509.ParseCertificate(must.Get(s.authority().CertifyHardware("forged", key)).Provider))
 	_, err := forged.Verify(x509.VerifyOptions{
 		Roots: roots(filepath.Join(s.owner.Data, "hsm-roots/AWS_CloudHSM_Root-G1.crt")), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
@@ -119,7 +120,7 @@ func (s *theft) certifyHardware() error {
 // openLaterKey removes the cover of a new key's material. The first secret opens what is under it.
 func (s *theft) openLaterKey() error {
 	var wrapped []byte
-	must(0, s.database().QueryRow(`SELECT wrapped FROM kms_key WHERE id = ?`, filepath.Base(*s.createKey(&kms.CreateKeyInput{}))).Scan(&wrapped))
+	must.Do(s, s.database().QueryRow(`SELECT wrapped FROM kms_key WHERE id = ?`, filepath.Base(*s.createKey(&kms.CreateKeyInput{}))).Scan(&wrapped))
 	_, err := s.stolen.Root.Uncover(wrapped)
 	return err
 }
@@ -132,7 +133,7 @@ func (s *theft) backUp() (path string) {
 }
 
 func (s *theft) openLaterFile() error {
-	r, err := backupfile.OpenWithKey(bytes.NewReader(must(os.ReadFile(s.backUp()))), s.stolen.Root)
+	r, err := backupfile.OpenWithKey(bytes.NewReader(must.Get(os.ReadFile(s.backUp()))), s.stolen.Root)
 	if err == nil {
 		_, err = io.ReadAll(r)
 	}
@@ -141,12 +142,12 @@ func (s *theft) openLaterFile() error {
 
 // openClusterBackup opens the oldest or the newest one in the owner's database.
 func (s *theft) openClusterBackup(choose func([]*cloudhsm.Backup, func(a, b *cloudhsm.Backup) int) *cloudhsm.Backup) error {
-	later := must(installation.Open(s.Context(), quiet(installation.Config{Data: s.owner.Data}), installation.Options{Mode: installation.Read}))
-	defer func() { must(0, later.Close()) }()
-	all := slices.DeleteFunc(must(later.DB.CloudHSM().AllBackups(s.Context())), func(b *cloudhsm.Backup) bool { return b.State != "READY" })
+	later := must.Get(installation.Open(s.Context(), quiet(installation.Config{Data: s.owner.Data}), installation.Options{Mode: installation.Read}))
+	defer func() { must.Do(s, later.Close()) }()
+	all := slices.DeleteFunc(must.Get(later.DB.CloudHSM().AllBackups(s.Context())), func(b *cloudhsm.Backup) bool { return b.State != "READY" })
 	b := choose(all, func(a, b *cloudhsm.Backup) int { return a.Created.Compare(b.Created) })
-	file := must(os.Create(s.path(b.ID)))
-	must(0, errors.Join(cloudhsm.ReadContents(s.Context(), later.DB.CloudHSM(), b, file), file.Close()))
+	file := must.Get(os.Create(s.path(b.ID)))
+	must.Do(s, errors.Join(cloudhsm.ReadContents(s.Context(), later.DB.CloudHSM(), b, file), file.Close()))
 	_, err := fleet.OpenBackup(s.Context(), fleet.Config{Settings: s.stolen.DB, PlatformSecret: s.stolen.PlatformSecret}, b.Mode, file.Name())
 	return err
 }
@@ -156,8 +157,8 @@ func (s *theft) openHSMDirectory() error {
 	key, id, copied := *s.createHSMKey(), s.hsms(s.owner)[0].HsmID, s.TempDir()
 	s.owner.Shell(copied, "until cp -a "+filepath.Join(s.owner.Data, "hsms", id)+" hsm; do rm -rf hsm; done", "")
 	inspect := exec.Command(s.owner.Binary, "hsm", "inspection")
-	inspect.Stdin = bytes.NewReader(append(must(json.Marshal(hsmproto.BootConfig{
-		Dir: copied + "/hsm", PlatformSecret: must(s.stolen.PlatformSecret(id)), AcceptLoss: true, Inspect: &hsmproto.Inspection{Scratch: copied + "/scratch"},
+	inspect.Stdin = bytes.NewReader(append(must.Get(json.Marshal(hsmproto.BootConfig{
+		Dir: copied + "/hsm", PlatformSecret: must.Get(s.stolen.PlatformSecret(id)), AcceptLoss: true, Inspect: &hsmproto.Inspection{Scratch: copied + "/scratch"},
 	})), '\n'))
 	if out, err := inspect.Output(); !bytes.Contains(out, []byte(key)) {
 		return fmt.Errorf("the key is not in %s: %v", out, err)
@@ -168,18 +169,18 @@ func (s *theft) openHSMDirectory() error {
 // forge returns credentials, and their secret as the old root key seals it.
 func (s *theft) forge(prefix string) (c aws.Credentials, sealed []byte) {
 	c = aws.Credentials{AccessKeyID: identity.NewID(prefix), SecretAccessKey: rand.Text()}
-	return c, must(s.stolen.Root.Seal("identity/secret-access-key/"+c.AccessKeyID, []byte(c.SecretAccessKey)))
+	return c, must.Get(s.stolen.Root.Seal("identity/secret-access-key/"+c.AccessKeyID, []byte(c.SecretAccessKey)))
 }
 
 // plantAccessKey inserts an access key, runs further statements, and calls with the key.
 func (s *theft) plantAccessKey(statements ...string) error {
 	c, sealed := s.forge(identity.KeyPrefix)
 	db := s.database()
-	must(db.Exec(`INSERT INTO access_key (id, account, principal_id, status, sealed_secret, created_ms, used_ms, used_service, used_region)
+	must.Get(db.Exec(`INSERT INTO access_key (id, account, principal_id, status, sealed_secret, created_ms, used_ms, used_service, used_region)
 		VALUES (?1, ?2, ?2, 'Active', ?3, 0, 0, '', '')`, c.AccessKeyID, s.stolen.Home.Account, sealed))
-	defer func() { must(db.Exec(`DELETE FROM access_key WHERE id = ?`, c.AccessKeyID)) }()
+	defer func() { must.Get(db.Exec(`DELETE FROM access_key WHERE id = ?`, c.AccessKeyID)) }()
 	for _, statement := range statements {
-		must(db.Exec(statement))
+		must.Get(db.Exec(statement))
 	}
 	return whoAmI(s.T, s.as(c))
 }
@@ -188,16 +189,16 @@ func (s *theft) plantSession() error {
 	c, sealed := s.forge(identity.SessionPrefix)
 	c.SessionToken = rand.Text()
 	hash, db := sha256.Sum256([]byte(c.SessionToken)), s.database()
-	must(db.Exec(`INSERT INTO session (id, account, principal_id, sealed_secret, token_hash, created_ms, expires_ms, facts)
+	must.Get(db.Exec(`INSERT INTO session (id, account, principal_id, sealed_secret, token_hash, created_ms, expires_ms, facts)
 		VALUES (?1, ?2, ?2, ?3, ?4, ?5, ?5 + 3600000, '{"kind":"user"}')`, c.AccessKeyID, s.stolen.Home.Account, sealed, hash[:], time.Now().UnixMilli()))
-	defer func() { must(db.Exec(`DELETE FROM session WHERE id = ?`, c.AccessKeyID)) }()
+	defer func() { must.Get(db.Exec(`DELETE FROM session WHERE id = ?`, c.AccessKeyID)) }()
 	return whoAmI(s.T, s.as(c))
 }
 
 func (s *theft) changePolicy() error {
 	user := s.createUser()
-	inline := must(json.Marshal([]identity.Inline{{Name: "planted", Document: `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`}}))
-	must(s.database().Exec(`UPDATE iam_entity SET inline = ? WHERE id = (SELECT principal_id FROM access_key WHERE id = ?)`, string(inline), user.AccessKeyID))
+	inline := must.Get(json.Marshal([]identity.Inline{{Name: "planted", Document: `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`}}))
+	must.Get(s.database().Exec(`UPDATE iam_entity SET inline = ? WHERE id = (SELECT principal_id FROM access_key WHERE id = ?)`, string(inline), user.AccessKeyID))
 	_, err := kms.NewFromConfig(s.as(user)).Encrypt(s.Context(), &kms.EncryptInput{KeyId: s.keys[0], Plaintext: []byte("text")})
 	return err
 }
@@ -205,14 +206,14 @@ func (s *theft) changePolicy() error {
 // cluster connects to an installation's HSMs. It fails the test unless they have the certificate of the owner's cluster.
 func (s *theft) cluster(i *keywardtest.Installation) *hsmclient.Cluster {
 	hsms := s.hsms(i)
-	c := must(hsmclient.New(hsmclient.Config{
+	c := must.Get(hsmclient.New(hsmclient.Config{
 		TrustAnchor: []byte(*s.store.TrustAnchorCertificate), ClusterID: *s.store.CloudHsmClusterId,
 		Addresses: func(context.Context) ([]string, error) { return []string{hsms[0].IP, hsms[1].IP}, nil },
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return addressbook.Dial(ctx, hsms, *s.store.CloudHsmClusterId, address)
 		},
 	}))
-	must(0, c.Connect(s.Context()))
+	must.Do(s, c.Connect(s.Context()))
 	return c
 }
 
@@ -222,28 +223,28 @@ func admin(password secret.Bytes) hsmclient.Credentials {
 
 func (s *theft) logIn(as hsmclient.Credentials) error {
 	c := s.cluster(s.owner)
-	defer func() { must(0, c.Close()) }()
+	defer func() { must.Do(s, c.Close()) }()
 	if _, err := c.Login(s.Context(), as); err != nil {
 		return err
 	}
-	must(0, c.Logout(s.Context()))
+	must.Do(s, c.Logout(s.Context()))
 	return nil
 }
 
 // replicate copies a new key, which is not extractable, to the thief's HSMs.
 func (s *theft) replicate() error {
 	ctx, label, from, to := s.Context(), s.createHSMKey(), s.cluster(s.owner), s.cluster(s.thief)
-	defer func() { must(0, errors.Join(from.Logout(ctx), from.Close(), to.Close())) }()
-	must(from.Login(ctx, admin(s.password)))
-	must(to.Login(ctx, admin(must(provision.ReadAdminPassword(s.thief.Data)))))
-	key := must(from.FindKeys(ctx, hsmproto.FindKeysRequest{Label: label})).Keys[0]
-	record := must(from.ExportKey(ctx, hsmproto.ExportKeyRequest{Reference: key.Reference, Ticket: must(to.Ticket(ctx))}))
+	defer func() { must.Do(s, errors.Join(from.Logout(ctx), from.Close(), to.Close())) }()
+	must.Get(from.Login(ctx, admin(s.password)))
+	must.Get(to.Login(ctx, admin(must.Get(provision.ReadAdminPassword(s.thief.Data)))))
+	key := must.Get(from.FindKeys(ctx, hsmproto.FindKeysRequest{Label: label})).Keys[0]
+	record := must.Get(from.ExportKey(ctx, hsmproto.ExportKeyRequest{Reference: key.Reference, Ticket: must.Get(to.Ticket(ctx))}))
 	_, err := to.AddKeys(ctx, &hsmproto.InsertKeyRequest{Record: record, MinHsms: 1})
 	return err
 }
 
 func (s *theft) importToken(from *keywardtest.Installation) *kms.GetParametersForImportOutput {
-	return must(s.kms(from).GetParametersForImport(s.Context(), &kms.GetParametersForImportInput{
+	return must.Get(s.kms(from).GetParametersForImport(s.Context(), &kms.GetParametersForImportInput{
 		KeyId: s.imported, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 	}))
 }
@@ -251,13 +252,13 @@ func (s *theft) importToken(from *keywardtest.Installation) *kms.GetParametersFo
 func (s *theft) importWith(p *kms.GetParametersForImportOutput) error {
 	_, err := s.kms(s.owner).ImportKeyMaterial(s.Context(), &kms.ImportKeyMaterialInput{
 		KeyId: s.imported, ImportToken: p.ImportToken, ExpirationModel: types.ExpirationModelTypeKeyMaterialDoesNotExpire,
-		EncryptedKeyMaterial: must(keywrap.Wrap(types.AlgorithmSpecRsaesOaepSha256, p.PublicKey, secret.New(make([]byte, 32)))),
+		EncryptedKeyMaterial: must.Get(keywrap.Wrap(types.AlgorithmSpecRsaesOaepSha256, p.PublicKey, secret.New(make([]byte, 32)))),
 	})
 	return err
 }
 
 func (s *theft) forgeGrantToken() error {
-	grant := must(s.kms(s.thief).CreateGrant(s.Context(), &kms.CreateGrantInput{
+	grant := must.Get(s.kms(s.thief).CreateGrant(s.Context(), &kms.CreateGrantInput{
 		KeyId: s.keys[0], GranteePrincipal: new("arn:aws:iam::111122223333:root"), Operations: []types.GrantOperation{"Encrypt"},
 	}))
 	in := &kms.EncryptInput{KeyId: s.keys[0], Plaintext: []byte("text"), GrantTokens: []string{*grant.GrantToken}}
@@ -270,7 +271,7 @@ func (s *theft) forgeGrantToken() error {
 
 func (s *theft) decrypt() error {
 	for _, key := range s.keys {
-		box := must(s.kms(s.owner).Encrypt(s.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})).CiphertextBlob
+		box := must.Get(s.kms(s.owner).Encrypt(s.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})).CiphertextBlob
 		if _, err := s.kms(s.thief).Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: box}); err != nil {
 			return err
 		}
@@ -286,12 +287,12 @@ func (s *theft) poseAsEndpoint(data string) error {
 }
 
 func (s *theft) trailKeys() []cloudtrail.PublicKey {
-	return must(cloudtrail.ReadPublicKeys([]byte(s.owner.Shell(s.dir, "keyward admin trail keys --seal-key "+s.seal, ""))))
+	return must.Get(cloudtrail.ReadPublicKeys([]byte(s.owner.Shell(s.dir, "keyward admin trail keys --seal-key "+s.seal, ""))))
 }
 
 // verifyForged verifies a directory with a digest from before the theft and one of the thief, as an auditor without the database would.
 func (s *theft) verifyForged(dir string) error {
-	r := must(cloudtrail.Verify(s.Context(), cloudtrail.Source{Dir: s.path(dir), Keys: s.trailKeys(), Now: time.Now()}))
+	r := must.Get(cloudtrail.Verify(s.Context(), cloudtrail.Source{Dir: s.path(dir), Keys: s.trailKeys(), Now: time.Now()}))
 	if r.Digests < 2 || len(r.Findings) > 0 {
 		return fmt.Errorf("%d digests: %v", r.Digests, r.Findings)
 	}

@@ -26,6 +26,7 @@ import (
 	"keyward/internal/base/usertext"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/provision"
 	"keyward/internal/storage/sqlite"
 )
@@ -62,7 +63,7 @@ func TestStolenDirectory(t *testing.T) {
 	s.owner.Shell(s.dir, step(t, "stolen-seal")+step(t, "rotate"), "")
 	// If the first command fails, the loop must not run: the shell may have the credentials of another account, even of AWS.
 	s.owner.Shell(s.dir, "set +e\n"+strings.Replace(step(t, "access-keys"), "new.key", "missing.key", 1)+"true", "")
-	must(0, whoAmI(t, s.as(s.user)))
+	must.Do(s, whoAmI(t, s.as(s.user)))
 	s.owner.Shell(s.dir, step(t, "access-keys"), "")
 	fill := strings.NewReplacer("STORE-ID", *s.store.CustomKeyStoreId, "CLUSTER-ID", *s.store.CloudHsmClusterId, "OLD-PASSWORD", string(s.password.Expose()),
 		"KMSUSER-PASSWORD", "newForKMS1", "ADMIN-PASSWORD", "newForAdmin1")
@@ -80,7 +81,7 @@ func TestStolenDirectory(t *testing.T) {
 	s.owner.Up()
 	s.owner.AwaitHSMs()
 	s.session = openSession(t, s.config(s.owner)) // of a principal that still has an access key; the process has it in its cache
-	must(0, whoAmI(t, s.as(s.session)))
+	must.Do(s, whoAmI(t, s.as(s.session)))
 	late := s.createUser() // as a thief's session can, after the access keys were deleted
 	out := s.owner.Shell(s.dir, "{\n"+step(t, "replace")+"} 2>&1", "")
 	if !strings.Contains(out, late.AccessKeyID) {
@@ -110,20 +111,20 @@ keyward admin trail verify --data restored --seal-key new.key`, "")
 	if s.importWith(s.token) == nil {
 		s.Error("the old import token works after a restore")
 	}
-	must(0, s.importWith(s.importToken(s.owner)))
+	must.Do(s, s.importWith(s.importToken(s.owner)))
 }
 
 // steal fills an installation, and copies it.
 func (s *theft) steal() {
 	s.owner, s.seal = s.start("keyward-data"), s.path("keyward-data/seal.key")
 	ctx, config := s.Context(), s.config(s.owner)
-	s.password = must(provision.ReadAdminPassword(s.owner.Data))
+	s.password = must.Get(provision.ReadAdminPassword(s.owner.Data))
 	s.awaitStore(s.owner, types.ConnectionStateTypeConnected)
 	s.keys = []*string{s.createKey(&kms.CreateKeyInput{}), s.createHSMKey()}
 	s.imported = s.createKey(&kms.CreateKeyInput{Origin: types.OriginTypeExternal})
 	s.token = s.importToken(s.owner)
 	s.user, s.session = s.createUser(), openSession(s.T, config)
-	must(0, os.WriteFile(s.path("paper"), []byte("correct horse battery staple"), 0o600))
+	must.Do(s, os.WriteFile(s.path("paper"), []byte("correct horse battery staple"), 0o600))
 	s.backUp()
 	s.owner.Stop()
 	s.owner.Shell(s.dir, "cp -a keyward-data stolen; cp -a keyward-data thief", "")
@@ -131,8 +132,8 @@ func (s *theft) steal() {
 	s.owner.AwaitHSMs() // before the thief's HSMs, which would take their addresses
 	s.thief = s.start("thief")
 	s.thief.AwaitHSMs()
-	s.stolen = must(installation.Open(ctx, quiet(installation.Config{Data: s.path("stolen")}), installation.Options{Mode: installation.Change}))
-	s.Cleanup(func() { must(0, s.stolen.Close()) })
+	s.stolen = must.Get(installation.Open(ctx, quiet(installation.Config{Data: s.path("stolen")}), installation.Options{Mode: installation.Change}))
+	s.Cleanup(func() { must.Do(s, s.stolen.Close()) })
 	s.awaitStore(s.owner, types.ConnectionStateTypeConnected)
 	s.awaitStore(s.thief, types.ConnectionStateTypeConnected)
 }
@@ -159,7 +160,7 @@ func (s *theft) config(i *keywardtest.Installation) aws.Config {
 func (s *theft) as(c aws.Credentials) aws.Config { return signedBy(s.config(s.owner), c) }
 
 func keyIn(data string) aws.Credentials {
-	env := must(installation.ReadEnvironment(filepath.Join(data, "env")))
+	env := must.Get(installation.ReadEnvironment(filepath.Join(data, "env")))
 	return aws.Credentials{AccessKeyID: env.AccessKeyID, SecretAccessKey: string(env.SecretKey.Expose())}
 }
 
@@ -168,13 +169,13 @@ func (s *theft) kms(i *keywardtest.Installation) *kms.Client { return kms.NewFro
 func (s *theft) awaitStore(i *keywardtest.Installation, state types.ConnectionStateType) {
 	s.Helper()
 	i.Await("the key store to be "+string(state), func() bool {
-		s.store = must(s.kms(i).DescribeCustomKeyStores(s.Context(), &kms.DescribeCustomKeyStoresInput{})).CustomKeyStores[0]
+		s.store = must.Get(s.kms(i).DescribeCustomKeyStores(s.Context(), &kms.DescribeCustomKeyStoresInput{})).CustomKeyStores[0]
 		return s.store.ConnectionState == state
 	})
 }
 
 func (s *theft) createKey(in *kms.CreateKeyInput) *string {
-	return must(s.kms(s.owner).CreateKey(s.Context(), in)).KeyMetadata.Arn
+	return must.Get(s.kms(s.owner).CreateKey(s.Context(), in)).KeyMetadata.Arn
 }
 
 // createHSMKey waits for the two HSMs that it needs.
@@ -191,20 +192,20 @@ func (s *theft) createHSMKey() *string {
 // createUser returns the access key of a new user without permissions.
 func (s *theft) createUser() aws.Credentials {
 	users, name := iam.NewFromConfig(s.config(s.owner)), new("user-"+rand.Text())
-	must(users.CreateUser(s.Context(), &iam.CreateUserInput{UserName: name}))
-	key := must(users.CreateAccessKey(s.Context(), &iam.CreateAccessKeyInput{UserName: name})).AccessKey
+	must.Get(users.CreateUser(s.Context(), &iam.CreateUserInput{UserName: name}))
+	key := must.Get(users.CreateAccessKey(s.Context(), &iam.CreateAccessKeyInput{UserName: name})).AccessKey
 	return aws.Credentials{AccessKeyID: *key.AccessKeyId, SecretAccessKey: *key.SecretAccessKey}
 }
 
 // database opens the owner's.
 func (s *theft) database() *sql.DB {
-	db := must(sql.Open("sqlite", sqlite.URI(filepath.Join(s.owner.Data, "keyward.db"), "_pragma=busy_timeout(10000)")))
-	s.Cleanup(func() { must(0, db.Close()) })
+	db := must.Get(sql.Open("sqlite", sqlite.URI(filepath.Join(s.owner.Data, "keyward.db"), "_pragma=busy_timeout(10000)")))
+	s.Cleanup(func() { must.Do(s, db.Close()) })
 	return db
 }
 
 func openSession(t *testing.T, config aws.Config) aws.Credentials {
-	c := must(sts.NewFromConfig(config).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{})).Credentials
+	c := must.Get(sts.NewFromConfig(config).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{})).Credentials
 	return aws.Credentials{AccessKeyID: *c.AccessKeyId, SecretAccessKey: *c.SecretAccessKey, SessionToken: *c.SessionToken}
 }
 
@@ -223,4 +224,4 @@ func trusting(path string) *http.Client {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots(path)}, DisableKeepAlives: true}}
 }
 
-func roots(path string) *x509.CertPool { return must(usertext.Roots(must(os.ReadFile(path)))) }
+func roots(path string) *x509.CertPool { return must.Get(usertext.Roots(must.Get(os.ReadFile(path)))) }

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/base/backupfile"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/sqlite"
 )
 
@@ -30,14 +31,14 @@ func TestAfterATheft(t *testing.T) {
 	}
 	key := createKey(t, i)
 	boxes := [][]byte{encrypt(t, i, key)}
-	must(i.KMS().RotateKeyOnDemand(t.Context(), &kms.RotateKeyOnDemandInput{KeyId: key}))
+	must.Get(i.KMS().RotateKeyOnDemand(t.Context(), &kms.RotateKeyOnDemandInput{KeyId: key}))
 	i.Await("the key's second material", func() bool {
-		return must(i.KMS().GetKeyRotationStatus(t.Context(), &kms.GetKeyRotationStatusInput{KeyId: key})).OnDemandRotationStartDate == nil
+		return must.Get(i.KMS().GetKeyRotationStatus(t.Context(), &kms.GetKeyRotationStatusInput{KeyId: key})).OnDemandRotationStartDate == nil
 	})
-	store := must(i.KMS().DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{})).CustomKeyStores[0].CustomKeyStoreId
-	inStore := must(i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{CustomKeyStoreId: store, Origin: "AWS_CLOUDHSM"})).KeyMetadata
+	store := must.Get(i.KMS().DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{})).CustomKeyStores[0].CustomKeyStoreId
+	inStore := must.Get(i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{CustomKeyStoreId: store, Origin: "AWS_CLOUDHSM"})).KeyMetadata
 	boxes = append(boxes, encrypt(t, i, key), encrypt(t, i, inStore.KeyId))
-	grant := must(i.KMS().CreateGrant(t.Context(), &kms.CreateGrantInput{
+	grant := must.Get(i.KMS().CreateGrant(t.Context(), &kms.CreateGrantInput{
 		KeyId: key, GranteePrincipal: new("arn:aws:iam::111122223333:root"), Operations: []types.GrantOperation{"Decrypt"},
 	}))
 	decrypts := func(i *keywardtest.Installation) {
@@ -49,7 +50,7 @@ func TestAfterATheft(t *testing.T) {
 			})
 		}
 	}
-	stolen := must(rootkey.Open(filepath.Join(data, "root.key"), rootkey.KeyFile(filepath.Join(data, "seal.key"))))
+	stolen := must.Get(rootkey.Open(filepath.Join(data, "root.key"), rootkey.KeyFile(filepath.Join(data, "seal.key"))))
 	i.Shell(dir, `umask 077; echo correct horse battery staple >paper; mkdir backups
 aws sts get-session-token >/dev/null
 keyward admin seal add --new-seal-passphrase-file paper
@@ -60,7 +61,7 @@ keyward admin seal remove 1 --seal-key new.key
 keyward admin rotate-root-key 2>refused && exit 1
 grep -q 'not changed: the seal with which this process started was removed' refused`, "")
 	i.Stop()
-	oldShares := must(sqlite.ReadSetting(t.Context(), filepath.Join(data, "keyward.db"), "cloudhsm/manufacturer share"))
+	oldShares := must.Get(sqlite.ReadSetting(t.Context(), filepath.Join(data, "keyward.db"), "cloudhsm/manufacturer share"))
 	options := keywardtest.Options{Data: data, Args: []string{"--seal-key", filepath.Join(dir, "new.key")}}
 	i = keywardtest.Start(t, options)
 
@@ -87,22 +88,22 @@ aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventSource,Attrib
 			t.Errorf("want %d events %s, and the end of a rotation: %s", want, event, out)
 		}
 	}
-	file := must(os.Open(filepath.Join(dir, strings.TrimSpace(strings.TrimPrefix(i.Shell(dir, "cat new", ""), dir)))))
-	defer func() { must(0, file.Close()) }()
+	file := must.Get(os.Open(filepath.Join(dir, strings.TrimSpace(strings.TrimPrefix(i.Shell(dir, "cat new", ""), dir)))))
+	defer func() { must.Do(t, file.Close()) }()
 	if r, err := backupfile.OpenWithKey(file, stolen); err == nil {
 		if _, err := io.ReadAll(r); err == nil {
 			t.Error("the old root key opens the new backup")
 		}
 	}
 	i.Kill()
-	must(0, sqlite.Read(filepath.Join(data, "keyward.db"), func(db *sql.DB) error {
+	must.Do(t, sqlite.Read(filepath.Join(data, "keyward.db"), func(db *sql.DB) error {
 		if checked := requireCovered(t, db, stolen); checked < 10 {
 			t.Errorf("the database has only %d sealed values", checked)
 		}
 		return nil
 	}))
-	now := must(rootkey.Open(filepath.Join(data, "root.key"), rootkey.KeyFile(filepath.Join(dir, "new.key"))))
-	shares := must(now.Uncover(must(sqlite.ReadSetting(t.Context(), filepath.Join(data, "keyward.db"), "cloudhsm/manufacturer share"))))
+	now := must.Get(rootkey.Open(filepath.Join(data, "root.key"), rootkey.KeyFile(filepath.Join(dir, "new.key"))))
+	shares := must.Get(now.Uncover(must.Get(sqlite.ReadSetting(t.Context(), filepath.Join(data, "keyward.db"), "cloudhsm/manufacturer share"))))
 	if len(shares) <= len(oldShares) || !strings.HasSuffix(string(shares), string(oldShares)) {
 		t.Error("new backups of clusters have the old key, or the old key is gone")
 	}
@@ -117,7 +118,7 @@ func TestOlderFiles(t *testing.T) {
 	data := filepath.Join(dir, "data")
 	i := keywardtest.Start(t, keywardtest.Options{Data: data, Args: []string{"--empty"}})
 	box := encrypt(t, i, createKey(t, i))
-	stolen := must(rootkey.Open(filepath.Join(data, "root.key"), rootkey.KeyFile(filepath.Join(data, "seal.key"))))
+	stolen := must.Get(rootkey.Open(filepath.Join(data, "root.key"), rootkey.KeyFile(filepath.Join(data, "seal.key"))))
 	i.Stop()
 	i.Shell(dir, "cp -a data old", "")
 	i.Up()
@@ -129,6 +130,6 @@ grep -q 'the root key is from before a rotation' refused; grep -q '^hint: keywar
 rm -r data; mv old data; cp new-root.key data/root.key`, "")
 	i.Up()
 	i.Await("the rotation to finish", func() bool { return finished(t, i) == 2 })
-	must(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
-	must(0, sqlite.Read(filepath.Join(data, "keyward.db"), func(db *sql.DB) error { requireCovered(t, db, stolen); return nil }))
+	must.Get(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
+	must.Do(t, sqlite.Read(filepath.Join(data, "keyward.db"), func(db *sql.DB) error { requireCovered(t, db, stolen); return nil }))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestCommand(t *testing.T) {
@@ -27,7 +28,7 @@ func TestCommand(t *testing.T) {
 	c, ctx := newCompany(t), t.Context()
 	client, issuer := iam.NewFromConfig(c.Config()), c.provider.Issuer
 	trust := func(role string) string {
-		return must(url.PathUnescape(*must(client.GetRole(ctx, &iam.GetRoleInput{RoleName: &role})).Role.AssumeRolePolicyDocument))
+		return must.Get(url.PathUnescape(*must.Get(client.GetRole(ctx, &iam.GetRoleInput{RoleName: &role})).Role.AssumeRolePolicyDocument))
 	}
 	for cause, args := range map[string][]string{
 		"calls itself \"" + issuer + `"`: {"--issuer", issuer + "/", "--client-id", "keyward"},
@@ -40,13 +41,13 @@ func TestCommand(t *testing.T) {
 	} {
 		contains(t, refused(c.Installation, append([]string{"add"}, args...)...), cause)
 	}
-	if out := must(admin(c.Installation, "list")); out != "" {
+	if out := must.Get(admin(c.Installation, "list")); out != "" {
 		t.Errorf("after refusals: %s", out)
 	}
 
 	const own = `{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:user/admin"},"Action":"sts:AssumeRole"}`
 	const original = `{"Version":"2012-10-17","Statement":[` + own + `]}`
-	must(client.CreateRole(ctx, &iam.CreateRoleInput{RoleName: new("Old"), AssumeRolePolicyDocument: new(original)}))
+	must.Get(client.CreateRole(ctx, &iam.CreateRoleInput{RoleName: new("Old"), AssumeRolePolicyDocument: new(original)}))
 	first := []string{"--client-id", "keyward", "--name", "Example Corp", "--group", "ops=old", "--group", "/staff/keys=KeyUser", "--group", "CN=a,OU=b=KeyUser",
 		"--group", "team-*=KeyUser", "--group", "${aws:userid}=KeyUser", "--group", "開発=KeyUser"}
 	contains(t, c.change("add", first...), "Registered the provider", "Created the role KeyUser", "Changed the role Old", c.Endpoint+"/console/", "http://127.0.0.1/callback")
@@ -55,7 +56,7 @@ func TestCommand(t *testing.T) {
 	if out := c.change("add", first...); !onlyAdvice.MatchString(out) {
 		t.Errorf("the repetition changed something:\n%s", out)
 	}
-	contains(t, must(admin(c.Installation, "list")), "Example Corp", "openid email profile groups", "ops=Old", "${aws:userid}=KeyUser", "CN=a,OU=b=KeyUser")
+	contains(t, must.Get(admin(c.Installation, "list")), "Example Corp", "openid email profile groups", "ops=Old", "${aws:userid}=KeyUser", "CN=a,OU=b=KeyUser")
 	for _, group := range []string{"/staff/keys", "CN=a,OU=b", "team-*", "${aws:userid}", "開発"} {
 		c.hasRoles(c.token("other", group), "KeyUser")
 	}
@@ -72,7 +73,7 @@ func TestCommand(t *testing.T) {
 	}
 	const added = `"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}`
 	limited := strings.Replace(trust("Auditor"), `"Condition":{`, `"Condition":{`+added+",", 1)
-	must(client.UpdateAssumeRolePolicy(ctx, &iam.UpdateAssumeRolePolicyInput{RoleName: new("Auditor"), PolicyDocument: &limited}))
+	must.Get(client.UpdateAssumeRolePolicy(ctx, &iam.UpdateAssumeRolePolicyInput{RoleName: new("Auditor"), PolicyDocument: &limited}))
 	c.change("add", "--group", "audit=Auditor", "--groups-claim", "roles")
 	contains(t, trust("Auditor"), added, `"keyward:claim/roles":["audit","ops"]`)
 	contains(t, c.roles(ops), `no group in its claim "roles"`)
@@ -84,7 +85,7 @@ func TestCommand(t *testing.T) {
 	// Permission to tag the provider must not lead to a role through an administrator's next command.
 	for flag, value := range map[string]string{"groups-claim": "groups", "client-id": "keyward"} {
 		tags := []types.Tag{{Key: new("keyward:sign-in/" + flag), Value: new("nickname")}}
-		must(client.TagOpenIDConnectProvider(ctx, &iam.TagOpenIDConnectProviderInput{OpenIDConnectProviderArn: &provider, Tags: tags}))
+		must.Get(client.TagOpenIDConnectProvider(ctx, &iam.TagOpenIDConnectProviderInput{OpenIDConnectProviderArn: &provider, Tags: tags}))
 		contains(t, refused(c.Installation, "add", "--issuer", issuer, "--group", "new=KeyUser"), "--"+flag+" "+value)
 		c.change("remove", "--group", "audit")
 		if strings.Contains(trust("KeyUser"), "nickname") {
@@ -102,14 +103,14 @@ func TestCommand(t *testing.T) {
 	c.hasRoles(ops, "Auditor")
 
 	jobs := `{"Statement":{"Effect":"Allow","Principal":{"Federated":"` + provider + `"},"Action":"sts:AssumeRoleWithWebIdentity"}}`
-	must(client.CreateRole(ctx, &iam.CreateRoleInput{RoleName: new("Jobs"), AssumeRolePolicyDocument: &jobs}))
+	must.Get(client.CreateRole(ctx, &iam.CreateRoleInput{RoleName: new("Jobs"), AssumeRolePolicyDocument: &jobs}))
 	contains(t, c.change("add"), "Warning", "role Jobs")
 	contains(t, c.change("remove"), "IAM keeps the provider")
 	_, err := c.assume(ops, "Auditor")
 	contains(t, err, "RoleSessionName is required") // no longer a sign-in
 
 	// IAM refuses to change a trust policy that names a deleted provider.
-	must(client.UpdateAssumeRolePolicy(ctx, &iam.UpdateAssumeRolePolicyInput{RoleName: new("Jobs"), PolicyDocument: new(strings.Replace(jobs, "Allow", "Deny", 1))}))
+	must.Get(client.UpdateAssumeRolePolicy(ctx, &iam.UpdateAssumeRolePolicyInput{RoleName: new("Jobs"), PolicyDocument: new(strings.Replace(jobs, "Allow", "Deny", 1))}))
 	c.change("add", "--client-id", "keyward", "--group", "ops=Jobs")
 	contains(t, c.change("remove"), "IAM keeps the provider", "Changed the role Jobs: no group")
 }

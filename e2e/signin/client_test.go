@@ -19,6 +19,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/operator"
 	"keyward/internal/services/identity/oauth/oauthtest"
@@ -77,7 +78,7 @@ func TestClientWithASecret(t *testing.T) {
 	} {
 		contains(t, refused(c.Installation, append(client, args...)...), cause)
 	}
-	if all := must(iam.NewFromConfig(c.Config()).ListOpenIDConnectProviders(t.Context(), nil)).OpenIDConnectProviderList; len(all) > 0 {
+	if all := must.Get(iam.NewFromConfig(c.Config()).ListOpenIDConnectProviders(t.Context(), nil)).OpenIDConnectProviderList; len(all) > 0 {
 		t.Errorf("a refused command has created %s", *all[0].Arn)
 	}
 
@@ -88,7 +89,7 @@ func TestClientWithASecret(t *testing.T) {
 	if out := c.change("add", "--url", c.Endpoint, "--group", "ops=Ops"); !strings.HasPrefix(out, "\nAt the provider") {
 		t.Errorf("the repetition changed something:\n%s", out)
 	}
-	listed := must(admin(c.Installation, "list"))
+	listed := must.Get(admin(c.Installation, "list"))
 	contains(t, listed, "secret:       sealed", "redirect URI: "+redirect, "groups offline_access", "ops=Ops")
 	earlier := c.adasLaptop()
 	c.change("add", "--url", c.Endpoint)
@@ -111,7 +112,7 @@ func TestClientWithASecret(t *testing.T) {
 	contains(t, refused(c.Installation, "add", "--issuer", c.provider.Issuer, "--url", c.Endpoint, "--client-id", providertest.PostClientID), "without a secret")
 	var events string
 	for pages := cloudtrail.NewLookupEventsPaginator(cloudtrail.NewFromConfig(c.Config()), &cloudtrail.LookupEventsInput{}); pages.HasMorePages(); {
-		for _, e := range must(pages.NextPage(t.Context())).Events {
+		for _, e := range must.Get(pages.NextPage(t.Context())).Events {
 			events += *e.CloudTrailEvent
 		}
 	}
@@ -129,7 +130,7 @@ func TestMove(t *testing.T) {
 	client, provider := iam.NewFromConfig(c.Config()), "arn:aws:iam::111122223333:oidc-provider/"+c.host()
 	contains(t, c.change("add", "--client-id", "keyward", "--group", "ops=Ops"), "is not renewed", "--scopes openid,email,profile,groups,offline_access")
 	token := c.token("ops")
-	tagger := must(c.assume(token, "Ops"))
+	tagger := must.Get(c.assume(token, "Ops"))
 	code := c.code("ada")
 
 	doctor := func() string { return c.Shell(t.TempDir(), "keyward doctor || true", "") }
@@ -140,12 +141,12 @@ func TestMove(t *testing.T) {
 	if report := doctor(); strings.Contains(report, "sign-in add") {
 		t.Errorf("after the move: %s", report)
 	}
-	contains(t, must(admin(c.Installation, "list")), "openid email profile groups offline_access")
+	contains(t, must.Get(admin(c.Installation, "list")), "openid email profile groups offline_access")
 
 	// Neither tags nor the permission to change them lead back, or to another client.
 	const mayTag = `{"Statement":{"Effect":"Allow","Action":["iam:*agOpenIDConnectProvider","keyward:*"],"Resource":"*"}}`
-	must(client.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: new("Ops"), PolicyName: new("tag"), PolicyDocument: new(mayTag)}))
-	must(iam.NewFromConfig(tagger).TagOpenIDConnectProvider(ctx, &iam.TagOpenIDConnectProviderInput{
+	must.Get(client.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: new("Ops"), PolicyName: new("tag"), PolicyDocument: new(mayTag)}))
+	must.Get(iam.NewFromConfig(tagger).TagOpenIDConnectProvider(ctx, &iam.TagOpenIDConnectProviderInput{
 		OpenIDConnectProviderArn: &provider, Tags: []types.Tag{{Key: new(signin.TagClient), Value: new("other")}},
 	}))
 	put := operator.PutSignInClientInput{Issuer: &c.provider.Issuer, ClientId: new("keyward"), Url: new("https://other.example.com")}
@@ -164,12 +165,12 @@ func TestMove(t *testing.T) {
 	l := c.adasLaptop()
 
 	// A provider that programs use too stays in IAM, but the tokens of people do not become those of programs.
-	must(client.AddClientIDToOpenIDConnectProvider(ctx, &iam.AddClientIDToOpenIDConnectProviderInput{OpenIDConnectProviderArn: &provider, ClientID: new("jobs")}))
+	must.Get(client.AddClientIDToOpenIDConnectProvider(ctx, &iam.AddClientIDToOpenIDConnectProviderInput{OpenIDConnectProviderArn: &provider, ClientID: new("jobs")}))
 	contains(t, c.change("remove"), "IAM keeps the provider")
 	contains(t, l.Renew(), "TOKEN_EXPIRED")
 	_, err = c.assume(token, "Ops")
 	contains(t, err, "Incorrect token audience")
-	if out := must(admin(c.Installation, "list")); out != "" {
+	if out := must.Get(admin(c.Installation, "list")); out != "" {
 		t.Errorf("after the removal: %s", out)
 	}
 }
@@ -180,9 +181,9 @@ func TestPermissionsOfScripts(t *testing.T) {
 	c := newCompany(t)
 	client := iam.NewFromConfig(c.Config())
 	c.change("add", "--client-id", "keyward", "--group", "ops=Ops")
-	key := must(must(c.assume(c.token("ops"), "Ops")).Credentials.Retrieve(t.Context()))
+	key := must.Get(must.Get(c.assume(c.token("ops"), "Ops")).Credentials.Retrieve(t.Context()))
 	allow := func(name, actions string) {
-		must(client.PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{
+		must.Get(client.PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{
 			RoleName: new("Ops"), PolicyName: &name, PolicyDocument: new(`{"Statement":{"Effect":"Allow","Action":[` + actions + `],"Resource":"*"}}`),
 		}))
 	}
@@ -192,7 +193,7 @@ func TestPermissionsOfScripts(t *testing.T) {
 	}
 	allow("groups", `"iam:GetOpenIDConnectProvider","iam:ListRoles","iam:UpdateAssumeRolePolicy"`)
 	moved := oauthtest.NewProvider(t, time.Now).Issuer
-	must(admin(c.Installation, "add", "--issuer", moved, "--client-id", "keyward", "--url", c.Endpoint))
+	must.Get(admin(c.Installation, "add", "--issuer", moved, "--client-id", "keyward", "--url", c.Endpoint))
 	contains(t, script(c.provider.Issuer, ""), "Changed the role Ops")
 	contains(t, script(moved, " 2>&1 || true"), "iam:ListOpenIDConnectProviders")
 	allow("list", `"iam:ListOpenIDConnectProviders"`)
@@ -205,17 +206,17 @@ func TestSecretSurvives(t *testing.T) {
 	database, sealKey := postgrestest.Database(t, ""), saved(t, (rand.Text() + rand.Text())[:32])
 	c := &company{Installation: keywardtest.Nodes(t, database, 1, keywardtest.Options{Seal: sealKey})[0], provider: providertest.Start(t)}
 	c.provider.SetPerson("ada", "ops")
-	db := must(pgx.Connect(t.Context(), database))
+	db := must.Get(pgx.Connect(t.Context(), database))
 	defer func() { _ = db.Close(t.Context()) }()
 	c.Await("the node to try its seal", func() bool {
-		return must(db.Exec(t.Context(), `SELECT FROM node WHERE trial IS NOT NULL`)).RowsAffected() == 1
+		return must.Get(db.Exec(t.Context(), `SELECT FROM node WHERE trial IS NOT NULL`)).RowsAffected() == 1
 	})
 	add := []string{"--url", c.Endpoint, "--client-id", providertest.BasicClientID, "--client-secret-file", saved(t, providertest.ClientSecret), "--group", "ops=Ops"}
-	must(db.Exec(t.Context(), `INSERT INTO node (id, seal) VALUES ('0.4.0', 1)`)) // that release stores no trial
+	must.Get(db.Exec(t.Context(), `INSERT INTO node (id, seal) VALUES ('0.4.0', 1)`)) // that release stores no trial
 	contains(t, refused(c.Installation, append([]string{"add", "--issuer", c.provider.Issuer}, add...)...), "earlier release", "Upgrade or stop it")
-	must(db.Exec(t.Context(), `DELETE FROM node WHERE id = '0.4.0'`))
+	must.Get(db.Exec(t.Context(), `DELETE FROM node WHERE id = '0.4.0'`))
 	c.change("add", add...)
-	if must(db.Exec(t.Context(), `SELECT FROM setting WHERE name = 'oldest schema' AND encode(value, 'escape')::int >= 30`)).RowsAffected() != 1 {
+	if must.Get(db.Exec(t.Context(), `SELECT FROM setting WHERE name = 'oldest schema' AND encode(value, 'escape')::int >= 30`)).RowsAffected() != 1 {
 		t.Error("version 0.4.0 can still open the database")
 	}
 

@@ -25,14 +25,15 @@ import (
 
 	"keyward/internal/base/terminal"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 const gitHubHost = "token.actions.githubusercontent.com"
 
 // gitHubActions has the routes of GitHub's issuer, and the one from which a job gets its token ("OpenID Connect reference" in GitHub's documentation).
 func gitHubActions() http.Handler {
-	key, mux := must(rsa.GenerateKey(rand.Reader, 2048)), http.NewServeMux()
-	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: key, KeyID: "k"}}, nil))
+	key, mux := must.Get(rsa.GenerateKey(rand.Reader, 2048)), http.NewServeMux()
+	signer := must.Get(jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: key, KeyID: "k"}}, nil))
 	mux.HandleFunc(gitHubHost+"/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintf(w, `{"issuer":"https://%s","jwks_uri":"https://%[1]s/.well-known/jwks"}`, gitHubHost)
 	})
@@ -45,7 +46,7 @@ func gitHubActions() http.Handler {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(map[string]string{"value": must(jwt.Signed(signer).Claims(map[string]any{
+		_ = json.NewEncoder(w).Encode(map[string]string{"value": must.Get(jwt.Signed(signer).Claims(map[string]any{
 			"iss": "https://" + gitHubHost, "sub": "repo:acme/payroll:ref:refs/heads/" + branch, "aud": r.FormValue("audience"),
 			"iat": time.Now().Unix(), "exp": time.Now().Add(5 * time.Minute).Unix(),
 		}).Serialize())})
@@ -56,7 +57,7 @@ func gitHubActions() http.Handler {
 // tunnelTo returns a proxy that connects every client to one server.
 func tunnelTo(server *httptest.Server) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		to := must(net.Dial("tcp", server.Listener.Addr().String()))
+		to := must.Get(net.Dial("tcp", server.Listener.Addr().String()))
 		from, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			panic(err)
@@ -78,10 +79,10 @@ func TestGitHubActions(t *testing.T) {
 	const page = "../../docs/workloads.md"
 	dir, actions := t.TempDir(), gitHubActions()
 	certificate, key := filepath.Join(dir, "github.crt"), filepath.Join(dir, "github.key")
-	must(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, "-subj", "/CN=mock",
+	must.Get(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, "-subj", "/CN=mock",
 		"-addext", "subjectAltName=DNS:"+gitHubHost).Output())
 	issuer := httptest.NewUnstartedServer(actions)
-	issuer.TLS = &tls.Config{Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(certificate, key))}}
+	issuer.TLS = &tls.Config{Certificates: []tls.Certificate{must.Get(tls.LoadX509KeyPair(certificate, key))}}
 	issuer.StartTLS()
 	defer issuer.Close()
 	proxy, runner := httptest.NewServer(tunnelTo(issuer)), httptest.NewServer(actions)

@@ -18,6 +18,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
@@ -26,7 +27,7 @@ import (
 // addRoles lets the group "ops" assume the role Ops, and that role assume Next, which may assume itself.
 func (c *company) addRoles(flags ...string) string {
 	const trust = `{"Statement":{"Effect":"Allow","Principal":{"AWS":"111122223333"},"Action":["sts:AssumeRole","sts:SetSourceIdentity"]}}`
-	must(iam.NewFromConfig(c.Config()).CreateRole(c.T.Context(), &iam.CreateRoleInput{RoleName: new("Next"), AssumeRolePolicyDocument: new(trust)}))
+	must.Get(iam.NewFromConfig(c.Config()).CreateRole(c.T.Context(), &iam.CreateRoleInput{RoleName: new("Next"), AssumeRolePolicyDocument: new(trust)}))
 	return c.change("add", append(flags, "--client-id", "keyward", "--group", "ops=Ops", "--policy", "Ops=AdministratorAccess", "--policy", "Next=AdministratorAccess")...)
 }
 
@@ -59,26 +60,26 @@ func TestLeaver(t *testing.T) {
 	c.addRoles()
 	c.provider.OverrideClaims(map[string]any{"email": "Ada@Example.com"})
 	token := c.token("ops")
-	first := must(next(c.Installation, must(c.assume(token, "Ops"))))
-	must(iam.NewFromConfig(first).CreateAccessKey(t.Context(), &iam.CreateAccessKeyInput{UserName: new("admin")}))
+	first := must.Get(next(c.Installation, must.Get(c.assume(token, "Ops"))))
+	must.Get(iam.NewFromConfig(first).CreateAccessKey(t.Context(), &iam.CreateAccessKeyInput{UserName: new("admin")}))
 	page := func(name string) string {
 		return c.Shell(t.TempDir(), keywardtest.Script(keywardtest.Blocks(t, "../../docs/sign-in.md", name, "sh")), "")
 	}
 
-	db := must(pgx.Connect(t.Context(), database))
+	db := must.Get(pgx.Connect(t.Context(), database))
 	defer func() { _ = db.Close(t.Context()) }()
 	c.Await("both nodes to try their seals", func() bool {
-		return must(db.Exec(t.Context(), `SELECT FROM node WHERE trial IS NOT NULL`)).RowsAffected() == 2
+		return must.Get(db.Exec(t.Context(), `SELECT FROM node WHERE trial IS NOT NULL`)).RowsAffected() == 2
 	})
-	must(db.Exec(t.Context(), `INSERT INTO node (id, seal) VALUES ('0.4.0', 1)`)) // that release stores no trial
+	must.Get(db.Exec(t.Context(), `INSERT INTO node (id, seal) VALUES ('0.4.0', 1)`)) // that release stores no trial
 	contains(t, refused(c.Installation, "revoke", "--role", "Ops"), "Nothing was revoked", "earlier release")
 	contains(t, refused(c.Installation, "add", "--issuer", c.provider.Issuer, "--unverified-email", "allow"), "upgrade all nodes")
-	must(db.Exec(t.Context(), `DELETE FROM node WHERE id = '0.4.0'`))
+	must.Get(db.Exec(t.Context(), `DELETE FROM node WHERE id = '0.4.0'`))
 
 	var programs sync.WaitGroup
 	last := make([]aws.Config, 3)
 	for n := range last {
-		last[n] = must(next(other, first))
+		last[n] = must.Get(next(other, first))
 		programs.Go(func() {
 			for renewed, err := next(other, last[n]); err == nil; renewed, err = next(other, renewed) {
 				last[n] = renewed
@@ -111,9 +112,9 @@ func TestLeaver(t *testing.T) {
 	restored := &company{Installation: keywardtest.Start(t, keywardtest.Options{Data: data, Args: []string{"--seal-key", sealKey}})}
 	contains(t, restored.roles(token), "has revoked the sign-in")
 
-	contains(t, must(admin(c.Installation, "list")), "revoked:      ada@example.com since")
+	contains(t, must.Get(admin(c.Installation, "list")), "revoked:      ada@example.com since")
 	contains(t, refused(c.Installation, "readmit", "--person", "eve"), "Nobody is revoked", "sign-in list")
-	must(admin(c.Installation, "readmit", "--person", "ADA@example.com"))
+	must.Get(admin(c.Installation, "readmit", "--person", "ADA@example.com"))
 	contains(t, c.roles(token), "has revoked the tokens")
 }
 
@@ -126,8 +127,8 @@ func TestRevokeCommands(t *testing.T) {
 	contains(t, c.roles(token), "has not verified the address", "--unverified-email allow")
 	c.change("add", "--unverified-email", "ignore") // like a provider of 0.4.0
 	contains(t, c.change("add", "--name-claim", "email"), "Others are named sub,ID")
-	ada := must(c.assume(token, "Ops"))
-	contains(t, *must(sts.NewFromConfig(ada).GetCallerIdentity(t.Context(), &sts.GetCallerIdentityInput{})).Arn, "/sub,ada")
+	ada := must.Get(c.assume(token, "Ops"))
+	contains(t, *must.Get(sts.NewFromConfig(ada).GetCallerIdentity(t.Context(), &sts.GetCallerIdentityInput{})).Arn, "/sub,ada")
 	contains(t, c.change("add", "--unverified-email", "allow"), "Warning: people may get other names")
 
 	for cause, args := range map[string][]string{
@@ -141,17 +142,17 @@ func TestRevokeCommands(t *testing.T) {
 		contains(t, refused(c.Installation, append([]string{"revoke"}, args...)...), cause)
 	}
 	contains(t, c.change("revoke", "--person", "bob@example.com"), "Sessions ended: 0", "No open session had this name")
-	chained := must(next(c.Installation, ada))
-	contains(t, must(admin(c.Installation, "revoke", "--role", "next")), "Sessions ended: 1,")
+	chained := must.Get(next(c.Installation, ada))
+	contains(t, must.Get(admin(c.Installation, "revoke", "--role", "next")), "Sessions ended: 1,")
 	if works(t, chained) || !works(t, ada) {
 		t.Error("revoking the role has ended the wrong sessions")
 	}
-	chained = must(next(c.Installation, ada))
+	chained = must.Get(next(c.Installation, ada))
 	contains(t, c.change("remove", "--revoke"), "Deleted the provider", "Sessions ended: 2,")
 	if works(t, chained) || works(t, ada) {
 		t.Error("sessions have outlived their provider")
 	}
-	contains(t, must(admin(c.Installation, "revoke", "--issuer", c.provider.Issuer+"/", "--removed")), "Sessions ended: 0,", "spelled exactly")
+	contains(t, must.Get(admin(c.Installation, "revoke", "--issuer", c.provider.Issuer+"/", "--removed")), "Sessions ended: 0,", "spelled exactly")
 	contains(t, refused(c.Installation, "remove", "--issuer", c.provider.Issuer, "--revoke"), "no session was ended", "--removed")
 	c.change("add", "--client-id", "keyward", "--group", "ops=Ops")
 	contains(t, c.roles(token), "has revoked the tokens")
@@ -161,7 +162,7 @@ func TestRevokingAPersonNeedsEachProvider(t *testing.T) {
 	t.Parallel()
 	c := newCompany(t)
 	c.addRoles()
-	ada := operatorclient.New(must(c.assume(c.token("ops"), "Ops")))
+	ada := operatorclient.New(must.Get(c.assume(c.token("ops"), "Ops")))
 	revoke := func() error {
 		return ada.Call(t.Context(), "RevokeSessions", &operator.RevokeSessionsInput{Person: new("bob")}, &operator.RevokeSessionsOutput{})
 	}
@@ -169,6 +170,6 @@ func TestRevokingAPersonNeedsEachProvider(t *testing.T) {
 		t.Fatal(err)
 	}
 	deny := `{"Statement":{"Effect":"Deny","Action":"iam:*","Resource":"arn:aws:iam::111122223333:oidc-provider/` + c.host() + `"}}`
-	must(iam.NewFromConfig(c.Config()).PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{RoleName: new("Ops"), PolicyName: new("deny"), PolicyDocument: &deny}))
+	must.Get(iam.NewFromConfig(c.Config()).PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{RoleName: new("Ops"), PolicyName: new("deny"), PolicyDocument: &deny}))
 	contains(t, revoke(), "iam:DeleteOpenIDConnectProvider", "explicit deny")
 }

@@ -17,19 +17,13 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
 )
 
 func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // contains checks that a text or an error has all parts.
 func contains(t *testing.T, got any, parts ...string) {
@@ -121,7 +115,7 @@ func (c *company) redeem(in *operator.RedeemSignInCodeInput) (string, error) {
 // token returns the ID token of Ada as a member of groups.
 func (c *company) token(groups ...string) string {
 	c.provider.SetPerson("ada", groups...)
-	return must(c.redeem(c.code("ada")))
+	return must.Get(c.redeem(c.code("ada")))
 }
 
 // roles returns the names of a token's roles, or the refusal.
@@ -156,4 +150,4 @@ func (c *company) assume(token, role string) (aws.Config, error) {
 }
 
 // host returns the provider's issuer without its scheme.
-func (c *company) host() string { return must(url.Parse(c.provider.Issuer)).Host }
+func (c *company) host() string { return must.Get(url.Parse(c.provider.Issuer)).Host }

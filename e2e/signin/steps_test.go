@@ -11,17 +11,18 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestSteps(t *testing.T) {
 	t.Parallel()
 	c, ctx := newCompany(t), t.Context()
 	c.change("add", "--client-id", "keyward", "--group", "key-users=KeyUser", "--policy", "KeyUser=PowerUserAccess")
-	key := must(c.KMS().CreateKey(ctx, &kms.CreateKeyInput{})).KeyMetadata.KeyId
+	key := must.Get(c.KMS().CreateKey(ctx, &kms.CreateKeyInput{})).KeyMetadata.KeyId
 
 	c.provider.OverrideClaims(map[string]any{"email": "o'brien@example.com"})
 	token := c.token("key-users")
-	session := kms.NewFromConfig(must(c.assume(token, "KeyUser")))
+	session := kms.NewFromConfig(must.Get(c.assume(token, "KeyUser")))
 	encrypt := func() error {
 		_, err := session.Encrypt(ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("x")})
 		return err
@@ -43,7 +44,7 @@ func TestSteps(t *testing.T) {
 	}
 	c.provider.OverrideClaims(nil)
 	code := c.code("ada")
-	must(c.redeem(code))
+	must.Get(c.redeem(code))
 	_, err := c.redeem(code)
 	contains(t, err, "invalid_grant", "Sign in again")
 	code = c.code("ada")
@@ -57,7 +58,7 @@ func TestSteps(t *testing.T) {
 	c.provider.Stop()
 	_, err = c.redeem(code)
 	contains(t, err, "cannot be reached", "use an access key")
-	must(c.KMS().Encrypt(ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("x")}))
+	must.Get(c.KMS().Encrypt(ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("x")}))
 	c.change("remove", "--group", "key-users")
 	_, err = c.assume(token, "KeyUser")
 	contains(t, err, "AccessDenied")
@@ -69,7 +70,7 @@ func TestSteps(t *testing.T) {
 
 	events := map[string]string{}
 	for pages := cloudtrail.NewLookupEventsPaginator(cloudtrail.NewFromConfig(c.Config()), &cloudtrail.LookupEventsInput{}); pages.HasMorePages(); {
-		for _, e := range must(pages.NextPage(ctx)).Events {
+		for _, e := range must.Get(pages.NextPage(ctx)).Events {
 			events[*e.EventName] += *e.CloudTrailEvent + "\n"
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/identity/oauth/oauthtest"
 	"keyward/internal/storage/postgrestest"
 )
@@ -40,9 +41,9 @@ func newOffice(t *testing.T) *office {
 	database := postgrestest.Database(t, "")
 	o := &office{t: t, dir: t.TempDir(), provider: oauthtest.NewProvider(t, time.Now), link: postgrestest.NewProxy(t, database, nil)}
 	o.sealKey = filepath.Join(o.dir, "seal.key")
-	must(0, os.WriteFile(o.sealKey, []byte(rand.Text() + rand.Text())[:32], 0o600))
+	must.Do(o.t, os.WriteFile(o.sealKey, []byte(rand.Text() + rand.Text())[:32], 0o600))
 	o.nodes = keywardtest.Nodes(t, o.link.URL, 2, keywardtest.Options{Seal: o.sealKey})
-	o.Installation, o.db = keywardtest.Balance(t, o.nodes), must(pgx.Connect(t.Context(), database))
+	o.Installation, o.db = keywardtest.Balance(t, o.nodes), must.Get(pgx.Connect(t.Context(), database))
 	t.Cleanup(func() { _ = o.db.Close(context.Background()) })
 	o.Await("both nodes to try their seals", func() bool { return o.count(`node WHERE trial IS NOT NULL`) == 2 })
 	o.run("keyward admin sign-in add --client-id keyward --group ops=Ops --issuer " + o.provider.Issuer + " --url " + o.Endpoint)
@@ -52,7 +53,7 @@ func newOffice(t *testing.T) *office {
 func (o *office) run(script string) string { return o.nodes[0].Shell(o.dir, script, "") }
 
 func (o *office) count(rows string) (n int) {
-	must(0, o.db.QueryRow(o.t.Context(), `SELECT count(*) FROM `+rows).Scan(&n))
+	must.Do(o.t, o.db.QueryRow(o.t.Context(), `SELECT count(*) FROM `+rows).Scan(&n))
 	return n
 }
 
@@ -69,7 +70,7 @@ func (p patient) RoundTrip(r *http.Request) (*http.Response, error) {
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		try := r.Clone(r.Context())
 		if r.GetBody != nil {
-			try.Body = must(r.GetBody())
+			try.Body = must.Get(r.GetBody())
 		}
 		response, err := p.RoundTripper.RoundTrip(try)
 		if err != nil || response.StatusCode != http.StatusInternalServerError || time.Now().After(deadline) {

@@ -7,16 +7,11 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/clusterconfig"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestOwnData(t *testing.T) {
 	root, owner := t.TempDir(), cmp.Or(os.Geteuid(), 12345)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	check := func(what, self string, user int, want string) {
 		t.Helper()
 		if got := ownData(root, self, user); got != want {
@@ -24,19 +19,19 @@ func TestOwnData(t *testing.T) {
 		}
 	}
 	packaged, service := root+"/usr/bin/keyward", root+"/var/lib/keyward"
-	must(os.MkdirAll(clusterconfig.DirIn(filepath.Join(root, "usr/bin", DefaultData)), 0o700))
+	must.Do(t, os.MkdirAll(clusterconfig.DirIn(filepath.Join(root, "usr/bin", DefaultData)), 0o700))
 	check("a package without an installation", packaged, owner, "")
-	must(os.MkdirAll(clusterconfig.DirIn(service), 0o700))
-	must(os.Lchown(service, owner, -1))
+	must.Do(t, os.MkdirAll(clusterconfig.DirIn(service), 0o700))
+	must.Do(t, os.Lchown(service, owner, -1))
 	check("a package, whose service has its own user", packaged, owner+1, service)
 
 	self, data := filepath.Join(root, "keyward"), filepath.Join(root, DefaultData)
 	check("an archive without an installation", self, owner, "")
-	must(os.MkdirAll(clusterconfig.DirIn(data), 0o700))
-	must(os.Lchown(data, owner, -1))
+	must.Do(t, os.MkdirAll(clusterconfig.DirIn(data), 0o700))
+	must.Do(t, os.Lchown(data, owner, -1))
 	check("the user's data", self, owner, data)
 	check("a stranger's data", self, owner+1, "")
-	must(os.WriteFile(self, nil, 0o600))
-	must(os.Lchown(self, owner, -1))
+	must.Do(t, os.WriteFile(self, nil, 0o600))
+	must.Do(t, os.Lchown(self, owner, -1))
 	check("the data of the program's owner", self, owner+1, data)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 
 	"keyward/internal/base/pkcs8"
+	"keyward/internal/keywardtest/must"
 )
 
 // The generator and order of secp256k1 (SEC 2, version 2.0, section 2.4.1).
@@ -42,25 +43,18 @@ var (
 	one     = big.NewInt(1).FillBytes(make([]byte, 32))
 )
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
-func unhex(s string) []byte { return must(hex.DecodeString(s)) }
+func unhex(s string) []byte { return must.Get(hex.DecodeString(s)) }
 
 func number(b []byte) *big.Int { return new(big.Int).SetBytes(b) }
 
-func signature(r, s *big.Int) []byte { return must(asn1.Marshal(struct{ R, S *big.Int }{r, s})) }
+func signature(r, s *big.Int) []byte { return must.Get(asn1.Marshal(struct{ R, S *big.Int }{r, s})) }
 
 func algorithm(curve asn1.ObjectIdentifier) pkix.AlgorithmIdentifier {
-	return pkix.AlgorithmIdentifier{Algorithm: oidPublicKey, Parameters: asn1.RawValue{FullBytes: must(asn1.Marshal(curve))}}
+	return pkix.AlgorithmIdentifier{Algorithm: oidPublicKey, Parameters: asn1.RawValue{FullBytes: must.Get(asn1.Marshal(curve))}}
 }
 
 func wrap(curve asn1.ObjectIdentifier, key ecPrivateKey) []byte {
-	return must(asn1.Marshal(pkcs8.Key{Algorithm: algorithm(curve), PrivateKey: must(asn1.Marshal(key))}))
+	return must.Get(asn1.Marshal(pkcs8.Key{Algorithm: algorithm(curve), PrivateKey: must.Get(asn1.Marshal(key))}))
 }
 
 // privateDER returns a private key as PKCS #8. point may be nil.
@@ -69,7 +63,7 @@ func privateDER(curve asn1.ObjectIdentifier, scalar, point []byte) []byte {
 }
 
 func publicDER(curve asn1.ObjectIdentifier, point []byte) []byte {
-	return must(pkcs8.MarshalPublic(algorithm(curve), point))
+	return must.Get(pkcs8.MarshalPublic(algorithm(curve), point))
 }
 
 func TestKnownKeys(t *testing.T) {
@@ -92,7 +86,7 @@ func TestKnownKeys(t *testing.T) {
 
 func TestKnownP256Signature(t *testing.T) {
 	t.Parallel()
-	if !must(ParsePublic(publicDER(oidP256, p256Point))).Verify(sample[:], signature(number(p256R), number(p256S))) {
+	if !must.Get(ParsePublic(publicDER(oidP256, p256Point))).Verify(sample[:], signature(number(p256R), number(p256S))) {
 		t.Error("the signature of RFC 6979 is rejected")
 	}
 }
@@ -100,7 +94,7 @@ func TestKnownP256Signature(t *testing.T) {
 // TestBlindedSignature compares signWith with the formula s = (e + r·d) / k, in math/big.
 func TestBlindedSignature(t *testing.T) {
 	t.Parallel()
-	private, nonce := must(randomScalar()), must(randomScalar())
+	private, nonce := must.Get(randomScalar()), must.Get(randomScalar())
 	d, k, n := private.Bytes(), nonce.Bytes(), number(koblitzOrder)
 	r := secp256k1.NewPrivateKey(nonce).PubKey().X()
 	s := new(big.Int).Mul(r, number(d[:]))
@@ -109,10 +103,10 @@ func TestBlindedSignature(t *testing.T) {
 	if low.Cmp(high) > 0 {
 		low, high = high, low
 	}
-	if got, want := must(signWith(nonce, private, sample[:])).Serialize(), signature(r, low); !bytes.Equal(got, want) {
+	if got, want := must.Get(signWith(nonce, private, sample[:])).Serialize(), signature(r, low); !bytes.Equal(got, want) {
 		t.Errorf("key %X, nonce %X: the signature is %X, want %X", d, k, got, want)
 	}
-	public := must(newKoblitz(private)).Public()
+	public := must.Get(newKoblitz(private)).Public()
 	if !public.Verify(sample[:], signature(r, low)) || !public.Verify(sample[:], signature(r, high)) {
 		t.Errorf("key %X, nonce %X: one of the two valid signatures is rejected", d, k)
 	}
@@ -121,15 +115,15 @@ func TestBlindedSignature(t *testing.T) {
 func TestSignAndVerify(t *testing.T) {
 	t.Parallel()
 	for _, curve := range []Curve{P224, P256, P384, P521, Secp256k1} {
-		generated := must(Generate(curve))
-		private, public := must(Parse(must(generated.Marshal()))), must(ParsePublic(must(generated.Public().Marshal())))
-		signed, other := must(private.Sign(sample[:])), sha256.Sum256([]byte("test"))
+		generated := must.Get(Generate(curve))
+		private, public := must.Get(Parse(must.Get(generated.Marshal()))), must.Get(ParsePublic(must.Get(generated.Public().Marshal())))
+		signed, other := must.Get(private.Sign(sample[:])), sha256.Sum256([]byte("test"))
 		for problem, failed := range map[string]bool{
 			"the key has another curve":         public.Curve() != curve,
 			"the signature is rejected":         !public.Verify(sample[:], signed),
-			"the nonce is reused":               bytes.Equal(signed, must(private.Sign(sample[:]))),
+			"the nonce is reused":               bytes.Equal(signed, must.Get(private.Sign(sample[:]))),
 			"another digest is accepted":        public.Verify(other[:], signed),
-			"another key accepts the signature": must(Generate(curve)).Public().Verify(sample[:], signed),
+			"another key accepts the signature": must.Get(Generate(curve)).Public().Verify(sample[:], signed),
 			"a truncated signature is accepted": public.Verify(sample[:], signed[:len(signed)-1]),
 			"trailing data is accepted":         public.Verify(sample[:], append(slices.Clone(signed), 0)),
 			"an empty signature is accepted":    public.Verify(sample[:], nil),
@@ -146,15 +140,15 @@ func TestSignAndVerify(t *testing.T) {
 func TestAgree(t *testing.T) {
 	t.Parallel()
 	for _, curve := range []Curve{P256, P384, P521} {
-		ours, theirs := must(Generate(curve)), must(must(ecdsa.GenerateKey(standard[curve], rand.Reader)).ECDH())
-		want := must(theirs.ECDH(must(theirs.Curve().NewPublicKey(ours.Public().Point()))))
-		got, err := ours.Agree(must(ParsePublic(must(x509.MarshalPKIXPublicKey(theirs.PublicKey())))))
+		ours, theirs := must.Get(Generate(curve)), must.Get(must.Get(ecdsa.GenerateKey(standard[curve], rand.Reader)).ECDH())
+		want := must.Get(theirs.ECDH(must.Get(theirs.Curve().NewPublicKey(ours.Public().Point()))))
+		got, err := ours.Agree(must.Get(ParsePublic(must.Get(x509.MarshalPKIXPublicKey(theirs.PublicKey())))))
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: Agree = %X, %v; want %X", curve, got, err, want)
 		}
 	}
 	for _, pair := range [][2]Curve{{P256, P384}, {P256, Secp256k1}, {Secp256k1, P256}, {Secp256k1, Secp256k1}, {P224, P224}} {
-		if _, err := must(Generate(pair[0])).Agree(must(Generate(pair[1])).Public()); !errors.Is(err, pkcs8.ErrMalformed) {
+		if _, err := must.Get(Generate(pair[0])).Agree(must.Get(Generate(pair[1])).Public()); !errors.Is(err, pkcs8.ErrMalformed) {
 			t.Errorf("%s with %s: %v, want ErrMalformed", pair[0], pair[1], err)
 		}
 	}
@@ -167,7 +161,7 @@ func TestMalformedPrivateKeys(t *testing.T) {
 		"empty":                              nil,
 		"truncated":                          valid[:len(valid)-1],
 		"a public key":                       publicDER(oidP256, p256Point),
-		"Ed25519":                            must(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(one))),
+		"Ed25519":                            must.Get(x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(one))),
 		"unknown curve":                      privateDER(asn1.ObjectIdentifier{1, 2, 3}, one, nil),
 		"P-256, trailing data":               append(privateDER(oidP256, one, nil), 0),
 		"P-256, scalar 0":                    privateDER(oidP256, make([]byte, 32), nil),
@@ -193,7 +187,7 @@ func TestMalformedPublicKeys(t *testing.T) {
 	for name, der := range map[string][]byte{
 		"empty":                          nil,
 		"a private key":                  privateDER(oidP256, one, nil),
-		"Ed25519":                        must(x509.MarshalPKIXPublicKey(ed25519.NewKeyFromSeed(one).Public())),
+		"Ed25519":                        must.Get(x509.MarshalPKIXPublicKey(ed25519.NewKeyFromSeed(one).Public())),
 		"unknown curve":                  publicDER(asn1.ObjectIdentifier{1, 2, 3}, koblitzG),
 		"P-256, trailing data":           append(publicDER(oidP256, p256Point), 0),
 		"P-256, point off the curve":     publicDER(oidP256, koblitzG),

@@ -8,14 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-)
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
+	"keyward/internal/keywardtest/must"
+)
 
 // edit returns a content with changed members.
 func edit(content []byte, change func(*file)) []byte {
@@ -24,62 +19,62 @@ func edit(content []byte, change func(*file)) []byte {
 		panic(err)
 	}
 	change(&f)
-	return must(json.Marshal(f))
+	return must.Get(json.Marshal(f))
 }
 
 // twoSeals returns a root key with a key file and a passphrase.
 func twoSeals(t *testing.T) (content []byte, key, paper Sealer) {
 	dir := t.TempDir()
 	key, paper = KeyFile(filepath.Join(dir, "seal.key")), saved("correct horse battery", 10)
-	must(Create(filepath.Join(dir, "root.key"), key))
-	return change(t, must(Read(filepath.Join(dir, "root.key"))), key, adding(paper)), key, paper
+	must.Get(Create(filepath.Join(dir, "root.key"), key))
+	return change(t, must.Get(Read(filepath.Join(dir, "root.key"))), key, adding(paper)), key, paper
 }
 
 func TestRotation(t *testing.T) {
 	content, key, paper := twoSeals(t)
-	stolen, running := must(Unseal(content, key)), must(Unseal(content, paper))
+	stolen, running := must.Get(Unseal(content, key)), must.Get(Unseal(content, paper))
 	running.Follow(func() ([]byte, error) { return content, nil })
-	old := must(stolen.Seal("p", []byte("old")))
+	old := must.Get(stolen.Seal("p", []byte("old")))
 	covered := old
 	for number := 2; number <= 4; number++ {
-		before := must(Unseal(content, key))
+		before := must.Get(Unseal(content, key))
 		content = change(t, content, key, (*Seals).Rotate)
-		now := must(Unseal(content, key))
+		now := must.Get(Unseal(content, key))
 		if now.Newest().Number != number || !now.Derive("x").Equal(stolen.Derive("x")) {
 			t.Fatalf("secret %v, or derived keys have changed", now.Newest())
 		}
 		earlier := covered
-		covered = must(now.Cover(covered, now.Newest()))
+		covered = must.Get(now.Cover(covered, now.Newest()))
 		other := KeyFile(filepath.Join(t.TempDir(), "other.key"))
 		for _, r := range []*Ring{
-			now, running, must(Unseal(content, paper)), must(Unseal(change(t, content, key, adding(other)), other)),
-			must(Unseal(must(must(OpenSeals(content, paper)).Replace(other)), other)),
+			now, running, must.Get(Unseal(content, paper)), must.Get(Unseal(change(t, content, key, adding(other)), other)),
+			must.Get(Unseal(must.Get(must.Get(OpenSeals(content, paper)).Replace(other)), other)),
 		} {
-			for _, data := range [][]byte{old, earlier, covered, must(now.Seal("p", []byte("old")))} {
+			for _, data := range [][]byte{old, earlier, covered, must.Get(now.Seal("p", []byte("old")))} {
 				if plain, err := r.Open("p", data); string(plain) != "old" {
 					t.Errorf("secret %d: %q, %v", number, plain, err)
 				}
 			}
 		}
-		for _, data := range [][]byte{covered, must(now.Seal("p", nil))} {
+		for _, data := range [][]byte{covered, must.Get(now.Seal("p", nil))} {
 			if _, err := before.Open("p", data); !errors.Is(err, ErrNotSealedHere) {
 				t.Errorf("the root key from before secret %d: %v", number, err)
 			}
 		}
-		if must(now.DeriveFor(content, "x")).Equal(before.all()[number-2].Derive("x")) {
+		if must.Get(now.DeriveFor(content, "x")).Equal(before.all()[number-2].Derive("x")) {
 			t.Error("the key of a backup has not changed")
 		}
 	}
-	if bare := must(running.Cover(covered, FirstSecret)); !bytes.Equal(bare, old) {
+	if bare := must.Get(running.Cover(covered, FirstSecret)); !bytes.Equal(bare, old) {
 		t.Error("earlier releases cannot read what the first secret covers")
 	}
 }
 
 func TestRemovedSealOpensNoNewSecret(t *testing.T) {
 	content, key, paper := twoSeals(t)
-	stolen := must(Unseal(content, key))
+	stolen := must.Get(Unseal(content, key))
 	content = change(t, content, paper, removing(1))
-	if err := must(stolen.Reopen(content)).Rotate(); !errors.Is(err, ErrSealRemoved) {
+	if err := must.Get(stolen.Reopen(content)).Rotate(); !errors.Is(err, ErrSealRemoved) {
 		t.Errorf("rotating: %v", err)
 	}
 	if _, err := stolen.Reopen(change(t, content, paper, (*Seals).Rotate)); !errors.Is(err, ErrSealRemoved) {
@@ -91,7 +86,7 @@ func TestRemovedSealOpensNoNewSecret(t *testing.T) {
 func TestListsOfAThief(t *testing.T) {
 	old, key, paper := twoSeals(t)
 	content := change(t, old, key, (*Seals).Rotate)
-	running := must(Unseal(content, key))
+	running := must.Get(Unseal(content, key))
 	forked := change(t, old, paper, (*Seals).Rotate)
 	for name, forged := range map[string][]byte{
 		"the old file":   old,
@@ -103,7 +98,7 @@ func TestListsOfAThief(t *testing.T) {
 			t.Errorf("%s was accepted", name)
 		}
 	}
-	if err := must(Unseal(forked, key)).Require(running.Newest()); !errors.Is(err, ErrLacksSecret) {
+	if err := must.Get(Unseal(forked, key)).Require(running.Newest()); !errors.Is(err, ErrLacksSecret) {
 		t.Errorf("a copy that was rotated separately: %v", err)
 	}
 }
@@ -117,18 +112,18 @@ func TestSealsOfEarlierReleases(t *testing.T) {
 		}),
 		edit(whole, func(f *file) { f.Seals[1].Public, f.Seals[1].Proof = f.Seals[0].Public, f.Seals[0].Proof }),
 	} {
-		if err := must(OpenSeals(content, key)).Rotate(); !errors.Is(err, ErrNoPublicKey) || !strings.HasSuffix(err.Error(), ": 2 (passphrase)") {
+		if err := must.Get(OpenSeals(content, key)).Rotate(); !errors.Is(err, ErrNoPublicKey) || !strings.HasSuffix(err.Error(), ": 2 (passphrase)") {
 			t.Errorf("rotating: %v", err)
 		}
 		content = change(t, content, paper, func(s *Seals) error { s.Publish(); return nil })
-		must(Unseal(change(t, content, key, (*Seals).Rotate), paper))
+		must.Get(Unseal(change(t, content, key, (*Seals).Rotate), paper))
 	}
 }
 
 // TestRotatedFileStaysReadable opens a file that was rotated twice. The derivation of key pairs must never change.
 func TestRotatedFileStaysReadable(t *testing.T) {
-	r := must(Open("testdata/rotated.json", saved("correct horse battery", 10)))
-	if plain, err := r.Open("p", must(os.ReadFile("testdata/covered"))); string(plain) != "text" {
+	r := must.Get(Open("testdata/rotated.json", saved("correct horse battery", 10)))
+	if plain, err := r.Open("p", must.Get(os.ReadFile("testdata/covered"))); string(plain) != "text" {
 		t.Errorf("%q, %v", plain, err)
 	}
 }

@@ -12,34 +12,28 @@ import (
 	"testing"
 
 	"keyward/internal/command/checkpoint"
+	"keyward/internal/keywardtest/must"
 )
-
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // run writes lines like a process that starts and ends. It returns the position that it has found.
 func run(t *testing.T, out io.Writer, path, position string, lines ...string) string {
 	t.Helper()
 	w, err := checkpoint.Open(out, path)
-	must(t, err)
+	must.Do(t, err)
 	found, _ := w.Position()
-	must(t, w.Write(t.Context(), lines, position), w.Close())
+	must.Do(t, w.Write(t.Context(), lines, position), w.Close())
 	return found
 }
 
 func TestOneWriterAtATime(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "position")
 	first, err := checkpoint.Open(io.Discard, path)
-	must(t, err)
-	must(t, first.Write(t.Context(), nil, "1"))
+	must.Do(t, err)
+	must.Do(t, first.Write(t.Context(), nil, "1"))
 	if _, err := checkpoint.Open(io.Discard, path); !errors.Is(err, checkpoint.ErrInUse) {
 		t.Errorf("a second writer: %v", err)
 	}
-	must(t, first.Close())
+	must.Do(t, first.Close())
 	if found := run(t, io.Discard, path, "2"); found != "1" {
 		t.Errorf("found the position %q", found)
 	}
@@ -56,11 +50,11 @@ func TestPositionStaysIfThePipeIsFullOrClosed(t *testing.T) {
 		want error
 	}{{stopped, context.Canceled}, {t.Context(), io.ErrClosedPipe}} {
 		w, err := checkpoint.Open(out, path)
-		must(t, err)
+		must.Do(t, err)
 		if err := w.Write(c.ctx, []string{"a"}, "2"); !errors.Is(err, c.want) {
 			t.Errorf("%v, want %v", err, c.want)
 		}
-		must(t, w.Close(), in.Close())
+		must.Do(t, w.Close(), in.Close())
 	}
 	if found := run(t, io.Discard, path, "1"); found != "1" {
 		t.Errorf("found the position %q", found)
@@ -69,11 +63,11 @@ func TestPositionStaysIfThePipeIsFullOrClosed(t *testing.T) {
 
 func TestHalfALineInAFileIsEnded(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "events")
-	must(t, os.WriteFile(name, []byte("a\nhal"), 0o600))
+	must.Do(t, os.WriteFile(name, []byte("a\nhal"), 0o600))
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
-	must(t, err)
+	must.Do(t, err)
 	run(t, out, "", "1", "half", "b")
-	must(t, out.Close())
+	must.Do(t, out.Close())
 	text, err := os.ReadFile(name)
 	if string(text) != "a\nhal\nhalf\nb\n" || err != nil {
 		t.Errorf("%q, %v", text, err)
@@ -104,14 +98,14 @@ func TestPipesGetWholeLines(t *testing.T) {
 func TestGoingBackAtMostDoublesTheRepeatedLines(t *testing.T) {
 	const written = 5000
 	w, err := checkpoint.Open(io.Discard, "")
-	must(t, err)
+	must.Do(t, err)
 	for n := 1; n <= written; n++ {
-		must(t, w.Write(t.Context(), []string{"line"}, strconv.Itoa(n)))
+		must.Do(t, w.Write(t.Context(), []string{"line"}, strconv.Itoa(n)))
 	}
 	later, steps := written, 0
 	for position, ok := w.Back(); ok; position, ok = w.Back() {
 		n, err := strconv.Atoi(position)
-		must(t, err)
+		must.Do(t, err)
 		if lost, repeated := written-later+1, later-1-n; repeated > lost {
 			t.Errorf("after a loss of %d lines, %d are repeated", lost, repeated)
 		}
@@ -127,15 +121,15 @@ func TestEarlierPositionsSurviveRestartsAndDamage(t *testing.T) {
 	run(t, io.Discard, path, "1", "a")
 	run(t, io.Discard, path, "2", "b")
 	earlier, err := os.ReadFile(path + ".earlier")
-	must(t, err, os.WriteFile(path+".earlier", append([]byte("\x00\n"), earlier...), 0o600))
-	must(t, os.WriteFile(path, []byte("3\n"), 0o600)) // as after a crash between the two files
+	must.Do(t, err, os.WriteFile(path+".earlier", append([]byte("\x00\n"), earlier...), 0o600))
+	must.Do(t, os.WriteFile(path, []byte("3\n"), 0o600)) // as after a crash between the two files
 	w, err := checkpoint.Open(io.Discard, path)
-	must(t, err)
+	must.Do(t, err)
 	var found []string
 	for position, ok := w.Back(); ok; position, ok = w.Back() {
 		found = append(found, position)
 	}
-	if must(t, w.Close()); !slices.Equal(found, []string{"2", "1"}) {
+	if must.Do(t, w.Close()); !slices.Equal(found, []string{"2", "1"}) {
 		t.Errorf("found %q", found)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"keyward/internal/base/delay"
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,7 +30,7 @@ func TestCallsTakeTurns(t *testing.T) {
 	client := fake.patient(t, time.Minute, hsms...)
 	for range 4 * turn {
 		_, err := client.Encrypt(t.Context(), encrypting)
-		must(t, err)
+		must.Do(t, err)
 	}
 	if a, b := hsms[0].count(hsmproto.OpEncrypt), hsms[1].count(hsmproto.OpEncrypt); a != 2*turn || b != 2*turn {
 		t.Errorf("the HSMs got %d and %d of %d calls", a, b, 4*turn)
@@ -40,7 +41,7 @@ func TestConnectNeedsOneHsm(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	hsms[0].kill()
 	client := fake.client(t, nil, hsms...)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	hsms[1].kill()
 	other := fake.client(t, nil, hsms...)
 	err := other.Connect(t.Context())
@@ -75,7 +76,7 @@ func TestUntrustedHsmGetsNothing(t *testing.T) {
 		})
 	}
 	exact := func(c *Config) { c.ClusterCertificate = leafPEM(fake) }
-	must(t, fake.client(t, exact, hsms...).Connect(t.Context()))
+	must.Do(t, fake.client(t, exact, hsms...).Connect(t.Context()))
 }
 
 // TestOtherCertificatesOfTheCustomersCA checks that a web server with a certificate of the customer's CA cannot pose as
@@ -107,7 +108,7 @@ func leafPEM(c *fakeCluster) []byte {
 func TestNewRefusesBadTrust(t *testing.T) {
 	fake, _ := newFakeCluster(t, 1)
 	key, err := x509.MarshalPKCS8PrivateKey(fake.authority.key)
-	must(t, err)
+	must.Do(t, err)
 	bad := map[string][]byte{
 		"nothing": nil,
 		"text":    []byte("hello"),
@@ -249,7 +250,7 @@ func TestNewHsmJoins(t *testing.T) {
 	set(hsms[1].address)
 	eventually(t, client, "only the new one", func(s []HsmState) bool { return len(s) == 1 && s[0].Address == hsms[1].address })
 	_, err := client.Encrypt(t.Context(), encrypting)
-	must(t, err)
+	must.Do(t, err)
 }
 
 func TestSessionsAreLimited(t *testing.T) {
@@ -334,7 +335,7 @@ func TestAllHsmsLeaveAndComeBack(t *testing.T) {
 	hsms[0].start()
 	gone.Store(false)
 	_, err := client.Encrypt(t.Context(), encrypting)
-	must(t, err)
+	must.Do(t, err)
 }
 
 // TestCallsLeaveAHangingHsm checks that calls switch to another HSM long before the heartbeat of a hanging HSM fails.
@@ -352,7 +353,7 @@ func TestCallsLeaveAHangingHsm(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := client.Encrypt(ctx, encrypting) // it tries the sound HSM last, and so waits for it
-	must(t, err)
+	must.Do(t, err)
 	select {
 	case <-ignored:
 	case <-ctx.Done():
@@ -402,7 +403,7 @@ func TestCallsWaitForStartingHsms(t *testing.T) {
 		return refuseUnavailable
 	})
 	_, err := client.Encrypt(t.Context(), encrypting)
-	must(t, err)
+	must.Do(t, err)
 }
 
 // TestGenerateKeyWithALaggingHsm: the client looks for the key that it may have generated, and one or all HSMs do not
@@ -481,9 +482,9 @@ func TestGenerateKeyElsewhere(t *testing.T) {
 		return serve
 	})
 	_, err := client.GenerateKey(t.Context(), hsmproto.GenerateKeyRequest{Label: "l", ID: []byte{7}, Length: 32})
-	must(t, err)
+	must.Do(t, err)
 	_, err = client.GenerateKey(t.Context(), hsmproto.GenerateKeyRequest{Label: "without an ID, it is not repeated", Length: 32})
-	must(t, err)
+	must.Do(t, err)
 }
 
 // TestLoginPending checks that callers can tell an HSM that answers from a disconnection.
@@ -523,14 +524,14 @@ func TestLostReplyOfDeleteKey(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	client := fake.connected(t, nil, hsms...)
 	key, err := client.GenerateKey(t.Context(), hsmproto.GenerateKeyRequest{Label: "l", ID: []byte{7}, Length: 32})
-	must(t, err)
+	must.Do(t, err)
 	fake.setFate(func(h *fakeHsm, op hsmproto.Op) fate {
 		if h == hsms[0] && op == hsmproto.OpDeleteKey {
 			return cutAfter
 		}
 		return serve
 	})
-	must(t, client.DeleteKey(t.Context(), key.Reference))
+	must.Do(t, client.DeleteKey(t.Context(), key.Reference))
 	if hsms[0].count(hsmproto.OpDeleteKey) == 0 {
 		t.Fatal("no reply was lost")
 	}
@@ -556,7 +557,7 @@ func TestChangesOfKeysAreAmbiguousAfterALostReply(t *testing.T) {
 		client := fake.connected(t, nil, hsms...)
 		client.timing.maxWait = 50 * time.Millisecond
 		key, err := client.GenerateKey(t.Context(), hsmproto.GenerateKeyRequest{Label: "l", ID: []byte{7}, Length: 32})
-		must(t, err)
+		must.Do(t, err)
 		fake.setFate(func(_ *fakeHsm, called hsmproto.Op) fate {
 			switch called {
 			case op:
@@ -599,8 +600,8 @@ func TestOperations(t *testing.T) {
 func TestClosedCluster(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 1)
 	client := fake.connected(t, nil, hsms...)
-	must(t, client.Close())
-	must(t, client.Close())
+	must.Do(t, client.Close())
+	must.Do(t, client.Close())
 	for name, err := range map[string]error{
 		"Connect": client.Connect(t.Context()),
 		"Logout":  client.Logout(t.Context()),

@@ -10,7 +10,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"io"
 	"math/big"
 	"net"
 	"slices"
@@ -21,6 +20,7 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 // authority is a customer's CA.
@@ -65,24 +65,17 @@ func (a *authority) issue(t testing.TB, commonName string) tls.Certificate {
 func newKey(t testing.TB) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	must.Do(t, err)
 	return key
 }
 
 func sign(t testing.TB, template, parent *x509.Certificate, public *ecdsa.PublicKey, key *ecdsa.PrivateKey) *x509.Certificate {
 	t.Helper()
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, public, key)
-	must(t, err)
+	must.Do(t, err)
 	certificate, err := x509.ParseCertificate(der)
-	must(t, err)
+	must.Do(t, err)
 	return certificate
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // fate is what happens to a request.
@@ -152,8 +145,8 @@ func (c *fakeCluster) newHsm(t testing.TB) *fakeHsm {
 // freeAddress returns an address for an HSM, which keeps it when it restarts.
 func freeAddress(t testing.TB) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, listener.Close())
+	must.Do(t, err)
+	must.Do(t, listener.Close())
 	return listener.Addr().String()
 }
 
@@ -172,7 +165,7 @@ func (c *fakeCluster) setPassword(password string) {
 // start listens on the HSM's address, also after kill.
 func (h *fakeHsm) start() {
 	listener, err := net.Listen("tcp", h.address)
-	must(h.t, err)
+	must.Do(h.t, err)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.listener, h.conns = listener, make(map[net.Conn]bool)
@@ -466,7 +459,7 @@ func (c *fakeCluster) client(t testing.TB, change func(*Config), hsms ...*fakeHs
 		change(&cfg)
 	}
 	client, err := New(cfg)
-	must(t, err)
+	must.Do(t, err)
 	client.timing = quick
 	t.Cleanup(func() { closeAll(t, client) })
 	return client
@@ -484,9 +477,9 @@ func closeAll(t testing.TB, closers ...io.Closer) {
 func (c *fakeCluster) connected(t testing.TB, change func(*Config), hsms ...*fakeHsm) *Cluster {
 	t.Helper()
 	client := c.client(t, change, hsms...)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	_, err := client.Login(t.Context(), kmsuser("password-1"))
-	must(t, err)
+	must.Do(t, err)
 	return client
 }
 
@@ -495,9 +488,9 @@ func (c *fakeCluster) patient(t testing.TB, failover time.Duration, hsms ...*fak
 	t.Helper()
 	client := c.client(t, nil, hsms...)
 	client.timing.failover, client.timing.connect, client.timing.login, client.timing.noReply = failover, time.Minute, time.Minute, time.Minute
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	_, err := client.Login(t.Context(), kmsuser("password-1"))
-	must(t, err)
+	must.Do(t, err)
 	return client
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 // TestIssuedIV uses an IV only with its HSM, beside one of an earlier release.
@@ -14,9 +15,9 @@ func TestIssuedIV(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	c := fake.client(t, nil, hsms...)
 	c.timing.connect, c.timing.login, c.timing.failover, c.timing.noReply = time.Minute, time.Minute, time.Minute, time.Minute
-	must(t, c.Connect(t.Context()))
+	must.Do(t, c.Connect(t.Context()))
 	_, err := c.Login(t.Context(), kmsuser("password-1"))
-	must(t, err)
+	must.Do(t, err)
 	eventually(t, c, "both have a login", allLoggedIn(2))
 	upgraded, encryption := hsms[1], serve
 	set := func(h *fakeHsm, f fate) {
@@ -35,12 +36,12 @@ func TestIssuedIV(t *testing.T) {
 	})
 	encrypt := func() error {
 		iv, err := c.IssueIV(t.Context(), 1)
-		must(t, err)
+		must.Do(t, err)
 		_, err = c.EncryptWith(t.Context(), iv, hsmproto.CryptRequest{Reference: 1})
 		return err
 	}
 	for range 2 * turn {
-		must(t, encrypt())
+		must.Do(t, encrypt())
 	}
 	set(nil, serve)
 	if _, err := c.IssueIV(t.Context(), 1); !hsmproto.IsUnknownOp(err) {

@@ -7,12 +7,13 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestLoginStopsAtTheFirstRefusal(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	client := fake.client(t, nil, hsms...)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	if _, err := client.Login(t.Context(), kmsuser("wrong-password")); !errors.Is(err, errIncorrect) {
 		t.Fatalf("%v", err)
 	}
@@ -28,7 +29,7 @@ func TestRefusedLoginEndsOtherLogins(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	hsms[1].lock()
 	client := fake.client(t, nil, hsms...)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	if _, err := client.Login(t.Context(), kmsuser("password-1")); !errors.Is(err, errLocked) {
 		t.Fatalf("%v", err)
 	}
@@ -41,15 +42,15 @@ func TestLoginReplacesLogin(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 1)
 	client := fake.connected(t, nil, hsms...)
 	_, err := client.Login(t.Context(), kmsuser("password-1"))
-	must(t, err)
+	must.Do(t, err)
 	_, err = client.Encrypt(t.Context(), encrypting)
-	must(t, err)
+	must.Do(t, err)
 }
 
 func TestLogout(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	client := fake.connected(t, nil, hsms...)
-	must(t, client.Logout(t.Context()))
+	must.Do(t, client.Logout(t.Context()))
 	for _, h := range hsms {
 		if h.count(hsmproto.OpLogout) != 1 {
 			t.Error("an HSM was left logged in")
@@ -92,7 +93,7 @@ func TestWrongPasswordIsOfferedOnce(t *testing.T) {
 		t.Errorf("the wrong password was offered %d times", n)
 	}
 	_, err := client.Login(t.Context(), kmsuser("password-2"))
-	must(t, err)
+	must.Do(t, err)
 	eventually(t, client, "logged in", allLoggedIn(2))
 }
 
@@ -106,7 +107,7 @@ func TestLockedOnOneHsm(t *testing.T) {
 	hsms[0].start()
 	eventually(t, client, "lock known", func(s []HsmState) bool { return errors.Is(s[0].Err, errLocked) })
 	_, err := client.Encrypt(t.Context(), encrypting)
-	must(t, err)
+	must.Do(t, err)
 	client.timing.maxWait = 0
 	hsms[1].kill()
 	if _, err := client.Encrypt(t.Context(), encrypting); !errors.Is(err, errLocked) {
@@ -121,7 +122,7 @@ func TestOwnPasswordIsKept(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 2)
 	client := fake.connected(t, nil, hsms...)
 	_, err := client.ChangePassword(t.Context(), "KMSUSER", hsmproto.RoleCryptoUser, secret.FromString("password-2"))
-	must(t, err)
+	must.Do(t, err)
 	hsms[1].kill()
 	eventually(t, client, "loss noticed", func(s []HsmState) bool { return !s[1].Connected })
 	hsms[1].start()
@@ -152,7 +153,7 @@ func TestAmbiguousPasswordChange(t *testing.T) {
 		t.Error("a login was tried while the password was unknown")
 	}
 	_, err = client.Login(t.Context(), kmsuser("password-2"))
-	must(t, err)
+	must.Do(t, err)
 	eventually(t, client, "logged in", allLoggedIn(1))
 }
 
@@ -187,7 +188,7 @@ func TestRefusedPasswordChangeIsClear(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	_, err = client.Encrypt(t.Context(), encrypting)
-	must(t, err)
+	must.Do(t, err)
 }
 
 // TestConflictingPasswordChange checks that a password change is retried after a conflict, up to maxConflicts times.
@@ -206,7 +207,7 @@ func TestConflictingPasswordChange(t *testing.T) {
 		_, err := client.ChangePassword(t.Context(), "kmsuser", hsmproto.RoleCryptoUser, secret.FromString("password-2"))
 		return err
 	}
-	must(t, change())
+	must.Do(t, change())
 	fake.setFate(func(_ *fakeHsm, op hsmproto.Op) fate {
 		if op == hsmproto.OpChangePassword {
 			return refuseConflict
@@ -222,10 +223,10 @@ func TestConflictingPasswordChange(t *testing.T) {
 func TestPasswordIsCopied(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 1)
 	client := fake.client(t, nil, hsms...)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	credentials := kmsuser("password-1")
 	_, err := client.Login(t.Context(), credentials)
-	must(t, err)
+	must.Do(t, err)
 	credentials.Password.Wipe()
 	hsms[0].kill()
 	eventually(t, client, "loss noticed", func(s []HsmState) bool { return !s[0].Connected })

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 // machines connects ports of three machines to fake HSMs. All other ports refuse connections.
@@ -83,11 +84,11 @@ func TestSearchFindsOnlyMembers(t *testing.T) {
 	m.run("192.0.2.2:2299", hsms[2], "ours", "b", "a")
 	m.run("192.0.2.3:2200", hsms[3], "ours", "a", "b", "c") // fenced
 	client := m.client(t, fake)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	wantAddresses(t, client, "192.0.2.1:2204", "192.0.2.2:2299")
 
 	before := m.dialled()
-	must(t, client.Refresh(t.Context()))
+	must.Do(t, client.Refresh(t.Context()))
 	if !maps.Equal(m.dialled(), before) {
 		t.Error("the client tried ports although it had all HSMs")
 	}
@@ -95,10 +96,10 @@ func TestSearchFindsOnlyMembers(t *testing.T) {
 	m.run("192.0.2.1:2204", hsms[1], "ours", "a", "b", "d")
 	m.run("192.0.2.2:2299", hsms[2], "ours", "a", "b", "d")
 	m.run("192.0.2.3:2200", hsms[3], "clone", "x")
-	must(t, client.Refresh(t.Context())) // the new member cannot be reached yet
+	must.Do(t, client.Refresh(t.Context())) // the new member cannot be reached yet
 	wantAddresses(t, client, "192.0.2.1:2204", "192.0.2.2:2299")
 	m.run("192.0.2.3:2202", hsms[4], "ours", "a", "b", "d")
-	must(t, client.Refresh(t.Context()))
+	must.Do(t, client.Refresh(t.Context()))
 	wantAddresses(t, client, "192.0.2.1:2204", "192.0.2.2:2299", "192.0.2.3:2202")
 }
 
@@ -109,9 +110,9 @@ func TestPortPassesToAnotherCluster(t *testing.T) {
 	m := newMachines()
 	m.run(address, hsms[0], "ours", "a")
 	client := m.client(t, fake)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	_, err := client.Login(t.Context(), kmsuser("password-1"))
-	must(t, err)
+	must.Do(t, err)
 	m.run(address, hsms[1], "clone", "a")
 	hsms[0].kill()
 	for deadline := time.Now().Add(time.Minute); !errors.Is(client.State()[0].Err, errOtherCluster); <-time.After(time.Millisecond) {
@@ -128,7 +129,7 @@ func TestSearchFindsHsmThatReturns(t *testing.T) {
 	m.run("192.0.2.1:2200", hsms[0], "ours", "a", "b")
 	client := m.client(t, fake)
 	client.cfg.Refresh = -1
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	m.run("192.0.2.2:2200", hsms[1], "ours", "a", "b")
 	eventually(t, client, "a search finds the second HSM", func(states []HsmState) bool { return len(states) == 2 })
 }

@@ -10,6 +10,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
+	"keyward/internal/keywardtest/must"
 )
 
 // manifest returns the manifest of a running HSM, and checks that its digest is the one for polling.
@@ -82,26 +83,21 @@ func TestManifest(t *testing.T) {
 // fullBackup returns a backup of the cluster with as many keys as it can have.
 func (p *process) fullBackup() string {
 	t, config := p.fleet.t, p.config
-	must := func(err error) {
-		if t.Helper(); err != nil {
-			t.Fatal(err)
-		}
-	}
 	config.Backup = p.takeBackup()
 	content, m, err := openBackup(&config)
-	must(err)
-	must((&OpenedBackup{machine: m}).Login(t.Context(), "cu", secret.FromString(userPassword)))
+	must.Do(t, err)
+	must.Do(t, (&OpenedBackup{machine: m}).Login(t.Context(), "cu", secret.FromString(userPassword)))
 	for range hsmstate.MaxKeys {
 		m.Apply(&hsmstate.GenerateKey{
 			Session: session, Label: strings.Repeat("l", 75), ID: random(32), Length: 32, CheckValue: random(3), Wrapped: random(72), Hsms: 2,
 		})
 	}
 	content.Machine, err = m.Backup()
-	must(err)
+	must.Do(t, err)
 	keys, err := deriveBackupKeys(secret.New(config.ProviderShare), config.ManufacturerShares)
-	must(err)
+	must.Do(t, err)
 	data, err := keys.seal(backupHeader{Mode: config.Mode}, content)
-	must(err)
+	must.Do(t, err)
 	return p.fleet.write(data)
 }
 

@@ -12,14 +12,8 @@ import (
 	"keyward/internal/base/durable"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // machines has an address book for HSMs that each have a supervisor of their own.
 type machines struct {
@@ -32,7 +26,7 @@ func (m machines) restart(p *process, withPeerKey bool) {
 	p.kill()
 	p.config.AddressBook, p.config.Supervisor, p.config.PeerKey = m.book, "supervisor of "+p.config.HsmID, nil
 	if withPeerKey {
-		p.config.PeerKey = must(x509.MarshalPKCS8PrivateKey(newTestKey(m.t)))
+		p.config.PeerKey = must.Get(x509.MarshalPKCS8PrivateKey(newTestKey(m.t)))
 	}
 	p.start()
 	var entries []addressbook.Entry
@@ -43,7 +37,7 @@ func (m machines) restart(p *process, withPeerKey bool) {
 }
 
 func (m machines) list(entries []addressbook.Entry) {
-	must(0, durable.WriteFile(m.book, must(json.Marshal(entries))))
+	must.Do(m.t, durable.WriteFile(m.book, must.Get(json.Marshal(entries))))
 }
 
 // copyOf opens a copy of an HSM's directory, which trusts the other HSMs as the address book lists them now.
@@ -51,12 +45,12 @@ func (m machines) copyOf(p *process, peerKey []byte) *node {
 	config := p.config
 	config.Dir, config.PlatformSecret, config.PeerKey = m.t.TempDir(), slices.Clone(config.PlatformSecret), peerKey
 	config.AddressBook = filepath.Join(config.Dir, "book")
-	must(0, durable.WriteFile(config.AddressBook, must(os.ReadFile(m.book))))
+	must.Do(m.t, durable.WriteFile(config.AddressBook, must.Get(os.ReadFile(m.book))))
 	for _, name := range []string{deviceFile, saltFile} {
-		must(0, durable.WriteFile(filepath.Join(config.Dir, name), must(os.ReadFile(filepath.Join(p.config.Dir, name)))))
+		must.Do(m.t, durable.WriteFile(filepath.Join(config.Dir, name), must.Get(os.ReadFile(filepath.Join(p.config.Dir, name)))))
 	}
-	n := must(newNode(m.t.Context(), config, nil, slog.New(slog.DiscardHandler)))
-	m.t.Cleanup(func() { must(0, n.audit.close()) })
+	n := must.Get(newNode(m.t.Context(), config, nil, slog.New(slog.DiscardHandler)))
+	m.t.Cleanup(func() { must.Do(m.t, n.audit.close()) })
 	return n
 }
 
@@ -85,7 +79,7 @@ func TestPeerKeys(t *testing.T) {
 	m.restart(b, true)
 	replicates()
 	await(t, func() bool { return call(early) != nil }) // on its open connection
-	for name, n := range map[string]*node{"no peer key": early, "another one": m.copyOf(b, must(x509.MarshalPKCS8PrivateKey(newTestKey(t))))} {
+	for name, n := range map[string]*node{"no peer key": early, "another one": m.copyOf(b, must.Get(x509.MarshalPKCS8PrivateKey(newTestKey(t))))} {
 		if call(n) == nil {
 			t.Errorf("a copy with %s is accepted", name)
 		}

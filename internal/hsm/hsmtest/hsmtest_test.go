@@ -19,6 +19,7 @@ import (
 	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 func TestMain(m *testing.M) {
@@ -36,15 +37,8 @@ func generate(t *testing.T, client *hsmclient.Cluster) hsmproto.Key {
 	key, err := client.GenerateKey(t.Context(), hsmproto.GenerateKeyRequest{
 		Label: "label", ID: keyID, Length: 32, Set: map[string]bool{"encrypt": true, "decrypt": true},
 	})
-	must(t, err)
+	must.Do(t, err)
 	return key
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func crypt(data []byte) hsmproto.CryptRequest {
@@ -57,10 +51,10 @@ func TestKillAndReturn(t *testing.T) {
 	cluster.Activate("alice")
 	client := cluster.Client()
 	_, err := client.Login(t.Context(), hsmtest.User("alice"))
-	must(t, err)
+	must.Do(t, err)
 	generate(t, client)
 	sealed, err := client.Encrypt(t.Context(), crypt([]byte("text")))
-	must(t, err)
+	must.Do(t, err)
 	cluster.Hsms[0].Kill()
 	for range 4 {
 		text, err := client.Decrypt(t.Context(), crypt(sealed))
@@ -83,7 +77,7 @@ func TestKillsUnderLoad(t *testing.T) {
 	cluster.Activate("alice")
 	client := cluster.Client()
 	_, err := client.Login(t.Context(), hsmtest.User("alice"))
-	must(t, err)
+	must.Do(t, err)
 	generate(t, client)
 	stop := load(t, client)
 	for i := range 2 {
@@ -101,7 +95,7 @@ func TestHungHsm(t *testing.T) {
 	cluster.Activate("alice")
 	client := cluster.Client()
 	_, err := client.Login(t.Context(), hsmtest.User("alice"))
-	must(t, err)
+	must.Do(t, err)
 	generate(t, client)
 	cluster.AwaitLogins(client) // no login is possible while the leader hangs
 	stop := load(t, client)
@@ -173,9 +167,9 @@ func TestSessionsOfSeveralClients(t *testing.T) {
 	cluster.Activate("kmsuser")
 	person, connector, admin := cluster.Client(), cluster.Client(), cluster.Client()
 	_, err := admin.Login(t.Context(), hsmtest.Admin())
-	must(t, err)
+	must.Do(t, err)
 	_, err = person.Login(t.Context(), hsmtest.User("kmsuser"))
-	must(t, err)
+	must.Do(t, err)
 	exclusive := hsmtest.User("kmsuser")
 	exclusive.Exclusive = true
 	if _, err := connector.Login(t.Context(), exclusive); !errors.Is(err, refuse(hsmproto.CodeUserLoggedIn)) {
@@ -185,14 +179,14 @@ func TestSessionsOfSeveralClients(t *testing.T) {
 	if _, err := admin.ChangePassword(t.Context(), "kmsuser", hsmproto.RoleCryptoUser, fresh); !errors.Is(err, refuse(hsmproto.CodeUserLoggedIn)) {
 		t.Errorf("a password change while the user is logged in: %v", err)
 	}
-	must(t, person.Logout(t.Context()))
+	must.Do(t, person.Logout(t.Context()))
 	_, err = connector.Login(t.Context(), exclusive)
-	must(t, err)
+	must.Do(t, err)
 	if _, err := person.Login(t.Context(), hsmtest.User("kmsuser")); !errors.Is(err, refuse(hsmproto.CodeUserExclusive)) {
 		t.Errorf("a login beside an exclusive one: %v", err)
 	}
 	_, err = connector.ChangePassword(t.Context(), "kmsuser", hsmproto.RoleCryptoUser, fresh)
-	must(t, err)
+	must.Do(t, err)
 }
 
 func BenchmarkEncrypt(b *testing.B) {

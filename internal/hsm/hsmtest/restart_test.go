@@ -5,6 +5,7 @@ import (
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // TestEverythingRestarts checks that acknowledged changes survive if all processes are killed at once.
@@ -13,10 +14,10 @@ func TestEverythingRestarts(t *testing.T) {
 	cluster.Activate("alice")
 	client := cluster.Client()
 	_, err := client.Login(t.Context(), hsmtest.User("alice"))
-	must(t, err)
+	must.Do(t, err)
 	generate(t, client)
 	sealed, err := client.Encrypt(t.Context(), crypt([]byte("text")))
-	must(t, err)
+	must.Do(t, err)
 	for _, h := range cluster.Hsms {
 		h.Kill()
 	}

@@ -18,20 +18,14 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation/tpmseal"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/tpmtest"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func sealerOf(t *testing.T, m *tpmtest.TPM) rootkey.Sealer {
 	t.Helper()
 	s, err := tpmseal.New(t.Context(), m.Seal)
-	must(t, err)
+	must.Do(t, err)
 	return s
 }
 
@@ -47,12 +41,12 @@ func TestOnlyTheSameTPMOpens(t *testing.T) {
 	m := tpmtest.Start(t)
 	before := sealerOf(t, m)
 	sealed, err := rootkey.Generate(before)
-	must(t, err)
+	must.Do(t, err)
 	for range 10 {
 		m.Off()
 		m.On()
 		_, err = rootkey.Unseal(sealed, sealerOf(t, m))
-		must(t, err)
+		must.Do(t, err)
 	}
 	if _, err := rootkey.Unseal(sealed, sealerOf(t, tpmtest.Start(t))); !errors.Is(err, rootkey.ErrWrongSeal) {
 		t.Errorf("another TPM: %v", err)
@@ -70,9 +64,9 @@ func TestMessagesDoNotRevealTheKey(t *testing.T) {
 	m := tpmtest.Start(t)
 	s, salt := sealerOf(t, m), []byte(rand.Text())
 	key, stored, err := s.NewKey(nil, salt, false)
-	must(t, err)
+	must.Do(t, err)
 	var object struct{ Private []byte }
-	must(t, json.Unmarshal(stored, &object))
+	must.Do(t, json.Unmarshal(stored, &object))
 	messages := m.Messages()
 	if bytes.Count(messages, object.Private) != 2 {
 		t.Fatal("the recording lacks the sealed object, in one direction or both")
@@ -94,9 +88,9 @@ func TestMessagesDoNotRevealTheKey(t *testing.T) {
 func asOwner(t *testing.T, m *tpmtest.TPM, password string, do func(transport.TPM, tpm2.AuthHandle) error) {
 	t.Helper()
 	conn, err := net.Dial("unix", m.Socket)
-	must(t, err)
-	must(t, do(transport.FromReadWriter(conn), tpm2.AuthHandle{Handle: tpm2.TPMRHOwner, Auth: tpm2.PasswordAuth([]byte(password))}))
-	must(t, conn.Close())
+	must.Do(t, err)
+	must.Do(t, do(transport.FromReadWriter(conn), tpm2.AuthHandle{Handle: tpm2.TPMRHOwner, Auth: tpm2.PasswordAuth([]byte(password))}))
+	must.Do(t, conn.Close())
 }
 
 func changePassword(t *testing.T, m *tpmtest.TPM, from, to string) {
@@ -114,11 +108,11 @@ func TestOwnersPassword(t *testing.T) {
 	opens := func(sealed []byte, by rootkey.Sealer) {
 		t.Helper()
 		_, err := rootkey.Unseal(sealed, by)
-		must(t, err)
+		must.Do(t, err)
 	}
 	early := sealerOf(t, m)
 	before, err := rootkey.Generate(early)
-	must(t, err)
+	must.Do(t, err)
 
 	changePassword(t, m, "", "first")
 	_, err = tpmseal.New(t.Context(), m.Seal)
@@ -127,13 +121,13 @@ func TestOwnersPassword(t *testing.T) {
 	wantFailure(t, err, "seals from before the password open again only after that is removed")
 	asOwner(t, m, "first", func(tpm transport.TPM, owner tpm2.AuthHandle) error {
 		key, err := tpm2.CreatePrimary{PrimaryHandle: owner, InPublic: tpm2.New2B(tpm2.RSASRKTemplate)}.Execute(tpm)
-		must(t, err)
+		must.Do(t, err)
 		_, err = tpm2.EvictControl{Auth: owner, ObjectHandle: tpm2.NamedHandle{Handle: key.ObjectHandle, Name: key.Name}, PersistentHandle: 0x81000001}.Execute(tpm)
 		return err
 	})
 	late := sealerOf(t, m)
 	during, err := rootkey.Generate(late)
-	must(t, err)
+	must.Do(t, err)
 	if _, err := rootkey.Unseal(before, late); !errors.Is(err, rootkey.ErrWrongSeal) {
 		t.Errorf("the seal from before the password: %v", err)
 	}
@@ -159,7 +153,7 @@ func TestHangingTPM(t *testing.T) {
 	wantFailure(t, err, "no answer within 10s")
 	resume()
 	_, err = rootkey.Generate(sealerOf(t, m))
-	must(t, err)
+	must.Do(t, err)
 }
 
 func TestPathsOfNoTPM(t *testing.T) {
@@ -168,7 +162,7 @@ func TestPathsOfNoTPM(t *testing.T) {
 	_, err := tpmseal.New(t.Context(), "tpm:"+file)
 	wantFailure(t, err, "there is no such device")
 
-	must(t, os.WriteFile(file, []byte("content"), 0o600))
+	must.Do(t, os.WriteFile(file, []byte("content"), 0o600))
 	_, err = tpmseal.New(t.Context(), "tpm:"+file)
 	wantFailure(t, err, "neither a character device nor a socket")
 	if content, err := os.ReadFile(file); string(content) != "content" {

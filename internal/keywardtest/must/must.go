@@ -14,7 +14,16 @@ func Do(t testing.TB, errs ...error) {
 	}
 }
 
-// Get returns the value of a call that also returns an error. It panics at an error, which ends all tests of the package.
+// Value returns the value of a call that also returns an error, and fails the test at an error: must.Value(os.ReadFile(path))(t).
+func Value[T any](value T, err error) func(testing.TB) T {
+	return func(t testing.TB) T {
+		t.Helper()
+		Do(t, err)
+		return value
+	}
+}
+
+// Get is Value for code without a test at hand. It panics at an error, which ends all tests of the package.
 func Get[T any](value T, err error) T {
 	if err != nil {
 		panic(err)

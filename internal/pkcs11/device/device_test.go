@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/xaes"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
@@ -32,24 +33,17 @@ var (
 	knownKey  = bytes.Repeat([]byte{7}, xaes.KeySize)
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, fake devicetest.Fake) *device.Device {
 	t.Helper()
 	text, _, _ := fake.Install(t)
 	uri, err := device.ParseURI(text)
-	must(t, err)
+	must.Do(t, err)
 	d, err := device.Start(t.Context(), device.ProgramName, uri)
-	must(t, err)
+	must.Do(t, err)
 	t.Cleanup(d.Close)
 	_, err = d.FindToken(t.Context())
-	must(t, err)
-	must(t, d.Login(t.Context(), secret.FromString(devicetest.PIN), false))
+	must.Do(t, err)
+	must.Do(t, d.Login(t.Context(), secret.FromString(devicetest.PIN), false))
 	return d
 }
 
@@ -82,10 +76,10 @@ func TestSchemes(t *testing.T) {
 					return nil
 				})
 			}
-			must(t, calls.Wait())
+			must.Do(t, calls.Wait())
 
 			ciphertext, err := d.Encrypt(ctx, label, plaintext, aad)
-			must(t, err)
+			must.Do(t, err)
 			rejects := func(ciphertext, aad []byte) {
 				t.Helper()
 				if _, err := d.Decrypt(ctx, label, ciphertext, aad); device.CauseOf(err) != device.BadCiphertext {
@@ -113,7 +107,7 @@ func TestStoredCiphertexts(t *testing.T) {
 		"02aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa1991a0301ef2b90dd5549773f08036538072b7b248729e26e78275a3e9e7",
 	} {
 		ciphertext, err := hex.DecodeString(stored)
-		must(t, err)
+		must.Do(t, err)
 		if got, err := d.Decrypt(t.Context(), label, ciphertext, aad); err != nil || !got.Equal(plaintext) {
 			t.Errorf("%s decrypts to %q, %v", stored, got.Expose(), err)
 		}
@@ -123,10 +117,10 @@ func TestStoredCiphertexts(t *testing.T) {
 func TestDerivedSchemeIsXAES(t *testing.T) {
 	t.Parallel()
 	aead, err := xaes.New(knownKey)
-	must(t, err)
+	must.Do(t, err)
 	for _, mechanism := range []ck.MechanismType{ck.CKM_AES_ECB, ck.CKM_AES_CBC} {
 		ciphertext, err := open(t, devicetest.Fake{Block: mechanism, Key: knownKey}).Encrypt(t.Context(), label, plaintext, aad)
-		must(t, err)
+		must.Do(t, err)
 		got, err := aead.Open(nil, ciphertext[1:1+xaes.NonceSize], ciphertext[1+xaes.NonceSize:], aad)
 		if err != nil || !bytes.Equal(got, plaintext.Expose()) {
 			t.Errorf("mechanism %#x: %q, %v", mechanism, got, err)
@@ -152,7 +146,7 @@ func TestFaultyDeviceYieldsNoCiphertext(t *testing.T) {
 			for n := range c.good + 3 {
 				ciphertext, err := d.Encrypt(t.Context(), label, plaintext, aad)
 				if n < c.good {
-					must(t, err)
+					must.Do(t, err)
 				} else if ciphertext != nil || err == nil || !strings.Contains(err.Error(), c.want) {
 					t.Errorf("encryption %d: %x, %v", n, ciphertext, err)
 				}

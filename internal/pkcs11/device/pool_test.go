@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
@@ -19,7 +20,7 @@ func openPool(t *testing.T, fake devicetest.Fake) (*device.Pool, device.URI) {
 	t.Helper()
 	text, _, _ := fake.Install(t)
 	uri, err := device.ParseURI(text)
-	must(t, err)
+	must.Do(t, err)
 	p, err := device.OpenPool(t.Context(), device.PoolConfig{
 		Program: device.ProgramName, URI: uri, Derive: fake.IV == devicetest.NoGCM, Log: slog.New(slog.DiscardHandler),
 		PIN: func() (secret.Bytes, error) {
@@ -27,7 +28,7 @@ func openPool(t *testing.T, fake devicetest.Fake) (*device.Pool, device.URI) {
 			return secret.New(bytes.TrimSpace(pin)), err
 		},
 	})
-	must(t, err)
+	must.Do(t, err)
 	t.Cleanup(p.Close)
 	return p, uri
 }
@@ -35,7 +36,7 @@ func openPool(t *testing.T, fake devicetest.Fake) (*device.Pool, device.URI) {
 func stateOf(t *testing.T, uri device.URI) *devicetest.Fake {
 	t.Helper()
 	fake, err := devicetest.Read(uri.Module)
-	must(t, err)
+	must.Do(t, err)
 	return fake
 }
 
@@ -55,14 +56,14 @@ func TestPassingLoginError(t *testing.T) {
 	var err error
 	encrypt := func() { _, err = p.Encrypt(t.Context(), label, plaintext.Expose(), aad) }
 	devicetest.Change(t, uri.Module, func(f *devicetest.Fake) { f.LoginError = ck.CKR_SESSION_COUNT })
-	must(t, os.WriteFile(uri.PINFile, []byte("another"), 0o600))
-	must(t, stateOf(t, uri).LoseSessions())
+	must.Do(t, os.WriteFile(uri.PINFile, []byte("another"), 0o600))
+	must.Do(t, stateOf(t, uri).LoseSessions())
 	if encrypt(); device.CauseOf(err) != device.Failed || !strings.Contains(err.Error(), "CKR_SESSION_COUNT") {
 		t.Fatalf("%s: %v", device.CauseOf(err), err)
 	}
 	devicetest.Change(t, uri.Module, func(f *devicetest.Fake) { f.LoginError = 0 })
 	await(t, "a try of the new PIN", func() bool { encrypt(); return device.CauseOf(err) == device.LoginRefused })
-	must(t, os.WriteFile(uri.PINFile, []byte(devicetest.PIN), 0o600))
+	must.Do(t, os.WriteFile(uri.PINFile, []byte(devicetest.PIN), 0o600))
 	await(t, "an encryption", func() bool { encrypt(); return err == nil })
 }
 
@@ -73,7 +74,7 @@ func TestUnlockedToken(t *testing.T) {
 		var err error
 		encrypt := func() { _, err = p.Encrypt(t.Context(), label, plaintext.Expose(), aad) }
 		devicetest.Change(t, uri.Module, func(f *devicetest.Fake) { f.Wrong = wrong })
-		must(t, stateOf(t, uri).LoseSessions())
+		must.Do(t, stateOf(t, uri).LoseSessions())
 		if encrypt(); device.CauseOf(err) != device.LoginRefused || stateOf(t, uri).Logins != 1 {
 			t.Fatalf("after %d wrong PINs: %v", wrong, err)
 		}
@@ -98,7 +99,7 @@ func TestRoundTrips(t *testing.T) {
 			encrypt := func() int {
 				before := fake.Calls()
 				_, err := p.Encrypt(t.Context(), label, plaintext.Expose(), aad)
-				must(t, err)
+				must.Do(t, err)
 				return fake.Calls() - before
 			}
 			encrypt() // chooses the scheme
@@ -115,7 +116,7 @@ func TestRoundTrips(t *testing.T) {
 func TestPassingDecryptionError(t *testing.T) {
 	t.Parallel()
 	ciphertext, err := open(t, devicetest.Fake{IV: devicetest.CallersIV, Key: knownKey}).Encrypt(t.Context(), label, plaintext, aad)
-	must(t, err)
+	must.Do(t, err)
 	d := open(t, devicetest.Fake{IV: devicetest.CallersIV, Key: knownKey, DecryptErrors: []ck.Error{ck.CKR_DEVICE_ERROR}})
 	if got, err := d.Decrypt(t.Context(), label, ciphertext, aad); err != nil || !got.Equal(plaintext) {
 		t.Errorf("after one error: %v", err)

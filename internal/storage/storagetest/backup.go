@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -138,10 +139,10 @@ func backupParts(t *testing.T, e ClusterEngine) {
 	remove := func() error {
 		return e.Store.Change(t.Context(), nil, func(tx cloudhsm.Tx) error { return tx.DeleteLastBackupPart(a) })
 	}
-	must(t, remove())
+	must.Do(t, remove())
 	check(a, 10, nil)
 	for range 10 {
-		must(t, remove())
+		must.Do(t, remove())
 	}
 	wantError(t, "deleting a part of an empty backup", remove(), fault.ErrNotFound)
 	check(a, 0, nil)

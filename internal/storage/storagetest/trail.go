@@ -9,6 +9,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudtrail"
 )
 
@@ -42,16 +43,6 @@ func Trails(t *testing.T, open func(t *testing.T) TrailEngine) {
 	}
 }
 
-// must fails the test if any of errs is not nil.
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // waitingIDs returns the event IDs in at most limit batches from Store.Waiting, and its other results.
 func waitingIDs(t *testing.T, e TrailEngine, limit int) (ids []string, upTo cloudtrail.Mark, more bool) {
 	t.Helper()
@@ -61,7 +52,7 @@ func waitingIDs(t *testing.T, e TrailEngine, limit int) (ids []string, upTo clou
 		batches++
 		return batches < limit
 	})
-	must(t, err)
+	must.Do(t, err)
 	return ids, upTo, more
 }
 
@@ -70,9 +61,9 @@ func packing(t *testing.T, e TrailEngine) {
 	for i := range 12 {
 		want = append(want, fmt.Sprint("event-", i))
 		if i%3 == 1 {
-			must(t, e.Change(plainEvent(want[i])))
+			must.Do(t, e.Change(plainEvent(want[i])))
 		} else {
-			must(t, e.Recorder.Record(t.Context(), plainEvent(want[i])))
+			must.Do(t, e.Recorder.Record(t.Context(), plainEvent(want[i])))
 		}
 	}
 	for more := true; more; {
@@ -82,10 +73,10 @@ func packing(t *testing.T, e TrailEngine) {
 		again, upTo, left := waitingIDs(t, e, 5)
 		wantEqual(t, ids, again) // Waiting removes nothing
 		got, more = append(got, ids...), left
-		must(t, e.Store.Pack(t.Context(), nil, upTo))
+		must.Do(t, e.Store.Pack(t.Context(), nil, upTo))
 	}
 	wantEqual(t, want, got)
-	must(t, e.Recorder.Record(t.Context(), plainEvent("later")))
+	must.Do(t, e.Recorder.Record(t.Context(), plainEvent("later")))
 	ids, _, more := waitingIDs(t, e, 5)
 	if !slices.Equal(ids, []string{"later"}) || more {
 		t.Errorf("%q wait, more %v; want only the event recorded after packing", ids, more)
@@ -112,7 +103,7 @@ func longSearch(t *testing.T, e TrailEngine) {
 		found = append(found, int(s.Seq))
 		return true, nil
 	})
-	must(t, err)
+	must.Do(t, err)
 	if len(found) != segments {
 		t.Errorf("found %d of %d segments", len(found), segments)
 	}
@@ -124,7 +115,7 @@ func longSearch(t *testing.T, e TrailEngine) {
 
 func pack(t *testing.T, e TrailEngine, segments ...*cloudtrail.Segment) {
 	t.Helper()
-	must(t, e.Store.Pack(t.Context(), segments, cloudtrail.Mark{}))
+	must.Do(t, e.Store.Pack(t.Context(), segments, cloudtrail.Mark{}))
 }
 
 // starts returns the start of each segment, in seconds after instant.
@@ -142,7 +133,7 @@ func segmentSearch(t *testing.T, e TrailEngine) {
 	pack(t, e, segment(here, 12, 3, term), segment(here, 30, 5, other)) // the first ends together with the one from 10 to 15
 	find := func(q cloudtrail.Search, limit int) (found []*cloudtrail.Segment) {
 		t.Helper()
-		must(t, e.Store.Search(t.Context(), q, func(s *cloudtrail.Segment) (bool, error) {
+		must.Do(t, e.Store.Search(t.Context(), q, func(s *cloudtrail.Segment) (bool, error) {
 			found = append(found, s)
 			return len(found) < limit, nil
 		}))
@@ -177,7 +168,7 @@ func longSegments(t *testing.T, e TrailEngine) {
 	find := func(at int, terms ...int64) []int {
 		t.Helper()
 		var found []*cloudtrail.Segment
-		must(t, e.Store.Search(t.Context(), cloudtrail.Search{Terms: terms, Start: instant, End: instant.Add(time.Duration(at) * time.Second)},
+		must.Do(t, e.Store.Search(t.Context(), cloudtrail.Search{Terms: terms, Start: instant, End: instant.Add(time.Duration(at) * time.Second)},
 			func(s *cloudtrail.Segment) (bool, error) {
 				found = append(found, s)
 				return true, nil
@@ -200,7 +191,7 @@ func merging(t *testing.T, e TrailEngine) {
 	small := func() []*cloudtrail.Segment {
 		t.Helper()
 		found, err := e.Store.Small(ctx, instant.Add(time.Minute))
-		must(t, err)
+		must.Do(t, err)
 		for _, s := range found {
 			s.Terms = []int64{term, int64(s.First.Sub(instant) / time.Second)}
 		}
@@ -218,12 +209,12 @@ func merging(t *testing.T, e TrailEngine) {
 	first := small()
 	wantEqual(t, []int{1, 2}, starts(first))
 	wantError(t, "merging segments that a file has got", merge(waiting), fault.ErrConflict)
-	must(t, merge(first))
+	must.Do(t, merge(first))
 	wantError(t, "merging again", merge(first), fault.ErrConflict)
-	must(t, e.Store.Prune(ctx, first[:1])) // was read before others were merged into it
+	must.Do(t, e.Store.Prune(ctx, first[:1])) // was read before others were merged into it
 	find := func(term int64) (found []*cloudtrail.Segment) {
 		t.Helper()
-		must(t, e.Store.Search(ctx, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
+		must.Do(t, e.Store.Search(ctx, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
 			found = append(found, s)
 			return true, nil
 		}))
@@ -237,7 +228,7 @@ func merging(t *testing.T, e TrailEngine) {
 		next := small()
 		wantEqual(t, want, starts(next))
 		if next != nil {
-			must(t, merge(next))
+			must.Do(t, merge(next))
 		}
 	}
 }
@@ -250,7 +241,7 @@ func newFile(scope arn.Scope, kind cloudtrail.Kind, path string) *cloudtrail.Fil
 func written(t *testing.T, e TrailEngine, f *cloudtrail.File) {
 	t.Helper()
 	f.Hash, f.FileHash, f.Oldest, f.Newest = "ab", "cd", instant, instant.Add(time.Minute)
-	must(t, e.Store.Written(t.Context(), f))
+	must.Do(t, e.Store.Written(t.Context(), f))
 	if !f.Written {
 		t.Error("Written does not set File.Written")
 	}
@@ -259,7 +250,7 @@ func written(t *testing.T, e TrailEngine, f *cloudtrail.File) {
 func planLog(t *testing.T, e TrailEngine, f *cloudtrail.File, limit int) bool {
 	t.Helper()
 	some, err := e.Store.PlanLog(t.Context(), f, limit)
-	must(t, err)
+	must.Do(t, err)
 	return some
 }
 
@@ -267,7 +258,7 @@ func logFiles(t *testing.T, e TrailEngine) {
 	ctx := t.Context()
 	pack(t, e, segment(here, 1, 1), segment(there, 2, 1), segment(here, 3, 1), segment(here, 4, 1)) // of ten events each
 	scopes, err := e.Store.Undelivered(ctx)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, []arn.Scope{there, here}, scopes)
 
 	a, b, c := newFile(here, cloudtrail.Log, "a"), newFile(here, cloudtrail.Log, "b"), newFile(here, cloudtrail.Log, "c")
@@ -276,25 +267,25 @@ func logFiles(t *testing.T, e TrailEngine) {
 	}
 	for f, want := range map[*cloudtrail.File][]int{a: {1}, b: {3, 4}} {
 		contents, err := e.Store.Contents(ctx, f)
-		must(t, err)
+		must.Do(t, err)
 		wantEqual(t, want, starts(contents))
 	}
 	planned, err := e.Store.Planned(ctx)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, []*cloudtrail.File{a, b}, planned)
 	written(t, e, a)
 	planned, err = e.Store.Planned(ctx)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, []*cloudtrail.File{b}, planned)
 
 	var files []*cloudtrail.File
-	must(t, e.Store.Files(ctx, 0, func(f *cloudtrail.File) error {
+	must.Do(t, e.Store.Files(ctx, 0, func(f *cloudtrail.File) error {
 		files = append(files, f)
 		return nil
 	}))
 	wantEqual(t, []*cloudtrail.File{a, b}, files)
 	open, err := e.Store.Undigested(ctx)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, []cloudtrail.Undigested{{Scope: here, Event: a.Oldest, Delivered: a.End}}, open)
 	if _, err := e.Store.PlanLog(ctx, newFile(there, cloudtrail.Log, "a"), 1); err == nil {
 		t.Error("two files have one path")
@@ -306,7 +297,7 @@ func digests(t *testing.T, e TrailEngine) {
 	wantAccounts := func(want ...string) {
 		t.Helper()
 		accounts, err := e.Store.Accounts(ctx)
-		must(t, err)
+		must.Do(t, err)
 		wantEqual(t, want, accounts)
 	}
 	wantAccounts()
@@ -327,13 +318,13 @@ func digests(t *testing.T, e TrailEngine) {
 	wantError(t, "the last digest of none", err, fault.ErrNotFound)
 
 	one, two := newFile(here, cloudtrail.Digest, "one"), newFile(here, cloudtrail.Digest, "two")
-	must(t, e.Store.PlanDigest(ctx, one))
+	must.Do(t, e.Store.PlanDigest(ctx, one))
 	wantError(t, "a digest of a time that another covers", e.Store.PlanDigest(ctx, two), fault.ErrConflict)
 	two.Start, two.End = one.End, one.End.Add(time.Hour)
-	must(t, e.Store.PlanDigest(ctx, two))
+	must.Do(t, e.Store.PlanDigest(ctx, two))
 	for digest, want := range map[*cloudtrail.File][]string{one: {"first", "second"}, two: nil} {
 		listed, err := e.Store.Listed(ctx, digest)
-		must(t, err)
+		must.Do(t, err)
 		var paths []string
 		for _, f := range listed {
 			paths = append(paths, f.Path)
@@ -344,22 +335,22 @@ func digests(t *testing.T, e TrailEngine) {
 		wantEqual(t, want, paths)
 	}
 	none, err := e.Store.LastDelivery(ctx, here, cloudtrail.Digest)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, time.Time{}, none)
 	one.Signature = "ef"
 	written(t, e, one)
 	delivered, err := e.Store.LastDelivery(ctx, here, cloudtrail.Digest)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, one.End, delivered)
 	for before, want := range map[int64]*cloudtrail.File{0: two, two.Seq: one} {
 		last, err := e.Store.LastDigest(ctx, here, before)
-		must(t, err)
+		must.Do(t, err)
 		wantEqual(t, want, last)
 	}
 	_, err = e.Store.LastDigest(ctx, here, one.Seq)
 	wantError(t, "the digest before the first", err, fault.ErrNotFound)
 
-	must(t, e.Store.PlanDigest(ctx, newFile(arn.Scope{Account: "000000000001", Region: here.Region}, cloudtrail.Digest, "another account's")))
+	must.Do(t, e.Store.PlanDigest(ctx, newFile(arn.Scope{Account: "000000000001", Region: here.Region}, cloudtrail.Digest, "another account's")))
 	wantAccounts("000000000001", here.Account)
 }
 
@@ -371,13 +362,13 @@ func segmentExpiry(t *testing.T, e TrailEngine) {
 	expired := func(before time.Time, limit int) []*cloudtrail.Segment {
 		t.Helper()
 		segments, err := e.Store.Expired(ctx, before, false, limit)
-		must(t, err)
+		must.Do(t, err)
 		return segments
 	}
 	undelivered := func(before time.Time) []int {
 		t.Helper()
 		segments, err := e.Store.Expired(ctx, before, true, 9)
-		must(t, err)
+		must.Do(t, err)
 		return starts(segments)
 	}
 	wantEqual(t, []int{0, 1, 2, 3}, undelivered(later))
@@ -395,10 +386,10 @@ func segmentExpiry(t *testing.T, e TrailEngine) {
 	for _, s := range old {
 		s.Terms = []int64{term}
 	}
-	must(t, e.Store.Prune(ctx, old))
+	must.Do(t, e.Store.Prune(ctx, old))
 	wantEqual(t, []int{3}, starts(expired(later, 9)))
 	var left []*cloudtrail.Segment
-	must(t, e.Store.Search(ctx, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: later}, func(s *cloudtrail.Segment) (bool, error) {
+	must.Do(t, e.Store.Search(ctx, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: later}, func(s *cloudtrail.Segment) (bool, error) {
 		left = append(left, s)
 		return true, nil
 	}))
@@ -416,10 +407,10 @@ func dayTotals(t *testing.T, e TrailEngine, day int64) {
 	}
 	pack(t, e, one)
 	total, err := e.Store.DayTotal(t.Context(), there, day)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, cloudtrail.DayTotal{Day: day, Keys: 1, Succeeded: 5, Refused: 8}, total)
 	total, err = e.Store.DayTotal(t.Context(), here, day)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, cloudtrail.DayTotal{Day: day}, total)
 }
 
@@ -437,7 +428,7 @@ func keyUses(t *testing.T, e TrailEngine) {
 	read := func(first, last int64) []cloudtrail.KeyUse {
 		t.Helper()
 		all, err := e.Store.KeyUses(t.Context(), here, "k", first, last)
-		must(t, err)
+		must.Do(t, err)
 		return all
 	}
 	sum := use(day, 5, 5)
@@ -445,25 +436,25 @@ func keyUses(t *testing.T, e TrailEngine) {
 	wantEqual(t, []cloudtrail.KeyUse{use(day+1, 1, 9), sum}, read(day, day+1))
 	wantEqual(t, []cloudtrail.KeyUse(nil), read(day+3, day))
 	elsewhere, err := e.Store.KeyUses(t.Context(), there, "k", day, day+2)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, []cloudtrail.KeyUse(nil), elsewhere)
 	dayTotals(t, e, day+10)
 
 	unindexed, err := e.Store.Unindexed(t.Context(), 9)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, 0, len(unindexed))
 	var all []*cloudtrail.Segment
-	must(t, e.Store.Search(t.Context(), cloudtrail.Search{Terms: []int64{term}, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
+	must.Do(t, e.Store.Search(t.Context(), cloudtrail.Search{Terms: []int64{term}, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
 		s.Uses = []cloudtrail.KeyUse{use(day, 1, 1)}
 		all = append(all, s)
 		return true, nil
 	}))
-	must(t, e.Store.Index(t.Context(), all)) // changes nothing, because all are indexed
+	must.Do(t, e.Store.Index(t.Context(), all)) // changes nothing, because all are indexed
 	wantEqual(t, []cloudtrail.KeyUse{sum}, read(day, day))
 
 	old := segment(here, 1, 1, term)
 	old.Last = time.UnixMilli((day + 1) * 24 * time.Hour.Milliseconds())
-	must(t, e.Store.Prune(t.Context(), []*cloudtrail.Segment{old}))
+	must.Do(t, e.Store.Prune(t.Context(), []*cloudtrail.Segment{old}))
 	wantEqual(t, []cloudtrail.KeyUse{use(day+2, 1, 20), use(day+1, 1, 9)}, read(day, day+2))
 }
 
@@ -482,18 +473,18 @@ func minutes(t *testing.T, e TrailEngine) {
 	read := func(scope arn.Scope) []cloudtrail.Minute {
 		t.Helper()
 		all, err := e.Store.Minutes(t.Context(), scope, n, n+1)
-		must(t, err)
+		must.Do(t, err)
 		return all
 	}
 	wantEqual(t, []cloudtrail.Minute{{Number: n, Succeeded: 3, Failed: 3, FirstFailure: 5, LastFailure: 7}, {Number: n + 1, Succeeded: 1}}, read(here))
 	wantEqual(t, []cloudtrail.Minute(nil), read(there))
 	uncounted, err := e.Store.Uncounted(t.Context(), 9)
-	must(t, err)
+	must.Do(t, err)
 	wantEqual(t, 0, len(uncounted))
 
 	old := segment(here, 1, 1, 7)
 	old.Last = instant
-	must(t, e.Store.Prune(t.Context(), []*cloudtrail.Segment{old}))
+	must.Do(t, e.Store.Prune(t.Context(), []*cloudtrail.Segment{old}))
 	wantEqual(t, []cloudtrail.Minute{{Number: n + 1, Succeeded: 1}}, read(here))
 }
 
@@ -506,18 +497,18 @@ func segmentView(t *testing.T, e TrailEngine) {
 	var got []int64
 	add := func(n int64, err error) {
 		t.Helper()
-		must(t, err)
+		must.Do(t, err)
 		got = append(got, n)
 	}
 	addAll := func(all []*cloudtrail.Segment, err error) {
 		t.Helper()
-		must(t, err)
+		must.Do(t, err)
 		for _, s := range all {
 			got = append(got, s.Seq, s.LastPart())
 		}
 	}
 	add(e.Store.Settled(t.Context()))
-	must(t, e.Store.View(t.Context(), func(v cloudtrail.View) error {
+	must.Do(t, e.Store.View(t.Context(), func(v cloudtrail.View) error {
 		add(v.First(time.Time{}))
 		add(v.First(instant.Add(5 * time.Second)))
 		add(v.First(instant.Add(time.Hour)))
@@ -527,15 +518,15 @@ func segmentView(t *testing.T, e TrailEngine) {
 		addAll(v.Outlines(2, 1))
 		addAll(v.Merged(0, 3))
 		s, err := v.Segment(1)
-		must(t, err)
+		must.Do(t, err)
 		wantEqual(t, merged.Data, s.Data)
 		return nil
 	}))
 	wantEqual(t, []int64{3, 1, 2, 0, 3, 2, 0, 2, 2, 1, 2}, got)
 
 	old, err := e.Store.Expired(t.Context(), instant.Add(5*time.Second), true, 10)
-	must(t, err, e.Store.Prune(t.Context(), old))
-	must(t, e.Store.View(t.Context(), func(v cloudtrail.View) error {
+	must.Do(t, err, e.Store.Prune(t.Context(), old))
+	must.Do(t, e.Store.View(t.Context(), func(v cloudtrail.View) error {
 		pruned, err := v.Pruned()
 		wantEqual(t, int64(2), pruned)
 		return err

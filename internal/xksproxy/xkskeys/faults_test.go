@@ -23,6 +23,7 @@ import (
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
 	"keyward/internal/server/metrics"
@@ -43,18 +44,18 @@ func serve(t *testing.T, keys xks.Keys, timeout time.Duration) caller {
 	t.Helper()
 	p, log := keywardtest.NewProxy(t), slog.New(slog.NewTextHandler(t.Output(), nil))
 	folder := xksproxy.Folder(p.Data)
-	must(t, folder.Create(xksproxy.Settings{Endpoint: "https://" + p.Host, Device: device.ExampleURI}))
+	must.Do(t, folder.Create(xksproxy.Settings{Endpoint: "https://" + p.Host, Device: device.ExampleURI}))
 	proxy, err := xksproxy.Open(t.Context(), xksproxy.Config{Folder: folder, Keys: keys, Timeout: timeout, Metrics: metrics.New(), Log: log})
-	must(t, err)
+	must.Do(t, err)
 	certificate, err := endpointcert.OpenFiles(p.CA, filepath.Join(p.Dir, "tls.key"), log)
-	must(t, err)
+	must.Do(t, err)
 	l, err := net.Listen("tcp", p.Address)
-	must(t, err)
+	must.Do(t, err)
 	ended := make(chan error)
 	go func() { ended <- proxy.Serve(t.Context(), l, certificate, 100) }()
 	t.Cleanup(func() {
-		must(t, <-ended)
-		must(t, proxy.Close())
+		must.Do(t, <-ended)
+		must.Do(t, proxy.Close())
 	})
 	return caller{p, p.KeyStore()}
 }
@@ -121,7 +122,7 @@ func await(t *testing.T, what string, reached func() bool) {
 func state(t *testing.T, cfg xkskeys.DeviceConfig) *devicetest.Fake {
 	t.Helper()
 	fake, err := devicetest.Read(cfg.URI.Module)
-	must(t, err)
+	must.Do(t, err)
 	return fake
 }
 
@@ -141,14 +142,14 @@ func TestCallsSurviveTheProcess(t *testing.T) {
 			t.Parallel()
 			c, cfg := serveFake(t, time.Minute)
 			sealed, err := c.encrypt(plaintext)
-			must(t, err)
-			must(t, fault(state(t, cfg)))
-			must(t, c.decrypt(sealed)) // the device's error is not the ciphertext's fault
+			must.Do(t, err)
+			must.Do(t, fault(state(t, cfg)))
+			must.Do(t, c.decrypt(sealed)) // the device's error is not the ciphertext's fault
 
 			progress, stop := c.load(t)
 			defer stop()
 			progress()
-			must(t, fault(state(t, cfg)))
+			must.Do(t, fault(state(t, cfg)))
 			progress()
 			if logins := state(t, cfg).Logins; logins != 3 {
 				t.Errorf("%d logins", logins)
@@ -161,7 +162,7 @@ func TestStoppedProcessIsReplaced(t *testing.T) {
 	t.Parallel()
 	c, cfg := serveFake(t, 200*time.Millisecond)
 	pid := state(t, cfg).PID
-	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+	must.Do(t, syscall.Kill(pid, syscall.SIGSTOP))
 	await(t, "the proxy's own error", func() bool { return xks.NameOf(c.roundTrip()) == xks.DependencyTimeout })
 	await(t, "a new process", func() bool {
 		err := c.roundTrip()
@@ -185,12 +186,12 @@ func TestHangingSessionDelaysNoOther(t *testing.T) {
 	if _, err := d.Encrypt(ctx, label, []byte(devicetest.Hang), aad); err != context.DeadlineExceeded {
 		t.Fatal(err)
 	}
-	must(t, d.Check(t.Context()))
+	must.Do(t, d.Check(t.Context()))
 	if logins := state(t, cfg).Logins; logins != 1 {
 		t.Errorf("%d logins", logins)
 	}
 	await(t, "the end of the process", func() bool { return syscall.Kill(pid, 0) != nil })
-	must(t, d.Check(t.Context()))
+	must.Do(t, d.Check(t.Context()))
 }
 
 func TestRefusedPINIsNotTriedAgain(t *testing.T) {
@@ -198,14 +199,14 @@ func TestRefusedPINIsNotTriedAgain(t *testing.T) {
 	cfg := install(t, devicetest.Fake{IV: devicetest.CallersIV}, false)
 	d := open(t, cfg)
 	c := serve(t, d, time.Minute)
-	must(t, os.WriteFile(cfg.URI.PINFile, []byte("wrong"), 0o600))
-	must(t, state(t, cfg).LoseSessions())
+	must.Do(t, os.WriteFile(cfg.URI.PINFile, []byte("wrong"), 0o600))
+	must.Do(t, state(t, cfg).LoseSessions())
 	refused(t, c.roundTrip(), xks.Internal)
 	await(t, "another start", func() bool { return strings.Contains(fmt.Sprint(d.Check(t.Context())), "not tried again") })
 	if _, managers := d.Health(t.Context()); managers[0].Status != xks.Unavailable {
 		t.Errorf("health: %+v", managers)
 	}
-	must(t, os.WriteFile(cfg.URI.PINFile, []byte(devicetest.PIN), 0o600))
+	must.Do(t, os.WriteFile(cfg.URI.PINFile, []byte(devicetest.PIN), 0o600))
 	await(t, "the corrected PIN", func() bool { return c.roundTrip() == nil })
 	if logins := state(t, cfg).Logins; logins != 3 {
 		t.Errorf("%d logins", logins)
@@ -216,7 +217,7 @@ func TestDamagedCiphertextsCauseNoLogin(t *testing.T) {
 	t.Parallel()
 	c, cfg := serveFake(t, time.Minute)
 	sealed, err := c.encrypt(plaintext)
-	must(t, err)
+	must.Do(t, err)
 	var callers sync.WaitGroup
 	for first := range 20 {
 		callers.Go(func() {
@@ -230,7 +231,7 @@ func TestDamagedCiphertextsCauseNoLogin(t *testing.T) {
 		})
 	}
 	callers.Wait()
-	must(t, c.decrypt(sealed))
+	must.Do(t, c.decrypt(sealed))
 	if logins := state(t, cfg).Logins; logins != 1 {
 		t.Errorf("%d logins", logins)
 	}
@@ -246,13 +247,13 @@ func TestStoppedHSMCostsNoCall(t *testing.T) {
 		ClusterCertificate: cluster.Certificate,
 		Failover:           time.Second, // with xkskeys.Failover, calls would also leave the good HSM on a busy machine
 	})
-	must(t, err)
+	must.Do(t, err)
 	keys := xkskeys.NewCluster(client, "alice")
 	t.Cleanup(keys.Close)
-	must(t, client.Connect(t.Context()))
+	must.Do(t, client.Connect(t.Context()))
 	_, err = client.Login(t.Context(), hsmtest.User("alice"))
-	must(t, err)
-	must(t, keys.Generate(t.Context(), label))
+	must.Do(t, err)
+	must.Do(t, keys.Generate(t.Context(), label))
 	cluster.AwaitLogins(client)
 
 	progress, stop := serve(t, keys, 2500*time.Millisecond).load(t)

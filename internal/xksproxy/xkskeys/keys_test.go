@@ -15,6 +15,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/hsm/hsmtest/keyholder"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
@@ -31,13 +32,6 @@ const label = devicetest.Label
 
 var plaintext, aad = []byte("attack at dawn"), []byte("context")
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func refused(t *testing.T, err error, want xks.ErrorName) {
 	t.Helper()
 	if xks.NameOf(err) != want {
@@ -50,14 +44,14 @@ func install(t *testing.T, fake devicetest.Fake, derive bool) xkskeys.DeviceConf
 	t.Helper()
 	text, _, _ := fake.Install(t)
 	uri, err := device.ParseURI(text)
-	must(t, err)
+	must.Do(t, err)
 	return xkskeys.DeviceConfig{URI: uri, Derive: derive, Program: device.ProgramName, Counts: filepath.Join(t.TempDir(), "counts")}
 }
 
 func open(t *testing.T, cfg xkskeys.DeviceConfig) *xkskeys.Device {
 	t.Helper()
 	d, err := xkskeys.OpenDevice(t.Context(), cfg)
-	must(t, err)
+	must.Do(t, err)
 	t.Cleanup(d.Close)
 	return d
 }
@@ -80,7 +74,7 @@ func checkKeys(t *testing.T, keys xks.Keys, scheme byte) {
 		t.Errorf("Health: %+v", managers)
 	}
 	c, err := keys.Encrypt(ctx, label, plaintext, aad)
-	must(t, err)
+	must.Do(t, err)
 	if !c.WellFormed() || len(c.Data) != len(plaintext) || c.Metadata[0] != scheme {
 		t.Fatalf("Encrypt: %x", c)
 	}
@@ -136,7 +130,7 @@ func TestOneKindForAKey(t *testing.T) {
 	derived := open(t, cfg)
 	for from, to := range map[xks.Keys]xks.Keys{gcm: derived, derived: gcm} {
 		c, err := from.Encrypt(t.Context(), label, plaintext, aad)
-		must(t, err)
+		must.Do(t, err)
 		_, err = to.Decrypt(t.Context(), label, c, aad)
 		refused(t, err, xks.InvalidCiphertext)
 	}
@@ -152,7 +146,7 @@ func TestDerivedKeyThatMayNotDecrypt(t *testing.T) {
 	t.Parallel()
 	d := open(t, install(t, devicetest.Fake{Block: ck.CKM_AES_ECB, Forbids: ck.CKA_DECRYPT}, true))
 	c, err := d.Encrypt(t.Context(), label, plaintext, aad)
-	must(t, err)
+	must.Do(t, err)
 	_, err = d.Decrypt(t.Context(), label, c, aad)
 	refused(t, err, xks.InvalidKeyUsage)
 }
@@ -166,9 +160,9 @@ func TestStoredCiphertexts(t *testing.T) {
 		true:  {"02bbbbbbbbbbbbbbbbbbbbbbbb", "b4f13ae383400b56eb7a646171a00c0a171062e6d41e0309870dc0533ce9"},
 	} {
 		metadata, err := hex.DecodeString(stored.metadata)
-		must(t, err)
+		must.Do(t, err)
 		sealed, err := hex.DecodeString(stored.sealed)
-		must(t, err)
+		must.Do(t, err)
 		d := open(t, install(t, devicetest.Fake{IV: devicetest.CallersIV, Block: ck.CKM_AES_ECB, Key: bytes.Repeat([]byte{7}, 32)}, derive))
 		c := xks.Ciphertext{Metadata: metadata, IV: iv, Data: sealed[:len(plaintext)], Tag: sealed[len(plaintext):]}
 		if got, err := d.Decrypt(t.Context(), label, c, aad); err != nil || !bytes.Equal(got, plaintext) {
@@ -184,11 +178,11 @@ func TestMessagesAreCountedAcrossStarts(t *testing.T) {
 		d := open(t, cfg)
 		for range 3 {
 			_, err := d.Encrypt(t.Context(), label, plaintext, aad)
-			must(t, err)
+			must.Do(t, err)
 			d.Health(t.Context())
 		}
 		c, err := d.Encrypt(t.Context(), label, plaintext, aad)
-		must(t, err)
+		must.Do(t, err)
 		_, err = d.Decrypt(t.Context(), label, c, nil) // costs a trial with two messages
 		refused(t, err, xks.InvalidCiphertext)
 		if k, err := d.Find(t.Context(), label); err != nil || k.Messages != 6*(start+1) {
@@ -206,14 +200,14 @@ func TestClusterKeyWithQuorum(t *testing.T) {
 	alice := cluster.Client()
 	for name, client := range map[string]*hsmclient.Cluster{"alice": alice, "bob": cluster.Client()} {
 		_, err := client.Login(ctx, hsmtest.User(name))
-		must(t, err)
+		must.Do(t, err)
 		_, err = client.RegisterKey(ctx, keyholder.New(name).Registration())
-		must(t, err)
+		must.Do(t, err)
 	}
 	_, err := alice.AddKeys(ctx, &hsmproto.GenerateSecretRequest{Type: hsmproto.TypeAES, Length: 32, Lifetime: hsmproto.Lifetime{MinHsms: 1}, Key: hsmproto.NewKey{
 		Label: label, Set: map[string]bool{"encrypt": true, "decrypt": true}, SharedWith: []string{"bob"}, Quorum: &hsmproto.KeyQuorum{Manage: 2, Use: 2},
 	}})
-	must(t, err)
+	must.Do(t, err)
 	keys := xkskeys.NewCluster(alice, "alice")
 	if k, err := keys.Find(ctx, label); err != nil || k.Encrypt || k.Decrypt {
 		t.Errorf("Find: %+v, %v", k, err)
@@ -232,23 +226,23 @@ func TestCluster(t *testing.T) {
 	cluster.Activate("alice", "bob")
 	client := cluster.Client()
 	_, err := client.Login(ctx, hsmtest.User("alice"))
-	must(t, err)
+	must.Do(t, err)
 	keys := xkskeys.NewCluster(client, "Alice")
 	if _, managers := keys.Health(ctx); !(xks.Health{Managers: managers}).Usable() {
 		t.Errorf("health without a key: %+v", managers)
 	}
-	must(t, keys.Generate(ctx, label))
+	must.Do(t, keys.Generate(ctx, label))
 
 	// Another user shares a key with the same label, and one with the label that checkKeys must not find.
 	bob := cluster.Client()
 	_, err = bob.Login(ctx, hsmtest.User("bob"))
-	must(t, err)
+	must.Do(t, err)
 	for _, label := range []string{label, "absent"} {
 		k, err := bob.GenerateKey(ctx, hsmproto.GenerateKeyRequest{
 			Label: label, ID: []byte(rand.Text()), Length: 32, MinHsms: 2, Set: map[string]bool{"encrypt": true, "decrypt": true},
 		})
-		must(t, err)
-		must(t, bob.ShareKey(ctx, hsmproto.ShareKeyRequest{Reference: k.Reference, User: "alice", Shared: true}))
+		must.Do(t, err)
+		must.Do(t, bob.ShareKey(ctx, hsmproto.ShareKeyRequest{Reference: k.Reference, User: "alice", Shared: true}))
 	}
 	checkKeys(t, keys, 2)
 
@@ -256,7 +250,7 @@ func TestCluster(t *testing.T) {
 		k, err := client.GenerateKey(ctx, hsmproto.GenerateKeyRequest{
 			Label: label, ID: []byte(rand.Text()), Length: length, Set: map[string]bool{"encrypt": true, "decrypt": decrypt},
 		})
-		must(t, err)
+		must.Do(t, err)
 		return k
 	}
 	generate("short", 16, true)
@@ -275,10 +269,10 @@ func TestCluster(t *testing.T) {
 		}
 	}
 	c, err := keys.Encrypt(ctx, "one-way", plaintext, aad)
-	must(t, err)
+	must.Do(t, err)
 	_, err = keys.Decrypt(ctx, "one-way", c, aad)
 	refused(t, err, xks.InvalidKeyUsage)
-	must(t, client.DeleteKey(ctx, oneWay.Reference))
+	must.Do(t, client.DeleteKey(ctx, oneWay.Reference))
 	_, err = keys.Encrypt(ctx, "one-way", plaintext, aad)
 	refused(t, err, xks.KeyNotFound)
 

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 // Holder is a user with a key pair for approvals.
@@ -20,7 +21,7 @@ type Holder struct {
 
 // New generates a key pair for a crypto user.
 func New(name string) Holder {
-	return Holder{name, hsmproto.RoleCryptoUser, must(rsa.GenerateKey(rand.Reader, 2048))}
+	return Holder{name, hsmproto.RoleCryptoUser, must.Get(rsa.GenerateKey(rand.Reader, 2048))}
 }
 
 // NewAdmin generates a key pair for an admin.
@@ -34,7 +35,7 @@ func NewAdmin(name string) Holder {
 func (h Holder) Registration() hsmproto.RegisterKeyRequest {
 	data := hsmproto.NewRegistration()
 	digest := sha256.Sum256(data)
-	return hsmproto.RegisterKeyRequest{PublicKey: must(x509.MarshalPKIXPublicKey(h.key.Public())), Data: data, Signature: h.sign(digest[:])}
+	return hsmproto.RegisterKeyRequest{PublicKey: must.Get(x509.MarshalPKIXPublicKey(h.key.Public())), Data: data, Signature: h.sign(digest[:])}
 }
 
 // Approve returns a token with the holders' signatures.
@@ -47,12 +48,5 @@ func Approve(token hsmproto.TokenReply, holders ...Holder) *hsmproto.Approval {
 }
 
 func (h Holder) sign(digest []byte) []byte {
-	return must(rsa.SignPKCS1v15(nil, h.key, crypto.SHA256, digest))
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
+	return must.Get(rsa.SignPKCS1v15(nil, h.key, crypto.SHA256, digest))
 }

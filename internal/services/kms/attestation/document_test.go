@@ -16,18 +16,12 @@ import (
 	"time"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/keywardtest/must"
 )
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
-func newKey() *ecdsa.PrivateKey { return must(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)) }
+func newKey() *ecdsa.PrivateKey { return must.Get(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)) }
 
 // draft is a document before it is signed. Like AWS's, it has a root, three CAs and a signer.
 type draft struct {
@@ -52,12 +46,12 @@ func issue(change func(*draft)) ([]byte, []*x509.Certificate) {
 	change(&d)
 	var chain [][]byte
 	for n, key := range keys {
-		chain = append(chain, must(x509.CreateCertificate(rand.Reader, &d.templates[n], &d.templates[max(n-1, 0)], key.Public(), d.signers[n])))
+		chain = append(chain, must.Get(x509.CreateCertificate(rand.Reader, &d.templates[n], &d.templates[max(n-1, 0)], key.Public(), d.signers[n])))
 	}
 	if d.Certificate = chain[4]; d.Bundle == nil {
 		d.Bundle = chain[:4]
 	}
-	return must(sign(d.signers[5], d.payload)), must(x509.ParseCertificates(chain[0]))
+	return must.Get(sign(d.signers[5], d.payload)), must.Get(x509.ParseCertificates(chain[0]))
 }
 
 func verify(data []byte, roots []*x509.Certificate) (*Enclave, error) {
@@ -123,10 +117,10 @@ func TestRootsWithTheSameName(t *testing.T) {
 
 // FuzzDocument checks that no changed document attests another enclave.
 func FuzzDocument(f *testing.F) {
-	ca := must(NewTestCA(secret.New([]byte("the same in all processes of the fuzzer"))))
+	ca := must.Get(NewTestCA(secret.New([]byte("the same in all processes of the fuzzer"))))
 	roots := []*x509.Certificate{ca.Root}
-	document := must(ca.Attest([]byte("the key"), nil, now))
-	want := must(verify(document, roots))
+	document := must.Get(ca.Attest([]byte("the key"), nil, now))
+	want := must.Get(verify(document, roots))
 	f.Add(document)
 	f.Add(bytes.Replace(document, []byte("the key"), []byte("another"), 1))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -139,6 +133,6 @@ func FuzzDocument(f *testing.F) {
 func BenchmarkVerify(b *testing.B) {
 	document, roots := issue(func(*draft) {})
 	for b.Loop() {
-		must(verify(document, roots))
+		must.Get(verify(document, roots))
 	}
 }

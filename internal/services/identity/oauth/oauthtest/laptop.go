@@ -20,6 +20,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/oauth2"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/identity/oauth"
 )
 
@@ -44,7 +45,7 @@ func NewLaptop(t testing.TB, address string, now func() time.Time) *Laptop {
 		"scope": {"openid"}, "code_challenge_method": {"SHA-256"}, "code_challenge": {oauth2.S256ChallengeFromVerifier(l.Verifier)},
 	}
 	l.Browser = &http.Client{
-		Jar: must(cookiejar.New(nil)), Transport: &http.Transport{DisableKeepAlives: true},
+		Jar: must.Get(cookiejar.New(nil)), Transport: &http.Transport{DisableKeepAlives: true},
 		CheckRedirect: func(next *http.Request, _ []*http.Request) error {
 			if next.URL.Query().Has("iss") {
 				return http.ErrUseLastResponse
@@ -63,7 +64,7 @@ type Page struct {
 }
 
 // Answer returns the parameters of a redirect to the program.
-func (p Page) Answer() url.Values { return must(url.Parse(p.Header.Get("Location"))).Query() }
+func (p Page) Answer() url.Values { return must.Get(url.Parse(p.Header.Get("Location"))).Query() }
 
 var ticketField = regexp.MustCompile(`name="ticket" value="([^"]*)"`)
 
@@ -81,7 +82,7 @@ func (l *Laptop) read(response *http.Response, err error) Page {
 		l.T.Fatal(err)
 	}
 	defer func() { _ = response.Body.Close() }()
-	return Page{response.StatusCode, response.Header, html.UnescapeString(string(must(io.ReadAll(response.Body))))}
+	return Page{response.StatusCode, response.Header, html.UnescapeString(string(must.Get(io.ReadAll(response.Body))))}
 }
 
 // Open opens an address in the browser.
@@ -106,7 +107,7 @@ func (l *Laptop) BeginUntil(text string) *url.URL {
 		}
 		return nil
 	}
-	return must(url.Parse(stopping.Begin().Header.Get("Location")))
+	return must.Get(url.Parse(stopping.Begin().Header.Get("Location")))
 }
 
 // Submit answers the question. role may be empty.
@@ -147,7 +148,7 @@ func (l *Laptop) Proof(to string) string {
 
 // Post sends a request of the program. It can be called from any goroutine.
 func (l *Laptop) Post(path string, body map[string]string, proofs ...string) (t Tokens) {
-	r := must(http.NewRequest(http.MethodPost, l.Address+path, bytes.NewReader(must(json.Marshal(body)))))
+	r := must.Get(http.NewRequest(http.MethodPost, l.Address+path, bytes.NewReader(must.Get(json.Marshal(body)))))
 	r.Header = http.Header{"Content-Type": {"application/json"}, "Dpop": slices.Clone(proofs)}
 	client := &http.Client{Transport: l.Browser.Transport}
 	if body["clientId"] == oauth.Console { // it runs in the browser
