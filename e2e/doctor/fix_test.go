@@ -24,6 +24,7 @@ import (
 	"keyward/internal/api/xks/xkstest"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
 )
 
@@ -314,7 +315,7 @@ func talk(t *testing.T, i *keywardtest.Installation, doctor *exec.Cmd, reply fun
 		n, err := terminal.Read(buffer)
 		shown.Write(buffer[:n])
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("%v:\n%s", err, &shown)
+			wait.Timeout(t, "waited for the doctor: %v:\n%s", err, &shown)
 		}
 		if err != nil { // the program has closed the terminal
 			return shown.String(), doctor.Wait()

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // Time limits, for machines that are busy.
@@ -79,7 +81,7 @@ func (p *process) waitFor(texts ...string) {
 				return
 			}
 		case <-deadline:
-			p.t.Fatalf("%s did not print %q:\n%s", p.cmd, texts, &log)
+			wait.Timeout(p.t, "%s did not print %q:\n%s", p.cmd, texts, &log)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 )
 
 // cluster is a control plane of Kubernetes. The test takes the place of the kubelets.
@@ -109,10 +110,8 @@ func (c *cluster) get(what string, into any) {
 
 func (c *cluster) await(what string, reached func() bool) {
 	c.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); !reached(); <-time.After(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.Fatalf("waited in vain for %s:\n%s", what, c.shell("kubectl get pods -o wide; kubectl get events"))
-		}
+	if !wait.Poll(3*time.Minute, reached) {
+		wait.Timeout(c, "waited in vain for %s:\n%s", what, c.shell("kubectl get pods -o wide; kubectl get events"))
 	}
 }
 

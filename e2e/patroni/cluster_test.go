@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 )
 
 const page = "../../docs/database-outages.md"
@@ -74,7 +75,7 @@ func newClient(t *testing.T, certificate, key string) *http.Client {
 // awaitRoles waits until machines that are switched on have the roles, and follow the same primary. It returns them by role.
 func (c *cluster) awaitRoles(roles ...string) (found map[string]*machine) {
 	c.t.Helper()
-	await(c.t, fmt.Sprint("the roles ", roles), func() bool {
+	wait.Within(c.t, patience, fmt.Sprint("the roles ", roles), func() bool {
 		found = c.roles()
 		return !slices.ContainsFunc(roles, func(role string) bool { return found[role] == nil })
 	})
@@ -112,7 +113,7 @@ func (c *cluster) roles() map[string]*machine {
 
 // switchOver types the page's command until Patroni accepts it. It refuses while a standby does not answer in time.
 func (c *cluster) switchOver(leader *machine) {
-	await(c.t, "the switchover", func() bool {
+	wait.Within(c.t, patience, "the switchover", func() bool {
 		said, _ := leader.command(commands(c.t, "switchover")).CombinedOutput() // the text has the result
 		c.t.Logf("%s", regexp.MustCompile(`(?m)^([+|]|Current).*\n`).ReplaceAll(said, nil))
 		return strings.Contains(string(said), "Successfully switched over")

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 )
 
 const (
@@ -121,7 +122,7 @@ func (l *load) awaitProgress() {
 	l.mu.Lock()
 	uses, created := l.uses, len(l.created)
 	l.mu.Unlock()
-	await(l.t, "more calls", func() bool {
+	wait.Within(l.t, patience, "more calls", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for n := range uses {

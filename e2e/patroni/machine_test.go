@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // machine is a container with systemd, in which Debian's services run as they do on a server.
@@ -63,7 +65,7 @@ func (m *machine) boot() {
 	check(m.t, script.Start())
 	m.script = script
 	check(m.t, log.Close())
-	await(m.t, m.name()+" to boot", func() bool {
+	wait.Within(m.t, patience, m.name()+" to boot", func() bool {
 		m.systemd = strconv.Itoa(script.Process.Pid)
 		for _, program := range []string{"unshare", "sh", "systemd-nspawn", "systemd"} {
 			child, _ := exec.Command("pgrep", "--parent", m.systemd, "--exact", program).Output() // fails until there is one
@@ -122,12 +124,5 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// await calls reached until it returns true. It leaves time for several elections on a busy machine.
-func await(t *testing.T, what string, reached func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(4 * time.Minute); !reached(); <-time.After(250 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain for " + what)
-		}
-	}
-}
+// patience is the limit of all waits. It leaves time for several elections on a busy machine.
+const patience = 4 * time.Minute

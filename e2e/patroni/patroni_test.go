@@ -17,6 +17,7 @@ import (
 
 	"keyward/internal/api/xks/xkstest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -57,7 +58,7 @@ func TestFailovers(t *testing.T) {
 		fault.cause(roles)
 		c.awaitRoles(primary, standby)
 		for _, node := range nodes {
-			await(t, "a node to reach the database", func() bool { return fresh(node) })
+			wait.Within(t, patience, "a node to reach the database", func() bool { return fresh(node) })
 		}
 		l.awaitProgress()
 		l.report(fault.name)
@@ -91,13 +92,13 @@ func createKeys(t *testing.T, nodes []*keywardtest.Installation) (keys []string)
 		{Origin: types.OriginTypeExternalKeyStore, CustomKeyStoreId: external.CustomKeyStoreId, XksKeyId: aws.String("payroll")},
 	} {
 		var created *kms.CreateKeyOutput
-		await(t, "a key with the origin "+string(input.Origin), func() bool {
+		wait.Within(t, patience, "a key with the origin "+string(input.Origin), func() bool {
 			created, err = client.CreateKey(ctx, input)
 			return err == nil
 		})
 		key := *created.KeyMetadata.Arn
 		for _, node := range nodes {
-			await(t, "each node to use "+key, func() bool { return use(ctx, node.KMS(), key, func(time.Duration) {}) == nil })
+			wait.Within(t, patience, "each node to use "+key, func() bool { return use(ctx, node.KMS(), key, func(time.Duration) {}) == nil })
 		}
 		keys = append(keys, key)
 	}
@@ -107,7 +108,7 @@ func createKeys(t *testing.T, nodes []*keywardtest.Installation) (keys []string)
 // checkKeysExist lists the keys, which reads the database and not a cache.
 func checkKeysExist(t *testing.T, node *keywardtest.Installation, keys []string) {
 	var listed string
-	await(t, "the list of keys", func() bool {
+	wait.Within(t, patience, "the list of keys", func() bool {
 		listed = ""
 		for pages := kms.NewListKeysPaginator(node.KMS(), &kms.ListKeysInput{}); pages.HasMorePages(); {
 			page, err := pages.NextPage(t.Context())

@@ -19,9 +19,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"go.yaml.in/yaml/v4"
 
-	"keyward/internal/base/delay"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 // temporary is a run of keyward with a TMPDIR of its own, which is also its working directory and KEYWARD_DATA.
@@ -91,17 +92,12 @@ func TestComposeService(t *testing.T) {
 // awaitEndpoint returns the endpoint as soon as it is open, which is before keyward is ready.
 func (r *temporary) awaitEndpoint(t *testing.T) string {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline) && delay.Sleep(t.Context(), 10*time.Millisecond); {
-		if files, _ := filepath.Glob(r.Dir + "/*/env"); len(files) > 0 {
-			env, err := installation.ReadEnvironment(files[0])
-			if err != nil {
-				t.Fatal(err)
-			}
-			return env.Endpoint
-		}
-	}
-	t.Fatal("keyward has written no env file")
-	return ""
+	var files []string
+	wait.For(t, "the env file", func() bool {
+		files, _ = filepath.Glob(r.Dir + "/*/env") // the pattern is valid
+		return len(files) > 0
+	})
+	return must.Value(installation.ReadEnvironment(files[0]))(t).Endpoint
 }
 
 // stop sends signals and waits for a successful end.

@@ -60,7 +60,7 @@ func (i *core) startACME(ctx context.Context) {
 		i.common.Progress("getting a certificate by ACME", 0)
 		ctx, cancel := context.WithTimeout(ctx, firstCertificateTimeout)
 		defer cancel()
-		wait(ctx, settled)
+		awaitClose(ctx, settled)
 	}
 }
 

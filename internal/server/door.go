@@ -79,7 +79,7 @@ func (d *door) whileOpen(work func(context.Context)) func(context.Context) {
 			if now := d.phase.Load(); !now.closed && d.Enter() {
 				d.runUntil(ctx, now.ended, work)
 			} else {
-				wait(ctx, now.ended)
+				awaitClose(ctx, now.ended)
 			}
 		}
 	}
@@ -90,15 +90,15 @@ func (d *door) runUntil(ctx context.Context, ended <-chan struct{}, work func(co
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		wait(ctx, ended)
+		awaitClose(ctx, ended)
 		cancel()
 	}()
 	work(ctx)
 	<-ctx.Done() // work that has nothing to do in this installation returns at once, and must not begin again
 }
 
-// wait returns when a channel is closed or ctx ends.
-func wait(ctx context.Context, closed <-chan struct{}) {
+// awaitClose returns when a channel is closed or ctx ends.
+func awaitClose(ctx context.Context, closed <-chan struct{}) {
 	select {
 	case <-closed:
 	case <-ctx.Done():

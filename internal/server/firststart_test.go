@@ -28,6 +28,7 @@ import (
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
 	"keyward/internal/storage/postgrestest"
 )
@@ -131,7 +132,7 @@ func failToConnect(t *testing.T, data string) {
 		t.Fatal(err)
 	}
 	state := kmstypes.ConnectionStateTypeConnecting
-	poll(t, func() bool {
+	wait.For(t, "the connection to end", func() bool {
 		state = exampleStore(t, e).ConnectionState
 		return state != kmstypes.ConnectionStateTypeConnecting
 	})
@@ -149,19 +150,6 @@ func exampleStore(t *testing.T, e provision.Config) kmstypes.CustomKeyStoresList
 	return page.CustomKeyStores[0]
 }
 
-// poll calls reached until it returns true, for at most a minute.
-func poll(t *testing.T, reached func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	for !reached() {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-deadline:
-			t.Fatal("not reached within a minute")
-		}
-	}
-}
-
 // useExample encrypts under a key of the example store and logs in with the files of the example.
 func useExample(t *testing.T, data string) {
 	e := reopen(t, data, os.Args[0], beHSM)
@@ -171,7 +159,7 @@ func useExample(t *testing.T, data string) {
 	}
 	// CreateKey fails while the key store restores its connections to HSMs that have just started.
 	var key *string
-	poll(t, func() bool {
+	wait.For(t, "a key in the key store", func() bool {
 		made, err := e.KMS.CreateKey(t.Context(), &kms.CreateKeyInput{Origin: kmstypes.OriginTypeAwsCloudhsm, CustomKeyStoreId: store.CustomKeyStoreId})
 		if err != nil {
 			t.Log(err)

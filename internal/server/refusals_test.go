@@ -25,6 +25,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/installation"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/iamtoolbox"
 )
 
@@ -125,25 +126,16 @@ func (g *gate) refusalsAreExplained(t *testing.T) {
 	}
 
 	// Other nodes know the refusal a little later.
-	deadline := time.After(time.Minute)
 	node := iamtoolbox.New(iamtoolbox.Config{Store: g.data.DB.Refusals(), Now: time.Now}).API()
-	for {
+	var found any
+	wait.For(t, "another node to find the refusal", func() bool {
 		call := &operation.Call{Scope: arn.Scope{Account: installation.DefaultAccount}}
-		found, err := node.Rows[0].Invoke(t.Context(), call, &iamtoolbox.GetRequestAuthorizationDetailsInput{AuthorizationId: &id})
-		if err == nil {
-			if diff := cmp.Diff(d.Evaluations, found.(*iamtoolbox.Details).Evaluations); diff != "" {
-				t.Errorf("another node has another explanation: %s", diff)
-			}
-			break
-		}
-		if !fault.Is(err, "ResourceNotFoundException") {
-			t.Fatal(err)
-		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-deadline:
-			t.Fatal(err)
-		}
+		found, err = node.Rows[0].Invoke(t.Context(), call, &iamtoolbox.GetRequestAuthorizationDetailsInput{AuthorizationId: &id})
+		return !fault.Is(err, "ResourceNotFoundException")
+	})
+	g.must(err)
+	if diff := cmp.Diff(d.Evaluations, found.(*iamtoolbox.Details).Evaluations); diff != "" {
+		t.Errorf("another node has another explanation: %s", diff)
 	}
 
 	put(office)

@@ -26,6 +26,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/oauth/oauthtest"
@@ -187,7 +188,7 @@ func (s *script) run(line string) {
 
 // await repeats a call until it is not throttled and its answer has a text.
 func (s *script) await(user, service, name, input, text string) (mark, answer string) {
-	poll(s.T, func() bool {
+	wait.For(s.T, name+" to answer with "+text, func() bool {
 		previous := answer
 		mark, answer = s.send(user, service, name, input)
 		reached := !strings.Contains(answer, "Throttling") && strings.Contains(answer, text)

@@ -31,6 +31,7 @@ import (
 
 	"keyward/internal/api/xks"
 	"keyward/internal/api/xks/keytrial"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/server/metrics"
 )
 
@@ -335,11 +336,7 @@ func TestHealthFollowsTheAuditLog(t *testing.T) {
 			return w.Code
 		}
 		await := func(want int) {
-			for end := time.Now().Add(time.Minute); status() != want; time.Sleep(10 * time.Millisecond) {
-				if time.Now().After(end) {
-					t.Fatalf("%s: /healthz does not answer %d", name, want)
-				}
-			}
+			wait.For(t, fmt.Sprintf("/healthz to answer %d (%s)", want, name), func() bool { return status() == want })
 		}
 		dir := p.Folder.Path(AuditDir)
 		await(http.StatusOK)

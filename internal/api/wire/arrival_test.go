@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // slow is a client that announces 1 MiB, sends a part of it and then stalls.
@@ -96,7 +98,7 @@ func TestArrivingBodiesAreBounded(t *testing.T) {
 				t.Errorf("request %d is answered with %s", n, got)
 			}
 		case <-time.After(10 * time.Second):
-			t.Fatalf("request %d still holds its memory after %d others", n, requests-n-1)
+			wait.Timeout(t, "request %d still holds its memory after %d others", n, requests-n-1)
 		}
 	}
 	if _, err := kms.NewFromConfig(w.config()).ListKeys(t.Context(), &kms.ListKeysInput{}); err != nil {

@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"io"
 	"math/big"
 	"net"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 // authority is a customer's CA.
@@ -510,7 +512,7 @@ func eventually(t testing.TB, c *Cluster, what string, holds func([]HsmState) bo
 		select {
 		case <-v.changed:
 		case <-deadline:
-			t.Fatalf("never: %s; %+v", what, c.State())
+			wait.Timeout(t, "never: %s; %+v", what, c.State())
 		}
 	}
 }

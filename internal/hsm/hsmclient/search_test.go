@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 // machines connects ports of three machines to fake HSMs. All other ports refuse connections.
@@ -115,10 +116,14 @@ func TestPortPassesToAnotherCluster(t *testing.T) {
 	must.Do(t, err)
 	m.run(address, hsms[1], "clone", "a")
 	hsms[0].kill()
-	for deadline := time.Now().Add(time.Minute); !errors.Is(client.State()[0].Err, errOtherCluster); <-time.After(time.Millisecond) {
-		if hsms[1].count(hsmproto.OpLogin) > 0 || time.Now().After(deadline) {
-			t.Fatalf("the client did not refuse the other cluster: %+v", client.State())
+	refused := func() bool {
+		if hsms[1].count(hsmproto.OpLogin) > 0 {
+			t.Fatalf("the client logged in to the other cluster: %+v", client.State())
 		}
+		return errors.Is(client.State()[0].Err, errOtherCluster)
+	}
+	if !wait.Poll(time.Minute, refused) {
+		wait.Timeout(t, "the client did not refuse the other cluster: %+v", client.State())
 	}
 }
 

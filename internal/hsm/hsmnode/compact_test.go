@@ -7,12 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 // TestSnapshotsFollowTheLogsSize checks that a few large entries lead to a snapshot, from which the HSM can restart.
@@ -26,21 +27,11 @@ func TestSnapshotsFollowTheLogsSize(t *testing.T) {
 	for i := range keys {
 		c.generate(label, id(i), 1)
 	}
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	deadline := time.After(maxWait)
-	for found := 0; found == 0; {
+	wait.Within(t, maxWait, "a snapshot", func() bool {
 		snapshots, err := filepath.Glob(filepath.Join(p.config.Dir, "raft-0", "snapshots", "*", "state.bin"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		found = len(snapshots)
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			t.Fatal("no snapshot was made")
-		}
-	}
+		must.Do(t, err)
+		return len(snapshots) > 0
+	})
 	p.kill()
 	p.start()
 	p.serves()

@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"keyward/internal/hsm/hsmstate"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 var ends = flag.Int("ends", 10, "how often TestEnds ends an HSM")
@@ -18,14 +20,7 @@ var ends = flag.Int("ends", 10, "how often TestEnds ends an HSM")
 // ended waits for the end of an HSM.
 func ended(t testing.TB, end <-chan error) {
 	t.Helper()
-	select {
-	case err := <-end:
-		if err != nil {
-			t.Fatal(err)
-		}
-	case <-time.After(maxWait):
-		t.Fatal("the HSM does not end")
-	}
+	must.Do(t, wait.Receive(t, maxWait, "the HSM to end", end))
 }
 
 // TestEnds ends an HSM that has committed entries and not applied them yet. Raft never completes the requests for such
@@ -42,16 +37,16 @@ func TestEnds(t *testing.T) {
 		n := p.open()
 		n.sessions.mu.Lock() // the replay stops at the first login
 		g := n.replicate(t)
-		await(t, g.leads)
+		wait.Within(t, maxWait, "the HSM to lead", g.leads)
 		end := make(chan error, 2)
 		go func() {
 			_, _ = g.proposeAsLeader(t.Context(), command) // either result is right
 			end <- nil
 		}()
 		// New entries are the leader's first one, the barrier of reconcile, and the command.
-		await(t, func() bool { return g.raft.AppliedIndex() >= g.restart+3 })
+		wait.Within(t, maxWait, "three new entries", func() bool { return g.raft.AppliedIndex() >= g.restart+3 })
 		go func() { end <- n.shutdown(nil) }()
-		await(t, func() bool { return g.raft.State() == raft.Shutdown })
+		wait.Within(t, maxWait, "Raft to shut down", func() bool { return g.raft.State() == raft.Shutdown })
 		n.sessions.mu.Unlock()
 		ended(t, end)
 		ended(t, end)
@@ -87,7 +82,7 @@ func TestEndsWhileReceivingSnapshot(t *testing.T) {
 	snapshot, rest := io.Pipe()
 	defer rest.Close()
 	go leader.InstallSnapshot("", "", request, new(raft.InstallSnapshotResponse), snapshot)
-	await(t, func() bool {
+	wait.Within(t, maxWait, "the snapshot's file", func() bool {
 		files, err := filepath.Glob(filepath.Join(n.vault.raftDir(), "snapshots", "*.tmp"))
 		return err == nil && len(files) > 0
 	})

@@ -32,6 +32,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/hsm/hsmtest/loopback"
+	"keyward/internal/keywardtest/wait"
 )
 
 const (
@@ -300,7 +301,7 @@ func (p *process) end() {
 	select {
 	case <-p.gone:
 	case <-time.After(maxWait):
-		p.fleet.t.Errorf("%s does not end with its standard input", p.config.HsmID)
+		wait.Late(p.fleet.t, "%s does not end with its standard input", p.config.HsmID)
 		p.kill()
 	}
 	if p.fleet.t.Failed() {
@@ -330,21 +331,6 @@ func (n *node) replicate(t testing.TB) *group {
 	}
 	n.group.Store(g)
 	return g
-}
-
-// await polls until holds returns true.
-func await(t testing.TB, holds func() bool) {
-	t.Helper()
-	poll := time.NewTicker(time.Millisecond)
-	defer poll.Stop()
-	deadline := time.After(maxWait)
-	for !holds() {
-		select {
-		case <-poll.C:
-		case <-deadline:
-			t.Fatal("timeout")
-		}
-	}
 }
 
 // manage makes a management call on a reused connection.
@@ -398,35 +384,22 @@ func (p *process) status() (hsmproto.StatusReply, error) {
 // until polls the HSM's status until wanted returns true.
 func (p *process) until(what string, wanted func(hsmproto.StatusReply) bool) hsmproto.StatusReply {
 	p.fleet.t.Helper()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	deadline := time.After(maxWait)
-	for {
-		s, err := p.status()
-		if err == nil && wanted(s) {
-			return s
-		}
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			p.fleet.t.Fatalf("%s never became %s: %+v, %v", p.config.HsmID, what, s, err)
-		}
+	var s hsmproto.StatusReply
+	var err error
+	reached := func() bool {
+		s, err = p.status()
+		return err == nil && wanted(s)
 	}
+	if !wait.Poll(maxWait, reached) {
+		wait.Timeout(p.fleet.t, "%s never became %s: %+v, %v", p.config.HsmID, what, s, err)
+	}
+	return s
 }
 
 // serves waits until the HSM serves clients. After a restart it must first replay its log.
 func (p *process) serves() {
 	p.fleet.t.Helper()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	deadline := time.After(maxWait)
-	for err := p.tryServe(); err != nil; err = p.tryServe() {
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			p.fleet.t.Fatalf("%s does not serve clients: %v", p.config.HsmID, err)
-		}
-	}
+	wait.Success(p.fleet.t, maxWait, p.config.HsmID+" to serve clients", p.tryServe)
 }
 
 func (p *process) tryServe() error {

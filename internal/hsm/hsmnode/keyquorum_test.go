@@ -7,6 +7,7 @@ import (
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest/keyholder"
+	"keyward/internal/keywardtest/wait"
 )
 
 var twoOfThem = &hsmproto.KeyQuorum{Manage: 2, Use: 2}
@@ -253,6 +254,6 @@ func TestKeyTokenNeedsAllHsms(t *testing.T) {
 	lagging.serves()
 	again := lagging.client()
 	again.client = alice.client
-	await(t, func() bool { return again.tryLogin("alice", hsmproto.RoleCryptoUser, userPassword, false) == nil })
+	wait.Within(t, maxWait, "a login", func() bool { return again.tryLogin("alice", hsmproto.RoleCryptoUser, userPassword, false) == nil })
 	refused(t, again.signApproved(key, approval), hsmproto.CodeQuorum)
 }

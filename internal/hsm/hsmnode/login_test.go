@@ -4,10 +4,10 @@ import (
 	"context"
 	"net"
 	"testing"
-	"time"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
+	"keyward/internal/keywardtest/wait"
 )
 
 // waitingLogin returns a connection on which a login as alice is waiting for a slot. No slot ever becomes free.
@@ -49,17 +49,10 @@ func loginAs(name string) hsmproto.LoginRequest {
 // awaitTaken waits until a login of the user is being verified.
 func awaitTaken(t *testing.T, n *node, user string) {
 	t.Helper()
-	deadline := time.After(maxWait)
-	for {
-		if room, ok := n.hasher.users.Load(user); ok && len(room.(chan struct{})) == 1 {
-			return
-		}
-		select {
-		case <-time.After(time.Millisecond):
-		case <-deadline:
-			t.Fatal("the login never began")
-		}
-	}
+	wait.Within(t, maxWait, "the login to begin", func() bool {
+		room, ok := n.hasher.users.Load(user)
+		return ok && len(room.(chan struct{})) == 1
+	})
 }
 
 // TestLoginsEndWithTheirConnection checks that a waiting login ends with its connection, so that it does not block

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 // zeroLog overwrites the second half of an HSM's replication log with zeros.
@@ -80,7 +81,7 @@ func TestLostVotes(t *testing.T) {
 	p.end()
 	n := p.open()
 	g := n.replicate(t)
-	await(t, g.ready)
+	wait.Within(t, maxWait, "the group to be ready", g.ready)
 	if err := errors.Join(g.shortenLog(fewTrailingEntries), n.shutdown(nil)); err != nil {
 		t.Fatal(err)
 	}

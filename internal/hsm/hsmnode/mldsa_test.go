@@ -6,6 +6,7 @@ import (
 
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 // TestMLDSAAfterUpgrade checks that ML-DSA keys wait for the last HSM of 0.4.0, and survive a backup.
@@ -21,7 +22,7 @@ func TestMLDSAAfterUpgrade(t *testing.T) {
 	second.env = nil
 	second.start()
 	var key hsmproto.Key
-	await(t, func() bool { // the HSMs may be electing a leader
+	wait.Within(t, maxWait, "a new key", func() bool { // the HSMs may be electing a leader
 		var err error
 		key, err = u.addKey(generate)
 		return err == nil

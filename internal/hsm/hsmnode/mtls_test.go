@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 // clientOf connects with a new certificate of a CA.
@@ -43,11 +44,11 @@ func TestEnforcement(t *testing.T) {
 	second.end()
 	second.env = nil
 	second.start()
-	await(t, func() bool { err := register(); return err == nil || strings.Contains(err.Error(), "already exists") })
+	wait.Within(t, maxWait, "the trust anchor to be registered", func() bool { err := register(); return err == nil || strings.Contains(err.Error(), "already exists") })
 	second.serves()
 
 	idle, busy := second.client(), second.client()
-	await(t, func() bool {
+	wait.Within(t, maxWait, "mutual TLS to be enforced", func() bool {
 		return admin.call(hsmproto.OpSetEnforcement, hsmproto.MTLSRequest{Enforced: true}, nil) == nil
 	})
 	if busy.call(hsmproto.OpListUsers, hsmproto.Empty{}, nil) == nil {
@@ -57,11 +58,11 @@ func TestEnforcement(t *testing.T) {
 	restored := r.add(hsmproto.CreateRestore)
 	r.setMembers(restored)
 	restored.until("leader", voters(1))
-	await(t, func() bool { return restored.clientOf(ca).call(hsmproto.OpListUsers, hsmproto.Empty{}, nil) == nil })
+	wait.Within(t, maxWait, "a call with the certificate", func() bool { return restored.clientOf(ca).call(hsmproto.OpListUsers, hsmproto.Empty{}, nil) == nil })
 	if restored.clientOf(newAuthority(t, "clients")).call(hsmproto.OpListUsers, hsmproto.Empty{}, nil) == nil {
 		t.Error("the restored cluster accepts a certificate of another CA")
 	}
-	await(t, func() bool { return idle.conn.Err() != nil })
+	wait.Within(t, maxWait, "the idle connection to be closed", func() bool { return idle.conn.Err() != nil })
 }
 
 // TestExpiredAnchor checks that only the holder of an expired anchor's key gets in, and only if no anchor is left.

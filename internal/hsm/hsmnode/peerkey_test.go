@@ -13,6 +13,7 @@ import (
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 // machines has an address book for HSMs that each have a supervisor of their own.
@@ -65,7 +66,7 @@ func TestPeerKeys(t *testing.T) {
 	replicates := func() { // a login needs both HSMs
 		for _, p := range m.hsms {
 			p.serves()
-			await(t, func() bool { return p.client().tryLogin("user", hsmproto.RoleCryptoUser, userPassword, false) == nil })
+			wait.Within(t, maxWait, "a login", func() bool { return p.client().tryLogin("user", hsmproto.RoleCryptoUser, userPassword, false) == nil })
 		}
 	}
 	m.restart(b, false)
@@ -78,7 +79,7 @@ func TestPeerKeys(t *testing.T) {
 
 	m.restart(b, true)
 	replicates()
-	await(t, func() bool { return call(early) != nil }) // on its open connection
+	wait.Within(t, maxWait, "a call to be refused", func() bool { return call(early) != nil }) // on its open connection
 	for name, n := range map[string]*node{"no peer key": early, "another one": m.copyOf(b, must.Get(x509.MarshalPKCS8PrivateKey(newTestKey(t))))} {
 		if call(n) == nil {
 			t.Errorf("a copy with %s is accepted", name)

@@ -21,6 +21,7 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 func (p *process) remains(purge bool) (r hsmproto.Remains) {
@@ -115,7 +116,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 			created.Add(1)
 		}
 	})
-	await(t, func() bool { return created.Load() > 0 })
+	wait.Within(t, maxWait, "the first key", func() bool { return created.Load() > 0 })
 	for _, p := range hsms {
 		p.purge() // the snapshots now have the doomed key
 	}
@@ -159,7 +160,7 @@ func TestPurgeAfterAStart(t *testing.T) {
 	t.Setenv(purging, "yes")
 	p.start()
 	p.serves()
-	await(t, func() bool { return !p.remains(false).Pending })
+	wait.Within(t, maxWait, "the purge", func() bool { return !p.remains(false).Pending })
 	before, c := p.snapshots(), p.owner()
 	for range 20 {
 		c.delete(c.generate("later", nil, 1))
@@ -285,7 +286,7 @@ func TestAbsentHsmPurges(t *testing.T) {
 	c.generate("living", []byte("living"), 3)
 	doomed := c.generate("doomed", nil, 3)
 	absent.kill()
-	await(t, func() bool { // the deletion takes effect, but is not acknowledged
+	wait.Within(t, maxWait, "the key to be deleted", func() bool { // the deletion takes effect, but is not acknowledged
 		return hsmproto.IsCode(c.call(hsmproto.OpDeleteKey, hsmproto.DeleteKeyRequest{Reference: doomed.Reference}, nil), hsmproto.CodeKeyNotFound)
 	})
 	purge := func(p *process) {
@@ -319,7 +320,7 @@ func TestLogEndsBeforeItsSnapshots(t *testing.T) {
 	p.kill()
 	n := p.open()
 	g := n.replicate(t)
-	await(t, g.joined)
+	wait.Within(t, maxWait, "the HSM to join", g.joined)
 	err := errors.Join(g.advancePast(t.Context(), g.raft.LastIndex()), g.checkedSnapshot())
 	last := g.raft.LastIndex()
 	if err := errors.Join(err, g.storage.log.DeleteRange(last, last), g.close(), n.audit.close()); err != nil {

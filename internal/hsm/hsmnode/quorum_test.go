@@ -8,6 +8,7 @@ import (
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest/keyholder"
+	"keyward/internal/keywardtest/wait"
 )
 
 // board is a cluster whose admins admin, second and third have registered the keys a, b and c. Its user is admin.
@@ -256,7 +257,7 @@ func TestAdminTokensEnd(t *testing.T) {
 
 	b.must(hsmproto.OpSetTimeouts, hsmproto.Timeouts{Generated: 1}, nil)
 	approval = b.lasting(b.a, b.b)
-	await(t, func() bool {
+	wait.Within(t, maxWait, "the tokens to be deleted", func() bool {
 		var left hsmproto.ListTokensReply
 		b.must(hsmproto.OpListTokens, hsmproto.Empty{}, &left)
 		return len(left.Tokens) == 0
@@ -308,7 +309,7 @@ func TestWayBackFromALostQuorum(t *testing.T) {
 func (p *process) awaitAdmin() *user {
 	p.serves()
 	u := p.client()
-	await(p.fleet.t, func() bool { return u.tryLogin("admin", hsmproto.RoleAdmin, adminPassword, false) == nil })
+	wait.Within(p.fleet.t, maxWait, "the admin to log in", func() bool { return u.tryLogin("admin", hsmproto.RoleAdmin, adminPassword, false) == nil })
 	return u
 }
 
@@ -321,17 +322,17 @@ func TestLaggingHsmKnowsTheQuorum(t *testing.T) {
 	succeeds(t, lagging.cmd.Process.Signal(syscall.SIGSTOP))
 	resume := func() { _ = lagging.cmd.Process.Signal(syscall.SIGCONT) } // it may have ended
 	defer resume()
-	await(t, func() bool { // without the third HSM, changes are made but not confirmed
+	wait.Within(t, maxWait, "the new quorum", func() bool { // without the third HSM, changes are made but not confirmed
 		var settings hsmproto.QuorumReply
 		_ = b.setQuorum(hsmproto.ServiceUser, 2, nil)
 		b.must(hsmproto.OpQuorum, hsmproto.Empty{}, &settings)
 		return settings.Values[hsmproto.ServiceUser] == 2
 	})
-	await(t, func() bool { return hsmproto.IsCode(b.resetCU(approval), hsmproto.CodeQuorum) })
+	wait.Within(t, maxWait, "the quorum to refuse a reset", func() bool { return hsmproto.IsCode(b.resetCU(approval), hsmproto.CodeQuorum) })
 	resume()
 	for _, a := range []*hsmproto.Approval{approval, nil} {
 		var err error
-		await(t, func() bool {
+		wait.Within(t, maxWait, "an answer to the reset", func() bool {
 			err = behind.resetCU(a)
 			return !hsmproto.IsCode(err, hsmproto.CodeUnavailable) && !hsmproto.IsCode(err, hsmproto.CodeConflict)
 		})

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 // halfUpgraded returns a cluster with the user cu, whose second HSM is of 0.4.0.
@@ -52,7 +53,7 @@ func TestEarlierRelease(t *testing.T) {
 	}
 	upgrade(second)
 	for _, q := range newer {
-		await(t, func() bool { _, err := u.addKey(q); return err == nil }) // the HSMs may be electing a leader
+		wait.Within(t, maxWait, "a new key", func() bool { _, err := u.addKey(q); return err == nil }) // the HSMs may be electing a leader
 	}
 
 	// The leader adds members in their order, so it has decided on the third when the fourth has joined.

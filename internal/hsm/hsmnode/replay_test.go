@@ -8,6 +8,7 @@ import (
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
+	"keyward/internal/keywardtest/wait"
 )
 
 // TestClientsWaitForTheReplay checks that a restarted HSM serves clients and makes backups only after it has replayed its
@@ -23,7 +24,7 @@ func TestClientsWaitForTheReplay(t *testing.T) {
 		g.state.read(func(m *hsmstate.Machine) { users, sessions, _ = m.Counts() })
 		return users, sessions
 	}
-	await(t, func() bool { _, sessions := counts(); return sessions > 0 })
+	wait.Within(t, maxWait, "a replayed session", func() bool { _, sessions := counts(); return sessions > 0 })
 	_, err := (&client{node: n}).call(t.Context(), hsmproto.OpInfo, nil)
 	refused(t, err, hsmproto.CodeUnavailable)
 	_, _, err = n.recordBackup(nil)
@@ -32,7 +33,7 @@ func TestClientsWaitForTheReplay(t *testing.T) {
 		t.Error("the status says that the HSM serves clients")
 	}
 	n.sessions.mu.Unlock()
-	await(t, func() bool { return n.status().Activated })
+	wait.Within(t, maxWait, "the HSM to be activated", func() bool { return n.status().Activated })
 	if users, _ := counts(); users != 3 { // admin, app_user and cu
 		t.Errorf("%d users", users)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 // export returns the record of a key for the session of another user.
@@ -112,7 +113,7 @@ func TestReplication(t *testing.T) {
 	refused(t, err, hsmproto.CodeBadRequest) // the clone lacks the owner
 
 	// Earlier releases do not know the command, so it must not stay in the log.
-	await(t, func() bool { return first.hasSnapshotWith(inserted) })
+	wait.Within(t, maxWait, "a snapshot with the inserted key", func() bool { return first.hasSnapshotWith(inserted) })
 	late := clone.add(hsmproto.CreateJoin)
 	clone.setMembers(clone.hsms...)
 	late.until("joined", voters(3))

@@ -26,6 +26,7 @@ import (
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest/loopback"
+	"keyward/internal/keywardtest/wait"
 )
 
 // hsmVariable is the environment variable that makes a test binary run as an HSM.
@@ -198,7 +199,7 @@ func User(name string) hsmclient.Credentials {
 // AwaitLogins waits until client is logged in on every HSM.
 func (c *Cluster) AwaitLogins(client *hsmclient.Cluster) {
 	c.t.Helper()
-	c.await("the client is not logged in everywhere", func() bool {
+	wait.Within(c.t, joinLimit, "the client to log in on every HSM", func() bool {
 		for _, state := range client.State() {
 			if !state.LoggedIn {
 				return false
@@ -211,7 +212,7 @@ func (c *Cluster) AwaitLogins(client *hsmclient.Cluster) {
 // AwaitLoss waits until client has lost its connection to this HSM.
 func (c *Cluster) AwaitLoss(client *hsmclient.Cluster, h *Hsm) {
 	c.t.Helper()
-	c.await("the client does not notice the loss of "+h.ID, func() bool {
+	wait.Within(c.t, joinLimit, "the client to notice the loss of "+h.ID, func() bool {
 		for _, state := range client.State() {
 			if ip, _, _ := net.SplitHostPort(state.Address); ip == h.Address {
 				return !state.Connected
@@ -219,21 +220,6 @@ func (c *Cluster) AwaitLoss(client *hsmclient.Cluster, h *Hsm) {
 		}
 		return true
 	})
-}
-
-// await polls until holds returns true.
-func (c *Cluster) await(otherwise string, holds func() bool) {
-	c.t.Helper()
-	deadline := time.After(joinLimit)
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for !holds() {
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			c.t.Fatal("hsmtest: " + otherwise)
-		}
-	}
 }
 
 func (c *Cluster) must(err error) {

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 )
 
 // Hsm is an HSM with its process.
@@ -157,7 +158,7 @@ func (h *Hsm) awaitJoined() {
 	h.cluster.t.Helper()
 	conn := h.manage()
 	defer conn.Close()
-	h.cluster.await(h.ID+" does not join", func() bool {
+	wait.Within(h.cluster.t, joinLimit, h.ID+" to join", func() bool {
 		var status hsmproto.StatusReply
 		h.cluster.must(conn.Call(h.cluster.t.Context(), hsmproto.OpStatus, hsmproto.Empty{}, &status))
 		return status.Joined && status.Initialized

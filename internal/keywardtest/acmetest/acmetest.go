@@ -30,6 +30,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // Options of Start.
@@ -178,17 +180,14 @@ func (c *CA) run(program string, args ...string) (stop func()) {
 
 // await returns the body of the first answer from a URL.
 func (c *CA) await(url string) []byte {
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		answer, err := c.Client().Get(url)
-		if err == nil {
-			body, err := io.ReadAll(answer.Body)
-			c.check(cmp.Or(err, answer.Body.Close()))
-			return body
-		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("waited a minute for pebble: %v", err)
-		}
-	}
+	var answer *http.Response
+	wait.Success(c.t, time.Minute, "pebble", func() (err error) {
+		answer, err = c.Client().Get(url)
+		return err
+	})
+	body, err := io.ReadAll(answer.Body)
+	c.check(cmp.Or(err, answer.Body.Close()))
+	return body
 }
 
 func (c *CA) log(program string) string {

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // TPM is an emulated TPM.
@@ -59,17 +61,13 @@ func (m *TPM) On() {
 		"--flags", "not-need-init,startup-clear", "--log", "level=2,file="+filepath.Join(m.dir, "log"))
 	m.must(process.Start())
 	m.process = process
-	deadline := time.Now().Add(time.Minute)
-	for tick := time.Tick(5 * time.Millisecond); ; <-tick {
+	wait.Success(m.t, time.Minute, "swtpm to start", func() error {
 		conn, err := net.Dial("unix", m.Socket)
-		if err == nil {
-			m.must(conn.Close())
-			return
+		if err != nil {
+			return err
 		}
-		if time.Now().After(deadline) {
-			m.t.Fatalf("swtpm does not start: %v", err)
-		}
-	}
+		return conn.Close()
+	})
 }
 
 // Off cuts the power, and removes the socket.

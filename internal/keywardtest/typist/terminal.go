@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/creack/pty"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // patience limits the time until a command ends or shows what the page says.
@@ -69,7 +71,7 @@ func (m *terminal) await(what string, reached func() bool) {
 			}
 			m.screen.write(text)
 		case <-deadline:
-			m.t.Fatalf("waited %v for %s:\n%s", patience, what, m.history())
+			wait.Timeout(m.t, "waited %v for %s:\n%s", patience, what, m.history())
 		}
 	}
 }

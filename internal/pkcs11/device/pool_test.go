@@ -6,10 +6,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
@@ -40,15 +40,6 @@ func stateOf(t *testing.T, uri device.URI) *devicetest.Fake {
 	return fake
 }
 
-func await(t *testing.T, what string, reached func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !reached(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited a minute for ", what)
-		}
-	}
-}
-
 // TestPassingLoginError checks that a pool comes back by itself, also if the error meets a PIN that has never worked.
 func TestPassingLoginError(t *testing.T) {
 	t.Parallel()
@@ -62,9 +53,9 @@ func TestPassingLoginError(t *testing.T) {
 		t.Fatalf("%s: %v", device.CauseOf(err), err)
 	}
 	devicetest.Change(t, uri.Module, func(f *devicetest.Fake) { f.LoginError = 0 })
-	await(t, "a try of the new PIN", func() bool { encrypt(); return device.CauseOf(err) == device.LoginRefused })
+	wait.For(t, "a try of the new PIN", func() bool { encrypt(); return device.CauseOf(err) == device.LoginRefused })
 	must.Do(t, os.WriteFile(uri.PINFile, []byte(devicetest.PIN), 0o600))
-	await(t, "an encryption", func() bool { encrypt(); return err == nil })
+	wait.For(t, "an encryption", func() bool { encrypt(); return err == nil })
 }
 
 // TestUnlockedToken checks that a pool comes back after the end of a lock that another program has caused.
@@ -79,7 +70,7 @@ func TestUnlockedToken(t *testing.T) {
 			t.Fatalf("after %d wrong PINs: %v", wrong, err)
 		}
 		devicetest.Change(t, uri.Module, func(f *devicetest.Fake) { f.Wrong = 0 })
-		await(t, "an encryption", func() bool { encrypt(); return err == nil })
+		wait.For(t, "an encryption", func() bool { encrypt(); return err == nil })
 	}
 }
 
@@ -104,7 +95,7 @@ func TestRoundTrips(t *testing.T) {
 			}
 			encrypt() // chooses the scheme
 			var calls int
-			await(t, "a look-up", func() bool { calls = encrypt(); return calls != c.plain })
+			wait.For(t, "a look-up", func() bool { calls = encrypt(); return calls != c.plain })
 			if calls != c.plain+2 {
 				t.Errorf("%d calls, want %d", calls, c.plain+2)
 			}

@@ -30,6 +30,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/network"
 	"keyward/internal/storage/sqlite"
@@ -274,22 +275,17 @@ func (p *plane) await(id string, holds func(types.Cluster) bool) types.Cluster {
 
 func (p *plane) awaitIn(where arn.Scope, id string, holds func(types.Cluster) bool) types.Cluster {
 	p.Helper()
-	deadline := time.After(30 * time.Second)
-	poll := time.NewTicker(2 * time.Millisecond)
-	defer poll.Stop()
-	for {
+	var all []types.Cluster
+	reached := func() bool {
 		out, err := p.callIn(where, "DescribeClusters", &api.DescribeClustersInput{Filters: map[string][]string{"clusterIds": {id}}})
 		p.must(err)
-		all := out.(*api.DescribeClustersOutput).Clusters
-		if len(all) == 1 && holds(all[0]) {
-			return all[0]
-		}
-		select {
-		case <-poll.C:
-		case <-deadline:
-			p.Fatalf("cluster %s does not reach the expected state: %+v", id, all)
-		}
+		all = out.(*api.DescribeClustersOutput).Clusters
+		return len(all) == 1 && holds(all[0])
 	}
+	if !wait.Poll(30*time.Second, reached) {
+		wait.Timeout(p, "cluster %s does not reach the expected state: %+v", id, all)
+	}
+	return all[0]
 }
 
 func (p *plane) hsm(cluster, zone string) types.Hsm {

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/network"
 )
@@ -71,20 +72,15 @@ func (p *plane) backupsIn(where arn.Scope, in *api.DescribeBackupsInput) []types
 // awaitBackups polls DescribeBackups, newest first, until holds returns true.
 func (p *plane) awaitBackups(where arn.Scope, what string, holds func([]types.Backup) bool) []types.Backup {
 	p.Helper()
-	deadline := time.After(30 * time.Second)
-	poll := time.NewTicker(2 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		all := p.backupsIn(where, &api.DescribeBackupsInput{})
-		if holds(all) {
-			return all
-		}
-		select {
-		case <-poll.C:
-		case <-deadline:
-			p.Fatalf("waiting for backups (%s): %v", what, states(all))
-		}
+	var all []types.Backup
+	reached := func() bool {
+		all = p.backupsIn(where, &api.DescribeBackupsInput{})
+		return holds(all)
 	}
+	if !wait.Poll(30*time.Second, reached) {
+		wait.Timeout(p, "waiting for backups (%s): %v", what, states(all))
+	}
+	return all
 }
 
 func states(all []types.Backup) (list []string) {

@@ -5,11 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -24,15 +25,13 @@ func manifestOf(applied uint64, keys ...string) hsmproto.Manifest {
 // awaitCopies waits until the cluster's copies, newest first, meet a condition.
 func (p *plane) awaitCopies(c *cloudhsm.Cluster, holds func([]*cloudhsm.Backup) bool) []*cloudhsm.Backup {
 	p.Helper()
-	for deadline, tick := time.Now().Add(time.Minute), time.Tick(5*time.Millisecond); time.Now().Before(deadline); <-tick {
+	var copies []*cloudhsm.Backup
+	wait.For(p, "the expected copies", func() bool {
 		p.service.Wake()
-		copies, err := p.service.Copies(p.Context(), c)
-		if p.must(err); holds(copies) {
-			return copies
-		}
-	}
-	p.Fatal("the copies are not as expected")
-	return nil
+		copies = must.Value(p.service.Copies(p.Context(), c))(p)
+		return holds(copies)
+	})
+	return copies
 }
 
 // awaitManifest returns the cluster's newest copy when it has a manifest.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/nodes/lease"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/keystore/connection"
@@ -107,7 +108,7 @@ func (n *nodes) before(event <-chan struct{}, id string, state connection.State)
 			return true
 		case <-changed:
 		case <-deadline:
-			n.t.Fatalf("the store stays %s instead of %s\n%s", n.record(id).State, state, n.log.String())
+			wait.Timeout(n.t, "the store stays %s instead of %s\n%s", n.record(id).State, state, n.log.String())
 		}
 	}
 }

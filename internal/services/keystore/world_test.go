@@ -31,6 +31,7 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/hsm/hsmclient"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/keystore/connection"
 	"keyward/internal/services/kms/keys"
@@ -397,7 +398,7 @@ func (w *world) await(id string, want connection.State) types.CustomKeyStoresLis
 		select {
 		case <-changed:
 		case <-deadline:
-			w.t.Fatalf("%s is %s %s instead of %s\n%s", id, e.ConnectionState, e.ConnectionErrorCode, want, w.log.String())
+			wait.Timeout(w.t, "%s is %s %s instead of %s\n%s", id, e.ConnectionState, e.ConnectionErrorCode, want, w.log.String())
 		}
 	}
 }
@@ -539,5 +540,5 @@ func (w *world) eventually(f func() bool) {
 			return
 		}
 	}
-	w.t.Fatal("it never became true")
+	wait.Timeout(w.t, "it never became true")
 }

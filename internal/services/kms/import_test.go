@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/keys"
 )
@@ -166,13 +167,7 @@ func TestRunDeletesExpiredMaterialInTime(t *testing.T) {
 	in.ExpirationModel, in.ValidTo = "", aws.Time(w.clock().Add(50*time.Millisecond))
 	looks := make(chan struct{}, 100)
 	w.store = &lookedAt{w.store, looks}
-	looked := func() {
-		select {
-		case <-looks:
-		case <-time.After(time.Minute): // busy machines are slow
-			t.Fatal("Run did not search for due keys")
-		}
-	}
+	looked := func() { wait.Receive(w, time.Minute, "Run to search for due keys", looks) }
 	w.running("DeleteExpiredKeyMaterial", func() {
 		looked() // keys that are due
 		looked() // keys that will be due

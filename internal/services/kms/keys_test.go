@@ -20,6 +20,7 @@ import (
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/keys"
 )
@@ -272,7 +273,7 @@ func (w *world) running(event string, act func()) {
 	select {
 	case <-happened:
 	case <-time.After(time.Minute): // busy machines are slow
-		w.Errorf("no %s event", event)
+		wait.Late(w, "no %s event", event)
 	}
 	cancel()
 	<-ended

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/storage/postgrestest"
 )
@@ -247,12 +248,15 @@ func TestHorizon(t *testing.T) {
 	prune()
 	o.sees(true, "c", "slow")
 	// Any open transaction on the server holds the horizon back, even autovacuum in another database.
-	for left, began := -1, time.Now(); left != 0; {
+	var left int
+	pruned := func() bool {
 		o.sees(true)
 		prune()
-		if err := o.db.QueryRow(`SELECT count(*) FROM change_log`).Scan(&left); err != nil || time.Since(began) > time.Minute {
-			t.Fatalf("%d changes are left, %v", left, err)
-		}
+		noError(t, o.db.QueryRow(`SELECT count(*) FROM change_log`).Scan(&left))
+		return left == 0
+	}
+	if !wait.Poll(time.Minute, pruned) {
+		wait.Timeout(t, "%d changes are left", left)
 	}
 }
 

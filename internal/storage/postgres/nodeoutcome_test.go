@@ -5,11 +5,11 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"syscall"
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -32,7 +32,7 @@ func TestOutcomeAfterACrash(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the server recovers", func() error { // a crash empties the table; until then, this is a division by zero
+	wait.Success(t, time.Minute, "the server to recover", func() error { // a crash empties the table; until then, this is a division by zero
 		return node.engine.control.QueryRow(`SELECT 1 / (count(*) = 0)::int FROM server_run WHERE id = ?`, run).Scan(new(int))
 	})
 	if err := outcome(); !errors.Is(err, errOtherRun) {
@@ -55,21 +55,4 @@ func lastTransaction(t *testing.T, node *Node) (id, run string) {
 		t.Fatal(err)
 	}
 	return id, run
-}
-
-// await calls reach until it returns nil, for at most a minute.
-func await(t *testing.T, what string, reach func() error) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	for {
-		err := reach()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-deadline:
-			t.Fatal(fmt.Sprint("waited a minute until ", what, ": ", err))
-		}
-	}
 }

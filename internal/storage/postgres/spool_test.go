@@ -18,6 +18,7 @@ import (
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/delay"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 	"keyward/internal/storage/storagetest"
 )
@@ -217,7 +218,7 @@ func TestJournalEmptiesUnderLoad(t *testing.T) {
 	await := func(what string, reached func() bool) {
 		for !reached() {
 			if !delay.Sleep(load, time.Millisecond) {
-				t.Fatal("waited in vain for", what)
+				wait.Timeout(t, "waited in vain for %s", what)
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // pgBouncer is the program of Debian's package pgbouncer.
@@ -47,7 +49,7 @@ func (s *Server) Pooler(t testing.TB, database, mode string) (url string) {
 			t.Error("stopping PgBouncer:", err)
 		}
 	})
-	wait(t, "PgBouncer", func() error {
+	wait.Success(t, startTime, "PgBouncer", func() error {
 		conn, err := net.Dial("unix", filepath.Join(dir, SocketName))
 		if err != nil {
 			return err

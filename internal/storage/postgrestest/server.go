@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"keyward/internal/keywardtest/wait"
 )
 
 // debian is the directory of the programs in Debian's package postgresql-15.
@@ -32,7 +34,10 @@ const startTime = time.Minute
 // SocketName is the name of a server's socket in its directory.
 const SocketName = ".s.PGSQL.5432"
 
-var errMissing = errors.New("PostgreSQL 15 is not installed")
+var (
+	errMissing   = errors.New("PostgreSQL 15 is not installed")
+	errSlowStart = fmt.Errorf("PostgreSQL is not ready after %v", startTime)
+)
 
 // shared is the server that the tests of a process share.
 var shared struct {
@@ -100,6 +105,9 @@ func check(t testing.TB, err error) {
 	t.Helper()
 	if errors.Is(err, errMissing) {
 		t.Skip(err)
+	}
+	if errors.Is(err, errSlowStart) {
+		wait.Timeout(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -287,7 +295,7 @@ func (s *Server) Kill(t testing.TB) {
 	for _, pid := range all {
 		signal(t, pid, syscall.SIGKILL)
 	}
-	wait(t, "the killed server to end", func() error {
+	wait.Success(t, startTime, "the killed server to end", func() error {
 		for _, pid := range all {
 			if status, err := os.ReadFile(filepath.Join("/proc", pid, "stat")); err == nil && !strings.Contains(string(status), ") Z ") {
 				return fmt.Errorf("process %s is still there", pid)
@@ -309,38 +317,19 @@ func (s *Server) Restart(t testing.TB) {
 	if _, err := io.WriteString(s.starts, "\n"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.waitUntilReady(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, s.waitUntilReady())
 }
 
 func (s *Server) waitUntilReady() error {
-	return poll(func() error { return s.execute(context.Background(), "SELECT 1") })
-}
-
-func wait(t testing.TB, what string, reached func() error) {
-	t.Helper()
-	if err := poll(reached); err != nil {
-		t.Fatalf("waiting for %s: %v", what, err)
+	var err error
+	answers := func() bool {
+		err = s.execute(context.Background(), "SELECT 1")
+		return err == nil
 	}
-}
-
-// poll calls reached until it returns nil. It returns the last error after startTime.
-func poll(reached func() error) error {
-	end := time.After(startTime)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := reached()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-end:
-			return err
-		}
+	if !wait.Poll(startTime, answers) {
+		return fmt.Errorf("%w: %w", errSlowStart, err)
 	}
+	return nil
 }
 
 // unprivileged gives dir to the user of Debian's package, and returns the attributes of a process of that user. Without root it does

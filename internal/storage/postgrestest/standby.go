@@ -1,6 +1,10 @@
 package postgrestest
 
-import "testing"
+import (
+	"testing"
+
+	"keyward/internal/keywardtest/wait"
+)
 
 // Standby starts a standby of s. From then on, s acknowledges no commit before the standby has it.
 func (s *Server) Standby(t testing.TB) *Server {
@@ -9,7 +13,7 @@ func (s *Server) Standby(t testing.TB) *Server {
 	standby.until(t, err)
 	s.Execute(t, "ALTER SYSTEM SET synchronous_standby_names = '*'")
 	s.Execute(t, "SELECT pg_reload_conf()")
-	wait(t, "the standby to be synchronous", func() error { // until then, it is a division by zero
+	wait.Success(t, startTime, "the standby to be synchronous", func() error { // until then, it is a division by zero
 		return s.execute(t.Context(), "SELECT 1 / count(*) FROM pg_stat_replication WHERE sync_state = 'sync'")
 	})
 	return standby

@@ -24,6 +24,7 @@ import (
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
 	"keyward/internal/server/metrics"
@@ -104,18 +105,9 @@ func (c caller) load(t *testing.T) (progress, stop func()) {
 	}
 	progress = func() {
 		goal := done.Load() + 50
-		await(t, "round trips", func() bool { return done.Load() >= goal || t.Failed() })
+		wait.For(t, "round trips", func() bool { return done.Load() >= goal || t.Failed() })
 	}
 	return progress, func() { stopped.Store(true); callers.Wait() }
-}
-
-func await(t *testing.T, what string, reached func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !reached(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited a minute for ", what)
-		}
-	}
 }
 
 // state returns the present state of a fake. Call it only while no login is in progress.
@@ -163,8 +155,8 @@ func TestStoppedProcessIsReplaced(t *testing.T) {
 	c, cfg := serveFake(t, 200*time.Millisecond)
 	pid := state(t, cfg).PID
 	must.Do(t, syscall.Kill(pid, syscall.SIGSTOP))
-	await(t, "the proxy's own error", func() bool { return xks.NameOf(c.roundTrip()) == xks.DependencyTimeout })
-	await(t, "a new process", func() bool {
+	wait.For(t, "the proxy's own error", func() bool { return xks.NameOf(c.roundTrip()) == xks.DependencyTimeout })
+	wait.For(t, "a new process", func() bool {
 		err := c.roundTrip()
 		if err != nil {
 			refused(t, err, xks.DependencyTimeout)
@@ -190,7 +182,7 @@ func TestHangingSessionDelaysNoOther(t *testing.T) {
 	if logins := state(t, cfg).Logins; logins != 1 {
 		t.Errorf("%d logins", logins)
 	}
-	await(t, "the end of the process", func() bool { return syscall.Kill(pid, 0) != nil })
+	wait.For(t, "the end of the process", func() bool { return syscall.Kill(pid, 0) != nil })
 	must.Do(t, d.Check(t.Context()))
 }
 
@@ -202,12 +194,12 @@ func TestRefusedPINIsNotTriedAgain(t *testing.T) {
 	must.Do(t, os.WriteFile(cfg.URI.PINFile, []byte("wrong"), 0o600))
 	must.Do(t, state(t, cfg).LoseSessions())
 	refused(t, c.roundTrip(), xks.Internal)
-	await(t, "another start", func() bool { return strings.Contains(fmt.Sprint(d.Check(t.Context())), "not tried again") })
+	wait.For(t, "another start", func() bool { return strings.Contains(fmt.Sprint(d.Check(t.Context())), "not tried again") })
 	if _, managers := d.Health(t.Context()); managers[0].Status != xks.Unavailable {
 		t.Errorf("health: %+v", managers)
 	}
 	must.Do(t, os.WriteFile(cfg.URI.PINFile, []byte(devicetest.PIN), 0o600))
-	await(t, "the corrected PIN", func() bool { return c.roundTrip() == nil })
+	wait.For(t, "the corrected PIN", func() bool { return c.roundTrip() == nil })
 	if logins := state(t, cfg).Logins; logins != 3 {
 		t.Errorf("%d logins", logins)
 	}

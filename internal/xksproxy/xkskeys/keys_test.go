@@ -16,6 +16,7 @@ import (
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/hsm/hsmtest/keyholder"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/pkcs11/devicetest"
@@ -214,7 +215,7 @@ func TestClusterKeyWithQuorum(t *testing.T) {
 	}
 	_, err = keys.Encrypt(ctx, label, plaintext, aad)
 	refused(t, err, xks.InvalidKeyUsage)
-	await(t, "a healthy HSM", func() bool { // a slow trial counts as degraded, too
+	wait.For(t, "a healthy HSM", func() bool { // a slow trial counts as degraded, too
 		_, managers := keys.Health(ctx)
 		return managers[0].Status == xks.Active
 	})

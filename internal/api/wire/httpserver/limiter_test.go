@@ -1,6 +1,7 @@
 package httpserver_test
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"keyward/internal/api/wire/httpserver"
+	"keyward/internal/keywardtest/wait"
 )
 
 // chunked is a request that is handed to net/http, and succeeds.
@@ -55,11 +57,7 @@ func TestStrangersReplaceEachOther(t *testing.T) {
 				}()
 			}
 			for n := range strangers - (limit - clients - 1) {
-				select {
-				case <-ended:
-				case <-time.After(10 * time.Second):
-					t.Fatalf("only %d connections of strangers were closed", n)
-				}
+				wait.Receive(t, 10*time.Second, fmt.Sprintf("more than %d connections of strangers to be closed", n), ended)
 			}
 			for n, c := range append(known, s.dial(t)) {
 				c.send(kinds[n%2])

@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/hsm/hsmtest"
+	"keyward/internal/keywardtest/wait"
 )
 
 // terminal acts as a user at the terminal of a program.
@@ -68,7 +69,7 @@ func (m *terminal) expect(text string) {
 			m.pending += string(shown)
 			m.all.Write(shown)
 		case <-deadline:
-			m.t.Fatalf("%q was not shown, but %q", text, m.pending)
+			wait.Timeout(m.t, "%q was not shown, but %q", text, m.pending)
 		}
 	}
 }

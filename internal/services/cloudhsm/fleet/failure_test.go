@@ -18,6 +18,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -64,19 +65,7 @@ func (w *installation) eventually(what string, try func(context.Context) error) 
 	w.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
 	defer cancel()
-	pause := time.NewTicker(50 * time.Millisecond)
-	defer pause.Stop()
-	for {
-		err := try(ctx)
-		if err == nil {
-			return
-		}
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			w.Fatalf("%s: %v", what, err)
-		}
-	}
+	wait.Success(w, maxWait, "the state in which "+what, func() error { return try(ctx) })
 }
 
 func (w *installation) createUser(client *hsmclient.Cluster, name string) {

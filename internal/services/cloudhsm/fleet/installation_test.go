@@ -28,6 +28,7 @@ import (
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/network"
 	"keyward/internal/storage/sqlite"
@@ -203,20 +204,15 @@ func (w *installation) describe(cluster string) types.Cluster {
 // await polls DescribeClusters, like a customer, until holds returns true.
 func (w *installation) await(cluster, what string, holds func(types.Cluster) bool) types.Cluster {
 	w.Helper()
-	deadline := time.After(maxWait)
-	poll := time.NewTicker(20 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		c := w.describe(cluster)
-		if holds(c) {
-			return c
-		}
-		select {
-		case <-poll.C:
-		case <-deadline:
-			w.Fatalf("waiting until the cluster %s: it is %s with %s", what, c.State, hsmsText(c))
-		}
+	var c types.Cluster
+	reached := func() bool {
+		c = w.describe(cluster)
+		return holds(c)
 	}
+	if !wait.Poll(maxWait, reached) {
+		wait.Timeout(w, "waiting until the cluster %s: it is %s with %s", what, c.State, hsmsText(c))
+	}
+	return c
 }
 
 func hsmsText(c types.Cluster) (text string) {

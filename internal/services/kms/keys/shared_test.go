@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/keywardtest/wait"
 )
 
 func prepared(t *testing.T, all *Records, bound map[string]string) *Snapshot {
@@ -61,9 +62,7 @@ func TestUnusedPoliciesAreForgotten(t *testing.T) {
 		defer all.pool.mu.Unlock()
 		return len(all.pool.all)
 	}
-	for deadline := time.Now().Add(time.Minute); left() > 0; runtime.GC() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d of 100 policies are left", left())
-		}
+	if !wait.Poll(time.Minute, func() bool { runtime.GC(); return left() == 0 }) {
+		wait.Timeout(t, "%d of 100 policies are left", left())
 	}
 }
