@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 )
 
 // TestCluster types the commands of docs/encrypt-a-cluster.md for the programs that are on the PATH. They use their default ports.
@@ -25,6 +26,7 @@ func TestCluster(t *testing.T) {
 			}
 			keywardtest.NeedTools(t)
 			dir := t.TempDir()
+			logs.Files(t, dir, "*.log")
 			seed := filepath.Join(dir, "cluster.yaml")
 			if err := os.WriteFile(seed, []byte(keywardtest.Blocks(t, page, "cluster", "yaml")[0].Text), 0o600); err != nil {
 				t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -35,7 +36,7 @@ func TestPrometheusScrapesNodes(t *testing.T) {
 	config := strings.NewReplacer("alerts.yml", alerts, "root_ca.crt", ca.RootFile, "10.0.1.1:4766", ca.Checked, "10.0.1.2:4766", second).
 		Replace(keywardtest.Blocks(t, "../../docs/monitoring.md", "nodes", "yaml")[0].Text)
 	prometheus := exec.CommandContext(t.Context(), "prometheus", "--config.file=config.yml", "--storage.tsdb.path=data", "--web.listen-address="+web)
-	prometheus.Dir, prometheus.Stderr = t.TempDir(), t.Output()
+	prometheus.Dir, prometheus.Stderr = t.TempDir(), logs.Capture(t, "Prometheus")
 	if err := os.WriteFile(filepath.Join(prometheus.Dir, "config.yml"), []byte(config+"\nglobal: {scrape_interval: 5s}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

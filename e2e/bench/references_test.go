@@ -30,6 +30,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/events"
 	"keyward/internal/storage/journal"
@@ -147,7 +148,7 @@ func startVault(b *testing.B, args ...string) *vault {
 	name := string(regexp.MustCompile(`Vault v[0-9.]+`).Find(must.Get(exec.Command("vault", "version").Output())))
 	v, dir := &vault{name: name, address: acmetest.FreeAddress(b), token: rand.Text()}, b.TempDir()
 	server := exec.Command("vault", append([]string{"server", "-dev", "-dev-no-store-token", "-dev-listen-address", v.address, "-dev-root-token-id", v.token}, args...)...)
-	server.Env = []string{"HOME=" + dir}
+	server.Env, server.Stderr = []string{"HOME=" + dir}, logs.Capture(b, name)
 	v.pids = start(b, server)
 	(&keywardtest.Installation{T: b}).Await("Vault to start", func() bool {
 		_, err := send(http.DefaultClient, v.request("sys/mounts/transit", map[string]any{"type": "transit"}))

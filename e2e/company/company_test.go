@@ -20,6 +20,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/keywardtest/typist"
@@ -114,17 +115,13 @@ func TestCompany(t *testing.T) {
 func startNode(t *testing.T, administrator *typist.Reader, command string) (log string) {
 	log = filepath.Join(t.TempDir(), "node.log")
 	write(t, log, "")
+	logs.File(t, "a node", log)
 	node := exec.CommandContext(t.Context(), "bash", "-c", "exec >>'"+log+"' 2>&1 "+command)
 	node.Dir, node.Env = administrator.Dir, administrator.Env
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = node.Wait() // fails for killed processes
-		if t.Failed() {
-			t.Logf("log of a node:\n%s", read(log))
-		}
-	})
+	t.Cleanup(func() { _ = node.Wait() }) // fails for killed processes
 	return log
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -38,6 +39,7 @@ func startVault(t *testing.T, i *keywardtest.Installation) *vault {
 	server := exec.CommandContext(t.Context(), "vault", "server", "-dev", "-dev-no-store-token", "-dev-root-token-id", vaultRoot, "-dev-listen-address", address)
 	log := must.Get(os.Create(filepath.Join(t.TempDir(), "vault.log")))
 	defer func() { _ = log.Close() }() // the server has its own descriptor
+	logs.File(t, "Vault", log.Name())
 	server.Env, server.Stdout, server.Stderr = []string{"HOME=" + t.TempDir()}, log, log
 	if err := server.Start(); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -35,7 +37,8 @@ type process struct {
 func start(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
 	reader, writer := io.Pipe()
-	cmd.Stdout, cmd.Stderr = writer, writer
+	output := io.MultiWriter(writer, logs.Capture(t, filepath.Base(cmd.Path)))
+	cmd.Stdout, cmd.Stderr = output, output
 	p := &process{t: t, cmd: cmd, lines: make(chan string, 100_000)}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

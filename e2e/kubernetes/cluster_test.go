@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -76,17 +77,13 @@ func (c *cluster) must(err error) {
 
 // start runs a program until the test ends.
 func (c *cluster) start(env, args []string) {
-	var log strings.Builder
 	program := exec.Command(args[0], args[1:]...)
-	program.Dir, program.Env, program.Stderr, program.WaitDelay = c.dir, append(env, c.env...), &log, time.Minute
+	program.Dir, program.Env, program.Stderr, program.WaitDelay = c.dir, append(env, c.env...), logs.Capture(c, args[0]), time.Minute
 	program.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.must(program.Start())
 	c.Cleanup(func() {
 		_ = syscall.Kill(-program.Process.Pid, syscall.SIGKILL) // it may have ended
 		_ = program.Wait()                                      // reports the signal
-		if c.Failed() {
-			c.Logf("log of %s:\n%s", args[0], log.String()[max(0, log.Len()-2000):])
-		}
 	})
 }
 

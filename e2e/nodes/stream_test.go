@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -31,6 +32,7 @@ type stream struct {
 // follow starts a stream, and waits until it has a position.
 func follow(t *testing.T, at *keywardtest.Installation, args ...string) *stream {
 	s := &stream{t: t, at: at, args: args, dir: t.TempDir()}
+	logs.File(t, "keyward admin trail follow", filepath.Join(s.dir, "errors"))
 	s.start()
 	t.Cleanup(func() { _ = s.end(syscall.SIGKILL) }) // it may have ended
 	at.Await("the first position", func() bool { return s.read("position") != "" })

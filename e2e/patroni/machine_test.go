@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -32,13 +33,8 @@ func bootMachines(t *testing.T) (all []*machine) {
 	run(t, "sh", "-ec", "ip link add name lan address 02:00:00:00:00:fe type bridge; ip address add 10.0.2.254/24 dev lan; ip link set lan up")
 	for n := range 3 {
 		m := &machine{t: t, number: strconv.Itoa(n + 1), dir: t.TempDir()}
-		t.Cleanup(func() {
-			m.powerOff()
-			if t.Failed() {
-				log := m.log()
-				t.Logf("log of %s:\n%s", m.name(), log[max(0, len(log)-8000):])
-			}
-		})
+		logs.File(t, m.name(), filepath.Join(m.dir, "log")) // has the journal, with the lines of etcd and Patroni
+		t.Cleanup(m.powerOff)
 		m.boot()
 		all = append(all, m)
 	}
@@ -47,12 +43,6 @@ func bootMachines(t *testing.T) (all []*machine) {
 
 func (m *machine) name() string    { return "db" + m.number }
 func (m *machine) address() string { return "10.0.2." + m.number }
-
-func (m *machine) log() string {
-	text, err := os.ReadFile(filepath.Join(m.dir, "log"))
-	check(m.t, err)
-	return string(text)
-}
 
 // boot starts the machine, and waits until its systemd accepts commands.
 func (m *machine) boot() {

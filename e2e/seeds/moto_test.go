@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 )
 
 // TestBesideMoto types the recipe of docs/testing.md, with free ports, and checks what the page says about it.
@@ -90,6 +91,7 @@ func startMoto(t *testing.T, i *keywardtest.Installation, script string) (addres
 		t.Fatal(err)
 	}
 	defer func() { _ = log.Close() }() // only Moto writes to it
+	logs.File(t, "Moto", log.Name())
 	logged := func() string {
 		text, err := os.ReadFile(log.Name())
 		if err != nil {
@@ -102,12 +104,7 @@ func startMoto(t *testing.T, i *keywardtest.Installation, script string) (addres
 	if err := moto.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = moto.Wait() // fails, because the end of the test kills it
-		if t.Failed() {
-			t.Logf("log of Moto:\n%s", logged())
-		}
-	})
+	t.Cleanup(func() { _ = moto.Wait() }) // fails, because the end of the test kills it
 	listening := regexp.MustCompile(`Running on http://(\S+)\n`)
 	i.Await("Moto to listen", func() bool { return listening.MatchString(logged()) })
 	return listening.FindStringSubmatch(logged())[1]

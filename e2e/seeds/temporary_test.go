@@ -5,6 +5,7 @@ package seeds
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -21,6 +22,7 @@ import (
 
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
@@ -40,7 +42,8 @@ func newTemporary(t *testing.T, args ...string) *temporary {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	r := &temporary{Cmd: exec.CommandContext(ctx, binary, args...)}
-	r.Dir, r.Env, r.Stderr = dir, append(os.Environ(), "TMPDIR="+dir, "KEYWARD_DATA="+dir), &r.stderr
+	r.Dir, r.Env = dir, append(os.Environ(), "TMPDIR="+dir, "KEYWARD_DATA="+dir)
+	r.Stderr = io.MultiWriter(&r.stderr, logs.Capture(t, "keyward "+args[0]))
 	t.Cleanup(func() {
 		cancel()
 		if left, _ := filepath.Glob(dir + "/*"); len(left) != 1 || left[0] != another {

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"keyward/internal/keywardtest/logs"
 )
 
 // BalancerIP is the address from which a Balancer connects to nodes, for --trusted-proxies. Tests' own calls come from 127.0.0.1.
@@ -89,6 +91,7 @@ func (b *Balancer) run(program, config string, nodes []*Installation, args ...st
 	if err := errors.Join(err, os.WriteFile(file, []byte(config), 0o600)); err != nil {
 		b.t.Fatal(err)
 	}
+	logs.File(b.t, program, log.Name())
 	process := exec.Command(path, append(args, file)...)
 	process.Stdout, process.Stderr, process.ExtraFiles = log, log, []*os.File{b.socket}
 	if err := errors.Join(process.Start(), log.Close()); err != nil {
@@ -97,9 +100,6 @@ func (b *Balancer) run(program, config string, nodes []*Installation, args ...st
 	b.t.Cleanup(func() {
 		_ = process.Process.Kill() // it may have ended
 		_ = process.Wait()         // fails for killed processes
-		if b.t.Failed() {
-			b.t.Logf("log of %s:\n%s", program, tail(b.Log(), 4000))
-		}
 	})
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/operator"
 )
@@ -101,6 +102,8 @@ func Prepare(t testing.TB, o Options) *Installation {
 		T: t, Binary: o.Binary, Data: o.Data, options: o, log: log, exited: make(chan struct{}),
 	}
 	close(i.exited)
+	logs.Files(t, i.hsmDirectory(), "hsms/*/hsm.log")
+	logs.File(t, "keyward up", o.Log)
 	t.Cleanup(i.finish)
 	return i
 }
@@ -286,13 +289,14 @@ func (i *Installation) finish() {
 	default:
 		i.Stop()
 	}
-	log := i.Log()
+	log, searched := i.Log(), i.Data
+	if i.options.Race {
+		searched = i.hsmDirectory()
+	}
 	if strings.Contains(log, "DATA RACE") {
 		i.T.Errorf("data race:\n%s", log)
-	} else if racy := InFiles(i.T, i.hsmDirectory(), []byte("DATA RACE")); racy != nil {
+	} else if racy := InFiles(i.T, searched, []byte("DATA RACE")); racy != nil {
 		i.T.Errorf("data race in an HSM: see %v", racy)
-	} else if i.T.Failed() {
-		i.T.Logf("log of keyward up:\n%s", tail(log, 8000))
 	}
 	if err := i.log.Close(); err != nil {
 		i.T.Error(err)
@@ -301,13 +305,11 @@ func (i *Installation) finish() {
 
 // hsmDirectory returns the directory that contains the logs of the process's HSMs.
 func (i *Installation) hsmDirectory() string {
-	if at := slices.Index(i.options.Args, "--hsms"); at >= 0 && i.options.Race {
+	if at := slices.Index(i.options.Args, "--hsms"); at >= 0 {
 		return i.options.Args[at+1]
 	}
 	return i.Data
 }
-
-func tail(s string, n int) string { return s[max(0, len(s)-n):] }
 
 // Log returns the standard error of `keyward up`.
 func (i *Installation) Log() string {

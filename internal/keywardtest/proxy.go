@@ -31,6 +31,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/api/xks"
+	"keyward/internal/keywardtest/logs"
 )
 
 // The token of InitDevice, and the crypto user of InitCluster.
@@ -92,12 +93,8 @@ func NewProxy(t testing.TB) *Proxy {
 			return new(net.Dialer).DialContext(ctx, network, p.Address)
 		},
 	}}
-	t.Cleanup(func() {
-		p.Kill()
-		if t.Failed() {
-			t.Logf("log of the proxy:\n%s", p.Log())
-		}
-	})
+	logs.File(t, "keyward xks-proxy", filepath.Join(p.Dir, "log"))
+	t.Cleanup(p.Kill)
 	return p
 }
 

@@ -32,6 +32,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/hsm/hsmtest/loopback"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -176,7 +177,8 @@ type process struct {
 	member hsmproto.Member
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
-	stderr *bytes.Buffer
+	stderr *bytes.Buffer // of the last start
+	log    io.Writer     // of all starts
 	gone   chan struct{}
 
 	mu      sync.Mutex // guards managed
@@ -224,7 +226,10 @@ func (p *process) tryStart() error {
 	p.cmd.Env = append(append(os.Environ(), reexec+"=1"), p.env...)
 	p.cmd.ExtraFiles = []*os.File{p.fleet.network.Lock}
 	p.stderr = new(bytes.Buffer)
-	p.cmd.Stderr = p.stderr
+	if p.log == nil {
+		p.log = logs.Capture(p.fleet.t, p.config.HsmID)
+	}
+	p.cmd.Stderr = io.MultiWriter(p.stderr, p.log)
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return err
 	}
@@ -295,7 +300,7 @@ func (p *process) kill() {
 	<-p.gone
 }
 
-// end closes standard input, like a dying supervisor, and prints the log if the test has failed.
+// end closes standard input, like a dying supervisor.
 func (p *process) end() {
 	_ = p.stdin.Close()
 	select {
@@ -303,9 +308,6 @@ func (p *process) end() {
 	case <-time.After(maxWait):
 		wait.Late(p.fleet.t, "%s does not end with its standard input", p.config.HsmID)
 		p.kill()
-	}
-	if p.fleet.t.Failed() {
-		p.fleet.t.Logf("log of %s:\n%s", p.config.HsmID, p.stderr)
 	}
 }
 

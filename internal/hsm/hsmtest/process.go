@@ -1,7 +1,6 @@
 package hsmtest
 
 import (
-	"bufio"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -13,11 +12,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
-	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -33,11 +31,13 @@ type Hsm struct {
 
 	process *exec.Cmd // nil while the HSM is down
 	stdin   io.WriteCloser
+	log     io.Writer // of all its processes
 }
 
 func (c *Cluster) newHsm(address string) *Hsm {
 	h := &Hsm{ID: "hsm-" + randomID(11), Address: address, cluster: c, incarnation: "node-" + randomID(11)}
 	h.dir = filepath.Join(c.t.TempDir(), h.ID)
+	h.log = logs.Capture(c.t, h.ID)
 	c.t.Cleanup(func() {
 		if h.process != nil {
 			h.Kill()
@@ -83,7 +83,7 @@ func (h *Hsm) boot(create hsmproto.Create) {
 	h.process = exec.Command(os.Args[0])
 	h.process.Env = append(os.Environ(), hsmVariable+"=1")
 	h.process.ExtraFiles = []*os.File{h.cluster.network.Lock}
-	h.process.Stderr = &logWriter{t: t, name: h.ID}
+	h.process.Stderr = h.log
 	stdin, err := h.process.StdinPipe()
 	h.cluster.must(err)
 	stdout, err := h.process.StdoutPipe()
@@ -163,26 +163,4 @@ func (h *Hsm) awaitJoined() {
 		h.cluster.must(conn.Call(h.cluster.t.Context(), hsmproto.OpStatus, hsmproto.Empty{}, &status))
 		return status.Joined && status.Initialized
 	})
-}
-
-// logWriter writes an HSM's log to the log of its test.
-type logWriter struct {
-	t    testing.TB
-	name string
-	mu   sync.Mutex
-	rest []byte
-}
-
-func (w *logWriter) Write(p []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.rest = append(w.rest, p...)
-	for {
-		advance, line, _ := bufio.ScanLines(w.rest, false)
-		if advance == 0 {
-			return len(p), nil
-		}
-		w.t.Logf("%s: %s", w.name, line)
-		w.rest = w.rest[advance:]
-	}
 }

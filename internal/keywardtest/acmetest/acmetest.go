@@ -31,6 +31,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -159,6 +160,7 @@ func (c *CA) selfSign() (certificate, key []byte) {
 func (c *CA) run(program string, args ...string) (stop func()) {
 	log, err := os.Create(filepath.Join(c.dir, program+".log"))
 	c.check(err)
+	logs.File(c.t, program, log.Name())
 	process := exec.Command(program, args...)
 	// By default, pebble waits, rejects nonces and reuses checks at random.
 	process.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0")
@@ -169,12 +171,7 @@ func (c *CA) run(program string, args ...string) (stop func()) {
 		_ = process.Process.Kill() // fails if it has ended
 		_ = process.Wait()         // reports the signal
 	})
-	c.t.Cleanup(func() {
-		stop()
-		if text := c.log(program); c.t.Failed() {
-			c.t.Logf("log of %s:\n%s", program, text[max(0, len(text)-3000):])
-		}
-	})
+	c.t.Cleanup(stop)
 	return stop
 }
 

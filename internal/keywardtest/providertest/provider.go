@@ -9,11 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 )
 
 // The provider's clients accept keyward's redirect URIs on any port of this machine. The public one always gets refresh tokens, the others only
@@ -43,8 +43,7 @@ func Start(t testing.TB) *Provider {
 		t.Skip("the identity provider is not installed: npm ci --prefix e2e/console --ignore-scripts")
 	}
 	node := exec.Command("node", "provider.js")
-	var log strings.Builder
-	node.Dir, node.Stderr = dir, &log
+	node.Dir, node.Stderr = dir, logs.Capture(t, "the identity provider")
 	stdin, inErr := node.StdinPipe()
 	stdout, outErr := node.StdoutPipe()
 	if err := errors.Join(inErr, outErr, node.Start()); err != nil {
@@ -52,7 +51,7 @@ func Start(t testing.TB) *Provider {
 	}
 	t.Cleanup(func() {
 		if err := errors.Join(stdin.Close(), node.Wait()); err != nil {
-			t.Errorf("the identity provider: %v\n%s", err, &log)
+			t.Errorf("the identity provider: %v", err)
 		}
 	})
 	p := &Provider{t: t, calls: json.NewEncoder(stdin), answers: bufio.NewScanner(stdout)}

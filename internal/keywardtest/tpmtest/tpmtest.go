@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -38,10 +39,9 @@ func Start(t testing.TB) *TPM {
 	}
 	socket := filepath.Join(dir, "socket")
 	m := &TPM{Socket: socket, Seal: "tpm:" + socket, t: t, dir: dir}
-	t.Cleanup(func() {
-		m.Off()
-		m.must(os.RemoveAll(dir))
-	})
+	t.Cleanup(func() { m.must(os.RemoveAll(dir)) })
+	logs.File(t, "swtpm", filepath.Join(dir, "log"))
+	t.Cleanup(m.Off)
 	m.On()
 	return m
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 )
 
 // Reader follows pages at one or two terminals.
@@ -63,6 +64,7 @@ func NewReader(t testing.TB, i *keywardtest.Installation) *Reader {
 	}
 	env := append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "AWS_EC2_METADATA_DISABLED=true")
 	r := &Reader{T: t, Dir: dir, Env: env, Shell: Bash, terminals: map[bool]*terminal{}}
+	logs.Files(t, dir, "*.log") // of programs that pages start in the background
 	t.Cleanup(func() { r.close(false) })
 	return r
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -39,8 +40,8 @@ func (s *Server) Pooler(t testing.TB, database, mode string) (url string) {
 	config := filepath.Join(dir, "pgbouncer.ini")
 	check(t, os.WriteFile(config, fmt.Appendf(nil, poolerConfig, s.dir, dir, mode), 0o644))
 	// It ends with its standard input, so also when the test process is killed.
-	run := exec.Command("sh", "-c", `"$@" & read -r _; kill -KILL $!; wait`, "sh", pgBouncer, "--quiet", config)
-	run.Dir, run.SysProcAttr = dir, account
+	run := exec.Command("sh", "-c", `"$@" & read -r _; kill -KILL $!; wait`, "sh", pgBouncer, config)
+	run.Dir, run.SysProcAttr, run.Stderr = dir, account, logs.Capture(t, "PgBouncer")
 	input, err := run.StdinPipe()
 	check(t, err)
 	check(t, run.Start())

@@ -22,6 +22,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -30,6 +31,9 @@ const debian = "/usr/lib/postgresql/15/bin"
 
 // startTime is the time limit for starting or ending a server.
 const startTime = time.Minute
+
+// logName is the name of a server's log in its directory.
+const logName = "postgresql.log"
 
 // SocketName is the name of a server's socket in its directory.
 const SocketName = ".s.PGSQL.5432"
@@ -44,6 +48,7 @@ var shared struct {
 	once   sync.Once
 	server *Server
 	err    error
+	users  sync.Map // the names of running tests that print its log if they fail
 }
 
 // Main runs the tests of a package, calls cleanup, and then stops the server if they started it. TestMain must call it.
@@ -65,6 +70,12 @@ func Main(m *testing.M, cleanup ...func()) {
 func Shared(t testing.TB) *Server {
 	t.Helper()
 	shared.once.Do(func() { shared.server, shared.err = start(nil, nil) })
+	if s := shared.server; s != nil {
+		if _, again := shared.users.LoadOrStore(t.Name(), nil); !again {
+			t.Cleanup(func() { shared.users.Delete(t.Name()) })
+			logs.File(t, "the shared PostgreSQL server", s.log())
+		}
+	}
 	check(t, shared.err)
 	return shared.server
 }
@@ -96,6 +107,7 @@ func (s *Server) until(t testing.TB, err error) *Server {
 				t.Error("stopping PostgreSQL:", err)
 			}
 		})
+		logs.Files(t, s.dir, logName)
 	}
 	check(t, err)
 	return s
@@ -137,7 +149,10 @@ type Server struct {
 const guard = `"$@" & while read -r _; do wait; "$@" & done; kill -INT $!; wait; rm -rf "$0" || true`
 
 // usual are the settings of all servers. With mmap, shared memory is in the server's directory, so a killed server leaves none behind.
-var usual = []string{"listen_addresses=", "fsync=off", "max_connections=200", "log_min_messages=fatal", "dynamic_shared_memory_type=mmap"}
+var usual = []string{
+	"listen_addresses=", "fsync=off", "max_connections=200", "dynamic_shared_memory_type=mmap",
+	"log_min_messages=error", "log_line_prefix=%m [%p] %d ",
+}
 
 // start returns a server that must be stopped also if there is an error. env and settings have the form name=value.
 func start(env, settings []string) (*Server, error) {
@@ -186,8 +201,13 @@ func (s *Server) run(env, settings []string) (err error) {
 	for _, setting := range slices.Concat(usual, settings) {
 		args = append(args, "-c", setting)
 	}
+	log, err := os.Create(s.log())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }() // the server has its own descriptor
 	run := exec.Command("sh", args...)
-	run.Dir, run.SysProcAttr = s.dir, s.account
+	run.Dir, run.SysProcAttr, run.Stderr = s.dir, s.account, log
 	if s.starts, err = run.StdinPipe(); err != nil {
 		return err
 	}
@@ -199,6 +219,8 @@ func (s *Server) run(env, settings []string) (err error) {
 }
 
 func (s *Server) data() string { return filepath.Join(s.dir, "data") }
+
+func (s *Server) log() string { return filepath.Join(s.dir, logName) }
 
 func (s *Server) stop() error {
 	var err error

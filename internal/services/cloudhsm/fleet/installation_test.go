@@ -28,6 +28,7 @@ import (
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/network"
@@ -81,6 +82,7 @@ func startInstallation(t testing.TB, timing ...cloudhsm.Timing) *installation {
 	for _, w.timing = range timing {
 	}
 	w.block = network.LoopbackBlock()
+	logs.Files(t, w.dir, "hsms/*/hsm.log")
 	w.start(true)
 	t.Cleanup(func() { w.stop() })
 	return w
