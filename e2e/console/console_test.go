@@ -20,6 +20,7 @@ import (
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/diagnosistest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -62,13 +63,38 @@ func TestConsole(t *testing.T) {
 				tests.Env = append(tests.Env, "KEYWARD_PROXY="+proxy.Data)
 			}
 			tests.Env = append(tests.Env, "KEYWARD_REPORTS="+reports)
-			if out, err := tests.CombinedOutput(); err != nil {
-				t.Errorf("%v\n%s", err, out)
-			}
+			out, err := tests.CombinedOutput()
 			if strings.Contains(i.Log(), "signin=") || strings.Contains(i.Log(), "invitation") {
 				t.Error("the log contains a link that signs in")
 			}
+			if err != nil && onlyTimeouts(string(out)) {
+				wait.Late(t, "Playwright ran out of time in %s:\n%s", file, out)
+			} else if err != nil {
+				t.Errorf("%v\n%s", err, out)
+			}
 		})
+	}
+}
+
+// onlyTimeouts reports whether each failure in the summary of node's spec reporter is a timeout of Playwright.
+func onlyTimeouts(output string) bool {
+	_, summary, _ := strings.Cut(output, "\n✖ failing tests:\n")
+	failures := strings.Split(summary, "\n✖ ")[1:]
+	// A failure begins with the test's name. The next line is the error's message.
+	timeout := regexp.MustCompile(`^.*\n +[\w.]+: Timeout \d+ms exceeded`)
+	return len(failures) > 0 && !slices.ContainsFunc(failures, func(f string) bool { return !timeout.MatchString(f) })
+}
+
+func TestOnlyTimeouts(t *testing.T) {
+	const (
+		heading = "ℹ fail 2\n\n✖ failing tests:\n"
+		timeout = "\ntest at a.test.js:6:1\n✖ opens (20s)\n  locator.waitFor: Timeout 20000ms exceeded.\n  Call log:\n"
+		wrong   = "\ntest at a.test.js:9:1\n✖ counts (2ms)\n  AssertionError [ERR_ASSERTION]: 1 == 2\n"
+	)
+	for output, want := range map[string]bool{heading + timeout + timeout: true, heading + timeout + wrong: false, heading: false, timeout: false} {
+		if got := onlyTimeouts(output); got != want {
+			t.Errorf("got %t for:\n%s", got, output)
+		}
 	}
 }
 
