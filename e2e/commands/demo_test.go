@@ -4,6 +4,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/creack/pty"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/wait"
 )
 
 // TestDemo runs `keyward demo` and checks the order of its scenes.
@@ -86,6 +88,9 @@ func TestDemoScript(t *testing.T) {
 		t.Helper()
 		for buffer := make([]byte, 1024); !strings.Contains(shown, want); {
 			n, err := terminal.Read(buffer)
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				wait.Timeout(t, "waited for %q after:\n%s", want, shown)
+			}
 			if err != nil {
 				t.Fatalf("%v; expected %q after:\n%s", err, want, shown)
 			}

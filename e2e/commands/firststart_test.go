@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/wait"
 )
 
 // TestFirstStartIsTakenUpAgain kills the first start as soon as it has created a certain file. The next start must succeed.
@@ -22,6 +24,7 @@ func TestFirstStartIsTakenUpAgain(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			data := filepath.Join(t.TempDir(), "data")
 			first := exec.Command(keywardtest.Binary(t), "up", "--empty", "--listen", "127.0.0.1:0", "--data", data)
+			first.Stderr = logs.Capture(t, "the first start")
 			if err := first.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -44,8 +47,11 @@ func awaitFile(t *testing.T, path string) {
 		if err == nil {
 			return
 		}
-		if !errors.Is(err, os.ErrNotExist) || time.Now().After(deadline) {
-			t.Fatalf("waiting for %s: %v", path, err)
+		if !errors.Is(err, os.ErrNotExist) {
+			t.Fatal(err)
+		}
+		if time.Now().After(deadline) {
+			wait.Timeout(t, "waited a minute for %s", path)
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
 )
 
@@ -204,11 +205,7 @@ func TestKillEverything(t *testing.T) {
 			all.addUsers(ctx, operator, fmt.Sprintf("u%d", round), sync.OnceFunc(func() { close(created) }))
 		})
 		// Hashing passwords is slow, so without this wait some rounds would create no user.
-		select {
-		case <-created:
-		case <-time.After(time.Minute):
-			t.Fatal("no user was created within a minute")
-		}
+		wait.Receive(t, time.Minute, "a user to be created", created)
 		// Not a wait for anything: the test kills at a random moment.
 		<-time.After(time.Duration(rand.IntN(2000)) * time.Millisecond)
 		i.Kill()

@@ -19,6 +19,7 @@ import (
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/must"
 	api "keyward/internal/operator"
 )
 
@@ -58,7 +59,7 @@ func (w whereabouts) await(arguments, text string) {
 
 func (w whereabouts) deleteKmsKey(id *string) {
 	w.T.Helper()
-	orPanic(w.KMS().ScheduleKeyDeletion(w.T.Context(), &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: aws.Int32(7)}))
+	must.Get(w.KMS().ScheduleKeyDeletion(w.T.Context(), &kms.ScheduleKeyDeletionInput{KeyId: id, PendingWindowInDays: aws.Int32(7)}))
 	w.Expect(whereIs+*id, "when KMS deletes the key")
 	w.Run("keyward clock advance 8d")
 	w.await(*id, "was deleted on")
@@ -74,7 +75,7 @@ type tracedKey struct {
 func (w whereabouts) traceImported(s *fileSearch, b bench) (*string, tracedKey) {
 	id := b.external("", "")
 	b.importMaterial(id, "RSAES_OAEP_SHA_256", "RSA_2048")
-	record := piecesOf(orPanic(s.data.DB.KMS().WithID(b.Context(), *id))[0].Material.Wrapped)
+	record := piecesOf(must.Get(s.data.DB.KMS().WithID(b.Context(), *id))[0].Material.Wrapped)
 	return id, tracedKey{*id, func() map[string]bool { return w.placesOf(s.filesWith(record...)) }}
 }
 
@@ -216,7 +217,7 @@ func TestWhereFollowsCopies(t *testing.T) {
 	w.Expect(whereIs+"--label old", "attr.label=new")
 
 	source := exampletest.Cluster(t, w.Installation)
-	clone := orPanic(w.CloudHSM().CreateCluster(ctx, &cloudhsmv2.CreateClusterInput{
+	clone := must.Get(w.CloudHSM().CreateCluster(ctx, &cloudhsmv2.CreateClusterInput{
 		HsmType: source.HsmType, Mode: source.Mode, SourceBackupId: &backup, SubnetIds: slices.Collect(maps.Values(source.SubnetMapping)),
 	})).Cluster.ClusterId
 	w.Await("an HSM in the clone", func() bool {
@@ -231,14 +232,14 @@ func TestWhereFollowsCopies(t *testing.T) {
 	}
 
 	b := bench{t, w.KMS(), w.Dir}
-	primary := orPanic(b.CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeExternal, MultiRegion: aws.Bool(true)})).KeyMetadata.KeyId
+	primary := must.Get(b.CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeExternal, MultiRegion: aws.Bool(true)})).KeyMetadata.KeyId
 	b.openssl("rand -out material 32")
 	b.importMaterial(primary, "RSAES_OAEP_SHA_256", "RSA_2048")
-	orPanic(b.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: primary, ReplicaRegion: aws.String("eu-west-3")}))
+	must.Get(b.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: primary, ReplicaRegion: aws.String("eu-west-3")}))
 	replica := bench{t, kms.NewFromConfig(w.Config(), func(o *kms.Options) { o.Region = "eu-west-3" }), w.Dir}
 	w.await(*primary, "is PendingImport")
 	replica.importMaterial(primary, "RSAES_OAEP_SHA_256", "RSA_2048")
-	orPanic(b.DeleteImportedKeyMaterial(ctx, &kms.DeleteImportedKeyMaterialInput{KeyId: primary}))
+	must.Get(b.DeleteImportedKeyMaterial(ctx, &kms.DeleteImportedKeyMaterialInput{KeyId: primary}))
 	if said := w.places(*primary + " --purge"); len(said) != 1 || !strings.Contains(said[0].ID, ":eu-west-3:") {
 		t.Errorf("material that only the replica has: %+v", said)
 	}

@@ -24,6 +24,7 @@ import (
 	"keyward/internal/base/xaes"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudhsm/fleet"
 )
@@ -37,29 +38,21 @@ type fileSearch struct {
 	log, snapshot cipher.AEAD
 }
 
-// orPanic is for calls that only prepare a test or read its files.
-func orPanic[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // newFileSearch opens an installation, and takes the masking key from the device file of one of its HSMs.
 func newFileSearch(t *testing.T, c installation.Config, hsmID string, dirs ...string) *fileSearch {
-	s := &fileSearch{t: t, dirs: dirs, data: orPanic(installation.Open(t.Context(), c, installation.Options{Mode: installation.Read}))}
+	s := &fileSearch{t: t, dirs: dirs, data: must.Get(installation.Open(t.Context(), c, installation.Options{Mode: installation.Read}))}
 	t.Cleanup(func() { _ = s.data.Close() })
-	s.data.Root = orPanic(installation.ReadSeals(t.Context(), c)).Key()
+	s.data.Root = must.Get(installation.ReadSeals(t.Context(), c)).Key()
 	derive := func(master, salt []byte, purpose string) cipher.AEAD {
-		return orPanic(xaes.New(orPanic(hkdf.Key(sha256.New, master, salt, "keyward hsm "+purpose+" v1", xaes.KeySize))))
+		return must.Get(xaes.New(must.Get(hkdf.Key(sha256.New, master, salt, "keyward hsm "+purpose+" v1", xaes.KeySize))))
 	}
-	read := func(name string) []byte { return orPanic(os.ReadFile(filepath.Join(c.Data, "hsms", hsmID, name))) }
+	read := func(name string) []byte { return must.Get(os.ReadFile(filepath.Join(c.Data, "hsms", hsmID, name))) }
 	var device struct {
 		Secrets struct {
 			MaskingKey []byte `cbor:"1,keyasint"`
 		} `cbor:"8,keyasint"`
 	}
-	plain := unsealed(derive(orPanic(s.data.PlatformSecret(hsmID)), read("device.salt"), "device file"), read("device.sealed"), nil)
+	plain := unsealed(derive(must.Get(s.data.PlatformSecret(hsmID)), read("device.salt"), "device file"), read("device.sealed"), nil)
 	if err := cbor.Unmarshal(plain, &device); err != nil {
 		t.Fatal(err)
 	}
@@ -104,8 +97,8 @@ func (s *fileSearch) filesWith(needles ...[]byte) (found []string) {
 func (s *fileSearch) decrypt(path string, content []byte) (plain []byte) {
 	if data, err := backupfile.OpenWithKey(bytes.NewReader(content), s.data.Root); err == nil {
 		for more := true; more; more = data.NextSection() {
-			section := orPanic(zstd.NewReader(data))
-			plain = append(plain, orPanic(io.ReadAll(section))...)
+			section := must.Get(zstd.NewReader(data))
+			plain = append(plain, must.Get(io.ReadAll(section))...)
 			section.Close()
 		}
 		return plain
@@ -137,7 +130,7 @@ func lengthPrefixed(data []byte) (field, rest []byte) {
 func (s *fileSearch) clusterBackupsWith(label string) map[string][]byte {
 	ctx, store := s.t.Context(), s.data.DB.CloudHSM()
 	found := make(map[string][]byte)
-	for _, b := range orPanic(store.AllBackups(ctx)) {
+	for _, b := range must.Get(store.AllBackups(ctx)) {
 		var contents bytes.Buffer
 		if b.Content.Size == 0 || cloudhsm.ReadContents(ctx, store, b, &contents) != nil {
 			continue // it is being made or removed
@@ -146,8 +139,8 @@ func (s *fileSearch) clusterBackupsWith(label string) map[string][]byte {
 		if err := os.WriteFile(path, contents.Bytes(), 0o600); err != nil {
 			s.t.Fatal(err)
 		}
-		hsm := orPanic(fleet.OpenBackup(ctx, fleet.Config{Settings: s.data.DB, PlatformSecret: s.data.PlatformSecret}, b.Mode, path))
-		if slices.ContainsFunc(orPanic(hsm.Manifest()).Keys, func(k hsmproto.ManifestKey) bool { return k.Label == label }) {
+		hsm := must.Get(fleet.OpenBackup(ctx, fleet.Config{Settings: s.data.DB, PlatformSecret: s.data.PlatformSecret}, b.Mode, path))
+		if slices.ContainsFunc(must.Get(hsm.Manifest()).Keys, func(k hsmproto.ManifestKey) bool { return k.Label == label }) {
 			found[b.ID] = contents.Bytes()
 		}
 	}

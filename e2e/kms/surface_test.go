@@ -25,6 +25,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/must"
 )
 
 // responseRecorder is an HTTP client that keeps the last response body. The SDK does not show whether a member was absent or
@@ -57,32 +58,21 @@ type surface struct {
 
 func (s surface) in(t *testing.T) surface { s.T = t; return s }
 
-// must returns the output of a call. The function that it returns fails the test if the call failed.
-func must[Out any](out *Out, err error) func(surface) *Out {
-	return func(s surface) *Out {
-		s.Helper()
-		if err != nil {
-			s.Fatal(err)
-		}
-		return out
-	}
-}
-
 func (s surface) key(in *kms.CreateKeyInput) string {
 	s.Helper()
-	return *must(s.CreateKey(s.Context(), in))(s).KeyMetadata.KeyId
+	return *must.Value(s.CreateKey(s.Context(), in))(s).KeyMetadata.KeyId
 }
 
 func (s surface) arn(id string) string { return "arn:aws:kms:us-east-1:111122223333:key/" + id }
 
 func (s surface) encrypt(key, text string, context map[string]string) []byte {
 	s.Helper()
-	return must(s.Encrypt(s.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte(text), EncryptionContext: context}))(s).CiphertextBlob
+	return must.Value(s.Encrypt(s.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte(text), EncryptionContext: context}))(s).CiphertextBlob
 }
 
 func (s surface) decrypt(blob []byte, context map[string]string) (text, key string) {
 	s.Helper()
-	out := must(s.Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: blob, EncryptionContext: context}))(s)
+	out := must.Value(s.Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: blob, EncryptionContext: context}))(s)
 	return string(out.Plaintext), *out.KeyId
 }
 
@@ -128,33 +118,33 @@ func (s surface) withoutHSMs() {
 }
 
 func (s surface) shapes() {
-	must(s.ListKeys(s.Context(), &kms.ListKeysInput{}))(s)
+	must.Value(s.ListKeys(s.Context(), &kms.ListKeysInput{}))(s)
 	s.wantBody(`{"Keys":[],"Truncated":false}`)
 	id := s.key(&kms.CreateKeyInput{})
-	must(s.ListAliases(s.Context(), &kms.ListAliasesInput{KeyId: &id}))(s)
+	must.Value(s.ListAliases(s.Context(), &kms.ListAliasesInput{KeyId: &id}))(s)
 	s.wantBody(`{"Aliases":[],"Truncated":false}`)
-	must(s.ListKeys(s.Context(), &kms.ListKeysInput{}))(s)
+	must.Value(s.ListKeys(s.Context(), &kms.ListKeysInput{}))(s)
 	s.wantBody(`{"Keys":[{"KeyArn":"` + s.arn(id) + `","KeyId":"` + id + `"}],"Truncated":false}`)
-	must(s.DisableKey(s.Context(), &kms.DisableKeyInput{KeyId: &id}))(s)
+	must.Value(s.DisableKey(s.Context(), &kms.DisableKeyInput{KeyId: &id}))(s)
 	s.wantBody("")
-	m := must(s.DescribeKey(s.Context(), &kms.DescribeKeyInput{KeyId: &id}))(s).KeyMetadata
+	m := must.Value(s.DescribeKey(s.Context(), &kms.DescribeKeyInput{KeyId: &id}))(s).KeyMetadata
 	s.wantBody(fmt.Sprintf(`{"KeyMetadata":{"KeyId":"%s","AWSAccountId":"111122223333","Arn":"%s","CreationDate":%s,`+
 		`"CurrentKeyMaterialId":"%s","CustomerMasterKeySpec":"SYMMETRIC_DEFAULT","Description":"","Enabled":false,`+
 		`"EncryptionAlgorithms":["SYMMETRIC_DEFAULT"],"KeyManager":"CUSTOMER","KeySpec":"SYMMETRIC_DEFAULT","KeyState":"Disabled",`+
 		`"KeyUsage":"ENCRYPT_DECRYPT","MultiRegion":false,"Origin":"AWS_KMS"}}`,
 		id, s.arn(id), strconv.FormatFloat(float64(m.CreationDate.UnixMilli())/1000, 'f', -1, 64), *m.CurrentKeyMaterialId))
-	must(s.EnableKey(s.Context(), &kms.EnableKeyInput{KeyId: &id}))(s)
-	must(s.ListResourceTags(s.Context(), &kms.ListResourceTagsInput{KeyId: &id}))(s)
+	must.Value(s.EnableKey(s.Context(), &kms.EnableKeyInput{KeyId: &id}))(s)
+	must.Value(s.ListResourceTags(s.Context(), &kms.ListResourceTagsInput{KeyId: &id}))(s)
 	s.wantBody(`{"Tags":[],"Truncated":false}`)
-	must(s.ListKeyPolicies(s.Context(), &kms.ListKeyPoliciesInput{KeyId: &id}))(s)
+	must.Value(s.ListKeyPolicies(s.Context(), &kms.ListKeyPoliciesInput{KeyId: &id}))(s)
 	s.wantBody(`{"PolicyNames":["default"],"Truncated":false}`)
-	must(s.ScheduleKeyDeletion(s.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &id}))(s)
-	must(s.CancelKeyDeletion(s.Context(), &kms.CancelKeyDeletionInput{KeyId: &id}))(s)
+	must.Value(s.ScheduleKeyDeletion(s.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &id}))(s)
+	must.Value(s.CancelKeyDeletion(s.Context(), &kms.CancelKeyDeletionInput{KeyId: &id}))(s)
 	s.wantBody(`{"KeyId":"` + s.arn(id) + `"}`)
-	must(s.EnableKey(s.Context(), &kms.EnableKeyInput{KeyId: &id}))(s)
-	must(s.UpdateKeyDescription(s.Context(), &kms.UpdateKeyDescriptionInput{KeyId: &id, Description: aws.String("<é>")}))(s)
+	must.Value(s.EnableKey(s.Context(), &kms.EnableKeyInput{KeyId: &id}))(s)
+	must.Value(s.UpdateKeyDescription(s.Context(), &kms.UpdateKeyDescriptionInput{KeyId: &id, Description: aws.String("<é>")}))(s)
 	s.wantBody("")
-	if got := must(s.DescribeKey(s.Context(), &kms.DescribeKeyInput{KeyId: aws.String(s.arn(id))}))(s).KeyMetadata; *got.Description != "<é>" || !got.Enabled {
+	if got := must.Value(s.DescribeKey(s.Context(), &kms.DescribeKeyInput{KeyId: aws.String(s.arn(id))}))(s).KeyMetadata; *got.Description != "<é>" || !got.Enabled {
 		s.Errorf("%+v", got)
 	}
 }
@@ -205,10 +195,10 @@ func (s surface) refusals() {
 	s.wantBody(`{"__type":"InvalidCiphertextException"}`)
 	refused[*types.IncorrectKeyException](s, try(s.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob, KeyId: &other})),
 		"IncorrectKeyException: The key ID in the request does not identify a CMK that can perform this operation.")
-	must(s.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &id}))(s)
+	must.Value(s.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &id}))(s)
 	refused[*types.DisabledException](s, awaitRefusal(func() error { return try(s.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob})) }),
 		"DisabledException: "+s.arn(id)+" is disabled.")
-	must(s.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &id}))(s)
+	must.Value(s.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &id}))(s)
 	refused[*types.KMSInvalidStateException](s, try(s.GenerateDataKey(ctx, &kms.GenerateDataKeyInput{KeyId: &id, NumberOfBytes: aws.Int32(1)})),
 		"KMSInvalidStateException: "+s.arn(id)+" is pending deletion.")
 }
@@ -220,35 +210,35 @@ func (s surface) paging() {
 	for n := range 5 {
 		name := fmt.Sprint("alias/page-", n)
 		wantAliases = append(wantAliases, name)
-		must(s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: &name, TargetKeyId: &id}))(s)
+		must.Value(s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: &name, TargetKeyId: &id}))(s)
 		wantTags = append(wantTags, fmt.Sprint(n))
-		must(s.TagResource(ctx, &kms.TagResourceInput{KeyId: &id, Tags: []types.Tag{{TagKey: &wantTags[n], TagValue: aws.String("v")}}}))(s)
+		must.Value(s.TagResource(ctx, &kms.TagResourceInput{KeyId: &id, Tags: []types.Tag{{TagKey: &wantTags[n], TagValue: aws.String("v")}}}))(s)
 	}
 	for p := kms.NewListKeysPaginator(s, &kms.ListKeysInput{Limit: limit}); p.HasMorePages(); {
-		for _, k := range must(p.NextPage(ctx))(s).Keys {
+		for _, k := range must.Value(p.NextPage(ctx))(s).Keys {
 			keys = append(keys, *k.KeyId)
 		}
 	}
 	for p := kms.NewListAliasesPaginator(s, &kms.ListAliasesInput{KeyId: &id, Limit: limit}); p.HasMorePages(); {
-		for _, a := range must(p.NextPage(ctx))(s).Aliases {
+		for _, a := range must.Value(p.NextPage(ctx))(s).Aliases {
 			aliases = append(aliases, *a.AliasName)
 		}
 	}
 	for p := kms.NewListResourceTagsPaginator(s, &kms.ListResourceTagsInput{KeyId: &id, Limit: limit}); p.HasMorePages(); {
-		for _, t := range must(p.NextPage(ctx))(s).Tags {
+		for _, t := range must.Value(p.NextPage(ctx))(s).Tags {
 			tags = append(tags, *t.TagKey)
 		}
 	}
 	for p := kms.NewListKeyPoliciesPaginator(s, &kms.ListKeyPoliciesInput{KeyId: &id, Limit: aws.Int32(1)}); p.HasMorePages(); {
-		policies = append(policies, must(p.NextPage(ctx))(s).PolicyNames...)
+		policies = append(policies, must.Value(p.NextPage(ctx))(s).PolicyNames...)
 	}
 	for p := kms.NewDescribeCustomKeyStoresPaginator(s, &kms.DescribeCustomKeyStoresInput{Limit: aws.Int32(1)}); p.HasMorePages(); {
-		for _, c := range must(p.NextPage(ctx))(s).CustomKeyStores {
+		for _, c := range must.Value(p.NextPage(ctx))(s).CustomKeyStores {
 			stores = append(stores, *c.CustomKeyStoreName)
 		}
 	}
 	var all []string
-	for _, k := range must(s.ListKeys(ctx, &kms.ListKeysInput{}))(s).Keys {
+	for _, k := range must.Value(s.ListKeys(ctx, &kms.ListKeysInput{}))(s).Keys {
 		all = append(all, *k.KeyId)
 	}
 	got, want := [][]string{keys, aliases, tags, policies, stores}, [][]string{all, wantAliases, wantTags, {"default"}, {"ExampleKeyStore"}}
@@ -265,7 +255,7 @@ func (s surface) reEncryption() {
 	plain, inStore := s.key(&kms.CreateKeyInput{}), s.storeKey()
 	for _, c := range []struct{ from, to string }{{plain, inStore}, {inStore, plain}, {plain, plain}, {inStore, inStore}} {
 		before, after := map[string]string{"stage": "1"}, map[string]string{"stage": "2"}
-		out := must(s.ReEncrypt(s.Context(), &kms.ReEncryptInput{
+		out := must.Value(s.ReEncrypt(s.Context(), &kms.ReEncryptInput{
 			CiphertextBlob: s.encrypt(c.from, "carried over", before), SourceEncryptionContext: before,
 			DestinationKeyId: &c.to, DestinationEncryptionContext: after,
 		}))(s)
@@ -282,18 +272,18 @@ func (s surface) reEncryption() {
 func (s surface) dataKeys() {
 	context := map[string]string{"purpose": "test"}
 	for _, id := range []string{s.key(&kms.CreateKeyInput{}), s.storeKey()} {
-		open := must(s.GenerateDataKey(s.Context(), &kms.GenerateDataKeyInput{KeyId: &id, KeySpec: types.DataKeySpecAes256, EncryptionContext: context}))(s)
+		open := must.Value(s.GenerateDataKey(s.Context(), &kms.GenerateDataKeyInput{KeyId: &id, KeySpec: types.DataKeySpecAes256, EncryptionContext: context}))(s)
 		if text, _ := s.decrypt(open.CiphertextBlob, context); len(text) != 32 || text != string(open.Plaintext) {
 			s.Errorf("a data key of %d bytes that does not decrypt", len(text))
 		}
-		closed := must(s.GenerateDataKeyWithoutPlaintext(s.Context(), &kms.GenerateDataKeyWithoutPlaintextInput{KeyId: &id, NumberOfBytes: aws.Int32(17)}))(s)
+		closed := must.Value(s.GenerateDataKeyWithoutPlaintext(s.Context(), &kms.GenerateDataKeyWithoutPlaintextInput{KeyId: &id, NumberOfBytes: aws.Int32(17)}))(s)
 		if text, key := s.decrypt(closed.CiphertextBlob, nil); len(text) != 17 || key != s.arn(id) || bytes.Contains(s.recorder.last, []byte(`"Plaintext":""`)) {
 			s.Errorf("a data key of %d bytes under %s", len(text), key)
 		}
 	}
 	for _, store := range []*string{nil, exampletest.Store(s.T, s.i).CustomKeyStoreId} {
 		draw := func() []byte {
-			return must(s.GenerateRandom(s.Context(), &kms.GenerateRandomInput{NumberOfBytes: aws.Int32(1024), CustomKeyStoreId: store}))(s).Plaintext
+			return must.Value(s.GenerateRandom(s.Context(), &kms.GenerateRandomInput{NumberOfBytes: aws.Int32(1024), CustomKeyStoreId: store}))(s).Plaintext
 		}
 		if a, b := draw(), draw(); len(a) != 1024 || bytes.Equal(a, b) {
 			s.Errorf("%d bytes, twice the same: %v", len(a), bytes.Equal(a, b))
@@ -303,29 +293,29 @@ func (s surface) dataKeys() {
 
 func (s surface) names() {
 	ctx, first, second, alias := s.Context(), s.key(&kms.CreateKeyInput{}), s.storeKey(), aws.String("alias/moving")
-	must(s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: alias, TargetKeyId: &first}))(s)
+	must.Value(s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: alias, TargetKeyId: &first}))(s)
 	_, err := s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: alias, TargetKeyId: &second})
 	refused[*types.AlreadyExistsException](s, err, "AlreadyExistsException: An alias with the name arn:aws:kms:us-east-1:111122223333:alias/moving already exists")
 	old := s.encrypt("alias/moving", "old", nil)
-	must(s.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: aws.String(s.arn(second))}))(s)
+	must.Value(s.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: aws.String(s.arn(second))}))(s)
 	for blob, want := range map[string]string{string(old): first, string(s.encrypt(*alias, "new", nil)): second} {
 		if _, key := s.decrypt([]byte(blob), nil); key != s.arn(want) {
 			s.Errorf("decrypted with %s, want %s", key, want)
 		}
 	}
-	must(s.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: alias}))(s)
+	must.Value(s.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: alias}))(s)
 	_, err = s.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: alias})
 	refused[*types.NotFoundException](s, err, "NotFoundException: Alias arn:aws:kms:us-east-1:111122223333:alias/moving is not found.")
 
-	must(s.TagResource(ctx, &kms.TagResourceInput{KeyId: &second, Tags: []types.Tag{{TagKey: aws.String("k"), TagValue: aws.String("")}}}))(s)
-	must(s.UntagResource(ctx, &kms.UntagResourceInput{KeyId: &second, TagKeys: []string{"k", "never there"}}))(s)
-	must(s.ListResourceTags(ctx, &kms.ListResourceTagsInput{KeyId: &second}))(s)
+	must.Value(s.TagResource(ctx, &kms.TagResourceInput{KeyId: &second, Tags: []types.Tag{{TagKey: aws.String("k"), TagValue: aws.String("")}}}))(s)
+	must.Value(s.UntagResource(ctx, &kms.UntagResourceInput{KeyId: &second, TagKeys: []string{"k", "never there"}}))(s)
+	must.Value(s.ListResourceTags(ctx, &kms.ListResourceTagsInput{KeyId: &second}))(s)
 	s.wantBody(`{"Tags":[],"Truncated":false}`)
 
 	policy := "{ \"Statement\": [ {\"Sid\": \"one\",\n\"Effect\":\"Allow\",\"Principal\":{\"AWS\":\"arn:aws:iam::111122223333:root\"},\"Action\":\"kms:*\",\"Resource\":\"*\"} ] }"
-	must(s.PutKeyPolicy(ctx, &kms.PutKeyPolicyInput{KeyId: &second, Policy: &policy}))(s)
+	must.Value(s.PutKeyPolicy(ctx, &kms.PutKeyPolicyInput{KeyId: &second, Policy: &policy}))(s)
 	shown := strings.Join(strings.Fields(policy), "")
-	if out := must(s.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: &second}))(s); *out.Policy != shown || *out.PolicyName != "default" {
+	if out := must.Value(s.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: &second}))(s); *out.Policy != shown || *out.PolicyName != "default" {
 		s.Errorf("a policy comes back as %s", *out.Policy)
 	}
 	long := strings.Replace(policy, "one", strings.Repeat("1", 32768), 1)
@@ -339,7 +329,7 @@ func (s surface) regions() {
 	abroad := s
 	abroad.Client = kms.NewFromConfig(s.i.Config(), func(o *kms.Options) { o.Region, o.HTTPClient = "eu-central-1", s.recorder })
 	there := abroad.key(&kms.CreateKeyInput{})
-	must(abroad.ListKeys(ctx, &kms.ListKeysInput{}))(s)
+	must.Value(abroad.ListKeys(ctx, &kms.ListKeysInput{}))(s)
 	s.wantBody(`{"Keys":[{"KeyArn":"arn:aws:kms:eu-central-1:111122223333:key/` + there + `","KeyId":"` + there + `"}],"Truncated":false}`)
 	_, err := abroad.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &here})
 	refused[*types.NotFoundException](s, err, "NotFoundException: Key 'arn:aws:kms:eu-central-1:111122223333:key/"+here+"' does not exist")
@@ -347,7 +337,7 @@ func (s surface) regions() {
 	refused[*types.NotFoundException](s, err, "NotFoundException: Invalid arn us-east-1")
 	_, err = abroad.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: s.encrypt(here, "x", nil)})
 	s.inaccessible(err)
-	must(abroad.DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{}))(s)
+	must.Value(abroad.DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{}))(s)
 	s.wantBody(`{"CustomKeyStores":[],"Truncated":false}`)
 }
 
@@ -367,7 +357,7 @@ func (s surface) twoClients() {
 		})
 	}
 	both.Wait()
-	if tags := must(a.ListResourceTags(s.Context(), &kms.ListResourceTagsInput{KeyId: &shared}))(s).Tags; len(tags) != 20 {
+	if tags := must.Value(a.ListResourceTags(s.Context(), &kms.ListResourceTagsInput{KeyId: &shared}))(s).Tags; len(tags) != 20 {
 		s.Errorf("%d tags of 20 on the shared key", len(tags))
 	}
 }
@@ -407,12 +397,12 @@ func (s surface) deletion() {
 	doomed, inStore, kept := s.key(&kms.CreateKeyInput{}), s.storeKey(), s.storeKey()
 	blobs := map[string][]byte{doomed: s.encrypt(doomed, "x", nil), inStore: s.encrypt(inStore, "x", nil)}
 	for id := range blobs {
-		must(s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: aws.String("alias/of-" + id), TargetKeyId: &id}))(s)
-		must(s.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &id}))(s)
+		must.Value(s.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: aws.String("alias/of-" + id), TargetKeyId: &id}))(s)
+		must.Value(s.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &id}))(s)
 	}
 	s.advance("29d")
 	for id := range blobs {
-		if m := must(s.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String("alias/of-" + id)}))(s).KeyMetadata; m.KeyState != types.KeyStatePendingDeletion {
+		if m := must.Value(s.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String("alias/of-" + id)}))(s).KeyMetadata; m.KeyState != types.KeyStatePendingDeletion {
 			s.Errorf("%s is %s before its time", id, m.KeyState)
 		}
 	}

@@ -22,8 +22,10 @@ import (
 
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/p11test"
 	"keyward/internal/keywardtest/typist"
+	"keyward/internal/keywardtest/wait"
 )
 
 // TestPKCS11 follows docs/pkcs11.md to an HTTPS page whose key is in the HSMs. Then HSMs die under the web server's load, and other programs
@@ -37,6 +39,7 @@ func TestPKCS11(t *testing.T) {
 	r.Excerpts = true
 	port := freePort(t)
 	web := filepath.Join(r.Dir, "web")
+	logs.File(t, "NGINX", filepath.Join(web, "error.log"))
 	t.Cleanup(func() {
 		if master := masterOf(t, web); master != 0 {
 			signal(t, master, syscall.SIGTERM)
@@ -331,13 +334,8 @@ func (p *page) handshake() error {
 
 // await returns when a counter has grown by n.
 func (p *page) await(counter *atomic.Int64, n int64) {
-	deadline := time.After(3 * time.Minute) // far more than on a busy machine
-	for target := counter.Load() + n; counter.Load() < target; {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-deadline:
-			p.t.Errorf("only %d handshakes succeeded, %d failed", p.succeeded.Load(), p.failed.Load())
-			return
-		}
+	target := counter.Load() + n
+	if !wait.Poll(3*time.Minute, func() bool { return counter.Load() >= target }) { // far more than on a busy machine
+		wait.Late(p.t, "only %d handshakes succeeded, %d failed", p.succeeded.Load(), p.failed.Load())
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/p11test"
 	"keyward/internal/keywardtest/sitetest"
 	"keyward/internal/storage/postgrestest"
@@ -60,6 +61,8 @@ mount --bind opt /opt`)
 		t.Errorf("with an address of describe-clusters: %s", said)
 	}
 
+	logs.File(t, "NGINX's start", filepath.Join(dir, "nginx.log"))
+	logs.File(t, "NGINX", filepath.Join(dir, "web", "error.log"))
 	t.Cleanup(func() {
 		if master := masterOf(t, filepath.Join(dir, "web")); master != 0 {
 			signal(t, master, syscall.SIGTERM)
