@@ -11,13 +11,18 @@ import (
 	"time"
 )
 
+const usualPause = 50 * time.Millisecond
+
 // For calls reached until it returns true, and fails the test after a minute. what completes the sentence "waited for".
+// It pauses at least 50 ms between calls, which suits APIs with a rate limit.
 func For(t testing.TB, what string, reached func() bool) {
 	t.Helper()
-	Within(t, time.Minute, what, reached)
+	if !poll(time.Minute, usualPause, reached) {
+		Timeout(t, "waited a minute for %s", what)
+	}
 }
 
-// Within is For with another limit.
+// Within calls reached as Poll does, and fails the test after the limit.
 func Within(t testing.TB, limit time.Duration, what string, reached func() bool) {
 	t.Helper()
 	if !Poll(limit, reached) {
@@ -54,6 +59,10 @@ func Receive[T any](t testing.TB, limit time.Duration, what string, c <-chan T) 
 // The pause between calls grows from 1 to 50 ms. After a slow call, such as a command, the pause is as long as the call, up to a second. That
 // leaves CPU time for the awaited work.
 func Poll(limit time.Duration, reached func() bool) bool {
+	return poll(limit, time.Millisecond, reached)
+}
+
+func poll(limit, firstPause time.Duration, reached func() bool) bool {
 	began := time.Now()
 	for {
 		called := time.Now()
@@ -64,7 +73,7 @@ func Poll(limit time.Duration, reached func() bool) bool {
 		if waited >= limit {
 			return false
 		}
-		pause := min(max(waited/4, time.Millisecond), 50*time.Millisecond)
+		pause := min(max(waited/4, firstPause), usualPause)
 		pause = max(pause, min(time.Since(called), time.Second))
 		time.Sleep(min(pause, limit-waited))
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
@@ -26,7 +27,7 @@ func manifestOf(applied uint64, keys ...string) hsmproto.Manifest {
 func (p *plane) awaitCopies(c *cloudhsm.Cluster, holds func([]*cloudhsm.Backup) bool) []*cloudhsm.Backup {
 	p.Helper()
 	var copies []*cloudhsm.Backup
-	wait.For(p, "the expected copies", func() bool {
+	wait.Within(p, time.Minute, "the expected copies", func() bool {
 		p.service.Wake()
 		copies = must.Value(p.service.Copies(p.Context(), c))(p)
 		return holds(copies)
