@@ -13,10 +13,30 @@ type announcer struct {
 
 	mu        sync.Mutex // guards followers
 	followers map[*follower]struct{}
+
+	heartbeats sync.RWMutex // read-locked while Raft handles one
 }
 
 func newAnnouncer(t *raft.NetworkTransport) *announcer {
 	return &announcer{NetworkTransport: t, followers: make(map[*follower]struct{})}
+}
+
+// SetHeartbeatHandler implements raft.Transport.
+func (a *announcer) SetHeartbeatHandler(handle func(raft.RPC)) {
+	a.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		a.heartbeats.RLock()
+		defer a.heartbeats.RUnlock()
+		handle(rpc)
+	})
+}
+
+// Close implements raft.WithClose. It waits for the heartbeats in progress, which Raft's shutdown does not. A heartbeat may store a new
+// term, and Raft panics if the log is closed by then. After its shutdown, Raft ignores new ones.
+func (a *announcer) Close() error {
+	err := a.NetworkTransport.Close()
+	a.heartbeats.Lock()
+	defer a.heartbeats.Unlock()
+	return err
 }
 
 // AppendEntriesPipeline implements raft.Transport.

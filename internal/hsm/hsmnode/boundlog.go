@@ -26,6 +26,60 @@ type boundLog struct {
 
 	mu       sync.Mutex // one change of the log at a time
 	segments *segments
+
+	// inUse is read-locked by each call of the WAL that does not hold mu. The WAL panics in a call that overlaps its Close.
+	inUse sync.RWMutex
+}
+
+// Close waits for the calls in progress. Later ones return wal.ErrClosed.
+func (l *boundLog) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inUse.Lock()
+	defer l.inUse.Unlock()
+	return l.WAL.Close()
+}
+
+// FirstIndex implements raft.LogStore.
+func (l *boundLog) FirstIndex() (uint64, error) {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
+	return l.WAL.FirstIndex()
+}
+
+// LastIndex implements raft.LogStore.
+func (l *boundLog) LastIndex() (uint64, error) {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
+	return l.WAL.LastIndex()
+}
+
+// Get implements raft.StableStore.
+func (l *boundLog) Get(key []byte) ([]byte, error) {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
+	return l.WAL.Get(key)
+}
+
+// GetUint64 implements raft.StableStore.
+func (l *boundLog) GetUint64(key []byte) (uint64, error) {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
+	return l.WAL.GetUint64(key)
+}
+
+// Set implements raft.StableStore.
+func (l *boundLog) Set(key, value []byte) error {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
+	return l.WAL.Set(key, value)
+}
+
+// SetUint64 implements raft.StableStore.
+func (l *boundLog) SetUint64(key []byte, value uint64) error {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
+	return l.WAL.SetUint64(key, value)
 }
 
 // StoreLog implements raft.LogStore.
@@ -75,6 +129,8 @@ func (l *boundLog) endFileLocked() (last uint64, err error) {
 
 // GetLog implements raft.LogStore.
 func (l *boundLog) GetLog(index uint64, entry *raft.Log) error {
+	l.inUse.RLock()
+	defer l.inUse.RUnlock()
 	l.reads.Add(1)
 	if err := l.WAL.GetLog(index, entry); err != nil {
 		return err
