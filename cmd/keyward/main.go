@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/api/xks"
 	"keyward/internal/command"
+	"keyward/internal/storage/postgres"
 )
 
 func main() {
@@ -17,5 +18,7 @@ func main() {
 	// The first signal cancels ctx, so that the command can finish its work. The second one kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	os.Exit(command.Run(ctx, command.Process()))
+	status := command.Run(ctx, command.Process())
+	postgres.AwaitConnections()
+	os.Exit(status)
 }

@@ -34,6 +34,7 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	}
 	config.RuntimeParams["client_encoding"] = "UTF8" // the default is the database's encoding, and pgx works with no other
 	config.OnNotice = noteCancelledWait
+	config.BuildContextWatcherHandler = newFinisher
 	addCheck(config, awaitCommits)
 	return config, nil
 }
@@ -125,6 +126,7 @@ const maxEvictions = 20
 // connectTo connects to one address.
 func (s anyServer) connectTo(ctx context.Context, address pgx.ConnConfig) (driver.Conn, error) {
 	address.ValidateConnect = evictRefused(address.ValidateConnect)
+	address.DialFunc = sockets.counted(address.DialFunc)
 	for evicted := 0; ; evicted++ {
 		conn, err := stdlib.GetConnector(address).Connect(ctx)
 		if !errors.Is(err, errEvicted) || evicted == maxEvictions {

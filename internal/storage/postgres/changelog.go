@@ -200,7 +200,7 @@ func (l *poller) Wait(ctx context.Context) {
 	if l.woken {
 		return
 	}
-	if l.conn == nil || l.conn.PgConn().WaitForNotification(ctx) != nil {
+	if l.conn == nil || l.conn.PgConn().WaitForNotification(context.WithValue(ctx, noQuery{}, true)) != nil {
 		<-ctx.Done()
 	}
 }
