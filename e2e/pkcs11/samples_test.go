@@ -72,6 +72,7 @@ func TestAWSSamples(t *testing.T) {
 	if *samplesDir == "" {
 		t.Skip("needs the samples' source: -args -aws-samples=DIR (CONTRIBUTING.md)")
 	}
+	t.Parallel()
 	u := newCryptoUser(t, keywardtest.Start(t, keywardtest.Options{Binary: keywardtest.BinaryWithLibrary(t)}))
 	u.prelude += `SAMPLES='` + *samplesDir + `'
 CC="cc -w -std=c99 -fno-signed-char -I$TESTDATA -I$SAMPLES/include/pkcs11/v2.40 -I$SAMPLES/src/common"

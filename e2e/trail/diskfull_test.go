@@ -87,6 +87,7 @@ func fillUntilWarned(t *testing.T, i *keywardtest.Installation, dir string, dail
 
 // TestFileSizeLimit is TestFullDisk with a limit of the file size (`ulimit -f`) instead, which needs no root.
 func TestFileSizeLimit(t *testing.T) {
+	t.Parallel()
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 	var before unix.Rlimit
 	refusedAndRecovered(t, i, func() {
