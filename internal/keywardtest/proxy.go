@@ -32,6 +32,7 @@ import (
 
 	"keyward/internal/api/xks"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/wait"
 )
 
 // The token of InitDevice, and the crypto user of InitCluster.
@@ -199,8 +200,12 @@ func (p *Proxy) Up(flags ...string) {
 	p.check(err)
 	p.check(process.Start())
 	p.process = process
-	defer time.AfterFunc(startTime, func() { _ = process.Process.Kill() }).Stop()
-	if line, _ := bufio.NewReader(stdout).ReadString('\n'); !strings.HasPrefix(line, "keyward xks-proxy is ready") {
+	kill := time.AfterFunc(startTime, func() { _ = process.Process.Kill() })
+	line, _ := bufio.NewReader(stdout).ReadString('\n')
+	if !kill.Stop() {
+		wait.Timeout(p.T, "waited %v for the proxy to start", startTime)
+	}
+	if !strings.HasPrefix(line, "keyward xks-proxy is ready") {
 		p.T.Fatal("the proxy did not start")
 	}
 }
@@ -213,10 +218,14 @@ func (p *Proxy) Stop() {
 	p.T.Helper()
 	process := p.process
 	p.check(process.Process.Signal(syscall.SIGTERM))
-	defer time.AfterFunc(time.Minute, func() { _ = process.Process.Kill() }).Stop()
+	kill := time.AfterFunc(time.Minute, func() { _ = process.Process.Kill() })
 	p.process = nil
 	p.client.CloseIdleConnections()
-	p.check(process.Wait())
+	err := process.Wait()
+	if !kill.Stop() {
+		wait.Timeout(p.T, "waited a minute for the proxy to end after SIGTERM")
+	}
+	p.check(err)
 }
 
 // Kill kills the process, if it runs.
