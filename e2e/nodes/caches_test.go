@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -25,7 +24,8 @@ import (
 
 var rounds = flag.Int("rounds", 3, "how often each permission is taken away and given back")
 
-// bound is how long a node may use what another one has changed. Tests accept three times as much, because the machine may be busy.
+// bound is how long a node may use what another one has changed. Tests measure it until the beginning of a successful call. A busy machine
+// cannot make that longer, because a node whose last poll is too old refuses calls.
 const bound = time.Second
 
 // permission can be taken away and given back at one node. use needs it, at any node.
@@ -43,7 +43,6 @@ func TestPermissionsAtOtherNodes(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	for _, p := range permissions(t, a) {
 		t.Run(p.name, func(t *testing.T) {
-			var took []time.Duration
 			for range *rounds {
 				if err := p.allow(); err != nil {
 					t.Fatal(err)
@@ -57,36 +56,31 @@ func TestPermissionsAtOtherNodes(t *testing.T) {
 					t.Fatal(err)
 				}
 				answered := time.Now()
-				last := lastUse(t, p, b)
+				p.awaitRefusal(t, b, answered)
 				if _, refusal := p.try(t, a); refusal == nil {
 					t.Error("the node that took the permission away still gives it")
 				}
-				took = append(took, max(0, last.Sub(answered)))
 			}
-			slices.Sort(took)
-			if longest := took[len(took)-1]; longest > 3*bound {
-				t.Errorf("used for %v after it was taken away", longest)
-			}
-			t.Logf("used after it was taken away: median %v, longest %v", took[len(took)/2], took[len(took)-1])
 		})
 	}
 }
 
-// lastUse uses a permission until it is refused, or for too long. It returns when it began the last successful use.
-func lastUse(t *testing.T, p permission, at *keywardtest.Installation) (last time.Time) {
+// awaitRefusal uses a permission until the node refuses it. No call may succeed that begins later than bound after takenAway.
+func (p permission) awaitRefusal(t *testing.T, at *keywardtest.Installation, takenAway time.Time) {
 	t.Helper()
-	for start := time.Now(); time.Since(start) < 5*bound; {
+	for {
 		began, refusal := p.try(t, at)
 		if refusal != nil {
-			return last
+			return
 		}
-		last = began
+		if late := began.Sub(takenAway); late > bound {
+			t.Fatalf("used %v after it was taken away", late)
+		}
 	}
-	return last
 }
 
-// try uses a permission until the node allows or refuses that, and returns when the last call began. A node whose database answers late
-// returns a server fault, which decides nothing. Three of them, or any other error, end the test.
+// try uses a permission until the node allows or refuses that, and returns when the last call began. If a poll is late, the node returns
+// DependencyTimeoutException, which decides nothing. try then waits for a poll. A third timeout, or any other fault, ends the test.
 func (p permission) try(t *testing.T, at *keywardtest.Installation) (began time.Time, refusal error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
@@ -95,9 +89,14 @@ func (p permission) try(t *testing.T, at *keywardtest.Installation) (began time.
 		if refusal == nil || answered && api.ErrorFault() != smithy.FaultServer {
 			return began, refusal
 		}
-		if !answered || attempt == 3 {
+		if _, timedOut := errors.AsType[*types.DependencyTimeoutException](refusal); !timedOut || attempt == 3 {
 			t.Fatal(refusal)
 		}
+		t.Logf("repeating a call: %v", refusal)
+		at.Await("a poll", func() bool {
+			_, err := at.KMS().ListKeys(t.Context(), &kms.ListKeysInput{}) // waits for one, like all calls that show records
+			return err == nil
+		})
 	}
 }
 

@@ -28,8 +28,8 @@ func TestReplacedPrimary(t *testing.T) {
 	}
 	id := made.KeyMetadata.KeyId
 	use := permission{use: encrypt(t, moved.Config().Credentials, *id)}
-	if err := use.use(left); err != nil {
-		t.Fatal(err)
+	if _, refusal := use.try(t, left); refusal != nil {
+		t.Fatal(refusal)
 	}
 	standby.Promote(t)
 	promoted := time.Now()
@@ -41,7 +41,7 @@ func TestReplacedPrimary(t *testing.T) {
 		}
 	}
 	t.Logf("the node served for %v", last.Sub(promoted))
-	if last.Sub(promoted) > 3*bound {
+	if last.Sub(promoted) > bound {
 		t.Errorf("the node served for %v", last.Sub(promoted))
 	}
 	moved.Await("the other node to disable the key", func() bool {

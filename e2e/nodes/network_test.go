@@ -64,8 +64,8 @@ func (d *distant) key() (id string, use permission) {
 	}
 	id = *made.KeyMetadata.KeyId
 	use = permission{use: encrypt(d.T, d.near.Config().Credentials, id)}
-	if err := use.use(d.far); err != nil {
-		d.Fatal(err)
+	if _, refusal := use.try(d.T, d.far); refusal != nil {
+		d.Fatal(refusal)
 	}
 	return id, use
 }
@@ -77,21 +77,11 @@ func (d *distant) disableKey(id string) {
 	}
 }
 
-// refusedInTime checks that the far node refuses the use of a key soon after since.
-func (d *distant) refusedInTime(use permission, since time.Time) {
-	d.Helper()
-	last := lastUse(d.T, use, d.far)
-	if last.Sub(since) > 3*bound {
-		d.Errorf("used %v later", last.Sub(since))
-	}
-	d.Logf("last used %v later", max(0, last.Sub(since)))
-}
-
 func (d *distant) disable() {
 	for range *rounds {
 		id, use := d.key()
 		d.disableKey(id)
-		d.refusedInTime(use, time.Now())
+		use.awaitRefusal(d.T, d.far, time.Now())
 	}
 }
 
@@ -99,7 +89,7 @@ func (d *distant) disable() {
 func (d *distant) describe() {
 	id, _ := d.key()
 	d.disableKey(id)
-	shown, err := d.far.KMS().DescribeKey(d.Context(), &kms.DescribeKeyInput{KeyId: &id})
+	shown, err := kms.NewFromConfig(d.far.DrillConfig()).DescribeKey(d.Context(), &kms.DescribeKeyInput{KeyId: &id})
 	if err != nil || shown.KeyMetadata.Enabled {
 		d.Errorf("the far node shows an enabled key, %v", err)
 	}
@@ -127,19 +117,20 @@ func (d *distant) outOfOrder() {
 	}
 	later, laterUse := d.key()
 	d.disableKey(later)
-	d.refusedInTime(laterUse, time.Now())
-	if err := use.use(d.far); err != nil {
-		d.Errorf("before the commit: %v", err)
+	laterUse.awaitRefusal(d.T, d.far, time.Now())
+	if _, refusal := use.try(d.T, d.far); refusal != nil {
+		d.Errorf("before the commit: %v", refusal)
 	}
 	if err := tx.Commit(d.Context()); err != nil {
 		d.Fatal(err)
 	}
-	d.refusedInTime(use, time.Now())
+	use.awaitRefusal(d.T, d.far, time.Now())
 }
 
-// console reads the stream of changes of the far node while the near one changes something.
+// console reads the stream of changes of the far node while the near one disables a key. The stream must count the change before the far node
+// refuses the key.
 func (d *distant) console() {
-	id, _ := d.key()
+	id, use := d.key()
 	ctx, cancel := context.WithTimeout(d.Context(), time.Minute)
 	defer cancel()
 	d.far.Await("the changes before to arrive", func() bool {
@@ -151,18 +142,20 @@ func (d *distant) console() {
 	defer end()
 	first := next()
 	d.disableKey(id)
-	answered := time.Now()
-	for next().N == first.N {
+	use.awaitRefusal(d.T, d.far, time.Now())
+	current, endCurrent := d.changes(ctx)
+	defer endCurrent()
+	if current().Changes.Keys == first.Changes.Keys {
+		d.Fatal("the node refuses the key, but its stream has not counted the change")
 	}
-	if took := time.Since(answered); took > 3*bound {
-		d.Errorf("the page learns of the change after %v", took)
+	for next().Changes.Keys == first.Changes.Keys { // the stream that was open
 	}
 }
 
 // change is a message of the console's stream.
 type change struct {
-	N     int // number of changes
-	Quiet int // milliseconds since the last one
+	Changes struct{ Keys int }
+	Quiet   int // milliseconds since the last change
 }
 
 // changes opens the far node's stream.
@@ -194,7 +187,7 @@ func (d *distant) changes(ctx context.Context) (next func() change, end func()) 
 func (d *distant) flood() {
 	id, use := d.key()
 	d.disableKey(id)
-	d.refusedInTime(use, time.Now())
+	use.awaitRefusal(d.T, d.far, time.Now())
 	const duration = 3 * time.Second
 	var calls atomic.Int64
 	before, began := d.reads.count(), time.Now()
@@ -233,7 +226,7 @@ func (d *distant) cutOff() {
 			d.Errorf("while it was cut off: %v", err)
 		}
 	}
-	if last.Sub(cut) > 3*bound {
+	if last.Sub(cut) > bound {
 		d.Errorf("the node served for %v", last.Sub(cut))
 	}
 	d.Logf("the node served for %v", last.Sub(cut))

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"keyward/internal/api/wire/forwarded"
@@ -151,6 +152,25 @@ func TestChanges(t *testing.T) {
 	if got := next(); got != "the end" {
 		t.Errorf("after Close: %s", got)
 	}
+}
+
+// streamRecorder is a ResponseRecorder that accepts deadlines.
+type streamRecorder struct{ *httptest.ResponseRecorder }
+
+func (streamRecorder) SetReadDeadline(time.Time) error  { return nil }
+func (streamRecorder) SetWriteDeadline(time.Time) error { return nil }
+
+// TestChangeIsSentAtOnce checks that an open stream does not keep a change until its next heartbeat.
+func TestChangeIsSentAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		changes, w := newChanges(), streamRecorder{httptest.NewRecorder()}
+		time.AfterFunc(time.Second, func() { changes.Note(Keys) })
+		time.AfterFunc(time.Second+time.Millisecond, changes.Close)
+		changes.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/console/changes", nil))
+		if !strings.Contains(w.Body.String(), `"keys":1`) {
+			t.Errorf("the stream lacks the change:\n%s", w.Body)
+		}
+	})
 }
 
 // TestManyStreams opens a page while a stranger keeps as many streams open as there may be, from many addresses of one
