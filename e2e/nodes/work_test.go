@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,25 +21,24 @@ import (
 	trailtypes "github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/nodes/lease"
 	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
 )
 
-// Times after which another node must do the work of one that was killed or has hung, and of one that ended. They are three times the
-// limits.
-const (
-	takeOverTime = 3 * 10 * time.Second
-	handOverTime = 3 * time.Second
-)
+// takeOverTime is three times the time after which another node must do the work of one that was killed or has hung.
+const takeOverTime = 3 * lease.Duration
 
 // TestWorkIsDoneOnce moves the clock of three nodes by a year while the one that changes due keys is stopped. Another one must do the work,
-// and the first must not do it again when it goes on. After SIGTERM, the work passes on at once.
+// and the first must not do it again when it goes on. A node that gets SIGTERM gives its lease back before it ends.
 func TestWorkIsDoneOnce(t *testing.T) {
-	nodes := keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Args: []string{"--dev"}})
+	database := postgrestest.Database(t, "")
+	nodes := keywardtest.Nodes(t, database, 3, keywardtest.Options{Args: []string{"--dev"}})
 	const each = 4
 	keys := dueKeys(t, nodes[0].KMS(), each)
 	first, others := holder(t, nodes)
@@ -72,8 +72,7 @@ func TestWorkIsDoneOnce(t *testing.T) {
 
 	second, rest := holder(t, others)
 	id := keys["RotateKey"][0]
-	ended := time.Now()
-	second.Stop()
+	stopHolder(t, database, second)
 	if _, err := rest[0].KMS().RotateKeyOnDemand(t.Context(), &kms.RotateKeyOnDemandInput{KeyId: &id}); err != nil {
 		t.Fatal(err)
 	}
@@ -81,9 +80,6 @@ func TestWorkIsDoneOnce(t *testing.T) {
 		page, err := rest[0].KMS().ListKeyRotations(t.Context(), &kms.ListKeyRotationsInput{KeyId: &id})
 		return err == nil && len(page.Rotations) == 2
 	})
-	if took := time.Since(ended); took > handOverTime {
-		t.Errorf("the work of a node that ended went on after %v", took)
-	}
 	for event, wanted := range keys {
 		count := happened(t, rest[0], event)
 		for n, id := range wanted {
@@ -97,6 +93,32 @@ func TestWorkIsDoneOnce(t *testing.T) {
 		}
 	}
 }
+
+// stopHolder ends the node that changes due keys. Its lease must be over when the process has ended.
+func stopHolder(t *testing.T, database string, node *keywardtest.Installation) {
+	t.Helper()
+	conn, err := pgx.Connect(t.Context(), database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close(t.Context()) }() // it only reads
+	var token int64
+	if err := conn.QueryRow(t.Context(), `SELECT token FROM lease WHERE name = 'keys'`).Scan(&token); err != nil {
+		t.Fatal(err)
+	}
+	node.Stop()
+	var held bool
+	err = conn.QueryRow(t.Context(), `SELECT token = $1 AND until > clock_timestamp() FROM lease WHERE name = 'keys'`, token).Scan(&held)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if held && !releaseTimedOut.MatchString(node.Log()) {
+		t.Error("a node has ended without giving its lease back")
+	}
+}
+
+// releaseTimedOut matches the log of a node that did not wait any longer for a slow database.
+var releaseTimedOut = regexp.MustCompile(`giving leases back failed.*(deadline exceeded|timeout)`)
 
 // dueKeys creates keys that will be rotated, deleted, or lose their material within a year. It returns their IDs by the names of the
 // events.

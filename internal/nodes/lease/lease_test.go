@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -80,6 +81,35 @@ func TestHolder(t *testing.T) {
 	if len(running) > 0 || len(store.released) != 1 || store.released[0] != (Lease{"work", 5}) {
 		t.Errorf("released %v", store.released)
 	}
+}
+
+// TestFreeLeaseIsTaken starts work within a second after another node has given its lease back.
+func TestFreeLeaseIsTaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		free := time.Now().Add(time.Minute + time.Millisecond)
+		err := Do(t.Context(), &heldStore{fakeStore{token: 1}, free}, slog.New(slog.DiscardHandler), "work", func(context.Context) error {
+			if late := time.Since(free); late < 0 || late > time.Second {
+				t.Errorf("the work began %v after its lease was free", late)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// heldStore is a fakeStore whose lease another node holds for some time.
+type heldStore struct {
+	fakeStore
+	until time.Time
+}
+
+func (s *heldStore) Take(ctx context.Context, names []string) (map[string]int64, error) {
+	if time.Now().Before(s.until) {
+		return nil, nil
+	}
+	return s.fakeStore.Take(ctx, names)
 }
 
 func TestUnfitNodeGivesLeaseBack(t *testing.T) {
