@@ -207,12 +207,11 @@ func TestLongOutageFailsFast(t *testing.T) {
 	if _, err := client.Encrypt(t.Context(), encrypting); !errors.Is(err, ErrUnreachable) {
 		t.Fatalf("first: %v", err)
 	}
-	began := time.Now()
-	if _, err := client.Encrypt(t.Context(), encrypting); !errors.Is(err, ErrUnreachable) {
-		t.Fatalf("second: %v", err)
-	}
-	if took := time.Since(began); took > client.timing.maxWait {
-		t.Errorf("the second call waited again: %v", took)
+	<-time.After(client.timing.maxWait) // the first call may have begun before the client noticed the loss
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // a call that waits returns the error of its context
+	if _, err := client.Encrypt(ended, encrypting); !errors.Is(err, ErrUnreachable) || errors.Is(err, context.Canceled) {
+		t.Errorf("second: %v", err)
 	}
 }
 
