@@ -33,11 +33,10 @@ func (s *site) cutOff(n *node) {
 	s.awaitSessions(3, s.Nodes...)
 	n.Network.Cut()
 	s.AwaitActive(2)
-	excluded := time.Now()
-	s.awaitSessions(2, s.Others(n)...)
-	if took := time.Since(excluded); took > 3*1500*time.Millisecond {
-		s.Errorf("nodes used an excluded HSM for %v", took)
+	for _, other := range s.Others(n) {
+		s.checkExclusion(other)
 	}
+	s.awaitSessions(2, s.Others(n)...)
 	if err := s.Use(n.KMS(), s.Key); err == nil {
 		s.Error("the node that is cut off answers")
 	}
@@ -45,6 +44,16 @@ func (s *site) cutOff(n *node) {
 	n.Network.Mend()
 	s.AwaitActive(3)
 	s.Await("the node to use a key that was made without it", func() bool { return s.Use(n.KMS(), key) == nil })
+}
+
+// checkExclusion checks that a node drops an excluded HSM before it serves a call after its next poll.
+func (s *site) checkExclusion(n *node) {
+	_, err := n.KMS().ListKeys(s.Context(), &kms.ListKeysInput{}) // waits for a poll, like all calls that show records
+	s.Must(err)
+	s.Must(s.Use(n.KMS(), s.Key))
+	if strings.Contains(s.metrics(n), s.sessions(3)) {
+		s.Error("a node has polled, and still uses an excluded HSM")
+	}
 }
 
 // replace takes the power from a machine, and starts another one in its zone. The old one returns later.

@@ -98,10 +98,15 @@ func (s *site) holder(lease string) (found *node) {
 	return found
 }
 
+// sessions returns the metric of a node that is logged in to a number of HSMs.
+func (s *site) sessions(hsms int) string {
+	return fmt.Sprintf("keyward_key_store_reachable_hsms{key_store=%q} %d\n", s.Store, hsms)
+}
+
 // awaitSessions waits until some nodes are logged in to a number of HSMs.
 func (s *site) awaitSessions(hsms int, nodes ...*node) {
 	s.Helper()
-	want := fmt.Sprintf("keyward_key_store_reachable_hsms{key_store=%q} %d\n", s.Store, hsms)
+	want := s.sessions(hsms)
 	for _, n := range nodes {
 		s.Await(want, func() bool { return strings.Contains(s.metrics(n), want) })
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"keyward/internal/base/fault"
@@ -155,6 +156,26 @@ func TestDialFollowsSecurityGroups(t *testing.T) {
 	if err := c.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		t.Error(err)
 	}
+}
+
+// After another process has changed the network, CheckConnections closes connections without a delay.
+func TestCheckConnections(t *testing.T) {
+	w := newWired(t)
+	w.allow("Authorize")
+	owner := w.service
+	c, err := owner.Dial(t.Context(), scope, requester, w.server.address)
+	w.must(err)
+	defer func() { _ = c.Close() }() // the network should have closed it
+	w.start()                        // the other process
+	w.allow("Revoke")
+	synctest.Test(t, func(t *testing.T) {
+		owner.CheckConnections()
+		synctest.Wait() // lets no time pass
+		var blocked *network.Blocked
+		if _, err := c.Write([]byte("x")); !errors.As(err, &blocked) {
+			t.Errorf("writing without the rules: %v", err)
+		}
+	})
 }
 
 // Dial succeeds as soon as a blocked path is allowed.
