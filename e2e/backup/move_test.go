@@ -3,12 +3,14 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -81,34 +83,42 @@ func query(t *testing.T, database, text string, result any) {
 // restoreForNodes restores the original for `keyward serve` and returns the database.
 func (b backups) restoreForNodes(server *postgrestest.Server) (database string) {
 	b.t.Helper()
-	restore := func() []string {
-		database = server.Database(b.t, "")
+	restore := func(database string) []string {
 		return []string{"admin", "restore", "original.kwb", "--database", database, "--passphrase-file", "passphrase", "--seal-key", "nodes.key"}
 	}
-	leavesTables := func(locks string) bool {
-		args := restore()
-		b.killWhen(func() (reached bool) {
-			query(b.t, database, `SELECT count(*) >= `+locks+` FROM pg_locks WHERE pid <> pg_backend_pid()
-				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, &reached)
-			return reached
-		}, args...)
-		return hasTables(b.t, database)
-	}
-	for _, locks := range []string{"1", "40"} { // the second when the tables are being filled
-		// On a busy machine, a restore may commit before it is killed. Then it is complete.
-		for attempt := 1; leavesTables(locks); attempt++ {
-			var filled bool
-			query(b.t, database, `SELECT EXISTS (SELECT FROM kms_key) AND EXISTS (SELECT FROM setting)`, &filled)
-			if !filled || attempt == 3 {
-				b.t.Fatalf("a restore that was killed with %s locks has left tables", locks)
-			}
+	for _, statement := range []string{"CREATE INDEX", "SELECT setval("} { // the second when the tables are filled
+		database := server.Database(b.t, "")
+		b.killAtStatement(statement, database, restore)
+		if hasTables(b.t, database) {
+			b.t.Errorf("a restore that was killed at %q has left tables", statement)
 		}
 	}
-	said := b.i.Shell(b.dir, "keyward '"+strings.Join(restore(), "' '")+"' 2>&1", "")
+	database = server.Database(b.t, "")
+	said := b.i.Shell(b.dir, "keyward '"+strings.Join(restore(database), "' '")+"' 2>&1", "")
 	if !strings.Contains(said, "the key store ExampleKeyStore") {
 		b.t.Errorf("the restore does not name the key store that cannot be used: %s", said)
 	}
 	return database
+}
+
+// killAtStatement runs a command, and kills it while a proxy holds back a statement on its way to the database.
+func (b backups) killAtStatement(statement, database string, args func(database string) []string) {
+	b.t.Helper()
+	var reached atomic.Bool
+	killed := make(chan struct{})
+	defer close(killed)
+	proxy := postgrestest.NewProxy(b.t, database, func(sent []byte) ([]byte, postgrestest.Fate) {
+		if !bytes.Contains(sent, []byte(statement)) {
+			return sent, postgrestest.Deliver
+		}
+		reached.Store(true)
+		<-killed
+		return nil, postgrestest.Lose
+	})
+	b.killWhen(reached.Load, args(proxy.URL)...)
+	if !reached.Load() {
+		b.t.Fatalf("the command has ended without sending %q", statement)
+	}
 }
 
 // restoreWithDatabase restores the original for `keyward up --database` and returns the folder.
