@@ -29,11 +29,11 @@ func TestManyNodes(t *testing.T) {
 	}
 }
 
-// awaitRefusal repeats a call until it fails. A node may use what another one has forbidden for a second. The time limit is three times as long,
-// because the machine may be busy.
+// awaitRefusal repeats a call until it fails. A node may use what another one has forbidden for a second. A busy machine cannot
+// make that longer, because a node whose last poll is too old refuses calls.
 func awaitRefusal(call func() error) error {
 	for began := time.Now(); ; {
-		late := time.Since(began) > 3*time.Second // a call that began in time may succeed, however long it takes
+		late := time.Since(began) > time.Second // a call that began in time may succeed, however long it takes
 		if err := call(); err != nil || late {
 			return err
 		}
