@@ -108,12 +108,14 @@ type held struct {
 func (h *holder) decline(all Work, unfit func(name string) bool) {
 	h.work = maps.Clone(all)
 	maps.DeleteFunc(h.work, func(name string, _ func(context.Context)) bool { return unfit(name) })
+	var declined []string
 	for name := range h.held {
 		if h.work[name] == nil {
 			h.log.Warn("this node leaves work to others for now", "lease", name)
-			h.release([]string{name})
+			declined = append(declined, name)
 		}
 	}
+	h.release(declined)
 }
 
 // update takes and renews leases, and starts and stops their work.
@@ -130,18 +132,21 @@ func (h *holder) update(ctx context.Context, now time.Time) {
 		h.stopExpired(time.Now())
 		return
 	}
+	var lost []string
 	for _, name := range names {
 		token, ours := tokens[name]
 		old := h.held[name]
 		switch {
 		case old != nil && ours && token == old.Token:
 			old.renewed = now
-			continue
 		case old != nil:
 			h.log.Warn("another node had taken work over", "lease", name)
-			h.stop(name)
+			lost = append(lost, name)
 		}
-		if ours {
+	}
+	h.stop(lost)
+	for _, name := range names {
+		if token, ours := tokens[name]; ours && h.held[name] == nil {
 			h.start(ctx, Lease{name, token}, now)
 		}
 	}
@@ -166,33 +171,35 @@ func (h *holder) start(ctx context.Context, l Lease, now time.Time) {
 	}()
 }
 
-// stop ends the work of a lease and waits for it.
-func (h *holder) stop(name string) {
-	one := h.held[name]
-	delete(h.held, name)
-	one.cancel()
-	<-one.ended
+// stop ends the work of some leases and waits for it. It cancels all first, so that none goes on while another one finishes a query.
+func (h *holder) stop(names []string) {
+	for _, name := range names {
+		h.held[name].cancel()
+	}
+	for _, name := range names {
+		<-h.held[name].ended
+		delete(h.held, name)
+	}
 }
 
 // stopExpired ends work whose lease could not be renewed in time.
 func (h *holder) stopExpired(now time.Time) {
+	var expired []string
 	for name, one := range h.held {
 		if now.Sub(one.renewed) >= Duration {
-			h.stop(name)
+			expired = append(expired, name)
 		}
 	}
+	h.stop(expired)
 }
 
 // release ends the work of some leases and gives them back.
 func (h *holder) release(names []string) {
 	var leases []Lease
 	for _, name := range names {
-		h.held[name].cancel()
 		leases = append(leases, h.held[name].Lease)
 	}
-	for _, name := range names {
-		h.stop(name)
-	}
+	h.stop(names)
 	if len(leases) == 0 {
 		return
 	}

@@ -127,3 +127,22 @@ func TestUnfitNodeGivesLeaseBack(t *testing.T) {
 		t.Errorf("released %v", store.released)
 	}
 }
+
+// TestExpiredWorkEndsTogether has work that needs a second to end, like a query to a database that hangs.
+func TestExpiredWorkEndsTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := func(ctx context.Context) {
+			<-ctx.Done()
+			time.Sleep(time.Second)
+		}
+		h := holder{held: map[string]*held{}, work: Work{"one": slow, "two": slow, "three": slow}}
+		began := time.Now()
+		for name := range h.work {
+			h.start(t.Context(), Lease{name, 1}, began)
+		}
+		h.stopExpired(began.Add(Duration))
+		if took := time.Since(began); took != time.Second || len(h.held) != 0 {
+			t.Errorf("%d leases are held after %v", len(h.held), took)
+		}
+	})
+}

@@ -22,8 +22,8 @@ const (
 	exitTime = 2 * time.Second
 )
 
-// finisher lets a query finish after its context was cancelled, so that stopping a goroutine causes no cancel request. It does not extend
-// time limits.
+// finisher lets a query finish after its context was cancelled, so that stopping a goroutine causes no cancel request. A query
+// whose context ends at a time limit is interrupted at once.
 type finisher struct{ conn net.Conn }
 
 func newFinisher(c *pgconn.PgConn) ctxwatch.Handler { return finisher{c.Conn()} }
