@@ -286,6 +286,10 @@ func (i *Installation) Wait() {
 func (i *Installation) finish() {
 	select {
 	case <-i.exited:
+		// After this message, the gate does not repeat a test that has waited for the process in vain.
+		if i.T.Failed() && i.process != nil && i.process.ProcessState.ExitCode() > 0 {
+			i.T.Logf("keyward had ended with status %d", i.process.ProcessState.ExitCode())
+		}
 	default:
 		i.Stop()
 	}

@@ -50,27 +50,27 @@ var raceFlags = []string{
 	"-gcflags=go.yaml.in/yaml/v4/...=-race=false",
 }
 
-// workshop has what the commands of one run share.
-type workshop struct {
+// runner runs the jobs of one run.
+type runner struct {
 	self      string // this program
 	temporary string // a directory, in memory if possible
 }
 
-func newWorkshop() (w workshop, err error) {
-	if w.self, err = os.Executable(); err != nil {
-		return w, err
+func newRunner() (r runner, err error) {
+	if r.self, err = os.Executable(); err != nil {
+		return r, err
 	}
-	if w.temporary, err = os.MkdirTemp(memoryDirectory(), "ci"); err != nil {
-		return w, err
+	if r.temporary, err = os.MkdirTemp(memoryDirectory(), "ci"); err != nil {
+		return r, err
 	}
-	if err := os.Chmod(w.temporary, 0o777|os.ModeSticky); err != nil { // PostgreSQL runs as another user
-		return w, err
+	if err := os.Chmod(r.temporary, 0o777|os.ModeSticky); err != nil { // PostgreSQL runs as another user
+		return r, err
 	}
-	return w, os.Mkdir(w.programs(), 0o755)
+	return r, os.Mkdir(r.programs(), 0o755)
 }
 
 // programs is the directory in which tests share the programs that they build (internal/keywardtest/build.go).
-func (w workshop) programs() string { return filepath.Join(w.temporary, "programs") }
+func (r runner) programs() string { return filepath.Join(r.temporary, "programs") }
 
 // memoryDirectory returns a large directory in memory from which programs can run, or "". Tests write gigabytes of databases and programs
 // that live for seconds. In memory, no test waits for another one's sync.
@@ -88,12 +88,12 @@ func memoryDirectory() string {
 }
 
 // goCommand returns a command of go for packages of one module and build.
-func (w workshop) goCommand(buildName, root, verb string, args ...string) *exec.Cmd {
+func (r runner) goCommand(buildName, root, verb string, args ...string) *exec.Cmd {
 	b := builds[buildName]
 	command := exec.Command("go", slices.Concat([]string{verb, "-tags", "long"}, b.flags, args)...)
 	command.Dir = root
 	command.Env = append(os.Environ(),
-		"KEYWARD_PROGRAMS="+w.programs(),
+		"KEYWARD_PROGRAMS="+r.programs(),
 		"GORACE=atexit_sleep_ms=0", // or programs would sleep for a second before they exit
 	)
 	if root != "conformance" { // whose clients of PKCS #11 need C
@@ -103,14 +103,14 @@ func (w workshop) goCommand(buildName, root, verb string, args ...string) *exec.
 		command.Env = append(command.Env, "KEYWARD_RACEFLAGS="+strings.Join(raceFlags, " ")) // for keywardtest.Options.Race
 	}
 	if !b.onDisk {
-		command.Env = append(command.Env, "TMPDIR="+w.temporary)
+		command.Env = append(command.Env, "TMPDIR="+r.temporary)
 	}
 	command.Env = append(command.Env, b.env...)
 	return command
 }
 
 // compile compiles the packages of jobs without linking them. Commands that run side by side would each compile what they share.
-func (w workshop) compile(jobs []job) error {
+func (r runner) compile(jobs []job) error {
 	type group struct{ build, root string }
 	groups := map[group][]string{}
 	for _, j := range jobs {
@@ -120,23 +120,23 @@ func (w workshop) compile(jobs []job) error {
 		}
 	}
 	for g, packages := range groups {
-		list := w.goCommand(g.build, g.root, "list", append([]string{"-export", "-test", "-f", "{{/* nothing */}}"}, packages...)...)
+		list := r.goCommand(g.build, g.root, "list", append([]string{"-export", "-test", "-f", "{{/* nothing */}}"}, packages...)...)
 		if out, err := list.CombinedOutput(); err != nil {
-			return fmt.Errorf("compiling the tests: %w\n%s", err, out)
+			return fmt.Errorf("compiling the tests: %r\n%s", err, out)
 		}
 	}
 	return nil
 }
 
 // testCommand returns the command that runs a job's tests.
-func (w workshop) testCommand(j job) *exec.Cmd {
+func (r runner) testCommand(j job) *exec.Cmd {
 	root, relative := module(j.target)
 	// `make lint` runs vet. Go would reuse results although a program that the test builds has changed.
-	args := []string{"-json", "-vet=off", "-count=1", "-timeout=30m", fmt.Sprintf("-exec='%s' measure", w.self)}
+	args := []string{"-json", "-vet=off", "-count=1", "-timeout=30m", fmt.Sprintf("-exec='%s' measure", r.self)}
 	if j.pace == waits {
 		args = append(args, "-parallel=8")
 	}
-	return w.goCommand(j.build, root, "test", append(args, "-run="+pattern(j.tests), "-skip="+pattern(j.skip), relative)...)
+	return r.goCommand(j.build, root, "test", append(args, "-run="+pattern(j.tests), "-skip="+pattern(j.skip), relative)...)
 }
 
 // pattern returns the value of -run or -skip that matches exactly these tests.

@@ -30,7 +30,7 @@ func printChanged(out io.Writer, in io.Reader, t *table) error {
 }
 
 // guardsAny reports whether a suite guards one of the files. Beside its lines of guards, it guards the directories of its tests, and the
-// pages of the manual that their sources name.
+// files of the manual that their sources name.
 func (t *table) guardsAny(suite string, files []string) (bool, error) {
 	if suite == core {
 		return len(files) > 0, nil
@@ -52,7 +52,8 @@ func (t *table) guardsAny(suite string, files []string) (bool, error) {
 		guards, sources = append(guards, j.target), append(sources, text...)
 	}
 	return slices.ContainsFunc(files, func(file string) bool {
-		if path.Ext(file) == ".md" && bytes.Contains(sources, []byte(path.Base(file)+`"`)) {
+		inManual := within(file, "docs") || path.Ext(file) == ".md"
+		if inManual && bytes.Contains(sources, []byte(path.Base(file)+`"`)) {
 			return true
 		}
 		return slices.ContainsFunc(guards, func(guard string) bool { return within(file, guard) })

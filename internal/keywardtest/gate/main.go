@@ -13,7 +13,7 @@ import (
 const usage = `usage:
   gate run SUITE...               run suites; "all" stands for the core and all others
   gate repeat BUILD PACKAGE [TEST...]
-                                  run tests of one package, as a suite does
+                                  run tests of one package, with nothing beside them
   gate list                       print the names of the suites
   gate changed                    print the suites that guard the files whose names are on standard input
   gate report                     report on the output of go test -json, which is on standard input
@@ -48,7 +48,10 @@ func execute(args []string) error {
 	case command == "changed":
 		return printChanged(os.Stdout, os.Stdin, t)
 	case command == "repeat" && len(args) >= 2:
-		return run(os.Stdout, t, []job{t.single(args[0], args[1], args[2:])})
+		if _, ok := builds[args[0]]; !ok {
+			return fmt.Errorf("there is no build %q; %s describes them", args[0], tableFile)
+		}
+		return run(os.Stdout, t, []job{repetition(args[0], args[1], args[2:])})
 	case command == "run" && len(args) > 0:
 		if slices.Contains(args, "all") {
 			args = t.suites

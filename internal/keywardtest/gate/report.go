@@ -98,7 +98,7 @@ func (p *report) printSlowest() {
 	var all []entry
 	for _, r := range p.results {
 		for _, t := range r.ran {
-			if r.independent(t.name) == t.name { // the time of a test leaves out its parallel subtests
+			if r.runnable(t.name) == t.name { // the time of a test leaves out its parallel subtests
 				all = append(all, entry{t.elapsed, fmt.Sprint(r.job, " ", t.name)})
 			}
 		}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"keyward/internal/keywardtest/logs"
 )
 
 // event is a line of `go test -json`; see `go doc cmd/test2json`.
@@ -38,7 +40,7 @@ func readEvents(in io.Reader, handle func(event)) error {
 	}
 }
 
-// result is what became of a job.
+// result is the outcome of a job.
 type result struct {
 	job
 	ok              bool
@@ -49,13 +51,14 @@ type result struct {
 	output          []string // outside of tests
 }
 
-// testResult is what became of a test or subtest.
+// testResult is the outcome of a test or subtest.
 type testResult struct {
 	name     string
 	end      string // "pass", "fail" or "skip"; empty if the program ended first
 	elapsed  time.Duration
 	parallel bool
 	timedOut bool // its first failure came from package wait
+	later    int  // the number of its messages since then, with that of the timeout and without logs
 	output   []string
 }
 
@@ -90,6 +93,9 @@ func (r *result) addToTest(e event) {
 		if !strings.HasPrefix(e.Output, "=== ") { // RUN, PAUSE, CONT, ATTR and NAME
 			t.output = append(t.output, e.Output)
 		}
+		if t.timedOut && isMessage(e.Output) {
+			t.later++
+		}
 	case "pause":
 		t.parallel = true
 	case "attr":
@@ -118,15 +124,15 @@ func (r *result) hasFailedSubtest(t *testResult) bool {
 // failures returns the smallest tests that contain the failures and can run by themselves.
 func (r *result) failures() (names []string) {
 	for _, t := range r.ended("fail") {
-		if name := r.independent(t.name); !r.hasFailedSubtest(t) && !slices.Contains(names, name) {
+		if name := r.runnable(t.name); !r.hasFailedSubtest(t) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// independent returns the test to run for a subtest. A subtest that is not parallel may need those before it.
-func (r *result) independent(name string) string {
+// runnable returns the test to run for a subtest. A subtest that is not parallel may need those before it.
+func (r *result) runnable(name string) string {
 	parts := strings.Split(name, "/")
 	n := 1
 	for ; n < len(parts); n++ {
@@ -137,21 +143,19 @@ func (r *result) independent(name string) string {
 	return strings.Join(parts[:n], "/")
 }
 
-// crash matches the output of a data race or a panic, in the test or in the log of a program.
-var crash = regexp.MustCompile(`(?i)data race|panic: |fatal error: `)
-
 // onlyTimeouts reports whether the job failed for no other reason than waits that ran out of time.
 func (r *result) onlyTimeouts() bool {
 	failed := r.ended("fail")
-	if len(failed) == 0 || len(r.ended("")) > 0 || slices.ContainsFunc(r.output, crash.MatchString) {
+	if len(failed) == 0 || len(r.ended("")) > 0 || slices.ContainsFunc(r.output, logs.Crash.MatchString) {
 		return false
 	}
 	for _, t := range failed {
+		endedAtTimeout := t.timedOut && t.later == 1
 		throughSubtest := r.hasFailedSubtest(t) && t.lastMessage() == ""
-		if !t.timedOut && !throughSubtest {
+		if !endedAtTimeout && !throughSubtest {
 			return false
 		}
-		if slices.ContainsFunc(t.output, crash.MatchString) {
+		if slices.ContainsFunc(t.output, logs.Crash.MatchString) {
 			return false
 		}
 	}
@@ -161,11 +165,16 @@ func (r *result) onlyTimeouts() bool {
 // message matches the first line of what a test reports or logs.
 var message = regexp.MustCompile(`^ {4}\w+\.go:\d+: `)
 
-// lastMessage returns the beginning of a test's last message. It skips those that begin with "log of", which cleanups add after a failure.
+// isMessage reports whether a line begins a message, other than the log of a program (package logs).
+func isMessage(line string) bool {
+	place := message.FindString(line)
+	return place != "" && !strings.HasPrefix(line, place+"log of ")
+}
+
+// lastMessage returns the beginning of a test's last message.
 func (t *testResult) lastMessage() string {
 	for n, line := range slices.Backward(t.output) {
-		place := message.FindString(line)
-		if place == "" || strings.HasPrefix(line, place+"log of ") {
+		if !isMessage(line) {
 			continue
 		}
 		lines := t.output[n:min(n+4, len(t.output))]

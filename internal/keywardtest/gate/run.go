@@ -18,24 +18,24 @@ const maxRepeats = 2
 
 // run runs jobs and reports on them.
 func run(out io.Writer, t *table, jobs []job) error {
-	w, err := newWorkshop()
+	runner, err := newRunner()
 	if err != nil {
 		return err
 	}
 	report := newReport(out, t.maySkip)
-	if err := w.compile(jobs); err != nil {
-		return cmp.Or(os.RemoveAll(w.temporary), err)
+	if err := runner.compile(jobs); err != nil {
+		return cmp.Or(os.RemoveAll(runner.temporary), err)
 	}
 	fmt.Fprintf(out, "compiled the tests in %.0f s\n", time.Since(report.began).Seconds())
-	scheduler{processors: runtime.NumCPU(), idleShare: idleMeter()}.run(jobs, w.do, report.add)
+	scheduler{processors: runtime.NumCPU(), idleShare: idleMeter()}.run(jobs, runner.runJob, report.add)
 	for _, first := range toRepeat(report.results, t.neverRepeat) {
 		fmt.Fprintf(out, "repeating alone what ran out of time: %s\n", strings.Join(first.failures(), " "))
-		report.addRepetition(first, w.do(t.single(first.build, first.target, first.failures())))
+		report.addRepetition(first, runner.runJob(repetition(first.build, first.target, first.failures())))
 	}
 	if err := report.finish(); err != nil {
-		return fmt.Errorf("%w; their temporary files are in %s", err, w.temporary) // with the data of a failed fault run
+		return fmt.Errorf("%w; their temporary files are in %s", err, runner.temporary) // with the data of a failed fault run
 	}
-	return os.RemoveAll(w.temporary)
+	return os.RemoveAll(runner.temporary)
 }
 
 // toRepeat returns the failed jobs, if a second attempt can let the run pass.
@@ -56,26 +56,26 @@ func toRepeat(results []*result, neverRepeat []string) (failed []*result) {
 	return failed
 }
 
-// do runs a job. The times of its result include linking.
-func (w workshop) do(j job) *result {
+// runJob runs a job. The times of its result include linking.
+func (r runner) runJob(j job) *result {
 	command := exec.Command("make", j.target)
 	if j.build != makeTarget {
-		command = w.testCommand(j)
+		command = r.testCommand(j)
 	}
 	began := time.Now()
 	output, err := command.CombinedOutput()
-	r := newResult(j)
-	_ = readEvents(bytes.NewReader(output), r.add) // reading from memory does not fail
-	r.ok, r.wall = err == nil, time.Since(began)
+	outcome := newResult(j)
+	_ = readEvents(bytes.NewReader(output), outcome.add) // reading from memory does not fail
+	outcome.ok, outcome.wall = err == nil, time.Since(began)
 	if command.ProcessState == nil {
-		r.output = append(r.output, err.Error()+"\n")
+		outcome.output = append(outcome.output, err.Error()+"\n")
 	} else {
-		r.processor = processorTime(command.ProcessState)
+		outcome.processor = processorTime(command.ProcessState)
 	}
-	if absent := r.absentTests(); r.ok && absent != "" {
-		r.ok, r.output = false, append(r.output, absent+"\n")
+	if absent := outcome.absentTests(); outcome.ok && absent != "" {
+		outcome.ok, outcome.output = false, append(outcome.output, absent+"\n")
 	}
-	return r
+	return outcome
 }
 
 // absentTests returns a message if a job lacks tests that it should have run.

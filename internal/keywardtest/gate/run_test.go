@@ -57,7 +57,9 @@ func TestRuns(t *testing.T) {
 		{name: "skip at the second attempt", body: `if first() { timeOut(t) }; t.Skip()`, printed: "FAILED"},
 		{name: "wrong answer once", body: `if first() { t.Error("wrong") }`, printed: "FAILED"},
 		{name: "wrong answer and a timeout", body: `if first() { t.Error("wrong"); t.Run("step", timeOut) }`, printed: "FAILED"},
-		{name: "race and a timeout", body: `if first() { defer t.Log("WARNING: DATA RACE"); timeOut(t) }`, printed: "FAILED"},
+		{name: "timeout and a wrong answer", body: `if first() { defer t.Error("wrong"); timeOut(t) }`, printed: "FAILED"},
+		{name: "timeout and a log", body: `if first() { defer t.Log("log of it:\nstarted"); timeOut(t) }`, passes: true, printed: "REPEATED"},
+		{name: "race and a timeout", body: `if first() { defer t.Log("log of it:\nWARNING: DATA RACE"); timeOut(t) }`, printed: "FAILED"},
 		{name: "timeout in a fault run", body: `if first() { timeOut(t) }`, rows: "never-repeat sample", printed: "FAILED"},
 		{
 			name: "three timeouts", body: `ok := !first(); for range 3 { t.Run("", func(t *testing.T) { if !ok { late(t) } }) }`,

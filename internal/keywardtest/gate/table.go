@@ -68,7 +68,7 @@ func readTable(repository fs.FS) (*table, error) {
 	if t.packages, err = findTests(repository); err != nil {
 		return nil, err
 	}
-	return t, errors.Join(t.checkRows(), t.checkGuards(), t.checkLongTests())
+	return t, errors.Join(t.checkRows(), t.checkPaths(), t.checkLongTests())
 }
 
 // add adds the words of a line.
@@ -153,8 +153,8 @@ func (t *table) defaultRow(build, dir string) int {
 	return best
 }
 
-// single returns a job for some tests of a package, or for all of them.
-func (t *table) single(build, target string, tests []string) job {
+// repetition returns a job for some tests of a package, or for all of them.
+func repetition(build, target string, tests []string) job {
 	return job{row: row{suite: "repeat", build: build, pace: alone, target: target, tests: tests}}
 }
 
@@ -178,12 +178,13 @@ func (t *table) checkRows() error {
 	return errors.Join(problems...)
 }
 
-// checkGuards reports guarded paths that do not exist.
-func (t *table) checkGuards() error {
+// checkPaths reports paths that do not exist.
+func (t *table) checkPaths() error {
 	var problems []error
-	for _, path := range slices.Concat(slices.Collect(maps.Values(t.guards))...) {
+	guarded := slices.Concat(slices.Collect(maps.Values(t.guards))...)
+	for _, path := range slices.Concat(guarded, t.neverRepeat) {
 		if _, err := fs.Stat(t.repository, path); err != nil {
-			problems = append(problems, fmt.Errorf("%s guards %s, which does not exist", tableFile, path))
+			problems = append(problems, fmt.Errorf("%s names %s, which does not exist", tableFile, path))
 		}
 	}
 	return errors.Join(problems...)

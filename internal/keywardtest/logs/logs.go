@@ -11,13 +11,18 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"testing"
 )
 
 // limit is the number of bytes that are printed of each log.
 const limit = 8000
+
+// Crash matches the beginning of Go's report of a data race, a panic or a fatal error.
+var Crash = regexp.MustCompile(`DATA RACE|panic: |fatal error: `)
 
 // Capture returns a writer for a program's output. If the test fails, it prints the end of the output.
 func Capture(t testing.TB, name string) io.Writer {
@@ -62,7 +67,7 @@ func onFailure(t testing.TB, do func()) {
 	})
 }
 
-// show prints a log unless it is empty. tools/testreport distinguishes logs from failures by the words "log of".
+// show prints a log unless it is empty. The gate distinguishes logs from failures by the words "log of".
 func show(t testing.TB, name string, text []byte) {
 	if len(text) > 0 {
 		t.Logf("log of %s:\n%s", name, text)
@@ -78,16 +83,16 @@ func size(path string) int64 {
 	return info.Size()
 }
 
-// readEnd returns the last bytes of a file, but none before the offset start. It returns nothing if the file is missing.
+// readEnd returns the last bytes of a file, but none before the offset start. If a program crashed earlier, the beginning of its
+// report comes first. It returns nothing if the file is missing.
 func readEnd(path string, start int64) []byte {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil
+	text, _ := os.ReadFile(path)
+	text = text[min(start, int64(len(text))):]
+	end := max(0, len(text)-limit)
+	if at := Crash.FindIndex(text); at != nil && at[0] < end {
+		return slices.Concat(text[at[0]:min(at[0]+limit, end)], []byte("\n…\n"), text[end:])
 	}
-	defer func() { _ = file.Close() }() // only read
-	text := make([]byte, limit)
-	n, _ := file.ReadAt(text, max(start, size(path)-limit)) // a short file causes io.EOF
-	return text[:n]
+	return text[end:]
 }
 
 // tail keeps the last bytes that are written to it.
