@@ -37,11 +37,13 @@ var (
 	Zsh  = []string{"zsh", "-f", "-i"}
 )
 
-// UseZsh makes the reader use zsh, the shell of macOS, if it is installed.
+// UseZsh makes the reader use zsh, the shell of macOS. It skips the test if zsh is not installed.
 func (r *Reader) UseZsh() {
-	if _, err := exec.LookPath(Zsh[0]); err == nil {
-		r.Shell = Zsh
+	r.T.Helper()
+	if _, err := exec.LookPath(Zsh[0]); err != nil {
+		r.T.Skip("zsh is not installed: apt-get install zsh")
 	}
+	r.Shell = Zsh
 }
 
 // NewReader returns a reader in an empty folder with links to the documentation, the binary and the data folder of the
