@@ -68,7 +68,7 @@ func TestFirewallHeals(t *testing.T) {
 // TestFirewallWithTwoHsms has a third machine without an HSM. The HSM behind the firewall must not be the one that goes on.
 func TestFirewallWithTwoHsms(t *testing.T) {
 	t.Parallel()
-	if !*full || !keywardtest.InOwnNetwork(t) {
+	if !keywardtest.InOwnNetwork(t) {
 		return
 	}
 	s := newWalledSite(t)

@@ -4,7 +4,6 @@ package machines
 
 import (
 	"errors"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -144,9 +143,6 @@ const lastRelease = "fe556900"
 // TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store. One of its
 // HSMs runs on the old node's machine, which is upgraded at the end.
 func TestLastRelease(t *testing.T) {
-	if !*full {
-		t.Skip("compiling the last release takes minutes: go test -tags long ./e2e/machines -args -full")
-	}
 	t.Parallel()
 	t.Run(lastRelease, func(t *testing.T) { upgradeFrom(t, lastRelease, func(*site, *node) string { return "" }) })
 	t.Run("bc560dc", func(t *testing.T) { upgradeFrom(t, "bc560dc", (*site).besideOldHsm) })
@@ -155,12 +151,7 @@ func TestLastRelease(t *testing.T) {
 // upgradeFrom calls beside while both releases run. That returns a command that must succeed after the upgrade.
 func upgradeFrom(t *testing.T, release string, beside func(*site, *node) string) {
 	s := &site{&sitetest.Site{T: t, Dir: t.TempDir(), Database: postgrestest.Database(t, ""), NoRetries: true}}
-	binary := filepath.Join(s.Dir, "keyward")
-	build := exec.Command("bash", "-euc", `git archive "$0" | tar -xC "$1"; CGO_ENABLED=0 go build -C "$1" -o "$2" ./cmd/keyward`, release, t.TempDir(), binary)
-	build.Dir = keywardtest.ModuleRoot(t)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	binary := keywardtest.BinaryOfCommit(t, release)
 	first := keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary, Machines: s.Dir, Args: []string{"--hsm-zone", "c"}})[0]
 	old := &node{Installation: first, Directory: filepath.Join(s.Dir, "0"), NoRetries: true}
 	s.Nodes = []*node{old}

@@ -20,6 +20,22 @@ func Binary(t testing.TB) string { return build(t, false, quickHashes(t)) }
 // ReleasedBinary is Binary without build tags, for tests in which the cost of a password's hash matters.
 func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 
+// BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
+func BinaryOfCommit(t testing.TB, commit string) string {
+	t.Helper()
+	source := t.TempDir()
+	unpack := exec.Command("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -xC "$1"`, commit, source)
+	unpack.Dir = ModuleRoot(t)
+	if out, err := unpack.CombinedOutput(); err != nil {
+		t.Fatalf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %v\n%s", commit, err, out)
+	}
+	path := filepath.Join(t.TempDir(), "keyward")
+	if err := compile(source, "./cmd/keyward", path, "-trimpath", "-tags", quickHashes(t)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // quickHashes returns the build tag for passwords that are quickly hashed, except in benchmarks.
 func quickHashes(t testing.TB) (tag string) {
 	if _, measured := t.(*testing.B); measured {
