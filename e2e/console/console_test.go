@@ -6,7 +6,6 @@ package console
 import (
 	"encoding/json"
 	"errors"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -98,13 +97,8 @@ func TestOnlyTimeouts(t *testing.T) {
 	}
 }
 
-var longConsole = flag.Bool("long-console", false, "run TestLongConsole, which takes minutes")
-
 // TestLongConsole repairs every drill on the page of the key store, and shows the machines and the grace of two nodes.
 func TestLongConsole(t *testing.T) {
-	if !*longConsole {
-		t.Skip("needs -long-console")
-	}
 	needBrowser(t)
 	t.Run("drills", func(t *testing.T) {
 		runAndPrint(t, node(t, keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}}), "--test-reporter=spec", "drills.js"))
