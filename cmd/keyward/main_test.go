@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/devicetest"
@@ -19,6 +20,7 @@ import (
 // TestMain puts the test binary on the PATH as keyward, so that Go does not have to build a second program.
 // It is also a keyward-device that loads fakes.
 func TestMain(m *testing.M) {
+	hsmnode.UseQuickHashes()
 	testscript.Main(m, map[string]func(){"keyward": main, "keyward-device": devicetest.Main})
 }
 

@@ -45,11 +45,11 @@ const (
 
 // TestMain runs an HSM if a test has started the binary as one.
 func TestMain(m *testing.M) {
+	UseQuickHashes()
 	if os.Getenv(reexec) == "" {
 		heartbeat, leaderLease = 10*time.Millisecond, 10*time.Millisecond // HSMs in the test process have no peers
 		os.Exit(m.Run())
 	}
-	hashIterations = 1000
 	heartbeat, leaderLease = 700*time.Millisecond, 650*time.Millisecond
 	if r, ok := map[string]hsmstate.Release{"0.3.0": hsmstate.Release03, "0.4.0": hsmstate.Release04}[os.Getenv(earlier)]; ok {
 		ownRelease = r

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"testing"
 	"time"
 
 	"keyward/internal/base/stretch"
@@ -20,7 +21,16 @@ const (
 	hashSize      = 64 // bytes
 	hashSaltSize  = 16 // bytes
 	hashWait      = 20 * time.Second
+
+	quickIterations = 1000 // in tests; see hashIterations
 )
+
+// UseQuickHashes makes new password hashes cheap in a test binary, and must be called before Main. In any other program it does nothing.
+func UseQuickHashes() {
+	if testing.Testing() {
+		hashIterations = quickIterations
+	}
+}
 
 // hasher computes password hashes, at most one per CPU at a time. Logins need no authentication, so they must not
 // take all CPUs from authenticated clients.

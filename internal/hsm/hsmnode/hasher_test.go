@@ -4,10 +4,13 @@ import (
 	"testing"
 )
 
+// releasedIterations is hashIterations before TestMain lowers it.
+var releasedIterations = hashIterations
+
 func TestHasher(t *testing.T) {
 	t.Parallel()
-	if hashIterations < 210_000 {
-		t.Errorf("release builds would hash with %d iterations", hashIterations)
+	if releasedIterations < 210_000 {
+		t.Errorf("release builds would hash with %d iterations", releasedIterations)
 	}
 	h := newHasher()
 	record, err := h.hash(t.Context(), []byte("password-1"))

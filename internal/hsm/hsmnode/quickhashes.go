@@ -3,4 +3,4 @@
 package hsmnode
 
 // hashIterations is for the installations of tests, which make thousands of hashes. Releases have no build tags.
-var hashIterations = 1000
+var hashIterations = quickIterations

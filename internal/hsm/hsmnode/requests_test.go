@@ -233,9 +233,6 @@ func TestPanicEndsOnlyItsRequest(t *testing.T) {
 
 // FuzzUser sends arbitrary requests of a crypto user or an admin. The HSM must go on, and be able to start from a snapshot of its state.
 func FuzzUser(f *testing.F) {
-	before := hashIterations // no other test runs at this time
-	hashIterations = 1000
-	f.Cleanup(func() { hashIterations = before })
 	user, admin := newInsiders(f)
 	good, bad := userRequests(f, user)
 	for _, q := range append(good, bad...) {

@@ -29,8 +29,12 @@ import (
 	"keyward/internal/keywardtest/wait"
 )
 
-// hsmVariable is the environment variable that makes a test binary run as an HSM.
-const hsmVariable = "KEYWARD_TEST_HSM"
+// hsmVariable is the environment variable that makes a test binary run as an HSM. Its value chooses the cost of password hashes.
+const (
+	hsmVariable    = "KEYWARD_TEST_HSM"
+	quickHashes    = "quick"
+	releasedHashes = "released" // for benchmarks
+)
 
 // Passwords of the users that Activate creates.
 const (
@@ -45,6 +49,9 @@ const joinLimit = 60 * time.Second
 func RunHsm() {
 	if os.Getenv(hsmVariable) == "" {
 		return
+	}
+	if os.Getenv(hsmVariable) == quickHashes {
+		hsmnode.UseQuickHashes()
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	if err := hsmnode.Main(context.Background(), os.Stdin, os.Stdout, log); err != nil {

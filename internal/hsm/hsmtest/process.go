@@ -80,8 +80,12 @@ func (h *Hsm) Resume() {
 func (h *Hsm) boot(create hsmproto.Create) {
 	t := h.cluster.t
 	t.Helper()
+	hashes := quickHashes
+	if _, measured := t.(*testing.B); measured {
+		hashes = releasedHashes
+	}
 	h.process = exec.Command(os.Args[0])
-	h.process.Env = append(os.Environ(), hsmVariable+"=1")
+	h.process.Env = append(os.Environ(), hsmVariable+"="+hashes)
 	h.process.ExtraFiles = []*os.File{h.cluster.network.Lock}
 	h.process.Stderr = h.log
 	stdin, err := h.process.StdinPipe()
