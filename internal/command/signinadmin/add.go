@@ -226,7 +226,7 @@ func (a *Account) findPolicies(ctx context.Context, policies []Pair, roles []rol
 
 func checkTagValues(s signin.Settings) error {
 	for _, t := range s.Tags() {
-		if !signin.TagValue.MatchString(t.Value) {
+		if !signin.IsTagValue(t.Value) {
 			return fmt.Errorf("%q cannot be stored in the provider's tag %s; use at most 256 letters, digits, spaces and _.:/=+-@", t.Value, t.Key)
 		}
 	}

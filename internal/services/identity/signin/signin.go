@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"keyward/internal/services/identity"
 )
@@ -32,8 +33,15 @@ const (
 	AllowUnverified  = "allow" // the address names the person
 )
 
-// TagValue matches the settings that a tag can hold.
-var TagValue = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{0,256}$`)
+// maxTagValue is in characters. As a repetition in tagCharacters, it would allocate 10 MB at the start of every process.
+const maxTagValue = 256
+
+var tagCharacters = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$`)
+
+// IsTagValue reports whether a tag can hold a setting.
+func IsTagValue(value string) bool {
+	return utf8.RuneCountInString(value) <= maxTagValue && tagCharacters.MatchString(value)
+}
 
 // Settings are the settings of a provider for sign-in.
 type Settings struct {

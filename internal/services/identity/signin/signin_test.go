@@ -2,6 +2,7 @@ package signin
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -39,6 +40,16 @@ func TestParseURL(t *testing.T) {
 	} {
 		if got, err := ParseURL(text); got != want || (err == nil) != (want != "") {
 			t.Errorf("%s: got %q, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestIsTagValue(t *testing.T) {
+	for value, want := range map[string]bool{
+		"": true, "openid email": true, "a,b": false, "a\n": false, strings.Repeat("ä", 256): true, strings.Repeat("a", 257): false,
+	} {
+		if got := IsTagValue(value); got != want {
+			t.Errorf("IsTagValue(%q) = %v", value, got)
 		}
 	}
 }
