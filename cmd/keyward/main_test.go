@@ -14,6 +14,7 @@ import (
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/parallel"
 	"keyward/internal/pkcs11/devicetest"
 )
 
@@ -21,6 +22,7 @@ import (
 // It is also a keyward-device that loads fakes.
 func TestMain(m *testing.M) {
 	hsmnode.UseQuickHashes()
+	parallel.AtLeastEight()
 	testscript.Main(m, map[string]func(){"keyward": main, "keyward-device": devicetest.Main})
 }
 

@@ -61,6 +61,7 @@ func same(t *testing.T, what string, got []string, want ...string) {
 }
 
 func TestAuditOfFirstStarts(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 2, "alice")
 	same(t, "the first HSM", f.hsms[0].since(0), "INIT_TOKEN", "GEN_PSWD_ENC_KEY", "CREATE_APPLIANCE_USER app_user",
 		"INIT_DONE", "CHANGE_PSWD admin", "LOGIN admin", "CREATE_USER alice", "LOGOUT admin")
@@ -83,6 +84,7 @@ func TestAuditOfCopy(t *testing.T) {
 }
 
 func TestAuditOfUsers(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 2, "alice")
 	here, there := len(f.hsms[0].audit()), len(f.hsms[1].audit())
 	u := f.hsms[0].client()
@@ -110,6 +112,7 @@ func TestAuditOfUsers(t *testing.T) {
 }
 
 func TestAuditOfKeys(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 2, "alice")
 	u := f.hsms[1].client().login("alice", hsmproto.RoleCryptoUser, userPassword)
 	here, there := len(f.hsms[1].audit()), len(f.hsms[0].audit())
@@ -131,6 +134,7 @@ func TestAuditOfKeys(t *testing.T) {
 
 // TestAuditOfLateMember checks that a new HSM records the keys that it receives, but not earlier commands.
 func TestAuditOfLateMember(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 1, "alice")
 	u := f.hsms[0].client().login("alice", hsmproto.RoleCryptoUser, userPassword)
 	u.generate("label", []byte("k1"), 1)
@@ -146,6 +150,7 @@ func TestAuditOfLateMember(t *testing.T) {
 }
 
 func TestAuditOfLostConnection(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 1, "alice")
 	before := len(f.hsms[0].audit())
 	u := f.hsms[0].client().login("alice", hsmproto.RoleCryptoUser, userPassword)
@@ -171,6 +176,7 @@ func (u *user) generateWithRetry(id []byte) {
 
 // TestAuditAcrossKills checks that acknowledged changes are recorded exactly once, even if all HSMs are killed.
 func TestAuditAcrossKills(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 2, "alice")
 	var want []string
 	for i, name := range []string{"k1", "k2", "k3"} {
@@ -213,6 +219,7 @@ func endedIn(records []hsmproto.AuditRecord, reboot uint32) bool {
 
 // TestAuditIsSealed checks that the audit log's files do not reveal their contents.
 func TestAuditIsSealed(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 1, "alice")
 	files := 0
 	err := filepath.WalkDir(filepath.Join(f.hsms[0].config.Dir, "audit"), func(path string, e fs.DirEntry, err error) error {
@@ -239,6 +246,7 @@ func TestAuditIsSealed(t *testing.T) {
 // TestAuditAcrossTakeOver checks that a takeover adds no records for the survivor's keys, while a new HSM records the
 // keys that it receives.
 func TestAuditAcrossTakeOver(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 2, "alice")
 	survivor, dead := f.hsms[0], f.hsms[1]
 	u := survivor.client().login("alice", hsmproto.RoleCryptoUser, userPassword)
@@ -260,6 +268,7 @@ func TestAuditAcrossTakeOver(t *testing.T) {
 }
 
 func TestAuditOfBackups(t *testing.T) {
+	t.Parallel()
 	f := newCluster(t, 2, "alice")
 	u := f.hsms[0].client().login("alice", hsmproto.RoleCryptoUser, userPassword)
 	u.generate("label", []byte("k1"), 2)

@@ -33,6 +33,7 @@ import (
 	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/hsm/hsmtest/loopback"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/parallel"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -48,6 +49,7 @@ func TestMain(m *testing.M) {
 	UseQuickHashes()
 	if os.Getenv(reexec) == "" {
 		heartbeat, leaderLease = 10*time.Millisecond, 10*time.Millisecond // HSMs in the test process have no peers
+		parallel.AtLeastEight()
 		os.Exit(m.Run())
 	}
 	heartbeat, leaderLease = 700*time.Millisecond, 650*time.Millisecond

@@ -143,6 +143,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 
 // TestPurgeAfterAStart checks that an HSM finds earlier deletions and an abandoned snapshot by itself, and that later deletions wait.
 func TestPurgeAfterAStart(t *testing.T) {
+	t.Parallel()
 	p := newCluster(t, 1, "cu").hsms[0]
 	c := p.owner()
 	doomed := c.generate("doomed", nil, 1)
@@ -157,7 +158,7 @@ func TestPurgeAfterAStart(t *testing.T) {
 	if found := p.filesWith("doomed"); len(found) != 3 {
 		t.Fatalf("before the purge, the key is in %q", found)
 	}
-	t.Setenv(purging, "yes")
+	p.env = []string{purging + "=yes"}
 	p.start()
 	p.serves()
 	wait.Within(t, maxWait, "the purge", func() bool { return !p.remains(false).Pending })

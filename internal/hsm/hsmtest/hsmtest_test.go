@@ -20,10 +20,12 @@ import (
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/parallel"
 )
 
 func TestMain(m *testing.M) {
 	hsmtest.RunHsm()
+	parallel.AtLeastEight()
 	os.Exit(m.Run())
 }
 
@@ -47,6 +49,7 @@ func crypt(data []byte) hsmproto.CryptRequest {
 
 // TestKillAndReturn kills one of two HSMs. Calls continue, and the HSM is used again after its restart.
 func TestKillAndReturn(t *testing.T) {
+	t.Parallel()
 	cluster := hsmtest.Start(t, 2)
 	cluster.Activate("alice")
 	client := cluster.Client()
@@ -73,6 +76,7 @@ func TestKillAndReturn(t *testing.T) {
 
 // TestKillsUnderLoad restarts the HSMs one after the other under load. No call may fail.
 func TestKillsUnderLoad(t *testing.T) {
+	t.Parallel()
 	cluster := hsmtest.Start(t, 2)
 	cluster.Activate("alice")
 	client := cluster.Client()
@@ -91,6 +95,7 @@ func TestKillsUnderLoad(t *testing.T) {
 
 // TestHungHsm checks that calls in progress on a hanging HSM fail over to another.
 func TestHungHsm(t *testing.T) {
+	t.Parallel()
 	cluster := hsmtest.Start(t, 2)
 	cluster.Activate("alice")
 	client := cluster.Client()
@@ -145,6 +150,7 @@ func roundTrip(ctx context.Context, client *hsmclient.Cluster) error {
 
 // TestLockOut checks that a user is locked after the fifth wrong password.
 func TestLockOut(t *testing.T) {
+	t.Parallel()
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("alice")
 	client := cluster.Client()
@@ -163,6 +169,7 @@ func TestLockOut(t *testing.T) {
 // TestSessionsOfSeveralClients checks that an exclusive login and a password change are refused while another client is
 // logged in as the user.
 func TestSessionsOfSeveralClients(t *testing.T) {
+	t.Parallel()
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate("kmsuser")
 	person, connector, admin := cluster.Client(), cluster.Client(), cluster.Client()

@@ -10,6 +10,7 @@ import (
 
 // TestEverythingRestarts checks that acknowledged changes survive if all processes are killed at once.
 func TestEverythingRestarts(t *testing.T) {
+	t.Parallel()
 	cluster := hsmtest.Start(t, 2)
 	cluster.Activate("alice")
 	client := cluster.Client()

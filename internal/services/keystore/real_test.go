@@ -14,6 +14,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest"
+	"keyward/internal/keywardtest/parallel"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/keystore/connection"
 	"keyward/internal/services/kms/keys"
@@ -21,6 +22,7 @@ import (
 
 func TestMain(m *testing.M) {
 	hsmtest.RunHsm()
+	parallel.AtLeastEight()
 	flag.Parse()
 	asked := false
 	flag.Visit(func(f *flag.Flag) { asked = asked || f.Name == "rapid.checks" })

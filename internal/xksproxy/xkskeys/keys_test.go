@@ -16,6 +16,7 @@ import (
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/hsm/hsmtest/keyholder"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/parallel"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
@@ -26,6 +27,7 @@ import (
 // TestMain lets the test binary run as an HSM, and as a keyward-device that loads fakes.
 func TestMain(m *testing.M) {
 	hsmtest.RunHsm()
+	parallel.AtLeastEight()
 	testscript.Main(m, map[string]func(){device.ProgramName: devicetest.Main})
 }
 
