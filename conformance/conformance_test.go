@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -112,16 +113,13 @@ func (h installation) shell(t *testing.T, dir, script string) string {
 	return own.Shell(dir, script, "")
 }
 
-// onPath builds a tool of the module in the folder clients, and adds it to PATH.
-func onPath(t *testing.T, tool string) {
+// needProgram skips the test unless a command prints a version that matches the expression. Old versions of some clients would call AWS.
+func needProgram(t *testing.T, version string, command ...string) {
 	t.Helper()
-	find := exec.Command("go", "tool", "-n", tool)
-	find.Dir, find.Stderr = "clients", os.Stderr
-	out, err := find.Output()
-	if err != nil {
-		t.Fatalf("building %s: %v", tool, err)
+	out, err := exec.Command(command[0], command[1:]...).CombinedOutput()
+	if err != nil || !regexp.MustCompile(version).Match(out) {
+		t.Skipf("%s is not installed, or too old; make long-tests installs it: %v\n%s", command[0], err, out)
 	}
-	t.Setenv("PATH", filepath.Dir(strings.TrimSpace(string(out)))+":"+os.Getenv("PATH"))
 }
 
 // shows checks that a source file of this package contains the page's code for a client, except for its indentation.

@@ -17,7 +17,7 @@ import (
 
 // cosign signs an artifact and a container image with a key in KMS, and verifies both, also with the public key alone.
 func cosign(t *testing.T, h installation) {
-	onPath(t, "cosign")
+	needProgram(t, `GitVersion: +v3\.`, "cosign", "version")
 	dir, printed := h.typed(t, "cosign")
 	wants(t, printed, "through KMS: Verified OK", "offline: Verified OK")
 	h.cosignRefusals(t, dir)

@@ -10,7 +10,7 @@ import (
 // sops encrypts a file, changes a value, rotates the data key, adds a second KMS key and decrypts with that one alone. It also
 // uses a role.
 func sops(t *testing.T, h installation) {
-	onPath(t, "sops")
+	needProgram(t, `sops 3\.(9|\d\d)\.`, "sops", "--version", "--disable-version-check")
 	dir, printed := h.typed(t, "sops")
 	wants(t, printed, "correct horse battery staple", "much better", "ENC[AES256_GCM,", "much better", `"RoleName": "shop-secrets"`,
 		"token: from a vault")
