@@ -2,6 +2,7 @@ package kms_test
 
 import (
 	"context"
+	"crypto/rsa"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -75,8 +76,9 @@ type world struct {
 	// requests holds the request quotas for the next restart.
 	requests *access.RequestQuotas
 	// settle is Config.Settle for the next restart.
-	settle  time.Duration
-	imports map[string]*awskms.GetParametersForImportOutput
+	settle       time.Duration
+	wrappingKeys *atomic.Int64 // the number that the services have used
+	imports      map[string]*awskms.GetParametersForImportOutput
 
 	mu  sync.Mutex
 	now time.Time
@@ -99,7 +101,7 @@ func newWorld(t testing.TB, limits kms.Limits) *world {
 		t.Fatal(err)
 	}
 	w := &world{TB: t, db: db, store: storagetest.KMSTwice{Store: db.KMS()}, root: root, scope: home, now: start, imports: map[string]*awskms.GetParametersForImportOutput{}}
-	w.stores = newFakeStores(root)
+	w.stores, w.wrappingKeys = newFakeStores(root), new(atomic.Int64)
 	w.restart(limits)
 	return w
 }
@@ -108,7 +110,7 @@ func newWorld(t testing.TB, limits kms.Limits) *world {
 func (w *world) with(t testing.TB) *world {
 	return &world{
 		TB: t, service: w.service, rows: w.rows, other: w.other, otherRows: w.otherRows, store: w.store, db: w.db, stores: w.stores,
-		root: w.root, scope: w.scope, now: w.now, imports: w.imports,
+		root: w.root, scope: w.scope, now: w.now, imports: w.imports, wrappingKeys: w.wrappingKeys,
 	}
 }
 
@@ -126,7 +128,7 @@ func (w *world) start(limits kms.Limits, forget func(kind, ref string) bool) (*k
 		}
 	}}
 	s := kms.New(kms.Config{
-		Store: store, Root: w.root, Directory: w.directory, Default: material.NewDefaultStore(w.root), Stores: w.stores, Now: w.clock,
+		Store: store, Root: w.root, Directory: w.directory, Default: w.defaultStore(), Stores: w.stores, Now: w.clock,
 		Log: slog.New(slog.DiscardHandler), Limits: limits, Requests: w.requests, Settle: w.settle,
 		Horizon: func(context.Context) time.Time { return w.clock().Add(-w.gap) },
 	})
@@ -135,6 +137,21 @@ func (w *world) start(limits kms.Limits, forget func(kind, ref string) bool) (*k
 		rows[row.Name] = row
 	}
 	return s, rows
+}
+
+// sharedWrappingKeys has a func() (*rsa.PrivateKey, error) for each size and number.
+var sharedWrappingKeys sync.Map
+
+// defaultStore returns a store whose nth wrapping key is the same in all worlds, because RSA keys are slow to generate. No world gets a key twice.
+func (w *world) defaultStore() *material.DefaultStore {
+	d := material.NewDefaultStore(w.root)
+	generate := d.NewWrappingKey
+	d.NewWrappingKey = func(bits int) (*rsa.PrivateKey, error) {
+		once := sync.OnceValues(func() (*rsa.PrivateKey, error) { return generate(bits) })
+		shared, _ := sharedWrappingKeys.LoadOrStore([2]int64{int64(bits), w.wrappingKeys.Add(1)}, once)
+		return shared.(func() (*rsa.PrivateKey, error))()
+	}
+	return d
 }
 
 func (w *world) clock() time.Time {

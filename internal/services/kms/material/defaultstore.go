@@ -5,6 +5,7 @@ import (
 	"crypto/cipher"
 	"crypto/hmac"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -42,6 +43,9 @@ const (
 // Material is wiped after use. Objects created from it, such as an AES key schedule or a private key, cannot be wiped
 // with Go's types. They stay in memory until their cache entry is garbage collected.
 type DefaultStore struct {
+	// NewWrappingKey generates the key of an import token. Tests replace it to share these slow keys.
+	NewWrappingKey func(bits int) (*rsa.PrivateKey, error)
+
 	root    RootKey
 	idKey   secret.Bytes // key of the MAC that yields material IDs, so that an ID does not help to guess the material
 	ciphers *keys.Cache[string, cipher.AEAD]
@@ -54,6 +58,8 @@ type DefaultStore struct {
 // NewDefaultStore returns a DefaultStore that uses root.
 func NewDefaultStore(root RootKey) *DefaultStore {
 	return &DefaultStore{
+		NewWrappingKey: func(bits int) (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, bits) },
+
 		root:          root,
 		idKey:         root.Derive("kms key material id"),
 		ciphers:       keys.NewCache[string](keys.NewBudget(memory.Part(cipherPercent, cipherBytes)), func(cipher.AEAD) int64 { return cipherShare }),

@@ -2,7 +2,6 @@ package material
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/binary"
@@ -121,7 +120,7 @@ func (d *DefaultStore) wrappingKey(ctx context.Context, spec types.WrappingKeySp
 		return nil, err
 	}
 	defer d.rsaGeneration.release()
-	key, err := rsa.GenerateKey(rand.Reader, wrappingSizes[spec])
+	key, err := d.NewWrappingKey(wrappingSizes[spec])
 	if err != nil {
 		return nil, fmt.Errorf("kms: making a wrapping key: %w", err)
 	}
