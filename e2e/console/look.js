@@ -14,6 +14,14 @@ if (pictures) mkdirSync(pictures, { recursive: true })
 const combinations = [['dark 360', 'light 1400'], ['light 360', 'dark 1400']]
 let looks = 0
 
+// All rules run on the wide page. On the narrow one, only those run that depend on colours, on scrolling, or on texts and elements that style
+// sheets hide or show.
+const narrowRules = [
+  'color-contrast', 'link-in-text-block', 'scrollable-region-focusable',
+  'aria-command-name', 'aria-dialog-name', 'aria-input-field-name', 'aria-toggle-field-name', 'button-name', 'label', 'link-name', 'select-name', 'summary-name',
+  'aria-hidden-focus', 'aria-required-children', 'bypass', 'nested-interactive', 'td-headers-attr', 'th-has-data-cells',
+]
+
 /**
  * look fails for serious violations of accessibility, if the page is wider than its window, if the buttons of a dialog are out of sight, and if the
  * window of a small laptop cuts off a table: in light and dark, wide and narrow. It also checks the page's commands, and that a dialog names
@@ -40,7 +48,7 @@ export async function look(page, name) {
       const examine = examined.includes(`${colorScheme} ${width}`)
       if (examine || pictures) await page.emulateMedia({ colorScheme })
       if (pictures) await picture(page, `${pictures}/${name}-${colorScheme}-${width}.png`)
-      if (examine) assert.deepEqual(await page.evaluate(violations), [], `${name}, ${colorScheme}, ${width} pixels wide`)
+      if (examine) assert.deepEqual(await page.evaluate(violations, width === 360 ? narrowRules : undefined), [], `${name}, ${colorScheme}, ${width} pixels wide`)
     }
   }
 }
@@ -67,9 +75,13 @@ async function picture(page, path) {
   await undo.evaluate(restore => restore())
 }
 
-/** violations runs in the page. It does not load style sheets and media again, which only rules need that are disabled or not serious. */
-async function violations() {
-  const found = await /** @type {any} */ (globalThis).axe.run({ resultTypes: ['violations'], preload: false })
+/**
+ * violations runs in the page. It does not load style sheets and media again, which only rules need that are disabled or not serious.
+ *
+ * @param {string[] | undefined} runOnly the rules (default: all)
+ */
+async function violations(runOnly) {
+  const found = await /** @type {any} */ (globalThis).axe.run({ ...runOnly && { runOnly }, resultTypes: ['violations'], preload: false })
   const serious = found.violations.filter((/** @type {any} */ { impact }) => impact === 'serious' || impact === 'critical')
   return serious.flatMap((/** @type {any} */ { id, nodes }) => nodes.map((/** @type {any} */ node) => `${id}: ${node.html}\n${node.failureSummary}`))
 }
