@@ -102,11 +102,13 @@ func TestSQLiteHasItsLibc(t *testing.T) {
 
 // TestLinksHaveTargets checks that each relative link in a Markdown file leads to a file, and its anchor to a heading.
 func TestLinksHaveTargets(t *testing.T) {
+	headings := make(map[string][]string)
+	walk(t, ".md", func(path string) { headings[path] = anchors(t, path) })
 	walk(t, ".md", func(path string) {
 		for _, l := range links(t, path) {
 			if _, err := os.Stat(l.path); err != nil {
 				t.Errorf("%s links to %s, which does not exist", path, l.path)
-			} else if l.anchor != "" && !slices.Contains(anchors(t, l.path), l.anchor) {
+			} else if l.anchor != "" && !slices.Contains(headings[l.path], l.anchor) {
 				t.Errorf("%s links to #%s in %s, which has no such heading", path, l.anchor, l.path)
 			}
 		}
@@ -186,7 +188,7 @@ func TestCitationsHaveTargets(t *testing.T) {
 	walk(t, ".md", func(path string) { pages[path], pages[filepath.Base(path)] = true, true })
 	walk(t, ".go", func(path string) {
 		files := token.NewFileSet()
-		file, err := parser.ParseFile(files, path, nil, parser.ParseComments)
+		file, err := parser.ParseFile(files, path, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -201,8 +203,14 @@ var public = regexp.MustCompile(`RFC [0-9]+|FIPS [0-9]+|SP 800-|PKCS ?#[0-9]+|SE
 
 func checkCitations(t *testing.T, at token.Position, comment string, pages map[string]bool) {
 	t.Helper()
-	if found := citation.FindString(quoted.ReplaceAllString(comment, "")); found != "" && !public.MatchString(comment) {
-		t.Errorf("%s: %q has no target", at, found)
+	// The expressions are slow, and most comments have neither a digit nor a file's name.
+	if strings.ContainsAny(comment, "0123456789") {
+		if found := citation.FindString(quoted.ReplaceAllString(comment, "")); found != "" && !public.MatchString(comment) {
+			t.Errorf("%s: %q has no target", at, found)
+		}
+	}
+	if !strings.Contains(comment, ".md") {
+		return
 	}
 	for _, name := range page.FindAllString(comment, -1) {
 		if !pages[name] && !pages[filepath.Join(filepath.Dir(at.Filename), name)] {
