@@ -24,6 +24,9 @@ import (
 // documented are the exceptions that AWS documents for the failures in TestCausesUnderLoad.
 var documented = map[string]bool{"KMSInvalidStateException": true, "KMSInternalException": true, "DependencyTimeoutException": true}
 
+// threeSeconds matches three successive lines of `keyward load` in whose seconds calls have ended.
+var threeSeconds = regexp.MustCompile(`(.* p50 .*\n){3}`)
+
 // TestCausesUnderLoad causes and repairs failures while clients use a key store: an HSM dies, sessions run out, the network is
 // cut and kmsuser is locked. Clients may get only documented errors, none after the repair, and never a wrong plaintext.
 func TestCausesUnderLoad(t *testing.T) {
@@ -53,29 +56,27 @@ func TestCausesUnderLoad(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- load.Wait() }()
 	began := time.Now()
-	works := func(within time.Duration) {
-		t.Helper()
-		deadline := time.Now().Add(within)
-		for apitest.RoundTrip(t.Context(), i.KMS(), key, []byte("recovered")) != nil {
-			if time.Now().After(deadline) {
-				t.Fatalf("no recovery within %v", within)
-			}
-		}
-	}
+	use := func() error { return apitest.RoundTrip(t.Context(), i.KMS(), key, []byte("recovered")) }
 
 	if err := syscall.Kill(i.HSMs()[0].PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	works(5 * time.Second)
+	if err := use(); err != nil {
+		t.Fatalf("the first call after the death of an HSM: %v", err)
+	}
 	i.Await("both HSMs", func() bool { return len(i.HSMs()) == 2 && canCreate(t, i) })
 	exhaustSessions(t, i, key)
-	works(15 * time.Second)
+	for deadline := time.Now().Add(15 * time.Second); use() != nil; {
+		if time.Now().After(deadline) {
+			t.Fatal("no session is free 15 seconds after the clients have left")
+		}
+	}
 	t.Logf("HSM loss and exhausted sessions are over after %v", time.Since(began))
 
 	cluster := exampletest.Cluster(t, i)
 	rule := " --group-id " + aws.ToString(cluster.SecurityGroup) + " --protocol tcp --port 2223-2225 --source-group " + aws.ToString(cluster.SecurityGroup)
 	i.Shell(t.TempDir(), "aws ec2 revoke-security-group-ingress"+rule, "")
-	i.Await("the network to be cut", func() bool { return apitest.RoundTrip(t.Context(), i.KMS(), key, []byte("x")) != nil })
+	i.Await("the network to be cut", func() bool { return use() != nil })
 	var guesses strings.Builder
 	for range 6 {
 		guesses.WriteString("login --username kmsuser --role crypto-user --password notThePassword\n")
@@ -92,15 +93,17 @@ func TestCausesUnderLoad(t *testing.T) {
 	s.Quit()
 	owner.Update("repaired1")
 	owner.Connect(types.ConnectionStateTypeConnected, "")
-	works(5 * time.Second)
+	if err := use(); err != nil {
+		t.Fatalf("the first call after the repair: %v", err)
+	}
 	t.Logf("repaired after %v", time.Since(began))
 
 	// The first line after the repair may still report earlier errors. A line has no percentiles if no call has ended in its second.
 	earlier, later := strings.Count(report(), "\n")+1, ""
-	i.Await("three seconds of load after the repair", func() bool {
+	i.Await("three seconds in a row with calls after the repair", func() bool {
 		lines := strings.SplitAfter(report(), "\n")
 		later = strings.Join(lines[min(earlier, len(lines)):], "")
-		return strings.Count(later, "p50") >= 3
+		return threeSeconds.MatchString(later)
 	})
 	if strings.Contains(later, "Exception") || strings.Contains(later, "no answer") {
 		t.Errorf("after the repair:\n%s", later)
