@@ -107,6 +107,59 @@ test('pages make less than a call a second while another key changes twice a sec
   await context.close()
 })
 
+/**
+ * withSlowCall opens the page of the key store. The first call of an operation takes some time by the browser's clock, and then gets answer.
+ *
+ * @param {string} name @param {(route: import('playwright-core').Route) => Promise<void>} answer @param {number} [time] in milliseconds
+ */
+async function withSlowCall(name, answer, time = 60_000) {
+  const tab = await signedIn()
+  await tab.clock.install()
+  let calls = 0
+  await tab.route('**/', async (route, request) => {
+    if (!request.headers()['x-amz-target']?.endsWith(`.${name}`) || ++calls > 1) return route.continue()
+    await tab.clock.fastForward(time)
+    await answer(route)
+  })
+  await tab.goto(`${start}#/${region}/key-stores/${store}`)
+  return tab
+}
+
+test('a list that was slow follows changes again after 20 seconds', async () => {
+  const tab = await withSlowCall('FindKeys', route => route.continue())
+  await tab.getByText('app/a').first().waitFor()
+  await aws('kms', 'CreateAlias', { AliasName: 'alias/app/0', TargetKeyId: first })
+  await tab.clock.fastForward(20_000)
+  await tab.getByText('app/0').first().waitFor()
+  await tab.context().close()
+})
+
+test('a diagnosis that timed out is repeated without a change', async () => {
+  const tab = await withSlowCall('DiagnoseKeyStore', async route => {
+    const json = await (await route.fetch()).json()
+    json.KeyStores[0].Unknown = [{ Link: 'cluster', Why: 'cloudhsm:DescribeClusters did not answer within 15s' }]
+    await route.fulfill({ json })
+  })
+  await tab.getByText('did not answer within 15s').waitFor()
+  await tab.clock.fastForward(5000)
+  await tab.getByText('did not answer within 15s').waitFor({ state: 'detached' })
+  await tab.context().close()
+})
+
+test('a diagnosis that failed is repeated without a change', async () => {
+  const tab = await withSlowCall('DiagnoseKeyStore', route => route.fulfill({ status: 500, json: { __type: 'InternalFailure' } }), 0)
+  await tab.getByText('InternalFailure').waitFor()
+  await tab.clock.fastForward(5000)
+  await tab.getByText('Everything is healthy').waitFor()
+  await tab.context().close()
+})
+
+test('calls go on after an error page without a date, as HAProxy sends', async t => {
+  t.mock.method(globalThis, 'fetch', async () => new Response('<h1>504 Gateway Time-out</h1>', { status: 504 }), { times: 1 })
+  await assert.rejects(aws('kms', 'ListKeys', {}))
+  await aws('kms', 'ListKeys', {})
+})
+
 test('a new key is no change of its key store, which pages would follow at once', async () => {
   const counts = () => page.evaluate(() => new Promise(resolve => {
     const stream = new EventSource('changes')

@@ -1,6 +1,7 @@
 // What pages show of the installation. Each answer is read once for all parts of a page that need it, and again after a change.
 import { address } from './address.js'
 import { isAffected, isOfOneKey, onlyRare } from './affected.js'
+import { Refusal } from './aws/client.js'
 import { callAll } from './aws/pages.js'
 import { equal } from './aws/values.js'
 import * as changes from './changes.js'
@@ -18,8 +19,16 @@ import { useEffect, useReducer } from './vendor/preact.js'
 /** Answers by Region and operation. */
 const reads = /** @type {Map<string, Read>} */ (new Map())
 
-/** The pause after a long list, as a multiple of the time that reading it took. */
+/** The pause after a long list, as a multiple of the time that reading it took. It is at most maxRest. */
 const longRest = 4
+
+/** The shortest time limit within a diagnosis (internal/diagnosis/gather). A slower diagnosis may lack facts, or report a delay as a fault. */
+const slowDiagnosis = 5000
+/** The pause before such a diagnosis is repeated. */
+const retryRest = 5000
+
+/** isTemporary reports whether an error is a fault of the server or of a proxy. @param {Error} [error] */
+const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable/.test(error.code))
 
 /** isEndless reports whether a list is too long to read all its pages: events, and the keys of a whole Region. @param {AWS.AnyOperation} operation */
 const isEndless = ({ name, input }) => ['LookupEvents', 'FindEvents', 'GetHistory'].includes(name) || (name === 'FindKeys' && !('CustomKeyStoreId' in input))
@@ -33,6 +42,8 @@ class Read {
   left = 0
   #running = false
   #again = false
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #retry
 
   /** @param {AWS.AnyOperation} operation @param {string} region */
   constructor(operation, region) {
@@ -46,6 +57,7 @@ class Read {
     this.#again = this.#running
     if (this.#running) return
     this.#running = true
+    clearTimeout(this.#retry)
     const began = Date.now()
     let long = this.operation.name === 'FindKeys'
     const call = (/** @type {any} */ operation) => session.call(operation, this.region)
@@ -58,12 +70,17 @@ class Read {
     } catch (error) {
       this.#show({ output: this.answer.output, error: /** @type {Error} */ (error) })
     }
+    const took = Date.now() - began
+    // The end of an overload is no change, so no message would replace a diagnosis that timed out.
+    if (this.operation.name === 'DiagnoseKeyStore' && (took >= slowDiagnosis || isTemporary(this.answer.error))) {
+      this.#retry = setTimeout(() => expire(this), retryRest)
+    }
     // Reading thousands of keys is work for keyward and for the browser, so on a busy installation they rest in between.
     const end = () => {
       this.#running = false
       if (this.#again) this.run()
     }
-    if (long) setTimeout(end, longRest * (Date.now() - began))
+    if (long) setTimeout(end, Math.min(longRest * took, maxRest))
     else end()
   }
 
@@ -171,6 +188,12 @@ function plan() {
   clearTimeout(planned)
   const due = Math.max(last + pause, outdated.size ? 0 : nextRound())
   if (outdated.size || waiting.size) planned = setTimeout(readAgain, Math.max(0, due - performance.now()))
+}
+
+/** expire treats an answer as if a change had outdated it. @param {Read} read */
+function expire({ region, operation }) {
+  outdated.add(JSON.stringify([region, operation]))
+  plan()
 }
 
 function readAgain() {

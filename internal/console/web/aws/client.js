@@ -74,7 +74,7 @@ export class Client {
     const { host } = new URL(this.endpoint)
     const signed = this.credentials ? await sign(this.credentials, { host, region, service: signingName, time: await this.now(), headers, body }) : headers
     const response = await request(this.endpoint + '/', { method: 'POST', headers: signed, body })
-    this.#skew = skewOf(response)
+    this.#skew = skewOf(response) ?? this.#skew
     const answer = (target ? json : query).decode(await response.text())
     if (response.ok) return answer
     throw new Refusal((answer.__type ?? answer.Code).split('#').pop(), answer.message ?? answer.Message ?? '')
@@ -92,8 +92,11 @@ export class Client {
   }
 }
 
-/** @param {Response} response */
-const skewOf = response => Date.parse(response.headers.get('date') ?? '') - Date.now()
+/** skewOf returns undefined for a response without a date, such as the error page of a proxy. @param {Response} response */
+function skewOf(response) {
+  const date = Date.parse(response.headers.get('date') ?? '')
+  return Number.isNaN(date) ? undefined : date - Date.now()
+}
 
 /** request is fetch for keyward's addresses. @param {string} url @param {RequestInit} options */
 export async function request(url, options) {
