@@ -10,7 +10,6 @@ import { aws, callIn, createKey, data, signedIn } from './setup.js'
 
 const [{ CustomKeyStoreId, CloudHsmClusterId }] = (await aws('kms', 'DescribeCustomKeyStores', {})).CustomKeyStores
 const page = await signedIn(`key-stores/${CustomKeyStoreId}`)
-page.setDefaultTimeout(60_000) // a page may need two diagnoses of 53 lost keys, one after the other
 const { open, press, dialog } = keyboardOf(page)
 
 /** newKey creates a key in the key store, and encrypts its name with it. @param {string} name */
