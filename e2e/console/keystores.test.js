@@ -98,9 +98,8 @@ describe('custom key stores', () => {
   test('sessions were exhausted a moment ago', async () => {
     keyward('drill', 'start', 'sessions-exhausted')
     try {
-      // The diagnosis shares the CPUs with the drill's 1,500 clients.
-      await link('kmsuser').getByText('At risk', { exact: true }).waitFor({ timeout: 120_000 })
-      await page.getByRole('listitem').getByText('send fewer requests at a time').waitFor({ timeout: 120_000 })
+      await link('kmsuser').getByText('At risk', { exact: true }).waitFor()
+      await page.getByRole('listitem').getByText('send fewer requests at a time').waitFor()
       await look(page, 'key-store-sessions')
     } finally {
       keyward('drill', 'stop') // its clients would outlive the test
