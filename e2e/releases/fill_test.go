@@ -117,21 +117,27 @@ func (f *filler) refuse(name, code string) {
 }
 
 func (f *filler) fill() {
-	if *kind == "backup" { // the other archives have everything else
+	if *kind == "backup" { // the other archives have all kinds of keys and users
 		f.rotated()
 		f.createUsed("key store", f.inStore())
-		return
+	} else {
+		f.keys()
+		f.imported()
+		f.replicas()
+		f.users()
+		f.otherAccount()
 	}
-	f.keys()
-	f.imported()
-	f.replicas()
-	f.users()
-	f.otherAccount()
-	if *kind != "serve" { // which has no HSMs
+	if *kind == "sqlite" || *kind == "postgres" {
 		f.storeKeys()
 		f.hsmUsers()
 		f.deletedCluster()
 	}
+	if *kind != "serve" { // which has no HSMs
+		f.guardedCluster()
+	}
+	f.people()
+	f.enclaveRoot()
+	f.replaceSecrets()
 }
 
 func (f *filler) keys() {

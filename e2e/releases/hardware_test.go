@@ -42,12 +42,17 @@ func proxyOf(t *testing.T, dir string) *keywardtest.Proxy {
 	p.Binary = keywardtest.Binary(t)
 	run(t, "mv", filepath.Join(dir, "proxy"), p.Data)
 	path := filepath.Join(p.Data, "proxy.json")
-	settings, err := os.ReadFile(path)
+	write(t, path, bytes.ReplaceAll(read(t, path), []byte("DATA-FOLDER"), []byte(filepath.Join(dir, "data")))) // it uses the installation's cluster
+	return p
+}
+
+func read(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, path, bytes.ReplaceAll(settings, []byte("DATA-FOLDER"), []byte(filepath.Join(dir, "data")))) // it uses the installation's cluster
-	return p
+	return content
 }
 
 func write(t *testing.T, path string, content []byte) {

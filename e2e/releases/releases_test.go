@@ -35,16 +35,7 @@ func TestDataOfReleases(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, archive)
 			checkHardwareSeals(t, dir)
-			proxy := proxyOf(t, dir)
-			i, saved := open(t, dir, append(proxy.Flags(), "--xks-timeout", "30s")...)
-			i.Kill()
-			i.Up()
-			if exists(proxy.Data) || len(saved.Shell) > 0 {
-				i.AwaitHSMs()
-			}
-			if exists(proxy.Data) {
-				proxy.Up()
-			}
+			i, saved := openTwice(t, dir)
 			saved.check(t, i)
 			checkDefaults(t, i)
 			i.Stop()
@@ -95,6 +86,22 @@ func TestFolderOfNewerRelease(t *testing.T) {
 	}
 }
 
+// openTwice is open, but kills the installation and starts it again. It returns when the HSMs and the archive's proxy are ready.
+func openTwice(t *testing.T, dir string) (*keywardtest.Installation, *results) {
+	t.Helper()
+	proxy := proxyOf(t, dir)
+	i, saved := open(t, dir, append(proxy.Flags(), "--xks-timeout", "30s")...)
+	i.Kill()
+	i.Up()
+	if exists(proxy.Data) || len(saved.Shell) > 0 || saved.Files["guarded.sh"] != "" {
+		i.AwaitHSMs()
+	}
+	if exists(proxy.Data) {
+		proxy.Up()
+	}
+	return i, saved
+}
+
 // open starts the installation in an unpacked archive, and returns what its release returned. An archive with neither a data folder nor a backup
 // is of `keyward serve`.
 func open(t *testing.T, dir string, flags ...string) (*keywardtest.Installation, *results) {
@@ -107,6 +114,8 @@ func open(t *testing.T, dir string, flags ...string) (*keywardtest.Installation,
 	if err := json.Unmarshal(text, saved); err != nil {
 		t.Fatal(err)
 	}
+	saved.provider = startProvider(t, saved)
+	env := []string{saved.provider.env}
 	var url string
 	if exists(filepath.Join(dir, dumpFile)) {
 		url = postgrestest.Database(t, "")
@@ -114,14 +123,14 @@ func open(t *testing.T, dir string, flags ...string) (*keywardtest.Installation,
 	}
 	data, backup := filepath.Join(dir, "data"), filepath.Join(dir, "backup.kwb")
 	if !exists(data) && !exists(backup) {
-		return keywardtest.Nodes(t, url, 1, keywardtest.Options{Seal: filepath.Join(dir, "seal.key")})[0], saved
+		return keywardtest.Nodes(t, url, 1, keywardtest.Options{Seal: filepath.Join(dir, "seal.key"), Env: env})[0], saved
 	}
 	if url != "" {
 		if err := os.WriteFile(filepath.Join(data, "database"), []byte(url), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	i := keywardtest.Prepare(t, keywardtest.Options{Data: data, Args: flags})
+	i := keywardtest.Prepare(t, keywardtest.Options{Data: data, Args: flags, Env: env})
 	// Some installations have a passphrase as their second seal. Each seal opens the directory and its backups.
 	secondSeal := filepath.Join(dir, "seal-passphrase")
 	if exists(backup) {

@@ -29,10 +29,14 @@ import (
 type results struct {
 	Calls   []call
 	Shell   []command
-	Scripts []script `json:",omitempty"`
+	Scripts []script          `json:",omitempty"`
+	Files   map[string]string `json:",omitempty"` // by name; scripts run in a directory with these files
+	SignsIn bool              `json:",omitempty"` // people sign in at the provider of startProvider
 	Restore restore
 	Refill  restore        `json:",omitzero"` // a cluster without HSMs
 	Lists   map[string]any // see readLists
+
+	provider *provider
 }
 
 // call is an API call with its answer: members of the output, or an error code.
@@ -66,19 +70,12 @@ type restore struct {
 // check repeats the calls and commands on the running installation, and compares the results.
 func (r *results) check(t *testing.T, i *keywardtest.Installation) {
 	t.Helper()
-	for _, c := range r.Calls {
-		out, err := c.do(t.Context(), i.Config())
-		var refused smithy.APIError
-		switch {
-		case errors.As(err, &refused) && refused.ErrorCode() == c.Error:
-		case err != nil || c.Error != "" || !includes(out, c.Want):
-			t.Errorf("%s with %s: %v, %v", c.Operation, c.Name, out, err)
-		}
-	}
+	r.checkCalls(t, i)
 	for _, s := range r.Scripts {
-		if out := i.Shell(t.TempDir(), s.Script, ""); !strings.Contains(out, s.Want) {
-			t.Errorf("%s: %s", s.Script, out)
-		}
+		s.check(t, i, r)
+	}
+	if r.SignsIn {
+		r.provider.check(t, i)
 	}
 	for _, c := range r.Shell {
 		c.check(t, i, "")
@@ -96,6 +93,37 @@ func (r *results) check(t *testing.T, i *keywardtest.Installation) {
 		if cluster.Command != "" {
 			cluster.check(t, i)
 		}
+	}
+}
+
+func (r *results) checkCalls(t *testing.T, i *keywardtest.Installation) {
+	t.Helper()
+	for _, c := range r.Calls {
+		out, err := c.do(t.Context(), i.Config())
+		var refused smithy.APIError
+		switch {
+		case errors.As(err, &refused) && refused.ErrorCode() == c.Error:
+		case err != nil || c.Error != "" || !includes(out, c.Want):
+			t.Errorf("%s with %s: %v, %v", c.Operation, c.Name, out, err)
+		}
+	}
+}
+
+// writeFiles returns a new directory with the saved files.
+func (r *results) writeFiles(t *testing.T) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	for name, content := range r.Files {
+		write(t, filepath.Join(dir, name), []byte(content))
+	}
+	return dir
+}
+
+// check runs the script among the saved files.
+func (s script) check(t *testing.T, i *keywardtest.Installation, saved *results) {
+	t.Helper()
+	if out := i.Shell(saved.writeFiles(t), s.Script, ""); !strings.Contains(out, s.Want) {
+		t.Errorf("%s: %q is not in:\n%s", s.Script, s.Want, out)
 	}
 }
 

@@ -27,10 +27,13 @@ func TestSave(t *testing.T) {
 	dir := t.TempDir()
 	f := filler{t: t, saved: new(results)}
 	if *from != "" {
-		f.i, f.saved = open(t, unpack(t, archive(*from)))
+		run(t, "tar", "-xzf", archive(*from), "-C", dir, "--exclude=./data", "--exclude=./"+dumpFile) // further seals, and the proxy
+		f.i, f.saved = openTwice(t, unpack(t, archive(*from)))
+		f.saved.checkCalls(t, f.i)
 		f.use("later", "", "alias/app")
 	} else {
-		f.i = startNew(t)
+		f.saved.provider = startProvider(t, f.saved)
+		f.i = startNew(t, f.saved.provider.env)
 		f.fill()
 	}
 	switch *kind {
@@ -68,19 +71,21 @@ if [ -n "${DATABASE:-}" ]; then pg_dump --file=database.sql "$DATABASE"; fi`, ""
 
 func archive(name string) string { return filepath.Join("testdata", name+".tar.gz") }
 
-// startNew starts an empty installation. That of `keyward up` has two key stores.
-func startNew(t *testing.T) *keywardtest.Installation {
+// startNew starts an empty installation. That of `keyward up` has further key stores beside the example.
+func startNew(t *testing.T, env ...string) *keywardtest.Installation {
 	t.Helper()
 	if *kind == "serve" {
-		return keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{})[0]
+		return keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{Env: env})[0]
 	}
 	seed := filepath.Join(t.TempDir(), "seed.yaml")
-	if err := os.WriteFile(seed, []byte("keyStores: [{name: "+keptStore+"}]\n"), 0o600); err != nil {
-		t.Fatal(err)
+	stores := "keyStores:\n- name: " + guardedStore + "\n"
+	if *kind != "backup" {
+		stores += "- name: " + keptStore + "\n"
 	}
+	write(t, seed, []byte(stores))
 	args := []string{"--seed", seed}
 	if *kind == "postgres" {
 		args = append(args, "--database", postgrestest.Database(t, ""))
 	}
-	return keywardtest.Start(t, keywardtest.Options{Args: args})
+	return keywardtest.Start(t, keywardtest.Options{Args: args, Env: env})
 }
