@@ -27,7 +27,7 @@ func (f *filler) hsmUsers() {
 	}
 	f.hsm(cluster, "admin", admin, "user list", done)
 	f.hsm(cluster, "crypto-user", "app:password1", "key list --verbose", `"label": "kept"`)
-	wrong := command{Cluster: cluster, Role: "crypto-user", PIN: "locked:wrong", Command: "key list", Want: "Login failed"}
+	wrong := command{Cluster: cluster, Role: "crypto-user", PIN: "locked:wrong-password", Command: "key list", Want: "Login failed"}
 	for range 14 { // seven on each HSM
 		wrong.check(f.t, f.i, "")
 	}
