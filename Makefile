@@ -6,7 +6,7 @@ SHELL = bash
 # As in .ci/run, so that both share Go's cache, in all clones.
 export GOFLAGS += -trimpath
 
-.PHONY: build library help static test check site suite suites long-tests fuzz lint newest-sdk replacements bench faults ci release
+.PHONY: build library help static test check site suite suites long-tests exhaustive fuzz lint newest-sdk replacements bench faults ci release
 .PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test
 
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
@@ -49,6 +49,14 @@ suites: ## the suites that guard what has changed since a commit, as in SINCE=or
 
 long-tests: ## the core and all suites
 	$(MAKE) suite NAME=all
+
+exhaustive: export PATH := $(CURDIR)/dist/conda/bin:$(PATH):/usr/sbin
+exhaustive: export CGO_ENABLED = 0
+exhaustive: ## all cases of the tests of which the suites run a sample; before a release
+	.ci/install
+	.ci/gate list >/dev/null
+	go test -json -tags long ./e2e/doctor -count=1 -timeout 60m -run 'TestPairs|TestFixWithoutShell' -args -all-pairs -all-fixes | dist/gate report
+	go test -json -tags long ./e2e/machines -count=1 -timeout 60m -parallel 4 -args -full | dist/gate report
 
 # An interrupt ends the run, because -fuzztime sometimes reports its own deadline as a failure (golang/go#75804).
 fuzz: ## compare the API's HTTP server with net/http's, on generated requests for a minute
