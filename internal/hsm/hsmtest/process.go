@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"testing"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/logs"
