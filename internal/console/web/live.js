@@ -24,8 +24,9 @@ const longRest = 4
 
 /** The shortest time limit within a diagnosis (internal/diagnosis/gather). A slower diagnosis may lack facts, or report a delay as a fault. */
 const slowDiagnosis = 5000
-/** The pause before such a diagnosis is repeated. */
+/** The first pause before such a diagnosis is repeated. It doubles up to the second value, so that open pages do not prolong an overload. */
 const retryRest = 5000
+const maxRetryRest = 60_000
 
 /** isTemporary reports whether an error is a fault of the server or of a proxy. @param {Error} [error] */
 const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable/.test(error.code))
@@ -44,6 +45,7 @@ class Read {
   #again = false
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #retry
+  #retryRest = retryRest
 
   /** @param {AWS.AnyOperation} operation @param {string} region */
   constructor(operation, region) {
@@ -73,7 +75,10 @@ class Read {
     const took = Date.now() - began
     // The end of an overload is no change, so no message would replace a diagnosis that timed out.
     if (this.operation.name === 'DiagnoseKeyStore' && (took >= slowDiagnosis || isTemporary(this.answer.error))) {
-      this.#retry = setTimeout(() => expire(this), retryRest)
+      this.#retry = setTimeout(() => expire(this), this.#retryRest)
+      this.#retryRest = Math.min(2 * this.#retryRest, maxRetryRest)
+    } else {
+      this.#retryRest = retryRest
     }
     // Reading thousands of keys is work for keyward and for the browser, so on a busy installation they rest in between.
     const end = () => {
