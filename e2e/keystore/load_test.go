@@ -105,6 +105,9 @@ func TestCausesUnderLoad(t *testing.T) {
 		later = strings.Join(lines[min(earlier, len(lines)):], "")
 		return threeSeconds.MatchString(later)
 	})
+	if without := strings.Count(later, "\n") - strings.Count(later, "p50"); without > 10 {
+		t.Errorf("%d seconds without calls after the repair:\n%s", without, later)
+	}
 	if strings.Contains(later, "Exception") || strings.Contains(later, "no answer") {
 		t.Errorf("after the repair:\n%s", later)
 	}

@@ -137,7 +137,7 @@ func (f *filler) fill() {
 	}
 	f.people()
 	f.enclaveRoot()
-	f.replaceSecrets()
+	f.replaceSecrets() // last: a later change of a cluster would get an interim backup, which expires after a day
 }
 
 func (f *filler) keys() {
