@@ -68,6 +68,7 @@ type Installation struct {
 	process  *exec.Cmd
 	ready    chan string   // receives the endpoint
 	isReady  bool          // Ready has received it
+	killed   bool          // by Kill or KillUp
 	exited   chan struct{} // closed while there is no process
 	log      *os.File
 	env      map[string]string
@@ -138,6 +139,7 @@ func (i *Installation) Launch() {
 	}
 	ready, exited := make(chan string, 1), make(chan struct{})
 	i.process, i.ready, i.isReady, i.exited = process, ready, false, exited
+	i.killed = false
 	go func() {
 		scanner := bufio.NewScanner(stdout)
 		for scanner.Scan() {
@@ -202,6 +204,7 @@ func (i *Installation) Starting() bool {
 // Kill kills `keyward up` and all its HSMs with SIGKILL.
 func (i *Installation) Kill() {
 	i.T.Helper()
+	i.killed = true
 	hsms := i.HSMs()
 	pids := []int{i.process.Process.Pid}
 	for _, h := range hsms {
@@ -253,6 +256,7 @@ func runs(pid int) bool {
 // KillUp kills `keyward up` with SIGKILL, but not its HSMs. It may have ended.
 func (i *Installation) KillUp() {
 	i.T.Helper()
+	i.killed = true
 	if err := i.process.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		i.T.Fatal(err)
 	}
@@ -287,8 +291,8 @@ func (i *Installation) finish() {
 	select {
 	case <-i.exited:
 		// After this message, the gate does not repeat a test that has waited for the process in vain.
-		if i.T.Failed() && i.process != nil && i.process.ProcessState.ExitCode() > 0 {
-			i.T.Logf("keyward had ended with status %d", i.process.ProcessState.ExitCode())
+		if i.T.Failed() && i.process != nil && !i.killed && !i.process.ProcessState.Success() {
+			i.T.Logf("keyward had ended: %v", i.process.ProcessState)
 		}
 	default:
 		i.Stop()

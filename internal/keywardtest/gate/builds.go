@@ -122,7 +122,7 @@ func (r runner) compile(jobs []job) error {
 	for g, packages := range groups {
 		list := r.goCommand(g.build, g.root, "list", append([]string{"-export", "-test", "-f", "{{/* nothing */}}"}, packages...)...)
 		if out, err := list.CombinedOutput(); err != nil {
-			return fmt.Errorf("compiling the tests: %r\n%s", err, out)
+			return fmt.Errorf("compiling the tests: %w\n%s", err, out)
 		}
 	}
 	return nil

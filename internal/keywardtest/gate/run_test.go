@@ -40,7 +40,7 @@ func TestRuns(t *testing.T) {
 		{name: "subtest", body: `t.Run("step", func(t *testing.T) { t.Fail() })`, printed: "repeat plain sample TestIt\n"},
 		{name: "parallel subtest", body: `t.Run("it's", late)`, printed: `repeat plain sample 'TestIt/it'\''s'`},
 		{name: "crash", body: `go panic("in the background"); select {}`, printed: "in the background"},
-		{name: "compile error", body: `missing()`, printed: "undefined: missing"},
+		{name: "compile error", body: `missing()`, printed: "compiling the tests: exit status 1\n"},
 		{name: "absent subtest", rows: "plain shares sample TestIt/gone", printed: "TestIt/gone did not run"},
 		{name: "no test", rows: "plain shares sample TestIt TestOther", printed: "no test ran"},
 

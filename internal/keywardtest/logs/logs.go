@@ -27,7 +27,7 @@ var Crash = regexp.MustCompile(`DATA RACE|panic: |fatal error: `)
 // Capture returns a writer for a program's output. If the test fails, it prints the end of the output.
 func Capture(t testing.TB, name string) io.Writer {
 	t.Helper()
-	output := new(tail)
+	output := new(buffer)
 	onFailure(t, func() {
 		output.mu.Lock()
 		defer output.mu.Unlock()
@@ -40,7 +40,7 @@ func Capture(t testing.TB, name string) io.Writer {
 func File(t testing.TB, name, path string) {
 	t.Helper()
 	start := size(path)
-	onFailure(t, func() { show(t, name, readEnd(path, start)) })
+	onFailure(t, func() { show(t, name, read(path, start)) })
 }
 
 // Files prints the end of each file in dir that matches a pattern, such as *.log, if the test fails.
@@ -52,7 +52,7 @@ func Files(t testing.TB, dir, pattern string) {
 			t.Error(err)
 		}
 		for _, name := range names {
-			show(t, name, readEnd(filepath.Join(dir, name), 0))
+			show(t, name, read(filepath.Join(dir, name), 0))
 		}
 	})
 }
@@ -70,7 +70,7 @@ func onFailure(t testing.TB, do func()) {
 // show prints a log unless it is empty. The gate distinguishes logs from failures by the words "log of".
 func show(t testing.TB, name string, text []byte) {
 	if len(text) > 0 {
-		t.Logf("log of %s:\n%s", name, text)
+		t.Logf("log of %s:\n%s", name, excerpt(text))
 	}
 }
 
@@ -83,11 +83,14 @@ func size(path string) int64 {
 	return info.Size()
 }
 
-// readEnd returns the last bytes of a file, but none before the offset start. If a program crashed earlier, the beginning of its
-// report comes first. It returns nothing if the file is missing.
-func readEnd(path string, start int64) []byte {
+// read returns a file from the offset start on, or nothing if the file is missing.
+func read(path string, start int64) []byte {
 	text, _ := os.ReadFile(path)
-	text = text[min(start, int64(len(text))):]
+	return text[min(start, int64(len(text))):]
+}
+
+// excerpt returns the end of a log. If the program crashed earlier, the beginning of its report comes first.
+func excerpt(text []byte) []byte {
 	end := max(0, len(text)-limit)
 	if at := Crash.FindIndex(text); at != nil && at[0] < end {
 		return slices.Concat(text[at[0]:min(at[0]+limit, end)], []byte("\n…\n"), text[end:])
@@ -95,16 +98,15 @@ func readEnd(path string, start int64) []byte {
 	return text[end:]
 }
 
-// tail keeps the last bytes that are written to it.
-type tail struct {
+// buffer collects the output of a program.
+type buffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (w *tail) Write(p []byte) (int, error) {
+func (w *buffer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.text = append(w.text, p...)
-	w.text = w.text[max(0, len(w.text)-limit):]
 	return len(p), nil
 }

@@ -65,3 +65,11 @@ func TestOnlyFailedTestsPrintLogs(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlyCrashIsPrinted(t *testing.T) {
+	r := &recorder{TB: t, failed: true}
+	r.run(func() { fmt.Fprint(Capture(r, "HSM"), "started\npanic: early\n", strings.Repeat("x", 3*limit), "end") })
+	if got := r.messages[0]; !strings.HasPrefix(got, "log of HSM:\npanic: early\n") || !strings.HasSuffix(got, "end") || len(got) > 3*limit {
+		t.Errorf("got %d bytes: %.40q", len(got), got)
+	}
+}
