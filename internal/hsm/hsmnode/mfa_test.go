@@ -2,7 +2,6 @@ package hsmnode
 
 import (
 	"crypto"
-	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/rsatest"
 )
 
 // factor is a user's key pair for MFA.
@@ -19,11 +19,7 @@ type factor struct {
 }
 
 func newFactor(t *testing.T) factor {
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return factor{t, key}
+	return factor{t, rsatest.Key(2048)}
 }
 
 func (f factor) sign(digest []byte) []byte {

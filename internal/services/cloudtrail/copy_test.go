@@ -11,7 +11,7 @@ import (
 
 // TestNodesCopyFiles lets two nodes with separate directories take turns. Each directory must get all files, and there must be one chain.
 func TestNodesCopyFiles(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldWithoutKey(t)
 	folders := []string{w.trailDir(), filepath.Join(w.dir, "other")}
 	nodes := []*trail.Service{w.node(folders[0]), w.node(folders[1])}
 	for hour := range 3 {

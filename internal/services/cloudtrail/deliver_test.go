@@ -67,7 +67,7 @@ func cachedText(t testing.TB, what string, got, want []string) {
 }
 
 func TestDelivery(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldWithoutKey(t)
 	w.deliveries(3)
 	w.keep("X", func(e *audit.Event) { e.Region = "eu-west-1" })
 	w.deliver()
@@ -105,7 +105,7 @@ func TestDelivery(t *testing.T) {
 
 // TestBucket checks that the name in digests never changes. Installations of earlier releases have signed digests, but no setting.
 func TestBucket(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldWithoutKey(t)
 	choose := func(name, want string) {
 		t.Helper()
 		if got, err := trail.ChooseBucket(t.Context(), w.db, name); err != nil || got != want {
@@ -115,10 +115,10 @@ func TestBucket(t *testing.T) {
 	choose("logs", "logs")
 	choose("", "logs")
 	choose("others", "logs")
-	w = newWorld(t)
+	w = newWorldWithoutKey(t)
 	w.deliveries(1)
 	choose("logs", "trail")
-	w = newWorld(t)
+	w = newWorldWithoutKey(t)
 	choose("", "trail")
 }
 

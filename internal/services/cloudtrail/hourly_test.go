@@ -76,7 +76,7 @@ func TestOwnRegionHasADigestEveryHour(t *testing.T) {
 
 // TestNodesShareEmptyDigests checks that each hour has one digest, whichever node writes it, and that all nodes have a copy.
 func TestNodesShareEmptyDigests(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldWithoutKey(t)
 	w.ownRegion()
 	w.deliveries(1)
 	dirs := []string{t.TempDir(), t.TempDir()}

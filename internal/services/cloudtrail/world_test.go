@@ -3,6 +3,7 @@ package cloudtrail_test
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/sealedsetting"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/rsatest"
 	trail "keyward/internal/services/cloudtrail"
 	"keyward/internal/storage/sqlite"
 	"keyward/internal/storage/sqlitetest"
@@ -50,7 +54,16 @@ type world struct {
 	wrong   bool      // trail.Config.ClockWrong
 }
 
+// newWorld returns a world that already has its signing key, which is slow to generate.
 func newWorld(t testing.TB) *world {
+	t.Helper()
+	w := newWorldWithoutKey(t)
+	sealed := must.Get(w.root.Seal(sealedsetting.TrailKey, x509.MarshalPKCS1PrivateKey(rsatest.Key(2048))))
+	must.Do(t, w.db.PutSetting(t.Context(), sealedsetting.TrailKey, sealed))
+	return w
+}
+
+func newWorldWithoutKey(t testing.TB) *world {
 	t.Helper()
 	w := &world{TB: t, dir: t.TempDir(), now: time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)}
 	var err error

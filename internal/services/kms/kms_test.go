@@ -23,6 +23,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/keywardtest/rsatest"
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/access"
 	"keyward/internal/services/kms/keys"
@@ -76,9 +77,8 @@ type world struct {
 	// requests holds the request quotas for the next restart.
 	requests *access.RequestQuotas
 	// settle is Config.Settle for the next restart.
-	settle       time.Duration
-	wrappingKeys *atomic.Int64 // the number that the services have used
-	imports      map[string]*awskms.GetParametersForImportOutput
+	settle  time.Duration
+	imports map[string]*awskms.GetParametersForImportOutput
 
 	mu  sync.Mutex
 	now time.Time
@@ -101,7 +101,7 @@ func newWorld(t testing.TB, limits kms.Limits) *world {
 		t.Fatal(err)
 	}
 	w := &world{TB: t, db: db, store: storagetest.KMSTwice{Store: db.KMS()}, root: root, scope: home, now: start, imports: map[string]*awskms.GetParametersForImportOutput{}}
-	w.stores, w.wrappingKeys = newFakeStores(root), new(atomic.Int64)
+	w.stores = newFakeStores(root)
 	w.restart(limits)
 	return w
 }
@@ -110,7 +110,7 @@ func newWorld(t testing.TB, limits kms.Limits) *world {
 func (w *world) with(t testing.TB) *world {
 	return &world{
 		TB: t, service: w.service, rows: w.rows, other: w.other, otherRows: w.otherRows, store: w.store, db: w.db, stores: w.stores,
-		root: w.root, scope: w.scope, now: w.now, imports: w.imports, wrappingKeys: w.wrappingKeys,
+		root: w.root, scope: w.scope, now: w.now, imports: w.imports,
 	}
 }
 
@@ -139,17 +139,18 @@ func (w *world) start(limits kms.Limits, forget func(kind, ref string) bool) (*k
 	return s, rows
 }
 
-// sharedWrappingKeys has a func() (*rsa.PrivateKey, error) for each size and number.
-var sharedWrappingKeys sync.Map
+// generated has the sizes of which a store has generated a wrapping key.
+var generated sync.Map
 
-// defaultStore returns a store whose nth wrapping key is the same in all worlds, because RSA keys are slow to generate. No world gets a key twice.
+// defaultStore returns a store that generates only the first wrapping key of each size itself, because that is slow.
 func (w *world) defaultStore() *material.DefaultStore {
 	d := material.NewDefaultStore(w.root)
 	generate := d.NewWrappingKey
 	d.NewWrappingKey = func(bits int) (*rsa.PrivateKey, error) {
-		once := sync.OnceValues(func() (*rsa.PrivateKey, error) { return generate(bits) })
-		shared, _ := sharedWrappingKeys.LoadOrStore([2]int64{int64(bits), w.wrappingKeys.Add(1)}, once)
-		return shared.(func() (*rsa.PrivateKey, error))()
+		if _, again := generated.LoadOrStore(bits, true); again {
+			return rsatest.Key(bits), nil
+		}
+		return generate(bits)
 	}
 	return d
 }

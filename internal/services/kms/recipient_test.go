@@ -24,6 +24,7 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/secret"
+	"keyward/internal/keywardtest/rsatest"
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/attestation"
 )
@@ -40,8 +41,7 @@ func newEnclave(t *testing.T) *enclave {
 	var err error
 	e.ca, err = attestation.NewTestCA(secret.New([]byte(rand.Text())))
 	e.check(err)
-	e.key, err = rsa.GenerateKey(rand.Reader, 2048)
-	e.check(err)
+	e.key = rsatest.Key(2048)
 	roots := func(context.Context) ([]*x509.Certificate, error) { return []*x509.Certificate{e.ca.Root}, nil }
 	e.service.Use.EnclaveRoots, e.other.Use.EnclaveRoots = roots, roots
 	return e

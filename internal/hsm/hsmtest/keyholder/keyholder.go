@@ -3,13 +3,13 @@ package keyholder
 
 import (
 	"crypto"
-	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/rsatest"
 )
 
 // Holder is a user with a key pair for approvals.
@@ -21,7 +21,7 @@ type Holder struct {
 
 // New generates a key pair for a crypto user.
 func New(name string) Holder {
-	return Holder{name, hsmproto.RoleCryptoUser, must.Get(rsa.GenerateKey(rand.Reader, 2048))}
+	return Holder{name, hsmproto.RoleCryptoUser, rsatest.Key(2048)}
 }
 
 // NewAdmin generates a key pair for an admin.

@@ -25,6 +25,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"keyward/internal/keywardtest/rsatest"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/identitytest"
 	"keyward/internal/services/identity/oidc"
@@ -71,10 +72,7 @@ func newIssuer(t *testing.T) *issuer {
 // rotate makes the issuer sign with a new key.
 func (i *issuer) rotate(t *testing.T, id string) {
 	t.Helper()
-	k, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	k := rsatest.Key(2048)
 	i.private = k
 	i.keys.Store(&[]any{jose.JSONWebKey{Key: k.Public(), KeyID: id, Algorithm: "RS256", Use: "sig"}})
 }
@@ -150,8 +148,7 @@ func TestAssumeRoleWithWebIdentity(t *testing.T) {
 func TestInvalidTokens(t *testing.T) {
 	w, i := identitytest.New(t), newIssuer(t)
 	role := federated(w, i)
-	forger, err := rsa.GenerateKey(rand.Reader, 2048)
-	w.Must(err)
+	forger := rsatest.Key(2048)
 	curve, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	w.Must(err)
 	with := func(name string, value any) map[string]any {
