@@ -1,15 +1,21 @@
-package sqlite
+package sqlite_test
 
 import (
-	"path/filepath"
 	"testing"
 
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/storage/sqlite"
+	"keyward/internal/storage/sqlitetest"
 	"keyward/internal/storage/sqlstore"
 	"keyward/internal/storage/storagetest"
 )
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	storagetest.Databases(t, func(t *testing.T) *sqlstore.DB {
-		return open(t, filepath.Join(t.TempDir(), "keyward.db"), true).DB
+		db, err := sqlite.Open(t.Context(), sqlitetest.Create(t, t.TempDir()), sqlite.Options{})
+		must.Do(t, err)
+		t.Cleanup(func() { must.Do(t, db.Close()) })
+		return db.DB
 	})
 }

@@ -26,6 +26,7 @@ func TestPurge(t *testing.T) {
 
 // TestPurgeAfterAnUpgrade checks that rows which an earlier release has deleted leave the file, but only once no query reads the old pages.
 func TestPurgeAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "keyward.db")
 	earlier := openOld(t, path, 30)
 	defer earlier.Close()
