@@ -63,6 +63,7 @@ func TestFailedOrders(t *testing.T) {
 		"another provisioner": {"/order", refuse(unauthorized), "opens a new one", true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			db, root := newDatabase(t)
 			flags := faultyCA(t, c.path, c.answer)
 			a := openACME(t, flags, db, root, nil)
