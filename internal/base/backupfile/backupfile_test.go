@@ -9,6 +9,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
+	"keyward/internal/keywardtest/scale"
 )
 
 // world is a root key with two seals.
@@ -111,8 +112,9 @@ func (w world) refusedAt(t *testing.T, at int, whole []byte) {
 func TestOnlyWholeFilesOpen(t *testing.T) {
 	w := newWorld(t)
 	short := w.write(t, []byte("keys"), []byte("events"))
-	for at := range short {
-		w.refusedAt(t, at, short)
+	places := scale.Rounds(len(short))
+	for n := range places {
+		w.refusedAt(t, n*len(short)/places, short)
 	}
 	whole := w.write(t, make([]byte, 2*pieceSize+100))
 	const sealed = prefixSize + pieceSize + tagSize

@@ -18,10 +18,11 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/scale"
 )
 
 var (
-	schedules = flag.Uint64("schedules", 200, "number of random schedules of faults and replacements")
+	schedules = flag.Uint64("schedules", uint64(scale.Rounds(200)), "number of random schedules of faults and replacements")
 	firstSeed = flag.Uint64("seed", 0, "seed of the first schedule")
 )
 

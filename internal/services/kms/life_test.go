@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/scale"
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/keys"
 )
@@ -51,6 +52,7 @@ func fewer(t *testing.T, checks string) {
 // not change anything.
 func TestLives(t *testing.T) {
 	fewer(t, "25")
+	scale.Checks(t)
 	rapid.Check(t, func(r *rapid.T) {
 		l := &lives{world: newWorld(t, kms.Limits{})}
 		l.keys = []string{*l.createKey().KeyId, *l.createPrimary().KeyId, *l.createExternal(multiRegion).KeyId}

@@ -10,6 +10,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awskms "github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/keywardtest/scale"
 )
 
 // mix runs random operations with one key of each kind. It checks the results against the known plaintexts and
@@ -40,7 +42,7 @@ type signature struct {
 	signature []byte
 }
 
-// mixedOperations runs 10,000 operations.
+// mixedOperations runs 10,000 operations, or a sample of them.
 func mixedOperations(t *testing.T, w *world, all zoo) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -53,7 +55,7 @@ func mixedOperations(t *testing.T, w *world, all zoo) {
 	steps := []func(){m.encrypt, m.encrypt, m.decrypt, m.decrypt, m.reEncrypt, m.dataKey, m.dataKeyPair, m.sign, m.verify, m.mac, m.agree, m.encapsulate}
 	m.encrypt()
 	m.sign()
-	for m.total() < 10_000 && !t.Failed() {
+	for m.total() < scale.Rounds(10_000) && !t.Failed() {
 		steps[m.IntN(len(steps))]()
 	}
 	t.Log(m.done)

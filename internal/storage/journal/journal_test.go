@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"keyward/internal/keywardtest/scale"
 )
 
 // tester is implemented by *testing.T, *testing.B and *rapid.T.
@@ -126,6 +128,7 @@ func TestLengths(t *testing.T) {
 
 // TestAsAList compares the journal with a list after random appends, drops, restarts and interrupted writes.
 func TestAsAList(t *testing.T) {
+	scale.Checks(t)
 	rapid.Check(t, func(r *rapid.T) {
 		dir, err := os.MkdirTemp(t.TempDir(), "")
 		if err != nil {

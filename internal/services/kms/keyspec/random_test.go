@@ -26,6 +26,7 @@ import (
 	"github.com/cloudflare/circl/sign/mldsa/mldsa65"
 	"github.com/cloudflare/circl/sign/mldsa/mldsa87"
 
+	"keyward/internal/keywardtest/scale"
 	"keyward/internal/services/kms/keyspec"
 )
 
@@ -44,7 +45,7 @@ var shares = map[types.KeySpec]int{
 type trial func(t *testing.T, random *mathrand.Rand) bool
 
 // TestTenThousand runs 10,000 operations with all specs and algorithms. An independent implementation checks each one:
-// either another library or the standard's formulas in math/big.
+// either another library or the standard's formulas in math/big. The quick tests run a sample with every algorithm.
 func TestTenThousand(t *testing.T) {
 	total := 0
 	for name, n := range shares {
@@ -53,7 +54,7 @@ func TestTenThousand(t *testing.T) {
 			t.Parallel()
 			random := mathrand.New(mathrand.NewPCG(uint64(n), 4))
 			trials := trialsOf(t, name)
-			for i := range n {
+			for i := range max(scale.Rounds(n), len(trials)) {
 				if !trials[i%len(trials)](t, random) {
 					t.Fatalf("operation %d failed", i)
 				}
