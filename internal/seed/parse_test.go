@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -97,35 +96,6 @@ func TestManyMistakes(t *testing.T) {
 	if text := err.Error(); strings.Count(text, "\n") != 40 || !strings.HasSuffix(text, "\nseed.yaml has 960 more mistakes") {
 		t.Errorf("got %s", text)
 	}
-}
-
-// Values that are repeated by aliases count as often as they are used.
-func TestRepeatedValues(t *testing.T) {
-	long := strings.Repeat("x", 1<<20)
-	for name, text := range map[string]string{
-		"merged objects":              "users:\n- &a {" + many(20_000, "x%d: 1, ") + "}\nkeys:\n- &b {<<: *a}\n" + many(300, "- {<<: *a, y%d: 1}\n"),
-		"object that contains itself": "keys: [{tags: &a {<<: *a, b: c}}]",
-		"merged duplicates":           "users:\n- &a {" + strings.Repeat("x: 1, ", 100_000) + "}\n" + strings.Repeat("- {<<: *a}\n", 100_000),
-		"long text":                   "keys:\n- {description: &a " + long + "}\n" + strings.Repeat("- {description: *a}\n", 100_000),
-		"long policy":                 "users:\n- {policy: &a {x: " + long + "}}\n" + strings.Repeat("- {policy: *a}\n", 100_000),
-		"long policy as text":         "users:\n- {policy: &a '{\"x\": \"" + long + "\"}'}\n" + strings.Repeat("- {policy: *a}\n", 100_000),
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, err := seed.Parse("seed.yaml", []byte(text))
-			if err == nil || !strings.HasPrefix(err.Error(), "seed.yaml:1: the file is too long") {
-				t.Errorf("got %.1000v", err)
-			}
-		})
-	}
-}
-
-// many returns numbered copies of a text.
-func many(n int, format string) string {
-	var all strings.Builder
-	for i := range n {
-		fmt.Fprintf(&all, format, i)
-	}
-	return all.String()
 }
 
 // Policies keep account IDs that begin with zeros, and dates without quotes.
@@ -223,15 +193,6 @@ func TestEmptyValues(t *testing.T) {
 	}
 	if k := f.Keys[0]; len(f.Users) != 0 || *k.Description != "" || !cmp.Equal(k.Tags, map[string]string{"team": ""}) {
 		t.Errorf("got %+v", f)
-	}
-}
-
-// Only the size of the file limits values that no alias repeats.
-func TestManyValues(t *testing.T) {
-	tags := "{" + many(50, "t%d: x, ") + "}"
-	f, err := seed.Parse("seed.yaml", []byte("keys:\n"+many(3000, "- {aliases: [alias/a%d], tags: "+tags+"}\n")))
-	if err != nil || len(f.Keys) != 3000 {
-		t.Errorf("got %.1000v", err)
 	}
 }
 

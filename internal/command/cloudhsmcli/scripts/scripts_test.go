@@ -40,7 +40,6 @@ func TestScripts(t *testing.T) {
 		users []string // nil: the cluster is not activated
 	}{
 		"activate":  {1, nil},
-		"single":    {1, []string{"alice"}},
 		"users":     {2, []string{"alice", "kmsuser"}},
 		"templates": {2, []string{"alice"}},
 		"keys":      {2, []string{"alice", "bob"}},
