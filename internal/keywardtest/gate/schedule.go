@@ -58,5 +58,5 @@ func (s scheduler) admits(next job, running int, spare bool) bool {
 		return true
 	}
 	// Jobs that wait now will compute later, so their number has a limit.
-	return next.pace != alone && spare && running <= 2*s.processors
+	return next.pace != alone && spare && running < 2*s.processors
 }
