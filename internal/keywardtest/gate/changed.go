@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// printChanged reads names of files, one in each line, and prints the suites that guard one of them. The core guards all files.
+// printChanged reads names of files, one in each line, and prints the suites that guard one of them.
 func printChanged(out io.Writer, in io.Reader, t *table) error {
 	text, err := io.ReadAll(in)
 	if err != nil {
@@ -32,9 +32,6 @@ func printChanged(out io.Writer, in io.Reader, t *table) error {
 // guardsAny reports whether a suite guards one of the files. Beside its lines of guards, it guards the directories of its tests, and the
 // files of the manual that their sources name.
 func (t *table) guardsAny(suite string, files []string) (bool, error) {
-	if suite == core {
-		return len(files) > 0, nil
-	}
 	jobs, err := t.jobs([]string{suite})
 	if err != nil {
 		return false, err

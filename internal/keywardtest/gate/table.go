@@ -12,9 +12,6 @@ import (
 // tableFile explains its format in its first lines.
 const tableFile = ".ci/suites.txt"
 
-// core is the suite that every landing runs.
-const core = "core"
-
 // The paces of rows.
 const (
 	waits  = "waits"

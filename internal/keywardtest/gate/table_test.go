@@ -111,10 +111,10 @@ func TestChangedFilesChooseSuites(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"":                          "",
-		"LICENSE":                   "core",
+		"LICENSE":                   "",
 		"go.mod":                    "core nodes rest",
-		"internal/nodes/lease.go":   "core nodes rest",
-		"internal/nodesmith/a.go":   "core",
+		"internal/nodes/lease.go":   "nodes rest",
+		"internal/nodesmith/a.go":   "",
 		"e2e/nodes/testdata/a b.sh": "core nodes",
 		"docs/many-nodes.md":        "core nodes",
 	} {
