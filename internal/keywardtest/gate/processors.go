@@ -15,8 +15,12 @@ func measure(args []string) error {
 	program := exec.Command(args[0], args[1:]...)
 	program.Stdin, program.Stdout, program.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err := program.Run()
-	if program.ProcessState != nil {
-		fmt.Printf(usageLine, processorTime(program.ProcessState).Seconds())
+	if program.ProcessState == nil {
+		return err
+	}
+	fmt.Printf(usageLine, processorTime(program.ProcessState).Seconds())
+	if status := program.ProcessState.ExitCode(); status > 0 {
+		os.Exit(status) // the program has printed the reason
 	}
 	return err
 }
