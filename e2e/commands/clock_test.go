@@ -13,6 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	_ "modernc.org/sqlite"
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
