@@ -97,7 +97,7 @@ func TestOnlyTimeouts(t *testing.T) {
 	}
 }
 
-// TestLongConsole repairs every drill on the page of the key store, and shows the machines and the grace of two nodes.
+// TestLongConsole repairs the drills of a CloudHSM key store on its page, and shows the machines and the grace of two nodes.
 func TestLongConsole(t *testing.T) {
 	needBrowser(t)
 	t.Run("drills", func(t *testing.T) {

@@ -1,4 +1,4 @@
-// Repairs every drill on the page of the key store, and leaves the page between the steps. TestLongConsole starts it.
+// Repairs the drills of a CloudHSM key store on its page, and leaves the page between the steps. TestLongConsole starts it.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -28,6 +28,7 @@ const byHand = {
 // The first drill needs a key store without keys, the second one a subnet without an HSM. Restored clusters would have the orphans again.
 const names = keyward('drill', 'list').split('\n').map(line => line.split(' ')[0])
   .filter(name => name !== 'locked-with-quorum') // its step needs approvers; rules.test.js has its page
+  .filter(name => !name.startsWith('external-')) // they need an external key store; e2e/drill repairs them with commands
 const ordered = new Set(['user-not-found', 'subnet-not-found', ...names.filter(name => name !== 'orphans'), 'orphans'])
 
 for (const name of ordered) {
