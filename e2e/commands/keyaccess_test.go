@@ -80,7 +80,7 @@ func listAccessOfOthers(t *testing.T, i *keywardtest.Installation, stranger aws.
 		{"Effect":"Allow","Principal":"*","Action":"kms:DescribeKey","Resource":"*","Condition":{"StringEquals":{"kms:CallerAccount":"444455556666"}}},
 		{"Effect":"Deny","Principal":"*","Action":"kms:Encrypt","Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}},
 		{"Effect":"Allow","Principal":{"AWS":"` + idle + `"},"Action":"kms:GenerateDataKey","Resource":"*",
-			"Condition":{"StringEquals":{"aws:ResourceTag/team":"${aws:PrincipalTag/team}"}}}]}`)})
+			"Condition":{"StringEquals":{"aws:PrincipalTag/team":"shop"}}}]}`)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,14 +23,14 @@ import (
 // The partner is an account that uses keys of the administrator's account.
 const (
 	partnerAccount = "444455556666"
-	// partnerPolicy lets the partner use a key only while the key has a tag.
+	// partnerPolicy lets the partner use a key.
 	partnerPolicy = `{"Version":"2012-10-17","Statement":[
 		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:root"},"Action":"kms:*","Resource":"*"},
-		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::444455556666:root"},"Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*",
-		 "Condition":{"StringEquals":{"aws:ResourceTag/shared":"yes"}}}]}`
-	// partnerRights are those of the partner's user. A single-Region key needs an alias.
+		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::444455556666:root"},"Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*"}]}`
+	// partnerRights are those of the partner's user. A single-Region key needs an alias and a tag.
 	partnerRights = `{"Version":"2012-10-17","Statement":[
-		{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"ForAnyValue:StringLike":{"kms:ResourceAliases":"alias/shared-*"}}},
+		{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"ForAnyValue:StringLike":{"kms:ResourceAliases":"alias/shared-*"},
+		 "StringEquals":{"aws:ResourceTag/shared":"yes"}}},
 		{"Effect":"Allow","Action":"kms:*","Resource":"arn:aws:kms:*:*:key/mrk-*"}]}`
 )
 

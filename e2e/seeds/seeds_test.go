@@ -695,6 +695,10 @@ func TestAdminSeedWithoutDev(t *testing.T) {
 	if out, err := adminSeed(t, i, withoutResource); err != nil || !strings.Contains(out, "WARN") || !strings.Contains(out, "without Action or Resource") {
 		t.Errorf("got %v and\n%s", err, out)
 	}
+	onAliases := strings.Replace(withoutResource, `"kms:Encrypt"`, `"kms:Encrypt", Resource: "*", Condition: {"Null": {"kms:ResourceAliases": "false"}}`, 1)
+	if out, err := adminSeed(t, i, onAliases); err == nil || !strings.Contains(out, ":1: policy: statement 2: kms:ResourceAliases has no effect") {
+		t.Errorf("got %v and\n%s", err, out)
+	}
 	out, err := adminSeed(t, i, "keys: [{id: "+app+", tags: {team: R&D, app: shop}}]")
 	if err != nil || !strings.Contains(out, "KMS refuses the tag") {
 		t.Errorf("got %v and\n%s", err, out)

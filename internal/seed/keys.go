@@ -118,6 +118,9 @@ func (s *Seeder) checkKeyPolicy(ctx context.Context, k *Key) error {
 	if err != nil {
 		return err // parsed before
 	}
+	if err := s.checkConditions(ctx, k, compiled.Document); err != nil {
+		return s.failed(k.line("id"), "key "+k.ID, err)
+	}
 	for _, statement := range compiled.Document.Statements {
 		for _, name := range statement.Principals.AWS {
 			if repair, err := s.principalRepair(ctx, name); err != nil {
@@ -144,6 +147,26 @@ func (s *Seeder) checkKeyPolicy(ctx context.Context, k *Key) error {
 				`add {"Effect": "Allow", "Principal": {"AWS": "%s"}, "Action": "kms:*", "Resource": "*"}`,
 				aws.ToString(s.caller.Arn), action, aws.ToString(s.caller.Account))
 			return nil
+		}
+	}
+	return nil
+}
+
+// checkConditions notes a condition that KMS refuses in key policies, unless the key and its replicas have it already.
+func (s *Seeder) checkConditions(ctx context.Context, k *Key, d *policy.Document) error {
+	if len(d.IAMOnly("")) == 0 {
+		return nil
+	}
+	for _, region := range k.regions() {
+		var stored string
+		if out, err := s.in(region).GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: &k.ID}); err == nil {
+			stored = aws.ToString(out.Policy)
+		} else if !isCode(err, "NotFoundException") {
+			return err
+		}
+		if refused := d.IAMOnly(stored); len(refused) > 0 {
+			s.note(k.line("policy"), "policy: %s", refused[0])
+			break
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,8 +47,8 @@ func (d *Document) Findings(kind Kind) (all []Finding) {
 		for j := range s.Conditions {
 			c := &s.Conditions[j]
 			t, err := typeOf(c.Key)
-			if err == nil && kind.hides(strings.ToLower(c.Key)) {
-				err = fmt.Errorf("%s has no effect in a key policy; use it in an IAM policy", c.Key)
+			if kind == Resource || kind.hides(strings.ToLower(c.Key)) {
+				err = cmp.Or(c.checkInKeyPolicy(), err)
 			}
 			if err == nil {
 				err = c.checkType(t)

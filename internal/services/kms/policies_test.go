@@ -256,3 +256,23 @@ func TestWhyPoliciesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestConditionsOfIAMAreRefused(t *testing.T) {
+	w := newWorld(t, kms.Limits{})
+	id := do[awskms.CreateKeyOutput](w, "CreateKey", &awskms.CreateKeyInput{MultiRegion: new(true)}).KeyMetadata.KeyId
+	for _, key := range []string{"kms:ResourceAliases", "aws:ResourceTag/stage", "kms:ResourceTag/stage", "AWS:resourcetag/a/b"} {
+		document := `{"Statement":[` + statement("Allow", `"*"`, `"kms:*"`, "") + "," + statement("Deny", `"*"`, `"kms:Sign"`, `{"Null":{"`+key+`":"false"}}`) + `]}`
+		for name, in := range map[string]any{
+			"CreateKey":    &awskms.CreateKeyInput{Policy: &document, BypassPolicyLockoutSafetyCheck: true},
+			"PutKeyPolicy": &awskms.PutKeyPolicyInput{KeyId: id, Policy: &document},
+			"ReplicateKey": &awskms.ReplicateKeyInput{KeyId: id, ReplicaRegion: new("eu-west-1"), Policy: &document},
+		} {
+			w.refused(name, in, "MalformedPolicyDocumentException",
+				"These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, kms:ResourceAliases")
+		}
+		found, err := w.service.Access.PolicyFindings(t.Context(), w.call("CheckPolicy"), *id, document)
+		if err != nil || len(found) != 1 || !found[0].Refused || found[0].Statement != 2 || found[0].Element != key {
+			t.Errorf("%s: editors get %v, %v", key, found, err)
+		}
+	}
+}

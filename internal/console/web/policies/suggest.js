@@ -21,6 +21,12 @@ async function principals() {
 /** @param {string[]} texts @returns {Suggestion[]} */
 const plain = texts => texts.map(text => ({ text }))
 
+/** KMS refuses these condition keys in key policies. */
+const iamOnly = /^(aws|kms):Resource(Tag|Aliases)/
+
+/** @param {AWS.PolicyType} type @returns {Suggestion[]} */
+const keysIn = type => Object.entries(conditionKeys).filter(([text]) => type !== 'KEY_POLICY' || !iamOnly.test(text)).map(([text, detail]) => ({ text, detail }))
+
 /**
  * suggestIn returns what can be entered in policies of a type.
  *
@@ -33,7 +39,7 @@ export const suggestIn = type => ({ path, isName }) => {
     switch (element) {
       case undefined: return plain([...elements, ...(type === 'IDENTITY_POLICY' ? [] : ['Principal']), ...(type === 'TRUST_POLICY' ? [] : ['Resource', 'NotResource'])])
       case 'Principal': return plain(['AWS', 'Service', 'Federated'])
-      case 'Condition': return inner ? Object.entries(conditionKeys).map(([text, detail]) => ({ text, detail })) : plain(operators)
+      case 'Condition': return inner ? keysIn(type) : plain(operators)
     }
   }
   switch (element) {

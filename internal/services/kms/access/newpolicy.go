@@ -35,10 +35,10 @@ type checkedPolicy struct {
 func (p checkedPolicy) put(k *keys.Key) { k.Policy, k.Bound = p.document, p.bound }
 
 // SetPolicy checks a policy from the request and sets it for the new key k. asked holds the condition keys of the
-// request.
-func (s *Service) SetPolicy(ctx context.Context, call *operation.Call, k *keys.Key, asked []Condition, document string, waived bool) error {
+// request. primary is the policy of a replica's primary key, and empty for other keys.
+func (s *Service) SetPolicy(ctx context.Context, call *operation.Call, k *keys.Key, asked []Condition, document, primary string, waived bool) error {
 	q := To("CreateKey", append(With(ConditionPolicyName, keys.PolicyName), asked...)...)
-	p, err := s.checkPolicy(s.newKeyContext(ctx, call, &q, &Target{ARN: k.ARN(), Account: k.Scope.Account}), document, waived)
+	p, err := s.checkPolicy(s.newKeyContext(ctx, call, &q, &Target{ARN: k.ARN(), Account: k.Scope.Account}), document, primary, waived)
 	if err == nil {
 		p.put(k)
 	}
@@ -55,7 +55,11 @@ func (s *Service) PolicyFindings(ctx context.Context, call *operation.Call, keyI
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.examinePolicy(c, document, false)
+	var stored string
+	if k := c.target.Key; k != nil {
+		stored = k.Policy
+	}
+	p, err := s.examinePolicy(c, document, stored, false)
 	if why, ok := errors.AsType[policyCause](err); ok {
 		return append([]policy.Finding{why.Finding}, p.findings...), nil // a condition that never matches may be the cause of a lockout
 	}
@@ -82,8 +86,8 @@ func (s *Service) policyContext(ctx context.Context, call *operation.Call, keyID
 }
 
 // checkPolicy examines a policy that is about to be stored, and logs what never matches in it.
-func (s *Service) checkPolicy(c *keyContext, document string, waived bool) (checkedPolicy, error) {
-	p, err := s.examinePolicy(c, document, waived)
+func (s *Service) checkPolicy(c *keyContext, document, stored string, waived bool) (checkedPolicy, error) {
+	p, err := s.examinePolicy(c, document, stored, waived)
 	if err != nil {
 		return p, err
 	}
@@ -94,8 +98,8 @@ func (s *Service) checkPolicy(c *keyContext, document string, waived bool) (chec
 }
 
 // examinePolicy checks the size, syntax and principals of a new key policy. Unless waived is set, it also checks that the
-// policy lets the caller replace it later.
-func (s *Service) examinePolicy(c *keyContext, document string, waived bool) (p checkedPolicy, err error) {
+// policy lets the caller replace it later. The conditions of the stored policy are accepted again.
+func (s *Service) examinePolicy(c *keyContext, document, stored string, waived bool) (p checkedPolicy, err error) {
 	if size := policy.Size(document); size > s.PolicyBytes {
 		return p, exception.LimitExceeded("Keys support only policies up to %d characters long in this region. The supplied policy was %d characters long.",
 			s.PolicyBytes, size)
@@ -106,6 +110,9 @@ func (s *Service) examinePolicy(c *keyContext, document string, waived bool) (p 
 	}
 	if err := compiled.Document.CheckElements(); err != nil {
 		return p, refusedPolicy(document, err)
+	}
+	if refused := compiled.Document.IAMOnly(stored); len(refused) > 0 {
+		return p, malformed(policy.IAMOnlyMessage, refused[0])
 	}
 	p.findings = compiled.Document.Findings(policy.Resource)
 	if p.bound, err = s.bind(c.ctx, compiled.Document); err != nil {

@@ -81,7 +81,8 @@ func (s *Service) PutKeyPolicy(ctx context.Context, call *operation.Call, in *km
 		return nil, exception.Invalid("The AWS_RAM policy can only be managed by the RAM service")
 	}
 	// Parse the policy before the transaction, because a large one would delay other writers.
-	p, err := s.checkPolicy(s.newKeyContext(ctx, call, &q, &Target{Key: k, ARN: k.ARN, Account: k.Scope.Account}), *in.Policy, in.BypassPolicyLockoutSafetyCheck)
+	c := s.newKeyContext(ctx, call, &q, &Target{Key: k, ARN: k.ARN, Account: k.Scope.Account})
+	p, err := s.checkPolicy(c, *in.Policy, k.Policy, in.BypassPolicyLockoutSafetyCheck)
 	if err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func (s *Service) create(ctx context.Context, call *operation.Call, in *kms.Crea
 	k := s.newKey(call, in, w)
 	k.ID = cmp.Or(g.ID, k.ID)
 	if in.Policy != nil {
-		if err := s.Access.SetPolicy(ctx, call, k, asked, *in.Policy, in.BypassPolicyLockoutSafetyCheck); err != nil {
+		if err := s.Access.SetPolicy(ctx, call, k, asked, *in.Policy, "", in.BypassPolicyLockoutSafetyCheck); err != nil {
 			return nil, err
 		}
 	}

@@ -110,7 +110,7 @@ func (s *Service) replica(ctx context.Context, call *operation.Call, in *kms.Rep
 		Tags:        catalog.SortTags(in.Tags),
 	}
 	if in.Policy != nil {
-		if err := s.Access.SetPolicy(ctx, call, k, replicaConditions(in, primary), *in.Policy, in.BypassPolicyLockoutSafetyCheck); err != nil {
+		if err := s.Access.SetPolicy(ctx, call, k, replicaConditions(in, primary), *in.Policy, primary.Policy, in.BypassPolicyLockoutSafetyCheck); err != nil {
 			return nil, err
 		}
 	}
