@@ -281,6 +281,8 @@ func addGrant(r *Request, text string) (err error) {
 			g.EncryptionContextEquals, err = pairs(words[i+1])
 		case "subset":
 			g.EncryptionContextSubset, err = pairs(words[i+1])
+		case "needs":
+			g.NeedsIAM = words[i+1] == "IAM"
 		default:
 			return fmt.Errorf("a grant has no %q", words[i])
 		}

@@ -10,8 +10,8 @@ package policy
 //     names the role of a session, the permissions boundary and session policies must allow the request too. If it
 //     names the account, identity policies must also allow it.
 //  3. For principals of other accounts, the resource policy must name the principal, its role or its account. Identity
-//     policies, the permissions boundary and session policies must allow the request too. A grant has the same effect
-//     as in the resource's account.
+//     policies, the permissions boundary and session policies must allow the request too. A grant needs them too, unless
+//     the principal's account has made it: then it has the same effect as in the resource's account.
 //
 // Services and web identities have no policies of their own, so a resource policy or grant is enough. A power needs more (see withholdsPower).
 func Evaluate(r *Request) Decision {

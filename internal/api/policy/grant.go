@@ -6,12 +6,17 @@ import (
 )
 
 // grantRelation returns the relation through which a grant allows the action. A grant has the same effect as a resource
-// policy that names the grantee.
+// policy that names the grantee. The grantee's account must trust the key (AWS KMS Developer Guide, "Troubleshooting AWS KMS permissions"),
+// except to retire the grant.
 func (e *evaluation) grantRelation(g *Grant) relation {
 	if !e.operation(g) || !e.IgnoreConstraints && !e.constraintsMet(g) {
 		return unrelated
 	}
-	return newMatcher(g.Grantee, nil).relation(e.principal)
+	is := newMatcher(g.Grantee, nil).relation(e.principal)
+	if g.NeedsIAM && e.Action != retireGrant {
+		return min(is, viaAccount)
+	}
+	return is
 }
 
 func (e *evaluation) operation(g *Grant) bool {

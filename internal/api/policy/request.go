@@ -36,6 +36,8 @@ type Grant struct {
 	// EncryptionContextEquals and EncryptionContextSubset are constraints on the request's encryption context; nil if
 	// the grant does not have the constraint.
 	EncryptionContextEquals, EncryptionContextSubset map[string]string
+	// NeedsIAM is set if the grantee's account neither owns the key nor has made the grant.
+	NeedsIAM bool
 }
 
 // Context returns the values of condition keys. Keys are in lower case. An absent key differs from a multivalued key

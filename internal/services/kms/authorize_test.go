@@ -281,7 +281,7 @@ func TestAcrossAccounts(t *testing.T) {
 	w.isFault("without IAM", err, "AccessDeniedException", "User: "+mallory.ARN+
 		" is not authorized to perform: kms:Encrypt on this resource because no identity-based policy allows the kms:Encrypt action")
 	w.grant(closed, mallory.ARN, "Encrypt")
-	if _, err := w.as(mallory)("Encrypt", &awskms.EncryptInput{KeyId: closed.Arn, Plaintext: []byte("x")}); err != nil {
+	if _, err := use("Encrypt", &awskms.EncryptInput{KeyId: closed.Arn, Plaintext: []byte("x")}); err != nil {
 		t.Errorf("by grant: %v", err)
 	}
 	// Key IDs and alias names without an account refer to the caller's own account.

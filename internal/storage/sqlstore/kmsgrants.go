@@ -27,6 +27,7 @@ type grantTerms struct {
 	Subset          map[string]string      `json:"subset,omitzero"`
 	SourceARN       string                 `json:"sourceArn,omitzero"`
 	RetiringService bool                   `json:"retiringService,omitzero"`
+	NeedsIAM        bool                   `json:"needsIam,omitzero"`
 }
 
 func (s *kmsStore) Grant(ctx context.Context, scope arn.Scope, keyID, id string) (*keys.Grant, error) {
@@ -98,7 +99,7 @@ func (t kmsTx) InsertGrant(g *keys.Grant) error {
 	}
 	err := t.insert(`INSERT INTO kms_grant (`+grantColumns+`) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?)`,
 		g.Scope.Account, g.Scope.Region, g.KeyID, g.ID, g.Name, g.Grantee.Handle(), g.Grantee.ARN, retiring, g.Retiring.ARN, g.Issuer,
-		g.Fingerprint, millis(g.Created), asJSON(&grantTerms{g.Operations, g.Equals, g.Subset, g.SourceARN, g.RetiringService}))
+		g.Fingerprint, millis(g.Created), asJSON(&grantTerms{g.Operations, g.Equals, g.Subset, g.SourceARN, g.RetiringService, g.NeedsIAM}))
 	if err != nil {
 		return err
 	}
@@ -129,6 +130,6 @@ func scanGrant(row scanner) (g keys.Grant, err error) {
 		}
 	}
 	g.Created, g.Operations, g.Equals, g.Subset = fromMillis(created), terms.Operations, terms.Equals, terms.Subset
-	g.SourceARN, g.RetiringService = terms.SourceARN, terms.RetiringService
+	g.SourceARN, g.RetiringService, g.NeedsIAM = terms.SourceARN, terms.RetiringService, terms.NeedsIAM
 	return g, nil
 }

@@ -47,6 +47,7 @@ func (s *Service) CreateGrant(ctx context.Context, call *operation.Call, in *kms
 		return nil, err
 	}
 	g.Scope, g.KeyID, g.Issuer, g.Created = k.Scope, k.ID, call.Caller.Account, s.Now.Instant()
+	g.NeedsIAM = g.Foreign()
 	g.Fingerprint = fingerprint(g)
 	g.ID = newGrantID(g, k.ARN)
 	if aws.ToBool(in.DryRun) {

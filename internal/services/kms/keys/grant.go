@@ -26,17 +26,29 @@ type Grant struct {
 	SourceARN string
 	// RetiringService is set if the grant names its retiring principal as RetiringServicePrincipal.
 	RetiringService bool
+	// NeedsIAM is set if the grantee's IAM policies must allow its calls too. Releases before 0.6.0 neither set nor read it, so their
+	// foreign grants are exempt.
+	NeedsIAM bool
 	// Fingerprint identifies the parameters of CreateGrant, to detect repeated requests. It is empty for grants without
 	// a name.
 	Fingerprint string
 	Created     time.Time
 }
 
+// Foreign reports whether the grantee is a user, role or session of an account that neither owns the key nor has made the grant.
+func (g *Grant) Foreign() bool {
+	a, err := arn.Parse(g.Grantee.ARN)
+	if err != nil || PrincipalKindOf(g.Grantee.ARN) == AccountPrincipal { // a grant to an account always delegates to IAM
+		return false
+	}
+	return a.Account != g.Scope.Account && a.Account != g.Issuer
+}
+
 // PolicyGrant converts the grant for package policy.
 func (g *Grant) PolicyGrant() policy.Grant {
 	p := policy.Grant{
 		ID: g.ID, Grantee: g.Grantee.PolicyGrantee(), Operations: make([]string, len(g.Operations)),
-		EncryptionContextEquals: g.Equals, EncryptionContextSubset: g.Subset,
+		EncryptionContextEquals: g.Equals, EncryptionContextSubset: g.Subset, NeedsIAM: g.NeedsIAM,
 	}
 	for i, o := range g.Operations {
 		p.Operations[i] = string(o)

@@ -42,6 +42,7 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
     ${rows && html`
       <small class="covers">
         Denies and permissions boundaries are taken into account. Other accounts and single sessions appear if the policy or a grant names them.
+        The IAM policies of other accounts are not examined, and may allow less.
         Whoever may assume a listed role can use the key as that role, and so can <a href=${href('users')}>administrators</a> who take over a listed
         user or role. PutKeyPolicy and CreateGrant lead to further actions.
       </small>`}`

@@ -29,7 +29,7 @@ export function CreateGrant({ metadata, onClose }) {
   return html`
     <${ActionDialog} title="Create grant" submit="Create grant" operations=${[create]} changed=${!!(grantee || chosen.length || name || context)} why=${why} onCancel=${onClose} onDone=${onClose}>
       <${TextField} label="Grantee principal" value=${grantee} onInput=${(/** @type {string} */ text) => setGrantee(bare(text))} required list=${list} autocomplete="off" placeholder="arn:aws:iam::"
-        hint="The ARN of a user or role. Those of your account are suggested." />
+        hint="The ARN of a user or role. Those of your account are suggested. Others also need an IAM policy in their account." />
       <datalist id=${list}>${[...users, ...roles].map(({ Arn }) => html`<option value=${Arn} />`)}</datalist>
       <fieldset class="operations"><legend>Operations</legend>
         ${possible.map(one => html`<${CheckField} label=${one} checked=${chosen.includes(one)} onInput=${(/** @type {boolean} */ on) => setChosen(on ? [...chosen, one] : chosen.filter(other => other !== one))} />`)}
