@@ -66,7 +66,10 @@ func SecretsWarning(since time.Time) string {
 
 func (s *Service) listWarnings(ctx context.Context, c *operation.Call, _ *ListWarningsInput) (*ListWarningsOutput, error) {
 	warnings, err := s.warnings(ctx, c)
-	return &ListWarningsOutput{warnings}, err
+	if err != nil {
+		return nil, err
+	}
+	return &ListWarningsOutput{append(warnings, s.keyWarnings(ctx, c)...)}, nil
 }
 
 // warnings returns the dangers of the installation. One with secrets that people know is for tests, and needs no backup. Users of other accounts

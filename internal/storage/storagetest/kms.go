@@ -63,6 +63,7 @@ func KMS(t *testing.T, open func(t *testing.T) KMSEngine) {
 		{"grants are listed by id", grantListing},
 		{"grants are listed for who may retire them", retirableGrants},
 		{"grants are counted, found again and deleted", grantLife},
+		{"policies and grants that AWS would refuse are found", exemptions},
 		{"a transaction reads what it wrote", readYourWrites},
 		{"concurrent writers", concurrentWriters},
 		{"a quota with many writers", quotaWithManyWriters},

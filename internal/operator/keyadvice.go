@@ -1,0 +1,122 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
+	"keyward/internal/services/kms/keys"
+)
+
+const (
+	// maxAdvice limits the key policies, and the grants, that the advice names.
+	maxAdvice = 20
+	// adviceTimeout leaves time for the other warnings, for which the doctor waits five seconds.
+	adviceTimeout = 3 * time.Second
+)
+
+// keyAdvice searches for key policies and grants of earlier releases that AWS would refuse.
+type keyAdvice struct {
+	*Service
+	call    *operation.Call
+	account string // the caller's, or empty if the caller may examine all accounts
+}
+
+// keyWarnings returns the advice about key policies and grants. It searches all keys and grants, so frequent calls must not use it.
+func (s *Service) keyWarnings(ctx context.Context, c *operation.Call) []string {
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	a := keyAdvice{s, c, c.Scope.Account}
+	if s.mayUse(c, operation.Resource{ARN: "*"}) {
+		a.account = ""
+	}
+	store := s.config.Keys.Access.Store
+	refs, keysErr := store.KeysWithIAMConditions(ctx, a.account)
+	policies, policiesErr := advise(ctx, "key policies", refs, a.onPolicy)
+	exempt, exemptErr := store.ExemptGrants(ctx, a.account)
+	grants, grantsErr := advise(ctx, "grants", exempt, a.onGrant)
+	all := append(policies, grants...)
+	if err := errors.Join(keysErr, policiesErr, exemptErr, grantsErr); err != nil { // this must not hide the other warnings
+		s.config.Log.Warn("key policies and grants cannot be compared with AWS's rules", "error", err)
+		all = append(all, "Not all key policies and grants were compared with AWS's rules. The log says why.")
+	}
+	return all
+}
+
+// advise returns the first warnings about records. It skips records whose key or grantee was deleted.
+func advise[T any](ctx context.Context, plural string, records []T, about func(context.Context, T) (string, error)) (all []string, failed error) {
+	for _, r := range records {
+		switch warning, err := about(ctx, r); {
+		case ctx.Err() != nil:
+			return all, ctx.Err()
+		case err != nil && !errors.Is(err, fault.ErrNotFound):
+			failed = err
+		case warning != "" && len(all) == maxAdvice:
+			return append(all, "AWS would refuse more "+plural+". The doctor names them after you have corrected these."), failed
+		case warning != "":
+			all = append(all, warning)
+		}
+	}
+	return all, failed
+}
+
+// onPolicy returns the warning about a key's policy, or "" if there is none that the caller may read.
+func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error) {
+	k, err := a.config.Keys.Access.Records.Key(ctx, ref)
+	if err != nil {
+		return "", err
+	}
+	found := k.Compiled.Document.IAMOnly("")
+	if may, err := a.mayRead(ctx, "GetKeyPolicy", k); !may || len(found) == 0 {
+		return "", err
+	}
+	var texts []string
+	for _, f := range found {
+		texts = append(texts, f.String())
+	}
+	return fmt.Sprintf("AWS would refuse the policy of the key %s. In %s (docs/upgrading.md, \"To 0.6.0\").", k.ARN, strings.Join(texts, ". In ")), nil
+}
+
+// onGrant returns the warning about a grant, or "" if there is none that the caller may read. The grantee's IAM policies count only if the
+// caller may read them.
+func (a keyAdvice) onGrant(ctx context.Context, g keys.Grant) (string, error) {
+	access := a.config.Keys.Access
+	k, err := access.Records.Key(ctx, keys.KeyRef{Scope: g.Scope, ID: g.KeyID})
+	if err != nil {
+		return "", err
+	}
+	name, err := access.Grantee(ctx, &g)
+	if err != nil {
+		return "", err
+	}
+	p, err := a.candidate(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	readsIAM := p.Account == a.account && len(a.decideActions(a.call, []string{"iam:GetAccountAuthorizationDetails"}).Allowed) > 0
+	if a.account != "" && !readsIAM {
+		if may, err := a.mayRead(ctx, "ListGrants", k); !may {
+			return "", err
+		}
+		p = p.StandIn()
+		p.Identity = nil
+	}
+	actions, err := access.LackingIAM(ctx, p, k, &g)
+	if len(actions) == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("The grant %s lets %s use another account's key, %s. AWS would refuse that unless an IAM policy of the grantee allows %s "+
+		"on the key (docs/upgrading.md, \"To 0.6.0\").", g.ID, name, k.ARN, strings.Join(actions, ", ")), nil
+}
+
+// mayRead reports whether the caller may learn what an operation on a key returns.
+func (a keyAdvice) mayRead(ctx context.Context, operation string, k *keys.Snapshot) (bool, error) {
+	if a.account == "" {
+		return true, nil
+	}
+	return a.config.Keys.Access.May(ctx, a.call, operation, k)
+}

@@ -1,0 +1,27 @@
+package sqlstore
+
+import (
+	"context"
+	"slices"
+
+	"keyward/internal/services/kms/keys"
+)
+
+// KeysWithIAMConditions implements keys.Store.
+func (s *kmsStore) KeysWithIAMConditions(ctx context.Context, account string) ([]keys.KeyRef, error) {
+	rows, err := s.db.read.QueryContext(ctx, `SELECT account, region, id FROM kms_key WHERE account LIKE ?
+		AND (lower(policy) LIKE '%:resourcetag%' OR lower(policy) LIKE '%:resourcealiases%') ORDER BY account, region, id`, account+"%")
+	return collect(rows, err, func(row scanner) (k keys.KeyRef, err error) {
+		err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID)
+		return k, err
+	})
+}
+
+// ExemptGrants implements keys.Store.
+func (s *kmsStore) ExemptGrants(ctx context.Context, account string) ([]keys.Grant, error) {
+	rows, err := s.db.read.QueryContext(ctx, selectGrants+` WHERE (account LIKE ? OR grantee_arn LIKE ?)
+		AND grantee_arn NOT LIKE 'arn:aws:___::' || account || ':%' AND terms NOT LIKE '%"needsIam":true%' ORDER BY account, region, key_id, id`,
+		account+"%", "arn:aws:___::"+account+"%")
+	all, err := collect(rows, err, scanGrant)
+	return slices.DeleteFunc(all, func(g keys.Grant) bool { return !g.Foreign() }), err
+}
