@@ -3,6 +3,7 @@ package endpointcert
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
@@ -15,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // These tests need answers that pebble never gives.
@@ -81,6 +84,37 @@ func TestFailedOrders(t *testing.T) {
 	}
 }
 
+// TestRefusedRevocationReason uses a CA that answers the reason keyCompromise (1) with a problem, and accepts unspecified (0).
+func TestRefusedRevocationReason(t *testing.T) {
+	for problem, c := range map[string]struct {
+		status  int
+		revoked bool
+	}{
+		"badRevocationReason": {http.StatusBadRequest, true}, // Vault
+		"malformed":           {http.StatusBadRequest, true},
+		"rateLimited":         {http.StatusTooManyRequests, false}, // a later attempt has the reason again
+	} {
+		var revoked atomic.Bool
+		flags := faultyCA(t, "/revoke", func(w http.ResponseWriter, r *http.Request) {
+			var request struct {
+				Payload string
+				Reason  int
+			}
+			_ = json.NewDecoder(r.Body).Decode(&request)
+			_ = json.NewDecoder(base64.NewDecoder(base64.RawURLEncoding, strings.NewReader(request.Payload))).Decode(&request)
+			if revoked.Store(request.Reason == 0); !revoked.Load() {
+				w.Header().Set("Retry-After", "7200")
+				http.Error(w, `{"type": "urn:ietf:params:acme:error:`+problem+`"}`, c.status)
+			}
+		})
+		ca := must.Get(connectCA(t.Context(), must.Get(flags.Read())))
+		stolen := &tls.Certificate{PrivateKey: must.Get(newPrivateKey()).PrivateKey, Leaf: &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}}
+		if err := ca.end(t.Context(), retiredKey{Pair: keyPair{stolen}}); revoked.Load() != c.revoked || (err == nil) != c.revoked {
+			t.Errorf("%s: revoked: %t, %v", problem, revoked.Load(), err)
+		}
+	}
+}
+
 // runOnce returns the log of Run, up to its first certificate or failure.
 func runOnce(t *testing.T, a *ACME) string {
 	var log strings.Builder
@@ -103,7 +137,8 @@ func faultyCA(t *testing.T, path string, answer http.HandlerFunc) ACMEFlags {
 		if r.URL.Path == "/order" {
 			w.WriteHeader(http.StatusCreated)
 		}
-		_, _ = fmt.Fprintf(w, `{"newNonce": "%s", "newAccount": "%[1]s/account", "newOrder": "%[1]s/order", "status": "ready", "finalize": "%[1]s/finalize"}`, base)
+		_, _ = fmt.Fprintf(w, `{"newNonce": "%s", "newAccount": "%[1]s/account", "newOrder": "%[1]s/order", "revokeCert": "%[1]s/revoke",
+			"status": "ready", "finalize": "%[1]s/finalize"}`, base)
 	}))
 	t.Cleanup(ca.Close)
 	root := tempFile(t, pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: ca.Certificate().Raw}))

@@ -133,7 +133,12 @@ func (c *caClient) end(ctx context.Context, k retiredKey) error {
 		if time.Now().After(leaf.NotAfter) {
 			return nil
 		}
-		if err := client.RevokeCert(ctx, k.Pair.PrivateKey.(crypto.Signer), leaf.Raw, acme.CRLReasonKeyCompromise); err != nil {
+		key := k.Pair.PrivateKey.(crypto.Signer)
+		err := client.RevokeCert(ctx, key, leaf.Raw, acme.CRLReasonKeyCompromise)
+		if isFinal(err) { // a CA may refuse reasons, and Vault accepts only this one
+			err = client.RevokeCert(ctx, key, leaf.Raw, acme.CRLReasonUnspecified)
+		}
+		if err != nil {
 			return fmt.Errorf("revoking the old certificate with the serial number %x, which is valid until %s: %w",
 				leaf.SerialNumber, leaf.NotAfter.Format(time.RFC3339), err)
 		}
