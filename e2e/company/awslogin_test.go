@@ -154,8 +154,26 @@ func TestAWSLoginWithOIDCProvider(t *testing.T) {
 	ada.signIn("aws login", browser.confirm).succeeds()
 	provider.SetPerson("ada", "visitors")
 	ada.expireAWSLogin()
+	ada.run(encrypt).fails("reauthenticate using 'aws login'")
 	ada.run(runSDKProgram).fails("create oauth2 token")
 	ada.run("KEYWARD_DATA=" + o.Data + " keyward clock").fails("no AWS credentials") // the administrator's key does not stand in
+}
+
+// TestAWSLoginAtTwoInstallations signs Ada in to two installations with the same account and role.
+func TestAWSLoginAtTwoInstallations(t *testing.T) {
+	t.Parallel()
+	production, staging, provider := newOffice(t), newOffice(t), providertest.Start(t)
+	provider.SetPerson("ada", "key-users")
+	production.register(provider.Issuer, provider.SignIn, providertest.BasicClientID, providertest.ClientSecret)
+	staging.register(provider.Issuer, provider.SignIn, providertest.PostClientID, providertest.ClientSecret)
+	ada, browser := production.person(t, "ada")
+	_, stagingBrowser := staging.person(t, "ada")
+	ada.useAWSLogin(production.typed("profile", "ini") + strings.ReplaceAll(staging.typed("profile", "ini"), "keyward", "staging"))
+	atStaging := " --profile staging --ca-bundle " + filepath.Join(staging.Data, "endpoint.crt")
+
+	ada.signIn("aws login --profile keyward", browser.confirm).succeeds()
+	ada.signIn("aws login"+atStaging, stagingBrowser.confirm).succeeds()
+	ada.run(identity + "\naws sts get-caller-identity" + atStaging).succeeds("assumed-role/KeyUser/ada@example.com")
 }
 
 func TestAWSLoginWithVault(t *testing.T) {

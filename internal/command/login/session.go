@@ -30,7 +30,7 @@ var ErrEnded = errors.New("your sign-in has ended")
 type Session struct {
 	Installation Installation
 	Provider     Provider
-	RoleARN      string // after a sign-in through the installation, as assumed-role/NAME
+	RoleARN      string // after a sign-in through the installation, only its last segment, the name, is used
 	SignedIn     time.Time
 	RefreshToken Token  // the installation's, or the provider's after a direct sign-in
 	ClientID     string `json:",omitempty"` // at the installation

@@ -47,7 +47,7 @@ func (s *Session) redeem(ctx context.Context, a *authorization, code string) (Ca
 	return Caller{Person: path.Base(subject(idToken)), Role: path.Base(s.RoleARN)}, nil
 }
 
-// subject returns the ARN in the installation's ID token, which ends in assumed-role/ROLE/PERSON. The token has no signature, and serves only for messages.
+// subject returns the ARN in the installation's ID token, which ends in ROLE/PERSON. The token has no signature, and serves only for messages.
 func subject(idToken string) string {
 	_, rest, _ := strings.Cut(idToken, ".")
 	payload, _, _ := strings.Cut(rest, ".")

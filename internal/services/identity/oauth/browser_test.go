@@ -34,7 +34,7 @@ func TestSignIn(t *testing.T) {
 	tokens := l.Redeem(answer.Get("code"))
 	w.has(tokens, succeeded, "TokenType:aws_sigv4")
 	claims, _ := base64.RawURLEncoding.DecodeString(strings.Split(tokens.IDToken+"..", ".")[1])
-	w.has(string(claims), `"sub":"`+ada+`"`)
+	w.has(string(claims), `"sub":"arn:aws:sts::111122223333:assumed-role/`+strings.TrimPrefix(w.address, "http://")+`/ops/ada@example.com"`)
 	if w.WhoAmI(tokens.Credentials()) != ada || tokens.ExpiresIn < 899 || tokens.ExpiresIn > 900 {
 		t.Errorf("the session of %s lasts %d seconds", w.WhoAmI(tokens.Credentials()), tokens.ExpiresIn)
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"keyward/internal/api/operation"
@@ -192,8 +193,18 @@ func (s *service) output(session sts.Session, refreshToken string) tokenOutput {
 
 // idToken names the session for the AWS CLI, which verifies no signature. It has none (RFC 7519, section 6), so that it proves nothing to anybody.
 func idToken(in *signIn, session sts.Session) string {
-	claims, _ := json.Marshal(map[string]any{"iss": in.Address, "sub": session.ARN, "aud": in.Request.Client, "exp": session.Expiration.Unix()})
+	claims, _ := json.Marshal(map[string]any{"iss": in.Address, "sub": loginSession(in, session), "aud": in.Request.Client, "exp": session.Expiration.Unix()})
 	return base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + base64.RawURLEncoding.EncodeToString(claims) + "."
+}
+
+// loginSession returns the session's ARN with the installation's host before the role. The AWS CLI and the SDKs keep one file for each such name,
+// whatever the endpoint, and installations may have the same account and roles. They read only the account, and `keyward login` only the end.
+func loginSession(in *signIn, session sts.Session) string {
+	if in.Request.Client == Console { // it shows the ARN
+		return session.ARN
+	}
+	_, host, _ := strings.Cut(in.Address, "://")
+	return strings.Replace(session.ARN, "/", "/"+host+"/", 1)
 }
 
 // revoke ends a sign-in. Like in RFC 7009, section 2.2, an unknown token is no error.
