@@ -106,7 +106,7 @@ func TestClientWithASecret(t *testing.T) {
 	contains(t, waiting.Renew(), "InternalServerException", "The identity provider "+c.provider.Issuer+" cannot be reached")
 	c.provider.Resume()
 	c.provider.SetClaims("ada", map[string]any{})
-	contains(t, leaving.Renew(), "INSUFFICIENT_PERMISSIONS", `no group in its claim "realm_access.roles"`)
+	contains(t, leaving.Renew(), "TOKEN_EXPIRED", `no group in its claim "realm_access.roles"`)
 
 	contains(t, c.change("remove"), "Deleted the provider")
 	contains(t, refused(c.Installation, "add", "--issuer", c.provider.Issuer, "--url", c.Endpoint, "--client-id", providertest.PostClientID), "without a secret")

@@ -7,7 +7,6 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/base/fault"
 	"keyward/internal/services/identity/oauth/pages"
-	"keyward/internal/services/identity/sts"
 )
 
 // Exceptions of AWS Sign-In (its API Reference, CreateOAuth2Token).
@@ -45,13 +44,13 @@ func tokenFault(err error, ended denial) error {
 		return ended
 	case !ok || f.Code == validationError || f.Code == internalError:
 		return err
-	case sts.IsRefusal(err):
-		ended.message = f.Message
-		return ended
 	case f.Code == "IDPCommunicationError": // SDKs retry it
 		return fault.Internal(internalError, f.Cause, "%s", f.Message)
 	default:
-		return denial{"INSUFFICIENT_PERMISSIONS", http.StatusForbidden, f.Message}
+		// Clients drop the message. For INSUFFICIENT_PERMISSIONS they would advise a permission that has no effect here. This reason makes them
+		// advise a new sign-in, whose page has the cause.
+		ended.message = f.Message
+		return ended
 	}
 }
 

@@ -118,7 +118,7 @@ func TestRenewalAsksTheProvider(t *testing.T) {
 	w.has(renew(func(s *oauthtest.State) { s.Down = true }), retryable, w.provider.Issuer)
 	w.provider.Change(func(s *oauthtest.State) { s.Down = false })
 	w.has(l.Renew(), succeeded)
-	w.has(renew(func(s *oauthtest.State) { s.Claims["groups"] = "guests" }), forbidden, "guests")
+	w.has(renew(func(s *oauthtest.State) { s.Claims["groups"] = "guests" }), tokenExpired, "guests")
 	w.has(renew(func(s *oauthtest.State) { s.Claims["groups"], s.Claims["aud"] = "ops", "other" }), retryable) // after it has replaced its token
 	w.has(renew(func(s *oauthtest.State) { delete(s.Claims, "aud") }), succeeded)
 	w.has(renew(func(s *oauthtest.State) { s.Refuses = true }), tokenExpired, w.provider.Issuer)
@@ -165,13 +165,13 @@ func TestRenewalChecksTheRole(t *testing.T) {
 	l, admin := w.signedIn(), w.IAM(w.Admin)
 	_, err := admin.UpdateAssumeRolePolicy(t.Context(), &awsiam.UpdateAssumeRolePolicyInput{RoleName: new("ops"), PolicyDocument: new(w.trust("others"))})
 	w.Must(err)
-	w.has(l.Renew(), forbidden)
+	w.has(l.Renew(), tokenExpired, "Not authorized")
 	_, err = admin.DeleteRolePolicy(t.Context(), &awsiam.DeleteRolePolicyInput{RoleName: new("ops"), PolicyName: new("ops")})
 	w.Must(err)
 	_, err = admin.DeleteRole(t.Context(), &awsiam.DeleteRoleInput{RoleName: new("ops")})
 	w.Must(err)
 	w.role("ops", "ops")
-	w.has(l.Renew(), forbidden, "no longer exists")
+	w.has(l.Renew(), tokenExpired, "no longer exists")
 }
 
 func TestRemovedProviderEndsSignIns(t *testing.T) {

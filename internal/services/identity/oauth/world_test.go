@@ -118,7 +118,6 @@ const (
 	succeeded    = "Status:200"
 	codeExpired  = "Status:401 Exception:AccessDeniedException Error:AUTHCODE_EXPIRED"
 	tokenExpired = "Status:401 Exception:AccessDeniedException Error:TOKEN_EXPIRED"
-	forbidden    = "Status:403 Exception:AccessDeniedException Error:INSUFFICIENT_PERMISSIONS"
 	invalid      = "Status:400 Exception:ValidationException Error:INVALID_REQUEST"
 	retryable    = "Status:500 Exception:InternalServerException Error:server_error"
 )
