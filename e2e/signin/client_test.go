@@ -123,6 +123,31 @@ func TestClientWithASecret(t *testing.T) {
 	}
 }
 
+// TestUserinfo uses a provider whose ID tokens keep the groups of the sign-in, and later have no groups.
+func TestUserinfo(t *testing.T) {
+	t.Parallel()
+	c := newCompany(t)
+	c.change("add", "--url", c.Endpoint, "--client-id", "keyward", "--group", "ops=Ops")
+	c.provider.SetPerson("ada", "ops")
+	c.provider.OverrideClaims(map[string]any{"groups": []string{"ops"}})
+	first, second := c.adasLaptop(), c.adasLaptop()
+	c.provider.SetPerson("ada", "alumni")
+	contains(t, first.Renew(), "TOKEN_EXPIRED", "alumni")
+
+	c.change("add", "--no-userinfo")
+	c.change("add", "--name", "Example") // keeps the setting
+	contains(t, must.Get(admin(c.Installation, "list")), "userinfo:     skip")
+	c.succeeds(second.Renew())
+
+	c.provider.OverrideClaims(nil)
+	c.provider.UseThinTokens()
+	c.provider.SetPerson("ada", "ops")
+	_, page := c.signInAda()
+	contains(t, page.Text, "has no role")
+	c.change("add", "--userinfo")
+	c.adasLaptop()
+}
+
 // TestMove moves a provider of version 0.4.0 with the doctor's command.
 func TestMove(t *testing.T) {
 	t.Parallel()

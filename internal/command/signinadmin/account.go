@@ -165,6 +165,9 @@ func (a *Account) List(ctx context.Context) error {
 		if s.NameClaim == "email" {
 			lines = append(lines, [2]string{"unverified", s.Unverified})
 		}
+		if s.Userinfo == signin.SkipUserinfo {
+			lines = append(lines, [2]string{"userinfo", s.Userinfo})
+		}
 		for _, r := range roles {
 			for _, group := range r.Groups() {
 				lines = append(lines, [2]string{"group", group + "=" + r.name})

@@ -131,6 +131,7 @@ func (q Request) settings(old signin.Settings, known bool, configuration oidc.Co
 	s := signin.Settings{
 		URL: cmp.Or(q.URL, old.URL), Client: cmp.Or(q.Client, old.Client), Name: cmp.Or(q.Name, old.Name), Scopes: q.scopes(old, known, configuration),
 		NameClaim: cmp.Or(q.NameClaim, old.NameClaim), GroupsClaim: cmp.Or(q.GroupsClaim, old.GroupsClaim), Unverified: cmp.Or(q.Unverified, old.Unverified),
+		Userinfo: cmp.Or(q.Userinfo, old.Userinfo),
 	}
 	// If the address is chosen on purpose, nobody gets another name. But a repeated command must not lock out people who already have one.
 	if q.NameClaim == "email" && q.Unverified == "" && (!known || old.NameClaim != "email") {
@@ -238,7 +239,10 @@ func (a *Account) register(ctx context.Context, issuer string, p *identity.Provi
 	old, _ := signin.SettingsOf(p)
 	var tags []types.Tag
 	for _, t := range s.Tags() {
-		if !slices.Contains(p.Tags, t) && (t.Key != signin.TagUnverified || t.Value != old.Unverified) {
+		// Providers of earlier releases lack these tags, and a repeated command must not need the permission to add them.
+		optional := t.Key == signin.TagUnverified || t.Key == signin.TagUserinfo
+		unchanged := optional && slices.Contains(old.Tags(), t)
+		if !slices.Contains(p.Tags, t) && !unchanged {
 			tags = append(tags, types.Tag{Key: &t.Key, Value: &t.Value})
 		}
 	}

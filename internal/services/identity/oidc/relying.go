@@ -22,6 +22,8 @@ type Client struct {
 	Scopes                  []string
 	Secret                  secret.Bytes // empty for a public client
 	Post                    bool         // try client_secret_post before client_secret_basic
+	GroupsClaim             string       // dots join the names of nested claims
+	SkipUserinfo            bool
 }
 
 // Attempt has the random values that tie a provider's answer to one sign-in.
@@ -32,7 +34,8 @@ type Attempt struct {
 
 // Identity is a provider's verified statement about a person. Its JSON form lacks the refresh token.
 type Identity struct {
-	// Claims are those of the ID token, completed from the userinfo. FromUserinfo names the claims that the userinfo had.
+	// Claims are those of the ID token, completed from the userinfo. FromUserinfo names the claims that the userinfo had, and the groups
+	// claim if it ever had that.
 	Claims       json.RawMessage `json:"claims"`
 	FromUserinfo []string        `json:"fromUserinfo,omitempty"`
 	RefreshToken secret.Bytes    `json:"-"` // empty if the provider has issued none
@@ -118,7 +121,7 @@ func (v *Verifier) Exchange(ctx context.Context, c Client, a Attempt, answer url
 	if err != nil {
 		return nil, err
 	}
-	return v.complete(ctx, provider, all, tokens)
+	return v.complete(ctx, c, provider, all, tokens, nil)
 }
 
 // Refresh asks the provider about a person again. The claims keep the time of the sign-in as iat. If a step fails after the provider has accepted
@@ -137,7 +140,7 @@ func (v *Verifier) Refresh(ctx context.Context, c Client, old *Identity) (*Ident
 	var next *Identity
 	all, err := v.renewedClaims(ctx, c, old, tokens)
 	if err == nil {
-		next, err = v.complete(ctx, provider, all, tokens)
+		next, err = v.complete(ctx, c, provider, all, tokens, old)
 	}
 	if err != nil {
 		return &Identity{old.Claims, old.FromUserinfo, secret.FromString(tokens.RefreshToken)}, err

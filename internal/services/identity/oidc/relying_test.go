@@ -57,7 +57,7 @@ func newPartner(t *testing.T, h habits) *partner {
 	}
 	p := &partner{Verifier: NewVerifier(nil, time.Now), t: t, key: key, habits: h}
 	server := httptest.NewUnstartedServer(p)
-	p.client = Client{Issuer: "http://" + server.Listener.Addr().String(), ID: "keyward", RedirectURI: "http://127.0.0.1/back"}
+	p.client = Client{Issuer: "http://" + server.Listener.Addr().String(), ID: "keyward", RedirectURI: "http://127.0.0.1/back", GroupsClaim: "groups"}
 	if h.method != "" {
 		p.client.Secret = secret.FromString(clientSecret)
 	}
@@ -272,6 +272,48 @@ func TestRefresh(t *testing.T) {
 		if got := personal(who); got != c.claims || !strings.Contains(kindOf(err), c.err) || !who.RefreshToken.Equal(secret.FromString("refresh2")) {
 			t.Errorf("%v: %s, %v", c, got, err)
 		}
+	}
+}
+
+func TestGroupsAtARenewal(t *testing.T) {
+	nested := func(member, value string) object { return object{"realm": object{member: value}} }
+	for _, c := range []struct {
+		claim                string
+		token, before, after object // the ID token never changes, but the userinfo does
+		want                 string
+	}{
+		{"groups", object{"groups": "old", "name": "a"}, nil, object{"groups": "new", "name": "b"}, "[groups:new iat:1 name:a sub:7]"},
+		{"groups", object{"groups": "old"}, object{"groups": "old"}, nil, "[iat:1 sub:7]"},
+		{"groups", object{"groups": "old"}, nil, nil, "[groups:old iat:1 sub:7]"},
+		{"realm.roles", nested("roles", "old"), nil, nested("roles", "new"), "[iat:1 realm:map[roles:new] sub:7]"},
+		{"realm.roles", nested("roles", "old"), nested("roles", "old"), nil, "[iat:1 sub:7]"},
+		{"realm.roles", nested("roles", "old"), nested("name", "a"), nested("name", "a"), "[iat:1 realm:map[roles:old] sub:7]"},
+		{"a.example/roles", object{"a.example/roles": "old"}, nil, object{"a.example/roles": "new"}, "[a.example/roles:new iat:1 sub:7]"},
+		{"email", object{"email": "a", "email_verified": true}, nil, object{"email": "b"}, "[email:b iat:1 sub:7]"},
+		{"email", object{"email": "a", "email_verified": true}, nil, object{"email": "a"}, "[email:a email_verified:true iat:1 sub:7]"},
+		{"sub", nil, nil, nil, "[iat:1 sub:7]"},
+	} {
+		p := newPartner(t, habits{token: c.token, userinfo: c.before})
+		p.client.GroupsClaim = c.claim
+		who := p.signIn()
+		p.change(habits{token: c.token, userinfo: c.after})
+		for renewal := range 2 {
+			var err error
+			if who, err = p.Refresh(t.Context(), p.client, who); err != nil || personal(who) != c.want {
+				t.Fatalf("%v, renewal %d: %s, %v", c, renewal, personal(who), err)
+			}
+		}
+	}
+}
+
+func TestRefusedUserinfo(t *testing.T) {
+	p := newPartner(t, habits{token: object{"groups": "a"}, userinfoStatus: http.StatusUnauthorized})
+	if who, err := p.exchange("code=1"); who != nil || !strings.Contains(fmt.Sprint(err), "--no-userinfo") {
+		t.Errorf("the sign-in returns %v, %v", who, err)
+	}
+	p.client.SkipUserinfo = true
+	if who, err := p.Refresh(t.Context(), p.client, p.signIn()); err != nil || personal(who) != "[groups:a iat:2 sub:7]" {
+		t.Errorf("without the userinfo: %v", err)
 	}
 }
 

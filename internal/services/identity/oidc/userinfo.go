@@ -37,6 +37,11 @@ func (s claimSet) text(name string) (value string) {
 // tokenClaims describe a token or a sign-in, so the userinfo cannot supply them.
 var tokenClaims = []string{"iss", "sub", "aud", "azp", "client_id", "exp", "nbf", "iat", "jti", "nonce", "amr", "acr", "auth_time"}
 
+// isTokenClaim ignores case like encoding/json, for which "Sub" would replace the subject.
+func isTokenClaim(name string) bool {
+	return slices.ContainsFunc(tokenClaims, func(reserved string) bool { return strings.EqualFold(reserved, name) })
+}
+
 // add adds the claims of a userinfo that s lacks, and returns the names of all that count. email_verified only counts together with its address.
 func (s claimSet) add(userinfo claimSet) (names []string) {
 	switch address := s.text("email"); {
@@ -47,8 +52,7 @@ func (s claimSet) add(userinfo claimSet) (names []string) {
 		delete(userinfo, "email_verified")
 	}
 	for name, value := range userinfo {
-		// encoding/json ignores case, so "Sub" would replace the subject.
-		if slices.ContainsFunc(tokenClaims, func(reserved string) bool { return strings.EqualFold(reserved, name) }) {
+		if isTokenClaim(name) {
 			continue
 		}
 		if names = append(names, name); s[name] == nil {
@@ -59,10 +63,25 @@ func (s claimSet) add(userinfo claimSet) (names []string) {
 	return names
 }
 
-// complete adds the userinfo to the claims of an ID token. Okta and Authelia have groups only there.
-func (v *Verifier) complete(ctx context.Context, provider Configuration, all claimSet, tokens *oauth2.Token) (who *Identity, err error) {
+// holderOf returns the name of the claim that is at a path such as realm_access.roles, or contains it. It returns "" if there is none.
+func (s claimSet) holderOf(path string) string {
+	if s[path] != nil {
+		return path
+	}
+	for name, value := range s {
+		if rest, ok := strings.CutPrefix(path, name+"."); ok {
+			if members, _ := claimsIn(value); members.holderOf(rest) != "" { // only objects have members
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// complete adds the userinfo to the claims of an ID token. Okta and Authelia have groups only there. old is nil unless this is a renewal.
+func (v *Verifier) complete(ctx context.Context, c Client, provider Configuration, all claimSet, tokens *oauth2.Token, old *Identity) (who *Identity, err error) {
 	who = &Identity{RefreshToken: secret.FromString(tokens.RefreshToken)}
-	if provider.Userinfo != "" {
+	if provider.Userinfo != "" && !c.SkipUserinfo {
 		userinfo, err := v.userinfo(ctx, provider, tokens.AccessToken)
 		if err != nil {
 			return nil, err
@@ -70,10 +89,30 @@ func (v *Verifier) complete(ctx context.Context, provider Configuration, all cla
 		if userinfo.text("sub") != all.text("sub") { // OpenID Connect Core 1.0, section 5.3.2
 			return nil, &AnswerError{"has the userinfo of another person"}
 		}
-		who.FromUserinfo = all.add(userinfo)
+		who.FromUserinfo = all.merge(userinfo, c.GroupsClaim, old)
 	}
 	who.Claims, err = json.Marshal(all)
 	return who, err
+}
+
+// merge is like add, but at a renewal the userinfo decides about the groups, because a renewed ID token may repeat those of the sign-in. Providers
+// leave out empty claims, so a userinfo that no longer has the claim means that the person has no group.
+func (s claimSet) merge(userinfo claimSet, groups string, old *Identity) (names []string) {
+	holder := userinfo.holderOf(groups)
+	hasGroups := holder != "" && !isTokenClaim(holder)
+	hadGroups := old != nil && slices.Contains(old.FromUserinfo, groups)
+	if !hasGroups && !hadGroups {
+		return s.add(userinfo)
+	}
+	sameAddress := groups == "email" && s.text("email") == userinfo.text("email") // it stays verified
+	if old != nil && !sameAddress {
+		delete(s, s.holderOf(groups))
+		delete(s, holder)
+	}
+	if names = s.add(userinfo); !slices.Contains(names, groups) {
+		names = append(names, groups)
+	}
+	return names
 }
 
 // userinfo reads the claims about the holder of an access token, as JSON or as a signed token.
@@ -94,7 +133,8 @@ func (v *Verifier) userinfo(ctx context.Context, provider Configuration, accessT
 	if status := response.StatusCode; isTemporary(status) {
 		return nil, statusError(provider.Userinfo, status)
 	} else if status != http.StatusOK {
-		return nil, &AnswerError{fmt.Sprintf("to the request for the userinfo has the status %d", status)}
+		return nil, &AnswerError{fmt.Sprintf("to the request for the userinfo has the status %d. If that happens to everybody, and ID tokens have "+
+			"the groups, an administrator can add --no-userinfo to keyward admin sign-in add", status)}
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxUserinfo+1))
 	switch {

@@ -24,6 +24,7 @@ const (
 	TagNameClaim   = TagPrefix + "name-claim"
 	TagGroupsClaim = TagPrefix + "groups-claim"
 	TagUnverified  = TagPrefix + "unverified-email"
+	TagUserinfo    = TagPrefix + "userinfo"
 )
 
 // Values of Settings.Unverified.
@@ -31,6 +32,12 @@ const (
 	IgnoreUnverified = "ignore" // the person is named after the subject; the default, because releases up to 0.4.0 did so
 	RefuseUnverified = "refuse"
 	AllowUnverified  = "allow" // the address names the person
+)
+
+// Values of Settings.Userinfo.
+const (
+	ReadUserinfo = "read" // the default
+	SkipUserinfo = "skip" // AD FS refuses the access token there if the client has a resource of its own
 )
 
 // maxTagValue is in characters. As a repetition in tagCharacters, it would allocate 10 MB at the start of every process.
@@ -53,6 +60,7 @@ type Settings struct {
 	NameClaim   string   // names the person
 	GroupsClaim string   // lists the person's groups
 	Unverified  string   // what happens if NameClaim is "email" and the provider has not verified the address
+	Userinfo    string   // whether the installation reads the provider's userinfo endpoint
 }
 
 // SettingsOf returns the settings in a provider's tags, with defaults for missing ones. It reports whether people can sign in with the
@@ -66,7 +74,7 @@ func SettingsOf(p *identity.Provider) (s Settings, ok bool) {
 	s = Settings{
 		Client: tags[TagClient], Name: cmp.Or(tags[TagName], host), Scopes: strings.Fields(cmp.Or(tags[TagScopes], "openid email profile")),
 		NameClaim: cmp.Or(tags[TagNameClaim], "email"), GroupsClaim: cmp.Or(tags[TagGroupsClaim], "groups"),
-		Unverified: cmp.Or(tags[TagUnverified], IgnoreUnverified),
+		Unverified: cmp.Or(tags[TagUnverified], IgnoreUnverified), Userinfo: cmp.Or(tags[TagUserinfo], ReadUserinfo),
 	}
 	if r := p.Registration; r != nil {
 		s.URL, s.Client = r.URL, r.Client
@@ -82,6 +90,7 @@ func (s Settings) Tags() []identity.Tag {
 	tags := []identity.Tag{
 		{Key: TagName, Value: s.Name}, {Key: TagScopes, Value: strings.Join(s.Scopes, " ")},
 		{Key: TagNameClaim, Value: s.NameClaim}, {Key: TagGroupsClaim, Value: s.GroupsClaim}, {Key: TagUnverified, Value: s.Unverified},
+		{Key: TagUserinfo, Value: s.Userinfo},
 	}
 	if s.URL == "" {
 		tags = slices.Insert(tags, 0, identity.Tag{Key: TagClient, Value: s.Client})

@@ -37,7 +37,10 @@ func (s *SignIn) client(ctx context.Context, id string) (p Provider, c oidc.Clie
 	if p, err = s.registered(ctx, id); err != nil {
 		return p, c, err
 	}
-	c = oidc.Client{Issuer: p.Issuer, ID: p.Client, RedirectURI: p.RedirectURI(), Scopes: p.Scopes, Post: p.record.Registration.Post}
+	c = oidc.Client{
+		Issuer: p.Issuer, ID: p.Client, RedirectURI: p.RedirectURI(), Scopes: p.Scopes, Post: p.record.Registration.Post,
+		GroupsClaim: p.GroupsClaim, SkipUserinfo: p.Userinfo == signin.SkipUserinfo,
+	}
 	c.Secret, err = s.sessions.ClientSecret(p.record)
 	return p, c, err
 }
