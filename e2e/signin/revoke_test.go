@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -46,6 +47,12 @@ func works(t testing.TB, session aws.Config) bool {
 	return err == nil
 }
 
+// follow runs a recipe of the manual, after replacing pairs of old and new texts in it.
+func (c *company) follow(name string, replacements ...string) string {
+	script := keywardtest.Script(keywardtest.Blocks(c.T, "../../docs/sign-in.md", name, "sh"))
+	return c.Shell(c.T.TempDir(), strings.NewReplacer(replacements...).Replace(script), "")
+}
+
 // TestLeaver types the manual's recipe at one node, while the person's programs renew their sessions at another one.
 func TestLeaver(t *testing.T) {
 	t.Parallel()
@@ -62,9 +69,6 @@ func TestLeaver(t *testing.T) {
 	token := c.token("ops")
 	first := must.Get(next(c.Installation, must.Get(c.assume(token, "Ops"))))
 	must.Get(iam.NewFromConfig(first).CreateAccessKey(t.Context(), &iam.CreateAccessKeyInput{UserName: new("admin")}))
-	page := func(name string) string {
-		return c.Shell(t.TempDir(), keywardtest.Script(keywardtest.Blocks(t, "../../docs/sign-in.md", name, "sh")), "")
-	}
 
 	db := must.Get(pgx.Connect(t.Context(), database))
 	defer func() { _ = db.Close(t.Context()) }()
@@ -86,7 +90,7 @@ func TestLeaver(t *testing.T) {
 			}
 		})
 	}
-	contains(t, page("end-sessions"), "Sessions ended", "Only the provider can end")
+	contains(t, c.follow("end-sessions"), "Sessions ended", "Only the provider can end")
 	time.Sleep(time.Second) // the manual's limit
 	for _, session := range []aws.Config{first, {Region: first.Region, Credentials: first.Credentials, BaseEndpoint: &other.Endpoint}} {
 		if works(t, session) {
@@ -100,7 +104,7 @@ func TestLeaver(t *testing.T) {
 	}
 	_, err := (&company{Installation: other}).assume(token, "Ops")
 	contains(t, err, `has revoked the sign-in of "ada@example.com"`)
-	contains(t, page("left-behind"), `"eventName":"CreateAccessKey"`)
+	contains(t, c.follow("left-behind"), `"eventName":"CreateAccessKey"`)
 
 	// The revocation survives a backup, and a restore into the other kind of database. The restore names the later one.
 	dir := t.TempDir()
@@ -116,6 +120,34 @@ func TestLeaver(t *testing.T) {
 	contains(t, refused(c.Installation, "readmit", "--person", "eve"), "Nobody is revoked", "sign-in list")
 	must.Get(admin(c.Installation, "readmit", "--person", "ADA@example.com"))
 	contains(t, c.roles(token), "has revoked the tokens")
+}
+
+// TestLeaverWithOtherNames follows the manual for a person whom the trail calls sub,ada, and who also has an IAM user.
+func TestLeaverWithOtherNames(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	c := newCompany(t)
+	c.addRoles("--url", c.Endpoint)
+	c.provider.SetClaims("ada", map[string]any{"groups": []string{"ops"}, "email_verified": false})
+	session, user := c.Config(), c.Config()
+	session.Credentials = credentials.StaticCredentialsProvider{Value: c.adasLaptop().Renew().Credentials()}
+	client := iam.NewFromConfig(session)
+	must.Get(client.CreateUser(t.Context(), &iam.CreateUserInput{UserName: new("ada")}))
+	must.Get(client.AttachUserPolicy(t.Context(), &iam.AttachUserPolicyInput{UserName: new("ada"), PolicyArn: new("arn:aws:iam::aws:policy/AdministratorAccess")}))
+	key := must.Get(client.CreateAccessKey(t.Context(), &iam.CreateAccessKeyInput{UserName: new("ada")})).AccessKey
+	user.Credentials = credentials.NewStaticCredentialsProvider(*key.AccessKeyId, *key.SecretAccessKey, "")
+	assumed := must.Get(next(c.Installation, user))
+	chained := must.Get(next(c.Installation, assumed))
+
+	contains(t, c.follow("end-sessions"), "sourceIdentity in the audit trail: sub,ada\n")
+	contains(t, c.follow("trail-names"), `"sourceIdentity":"sub,ada"`)
+	contains(t, c.follow("left-behind", "ada@example.com", "sub,ada"), `"eventName":"CreateAccessKey"`)
+
+	must.Get(iam.NewFromConfig(c.Config()).DeleteAccessKey(t.Context(), &iam.DeleteAccessKeyInput{UserName: key.UserName, AccessKeyId: key.AccessKeyId}))
+	contains(t, c.follow("assumed-roles", "ROLE", "Next"), "arn:aws:iam::111122223333:role/Next\n", "Sessions ended: 2,")
+	if works(t, assumed) || works(t, chained) {
+		t.Error("a session of her user still works")
+	}
 }
 
 func TestRevokeCommands(t *testing.T) {

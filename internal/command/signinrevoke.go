@@ -94,6 +94,9 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 		if *out.Sessions == 0 {
 			add("No open session had this name. Compare it with the name in the audit trail.")
 		}
+		if len(out.SourceIdentities) > 0 {
+			add("The person's sourceIdentity in the audit trail: %s", strings.Join(out.SourceIdentities, " "))
+		}
 		if len(out.Unnamed) > 0 {
 			add("Warning: these people have sessions without a known address. If one is the same person, revoke that name too: %s", strings.Join(out.Unnamed, " "))
 		}

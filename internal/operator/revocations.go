@@ -35,6 +35,8 @@ type RevokeSessionsOutput struct {
 	Spared *bool
 	// Unnamed has names of open sessions that may be the person's, because their address is unknown.
 	Unnamed []string
+	// SourceIdentities are the names of the person's recent sessions in the audit trail.
+	SourceIdentities []string
 	// CutoffTime is the time up to which tokens are refused. A person's are refused until ReadmitPerson.
 	CutoffTime *time.Time
 	// SilentNodes has a warning for each node with a grace that has not confirmed the change.
@@ -132,7 +134,7 @@ func (s *Service) revokeSessions(ctx context.Context, c *operation.Call, in *Rev
 		return nil, err
 	}
 	return &RevokeSessionsOutput{
-		Sessions: new(int64(r.Sessions)), Suspects: new(int64(r.Suspects)), Spared: &r.Spared,
+		Sessions: new(int64(r.Sessions)), Suspects: new(int64(r.Suspects)), Spared: &r.Spared, SourceIdentities: append([]string{}, r.SourceIdentities...),
 		Unnamed: append([]string{}, r.Unnamed...), CutoffTime: &r.Until, SilentNodes: s.confirmChange(ctx, c),
 	}, nil
 }

@@ -48,7 +48,7 @@ declare global {
         ListSignInRoles: [{ IdToken: string }, { SessionName: string; Roles: SignInRole[] }]
         RevokeSessions: [
           { RoleName?: string; ProviderId?: string; Person?: string; Removed?: boolean },
-          { Sessions: number; Suspects: number; Spared: boolean; Unnamed: string[]; CutoffTime: Date; SilentNodes: string[] },
+          { Sessions: number; Suspects: number; Spared: boolean; Unnamed: string[]; SourceIdentities?: string[]; CutoffTime: Date; SilentNodes: string[] },
         ]
         ReadmitPerson: [{ Person: string }, { CutoffTime: Date }]
         ListRevokedPeople: [{}, { People: { Person: string; ProviderArn?: string; Time: Date }[] }]

@@ -38,12 +38,21 @@ type Revoked struct {
 	Spared bool
 	// Unnamed has the names of remaining sessions whose address is unknown, so that they may be the person's.
 	Unnamed []string
+	// SourceIdentities are the names of the person's sessions in the audit trail. Sessions that expired long ago are no longer known.
+	SourceIdentities []string
 	// Until is the time up to which tokens are refused.
 	Until time.Time
 }
 
-// maxUnnamed limits Revoked.Unnamed.
-const maxUnnamed = 20
+// maxNames limits each list of names in Revoked.
+const maxNames = 20
+
+// firstNames returns up to maxNames different names in order.
+func firstNames(names []string) []string {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return names[:min(len(names), maxNames)]
+}
 
 // Revoke ends sessions and stored sign-ins, and refuses the tokens that exist. A person's later tokens are refused too, until Readmit.
 func (s *SignIn) Revoke(ctx context.Context, event *audit.Event, q Selection) (result Revoked, err error) {
@@ -193,6 +202,9 @@ func (m *matcher) choose(all []*identity.Session, now time.Time) (ids []string, 
 			if open && !proven && m.Person == "" {
 				r.Suspects++
 			}
+			if m.Person != "" && t.SourceIdentity != "" {
+				r.SourceIdentities = append(r.SourceIdentities, t.SourceIdentity)
+			}
 		case !open:
 		case suspect:
 			r.Spared = true
@@ -201,9 +213,7 @@ func (m *matcher) choose(all []*identity.Session, now time.Time) (ids []string, 
 			r.Unnamed = append(r.Unnamed, t.SourceIdentity)
 		}
 	}
-	slices.Sort(r.Unnamed)
-	r.Unnamed = slices.Compact(r.Unnamed)
-	r.Unnamed = r.Unnamed[:min(len(r.Unnamed), maxUnnamed)]
+	r.Unnamed, r.SourceIdentities = firstNames(r.Unnamed), firstNames(r.SourceIdentities)
 	return ids, r
 }
 

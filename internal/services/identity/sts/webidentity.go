@@ -86,6 +86,11 @@ func (c *claims) admit(call *operation.Call, role *identity.Entity, p *identity.
 		// The caller chooses the names of further sessions in a role chain, but cannot change their source identity.
 		facts.SourceIdentity = cmp.Or(facts.SourceIdentity, facts.Name)
 		call.Event.Request.AddOnce("roleSessionName", facts.Name)
+		// An administrator may know only the address, which need not be verified. The event connects it with the name in the person's other events.
+		if address := c.session.trust["email"]; address != "" {
+			call.Event.Additional.AddOnce("email", address)
+			call.Event.Additional.AddOnce("sourceIdentity", facts.SourceIdentity)
+		}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import { html, useState } from '../../vendor/preact.js'
 /** @typedef {AWS.Output<'keyward', 'ListRevokedPeople'>['People'][0]} RevokedPerson */
 
 /** notifyRevoked reports what has ended, and which sessions may have been missed. @param {AWS.Output<'keyward', 'RevokeSessions'>} output @param {boolean} [ofPerson] */
-export function notifyRevoked({ Sessions, Suspects, Spared, Unnamed, SilentNodes }, ofPerson = false) {
+export function notifyRevoked({ Sessions, Suspects, Spared, Unnamed, SourceIdentities, SilentNodes }, ofPerson = false) {
   const remarks = [
     ...SilentNodes,
     ofPerson && !Sessions && 'No open session had this name. Compare it with the name in the event history.',
@@ -23,7 +23,8 @@ export function notifyRevoked({ Sessions, Suspects, Spared, Unnamed, SilentNodes
     Suspects && `${Suspects} of them may have had another origin, which keyward 0.4.0 did not record.`,
     Spared && 'Other accounts have sessions of keyward 0.4.0 that may be chained to these. Only their administrators and those of the first account can end them.',
   ].filter(Boolean).join(' ')
-  notify(`Sessions ended: ${Sessions}.`, remarks, remarks ? 'atRisk' : 'well')
+  const names = SourceIdentities?.length ? `The person's name in the event history: ${SourceIdentities.join(' ')}.` : ''
+  notify(`Sessions ended: ${Sessions}.`, `${names} ${remarks}`.trim(), remarks ? 'atRisk' : 'well')
 }
 
 const WhatStays = () => html`<p>Access keys, grants and policies that the sessions have created stay.</p>`
