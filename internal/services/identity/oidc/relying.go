@@ -34,8 +34,8 @@ type Attempt struct {
 
 // Identity is a provider's verified statement about a person. Its JSON form lacks the refresh token.
 type Identity struct {
-	// Claims are those of the ID token, completed from the userinfo. FromUserinfo names the claims that the userinfo had, and the groups
-	// claim if it ever had that.
+	// Claims are those of the ID token, completed from the userinfo. FromUserinfo names the userinfo's claims. The groups claim stays
+	// in this list after the userinfo has dropped it.
 	Claims       json.RawMessage `json:"claims"`
 	FromUserinfo []string        `json:"fromUserinfo,omitempty"`
 	RefreshToken secret.Bytes    `json:"-"` // empty if the provider has issued none

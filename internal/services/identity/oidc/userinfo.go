@@ -63,7 +63,7 @@ func (s claimSet) add(userinfo claimSet) (names []string) {
 	return names
 }
 
-// holderOf returns the name of the claim that is at a path such as realm_access.roles, or contains it. It returns "" if there is none.
+// holderOf returns the top-level claim for a path: realm_access for realm_access.roles. It returns "" if s lacks the path.
 func (s claimSet) holderOf(path string) string {
 	if s[path] != nil {
 		return path
@@ -95,8 +95,8 @@ func (v *Verifier) complete(ctx context.Context, c Client, provider Configuratio
 	return who, err
 }
 
-// merge is like add, but at a renewal the userinfo decides about the groups, because a renewed ID token may repeat those of the sign-in. Providers
-// leave out empty claims, so a userinfo that no longer has the claim means that the person has no group.
+// merge calls add, but prefers the userinfo's groups at a renewal, because a renewed ID token may repeat the groups of the sign-in. Providers
+// leave out empty claims. So if the claim disappears from the userinfo, the person has no group.
 func (s claimSet) merge(userinfo claimSet, groups string, old *Identity) (names []string) {
 	holder := userinfo.holderOf(groups)
 	hasGroups := holder != "" && !isTokenClaim(holder)
