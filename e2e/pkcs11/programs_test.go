@@ -32,11 +32,28 @@ func TestPKCS11Programs(t *testing.T) {
 	const java = "ECDH agrees: true\nAES-GCM with zeros: InvalidAlgorithmParameterException\nAES-GCM decrypts: secret\nAES-GCM encrypts: "
 	check("OpenSSH", "ssh-agent", signWithOpenSSH, "the CA has signed\nthe agent has signed\n")
 	check("pk12util and openssl cms", "pk12util", importAndUseForCMS, "signed\ndecrypted\n")
+	t.Run("PyKCS11", func(t *testing.T) { testPyKCS11(t, u) }) // before the cluster has ML-DSA keys
 	check("parameters", "python3", `python3 -B "$TESTDATA/parameters.py"`, "counting\nSP 800-108\nAES-GCM\nRSA-AES\nML-DSA\n")
 	check("Java", "java", encryptWithJava, java+"sun.security.pkcs11.wrapper.PKCS11Exception: CKR_MECHANISM_PARAM_INVALID\n")
 
 	u.run(t, `source "$TESTDATA/non-fips.sh"; `+createUser)
 	check("Java outside of FIPS mode", "java", encryptWithJava, java+"secret\n")
+}
+
+// testPyKCS11 uses Debian's Python, because another one on the PATH lacks Debian's packages.
+func testPyKCS11(t *testing.T, u cryptoUser) {
+	if exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", "import PyKCS11").Run() != nil {
+		t.Skip("PyKCS11 is not installed: .ci/install")
+	}
+	printed := u.run(t, `
+list() { KEYWARD_PKCS11_LIST_ML_DSA=$1 /usr/bin/python3 -B "$TESTDATA/pykcs11.py"; }
+list ''; list true; list maybe
+keyward cloudhsm-cli key generate-asymmetric-pair ml-dsa --mldsa-algorithm ML-DSA-44 --public-label pq --private-label pq >&2
+list ''; list false`)
+	const without, with = "signed\n", "ML-DSA is listed\n"
+	if want := without + with + without + with + without; printed != want {
+		t.Errorf("got:\n%swant:\n%s", printed, want)
+	}
 }
 
 const signWithOpenSSH = `

@@ -7,10 +7,12 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"keyward/internal/base/hardening"
+	"keyward/internal/base/usertext"
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/hsm/hsmclient"
@@ -104,6 +106,7 @@ func (c *pkcs11Serve) tokens(ctx context.Context, env Env, log io.Writer) (token
 		connect := func(context.Context, time.Time) (token.HSMs, error) { return nil, err }
 		return []token.Cluster{{Label: new(clusters.Target).TokenLabel(), Model: hsmModel, Connect: connect}}
 	}
+	listMLDSA := mldsaChoice(env, log)
 	for _, t := range configured {
 		if t.ClusterID == "" {
 			ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
@@ -114,10 +117,27 @@ func (c *pkcs11Serve) tokens(ctx context.Context, env Env, log io.Writer) (token
 		}
 		tokens = append(tokens, token.Cluster{
 			ClusterID: t.ClusterID, Label: t.TokenLabel(), Model: hsmModel, DisableKeyAvailabilityCheck: t.DisableKeyAvailabilityCheck,
-			Connect: func(ctx context.Context, until time.Time) (token.HSMs, error) { return connectStarted(ctx, t, until) },
+			ListMLDSA: listMLDSA,
+			Connect:   func(ctx context.Context, until time.Time) (token.HSMs, error) { return connectStarted(ctx, t, until) },
 		})
 	}
 	return tokens
+}
+
+const mldsaVariable = "KEYWARD_PKCS11_LIST_ML_DSA"
+
+// mldsaChoice returns the value of mldsaVariable, or nil if it is empty or wrong.
+func mldsaChoice(env Env, log io.Writer) *bool {
+	text, err := usertext.Value(env.Getenv(mldsaVariable))
+	if err == nil && text == "" {
+		return nil
+	}
+	list, err := strconv.ParseBool(text)
+	if err != nil {
+		_, _ = fmt.Fprintf(log, "keyward pkcs11: %s is ignored; set it to true or false\n", mldsaVariable)
+		return nil
+	}
+	return &list
 }
 
 // connectStarted waits for a cluster that is starting, but not after until.

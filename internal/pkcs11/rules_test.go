@@ -32,6 +32,49 @@ func TestRules(t *testing.T) {
 	}
 }
 
+// TestListOfMLDSA checks that the mechanisms work before they are listed, and that the list does not outgrow a program's buffer.
+func TestListOfMLDSA(t *testing.T) {
+	t.Parallel()
+	cluster := hsmtest.Start(t, 1)
+	cluster.Activate("alice")
+	lists := func(c *client) bool {
+		return slices.Contains(c.must("C_GetMechanismList", 0, enough)[0].([]uint64), uint64(ck.CKM_ML_DSA))
+	}
+	owner, other := newClient(t, 2, slotOf(cluster)), newClient(t, 2, slotOf(cluster))
+	if lists(owner) {
+		t.Error("ML-DSA is listed without a key")
+	}
+	other.login("alice")
+	other.must("C_GetMechanismList", 0, room(0))
+	owner.must("C_GetMechanismInfo", 0, int(ck.CKM_ML_DSA))
+	owner.must("C_GenerateKeyPair", owner.login("alice"), mechanism{kind: ck.CKM_ML_DSA_KEY_PAIR_GEN},
+		template{{ck.CKA_PARAMETER_SET, 1}}, template{})
+	if !lists(owner) {
+		t.Error("ML-DSA is not listed with a key")
+	}
+	if lists(other) {
+		t.Error("the list has grown after the call for its length")
+	}
+}
+
+func TestMechanismsOfSilentHSMs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		end := make(chan struct{})
+		defer close(end)
+		c := newClient(t, 2, token.Cluster{Connect: func(context.Context, time.Time) (token.HSMs, error) {
+			<-end
+			return nil, hsmclient.ErrUnreachable
+		}})
+		start := time.Now()
+		c.must("C_GetMechanismList", 0, room(0))
+		list := c.must("C_GetMechanismList", 0, enough)[0].([]uint64)
+		if waited := time.Since(start); waited > 2*time.Second || slices.Contains(list, uint64(ck.CKM_ML_DSA)) {
+			t.Errorf("after %v, the mechanisms are %x", waited, list)
+		}
+	})
+}
+
 // TestSilentHSMs checks that the timeouts of threads do not add up.
 func TestSilentHSMs(t *testing.T) {
 	t.Parallel()
@@ -92,7 +135,7 @@ func (c *client) generateAES(s uint64, more ...attribute) uint64 {
 
 func testSlots(t *testing.T, cluster *hsmtest.Cluster) {
 	const atAWS = uint64(0x2000000000000001)
-	unused := token.Cluster{Label: "second", Connect: func(context.Context, time.Time) (token.HSMs, error) {
+	unused := token.Cluster{Label: "second", ListMLDSA: new(true), Connect: func(context.Context, time.Time) (token.HSMs, error) {
 		t.Error("a list of slots or mechanisms waits for HSMs")
 		return nil, hsmclient.ErrUnreachable
 	}}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +23,8 @@ type Cluster struct {
 	Model     string // the HSMs' type
 	// DisableKeyAvailabilityCheck allows the use of keys that exist on only one HSM.
 	DisableKeyAvailabilityCheck bool
+	// ListMLDSA shows or hides ML-DSA in the list of mechanisms. If it is nil, ML-DSA is listed once the cluster has such a key.
+	ListMLDSA *bool
 	// Connect connects to the HSMs. If they may be starting, it tries again until then. It is called when a program needs them, and again after
 	// it has failed.
 	Connect func(ctx context.Context, until time.Time) (HSMs, error)
@@ -57,6 +58,8 @@ type slot struct {
 	// wrongPIN is true after a login with a wrong PIN, until one succeeds.
 	wrongPIN atomic.Bool
 	changed  atomic.Bool // sessions or saved, since the last call of Save
+	hasMLDSA atomic.Bool // the last search has found an ML-DSA key
+	counted  atomic.Bool // the program has asked for the number of mechanisms, but not yet for their list
 
 	searching sync.Mutex // held during a search without a login, of which HSMs refuse many at once
 
@@ -319,23 +322,4 @@ func (s *slot) close(ctx context.Context) {
 	if s.hsms != nil {
 		_ = s.hsms.Close() // always returns nil
 	}
-}
-
-// listMechanisms does not wait for HSMs, so it leaves out Ed25519 only once they have reported FIPS mode.
-func (m *Module) listMechanisms(_ context.Context, call *rpc.Call) (rpc.Reply, error) {
-	s, err := m.slot(call)
-	if err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	fips := s.hsms != nil && !s.notFIPS.Load()
-	s.mu.Unlock()
-	types := make([]uint64, 0, len(mechanisms))
-	for t, how := range mechanisms {
-		if how.keyType != hsmproto.TypeEd25519 || !fips {
-			types = append(types, uint64(t))
-		}
-	}
-	slices.Sort(types)
-	return rpc.Reply{rpc.Numbers{Value: types, Room: call.Room}}, nil
 }
