@@ -18,6 +18,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/operator"
+	kmsaccess "keyward/internal/services/kms/access"
 )
 
 // Seeder brings an installation into the state that a file describes.
@@ -60,6 +61,7 @@ func access(err error) error {
 
 // New returns a Seeder for an installation. c needs the access key of an administrator of the first account.
 func New(path string, f *File, c aws.Config, log *slog.Logger) *Seeder {
+	c.AppID = kmsaccess.SetupAppID
 	return &Seeder{file: f, path: path, config: c, iam: iam.NewFromConfig(c), log: log, found: Mistakes{Path: path}}
 }
 

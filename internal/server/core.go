@@ -211,6 +211,7 @@ func (i *core) openKeyStores(ctx context.Context) error {
 }
 
 func (i *core) openKeys(context.Context) error {
+	i.quotas.requests.ExemptSetup(i.data.Home.Account)
 	i.defaultStore = material.NewDefaultStore(i.data.Root)
 	i.enclaves = newEnclaveRoots(i.data, i.common.Dev)
 	i.keys = kms.New(kms.Config{

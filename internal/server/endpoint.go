@@ -24,6 +24,7 @@ import (
 	"keyward/internal/installation"
 	"keyward/internal/provision"
 	"keyward/internal/seed"
+	"keyward/internal/services/kms/access"
 )
 
 // Time limits of the endpoint.
@@ -246,6 +247,7 @@ func (i *standalone) asAdministrator() aws.Config {
 		BaseEndpoint: aws.String(i.endpoint.URL),
 		Credentials:  credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), ""),
 		HTTPClient:   i.ownClient(),
+		AppID:        access.SetupAppID,
 	}
 }
 

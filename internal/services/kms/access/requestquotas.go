@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/quota"
 	"keyward/internal/services/kms/exception"
@@ -81,6 +82,8 @@ type RequestQuotas struct {
 	rates   map[string]float64
 	buckets *quota.Buckets[quotaOf]
 	nodes   atomic.Int64 // see Share; zero means one
+
+	firstAccount string // see ExemptSetup
 }
 
 type quotaOf struct {
@@ -185,7 +188,7 @@ func (q *RequestQuotas) count(call *operation.Call, name string) error {
 
 func (q *RequestQuotas) take(call *operation.Call, scope arn.Scope, name string, n int) error {
 	perSecond := q.rate(name, scope.Region)
-	if perSecond == 0 {
+	if perSecond == 0 || q.isSetup(call) {
 		return nil
 	}
 	rate := quota.Every(perSecond / float64(max(1, q.nodes.Load())))
@@ -193,6 +196,26 @@ func (q *RequestQuotas) take(call *operation.Call, scope arn.Scope, name string,
 		return exception.Throttled
 	}
 	return nil
+}
+
+// SetupAppID is in the user agent of calls that apply a seed file or build the example.
+const SetupAppID = "keyward-setup"
+
+// ExemptSetup exempts the calls with SetupAppID that administrators of the first account make. It must be called before the first request.
+func (q *RequestQuotas) ExemptSetup(firstAccount string) {
+	if q != nil {
+		q.firstAccount = firstAccount
+	}
+}
+
+// isSetup reports whether a call prepares an installation, so that it neither waits for quotas nor uses them up. Any client can send
+// the user agent, so the caller also needs the power with which seed files create keys.
+func (q *RequestQuotas) isSetup(call *operation.Call) bool {
+	if call.Caller.Account != q.firstAccount || !strings.Contains(call.Event.UserAgent, "app/"+SetupAppID) {
+		return false
+	}
+	r := call.RequestFor(operation.Resource{ARN: "*", Action: "keyward:CreateKey", Power: true})
+	return policy.Evaluate(&r).Allowed
 }
 
 // usesKey reports whether the quota of an operation depends on the key.
