@@ -55,6 +55,18 @@ prints TableNames as_app aws --region us-test-1 dynamodb list-tables
 prints :us-test-1:123456789012:news aws --region us-test-1 sns create-topic --name news
 prints NotFoundException aws --region us-test-3 kms describe-key --key-id alias/orders
 
+aws iam attach-role-policy --role-name app --policy-arn arn:aws:iam::aws:policy/service-role/AWSLambdaBasicExecutionRole
+
+# keyward's commands call its own API, CloudHSM, EC2 and CloudTrail.
+unset KEYWARD_DATA
+keyward admin ready --hsms
+keyward clock advance 1h
+keyward admin explain --principal arn:aws:iam::123456789012:user/test --action kms:GenerateDataKey --key alias/app
+keyward admin create-key-store Payments --to payments
+keyward doctor
+prints CreateCluster aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=CreateCluster
+prints KeyPairs aws ec2 describe-key-pairs
+
 # Moto would accept this token, and this presigned URL.
 role=(--role-arn arn:aws:iam::123456789012:role/app --role-session-name test)
 prints InvalidIdentityToken aws sts assume-role-with-web-identity "${role[@]}" --web-identity-token dummy

@@ -26,6 +26,11 @@ func policyARN(name string) string {
 	if strings.HasPrefix(name, "arn:") {
 		return name
 	}
+	for _, p := range identity.AWSPolicies {
+		if p.Name == name {
+			return p.ARN() // may have a path, such as /service-role/
+		}
+	}
 	return "arn:aws:iam::aws:policy/" + name
 }
 

@@ -34,6 +34,8 @@ func init() {
 		{"AmazonEC2ReadOnlyAccess", "ANPAIGDT4SV4GSETWTBZK", "Provides read only access to Amazon EC2 via the AWS Management Console."},
 		{"SecurityAudit", "ANPAIX2T3QCXHR2OGGCTO", "The security audit template grants access to read security configuration metadata."},
 		{"job-function/ViewOnlyAccess", "ANPAID22R6XPJATWOFDK6", "This policy grants permissions to view resources and basic metadata across all AWS services."},
+		// This policy allows nothing in keyward. Tests attach it to the roles of functions that run in another emulator.
+		{"service-role/AWSLambdaBasicExecutionRole", "ANPAJNCQGXC42545SKXIK", "Provides write permissions to CloudWatch Logs."},
 	} {
 		prefix, name := path.Split("/" + p.name)
 		document, err := awsDocuments.ReadFile("awspolicies/" + name + ".json")
