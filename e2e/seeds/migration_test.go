@@ -185,6 +185,43 @@ func TestLocalStackTagsWithoutDev(t *testing.T) {
 	}
 }
 
+func TestNewerLocalKMSFiles(t *testing.T) {
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev"}})
+	const rotating, signer = "00000000-0000-0000-0000-000000000001", "00000000-0000-0000-0000-000000000002"
+	material, pair := bytes.Repeat([]byte{0xab}, 32), keyPairs(t)[0]
+	fill := strings.NewReplacer("APP", app, "PAYMENTS", payments, "ROTATING", rotating, "SIGNER", signer, "HEX", fmt.Sprintf("%X", material),
+		"PEM", fmt.Sprintf("%q", pem.EncodeToMemory(&pem.Block{Type: pair.form, Bytes: pair.private})))
+	for _, file := range []string{`
+Keys:
+  Symmetric:
+    Hmac:
+      - Metadata: {KeyId: APP, KeySpec: HMAC_256, KeyUsage: GENERATE_VERIFY_MAC}
+        BackingKeys: [HEX]
+        NextKeyRotation: 2020-01-02T03:04:05Z
+`, `
+Version: 2
+Aliases: [{AliasName: alias/mac, TargetKeyId: PAYMENTS}]
+Keys:
+  - {KeyId: PAYMENTS, Metadata: {KeySpec: HMAC_256, KeyUsage: GENERATE_VERIFY_MAC}, Material: {BackingKeys: [HEX]}}
+  - {KeyId: ROTATING, NextKeyRotation: 2020-01-02T03:04:05Z, Material: {BackingKeys: [HEX]}}
+  - {KeyId: SIGNER, Metadata: {KeySpec: ECC_NIST_P256, KeyUsage: SIGN_VERIFY}, Material: {PrivateKeyPem: PEM}}
+roles: [{name: function, policies: [AWSLambdaBasicExecutionRole]}]
+`} {
+		if out, err := adminSeed(t, i, fill.Replace(file)); err != nil || out != "" {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	mac := hmac.New(sha256.New, material)
+	mac.Write([]byte("text"))
+	for _, id := range []string{app, "alias/mac"} {
+		try(i.KMS().VerifyMac(t.Context(), &kms.VerifyMacInput{KeyId: &id, Message: []byte("text"), Mac: mac.Sum(nil), MacAlgorithm: "HMAC_SHA_256"})).orFail(t)
+	}
+	pair.wantIn(t, i.KMS(), signer)
+	if got := state(t, i, rotating); !strings.Contains(got, `"RotationPeriodInDays":365`) {
+		t.Errorf("the key does not rotate:\n%s", got)
+	}
+}
+
 func TestLocalKMSFiles(t *testing.T) {
 	page := keywardtest.Blocks(t, "../../docs/from-localstack.md", "local-kms", "yaml")[0].Text
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev", "--seed", write(t, page)}})

@@ -1,6 +1,7 @@
 package seed
 
 import (
+	"cmp"
 	"encoding/pem"
 	"errors"
 	"reflect"
@@ -21,7 +22,8 @@ type localKeys struct {
 	place
 	Symmetric struct {
 		place
-		AES []localAES `seed:"Aes"`
+		AES  []localSecret `seed:"Aes"`
+		HMAC []localSecret `seed:"Hmac"`
 	} `seed:"Symmetric"`
 	Asymmetric struct {
 		place
@@ -30,7 +32,7 @@ type localKeys struct {
 	} `seed:"Asymmetric"`
 }
 
-type localAES struct {
+type localSecret struct {
 	place
 	Metadata        localMetadata  `seed:"Metadata,required" form:"an object with KeyId"`
 	BackingKeys     []secret.Bytes `seed:"BackingKeys"`
@@ -47,8 +49,27 @@ type localMetadata struct {
 	place
 	ID          string             `seed:"KeyId,required" pattern:"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|mrk-[0-9a-f]{32}" form:"a UUID such as 1234abcd-12ab-34cd-56ef-1234567890ab, in lower case"`
 	Description *string            `seed:"Description" max:"8192" form:"at most 8192 characters"`
+	Spec        string             `seed:"KeySpec"` // counts only for HMAC keys
 	Usage       types.KeyUsageType `seed:"KeyUsage"`
 	Origin      types.OriginType   `seed:"Origin"`
+}
+
+// localVersion2 is a key in the format "Version: 2", which local-kms has since its version 4.
+type localVersion2 struct {
+	place
+	ID       string `seed:"KeyId,required" pattern:"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|mrk-[0-9a-f]{32}" form:"a UUID such as 1234abcd-12ab-34cd-56ef-1234567890ab, in lower case"`
+	Metadata struct {
+		place
+		Description *string            `seed:"Description" max:"8192" form:"at most 8192 characters"`
+		Spec        types.KeySpec      `seed:"KeySpec"`
+		Usage       types.KeyUsageType `seed:"KeyUsage"`
+	} `seed:"Metadata"`
+	Material struct {
+		place
+		BackingKeys []secret.Bytes `seed:"BackingKeys"`
+		PEM         secret.Bytes   `seed:"PrivateKeyPem" max:"16384" form:"a private key in PEM"`
+	} `seed:"Material,required" form:"an object with BackingKeys or PrivateKeyPem"`
+	NextKeyRotation string `seed:"NextKeyRotation"`
 }
 
 type localAlias struct {
@@ -65,6 +86,7 @@ func (d *decoder) file(n *yaml.Node, f *File) {
 		return
 	}
 	var keys localKeys
+	var version2 []localVersion2
 	var aliases []localAlias
 	own := yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
 	d.lenient = true
@@ -73,9 +95,13 @@ func (d *decoder) file(n *yaml.Node, f *File) {
 		switch {
 		case p.key.Value == "Aliases":
 			to = &aliases
+		case p.key.Value == "Version":
+			continue // local-kms does not check it either
 		case p.key.Value != "Keys":
 			own.Content = append(own.Content, p.key, p.value)
 			continue
+		case firstHas(p.value, "KeyId"):
+			to = &version2
 		case p.value.Kind == yaml.SequenceNode: // the older format
 			to = &keys.Symmetric.AES
 		default:
@@ -86,10 +112,16 @@ func (d *decoder) file(n *yaml.Node, f *File) {
 	d.lenient = false
 	d.value(&own, reflect.ValueOf(f).Elem(), whole)
 	for _, k := range keys.Symmetric.AES {
-		f.Keys = append(f.Keys, d.symmetricKey(k))
+		f.Keys = append(f.Keys, d.symmetricKey(k, types.KeySpecSymmetricDefault))
+	}
+	for _, k := range keys.Symmetric.HMAC {
+		f.Keys = append(f.Keys, d.hmacKey(k))
 	}
 	for _, k := range slices.Concat(keys.Asymmetric.RSA, keys.Asymmetric.ECC) {
 		f.Keys = append(f.Keys, d.asymmetricKey(k))
+	}
+	for _, k := range version2 {
+		f.Keys = append(f.Keys, d.keyOfVersion2(k))
 	}
 	d.assignAliases(aliases, f.Keys)
 }
@@ -97,7 +129,15 @@ func (d *decoder) file(n *yaml.Node, f *File) {
 // isLocalKMS reports whether a file has the field Keys of local-kms, and not our field keys with a capital letter.
 func isLocalKMS(file *yaml.Node) bool {
 	keys := child(file, "Keys")
-	return keys != nil && (keys.Kind == yaml.MappingNode || len(keys.Content) > 0 && child(keys.Content[0], "Metadata") != nil)
+	if keys == nil {
+		return false
+	}
+	return keys.Kind == yaml.MappingNode || firstHas(keys, "Metadata") || firstHas(keys, "KeyId")
+}
+
+// firstHas reports whether n is a list whose first item has a field.
+func firstHas(n *yaml.Node, name string) bool {
+	return n.Kind == yaml.SequenceNode && len(n.Content) > 0 && child(n.Content[0], name) != nil
 }
 
 // child returns the value of an object's field, or nil.
@@ -116,10 +156,11 @@ func (m localMetadata) key(entry place, material string) Key {
 	return Key{place: place{at, entry.wrong || m.ID == ""}, ID: m.ID, Description: m.Description, Origin: m.Origin}
 }
 
-func (d *decoder) symmetricKey(from localAES) Key {
+func (d *decoder) symmetricKey(from localSecret, spec types.KeySpec) Key {
 	k := from.Metadata.key(from.place, "BackingKeys")
-	k.Spec = types.KeySpecSymmetricDefault
-	if from.NextKeyRotation != "" && k.Origin != types.OriginTypeExternal {
+	k.Spec = spec
+	canRotate := spec == types.KeySpecSymmetricDefault && k.Origin != types.OriginTypeExternal
+	if from.NextKeyRotation != "" && canRotate {
 		k.RotationDays = aws.Int(365)
 	}
 	if k.wrong || len(from.BackingKeys) == 0 {
@@ -130,6 +171,15 @@ func (d *decoder) symmetricKey(from localAES) Key {
 		d.reject(&k, mistake(k.line("material"), "BackingKeys: %v", err))
 	}
 	return k
+}
+
+func (d *decoder) hmacKey(from localSecret) Key {
+	name := cmp.Or(types.KeySpec(from.Metadata.Spec), types.KeySpecHmac256)
+	if spec, ok := keyspec.Of(name); !ok || !spec.Has(types.KeyUsageTypeGenerateVerifyMac) {
+		d.note(mistake(from.Metadata.line("KeySpec"), "KeySpec: write HMAC_224, HMAC_256, HMAC_384 or HMAC_512"))
+		from.wrong = true
+	}
+	return d.symmetricKey(from, name)
 }
 
 func (d *decoder) asymmetricKey(from localPair) Key {
@@ -145,6 +195,22 @@ func (d *decoder) asymmetricKey(from localPair) Key {
 	k.Spec, k.Usage, k.Material = spec.Name, from.Metadata.Usage, secret.New(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	if !spec.Has(k.Usage) {
 		d.reject(&k, mistake(k.line("usage"), "Metadata: this key has the spec %s; write KeyUsage: and %s", spec.Name, oneOf(usagesOf(spec))))
+	}
+	return k
+}
+
+// keyOfVersion2 converts a key to the earlier format, and reads that.
+func (d *decoder) keyOfVersion2(from localVersion2) Key {
+	m := localMetadata{ID: from.ID, Description: from.Metadata.Description, Usage: from.Metadata.Usage}
+	m.lines = lines{"": from.line("KeyId"), "KeyUsage": from.Metadata.line("KeyUsage")}
+	entry := place{lines{"": from.line("Material")}, from.wrong}
+	if !from.Material.PEM.Empty() {
+		return d.asymmetricKey(localPair{entry, m, from.Material.PEM})
+	}
+	spec := cmp.Or(from.Metadata.Spec, types.KeySpecSymmetricDefault)
+	k := d.symmetricKey(localSecret{entry, m, from.Material.BackingKeys, from.NextKeyRotation}, spec)
+	if !k.wrong && k.Material.Empty() {
+		d.reject(&k, mistake(k.line("material"), "Material: write BackingKeys or PrivateKeyPem"))
 	}
 	return k
 }
