@@ -5,10 +5,9 @@ variable "key" {
 terraform {
   encryption {
     key_provider "aws_kms" "keyward" {
-      kms_key_id              = var.key
-      key_spec                = "AES_256"
-      region                  = "us-east-1"
-      skip_metadata_api_check = true
+      kms_key_id = var.key
+      key_spec   = "AES_256"
+      region     = "us-east-1"
     }
     method "aes_gcm" "state" {
       keys = key_provider.aws_kms.keyward
