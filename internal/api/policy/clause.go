@@ -58,7 +58,7 @@ func (c *clause) operand(text string, variables bool) operand {
 //
 // IAM does not define how an operator without a quantifier treats several values, for example of tags whose keys differ
 // only in case. Here an Allow statement requires all values to match and a Deny statement any of them, so adding a
-// value never gives more access.
+// value never gives more access. The empty string is a value like any other.
 func (c *clause) holds(e *evaluation, effect Effect) bool {
 	if e.Unknown != nil && e.Unknown(c.key) {
 		return effect == Allow
@@ -66,14 +66,16 @@ func (c *clause) holds(e *evaluation, effect Effect) bool {
 	values, present := e.lookup(c.kind, c.key)
 	switch {
 	case c.null:
-		return c.fitsAny(e, truth(allEmpty(values)))
+		return c.fitsAny(e, truth(len(values) == 0))
 	case c.key == resourceAliases && len(values) > maxAliases:
 		return effect == Deny
 	case c.quantifier == ForAllValues:
-		return allEmpty(values) || c.all(e, values)
+		// The guide lets the empty string match, and advises Null against that. But Null finds such a key, so it matches only in a Deny.
+		deniesEmpty := effect == Deny && allEmpty(values)
+		return deniesEmpty || c.all(e, values)
 	case c.quantifier == ForAnyValue:
 		// IfExists makes no difference: without values, no value matches.
-		return !allEmpty(values) && c.any(e, values)
+		return c.any(e, values)
 	case !present:
 		return c.ifExists || c.negated
 	case len(values) == 0:
@@ -122,7 +124,7 @@ func (c *clause) fitsAny(e *evaluation, value string) bool {
 	return false
 }
 
-// allEmpty reports whether values has no non-empty value. Quantifiers and Null treat such a key as absent.
+// allEmpty reports whether values has no non-empty value.
 func allEmpty(values []string) bool {
 	for _, v := range values {
 		if v != "" {

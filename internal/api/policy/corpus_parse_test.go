@@ -46,6 +46,7 @@ type corpusRow struct {
 	context fixedContext
 	text    string
 	holds   bool
+	denies  bool // the condition holds only in a Deny
 }
 
 // fixedContext is a Context with fixed values.
@@ -312,8 +313,8 @@ func (c *corpus) table(b block) error {
 		word, rest, _ := strings.Cut(line, " ")
 		switch {
 		case isRow:
-			r := corpusRow{context: fixedContext{}, text: line, holds: outcome == "holds"}
-			if outcome != "holds" && outcome != "fails" {
+			r := corpusRow{context: fixedContext{}, text: line, holds: outcome == "holds", denies: outcome == "denies"}
+			if !r.holds && !r.denies && outcome != "fails" {
 				return fmt.Errorf("%q neither holds nor fails", line)
 			}
 			if context != "absent" {
