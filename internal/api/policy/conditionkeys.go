@@ -30,23 +30,17 @@ var (
 	arnType     = valueType{"an ARN", func(v string) bool { return nameType.valid(v) && strings.Count(v, ":") >= arnParts-1 }}
 )
 
-// knownKeys are the condition keys of calls to KMS (IAM User Guide, "AWS global condition context keys", and AWS KMS Developer Guide, "AWS
-// KMS condition keys"). A key that ends with a colon or a slash is a prefix, which the policy's author completes.
-var knownKeys = map[string]valueType{
+// suppliedKeys are the condition keys that calls can have (IAM User Guide, "AWS global condition context keys", and Service Authorization
+// Reference). A key that ends with a colon or a slash is a prefix, which the policy's author completes. TestConditionKeys of package server
+// compares them with real calls.
+var suppliedKeys = map[string]valueType{
 	"aws:PrincipalArn": arnType, "aws:PrincipalAccount": accountType, "aws:PrincipalOrgPaths": nameType, "aws:PrincipalOrgID": nameType,
-	"aws:PrincipalTag/": chosenText, "aws:PrincipalIsAWSService": boolType, "aws:PrincipalServiceName": nameType,
-	"aws:PrincipalServiceNamesList": nameType, "aws:PrincipalType": nameType, "aws:userid": nameType, "aws:username": nameType,
-	"aws:AssumedRoot": boolType, "aws:FederatedProvider": nameType, "aws:TokenIssueTime": dateType, "aws:MultiFactorAuthAge": numberType,
-	"aws:MultiFactorAuthPresent": boolType, "aws:ChatbotSourceArn": arnType, "aws:Ec2InstanceSourceVpc": nameType,
-	"aws:Ec2InstanceSourcePrivateIPv4": addressType, "aws:SourceIdentity": nameType, "aws:SignInSessionArn": arnType,
-	"aws:SourceIp": addressType, "aws:SourceVpc": nameType, "aws:SourceVpcArn": arnType, "aws:SourceVpce": nameType,
-	"aws:VpceAccount": accountType, "aws:VpceOrgID": nameType, "aws:VpceOrgPaths": nameType, "aws:VpcSourceIp": addressType,
-	"aws:ResourceAccount": accountType, "aws:ResourceOrgID": nameType, "aws:ResourceOrgPaths": nameType, "aws:ResourceTag/": chosenText,
-	"aws:CalledVia": nameType, "aws:CalledViaFirst": nameType, "aws:CalledViaLast": nameType, "aws:ViaAWSService": boolType,
-	"aws:CalledViaAWSMCP": nameType, "aws:ViaAWSMCPService": boolType, "aws:IsMcpServiceAction": boolType, "aws:ViaCustomerDomain": nameType,
-	"aws:CurrentTime": dateType, "aws:EpochTime": numberType, "aws:referer": chosenText, "aws:RequestedRegion": nameType,
-	"aws:RequestTag/": chosenText, "aws:TagKeys": chosenText, "aws:SecureTransport": boolType, "aws:SourceArn": arnType,
-	"aws:SourceAccount": accountType, "aws:SourceOrgPaths": nameType, "aws:SourceOrgID": nameType, "aws:UserAgent": chosenText,
+	"aws:PrincipalTag/": chosenText, "aws:PrincipalIsAWSService": boolType, "aws:PrincipalType": nameType, "aws:userid": nameType,
+	"aws:username": nameType, "aws:FederatedProvider": nameType, "aws:TokenIssueTime": dateType, "aws:MultiFactorAuthPresent": boolType,
+	"aws:SourceIdentity": nameType, "aws:SourceIp": addressType, "aws:ResourceAccount": accountType, "aws:ResourceOrgID": nameType,
+	"aws:ResourceOrgPaths": nameType, "aws:ResourceTag/": chosenText, "aws:ViaAWSService": boolType, "aws:CurrentTime": dateType,
+	"aws:EpochTime": numberType, "aws:RequestedRegion": nameType, "aws:RequestTag/": chosenText, "aws:TagKeys": chosenText,
+	"aws:SecureTransport": boolType, "aws:UserAgent": chosenText,
 
 	"kms:BypassPolicyLockoutSafetyCheck": boolType, "kms:CallerAccount": accountType, "kms:CustomerMasterKeySpec": nameType,
 	"kms:CustomerMasterKeyUsage": nameType, "kms:DataKeyPairSpec": nameType, "kms:EncryptionAlgorithm": nameType,
@@ -58,19 +52,70 @@ var knownKeys = map[string]valueType{
 	"kms:RecipientAttestation:": nameType, "kms:ReplicaRegion": nameType, "kms:RequestAlias": nameType, "kms:ResourceAliases": nameType,
 	"kms:RetiringPrincipal": nameType, "kms:RetiringServicePrincipal": nameType, "kms:RotationPeriodInDays": numberType,
 	"kms:ScheduleKeyDeletionPendingWindowInDays": numberType, "kms:SigningAlgorithm": nameType, "kms:TrailingDaysWithoutKeyUsage": numberType,
-	"kms:ValidTo": timeType, "kms:ViaService": nameType, "kms:WrappingAlgorithm": nameType, "kms:WrappingKeySpec": nameType,
+	"kms:ValidTo": timeType, "kms:WrappingAlgorithm": nameType, "kms:WrappingKeySpec": nameType, "kms:KeyAgreementAlgorithm": nameType,
 
 	// The measurements that AWS defines for enclaves. The prefix above covers the other registers.
 	"kms:RecipientAttestation:ImageSha384": nameType, "kms:RecipientAttestation:PCR0": nameType, "kms:RecipientAttestation:PCR1": nameType,
 	"kms:RecipientAttestation:PCR2": nameType, "kms:RecipientAttestation:PCR3": nameType, "kms:RecipientAttestation:PCR4": nameType,
 	"kms:RecipientAttestation:PCR8": nameType,
+
+	"iam:AWSServiceName": nameType, "iam:PassedToService": nameType, "iam:PermissionsBoundary": arnType, "iam:PolicyARN": arnType,
+	"iam:ResourceTag/": chosenText, "sts:ExternalId": nameType, "sts:RoleAuthorizedByIdp": boolType, "sts:RoleSessionName": nameType,
+	"sts:SourceIdentity": nameType, "sts:TransitiveTagKeys": chosenText,
 }
 
-// ConditionKeys returns the condition keys of calls to KMS, each with the form of its values. A key that ends with a colon or a slash is a
-// prefix, which the policy's author completes.
+// absentKeys are condition keys of AWS that no call to keyward has. docs/compatibility.md names them.
+var absentKeys = map[string]valueType{
+	// No service calls keyward.
+	"kms:ViaService": nameType, "aws:CalledVia": nameType, "aws:CalledViaFirst": nameType, "aws:CalledViaLast": nameType,
+	"aws:CalledViaAWSMCP": nameType, "aws:ViaAWSMCPService": boolType, "aws:IsMcpServiceAction": boolType, "aws:ChatbotSourceArn": arnType,
+	"aws:PrincipalServiceName": nameType, "aws:PrincipalServiceNamesList": nameType, "aws:SourceArn": arnType,
+	"aws:SourceAccount": accountType, "aws:SourceOrgPaths": nameType, "aws:SourceOrgID": nameType,
+
+	// No call comes through AWS's network.
+	"aws:SourceVpc": nameType, "aws:SourceVpcArn": arnType, "aws:SourceVpce": nameType, "aws:VpceAccount": accountType,
+	"aws:VpceOrgID": nameType, "aws:VpceOrgPaths": nameType, "aws:VpcSourceIp": addressType, "aws:Ec2InstanceSourceVpc": nameType,
+	"aws:Ec2InstanceSourcePrivateIPv4": addressType, "aws:ViaCustomerDomain": nameType,
+
+	// keyward lacks the feature or the operation.
+	"aws:AssumedRoot": boolType, "aws:MultiFactorAuthAge": numberType, "aws:SignInSessionArn": arnType, "aws:referer": chosenText,
+	"iam:AccountPropertyNamespaces": chosenText, "iam:AssociatedResourceArn": arnType, "iam:DelegationDuration": chosenText,
+	"iam:DelegationRequestOwner": arnType, "iam:FIDO-certification": chosenText, "iam:FIDO-FIPS-140-2-certification": chosenText,
+	"iam:FIDO-FIPS-140-3-certification": chosenText, "iam:NotificationChannel": chosenText, "iam:OrganizationsPolicyId": nameType,
+	"iam:RegisterSecurityKey": nameType, "iam:RoleTemplateARN": arnType, "iam:ServiceSpecificCredentialAgeDays": numberType,
+	"iam:ServiceSpecificCredentialServiceName": nameType, "iam:TemplateArn": arnType, "sts:AWSServiceName": nameType,
+	"sts:DurationSeconds": numberType, "sts:IdentityTokenAudience": chosenText, "sts:RequestContext/": chosenText,
+	"sts:RequestContextProviders": arnType, "sts:SigningAlgorithm": nameType, "sts:TaskPolicyArn": arnType,
+}
+
+// absentFamilies are the beginnings of further such keys, in lower case.
+var absentFamilies = []string{
+	"kms:recipientattestation:nitrotpm", "sts:requestcontext/", "saml:", "graph.facebook.com:", "www.amazon.com:",
+	"accounts.google.com:google/",
+}
+
+// NeverSupplied reports whether a condition key exists at AWS, but no call to keyward has it.
+func NeverSupplied(key string) bool {
+	lower := strings.ToLower(key)
+	_, absent := absentKeys[byLowerKey[lower]]
+	return absent || slices.ContainsFunc(absentFamilies, func(begin string) bool { return strings.HasPrefix(lower, begin) })
+}
+
+// knownKeys has the keys of both lists.
+var knownKeys = func() map[string]valueType {
+	all := maps.Clone(suppliedKeys)
+	maps.Copy(all, absentKeys)
+	return all
+}()
+
+// knownVendors are the prefixes whose keys are all in knownKeys. CloudHSM has no keys of its own.
+var knownVendors = []string{"aws", "kms", "iam", "sts", "cloudhsm"}
+
+// ConditionKeys returns the condition keys that calls can have, each with the form of its values. A key that ends with a colon or a slash
+// is a prefix, which the policy's author completes.
 func ConditionKeys() map[string]string {
-	all := make(map[string]string, len(knownKeys))
-	for name, t := range knownKeys {
+	all := make(map[string]string, len(suppliedKeys))
+	for name, t := range suppliedKeys {
 		all[name] = t.form
 	}
 	return all
@@ -105,7 +150,7 @@ func typeOf(key string) (valueType, error) {
 			return knownKeys[known], nil
 		}
 	}
-	if hasVendor && vendor != "aws" && vendor != "kms" {
+	if hasVendor && !slices.Contains(knownVendors, vendor) {
 		return chosenText, nil // other services and identity providers have keys of their own
 	}
 	return chosenText, fmt.Errorf("there is no condition key %s%s", key, meant(lower))

@@ -46,6 +46,7 @@ func (d *Document) Findings(kind Kind) (all []Finding) {
 		}
 		for j := range s.Conditions {
 			c := &s.Conditions[j]
+			before := len(all)
 			t, err := typeOf(c.Key)
 			if kind == Resource || kind.hides(strings.ToLower(c.Key)) {
 				err = cmp.Or(c.checkInKeyPolicy(), err)
@@ -58,6 +59,9 @@ func (d *Document) Findings(kind Kind) (all []Finding) {
 				if err == nil {
 					add(v, c.checkValue(v, t, d.Version == Version2012))
 				}
+			}
+			if len(all) == before {
+				add(c.Key, s.checkSupplied(c.Key))
 			}
 		}
 	}
@@ -111,6 +115,28 @@ func (r *Request) Findings() (all []string) {
 		}
 	}
 	return all
+}
+
+// untagged are the actions whose resource does not exist, and so has no tags.
+var untagged = []string{
+	"iam:createinstanceprofile", "iam:createopenidconnectprovider", "iam:createpolicy", "iam:createrole", "iam:createservicelinkedrole",
+	"iam:createuser", "iam:getservicelinkedroledeletionstatus",
+}
+
+// checkSupplied returns an error if AWS lists a condition key for an action of the statement, but keyward does not supply it.
+func (s *Statement) checkSupplied(key string) error {
+	if NeverSupplied(key) {
+		return fmt.Errorf("keyward never supplies the condition key %s, so it is absent from every call", key)
+	}
+	if s.NotAction || !strings.Contains(strings.ToLower(key), ":resourcetag/") {
+		return nil
+	}
+	for _, action := range s.Actions {
+		if slices.Contains(untagged, strings.ToLower(action)) {
+			return fmt.Errorf("%s lacks %s, because its resource does not exist; the tags of a new one are in aws:RequestTag/NAME", action, key)
+		}
+	}
+	return nil
 }
 
 // checkType returns an error if the operator does not fit the type of the condition key.

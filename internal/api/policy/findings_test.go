@@ -14,7 +14,11 @@ const findings = `
 "Condition":{"StringEquals":{"aws:ResourceTag":"x"}} -> there is no condition key aws:ResourceTag; write aws:ResourceTag/NAME
 "Condition":{"StringEquals":{"aws:ResourceTag/Cost Center":" any text "}} ->
 "Condition":{"StringEquals":{"kms:EncryptionContext:a/b:c":"x"}} ->
-"Condition":{"StringEquals":{"saml:aud":"x"}} ->
+"Condition":{"StringEquals":{"s3:prefix":"x"}} ->
+"Condition":{"StringEquals":{"saml:aud":"x"}} -> keyward never supplies the condition key saml:aud, so it is absent from every call
+"Condition":{"StringNotEquals":{"aws:sourcevpce":"vpce-1"}} -> keyward never supplies the condition key aws:sourcevpce, so it is absent from every call
+"Condition":{"StringEquals":{"kms:KeyAgreementAlgorithm":"ECDH","iam:ResourceTag/a":"","sts:ExternalId":"x"}} ->
+"Condition":{"StringEquals":{"sts:ExternlId":"x"}} -> there is no condition key sts:ExternlId; write sts:ExternalId
 "Condition":{"IpAddress":{"aws:SourceIp":"10.0.0.0/33"}} -> aws:SourceIp: "10.0.0.0/33" is not an IP address or a range such as 10.0.0.0/8, so it never matches
 "Condition":{"IpAddress":{"aws:SourceIp":["10.0.0.1","2001:db8::/32"," 10.0.0.2"]}} -> aws:SourceIp: " 10.0.0.2" is not an IP address or a range such as 10.0.0.0/8, so it never matches
 "Condition":{"StringEquals":{"aws:SourceIp":"10.0.0.0/8"}} -> aws:SourceIp: StringEquals compares texts, so the range "10.0.0.0/8" never matches; use IpAddress

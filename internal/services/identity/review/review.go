@@ -75,14 +75,14 @@ func (q *Queue) count(key string, by int) chan struct{} {
 	return l.turn
 }
 
-// fixed are the beginnings of the condition keys that follow from the principal and the resource, or that no call to keyward has.
+// fixed are the beginnings of the condition keys that follow from the principal and the resource.
 var fixed = []string{
 	"aws:principal", "aws:userid", "aws:username", "aws:resource", "aws:multifactorauth", "aws:viaawsservice",
 	"iam:resourcetag/", "iam:policyarn", "iam:permissionsboundary",
 }
 
 // dependsOnCall reports whether the value of a condition key can differ between calls of one principal for one resource.
-func dependsOnCall(key string) bool { return !beginsWith(key, fixed...) }
+func dependsOnCall(key string) bool { return !beginsWith(key, fixed...) && !policy.NeverSupplied(key) }
 
 func beginsWith(key string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
