@@ -123,6 +123,9 @@ func (c *keyContext) hideForeign(d policy.Decision) policy.Decision {
 		return d
 	}
 	c.target = c.target.withoutKey()
+	if c.access.Operation == "RetireGrant" { // its condition keys describe a stored grant
+		c.access.Conditions, c.access.EncryptionContext = nil, nil
+	}
 	c.request.Resource, c.request.Account = c.target.ARN, c.target.Account
 	c.request.ResourcePolicy, c.request.Grants = policy.AllowsNothing, nil
 	c.call.Globals(c.request.Principal, c.target.Account, c)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -29,6 +30,9 @@ const (
 	ConditionPolicyName            = "kms:policyname"
 	ConditionPendingWindow         = "kms:schedulekeydeletionpendingwindowindays"
 )
+
+// trailingDays is the condition key for the days since a key's last use. Only DisableKey and ScheduleKeyDeletion have it.
+const trailingDays = "kms:trailingdayswithoutkeyusage"
 
 // WithSymmetric holds the condition keys of most requests. It is shared and never modified.
 var WithSymmetric = []Condition{{encryptionAlgorithm, []string{string(types.EncryptionAlgorithmSpecSymmetricDefault)}}}
@@ -65,7 +69,8 @@ type keyContext struct {
 	call    *operation.Call
 	access  Request
 	target  Target
-	failure error // error while reading a value
+	failure error    // error while reading a value
+	idle    []string // value of trailingDays, once it was read
 }
 
 // Lookup implements policy.Context.
@@ -111,6 +116,8 @@ func (c *keyContext) ofKey(key string) ([]string, bool) {
 		return single(multiRegionType(k.Key))
 	case "kms:resourcealiases":
 		return c.aliases(k)
+	case trailingDays:
+		return c.idleDays(k)
 	}
 	if name, ok := strings.CutPrefix(key, "aws:resourcetag/"); ok {
 		return folded(tagPairs(k), name)
@@ -137,6 +144,25 @@ func (c *keyContext) aliases(k *keys.Snapshot) ([]string, bool) {
 		return nil, false
 	}
 	return names, len(names) > 0
+}
+
+// idleDays returns the whole days since the last use of the key, its creation or the start of tracking, whichever is latest. The store has
+// the uses of all nodes, so no cache may answer. If it cannot be read, the access check fails.
+func (c *keyContext) idleDays(k *keys.Snapshot) ([]string, bool) {
+	if op := c.access.Operation; op != "DisableKey" && op != "ScheduleKeyDeletion" {
+		return nil, false
+	}
+	if c.idle == nil && c.failure == nil {
+		last, tracked, err := c.service.Store.LastUse(c.ctx, k.Scope, k.ID)
+		if err != nil {
+			c.failure = exception.Internal("reading the last use of a key", err)
+			return nil, false
+		}
+		since := slices.MaxFunc([]time.Time{last.Time, k.Created, tracked}, time.Time.Compare)
+		days := max(0, c.call.Time.Sub(since)/(24*time.Hour)) // another node's clock may be ahead
+		c.idle = []string{strconv.Itoa(int(days))}
+	}
+	return c.idle, c.idle != nil
 }
 
 func tagPairs(k *keys.Snapshot) func(func(string, string) bool) {

@@ -263,13 +263,12 @@ func checkGrantKey(k *keys.Key, g *keys.Grant) error {
 	return nil
 }
 
-// grantAccess returns the access request of CreateGrant. Its encryption context holds the pairs of the constraints (AWS
-// KMS Developer Guide, "kms:EncryptionContext:context-key").
+// grantAccess returns the access request of CreateGrant.
 func grantAccess(in *kms.CreateGrantInput, g *keys.Grant) Request {
 	q := ToGrants("CreateGrant")
 	q.GrantTokens = in.GrantTokens
 	q.child = g
-	q.EncryptionContext = make(map[string]string, len(g.Equals)+len(g.Subset))
+	q.addConstraints(g)
 	operations := make([]string, len(g.Operations))
 	for i, o := range g.Operations {
 		operations[i] = string(o)
@@ -284,6 +283,13 @@ func grantAccess(in *kms.CreateGrantInput, g *keys.Grant) Request {
 			q.add(key, *value)
 		}
 	}
+	return q
+}
+
+// addConstraints adds the condition keys for the constraints of a grant. Their pairs are the request's encryption context (AWS KMS Developer
+// Guide, "kms:EncryptionContext:context-key").
+func (q *Request) addConstraints(g *keys.Grant) {
+	q.EncryptionContext = make(map[string]string, len(g.Equals)+len(g.Subset))
 	var constraints []string
 	for name, pairs := range map[string]map[string]string{"EncryptionContextEquals": g.Equals, "EncryptionContextSubset": g.Subset} {
 		if pairs != nil {
@@ -296,7 +302,6 @@ func grantAccess(in *kms.CreateGrantInput, g *keys.Grant) Request {
 	if slices.Sort(constraints); constraints != nil {
 		q.add("kms:grantconstrainttype", constraints...)
 	}
-	return q
 }
 
 // ToGrants returns the access request of an operation on grants. kms:GrantIsForAWSResource is false because AWS

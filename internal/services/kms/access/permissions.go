@@ -71,15 +71,16 @@ func actionsOn(k *keys.Key) []string {
 	})
 }
 
-// known are the beginnings of the condition keys that follow from the principal and the key, or that no call to keyward has.
+// known are the beginnings of the condition keys that follow from the principal and the key.
 var known = []string{
 	"aws:principal", "aws:userid", "aws:username", "aws:resource", "aws:requestedregion", "aws:multifactorauth", "aws:viaawsservice", "kms:calleraccount",
-	"kms:keyspec", "kms:keyusage", "kms:keyorigin", "kms:customermasterkey", "kms:multiregion", "kms:resourcealiases", "kms:viaservice", "kms:grantisforawsresource",
+	"kms:keyspec", "kms:keyusage", "kms:keyorigin", "kms:customermasterkey", "kms:multiregion", "kms:resourcealiases", "kms:grantisforawsresource",
+	trailingDays,
 }
 
 // dependsOnCall reports whether the value of a condition key can differ between calls of the same principal for the same key.
 func dependsOnCall(key string) bool {
-	return !slices.ContainsFunc(known, func(begin string) bool { return strings.HasPrefix(key, begin) })
+	return !policy.NeverSupplied(key) && !slices.ContainsFunc(known, func(begin string) bool { return strings.HasPrefix(key, begin) })
 }
 
 // grantPage is the number of grants that are read at a time.

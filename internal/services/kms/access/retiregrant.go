@@ -96,6 +96,9 @@ func (s *Service) grantToRetire(in *kms.RetireGrantInput) (keyName, id string, e
 // (AWS KMS Developer Guide, "Retiring and revoking grants"). Nobody may retire a grant that does not exist (g is nil).
 func (s *Service) authorizeRetire(ctx context.Context, call *operation.Call, t *Target, g *keys.Grant) error {
 	q := To("RetireGrant")
+	if g != nil {
+		q.addConstraints(g)
+	}
 	c := s.newKeyContext(ctx, call, &q, t)
 	c.request.ResourcePolicy = nil
 	if g != nil {

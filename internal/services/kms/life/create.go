@@ -9,6 +9,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -88,12 +89,22 @@ func (s *Service) create(ctx context.Context, call *operation.Call, in *kms.Crea
 // to tags").
 func (s *Service) authorizeCreate(ctx context.Context, call *operation.Call, asked []access.Condition, tags []types.Tag) error {
 	asked = append(slices.Clone(asked), catalog.TagConditions(tags)...)
-	create, tag := access.To("CreateKey", asked...), access.To("TagResource", asked...)
+	create, tag := access.To("CreateKey", slices.Concat(asked, newKeyTags(tags))...), access.To("TagResource", asked...)
 	err := s.Access.AuthorizeByIdentity(ctx, call, &create, &access.Target{ARN: "*", Account: call.Scope.Account})
 	if err != nil || len(tags) == 0 {
 		return err
 	}
 	return s.Access.AuthorizeByIdentity(ctx, call, &tag, &access.Target{ARN: call.Scope.Key("*"), Account: call.Scope.Account, On: policy.OnNothing})
+}
+
+// newKeyTags returns aws:ResourceTag/… for the tags that a new key will have (Service Authorization Reference, CreateKey).
+func newKeyTags(tags []types.Tag) (all []access.Condition) {
+	for _, c := range catalog.TagConditions(tags) {
+		if name, ok := strings.CutPrefix(c.Key, "aws:requesttag/"); ok {
+			all = append(all, access.Condition{Key: "aws:resourcetag/" + name, Values: c.Values})
+		}
+	}
+	return all
 }
 
 // Conditions returns the condition keys of a new key. For a multi-Region key, kind is PRIMARY or REPLICA.
