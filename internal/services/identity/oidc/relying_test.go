@@ -277,6 +277,7 @@ func TestRefresh(t *testing.T) {
 
 func TestGroupsAtARenewal(t *testing.T) {
 	nested := func(member, value string) object { return object{"realm": object{member: value}} }
+	ada := object{"realm": object{"login": "ada", "roles": "old"}}
 	for _, c := range []struct {
 		claim                string
 		token, before, after object // the ID token never changes, but the userinfo does
@@ -285,8 +286,12 @@ func TestGroupsAtARenewal(t *testing.T) {
 		{"groups", object{"groups": "old", "name": "a"}, nil, object{"groups": "new", "name": "b"}, "[groups:new iat:1 name:a sub:7]"},
 		{"groups", object{"groups": "old"}, object{"groups": "old"}, nil, "[iat:1 sub:7]"},
 		{"groups", object{"groups": "old"}, nil, nil, "[groups:old iat:1 sub:7]"},
-		{"realm.roles", nested("roles", "old"), nil, nested("roles", "new"), "[iat:1 realm:map[roles:new] sub:7]"},
-		{"realm.roles", nested("roles", "old"), nested("roles", "old"), nil, "[iat:1 sub:7]"},
+		{"realm.roles", nested("roles", "old"), nil, nested("roles", "new"), "[iat:1 realm:map[] realm.roles:new sub:7]"},
+		{"realm.roles", nested("roles", "old"), nested("roles", "old"), nil, "[iat:1 realm:map[] sub:7]"},
+		{"realm.roles", ada, nil, object{"realm": object{"login": "eve", "roles": "new"}}, "[iat:1 realm:map[login:ada] realm.roles:new sub:7]"},
+		{"realm.roles", ada, nested("roles", "old"), nil, "[iat:1 realm:map[login:ada] sub:7]"},
+		{"realm.roles", ada, nil, object{"realm": object{"roles": nil}}, "[iat:1 realm:map[login:ada roles:old] sub:7]"},
+		{"groups", object{"groups": "old"}, object{"groups": nil}, object{"groups": nil}, "[groups:old iat:1 sub:7]"},
 		{"realm.roles", nested("roles", "old"), nested("name", "a"), nested("name", "a"), "[iat:1 realm:map[roles:old] sub:7]"},
 		{"a.example/roles", object{"a.example/roles": "old"}, nil, object{"a.example/roles": "new"}, "[a.example/roles:new iat:1 sub:7]"},
 		{"email", object{"email": "a", "email_verified": true}, nil, object{"email": "b"}, "[email:b iat:1 sub:7]"},
@@ -347,7 +352,7 @@ func FuzzUserinfo(f *testing.F) {
 		if err != nil {
 			t.Skip()
 		}
-		all.add(userinfo)
+		all.merge(userinfo, "groups", nil)
 		merged, err := json.Marshal(all)
 		var before, after Claims
 		if err := errors.Join(err, json.Unmarshal([]byte(token), &before), json.Unmarshal(merged, &after)); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -52,9 +53,6 @@ func (s claimSet) add(userinfo claimSet) (names []string) {
 		delete(userinfo, "email_verified")
 	}
 	for name, value := range userinfo {
-		if isTokenClaim(name) {
-			continue
-		}
 		if names = append(names, name); s[name] == nil {
 			s[name] = value
 		}
@@ -63,19 +61,31 @@ func (s claimSet) add(userinfo claimSet) (names []string) {
 	return names
 }
 
-// holderOf returns the top-level claim for a path: realm_access for realm_access.roles. It returns "" if s lacks the path.
-func (s claimSet) holderOf(path string) string {
-	if s[path] != nil {
-		return path
+// find returns the claim at a path such as realm_access.roles, or nil if it is absent or null.
+func (s claimSet) find(path string) json.RawMessage {
+	if s[path] != nil && string(s[path]) != "null" {
+		return s[path]
 	}
 	for name, value := range s {
 		if rest, ok := strings.CutPrefix(path, name+"."); ok {
-			if members, _ := claimsIn(value); members.holderOf(rest) != "" { // only objects have members
-				return name
+			if members, _ := claimsIn(value); members.find(rest) != nil { // only objects have members
+				return members.find(rest)
 			}
 		}
 	}
-	return ""
+	return nil
+}
+
+// remove deletes the claim at a path, and keeps its siblings.
+func (s claimSet) remove(path string) {
+	delete(s, path)
+	for name, value := range s {
+		rest, ok := strings.CutPrefix(path, name+".")
+		if members, err := claimsIn(value); ok && err == nil {
+			members.remove(rest)
+			s[name], _ = json.Marshal(members)
+		}
+	}
 }
 
 // complete adds the userinfo to the claims of an ID token. Okta and Authelia have groups only there. old is nil unless this is a renewal.
@@ -97,20 +107,22 @@ func (v *Verifier) complete(ctx context.Context, c Client, provider Configuratio
 
 // merge calls add, but prefers the userinfo's groups at a renewal, because a renewed ID token may repeat the groups of the sign-in. Providers
 // leave out empty claims. So if the claim disappears from the userinfo, the person has no group.
-func (s claimSet) merge(userinfo claimSet, groups string, old *Identity) (names []string) {
-	holder := userinfo.holderOf(groups)
-	hasGroups := holder != "" && !isTokenClaim(holder)
-	hadGroups := old != nil && slices.Contains(old.FromUserinfo, groups)
-	if !hasGroups && !hadGroups {
+func (s claimSet) merge(userinfo claimSet, groupsClaim string, old *Identity) (names []string) {
+	maps.DeleteFunc(userinfo, func(name string, value json.RawMessage) bool { return isTokenClaim(name) || string(value) == "null" })
+	groups := userinfo.find(groupsClaim)
+	hadGroups := old != nil && slices.Contains(old.FromUserinfo, groupsClaim)
+	if groups == nil && !hadGroups {
 		return s.add(userinfo)
 	}
-	sameAddress := groups == "email" && s.text("email") == userinfo.text("email") // it stays verified
+	sameAddress := groupsClaim == "email" && s.text("email") == userinfo.text("email") // it stays verified
 	if old != nil && !sameAddress {
-		delete(s, s.holderOf(groups))
-		delete(s, holder)
+		s.remove(groupsClaim)
 	}
-	if names = s.add(userinfo); !slices.Contains(names, groups) {
-		names = append(names, groups)
+	if names = s.add(userinfo); !slices.Contains(names, groupsClaim) {
+		names = append(names, groupsClaim)
+	}
+	if groups != nil && s.find(groupsClaim) == nil {
+		s[groupsClaim] = groups // add does not look into objects, and a name with dots counts like a nested claim
 	}
 	return names
 }
