@@ -44,7 +44,8 @@ type signInAdd struct {
 	Unverified  *string  `name:"unverified-email" help:"What to do with an address that the provider has not verified: refuse the sign-in, allow it as the name, or ignore it and name the person sub,ID." enum:"refuse,allow,ignore" absent:"ignore, or refuse if this command sets --name-claim to email" placeholder:"RULE"`
 	GroupsClaim string   `help:"The claim that lists the person's groups. Join the names of nested claims with dots: realm_access.roles." absent:"groups" placeholder:"CLAIM"`
 	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email, profile, and if the provider lists them, groups and, with --url, offline_access" placeholder:"SCOPES"`
-	Userinfo    *bool    `help:"Read claims from the provider's userinfo too, if people sign in through --url. AD FS needs --no-userinfo." negatable:"" absent:"keep the setting; at first, read it"`
+	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. People may then keep a lost role for 12 hours." xor:"userinfo"`
+	Userinfo    bool     `help:"Read claims from the provider's userinfo again, as new providers with --url do." xor:"userinfo"`
 	installationFlags
 }
 
@@ -94,11 +95,10 @@ func (c *signInAdd) request() (q signinadmin.Request, err error) {
 		Client: c.ClientID, Name: c.Name, NameClaim: c.NameClaim, GroupsClaim: c.GroupsClaim, Scopes: strings.Fields(strings.ReplaceAll(c.Scopes, ",", " ")),
 		Unverified: aws.ToString(c.Unverified),
 	}}
-	if c.Userinfo != nil {
+	if c.NoUserinfo {
 		q.Userinfo = signin.SkipUserinfo
-		if *c.Userinfo {
-			q.Userinfo = signin.ReadUserinfo
-		}
+	} else if c.Userinfo {
+		q.Userinfo = signin.ReadUserinfo
 	}
 	if c.URL != "" {
 		if q.URL, err = signin.ParseURL(c.URL); err != nil {
