@@ -109,7 +109,7 @@ func TestRefusedRevocationReason(t *testing.T) {
 		})
 		ca := must.Get(connectCA(t.Context(), must.Get(flags.Read())))
 		stolen := &tls.Certificate{PrivateKey: must.Get(newPrivateKey()).PrivateKey, Leaf: &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}}
-		if err := ca.end(t.Context(), retiredKey{Pair: keyPair{stolen}}); revoked.Load() != c.revoked || (err == nil) != c.revoked {
+		if err := ca.end(t.Context(), retiredKey{Pair: keyPair{stolen}}, slog.New(slog.DiscardHandler)); revoked.Load() != c.revoked || (err == nil) != c.revoked {
 			t.Errorf("%s: revoked: %t, %v", problem, revoked.Load(), err)
 		}
 	}

@@ -100,7 +100,7 @@ func (a *ACME) endRetired(ctx context.Context, ca *caClient, log *slog.Logger) e
 		}
 	}
 	for i := a.nextRetired(s); i >= 0; i = a.nextRetired(s) {
-		switch err := ca.end(ctx, s.Retired[i]); {
+		switch err := ca.end(ctx, s.Retired[i], log); {
 		case err == nil:
 			log.Info("ended a replaced key at the ACME CA", "account", s.Retired[i].Account.PrivateKey != nil)
 		case isFinal(err):
@@ -125,7 +125,7 @@ func isFinal(err error) bool {
 }
 
 // end deactivates an account (RFC 8555, section 7.3.6) or revokes a certificate (section 7.6).
-func (c *caClient) end(ctx context.Context, k retiredKey) error {
+func (c *caClient) end(ctx context.Context, k retiredKey, log *slog.Logger) error {
 	// A client remembers the URL of its account, so each key needs a new one.
 	client := &acme.Client{DirectoryURL: c.acme.DirectoryURL, UserAgent: c.acme.UserAgent, RetryBackoff: retryPause, HTTPClient: c.acme.HTTPClient}
 	if k.Account.PrivateKey == nil {
@@ -135,7 +135,8 @@ func (c *caClient) end(ctx context.Context, k retiredKey) error {
 		}
 		key := k.Pair.PrivateKey.(crypto.Signer)
 		err := client.RevokeCert(ctx, key, leaf.Raw, acme.CRLReasonKeyCompromise)
-		if isFinal(err) { // a CA may refuse reasons, and Vault accepts only this one
+		if isFinal(err) { // Vault accepts only unspecified
+			log.Warn("the ACME CA refused the revocation with the reason keyCompromise: retrying without a reason", "error", err)
 			err = client.RevokeCert(ctx, key, leaf.Raw, acme.CRLReasonUnspecified)
 		}
 		if err != nil {
