@@ -105,6 +105,7 @@ func TestLeaver(t *testing.T) {
 	_, err := (&company{Installation: other}).assume(token, "Ops")
 	contains(t, err, `has revoked the sign-in of "ada@example.com"`)
 	contains(t, c.follow("left-behind"), `"eventName":"CreateAccessKey"`)
+	contains(t, c.follow("trail-names", "CreateOAuth2Token", "AssumeRoleWithWebIdentity"), `"sourceIdentity":"Ada@Example.com"`)
 
 	// The revocation survives a backup, and a restore into the other kind of database. The restore names the later one.
 	dir := t.TempDir()
@@ -133,9 +134,12 @@ func TestLeaverWithOtherNames(t *testing.T) {
 	session.Credentials = credentials.StaticCredentialsProvider{Value: c.adasLaptop().Renew().Credentials()}
 	client := iam.NewFromConfig(session)
 	must.Get(client.CreateUser(t.Context(), &iam.CreateUserInput{UserName: new("ada")}))
-	must.Get(client.AttachUserPolicy(t.Context(), &iam.AttachUserPolicyInput{UserName: new("ada"), PolicyArn: new("arn:aws:iam::aws:policy/AdministratorAccess")}))
+	policy := new("arn:aws:iam::aws:policy/AdministratorAccess")
+	must.Get(client.AttachUserPolicy(t.Context(), &iam.AttachUserPolicyInput{UserName: new("ada"), PolicyArn: policy}))
 	key := must.Get(client.CreateAccessKey(t.Context(), &iam.CreateAccessKeyInput{UserName: new("ada")})).AccessKey
 	user.Credentials = credentials.NewStaticCredentialsProvider(*key.AccessKeyId, *key.SecretAccessKey, "")
+	temporary := must.Get(sts.NewFromConfig(user).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{})).Credentials
+	user.Credentials = credentials.NewStaticCredentialsProvider(*temporary.AccessKeyId, *temporary.SecretAccessKey, *temporary.SessionToken)
 	assumed := must.Get(next(c.Installation, user))
 	chained := must.Get(next(c.Installation, assumed))
 
@@ -143,9 +147,16 @@ func TestLeaverWithOtherNames(t *testing.T) {
 	contains(t, c.follow("trail-names"), `"sourceIdentity":"sub,ada"`)
 	contains(t, c.follow("left-behind", "ada@example.com", "sub,ada"), `"eventName":"CreateAccessKey"`)
 
-	must.Get(iam.NewFromConfig(c.Config()).DeleteAccessKey(t.Context(), &iam.DeleteAccessKeyInput{UserName: key.UserName, AccessKeyId: key.AccessKeyId}))
-	contains(t, c.follow("assumed-roles", "ROLE", "Next"), "arn:aws:iam::111122223333:role/Next\n", "Sessions ended: 2,")
-	if works(t, assumed) || works(t, chained) {
+	client = iam.NewFromConfig(c.Config())
+	must.Get(client.DeleteAccessKey(t.Context(), &iam.DeleteAccessKeyInput{UserName: key.UserName, AccessKeyId: key.AccessKeyId}))
+	if !works(t, user) {
+		t.Error("the manual says that her user's session outlasts the access key")
+	}
+	must.Get(client.DetachUserPolicy(t.Context(), &iam.DetachUserPolicyInput{UserName: key.UserName, PolicyArn: policy}))
+	must.Get(client.DeleteUser(t.Context(), &iam.DeleteUserInput{UserName: key.UserName}))
+	role := strings.TrimPrefix(strings.TrimSpace(c.follow("assumed-roles")), "111122223333 ")
+	contains(t, must.Get(admin(c.Installation, "revoke", "--role", role)), "Sessions ended: 2,")
+	if works(t, user) || works(t, assumed) || works(t, chained) {
 		t.Error("a session of her user still works")
 	}
 }

@@ -48,7 +48,7 @@ func tokenFault(err error, ended denial) error {
 		return fault.Internal(internalError, f.Cause, "%s", f.Message)
 	default:
 		// Clients drop the message. For INSUFFICIENT_PERMISSIONS they would advise a permission that has no effect here. This reason makes them
-		// advise a new sign-in, whose page has the cause.
+		// advise a new sign-in, whose page shows the remaining roles.
 		ended.message = f.Message
 		return ended
 	}
