@@ -152,7 +152,7 @@ func (s *Seeder) checkKeyPolicy(ctx context.Context, k *Key) error {
 	return nil
 }
 
-// checkConditions notes a condition that KMS refuses in key policies, unless the key and its replicas have it already.
+// checkConditions notes a condition that KMS refuses in key policies, unless the key and its existing replicas have it already.
 func (s *Seeder) checkConditions(ctx context.Context, k *Key, d *policy.Document) error {
 	if len(d.IAMOnly("")) == 0 {
 		return nil
@@ -163,6 +163,8 @@ func (s *Seeder) checkConditions(ctx context.Context, k *Key, d *policy.Document
 			stored = aws.ToString(out.Policy)
 		} else if !isCode(err, "NotFoundException") {
 			return err
+		} else if region != k.Region {
+			continue // a new replica accepts the conditions of the primary key, which was checked first
 		}
 		if refused := d.IAMOnly(stored); len(refused) > 0 {
 			s.note(k.line("policy"), "policy: %s", refused[0])
@@ -331,7 +333,7 @@ func settled(ctx context.Context, c *kms.Client, id string) (*types.KeyMetadata,
 // create creates a key or a replica with the properties that cannot change.
 func (s *Seeder) create(ctx context.Context, k *Key, region string) error {
 	if region != k.Region {
-		_, err := s.in(k.Region).ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &k.ID, ReplicaRegion: &region})
+		_, err := s.in(k.Region).ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &k.ID, ReplicaRegion: &region, Policy: operation.Optional(string(k.Policy))})
 		return err
 	}
 	in := operator.CreateKeyInput{KeyId: &k.ID, KeySpec: aws.String(string(k.Spec)), KeyUsage: aws.String(string(k.Usage))}
