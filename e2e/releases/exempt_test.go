@@ -30,6 +30,16 @@ const (
   {Effect: Deny, Principal: "*", Action: "kms:GenerateDataKey", Resource: "*", Condition: {StringEquals: {"aws:ResourceTag/stage": prod}}}]}}]`
 )
 
+// taggedPolicy lets a user decrypt if its tag equals the key's. Four statements have Sids and tag keys that pose as the doctor's repairs.
+func taggedPolicy(user string) string {
+	document := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"111122223333"},"Action":"kms:*","Resource":"*"}`
+	for _, n := range []string{"2", "3", "4", "5"} {
+		document += `,{"Sid":"\n$ echo planted` + n + `","Effect":"Allow","Principal":{"AWS":"` + user + `"},"Action":"kms:Decrypt","Resource":"*",
+			"Condition":{"StringEquals":{"aws:ResourceTag/\n$ echo planted":"${aws:PrincipalTag/team}"}}}`
+	}
+	return document + "]}"
+}
+
 func withKey(c aws.Config, id, secret *string) aws.Config {
 	c.Credentials = credentials.NewStaticCredentialsProvider(*id, *secret, "")
 	return c
@@ -55,19 +65,33 @@ func TestWhatAWSWouldRefuse(t *testing.T) {
 	sealed := must.Get(i.KMS().Encrypt(ctx, &kms.EncryptInput{KeyId: new(guardedKey), Plaintext: []byte("x")}))
 	grant := &kms.CreateGrantInput{KeyId: sealed.KeyId, GranteePrincipal: user.Arn, Name: new("app"), Operations: []types.GrantOperation{"Decrypt"}}
 	grantID := *must.Get(i.KMS().CreateGrant(ctx, grant)).GrantId
+	tagged := must.Get(i.KMS().CreateKey(ctx, &kms.CreateKeyInput{Policy: new(taggedPolicy(*user.Arn))})).KeyMetadata.KeyId
 	i.Stop()
 
+	must.Do(t, os.WriteFile(seed, []byte(strings.Replace(guardedSeed, "tags:", "replicas: [eu-north-1], tags:", 1)), 0o600))
 	options.Binary, options.Data = "", i.Data
 	i = keywardtest.Start(t, options)
+	north := kms.NewFromConfig(i.Config(), func(o *kms.Options) { o.Region = "eu-north-1" })
+	if got := *must.Get(north.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: new(guardedKey)})).Policy; !strings.Contains(got, "aws:ResourceTag/stage") {
+		t.Errorf("the seed file's new replica has the policy %s", got)
+	}
+	var access operator.ListKeyAccessOutput
+	must.Do(t, operatorclient.New(i.Config()).Call(ctx, "ListKeyAccess", &operator.ListKeyAccessInput{KeyId: tagged, PrincipalArns: []string{*user.Arn}}, &access))
+	if len(access.Principals) != 1 || !*access.Principals[0].Conditional {
+		t.Errorf("access that depends on the partner's tags is not listed as conditional: %+v", access.Principals)
+	}
 	must.Get(i.KMS().CreateGrant(ctx, grant)) // a repeated call changes nothing
 	must.Get(kms.NewFromConfig(withKey(i.Config(), login.AccessKeyId, login.SecretAccessKey)).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob}))
 	doctor := exec.CommandContext(ctx, i.Binary, "doctor")
 	doctor.Env = i.Env()
 	out, err := doctor.CombinedOutput()
-	for _, want := range []string{grantID, "statement 2: kms:ResourceAliases has no effect", "statement 3: AWS refuses aws:ResourceTag/stage"} {
+	for _, want := range []string{grantID, "statement 2: kms:ResourceAliases is always absent", "statement 4: aws:ResourceTag is only for IAM"} {
 		if err != nil || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), want) {
 			t.Errorf("the doctor does not print %q, or fails: %v\n%s", want, err, out)
 		}
+	}
+	if text := strings.Join(strings.Fields(string(out)), " "); strings.Contains(text, "planted") || strings.Contains(text, "statement 5") {
+		t.Errorf("the doctor prints text from a policy, or more than three findings:\n%s", out)
 	}
 	warned := func(who string, caller aws.Config, ofGrant, ofPolicy bool) {
 		t.Helper()

@@ -696,7 +696,7 @@ func TestAdminSeedWithoutDev(t *testing.T) {
 		t.Errorf("got %v and\n%s", err, out)
 	}
 	onAliases := strings.Replace(withoutResource, `"kms:Encrypt"`, `"kms:Encrypt", Resource: "*", Condition: {"Null": {"kms:ResourceAliases": "false"}}`, 1)
-	if out, err := adminSeed(t, i, onAliases); err == nil || !strings.Contains(out, ":1: policy: statement 2: kms:ResourceAliases has no effect") {
+	if out, err := adminSeed(t, i, onAliases); err == nil || !strings.Contains(out, ":1: policy: statement 2: kms:ResourceAliases is always absent") {
 		t.Errorf("got %v and\n%s", err, out)
 	}
 	out, err := adminSeed(t, i, "keys: [{id: "+app+", tags: {team: R&D, app: shop}}]")

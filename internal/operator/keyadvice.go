@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,8 +16,10 @@ import (
 const (
 	// maxAdvice limits the key policies, and the grants, that the advice names.
 	maxAdvice = 20
-	// adviceTimeout leaves time for the other warnings, for which the doctor waits five seconds.
-	adviceTimeout = 3 * time.Second
+	// maxFindings limits the conditions that the advice names for one key.
+	maxFindings = 3
+	// searchTimeout limits each of the two searches. It leaves time for the other warnings, for which the doctor waits five seconds.
+	searchTimeout = 1500 * time.Millisecond
 )
 
 // keyAdvice searches for key policies and grants of earlier releases that AWS would refuse.
@@ -28,27 +31,28 @@ type keyAdvice struct {
 
 // keyWarnings returns the advice about key policies and grants. It searches all keys and grants, so frequent calls must not use it.
 func (s *Service) keyWarnings(ctx context.Context, c *operation.Call) []string {
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
-	defer cancel()
 	a := keyAdvice{s, c, c.Scope.Account}
 	if s.mayUse(c, operation.Resource{ARN: "*"}) {
 		a.account = ""
 	}
 	store := s.config.Keys.Access.Store
-	refs, keysErr := store.KeysWithIAMConditions(ctx, a.account)
-	policies, policiesErr := advise(ctx, "key policies", refs, a.onPolicy)
-	exempt, exemptErr := store.ExemptGrants(ctx, a.account)
-	grants, grantsErr := advise(ctx, "grants", exempt, a.onGrant)
+	policies, policiesErr := advise(ctx, "key policies", a.account, store.KeysWithIAMConditions, a.onPolicy)
+	grants, grantsErr := advise(ctx, "grants", a.account, store.ExemptGrants, a.onGrant)
 	all := append(policies, grants...)
-	if err := errors.Join(keysErr, policiesErr, exemptErr, grantsErr); err != nil { // this must not hide the other warnings
+	if err := errors.Join(policiesErr, grantsErr); err != nil { // this must not hide the other warnings
 		s.config.Log.Warn("key policies and grants cannot be compared with AWS's rules", "error", err)
 		all = append(all, "Not all key policies and grants were compared with AWS's rules. The log says why.")
 	}
 	return all
 }
 
-// advise returns the first warnings about records. It skips records whose key or grantee was deleted.
-func advise[T any](ctx context.Context, plural string, records []T, about func(context.Context, T) (string, error)) (all []string, failed error) {
+// advise returns the first warnings about the records that search finds for an account. It skips records whose key or grantee was deleted.
+func advise[T any](ctx context.Context, plural, account string, search func(context.Context, string) ([]T, error),
+	about func(context.Context, T) (string, error),
+) (all []string, failed error) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	records, failed := search(ctx, account)
 	for _, r := range records {
 		switch warning, err := about(ctx, r); {
 		case ctx.Err() != nil:
@@ -76,8 +80,11 @@ func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error
 	}
 	var texts []string
 	for _, f := range found {
+		f.Sid = "" // other people's text could pose as a repair
 		texts = append(texts, f.String())
 	}
+	texts = slices.Compact(texts)
+	texts = texts[:min(len(texts), maxFindings)]
 	return fmt.Sprintf("AWS would refuse the policy of the key %s. In %s (docs/upgrading.md, \"To 0.6.0\").", k.ARN, strings.Join(texts, ". In ")), nil
 }
 
@@ -98,19 +105,23 @@ func (a keyAdvice) onGrant(ctx context.Context, g keys.Grant) (string, error) {
 		return "", err
 	}
 	readsIAM := p.Account == a.account && len(a.decideActions(a.call, []string{"iam:GetAccountAuthorizationDetails"}).Allowed) > 0
+	var ending string
 	if a.account != "" && !readsIAM {
 		if may, err := a.mayRead(ctx, "ListGrants", k); !may {
 			return "", err
 		}
+		// The caller may not learn the grantee's policies, so the warning must not depend on them.
 		p = p.StandIn()
 		p.Identity = nil
+		ending = " You cannot read those policies, so this warning stays until the grant is revoked. It can then be created again."
 	}
 	actions, err := access.LackingIAM(ctx, p, k, &g)
 	if len(actions) == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("The grant %s lets %s use another account's key, %s. AWS would refuse that unless an IAM policy of the grantee allows %s "+
-		"on the key (docs/upgrading.md, \"To 0.6.0\").", g.ID, name, k.ARN, strings.Join(actions, ", ")), nil
+	return fmt.Sprintf("The grant %s lets %q use another account's key, %s. AWS would refuse that unless the grantee's IAM policies and any "+
+		"permissions boundary allow %s on the key (docs/upgrading.md, \"To 0.6.0\"). If the grant is unwanted, deny these actions in IAM, or have "+
+		"the key's owner revoke it.%s", g.ID, name, k.ARN, strings.Join(actions, ", "), ending), nil
 }
 
 // mayRead reports whether the caller may learn what an operation on a key returns.

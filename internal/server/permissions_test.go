@@ -31,7 +31,7 @@ var handlerChecks = map[string]string{
 	"GetKeyUse":         "Also needs `kms:GetKeyLastUsage` on the key.",
 	"ListEndingKeys":    "Lists only keys that the caller may describe.",
 	"ListKeyAccess":     "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
-	"ListWarnings":      "The first account also gets warnings about the installation. As a power, it names the keys of all accounts.",
+	"ListWarnings":      "The first account also gets warnings about the installation. As a power, it names the keys and grantees of all accounts, and actions that their IAM policies lack.",
 	"RevokeSessions":    "As a power, it also revokes other accounts' sessions whose origin is not fully known.",
 }
 

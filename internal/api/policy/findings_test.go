@@ -88,7 +88,7 @@ func TestFindingsInKeyPolicies(t *testing.T) {
 	for part, want := range map[string]string{
 		`"Resource":"*"`:         "",
 		`"Resource":"alias/app"`: `statement 1: the resource "alias/app" is not the ARN of a key, so it never matches; write "*", which means this key`,
-		`"Resource":"*","Condition":{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/app"}}`:     "statement 1: kms:ResourceAliases has no effect in a key policy; use it in an IAM policy",
+		`"Resource":"*","Condition":{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/app"}}`:     "statement 1: kms:ResourceAliases is always absent in a key policy; use it in an IAM policy",
 		`"Resource":"*","Condition":{"StringEquals":{"aws:PrincipalTag/team":"${aws:ResourceTag/team}"}}`: `statement 1: "${aws:ResourceTag/team}" is a policy variable only in policies that begin with "Version": "2012-10-17"`,
 	} {
 		if got := findingsIn(t, Resource, `{"Statement":{"Effect":"Allow","Principal":"*","Action":"kms:*",`+part+`}}`); got != want {

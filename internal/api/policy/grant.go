@@ -6,8 +6,8 @@ import (
 )
 
 // grantRelation returns the relation through which a grant allows the action. A grant has the same effect as a resource
-// policy that names the grantee. The grantee's account must trust the key (AWS KMS Developer Guide, "Troubleshooting AWS KMS permissions"),
-// except to retire the grant.
+// policy that names the grantee. If NeedsIAM is set, it only delegates to IAM, except for RetireGrant (AWS KMS Developer Guide,
+// "Troubleshooting AWS KMS permissions").
 func (e *evaluation) grantRelation(g *Grant) relation {
 	if !e.operation(g) || !e.IgnoreConstraints && !e.constraintsMet(g) {
 		return unrelated

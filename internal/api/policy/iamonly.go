@@ -1,7 +1,7 @@
 package policy
 
 import (
-	"fmt"
+	"errors"
 	"slices"
 	"strings"
 )
@@ -29,15 +29,16 @@ func (d *Document) IAMOnly(stored string) (all []Finding) {
 	return all
 }
 
-// checkInKeyPolicy returns an error if only IAM policies may have the condition key.
+// checkInKeyPolicy returns an error if only IAM policies may have the condition key. The doctor shows the error to other accounts, so
+// it has no text from the policy.
 func (c *Condition) checkInKeyPolicy() error {
 	switch name, _, _ := strings.Cut(strings.ToLower(c.Key), "/"); name {
 	case resourceAliases:
-		return fmt.Errorf("%s has no effect in a key policy; use it in an IAM policy", c.Key)
+		return errors.New("kms:ResourceAliases is always absent in a key policy; use it in an IAM policy")
 	case "kms:resourcetag":
-		return fmt.Errorf("%s has no effect in a key policy; use aws:ResourceTag in an IAM policy", c.Key)
+		return errors.New("kms:ResourceTag is always absent in a key policy; use aws:ResourceTag in an IAM policy")
 	case "aws:resourcetag":
-		return fmt.Errorf("AWS refuses %s in a key policy; use it in an IAM policy", c.Key)
+		return errors.New("aws:ResourceTag is only for IAM policies")
 	default:
 		return nil
 	}

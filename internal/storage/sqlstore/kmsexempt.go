@@ -9,8 +9,12 @@ import (
 
 // KeysWithIAMConditions implements keys.Store.
 func (s *kmsStore) KeysWithIAMConditions(ctx context.Context, account string) ([]keys.KeyRef, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT account, region, id FROM kms_key WHERE account LIKE ?
-		AND (lower(policy) LIKE '%:resourcetag%' OR lower(policy) LIKE '%:resourcealiases%') ORDER BY account, region, id`, account+"%")
+	where, args := "TRUE", []any{}
+	if account != "" {
+		where, args = "account = ?", []any{account}
+	}
+	rows, err := s.db.read.QueryContext(ctx, `SELECT account, region, id FROM kms_key WHERE `+where+`
+		AND (lower(policy) LIKE '%:resourcetag%' OR lower(policy) LIKE '%:resourcealiases%') ORDER BY account, region, id`, args...)
 	return collect(rows, err, func(row scanner) (k keys.KeyRef, err error) {
 		err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID)
 		return k, err
@@ -19,9 +23,9 @@ func (s *kmsStore) KeysWithIAMConditions(ctx context.Context, account string) ([
 
 // ExemptGrants implements keys.Store.
 func (s *kmsStore) ExemptGrants(ctx context.Context, account string) ([]keys.Grant, error) {
-	rows, err := s.db.read.QueryContext(ctx, selectGrants+` WHERE (account LIKE ? OR grantee_arn LIKE ?)
+	rows, err := s.db.read.QueryContext(ctx, selectGrants+` WHERE (account = ? OR grantee_arn LIKE ?)
 		AND grantee_arn NOT LIKE 'arn:aws:___::' || account || ':%' AND terms NOT LIKE '%"needsIam":true%' ORDER BY account, region, key_id, id`,
-		account+"%", "arn:aws:___::"+account+"%")
+		account, "arn:aws:___::"+account+"%") // without an account, the pattern matches all grantees
 	all, err := collect(rows, err, scanGrant)
 	return slices.DeleteFunc(all, func(g keys.Grant) bool { return !g.Foreign() }), err
 }

@@ -12,7 +12,8 @@ func (s *Service) Grantee(ctx context.Context, g *keys.Grant) (string, error) {
 	return s.displayName(ctx, g.Grantee)
 }
 
-// LackingIAM returns the actions of a grant that p would be refused if the grant needed an Allow in p's IAM policies.
+// LackingIAM returns the actions of a grant that p would be refused if the grant needed an Allow in p's IAM policies and permissions
+// boundary.
 func (s *Service) LackingIAM(ctx context.Context, p *policy.Principal, k *keys.Snapshot, g *keys.Grant) (actions []string, err error) {
 	strict := g.PolicyGrant()
 	strict.NeedsIAM = true
