@@ -102,11 +102,11 @@ func (c *pkcs11Serve) tokens(ctx context.Context, env Env, log io.Writer) (token
 			_, _ = fmt.Fprintf(log, "hint: %s\n", hint)
 		}
 	}
+	listMLDSA := mldsaChoice(env, log)
 	if len(configured) == 0 {
 		connect := func(context.Context, time.Time) (token.HSMs, error) { return nil, err }
-		return []token.Cluster{{Label: new(clusters.Target).TokenLabel(), Model: hsmModel, Connect: connect}}
+		return []token.Cluster{{Label: new(clusters.Target).TokenLabel(), Model: hsmModel, ListMLDSA: listMLDSA, Connect: connect}}
 	}
-	listMLDSA := mldsaChoice(env, log)
 	for _, t := range configured {
 		if t.ClusterID == "" {
 			ctx, cancel := context.WithTimeout(ctx, identifyTimeout)

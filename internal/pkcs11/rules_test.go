@@ -72,7 +72,41 @@ func TestMechanismsOfSilentHSMs(t *testing.T) {
 		if waited := time.Since(start); waited > 2*time.Second || slices.Contains(list, uint64(ck.CKM_ML_DSA)) {
 			t.Errorf("after %v, the mechanisms are %x", waited, list)
 		}
+		if log := c.log.String(); strings.Count(log, "KEYWARD_PKCS11_LIST_ML_DSA") != 1 {
+			t.Errorf("the log does not name the variable once: %s", log)
+		}
 	})
+}
+
+// panickingHSMs can connect and close. All other calls panic.
+type panickingHSMs struct{ token.HSMs }
+
+func (panickingHSMs) Info(context.Context) ([]hsmproto.InfoReply, error) {
+	return []hsmproto.InfoReply{{}}, nil
+}
+
+func (panickingHSMs) FindPublic(context.Context, hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
+	panic("a fault")
+}
+
+func (panickingHSMs) Close() error { return nil }
+
+// TestMechanismsWithPendingLogin checks that the list makes the public search instead of the login, and survives a panic in it.
+func TestMechanismsWithPendingLogin(t *testing.T) {
+	t.Parallel()
+	var up atomic.Bool
+	c := newClient(t, 2, token.Cluster{Connect: func(context.Context, time.Time) (token.HSMs, error) {
+		if !up.Load() {
+			return nil, hsmclient.ErrUnreachable
+		}
+		return panickingHSMs{}, nil
+	}})
+	c.refused(ck.CKR_DEVICE_ERROR, "C_Login", c.open(readOnly), ck.CKU_USER, "alice:wrong password")
+	up.Store(true)
+	c.must("C_GetMechanismList", 0, enough)
+	if log := c.log.String(); !strings.Contains(log, "FindPublic") {
+		t.Errorf("the log lacks the panic of the public search: %s", log)
+	}
 }
 
 // TestSilentHSMs checks that the timeouts of threads do not add up.
@@ -136,7 +170,7 @@ func (c *client) generateAES(s uint64, more ...attribute) uint64 {
 func testSlots(t *testing.T, cluster *hsmtest.Cluster) {
 	const atAWS = uint64(0x2000000000000001)
 	unused := token.Cluster{Label: "second", ListMLDSA: new(true), Connect: func(context.Context, time.Time) (token.HSMs, error) {
-		t.Error("a list of slots or mechanisms waits for HSMs")
+		t.Error("a list of slots, or of mechanisms with ListMLDSA set, waits for HSMs")
 		return nil, hsmclient.ErrUnreachable
 	}}
 	c := newClient(t, 2, slotOf(cluster), unused)

@@ -213,7 +213,7 @@ func (s *server) execute(ctx context.Context, id, code uint32, call *Call) error
 func (s *server) run(ctx context.Context, code uint32, call *Call) (frame []byte, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			frame, err = nil, newPanicError(cause)
+			frame, err = nil, NewPanicError(cause)
 		}
 	}()
 	reply, err := s.module.Call(ctx, call)
@@ -271,8 +271,8 @@ func (s *server) write(frame []byte) error {
 	return err
 }
 
-// newPanicError describes a panic without any data: it names the place, and the cause only if the runtime wrote it.
-func newPanicError(cause any) error {
+// NewPanicError describes a panic without any data: it names the place, and the cause only if the runtime wrote it.
+func NewPanicError(cause any) error {
 	pcs := make([]uintptr, 16)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs)])
 	frame, more := frames.Next()

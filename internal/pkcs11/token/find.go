@@ -42,10 +42,16 @@ func (s *slot) page(ctx context.Context, request hsmproto.FindKeysRequest) (hsmp
 	case err != ck.CKR_USER_NOT_LOGGED_IN:
 		return hsmproto.FindKeysReply{}, err
 	}
+	return s.publicPage(ctx, request)
+}
+
+// publicPage returns a page of the objects that need no login.
+func (s *slot) publicPage(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
 	if request.Class != nil && *request.Class != hsmproto.ClassCertificate && *request.Class != hsmproto.ClassPublic {
 		return hsmproto.FindKeysReply{}, nil
 	}
-	if hsms, err = s.connect(ctx, time.Time{}); err != nil {
+	hsms, err := s.connect(ctx, time.Time{})
+	if err != nil {
 		return hsmproto.FindKeysReply{}, err
 	}
 	s.searching.Lock()
