@@ -67,6 +67,11 @@ keyward doctor
 prints CreateCluster aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=CreateCluster
 prints KeyPairs aws ec2 describe-key-pairs
 
+# The console and sign-in have unsigned requests.
+prints '<title>keyward' curl -sS "$AWS_ENDPOINT_URL/console/"
+prints keyward curl -sS "$AWS_ENDPOINT_URL/v1/authorize"
+prints INVALID_REQUEST curl -sS --json '{}' "$AWS_ENDPOINT_URL/v1/token"
+
 # Moto would accept this token, and this presigned URL.
 role=(--role-arn arn:aws:iam::123456789012:role/app --role-session-name test)
 prints InvalidIdentityToken aws sts assume-role-with-web-identity "${role[@]}" --web-identity-token dummy
