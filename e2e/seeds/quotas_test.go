@@ -21,7 +21,7 @@ users: [{name: app, accessKey: {id: test, secret: test}, policies: [PowerUserAcc
 keys: [{aliases: [alias/a]}, {aliases: [alias/b], replicas: [eu-west-1]}]
 `
 	args := []string{"--dev", "--seed", write(t, file), "--request-quotas", "aws"}
-	for _, name := range []string{"DescribeKey", "CreateAlias", "CreateKey", "DescribeCustomKeyStores"} {
+	for _, name := range []string{"DescribeKey", "CreateAlias", "CreateKey", "DescribeCustomKeyStores", "Cryptographic operations (symmetric)"} {
 		args = append(args, "--request-quota", name+"=0.001")
 	}
 	i := keywardtest.Start(t, keywardtest.Options{Args: args})
@@ -42,6 +42,14 @@ keys: [{aliases: [alias/a]}, {aliases: [alias/b], replicas: [eu-west-1]}]
 	for name, c := range map[string]aws.Config{"the administrator": i.Config(), "a user with the seeds' user agent": pretender} {
 		if err := describe(c); err == nil || !strings.Contains(err.Error(), "ThrottlingException") {
 			t.Errorf("%s is not throttled: %v", name, err)
+		}
+	}
+
+	client := kms.NewFromConfig(i.Config(), func(o *kms.Options) { o.Retryer, o.AppID = aws.NopRetryer{}, access.SetupAppID })
+	for _, throttled := range []bool{false, true} {
+		_, err := client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/d"), Plaintext: []byte("text")})
+		if (err != nil) != throttled {
+			t.Errorf("Encrypt with the seeds' user agent: %v, want throttled: %t", err, throttled)
 		}
 	}
 }

@@ -188,7 +188,7 @@ func (q *RequestQuotas) count(call *operation.Call, name string) error {
 
 func (q *RequestQuotas) take(call *operation.Call, scope arn.Scope, name string, n int) error {
 	perSecond := q.rate(name, scope.Region)
-	if perSecond == 0 || q.isSetup(call) {
+	if perSecond == 0 || q.isSetup(call, name) {
 		return nil
 	}
 	rate := quota.Every(perSecond / float64(max(1, q.nodes.Load())))
@@ -201,7 +201,8 @@ func (q *RequestQuotas) take(call *operation.Call, scope arn.Scope, name string,
 // SetupAppID is in the user agent of calls that apply a seed file or build the example.
 const SetupAppID = "keyward-setup"
 
-// ExemptSetup exempts the calls with SetupAppID that administrators of the first account make. It must be called before the first request.
+// ExemptSetup exempts the calls with SetupAppID of callers in the first account who have keyward:CreateKey.
+// It must be called before the first request.
 func (q *RequestQuotas) ExemptSetup(firstAccount string) {
 	if q != nil {
 		q.firstAccount = firstAccount
@@ -209,8 +210,11 @@ func (q *RequestQuotas) ExemptSetup(firstAccount string) {
 }
 
 // isSetup reports whether a call prepares an installation, so that it neither waits for quotas nor uses them up. Any client can send
-// the user agent, so the caller also needs the power with which seed files create keys.
-func (q *RequestQuotas) isSetup(call *operation.Call) bool {
+// the user agent, so the caller also needs the power with which seed files create keys. Cryptographic calls always count.
+func (q *RequestQuotas) isSetup(call *operation.Call, quotaName string) bool {
+	if strings.HasPrefix(quotaName, "Cryptographic operations") || strings.HasPrefix(quotaName, "GenerateDataKeyPair") {
+		return false
+	}
 	if call.Caller.Account != q.firstAccount || !strings.Contains(call.Event.UserAgent, "app/"+SetupAppID) {
 		return false
 	}
