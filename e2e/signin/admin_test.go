@@ -145,3 +145,19 @@ func TestPrivateAuthority(t *testing.T) {
 		}
 	}
 }
+
+// TestPoliciesWithPaths names AWS's policies with and without their paths. A policy of the account wins over one that lacks its path.
+func TestPoliciesWithPaths(t *testing.T) {
+	t.Parallel()
+	c := newCompany(t)
+	client := iam.NewFromConfig(c.Config())
+	const document = `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"kms:ListKeys","Resource":"*"}}`
+	must.Get(client.CreatePolicy(t.Context(), &iam.CreatePolicyInput{PolicyName: new("ViewOnlyAccess"), PolicyDocument: new(document)}))
+	c.change("add", "--client-id", "keyward", "--group", "a=A", "--policy", "A=AWSLambdaBasicExecutionRole",
+		"--policy", "A=ViewOnlyAccess", "--policy", "A=job-function/ViewOnlyAccess")
+	attached := ""
+	for _, p := range must.Get(client.ListAttachedRolePolicies(t.Context(), &iam.ListAttachedRolePoliciesInput{RoleName: new("A")})).AttachedPolicies {
+		attached += *p.PolicyArn + "\n"
+	}
+	contains(t, attached, "aws:policy/service-role/AWSLambdaBasicExecutionRole", "111122223333:policy/ViewOnlyAccess", "aws:policy/job-function/ViewOnlyAccess")
+}

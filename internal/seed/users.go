@@ -1,6 +1,7 @@
 package seed
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/url"
@@ -26,12 +27,7 @@ func policyARN(name string) string {
 	if strings.HasPrefix(name, "arn:") {
 		return name
 	}
-	for _, p := range identity.AWSPolicies {
-		if p.Name == name {
-			return p.ARN() // may have a path, such as /service-role/
-		}
-	}
-	return "arn:aws:iam::aws:policy/" + name
+	return cmp.Or(identity.AWSPolicyARN(name), "arn:aws:iam::aws:policy/"+name)
 }
 
 // administrator is the user who applies seed files at the start.

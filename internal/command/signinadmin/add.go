@@ -210,12 +210,15 @@ func (a *Account) findPolicies(ctx context.Context, policies []Pair, roles []rol
 		if !slices.ContainsFunc(roles, named(p.Role)) {
 			return nil, fmt.Errorf("there is no role %s for the policy %s; create it with --group GROUP=%[1]s", p.Role, p.Name)
 		}
-		if ofAWS := arn.IAM("aws", "policy/"+p.Name); identity.AWSPolicies[ofAWS] != nil {
+		ofAWS := identity.AWSPolicyARN(p.Name)
+		if ofAWS == arn.IAM("aws", "policy/"+p.Name) {
 			p.Name = ofAWS
 		} else if !arn.Is(p.Name) {
 			p.Name = arn.IAM(a.id, "policy/"+p.Name)
 		}
-		if _, err := a.iam.GetPolicy(ctx, &iam.GetPolicyInput{PolicyArn: &p.Name}); isMissing(err) {
+		if _, err := a.iam.GetPolicy(ctx, &iam.GetPolicyInput{PolicyArn: &p.Name}); isMissing(err) && ofAWS != "" {
+			p.Name = ofAWS // named without its path, so a policy of the account comes first
+		} else if isMissing(err) {
 			return nil, fmt.Errorf("there is no policy %s; see the others with: aws iam list-policies", p.Name)
 		} else if err != nil {
 			return nil, failed("reading the policy "+p.Name, err)

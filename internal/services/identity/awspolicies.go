@@ -50,5 +50,15 @@ func init() {
 	}
 }
 
+// AWSPolicyARN returns the ARN of AWS's policy with a name, or "". The name may lack its path, such as service-role/.
+func AWSPolicyARN(name string) string {
+	for arn, p := range AWSPolicies {
+		if name == p.Name || "/"+name == p.Path+p.Name {
+			return arn
+		}
+	}
+	return ""
+}
+
 // awsEpoch is the time when AWS published its first managed policies.
 var awsEpoch = time.Date(2015, 2, 6, 18, 39, 46, 0, time.UTC)
