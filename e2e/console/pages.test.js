@@ -137,7 +137,9 @@ test('a page at rest makes no calls, and its times age', async () => {
   const calls = callsOf(page)
   await page.goto(`${start}#/${region}/key-stores/${store}`)
   await page.getByText('This key store has no KMS keys yet.').waitFor()
-  await page.getByRole('region', { name: 'History' }).getByRole('listitem').first().waitFor()
+  await page.locator('.repair').getByRole('heading', { name: 'Everything is healthy' }).waitFor()
+  // The history shows backups before it has asked for its events.
+  await page.getByRole('region', { name: 'History' }).getByRole('link', { name: 'ConnectCustomKeyStore' }).waitFor()
   assert.ok(calls.length <= 12, String(calls))
   calls.length = 0
   // keyward sends a message every 15 seconds, even if nothing has changed. This is how another tab passes it on.
