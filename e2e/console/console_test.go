@@ -99,6 +99,7 @@ func TestOnlyTimeouts(t *testing.T) {
 
 // TestLongConsole repairs the drills of a CloudHSM key store on its page, and shows the machines and the grace of two nodes.
 func TestLongConsole(t *testing.T) {
+	t.Parallel()
 	needBrowser(t)
 	t.Run("drills", func(t *testing.T) {
 		runAndPrint(t, node(t, keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}}), "--test-reporter=spec", "drills.js"))
