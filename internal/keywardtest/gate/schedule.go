@@ -57,6 +57,6 @@ func (s scheduler) admits(next job, running int, spare bool) bool {
 	if running == 0 {
 		return true
 	}
-	// Jobs that wait now will compute later, so their number has a limit.
-	return next.pace != alone && spare && running < 2*s.processors
+	// Jobs that wait now will compute later. And servers cost processor time for as long as they run, so crowded tests cost more.
+	return next.pace != alone && spare && running <= s.processors
 }

@@ -11,7 +11,7 @@ import (
 func TestJobsStartWhileProcessorsAreIdle(t *testing.T) {
 	jobs := []job{{row: row{pace: alone}}, {row: row{pace: alone}}, {row: row{pace: shares}}}
 	jobs = append(jobs, slices.Repeat([]job{{row: row{pace: waits}}}, 7)...)
-	for idle, want := range map[float64]int{0: 1, 0.5: 4} {
+	for idle, want := range map[float64]int{0: 1, 0.5: 3} {
 		synctest.Test(t, func(t *testing.T) {
 			var mu sync.Mutex
 			var running []string
