@@ -229,6 +229,11 @@ func (l *nodeLog) LastUse(ctx context.Context, key audit.Use) (last keys.LastUse
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Read)
 	defer cancel()
+	if s := l.spool.Load(); s != nil {
+		if err := s.awaitSent(ctx); err != nil {
+			return last, err
+		}
+	}
 	var used int64
 	err = l.read.QueryRowContext(ctx, `SELECT u.operation, u.used, u."eventId", u."requestId"
 		FROM audit_batch b CROSS JOIN jsonb_to_recordset(b.used::jsonb)

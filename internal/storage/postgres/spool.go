@@ -113,6 +113,16 @@ func (s *spool) write(b batch) error {
 	return nil
 }
 
+// awaitSent waits until the database has the batches that are in the journal now.
+func (s *spool) awaitSent(ctx context.Context) error {
+	for end := s.journal.End(); s.position() < end; {
+		if !delay.Sleep(ctx, resendPause) {
+			return fmt.Errorf("events still wait in the outage directory: %w", ctx.Err())
+		}
+	}
+	return nil
+}
+
 func (s *spool) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

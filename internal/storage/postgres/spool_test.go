@@ -155,6 +155,23 @@ func TestAbandonedJournals(t *testing.T) {
 	}
 }
 
+func TestLastUseWaitsForTheJournal(t *testing.T) {
+	n := join(t, postgrestest.Database(t, ""))
+	noError(t, n.OpenOutageDir(t.Context(), t.TempDir(), "ours"))
+	key := audit.Use{KeyID: "key"}
+	alter(t, n, `ALTER TABLE audit_batch ADD CONSTRAINT refuse CHECK (false) NOT VALID`)
+	noError(t, n.Record(t.Context(), &audit.Event{ID: "a", Name: "Encrypt", Time: time.Now(), Used: []audit.Use{key}}))
+	if last, err := n.log.LastUse(t.Context(), key); err == nil {
+		t.Errorf("while the use is in the journal: %+v", last)
+	}
+	alter(t, n, `ALTER TABLE audit_batch DROP CONSTRAINT refuse`)
+	n.SendJournal()
+	awaitJournal(t, n)
+	if last, err := n.log.LastUse(t.Context(), key); err != nil || last.Operation != "Encrypt" {
+		t.Errorf("after the journal was sent: %+v, %v", last, err)
+	}
+}
+
 // TestStopSendsAgain breaks the connection with which a node that stops sends its journal.
 func TestStopSendsAgain(t *testing.T) {
 	var losses atomic.Int64
