@@ -42,13 +42,20 @@ func (a *archive) openDatabase(ctx context.Context, dir installation.Dir) (*inst
 }
 
 // adapt changes the state that a restored installation must not take over from its original: HSMs, measurements of the disk, a closing, seals,
-// and deletions that are due.
+// deletions that are due, and how long keys were idle.
 func adapt(ctx context.Context, i *installation.Installation, made time.Time) error {
 	offset, err := i.ClockOffset(ctx)
 	if err != nil {
 		return err
 	}
 	now := time.Now().Add(offset).Truncate(time.Millisecond).UTC()
+	closed, err := i.ClosedSince(ctx)
+	if err == nil && closed == "" { // the original went on using its keys
+		err = i.DB.NoteLostUses(ctx, now)
+	}
+	if err != nil {
+		return err
+	}
 	event := i.Event("RestoreInstallation")
 	event.Details.Add("backupTime", made.Format(time.RFC3339))
 	if err := errors.Join(

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
@@ -71,9 +72,13 @@ func (d directory) openSQLite(ctx context.Context, i *Installation, create bool)
 	if !db.EventsLost {
 		return nil
 	}
-	// Only events of read-only calls are missing. Nothing depends on them, so the installation starts anyway.
+	// Only events of read-only calls are missing. Only the last uses of keys depend on them, so the installation starts anyway.
 	d.Log.Error("the newest events are missing: files of the folder are damaged, removed or older copies", "folder", d.Path(EventsDir))
-	return db.Record(ctx, i.Event("ReportLostEvents"))
+	offset, err := i.ClockOffset(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(db.NoteLostUses(ctx, time.Now().Add(offset)), db.Record(ctx, i.Event("ReportLostEvents")))
 }
 
 // acceptance returns the loss of database changes that the operator accepted with --accept-loss, or nil.

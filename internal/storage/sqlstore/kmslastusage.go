@@ -2,14 +2,19 @@ package sqlstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/storage/events"
 )
+
+// lostUsesSetting holds the time of the last NoteLostUses.
+const lostUsesSetting = "lost uses"
 
 func (t transaction) saveUses(uses events.LastUses) error {
 	if len(uses) == 0 {
@@ -60,4 +65,21 @@ func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope) (map[string]ke
 		return struct{}{}, err
 	})
 	return all, err
+}
+
+// NoteLostUses stores that uses of keys before now may be missing.
+func (db *DB) NoteLostUses(ctx context.Context, now time.Time) error {
+	return db.PutSetting(ctx, lostUsesSetting, []byte(now.UTC().Format(time.RFC3339)))
+}
+
+// LostUses implements keys.Store.
+func (s *kmsStore) LostUses(ctx context.Context) (until time.Time, err error) {
+	text, err := s.db.Setting(ctx, lostUsesSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return until, nil
+	}
+	if err != nil {
+		return until, err
+	}
+	return time.Parse(time.RFC3339, string(text))
 }

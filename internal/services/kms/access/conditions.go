@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -146,19 +147,24 @@ func (c *keyContext) aliases(k *keys.Snapshot) ([]string, bool) {
 	return names, len(names) > 0
 }
 
-// idleDays returns the whole days since the last use of the key, its creation or the start of tracking, whichever is latest. The store has
+func hasIdleDays(action string) bool {
+	return action == "DisableKey" || action == "ScheduleKeyDeletion"
+}
+
+// idleDays returns the whole days since the last use of the key, its creation or the end of unknown uses, whichever is latest. The store has
 // the uses of all nodes, so no cache may answer. If it cannot be read, the access check fails.
 func (c *keyContext) idleDays(k *keys.Snapshot) ([]string, bool) {
-	if op := c.access.Operation; op != "DisableKey" && op != "ScheduleKeyDeletion" {
+	if !hasIdleDays(c.access.Operation) {
 		return nil, false
 	}
 	if c.idle == nil && c.failure == nil {
 		last, tracked, err := c.service.Store.LastUse(c.ctx, k.Scope, k.ID)
-		if err != nil {
+		lost, unread := c.service.Store.LostUses(c.ctx)
+		if err := errors.Join(err, unread); err != nil {
 			c.failure = exception.Internal("reading the last use of a key", err)
 			return nil, false
 		}
-		since := slices.MaxFunc([]time.Time{last.Time, k.Created, tracked}, time.Time.Compare)
+		since := slices.MaxFunc([]time.Time{last.Time, k.Created, tracked, lost}, time.Time.Compare)
 		days := max(0, c.call.Time.Sub(since)/(24*time.Hour)) // another node's clock may be ahead
 		c.idle = []string{strconv.Itoa(int(days))}
 	}
