@@ -672,6 +672,21 @@ func TestCommandsWithoutInstallation(t *testing.T) {
 }
 
 // Secrets that people know need an installation for tests. Key IDs do not.
+func TestGuardedKeyStaysEnabled(t *testing.T) {
+	path := write(t, `keys:
+  - id: `+app+`
+    enabled: false
+    policy: |
+      {"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"},
+        {"Effect": "Deny", "Principal": "*", "Action": "kms:DisableKey", "Resource": "*",
+         "Condition": {"NumericLessThan": {"kms:TrailingDaysWithoutKeyUsage": "30"}}}]}
+`)
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", path}})
+	if !strings.Contains(i.Log(), "stays enabled") {
+		t.Errorf("no warning in the log:\n%s", i.Log())
+	}
+}
+
 func TestAdminSeedWithoutDev(t *testing.T) {
 	path := write(t, "keys: [{id: x}]\n")
 	i := keywardtest.Prepare(t, keywardtest.Options{Args: []string{"--empty", "--seed", path}})

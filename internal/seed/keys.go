@@ -226,7 +226,9 @@ func (s *Seeder) applyFamily(ctx context.Context, k *Key) error {
 		} else if there == nil || there.KeyState != types.KeyStateEnabled && there.KeyState != types.KeyStateUnavailable {
 			continue // disabled already, or without material
 		}
-		if _, err := c.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &k.ID}); err != nil {
+		if _, err := c.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &k.ID}); isCode(err, "AccessDeniedException") {
+			s.log.Warn("a key of the seed file stays enabled until its policies allow disabling it", "key", k.ID, "error", short(err))
+		} else if err != nil {
 			return err
 		}
 	}
