@@ -58,6 +58,21 @@ func TestGuardOfKeysInUse(t *testing.T) {
 	w.checkGuard("used 30 days ago", used, true)
 }
 
+func TestReviewKnowsThatTheGuardExpires(t *testing.T) {
+	w := newWorld(t, kms.Limits{})
+	k, err := w.service.Access.KeyByID(t.Context(), home, *w.keyWith(guardOfUsedKeys).KeyId)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := w.service.Access.Permissions(t.Context(), allowed(admin), k)
+	guarded := func(p access.Permission) bool {
+		return p.Conditional && slices.Equal(p.Actions, []string{"kms:DisableKey", "kms:ScheduleKeyDeletion"})
+	}
+	if err != nil || !slices.ContainsFunc(all, guarded) {
+		t.Errorf("got %+v, %v", all, err)
+	}
+}
+
 // usesSince is a store that knows no uses.
 type usesSince struct {
 	keys.Store

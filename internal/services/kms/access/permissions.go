@@ -37,7 +37,10 @@ func (s *Service) Permissions(ctx context.Context, p *policy.Principal, k *keys.
 		if err != nil {
 			return nil, err
 		}
-		d, conditional := policy.Foresee(&c.request, varies)
+		d, conditional := policy.Foresee(&c.request, func(key string) bool {
+			grows := key == trailingDays && hasIdleDays(action) // so a guard of keys in use expires
+			return grows || varies(key)
+		})
 		if c.failure != nil {
 			return nil, c.failure
 		}
