@@ -119,8 +119,8 @@ func (r *Request) Findings() (all []string) {
 
 // untagged are the actions whose resource does not exist, and so has no tags.
 var untagged = []string{
-	"iam:createinstanceprofile", "iam:createopenidconnectprovider", "iam:createpolicy", "iam:createrole", "iam:createservicelinkedrole",
-	"iam:createuser", "iam:getservicelinkedroledeletionstatus",
+	"iam:CreateInstanceProfile", "iam:CreateOpenIDConnectProvider", "iam:CreatePolicy", "iam:CreateRole", "iam:CreateServiceLinkedRole",
+	"iam:CreateUser", "iam:GetServiceLinkedRoleDeletionStatus",
 }
 
 // checkSupplied returns an error if AWS lists a condition key for an action of the statement, but keyward does not supply it.
@@ -132,8 +132,14 @@ func (s *Statement) checkSupplied(key string) error {
 		return nil
 	}
 	for _, action := range s.Actions {
-		if slices.Contains(untagged, strings.ToLower(action)) {
-			return fmt.Errorf("%s lacks %s, because its resource does not exist; the tags of a new one are in aws:RequestTag/NAME", action, key)
+		action = strings.ToLower(action)
+		if action == "*" || action == "iam:*" {
+			continue
+		}
+		for _, name := range untagged {
+			if matches(pattern(action), strings.ToLower(name)) {
+				return fmt.Errorf("%s lacks %s, because its resource does not exist; the tags of a new one are in aws:RequestTag/NAME", name, key)
+			}
 		}
 	}
 	return nil

@@ -41,6 +41,8 @@ const findings = `
 "Condition":{"StringEquals":{"aws:PrincipalTag/team":"${aws:ResourceTag/team}"}} ->
 "Condition":{"ArnLike":{"aws:PrincipalArn":"role/app"}} -> aws:PrincipalArn: "role/app" does not have the six parts of an ARN, so it never matches; write * for each part that may vary
 "Condition":{"ArnLike":{"aws:PrincipalArn":"arn:aws:sts::111122223333:assumed-role/app/*"}} -> aws:PrincipalArn is the ARN of the role, not of its session, so "arn:aws:sts::111122223333:assumed-role/app/*" never matches; write arn:aws:iam::ACCOUNT:role/NAME
+"Action":"iam:Create*","Condition":{"Null":{"aws:ResourceTag/a":"false"}} -> iam:CreateInstanceProfile lacks aws:ResourceTag/a, because its resource does not exist; the tags of a new one are in aws:RequestTag/NAME
+"Action":["*","iam:*","iam:Delete*"],"Condition":{"Null":{"aws:ResourceTag/a":"false"}} ->
 "Action":"kms:Encrpyt" -> there is no action kms:Encrpyt; write kms:Encrypt
 "Action":["KMS:re*","kms:Describe*","s3:GetObject"] ->
 "Action":"kms:ReEncrypt" -> there is no action kms:ReEncrypt; write kms:ReEncryptFrom and kms:ReEncryptTo, or kms:ReEncrypt*
