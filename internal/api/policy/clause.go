@@ -58,7 +58,7 @@ func (c *clause) operand(text string, variables bool) operand {
 //
 // IAM does not define how an operator without a quantifier treats several values, for example of tags whose keys differ
 // only in case. Here an Allow statement requires all values to match and a Deny statement any of them, so adding a
-// value never gives more access. The empty string is a value like any other.
+// value never gives more access. The empty string is a value like any other, except that ForAllValues matches it.
 func (c *clause) holds(e *evaluation, effect Effect) bool {
 	if e.Unknown != nil && e.Unknown(c.key) {
 		return effect == Allow
@@ -70,9 +70,7 @@ func (c *clause) holds(e *evaluation, effect Effect) bool {
 	case c.key == resourceAliases && len(values) > maxAliases:
 		return effect == Deny
 	case c.quantifier == ForAllValues:
-		// The guide lets the empty string match, and advises Null against that. But Null finds such a key, so it matches only in a Deny.
-		deniesEmpty := effect == Deny && allEmpty(values)
-		return deniesEmpty || c.all(e, values)
+		return allEmpty(values) || c.all(e, values)
 	case c.quantifier == ForAnyValue:
 		// IfExists makes no difference: without values, no value matches.
 		return c.any(e, values)

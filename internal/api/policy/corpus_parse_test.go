@@ -46,7 +46,6 @@ type corpusRow struct {
 	context fixedContext
 	text    string
 	holds   bool
-	denies  bool // the condition holds only in a Deny
 }
 
 // fixedContext is a Context with fixed values.
@@ -313,8 +312,8 @@ func (c *corpus) table(b block) error {
 		word, rest, _ := strings.Cut(line, " ")
 		switch {
 		case isRow:
-			r := corpusRow{context: fixedContext{}, text: line, holds: outcome == "holds", denies: outcome == "denies"}
-			if !r.holds && !r.denies && outcome != "fails" {
+			r := corpusRow{context: fixedContext{}, text: line, holds: outcome == "holds"}
+			if outcome != "holds" && outcome != "fails" {
 				return fmt.Errorf("%q neither holds nor fails", line)
 			}
 			if context != "absent" {

@@ -115,7 +115,7 @@ func (table *corpusTable) check(t *testing.T, who *Principal, row corpusRow) {
 			want = "statement 2"
 		case effect == Allow:
 			says = "because no " + kind.no + " allows the kms:Encrypt action"
-		case row.holds, row.denies:
+		case row.holds:
 			want, says = "deny by statement 2", "with an explicit deny in "+kind.in
 		default:
 			want = "statement 1"
