@@ -27,7 +27,7 @@ const (
 	partnerPolicy = `{"Version":"2012-10-17","Statement":[
 		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:root"},"Action":"kms:*","Resource":"*"},
 		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::444455556666:root"},"Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*"}]}`
-	// partnerRights are those of the partner's user. A single-Region key needs an alias and a tag.
+	// partnerRights is the IAM policy of the partner's user. A single-Region key needs an alias and a tag.
 	partnerRights = `{"Version":"2012-10-17","Statement":[
 		{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"ForAnyValue:StringLike":{"kms:ResourceAliases":"alias/shared-*"},
 		 "StringEquals":{"aws:ResourceTag/shared":"yes"}}},

@@ -68,7 +68,7 @@ func advise[T any](ctx context.Context, plural, account string, search func(cont
 	return all, failed
 }
 
-// onPolicy returns the warning about a key's policy, or "" if there is none that the caller may read.
+// onPolicy returns the warning about a key's policy. It returns "" if the policy is sound, or if the caller may not read it.
 func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error) {
 	k, err := a.config.Keys.Access.Records.Key(ctx, ref)
 	if err != nil {
@@ -88,8 +88,8 @@ func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error
 	return fmt.Sprintf("AWS would refuse the policy of the key %s. In %s (docs/upgrading.md, \"To 0.6.0\").", k.ARN, strings.Join(texts, ". In ")), nil
 }
 
-// onGrant returns the warning about a grant, or "" if there is none that the caller may read. The grantee's IAM policies count only if the
-// caller may read them.
+// onGrant returns the warning about a grant. It returns "" if the grant is sound, or if the caller may not read it. The grantee's IAM
+// policies count only if the caller may read them.
 func (a keyAdvice) onGrant(ctx context.Context, g keys.Grant) (string, error) {
 	access := a.config.Keys.Access
 	k, err := access.Records.Key(ctx, keys.KeyRef{Scope: g.Scope, ID: g.KeyID})

@@ -34,7 +34,7 @@ type Attempt struct {
 
 // Identity is a provider's verified statement about a person. Its JSON form lacks the refresh token.
 type Identity struct {
-	// Claims are those of the ID token, completed from the userinfo. FromUserinfo names the userinfo's claims. The groups claim stays
+	// Claims come from the ID token, completed from the userinfo. FromUserinfo names the userinfo's claims. The groups claim stays
 	// in this list after the userinfo has dropped it.
 	Claims       json.RawMessage `json:"claims"`
 	FromUserinfo []string        `json:"fromUserinfo,omitempty"`
