@@ -200,6 +200,9 @@ func remove(ctx context.Context, tx *sql.Tx, mark cloudtrail.Mark) error {
 	return nil
 }
 
+// AwaitDelivery implements Log. Only nodes have an outage directory.
+func (l *JournalLog) AwaitDelivery(context.Context) error { return nil }
+
 // LastUse implements Log. A relaxed log first writes the events whose calls were answered.
 func (l *JournalLog) LastUse(ctx context.Context, key audit.Use) (keys.LastUse, error) {
 	if err := l.Flush(ctx); err != nil {

@@ -22,7 +22,10 @@ type Log interface {
 	// segments, and save the returned last uses of keys in the same transaction. remove returns fault.ErrConflict if another node has
 	// removed some of the events.
 	Pack(mark cloudtrail.Mark, store func(remove Remove) error) error
-	// LastUse returns the last use of a key that no Pack has saved, or the zero value. It includes all calls answered before.
+	// AwaitDelivery waits briefly until the events in a node's outage directory have reached the database.
+	AwaitDelivery(ctx context.Context) error
+	// LastUse returns the last use of a key that no Pack has saved, or the zero value. It includes all calls answered before, except
+	// those in an outage directory.
 	LastUse(ctx context.Context, key audit.Use) (keys.LastUse, error)
 	// Size returns roughly how many bytes of events wait to be packed.
 	Size() int64

@@ -222,6 +222,20 @@ func removeBatches(ctx context.Context, tx *sql.Tx, n cloudtrail.Numbers, uses *
 	return nil
 }
 
+// AwaitDelivery implements events.Log.
+func (l *nodeLog) AwaitDelivery(ctx context.Context) error {
+	s := l.spool.Load()
+	if s == nil {
+		return nil
+	}
+	if err := l.Flush(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Read)
+	defer cancel()
+	return s.awaitSent(ctx)
+}
+
 // LastUse implements events.Log.
 func (l *nodeLog) LastUse(ctx context.Context, key audit.Use) (last keys.LastUse, err error) {
 	if err := l.Flush(ctx); err != nil {
@@ -229,11 +243,6 @@ func (l *nodeLog) LastUse(ctx context.Context, key audit.Use) (last keys.LastUse
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Read)
 	defer cancel()
-	if s := l.spool.Load(); s != nil {
-		if err := s.awaitSent(ctx); err != nil {
-			return last, err
-		}
-	}
 	var used int64
 	err = l.read.QueryRowContext(ctx, `SELECT u.operation, u.used, u."eventId", u."requestId"
 		FROM audit_batch b CROSS JOIN jsonb_to_recordset(b.used::jsonb)

@@ -155,18 +155,22 @@ func TestAbandonedJournals(t *testing.T) {
 	}
 }
 
-func TestLastUseWaitsForTheJournal(t *testing.T) {
+func TestUsesInTheJournalAreAwaited(t *testing.T) {
 	n := join(t, postgrestest.Database(t, ""))
 	noError(t, n.OpenOutageDir(t.Context(), t.TempDir(), "ours"))
 	key := audit.Use{KeyID: "key"}
 	alter(t, n, `ALTER TABLE audit_batch ADD CONSTRAINT refuse CHECK (false) NOT VALID`)
 	noError(t, n.Record(t.Context(), &audit.Event{ID: "a", Name: "Encrypt", Time: time.Now(), Used: []audit.Use{key}}))
-	if last, err := n.log.LastUse(t.Context(), key); err == nil {
-		t.Errorf("while the use is in the journal: %+v", last)
+	if err := n.log.AwaitDelivery(t.Context()); err == nil {
+		t.Error("the wait ended while the use is in the journal")
+	}
+	if _, err := n.log.LastUse(t.Context(), key); err != nil {
+		t.Errorf("reading without a wait: %v", err)
 	}
 	alter(t, n, `ALTER TABLE audit_batch DROP CONSTRAINT refuse`)
 	n.SendJournal()
 	awaitJournal(t, n)
+	noError(t, n.log.AwaitDelivery(t.Context()))
 	if last, err := n.log.LastUse(t.Context(), key); err != nil || last.Operation != "Encrypt" {
 		t.Errorf("after the journal was sent: %+v, %v", last, err)
 	}

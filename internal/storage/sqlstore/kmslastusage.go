@@ -72,14 +72,17 @@ func (db *DB) NoteLostUses(ctx context.Context, now time.Time) error {
 	return db.PutSetting(ctx, lostUsesSetting, []byte(now.UTC().Format(time.RFC3339)))
 }
 
-// LostUses implements keys.Store.
-func (s *kmsStore) LostUses(ctx context.Context) (until time.Time, err error) {
+// AwaitUses implements keys.Store.
+func (s *kmsStore) AwaitUses(ctx context.Context) (lost time.Time, err error) {
+	if err := s.db.events.AwaitDelivery(ctx); err != nil {
+		return lost, err
+	}
 	text, err := s.db.Setting(ctx, lostUsesSetting)
 	if errors.Is(err, fault.ErrNotFound) {
-		return until, nil
+		return lost, nil
 	}
 	if err != nil {
-		return until, err
+		return lost, err
 	}
 	return time.Parse(time.RFC3339, string(text))
 }

@@ -158,9 +158,9 @@ func (c *keyContext) idleDays(k *keys.Snapshot) ([]string, bool) {
 		return nil, false
 	}
 	if c.idle == nil && c.failure == nil {
+		lost, waitErr := c.service.Store.AwaitUses(c.ctx)
 		last, tracked, err := c.service.Store.LastUse(c.ctx, k.Scope, k.ID)
-		lost, unread := c.service.Store.LostUses(c.ctx)
-		if err := errors.Join(err, unread); err != nil {
+		if err := errors.Join(waitErr, err); err != nil {
 			c.failure = exception.Internal("reading the last use of a key", err)
 			return nil, false
 		}

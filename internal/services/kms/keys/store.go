@@ -50,8 +50,8 @@ type Store interface {
 	// LastUse returns the last use of a key from the stored events (audit.Event.Used), or zero. Uses before tracked are
 	// unknown; tracked is zero if all uses are known. Deleting a key deletes its last use.
 	LastUse(ctx context.Context, scope arn.Scope, id string) (last LastUse, tracked time.Time, err error)
-	// LostUses returns the time of the last restore or loss of events, or zero. LastUse may lack uses before it.
-	LostUses(ctx context.Context) (until time.Time, err error)
+	// AwaitUses waits until LastUse has all uses at this node. It returns the time of the last restore or loss of events, or zero.
+	AwaitUses(ctx context.Context) (lost time.Time, err error)
 	// LastUses returns the last uses of all keys of a scope by their IDs. It may lack uses of the last seconds.
 	LastUses(ctx context.Context, scope arn.Scope) (map[string]LastUse, error)
 	// Discards returns up to limit records added by Tx.InsertDiscard, oldest first.
