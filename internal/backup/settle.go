@@ -41,6 +41,19 @@ func (a *archive) openDatabase(ctx context.Context, dir installation.Dir) (*inst
 	return i, nil
 }
 
+// noteLostUses restarts the keys' days without use, except after a move. An older backup of a closed installation may have been restored
+// and used before.
+func noteLostUses(ctx context.Context, i *installation.Installation, made, now time.Time) error {
+	closed, err := i.ClosedSince(ctx)
+	if err != nil {
+		return err
+	}
+	if closed != "" && time.Since(made) < 24*time.Hour {
+		return nil
+	}
+	return i.DB.NoteLostUses(ctx, now)
+}
+
 // adapt changes the state that a restored installation must not take over from its original: HSMs, measurements of the disk, a closing, seals,
 // deletions that are due, and how long keys were idle.
 func adapt(ctx context.Context, i *installation.Installation, made time.Time) error {
@@ -49,11 +62,7 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time) er
 		return err
 	}
 	now := time.Now().Add(offset).Truncate(time.Millisecond).UTC()
-	closed, err := i.ClosedSince(ctx)
-	if err == nil && closed == "" { // the original went on using its keys
-		err = i.DB.NoteLostUses(ctx, now)
-	}
-	if err != nil {
+	if err := noteLostUses(ctx, i, made, now); err != nil {
 		return err
 	}
 	event := i.Event("RestoreInstallation")

@@ -68,17 +68,25 @@ func (d directory) openSQLite(ctx context.Context, i *Installation, create bool)
 	i.onClose(db.Close)
 	if accept != nil && accept.Event.Kept {
 		d.Log.Warn("going on without lost changes of the database", "found", accept.Loss.Found, "committed", accept.Loss.Newest)
+		if err := i.noteLostUses(ctx); err != nil {
+			return err
+		}
 	}
 	if !db.EventsLost {
 		return nil
 	}
 	// Only events of read-only calls are missing. Only the last uses of keys depend on them, so the installation starts anyway.
 	d.Log.Error("the newest events are missing: files of the folder are damaged, removed or older copies", "folder", d.Path(EventsDir))
+	return errors.Join(i.noteLostUses(ctx), db.Record(ctx, i.Event("ReportLostEvents")))
+}
+
+// noteLostUses restarts the keys' days without use.
+func (i *Installation) noteLostUses(ctx context.Context) error {
 	offset, err := i.ClockOffset(ctx)
 	if err != nil {
 		return err
 	}
-	return errors.Join(db.NoteLostUses(ctx, time.Now().Add(offset)), db.Record(ctx, i.Event("ReportLostEvents")))
+	return i.DB.NoteLostUses(ctx, time.Now().Add(offset))
 }
 
 // acceptance returns the loss of database changes that the operator accepted with --accept-loss, or nil.
