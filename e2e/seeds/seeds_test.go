@@ -671,7 +671,6 @@ func TestCommandsWithoutInstallation(t *testing.T) {
 	}
 }
 
-// Secrets that people know need an installation for tests. Key IDs do not.
 func TestGuardedKeyStaysEnabled(t *testing.T) {
 	path := write(t, `keys:
   - id: `+app+`
@@ -685,8 +684,17 @@ func TestGuardedKeyStaysEnabled(t *testing.T) {
 	if !strings.Contains(i.Log(), "stays enabled") {
 		t.Errorf("no warning in the log:\n%s", i.Log())
 	}
+
+	// Any other refusal is an error.
+	i.Shell(t.TempDir(), `aws kms put-key-policy --key-id `+app+` --policy '{"Statement": [
+			{"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"},
+			{"Effect": "Deny", "Principal": "*", "Action": "kms:DisableKey", "Resource": "*"}]}'
+		echo 'keys: [{id: `+app+`, enabled: false}]' >seed.yaml
+		if keyward admin seed seed.yaml 2>error; then exit 1; fi
+		grep kms:DisableKey error`, "")
 }
 
+// Secrets that people know need an installation for tests. Key IDs do not.
 func TestAdminSeedWithoutDev(t *testing.T) {
 	path := write(t, "keys: [{id: x}]\n")
 	i := keywardtest.Prepare(t, keywardtest.Options{Args: []string{"--empty", "--seed", path}})

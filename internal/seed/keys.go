@@ -226,13 +226,20 @@ func (s *Seeder) applyFamily(ctx context.Context, k *Key) error {
 		} else if there == nil || there.KeyState != types.KeyStateEnabled && there.KeyState != types.KeyStateUnavailable {
 			continue // disabled already, or without material
 		}
-		if _, err := c.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &k.ID}); isCode(err, "AccessDeniedException") {
-			s.log.Warn("a key of the seed file stays enabled until its policies allow disabling it", "key", k.ID, "error", short(err))
+		if _, err := c.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &k.ID}); isCode(err, "AccessDeniedException") && guardsUse(ctx, c, k.ID) {
+			s.log.Warn("a key of the seed file stays enabled, because its policy guards keys in use; apply the file again later",
+				"key", k.ID, "region", region, "error", short(err))
 		} else if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// guardsUse reports whether a key's policy can be read, and has a condition on the days without use.
+func guardsUse(ctx context.Context, c *kms.Client, id string) bool {
+	out, err := c.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: &id})
+	return err == nil && strings.Contains(strings.ToLower(aws.ToString(out.Policy)), "kms:trailingdayswithoutkeyusage")
 }
 
 // applyKey creates a key or a replica, and changes what differs from the file.
