@@ -68,8 +68,9 @@ func (s claimSet) find(path string) json.RawMessage {
 	}
 	for name, value := range s {
 		if rest, ok := strings.CutPrefix(path, name+"."); ok {
-			if members, _ := claimsIn(value); members.find(rest) != nil { // only objects have members
-				return members.find(rest)
+			members, _ := claimsIn(value) // only objects have members
+			if found := members.find(rest); found != nil {
+				return found
 			}
 		}
 	}
