@@ -96,7 +96,9 @@ func (r runner) goCommand(buildName, root, verb string, args ...string) *exec.Cm
 		"KEYWARD_PROGRAMS="+r.programs(),
 		"GORACE=atexit_sleep_ms=0", // or programs would sleep for a second before they exit
 	)
-	if root != "conformance" { // whose clients of PKCS #11 need C
+	if root == "conformance" { // whose clients of PKCS #11 need C
+		command.Env = append(command.Env, "CGO_ENABLED=1")
+	} else {
 		command.Env = append(command.Env, "CGO_ENABLED=0")
 	}
 	if root == "." && buildName != fips {
