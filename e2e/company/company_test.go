@@ -92,7 +92,7 @@ func TestCompany(t *testing.T) {
 	ada.run(console).succeeds("KMS answered")
 	ada.useAWSLogin(manual(t, "profile", "ini"))
 	browser := newBrowser(t, "ada", provider.Issuer, provider.SignIn, ca.RootFile, route)
-	ada.signIn(block("colleague", "sh"), browser.confirm).succeeds("assumed-role/KeyUser/ada@example.com", "CiphertextBlob")
+	ada.signIn(block("colleague", "sh"), browser.confirm).succeeds("assumed-role/"+hostName+"/KeyUser/ada@example.com", "CiphertextBlob")
 
 	events := filepath.Join(administrator.Dir, "events.json")
 	i.Await("both events in the stream", func() bool {
@@ -106,7 +106,7 @@ func TestCompany(t *testing.T) {
 	ada.run(console).succeeds(block("refusal", "text"))
 	ada.abandon("aws login --profile keyward", func(link string) { browser.open(link).shows(block("refusal", "text")) })
 	const whoAmI = "aws sts get-caller-identity --profile keyward"
-	ada.run(whoAmI).succeeds("ada@example.com")
+	ada.run(whoAmI).succeeds("assumed-role/KeyUser/ada@example.com")
 	administrator.Follow(t, page, "revoke")
 	i.Await("the end of her session", func() bool { return strings.Contains(ada.run(whoAmI).output, "InvalidClientTokenId") })
 }
