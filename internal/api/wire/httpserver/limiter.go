@@ -12,6 +12,10 @@ import (
 // accepting one.
 const closeCandidates = 16
 
+// firstChance is how long a stranger's connection waits before it can be replaced. While all others have requests in progress, the longest
+// wait is that of a new client whose first request is on its way.
+const firstChance = 50 * time.Millisecond
+
 // replacedLogInterval is the shortest time between two log lines about closed connections.
 const replacedLogInterval = time.Minute
 
@@ -40,26 +44,26 @@ func newConnLimiter(l *log.Logger) connLimiter {
 	}
 }
 
-// makeRoom closes a connection if the limit is reached. It reports false if none can be closed now, because they have
-// requests in progress.
+// makeRoom closes a connection if the limit is reached. It reports false if none can be closed now, because they are
+// new or have requests in progress.
 func (c *connLimiter) makeRoom() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.limit <= 0 || c.openLocked() < c.limit {
 		return true
 	}
-	return c.shrinkClients() || c.replace(c.strangers)
+	return c.shrinkClients() || c.replace(c.strangers, firstChance)
 }
 
 // shrinkClients closes a connection of a client if there are too many of them. c.mu is held.
 func (c *connLimiter) shrinkClients() bool {
-	return c.limit > 0 && len(c.clients) > c.limit-max(1, c.limit/newcomers) && c.replace(c.clients)
+	return c.limit > 0 && len(c.clients) > c.limit-max(1, c.limit/newcomers) && c.replace(c.clients, 0)
 }
 
-// replace closes one of the connections, and logs that now and then. c.mu is held.
-func (c *connLimiter) replace(all map[*limitedConn]struct{}) bool {
+// replace closes one of the connections that have waited for minWait, and logs that now and then. c.mu is held.
+func (c *connLimiter) replace(all map[*limitedConn]struct{}, minWait time.Duration) bool {
 	open := c.openLocked()
-	if !closeLongest(all) {
+	if !closeLongest(all, time.Now().Add(-minWait)) {
 		return false
 	}
 	c.replaced++
@@ -80,15 +84,15 @@ func (c *connLimiter) counts() (open, replaced int) {
 	return c.openLocked(), c.replaced
 }
 
-// closeLongest closes and removes the connection with the longest wait among some candidates.
-func closeLongest(all map[*limitedConn]struct{}) bool {
+// closeLongest closes and removes the connection with the longest wait among some candidates. It spares waits that began after latest.
+func closeLongest(all map[*limitedConn]struct{}, latest time.Time) bool {
 	for {
 		var longest *limitedConn
 		var since time.Time
 		compared := 0
 		for lc := range all {
 			from, waits := lc.waitsSince()
-			if !waits {
+			if !waits || from.After(latest) {
 				continue
 			}
 			if longest == nil || from.Before(since) {

@@ -106,6 +106,19 @@ func TestRequestsAreNotReplaced(t *testing.T) {
 	}
 }
 
+// TestNewConnectionsGetAChance has room for one connection, and two arrive together.
+func TestNewConnectionsGetAChance(t *testing.T) {
+	s := serveLimited(t, 1, listen(t), &http.Server{Handler: http.HandlerFunc(echo)}, http.HandlerFunc(echo))
+	began := time.Now()
+	s.dial(t)
+	next := s.dial(t)
+	next.send(post("x"))
+	next.read()
+	if took := time.Since(began); took < 50*time.Millisecond {
+		t.Errorf("the first connection was replaced within %v", took)
+	}
+}
+
 // TestClientsReplaceEachOther has more clients than allowed. New ones must be able to make their first call.
 func TestClientsReplaceEachOther(t *testing.T) {
 	const limit = 16
