@@ -12,7 +12,7 @@ import (
 // accepting one.
 const closeCandidates = 16
 
-// firstChance is how long a stranger's connection waits before it can be replaced. While all others have requests in progress, the longest
+// firstChance is the age at which a stranger's connection can first be replaced. While all others have requests in progress, the longest
 // wait is that of a new client whose first request is on its way.
 const firstChance = 50 * time.Millisecond
 
@@ -60,10 +60,10 @@ func (c *connLimiter) shrinkClients() bool {
 	return c.limit > 0 && len(c.clients) > c.limit-max(1, c.limit/newcomers) && c.replace(c.clients, 0)
 }
 
-// replace closes one of the connections that have waited for minWait, and logs that now and then. c.mu is held.
-func (c *connLimiter) replace(all map[*limitedConn]struct{}, minWait time.Duration) bool {
+// replace closes one of the connections that are older than minAge, and logs that now and then. c.mu is held.
+func (c *connLimiter) replace(all map[*limitedConn]struct{}, minAge time.Duration) bool {
 	open := c.openLocked()
-	if !closeLongest(all, time.Now().Add(-minWait)) {
+	if !closeLongest(all, time.Now().Add(-minAge)) {
 		return false
 	}
 	c.replaced++
@@ -84,7 +84,7 @@ func (c *connLimiter) counts() (open, replaced int) {
 	return c.openLocked(), c.replaced
 }
 
-// closeLongest closes and removes the connection with the longest wait among some candidates. It spares waits that began after latest.
+// closeLongest closes and removes the connection with the longest wait among some candidates. It spares connections accepted after latest.
 func closeLongest(all map[*limitedConn]struct{}, latest time.Time) bool {
 	for {
 		var longest *limitedConn
@@ -92,7 +92,7 @@ func closeLongest(all map[*limitedConn]struct{}, latest time.Time) bool {
 		compared := 0
 		for lc := range all {
 			from, waits := lc.waitsSince()
-			if !waits || from.After(latest) {
+			if !waits || lc.accepted.After(latest) {
 				continue
 			}
 			if longest == nil || from.Before(since) {
@@ -114,7 +114,8 @@ func closeLongest(all map[*limitedConn]struct{}, latest time.Time) bool {
 
 // add counts a new connection.
 func (c *connLimiter) add(nc net.Conn, shared bool) *limitedConn {
-	lc := &limitedConn{conn: nc, shared: shared, since: time.Now()}
+	now := time.Now()
+	lc := &limitedConn{conn: nc, accepted: now, shared: shared, since: now}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.strangers[lc] = struct{}{}
@@ -145,8 +146,9 @@ func (c *connLimiter) trust(lc *limitedConn) {
 // limitedConn is an open connection. It waits for its client between two requests, and also while a request of a
 // stranger is arriving or its answer is being read: strangers could take minutes for that.
 type limitedConn struct {
-	conn   net.Conn
-	shared bool // by many clients, so each request may be a stranger's
+	conn     net.Conn
+	accepted time.Time
+	shared   bool // by many clients, so each request may be a stranger's
 
 	mu        sync.Mutex // guards the following fields
 	since     time.Time  // the connection was accepted, or its last answer was sent

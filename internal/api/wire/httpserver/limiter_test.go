@@ -119,6 +119,23 @@ func TestNewConnectionsGetAChance(t *testing.T) {
 	}
 }
 
+// TestBusyStrangersAreReplaced has room for one connection, on which a stranger is refused again and again.
+func TestBusyStrangersAreReplaced(t *testing.T) {
+	calls := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(http.StatusForbidden) })
+	s := serveLimited(t, 1, listen(t), &http.Server{Handler: calls}, calls)
+	stranger, replaced := s.dial(t), make(chan struct{}, 1)
+	go func() {
+		for err := error(nil); err == nil; {
+			if _, err = io.WriteString(stranger, post("x")); err == nil {
+				_, err = stranger.Read(make([]byte, 4096))
+			}
+		}
+		replaced <- struct{}{}
+	}()
+	s.dial(t)
+	wait.Receive(t, 10*time.Second, "the stranger's connection to be closed", replaced)
+}
+
 // TestClientsReplaceEachOther has more clients than allowed. New ones must be able to make their first call.
 func TestClientsReplaceEachOther(t *testing.T) {
 	const limit = 16
