@@ -227,7 +227,7 @@ func (s *Seeder) applyFamily(ctx context.Context, k *Key) error {
 			continue // disabled already, or without material
 		}
 		if _, err := c.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &k.ID}); isCode(err, "AccessDeniedException") && guardsUse(ctx, c, k.ID) {
-			s.log.Warn("a key of the seed file stays enabled, because its policy guards keys in use; apply the file again later",
+			s.log.Warn("a key of the seed file stays enabled; if it is only guarded as a key in use, apply the file again later",
 				"key", k.ID, "region", region, "error", short(err))
 		} else if err != nil {
 			return err
