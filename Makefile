@@ -6,7 +6,7 @@ SHELL = bash
 # As in .ci/run, so that both share Go's cache, in all clones.
 export GOFLAGS += -trimpath
 
-.PHONY: build library help static test check site suite suites long-tests exhaustive fuzz lint newest-sdk replacements bench faults ci release
+.PHONY: build library help static test check site suite suites long-tests exhaustive lint newest-sdk replacements bench faults ci release
 .PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test
 
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
@@ -58,12 +58,6 @@ exhaustive: ## all cases of the tests of which the suites run a sample; before a
 	go test -json -tags long ./e2e/doctor -count=1 -timeout 60m -run 'TestPairs|TestFixWithoutShell' -args -all-pairs -all-fixes | dist/gate report
 	go test -json -tags long ./e2e/machines -count=1 -timeout 60m -parallel 4 -args -full | dist/gate report
 
-# An interrupt ends the run, because -fuzztime sometimes reports its own deadline as a failure (golang/go#75804).
-fuzz: ## compare the API's HTTP server with net/http's, on generated requests for a minute
-	CGO_ENABLED=0 go test -c -fuzz FuzzServer -o dist/fuzz.test ./internal/api/wire/httpserver
-	cd internal/api/wire/httpserver && timeout --preserve-status --signal INT --kill-after 1m 1m \
-		$(CURDIR)/dist/fuzz.test -test.run '^$$' -test.fuzz FuzzServer -test.fuzzcachedir $(CURDIR)/dist/fuzz -test.fuzzminimizetime 100x
-
 # Without cgo, like the program, so that Go compiles the packages once for all.
 lint: export CGO_ENABLED = 0
 lint: dist/staticcheck ## gofmt, vet and staticcheck, in all modules, and GCC's analyzer
@@ -90,11 +84,11 @@ replacements: ## 100 replacements of HSMs under load for each size of cluster, a
 	go test -tags long ./internal/services/cloudhsm -run TestSchedules -count=1 -timeout 30m -args -schedules=20000
 	KEYWARD_REPLACEMENTS=100 go test -tags long ./internal/services/cloudhsm/fleet -run TestReplacements -v -count=1 -timeout 60m
 
-BENCH = Realistic|Encrypt|Sign|Lasting
+BENCH = Realistic|Encrypt|Sign
 ROUNDS = 20
 bench: export PATH := $(PATH):$(CURDIR)/dist/conda/bin
 bench: ## the main ratios of docs/performance.md, with data in /var/tmp; KEYWARD_BASELINE=PROGRAM adds another version
-	TMPDIR=/var/tmp go test -tags long ./e2e/bench -run '^$$' -bench '^Benchmark($(BENCH))$$' -benchtime $(ROUNDS)x
+	TMPDIR=/var/tmp go test -tags long ./e2e/bench -run '^$$' -bench '^Benchmark($(BENCH))$$' -benchtime $(ROUNDS)x -timeout 1h
 
 SEED = 1
 OF = Faults

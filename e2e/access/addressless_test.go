@@ -37,8 +37,8 @@ type report struct {
 	fields []string
 }
 
-// through configures a client that acts as a proxy at 127.0.0.1. If large is set, net/http serves its requests.
-func (r report) through(i *keywardtest.Installation, large bool) aws.Config {
+// through configures a client that acts as a proxy at 127.0.0.1.
+func (r report) through(i *keywardtest.Installation) aws.Config {
 	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, address)
 		if err == nil {
@@ -47,9 +47,6 @@ func (r report) through(i *keywardtest.Installation, large bool) aws.Config {
 		return c, err
 	}}
 	i.T.Cleanup(transport.CloseIdleConnections)
-	if large {
-		r.fields = append(r.fields, "X-Padding", strings.Repeat("x", 5000))
-	}
 	config := i.Config()
 	config.HTTPClient = &unsignedFields{HTTPClient: &http.Client{Transport: transport}, fields: r.fields}
 	return config
@@ -77,11 +74,9 @@ func TestProxyWithoutAddress(t *testing.T) {
 			i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", seed, "--trusted-proxies", "127.0.0.1,127.0.0.3", "--proxy-headers", headers}})
 			encrypt := func(r report, key, wantCode string) {
 				t.Helper()
-				for _, large := range []bool{false, true} {
-					_, err := kms.NewFromConfig(r.through(i, large)).Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte("text")})
-					if (err == nil) != (wantCode == "") || err != nil && apitest.UnlessCode(err, wantCode) != nil {
-						t.Errorf("%s with %q, large=%t: %v", key, r, large, err)
-					}
+				_, err := kms.NewFromConfig(r.through(i)).Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte("text")})
+				if (err == nil) != (wantCode == "") || err != nil && apitest.UnlessCode(err, wantCode) != nil {
+					t.Errorf("%s with %q: %v", key, r, err)
 				}
 			}
 			encrypt(c.good, "alias/local", "")

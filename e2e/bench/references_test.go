@@ -26,7 +26,6 @@ import (
 
 	"keyward/e2e/bench/bare"
 	"keyward/internal/api/audit"
-	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/base/secret"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
@@ -46,9 +45,6 @@ func serveBare(accessKeyID, secretKey, dir, recordSize, server string) {
 		handler = durably(handler, filepath.Join(dir, "events"), size)
 	}
 	listener := must.Get(net.FileListener(os.NewFile(3, "listener")))
-	if server == ownHTTP {
-		panic(httpserver.New(handler, &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute, WriteTimeout: time.Minute}).Serve(listener))
-	}
 	if server == netHTTPS {
 		panic(http.ServeTLS(listener, handler, filepath.Join(dir, pairFile), filepath.Join(dir, pairFile)))
 	}
@@ -59,7 +55,6 @@ func serveBare(accessKeyID, secretKey, dir, recordSize, server string) {
 const (
 	netHTTP  = "net/http"
 	netHTTPS = "net/http with TLS"
-	ownHTTP  = "httpserver"
 )
 
 // durably makes a constant record of size bytes durable for each call, with keyward's own batching and journal. It never reads the records,
@@ -71,7 +66,7 @@ func durably(next http.Handler, dir string, size int) http.Handler {
 	padding := bytes.Repeat([]byte{'1'}, size-len(must.Get(record.AppendLines(nil)))+len("null"))
 	record.Request = audit.Members{{Value: jsontext.Value(padding)}}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r) // both servers send a short answer only when the handler returns
+		next.ServeHTTP(w, r) // net/http sends a short answer only when the handler returns
 		event := record
 		if err := recorder.Record(r.Context(), &event); err != nil {
 			panic(err)

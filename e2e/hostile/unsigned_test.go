@@ -27,7 +27,7 @@ func TestUnsignedCallsReplaceNoClient(t *testing.T) {
 			connections++
 		}
 	}})
-	for _, length := range []int64{2, -1} { // net/http receives bodies of unknown length
+	for _, length := range []int64{2, -1} { // -1 is a body in chunks
 		listKeys(counting, t, client)
 		for range 20 {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, i.Endpoint, io.NopCloser(strings.NewReader("{}")))

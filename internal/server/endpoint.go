@@ -31,7 +31,7 @@ import (
 const (
 	headerTimeout  = 10 * time.Second // reading a request's headers
 	requestTimeout = 60 * time.Second // reading a request, including its body
-	answerTimeout  = 2 * time.Minute  // http.Server.WriteTimeout
+	answerTimeout  = 2 * time.Minute  // from the end of a request's headers until its answer is sent
 	idleTimeout    = 11 * time.Minute // a connection without requests; Google's load balancers keep theirs for 10 minutes, others for less
 )
 
@@ -117,9 +117,9 @@ func (i *core) usePort(l net.Listener) net.Listener {
 	return tls.NewListener(l, tlsConfig(i.noteServed(i.certificate.Certificate)))
 }
 
-// newServer returns a server that passes ordinary calls to calls, and all other requests to routes. It runs onShutdown when it ends.
-func (c *Common) newServer(calls, routes http.Handler, onShutdown ...func()) *httpserver.Server {
-	other := &http.Server{
+// newServer returns a server that passes requests to routes. It runs onShutdown when it ends.
+func (c *Common) newServer(routes http.Handler, onShutdown ...func()) *httpserver.Server {
+	h := &http.Server{
 		Handler:           c.trusted.Handler(routes),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       requestTimeout,
@@ -129,16 +129,16 @@ func (c *Common) newServer(calls, routes http.Handler, onShutdown ...func()) *ht
 		ErrorLog:          errorLog(c.Log),
 	}
 	for _, f := range onShutdown {
-		other.RegisterOnShutdown(f)
+		h.RegisterOnShutdown(f)
 	}
-	s := httpserver.New(c.trusted.Handler(calls), other)
+	s := httpserver.New(h)
 	s.ShareConns(c.trusted.Shares)
 	return s
 }
 
 // serveOn serves the endpoint until the installation closes.
 func (i *core) serveOn(l net.Listener) {
-	s := i.common.newServer(i.handler, i.routes(), i.changes.Close)
+	s := i.common.newServer(i.routes(), i.changes.Close)
 	i.limitConnections(s)
 	i.server = s
 	go i.serve(s, l)

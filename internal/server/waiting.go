@@ -110,7 +110,7 @@ func (r *waitingRoom) open(ctx context.Context) error {
 		l = tls.NewListener(l, config)
 	}
 	refuse := wire.Unavailable("This keyward node is starting, and waits for its database. You can retry the request.")
-	r.server = r.common.newServer(refuse, waitingRoutes(refuse))
+	r.server = r.common.newServer(waitingRoutes(refuse))
 	limit, _ := r.common.maxConnections() // validate has checked it
 	r.server.LimitConns(limit)
 	r.server.Drain() // no client keeps a connection to the room

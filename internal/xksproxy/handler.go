@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"keyward/internal/api/sigv4"
@@ -28,7 +29,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	signed, err := p.authenticate(w, r)
 	if err == nil {
 		if req, err = parse(signed.settings.Path, r.URL.EscapedPath(), signed.body); err == nil {
-			result, err = p.perform(r.Context(), signed.settings, &req)
+			result, err = p.perform(context.WithoutCancel(r.Context()), signed.settings, &req) // completed even if the client leaves
 		}
 		err = p.record(r, signed.accessKeyID, &req, began, p.refusal(&req, err))
 	}
@@ -40,8 +41,11 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	p.Metrics.ObserveCall(xks.SigningName, cmp.Or(string(req.call), "other"), string(name), time.Since(began))
 	w.Header().Set("Content-Type", "application/json")
+	var body bytes.Buffer
+	_ = json.NewEncoder(&body).Encode(result) // the protocol's types can always be encoded
+	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(result) // fails only if the client has gone
+	_, _ = body.WriteTo(w) // fails only if the client has gone
 }
 
 // serveOther answers the health checks of load balancers. A disabled store passes, so that the KMS gets the reason of its refusal.
@@ -64,7 +68,7 @@ func (p *Proxy) serveOther(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readBody copies at most xks.MaxBody bytes. Every body must pass through it: while net/http skips one, a new connection cannot replace this one.
+// readBody copies at most xks.MaxBody bytes.
 func readBody(w http.ResponseWriter, r *http.Request, to io.Writer) error {
 	if _, err := io.Copy(to, http.MaxBytesReader(w, r.Body, xks.MaxBody)); err != nil {
 		w.Header().Set("Connection", "close")

@@ -94,11 +94,10 @@ func (p *Proxy) Close() error {
 // Serve serves HTTPS until ctx ends, and then finishes the requests in progress. It offers only HTTP/1.1, in which a connection that
 // dies costs one call.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener, certificate *endpointcert.Files, maxConnections int) error {
-	server := httpserver.New(p, &http.Server{
+	server := httpserver.New(&http.Server{
 		Handler: p, MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(p.Log.Handler(), slog.LevelWarn),
 		ReadHeaderTimeout: transferTimeout, ReadTimeout: transferTimeout, WriteTimeout: transferTimeout + p.Timeout, IdleTimeout: idleTimeout,
 	})
-	server.AllowPaths()
 	server.LimitConns(maxConnections)
 	p.Metrics.AddConnections(server, maxConnections)
 	p.Metrics.AddCertificate(certificate)

@@ -20,23 +20,18 @@ const (
 
 func (o Overload) Error() string { return "overload: " + string(o) }
 
-// Client is the sender of a call.
-type Client interface {
-	// Left reports whether the client has closed its connection.
-	Left() bool
-}
+type requestKey struct{}
 
-type clientKey struct{}
-
-// WithClient returns the context of a call, for CheckClient.
-func WithClient(ctx context.Context, c Client) context.Context {
-	return context.WithValue(ctx, clientKey{}, c)
+// Detach returns the context of a call from that of its request, which ends when the client leaves. The result never ends, so a call that
+// has begun is completed and recorded.
+func Detach(request context.Context) context.Context {
+	return context.WithValue(context.WithoutCancel(request), requestKey{}, request)
 }
 
 // CheckClient returns ClientLeft if the client of a queued call has closed its connection. A short wait since joined does not
 // count, because some clients close their half of the connection after the request.
 func CheckClient(ctx context.Context, joined time.Time) error {
-	if c, ok := ctx.Value(clientKey{}).(Client); ok && time.Since(joined) > maxStep && c.Left() {
+	if request, ok := ctx.Value(requestKey{}).(context.Context); ok && time.Since(joined) > maxStep && request.Err() != nil {
 		return ClientLeft
 	}
 	return nil

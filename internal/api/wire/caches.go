@@ -73,11 +73,10 @@ func (h *Handler) leaveGrace(ctx context.Context, x *exchange, why error) error 
 
 // context returns the context for the steps that use caches.
 func (x *exchange) context(r *http.Request) context.Context {
-	ctx := operation.WithClient(r.Context(), &x.client)
 	if x.inGrace {
-		return operation.WithCachesOnly(ctx)
+		return operation.WithCachesOnly(r.Context())
 	}
-	return ctx
+	return r.Context()
 }
 
 // catchUp brings the caches up to date for a call that shows records. Otherwise a client would not see its own change if a load balancer

@@ -133,7 +133,6 @@ type exchange struct {
 	form      form   // Query only
 	lost      map[string]validation.Loss
 	arrival   arrival
-	client    client
 	quotas    []string // operation.Call.Quotas
 	cached    int64    // Caches.Mark when the request had arrived
 	inGrace   bool     // the caches are too old, and decide the call alone
@@ -148,7 +147,8 @@ type exchange struct {
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	x := exchange{client: client{w}}
+	r = r.WithContext(operation.Detach(r.Context()))
+	var x exchange
 	var eventID string
 	x.requestID, eventID = newIDs()
 	began := time.Now()
@@ -338,8 +338,7 @@ func (h *Handler) execute(ctx context.Context, x *exchange, c *operation.Call) (
 	return x.answer, err
 }
 
-// recordEvent records an event that was not stored with a change. It ignores that the client hung up: the call
-// happened.
+// recordEvent records an event that was not stored with a change. It ignores that ctx has ended: the call happened.
 func (h *Handler) recordEvent(ctx context.Context, x *exchange) error {
 	e := x.event
 	if e.Kept {

@@ -3,19 +3,12 @@ package wire
 import (
 	"context"
 	"errors"
-	"net/http"
 
 	"keyward/internal/api/operation"
-	"keyward/internal/api/wire/httpserver"
 )
 
 // maxQueuedBody bounds the memory of the queue, in bytes for each call. Larger requests are rare, and begin at once.
 const maxQueuedBody = 16 << 10
-
-// client implements operation.Client.
-type client struct{ http.ResponseWriter }
-
-func (c client) Left() bool { return httpserver.ClientLeft(c.ResponseWriter) }
 
 // awaitTurn returns when an authenticated call may begin, or an operation.Overload. Changes, sign-ins and the operations of the doctor and
 // of `keyward admin` always begin at once, so that administrators can end an overload.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/uuid"
 
@@ -87,6 +88,20 @@ func TestOverTLSAndHTTP2(t *testing.T) {
 	out, err := kms.NewFromConfig(c).Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("k"), Plaintext: []byte("x")})
 	if err != nil || string(out.CiphertextBlob) != "x" {
 		t.Errorf("got %v, %v", out, err)
+	}
+}
+
+func TestCallOutlastsItsClient(t *testing.T) {
+	w := newWorld(t)
+	server := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, r *http.Request) {
+		request, leave := context.WithCancel(r.Context())
+		leave() // as net/http does when the client closes its connection
+		w.handler.ServeHTTP(answer, r.WithContext(request))
+	}))
+	defer server.Close()
+	users := iam.NewFromConfig(w.config(), func(o *iam.Options) { o.BaseEndpoint = &server.URL })
+	if _, err := users.CreateUser(t.Context(), &iam.CreateUserInput{UserName: new("alice")}); err != nil {
+		t.Errorf("the call was not completed: %v", err)
 	}
 }
 

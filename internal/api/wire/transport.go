@@ -27,7 +27,8 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4096); return &b 
 // largeBodies hold bodies beyond maxPooled. They are reused because unauthenticated clients may send many of them.
 var largeBodies = sync.Pool{New: func() any { b := make([]byte, 0, largeBody); return &b }}
 
-// release wipes the buffer, which may contain plaintext or a password, and makes it available again.
+// release wipes the buffer, which may contain plaintext or a password, and makes it available again. The copies in the buffers of
+// net/http stay until they are overwritten.
 func release(buffer *[]byte) {
 	clear(*buffer)
 	*buffer = (*buffer)[:0]
@@ -64,6 +65,9 @@ func (h *Handler) readBody(w http.ResponseWriter, r *http.Request, a *arrival, b
 	}
 	err := a.read(body, r.ContentLength, buffer)
 	interrupted := a.received()
+	if interrupted { // that may have ended the connection's context, so later calls on it would count as left
+		w.Header()["Connection"] = []string{"close"}
+	}
 	if err != nil {
 		// Keep the deadline: the server may still read the rest of the body to discard it.
 		if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
@@ -74,9 +78,7 @@ func (h *Handler) readBody(w http.ResponseWriter, r *http.Request, a *arrival, b
 		}
 		return errBrokenBody
 	}
-	// Otherwise the deadline would cancel operations that take longer.
-	setReadDeadline(w, time.Time{})
-	return nil
+	return nil // net/http has cleared the deadline at the end of the body
 }
 
 // setReadDeadline limits reads of the connection. Test recorders do not support deadlines and never block.

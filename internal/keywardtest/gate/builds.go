@@ -13,10 +13,9 @@ import (
 
 // The builds of rows.
 const (
-	plain      = "plain"
-	race       = "race"
-	fips       = "fips"
-	makeTarget = "make"
+	plain = "plain"
+	race  = "race"
+	fips  = "fips"
 )
 
 // build is a way to compile and run tests.
@@ -27,10 +26,9 @@ type build struct {
 }
 
 var builds = map[string]build{
-	plain:      {},
-	race:       {flags: raceFlags, env: []string{"CGO_ENABLED=1"}},
-	fips:       {env: []string{"GODEBUG=fips140=on"}, onDisk: true},
-	makeTarget: {},
+	plain: {},
+	race:  {flags: raceFlags, env: []string{"CGO_ENABLED=1"}},
+	fips:  {env: []string{"GODEBUG=fips140=on"}, onDisk: true},
 }
 
 var raceFlags = []string{
@@ -116,10 +114,8 @@ func (r runner) compile(jobs []job) error {
 	type group struct{ build, root string }
 	groups := map[group][]string{}
 	for _, j := range jobs {
-		if j.build != makeTarget {
-			root, relative := module(j.target)
-			groups[group{j.build, root}] = append(groups[group{j.build, root}], relative)
-		}
+		root, relative := module(j.target)
+		groups[group{j.build, root}] = append(groups[group{j.build, root}], relative)
 	}
 	for g, packages := range groups {
 		list := r.goCommand(g.build, g.root, "list", append([]string{"-export", "-test", "-f", "{{/* nothing */}}"}, packages...)...)

@@ -39,9 +39,6 @@ func (t *table) guardsAny(suite string, files []string) (bool, error) {
 	guards := slices.Concat(t.guards[""], t.guards[suite])
 	var sources []byte
 	for _, j := range jobs {
-		if j.build == makeTarget {
-			continue
-		}
 		text, err := t.testSources(j.target)
 		if err != nil {
 			return false, err

@@ -176,10 +176,7 @@ func repeatCommand(r *result) string {
 	if len(tests) == 0 {
 		tests = r.tests
 	}
-	switch {
-	case r.build == makeTarget:
-		return "make " + r.target
-	case r.suite == quick:
+	if r.suite == quick {
 		return fmt.Sprintf("go test ./%s -count=1 -run %s", r.target, quote(pattern(tests)))
 	}
 	words := []string{".ci/gate", "repeat", r.build, r.target}

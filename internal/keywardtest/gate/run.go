@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -58,10 +57,7 @@ func toRepeat(results []*result, neverRepeat []string) (failed []*result) {
 
 // runJob runs a job. The times of its result include linking.
 func (r runner) runJob(j job) *result {
-	command := exec.Command("make", j.target)
-	if j.build != makeTarget {
-		command = r.testCommand(j)
-	}
+	command := r.testCommand(j)
 	began := time.Now()
 	output, err := command.CombinedOutput()
 	outcome := newResult(j)
@@ -85,7 +81,7 @@ func (r *result) absentTests() string {
 			return name + " did not run"
 		}
 	}
-	if len(r.ran) == 0 && r.build != makeTarget {
+	if len(r.ran) == 0 {
 		return "no test ran"
 	}
 	return ""

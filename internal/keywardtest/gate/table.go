@@ -37,11 +37,11 @@ type table struct {
 // row assigns tests to a suite.
 type row struct {
 	suite, build, pace string
-	target             string   // a package's directory, DIRECTORY/..., or a target of make
+	target             string   // a package's directory, or DIRECTORY/...
 	tests              []string // if empty, all that no other row of the same build names
 }
 
-// job is the part of a row that one command runs. Its target is a single package, or a target of make.
+// job is the part of a row that one command runs. Its target is a single package.
 type job struct {
 	row
 	skip []string // tests that other rows name
@@ -114,7 +114,7 @@ func (t *table) jobs(suites []string) (all []job, err error) {
 // jobsOfRow returns a job for each package of the nth row.
 func (t *table) jobsOfRow(n int) (all []job) {
 	r := t.rows[n]
-	if r.build == makeTarget || len(r.tests) > 0 {
+	if len(r.tests) > 0 {
 		return []job{{row: r}}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(t.packages)) {

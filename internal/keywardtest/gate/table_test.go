@@ -29,7 +29,6 @@ plain  waits  e2e/nodes
 
 suite rest
 race shares internal/...
-make alone  fuzz
 `
 
 // testFile returns a file with tests, after a line such as a build constraint.
@@ -72,7 +71,6 @@ func TestEachTestHasOneJob(t *testing.T) {
 core race internal/hsm [] without []
 nodes plain e2e/nodes [] without [TestRevoke]
 rest race internal/nodes [] without []
-rest make fuzz [] without []
 `
 	if got.String() != want {
 		t.Errorf("the jobs are\n%swant\n%s", &got, want)
@@ -96,7 +94,7 @@ func TestMistakesInTheTable(t *testing.T) {
 		{rows: "plain shares e2e/gone", want: "e2e/gone has no tests"},
 		{rows: "plain shares e2e/nodes", want: "e2e/nodes has no tests for the suite rest"},
 		{rows: "guards internal/gone", want: "internal/gone, which does not exist"},
-		{rows: "plain e2e/nodes TestPage", want: tableFile + ":15:"},
+		{rows: "plain e2e/nodes TestPage", want: tableFile + ":14:"},
 	} {
 		if _, err := readTable(sampleRepository(test.rows, test.files)); !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("the error is %v, want %q", err, test.want)

@@ -51,9 +51,6 @@ type conn struct {
 	ahead   []byte // read together with the header
 }
 
-// NetConn returns the underlying connection, like the method of tls.Conn.
-func (c *conn) NetConn() net.Conn { return c.Conn }
-
 // Read implements net.Conn.
 func (c *conn) Read(b []byte) (int, error) {
 	if !c.started {
@@ -80,7 +77,8 @@ func (c *conn) readHeader() error {
 		if _, broken := errors.AsType[net.Error](err); !broken && !errors.Is(err, io.EOF) {
 			c.proxies.warn(c.proxies.invalid, "closed a connection from a trusted proxy", "proxy", c.Conn.RemoteAddr().String(), "error", err)
 		}
-		return fmt.Errorf("reading the PROXY protocol's header: %w", err)
+		// net/http would answer other errors with status 400.
+		return &net.OpError{Op: "read", Net: "tcp", Err: fmt.Errorf("the PROXY protocol's header: %w", err)}
 	}
 	c.client.Store(client)
 	c.ahead, _ = reader.Peek(reader.Buffered()) // never fails

@@ -28,7 +28,7 @@ const (
 	version2  = signature + "\x21\x11\x00\x0c" + addresses
 )
 
-// starts begin a request that httpserver answers itself, and one that it hands to net/http.
+// starts begin requests. Their first letter is that of a header of version 1.
 var starts = []string{"POST / HTTP/1.1\r\n", "PUT / HTTP/1.1\r\n"}
 
 // serve starts a server behind p. config may be nil.
@@ -42,7 +42,7 @@ func serve(t *testing.T, p *forwarded.Proxies, config *tls.Config, headTime time
 		l = tls.NewListener(l, config)
 	}
 	h := p.Handler(describe)
-	s := httpserver.New(h, &http.Server{Handler: h, ReadHeaderTimeout: headTime, ErrorLog: log.New(io.Discard, "", 0)})
+	s := httpserver.New(&http.Server{Handler: h, ReadHeaderTimeout: headTime, ErrorLog: log.New(io.Discard, "", 0)})
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(func() { _ = s.Shutdown(context.Background()) })
 	return l.Addr().String()

@@ -33,14 +33,6 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%s%q %v %q", strings.Join(fields, ""), body, err, r.Trailer)
 }
 
-// marked names the handler in the answer's header.
-func marked(by string, h http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-By", by)
-		h(w, r)
-	})
-}
-
 // logBook is a log that tests can read.
 type logBook struct {
 	first chan struct{} // closed by the first entry
@@ -72,7 +64,26 @@ func (l *logBook) String() string {
 	return l.text.String()
 }
 
-var discard = log.New(io.Discard, "", 0)
+// door is a listener that accepts the connections of a test.
+type door struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func newDoor() *door { return &door{conns: make(chan net.Conn), closed: make(chan struct{})} }
+
+func (d *door) Accept() (net.Conn, error) {
+	select {
+	case c := <-d.conns:
+		return c, nil
+	case <-d.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (d *door) Close() error { d.once.Do(func() { close(d.closed) }); return nil }
+func (*door) Addr() net.Addr { return &net.TCPAddr{} }
 
 // site is a running server under test.
 type site struct {
@@ -82,10 +93,9 @@ type site struct {
 	served   chan error
 }
 
-// serve starts a server whose answers name the path that the request took: "calls" or "other".
 func serve(t testing.TB, h http.HandlerFunc) *site {
 	t.Helper()
-	return serveOn(t, listen(t), &http.Server{Handler: marked("other", h)}, marked("calls", h))
+	return serveOn(t, listen(t), &http.Server{Handler: h})
 }
 
 func listen(t testing.TB) net.Listener {
@@ -97,17 +107,17 @@ func listen(t testing.TB) net.Listener {
 	return l
 }
 
-func serveOn(t testing.TB, l net.Listener, other *http.Server, calls http.Handler, options ...func(*httpserver.Server)) *site {
+func serveOn(t testing.TB, l net.Listener, h *http.Server) *site {
 	t.Helper()
-	return serveLimited(t, 0, l, other, calls, options...)
+	return serveLimited(t, 0, l, h)
 }
 
 // serveLimited is serveOn with a limit of connections.
-func serveLimited(t testing.TB, limit int, l net.Listener, other *http.Server, calls http.Handler, options ...func(*httpserver.Server)) *site {
+func serveLimited(t testing.TB, limit int, l net.Listener, h *http.Server, options ...func(*httpserver.Server)) *site {
 	t.Helper()
 	s := &site{listener: l, log: newLogBook(), served: make(chan error, 1)}
-	other.ErrorLog = log.New(s.log, "", 0)
-	s.Server = httpserver.New(calls, other)
+	h.ErrorLog = log.New(s.log, "", 0)
+	s.Server = httpserver.New(h)
 	s.LimitConns(limit)
 	for _, apply := range options {
 		apply(s.Server)
@@ -177,7 +187,7 @@ func (c *client) ended() {
 	}
 }
 
-// post returns the text of an ordinary request.
+// post returns the text of a call.
 func post(body string, fields ...string) string {
 	return fmt.Sprintf("POST / HTTP/1.1\r\nHost: kms.test\r\n%sContent-Length: %d\r\n\r\n%s",
 		strings.Join(append(fields, ""), "\r\n"), len(body), body)

@@ -7,40 +7,27 @@ import (
 	"net/http"
 )
 
-// limitedKey is the key of the context value with which net/http's requests find their limitedConn.
+// limitedKey is the key of the context value with which requests find their limitedConn.
 type limitedKey struct{}
-
-// handOff records that net/http serves lc from now on, as nc.
-func (c *connLimiter) handOff(lc *limitedConn, nc net.Conn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.handedOff[nc] = lc
-}
 
 // connContext is the ConnContext hook of net/http.
 func (c *connLimiter) connContext(ctx context.Context, nc net.Conn) context.Context {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return context.WithValue(ctx, limitedKey{}, c.handedOff[nc])
+	return context.WithValue(ctx, limitedKey{}, c.find(nc))
 }
 
 // stateChanged is the ConnState hook of net/http.
 func (c *connLimiter) stateChanged(nc net.Conn, state http.ConnState) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	lc := c.handedOff[nc]
-	switch {
-	case lc == nil:
-	case state == http.StateIdle:
-		lc.end()
-	case state == http.StateClosed, state == http.StateHijacked:
-		delete(c.handedOff, nc)
-		delete(c.strangers, lc)
-		delete(c.clients, lc)
+	switch state {
+	case http.StateIdle:
+		if lc := c.find(nc); lc != nil {
+			lc.end()
+		}
+	case http.StateClosed, http.StateHijacked:
+		c.remove(nc)
 	}
 }
 
-// handler observes the requests of net/http for h.
+// handler observes the requests for h.
 func (c *connLimiter) handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		lc := r.Context().Value(limitedKey{}).(*limitedConn) // by connContext
@@ -51,15 +38,16 @@ func (c *connLimiter) handler(h http.Handler) http.Handler {
 		defer answer.endStream()
 		// net/http needs its own Body in r to notice a broken body. Otherwise it would take the rest for the next request.
 		copied := *r
-		copied.Body = &limitedBody{r.Body, lc}
+		copied.Body, copied.RemoteAddr = &limitedBody{r.Body, lc}, lc.remote()
 		h.ServeHTTP(answer, &copied)
 		if r.Method == http.MethodPost && answer.status < http.StatusBadRequest && !answer.anonymous {
 			c.trust(lc)
 		}
+		lc.handled()
 	})
 }
 
-// limitedBody is the body of a request that net/http received.
+// limitedBody is the body of a request.
 type limitedBody struct {
 	io.ReadCloser
 	conn *limitedConn
@@ -68,7 +56,7 @@ type limitedBody struct {
 // Read implements io.Reader.
 func (b *limitedBody) Read(p []byte) (int, error) { return b.conn.transfer(b.ReadCloser.Read, p) }
 
-// limitedAnswer is the answer to such a request.
+// limitedAnswer is the answer to a request.
 type limitedAnswer struct {
 	http.ResponseWriter
 	conn         *limitedConn

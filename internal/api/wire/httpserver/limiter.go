@@ -1,7 +1,6 @@
 package httpserver
 
 import (
-	"crypto/tls"
 	"log"
 	"net"
 	"sync"
@@ -26,13 +25,15 @@ const newcomers = 8
 // connLimiter limits the number of open connections. Beyond the limit, each new connection replaces another one that
 // waits for its client. Strangers only replace each other, and so do clients that had a successful call.
 type connLimiter struct {
-	limit int // zero for none
-	log   *log.Logger
+	limit  int                      // zero for none
+	shared func(peer net.Addr) bool // see Server.ShareConns
+	log    *log.Logger
 
 	mu        sync.Mutex // guards the following fields; locked before that of a limitedConn
 	strangers map[*limitedConn]struct{}
 	clients   map[*limitedConn]struct{} // had a successful call
-	handedOff map[net.Conn]*limitedConn // connections that net/http serves, by the net.Conn that it got
+	served    map[net.Conn]*limitedConn // for the hooks of net/http; it also has replaced connections, until net/http notices that
+	stopped   bool                      // see stop
 	replaced  int                       // connections that were closed for others
 	unlogged  int                       // of these, since loggedAt
 	loggedAt  time.Time
@@ -40,7 +41,8 @@ type connLimiter struct {
 
 func newConnLimiter(l *log.Logger) connLimiter {
 	return connLimiter{
-		log: l, strangers: map[*limitedConn]struct{}{}, clients: map[*limitedConn]struct{}{}, handedOff: map[net.Conn]*limitedConn{},
+		log: l, shared: func(net.Addr) bool { return false },
+		strangers: map[*limitedConn]struct{}{}, clients: map[*limitedConn]struct{}{}, served: map[net.Conn]*limitedConn{},
 	}
 }
 
@@ -49,7 +51,7 @@ func newConnLimiter(l *log.Logger) connLimiter {
 func (c *connLimiter) makeRoom() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.limit <= 0 || c.openLocked() < c.limit {
+	if c.limit <= 0 || c.openLocked() < c.limit || c.stopped {
 		return true
 	}
 	return c.shrinkClients() || c.replace(c.strangers, firstChance)
@@ -105,28 +107,50 @@ func closeLongest(all map[*limitedConn]struct{}, latest time.Time) bool {
 		if longest == nil {
 			return false
 		}
-		if longest.closeWaiting() { // otherwise it got a request meanwhile
+		if longest.closeIf((*limitedConn).waitsLocked) { // otherwise it got a request meanwhile
 			delete(all, longest)
 			return true
 		}
 	}
 }
 
-// add counts a new connection.
-func (c *connLimiter) add(nc net.Conn, shared bool) *limitedConn {
+// add counts a new connection. It reports false after stop.
+func (c *connLimiter) add(nc net.Conn) bool {
 	now := time.Now()
-	lc := &limitedConn{conn: nc, accepted: now, shared: shared, since: now}
+	lc := &limitedConn{conn: nc, accepted: now, shared: c.shared(nc.RemoteAddr()), since: now}
+	lc.remote = sync.OnceValue(func() string { return nc.RemoteAddr().String() })
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.strangers[lc] = struct{}{}
-	return lc
+	if c.stopped {
+		return false
+	}
+	c.strangers[lc], c.served[nc] = struct{}{}, lc
+	return true
 }
 
-func (c *connLimiter) remove(lc *limitedConn) {
+// find returns a connection that was added and not removed.
+func (c *connLimiter) find(nc net.Conn) *limitedConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.strangers, lc)
-	delete(c.clients, lc)
+	return c.served[nc]
+}
+
+func (c *connLimiter) remove(nc net.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.strangers, c.served[nc])
+	delete(c.clients, c.served[nc])
+	delete(c.served, nc)
+}
+
+// stop refuses new connections, and closes those without a request. net/http would wait five seconds for each that never had one.
+func (c *connLimiter) stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = true
+	for _, lc := range c.served {
+		lc.closeIf((*limitedConn).idleLocked)
+	}
 }
 
 // trust records that the client had a successful call.
@@ -141,84 +165,4 @@ func (c *connLimiter) trust(lc *limitedConn) {
 		c.clients[lc] = struct{}{}
 		c.shrinkClients()
 	}
-}
-
-// limitedConn is an open connection. It waits for its client between two requests, and also while a request of a
-// stranger is arriving or its answer is being read: strangers could take minutes for that.
-type limitedConn struct {
-	conn     net.Conn
-	accepted time.Time
-	shared   bool // by many clients, so each request may be a stranger's
-
-	mu        sync.Mutex // guards the following fields
-	since     time.Time  // the connection was accepted, or its last answer was sent
-	answering bool       // a request's head is complete, and its answer was not sent
-	blocked   int        // reads and writes in progress
-	trusted   bool       // had a successful call
-	closed    bool       // to make room
-}
-
-// waitsSince reports whether the connection waits for its client, and since when.
-func (lc *limitedConn) waitsSince() (time.Time, bool) {
-	lc.mu.Lock()
-	defer lc.mu.Unlock()
-	return lc.since, lc.waitsLocked()
-}
-
-func (lc *limitedConn) waitsLocked() bool {
-	return !lc.answering || (!lc.trusted || lc.shared) && lc.blocked > 0
-}
-
-// closeWaiting closes the connection if it still waits for its client.
-func (lc *limitedConn) closeWaiting() bool {
-	lc.mu.Lock()
-	lc.closed = lc.waitsLocked()
-	closed := lc.closed
-	lc.mu.Unlock()
-	if !closed {
-		return false
-	}
-	raw := lc.conn
-	if secure, ok := raw.(*tls.Conn); ok {
-		raw = secure.NetConn() // closing TLS would send an alert, and block if the client does not read
-	}
-	_ = raw.Close() // the goroutine that serves it gets an error
-	return true
-}
-
-// begin records that a request's head is complete. It reports false if the connection was closed before.
-func (lc *limitedConn) begin() bool {
-	lc.mu.Lock()
-	defer lc.mu.Unlock()
-	lc.answering = true
-	return !lc.closed
-}
-
-// end records that the answer was sent.
-func (lc *limitedConn) end() {
-	lc.mu.Lock()
-	defer lc.mu.Unlock()
-	lc.answering, lc.since = false, time.Now()
-}
-
-// transfer runs a read or a write, which waits for the client.
-func (lc *limitedConn) transfer(run func([]byte) (int, error), b []byte) (int, error) {
-	lc.block(1)
-	defer lc.block(-1)
-	return run(b)
-}
-
-func (lc *limitedConn) block(n int) {
-	lc.mu.Lock()
-	defer lc.mu.Unlock()
-	lc.blocked += n
-}
-
-// trust reports whether the connection was not trusted before.
-func (lc *limitedConn) trust() bool {
-	lc.mu.Lock()
-	defer lc.mu.Unlock()
-	before := lc.trusted
-	lc.trusted = true
-	return !before
 }

@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"keyward/internal/api/wire/httpserver"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
-// chunked is a request that is handed to net/http, and succeeds.
+// chunked is a call of unknown length.
 const chunked = "POST / HTTP/1.1\r\nHost: kms.test\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n"
 
 // TestStrangersReplaceEachOther opens many more connections than allowed. None may replace that of a client that had a successful call or has
@@ -21,11 +22,10 @@ const chunked = "POST / HTTP/1.1\r\nHost: kms.test\r\nTransfer-Encoding: chunked
 func TestStrangersReplaceEachOther(t *testing.T) {
 	const clients, limit, strangers = 40, 50, 200
 	for name, begun := range map[string]string{
-		"silent":                 "",
-		"slow head":              "POST / HTTP/1.1\r\nX-",
-		"slow head, handed over": "GET / HTTP/1.1\r\nX-",
-		"slow body":              post("0123456789")[:60],
-		"slow body, handed over": strings.TrimSuffix(chunked, "0\r\n\r\n"),
+		"silent":      "",
+		"slow head":   "POST / HTTP/1.1\r\nX-",
+		"slow body":   post("0123456789")[:60],
+		"slow chunks": strings.TrimSuffix(chunked, "0\r\n\r\n"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := hold()
@@ -36,7 +36,7 @@ func TestStrangersReplaceEachOther(t *testing.T) {
 				}
 				echo(w, r)
 			})
-			s := serveLimited(t, limit, listen(t), &http.Server{Handler: calls, ReadHeaderTimeout: time.Minute}, calls)
+			s := serveLimited(t, limit, listen(t), &http.Server{Handler: calls, ReadHeaderTimeout: time.Minute})
 			kinds := []string{post("x"), chunked}
 			var known []*client
 			for n := range clients {
@@ -85,7 +85,7 @@ func TestRequestsAreNotReplaced(t *testing.T) {
 				begun <- struct{}{}
 				<-release
 			})
-			s := serveLimited(t, 2, listen(t), &http.Server{Handler: calls}, calls)
+			s := serveLimited(t, 2, listen(t), &http.Server{Handler: calls})
 			var all []*client
 			for n := range 3 {
 				all = append(all, s.dial(t))
@@ -108,7 +108,7 @@ func TestRequestsAreNotReplaced(t *testing.T) {
 
 // TestNewConnectionsGetAChance has room for one connection, and two arrive together.
 func TestNewConnectionsGetAChance(t *testing.T) {
-	s := serveLimited(t, 1, listen(t), &http.Server{Handler: http.HandlerFunc(echo)}, http.HandlerFunc(echo))
+	s := serveLimited(t, 1, listen(t), &http.Server{Handler: http.HandlerFunc(echo)})
 	began := time.Now()
 	s.dial(t)
 	next := s.dial(t)
@@ -122,7 +122,7 @@ func TestNewConnectionsGetAChance(t *testing.T) {
 // TestBusyStrangersAreReplaced has room for one connection, on which a stranger is refused again and again.
 func TestBusyStrangersAreReplaced(t *testing.T) {
 	calls := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(http.StatusForbidden) })
-	s := serveLimited(t, 1, listen(t), &http.Server{Handler: calls}, calls)
+	s := serveLimited(t, 1, listen(t), &http.Server{Handler: calls})
 	stranger, replaced := s.dial(t), make(chan struct{}, 1)
 	go func() {
 		for err := error(nil); err == nil; {
@@ -139,7 +139,7 @@ func TestBusyStrangersAreReplaced(t *testing.T) {
 // TestClientsReplaceEachOther has more clients than allowed. New ones must be able to make their first call.
 func TestClientsReplaceEachOther(t *testing.T) {
 	const limit = 16
-	s := serveLimited(t, limit, listen(t), &http.Server{Handler: http.HandlerFunc(echo)}, http.HandlerFunc(echo))
+	s := serveLimited(t, limit, listen(t), &http.Server{Handler: http.HandlerFunc(echo)})
 	var all []*client
 	for n := range 2 * limit {
 		all = append(all, s.dial(t))
@@ -156,11 +156,11 @@ func TestClientsReplaceEachOther(t *testing.T) {
 // TestStreamsAreReplaced has a stream without an end on each allowed connection.
 func TestStreamsAreReplaced(t *testing.T) {
 	stream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if http.NewResponseController(w).Flush() == nil {
+		if r.Method == http.MethodGet && http.NewResponseController(w).Flush() == nil {
 			<-r.Context().Done()
 		}
 	})
-	s := serveLimited(t, 2, listen(t), &http.Server{Handler: stream}, http.HandlerFunc(echo))
+	s := serveLimited(t, 2, listen(t), &http.Server{Handler: stream})
 	for range 2 {
 		c := s.dial(t)
 		c.send("GET /changes HTTP/1.1\r\nHost: kms.test\r\n\r\n")
@@ -173,6 +173,26 @@ func TestStreamsAreReplaced(t *testing.T) {
 	c.read()
 }
 
+// TestUnfinishedExchangesAreReplaced has a stranger for whom net/http waits after the handler has returned.
+func TestUnfinishedExchangesAreReplaced(t *testing.T) {
+	for name, text := range map[string]string{"the body never ends": post("0123456789")[:60], "the answer is not read": post("x")} {
+		t.Run(name, func(t *testing.T) {
+			d, refused := newDoor(), make(chan struct{}, 1)
+			s := serveLimited(t, 1, d, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(http.StatusForbidden)
+				refused <- struct{}{}
+			})})
+			stranger, server := net.Pipe() // has no buffer: each write waits for its reader
+			d.conns <- server
+			must.Get(io.WriteString(stranger, text))
+			<-refused
+			_, server = net.Pipe()
+			d.conns <- server
+			wait.For(t, "the stranger to be replaced", func() bool { _, replaced := s.Conns(); return replaced == 1 })
+		})
+	}
+}
+
 // TestSharedConnectionsAreReplaced has a stranger's slow body on each allowed connection, after another client's successful call.
 func TestSharedConnectionsAreReplaced(t *testing.T) {
 	for _, slow := range []string{strings.TrimSuffix(post("slow"), "w"), strings.TrimSuffix(chunked, "0\r\n\r\n")} {
@@ -182,7 +202,7 @@ func TestSharedConnectionsAreReplaced(t *testing.T) {
 			begun <- struct{}{}
 			echo(w, r)
 		})
-		s := serveLimited(t, limit, listen(t), &http.Server{Handler: calls}, calls, func(s *httpserver.Server) {
+		s := serveLimited(t, limit, listen(t), &http.Server{Handler: calls}, func(s *httpserver.Server) {
 			s.ShareConns(func(net.Addr) bool { return true })
 		})
 		for range limit {

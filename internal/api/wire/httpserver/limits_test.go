@@ -2,6 +2,7 @@ package httpserver_test
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"io"
 	"net"
@@ -29,7 +30,7 @@ func within(t *testing.T, h http.HandlerFunc, test func(limited)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		d := newDoor()
-		s := serveOn(t, d, &http.Server{Handler: h, ReadHeaderTimeout: headTime, ReadTimeout: readTime, IdleTimeout: idleTime}, h)
+		s := serveOn(t, d, &http.Server{Handler: h, ReadHeaderTimeout: headTime, ReadTimeout: readTime, IdleTimeout: idleTime})
 		client, server := net.Pipe()
 		d.conns <- server
 		test(limited{client, t, bufio.NewReader(client)})
@@ -56,10 +57,11 @@ func (l limited) read() reply {
 	return r
 }
 
-// closedAfter checks that the server closes the connection at the given time without sending anything.
+// closedAfter checks that the server closes the connection at the given time, with no answer but a refusal of the head.
 func (l limited) closedAfter(since time.Time, want time.Duration) {
 	l.t.Helper()
-	if rest, err := io.ReadAll(l.reader); err != nil || len(rest) > 0 {
+	rest, err := io.ReadAll(l.reader)
+	if answered := len(rest) > 0 && !bytes.HasPrefix(rest, []byte("HTTP/1.1 400 ")); err != nil || answered {
 		l.t.Errorf("%q, %v came", rest, err)
 	}
 	if took := time.Since(since); took != want {
@@ -90,7 +92,7 @@ func TestSlowHeadsHaveTheirTimeOnce(t *testing.T) {
 		want   time.Duration
 	}{
 		"at first": {0, headTime},
-		"later":    {2, 3*time.Second + headTime}, // like net/http, counts from the fourth byte of the request
+		"later":    {2, 3*time.Second + headTime}, // net/http counts from the fourth byte of the request
 	} {
 		t.Run(name, func(t *testing.T) {
 			within(t, echo, func(l limited) {
@@ -158,7 +160,7 @@ func TestHandlersBoundTheBody(t *testing.T) {
 func TestNoLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, h := newDoor(), http.HandlerFunc(echo)
-		serveOn(t, d, &http.Server{Handler: h}, h)
+		serveOn(t, d, &http.Server{Handler: h})
 		conn, server := net.Pipe()
 		d.conns <- server
 		l := limited{conn, t, bufio.NewReader(conn)}
@@ -179,7 +181,7 @@ func TestNoLimits(t *testing.T) {
 func TestAnswersHaveTheirTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, h := newDoor(), http.HandlerFunc(echo)
-		s := serveOn(t, d, &http.Server{Handler: h, WriteTimeout: time.Second}, h)
+		s := serveOn(t, d, &http.Server{Handler: h, WriteTimeout: time.Second})
 		conn, server := net.Pipe() // has no buffer: each write waits for its reader
 		d.conns <- server
 		l := limited{conn, t, bufio.NewReader(conn)}

@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// kinds has a request for this package and one that is handed to net/http.
+// kinds has requests with and without a body.
 var kinds = map[string]string{
-	"ordinary":    post("x"),
-	"handed over": "GET / HTTP/1.1\r\nHost: kms.test\r\n\r\n",
+	"POST": post("x"),
+	"GET":  "GET / HTTP/1.1\r\nHost: kms.test\r\n\r\n",
 }
 
 func TestShutdownClosesIdleConnections(t *testing.T) {
@@ -176,7 +176,7 @@ func TestAcceptErrors(t *testing.T) {
 	errs := make(chan error, 1)
 	errs <- passing{errors.New("too many open files")}
 	close(errs)
-	s := serveOn(t, lame{listen(t), errs}, &http.Server{Handler: http.HandlerFunc(echo)}, http.HandlerFunc(echo))
+	s := serveOn(t, lame{listen(t), errs}, &http.Server{Handler: http.HandlerFunc(echo)})
 	c := s.dial(t)
 	c.send(post("x"))
 	c.read()
@@ -184,7 +184,7 @@ func TestAcceptErrors(t *testing.T) {
 	broken := errors.New("broken")
 	errs = make(chan error, 1)
 	errs <- broken
-	s = serveOn(t, lame{listen(t), errs}, &http.Server{Handler: http.HandlerFunc(echo)}, http.HandlerFunc(echo))
+	s = serveOn(t, lame{listen(t), errs}, &http.Server{Handler: http.HandlerFunc(echo)})
 	if err := <-s.served; !errors.Is(err, broken) {
 		t.Errorf("Serve returned %v", err)
 	}

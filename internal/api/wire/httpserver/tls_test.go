@@ -33,7 +33,7 @@ func serveTLS(t *testing.T, protocols ...string) (*site, *tls.Config) {
 	t.Helper()
 	certificate, pool := certified(t)
 	l := tls.NewListener(listen(t), &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: protocols})
-	s := serveOn(t, l, &http.Server{Handler: marked("other", tellTLS)}, marked("calls", tellTLS))
+	s := serveOn(t, l, &http.Server{Handler: http.HandlerFunc(tellTLS)})
 	return s, &tls.Config{RootCAs: pool, ServerName: "example.com"}
 }
 
@@ -45,18 +45,16 @@ func TestHandlersSeeTLS(t *testing.T) {
 	}
 	defer c.Close() //nolint:errcheck // nothing to lose
 	from := bufio.NewReader(c)
-	for _, want := range []struct{ by, text string }{
-		{"calls", post("x")}, {"calls", post("x")}, {"other", kinds["handed over"]}, {"other", post("x")},
-	} {
-		if _, err := io.WriteString(c, want.text); err != nil {
+	for _, text := range kinds {
+		if _, err := io.WriteString(c, text); err != nil {
 			t.Fatal(err)
 		}
 		r, err := readReply(from, http.MethodPost)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h := r.Header; h.Get("X-By") != want.by || h.Get("X-Tls") != "example.com TLS 1.3" {
-			t.Errorf("answered by %s, TLS %q", h.Get("X-By"), h.Get("X-Tls"))
+		if seen := r.Header.Get("X-Tls"); seen != "example.com TLS 1.3" {
+			t.Errorf("TLS %q", seen)
 		}
 	}
 }
@@ -71,7 +69,7 @@ func TestHTTP2(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = r.Body.Close()
-		if h := r.Header; r.ProtoMajor != 2 || h.Get("X-Proto") != "HTTP/2.0" || h.Get("X-By") != "other" || h.Get("X-Tls") == "" {
+		if h := r.Header; r.ProtoMajor != 2 || h.Get("X-Proto") != "HTTP/2.0" || h.Get("X-Tls") == "" {
 			t.Errorf("%s: %v", r.Proto, h)
 		}
 	}

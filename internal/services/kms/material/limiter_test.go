@@ -86,13 +86,11 @@ func TestOnlyLastingOverloadIsThrottled(t *testing.T) {
 	})
 }
 
-type goneClient struct{}
-
-func (goneClient) Left() bool { return true }
-
 func TestNoSlotForAClientThatHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		slots, gone := newLimiter(0), operation.WithClient(t.Context(), goneClient{})
+		request, leave := context.WithCancel(t.Context())
+		leave()
+		slots, gone := newLimiter(0), operation.Detach(request)
 		if err := slots.acquire(gone); err != nil {
 			t.Fatalf("without a wait: %v", err)
 		}
