@@ -186,7 +186,7 @@ func send(client *http.Client, r *http.Request) (output map[string]any, _ error)
 		return nil, err
 	}
 	defer func() { _ = answer.Body.Close() }()
-	if answer.StatusCode != http.StatusNoContent {
+	if answer.StatusCode != http.StatusNoContent && answer.ContentLength != 0 {
 		err = json.NewDecoder(answer.Body).Decode(&output)
 	}
 	if answer.StatusCode >= 300 {

@@ -17,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,19 +53,27 @@ func contextOf(key int) map[string]string {
 func mix(request func(operation string, key, caller int) *http.Request) (requests [][]byte) {
 	random := rand.New(rand.NewPCG(1, 2))
 	keys := rand.NewZipf(random, 1.1, 1, companyKeys-1)
+	type call struct {
+		operation   string
+		key, caller int
+	}
+	made := map[call][]byte{} // signing takes time
 	for range companyCalls {
-		var r *http.Request
+		var c call
 		switch key, percent := int(keys.Uint64()), random.IntN(100); {
 		case percent < 35:
-			r = request("Decrypt", key, grantee(key))
+			c = call{"Decrypt", key, grantee(key)}
 		case percent < 70:
-			r = request("Decrypt", key, owner(key))
+			c = call{"Decrypt", key, owner(key)}
 		case percent < 95:
-			r = request("GenerateDataKey", key, owner(key))
+			c = call{"GenerateDataKey", key, owner(key)}
 		default:
-			r = request("Encrypt", key, owner(key))
+			c = call{"Encrypt", key, owner(key)}
 		}
-		requests = append(requests, onWire(r))
+		if made[c] == nil {
+			made[c] = onWire(request(c.operation, c.key, c.caller))
+		}
+		requests = append(requests, made[c])
 	}
 	return requests
 }
@@ -92,20 +101,37 @@ func newCompany(b *testing.B, admin aws.Config) (c company) {
 		must.Get(users.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: &name, PolicyName: aws.String("keys"), PolicyDocument: &policy}))
 		roles, c.callers = append(roles, role), append(c.callers, must.Get(stscreds.NewAssumeRoleProvider(sessions, *role).Retrieve(ctx)))
 	}
-	for n := range companyKeys {
+	c.keys = make([]string, companyKeys)
+	forEachKey(func(n int) {
 		key := must.Get(keys.CreateKey(ctx, &kms.CreateKeyInput{})).KeyMetadata.Arn
 		must.Get(keys.CreateGrant(ctx, &kms.CreateGrantInput{
 			KeyId: key, GranteePrincipal: roles[grantee(n)], Operations: []types.GrantOperation{"Decrypt"},
 			Constraints: &types.GrantConstraints{EncryptionContextSubset: contextOf(n)},
 		}))
-		c.keys = append(c.keys, *key)
-	}
+		c.keys[n] = *key
+	})
 	return c
+}
+
+// setupConns is the number of connections that prepare a server.
+const setupConns = 4
+
+// forEachKey calls do concurrently with the numbers of all keys.
+func forEachKey(do func(key int)) {
+	var all sync.WaitGroup
+	for first := range setupConns {
+		all.Go(func() {
+			for key := first; key < companyKeys; key += setupConns {
+				do(key)
+			}
+		})
+	}
+	all.Wait()
 }
 
 // requests encrypts a data key with each key, and returns the mix for a server with the protocol of KMS. Signatures last for five minutes.
 func (c company) requests(b *testing.B, client *http.Client, address string) [][]byte {
-	var ciphertexts []any
+	ciphertexts := make([]any, companyKeys)
 	request := func(operation string, key, caller int) *http.Request {
 		input := map[string]any{"KeyId": c.keys[key], "EncryptionContext": contextOf(key)}
 		switch operation {
@@ -121,9 +147,10 @@ func (c company) requests(b *testing.B, client *http.Client, address string) [][
 		r.Header.Set("User-Agent", sdkAgent)
 		return r
 	}
-	for key := range c.keys {
-		ciphertexts = append(ciphertexts, must.Get(send(client, request("GenerateDataKey", key, owner(key))))["CiphertextBlob"])
-	}
+	forEachKey(func(key int) { // also fills the caches of keys and grants
+		ciphertexts[key] = must.Get(send(client, request("GenerateDataKey", key, owner(key))))["CiphertextBlob"]
+		must.Get(send(client, request("Decrypt", key, grantee(key))))
+	})
 	return mix(request)
 }
 

@@ -31,31 +31,29 @@ type side struct {
 	owed    time.Duration // work after the last turn, which counts as part of the turns
 }
 
-// compare measures and reports the sides. An iteration is one round.
+// compare measures and reports the sides. An iteration is one round, in which each side has one turn, in random order.
 func compare(b *testing.B, sides ...*side) {
-	b.Helper()
-	stolen := measureRounds(b, 1, sides)
-	report(b, stolen, sides)
-}
-
-// measureRounds runs some rounds in each iteration. In a round, each side has one turn, in random order. It returns the share of the
-// machine's CPU time that a hypervisor gave to other machines.
-func measureRounds(b *testing.B, perIteration int, sides []*side) (stolen float64) {
 	b.Helper()
 	for _, s := range slices.Repeat(sides, 3) { // fills caches and the first file of journals
 		s.load()
 	}
-	stealBefore, allBefore := machineTicks(b)
+	stolen := watchSteal(b)
 	for b.Loop() {
-		for range perIteration {
-			for _, n := range rand.Perm(len(sides)) {
-				s := sides[n]
-				s.count(b, func() { s.results = append(s.results, s.load()) })
-			}
+		for _, n := range rand.Perm(len(sides)) {
+			s := sides[n]
+			s.count(b, func() { s.results = append(s.results, s.load()) })
 		}
 	}
-	steal, all := machineTicks(b)
-	return (steal - stealBefore) / (all - allBefore)
+	report(b, stolen(), sides)
+}
+
+// watchSteal returns a function that returns the share of the machine's CPU time that a hypervisor has given to other machines since now.
+func watchSteal(b *testing.B) func() float64 {
+	stealBefore, allBefore := machineTicks(b)
+	return func() float64 {
+		steal, all := machineTicks(b)
+		return (steal - stealBefore) / (all - allBefore)
+	}
 }
 
 // count adds the CPU time that the side's processes use during work.
@@ -103,7 +101,7 @@ func report(b *testing.B, stolen float64, sides []*side) {
 			ratios = append(ratios, fmt.Sprintf("%.2f ±%.2f of %s", s.rate()/reference.rate(), s.standardError(reference), reference.name))
 		}
 		calls, _ := s.total()
-		_, _ = fmt.Fprintf(table, "%s\t%.0f\t%.1f\t%.1f\t%.0f\t%s\n", s.name, s.rate(),
+		_, _ = fmt.Fprintf(table, "%s\t%.0f\t%.2f\t%.2f\t%.0f\t%s\n", s.name, s.rate(),
 			s.medianMillis(func(r Result) time.Duration { return r.P50 }), s.medianMillis(func(r Result) time.Duration { return r.P99 }),
 			float64(s.cpu.Microseconds())/calls, strings.Join(ratios, ", "))
 	}

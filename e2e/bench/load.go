@@ -1,13 +1,13 @@
 // Package bench compares keyward's throughput with references in the same run: a bare server, Go's own cryptography, Vault and other
 // versions. It reports ratios, since absolute numbers depend mostly on the machine. docs/performance.md has the results.
 //
-// `make bench BENCH=Lasting ROUNDS=5` runs one benchmark briefly. KEYWARD_BASELINE=PROGRAM adds rows for another version. Vault's rows need
+// `make bench BENCH=Sign ROUNDS=5` runs one benchmark briefly. KEYWARD_BASELINE=PROGRAM adds rows for another version. Vault's rows need
 // vault on the PATH or in dist/conda/bin. With go test, TMPDIR must be on a disk, because a sync costs nothing in memory. The flag
 // -connections changes the number of connections; with fewer, a call takes more CPU time, because fewer events share a sync.
 //
 // The rows of a comparison take short turns in random order (compare_test.go). CPU time is that of a server's processes, with HSMs and
 // packing, without the client. Latencies are medians over the turns, so they do not show rare stalls. The output has the standard error of
-// each ratio, and the steal time, which can move ratios by 0.1 and more. No benchmark of throughput includes the delivery of log files.
+// each ratio, and the steal time, which can move ratios by 0.1 and more. Only BenchmarkRealistic includes the delivery of log files.
 //
 // The main reference is the durable bare server: package bare behind net/http, which makes a record of the size of keyward's event durable
 // before it answers (references_test.go).
@@ -24,6 +24,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -82,14 +83,25 @@ func (l Load) Close() {
 	}
 }
 
-// Run continues the load for a duration. Any status but 200 is an error.
+// Run continues the load for a duration, and for at least one call on each connection. Any status but 200 is an error.
 func (l Load) Run(duration time.Duration) (Result, error) {
+	end := time.Now().Add(duration)
+	return l.runWhile(func(now time.Time) bool { return now.Before(end) })
+}
+
+// RunCalls continues the load for a number of calls, which must be at least that of the connections.
+func (l Load) RunCalls(calls int) (Result, error) {
+	var begun atomic.Int64
+	return l.runWhile(func(time.Time) bool { return int(begun.Add(1))+len(l) <= calls })
+}
+
+func (l Load) runWhile(more func(now time.Time) bool) (Result, error) {
 	waits := make([][]time.Duration, len(l))
 	failures := make([]error, len(l))
 	var all sync.WaitGroup
 	began := time.Now()
 	for n, r := range l {
-		all.Go(func() { waits[n], failures[n] = r.replay(began.Add(duration)) })
+		all.Go(func() { waits[n], failures[n] = r.replay(more) })
 	}
 	all.Wait()
 	elapsed := time.Since(began)
@@ -102,9 +114,9 @@ func (l Load) Run(duration time.Duration) (Result, error) {
 
 // replay is the loop of one connection. It parses as little as possible: the load generator shares the machine with the
 // servers. It returns the time until each answer.
-func (r *replayer) replay(end time.Time) (waits []time.Duration, err error) {
+func (r *replayer) replay(more func(now time.Time) bool) (waits []time.Duration, err error) {
 	reader := bufio.NewReaderSize(r.conn, 8<<10)
-	for began := time.Now(); len(waits) == 0 || began.Before(end); r.next++ {
+	for began := time.Now(); len(waits) == 0 || more(began); r.next++ {
 		if _, err := r.conn.Write(r.requests[r.next%len(r.requests)]); err != nil {
 			return nil, err
 		}

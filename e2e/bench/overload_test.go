@@ -35,8 +35,9 @@ var rowTime = flag.Duration("row", time.Minute, "the length of a row of Benchmar
 const (
 	// clientTimeout is longer than the target for the p99, which would otherwise always be met.
 	clientTimeout = 5 * time.Second
-	// maxOpen is below keyward's limit of connections. Further calls count as failed.
-	maxOpen = 19_000
+	// maxOpen limits the calls in progress. Further calls count as failed. Beyond 14,000 connections, Linux searches so long for a free port
+	// that the clients would be the bottleneck.
+	maxOpen = 13_000
 )
 
 // BenchmarkOverload starts calls at a multiple of the capacity, whether or not earlier ones were answered. The server and its HSMs have one
@@ -112,7 +113,7 @@ func startOverloaded(b *testing.B, program, load string) *overloaded {
 		b.Skip("needs two CPUs")
 	}
 	if program == "" {
-		program = keywardtest.Prepare(b, keywardtest.Options{}).Binary
+		program = keywardtest.Binary(b)
 	}
 	options := keywardtest.Options{Binary: filepath.Join(b.TempDir(), "keyward")}
 	if err := os.WriteFile(options.Binary, fmt.Appendf(nil, "#!/bin/sh\nexec taskset -c 0 '%s' \"$@\"\n", program), 0o700); err != nil {

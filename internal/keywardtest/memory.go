@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Resident is the resident memory of a process, in bytes.
@@ -39,18 +41,11 @@ func ResidentMemory(t testing.TB, pid int) (r Resident) {
 // CPUTime returns the CPU time that a process has used.
 func CPUTime(t testing.TB, pid int) time.Duration {
 	t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The process name, in parentheses, can contain spaces. User and system time are the 12th and 13th field after it.
-	var user, system int64
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if _, err := fmt.Sscan(fields[11]+" "+fields[12], &user, &system); err != nil {
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // the clock's ID is that of clock_getcpuclockid(3)
 		t.Fatalf("processor time of process %d: %v", pid, err)
 	}
-	const tick = 10 * time.Millisecond // the unit of /proc, USER_HZ
-	return time.Duration(user+system) * tick
+	return time.Duration(used.Nano())
 }
 
 // InMemory reports whether the memory of a process contains needle. Unlike a heap dump, it also covers stacks and mappings. It
