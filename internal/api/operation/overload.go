@@ -12,7 +12,7 @@ type Overload string
 
 // The reasons are values of a metric's label.
 const (
-	Queued     Overload = "queue"       // the call has waited too long behind other calls
+	Queued     Overload = "queue"       // the call has waited too long behind other calls, or would
 	ClientLeft Overload = "client-left" // the client has closed its connection while the call waited
 	Backlog    Overload = "backlog"     // too many events wait to be packed
 	Refusals   Overload = "refusals"    // the caller has too many refused calls
@@ -51,6 +51,9 @@ type QueueClock struct {
 	stepped time.Time
 	now     time.Duration
 	emptyAt time.Duration // when no call waited
+
+	periodAt     time.Duration // the beginning of the present period of maxQueued
+	served, pace int           // calls that began in this period, and in the one before
 }
 
 // Step notes that the queue has moved, and whether it is empty now.
@@ -63,6 +66,24 @@ func (c *QueueClock) Step(empty bool) {
 	if empty {
 		c.emptyAt = c.now
 	}
+	if c.now-c.periodAt >= maxQueued {
+		c.periodAt, c.served, c.pace = c.now, 0, c.served
+	}
+}
+
+// Serve notes that calls have left the queue and begin.
+func (c *QueueClock) Serve(calls int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.served += calls
+}
+
+// Full reports whether a call behind so many others would be overdue at its turn. Throttling it at once takes half as much CPU time
+// as throttling it then.
+func (c *QueueClock) Full(waiting int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return waiting > c.pace && c.now-c.emptyAt > maxBurst
 }
 
 // Now returns the time at which a call joins the queue.

@@ -62,7 +62,11 @@ func (q *queue) join() <-chan error {
 	}
 	q.step()
 	w := waiter{q.clock.Now(), make(chan error, 1)}
-	q.waiting = append(q.waiting, w)
+	if len(q.waiting) > shortQueue && q.clock.Full(len(q.waiting)) {
+		w.turn <- operation.Queued
+	} else {
+		q.waiting = append(q.waiting, w)
+	}
 	return w.turn
 }
 
@@ -82,6 +86,7 @@ func (q *queue) nextRound() bool {
 		q.waiting[0].turn <- nil
 		q.waiting = q.waiting[1:]
 	}
+	q.clock.Serve(q.begun)
 	q.running = len(q.waiting) > 0
 	return q.running
 }

@@ -53,6 +53,9 @@ func (l *limiter) acquire(ctx context.Context) error {
 		return nil
 	default:
 	}
+	if !l.patient && l.clock.Full(int(l.waiting.Load())) {
+		return operation.Queued
+	}
 	joined, began := l.clock.Now(), time.Now()
 	if err := l.awaitSlot(ctx); err != nil || l.patient {
 		return err
@@ -63,8 +66,10 @@ func (l *limiter) acquire(ctx context.Context) error {
 	}
 	if err != nil {
 		l.release()
+		return err
 	}
-	return err
+	l.clock.Serve(1)
+	return nil
 }
 
 func (l *limiter) awaitSlot(ctx context.Context) error {

@@ -86,6 +86,33 @@ func TestOnlyLastingOverloadIsThrottled(t *testing.T) {
 	})
 }
 
+func TestFullQueueThrottlesAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slots, atOnce := newLimiter(0), 0
+		var all sync.WaitGroup
+		all.Go(func() { load(t, slots, 2500, 2*time.Millisecond) })
+		time.Sleep(4 * time.Second)
+		var mu sync.Mutex
+		for range 20 { // more than the queue has room for
+			all.Go(func() {
+				begun := time.Now()
+				err := slots.acquire(t.Context())
+				if err == nil {
+					slots.release()
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				if errors.Is(err, operation.Queued) && time.Since(begun) == 0 {
+					atOnce++
+				}
+			})
+		}
+		if all.Wait(); atOnce < 15 {
+			t.Errorf("%d of 20 calls are throttled without a wait", atOnce)
+		}
+	})
+}
+
 func TestNoSlotForAClientThatHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		request, leave := context.WithCancel(t.Context())
