@@ -1,6 +1,7 @@
 package cloudtrail
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -21,8 +22,9 @@ const (
 // writeLogText writes the text of a log file from its segments, and reports whether there are any. It extends f's times by theirs.
 func writeLogText(ctx context.Context, store LogContents, f *File, w io.Writer) (some bool, err error) {
 	text := []byte(`{"Records":[`)
+	var unpacked bytes.Buffer
 	err = store.Contents(ctx, f, func(segment *Segment) error {
-		entries, err := segment.entries()
+		entries, err := segment.entriesIn(&unpacked)
 		if err != nil {
 			return err
 		}

@@ -99,10 +99,35 @@ func (b *builder) add(ms int64, f *facts, line []byte) {
 	b.segment.Count++
 	b.segment.IDs = appendIDPrefix(b.segment.IDs, f.eventID)
 	if cap(b.text)-len(b.text) <= len(line) {
-		b.text = slices.Grow(b.text, len(b.text)) // append adds only a quarter, and would copy a large text five times
+		b.text = larger(b.text)
 	}
 	b.text = append(append(b.text, line...), '\n')
 	b.index(ms, f)
+}
+
+// spareTexts are the buffers of finished builders. Growing new ones would make more garbage than the events have bytes. A sync.Pool would
+// be empty again at each transaction.
+var spareTexts = make(chan []byte, 2)
+
+// larger returns text in a spare buffer, or in one of twice its size. append adds only a quarter, and would copy a large text five times.
+func larger(text []byte) []byte {
+	select {
+	case buffer := <-spareTexts:
+		text = append(buffer[:0], text...)
+	default:
+	}
+	return slices.Grow(text, len(text))
+}
+
+// spare offers the buffer of text to other builders.
+func spare(text []byte) {
+	if cap(text) < denseText || cap(text) > 2*variedText {
+		return
+	}
+	select {
+	case spareTexts <- text:
+	default:
+	}
 }
 
 // complete reports whether the next record needs another segment.
@@ -170,6 +195,8 @@ func (b *builder) finish() (_ *Segment, err error) {
 	if len(b.text) >= segmentText/2 {
 		b.segment.Parts = appendPart(nil, 0, b.segment.Count)
 	}
+	spare(b.text)
+	b.text = nil
 	return &b.segment, nil
 }
 
@@ -188,25 +215,25 @@ func (b *builder) next(background *errgroup.Group) (*builder, error) {
 	next := newBuilder(b.segment.Scope)
 	next.uses, b.uses = b.uses, next.uses
 	next.minutes, b.minutes = b.minutes, nil
-	text := b.text
 	finish := func() error {
 		_, err := b.finish()
-		b.text, b.terms, b.indexed = nil, nil, nil
+		b.terms, b.indexed = nil, nil
 		return err
 	}
 	if background.TryGo(finish) {
-		next.text = make([]byte, 0, len(text))
 		return next, nil
 	}
-	next.text = text[:0]
 	return next, finish()
 }
 
 var errSegment = errors.New("cloudtrail: a segment is damaged")
 
 // entries returns the segment's records.
-func (s *Segment) entries() ([]entry, error) {
-	text, err := gunzip(s.Data, maxSegment)
+func (s *Segment) entries() ([]entry, error) { return s.entriesIn(new(bytes.Buffer)) }
+
+// entriesIn returns the segment's records, which are valid until the buffer is used again.
+func (s *Segment) entriesIn(buffer *bytes.Buffer) ([]entry, error) {
+	text, err := gunzip(buffer, s.Data, maxSegment)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %d: %w", errSegment, s.Seq, err)
 	}
@@ -263,8 +290,8 @@ func TextSize(data []byte) int64 {
 	return int64(binary.LittleEndian.Uint32(data[len(data)-4:]))
 }
 
-// gunzip returns the text of data, which must be a single gzip member with at most limit bytes of text.
-func gunzip(data []byte, limit int64) ([]byte, error) {
+// gunzip replaces the content of out with the text of data, and returns it. data must be a single gzip member with at most limit bytes of text.
+func gunzip(out *bytes.Buffer, data []byte, limit int64) ([]byte, error) {
 	in := bytes.NewReader(data)
 	r := decompressors.Get().(*fastgzip.Reader)
 	defer decompressors.Put(r)
@@ -272,7 +299,7 @@ func gunzip(data []byte, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	r.Multistream(false)
-	var out bytes.Buffer
+	out.Reset()
 	out.Grow(int(min(TextSize(data), limit, 64*int64(len(data)))) + bytes.MinRead)
 	_, err := out.ReadFrom(io.LimitReader(r, limit+1))
 	text := out.Bytes()

@@ -1,6 +1,7 @@
 package cloudtrail
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -216,7 +217,7 @@ func (v *verifier) read(c *chained) {
 	var text []byte
 	raw, err := v.bytes(c.path, maxFile)
 	if err == nil {
-		text, err = gunzip(raw, maxFile)
+		text, err = gunzip(new(bytes.Buffer), raw, maxFile)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		v.addFinding(c.path, "missing: it was delivered")
