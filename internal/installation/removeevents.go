@@ -45,12 +45,18 @@ func RemoveEvents(ctx context.Context, c Config, before time.Time, confirmed boo
 	}
 	event := i.Event("RemoveEvents")
 	event.Details.Add("before", applied)
-	record := func(setting string, value []byte) error { return i.DB.ChangeSetting(ctx, event, setting, value) }
-	if err := trail.RemoveEarly(ctx, early, record); err != nil {
+	recorded := false
+	err = trail.RemoveEarly(ctx, early, func(setting string, value []byte) error {
+		err := i.DB.ChangeSetting(ctx, event, setting, value)
+		recorded = err == nil
+		return err
+	})
+	if !recorded {
 		return "", nil, err
 	}
+	// After a later error too, the events that were removed give their space back.
 	if i.Node == nil {
 		i.Dir.releaseReserve() // packing has left files of the journal unused
 	}
-	return applied, i.DB.ShrinkTrail(ctx), nil
+	return applied, i.DB.ShrinkTrail(ctx), err
 }
