@@ -234,10 +234,8 @@ func (s *Service) removeLeftovers(f *File) error {
 	return err
 }
 
-// file returns the file name for a path in the trail.
-func (s *Service) file(path string) string {
-	return filepath.Join(s.config.Dir, filepath.FromSlash(path))
-}
+// file returns the file name for the path of a log file, a digest or its sidecar.
+func (s *Service) file(path string) string { return fileIn(s.config.Dir, path) }
 
 // write writes a planned file.
 func (s *Service) write(ctx context.Context, f *File) error {

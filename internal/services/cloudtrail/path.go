@@ -2,7 +2,10 @@ package cloudtrail
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -33,6 +36,15 @@ func digestPath(scope arn.Scope, end time.Time) string {
 	end = end.UTC()
 	return fmt.Sprintf("AWSLogs/%[1]s/CloudTrail-Digest/%[2]s/%[3]s/%[1]s_CloudTrail-Digest_%[2]s_%[4]s_%[2]s_%[5]s.json.gz",
 		scope.Account, scope.Region, end.Format(dayFolder), TrailName, end.Format(fullInstant))
+}
+
+// fileIn returns the name of a path's file in dir. Paths come from the database, so a forged one must not lead to another file. It gets a
+// name that Verify reports.
+func fileIn(dir, path string) string {
+	if !fs.ValidPath(path) || !strings.HasPrefix(path, "AWSLogs/") {
+		path = fmt.Sprintf("AWSLogs/invalid-%x", sha256.Sum256([]byte(path)))
+	}
+	return filepath.Join(dir, filepath.FromSlash(path))
 }
 
 // sidecar returns the path of the file with a digest's signature, which S3 would store as metadata of the object.

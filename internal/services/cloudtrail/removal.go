@@ -79,7 +79,7 @@ func (s *Service) removed(ctx context.Context) (Removed, error) {
 		}
 	}
 	if err != nil {
-		return Removed{}, fmt.Errorf("%s: %w", s.file(removedName), err)
+		return Removed{}, fmt.Errorf("%s: %w", filepath.Join(s.config.Dir, removedName), err)
 	}
 	return r, nil
 }

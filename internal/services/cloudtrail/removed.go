@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -88,7 +89,7 @@ func (s *Service) writeRemoved(ctx context.Context, r *Removed) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(s.file(removedName), text)
+	return durable.WriteFile(filepath.Join(s.config.Dir, removedName), text)
 }
 
 // signRemoval returns a signedRemoval as JSON.

@@ -247,7 +247,8 @@ func (v *verifier) read(c *chained) {
 	}
 }
 
-func (v *verifier) file(path string) string { return filepath.Join(v.Dir, filepath.FromSlash(path)) }
+// file returns the name of a file in the directory, even for a path that begins with "..".
+func (v *verifier) file(path string) string { return filepath.Join(v.Dir, filepath.Clean("/"+path)) }
 
 // bytes reads a file with at most limit bytes.
 func (v *verifier) bytes(path string, limit int64) (all []byte, err error) {

@@ -125,7 +125,7 @@ func New(c Config) (*Fleet, error) {
 		return nil, fmt.Errorf("creating the HSMs' peer key: %w", err)
 	}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	if err := errors.Join(durable.Mkdir(f.folder("")), f.importShare()); err != nil {
+	if err := errors.Join(durable.Mkdir(f.parentFolder()), f.importShare()); err != nil {
 		return nil, err
 	}
 	if err := os.RemoveAll(f.scratch()); err != nil { // it would keep keys after their deletion
@@ -170,8 +170,6 @@ func (f *Fleet) addressesPath() string { return addressbook.PathIn(f.config.Dir)
 
 // Addresses returns the addresses on which the HSMs listen.
 func (f *Fleet) Addresses() *addressbook.Book { return f.addresses }
-
-func (f *Fleet) folder(hsmID string) string { return filepath.Join(f.config.Dir, "hsms", hsmID) }
 
 // Close shuts down all HSMs in order, and kills an HSM that does not exit in time.
 func (f *Fleet) Close() error {

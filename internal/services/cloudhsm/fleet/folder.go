@@ -3,10 +3,12 @@ package fleet
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"keyward/internal/base/durable"
@@ -20,11 +22,27 @@ const (
 	removing = ".removing" // it was released, and may be incomplete
 )
 
-func (f *Fleet) retired(name string) string { return filepath.Join(f.folder(retiredDir), name) }
+func (f *Fleet) parentFolder() string { return filepath.Join(f.config.Dir, "hsms") }
+
+func (f *Fleet) folder(hsmID string) string {
+	return filepath.Join(f.parentFolder(), folderName(hsmID))
+}
+
+func (f *Fleet) retired(name string) string { return filepath.Join(f.parentFolder(), retiredDir, name) }
+
+var hsmIDForm = regexp.MustCompile(`^hsm-[0-9a-z-]+$`)
+
+// folderName returns the name of an HSM's directory. IDs come from the database, so a forged one must not lead to another directory.
+func folderName(hsmID string) string {
+	if hsmIDForm.MatchString(hsmID) {
+		return hsmID
+	}
+	return fmt.Sprintf("hsm-invalid-%x", sha256.Sum256([]byte(hsmID)))
+}
 
 // HasFolder implements cloudhsm.Fleet. It looks in the order in which retire works, so a directory never seems lost in between.
 func (f *Fleet) HasFolder(hsmID string) bool {
-	return exists(f.folder(hsmID)) || exists(f.retired(hsmID+moving)) || exists(f.folder(hsmID))
+	return exists(f.folder(hsmID)) || exists(f.retired(folderName(hsmID)+moving)) || exists(f.folder(hsmID))
 }
 
 // watchFolder returns a function that reports whether another directory has taken the place of the HSM's since this call.
@@ -44,7 +62,7 @@ func exists(dir string) bool {
 
 // Folders returns the HSMs that have a directory.
 func (f *Fleet) Folders() (ids []string, err error) {
-	entries, err := os.ReadDir(f.folder(""))
+	entries, err := os.ReadDir(f.parentFolder())
 	for _, e := range entries {
 		if e.IsDir() && strings.HasPrefix(e.Name(), "hsm-") {
 			ids = append(ids, e.Name())
@@ -71,7 +89,7 @@ func (f *Fleet) retire(hsmID string) error {
 	if err := durable.Mkdir(f.retired("")); err != nil {
 		return err
 	}
-	if err := rename(f.folder(hsmID), f.retired(hsmID+moving)); err != nil {
+	if err := rename(f.folder(hsmID), f.retired(folderName(hsmID)+moving)); err != nil {
 		return err
 	}
 	return f.finishMove(hsmID)
@@ -79,13 +97,13 @@ func (f *Fleet) retire(hsmID string) error {
 
 // finishMove completes retire, also after a crash. The caller holds f.retiring.
 func (f *Fleet) finishMove(hsmID string) error {
-	if !exists(f.retired(hsmID + moving)) {
+	if !exists(f.retired(folderName(hsmID) + moving)) {
 		return nil
 	}
 	if err := durable.Mkdir(f.folder(hsmID)); err != nil {
 		return err
 	}
-	return rename(f.retired(hsmID+moving), f.retired(hsmID+"."+strings.ToLower(rand.Text())))
+	return rename(f.retired(folderName(hsmID)+moving), f.retired(folderName(hsmID)+"."+strings.ToLower(rand.Text())))
 }
 
 func rename(from, to string) error {
