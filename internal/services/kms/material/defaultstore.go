@@ -33,7 +33,7 @@ type RootKey interface {
 const (
 	cipherPercent = 3
 	cipherBytes   = 16 << 20
-	cipherShare   = 640 // size of an entry
+	cipherShare   = 736 // size of an entry
 )
 
 // DefaultStore is the keys.Material of keys outside custom key stores. It performs cryptographic operations in this process,
@@ -48,8 +48,8 @@ type DefaultStore struct {
 
 	root    RootKey
 	idKey   secret.Bytes // key of the MAC that yields material IDs, so that an ID does not help to guess the material
-	ciphers *keys.Cache[string, cipher.AEAD]
-	keys    *keys.Cache[string, *keyspec.Key]
+	ciphers *keys.Cache[string, owned[cipher.AEAD]]
+	keys    *keys.Cache[string, owned[*keyspec.Key]]
 	// Limit expensive operations with private keys, the generation of RSA keys, and the verification of attestation documents.
 	privateKeyUse, rsaGeneration, attestation *limiter
 	oldestTokens                              atomic.Int64 // see EndImportTokens
@@ -62,7 +62,7 @@ func NewDefaultStore(root RootKey) *DefaultStore {
 
 		root:          root,
 		idKey:         root.Derive("kms key material id"),
-		ciphers:       keys.NewCache[string](keys.NewBudget(memory.Part(cipherPercent, cipherBytes)), func(cipher.AEAD) int64 { return cipherShare }),
+		ciphers:       keys.NewCache[string](keys.NewBudget(memory.Part(cipherPercent, cipherBytes)), func(owned[cipher.AEAD]) int64 { return cipherShare }),
 		keys:          keys.NewCache[string](keys.NewBudget(memory.Part(openPercent, openBytes)), weight),
 		privateKeyUse: newLimiter(1),
 		rsaGeneration: newPatientLimiter(0.5),
@@ -114,19 +114,25 @@ func (d *DefaultStore) cipher(k *keys.Key, m *keys.MaterialRecord) (cipher.AEAD,
 	return cached(d, d.ciphers, k, m, xaes.New)
 }
 
+// owned is a cache entry. It names its key, because the record of another key could be edited to have the same material ID.
+type owned[T any] struct {
+	object   T
+	identity string // keys.Key.Identity
+}
+
 // cached returns the cached object for one of k's materials. Without a cache entry, it decrypts the material and calls
 // prepare.
-func cached[T any](d *DefaultStore, kept *keys.Cache[string, T], k *keys.Key, m *keys.MaterialRecord, prepare func([]byte) (T, error)) (T, error) {
+func cached[T any](d *DefaultStore, kept *keys.Cache[string, owned[T]], k *keys.Key, m *keys.MaterialRecord, prepare func([]byte) (T, error)) (T, error) {
+	identity := k.Identity()
 	ready, generation, ok := kept.Get(m.ID)
-	if ok {
-		return ready, nil
+	if ok && ready.identity == identity {
+		return ready.object, nil
 	}
 	made, err := unwrap(d, k, m, prepare)
-	if err != nil {
-		return ready, err
+	if err == nil {
+		kept.Put(m.ID, owned[T]{made, identity}, generation)
 	}
-	kept.Put(m.ID, made, generation)
-	return made, nil
+	return made, err
 }
 
 // unwrap decrypts one of k's materials and returns the result of prepare.

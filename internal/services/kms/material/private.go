@@ -19,8 +19,8 @@ const (
 )
 
 // weight returns the approximate size of a private key in bytes. The matrices of ML-DSA are large.
-func weight(k *keyspec.Key) int64 {
-	switch name := string(k.Spec.Name); {
+func weight(k owned[*keyspec.Key]) int64 {
+	switch name := string(k.object.Spec.Name); {
 	case strings.HasPrefix(name, "ML_DSA_"):
 		return 128 << 10
 	case strings.HasPrefix(name, "ML_KEM_"):
