@@ -8,6 +8,7 @@ import (
 
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/services/keystore"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -29,6 +30,18 @@ func TestKeyGeneratedLate(t *testing.T) {
 	w.m.TakeInventory(t.Context())
 	if h.count() != 1 || !h.holds(kept.Material.BackingKeyID) {
 		t.Errorf("%d keys are left in the cluster; want the one that a KMS key uses", h.count())
+	}
+}
+
+func TestForgedRecordErasesNoKey(t *testing.T) {
+	w := newWorld(t)
+	id, h := w.connected(), w.plane.hsms(clusterA)
+	used := w.key(keyID, id).Material.BackingKeyID
+	err := w.db.KeyStores().Change(t.Context(), nil, func(tx keystore.Tx) error {
+		return tx.InsertUnclaimed(keystore.UnclaimedKey{StoreID: id, BackingKeyID: used, Abandoned: true})
+	})
+	if w.m.TakeInventory(t.Context()); err != nil || !h.holds(used) {
+		t.Errorf("an inventory removed a key that is in use, or the record was not stored: %v", err)
 	}
 }
 

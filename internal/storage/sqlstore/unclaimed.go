@@ -8,10 +8,12 @@ import (
 	"keyward/internal/services/keystore"
 )
 
-// UnclaimedKeys implements keystore.Store.
+// UnclaimedKeys implements keystore.Store. It leaves out forged rows that name the material of a KMS key, which would be erased.
 func (s keyStores) UnclaimedKeys(ctx context.Context, storeID string) ([]keystore.UnclaimedKey, error) {
 	rows, err := s.db.read.QueryContext(ctx, `SELECT store_id, backing_key_id, requested_ms, abandoned
-		FROM unclaimed_backing_key WHERE store_id = ? ORDER BY requested_ms, backing_key_id`, storeID)
+		FROM unclaimed_backing_key u WHERE store_id = ?
+		AND NOT EXISTS (SELECT 1 FROM kms_key k WHERE k.store_id <> '' AND k.store_id = u.store_id AND k.backing_key_id = u.backing_key_id)
+		ORDER BY requested_ms, backing_key_id`, storeID)
 	return collect(rows, err, func(row scanner) (keystore.UnclaimedKey, error) {
 		var u keystore.UnclaimedKey
 		var requested int64
