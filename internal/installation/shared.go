@@ -18,6 +18,9 @@ var (
 	ErrNoSeal = errors.New("nothing unlocks the root key: --seal-key FILE, --seal-passphrase-file FILE or --seal URI is missing")
 	// ErrNeverServed is returned for a database that no node has used.
 	ErrNeverServed = errors.New("no node has used the database yet")
+
+	errRootKeyDeleted = errors.New(`the database was used before, but its root key is missing, and a new one would open none of its keys: ` +
+		`put back the row "root key" of the table setting from a dump of PostgreSQL, or restore a backup into a new database`)
 )
 
 // shared is the place of `keyward serve`: a PostgreSQL database that any number of nodes use. It also has the root key.
@@ -88,8 +91,16 @@ func (s shared) readServed(ctx context.Context, read func(*sqlstore.DB) error) e
 
 // openOrCreateRoot opens the root key. The first node creates it, and claims the database only if its seal can be used.
 func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey.Ring, error) {
+	_, err := db.Setting(ctx, FirstAccountSetting) // before the root key, which a first start beside this one stores earlier
+	used := err == nil
+	if !used && !errors.Is(err, fault.ErrNotFound) {
+		return nil, err
+	}
 	sealed, err := db.Setting(ctx, RootKeySetting)
 	isNew := errors.Is(err, fault.ErrNotFound)
+	if isNew && used {
+		return nil, errRootKeyDeleted
+	}
 	if isNew {
 		err = s.adoptSeal()
 	}
