@@ -71,11 +71,11 @@ func (c *QueueClock) Step(empty bool) {
 	}
 }
 
-// Serve notes that calls have left the queue and begin.
-func (c *QueueClock) Serve(calls int) {
+// Serve notes that a call has left the queue and begins.
+func (c *QueueClock) Serve() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.served += calls
+	c.served++
 }
 
 // Full reports whether a call behind so many others would be overdue at its turn. Throttling it at once takes half as much CPU time

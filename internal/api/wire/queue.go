@@ -63,7 +63,7 @@ func (q *queue) join() <-chan error {
 	q.step()
 	w := waiter{q.clock.Now(), make(chan error, 1)}
 	if len(q.waiting) > shortQueue && q.clock.Full(len(q.waiting)) {
-		w.turn <- operation.Queued
+		q.throttle(w)
 	} else {
 		q.waiting = append(q.waiting, w)
 	}
@@ -83,10 +83,8 @@ func (q *queue) nextRound() bool {
 	defer q.mu.Unlock()
 	q.step()
 	for q.begun = 0; q.begun < roundSize && len(q.waiting) > 0; q.begun++ {
-		q.waiting[0].turn <- nil
-		q.waiting = q.waiting[1:]
+		q.beginOldest()
 	}
-	q.clock.Serve(q.begun)
 	q.running = len(q.waiting) > 0
 	return q.running
 }
@@ -95,9 +93,26 @@ func (q *queue) nextRound() bool {
 func (q *queue) step() {
 	q.clock.Step(len(q.waiting) == 0)
 	for len(q.waiting) > shortQueue && q.clock.Overdue(q.waiting[0].joined) {
-		q.waiting[0].turn <- operation.Queued
-		q.waiting = q.waiting[1:]
+		q.throttle(q.takeOldest())
 	}
+}
+
+// throttle throttles a call, and lets another begin. Throttling a cheap call costs more than half as much as serving it, so at twice the
+// capacity, throttling alone would use up the CPUs. q.mu is held, and the queue is not empty.
+func (q *queue) throttle(w waiter) {
+	w.turn <- operation.Queued
+	q.beginOldest()
+}
+
+func (q *queue) beginOldest() {
+	q.takeOldest().turn <- nil
+	q.clock.Serve()
+}
+
+func (q *queue) takeOldest() waiter {
+	w := q.waiting[0]
+	q.waiting = q.waiting[1:]
+	return w
 }
 
 // awaitPoll makes the pipe readable, and waits until Go's network poller reports that. The poller first reports the sockets that became

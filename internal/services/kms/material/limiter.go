@@ -68,7 +68,7 @@ func (l *limiter) acquire(ctx context.Context) error {
 		l.release()
 		return err
 	}
-	l.clock.Serve(1)
+	l.clock.Serve()
 	return nil
 }
 
