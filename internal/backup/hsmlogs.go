@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"path"
 
 	"keyward/internal/base/terminal"
@@ -28,7 +29,7 @@ func (w *writer) addHsmLogs(ctx context.Context, add addFunc) error {
 			continue
 		}
 		// HSMs keep their IDs in a restore. The time distinguishes their logs from those that earlier restores have left.
-		name := path.Join(HsmLogsDir, id+"-"+w.began.Format(timeLayout)+".log.gz")
+		name := path.Join(HsmLogsDir, url.PathEscape(id)+"-"+w.began.Format(timeLayout)+".log.gz")
 		if err := add(name, int64(log.Len()), log); err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -41,7 +40,7 @@ func digestPath(scope arn.Scope, end time.Time) string {
 // fileIn returns the name of a path's file in dir. Paths come from the database, so a forged one must not lead to another file. It gets a
 // name that Verify reports.
 func fileIn(dir, path string) string {
-	if !fs.ValidPath(path) || !strings.HasPrefix(path, "AWSLogs/") {
+	if !isTrailFile(withoutSidecar(path)) {
 		path = fmt.Sprintf("AWSLogs/invalid-%x", sha256.Sum256([]byte(path)))
 	}
 	return filepath.Join(dir, filepath.FromSlash(path))

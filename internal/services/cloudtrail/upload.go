@@ -92,6 +92,9 @@ func (v *verifier) upload(ctx context.Context, c *chained, to Objects) (files in
 		return err
 	}
 	for _, l := range c.file.LogFiles {
+		if !isTrailFile(l.Object) { // from a forged row, which Verify reports
+			continue
+		}
 		err := put(l.Object, l.FileHash, nil)
 		removed := errors.Is(err, fs.ErrNotExist) && !v.paths[deref(c.file.PreviousObject)] // RemoveEarly can end among the oldest digest's files
 		if err != nil && !removed {

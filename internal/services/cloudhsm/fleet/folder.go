@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"keyward/internal/base/durable"
@@ -30,11 +29,9 @@ func (f *Fleet) folder(hsmID string) string {
 
 func (f *Fleet) retired(name string) string { return filepath.Join(f.parentFolder(), retiredDir, name) }
 
-var hsmIDForm = regexp.MustCompile(`^hsm-[0-9a-z-]+$`)
-
 // folderName returns the name of an HSM's directory. IDs come from the database, so a forged one must not lead to another directory.
 func folderName(hsmID string) string {
-	if hsmIDForm.MatchString(hsmID) {
+	if strings.HasPrefix(hsmID, "hsm-") && !strings.Contains(hsmID, "/") {
 		return hsmID
 	}
 	return fmt.Sprintf("hsm-invalid-%x", sha256.Sum256([]byte(hsmID)))
