@@ -24,14 +24,14 @@ func (c *trailRemove) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	applied, unshrunk, err := installation.RemoveEvents(ctx, selected, before, c.Confirm)
+	if unshrunk != nil {
+		reportWarnings(env, []error{fmt.Errorf("the database keeps its size, and uses the space for new events: %w", unshrunk)})
+	}
 	if errors.Is(err, installation.ErrInUse) {
 		return hinted{fmt.Errorf("removing events: %w", err), "stop keyward up, repeat this command, and start it again"}
 	}
 	if err != nil {
 		return c.explain(env, "removing events", err)
-	}
-	if unshrunk != nil {
-		reportWarnings(env, []error{fmt.Errorf("the database keeps its size, and uses the space for new events: %w", unshrunk)})
 	}
 	_, err = fmt.Fprintf(env.Stdout, "The events before %s are removed, except those that were stored with later ones or delivered later.\n", applied)
 	return err

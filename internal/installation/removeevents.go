@@ -47,14 +47,13 @@ func RemoveEvents(ctx context.Context, c Config, before time.Time, confirmed boo
 	event.Details.Add("before", applied)
 	recorded := false
 	err = trail.RemoveEarly(ctx, early, func(setting string, value []byte) error {
-		err := i.DB.ChangeSetting(ctx, event, setting, value)
-		recorded = err == nil
-		return err
+		failed := i.DB.ChangeSetting(ctx, event, setting, value)
+		recorded = failed == nil
+		return failed
 	})
-	if !recorded {
+	if !recorded { // after any later error, the removed events still give their space back
 		return "", nil, err
 	}
-	// After a later error too, the events that were removed give their space back.
 	if i.Node == nil {
 		i.Dir.releaseReserve() // packing has left files of the journal unused
 	}

@@ -91,7 +91,7 @@ func (s shared) readServed(ctx context.Context, read func(*sqlstore.DB) error) e
 
 // openOrCreateRoot opens the root key. The first node creates it, and claims the database only if its seal can be used.
 func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey.Ring, error) {
-	_, err := db.Setting(ctx, FirstAccountSetting) // before the root key, which a first start beside this one stores earlier
+	_, err := db.Setting(ctx, FirstAccountSetting) // read first, because a concurrent first start stores the root key before the account
 	used := err == nil
 	if !used && !errors.Is(err, fault.ErrNotFound) {
 		return nil, err
