@@ -99,7 +99,8 @@ func newCompany(b *testing.B, admin aws.Config) (c company) {
 			`"Resource":"arn:aws:kms:us-east-1:` + account + `:key/*","Condition":{"StringEquals":{"kms:EncryptionContext:service":"` + name + `"}}}}`
 		role := must.Get(users.CreateRole(ctx, &iam.CreateRoleInput{RoleName: &name, AssumeRolePolicyDocument: &trust})).Role.Arn
 		must.Get(users.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: &name, PolicyName: aws.String("keys"), PolicyDocument: &policy}))
-		roles, c.callers = append(roles, role), append(c.callers, must.Get(stscreds.NewAssumeRoleProvider(sessions, *role).Retrieve(ctx)))
+		session := stscreds.NewAssumeRoleProvider(sessions, *role, func(o *stscreds.AssumeRoleOptions) { o.Duration = time.Hour })
+		roles, c.callers = append(roles, role), append(c.callers, must.Get(session.Retrieve(ctx)))
 	}
 	c.keys = make([]string, companyKeys)
 	forEachKey(func(n int) {

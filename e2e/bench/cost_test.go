@@ -70,7 +70,7 @@ func runRound(b *testing.B, meters []*meter) {
 		if m.load == nil || time.Since(m.signed) > resignAge {
 			m.load = m.dial(b, *connections)
 			b.Cleanup(m.load.Close)
-			m.pack(b)
+			m.endRound(b) // the events of signing the requests belong to no round
 		}
 	}
 	for _, m := range meters {

@@ -26,11 +26,12 @@ const (
 	deliveryPause = 3 * time.Second
 )
 
-// lastBesideVault loads a site without a pause, so it must pack and deliver events while it serves calls. The time for the last events
-// counts as part of the load. Vault's two rates show how steady the machine was.
-func (r *realistic) lastBesideVault(b *testing.B, s *site) {
+// sustainBesideVault loads a site without a pause, so it must pack and deliver events while it serves calls. The time for the last events
+// counts as part of the load. Vault's two rates show how steady the machine was. The CPU time of a node leaves out PostgreSQL.
+func (r *realistic) sustainBesideVault(b *testing.B, s *site) {
 	ours, theirs := &side{name: s.name, pids: s.pids}, &side{}
 	runVault := r.vaultRunner(b, theirs)
+	s.signed = time.Time{} // new signatures last for the whole run
 	load := s.dial(b, *connections)
 	defer load.Close()
 	if err := s.deliver(b); err != nil { // the events of earlier loads
@@ -38,7 +39,7 @@ func (r *realistic) lastBesideVault(b *testing.B, s *site) {
 	}
 	stolen := watchSteal(b)
 	runVault()
-	ours.count(b, func() { s.last(b, load, ours) })
+	ours.count(b, func() { s.sustain(b, load, ours) })
 	runVault()
 	if theirs.results == nil {
 		report(b, stolen(), []*side{ours})
@@ -49,8 +50,8 @@ func (r *realistic) lastBesideVault(b *testing.B, s *site) {
 		ours.rate()/theirs.rate(), theirs.results[0].PerSecond(), theirs.results[1].PerSecond())
 }
 
-// last runs the load, and adds its results to a side. Packing keeps up if the backlog, which it prints, stops growing.
-func (s *site) last(b *testing.B, load Load, to *side) {
+// sustain runs the load, and adds its results to a side. It prints the backlog, which the background and deliveries pack.
+func (s *site) sustain(b *testing.B, load Load, to *side) {
 	loading, end := context.WithCancel(b.Context())
 	defer end()
 	var deliveries errgroup.Group

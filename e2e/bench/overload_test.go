@@ -41,7 +41,7 @@ const (
 )
 
 // BenchmarkOverload starts calls at a multiple of the capacity, whether or not earlier ones were answered. The server and its HSMs have one
-// CPU, and the clients another. For Sign, successful calls must stay at 0.8 of the capacity, with a p99 under two seconds.
+// CPU, and the clients another.
 func BenchmarkOverload(b *testing.B) {
 	for n, program := range slices.Compact([]string{"", *otherProgram}) {
 		for _, load := range []struct {
@@ -83,7 +83,9 @@ func BenchmarkLongOverload(b *testing.B) {
 		l.request.Store(new(o.request(b))) // signatures expire
 		fmt.Printf("%v: %s; %d MiB, about %d events wait\n", time.Duration(row+1)**rowTime, l.take(o.capacity*rowTime.Seconds()),
 			keywardtest.ResidentMemory(b, o.PID()).Now>>20, max(0, l.succeeded.Load()-(packed()-before)))
-		fmt.Println(o.timeLookup(b))
+		if row < 9 { // the load ends with the last row
+			fmt.Println(o.timeLookup(b))
+		}
 	}
 }
 

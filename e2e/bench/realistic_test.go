@@ -45,7 +45,7 @@ func BenchmarkRealistic(b *testing.B) {
 			for _, connections := range []int{1, 16} {
 				b.Run(fmt.Sprintf("%d-connections", connections), func(b *testing.B) { r.compareLatencies(b, sites, connections) })
 			}
-			b.Run("lasting", func(b *testing.B) { r.lastBesideVault(b, sites[0]) })
+			b.Run("lasting", func(b *testing.B) { r.sustainBesideVault(b, sites[0]) })
 		})
 	}
 }
