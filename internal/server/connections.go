@@ -16,7 +16,7 @@ const (
 	// defaultConnections limits the memory that strangers can take with silent connections, where the process has no memory limit.
 	defaultConnections = 20_000
 	// connectionMemory is the memory of an idle connection with TLS, in bytes (BenchmarkConnections).
-	connectionMemory = 40 << 10
+	connectionMemory = 54 << 10
 	// connectionsShare is the part of the process's memory limit (1/4) that connections may take.
 	connectionsShare = 4
 )
