@@ -33,7 +33,7 @@ import (
 var rowTime = flag.Duration("row", time.Minute, "the length of a row of BenchmarkOverload; BenchmarkLongOverload takes ten times as long")
 
 const (
-	// clientTimeout is longer than the target for the p99, which would otherwise always be met.
+	// clientTimeout is well above the queue's limit, so it does not hide long waits.
 	clientTimeout = 5 * time.Second
 	// maxOpen limits the calls in progress. Further calls count as failed. Beyond 14,000 connections, Linux searches so long for a free port
 	// that the clients would be the bottleneck.
@@ -217,7 +217,8 @@ func (l *openLoad) call(due, end time.Time) error {
 		err = c.call(*l.request.Load())
 	}
 	if err != nil && !isThrottled(err) {
-		_ = c.Close() // the call has failed already
+		_ = c.Conn.(*net.TCPConn).SetLinger(0) // frees the port at once; see maxOpen
+		_ = c.Close()                          // the call has failed already
 		return err
 	}
 	l.mu.Lock()

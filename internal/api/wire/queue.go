@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// roundSize is the number of calls that begin between two polls of the network. They take about 20 ms of CPU time.
+	// roundSize is the number of calls that begin after a poll of the network. They take about 20 ms of CPU time.
 	roundSize = 128
 	// shortQueue is a length at which no call is throttled: if so few calls wait for long, other programs have the CPUs.
 	shortQueue = 4 * roundSize

@@ -14,7 +14,7 @@ func TestQueueThrottlesOnlyBehindBusyRounds(t *testing.T) {
 		round          time.Duration // its CPU time, or a stall
 	}{
 		{"a burst", 90, 90, 20 * time.Millisecond},
-		{"overload", 200, 151, 20 * time.Millisecond}, // 103 in time, and half of the rest
+		{"overload", 200, 151, 20 * time.Millisecond}, // 100 in time, the short queue, and half of the rest
 		{"stalls", 10, 10, 5 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
