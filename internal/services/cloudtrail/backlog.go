@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	// throttledBacklog is the growth of the backlog, in bytes, at which throttling begins. At twice as much, it stops the growth.
-	throttledBacklog = 3 * urgentBacklog
+	// throttledBacklog is the growth of the backlog, in bytes, at which throttling begins. Packing has not rested for a while then.
+	throttledBacklog = urgentBacklog * 3 / 2
+	// backlogMargin is the further growth at which all calls are throttled.
+	backlogMargin = throttledBacklog / 3
 	// packStall is the time without a transaction after which packing counts as stopped, not as slow.
 	packStall = 30 * time.Second
 )
@@ -44,7 +46,7 @@ func (b *backlogBound) note(done progress, backlog int64, now time.Time, err err
 		b.least = backlog / unit
 	}
 	growth := backlog - b.least*unit
-	b.share = float64(min(growth, b.growth))/throttledBacklog - 1 // a single estimate of a node can be far too high
+	b.share = float64(min(growth, b.growth)-throttledBacklog) / backlogMargin // a single estimate of a node can be far too high
 	b.packed, b.growth = time.Now(), growth
 }
 

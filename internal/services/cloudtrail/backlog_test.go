@@ -23,7 +23,7 @@ func TestBacklogIsBoundedOnlyWhilePackingIsSlow(t *testing.T) {
 			{"one high estimate", 9 * limit, nil, 0, 0, 0},
 			{"at the limit", limit, nil, 0, 0, 0},
 			{"growth", 2 * limit, nil, 0, 0, 0},
-			{"beyond the limit", limit * 3 / 2, nil, 0, 400, 600},
+			{"beyond the limit", limit * 7 / 6, nil, 0, 400, 600},
 			{"further growth", 2 * limit, nil, 0, 400, 600},
 			{"at the bound", 2 * limit, nil, 0, 1000, 1000},
 			{"a stall", 2 * limit, nil, time.Minute, 0, 0},
