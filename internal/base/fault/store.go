@@ -1,6 +1,9 @@
 package fault
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Errors that stores return. Services turn them into the exceptions of their API.
 var (
@@ -13,4 +16,14 @@ var (
 	ErrConflict = errors.New("store: record was changed meanwhile")
 	// ErrDamaged is returned if a list has a record that cannot be decoded. Repeating the read does not help.
 	ErrDamaged = errors.New("store: record is damaged")
+	// ErrNoProof is returned for a record that keyward has not written in this form. It is neither a missing record nor an outage.
+	ErrNoProof = fmt.Errorf("%w, or was changed by another program", ErrDamaged)
 )
+
+// UnlessNoProof returns nil for ErrNoProof, and other errors unchanged. It is for work that can go on without the record.
+func UnlessNoProof(err error) error {
+	if errors.Is(err, ErrNoProof) {
+		return nil
+	}
+	return err
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/secret"
@@ -28,6 +29,7 @@ const (
 	oneSeal     = 1 // version of a file with one seal, which all releases read
 	manySeals   = 2 // version of a file with a list of seals
 	rotated     = 3 // version of a file with more than one secret
+	proving     = 4 // version of a file with a proofRule
 	saltSize    = 32
 	maxFileSize = 64 << 10
 )
@@ -42,9 +44,11 @@ type file struct {
 	Last  int     `json:"last,omitempty"` // the highest ID so far; IDs are not used again
 	MAC   []byte  `json:"mac,omitempty"`
 
-	// Only in version 3.
+	// Only after a rotation.
 	Secrets int    `json:"secrets,omitempty"` // the number of the newest one
 	Earlier []byte `json:"earlier,omitempty"` // all others, under the newest
+
+	proofRule
 }
 
 // secrets returns how many secrets the root key has.
@@ -63,7 +67,10 @@ type entry struct {
 	Public []byte `json:"public,omitempty"` // see recipient
 	Proof  []byte `json:"proof,omitempty"`
 
-	Newest []byte `json:"newest,omitempty"` // the newest secret, encrypted to Public; only in version 3
+	Newest []byte `json:"newest,omitempty"` // the newest secret, encrypted to Public; only after a rotation
+
+	// Strict is set if the seal was created in version 4. Its header keeps it out of earlier versions, of which the first has no MAC.
+	Strict bool `json:"strict,omitempty"`
 }
 
 // Create generates a root key and writes it to path, sealed. It returns ErrExists if the file exists.
@@ -95,17 +102,19 @@ func Generate(sealer Sealer) (sealed []byte, err error) {
 
 // generate returns a new root key, and the content of its file. See Sealer.NewKey for create.
 func generate(sealer Sealer, create bool) (*Ring, []byte, error) {
-	return newFile([]root{{secret.New(random(size))}}, sealer, create)
+	return newFile([]root{{secret.New(random(size))}}, proofRule{ProvenFrom: FirstSecret.Number}, sealer, create)
 }
 
 // newFile returns the content of a file with one seal. See Sealer.NewKey for create.
-func newFile(secrets []root, sealer Sealer, create bool) (*Ring, []byte, error) {
-	e, opener, err := newEntry(1, secrets, sealer, create)
+func newFile(secrets []root, rule proofRule, sealer Sealer, create bool) (*Ring, []byte, error) {
+	f := &file{proofRule: rule}
+	e, opener, err := f.nextEntry(secrets, sealer, create)
 	if err != nil {
 		return nil, nil, err
 	}
-	content, err := (&Seals{file: &file{Seals: []entry{e}, Last: 1}, secrets: secrets}).Content()
-	return newRing(secrets, opener), content, err
+	f.Seals, f.Last = []entry{e}, e.ID
+	content, err := (&Seals{file: f, secrets: secrets}).Content()
+	return newRing(secrets, rule, opener), content, err
 }
 
 func random(n int) []byte {
@@ -116,9 +125,9 @@ func random(n int) []byte {
 	return b
 }
 
-// newEntry returns the root key under another seal. See Sealer.NewKey for create.
-func newEntry(id int, secrets []root, sealer Sealer, create bool) (entry, *recipient, error) {
-	e := entry{ID: id, Kind: sealer.Kind(), Salt: random(saltSize)}
+// nextEntry returns the root key under another seal. See Sealer.NewKey for create.
+func (f *file) nextEntry(secrets []root, sealer Sealer, create bool) (entry, *recipient, error) {
+	e := entry{ID: f.Last + 1, Kind: sealer.Kind(), Salt: random(saltSize), Strict: f.isSet()}
 	key, stored, err := sealer.NewKey(secrets[0], e.Salt, create)
 	if err != nil {
 		return e, nil, err
@@ -143,9 +152,13 @@ func (e *entry) key(sealers secret.Bytes) secret.Bytes {
 	return expand(sealers, "keyward root key file v1")
 }
 
-// header returns the additional authenticated data of Sealed. Entries of all versions of the file have the same.
+// header returns the additional authenticated data of Sealed. It has the first version of the file that may contain the entry.
 func (e *entry) header() []byte {
-	return fmt.Appendf(nil, "keyward root key file\x00%d\x00%s\x00%x", oneSeal, e.Kind, e.Salt)
+	version := oneSeal
+	if e.Strict {
+		version = proving
+	}
+	return fmt.Appendf(nil, "keyward root key file\x00%d\x00%s\x00%x", version, e.Kind, e.Salt)
 }
 
 func encode(f *file) ([]byte, error) {
@@ -221,13 +234,17 @@ func parse(data []byte) (*file, error) {
 	case oneSeal:
 		f.ID = 1
 		f.Seals, f.Last, f.entry = []entry{f.entry}, 1, entry{}
-	case manySeals:
-	case rotated:
+	case manySeals, rotated, proving:
 	default:
-		return nil, fmt.Errorf("version %d of the root key file is unknown, this program reads versions up to %d", f.Version, rotated)
+		return nil, fmt.Errorf("version %d of the root key file is unknown, this program reads versions up to %d", f.Version, proving)
 	}
-	if f.Version == rotated && (f.Secrets < 2 || f.Secrets > maxFileSize) || f.Version != rotated && f.Secrets != 0 {
+	isRotated := f.Version == rotated || f.Version == proving && f.Secrets != 0
+	if isRotated && (f.Secrets < 2 || f.Secrets > maxFileSize) || !isRotated && f.Secrets != 0 {
 		return nil, fmt.Errorf("%w: %d secrets in version %d", ErrDamaged, f.Secrets, f.Version)
+	}
+	needsProofs := f.isSet() || slices.ContainsFunc(f.Seals, func(e entry) bool { return e.Strict })
+	if needsProofs && f.Version != proving {
+		return nil, fmt.Errorf("%w: it demands proofs, but has version %d", ErrDamaged, f.Version)
 	}
 	if len(f.Seals) == 0 {
 		return nil, fmt.Errorf("%w: it has no seal", ErrDamaged)

@@ -93,7 +93,7 @@ func OpenSeals(data []byte, by Sealer) (*Seals, error) {
 	if s.secrets, err = f.receive(first, opener); err != nil {
 		return nil, err
 	}
-	s.ring = newRing(s.secrets, opener)
+	s.ring = newRing(s.secrets, f.proofRule, opener)
 	return s, nil
 }
 
@@ -184,7 +184,7 @@ func (s *Seals) Key() *Ring { return s.ring }
 
 // Replace returns the content of a root key file that only the sealer opens. A missing key file is created.
 func (s *Seals) Replace(sealer Sealer) ([]byte, error) {
-	_, content, err := newFile(s.secrets, sealer, true)
+	_, content, err := newFile(s.secrets, s.file.proofRule, sealer, true)
 	return content, err
 }
 
@@ -228,7 +228,7 @@ func (s *Seals) Add(sealer Sealer) (added Seal, isNew bool, err error) {
 	if !errors.Is(err, ErrWrongSeal) && !errors.Is(err, fs.ErrNotExist) {
 		return Seal{}, false, err
 	}
-	e, _, err := newEntry(s.file.Last+1, s.secrets, sealer, true)
+	e, _, err := s.file.nextEntry(s.secrets, sealer, true)
 	if err != nil {
 		return Seal{}, false, err
 	}
@@ -262,12 +262,16 @@ func (s *Seals) Content() ([]byte, error) {
 	if s.content != nil {
 		return s.content, nil
 	}
-	switch only := s.file.Seals[0]; {
-	case len(s.secrets) > 1:
-		s.file.Version = rotated
+	if len(s.secrets) > 1 {
 		if err := s.file.keepEarlier(s.secrets); err != nil {
 			return nil, err
 		}
+	}
+	switch only := s.file.Seals[0]; {
+	case s.file.isSet():
+		s.file.Version = proving
+	case len(s.secrets) > 1:
+		s.file.Version = rotated
 	case s.file.Last == 1 && only.Stored == nil:
 		only.ID = 0
 		return encode(&file{Version: oneSeal, entry: only})

@@ -120,10 +120,7 @@ func (s storing) ExistingKey(salt, stored []byte) (secret.Bytes, error) {
 // TestStoredValue opens root keys with a sealer that stores something. Earlier releases must refuse these files.
 func TestStoredValue(t *testing.T) {
 	s, file := storing{saved("correct horse battery", 10)}, KeyFile(filepath.Join(t.TempDir(), "new.key"))
-	content, err := Generate(s)
-	if err != nil {
-		t.Fatal(err)
-	}
+	content := generateWithoutProofs(s)
 	root, err := Unseal(content, s)
 	if err != nil {
 		t.Fatal(err)
@@ -194,7 +191,7 @@ func TestChangedLists(t *testing.T) {
 		"no seals":      func(f *file) { f.Seals = nil },
 		"short salt":    func(f *file) { f.Seals[1].Salt = f.Seals[1].Salt[1:] },
 		"other version": func(f *file) { f.Version = rotated },
-		"newer version": func(f *file) { f.Version = rotated + 1 },
+		"newer version": func(f *file) { f.Version = proving + 1 },
 	} {
 		f := good
 		f.Seals = slices.Clone(good.Seals)

@@ -11,23 +11,29 @@ import (
 	"keyward/internal/base/secret"
 )
 
-// Ring is the root key: its first secret, and one more for each rotation. Secrets are numbered from 1, and are never removed.
+// Ring is the root key: its first secret, and one more for each round of a rotation. Secrets are numbered from 1, and are never removed.
 //
 // The first secret seals all data and derives all keys, so a rotation changes neither ciphertexts nor tokens. A later secret covers sealed data:
 // it encrypts the data once more. Covering needs no purpose and reveals no plaintext, so the database can do it for any row.
 type Ring struct {
-	secrets atomic.Pointer[[]root] // the oldest first; it only grows
-	opener  *recipient             // of the seal that opened the ring
-	source  func() ([]byte, error) // see Follow; may be nil
+	state  atomic.Pointer[ringState]
+	opener *recipient             // of the seal that opened the ring
+	source func() ([]byte, error) // see Follow; may be nil
 }
 
-func newRing(secrets []root, opener *recipient) *Ring {
+// ringState is the newest state of the file that a Ring has read.
+type ringState struct {
+	secrets []root // the oldest first
+	proofRule
+}
+
+func newRing(secrets []root, rule proofRule, opener *recipient) *Ring {
 	r := &Ring{opener: opener}
-	r.secrets.Store(&secrets)
+	r.state.Store(&ringState{secrets, rule})
 	return r
 }
 
-func (r *Ring) all() []root { return *r.secrets.Load() }
+func (r *Ring) all() []root { return r.state.Load().secrets }
 
 // SecretID names a secret of a ring.
 type SecretID struct {

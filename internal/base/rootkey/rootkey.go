@@ -1,7 +1,7 @@
 // Package rootkey manages the installation's root key, which protects all sealed data on disk and in the database.
 //
 // Other packages never see the root key itself. They seal and open data and derive keys, each for a named purpose.
-// A rotation adds a secret to the root key (ring.go, rotate.go).
+// A rotation adds a secret to the root key (ring.go, rotate.go). The root key also proves the records in the database (proof.go).
 package rootkey
 
 import (

@@ -181,10 +181,7 @@ func TestPassphraseHoweverSaved(t *testing.T) {
 func TestEveryFieldOfTheFileIsAuthenticated(t *testing.T) {
 	dir := t.TempDir()
 	path, sealer := filepath.Join(dir, "root.json"), KeyFile(filepath.Join(dir, "seal.key"))
-	if _, err := Create(path, sealer); err != nil {
-		t.Fatal(err)
-	}
-	whole := contents(t, path)
+	whole := generateWithoutProofs(sealer)
 	for name, change := range map[string]func(*file){
 		"salt":    func(f *file) { f.Salt[0] ^= 1 },
 		"sealed":  func(f *file) { f.Sealed[len(f.Sealed)-1] ^= 1 },

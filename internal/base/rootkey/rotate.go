@@ -70,7 +70,7 @@ const earlierPurpose = "earlier secrets"
 // receive returns all secrets of the file, and authenticates the file with them.
 func (f *file) receive(first root, by *recipient) ([]root, error) {
 	secrets := []root{first}
-	if f.Version == rotated {
+	if f.secrets() > 1 {
 		e := f.entryOf(by)
 		if e == nil {
 			return nil, ErrSealRemoved
@@ -118,22 +118,22 @@ func (r *Ring) reopen(content []byte, isOwn bool) (*Seals, error) {
 		return nil, err
 	}
 	for {
-		known := r.secrets.Load()
-		secrets := *known
+		known := r.state.Load()
+		secrets := known.secrets
 		if f.secrets() > len(secrets) {
 			if secrets, err = f.receive(secrets[0], r.opener); err != nil {
 				return nil, err
 			}
 		}
-		if f.secrets() < len(secrets) || !slices.EqualFunc(*known, secrets[:len(*known)], root.equal) {
-			return nil, fmt.Errorf("%w: the stored one lacks secret %d of this process", ErrLacksSecret, len(*known))
+		if f.secrets() < len(secrets) || !slices.EqualFunc(known.secrets, secrets[:len(known.secrets)], root.equal) {
+			return nil, fmt.Errorf("%w: the stored one lacks secret %d of this process", ErrLacksSecret, len(known.secrets))
 		}
 		// A file with one seal has no MAC. It may be another installation's.
 		foreign := !isOwn && f.Version == oneSeal && f.entryOf(r.opener) == nil && !f.Seals[0].isPublished(secrets[0])
-		if foreign || !f.isAuthentic(secrets) {
+		if foreign || f.ProvenFrom < known.ProvenFrom || !f.isAuthentic(secrets) {
 			return nil, errChanged
 		}
-		if r.secrets.CompareAndSwap(known, &secrets) {
+		if r.state.CompareAndSwap(known, &ringState{secrets, f.proofRule}) {
 			return &Seals{file: f, secrets: secrets, ring: r, content: content}, nil
 		}
 	}
@@ -153,6 +153,11 @@ func (s *Seals) publish(r *recipient) {
 
 // Rotate adds a secret to the file. The ring gets it from Reopen, after the content was stored.
 func (s *Seals) Rotate() error {
+	s.file.Renewing = s.file.isSet()
+	return s.addSecret()
+}
+
+func (s *Seals) addSecret() error {
 	if s.file.entryOf(s.ring.opener) == nil {
 		return ErrSealRemoved
 	}

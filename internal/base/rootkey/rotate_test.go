@@ -22,12 +22,11 @@ func edit(content []byte, change func(*file)) []byte {
 	return must.Get(json.Marshal(f))
 }
 
-// twoSeals returns a root key with a key file and a passphrase.
+// twoSeals returns a root key with a key file and a passphrase, as 0.5.0 has made it.
 func twoSeals(t *testing.T) (content []byte, key, paper Sealer) {
 	dir := t.TempDir()
 	key, paper = KeyFile(filepath.Join(dir, "seal.key")), saved("correct horse battery", 10)
-	must.Get(Create(filepath.Join(dir, "root.key"), key))
-	return change(t, must.Get(Read(filepath.Join(dir, "root.key"))), key, adding(paper)), key, paper
+	return change(t, generateWithoutProofs(key), key, adding(paper)), key, paper
 }
 
 func TestRotation(t *testing.T) {

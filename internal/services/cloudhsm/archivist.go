@@ -55,12 +55,12 @@ func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Sc
 	if err != nil {
 		return err
 	}
-	clusters, err := a.store.AllClusters(ctx)
-	if err != nil {
-		return err
-	}
+	clusters, err := a.store.EveryCluster(ctx)
 	for _, c := range clusters { // another process may have created it, and ended
 		found(c.Scope, c.ID)
+	}
+	if err != nil {
+		return err
 	}
 	now, horizon := a.now(), a.horizon(ctx)
 	var failed error

@@ -182,6 +182,9 @@ type Store interface {
 	Clusters(ctx context.Context, scope arn.Scope) ([]*Cluster, error)
 	// AllClusters returns the clusters of all scopes, for background work.
 	AllClusters(ctx context.Context) ([]*Cluster, error)
+	// EveryCluster is AllClusters for work that removes what no cluster needs. Other lists leave out records without a valid proof. This one
+	// also returns fault.ErrNoProof then.
+	EveryCluster(ctx context.Context) ([]*Cluster, error)
 	Backup(ctx context.Context, scope arn.Scope, id string) (*Backup, error)
 	// Backups returns the backups of a scope, oldest first.
 	Backups(ctx context.Context, scope arn.Scope) ([]*Backup, error)

@@ -70,8 +70,8 @@ func (s *Service) wakeCurator() { delay.Wake(s.curating) }
 func (u *curator) review(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, makeTime)
 	defer cancel()
-	clusters, err := u.store.AllClusters(ctx)
-	if err != nil {
+	clusters, unproved := u.store.EveryCluster(ctx)
+	if err := fault.UnlessNoProof(unproved); err != nil {
 		return err
 	}
 	all, err := u.store.AllBackups(ctx)
@@ -83,7 +83,11 @@ func (u *curator) review(ctx context.Context) error {
 	for _, c := range clusters {
 		w := cmp.Or(u.watches[c.ID], new(watch))
 		watches[c.ID] = w
-		if err := errors.Join(u.reviewCluster(ctx, c, all, w), u.thinOut(ctx, c.ownBackups(all), clusters, w)); err != nil {
+		err := u.reviewCluster(ctx, c, all, w)
+		if unproved == nil { // the missing cluster may need any backup
+			err = errors.Join(err, u.thinOut(ctx, c.ownBackups(all), clusters, w))
+		}
+		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", c.ID, err))
 		}
 	}

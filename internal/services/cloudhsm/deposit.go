@@ -31,13 +31,13 @@ func (d Depositor) Deposit(ctx context.Context, found *hsmproto.Inspected, read 
 	if found.Manifest.Progress == (hsmproto.Progress{}) || !found.Initialized {
 		return true, nil // no write was acknowledged with it
 	}
-	all, err := d.Store.AllClusters(ctx)
-	if err != nil {
-		return false, err
-	}
+	all, err := d.Store.EveryCluster(ctx)
 	n := slices.IndexFunc(all, func(c *Cluster) bool {
 		return c.ID == found.ClusterID && (c.Serving() || len(c.Hsms) == 0 && c.ClusterCertificate != "")
 	})
+	if n < 0 && err != nil {
+		return false, err
+	}
 	if n < 0 && len(found.Manifest.Keys) > 0 {
 		return false, ErrUnknownCluster
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
+	"keyward/internal/base/fault"
 )
 
 // Rebuild changes the clusters of a restored database, whose HSMs are gone. The HSMs of activated clusters are made anew from the newest
@@ -70,7 +72,7 @@ func (c *Cluster) rebuild(tx Tx, now time.Time) error {
 		}
 	}
 	// A backup file has the newest backup together with an older record of the cluster, in which that backup may still be in progress.
-	if b, err := tx.Backup(c.Scope, c.Backup); err == nil && b.State == types.BackupStateReady {
+	if b, err := tx.Backup(c.Scope, c.Backup); errors.Is(err, fault.ErrNoProof) || err == nil && b.State == types.BackupStateReady {
 		c.Backup = ""
 	}
 	if err := c.abandonBackup(tx, now); err != nil {

@@ -248,7 +248,7 @@ type Deletion struct {
 }
 
 // Store stores identities. Reads see all acknowledged changes. A missing record is fault.ErrNotFound. Lists are sorted
-// by name, access keys by their creation.
+// by name, access keys by their creation. A record without a valid proof is fault.ErrNoProof, but lists outside of a Tx leave it out.
 type Store interface {
 	Reader
 	// Change runs fn in one transaction and stores the call's event in it; event is nil for background work. If Change
@@ -279,7 +279,6 @@ type Reader interface {
 	// Counts returns the lengths of all lists of a kind that are not empty, by name.
 	Counts(ctx context.Context, account string, list List) (map[string]int, error)
 	Policy(ctx context.Context, account, name string) (*ManagedPolicy, error)
-	// Policies lists policies without their versions.
 	Policies(ctx context.Context, account string) ([]*ManagedPolicy, error)
 	Provider(ctx context.Context, account, url string) (*Provider, error)
 	Providers(ctx context.Context, account string) ([]*Provider, error)
@@ -316,10 +315,10 @@ type Tx interface {
 	UpdatePolicy(*ManagedPolicy) error
 	UpdateProvider(*Provider) error
 	UpdateInstanceProfile(*InstanceProfile) error
-	// UpdateRegistration stores a provider's Registration and SealedSecret, which the other methods ignore. Releases that know neither can no
-	// longer open the database.
+	// UpdateRegistration is UpdateProvider after a change of Registration or SealedSecret. Releases that know neither can no longer open the
+	// database.
 	UpdateRegistration(*Provider) error
-	// UpdateAccessKey stores the key's status.
+	// UpdateAccessKey replaces a key that the transaction has read.
 	UpdateAccessKey(*AccessKey) error
 	// The Delete methods return fault.ErrConflict if the record has changed or is missing.
 	DeleteEntity(*Entity) error
@@ -327,12 +326,12 @@ type Tx interface {
 	DeleteProvider(*Provider) error
 	DeleteInstanceProfile(*InstanceProfile) error
 	DeleteAccessKey(*AccessKey) error
-	// LockSessions returns the sessions of the roles of all accounts, without their secrets. It must be the transaction's first call. New sessions
+	// LockSessions returns the sessions of the roles of all accounts. It must be the transaction's first call. New sessions
 	// and changes of sign-ins wait for the transaction's end, so that a flood of them cannot make it fail with conflicts.
 	LockSessions() ([]*Session, error)
 	// DeleteSessions ends sessions. It ignores missing ones.
 	DeleteSessions(ids []string) error
-	// SignIns returns the sign-ins with a holder's provider and subject, or all for nil. They lack Sealed, and are sorted by Expires.
+	// SignIns returns the sign-ins with a holder's provider and subject, or all for nil. They are sorted by Expires.
 	SignIns(of *Holder) ([]*SignIn, error)
 	// PutSignIn inserts or replaces a sign-in.
 	PutSignIn(*SignIn) error

@@ -24,9 +24,9 @@ type recorder struct {
 	failure error // of the store
 }
 
-// check notes an error other than a missing record, and returns it.
+// check notes an error that may be an outage, and returns it.
 func (r *recorder) check(err error) error {
-	if err != nil && !errors.Is(err, fault.ErrNotFound) {
+	if err != nil && !errors.Is(err, fault.ErrNotFound) && !errors.Is(err, fault.ErrNoProof) {
 		r.failure = err
 	}
 	return err

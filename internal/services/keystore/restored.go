@@ -27,3 +27,12 @@ func DisconnectAll(ctx context.Context, store Store) ([]*Record, error) {
 	}
 	return all, nil
 }
+
+// ConnectAgain makes a CONNECTED store of a restored database connect anew.
+func ConnectAgain(ctx context.Context, store Store, r *Record) error {
+	return store.Change(ctx, nil, func(tx Tx) error {
+		next := *r
+		next.State = connection.Connecting
+		return tx.Update(&next)
+	})
+}

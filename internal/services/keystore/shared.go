@@ -64,7 +64,7 @@ func (m *Manager) follow() {
 		case <-m.life.Done():
 			return
 		}
-		err := m.catchUp(m.life)
+		err := m.ReadRecords(m.life)
 		if err == nil {
 			m.readDue.Store(nil)
 			err = m.keepTestCiphertexts(m.life)
@@ -79,7 +79,8 @@ func (m *Manager) follow() {
 	}
 }
 
-func (m *Manager) catchUp(ctx context.Context) error {
+// ReadRecords reads the records of key stores again, and starts or stops connections to match them.
+func (m *Manager) ReadRecords(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	records, err := m.store.AllKeyStores(ctx)

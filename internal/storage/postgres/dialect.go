@@ -13,6 +13,8 @@ var dialect = sqlstore.Dialect{
 	ExternalStores:   21,
 	Revocations:      25,
 	Registrations:    30,
+	Proofs:           43,
+	Machines:         true,
 	LockSessions:     `LOCK TABLE sign_in, session IN SHARE ROW EXCLUSIVE MODE`, // in the order in which changes write them
 	CachesStatements: true,
 	// Rows are written in the order of the primary key, so that two transactions cannot block each other.

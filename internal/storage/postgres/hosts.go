@@ -6,8 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
-	"strings"
+	"sync/atomic"
 
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/addressbook"
@@ -16,14 +17,15 @@ import (
 )
 
 // Hosts returns the store of the machines that run HSMs.
-func (n *Node) Hosts() hosts.Store { return hostStore{n.DB, n.log.read, n.ID} }
+func (n *Node) Hosts() hosts.Store { return hostStore{n.DB, n.log.read, n.ID, &n.requests} }
 
 // NoteClientKey publishes the fingerprint of this node's key for HSMs, for hosts.State.
 func (n *Node) NoteClientKey(ctx context.Context, fingerprint string) error {
-	n.member.clientKey.Store(&fingerprint)
+	proof := n.ProveMessage("client key", n.ID, fingerprint)
+	n.member.clientKey.Store(&clientKey{&fingerprint, proof})
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Change)
 	defer cancel()
-	_, err := n.engine.control.ExecContext(ctx, `UPDATE node SET client_key = ? WHERE id = ?`, fingerprint, n.ID)
+	_, err := n.engine.control.ExecContext(ctx, `UPDATE node SET client_key = ?, proof = ? WHERE id = ?`, fingerprint, proof, n.ID)
 	return err
 }
 
@@ -32,6 +34,7 @@ type hostStore struct {
 	db   *sqlstore.DB
 	read *sql.DB
 	node string
+	sent *atomic.Int64 // the number of the node's last request
 }
 
 // change runs fn in a transaction that announces a change with the reference ref.
@@ -54,38 +57,67 @@ func (s hostStore) State(ctx context.Context) (*hosts.State, error) {
 	err := each(ctx, s.read, func(rows *sql.Rows) error {
 		var m hosts.Machine
 		var checked []byte
-		var keys string
-		err := rows.Scan(&m.ID, &m.Name, &m.Node, &m.Address, &m.Zone, &m.Beat, &checked, &state.OwnBeat, &keys)
-		state.Machines, state.ClientKeys = append(state.Machines, m), strings.Fields(keys)
+		err := rows.Scan(&m.ID, &m.Name, &m.Node, &m.Address, &m.Zone, &m.Beat, &checked, &state.OwnBeat)
+		state.Machines = append(state.Machines, m)
 		if err != nil || len(checked) == 0 {
 			return err
 		}
 		state.Checks = append(state.Checks, hosts.Checked{Host: m.ID})
 		return json.Unmarshal(checked, &state.Checks[len(state.Checks)-1])
-	}, `SELECT h.id, h.name, h.node, h.address, h.zone, coalesce(n.beat, -1), h.checked, coalesce((SELECT beat FROM node WHERE id = ?), -1),
-		(SELECT coalesce(string_agg(coalesce(client_key, ?), ' ' ORDER BY client_key), '') FROM node
-			WHERE client_key IS NOT NULL OR seal IS DISTINCT FROM 0 AND seen > clock_timestamp() - interval '20 s')
-		FROM hsm_host h LEFT JOIN node n ON n.id = h.node ORDER BY h.name, h.id`, s.node, addressbook.NoClientKey)
+	}, `SELECT h.id, h.name, h.node, h.address, h.zone, coalesce(n.beat, -1), h.checked, coalesce((SELECT beat FROM node WHERE id = ?), -1)
+		FROM hsm_host h LEFT JOIN node n ON n.id = h.node ORDER BY h.name, h.id`, s.node)
 	if err != nil || len(state.Machines) == 0 {
 		return state, err
 	}
-	err = each(ctx, s.read, func(rows *sql.Rows) error {
-		var p hosts.Place
-		var r hosts.Report
-		var text []byte
-		if err := rows.Scan(&p.HsmID, &p.Host, &p.Gone, &r.Host, &r.Node, &text); err != nil {
+	if state.Places, err = s.db.Places(ctx); err != nil {
+		return nil, err
+	}
+	return state, errors.Join(s.readClientKeys(ctx, state), s.readReports(ctx, state))
+}
+
+func (s hostStore) readClientKeys(ctx context.Context, state *hosts.State) error {
+	return each(ctx, s.read, func(rows *sql.Rows) error {
+		var node, key string
+		var proof []byte
+		if err := rows.Scan(&node, &key, &proof); err != nil {
 			return err
 		}
-		state.Places = append(state.Places, p)
-		if len(text) == 0 {
+		if key == addressbook.NoClientKey || s.db.HasProof("node", node, proof, "client key", node, key) { // the first admits nobody
+			state.ClientKeys = append(state.ClientKeys, key)
+		}
+		return nil
+	}, `SELECT id, coalesce(client_key, ?), proof FROM node
+		WHERE client_key IS NOT NULL OR seal IS DISTINCT FROM 0 AND seen > clock_timestamp() - interval '20 s' ORDER BY client_key`, addressbook.NoClientKey)
+}
+
+func (s hostStore) readReports(ctx context.Context, state *hosts.State) error {
+	return each(ctx, s.read, func(rows *sql.Rows) error {
+		var r hosts.Report
+		var text, proof []byte
+		if err := rows.Scan(&r.HsmID, &r.Host, &r.Node, &text, &proof); err != nil {
+			return err
+		}
+		isPlaced := slices.ContainsFunc(state.Places, func(p hosts.Place) bool { return p.HsmID == r.HsmID })
+		if !isPlaced || !s.db.HasProof("hsm_report", r.HsmID, proof, reportParts(r, text)...) {
 			return nil
 		}
-		r.HsmID = p.HsmID
 		state.Reports = append(state.Reports, r)
 		return json.Unmarshal(text, &state.Reports[len(state.Reports)-1])
-	}, `SELECT p.hsm, p.host, p.gone, coalesce(r.host, ''), coalesce(r.node, ''), coalesce(r.report, '')
-		FROM hsm_place p LEFT JOIN hsm_report r ON r.hsm = p.hsm ORDER BY p.hsm`)
-	return state, err
+	}, `SELECT hsm, host, node, report, proof FROM hsm_report ORDER BY hsm`)
+}
+
+// The parts of the proofs of messages. That of a reply covers its request.
+
+func reportParts(r hosts.Report, text []byte) []any {
+	return []any{"report", r.HsmID, r.Host, r.Node, text}
+}
+
+func requestParts(r hosts.Request) []any {
+	return []any{"request", r.Host, r.HsmID, r.Method, r.Body, r.Recipient, r.Sender, r.Number}
+}
+
+func replyParts(r hosts.Request, reply []byte) []any {
+	return append([]any{"reply", reply}, requestParts(r)...)
 }
 
 // each calls scan for every row of a query.
@@ -146,10 +178,7 @@ func (s hostStore) Forget(ctx context.Context, id string) error {
 }
 
 // Put implements hosts.Store.
-func (s hostStore) Put(ctx context.Context, p hosts.Place) error {
-	return s.exec(ctx, hosts.StateRef, `INSERT INTO hsm_place (hsm, host, gone) VALUES (?, ?, ?)
-		ON CONFLICT (hsm) DO UPDATE SET host = excluded.host, gone = excluded.gone`, p.HsmID, p.Host, p.Gone)
-}
+func (s hostStore) Put(ctx context.Context, p hosts.Place) error { return s.db.PutPlace(ctx, p) }
 
 // Remove implements hosts.Store.
 func (s hostStore) Remove(ctx context.Context, hsmID string) error {
@@ -162,8 +191,9 @@ func (s hostStore) Report(ctx context.Context, r hosts.Report) error {
 	if err != nil {
 		return err
 	}
-	return s.exec(ctx, hosts.StateRef, `INSERT INTO hsm_report (hsm, host, node, report) VALUES (?, ?, ?, ?)
-		ON CONFLICT (hsm) DO UPDATE SET host = excluded.host, node = excluded.node, report = excluded.report`, r.HsmID, r.Host, r.Node, string(text))
+	return s.exec(ctx, hosts.StateRef, `INSERT INTO hsm_report (hsm, host, node, report, proof) VALUES (?, ?, ?, ?, ?)
+		ON CONFLICT (hsm) DO UPDATE SET host = excluded.host, node = excluded.node, report = excluded.report, proof = excluded.proof`,
+		r.HsmID, r.Host, r.Node, string(text), s.db.ProveMessage(reportParts(r, text)...))
 }
 
 // PutChecked implements hosts.Store.
@@ -176,21 +206,27 @@ func (s hostStore) PutChecked(ctx context.Context, c hosts.Checked) error {
 }
 
 // Send implements hosts.Store.
-func (s hostStore) Send(ctx context.Context, r hosts.Request) (seq int64, err error) {
-	err = s.change(ctx, hosts.RequestRef+r.Host, func(tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, `INSERT INTO hsm_call (host, hsm, method, request) VALUES (?, ?, ?, ?) RETURNING seq`,
-			r.Host, r.HsmID, r.Method, string(r.Body)).Scan(&seq)
+func (s hostStore) Send(ctx context.Context, r *hosts.Request) error {
+	r.Sender, r.Number = s.node, s.sent.Add(1)
+	proof := s.db.ProveMessage(requestParts(*r)...)
+	return s.change(ctx, hosts.RequestRef+r.Host, func(tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `INSERT INTO hsm_call (host, hsm, method, request, recipient, sender, number, proof)
+			VALUES (?, ?, ?, ?, ?, ?, ?, ?) RETURNING seq`, r.Host, r.HsmID, r.Method, string(r.Body), r.Recipient, r.Sender, r.Number, proof).Scan(&r.Seq)
 	})
-	return seq, err
 }
 
 // Reply implements hosts.Store.
-func (s hostStore) Reply(ctx context.Context, seq int64) (reply []byte, err error) {
+func (s hostStore) Reply(ctx context.Context, r hosts.Request) (reply []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Read)
 	defer cancel()
-	err = s.read.QueryRowContext(ctx, `SELECT reply FROM hsm_call WHERE seq = ?`, seq).Scan(&reply)
-	if errors.Is(err, sql.ErrNoRows) {
-		err = fault.ErrNotFound
+	var proof []byte
+	err = s.read.QueryRowContext(ctx, `SELECT reply, reply_proof FROM hsm_call WHERE seq = ? AND (sender, number) = (?, ?)`, // a failover may use seq again
+		r.Seq, r.Sender, r.Number).Scan(&reply, &proof)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return nil, fault.ErrNotFound
+	case reply != nil && !s.db.HasProof("hsm_call", strconv.FormatInt(r.Seq, 10), proof, replyParts(r, reply)...):
+		return nil, fault.ErrNoProof
 	}
 	return reply, err
 }
@@ -217,14 +253,19 @@ func (s hostStore) Requests(ctx context.Context, host string) (all []hosts.Reque
 	defer cancel()
 	err = each(ctx, s.read, func(rows *sql.Rows) error {
 		r := hosts.Request{Host: host}
-		err := rows.Scan(&r.Seq, &r.HsmID, &r.Method, &r.Body)
-		all = append(all, r)
+		var proof []byte
+		err := rows.Scan(&r.Seq, &r.HsmID, &r.Method, &r.Body, &r.Recipient, &r.Sender, &r.Number, &proof)
+		isOwn := r.Recipient == s.node || r.Recipient == ""
+		if err == nil && isOwn && s.db.HasProof("hsm_call", strconv.FormatInt(r.Seq, 10), proof, requestParts(r)...) {
+			all = append(all, r)
+		}
 		return err
-	}, `SELECT seq, hsm, method, request FROM hsm_call WHERE host = ? AND reply IS NULL ORDER BY seq`, host)
+	}, `SELECT seq, hsm, method, request, recipient, sender, number, proof FROM hsm_call WHERE host = ? AND reply IS NULL ORDER BY seq`, host)
 	return all, err
 }
 
 // Answer implements hosts.Store.
-func (s hostStore) Answer(ctx context.Context, seq int64, reply []byte) error {
-	return s.exec(ctx, hosts.ReplyRef+strconv.FormatInt(seq, 10), `UPDATE hsm_call SET reply = ? WHERE seq = ?`, string(reply), seq)
+func (s hostStore) Answer(ctx context.Context, r hosts.Request, reply []byte) error {
+	return s.exec(ctx, hosts.ReplyRef+strconv.FormatInt(r.Seq, 10), `UPDATE hsm_call SET reply = ?, reply_proof = ? WHERE seq = ? AND (sender, number) = (?, ?)`,
+		string(reply), s.db.ProveMessage(replyParts(r, reply)...), r.Seq, r.Sender, r.Number)
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,13 @@ type membership struct {
 	// The values of the node's row.
 	seal      atomic.Int64
 	trial     atomic.Pointer[string]
-	clientKey atomic.Pointer[string]
+	clientKey atomic.Pointer[clientKey]
+}
+
+// clientKey is the result of NoteClientKey.
+type clientKey struct {
+	fingerprint *string
+	proof       []byte
 }
 
 // Poll implements follow.Log. The first result after a removal is incomplete, because Tidy has not kept changes for this node.
@@ -60,8 +67,9 @@ func (m *membership) rejoin(ctx context.Context) error {
 	if closed {
 		return fmt.Errorf("%w, and the installation is now closed", follow.ErrRemoved)
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO node (id, seal, trial, client_key) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
-		m.engine.id, m.seal.Load(), m.trial.Load(), m.clientKey.Load())
+	key := cmp.Or(m.clientKey.Load(), &clientKey{proof: []byte{}})
+	_, err = tx.ExecContext(ctx, `INSERT INTO node (id, seal, trial, client_key, proof) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
+		m.engine.id, m.seal.Load(), m.trial.Load(), key.fingerprint, key.proof)
 	if err == nil {
 		_, err = tx.ExecContext(ctx, openBatches, m.engine.id)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -45,6 +46,8 @@ type Node struct {
 	engine nodeEngine
 	poller *poller
 	member *membership
+	// requests counts the requests to machines.
+	requests atomic.Int64
 	// stopMaintenance ends lender.maintain.
 	stopMaintenance func()
 }
@@ -165,7 +168,7 @@ func (e nodeEngine) join(ctx context.Context) error {
 	if err := e.nameRun(ctx); err != nil {
 		return err
 	}
-	_, err := e.control.ExecContext(ctx, `INSERT INTO node (id, seal) VALUES (?, 0)`, e.id)
+	_, err := e.control.ExecContext(ctx, `INSERT INTO node (id, seal, proof) VALUES (?, 0, '')`, e.id)
 	return err
 }
 

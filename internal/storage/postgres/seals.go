@@ -53,6 +53,12 @@ func (n *Node) RunsWithoutTrial(ctx context.Context) (runs bool, err error) {
 	return runs, err
 }
 
+// MayWriteUnproved reports whether a process of a release without proofs has a row. A silent one keeps it for a minute, or for its grace.
+func (n *Node) MayWriteUnproved(ctx context.Context) (may bool, err error) {
+	err = n.read.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM node WHERE proof IS NULL)`).Scan(&may)
+	return may, err
+}
+
 // Trials returns a JSON array with the last NoteTrial of this node and of each live one. It has null for a node of an earlier release.
 // Commands that have joined the nodes are left out.
 func (n *Node) Trials(ctx context.Context) (array []byte, err error) {

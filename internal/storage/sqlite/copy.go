@@ -20,8 +20,10 @@ func using(path, parameters string, do func(*sql.DB) error) error {
 	return nil
 }
 
-// Renew adds newer backups of clusters to a copy of the database at from. It also updates the connections of key stores with the passwords
-// with which they log in to their clusters. It reports whether the caller must repeat it with newer backups: if a password had changed, the
+// Renew adds newer backups of clusters to a copy of the database at from. It also copies the key stores again, for the passwords
+// with which they log in to their clusters. It copies only whole rows, so that their proofs stay valid.
+//
+// It reports whether the caller must repeat it with newer backups: if a password had changed, the
 // backups may be older than the password, and a checkpoint or interim backup may have been replaced already.
 func Renew(ctx context.Context, path, from string, backups []string) (stale bool, err error) {
 	err = using(path, "", func(db *sql.DB) error {
@@ -54,12 +56,29 @@ func Renew(ctx context.Context, path, from string, backups []string) (stale bool
 		if err := renewCopies(ctx, tx, backups); err != nil {
 			return err
 		}
-		if _, err := tx.ExecContext(ctx, updateConnections); err != nil {
+		if err := renewKeyStores(ctx, tx); err != nil {
 			return err
 		}
 		return tx.Commit()
 	})
 	return stale, err
+}
+
+// renewKeyStores fails if REPLACE has removed a store because another one has its name by now.
+func renewKeyStores(ctx context.Context, tx *sql.Tx) error {
+	const count = `SELECT count(*) FROM main.key_store`
+	var before, after int
+	err := tx.QueryRowContext(ctx, count).Scan(&before)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, replaceKeyStores)
+	}
+	if err == nil {
+		err = tx.QueryRowContext(ctx, count).Scan(&after)
+	}
+	if err == nil && after != before {
+		err = errors.New("key stores were renamed meanwhile: repeat the backup")
+	}
+	return err
 }
 
 // renewCopies updates the table cluster_copy. The database lacks it while an installation of 0.3.0 runs after its program was replaced.
@@ -80,18 +99,13 @@ func renewCopies(ctx context.Context, tx *sql.Tx, backups []string) error {
 
 const (
 	// Backups of earlier releases get their serial numbers together with the next backup. Without them, they would count as newer.
-	updateSerials = `INSERT INTO main.cluster_copy SELECT id, serial, kind, x'' FROM origin.cluster_copy WHERE id IN (SELECT id FROM main.backup)
-		ON CONFLICT (id) DO UPDATE SET serial = excluded.serial WHERE serial = 0`
+	updateSerials = `REPLACE INTO main.cluster_copy SELECT * FROM origin.cluster_copy
+		WHERE serial <> 0 AND id IN (SELECT id FROM main.backup) AND id NOT IN (SELECT id FROM main.cluster_copy WHERE serial <> 0)`
 	readyBackup = `SELECT 1 FROM origin.backup WHERE id = ? AND body ->> '$.state' = 'READY'`
 	// An external key store has no cluster. It stays as it was copied, because its secret belongs to the access key ID of that moment.
 	changedPasswords = `SELECT EXISTS (SELECT 1 FROM main.key_store c JOIN origin.key_store o USING (id)
 		WHERE c.cluster_id <> '' AND (o.cluster_id, o.password, o.candidate) <> (c.cluster_id, c.password, c.candidate))`
-	// A store that was connected after the copy has no network interfaces in it. So it connects again. A rotation of the root key changes
-	// the stored passwords, but not the version.
-	updateConnections = `UPDATE main.key_store AS c SET version = o.version, cluster_id = o.cluster_id, attempt = o.attempt,
-		state = CASE WHEN o.state = 'CONNECTED' AND c.state <> 'CONNECTED' THEN 'CONNECTING' ELSE o.state END,
-		error_code = o.error_code, last_error_code = o.last_error_code, password = o.password, candidate = o.candidate, client = o.client
-		FROM origin.key_store o WHERE o.id = c.id AND c.cluster_id <> '' AND (o.version, o.password, o.candidate) <> (c.version, c.password, c.candidate)`
+	replaceKeyStores = `REPLACE INTO main.key_store SELECT * FROM origin.key_store WHERE id IN (SELECT id FROM main.key_store WHERE cluster_id <> '')`
 )
 
 // Check returns an error if a copy is damaged.

@@ -14,8 +14,8 @@ import (
 // TestRenewNoticesReplacedBackups renews a copy with backups of which some were replaced since they were reported, as checkpoints are.
 func TestRenewNoticesReplacedBackups(t *testing.T) {
 	origin, copied := sqlitetest.Create(t, t.TempDir()), sqlitetest.Create(t, t.TempDir())
-	execute(t, origin, `INSERT INTO backup VALUES ('', '', 'ready', 1, 0, '{"state":"READY"}'), ('', '', 'deleted', 1, 0, '{"state":"DELETED"}')`)
-	execute(t, copied, `INSERT INTO backup VALUES ('', '', 'deleted', 0, 0, '{"state":"READY"}')`)
+	execute(t, origin, `INSERT INTO backup (account, region, id, version, created_ms, body) VALUES ('', '', 'ready', 1, 0, '{"state":"READY"}'), ('', '', 'deleted', 1, 0, '{"state":"DELETED"}')`)
+	execute(t, copied, `INSERT INTO backup (account, region, id, version, created_ms, body) VALUES ('', '', 'deleted', 0, 0, '{"state":"READY"}')`)
 	for id, want := range map[string]bool{"ready": false, "deleted": true, "removed": true} {
 		if stale, err := sqlite.Renew(t.Context(), copied, origin, []string{id, "ready"}); err != nil || stale != want {
 			t.Errorf("with the backup %q: stale is %t, %v", id, stale, err)

@@ -2,31 +2,63 @@ package sqlstore
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"keyward/internal/base/arn"
 	"keyward/internal/services/cloudhsm"
 )
 
+// backupTable has the hash of a backup's contents, so their parts need no proofs.
+var backupTable = describe(
+	layout{name: "backup", key: 3, beside: ofCopy("serial") + ofCopy("kind") + ofCopy("proof"), material: true},
+	func(b *cloudhsm.Backup) []field {
+		return []field{
+			{"account", &b.Scope.Account}, {"region", &b.Scope.Region}, {"id", &b.ID},
+			{"version", &b.Version}, {"created_ms", asMillis(&b.Created)}, {"body", asJSON(b)},
+		}
+	}).then(openCopy)
+
+// copyTable has further fields of backups. A backup of an earlier release may have no row.
+var copyTable = describe(layout{name: "cluster_copy", key: 1}, func(b *cloudhsm.Backup) []field {
+	return []field{{"id", &b.ID}, {"serial", &b.Serial}, {"kind", &b.Kind}}
+})
+
+func ofCopy(column string) string {
+	return `, (SELECT c.` + column + ` FROM cluster_copy c WHERE c.id = backup.id)`
+}
+
+func openCopy(b *cloudhsm.Backup, v verifier, r row) error {
+	if r.beside[0] == nil {
+		return nil
+	}
+	proof, _ := r.beside[2].([]byte)
+	return copyTable.open(v, row{values: []any{b.ID, r.beside[0], r.beside[1]}, proof: proof}, b)
+}
+
+type manifest struct {
+	id     string
+	sealed []byte
+}
+
+// manifestTable is the large column of cluster_copy. It needs no proof: it is sealed, and has the hash of its backup.
+var manifestTable = describe(layout{name: "cluster_copy", key: 1, sealed: []string{"manifest"}}, func(m *manifest) []field {
+	return []field{{"id", &m.id}, {"manifest", &m.sealed}}
+})
+
+// Lists leave out backups without a valid proof, as if they were missing. Nothing is deleted because a backup is missing.
+var (
+	selectBackup = backupTable.by("account, region, id", "")
+	listBackups  = backupTable.by("account, region", ` ORDER BY created_ms, id`)
+)
+
 const (
-	backupColumns = `account, region, id, version, created_ms, body`
-	fromBackups   = `SELECT ` + backupColumns + `, coalesce(serial, 0), coalesce(kind, '') FROM backup LEFT JOIN cluster_copy USING (id)`
-	selectBackup  = fromBackups + ` WHERE account = ? AND region = ? AND id = ?`
-	listBackups   = fromBackups + ` WHERE account = ? AND region = ? ORDER BY created_ms, id`
-	allBackups    = fromBackups + ` ORDER BY created_ms, id`
-	insertBackup  = `INSERT INTO backup (` + backupColumns + `) VALUES (?, ?, ?, ?, ?, ?)`
-	updateBackup  = `UPDATE backup SET version = version + 1, body = ?
-		WHERE account = ? AND region = ? AND id = ? AND version = ?`
 	deleteBackup = `DELETE FROM backup WHERE account = ? AND region = ? AND id = ? AND version = ?`
 
-	putCopy = `INSERT INTO cluster_copy (id, serial, kind, manifest) VALUES (?, ?, ?, ?)
-		ON CONFLICT (id) DO UPDATE SET serial = excluded.serial, kind = excluded.kind`
-	putManifest = `INSERT INTO cluster_copy (id, serial, kind, manifest) VALUES (?, 0, '', ?)
-		ON CONFLICT (id) DO UPDATE SET manifest = excluded.manifest`
-	selectManifest = `SELECT manifest` + andOldestSecret + ` FROM cluster_copy WHERE id = ? AND length(manifest) > 0`
-	deleteCopy     = `DELETE FROM cluster_copy WHERE id = ?`
-	selectKmsKeys  = `SELECT k.account, k.region, k.id, k.backing_key_id, s.cluster_id,
+	insertCopy  = `INSERT INTO cluster_copy (id, serial, kind, proof, manifest) VALUES (?, ?, ?, ?, ?) ON CONFLICT (id) DO UPDATE SET `
+	putCopy     = insertCopy + `serial = excluded.serial, kind = excluded.kind, proof = excluded.proof`
+	putManifest = insertCopy + `manifest = excluded.manifest`
+	deleteCopy  = `DELETE FROM cluster_copy WHERE id = ?`
+	// selectKmsKeys verifies nothing. Its keys only keep backups, so a forged row can do no more than a deleted one.
+	selectKmsKeys = `SELECT k.account, k.region, k.id, k.backing_key_id, s.cluster_id,
 		(SELECT coalesce(min(a.name), '') FROM kms_alias a WHERE a.account = k.account AND a.region = k.region AND a.key_id = k.id)
 		FROM key_store s JOIN kms_key k ON k.store_id = s.id
 		WHERE k.store_id <> '' AND s.cluster_id <> '' ORDER BY k.created_ms, k.id`
@@ -37,16 +69,15 @@ const (
 )
 
 func (s clusters) Backup(ctx context.Context, scope arn.Scope, id string) (*cloudhsm.Backup, error) {
-	return readBackup(ctx, s.db.read, scope, id)
+	return selectBackup.one(ctx, s.db.read, scope.Account, scope.Region, id)
 }
 
 func (s clusters) Backups(ctx context.Context, scope arn.Scope) ([]*cloudhsm.Backup, error) {
-	return readBackups(ctx, s.db.read, scope)
+	return listBackups.proved(ctx, s.db.read, scope.Account, scope.Region)
 }
 
 func (s clusters) AllBackups(ctx context.Context) ([]*cloudhsm.Backup, error) {
-	rows, err := s.db.read.QueryContext(ctx, allBackups)
-	return collect(rows, err, scanBackup)
+	return backupTable.by("", ` ORDER BY created_ms, id`).proved(ctx, s.db.read)
 }
 
 func (s clusters) BackupPart(ctx context.Context, id string, number int) (data []byte, err error) {
@@ -54,11 +85,12 @@ func (s clusters) BackupPart(ctx context.Context, id string, number int) (data [
 	return data, asNotFound(err)
 }
 
-func (s clusters) Manifest(ctx context.Context, id string) (sealed []byte, err error) {
-	var oldest oldestSecret
-	err = s.db.read.QueryRowContext(ctx, selectManifest, id).Scan(&sealed, &oldest)
-	oldest.refuseOlder(&sealed)
-	return sealed, asNotFound(err)
+func (s clusters) Manifest(ctx context.Context, id string) ([]byte, error) {
+	m, err := manifestTable.by("id", ` AND length(manifest) > 0`).one(ctx, s.db.read, id)
+	if err != nil {
+		return nil, err
+	}
+	return m.sealed, nil
 }
 
 func (s clusters) KmsKeys(ctx context.Context) ([]cloudhsm.KmsKey, error) {
@@ -69,63 +101,26 @@ func (s clusters) KmsKeys(ctx context.Context) ([]cloudhsm.KmsKey, error) {
 	})
 }
 
-func readBackup(ctx context.Context, q queryer, scope arn.Scope, id string) (*cloudhsm.Backup, error) {
-	b, err := scanBackup(q.QueryRowContext(ctx, selectBackup, scope.Account, scope.Region, id))
-	return b, asNotFound(err)
-}
-
-func readBackups(ctx context.Context, q queryer, scope arn.Scope) ([]*cloudhsm.Backup, error) {
-	rows, err := q.QueryContext(ctx, listBackups, scope.Account, scope.Region)
-	return collect(rows, err, scanBackup)
-}
-
-func scanBackup(row scanner) (*cloudhsm.Backup, error) {
-	var b cloudhsm.Backup
-	var created int64
-	var body []byte
-	if err := row.Scan(&b.Scope.Account, &b.Scope.Region, &b.ID, &b.Version, &created, &body, &b.Serial, &b.Kind); err != nil {
-		return nil, err
-	}
-	b.Created = fromMillis(created)
-	if err := json.Unmarshal(body, &b); err != nil {
-		return nil, fmt.Errorf("reading backup %s: %w", b.ID, err)
-	}
-	return &b, nil
-}
-
 func (t clusterTx) Backup(scope arn.Scope, id string) (*cloudhsm.Backup, error) {
-	return readBackup(t.ctx, t.tx, scope, id)
+	return selectBackup.one(t.ctx, t, scope.Account, scope.Region, id)
 }
 
 func (t clusterTx) Backups(scope arn.Scope) ([]*cloudhsm.Backup, error) {
-	return readBackups(t.ctx, t.tx, scope)
+	return listBackups.proved(t.ctx, t, scope.Account, scope.Region)
 }
 
 func (t clusterTx) InsertBackup(b *cloudhsm.Backup) error {
-	body, err := json.Marshal(b)
-	if err != nil {
-		return fmt.Errorf("writing backup %s: %w", b.ID, err)
-	}
-	if err := t.insert(insertBackup, b.Scope.Account, b.Scope.Region, b.ID, b.Version, millis(b.Created), string(body)); err != nil {
+	if err := backupTable.insert(t.transaction, b); err != nil {
 		return err
 	}
-	return t.putCopy(b)
-}
-
-func (t clusterTx) putCopy(b *cloudhsm.Backup) error {
-	return t.exec(putCopy, b.ID, b.Serial, string(b.Kind), []byte{})
+	return copyTable.write(t.transaction, b, nil, putCopy, []byte{})
 }
 
 func (t clusterTx) UpdateBackup(b *cloudhsm.Backup) error {
-	body, err := json.Marshal(b)
-	if err != nil {
-		return fmt.Errorf("writing backup %s: %w", b.ID, err)
-	}
-	if err := t.swap(updateBackup, string(body), b.Scope.Account, b.Scope.Region, b.ID, b.Version); err != nil {
+	if err := backupTable.update(t.transaction, b, &b.Version); err != nil {
 		return err
 	}
-	b.Version++
-	return t.putCopy(b)
+	return copyTable.write(t.transaction, b, nil, putCopy, []byte{})
 }
 
 func (t clusterTx) DeleteBackup(b *cloudhsm.Backup) error {
@@ -136,10 +131,11 @@ func (t clusterTx) DeleteBackup(b *cloudhsm.Backup) error {
 }
 
 func (t clusterTx) PutManifest(id string, sealed []byte) error {
-	if err := t.cover(&sealed); err != nil {
+	covered, err := manifestTable.stored(t.transaction, &manifest{id, sealed})
+	if err != nil {
 		return err
 	}
-	return t.exec(putManifest, id, sealed)
+	return copyTable.write(t.transaction, &cloudhsm.Backup{ID: id}, nil, putManifest, covered[1])
 }
 
 func (t clusterTx) PutBackupPart(id string, number int, data []byte) error {

@@ -2,8 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
@@ -15,89 +13,56 @@ func (db *DB) CloudHSM() cloudhsm.Store { return clusters{db} }
 
 type clusters struct{ db *DB }
 
-const (
-	clusterColumns = `account, region, id, version, created_ms, body`
-	selectCluster  = `SELECT ` + clusterColumns + ` FROM cluster WHERE account = ? AND region = ? AND id = ?`
-	listClusters   = `SELECT ` + clusterColumns + ` FROM cluster WHERE account = ? AND region = ? ORDER BY created_ms, id`
-	allClusters    = `SELECT ` + clusterColumns + ` FROM cluster ORDER BY created_ms, id`
-	insertCluster  = `INSERT INTO cluster (` + clusterColumns + `) VALUES (?, ?, ?, ?, ?, ?)`
-	updateCluster  = `UPDATE cluster SET version = version + 1, body = ?
-		WHERE account = ? AND region = ? AND id = ? AND version = ?`
-	deleteCluster = `DELETE FROM cluster WHERE account = ? AND region = ? AND id = ? AND version = ?`
+var clusterTable = describe(layout{name: "cluster", key: 3, material: true}, func(c *cloudhsm.Cluster) []field {
+	return []field{
+		{"account", &c.Scope.Account}, {"region", &c.Scope.Region}, {"id", &c.ID},
+		{"version", &c.Version}, {"created_ms", asMillis(&c.Created)}, {"body", asJSON(c)},
+	}
+})
+
+var (
+	selectCluster = clusterTable.by("account, region, id", "")
+	listClusters  = clusterTable.by("account, region", ` ORDER BY created_ms, id`)
+	allClusters   = clusterTable.by("", ` ORDER BY created_ms, id`)
 )
 
 func (s clusters) Cluster(ctx context.Context, scope arn.Scope, id string) (*cloudhsm.Cluster, error) {
-	return readCluster(ctx, s.db.read, scope, id)
+	return selectCluster.one(ctx, s.db.read, scope.Account, scope.Region, id)
 }
 
 func (s clusters) Clusters(ctx context.Context, scope arn.Scope) ([]*cloudhsm.Cluster, error) {
-	return readClusters(ctx, s.db.read, scope)
+	return listClusters.proved(ctx, s.db.read, scope.Account, scope.Region)
 }
 
 func (s clusters) AllClusters(ctx context.Context) ([]*cloudhsm.Cluster, error) {
-	rows, err := s.db.read.QueryContext(ctx, allClusters)
-	return collect(rows, err, scanCluster)
+	return allClusters.proved(ctx, s.db.read)
+}
+
+func (s clusters) EveryCluster(ctx context.Context) ([]*cloudhsm.Cluster, error) {
+	return allClusters.all(ctx, s.db.read)
 }
 
 func (s clusters) Change(ctx context.Context, event *audit.Event, fn func(cloudhsm.Tx) error) error {
 	return s.db.changeUncached(ctx, event, ClusterStore, func(t transaction) error { return fn(clusterTx{t}) })
 }
 
-func readCluster(ctx context.Context, q queryer, scope arn.Scope, id string) (*cloudhsm.Cluster, error) {
-	c, err := scanCluster(q.QueryRowContext(ctx, selectCluster, scope.Account, scope.Region, id))
-	return c, asNotFound(err)
-}
-
-func readClusters(ctx context.Context, q queryer, scope arn.Scope) ([]*cloudhsm.Cluster, error) {
-	rows, err := q.QueryContext(ctx, listClusters, scope.Account, scope.Region)
-	return collect(rows, err, scanCluster)
-}
-
-func scanCluster(row scanner) (*cloudhsm.Cluster, error) {
-	var c cloudhsm.Cluster
-	var created int64
-	var body []byte
-	if err := row.Scan(&c.Scope.Account, &c.Scope.Region, &c.ID, &c.Version, &created, &body); err != nil {
-		return nil, err
-	}
-	c.Created = fromMillis(created)
-	if err := json.Unmarshal(body, &c); err != nil {
-		return nil, fmt.Errorf("reading cluster %s: %w", c.ID, err)
-	}
-	return &c, nil
-}
-
 // clusterTx implements cloudhsm.Tx.
 type clusterTx struct{ transaction }
 
 func (t clusterTx) Cluster(scope arn.Scope, id string) (*cloudhsm.Cluster, error) {
-	return readCluster(t.ctx, t.tx, scope, id)
+	return selectCluster.one(t.ctx, t, scope.Account, scope.Region, id)
 }
 
 func (t clusterTx) Clusters(scope arn.Scope) ([]*cloudhsm.Cluster, error) {
-	return readClusters(t.ctx, t.tx, scope)
+	return listClusters.proved(t.ctx, t, scope.Account, scope.Region)
 }
 
-func (t clusterTx) Insert(c *cloudhsm.Cluster) error {
-	body, err := json.Marshal(c)
-	if err != nil {
-		return fmt.Errorf("writing cluster %s: %w", c.ID, err)
-	}
-	return t.insert(insertCluster, c.Scope.Account, c.Scope.Region, c.ID, c.Version, millis(c.Created), string(body))
-}
+func (t clusterTx) Insert(c *cloudhsm.Cluster) error { return clusterTable.insert(t.transaction, c) }
 
 func (t clusterTx) Update(c *cloudhsm.Cluster) error {
-	body, err := json.Marshal(c)
-	if err != nil {
-		return fmt.Errorf("writing cluster %s: %w", c.ID, err)
-	}
-	err = t.swap(updateCluster, string(body), c.Scope.Account, c.Scope.Region, c.ID, c.Version)
-	if err == nil {
-		c.Version++
-	}
-	return err
+	return clusterTable.update(t.transaction, c, &c.Version)
 }
 
 func (t clusterTx) Delete(c *cloudhsm.Cluster) error {
-	return t.swap(deleteCluster, c.Scope.Account, c.Scope.Region, c.ID, c.Version)
+	return t.swap(`DELETE FROM cluster WHERE account = ? AND region = ? AND id = ? AND version = ?`, c.Scope.Account, c.Scope.Region, c.ID, c.Version)
 }

@@ -2,32 +2,33 @@ package sqlstore
 
 import (
 	"slices"
+	"strings"
 
 	"keyward/internal/services/kms/keys"
 )
 
 // Statements whose plans are tested.
-const (
-	SelectKey           = selectKey
-	SelectRelated       = selectRelated
-	SelectTagged        = selectTagged
-	SelectAlias         = selectAlias
-	SelectAliases       = selectAliases
-	AliasesOfKey        = aliasesOfKey
+var (
+	SelectKey           = selectKey.text()
+	SelectRelated       = selectRelated.text()
+	SelectTagged        = selectTagged.text()
+	SelectAlias         = selectAlias.text()
+	SelectAliases       = selectAliases.text()
+	AliasesOfKey        = aliasesOfKey.text()
 	CountAliases        = countAliases
 	KeysPendingDeletion = keysPendingDeletion
 	NextExpiry          = nextExpiry
 	DeletionsOf         = deletionsOf
 	ExpiriesOf          = expiriesOf
 	WaitingPrimaries    = waitingPrimaries
-	GrantsTo            = grantsTo
+	GrantsTo            = grantsTo.text()
 	KeyStoreHasKeys     = keyStoreHasKeys
 	DayTotal            = dayTotal
 	SelectMinutes       = selectMinutes
 	ExpiredSegments     = expiredSegments
 	TrailAccounts       = trailAccounts
 	ListLogs            = listLogs
-	SelectListed        = selectListed
+	SelectListed        = selectListed.text()
 	ListLength          = listLength
 	SelectLengths       = selectLengths
 	Undigested          = undigested
@@ -41,11 +42,24 @@ const (
 
 // ListGrants returns the statement for a page of a key's grants.
 func ListGrants(f keys.GrantFilter) string {
-	query, _ := listGrants(f)
-	return query
+	q, _ := listGrants(f)
+	return q.text()
 }
+
+func (q query[T]) text() string { return q.selectSQL(true) + q.rest }
 
 // IsSealedColumn reports whether a rotation of the root key covers a column, such as "kms_key.wrapped".
 func IsSealedColumn(name string) bool {
-	return slices.ContainsFunc(sealedColumns, func(c sealedColumn) bool { return c.table+"."+c.column == name })
+	table, column, _ := strings.Cut(name, ".")
+	return slices.ContainsFunc(append(new(DB).allTables(), manifestTable.layout), func(l *layout) bool {
+		return l.name == table && slices.Contains(l.sealed, column)
+	})
+}
+
+// ProvedTables returns the names of the tables whose rows have proofs.
+func (db *DB) ProvedTables() (names []string) {
+	for _, l := range db.allTables() {
+		names = append(names, l.name)
+	}
+	return names
 }

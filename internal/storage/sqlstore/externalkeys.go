@@ -2,63 +2,87 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
+	"encoding/json"
 	"errors"
 
 	"keyward/internal/api/xks"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/keystore"
+	"keyward/internal/services/kms/keys"
 )
 
-const insertTestCiphertext = `INSERT INTO kms_test_ciphertext (account, region, key_id, ciphertext) VALUES (?, ?, ?, ?)
-	ON CONFLICT (account, region, key_id) DO `
+// keyTest is the test ciphertext of a key in an external key store, as JSON.
+type keyTest struct {
+	key        keys.KeyRef
+	ciphertext string
+}
+
+var testTable = describe(layout{name: "kms_test_ciphertext", key: 3}, func(t *keyTest) []field {
+	return []field{{"account", &t.key.Scope.Account}, {"region", &t.key.Scope.Region}, {"key_id", &t.key.ID}, {"ciphertext", &t.ciphertext}}
+})
+
+const isExternal = ` AND origin = 'EXTERNAL_KEY_STORE'`
+
+func externalKey(k *keys.Key) keystore.ExternalKey {
+	return keystore.ExternalKey{Scope: k.Scope, KeyID: k.ID, XksKeyID: k.Material.BackingKeyID}
+}
 
 // EnabledExternalKeys implements keystore.Store.
-func (s keyStores) EnabledExternalKeys(ctx context.Context, storeID string) ([]keystore.ExternalKey, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT account, region, id, backing_key_id FROM kms_key
-		WHERE store_id = ? AND origin = 'EXTERNAL_KEY_STORE' AND state = 'Enabled' ORDER BY backing_key_id`, storeID)
-	return collect(rows, err, func(row scanner) (k keystore.ExternalKey, err error) {
-		err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.KeyID, &k.XksKeyID)
-		return k, err
-	})
+func (s keyStores) EnabledExternalKeys(ctx context.Context, storeID string) (enabled []keystore.ExternalKey, _ error) {
+	all, err := keyTable.by("store_id, state", isExternal+` ORDER BY backing_key_id`).proved(ctx, s.db.read, storeID, "Enabled")
+	for _, k := range all {
+		enabled = append(enabled, externalKey(k))
+	}
+	return enabled, err
 }
 
 // TestCiphertext implements keystore.Store.
-func (s keyStores) TestCiphertext(ctx context.Context, k keystore.ExternalKey) (c *xks.Ciphertext, err error) {
-	err = s.db.read.QueryRowContext(ctx, `SELECT ciphertext FROM kms_test_ciphertext WHERE account = ? AND region = ? AND key_id = ?`,
-		k.Scope.Account, k.Scope.Region, k.KeyID).Scan(asJSON(&c))
-	if errors.Is(err, sql.ErrNoRows) {
+func (s keyStores) TestCiphertext(ctx context.Context, k keystore.ExternalKey) (c *xks.Ciphertext, _ error) {
+	t, err := testTable.by("account, region, key_id", "").one(ctx, s.db.read, k.Scope.Account, k.Scope.Region, k.KeyID)
+	if errors.Is(err, fault.ErrNotFound) {
 		return nil, nil
+	}
+	if err == nil {
+		err = asJSON(&c).Scan(t.ciphertext)
 	}
 	return c, err
 }
 
 // TestCiphertexts implements keystore.Store.
 func (s keyStores) TestCiphertexts(ctx context.Context) (map[keystore.ExternalKey]*xks.Ciphertext, error) {
-	all := make(map[keystore.ExternalKey]*xks.Ciphertext)
-	rows, err := s.db.read.QueryContext(ctx, `SELECT k.account, k.region, k.id, k.backing_key_id, t.ciphertext
-		FROM kms_test_ciphertext t JOIN kms_key k ON k.account = t.account AND k.region = t.region AND k.id = t.key_id`)
-	_, err = collect(rows, err, func(row scanner) (k keystore.ExternalKey, err error) {
-		var text []byte
+	tests, err := testTable.by("", "").proved(ctx, s.db.read)
+	all, texts := make(map[keystore.ExternalKey]*xks.Ciphertext), make(map[keys.KeyRef]string)
+	if err != nil || len(tests) == 0 {
+		return all, err
+	}
+	for _, t := range tests {
+		texts[t.key] = t.ciphertext
+	}
+	external, err := keyTable.by("", isExternal).proved(ctx, s.db.read)
+	for _, k := range external {
 		var c *xks.Ciphertext
-		if err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.KeyID, &k.XksKeyID, &text); err == nil && asJSON(&c).Scan(text) == nil {
-			all[k] = c
+		if asJSON(&c).Scan(texts[keys.KeyRef{Scope: k.Scope, ID: k.ID}]) == nil {
+			all[externalKey(k)] = c
 		}
-		return k, err
-	})
+	}
 	return all, err
 }
 
 func (t keyStoreTx) AddTestCiphertext(k keystore.ExternalKey, c xks.Ciphertext) error {
-	return t.storeTestCiphertext(`NOTHING`, k, c)
+	return t.storeTestCiphertext(testTable.insertSQL, k, c)
 }
 
 func (t keyStoreTx) ReplaceTestCiphertext(k keystore.ExternalKey, c xks.Ciphertext) error {
-	return t.storeTestCiphertext(`UPDATE SET ciphertext = excluded.ciphertext`, k, c)
+	return t.storeTestCiphertext(testTable.upsertSQL, k, c)
 }
 
 // storeTestCiphertext also reports the change, because nodes with a grace keep test ciphertexts in memory.
-func (t keyStoreTx) storeTestCiphertext(onConflict string, k keystore.ExternalKey, c xks.Ciphertext) error {
-	if err := t.exec(insertTestCiphertext+onConflict, k.Scope.Account, k.Scope.Region, k.KeyID, asJSON(&c)); err != nil {
+func (t keyStoreTx) storeTestCiphertext(statement string, k keystore.ExternalKey, c xks.Ciphertext) error {
+	text, err := json.Marshal(&c)
+	if err == nil {
+		err = testTable.write(t.transaction, &keyTest{keys.KeyRef{Scope: k.Scope, ID: k.KeyID}, string(text)}, nil, statement)
+	}
+	if err != nil {
 		return err
 	}
 	return t.changed()

@@ -1,8 +1,6 @@
 package sqlstore
 
 import (
-	"database/sql"
-
 	"keyward/internal/base/fault"
 	"keyward/internal/services/identity"
 )
@@ -11,70 +9,45 @@ import (
 type identityTx struct {
 	identityReader
 	transaction
-	insertEntity, updateEntity *sql.Stmt
 }
 
-const (
-	insertEntity = `INSERT INTO iam_entity (` + entityColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
-	updateEntity = `UPDATE iam_entity SET version = version + 1, name = ?, path = ?, boundary = ?, attached = ?, inline = ?,
-		groups = ?, tags = ?, role = ? WHERE id = ? AND version = ?`
-)
-
 func (t identityTx) InsertAccount(a *identity.Account) error {
-	return t.insert(`INSERT INTO account (id, name, created_ms) VALUES (?, ?, ?)`, a.ID, a.Name, millis(a.Created))
+	return accountTable.insert(t.transaction, a)
 }
 
 func (t identityTx) SetAlias(account, alias string) error {
 	if err := t.exec(`DELETE FROM account_alias WHERE account = ?`, account); err != nil || alias == "" {
 		return err
 	}
-	return t.insert(`INSERT INTO account_alias (account, alias) VALUES (?, ?)`, account, alias)
+	return accountAliasTable.insert(t.transaction, &accountAlias{account, alias})
 }
 
 func (t identityTx) SetOrganization(path string) error {
-	return t.exec(putSetting, organizationSetting, []byte(path))
+	return t.storeSetting(organizationSetting, []byte(path))
 }
 
 func (t identityTx) InsertEntity(e *identity.Entity) error {
-	result, err := t.tx.StmtContext(t.ctx, t.insertEntity).ExecContext(t.ctx,
-		e.Account, e.Kind, e.Name, e.ID, e.Version, e.Path, millis(e.Created), e.Boundary,
-		asJSON(&e.Attached), asJSON(&e.Inline), asJSON(&e.Groups), asJSON(&e.Tags), asJSON(&e.Role))
-	return t.requireChange(fault.ErrExists, result, err)
+	return entityTable.insert(t.transaction, e)
 }
 
 func (t identityTx) InsertPolicy(p *identity.ManagedPolicy) error {
-	return t.insert(`INSERT INTO iam_policy (`+managedColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		p.Account, p.Name, p.ID, p.Version, p.Path, p.Description, millis(p.Created), millis(p.Updated), p.Default,
-		asJSON(&p.Versions), p.Next, asJSON(&p.Tags))
+	return policyTable.insert(t.transaction, p)
 }
 
 func (t identityTx) InsertProvider(p *identity.Provider) error {
-	return t.insert(`INSERT INTO iam_provider (`+storedProviderColumns+`, authorities, confined) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		p.Account, p.URL, p.Version, p.Plain, asJSON(&p.Clients), asJSON(&p.Thumbprints), millis(p.Created), asJSON(&p.Tags), p.Authorities, p.Confined)
+	return providerTable.insert(t.transaction, p)
 }
 
 func (t identityTx) InsertInstanceProfile(p *identity.InstanceProfile) error {
-	return t.insert(`INSERT INTO iam_instance_profile (`+profileColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
-		p.Account, p.Name, p.ID, p.Version, p.Path, millis(p.Created), p.RoleID, asJSON(&p.Tags))
+	return profileTable.insert(t.transaction, p)
 }
 
 func (t identityTx) InsertAccessKey(k *identity.AccessKey) error {
-	sealed := k.SealedSecret
-	if err := t.cover(&sealed); err != nil {
-		return err
-	}
-	return t.insert(`INSERT INTO access_key (`+storedAccessKeyColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		k.AccessKeyID, k.Account, k.PrincipalID, k.Status, sealed, millis(k.Created),
-		millis(k.LastUsed.Time), k.LastUsed.Service, k.LastUsed.Region)
+	return accessKeyTable.insert(t.transaction, k)
 }
 
 func (t identityTx) InsertSession(s *identity.Session) error {
-	sealed := s.SealedSecret
-	if err := t.cover(&sealed); err != nil {
-		return err
-	}
-	return t.insert(`INSERT INTO session (`+storedSessionColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`,
-		s.AccessKeyID, s.Account, s.PrincipalID, sealed, s.TokenHash, millis(s.Created), millis(s.Expires), asJSON(&s.SessionFacts))
+	return sessionTable.insert(t.transaction, s)
 }
 
 func (t identityTx) InsertDeletion(d *identity.Deletion) error {
@@ -82,63 +55,30 @@ func (t identityTx) InsertDeletion(d *identity.Deletion) error {
 }
 
 func (t identityTx) UpdateEntity(e *identity.Entity) error {
-	result, err := t.tx.StmtContext(t.ctx, t.updateEntity).ExecContext(t.ctx,
-		e.Name, e.Path, e.Boundary, asJSON(&e.Attached), asJSON(&e.Inline), asJSON(&e.Groups), asJSON(&e.Tags), asJSON(&e.Role),
-		e.ID, e.Version)
-	err = t.requireChange(fault.ErrConflict, result, err)
-	if err == nil {
-		e.Version++
-	}
-	return err
+	return entityTable.update(t.transaction, e, &e.Version)
 }
 
 func (t identityTx) UpdatePolicy(p *identity.ManagedPolicy) error {
-	err := t.swap(`UPDATE iam_policy SET version = version + 1, updated_ms = ?, in_effect = ?, versions = ?, next = ?, tags = ?
-		WHERE id = ? AND version = ?`,
-		millis(p.Updated), p.Default, asJSON(&p.Versions), p.Next, asJSON(&p.Tags), p.ID, p.Version)
-	if err == nil {
-		p.Version++
-	}
-	return err
+	return policyTable.update(t.transaction, p, &p.Version)
 }
 
 func (t identityTx) UpdateProvider(p *identity.Provider) error {
-	err := t.swap(`UPDATE iam_provider SET version = version + 1, clients = ?, thumbprints = ?, authorities = ?, tags = ?
-		WHERE account = ? AND url = ? AND version = ?`,
-		asJSON(&p.Clients), asJSON(&p.Thumbprints), p.Authorities, asJSON(&p.Tags), p.Account, p.URL, p.Version)
-	if err == nil {
-		p.Version++
-	}
-	return err
+	return providerTable.update(t.transaction, p, &p.Version)
 }
 
 func (t identityTx) UpdateRegistration(p *identity.Provider) error {
 	if err := t.requireSchema(t.db.dialect.Registrations); err != nil { // earlier releases would accept the client's tokens from anyone
 		return err
 	}
-	sealed := p.SealedSecret
-	if err := t.cover(&sealed); err != nil {
-		return err
-	}
-	err := t.swap(`UPDATE iam_provider SET version = version + 1, registration = ?, client_secret = ? WHERE account = ? AND url = ? AND version = ?`,
-		asJSON(&p.Registration), append([]byte{}, sealed...), p.Account, p.URL, p.Version)
-	if err == nil {
-		p.Version++
-	}
-	return err
+	return t.UpdateProvider(p)
 }
 
 func (t identityTx) UpdateInstanceProfile(p *identity.InstanceProfile) error {
-	err := t.swap(`UPDATE iam_instance_profile SET version = version + 1, role_id = ?, tags = ? WHERE id = ? AND version = ?`,
-		p.RoleID, asJSON(&p.Tags), p.ID, p.Version)
-	if err == nil {
-		p.Version++
-	}
-	return err
+	return profileTable.update(t.transaction, p, &p.Version)
 }
 
 func (t identityTx) UpdateAccessKey(k *identity.AccessKey) error {
-	return t.swap(`UPDATE access_key SET status = ? WHERE id = ?`, k.Status, k.AccessKeyID)
+	return accessKeyTable.write(t.transaction, k, fault.ErrConflict, accessKeyTable.updateSQL)
 }
 
 func (t identityTx) DeleteEntity(e *identity.Entity) error {

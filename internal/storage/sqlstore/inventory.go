@@ -3,16 +3,17 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
-	"slices"
+	"errors"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/services/identity"
 )
 
 // Inventory returns the lists of credentials. Only PostgreSQL has them.
 func (db *DB) Inventory() identity.Inventory { return inventory{db.read} }
 
-type inventory struct{ q queryer }
+type inventory struct{ q source }
 
 func (i inventory) CredentialIDs(ctx context.Context, sessions bool, now time.Time, after string, limit int) ([]string, error) {
 	query, valid := `SELECT id FROM access_key WHERE status = ?`, any(identity.Active)
@@ -27,26 +28,27 @@ func (i inventory) CredentialIDs(ctx context.Context, sessions bool, now time.Ti
 }
 
 func (i inventory) Credentials(ctx context.Context, ids []string) ([]*identity.AccessKey, []*identity.Session, error) {
-	const listed = ` WHERE id = ANY (ARRAY(SELECT jsonb_array_elements_text(?::jsonb)))`
-	rows, err := i.q.QueryContext(ctx, `SELECT `+accessKeyColumns+` FROM access_key`+listed, asJSON(&ids))
-	keys, err := collectIntact(rows, err, scanAccessKey)
+	keys, err := intact(ctx, i.q, accessKeyTable, ids)
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, err = i.q.QueryContext(ctx, `SELECT `+sessionColumns+` FROM session`+listed, asJSON(&ids))
-	sessions, err := collectIntact(rows, err, scanSession)
+	sessions, err := intact(ctx, i.q, sessionTable, ids)
 	return keys, sessions, err
 }
 
-// collectIntact is like collect, but leaves out rows whose values cannot be decoded.
-func collectIntact[T any](rows *sql.Rows, err error, scan func(scanner) (*T, error)) ([]*T, error) {
-	all, err := collect(rows, err, func(row scanner) (*T, error) {
-		if one, err := scan(row); err == nil {
-			return one, nil
+// intact returns the records with some IDs. It leaves out rows that have no valid proof, or cannot be decoded.
+func intact[T any](ctx context.Context, from source, tb *table[T], ids []string) (all []*T, _ error) {
+	v := from.verifier(ctx)
+	rows, err := tb.read(ctx, from, tb.selectSQL(v.demands())+` WHERE id = ANY (ARRAY(SELECT jsonb_array_elements_text(?::jsonb)))`, asJSON(&ids))
+	for _, r := range rows {
+		record := new(T)
+		if err := tb.open(v, r, record); err == nil {
+			all = append(all, record)
+		} else if !errors.Is(err, fault.ErrDamaged) {
+			return nil, err
 		}
-		return nil, nil // Rows.Err has the errors of the connection
-	})
-	return slices.DeleteFunc(all, func(one *T) bool { return one == nil }), err
+	}
+	return all, err
 }
 
 // selectNewSessions returns the database's snapshot, with each session that it contains and an earlier one (?1) does not. Times cannot be

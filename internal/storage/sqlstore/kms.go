@@ -2,59 +2,69 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/keys"
 )
 
 // KMS returns the store of keys, aliases and grants.
-func (db *DB) KMS() keys.Store { return &kmsStore{db: db} }
+func (db *DB) KMS() keys.Store { return &kmsStore{db, &preparing{reader: db.read}} }
 
 type kmsStore struct {
-	db *DB
-	// Prepared queries for cache misses of API calls. Closing the database closes them.
-	key, alias, grants statement
+	db     *DB
+	misses *preparing // for cache misses of API calls
 }
 
-// statement is prepared at its first use.
-type statement struct{ prepared atomic.Pointer[sql.Stmt] }
+// keyTable needs no proof of due_ms, because due work checks the dates in the other columns.
+var keyTable = describe(
+	layout{name: "kms_key", key: 3, exempt: []string{"due_ms"}, sealed: []string{"wrapped", "details"}, material: true},
+	func(k *keys.Key) []field {
+		return []field{
+			{"account", &k.Scope.Account}, {"region", &k.Scope.Region}, {"id", &k.ID}, {"version", &k.Version}, {"created_ms", asMillis(&k.Created)},
+			{"description", &k.Description}, {"spec", &k.Spec}, {"usage", &k.Usage}, {"origin", &k.Origin}, {"state", &k.State},
+			{"deletion_ms", asMillis(&k.DeletionDate)}, {"store_id", &k.StoreID}, {"policy", &k.Policy}, {"tags", (*tagPairs)(&k.Tags)},
+			{"material_id", &k.Material.ID}, {"wrapped", &k.Material.Wrapped}, {"backing_key_id", &k.Material.BackingKeyID},
+			{"primary_region", &k.PrimaryRegion}, {"details", (*detailsColumn)(k)}, {"due_ms", (*dueColumn)(k)},
+		}
+	})
 
-func (s *statement) on(ctx context.Context, db reader, query string) (*sql.Stmt, error) {
-	if stmt := s.prepared.Load(); stmt != nil {
-		return stmt, nil
+var aliasTable = describe(layout{name: "kms_alias", key: 3}, func(a *keys.Alias) []field {
+	return []field{
+		{"account", &a.Scope.Account}, {"region", &a.Scope.Region}, {"name", &a.Name},
+		{"key_id", &a.KeyID}, {"created_ms", asMillis(&a.Created)}, {"updated_ms", asMillis(&a.Updated)},
 	}
-	stmt, err := db.PrepareContext(ctx, query)
-	if err != nil || s.prepared.CompareAndSwap(nil, stmt) {
-		return stmt, err
+})
+
+var discardTable = describe(layout{name: "kms_discard", key: 3}, func(k *keys.Key) []field {
+	return []field{
+		{"account", &k.Scope.Account}, {"region", &k.Scope.Region}, {"id", &k.ID},
+		{"origin", &k.Origin}, {"store_id", &k.StoreID}, {"backing_key_id", &k.Material.BackingKeyID},
 	}
-	return s.prepared.Load(), stmt.Close() // another call was faster
+})
+
+var (
+	selectKey = keyTable.by("account, region, id", "")
+	// Without the index, SQLite would scan all keys of the account, to avoid sorting by Region.
+	selectRelated = keyTable.by("id, account", ` AND primary_region <> '' ORDER BY region`).using("kms_key_id")
+	selectTagged  = keyTable.by("account, region", ` AND id > ? AND tags <> '[]' ORDER BY id LIMIT ?`)
+	selectAlias   = aliasTable.by("account, region, name", "")
+	selectAliases = aliasTable.by("account, region", ` AND name > ? ORDER BY name LIMIT ?`)
+	// Without the index, SQLite would scan all aliases of the account.
+	aliasesOfKey = aliasTable.by("account, region, key_id", ` AND name > ? ORDER BY name LIMIT ?`).using("kms_alias_key")
+)
+
+// unused is the condition that no KMS key has the material that a row of another table names. A row from the past must not erase it.
+func unused(table string) string {
+	return fmt.Sprintf(` AND NOT EXISTS (SELECT 1 FROM kms_key k
+		WHERE k.store_id <> '' AND k.store_id = %s.store_id AND k.backing_key_id = %[1]s.backing_key_id)`, table)
 }
 
 const (
-	keyColumns       = storedKeyColumns + andOldestSecret
-	storedKeyColumns = `account, region, id, version, created_ms, description, spec, usage, origin, state, deletion_ms, store_id,
-		policy, tags, material_id, wrapped, backing_key_id, primary_region, details`
-	selectKey = `SELECT ` + keyColumns + ` FROM kms_key WHERE account = ? AND region = ? AND id = ?`
-	// INDEXED BY: otherwise SQLite would scan all keys of the account, to avoid sorting by Region.
-	selectRelated = `SELECT ` + keyColumns + ` FROM kms_key INDEXED BY kms_key_id WHERE id = ? AND account = ? AND primary_region <> ''
-		ORDER BY region`
-	selectTagged  = `SELECT id, tags FROM kms_key WHERE account = ? AND region = ? AND id > ? AND tags <> '[]' ORDER BY id LIMIT ?`
-	aliasColumns  = `account, region, name, key_id, created_ms, updated_ms`
-	selectAlias   = `SELECT ` + aliasColumns + ` FROM kms_alias WHERE account = ? AND region = ? AND name = ?`
-	selectAliases = `SELECT ` + aliasColumns + ` FROM kms_alias WHERE account = ? AND region = ? AND name > ? ORDER BY name LIMIT ?`
-	// INDEXED BY: otherwise SQLite would scan all aliases of the account.
-	aliasesOfKey = `SELECT ` + aliasColumns + ` FROM kms_alias INDEXED BY kms_alias_key
-		WHERE account = ? AND region = ? AND key_id = ? AND name > ? ORDER BY name LIMIT ?`
 	// The conditions on deletion_ms and due_ms must match the conditions of the partial indexes.
 	keysPendingDeletion = `SELECT count(*), coalesce(min(deletion_ms), 0) FROM kms_key WHERE deletion_ms > 0`
 	nextExpiry          = `SELECT coalesce((SELECT due_ms FROM kms_key WHERE due_ms > 0 AND deletion_ms = 0 AND origin = 'EXTERNAL'
@@ -72,21 +82,11 @@ const (
 )
 
 func (s *kmsStore) Key(ctx context.Context, scope arn.Scope, id string) (*keys.Key, error) {
-	ctx = s.db.read.limited(ctx, selectKey)
-	stmt, err := s.key.on(ctx, s.db.read, selectKey)
-	if err != nil {
-		return nil, err
-	}
-	return scanKey(stmt.QueryRowContext(ctx, scope.Account, scope.Region, id))
+	return selectKey.one(ctx, s.misses, scope.Account, scope.Region, id)
 }
 
 func (s *kmsStore) Alias(ctx context.Context, scope arn.Scope, name string) (*keys.Alias, error) {
-	ctx = s.db.read.limited(ctx, selectAlias)
-	stmt, err := s.alias.on(ctx, s.db.read, selectAlias)
-	if err != nil {
-		return nil, err
-	}
-	return scanAlias(stmt.QueryRowContext(ctx, scope.Account, scope.Region, name))
+	return selectAlias.one(ctx, s.misses, scope.Account, scope.Region, name)
 }
 
 func (s *kmsStore) Keys(ctx context.Context, scope arn.Scope, after string, limit int) ([]string, error) {
@@ -97,63 +97,38 @@ func (s *kmsStore) Keys(ctx context.Context, scope arn.Scope, after string, limi
 }
 
 func (s *kmsStore) KeyRecords(ctx context.Context, scope arn.Scope, after string, limit int) ([]*keys.Key, error) {
-	rows, err := s.db.read.QueryContext(ctx,
-		`SELECT `+keyColumns+` FROM kms_key WHERE account = ? AND region = ? AND id > ? ORDER BY id LIMIT ?`,
-		scope.Account, scope.Region, after, limit)
-	return collect(rows, err, scanKey)
+	return keyTable.by("account, region", ` AND id > ? ORDER BY id LIMIT ?`).page(ctx, s.db.read, limit, scope.Account, scope.Region, after)
 }
 
-func (s *kmsStore) TaggedKeys(ctx context.Context, scope arn.Scope, after string, limit int) ([]keys.TaggedKey, error) {
-	rows, err := s.db.read.QueryContext(ctx, selectTagged, scope.Account, scope.Region, after, limit)
-	return collect(rows, err, func(row scanner) (k keys.TaggedKey, err error) {
-		var tags string
-		if err := row.Scan(&k.ID, &tags); err != nil {
-			return k, err
-		}
-		if k.Tags, err = decodeTags(tags); err != nil {
-			return k, fmt.Errorf("key %s: %w", k.ID, err)
-		}
-		return k, nil
-	})
+func (s *kmsStore) TaggedKeys(ctx context.Context, scope arn.Scope, after string, limit int) (tagged []keys.TaggedKey, _ error) {
+	all, err := selectTagged.page(ctx, s.db.read, limit, scope.Account, scope.Region, after)
+	for _, k := range all {
+		tagged = append(tagged, keys.TaggedKey{ID: k.ID, Tags: k.Tags})
+	}
+	return tagged, err
 }
 
 func (s *kmsStore) Aliases(ctx context.Context, scope arn.Scope, keyID, after string, limit int) ([]keys.Alias, error) {
-	query, args := selectAliases, []any{scope.Account, scope.Region, after, limit}
-	if keyID != "" {
-		query, args = aliasesOfKey, []any{scope.Account, scope.Region, keyID, after, limit}
+	if keyID == "" {
+		return byValue(selectAliases.page(ctx, s.db.read, limit, scope.Account, scope.Region, after))
 	}
-	rows, err := s.db.read.QueryContext(ctx, query, args...)
-	return collect(rows, err, func(row scanner) (keys.Alias, error) {
-		a, err := scanAlias(row)
-		if err != nil {
-			return keys.Alias{}, err
-		}
-		return *a, nil
-	})
+	return byValue(aliasesOfKey.all(ctx, s.db.read, scope.Account, scope.Region, keyID, after, limit)) // a Deny may name any of them
 }
 
 func (s *kmsStore) Find(ctx context.Context, region, id string) (*keys.Key, error) {
-	return scanKey(s.db.read.QueryRowContext(ctx, `SELECT `+keyColumns+` FROM kms_key WHERE id = ? AND region = ?`, id, region))
+	return keyTable.by("id, region", "").one(ctx, s.db.read, id, region)
 }
 
 func (s *kmsStore) Related(ctx context.Context, account, id string) ([]*keys.Key, error) {
-	return related(ctx, s.db.read, account, id)
+	return selectRelated.all(ctx, s.db.read, id, account)
 }
 
 func (s *kmsStore) WithID(ctx context.Context, id string) ([]*keys.Key, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT `+keyColumns+` FROM kms_key WHERE id = ? ORDER BY account, region`, id)
-	return collect(rows, err, scanKey)
-}
-
-func related(ctx context.Context, from queryer, account, id string) ([]*keys.Key, error) {
-	rows, err := from.QueryContext(ctx, selectRelated, id, account)
-	return collect(rows, err, scanKey)
+	return keyTable.by("id", ` ORDER BY account, region`).all(ctx, s.db.read, id)
 }
 
 func (s *kmsStore) Due(ctx context.Context, now time.Time, limit int) ([]*keys.Key, error) {
-	rows, err := s.db.read.QueryContext(ctx,
-		`SELECT `+keyColumns+` FROM kms_key WHERE due_ms > 0 AND due_ms <= ? ORDER BY due_ms LIMIT ?`, millis(now), limit)
-	return collect(rows, err, scanKey)
+	return keyTable.by("", ` AND due_ms > 0 AND due_ms <= ? ORDER BY due_ms LIMIT ?`).page(ctx, s.db.read, limit, millis(now))
 }
 
 // Condition implements keys.Store. Rotations and transient states of imported material are due only for a moment, so that other due times are
@@ -207,13 +182,7 @@ func (s *kmsStore) Ending(ctx context.Context, scope arn.Scope, after *keys.Endi
 }
 
 func (s *kmsStore) Discards(ctx context.Context, limit int) ([]*keys.Key, error) {
-	rows, err := s.db.read.QueryContext(ctx,
-		`SELECT account, region, id, origin, store_id, backing_key_id FROM kms_discard ORDER BY seq LIMIT ?`, limit)
-	return collect(rows, err, func(row scanner) (*keys.Key, error) {
-		var k keys.Key
-		err := row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID, &k.Origin, &k.StoreID, &k.Material.BackingKeyID)
-		return &k, err
-	})
+	return discardTable.by("", unused(discardTable.name)+` ORDER BY seq LIMIT ?`).page(ctx, s.db.read, limit)
 }
 
 func (s *kmsStore) Change(ctx context.Context, event *audit.Event, fn func(keys.Tx) error) error {
@@ -224,15 +193,15 @@ func (s *kmsStore) Change(ctx context.Context, event *audit.Event, fn func(keys.
 type kmsTx struct{ transaction }
 
 func (t kmsTx) Key(scope arn.Scope, id string) (*keys.Key, error) {
-	return scanKey(t.tx.QueryRowContext(t.ctx, selectKey, scope.Account, scope.Region, id))
+	return selectKey.one(t.ctx, t, scope.Account, scope.Region, id)
 }
 
 func (t kmsTx) Related(account, id string) ([]*keys.Key, error) {
-	return related(t.ctx, t.tx, account, id)
+	return selectRelated.all(t.ctx, t, id, account)
 }
 
 func (t kmsTx) Alias(scope arn.Scope, name string) (*keys.Alias, error) {
-	return scanAlias(t.tx.QueryRowContext(t.ctx, selectAlias, scope.Account, scope.Region, name))
+	return selectAlias.one(t.ctx, t, scope.Account, scope.Region, name)
 }
 
 func (t kmsTx) CountAliases(scope arn.Scope, keyID string) (n int, err error) {
@@ -263,37 +232,14 @@ func (t kmsTx) InsertKey(k *keys.Key) error {
 			return err
 		}
 	}
-	tags, details, wrapped, err := t.encodeKey(k)
-	if err != nil {
-		return err
-	}
-	err = t.insert(`INSERT INTO kms_key (`+storedKeyColumns+`, due_ms) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)`,
-		k.Scope.Account, k.Scope.Region, k.ID, k.Version, millis(k.Created), k.Description, k.Spec, k.Usage, k.Origin,
-		k.State, millis(k.DeletionDate), k.StoreID, k.Policy, tags, k.Material.ID, wrapped, k.Material.BackingKeyID,
-		k.PrimaryRegion, details, millis(k.Due()))
-	if err != nil || k.Managed { // AWS managed keys do not count against the quota, and are never deleted
+	if err := keyTable.insert(t.transaction, k); err != nil || k.Managed { // AWS managed keys do not count against the quota, and are never deleted
 		return err
 	}
 	return t.exec(`INSERT INTO kms_key_count (account, region, keys) VALUES (?, ?, 1)
 		ON CONFLICT (account, region) DO UPDATE SET keys = kms_key_count.keys + 1`, k.Scope.Account, k.Scope.Region)
 }
 
-func (t kmsTx) UpdateKey(k *keys.Key) error {
-	tags, details, wrapped, err := t.encodeKey(k)
-	if err != nil {
-		return err
-	}
-	err = t.swap(`UPDATE kms_key SET version = version + 1, description = ?, state = ?,
-		deletion_ms = ?, policy = ?, tags = ?, material_id = ?, wrapped = ?, backing_key_id = ?, primary_region = ?, details = ?,
-		due_ms = ? WHERE account = ? AND region = ? AND id = ? AND version = ?`,
-		k.Description, k.State, millis(k.DeletionDate), k.Policy, tags, k.Material.ID, wrapped, k.Material.BackingKeyID,
-		k.PrimaryRegion, details, millis(k.Due()), k.Scope.Account, k.Scope.Region, k.ID, k.Version)
-	if err != nil {
-		return err
-	}
-	k.Version++
-	return nil
-}
+func (t kmsTx) UpdateKey(k *keys.Key) error { return keyTable.update(t.transaction, k, &k.Version) }
 
 func (t kmsTx) DeleteKey(k *keys.Key) error {
 	err := t.swap(`DELETE FROM kms_key WHERE account = ? AND region = ? AND id = ? AND version = ?`,
@@ -304,14 +250,10 @@ func (t kmsTx) DeleteKey(k *keys.Key) error {
 	return t.exec(`UPDATE kms_key_count SET keys = keys - 1 WHERE account = ? AND region = ?`, k.Scope.Account, k.Scope.Region)
 }
 
-func (t kmsTx) InsertAlias(a *keys.Alias) error {
-	return t.insert(`INSERT INTO kms_alias (`+aliasColumns+`) VALUES (?,?,?,?,?,?)`,
-		a.Scope.Account, a.Scope.Region, a.Name, a.KeyID, millis(a.Created), millis(a.Updated))
-}
+func (t kmsTx) InsertAlias(a *keys.Alias) error { return aliasTable.insert(t.transaction, a) }
 
 func (t kmsTx) UpdateAlias(a *keys.Alias) error {
-	return t.modify(`UPDATE kms_alias SET key_id = ?, updated_ms = ? WHERE account = ? AND region = ? AND name = ?`,
-		a.KeyID, millis(a.Updated), a.Scope.Account, a.Scope.Region, a.Name)
+	return aliasTable.write(t.transaction, a, fault.ErrNotFound, aliasTable.updateSQL)
 }
 
 func (t kmsTx) DeleteAlias(scope arn.Scope, name string) error {
@@ -319,80 +261,10 @@ func (t kmsTx) DeleteAlias(scope arn.Scope, name string) error {
 		scope.Account, scope.Region, name)
 }
 
-func (t kmsTx) InsertDiscard(k *keys.Key) error {
-	return t.insert(`INSERT INTO kms_discard (account, region, id, origin, store_id, backing_key_id) VALUES (?,?,?,?,?,?)`,
-		k.Scope.Account, k.Scope.Region, k.ID, k.Origin, k.StoreID, k.Material.BackingKeyID)
-}
+// InsertDiscard replaces a forged row, which would otherwise hold up the key's deletion.
+func (t kmsTx) InsertDiscard(k *keys.Key) error { return discardTable.put(t.transaction, k) }
 
 func (t kmsTx) DeleteDiscard(scope arn.Scope, id string) error {
 	return t.modify(`DELETE FROM kms_discard WHERE account = ? AND region = ? AND id = ?`,
 		scope.Account, scope.Region, id)
-}
-
-func scanKey(row scanner) (*keys.Key, error) {
-	k, err := scanKeyWith(row, json.Unmarshal)
-	if err != nil {
-		return nil, err
-	}
-	return k, nil
-}
-
-// scanKeyWith returns both a key and an error if only its tags or details cannot be read.
-func scanKeyWith(row scanner, unmarshal func([]byte, any) error) (*keys.Key, error) {
-	var k keys.Key
-	var created, deletion int64
-	var tags, details string
-	var oldest oldestSecret
-	err := row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID, &k.Version, &created, &k.Description, &k.Spec, &k.Usage,
-		&k.Origin, &k.State, &deletion, &k.StoreID, &k.Policy, &tags, &k.Material.ID, &k.Material.Wrapped, &k.Material.BackingKeyID,
-		&k.PrimaryRegion, &details, &oldest)
-	if err != nil {
-		return nil, asNotFound(err)
-	}
-	k.Created, k.DeletionDate = fromMillis(created), fromMillis(deletion)
-	if k.Tags, err = decodeTags(tags); err != nil {
-		return &k, fmt.Errorf("key %s: %w", k.ID, err)
-	}
-	if err := decodeDetails(details, &k, unmarshal); err != nil {
-		return &k, fmt.Errorf("key %s: its details are damaged: %w", k.ID, err)
-	}
-	oldest.refuseOlder(&k.Material.Wrapped)
-	for i := range k.Others {
-		oldest.refuseOlder(&k.Others[i].Wrapped)
-	}
-	return &k, nil
-}
-
-func scanAlias(row scanner) (*keys.Alias, error) {
-	var a keys.Alias
-	var created, updated int64
-	if err := row.Scan(&a.Scope.Account, &a.Scope.Region, &a.Name, &a.KeyID, &created, &updated); err != nil {
-		return nil, asNotFound(err)
-	}
-	a.Created, a.Updated = fromMillis(created), fromMillis(updated)
-	return &a, nil
-}
-
-func encodeTags(tags []types.Tag) (string, error) {
-	pairs := make([][2]string, len(tags))
-	for i, t := range tags {
-		pairs[i] = [2]string{aws.ToString(t.TagKey), aws.ToString(t.TagValue)}
-	}
-	text, err := json.Marshal(pairs)
-	return string(text), err
-}
-
-func decodeTags(text string) ([]types.Tag, error) {
-	if text == "[]" {
-		return nil, nil
-	}
-	var pairs [][2]string
-	if err := json.Unmarshal([]byte(text), &pairs); err != nil {
-		return nil, fmt.Errorf("its tags are damaged: %w", err)
-	}
-	tags := make([]types.Tag, len(pairs))
-	for i, p := range pairs {
-		tags[i] = types.Tag{TagKey: aws.String(p[0]), TagValue: aws.String(p[1])}
-	}
-	return tags, nil
 }

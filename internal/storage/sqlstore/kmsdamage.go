@@ -5,27 +5,41 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"keyward/internal/services/kms/keys"
 )
 
-// EachKey calls visit with the keys of all accounts and Regions that have an ID, or with all keys for "". If readable is false, the key's
-// tags or details are damaged, and k has only the other columns.
-func (db *DB) EachKey(ctx context.Context, id string, visit func(k *keys.Key, readable bool)) error {
-	query, args := `SELECT `+keyColumns+` FROM kms_key`, []any{}
-	if id != "" {
-		query, args = query+` WHERE id = ?`, []any{id}
-	}
-	rows, err := db.read.QueryContext(ctx, query, args...)
-	_, err = collect(rows, err, func(row scanner) (none struct{}, _ error) {
-		k, err := scanKeyWith(row, unmarshalKnown)
-		if k == nil {
-			return none, err
+// FoundKey is a key whose row may be damaged.
+type FoundKey struct {
+	*keys.Key
+	Readable bool // otherwise Key lacks some columns
+	Proved   bool // the row has a valid proof, or needs none
+}
+
+// EachKey calls visit with the keys of all accounts and Regions that have an ID, or with all keys for "".
+func (db *DB) EachKey(ctx context.Context, id string, visit func(FoundKey)) error {
+	visitAll := func(v verifier, rows []row) (err error) {
+		for _, r := range rows {
+			k := FoundKey{Key: new(keys.Key)}
+			if k.Proved, _, err = v.judge(keyTable.layout, r); err != nil {
+				return err
+			}
+			details, _ := textOf(r.values[slices.Index(keyTable.columns, "details")]) // decode reports another type
+			k.Readable = keyTable.decode(r, k.Key) == nil && unmarshalKnown(details, new(keyDetails)) == nil
+			visit(k)
 		}
-		visit(k, err == nil)
-		return none, nil
-	})
-	return err
+		return nil
+	}
+	if id == "" {
+		return db.walk(ctx, keyTable.layout, false, visitAll)
+	}
+	v := db.newVerifier(ctx)
+	rows, err := keyTable.read(ctx, db.read, keyTable.selectSQL(v.demands())+` WHERE id = ?`, id)
+	if err != nil {
+		return err
+	}
+	return visitAll(v, rows)
 }
 
 // unmarshalKnown refuses unknown names, because a flipped bit in a name would hide its value. Servers accept them from later releases.

@@ -1,10 +1,15 @@
 package sqlstore
 
 import (
+	"bytes"
+	"database/sql/driver"
 	"encoding/json"
-	"keyward/internal/services/kms/keys"
+	"regexp"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/services/kms/keys"
 )
 
 // keyDetails are the fields of a key that no query searches for, stored as JSON. Times are in milliseconds, as in columns.
@@ -38,11 +43,11 @@ type materialDetails struct {
 	Known        bool                   `json:"known,omitzero"`
 }
 
-// encodeKey returns the JSON columns of a key, and its current material.
-func (t transaction) encodeKey(k *keys.Key) (tags, details string, wrapped []byte, err error) {
-	if tags, err = encodeTags(k.Tags); err != nil {
-		return "", "", nil, err
-	}
+// detailsColumn stores the keyDetails of a key. It is read after the columns of the current material.
+type detailsColumn keys.Key
+
+// Value implements driver.Valuer.
+func (k *detailsColumn) Value() (driver.Value, error) {
 	d := keyDetails{
 		PendingWindow: k.PendingWindow, Settles: millis(k.Settles), Settled: k.Settled, Bound: k.Bound,
 		Rotation: rotationDetails{
@@ -54,24 +59,13 @@ func (t transaction) encodeKey(k *keys.Key) (tags, details string, wrapped []byt
 	for i := range k.Others {
 		d.Others = append(d.Others, detailsOf(&k.Others[i]))
 	}
-	wrapped = blob(k.Material.Wrapped)
-	sealed := []*[]byte{&wrapped}
-	for i := range d.Others {
-		sealed = append(sealed, &d.Others[i].Wrapped)
-	}
-	if err := t.cover(sealed...); err != nil {
-		return "", "", nil, err
-	}
-	text, err := json.Marshal(d)
-	return tags, string(text), wrapped, err
+	return asJSON(&d).Value()
 }
 
-func decodeDetails(text string, k *keys.Key, unmarshal func([]byte, any) error) error {
-	if text == "{}" {
-		return nil
-	}
+// Scan implements sql.Scanner.
+func (k *detailsColumn) Scan(v any) error {
 	var d keyDetails
-	if err := unmarshal([]byte(text), &d); err != nil {
+	if err := asJSON(&d).Scan(v); err != nil {
 		return err
 	}
 	k.PendingWindow, k.Settles, k.Settled, k.Bound = d.PendingWindow, fromMillis(d.Settles), d.Settled, d.Bound
@@ -99,4 +93,62 @@ func (d *materialDetails) record() keys.MaterialRecord {
 		ID: d.ID, Wrapped: d.Wrapped, State: d.State, Rotated: fromMillis(d.Rotated), RotationType: d.RotationType,
 		ValidTo: fromMillis(d.ValidTo), Description: d.Description, Known: d.Known,
 	}
+}
+
+// mapOtherMaterials is layout.mapSealed for the details of a key. It leaves damaged ones as they are, so that they stop no rotation.
+func mapOtherMaterials(details []byte, change func([]byte) ([]byte, error)) (any, error) {
+	var d keyDetails
+	if !bytes.Contains(details, []byte(`"wrapped"`)) || json.Unmarshal(details, &d) != nil {
+		return string(details), nil
+	}
+	same := true
+	for i, m := range d.Others {
+		changed, err := change(m.Wrapped)
+		if err != nil {
+			return nil, err
+		}
+		d.Others[i].Wrapped, same = changed, same && bytes.Equal(changed, m.Wrapped)
+	}
+	if same {
+		return string(details), nil
+	}
+	return asJSON(&d).Value()
+}
+
+var wrappedMember = regexp.MustCompile(`"wrapped":"[^"]*"`)
+
+// withoutMaterials returns the text of a column for people. Even encrypted, key material is never printed.
+func withoutMaterials(text string) string {
+	return wrappedMember.ReplaceAllString(text, `"wrapped":"…"`)
+}
+
+// dueColumn stores Key.Due for queries.
+type dueColumn keys.Key
+
+// Value implements driver.Valuer.
+func (k *dueColumn) Value() (driver.Value, error) { return millis((*keys.Key)(k).Due()), nil }
+
+// Scan implements sql.Scanner.
+func (*dueColumn) Scan(any) error { return nil }
+
+// tagPairs stores tags as JSON: [["key","value"], …].
+type tagPairs []types.Tag
+
+// Value implements driver.Valuer.
+func (tags *tagPairs) Value() (driver.Value, error) {
+	pairs := make([][2]string, len(*tags))
+	for i, t := range *tags {
+		pairs[i] = [2]string{aws.ToString(t.TagKey), aws.ToString(t.TagValue)}
+	}
+	return asJSON(&pairs).Value()
+}
+
+// Scan implements sql.Scanner.
+func (tags *tagPairs) Scan(v any) error {
+	var pairs [][2]string
+	err := asJSON(&pairs).Scan(v)
+	for _, p := range pairs {
+		*tags = append(*tags, types.Tag{TagKey: aws.String(p[0]), TagValue: aws.String(p[1])})
+	}
+	return err
 }

@@ -23,9 +23,8 @@ func (s *kmsStore) KeysWithIAMConditions(ctx context.Context, account string) ([
 
 // ExemptGrants implements keys.Store.
 func (s *kmsStore) ExemptGrants(ctx context.Context, account string) ([]keys.Grant, error) {
-	rows, err := s.db.read.QueryContext(ctx, selectGrants+` WHERE (account = ? OR grantee_arn LIKE ?)
-		AND grantee_arn NOT LIKE 'arn:aws:___::' || account || ':%' AND terms NOT LIKE '%"needsIam":true%' ORDER BY account, region, key_id, id`,
-		account, "arn:aws:___::"+account+"%") // without an account, the pattern matches all grantees
-	all, err := collect(rows, err, scanGrant)
+	q := grantTable.by("", ` AND (account = ? OR grantee_arn LIKE ?)
+		AND grantee_arn NOT LIKE 'arn:aws:___::' || account || ':%' AND terms NOT LIKE '%"needsIam":true%' ORDER BY account, region, key_id, id`)
+	all, err := byValue(q.proved(ctx, s.db.read, account, "arn:aws:___::"+account+"%")) // without an account, the pattern matches all grantees
 	return slices.DeleteFunc(all, func(g keys.Grant) bool { return !g.Foreign() }), err
 }

@@ -42,15 +42,14 @@ func RequireKnownSchema(ctx context.Context, db *sql.DB, files fs.FS) error {
 
 // requireSchema keeps out the releases that lack a migration. See RequireKnownSchema.
 func (t transaction) requireSchema(migration int) error {
-	const name = "oldest schema"
-	text, err := t.db.readSetting(t.ctx, t, name)
+	text, err := t.db.readSetting(t.ctx, t, schemaSetting)
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return err
 	}
 	if oldest, err := strconv.Atoi(string(text)); err == nil && oldest >= migration {
 		return nil
 	}
-	return t.putSetting(name, []byte(strconv.Itoa(migration)))
+	return t.putSetting(schemaSetting, []byte(strconv.Itoa(migration)))
 }
 
 // These settings exist once a cluster has had keys or settings that the HSMs of releases before 0.4.0 or 0.5.0 cannot read. Copies between

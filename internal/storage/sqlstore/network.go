@@ -156,8 +156,10 @@ type networkTx struct {
 	transaction
 }
 
+const networkSettings = "network of "
+
 // useSetting begins the names of the settings of FirstUse, which end with the Region.
-func useSetting(account string) string { return "network of " + account + " in " }
+func useSetting(account string) string { return networkSettings + account + " in " }
 
 // UsedRegions implements network.Tx.
 func (t networkTx) UsedRegions(account string) (n int, err error) {

@@ -2,13 +2,13 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/identity"
 )
 
@@ -27,12 +27,12 @@ func (db *DB) Replacement(ctx context.Context) (Replacement, error) {
 	return readReplacement(ctx, db.read)
 }
 
-func readReplacement(ctx context.Context, from queryer) (r Replacement, err error) {
-	var text []byte
-	if err = from.QueryRowContext(ctx, selectSetting, ReplacementSetting).Scan(&text); err == nil {
-		err = json.Unmarshal(text, &r)
+func readReplacement(ctx context.Context, from source) (r Replacement, err error) {
+	s, err := settingTable.by("name", "").one(ctx, from, ReplacementSetting)
+	if err == nil {
+		err = json.Unmarshal(s.value, &r)
 	}
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return r, fmt.Errorf("reading the last replacement of secrets: %w", err)
 	}
 	return r, nil
@@ -99,7 +99,7 @@ func (tx ReplacementTx) NewestDigests(ctx context.Context) (seq int64, end time.
 
 // AllAccessKeys is like DB.AllAccessKeys.
 func (tx ReplacementTx) AllAccessKeys() ([]*identity.AccessKey, error) {
-	return allAccessKeys(tx.t.ctx, tx.t)
+	return allAccessKeys.proved(tx.t.ctx, tx.t)
 }
 
 // EndSessions deletes all sign-ins and sessions, and returns how many sessions had not expired. Other nodes clear their caches of credentials.

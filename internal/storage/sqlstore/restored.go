@@ -13,8 +13,7 @@ import (
 // time, so that they can be rescued. Sign-ins and sessions end, because the backup does not know which were revoked later.
 func (db *DB) Rescue(ctx context.Context, event *audit.Event, until time.Time) error {
 	return db.change(ctx, event, func(t transaction) error {
-		rows, err := t.tx.QueryContext(t.ctx, `SELECT `+keyColumns+` FROM kms_key WHERE deletion_ms > 0 AND deletion_ms < ?`, millis(until))
-		all, err := collect(rows, err, scanKey)
+		all, err := keyTable.by("", ` AND deletion_ms > 0 AND deletion_ms < ?`).proved(ctx, t, millis(until)) // AcceptRows rescues the others
 		if err != nil {
 			return err
 		}
@@ -43,10 +42,7 @@ func (db *DB) AllKeys(ctx context.Context) ([]keys.Key, error) {
 
 // AllAccessKeys returns the access keys of all accounts.
 func (db *DB) AllAccessKeys(ctx context.Context) ([]*identity.AccessKey, error) {
-	return allAccessKeys(ctx, db.read)
+	return allAccessKeys.proved(ctx, db.read)
 }
 
-func allAccessKeys(ctx context.Context, from queryer) ([]*identity.AccessKey, error) {
-	rows, err := from.QueryContext(ctx, `SELECT `+accessKeyColumns+` FROM access_key ORDER BY id`)
-	return collect(rows, err, scanAccessKey)
-}
+var allAccessKeys = accessKeyTable.by("", ` ORDER BY id`)

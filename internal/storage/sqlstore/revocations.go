@@ -7,26 +7,19 @@ import (
 	"keyward/internal/services/identity"
 )
 
-const revocationColumns = `account, name, target, person, created_ms, until_ms, barred`
-
 func (r identityReader) Revocations(ctx context.Context, account, name string) ([]*identity.Revocation, error) {
-	rows, err := r.q.QueryContext(ctx, `SELECT `+revocationColumns+` FROM iam_revocation WHERE account = ? AND name = ? ORDER BY target, person`, account, name)
-	return collect(rows, err, scanRevocation)
+	return revocationTable.by("account, name", ` ORDER BY target, person`).all(ctx, r.q, account, name)
 }
 
 func (r identityReader) Barred(ctx context.Context, account string) ([]*identity.Revocation, error) {
-	rows, err := r.q.QueryContext(ctx, `SELECT `+revocationColumns+` FROM iam_revocation WHERE account = ? AND barred = ? ORDER BY person, name, target`,
-		account, true)
-	return collect(rows, err, scanRevocation)
+	return list(ctx, r, revocationTable.by("account, barred", ` ORDER BY person, name, target`), account, true)
 }
 
 func (t identityTx) PutRevocation(r *identity.Revocation) error {
 	if err := t.requireSchema(t.db.dialect.Revocations); err != nil { // earlier releases would accept the tokens
 		return err
 	}
-	return t.exec(`INSERT INTO iam_revocation (`+revocationColumns+`) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (account, name, target, person)
-		DO UPDATE SET created_ms = excluded.created_ms, until_ms = excluded.until_ms, barred = excluded.barred`,
-		r.Account, r.Name, r.Target, r.Person, millis(r.Created), millis(r.Until), r.Barred)
+	return revocationTable.put(t.transaction, r)
 }
 
 func (t identityTx) LockSessions() ([]*identity.Session, error) {
@@ -36,9 +29,8 @@ func (t identityTx) LockSessions() ([]*identity.Session, error) {
 		}
 	}
 	// The kind is the first member of the facts. Users need no permission to open many sessions.
-	rows, err := t.QueryContext(t.ctx, `SELECT `+strings.Replace(sessionColumns, `sealed_secret`, `NULL`, 1)+` FROM session
-		WHERE facts NOT LIKE '{"kind":"user"%' AND facts NOT LIKE '{"kind":"federated"%'`)
-	return collect(rows, err, scanSession)
+	// A session without a valid proof opens nothing, and must not hold up a revocation.
+	return sessionTable.by("", ` AND facts NOT LIKE '{"kind":"user"%' AND facts NOT LIKE '{"kind":"federated"%'`).proved(t.ctx, t)
 }
 
 // deletedAtOnce is the number of rows that one statement deletes.
@@ -59,12 +51,4 @@ func (t identityTx) deleteByID(table string, ids []string) error {
 		ids = ids[n:]
 	}
 	return nil
-}
-
-func scanRevocation(row scanner) (*identity.Revocation, error) {
-	var r identity.Revocation
-	var created, until int64
-	err := row.Scan(&r.Account, &r.Name, &r.Target, &r.Person, &created, &until, &r.Barred)
-	r.Created, r.Until = fromMillis(created), fromMillis(until)
-	return &r, err
 }

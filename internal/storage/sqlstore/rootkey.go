@@ -2,14 +2,15 @@ package sqlstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"keyward/internal/api/audit"
@@ -32,35 +33,19 @@ type Rotation struct {
 	Ended    time.Time        `json:"ended,omitzero"` // when Finished last grew
 }
 
-// sealedColumn is a column with values that only the root key protects.
-type sealedColumn struct {
-	table, key, column string // key has the columns of the primary key, which are text
-}
-
-// sealedColumns are all such columns. Statements that write one must call transaction.cover, and queries oldestSecret.refuseOlder.
-var sealedColumns = []sealedColumn{
-	{"kms_key", "account, region, id", "wrapped"},
-	{"kms_key", "account, region, id", "details"}, // JSON with the key's other materials
-	{"key_store", "id", "password"},
-	{"key_store", "id", "candidate"},
-	{"key_store", "id", "client"},
-	{"access_key", "id", "sealed_secret"},
-	{"session", "id", "sealed_secret"},
-	{"iam_provider", "account, url_key", "client_secret"},
-	{"sign_in", "id", "sealed"},
-	{"cluster_copy", "id", "manifest"},
-	{"setting", "name", "value"}, // only those in package sealedsetting
-}
-
-// UseRootKey makes the database cover sealed values. Call it before the database is used. It returns rootkey.ErrLacksSecret if the root key does
-// not fit the database.
+// UseRootKey makes the database cover sealed values, and write and verify proofs. Call it before the database is used. It returns
+// rootkey.ErrLacksSecret if the root key does not fit the database.
 func (db *DB) UseRootKey(ctx context.Context, root *rootkey.Ring) error {
 	r, err := db.Rotation(ctx)
 	if err != nil {
 		return err
 	}
 	db.root = root
-	return root.Require(r.Current)
+	if err := root.Require(r.Current); err != nil || db.write == nil || r.Current.Number >= root.ProvenFrom() {
+		return err
+	}
+	r.Current = root.Newest() // the database is older than the root key, or has lost the setting
+	return db.change(ctx, nil, func(t transaction) error { return t.putRotation(r) })
 }
 
 // Rotation returns the progress of the rotations of the root key.
@@ -79,41 +64,22 @@ func readRotation(ctx context.Context, from queryer) (Rotation, error) {
 	return r, nil
 }
 
-// cover replaces sealed values with ones that the current secret covers.
-func (t transaction) cover(values ...*[]byte) error {
-	if t.db.root == nil || !slices.ContainsFunc(values, func(v *[]byte) bool { return len(*v) > 0 }) {
-		return nil
+// currentSecret returns the secret that covers and proves the rows of the transaction.
+func (t transaction) currentSecret() (rootkey.SecretID, error) {
+	if t.secret.Number > 0 {
+		return *t.secret, nil
 	}
 	r, err := readRotation(t.ctx, t)
-	for _, v := range values {
-		if err == nil {
-			*v, err = t.db.root.Cover(*v, r.Current)
-		}
+	if err == nil {
+		err = t.db.root.Require(r.Current)
 	}
-	return err
-}
-
-// coverSetting returns the value to store for a setting.
-func (t transaction) coverSetting(name string, value []byte) (_ []byte, err error) {
-	if sealedsetting.Is(name) {
-		err = t.cover(&value)
+	if err == nil && r.Current.Number < t.verifies.from { // its proofs would not count, and the database may have lost the later secrets
+		err = errors.New("the database has lost a rotation of the root key: if this lasts, restart keyward")
 	}
-	return value, err
-}
-
-// readSealedSetting reverses coverSetting.
-func (db *DB) readSealedSetting(ctx context.Context, from queryer, name string) ([]byte, error) {
-	var stored []byte
-	var oldest oldestSecret
-	if err := from.QueryRowContext(ctx, `SELECT value`+andOldestSecret+` FROM setting WHERE name = ?`, name).Scan(&stored, &oldest); err != nil {
-		return nil, asNotFound(err)
+	if err == nil {
+		*t.secret = r.Current
 	}
-	oldest.refuseOlder(&stored)
-	value, err := db.root.Uncover(stored)
-	if err != nil {
-		return nil, fmt.Errorf("opening the setting %q: %w", name, err)
-	}
-	return value, nil
+	return r.Current, err
 }
 
 func (t transaction) putRotation(r Rotation) error {
@@ -121,6 +87,7 @@ func (t transaction) putRotation(r Rotation) error {
 	if err != nil {
 		return err
 	}
+	*t.secret = r.Current
 	return t.putSetting(RotationSetting, text)
 }
 
@@ -153,6 +120,7 @@ func (t transaction) requireCurrent(id rootkey.SecretID) (Rotation, error) {
 // BeginRotation makes a secret the current one, unless it or a later one is already. The secret must be durable: in a file, or in the settings
 // storedIn. If these have other values, it returns fault.ErrConflict. share becomes the manufacturer's share for new backups of clusters, because
 // a thief of an old database has the earlier ones. Each cluster with HSMs is then due for a backup, so that its owner can delete the older ones.
+// share is nil in a second round.
 func (db *DB) BeginRotation(ctx context.Context, to rootkey.SecretID, storedIn map[string][]byte, share []byte) error {
 	return db.change(ctx, nil, func(t transaction) error {
 		r, err := readRotation(t.ctx, t)
@@ -162,11 +130,15 @@ func (db *DB) BeginRotation(ctx context.Context, to rootkey.SecretID, storedIn m
 		if err := t.requireSettings(storedIn); err != nil {
 			return err
 		}
-		if err := t.requireSchema(db.dialect.ExternalStores); err != nil { // the release with this migration was the first with rotations
+		schema := db.dialect.ExternalStores // the release with this migration was the first with rotations
+		if db.keepsProofs() {
+			schema = db.dialect.Proofs
+		}
+		if err := t.requireSchema(schema); err != nil {
 			return err
 		}
 		r.Current = to
-		if err := t.putRotation(r); err != nil {
+		if err := t.putRotation(r); err != nil || share == nil {
 			return err
 		}
 		shares, err := db.readSetting(t.ctx, t, sealedsetting.ManufacturerShares)
@@ -183,10 +155,22 @@ func (db *DB) BeginRotation(ctx context.Context, to rootkey.SecretID, storedIn m
 	})
 }
 
+func (db *DB) keepsProofs() bool { return db.root.Adopting() || db.DemandsProofs() }
+
+// StoreSecondRound is ReplaceSetting for a root key that refuses the proofs from before a round. It returns fault.ErrConflict unless the
+// database still has the end of that round.
+func (db *DB) StoreSecondRound(ctx context.Context, first int, old, changed []byte) error {
+	return db.change(ctx, nil, func(t transaction) error {
+		if r, err := readRotation(ctx, t); err != nil || r.Finished < first {
+			return cmp.Or(err, fault.ErrConflict)
+		}
+		return t.swapSetting(RootKeySetting, old, changed)
+	})
+}
+
 // requestBackups makes a backup due for each activated cluster with HSMs.
 func (t clusterTx) requestBackups() error {
-	rows, err := t.tx.QueryContext(t.ctx, allClusters)
-	all, err := collect(rows, err, scanCluster)
+	all, err := allClusters.proved(t.ctx, t)
 	if err != nil {
 		return err
 	}
@@ -205,8 +189,8 @@ func (t clusterTx) requestBackups() error {
 // Without one of these, the end of the rotation would make the database refuse a genuine value.
 const passSetting = "root key rotation pass"
 
-// FinishRotation covers all sealed values with the current secret, while other changes go on. Then it stores that, with the event. After an
-// interruption it skips the values that are done.
+// FinishRotation covers all sealed values and renews all proofs with the current secret, while other changes go on. Then it stores that, with
+// the event. After an interruption it skips the rows that are done.
 func (db *DB) FinishRotation(ctx context.Context, event *audit.Event, current rootkey.SecretID) error {
 	// Open transactions may have read the previous secret, and not have written their rows yet.
 	if err := db.awaitTransactions(ctx, db.dialect.OpenTransactions); err != nil {
@@ -215,13 +199,13 @@ func (db *DB) FinishRotation(ctx context.Context, event *audit.Event, current ro
 	var pass []byte
 	for again := true; again; { // until a pass finds nothing, because a failover may have taken back pages
 		again, pass = false, []byte(rand.Text())
-		if err := db.change(ctx, nil, func(t transaction) error { return t.exec(putSetting, passSetting, pass) }); err != nil {
+		if err := db.change(ctx, nil, func(t transaction) error { return t.storeSetting(passSetting, pass) }); err != nil {
 			return err
 		}
-		for _, c := range sealedColumns {
-			changed, err := db.coverColumn(ctx, c, current)
+		for _, l := range append(db.allTables(), manifestTable.layout) {
+			changed, err := db.renewTable(ctx, l, current)
 			if err != nil {
-				return fmt.Errorf("covering %s.%s: %w", c.table, c.column, err)
+				return fmt.Errorf("renewing the table %s: %w", l.name, err)
 			}
 			again = again || changed
 		}
@@ -268,93 +252,55 @@ func (db *DB) awaitTransactions(ctx context.Context, query string) error {
 	return err
 }
 
-// pageSize returns the number of rows that one transaction covers. Other changes may have to wait for it, and reading them has a time limit.
-func (c sealedColumn) pageSize() int {
-	if c.column == "manifest" { // lists all keys of a cluster, in up to some megabytes
-		return 1
+// renewTable reports whether it found a row that needed a new cover or proof.
+func (db *DB) renewTable(ctx context.Context, l *layout, by rootkey.SecretID) (changed bool, _ error) {
+	if len(l.sealed) == 0 && !db.keepsProofs() {
+		return false, nil
 	}
-	return 200
-}
-
-// sealedRow is a row's primary key and its value in a sealedColumn.
-type sealedRow struct {
-	key    []any
-	value  []byte
-	oldest oldestSecret
-}
-
-// coverColumn reports whether it found a value that needed a new cover.
-func (db *DB) coverColumn(ctx context.Context, c sealedColumn, by rootkey.SecretID) (changed bool, _ error) {
-	width := strings.Count(c.key, ",") + 1
-	key := "?" + strings.Repeat(", ?", width-1)
-	page := fmt.Sprintf(`SELECT %s, %s FROM %s WHERE (%[1]s) > (%[4]s) ORDER BY %[1]s LIMIT %[5]d`,
-		c.key, c.column+andOldestSecret, c.table, key, c.pageSize())
-	// A row that has another value by now got it from a transaction that covered it.
-	update := fmt.Sprintf(`UPDATE %s SET %s = ? WHERE %[2]s = ? AND (%[3]s) = (%[4]s)`, c.table, c.column, c.key, key)
-	for after := slices.Repeat([]any{""}, width); ; {
-		rows, err := db.read.QueryContext(ctx, page, after...)
-		found, err := collect(rows, err, func(row scanner) (sealedRow, error) { return scanSealed(row, width) })
-		if err != nil || len(found) == 0 {
-			return changed, err
-		}
-		after = found[len(found)-1].key
+	err := db.walk(ctx, l, true, func(v verifier, page []row) error {
 		var changes [][]any
-		for _, row := range found {
-			covered, old, err := db.coverRow(c, row, by)
+		for _, old := range page {
+			next, err := v.renew(l, old, by)
 			if err != nil {
-				return changed, fmt.Errorf("row %v: %w", row.key, err)
+				return fmt.Errorf("%v: %w", l.nameOf(old), err)
 			}
-			if covered != nil {
-				changes = append(changes, append([]any{covered, old}, row.key...))
+			if !reflect.DeepEqual(next, old) {
+				changes = append(changes, l.rewriteArgs(old, next))
 			}
-		}
-		if err := db.storeCovered(ctx, by, update, changes); err != nil {
-			return changed, err
 		}
 		changed = changed || len(changes) > 0
-	}
+		return db.storeCovered(ctx, by, l.rewriteSQL(), changes)
+	})
+	return changed, err
 }
 
-func scanSealed(row scanner, width int) (r sealedRow, err error) {
-	key := make([]string, width)
-	var into []any
-	for i := range key {
-		into = append(into, &key[i])
-	}
-	err = row.Scan(append(into, &r.value, &r.oldest)...)
-	for _, part := range key {
-		r.key = append(r.key, part)
-	}
-	return r, err
-}
-
-// coverRow returns a row's new and old value, in the column's type. They are nil if the row needs no change. Refused values stay as they are.
-func (db *DB) coverRow(c sealedColumn, row sealedRow, by rootkey.SecretID) (covered, old any, err error) {
-	due := func(value []byte) bool { return !by.Covers(value) && !rootkey.IsOlder(value, int(row.oldest)) }
-	if c.column != "details" {
-		if !due(row.value) || c.table == "setting" && !sealedsetting.Is(row.key[0].(string)) {
-			return nil, nil, nil
+// renew returns a row under a new secret. Refused values stay as they are. All other sealed values are covered even if the row has no valid
+// proof, because they would be refused after the rotation.
+func (v verifier) renew(l *layout, old row, by rootkey.SecretID) (next row, err error) {
+	root := v.db.root
+	next = old
+	next.values, err = l.mapSealed(old.values, func(sealed []byte) ([]byte, error) {
+		if rootkey.IsOlder(sealed, old.oldest) {
+			return sealed, nil
 		}
-		covered, err = db.root.Cover(row.value, by)
-		return covered, row.value, err
+		return root.Cover(sealed, by)
+	})
+	if err != nil || !l.needsProof(old.values) {
+		return next, err
 	}
-	var d keyDetails
-	if err := json.Unmarshal(row.value, &d); err != nil {
-		return nil, nil, fmt.Errorf("its details are damaged: %w", err)
-	}
-	if !slices.ContainsFunc(d.Others, func(m materialDetails) bool { return due(m.Wrapped) }) {
-		return nil, nil, nil
-	}
-	for i, m := range d.Others {
-		if !due(m.Wrapped) {
-			continue
-		}
-		if d.Others[i].Wrapped, err = db.root.Cover(m.Wrapped, by); err != nil {
-			return nil, nil, err
+	number := 0
+	if root.Adopting() {
+		number = by.Number
+	} else if v.demands() {
+		// An older proof keeps its secret, so that BadRow.Older still tells the row from a forged one.
+		if number, err = root.Prover(old.proof, l.provedText(old.values)); number >= v.from {
+			number = by.Number
 		}
 	}
-	text, err := json.Marshal(d)
-	return string(text), string(row.value), err
+	if err == nil && number > 0 {
+		next.proof, err = root.Prove(number, l.provedText(next.values))
+	}
+	return next, err
 }
 
 // storeCovered runs a statement with each list of arguments, in one transaction. Caches stay valid: a cover does not change what a value means.
@@ -364,6 +310,9 @@ func (db *DB) storeCovered(ctx context.Context, by rootkey.SecretID, statement s
 	}
 	return db.change(ctx, nil, func(t transaction) error {
 		if _, err := t.requireCurrent(by); err != nil {
+			return err
+		}
+		if err := t.prepare(statement); err != nil {
 			return err
 		}
 		for _, args := range each {

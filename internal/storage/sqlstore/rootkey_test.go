@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -31,7 +30,7 @@ func TestEveryColumnIsClassified(t *testing.T) {
 	t.Parallel()
 	err := sqlite.Read(sqlitetest.Create(t, t.TempDir()), func(db *sql.DB) error {
 		rows, err := db.QueryContext(t.Context(), `SELECT t.name || '.' || c.name FROM pragma_table_list t, pragma_table_xinfo(t.name) c
-			WHERE t.type = 'table' AND c.type = 'BLOB'`)
+			WHERE t.type = 'table' AND c.type = 'BLOB' AND c.name <> 'proof'`)
 		if err != nil {
 			return err
 		}
@@ -41,7 +40,7 @@ func TestEveryColumnIsClassified(t *testing.T) {
 				return err
 			}
 			if slices.Contains(unsealed, column) == sqlstore.IsSealedColumn(column) {
-				t.Errorf("%s must be either in sealedColumns or in unsealed", column)
+				t.Errorf("%s must be either sealed in its layout or in unsealed", column)
 			}
 		}
 		return rows.Err()
@@ -64,10 +63,10 @@ func startRotating(t *testing.T) rotating {
 	t.Helper()
 	r := rotating{t: t}
 	dir := t.TempDir()
-	path, seal := filepath.Join(dir, "root.key"), rootkey.KeyFile(filepath.Join(dir, "seal.key"))
-	root, err := rootkey.Create(path, seal)
+	const path = "testdata/root-0.5.0.json"
+	root, err := rootkey.Open(path, testSeal)
 	r.check(err)
-	r.old, err = rootkey.Open(path, seal)
+	r.old, err = rootkey.Open(path, testSeal)
 	r.check(err)
 	db, err := sqlite.Open(t.Context(), sqlitetest.Create(t, dir), sqlite.Options{})
 	r.check(err)

@@ -3,6 +3,9 @@ package sqlstore
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"keyward/internal/api/audit"
@@ -16,24 +19,53 @@ const SettingKind = "setting"
 // knownSecretsSetting holds the time of the first secret that people know. Nothing removes it: ciphertexts and copies outlive the secret.
 const knownSecretsSetting = "known secrets"
 
+type setting struct {
+	name  string
+	value []byte
+}
+
+// settingTable seals only the values of the settings in package sealedsetting.
+var settingTable = describe(layout{name: "setting", key: 1, sealed: []string{"value"}}, func(s *setting) []field {
+	return []field{{"name", &s.name}, {"value", &s.value}}
+})
+
+// Settings that are read before the root key is open.
 const (
-	selectSetting = `SELECT value FROM setting WHERE name = ?`
-	putSetting    = `INSERT INTO setting (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value`
+	RootKeySetting = "root key"       // the sealed root key of a shared database
+	SpareSetting   = "spare root key" // a spare of a data directory's root key file
+	UserSetting    = "database user"  // the command that uses a PostgreSQL database
+	schemaSetting  = "oldest schema"  // see RequireKnownSchema
 )
+
+// isExemptSetting reports whether a setting needs no proof. A forged progress of the rotation can only stop calls, or repeat a pass.
+// The last two belong to events and networks, which have no proofs.
+func isExemptSetting(name string) bool {
+	exempt := []string{RootKeySetting, SpareSetting, UserSetting, schemaSetting, RotationSetting, passSetting, prunedSetting}
+	return slices.Contains(exempt, name) || strings.HasPrefix(name, networkSettings)
+}
 
 // Setting returns the value of a setting, or fault.ErrNotFound.
 func (db *DB) Setting(ctx context.Context, name string) ([]byte, error) {
 	return db.readSetting(ctx, db.read, name)
 }
 
-func (db *DB) readSetting(ctx context.Context, from queryer, name string) ([]byte, error) {
-	if db.root != nil && sealedsetting.Is(name) {
-		return db.readSealedSetting(ctx, from, name)
+func (db *DB) readSetting(ctx context.Context, from source, name string) ([]byte, error) {
+	s, err := settingTable.by("name", "").one(ctx, from, name)
+	if err != nil {
+		return nil, err
 	}
-	var value []byte
-	err := from.QueryRowContext(ctx, selectSetting, name).Scan(&value)
-	return value, asNotFound(err)
+	if db.root == nil || !sealedsetting.Is(name) {
+		return s.value, nil
+	}
+	value, err := db.root.Uncover(s.value)
+	if err != nil {
+		return nil, fmt.Errorf("opening the setting %q: %w", name, err)
+	}
+	return value, nil
 }
+
+// selectSetting reads an exempt setting.
+const selectSetting = `SELECT value FROM setting WHERE name = ?`
 
 // PutSetting stores the value of a setting. The caller must seal secrets, and take their names from package sealedsetting.
 func (db *DB) PutSetting(ctx context.Context, name string, value []byte) error {
@@ -46,14 +78,15 @@ func (db *DB) ChangeSetting(ctx context.Context, event *audit.Event, name string
 }
 
 func (t transaction) putSetting(name string, value []byte) error {
-	value, err := t.coverSetting(name, value)
-	if err == nil {
-		err = t.Replaces(SettingKind, name)
-	}
-	if err != nil {
+	if err := t.Replaces(SettingKind, name); err != nil {
 		return err
 	}
-	return t.exec(putSetting, name, value)
+	return t.storeSetting(name, value)
+}
+
+// storeSetting is putSetting for a setting that no node caches.
+func (t transaction) storeSetting(name string, value []byte) error {
+	return settingTable.put(t, &setting{name, value})
 }
 
 // ReplaceSetting stores the value of a setting if it still has the value old. Otherwise it returns fault.ErrConflict. The setting must not
@@ -64,12 +97,14 @@ func (db *DB) ReplaceSetting(ctx context.Context, name string, old, value []byte
 
 // SwapSetting is ReplaceSetting with an event, which it stores in the same transaction.
 func (db *DB) SwapSetting(ctx context.Context, event *audit.Event, name string, old, value []byte) error {
-	return db.change(ctx, event, func(t transaction) error {
-		if err := t.Replaces(SettingKind, name); err != nil {
-			return err
-		}
-		return t.swap(`UPDATE setting SET value = ? WHERE name = ? AND value = ?`, value, name, old)
-	})
+	return db.change(ctx, event, func(t transaction) error { return t.swapSetting(name, old, value) })
+}
+
+func (t transaction) swapSetting(name string, old, value []byte) error {
+	if err := t.Replaces(SettingKind, name); err != nil {
+		return err
+	}
+	return settingTable.write(t, &setting{name, value}, fault.ErrConflict, settingTable.updateSQL+` AND value = ?4`, old)
 }
 
 // RemoveSetting removes a setting, which may be absent. It stores the event in the same transaction.
@@ -99,11 +134,7 @@ func (db *DB) InitSetting(ctx context.Context, name string, value []byte) (store
 }
 
 func (t transaction) initSetting(name string, value []byte) error {
-	value, err := t.coverSetting(name, value)
-	if err != nil {
-		return err
-	}
-	return t.exec(`INSERT INTO setting (name, value) VALUES (?, ?) ON CONFLICT DO NOTHING`, name, value)
+	return settingTable.write(t, &setting{name, value}, nil, settingTable.insertSQL)
 }
 
 // NoteKnownSecret is part of the Tx of several services.

@@ -2,7 +2,7 @@
 // they are packed into the trail. Each service's store has a file of its own (kms.go, cloudhsm.go, …).
 //
 // The statements are the same for all databases. A package for each database opens it, migrates its schema, and implements Engine.
-// Times are stored as integers, in milliseconds since 1970.
+// table.go describes the tables whose rows have proofs, and proof.go says what they prove. Times are stored as integers, in milliseconds since 1970.
 package sqlstore
 
 import (
@@ -85,6 +85,10 @@ type Dialect struct {
 	Revocations int
 	// Registrations is the number of the migration that added the column iam_provider.registration.
 	Registrations int
+	// Proofs is the number of the last migration that added columns for proofs.
+	Proofs int
+	// Machines is set if the database has the tables of nodes' machines.
+	Machines bool
 }
 
 // Config configures a DB, which closes everything in it.
@@ -120,6 +124,7 @@ type DB struct {
 	pieces  bool
 	purging sync.Mutex    // one purge at a time
 	root    *rootkey.Ring // nil before UseRootKey
+	refused func(RowName) // see OnRefusal
 	// alone is locked by changes that conflicted repeatedly, and read-locked by all others.
 	alone sync.RWMutex
 }
@@ -132,10 +137,12 @@ func New(c Config) *DB {
 	if c.Changed == nil {
 		c.Changed = func(string, string) {}
 	}
-	return &DB{
-		write: c.Write, read: reader{c.Read, c.Limits.Read, c.Limits.Hold}, limits: c.Limits, events: c.Events, engine: c.Engine,
-		dialect: c.Dialect, log: c.ChangeLog, changed: c.Changed, purge: c.Purge, pieces: c.LeavesPieces,
+	db := &DB{
+		write: c.Write, limits: c.Limits, events: c.Events, engine: c.Engine,
+		dialect: c.Dialect, log: c.ChangeLog, changed: c.Changed, purge: c.Purge, pieces: c.LeavesPieces, refused: func(RowName) {},
 	}
+	db.read = reader{c.Read, db, c.Limits.Read, c.Limits.Hold}
+	return db
 }
 
 // Close writes the remaining events and closes the database.
@@ -217,6 +224,7 @@ func (db *DB) tryChange(ctx context.Context, event *audit.Event, fn func(transac
 		err = explainSlow(ctx, err)
 		end()
 	}()
+	verifies := db.newVerifier(ctx)
 	tx, err := db.write.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("beginning a transaction: %w", err)
@@ -228,7 +236,7 @@ func (db *DB) tryChange(ctx context.Context, event *audit.Event, fn func(transac
 			_ = tx.Rollback()
 		}
 	}()
-	t := transaction{ctx: ctx, tx: tx, db: db, replaced: new([]record)}
+	t := transaction{ctx: ctx, tx: tx, db: db, replaced: new([]record), verifies: verifies, secret: new(rootkey.SecretID)}
 	if event != nil {
 		t.operation = event.Name
 	}

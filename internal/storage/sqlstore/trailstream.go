@@ -35,7 +35,7 @@ func (t transaction) notePruned(part int64) error {
 	if err != nil || part <= before {
 		return err
 	}
-	return t.exec(putSetting, prunedSetting, strconv.AppendInt(nil, part, 10))
+	return t.storeSetting(prunedSetting, strconv.AppendInt(nil, part, 10))
 }
 
 func readPruned(row scanner) (int64, error) {

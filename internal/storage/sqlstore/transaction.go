@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 )
 
 // transaction is a running change. It exists only during the change, so it can store the context.
@@ -15,7 +16,12 @@ type transaction struct {
 	operation string // see ChangeLog.Add
 	replaced  *[]record
 	prepared  map[string]*sql.Stmt // by their text; see prepare
+	lasting   map[string]*sql.Stmt // likewise, but prepared for all transactions
+	verifies  verifier
+	secret    *rootkey.SecretID // the result of currentSecret, or zero
 }
+
+func (t transaction) verifier(context.Context) verifier { return t.verifies }
 
 // record is a record in the ChangeLog.
 type record struct{ kind, ref string }
@@ -39,13 +45,19 @@ func (t transaction) QueryRowContext(_ context.Context, query string, args ...an
 	return t.tx.QueryRowContext(t.ctx, query, args...)
 }
 
-func (t transaction) exec(query string, args ...any) (err error) {
-	if s := t.prepared[query]; s != nil {
-		_, err = s.ExecContext(t.ctx, args...)
-	} else {
-		_, err = t.tx.ExecContext(t.ctx, query, args...)
-	}
+func (t transaction) exec(query string, args ...any) error {
+	_, err := t.execute(query, args)
 	return err
+}
+
+func (t transaction) execute(query string, args []any) (sql.Result, error) {
+	if s := t.prepared[query]; s != nil {
+		return s.ExecContext(t.ctx, args...)
+	}
+	if s := t.lasting[query]; s != nil {
+		return t.tx.StmtContext(t.ctx, s).ExecContext(t.ctx, args...)
+	}
+	return t.tx.ExecContext(t.ctx, query, args...)
 }
 
 // prepare compiles statements that exec or QueryRowContext will run many times. They are closed when the transaction ends.
@@ -81,12 +93,7 @@ func (t transaction) modify(query string, args ...any) error {
 
 // changeOne runs a statement, and returns unchanged if it changes nothing.
 func (t transaction) changeOne(unchanged error, query string, args ...any) error {
-	result, err := t.tx.ExecContext(t.ctx, query, args...)
-	return t.requireChange(unchanged, result, err)
-}
-
-// requireChange returns the error of a statement, or unchanged if it has changed nothing.
-func (t transaction) requireChange(unchanged error, result sql.Result, err error) error {
+	result, err := t.execute(query, args)
 	if err != nil {
 		if t.db.engine.Duplicate(err) {
 			return fault.ErrExists

@@ -8,35 +8,43 @@ import (
 	"keyward/internal/services/keystore"
 )
 
-// UnclaimedKeys implements keystore.Store. It leaves out forged rows that name the material of a KMS key, which would be erased.
+var unclaimedTable = describe(layout{name: "unclaimed_backing_key", key: 1}, func(u *keystore.UnclaimedKey) []field {
+	return []field{{"backing_key_id", &u.BackingKeyID}, {"store_id", &u.StoreID}, {"requested_ms", asMillis(&u.Requested)}, {"abandoned", &u.Abandoned}}
+})
+
+// UnclaimedKeys implements keystore.Store.
 func (s keyStores) UnclaimedKeys(ctx context.Context, storeID string) ([]keystore.UnclaimedKey, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT store_id, backing_key_id, requested_ms, abandoned
-		FROM unclaimed_backing_key u WHERE store_id = ?
-		AND NOT EXISTS (SELECT 1 FROM kms_key k WHERE k.store_id <> '' AND k.store_id = u.store_id AND k.backing_key_id = u.backing_key_id)
-		ORDER BY requested_ms, backing_key_id`, storeID)
-	return collect(rows, err, func(row scanner) (keystore.UnclaimedKey, error) {
-		var u keystore.UnclaimedKey
-		var requested int64
-		err := row.Scan(&u.StoreID, &u.BackingKeyID, &requested, &u.Abandoned)
-		u.Requested = fromMillis(requested)
-		return u, err
-	})
+	return byValue(unclaimedTable.by("store_id", unused(unclaimedTable.name)+` ORDER BY requested_ms, backing_key_id`).proved(ctx, s.db.read, storeID))
 }
 
 func (t keyStoreTx) InsertUnclaimed(u keystore.UnclaimedKey) error {
 	if err := t.requireStore(u.StoreID); err != nil {
 		return err
 	}
-	return t.insert(`INSERT INTO unclaimed_backing_key (store_id, backing_key_id, requested_ms, abandoned) VALUES (?, ?, ?, ?)`,
-		u.StoreID, u.BackingKeyID, millis(u.Requested), u.Abandoned)
+	return unclaimedTable.insert(t.transaction, &u)
 }
 
 func (t keyStoreTx) Abandon(backingKeyID string) error {
-	return t.modify(`UPDATE unclaimed_backing_key SET abandoned = 1 WHERE backing_key_id = ?`, backingKeyID)
+	u, err := unclaimedTable.by("backing_key_id", "").one(t.ctx, t, backingKeyID)
+	if err != nil {
+		return err
+	}
+	return t.abandon(u)
 }
 
 func (t keyStoreTx) AbandonAll(before time.Time) error {
-	return t.exec(`UPDATE unclaimed_backing_key SET abandoned = 1 WHERE abandoned = 0 AND requested_ms <= ?`, millis(before))
+	all, err := unclaimedTable.by("abandoned", ` AND requested_ms <= ?`).proved(t.ctx, t, false, millis(before))
+	for _, u := range all {
+		if err == nil {
+			err = t.abandon(u)
+		}
+	}
+	return err
+}
+
+func (t keyStoreTx) abandon(u *keystore.UnclaimedKey) error {
+	u.Abandoned = true
+	return unclaimedTable.put(t.transaction, u)
 }
 
 func (t keyStoreTx) DeleteUnclaimed(backingKeyID string) error {

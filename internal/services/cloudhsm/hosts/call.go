@@ -112,12 +112,15 @@ func (f *Fleet) callMachine(ctx context.Context, host, hsmID, method string, in,
 	if err != nil {
 		return err
 	}
-	seq, err := f.store.Send(ctx, Request{Host: host, HsmID: hsmID, Method: method, Body: body})
-	if err != nil {
+	r := Request{Host: host, HsmID: hsmID, Method: method, Body: body, Recipient: f.view.Load().beats[host].node}
+	if r.Recipient == "" {
+		return errAway
+	}
+	if err := f.store.Send(ctx, &r); err != nil {
 		return fmt.Errorf("sending a request to an HSM's machine: %w", err)
 	}
-	defer f.withdraw(ctx, seq)
-	answer, err := f.await(ctx, host, seq)
+	defer f.withdraw(ctx, r.Seq)
+	answer, err := f.await(ctx, r)
 	switch {
 	case err != nil:
 		return fmt.Errorf("waiting for an HSM's machine: %w", err)
@@ -142,14 +145,14 @@ func (f *Fleet) withdraw(ctx context.Context, seq int64) {
 	}
 }
 
-// await waits for the reply to a request while its machine is alive. The HSM can be made elsewhere only after that.
-func (f *Fleet) await(ctx context.Context, host string, seq int64) (answer reply, err error) {
-	arrived := f.replies.expect(seq)
-	defer f.replies.forget(seq)
+// await waits for the reply to a request while its recipient is alive. The HSM can be made elsewhere only after that.
+func (f *Fleet) await(ctx context.Context, r Request) (answer reply, err error) {
+	arrived := f.replies.expect(r.Seq)
+	defer f.replies.forget(r.Seq)
 	timer := time.NewTicker(replyPoll)
 	defer timer.Stop()
 	for {
-		text, err := f.store.Reply(ctx, seq)
+		text, err := f.store.Reply(ctx, r)
 		if err != nil {
 			return answer, err
 		}
@@ -157,7 +160,7 @@ func (f *Fleet) await(ctx context.Context, host string, seq int64) (answer reply
 			err := json.Unmarshal(text, &answer)
 			return answer, err
 		}
-		if !f.view.Load().ready(host) {
+		if v := f.view.Load(); !v.ready(r.Host) || v.beats[r.Host].node != r.Recipient {
 			return answer, errAway
 		}
 		select {

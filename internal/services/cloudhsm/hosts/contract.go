@@ -2,8 +2,7 @@
 //
 // Every node has a Fleet. It knows from the database which machines run HSMs and how these are, and sends them requests as rows of the
 // database. A node with a directory for HSMs is also a Host: it executes the requests with a fleet.Fleet, which runs the processes, and
-// reports on them. So a request survives any crash, no machine needs an open port for management, and a copy of the database cannot
-// command the HSMs of its original.
+// reports on them. So no machine needs an open port for management, and a copy of the database cannot command the HSMs of its original.
 //
 // Only the holder of the lease "clusters" decides where an HSM runs, and when it starts. A machine decides its own zone.
 package hosts
@@ -85,9 +84,13 @@ type Request struct {
 	HsmID  string
 	Method string
 	Body   []byte // JSON
+	// Recipient is the Machine.Node that may execute the request. Sender is another such ID, and uses each Number once. Nodes of release
+	// 0.5.0 set none of them.
+	Recipient, Sender string
+	Number            int64
 }
 
-// Store keeps the tables of machines. Its changes name Kind, with one of the references below.
+// Store keeps the tables of machines, and leaves out rows without a valid proof. Its changes name Kind, with one of the references below.
 type Store interface {
 	State(ctx context.Context) (*State, error)
 	// Enter adds a machine, or replaces its record. An empty zone becomes the one that the record has, or else that with the fewest machines that run.
@@ -103,17 +106,17 @@ type Store interface {
 	// PutChecked replaces the result of a machine's check, unless its record names another node.
 	PutChecked(ctx context.Context, c Checked) error
 
-	// Send stores a request and returns its number.
-	Send(ctx context.Context, r Request) (int64, error)
+	// Send stores a request, and sets its Seq, Sender and Number.
+	Send(ctx context.Context, r *Request) error
 	// Reply returns the reply to a request, or nil before there is one. A withdrawn request is fault.ErrNotFound.
-	Reply(ctx context.Context, seq int64) ([]byte, error)
+	Reply(ctx context.Context, r Request) ([]byte, error)
 	Withdraw(ctx context.Context, seq int64) error
 	// WithdrawAll withdraws the requests of all processes.
 	WithdrawAll(ctx context.Context) error
-	// Requests returns the requests to a machine that have no reply, oldest first.
+	// Requests returns the requests to this process of a machine that have no reply, oldest first.
 	Requests(ctx context.Context, host string) ([]Request, error)
 	// Answer stores the reply to a request, unless it was withdrawn.
-	Answer(ctx context.Context, seq int64, reply []byte) error
+	Answer(ctx context.Context, r Request, reply []byte) error
 }
 
 // Kind is the kind of all changes of a Store.

@@ -65,6 +65,8 @@ type Host struct {
 	work    sync.WaitGroup
 	reports map[string]sent // by HSM
 	failing bool            // the last report could not be stored
+	// begun has, by sender, the highest number of a begun request for each remainder. Requests begin in nearly the order of their numbers.
+	begun map[string]*[1024]int64
 }
 
 // sent is the last report of an HSM that was stored.
@@ -78,7 +80,7 @@ func NewHost(f *Fleet, p Processes, m Machine, spare bool, log *slog.Logger) *Ho
 	bootID, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // only Linux has it
 	return &Host{
 		fleet: f, processes: p, book: f.addresses, machine: m, spare: spare, bootID: strings.TrimSpace(string(bootID)), log: log, zone: m.Zone,
-		busy: make(map[string]bool), reports: make(map[string]sent),
+		busy: make(map[string]bool), reports: make(map[string]sent), begun: make(map[string]*[1024]int64),
 	}
 }
 
@@ -149,7 +151,7 @@ func (h *Host) answer(ctx context.Context, r Request) error {
 			return err
 		}
 	}
-	done, err := h.fleet.store.Reply(ctx, r.Seq)
+	done, err := h.fleet.store.Reply(ctx, r)
 	if done != nil || errors.Is(err, fault.ErrNotFound) {
 		return nil
 	}
@@ -174,7 +176,7 @@ func (h *Host) answer(ctx context.Context, r Request) error {
 	if err != nil {
 		return err
 	}
-	return h.fleet.store.Answer(ctx, r.Seq, text)
+	return h.fleet.store.Answer(ctx, r, text)
 }
 
 // has reports whether an HSM belongs on this machine.
@@ -189,7 +191,24 @@ func (h *Host) isRecorded() bool {
 	return m != nil && m.Node == h.machine.Node
 }
 
+// begin reports whether a request is new. A failover can lose its reply, and whoever can write to the database can store it again.
+func (h *Host) begin(r Request) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.begun[r.Sender] == nil {
+		h.begun[r.Sender] = new([1024]int64)
+	}
+	numbers := h.begun[r.Sender]
+	last := &numbers[uint64(r.Number)%uint64(len(numbers))]
+	isNew := r.Number > *last || r.Sender == ""
+	*last = max(*last, r.Number)
+	return isNew
+}
+
 func (h *Host) do(ctx context.Context, r Request) (any, error) {
+	if !h.begin(r) {
+		return nil, errors.New("the HSM's machine has executed the request, but its reply was lost")
+	}
 	if r.HsmID != "" && !h.has(r.HsmID) {
 		return nil, fmt.Errorf("%s does not belong on %s", r.HsmID, h.machine.Name)
 	}

@@ -16,7 +16,8 @@ const (
 	fewMissing = 10
 )
 
-// All returns all keys of a scope in the order of their IDs. Keys that are created or deleted meanwhile may be missing.
+// All returns all keys of a scope in the order of their IDs. Keys that are created or deleted meanwhile may be missing, and
+// those without a valid proof are.
 func (s *Records) All(ctx context.Context, scope arn.Scope) (all []*Snapshot, err error) {
 	for after := ""; ; {
 		ids, err := s.store.Keys(ctx, scope, after, pageOfAll)
@@ -28,7 +29,7 @@ func (s *Records) All(ctx context.Context, scope arn.Scope) (all []*Snapshot, er
 		}
 		for _, id := range ids {
 			k, err := s.Key(ctx, KeyRef{scope, id})
-			if errors.Is(err, fault.ErrNotFound) {
+			if errors.Is(err, fault.ErrNotFound) || errors.Is(err, fault.ErrNoProof) {
 				continue
 			}
 			if err != nil {

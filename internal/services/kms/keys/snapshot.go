@@ -181,7 +181,7 @@ func NewRecords(store Store, stores KeyStores, now Clock) *Records {
 // failed. Otherwise a change that is tried at the beginning of an outage would make its key unusable until the end. If the change has
 // committed after all, the next poll removes the value, as for a change of another node.
 func lastKnown[K comparable, V any](s *Records, c *Cache[K, V], k K, err error) (none V, _ error) {
-	if v, ok := c.peek(k); ok && s.preloader != nil && !errors.Is(err, fault.ErrNotFound) {
+	if v, ok := c.peek(k); ok && s.preloader != nil && !errors.Is(err, fault.ErrNotFound) && !errors.Is(err, fault.ErrNoProof) {
 		return v, nil
 	}
 	return none, err

@@ -9,7 +9,7 @@ import (
 )
 
 // Store stores keys, aliases and grants. Reads see all completed changes. A missing record is reported as
-// fault.ErrNotFound.
+// fault.ErrNotFound, and one without a valid proof as fault.ErrNoProof. Pages of lists leave that out, except the aliases of one key.
 type Store interface {
 	Key(ctx context.Context, scope arn.Scope, id string) (*Key, error)
 	Alias(ctx context.Context, scope arn.Scope, name string) (*Alias, error)

@@ -1,0 +1,216 @@
+package sqlstore
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/api/audit"
+	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
+)
+
+// RowName names a row.
+type RowName struct {
+	Table   string   `json:"table"`
+	Key     []string `json:"key"`
+	Message bool     `json:"-"` // see ProveMessage
+}
+
+// String returns a name such as "kms_alias 111122223333 us-east-1 alias/payments". Anybody may have chosen its text.
+func (n RowName) String() string { return fmt.Sprintf("%s %.300s", n.Table, strings.Join(n.Key, " ")) }
+
+func (l *layout) nameOf(r row) RowName {
+	n := RowName{Table: l.name}
+	for _, part := range r.values[:l.key] {
+		n.Key = append(n.Key, fmt.Sprint(part))
+	}
+	return n
+}
+
+// BadRow is a row without a valid proof, or with a sealed value under an older secret of the root key.
+type BadRow struct {
+	RowName
+	// Hash identifies the row's content. Only the root key can compute it, so nobody can prepare another row with the same.
+	Hash string `json:"hash"`
+	// Older is set if keyward has written the row, but before the last rotation of the root key.
+	Older bool `json:"older"`
+	// Columns has the values that are not empty. Of secrets and other bytes, it has only the length.
+	Columns map[string]string `json:"columns,omitempty"`
+}
+
+// Erases reports whether the row is an order to erase a key from the HSMs.
+func (b BadRow) Erases() bool { return b.Table == discardTable.name || b.Table == unclaimedTable.name }
+
+// KeyARN returns the ARN of the KMS key whose row it is, or "".
+func (b BadRow) KeyARN() string {
+	if b.Table != keyTable.name {
+		return ""
+	}
+	return arn.Scope{Account: b.Key[0], Region: b.Key[1]}.Key(b.Key[2])
+}
+
+// CheckRows calls visit with each bad row. Other changes go on meanwhile.
+func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
+	for _, l := range db.allTables() {
+		err := db.walk(ctx, l, false, func(v verifier, page []row) error {
+			for _, r := range page {
+				if bad, err := v.examine(l, r); err != nil {
+					return err
+				} else if bad != nil {
+					visit(*bad)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("checking the table %s: %w", l.name, err)
+		}
+	}
+	return nil
+}
+
+// examine returns nil for a good row.
+func (v verifier) examine(l *layout, r row) (*BadRow, error) {
+	valid, older, err := v.judge(l, r)
+	if err == nil && valid && r.oldest > rootkey.FirstSecret.Number {
+		_, err = l.mapSealed(r.values, func(sealed []byte) ([]byte, error) {
+			valid = valid && !rootkey.IsOlder(sealed, r.oldest)
+			return sealed, nil
+		})
+	}
+	if valid || err != nil {
+		return nil, err
+	}
+	hash := v.db.ProveMessage("hash of a row", l.provedText(r.values))
+	bad := &BadRow{RowName: l.nameOf(r), Hash: hex.EncodeToString(hash[len(hash)-8:]), Older: older, Columns: make(map[string]string)}
+	for i, value := range r.values {
+		bytes, isBytes := value.([]byte)
+		switch {
+		case i < l.key || isEmpty(value):
+		case isBytes && l == settingTable.layout && !l.hasSealed(r.values):
+			bad.Columns[l.columns[i]] = string(bytes)
+		case isBytes:
+			bad.Columns[l.columns[i]] = fmt.Sprint(len(bytes), " bytes")
+		default:
+			bad.Columns[l.columns[i]] = withoutMaterials(fmt.Sprint(value))
+		}
+	}
+	return bad, nil
+}
+
+// findBad returns a row and its table if the row is bad. Otherwise it returns fault.ErrNotFound.
+func (db *DB) findBad(ctx context.Context, from source, name RowName) (*layout, row, *BadRow, error) {
+	for _, l := range db.allTables() {
+		if l.name != name.Table || l.key != len(name.Key) {
+			continue
+		}
+		var key []any
+		for _, part := range name.Key {
+			key = append(key, part)
+		}
+		v := from.verifier(ctx)
+		rows, err := l.read(ctx, from, l.selectSQL(true)+l.whereKey(), key...)
+		if err != nil {
+			return nil, row{}, nil, err
+		}
+		for _, r := range rows {
+			if bad, err := v.examine(l, r); bad != nil || err != nil {
+				return l, r, bad, err
+			}
+		}
+	}
+	return nil, row{}, nil, fault.ErrNotFound
+}
+
+func (l *layout) whereKey() string {
+	return ` WHERE (` + l.keyColumns() + `) = (` + parameters(l.key) + `)`
+}
+
+// IsBad reports whether a row exists and is bad.
+func (db *DB) IsBad(ctx context.Context, name RowName) (bool, error) {
+	_, _, _, err := db.findBad(ctx, db.read, name)
+	if errors.Is(err, fault.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// AnyKind is a kind in the ChangeLog that no cache knows, so that nodes empty all of them.
+const AnyKind = "any"
+
+// changeBad calls change for rows, unless one of them is no longer as it was found.
+func (db *DB) changeBad(ctx context.Context, event *audit.Event, rows []BadRow, change func(transaction, *layout, row) error) error {
+	return db.change(ctx, event, func(t transaction) error {
+		for _, want := range rows {
+			l, r, bad, err := db.findBad(ctx, t, want.RowName)
+			if errors.Is(err, fault.ErrNotFound) || err == nil && bad.Hash != want.Hash {
+				err = errors.New("it has changed since it was checked")
+			}
+			if err == nil {
+				err = change(t, l, r)
+			}
+			if err != nil {
+				return fmt.Errorf("%v: %w", want.RowName, err)
+			}
+		}
+		return t.Replaces(AnyKind, "")
+	})
+}
+
+// RemoveRows deletes bad rows. It refuses those that may be the last way to key material.
+func (db *DB) RemoveRows(ctx context.Context, event *audit.Event, rows []BadRow) error {
+	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
+		if l.material || l == settingTable.layout && l.hasSealed(r.values) {
+			return errors.New("keys may depend on it: correct and accept it, and then delete it through the API if you do not need it")
+		}
+		return t.exec(`DELETE FROM `+l.name+l.whereKey(), r.values[:l.key]...)
+	})
+}
+
+// AcceptRows proves bad rows as they are, and covers their sealed values with the current secret. No accepted key is deleted before until.
+func (db *DB) AcceptRows(ctx context.Context, event *audit.Event, rows []BadRow, until time.Time) error {
+	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
+		accepted, err := t.protect(l, r.values)
+		if err == nil {
+			err = t.swap(l.rewriteSQL(), l.rewriteArgs(r, accepted)...)
+		}
+		if err != nil || l != keyTable.layout {
+			return err
+		}
+		k, err := selectKey.one(ctx, t, r.values[:l.key]...)
+		switch {
+		case errors.Is(err, fault.ErrDamaged), err == nil && (k.DeletionDate.IsZero() || k.DeletionDate.After(until)):
+			return nil
+		case err != nil:
+			return err
+		}
+		if k.DeletionDate = until; k.State != types.KeyStatePendingDeletion {
+			k.DeletionDate = time.Time{}
+		}
+		return kmsTx{t}.UpdateKey(k)
+	})
+}
+
+// rewriteSQL replaces the sealed values and the proof of a row, unless a change has replaced one of them since the row was read.
+func (l *layout) rewriteSQL() string {
+	columns := append(slices.Clone(l.sealed), "proof")
+	return `UPDATE ` + l.name + ` SET ` + strings.Join(columns, " = ?, ") + ` = ?` + l.whereKey() + ` AND ` + strings.Join(columns, " = ? AND ") + ` = ?`
+}
+
+func (l *layout) rewriteArgs(old, next row) []any {
+	protected := func(r row) (values []any) {
+		for _, column := range l.sealed {
+			values = append(values, r.values[slices.Index(l.columns, column)])
+		}
+		return append(values, r.proof)
+	}
+	return slices.Concat(protected(next), old.values[:l.key], protected(old))
+}
