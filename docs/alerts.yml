@@ -104,6 +104,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A backup of {{ $labels.instance }} has found a damaged key or record. Remove no backup file. keyward doctor prints the repair.
+      - alert: RecordRefused
+        expr: keyward_bad_records > 0
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.instance }} refuses records that are damaged, or that another program has written. keyward doctor names them.'
       - alert: SubnetNearlyFull
         expr: keyward_cluster_free_addresses < 2
         labels: {severity: ticket}

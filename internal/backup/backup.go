@@ -63,9 +63,8 @@ type writer struct {
 	began    time.Time
 	own      ownFiles
 	record   record
-	removed  []string         // IDs of the files that this one has replaced
-	hsms     []string         // IDs
-	secret   rootkey.SecretID // the newest that the copy needs
+	removed  []string // IDs of the files that this one has replaced
+	hsms     []string // IDs
 }
 
 // Write writes a backup of a running installation. An incomplete file does not count as the installation's last backup, and replaces no complete
@@ -106,16 +105,11 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	defer r.Progress("", 0)
-	if err := w.copyDatabase(ctx); err != nil {
+	if err := w.begin(ctx); err != nil {
 		return Written{}, err
 	}
-	if seals.Key().Require(w.secret) != nil { // a rotation has begun since they were read
-		if seals, err = w.seals(ctx); err == nil {
-			err = seals.Key().Require(w.secret)
-		}
-		if err != nil {
-			return Written{}, err
-		}
+	if seals, err = w.copyDatabase(ctx, seals); err != nil {
+		return Written{}, err
 	}
 	if err := w.prove(ctx, seals.Key()); err != nil {
 		return Written{}, err
@@ -173,9 +167,8 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }
 
-// copyDatabase makes a copy that has the newest backups of all clusters. They are made after the copy, because the material of a key is made
-// before its record: so they have the material of every key in the copy.
-func (w *writer) copyDatabase(ctx context.Context) error {
+// begin tells the installation about the file, and closes it if that is requested.
+func (w *writer) begin(ctx context.Context) error {
 	w.Progress("preparing the backup", 0)
 	place, err := filepath.Abs(w.To)
 	if err != nil {
@@ -209,26 +202,41 @@ func (w *writer) copyDatabase(ctx context.Context) error {
 				"give that directory to a node of the new installation as its --outage-dir", place))
 		}
 	}
+	return nil
+}
+
+// copyDatabase makes the copy, and returns a root key that fits it. That has the copy's secret, but was read before the copy: a later one may
+// refuse its proofs.
+func (w *writer) copyDatabase(ctx context.Context, seals *rootkey.Seals) (*rootkey.Seals, error) {
 	// A rotation of the root key changes the key of clusters' backups, which an earlier copy lacks. So the copy is made again.
-	for {
-		before := w.secret
-		var err error
-		if w.secret, err = installation.CurrentSecret(ctx, w.Config); err != nil {
-			return err
+	for before := (rootkey.SecretID{}); ; {
+		current, err := installation.CurrentSecret(ctx, w.Config)
+		if err != nil {
+			return nil, err
 		}
-		if w.secret == before {
+		if current == before {
 			break
 		}
-		if err := w.copyWithClusters(ctx); err != nil {
-			return err
+		if before = current; seals.Key().Require(current) != nil {
+			if seals, err = w.seals(ctx); err == nil {
+				err = seals.Key().Require(current)
+			}
+		}
+		if err == nil {
+			err = w.copyWithClusters(ctx)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	if err := sqlite.SplitEvents(ctx, w.copyPath(), w.work.Path(eventsFile), w.EventsSince); err != nil {
-		return err
+		return nil, err
 	}
-	return sqlite.Check(ctx, w.copyPath())
+	return seals, sqlite.Check(ctx, w.copyPath())
 }
 
+// copyWithClusters makes a copy that has the newest backups of all clusters. They are made after the copy, because the material of a key is made
+// before its record: so they have the material of every key in the copy.
 func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 	w.Progress("copying the database", 0)
 	if w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince); err != nil {

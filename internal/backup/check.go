@@ -26,6 +26,7 @@ import (
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/material"
+	"keyward/internal/storage/sqlstore"
 )
 
 // Report is the result of Check.
@@ -117,7 +118,10 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	if c.Undone, err = original.compare(ctx, from, i); err != nil {
 		return nil, err
 	}
-	return &c.Report, c.run(ctx, r.Progress)
+	if err := c.checkProofs(ctx); err != nil {
+		return nil, err
+	}
+	return &c.Report, c.run(sqlstore.WithoutChecks(ctx), r.Progress)
 }
 
 // checker is a check in progress, with a restored database.
@@ -129,6 +133,7 @@ type checker struct {
 	stores   map[string]*storeCheck // by ID
 	// elsewhere has a backup in the file for IDs of keys, in hex, that the restored HSMs lack.
 	elsewhere map[string]string
+	unproved  map[string]bool // ARNs of keys; see checkProofs
 }
 
 // storeCheck is a key store with a restored HSM of its cluster, if it has one.
@@ -386,6 +391,9 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 	}
 	if r.fault == "" && !parses(policy.Resource, k.Policy) {
 		r.fault = "its policy is damaged"
+	}
+	if r.fault == "" && c.unproved[k.ARN()] {
+		r.fault = noProof
 	}
 	return r
 }

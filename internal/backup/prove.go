@@ -17,6 +17,7 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/identity"
@@ -45,7 +46,8 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	c := checker{Installation: &installation.Installation{DB: db, Root: root}, records: db.KMS(), material: material.NewDefaultStore(root)}
 	unread := db.UseRootKey(ctx, root)
 	if unread == nil {
-		unread = errors.Join(c.proveKeys(ctx), c.proveIdentities(ctx))
+		unchecked := sqlstore.WithoutChecks(ctx)
+		unread = errors.Join(c.checkProofs(ctx), c.proveKeys(unchecked), c.proveIdentities(unchecked))
 	}
 	if unread != nil { // the file is written all the same, because it may have the only copy of other keys
 		c.addFault("the installation", "not all records can be read: "+unread.Error())
@@ -62,6 +64,22 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 		}
 	}
 	return ctx.Err()
+}
+
+const noProof = "its record has no valid proof"
+
+// checkProofs adds a fault for each bad row. It only notes those of keys, whose other faults say more.
+func (c *checker) checkProofs(ctx context.Context) error {
+	if c.unproved = make(map[string]bool); !c.DB.DemandsProofs() {
+		return nil
+	}
+	return c.DB.CheckRows(ctx, func(bad sqlstore.BadRow) {
+		if key := bad.KeyARN(); key != "" {
+			c.unproved[key] = true
+		} else {
+			c.addFault(terminal.Visible(bad.String()), noProof)
+		}
+	})
 }
 
 func (c *checker) addDamagedTables(tables []string) {
@@ -135,11 +153,11 @@ func (c *checker) proveKeys(ctx context.Context) error {
 			}
 		})
 	}
-	err := c.DB.EachKey(ctx, "", func(k *keys.Key, readable bool) {
-		if readable {
-			queue <- k
+	err := c.DB.EachKey(ctx, "", func(k sqlstore.FoundKey) {
+		if k.Readable {
+			queue <- k.Key
 		} else {
-			add(k, "its record cannot be read")
+			add(k.Key, "its record cannot be read")
 		}
 	})
 	close(queue)
@@ -158,6 +176,8 @@ func (c *checker) keyFault(k *keys.Key, policies soundPolicies) string {
 		return "its policy is damaged"
 	case !known || !spec.Has(k.Usage):
 		return "its key spec or key usage is damaged"
+	case c.unproved[k.ARN()]:
+		return noProof
 	default:
 		return ""
 	}

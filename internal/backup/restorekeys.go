@@ -6,7 +6,7 @@ import (
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
-	"keyward/internal/services/kms/keys"
+	"keyward/internal/storage/sqlstore"
 )
 
 // KeyRestoration is the input of RestoreKeys.
@@ -24,16 +24,20 @@ func RestoreKeys(ctx context.Context, r KeyRestoration) error {
 		return err
 	}
 	return installation.RepairKeys(ctx, r.Config, func(root *rootkey.Ring, repair installation.RepairFunc) error {
-		return new(archive).withDatabase(ctx, r.File, root, func(from *installation.Installation) error { return r.restore(ctx, from, repair) })
+		file := new(archive)
+		return file.withDatabase(ctx, r.File, root, func(from *installation.Installation) error {
+			return r.restore(ctx, from, !file.record.Damaged, repair)
+		})
 	})
 }
 
-func (r *KeyRestoration) restore(ctx context.Context, from *installation.Installation, repair installation.RepairFunc) error {
+// restore cannot verify the file's proofs, which a later rotation may have ended. The backup has verified them if the file is sound.
+func (r *KeyRestoration) restore(ctx context.Context, from *installation.Installation, sound bool, repair installation.RepairFunc) error {
 	for _, key := range r.Keys {
-		request := installation.KeyRepair{Key: key, File: r.File, Force: r.Force}
-		err := from.DB.EachKey(ctx, request.ID(), func(k *keys.Key, readable bool) {
-			if readable && k.ID == request.ID() {
-				request.From = append(request.From, k)
+		request := installation.KeyRepair{Key: key, File: r.File, Force: r.Force, Sound: sound}
+		err := from.DB.EachKey(ctx, request.ID(), func(k sqlstore.FoundKey) {
+			if k.Readable && k.ID == request.ID() {
+				request.From = append(request.From, k.Key)
 			}
 		})
 		if err != nil {

@@ -21,6 +21,7 @@ import (
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/storage/sqlstore"
 )
 
 // Search is the input of SearchFiles.
@@ -217,6 +218,7 @@ func (a *archive) withDatabase(ctx context.Context, path string, root *rootkey.R
 
 // read looks for the key among the KMS keys and in the manifests.
 func (f *searchedFile) read(ctx context.Context, i *installation.Installation, q *cloudhsm.KeyQuery) error {
+	ctx = sqlstore.WithoutChecks(ctx) // a later rotation has ended the file's proofs
 	records, err := i.DB.KMS().WithID(ctx, q.KmsKeyID)
 	if err != nil {
 		return err

@@ -8,17 +8,17 @@ import (
 	"slices"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/provision"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/keystore"
+	"keyward/internal/services/keystore/connection"
+	"keyward/internal/services/network"
 	"keyward/internal/storage/sqlite"
 )
-
-// minPendingWindow is how long keys that are pending deletion exist after a restore, at least.
-const minPendingWindow = 7 * 24 * time.Hour
 
 // StrandedKeys are the keys in a key store whose cluster needs new HSMs.
 type StrandedKeys struct {
@@ -45,7 +45,7 @@ func (a *archive) openDatabase(ctx context.Context, dir installation.Dir) (*inst
 // and used before.
 func noteLostUses(ctx context.Context, i *installation.Installation, made, now time.Time) error {
 	closed, err := i.ClosedSince(ctx)
-	if err != nil {
+	if fault.UnlessNoProof(err) != nil {
 		return err
 	}
 	if closed != "" && time.Since(made) < 24*time.Hour {
@@ -55,10 +55,10 @@ func noteLostUses(ctx context.Context, i *installation.Installation, made, now t
 }
 
 // adapt changes the state that a restored installation must not take over from its original: HSMs, measurements of the disk, a closing, seals,
-// deletions that are due, and how long keys were idle.
+// deletions that are due, and how long keys were idle. Rows without a valid proof stay as they are, and stop no restore.
 func adapt(ctx context.Context, i *installation.Installation, made time.Time, missing []string) error {
 	offset, err := i.ClockOffset(ctx)
-	if err != nil {
+	if fault.UnlessNoProof(err) != nil {
 		return err
 	}
 	now := time.Now().Add(offset).Truncate(time.Millisecond).UTC()
@@ -72,6 +72,7 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time, mi
 	}
 	if err := errors.Join(
 		cloudhsm.Rebuild(ctx, i.DB.CloudHSM(), now),
+		connectLateStores(ctx, i),
 		i.Backups().Note(ctx, nil, operator.LastBackup{Time: now}),
 		i.Backups().NoteDamage(ctx, nil, nil), // it is that of an earlier backup
 		i.DB.RemoveSetting(ctx, nil, installation.DiskSetting),
@@ -80,7 +81,22 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time, mi
 	); err != nil {
 		return err
 	}
-	return i.DB.Rescue(ctx, event, now.Add(minPendingWindow))
+	return i.DB.Rescue(ctx, event, now.Add(installation.RescueWindow))
+}
+
+// connectLateStores connects the key stores again that were connected while the backup ran. The copy lacks their network interfaces.
+func connectLateStores(ctx context.Context, i *installation.Installation) error {
+	stores, err := i.DB.KeyStores().AllKeyStores(ctx)
+	for _, s := range stores {
+		if err != nil || s.Proxy != nil || s.State != connection.Connected {
+			continue
+		}
+		var interfaces []*network.Interface
+		if interfaces, err = i.DB.Network().ManagedInterfaces(ctx, s.ID); err == nil && len(interfaces) == 0 {
+			err = keystore.ConnectAgain(ctx, i.DB.KeyStores(), s)
+		}
+	}
+	return err
 }
 
 var errDamagedFile = errors.New("the backup found damaged records when it wrote this file: keep all older files, " +
@@ -102,7 +118,7 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 	}
 	if err := errors.Join(
 		i.DB.PutSetting(ctx, installation.RestoreSetting, mark),
-		cloudtrail.NoteRestore(ctx, i.DB.Trail()),
+		fault.UnlessNoProof(cloudtrail.NoteRestore(ctx, i.DB.Trail())),
 		i.ResetBackupFiles(ctx, from.record.ID),
 	); err != nil {
 		return made, err
@@ -130,10 +146,10 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 // settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. No
 // restored installation gets an example that its original lacks.
 func settleForUp(ctx context.Context, i *installation.Installation) error {
-	if _, err := i.CreateAdministratorKey(ctx); err != nil {
+	if _, err := i.CreateAdministratorKey(ctx); fault.UnlessNoProof(err) != nil {
 		return err
 	}
-	return provision.SkipExample(ctx, i.DB)
+	return fault.UnlessNoProof(provision.SkipExample(ctx, i.DB))
 }
 
 // settleForNodes takes the HSMs from an installation, because no machine of the nodes may run any. Backups of clusters stay.

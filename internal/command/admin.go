@@ -25,6 +25,7 @@ type adminCommand struct {
 	AcceptLoss        acceptLoss        `cmd:"" group:"repair" help:"Let an HSM start after it lost data that no other HSM has."`
 	AcceptExternalKey acceptExternalKey `cmd:"" group:"repair" help:"Let a KMS key encrypt again after its external key was replaced."`
 	RestoreKeys       restoreKeys       `cmd:"" group:"repair" help:"Put back a cluster's lost keys or a damaged KMS key, from backups."`
+	Records           recordsCommand    `cmd:"" group:"repair" help:"Find, accept or remove records that keyward refuses, because it has not written them."`
 	LostChanges       lostChanges       `cmd:"" group:"repair" help:"List the changes that the database lost in a failover, or confirm their loss."`
 
 	CreateAccount createAccount  `cmd:"" group:"accounts" help:"Create an account with the user \"admin\"."`

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/base/memory"
 	"keyward/internal/base/usertext"
 	"keyward/internal/endpointcert"
@@ -30,6 +31,7 @@ type endpointFlags struct {
 	Organization string        `help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. Stored for later starts and for all nodes." absent:"generated at the first start" placeholder:"ID"`
 	SettleTime   time.Duration `help:"How long multi-Region keys stay in the states Creating and Updating. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
 	sealFlags
+	RequireProofs bool `help:"Do not start with data from before \"admin rotate-root-key --adopt\", which anybody can edit. New installations do not need it."`
 
 	Audit       string   `help:"With durable, each response waits until its audit event is on disk. With relaxed, read-only requests do not wait, and a crash can lose about 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
 	TrailBucket string   `help:"The S3 bucket for copies of the audit trail. Signed digests contain its name. Fixed at the first start." absent:"trail" placeholder:"BUCKET"`
@@ -70,6 +72,7 @@ func (c *endpointFlags) common(log *slog.Logger, progress *progress) server.Comm
 		TrailBucket:      c.TrailBucket,
 		TrailDays:        int(c.TrailDays),
 		SealConfig:       c.config(),
+		RequireProofs:    c.RequireProofs,
 		Quotas:           c.Quota,
 		AWSRequestQuotas: c.RequestQuotas == "aws",
 		RequestQuotas:    c.RequestQuota,
@@ -115,6 +118,10 @@ func (c *endpointFlags) hint(err error) string {
 		return "stop the program that uses the port, or choose another one, such as --listen " + nextPort(c.Listen)
 	case errors.Is(err, server.ErrNoPort):
 		return "--listen " + withPort(c.Listen)
+	case errors.Is(err, fault.ErrNoProof):
+		return "keyward admin records check, with the flags that name the data and the seal"
+	case errors.Is(err, installation.ErrNotAdopted):
+		return "if you have restored this data yourself and trust it, start once without --require-proofs, and run keyward admin rotate-root-key --adopt"
 	default:
 		return ""
 	}

@@ -75,8 +75,12 @@ func reportRepair(env Env, r installation.RepairedKey) (hint string) {
 	case len(r.Parts) > 0:
 		say("nothing was changed; --force would restore its " + strings.Join(r.Parts, ", "))
 		hint = cmp.Or(hint, "try another file; or check that the printed policy allows no more than it should, and add --force")
-	case len(r.Damaged) == 0:
+	case len(r.Damaged) == 0 && !r.Unproved:
 		say("it is not damaged")
+	}
+	if r.Unproved {
+		say("its record has no valid proof")
+		hint = cmp.Or(hint, "read the record, and accept it if it is right: keyward admin records check")
 	}
 	if r.Policy != "" {
 		say("that policy is " + strings.NewReplacer("\n", " ", "\r", "", "\t", " ").Replace(r.Policy))

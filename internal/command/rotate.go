@@ -18,7 +18,10 @@ import (
 )
 
 // rotateRootKey is `keyward admin rotate-root-key`.
-type rotateRootKey struct{ rootKeyFlags }
+type rotateRootKey struct {
+	Adopt bool `help:"Also prove all records of an upgraded installation as they are now, and refuse edited ones from then on."`
+	rootKeyFlags
+}
 
 // Help implements kong.HelpProvider.
 func (*rotateRootKey) Help() string {
@@ -39,7 +42,11 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 		}
 	}
 	var begun operator.RotateRootKeyOutput
-	if err := i.call(ctx, doing, "RotateRootKey", &operator.RotateRootKeyInput{}, &begun); err != nil {
+	operation := "RotateRootKey"
+	if c.Adopt {
+		operation = "AdoptRecords"
+	}
+	if err := i.call(ctx, doing, operation, &operator.RotateRootKeyInput{}, &begun); err != nil {
 		return err
 	}
 	secret := aws.ToInt64(begun.Secret)
@@ -50,6 +57,12 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 		"After a theft, give backups a new passphrase first: with the stolen one, a new backup reveals the new secret.\n"+
 		"The old root key still opens older backups and copies, and the directories of HSMs. Keys, access keys and passwords have not changed.\n"+
 		"Nor have sessions, or the keys of the endpoint's CA, of ACME and of the audit trail. After a theft, run keyward admin replace-secrets last.\n")
+	if aws.ToBool(begun.Adopting) {
+		_, _ = fmt.Fprint(env.Stderr, "All records were adopted as they were, including any that others had edited. Later edits are refused.\n"+
+			"Start keyward with --require-proofs from now on, so that it also refuses a dump from before.\n")
+	} else if c.Adopt {
+		_, _ = fmt.Fprintln(env.Stderr, "Nothing was adopted, because the installation had proofs already.")
+	}
 	for _, warning := range begun.SilentNodes {
 		reportWarnings(env, []error{errors.New(warning)})
 	}

@@ -11,12 +11,13 @@ import (
 
 // InstallationFacts are the input of ExamineInstallation.
 type InstallationFacts struct {
-	Processes []Process // `keyward up`, or all running nodes
-	Data      string    // the data directory; empty for nodes
-	Seals     []Seal    // as they are stored now; empty if they cannot be read
-	Backup    *LastFile // nil if `keyward admin backup` has made none, or is not used
-	Damage    *Damage   // nil unless a backup has found some, and no later one was complete
-	Now       time.Time // of the machine, as for clients that verify a certificate
+	Processes  []Process // `keyward up`, or all running nodes
+	Data       string    // the data directory; empty for nodes
+	Seals      []Seal    // as they are stored now; empty if they cannot be read
+	Backup     *LastFile // nil if `keyward admin backup` has made none, or is not used
+	Damage     *Damage   // nil unless a backup has found some, and no later one was complete
+	NotAdopted bool      // records need no proofs
+	Now        time.Time // of the machine, as for clients that verify a certificate
 }
 
 // Process is what a server has found out about itself. Nodes store it as JSON.
@@ -33,6 +34,10 @@ type Process struct {
 	// LowSpace describes the process's disks that are nearly full, and Callers the callers who fill them.
 	LowSpace string `json:"lowSpace,omitempty"`
 	Callers  string `json:"callers,omitempty"`
+	// BadRecords names the records without a valid proof that the process has met.
+	BadRecords []string `json:"badRecords,omitempty"`
+	// AcceptsOlderData is set if the process is a node of an upgraded installation, and lacks --require-proofs.
+	AcceptsOlderData bool `json:"acceptsOlderData,omitempty"`
 	// Late is set if the process did not answer in time. Only Node is valid then.
 	Late bool `json:"-"`
 }
@@ -85,6 +90,7 @@ const (
 	CheckLogin       = "database" // exists only while new connections to the database fail
 	CheckDisk        = "disk"     // exists only while a disk is nearly full
 	CheckRecords     = "records"  // exists only after a backup has found damage
+	CheckProofs      = "proofs"   // exists only while records are refused, or edited ones could be accepted
 )
 
 // ExamineInstallation answers the questions about an installation. A check is well only if a process has tried what it says.
@@ -98,6 +104,7 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 	if f.Damage != nil {
 		all = append(all, f.checkDamage())
 	}
+	all = append(all, f.checkProofs()...)
 	for _, p := range f.Processes {
 		if !p.CertificateEnd.IsZero() {
 			all = append(all, f.checkCertificate(p))

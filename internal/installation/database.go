@@ -75,6 +75,9 @@ func (d directory) openSQLite(ctx context.Context, i *Installation, create bool)
 	}
 	i.DB = db.DB
 	i.onClose(db.Close)
+	if err := i.useRootKey(ctx); err != nil { // noteLostUses needs it
+		return err
+	}
 	if accept != nil && accept.Event.Kept {
 		d.Log.Warn("going on without lost changes of the database", "found", accept.Loss.Found, "committed", accept.Loss.Newest)
 		if err := i.noteLostUses(ctx); err != nil {

@@ -2,7 +2,7 @@
 // `keyward up` (directory.go) or in the database that the nodes of `keyward serve` share (shared.go). Open decides which.
 //
 // The package also has the operations that need only this data, and therefore work without a running server: Recover, Reopen,
-// RepairKeys, ChangeSeals and VerifyTrail.
+// RepairKeys, ChangeRecords, ChangeSeals and VerifyTrail.
 package installation
 
 import (
@@ -70,6 +70,8 @@ type Options struct {
 	Home arn.Scope
 	// Events configures the writing of events.
 	Events events.RecorderOptions
+	// RequireProofs refuses a root key that demands no proofs of records.
+	RequireProofs bool
 
 	// Listen is the address of a node's endpoint, which must not be the KMS of its own seal.
 	Listen string

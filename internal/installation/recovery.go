@@ -15,6 +15,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/services/identity"
+	"keyward/internal/storage/sqlstore"
 )
 
 // RecoveryRequest says which access key to create.
@@ -111,15 +112,16 @@ func (i *Installation) CreateAdministratorKey(ctx context.Context) (created bool
 // recoverAlone is recover in a process that is not a server.
 func (i *Installation) recoverAlone(ctx context.Context, r RecoveryRequest) (*recovered, error) {
 	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: time.Now})
-	if err := i.ReadFirstAccount(ctx, accounts); err != nil {
+	if err := i.ReadFirstAccount(sqlstore.WithoutChecks(ctx), accounts); err != nil {
 		return nil, err
 	}
 	return i.recover(ctx, accounts, r)
 }
 
 // recover creates an access key of the account's root user. In a data directory, a key of the first account also replaces the one for
-// EnvFile.
+// EnvFile. It works whatever the proofs of other records are, and stores none of them.
 func (i *Installation) recover(ctx context.Context, accounts *identity.Service, r RecoveryRequest) (*recovered, error) {
+	ctx = sqlstore.WithoutChecks(ctx)
 	account := cmp.Or(r.Account, i.Home.Account)
 	if err := CheckAccount(account); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/keyspec"
 	"keyward/internal/services/kms/material"
+	"keyward/internal/storage/sqlstore"
 )
 
 // KeyRepair is a request to replace the damaged parts of a key.
@@ -19,6 +20,7 @@ type KeyRepair struct {
 	Key   string      // an ARN, or an ID, which names all related multi-Region keys
 	From  []*keys.Key // the records with that ID in a backup
 	File  string      // of that backup, for the event
+	Sound bool        // that backup has found no damage, so its records had valid proofs
 	Force bool        // see RepairedKey.NeedsForce
 }
 
@@ -32,6 +34,8 @@ type RepairedKey struct {
 	Damaged []string // parts that cannot
 	Policy  string   // the replacement, if it may differ from the policy before the damage
 	Stored  bool     // Parts were replaced
+	// Unproved is set if the record lacks a valid proof, also after the repair. Only its owner can say whether its other parts are right.
+	Unproved bool
 }
 
 // NeedsForce reports whether the repair may do harm. Another policy may allow more. And servers drop a changed key from their caches, which
@@ -56,9 +60,11 @@ func RepairKeys(ctx context.Context, c Config, work func(*rootkey.Ring, RepairFu
 func (i *Installation) repairKey(ctx context.Context, r KeyRepair) (results []RepairedKey, err error) {
 	store := material.NewDefaultStore(i.Root)
 	var repaired []*keys.Key
-	err = i.DB.EachKey(ctx, r.ID(), func(k *keys.Key, readable bool) {
+	err = i.DB.EachKey(ctx, r.ID(), func(k sqlstore.FoundKey) {
 		if r.Key == k.ID || r.Key == k.ARN() {
-			results, repaired = append(results, replaceParts(store, k, readable, r.From)), append(repaired, k)
+			result := replaceParts(store, k, r.From)
+			result.Unproved = result.Unproved || !r.Sound && len(result.Parts) > 0 && i.DB.DemandsProofs()
+			results, repaired = append(results, result), append(repaired, k.Key)
 		}
 	})
 	for n, k := range repaired {
@@ -79,6 +85,9 @@ func (i *Installation) storeRepair(ctx context.Context, k *keys.Key, file string
 	event.Details.Add("restored", result.Parts)
 	event.Details.Add("file", file)
 	event.Details.Add("forced", result.NeedsForce())
+	if result.Unproved {
+		ctx = sqlstore.WithoutProofs(ctx)
+	}
 	records := keys.NewRecords(i.DB.KMS(), nil, nil) // names the key in the log that nodes follow
 	if err := records.Change(ctx, event, keys.OneKey(k), func(tx keys.Tx) error { return tx.UpdateKey(new(*k)) }); err != nil {
 		return fmt.Errorf("repairing %s: %w", k.ARN(), err)
@@ -88,22 +97,23 @@ func (i *Installation) storeRepair(ctx context.Context, k *keys.Key, file string
 }
 
 // replaceParts replaces the damaged parts of k, in memory. Its state and all other parts stay.
-func replaceParts(store *material.DefaultStore, k *keys.Key, readable bool, from []*keys.Key) RepairedKey {
-	r := RepairedKey{KeyRef: keys.KeyRef{Scope: k.Scope, ID: k.ID}}
-	if spec, known := keyspec.Of(k.Spec); !known || !spec.Has(k.Usage) {
-		r.Damaged = append(r.Damaged, "key spec or key usage")
-	}
+func replaceParts(store *material.DefaultStore, found sqlstore.FoundKey, from []*keys.Key) RepairedKey {
+	k := found.Key
+	r := RepairedKey{KeyRef: keys.KeyRef{Scope: k.Scope, ID: k.ID}, Unproved: !found.Proved}
 	var old *keys.Key // a deleted replica can be created again, and is another key then
 	if n := slices.IndexFunc(from, func(f *keys.Key) bool { return f.Scope == k.Scope && f.Created.Equal(k.Created) }); n >= 0 {
 		old = from[n]
 	}
 	unchanged := old != nil && k.Version == old.Version && k.State == old.State
-	if !readable {
-		if !unchanged || k.Material.ID != old.Material.ID { // the record has the earlier materials, so another version may lack some
-			r.Damaged = append(r.Damaged, "record")
-			return r
-		}
-		*k, r.Parts = *old, []string{"record"}
+	// The record has the earlier materials, so another version may lack some.
+	if (!found.Proved || !found.Readable) && unchanged && k.Material.ID == old.Material.ID {
+		*k, r.Parts, r.Unproved = *old, []string{"record"}, false
+	} else if !found.Readable {
+		r.Damaged = []string{"record"}
+		return r
+	}
+	if spec, known := keyspec.Of(k.Spec); !known || !spec.Has(k.Usage) {
+		r.Damaged = append(r.Damaged, "key spec or key usage")
 	}
 	for _, related := range from {
 		for _, id := range store.Repair(k, related) {

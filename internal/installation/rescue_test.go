@@ -24,7 +24,7 @@ func TestRescueNeedsTheDatabase(t *testing.T) {
 	go func() {
 		c, err := l.AcceptUnix()
 		if err == nil {
-			err = errors.Join(i.Answer(t.Context(), c, nil, nil, nil, nil), c.Close())
+			err = errors.Join(i.Answer(t.Context(), c, Server{}), c.Close())
 		}
 		answered <- err
 	}()

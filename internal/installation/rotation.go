@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,15 +17,21 @@ import (
 //  1. RotateRootKey stores the root key with a new secret. Other nodes read it when they notice that, or when they first need it.
 //  2. ContinueRotation makes it the database's current secret. From then on, each transaction covers the sealed values that it writes with it.
 //  3. ContinueRotation covers all other values. Afterwards the database refuses values under older secrets.
+//
+// With proofs of records, ContinueRotation then repeats all steps as a second round (rootkey/proof.go).
 
 // Errors of RotateRootKey.
 var (
-	ErrEarlierNodes  = errors.New("a node of an earlier release runs, or did in the last 20 seconds")
-	ErrUnsealedNodes = errors.New("a node runs that started with a seal that was removed")
+	ErrEarlierNodes   = errors.New("a node of an earlier release runs, or did in the last 20 seconds")
+	ErrUnprovingNodes = errors.New("a node of 0.5.0 or earlier runs, or did in the last minute, or may still answer in its grace")
+	ErrUnsealedNodes  = errors.New("a node runs that started with a seal that was removed")
 )
 
 // useRootKey connects the open database and the root key.
 func (i *Installation) useRootKey(ctx context.Context) error {
+	if i.options.RequireProofs && i.Root.ProvenFrom() == 0 {
+		return ErrNotAdopted
+	}
 	if i.place != nil {
 		lasting := context.WithoutCancel(ctx) // the database limits the time of each read
 		i.Root.Follow(func() ([]byte, error) { return i.storedSeals(lasting) })
@@ -69,8 +76,8 @@ func (i *Installation) CurrentSeals(ctx context.Context) (*rootkey.Seals, error)
 }
 
 // RotateRootKey stores a new secret, even if an earlier rotation is unfinished: a seal that was removed since then opens the secret of that one.
-// It returns the seals that open the new secret.
-func (i *Installation) RotateRootKey(ctx context.Context) (*rootkey.Seals, error) {
+// It returns the seals that open the new secret. With adopt, the rotation proves all records as they are, unless proofs are demanded already.
+func (i *Installation) RotateRootKey(ctx context.Context, adopt bool) (*rootkey.Seals, error) {
 	if i.Node != nil { // the HSMs of 0.4.0 accept any copy of the installation, and its nodes accept rows under older secrets
 		if runs, err := i.Node.RunsWithoutTrial(ctx); err != nil {
 			return nil, err
@@ -79,19 +86,21 @@ func (i *Installation) RotateRootKey(ctx context.Context) (*rootkey.Seals, error
 		}
 	}
 	for {
-		if seals, err := i.addSecret(ctx); !errors.Is(err, fault.ErrConflict) {
+		if seals, err := i.addSecret(ctx, adopt); !errors.Is(err, fault.ErrConflict) {
 			return seals, err
 		}
 	}
 }
 
-func (i *Installation) addSecret(ctx context.Context) (*rootkey.Seals, error) {
+func (i *Installation) addSecret(ctx context.Context, adopt bool) (*rootkey.Seals, error) {
 	seals, err := i.CurrentSeals(ctx)
 	if err != nil {
 		return nil, err
 	}
 	old, err := seals.Content()
-	if err == nil {
+	if err == nil && adopt {
+		err = seals.Adopt()
+	} else if err == nil {
 		err = seals.Rotate()
 	}
 	if err == nil {
@@ -130,16 +139,24 @@ func (i *Installation) requireNodesFollow(ctx context.Context, seals *rootkey.Se
 		return ErrEarlierNodes
 	case unsealed > 0:
 		return ErrUnsealedNodes
+	case err != nil || !seals.Adopting():
+		return err
 	}
-	return err
+	if unproving, err := i.Node.MayWriteUnproved(ctx); err != nil || unproving {
+		return cmp.Or(err, ErrUnprovingNodes)
+	}
+	return nil
 }
 
 // ContinueRotation finishes a rotation to the newest secret in seals, if one is in progress. Only one process may call it.
 func (i *Installation) ContinueRotation(ctx context.Context, seals *rootkey.Seals) error {
 	to := seals.Newest()
 	r, err := i.DB.Rotation(ctx)
-	if err != nil || r.Finished >= to.Number {
+	if err != nil {
 		return err
+	}
+	if r.Finished >= to.Number {
+		return i.continueSecondRound(ctx, seals)
 	}
 	if r.Current.Number < to.Number {
 		if err := i.beginRotation(ctx, seals); errors.Is(err, fault.ErrConflict) {
@@ -150,9 +167,60 @@ func (i *Installation) ContinueRotation(ctx context.Context, seals *rootkey.Seal
 	} else if r.Current != to {
 		return i.Root.Require(r.Current) // seals are out of date
 	}
+	if seals.Renewing() {
+		if err := i.DB.FinishRotation(ctx, nil, to); err != nil {
+			return err
+		}
+		return i.continueSecondRound(ctx, seals)
+	}
 	event := i.Event("FinishRootKeyRotation")
 	event.Details.Add("secret", to.Number)
 	return i.DB.FinishRotation(ctx, event, to)
+}
+
+// continueSecondRound stores the second secret if one is due, and goes on with it. The first round must have finished.
+func (i *Installation) continueSecondRound(ctx context.Context, first *rootkey.Seals) error {
+	if !first.Renewing() {
+		return nil
+	}
+	old, err := first.Content()
+	if err != nil {
+		return err
+	}
+	seals, err := i.Root.Reopen(old) // a copy, because the caller's may be in use
+	if err == nil {
+		err = seals.BeginSecondRound()
+	}
+	if err == nil {
+		err = i.requireNodesFollow(ctx, seals)
+	}
+	if err == nil {
+		err = i.storeSecondRound(ctx, old, seals)
+	}
+	if errors.Is(err, fault.ErrConflict) {
+		return nil // the next call has the stored seals
+	}
+	if err == nil {
+		seals, err = i.CurrentSeals(ctx)
+	}
+	if err == nil {
+		err = i.KeepSpare(ctx, seals)
+	}
+	if err != nil {
+		return err
+	}
+	return i.ContinueRotation(ctx, seals)
+}
+
+func (i *Installation) storeSecondRound(ctx context.Context, old []byte, seals *rootkey.Seals) error {
+	if i.Node == nil {
+		return i.storeSeals(ctx, old, seals)
+	}
+	changed, err := seals.Content()
+	if err != nil {
+		return err
+	}
+	return i.DB.StoreSecondRound(ctx, seals.Newest().Number-1, old, changed)
 }
 
 func (i *Installation) beginRotation(ctx context.Context, seals *rootkey.Seals) error {
@@ -167,10 +235,10 @@ func (i *Installation) beginRotation(ctx context.Context, seals *rootkey.Seals) 
 	} else { // step 1 may have ended between renaming the file and syncing its directory
 		err = durable.SyncDir(string(i.Dir))
 	}
-	if err != nil {
-		return err
+	var share []byte
+	if isSecond := !seals.Renewing() && i.DB.DemandsProofs(); err == nil && !isSecond {
+		share, err = fleet.NewShare(i.PlatformSecret)
 	}
-	share, err := fleet.NewShare(i.PlatformSecret)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/base/secret"
 	"keyward/internal/services/identity"
+	"keyward/internal/storage/sqlstore"
 )
 
 // Names of settings in the database. The settings of a service are in its package, and secrets in package sealedsetting.
@@ -22,11 +23,11 @@ const (
 	FirstAccountSetting = "first account"
 	RegionSetting       = "first region"
 	// UserSetting has the command that uses a PostgreSQL database: UsedByUp or UsedByServe.
-	UserSetting = "database user"
+	UserSetting = sqlstore.UserSetting
 	// RootKeySetting has the sealed root key of a shared database.
-	RootKeySetting = "root key"
+	RootKeySetting = sqlstore.RootKeySetting
 	// SpareSetting has a spare of a data directory's RootKeyFile. Releases up to 0.4.0 neither write nor update it.
-	SpareSetting = "spare root key"
+	SpareSetting = sqlstore.SpareSetting
 	// OffsetSetting keeps the clock's offset across restarts: time that has passed in a rehearsal stays passed.
 	OffsetSetting = "clock.offset"
 	// HorizonSetting has the time up to which data may be destroyed, a clock.Horizon.
@@ -69,12 +70,36 @@ func (i *Installation) storedHome(ctx context.Context) (arn.Scope, error) {
 	return arn.Scope{Account: string(account), Region: string(region)}, err
 }
 
+// errNoFirstAccount is returned instead of choosing an account, which would get the powers of the installation.
+var errNoFirstAccount = errors.New(`the row "first account" of the table setting is missing: insert it with the account's ID as its value, ` +
+	`and accept it with keyward admin records`)
+
+// ClaimFirstAccount makes the account of i.Home the first one. If an earlier start has chosen one, i.Home gets that.
+func (i *Installation) ClaimFirstAccount(ctx context.Context) error {
+	accounts, err := i.DB.Identity().Accounts(sqlstore.WithoutChecks(ctx)) // first, because a concurrent first start stores the setting before
+	if err != nil {
+		return err
+	}
+	account, err := i.DB.Setting(ctx, FirstAccountSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		if len(accounts) > 0 && i.DB.DemandsProofs() {
+			return errNoFirstAccount
+		}
+		account, err = i.DB.InitSetting(ctx, FirstAccountSetting, []byte(i.Home.Account))
+	}
+	i.Home.Account = string(account)
+	return err
+}
+
 // ReadFirstAccount sets the account of i.Home. In installations of builds before FirstAccountSetting, it is the oldest account.
 func (i *Installation) ReadFirstAccount(ctx context.Context, accounts *identity.Service) error {
 	stored, err := i.DB.Setting(ctx, FirstAccountSetting)
 	if !errors.Is(err, fault.ErrNotFound) {
 		i.Home.Account = string(stored)
 		return err
+	}
+	if i.DB.DemandsProofs() {
+		return errNoFirstAccount
 	}
 	all, err := accounts.Accounts(ctx)
 	if err != nil || len(all) == 0 {

@@ -18,8 +18,8 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-// While `keyward up` runs, no other process may change its database. Recover, Reopen and RepairKeys send it a request through a Unix socket in the
-// data directory. Nodes have a socket only for Rescue.
+// While `keyward up` runs, no other process may change its database. Recover, Reopen, RepairKeys and ChangeRecords send it a request through a
+// Unix socket in the data directory. Nodes have a socket only for Rescue.
 
 // ErrNoListener is returned if the data directory is locked, but no process listens on its socket.
 var ErrNoListener = errors.New("keyward up is starting or ending")
@@ -36,6 +36,7 @@ const (
 	forReply     = "recovery reply"
 	forReopening = "reopening request"
 	forRepair    = "repair request"
+	forRecords   = "records request"
 	forRepaired  = "repair reply"
 )
 
@@ -63,14 +64,21 @@ type keyMessage struct {
 	Deleted     []string `json:"deleted,omitempty"`
 }
 
-// Answer handles one request on a connection from Dir.Listen or ListenAsNode. accounts is the server's identity service. reopened is
-// called after a request has reopened the installation, and repaired for each key that it has changed.
+// Server has the parts of a running server that requests on its socket need.
+type Server struct {
+	Accounts *identity.Service
+	Log      *slog.Logger
+	// These are called after a request has reopened the installation, repaired a key, or changed any records.
+	Reopened func()
+	Repaired func(keys.KeyRef)
+	Changed  func(context.Context) error
+}
+
+// Answer handles one request on a connection from Dir.Listen or ListenAsNode.
 //
 // Except for Rescue, request and reply are encrypted under the root key, so making a request or reading the reply needs a seal. The owner of the data
 // directory could repeat a captured request, which may delete access keys of the root user, but not read its reply.
-func (i *Installation) Answer(
-	ctx context.Context, c *net.UnixConn, accounts *identity.Service, reopened func(), repaired func(keys.KeyRef), log *slog.Logger,
-) error {
+func (i *Installation) Answer(ctx context.Context, c *net.UnixConn, s Server) error {
 	if err := c.SetDeadline(time.Now().Add(socketTimeout)); err != nil {
 		return err
 	}
@@ -90,7 +98,7 @@ func (i *Installation) Answer(
 	if _, err := i.Root.Open(forReopening, sealed); err == nil {
 		wasClosed, refused := i.reopen(ctx)
 		if wasClosed {
-			reopened()
+			s.Reopened()
 		}
 		return sendReply(c, nil, refused)
 	}
@@ -99,22 +107,26 @@ func (i *Installation) Answer(
 		results, refused := i.repairKey(ctx, repair)
 		for _, r := range results {
 			if r.Stored {
-				repaired(r.KeyRef)
+				s.Repaired(r.KeyRef)
 			}
 		}
 		reply, err := sealJSON(i.Root, forRepaired, results)
 		return sendReply(c, reply, errors.Join(refused, err))
 	}
+	var change recordChange
+	if openJSON(i.Root, forRecords, sealed, &change) == nil {
+		return sendReply(c, nil, errors.Join(i.changeRecords(ctx, change), s.Changed(ctx)))
+	}
 	var r RecoveryRequest
 	if err := openJSON(i.Root, forRequest, sealed, &r); err != nil {
 		return err
 	}
-	k, refused := i.recover(ctx, accounts, r)
+	k, refused := i.recover(ctx, s.Accounts, r)
 	if refused != nil {
 		return sendReply(c, nil, refused)
 	}
-	log.Warn("access was recovered with a new access key of a root user", "account", k.Account, "accessKeyID", k.AccessKeyID)
-	k.log(log)
+	s.Log.Warn("access was recovered with a new access key of a root user", "account", k.Account, "accessKeyID", k.AccessKeyID)
+	k.log(s.Log)
 	if sealed, err = sealJSON(i.Root, forReply, keyMessage{k.Account, k.First, k.AccessKeyID, k.Secret.Expose(), k.Deleted}); err != nil {
 		return err
 	}
@@ -201,6 +213,14 @@ func (e *runningError) repairKey(ctx context.Context, r KeyRepair) (result []Rep
 		err = openJSON(e.root, forRepaired, reply.Sealed, &result)
 	}
 	return result, err
+}
+
+func (e *runningError) changeRecords(ctx context.Context, r recordChange) error {
+	sealed, err := sealJSON(e.root, forRecords, r)
+	if err == nil {
+		_, err = ask(ctx, e.dir, sealed)
+	}
+	return err
 }
 
 // ask sends an encrypted request to the installation that runs on dir. A refusal is an error.

@@ -12,6 +12,7 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/storage/sqlstore"
 )
 
 // The database of a data directory has a spare of RootKeyFile (rootkey.Seals.Spare), from which RestoreRootKey writes the file again.
@@ -128,6 +129,7 @@ func (i *Installation) requireFit(ctx context.Context, seals *rootkey.Seals) err
 	if err := i.DB.UseRootKey(ctx, i.Root); err != nil {
 		return err
 	}
+	ctx = sqlstore.WithoutChecks(ctx) // the database may be older than the root key
 	_, plain, err := i.AdministratorKey(ctx)
 	plain.Wipe()
 	if errors.Is(err, fault.ErrNotFound) && i.config.Database != "" { // nodes store no access key

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/diagnosis"
 	"keyward/internal/installation/deviceseal"
@@ -138,14 +139,14 @@ func (i *Installation) SealsState(ctx context.Context) string {
 
 // Facts adds the seals and the findings of the last backup to the results of the installation's processes.
 func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f diagnosis.InstallationFacts, err error) {
-	f = diagnosis.InstallationFacts{Processes: all, Now: time.Now()}
+	f = diagnosis.InstallationFacts{Processes: all, Now: time.Now(), NotAdopted: !i.DB.DemandsProofs()}
 	if i.Node == nil {
 		f.Data = absolute(string(i.Dir))
 	}
-	if f.Backup, err = i.LastFile(ctx); err != nil {
+	if f.Backup, err = i.LastFile(ctx); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}
-	if f.Damage, err = i.damage(ctx); err != nil {
+	if f.Damage, err = i.damage(ctx); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}
 	added, err := i.SealDates(ctx)
@@ -155,5 +156,5 @@ func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f di
 			f.Seals = append(f.Seals, diagnosis.Seal{Name: s.String(), Fingerprint: seals.Fingerprint(s.ID), Added: added[s.ID]})
 		}
 	}
-	return f, err
+	return f, fault.UnlessNoProof(err) // the processes name such records
 }

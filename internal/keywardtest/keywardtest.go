@@ -301,6 +301,7 @@ func (i *Installation) finish() {
 	if i.options.Race {
 		searched = i.hsmDirectory()
 	}
+	i.requireNoRefusal(log)
 	if strings.Contains(log, "DATA RACE") {
 		i.T.Errorf("data race:\n%s", log)
 	} else if racy := InFiles(i.T, searched, []byte("DATA RACE")); racy != nil {

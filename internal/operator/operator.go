@@ -219,6 +219,7 @@ func (s *Service) table() []operation.Row {
 		whileClosed(operation.Write("BackUpClusters", s.backUpClusters)),
 		whileClosed(operation.Write("EndBackup", s.endBackup, "Elsewhere")),
 		operation.Write("RotateRootKey", s.rotateRootKey),
+		operation.Write("AdoptRecords", s.adoptRecords),
 		operation.Read("GetRootKeyRotation", s.getRootKeyRotation),
 		operation.Write("ReplaceSecrets", s.replaceSecrets, "WithoutRotation"),
 		operation.Read("ListSeals", s.listSeals),

@@ -13,7 +13,7 @@ type SealState struct {
 	Seals    []rootkey.Seal
 	Added    map[int]time.Time // by seal, if known
 	Risk     string            // of losing all seals; empty if people can keep a copy of one
-	Newest   int               // the number of the newest secret
+	Newest   int               // the number of the secret with which the last rotation ends
 	Finished int               // as in RootKey.Progress
 	Rotated  time.Time         // when the last rotation finished; zero if unknown
 	Problem  *string           // as in RootKey.Progress

@@ -30,6 +30,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/installation"
 	"keyward/internal/services/identity"
+	"keyward/internal/storage/sqlstore"
 )
 
 const strangerAccount = "444455556666"
@@ -141,12 +142,18 @@ func (g *gate) expire(id string) {
 	})
 }
 
+// It accepts the rows that do has edited.
 func (g *gate) onDatabase(do func(*sql.DB) error) {
 	g.Helper()
 	db, err := sql.Open("sqlite", "file:"+g.data.Dir.DatabasePath()+"?_pragma=busy_timeout(10000)")
 	g.must(err)
 	defer func() { g.must(db.Close()) }()
 	g.must(do(db))
+	var edited []sqlstore.BadRow
+	g.must(g.data.DB.CheckRows(g.Context(), func(row sqlstore.BadRow) { edited = append(edited, row) }))
+	if edited != nil {
+		g.must(g.data.DB.AcceptRows(g.Context(), nil, edited, time.Now()))
+	}
 }
 
 // volatileTables change without a successful API call, or record rejected calls.

@@ -38,6 +38,8 @@ type Common struct {
 	TrailDays int
 	// Dev enables features for tests: a movable clock, a CA for enclaves, known secrets, and policies that name accounts which do not exist.
 	Dev bool
+	// RequireProofs is that of installation.Options.
+	RequireProofs bool
 	// RelaxedAudit answers read-only calls before their events are durable.
 	RelaxedAudit bool
 	// Quotas sets resource quotas, by their names on the command line. The others have AWS's values.

@@ -64,6 +64,7 @@ type core struct {
 	replacer     *replacer
 	sealWatch    *sealWatch
 	trials       *trials
+	badRecords   *badRecords
 	trail        *cloudtrail.Service
 	identity     *identity.Service
 	tokens       *oidc.Verifier
@@ -131,13 +132,14 @@ func newCore(c *Common) (*core, error) {
 // openData opens the database and the root key. The caller sets the parts of c and o that only its command has.
 func (i *core) openData(ctx context.Context, c installation.Config, o installation.Options) (err error) {
 	c.SealConfig, c.Log, c.Progress = i.common.SealConfig, i.common.Log, i.common.Progress
-	o.Mode = installation.Start
+	o.Mode, o.RequireProofs = installation.Start, i.common.RequireProofs
 	o.Home = arn.Scope{Account: i.common.Account, Region: i.common.Region}
 	o.Events = events.RecorderOptions{Relaxed: i.common.RelaxedAudit, Written: i.observeWrite}
 	if i.data, err = installation.Open(ctx, c, o); err != nil {
 		return err
 	}
 	i.onClose(i.data.Close)
+	i.watchRecords()
 	return nil
 }
 

@@ -116,7 +116,7 @@ func (r *replacer) store(ctx context.Context, event *audit.Event, withoutRotatio
 	err = r.data.DB.ReplaceSecrets(ctx, event, func(tx sqlstore.ReplacementTx) error {
 		out = &operator.ReplaceSecretsOutput{}
 		switch {
-		case tx.Rotation.Finished < max(seals.Newest().Number, tx.Rotation.Current.Number):
+		case tx.Rotation.Finished < max(seals.Goal(), tx.Rotation.Current.Number):
 			return notReplaced("a rotation of the root key is in progress. Try again when it has finished.")
 		case tx.Rotation.Finished <= max(tx.Last.Secret, rootkey.FirstSecret.Number) && !withoutRotation:
 			return notRotated(tx.Last)

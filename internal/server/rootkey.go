@@ -62,14 +62,15 @@ func (k *rootKey) catchUp(ctx context.Context) error {
 }
 
 // Rotate implements operator.RootKey.
-func (k *rootKey) Rotate(ctx context.Context) (*rootkey.Seals, error) {
-	seals, err := k.data.RotateRootKey(ctx)
+func (k *rootKey) Rotate(ctx context.Context, adopt bool) (*rootkey.Seals, error) {
+	seals, err := k.data.RotateRootKey(ctx, adopt)
 	for cause, remedy := range map[error]string{
-		rootkey.ErrNoPublicKey:        "Repeat the command with each of these seals (--seal-key, --seal-passphrase-file or --seal), or remove them.",
-		rootkey.ErrSealRemoved:        "Restart keyward with one of its seals, and try again.",
-		rootkey.ErrLacksSecret:        "Run keyward admin restore-root-key, or restart the nodes after a restore of their database.",
-		installation.ErrEarlierNodes:  "Upgrade all nodes, and try again.",
-		installation.ErrUnsealedNodes: "Restart it with one of the seals, and try again.",
+		rootkey.ErrNoPublicKey:         "Repeat the command with each of these seals (--seal-key, --seal-passphrase-file or --seal), or remove them.",
+		rootkey.ErrSealRemoved:         "Restart keyward with one of its seals, and try again.",
+		rootkey.ErrLacksSecret:         "Run keyward admin restore-root-key, or restart the nodes after a restore of their database.",
+		installation.ErrEarlierNodes:   "Upgrade all nodes, and try again.",
+		installation.ErrUnprovingNodes: "Upgrade all nodes, and try again.",
+		installation.ErrUnsealedNodes:  "Restart it with one of the seals, and try again.",
 	} {
 		if errors.Is(err, cause) {
 			return nil, fault.New("InvalidStateException", "The root key was not changed: %v. %s", err, remedy)
@@ -98,7 +99,7 @@ func (k *rootKey) State(ctx context.Context) (state operator.SealState, err erro
 	r, err := k.data.DB.Rotation(ctx)
 	return operator.SealState{
 		Seals: seals.List(), Added: added, Risk: installation.SealRisk(seals.List()),
-		Newest: seals.Newest().Number, Finished: r.Finished, Rotated: r.Ended, Problem: k.problem.Load(),
+		Newest: seals.Goal(), Finished: r.Finished, Rotated: r.Ended, Problem: k.problem.Load(),
 	}, err
 }
 

@@ -194,11 +194,9 @@ func (n *node) openFiles(ctx context.Context) error {
 // node would have to log: installation.RecoverNodes returns the first one.
 func (n *node) openAccounts(ctx context.Context) error {
 	n.openIdentity()
-	account, err := n.data.DB.InitSetting(ctx, installation.FirstAccountSetting, []byte(n.data.Home.Account))
-	if err != nil {
+	if err := n.data.ClaimFirstAccount(ctx); err != nil {
 		return err
 	}
-	n.data.Home.Account = string(account)
 	return n.identity.CreateFirstAccount(ctx, n.data.Home.Account)
 }
 

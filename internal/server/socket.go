@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"keyward/internal/base/delay"
+	"keyward/internal/installation"
 )
 
 // acceptRetryDelay is the pause after an error of the socket, such as too many open files.
 const acceptRetryDelay = time.Second
 
-// openSocket starts answering the requests of installation.Recover, Reopen, RepairKeys and Rescue.
+// openSocket starts answering the requests of installation.Recover, Reopen, RepairKeys, ChangeRecords and Rescue.
 func (i *core) openSocket(listen func() (*net.UnixListener, error)) error {
 	l, err := listen()
 	if err != nil {
@@ -25,13 +26,14 @@ func (i *core) openSocket(listen func() (*net.UnixListener, error)) error {
 
 // serveSocket handles one request at a time, until l is closed.
 func (i *core) serveSocket(ctx context.Context, l *net.UnixListener) {
+	server := installation.Server{Accounts: i.identity, Log: i.common.Log, Reopened: i.openHere, Repaired: i.keys.ForgetRepaired, Changed: i.forgetRecords}
 	for {
 		c, err := l.AcceptUnix()
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return
 		case err == nil:
-			err = errors.Join(i.data.Answer(ctx, c, i.identity, i.openHere, i.keys.ForgetRepaired, i.common.Log), c.Close())
+			err = errors.Join(i.data.Answer(ctx, c, server), c.Close())
 		default:
 			delay.Sleep(ctx, acceptRetryDelay)
 		}

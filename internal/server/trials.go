@@ -99,6 +99,9 @@ func (t *trials) run(ctx context.Context, round int64, state string) {
 		case <-ctx.Done():
 			return
 		}
+		if last := t.last.Load(); !slices.Equal(t.badRecords.review(ctx), last.BadRecords) {
+			_ = t.publish(ctx, last.Round, last.Trial) // the next trial repeats it
+		}
 		newRound, err := t.currentRound(ctx)
 		if err == nil {
 			t.tryLogin(ctx, newRound != round)
@@ -122,6 +125,7 @@ func (t *trials) run(ctx context.Context, round int64, state string) {
 func (t *trials) publish(ctx context.Context, round int64, trial diagnosis.Trial) error {
 	r := &trialResult{round, diagnosis.Process{Node: t.node, Trial: trial, NewSealFlag: t.data.NewSealFlag(), LoginError: t.login.refusal}}
 	r.LowSpace, r.Callers = t.lowSpace(ctx)
+	r.BadRecords, r.AcceptsOlderData = t.badRecords.review(ctx), t.data.Node != nil && t.data.Root.Adopted() && !t.common.RequireProofs
 	r.CertificateEnd, r.CertificateDue = t.certificateTimes()
 	before := t.last.Swap(r)
 	switch failed := before != nil && before.Failed(); {

@@ -177,7 +177,7 @@ func (i *standalone) openIdentity(ctx context.Context) (err error) {
 }
 
 func (i *standalone) makeAdministrator(ctx context.Context) error {
-	if err := i.data.DB.PutSetting(ctx, installation.FirstAccountSetting, []byte(i.data.Home.Account)); err != nil {
+	if err := i.data.ClaimFirstAccount(ctx); err != nil {
 		return err
 	}
 	key, secretKey, err := i.identity.CreateAdministrator(ctx, i.data.Home.Account)

@@ -25,6 +25,12 @@ func (m *Metrics) AddTrials(own func() diagnosis.Trial, all func(context.Context
 	m.registry.MustRegister(trials{own, all})
 }
 
+// AddBadRecords registers the metric of records without a valid proof.
+func (m *Metrics) AddBadRecords(count func() int) {
+	m.addGauge("keyward_bad_records", "Records without a valid proof that this process has met, and that are not repaired yet; at most 100.",
+		func() float64 { return float64(count()) })
+}
+
 // Describe implements prometheus.Collector.
 func (trials) Describe(to chan<- *prometheus.Desc) {
 	to <- startUnlocks

@@ -173,6 +173,7 @@ export const actions = [
   "iam:UpdateUser",
   "keyward:AcceptExternalKey",
   "keyward:AcceptHsmLoss",
+  "keyward:AdoptRecords",
   "keyward:AdvanceClock",
   "keyward:AttestTestEnclave",
   "keyward:BackUpClusters",

@@ -1,0 +1,89 @@
+package installation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/storage/sqlstore"
+)
+
+// RescueWindow is how long keys that are pending deletion exist at least after a restore, or after their records were accepted.
+const RescueWindow = 7 * 24 * time.Hour
+
+// ErrNotAdopted is returned for Options.RequireProofs.
+var ErrNotAdopted = errors.New("the root key demands no proofs of records: either they were never adopted, or somebody has put back older data")
+
+// CheckRecords calls visit with each record that keyward refuses. It changes nothing, and the installation may be running. demanded is false if
+// records need no proofs, so that only those with secrets from before a rotation are refused.
+func CheckRecords(ctx context.Context, c Config, visit func(sqlstore.BadRow)) (demanded bool, err error) {
+	seals, err := ReadSeals(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	i, err := Open(ctx, c, Options{Mode: Read})
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, i.Close()) }()
+	seals.Key().Follow(func() ([]byte, error) { return i.place.readSeals(ctx) })
+	if err := i.DB.UseRootKey(ctx, seals.Key()); err != nil {
+		return false, fmt.Errorf("opening the database with the root key: %w", err)
+	}
+	return i.DB.DemandsProofs(), i.DB.CheckRows(ctx, visit)
+}
+
+// recordChange is a request to accept or remove some results of CheckRecords, in one transaction.
+type recordChange struct {
+	Rows   []sqlstore.BadRow
+	Remove bool
+}
+
+// recordsAtOnce limits a recordChange, whose event names each row.
+const recordsAtOnce = 50
+
+// ChangeRecords accepts or removes results of CheckRecords, and calls done for each. The installation may be running.
+func ChangeRecords(ctx context.Context, c Config, rows []sqlstore.BadRow, remove bool, done func(sqlstore.BadRow)) (err error) {
+	i, err := Open(ctx, c, Options{Mode: Change})
+	change := i.changeRecords
+	if running, ok := errors.AsType[*runningError](err); ok {
+		change = running.changeRecords
+	} else if err != nil {
+		return err
+	} else {
+		defer func() { err = errors.Join(err, i.Close()) }()
+	}
+	for some := range slices.Chunk(rows, recordsAtOnce) {
+		if err := change(ctx, recordChange{some, remove}); err != nil {
+			return err
+		}
+		for _, row := range some {
+			done(row)
+		}
+	}
+	return nil
+}
+
+func (i *Installation) changeRecords(ctx context.Context, r recordChange) error {
+	event := i.Event("AcceptRecords")
+	if home, err := i.storedHome(sqlstore.WithoutChecks(ctx)); err == nil { // otherwise the assumed one must do
+		event.Caller.Account, event.Region = home.Account, home.Region
+	}
+	var names []string
+	for _, row := range r.Rows {
+		names = append(names, row.Hash+" "+row.String())
+	}
+	event.Details.Add("records", names)
+	if r.Remove {
+		event.Name = "RemoveRecords"
+		return i.DB.RemoveRows(ctx, event, r.Rows)
+	}
+	offset, err := i.ClockOffset(ctx)
+	if fault.UnlessNoProof(err) != nil {
+		return err
+	}
+	return i.DB.AcceptRows(ctx, event, r.Rows, time.Now().Add(offset+RescueWindow))
+}
