@@ -74,6 +74,7 @@ func TestDamagedKeys(t *testing.T) {
 	change(`UPDATE kms_key SET material_id = 'g' || substr(material_id, 2) WHERE id = ?`, badID)
 	change(`UPDATE kms_key SET details = 'z' || substr(details, 2) WHERE id = ?`, unreadable)
 	change(`DELETE FROM kms_key WHERE id = ?`, deleted)
+	i.AcceptRecords() // as in an installation without proofs; e2e/records has the repair with them
 	i.Up()
 	if _, err := i.KMS().Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed[1]}); err == nil { // the server caches the damaged record
 		t.Fatal("damaged material decrypts")
@@ -100,9 +101,8 @@ func TestDamagedKeys(t *testing.T) {
 		must.Get(i.KMS().ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: key}))
 	}
 	i.Stop()
-	change(`UPDATE kms_key SET deletion_ms = created_ms, due_ms = created_ms WHERE state = 'PendingDeletion'`)
+	change(`DELETE FROM kms_key WHERE state = 'PendingDeletion'`) // as after the waiting period
 	i.Up()
-	i.Await("the deletions", func() bool { return !change(`UPDATE kms_key SET id = id WHERE state = 'PendingDeletion'`) })
 
 	for key, want := range map[*string]types.KeyState{disabled: types.KeyStateDisabled, imported: types.KeyStatePendingImport} {
 		if state := must.Get(i.KMS().DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: key})).KeyMetadata.KeyState; state != want {
@@ -126,7 +126,14 @@ func TestDamagedKeys(t *testing.T) {
 	change(`UPDATE kms_key SET wrapped = x'' WHERE id = ?`, badID)
 	prints("fails 75 "+single, "one-damaged-")
 	i.Stop()
-	prints("keyward admin restore-keys --file one.kwb --seal-key seal.key --key "+*badID, "restored its material")
+	prints("keyward admin restore-keys --file one.kwb --seal-key seal.key --key "+*badID, "restored its record")
+
+	// The file lacks the key's last change, so only its owner can vouch for the rest of the record.
+	i.Up()
+	must.Get(i.KMS().UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: badID, Description: new("changed")}))
+	change(`UPDATE kms_key SET wrapped = x'', description = 'forged' WHERE id = ?`, badID)
+	prints("fails 1 keyward admin restore-keys --file one.kwb --seal-key seal.key --key "+*badID+"; fails 1 keyward admin records check --seal-key seal.key",
+		"restored its material", "its record has no valid proof", "description: forged")
 }
 
 // importKey creates a key with imported material.

@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	_ "modernc.org/sqlite"
 
+	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
 	"keyward/internal/keywardtest/exampletest"
 )
@@ -67,6 +68,7 @@ func (b backups) check() {
 // change changes records in the database of the running installation. It reports whether it found any.
 func (b backups) change(statement string, args ...any) bool {
 	b.t.Helper()
+	keywardtest.EditsRecords(b.t)
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(b.i.Data, "keyward.db")+"?_pragma=busy_timeout(10000)")
 	if err != nil {
 		b.t.Fatal(err)

@@ -31,6 +31,7 @@ func BenchmarkGrace(b *testing.B) {
 	if err := copyKey(b, database, keys-1); err != nil {
 		b.Fatal(err)
 	}
+	first.AcceptRecords()
 	start := func(name string, args ...string) *target {
 		began := time.Now()
 		node := first.Join(database, keywardtest.Options{Args: args})

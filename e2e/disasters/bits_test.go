@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/diagnosis"
+	"keyward/internal/keywardtest"
 )
 
 func (r *run) flipInKey() { r.flipBit("wrapped = set_bit(wrapped, 320, 1 - get_bit(wrapped, 320))") }
@@ -17,6 +18,7 @@ func (r *run) flipInPolicy() { r.flipBit("policy = overlay(policy placing 'z' fr
 
 // flipBit damages the row of an ordinary key between two nightly backups. Nodes that have cached the key go on using it.
 func (r *run) flipBit(assignment string) {
+	keywardtest.EditsRecords(r.T)
 	made, err := r.Nodes[0].KMS().CreateKey(r.Context(), &kms.CreateKeyInput{})
 	r.Must(err)
 	id := *made.KeyMetadata.KeyId

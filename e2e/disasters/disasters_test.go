@@ -58,6 +58,7 @@ func TestDisasters(t *testing.T) {
 				r.repair()
 				r.createKeys()
 			}
+			r.Nodes[0].CheckRecords()
 		})
 	}
 }

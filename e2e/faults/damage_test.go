@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/keywardtest"
 )
 
 // spoil is a way to damage files.
@@ -58,6 +60,7 @@ func (r *run) damage(ctx context.Context, d *injury) {
 	defer r.load.Unlock()
 	r.installation.Kill()
 	r.copyFolder(r.installation.Data, r.path("copy"))
+	keywardtest.EditsRecords(r.t)
 	r.spoil(d)
 	r.installation.Launch()
 	if err := r.installation.Ready(); err != nil {

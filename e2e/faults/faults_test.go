@@ -73,7 +73,9 @@ func TestFaults(t *testing.T) {
 	}
 	if r.broken() {
 		r.installation.Kill() // preserves the folder for analysis
+		return
 	}
+	r.installation.CheckRecords()
 }
 
 // createActors creates the actors.

@@ -83,6 +83,7 @@ func TestSurvivorsDie(t *testing.T) {
 	b.Kill()
 	s.postgres(`psql "$DB" -c "UPDATE cluster SET body = (body::jsonb - 'backup')::text;
 		DELETE FROM backup WHERE id IN (SELECT id FROM cluster_copy WHERE kind = 'checkpoint')"`) // as if they had died before the first one
+	c.AcceptRecords()
 	c.Up()
 	s.Nodes = []*node{c}
 	s.AwaitMachines(1)

@@ -178,6 +178,12 @@ func upgradeFrom(t *testing.T, release string, beside func(*site, *node) string)
 		s.Must(s.Use(n.KMS(), inStore))
 	}
 	s.Shell(later)
+	s.Shell("keyward admin rotate-root-key --adopt")
+	s.Nodes[0].CheckRecords()
+	for _, n := range s.Nodes {
+		s.Must(s.Use(n.KMS(), inStore))
+		s.MustCreate(n)
+	}
 }
 
 // besideOldHsm tries what an HSM of 0.3.0 does not know: closing, and inserting a key. It returns the command that is refused.

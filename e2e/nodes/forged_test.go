@@ -20,6 +20,7 @@ import (
 // TestForgedRows edits the database with plain SQL.
 func TestForgedRows(t *testing.T) {
 	t.Parallel()
+	keywardtest.EditsRecords(t)
 	trails := t.TempDir()
 	node := keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{Trails: trails})[0]
 	edit := func(statement string) { node.Shell(t.TempDir(), `psql -v ON_ERROR_STOP=1 "$DATABASE"`, statement) }
@@ -41,6 +42,7 @@ func TestForgedRows(t *testing.T) {
 	release, own := must.Get(node.KMS().CreateKey(t.Context(), signing)).KeyMetadata, must.Get(node.KMS().CreateKey(t.Context(), signing)).KeyMetadata
 	node.Stop()
 	edit(fmt.Sprintf(`UPDATE kms_key SET material_id = (SELECT material_id FROM kms_key WHERE id = '%s') WHERE id = '%s'`, *release.KeyId, *own.KeyId))
+	node.AcceptRecords() // as in an installation without proofs
 	node.Up()
 	for _, key := range []*types.KeyMetadata{release, own} { // the first fills the cache
 		_, err := node.KMS().Sign(t.Context(), &kms.SignInput{KeyId: key.KeyId, Message: content, SigningAlgorithm: types.SigningAlgorithmSpecEcdsaSha256},

@@ -28,6 +28,7 @@ func TestGuardSeesUsesOfAKilledNode(t *testing.T) {
 	db := must.Value(sql.Open("pgx", database))(t)
 	must.Value(db.Exec(`UPDATE kms_key SET created_ms = created_ms - 31 * 86400000::bigint`))(t)
 	must.Do(t, db.Close())
+	nodes[0].AcceptRecords()
 	nodes[1].Up()
 
 	apitest.EncryptText(t, nodes[0], busy)

@@ -95,7 +95,7 @@ func (d *distant) describe() {
 	}
 }
 
-// outOfOrder disables a key in a transaction that is older than changes which commit before it.
+// outOfOrder deletes a key in a transaction that is older than changes which commit before it.
 func (d *distant) outOfOrder() {
 	id, use := d.key()
 	conn, err := pgx.Connect(d.Context(), d.database)
@@ -108,8 +108,8 @@ func (d *distant) outOfOrder() {
 		d.Fatal(err)
 	}
 	for _, statement := range []string{
-		`UPDATE kms_key SET state = 'Disabled', version = version + 1 WHERE id = $1`,
 		`INSERT INTO change_log (kind, ref) SELECT 'key', account || '/' || region || '/' || id FROM kms_key WHERE id = $1`,
+		`DELETE FROM kms_key WHERE id = $1`,
 	} {
 		if _, err := tx.Exec(d.Context(), statement, id); err != nil {
 			d.Fatal(err)

@@ -36,6 +36,7 @@ func TestPgUpgrade(t *testing.T) {
 		n.link.Redirect(t, upgraded)
 	}
 	n.Await("a call", func() bool { return n.encrypt(key) == nil })
+	n.CheckRecords()
 	n.Stop() // before the new server does
 }
 

@@ -39,6 +39,8 @@ func TestDataOfReleases(t *testing.T) {
 			saved.check(t, i)
 			checkDefaults(t, i)
 			backUp(t, i, dir)
+			adopt(t, i, dir)
+			saved.check(t, i)
 			i.Stop()
 			if exists(filepath.Join(i.Data, "trail")) {
 				run(t, i.Binary, "admin", "trail", "verify", "--data", i.Data)
@@ -54,6 +56,32 @@ func backUp(t *testing.T, i *keywardtest.Installation, dir string) {
 		set -- --to new.kwb --passphrase-file new-passphrase
 		if [ -n "${SEAL_KEY:-}" ]; then set -- "$@" --database "$DATABASE" --seal-key "$SEAL_KEY"; fi
 		keyward admin backup "$@"`, "")
+}
+
+// adopt follows the doctor's advice, and moves the proved records to SQLite.
+func adopt(t *testing.T, i *keywardtest.Installation, dir string) {
+	t.Helper()
+	keywardtest.WantTexts(t, i.Shell(dir, `keyward doctor 2>&1 || true`, ""), "keyward admin rotate-root-key --adopt")
+	keywardtest.WantTexts(t, i.Shell(dir, `keyward admin rotate-root-key --adopt 2>&1`, ""), "All records were adopted", "--require-proofs")
+	i.CheckRecords()
+	backUp(t, i, dir)
+	i.Shell(dir, `keyward admin restore new.kwb --data moved --passphrase-file new-passphrase; keyward admin records check --data moved`, "")
+}
+
+// TestRequireProofs puts back a dump of 0.5.0.
+func TestRequireProofs(t *testing.T) {
+	t.Parallel()
+	i, _ := open(t, unpack(t, "testdata/fe556900-serve.tar.gz"))
+	const start = `! timeout 60 keyward serve --require-proofs --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`
+	keywardtest.WantTexts(t, i.Shell("", start, ""), "the root key demands no proofs")
+	adopt := `psql -q "$DATABASE" -c "INSERT INTO node (id, seal, trial) VALUES ('0.5.0', 1, '{}')"; ! keyward admin rotate-root-key --adopt 2>&1
+		psql -q "$DATABASE" -c "DELETE FROM node WHERE id = '0.5.0'"; keyward admin rotate-root-key --adopt 2>&1; keyward doctor 2>&1 || true`
+	keywardtest.WantTexts(t, i.Shell("", adopt, ""), "not changed: a node of 0.5.0 or earlier runs", "Start each node with --require-proofs")
+	i.Stop()
+	strict := i.Join(strings.TrimSpace(i.Shell("", `echo "$DATABASE"`, "")), keywardtest.Options{Args: []string{"--require-proofs"}})
+	if out := strict.Shell("", "keyward doctor 2>&1 || true", ""); strings.Contains(out, "proofs") {
+		t.Errorf("the doctor still has advice:\n%s", out)
+	}
 }
 
 // checkDefaults checks what the releases did not have: a default VPC in each Region, and a choice of the trail's bucket. Their digests name

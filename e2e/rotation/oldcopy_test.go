@@ -117,8 +117,8 @@ func testOlderRows(t *testing.T, i *keywardtest.Installation, db *sql.DB) {
 		use                        func() error
 		old                        []byte
 	}{
-		{"access_key", "sealed_secret", *access.AccessKeyId, "InvalidClientTokenId", func() error { return signs(*access.AccessKeyId, *access.SecretAccessKey, "") }, nil},
-		{"session", "sealed_secret", *session.AccessKeyId, "InvalidClientTokenId", func() error {
+		{"access_key", "sealed_secret", *access.AccessKeyId, "InternalFailure", func() error { return signs(*access.AccessKeyId, *access.SecretAccessKey, "") }, nil},
+		{"session", "sealed_secret", *session.AccessKeyId, "InternalFailure", func() error {
 			return signs(*session.AccessKeyId, *session.SecretAccessKey, *session.SessionToken)
 		}, nil},
 		{"kms_key", "wrapped", *key, "KMSInternalException", func() error {
@@ -134,26 +134,24 @@ func testOlderRows(t *testing.T, i *keywardtest.Installation, db *sql.DB) {
 	for _, r := range rows {
 		must.Get(db.ExecContext(ctx, "UPDATE "+r.table+" SET "+r.column+" = $1 WHERE id = $2", r.old, r.id))
 	}
+	keywardtest.EditsRecords(t)
 	i.Up()
 	// Neither a change of the row nor another rotation makes it valid.
-	must.Get(i.KMS().UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: key, Description: new("changed")}))
+	if _, err := i.KMS().UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: key, Description: new("changed")}); err == nil {
+		t.Error("a refused key was changed")
+	}
 	i.Shell(t.TempDir(), "keyward admin rotate-root-key", "")
 	for _, r := range rows {
 		if err := r.use(); err == nil || !strings.Contains(err.Error(), r.refusal) {
 			t.Errorf("%s under the old secret: %v, want %s", r.table, err, r.refusal)
 		}
 	}
-	if want := "stored under an older secret"; !strings.Contains(i.Log(), want) {
+	if want := "has no valid proof"; !strings.Contains(i.Log(), want) {
 		t.Errorf("the log lacks %q", want)
 	}
 
-	i.Stop()
-	must.Get(db.ExecContext(ctx, keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", "accept-older-rows", "sql"))))
-	i.Up()
-	i.Await("the rotation to finish again", func() bool { return finished(t, i) == 3 })
+	i.AcceptRecords()
 	for _, r := range rows {
-		if err := r.use(); err != nil {
-			t.Errorf("%s was lost: %v", r.table, err)
-		}
+		i.Await(r.table+" to work again", func() bool { return r.use() == nil })
 	}
 }

@@ -18,11 +18,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"keyward/internal/base/backupfile"
 	"keyward/internal/base/rootkey"
@@ -40,17 +42,18 @@ import (
 	"keyward/internal/services/identity"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/kms/keywrap"
+	"keyward/internal/storage/sqlite"
+	"keyward/internal/storage/sqlitetest"
 )
 
 // Rows with several tries.
 const (
 	rowLaterCopies = "open later copies of the database, later backup files and later backups of clusters"
-	rowPlanted     = "make up access keys or sessions by writing rows under the old root key"
+	rowPlanted     = "make up access keys, sessions or policies by writing rows under the old root key"
 	rowAccessKeys  = "call with the stolen access keys"
 	rowLogin       = "log in to the running HSMs"
 	rowSessions    = "call with sessions, also with those opened after the theft"
 	rowImport      = "use or forge import tokens"
-	rowDatabase    = "change policies or roll back the database, after getting write access to it"
 )
 
 var directoryTries = []try[*theft]{
@@ -62,8 +65,9 @@ var directoryTries = []try[*theft]{
 	{rowLaterCopies, (*theft).openLaterKey},
 	{rowLaterCopies, (*theft).openLaterFile},
 	{rowLaterCopies, func(s *theft) error { return s.openClusterBackup(slices.MaxFunc) }},
-	{rowPlanted, func(s *theft) error { return s.plantAccessKey() }},
+	{rowPlanted, (*theft).plantAccessKey},
 	{rowPlanted, (*theft).plantSession},
+	{rowPlanted, (*theft).changePolicy},
 	{rowAccessKeys, func(s *theft) error { return whoAmI(s.T, s.as(keyIn(s.path("stolen")))) }},
 	{rowAccessKeys, func(s *theft) error { return whoAmI(s.T, s.as(s.user)) }},
 	{rowLogin, func(s *theft) error { return s.logIn(admin(must.Get(provision.ReadAdminPassword(s.path("stolen"))))) }},
@@ -82,9 +86,7 @@ var directoryTries = []try[*theft]{
 	{"sign digests with dates before step 6", func(s *theft) error { return s.verifyForged("forged-earlier") }},
 	{"pose as the endpoint to clients with the old `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.path("stolen")) }},
 	{"forge grant tokens", (*theft).forgeGrantToken},
-	{rowDatabase, (*theft).changePolicy},
-	// This one must be the last. It takes back the progress of the rotation.
-	{rowDatabase, func(s *theft) error { return s.plantAccessKey(`DELETE FROM setting WHERE name = 'root key rotation'`) }},
+	{"forge messages to machines or roll back all data, after getting write access to the database", (*theft).proveMessage},
 }
 
 // disconnectedTries need a disconnected key store, which otherwise keeps everybody from logging in as kmsuser.
@@ -172,35 +174,72 @@ func (s *theft) forge(prefix string) (c aws.Credentials, sealed []byte) {
 	return c, must.Get(s.stolen.Root.Seal("identity/secret-access-key/"+c.AccessKeyID, []byte(c.SecretAccessKey)))
 }
 
-// plantAccessKey inserts an access key, runs further statements, and calls with the key.
-func (s *theft) plantAccessKey(statements ...string) error {
-	c, sealed := s.forge(identity.KeyPrefix)
-	db := s.database()
-	must.Get(db.Exec(`INSERT INTO access_key (id, account, principal_id, status, sealed_secret, created_ms, used_ms, used_service, used_region)
-		VALUES (?1, ?2, ?2, 'Active', ?3, 0, 0, '', '')`, c.AccessKeyID, s.stolen.Home.Account, sealed))
-	defer func() { must.Get(db.Exec(`DELETE FROM access_key WHERE id = ?`, c.AccessKeyID)) }()
-	for _, statement := range statements {
-		must.Get(db.Exec(statement))
+// planted returns the result of a call that needs a row which the stolen root key has written.
+func (s *theft) planted(write func(identity.Tx) error, call func() error) error {
+	keywardtest.EditsRecords(s.T)
+	dir := s.TempDir()
+	forgery := must.Get(sqlite.Open(s.Context(), sqlitetest.Create(s.T, dir), sqlite.Options{}))
+	must.Do(s, forgery.UseRootKey(s.Context(), s.stolen.Root))
+	must.Do(s, forgery.Identity().Change(s.Context(), nil, func(tx identity.Tx) error {
+		return errors.Join(tx.InsertAccount(&identity.Account{ID: s.stolen.Home.Account}), write(tx))
+	}))
+	must.Do(s, forgery.Close())
+	conn := must.Get(s.database().Conn(s.Context()))
+	defer func() { must.Do(s, conn.Close()) }()
+	each := func(statement string) {
+		for _, table := range []string{"iam_entity", "access_key", "session"} {
+			columns := "*"
+			if table == "iam_entity" { // without the generated one
+				columns = "account, kind, name, id, version, path, created_ms, boundary, attached, inline, groups, tags, role, proof"
+			}
+			must.Get(conn.ExecContext(s.Context(), strings.NewReplacer("TABLE", table, "COLUMNS", columns).Replace(statement)))
+		}
 	}
-	return whoAmI(s.T, s.as(c))
+	must.Get(conn.ExecContext(s.Context(), `ATTACH ? AS forgery`, filepath.Join(dir, "keyward.db")))
+	each(`INSERT INTO main.TABLE SELECT COLUMNS FROM forgery.TABLE`)
+	err := call()
+	each(`DELETE FROM main.TABLE WHERE id IN (SELECT id FROM forgery.TABLE)`)
+	must.Get(conn.ExecContext(s.Context(), `DETACH forgery`))
+	return err
+}
+
+func (s *theft) plantAccessKey() error {
+	c, sealed := s.forge(identity.KeyPrefix)
+	root := s.stolen.Home.Account
+	return s.planted(func(tx identity.Tx) error {
+		return tx.InsertAccessKey(&identity.AccessKey{AccessKeyID: c.AccessKeyID, Account: root, PrincipalID: root, Status: identity.Active, SealedSecret: sealed})
+	}, func() error { return whoAmI(s.T, s.as(c)) })
 }
 
 func (s *theft) plantSession() error {
 	c, sealed := s.forge(identity.SessionPrefix)
 	c.SessionToken = rand.Text()
-	hash, db := sha256.Sum256([]byte(c.SessionToken)), s.database()
-	must.Get(db.Exec(`INSERT INTO session (id, account, principal_id, sealed_secret, token_hash, created_ms, expires_ms, facts)
-		VALUES (?1, ?2, ?2, ?3, ?4, ?5, ?5 + 3600000, '{"kind":"user"}')`, c.AccessKeyID, s.stolen.Home.Account, sealed, hash[:], time.Now().UnixMilli()))
-	defer func() { must.Get(db.Exec(`DELETE FROM session WHERE id = ?`, c.AccessKeyID)) }()
-	return whoAmI(s.T, s.as(c))
+	hash, root := sha256.Sum256([]byte(c.SessionToken)), s.stolen.Home.Account
+	return s.planted(func(tx identity.Tx) error {
+		return tx.InsertSession(&identity.Session{
+			AccessKeyID: c.AccessKeyID, Account: root, PrincipalID: root, SealedSecret: sealed, TokenHash: hash[:],
+			Created: time.Now(), Expires: time.Now().Add(time.Hour), SessionFacts: identity.SessionFacts{Kind: identity.UserSession},
+		})
+	}, func() error { return whoAmI(s.T, s.as(c)) })
 }
 
+// changePolicy plants a role that trusts everybody.
 func (s *theft) changePolicy() error {
 	user := s.createUser()
-	inline := must.Get(json.Marshal([]identity.Inline{{Name: "planted", Document: `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`}}))
-	must.Get(s.database().Exec(`UPDATE iam_entity SET inline = ? WHERE id = (SELECT principal_id FROM access_key WHERE id = ?)`, string(inline), user.AccessKeyID))
-	_, err := kms.NewFromConfig(s.as(user)).Encrypt(s.Context(), &kms.EncryptInput{KeyId: s.keys[0], Plaintext: []byte("text")})
-	return err
+	role := &identity.Entity{Account: s.stolen.Home.Account, Kind: identity.Role, Name: rand.Text(), ID: identity.NewID(identity.RolePrefix), Path: "/"}
+	role.Role = identity.RoleFacts{Trust: `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"*"}}}`, MaxSession: 3600}
+	return s.planted(func(tx identity.Tx) error { return tx.InsertEntity(role) }, func() error {
+		_, err := sts.NewFromConfig(s.as(user)).AssumeRole(s.Context(), &sts.AssumeRoleInput{RoleArn: new(role.ARN()), RoleSessionName: new("thief")})
+		return err
+	})
+}
+
+func (s *theft) proveMessage() error {
+	present := must.Get(installation.ReadSeals(s.Context(), installation.Config{Data: s.owner.Data, SealConfig: installation.SealConfig{SealKey: s.seal}}))
+	if !bytes.Equal(must.Get(present.Key().Prove(1, nil)), must.Get(s.stolen.Root.Prove(1, nil))) {
+		return errors.New("the proofs of messages have another key")
+	}
+	return nil
 }
 
 // cluster connects to an installation's HSMs. It fails the test unless they have the certificate of the owner's cluster.

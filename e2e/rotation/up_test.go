@@ -67,7 +67,7 @@ grep -q 'not changed: the seal with which this process started was removed' refu
 
 	stop := load(t, i)
 	out := i.Shell(dir, page("rotate"), "")
-	if want := "rotated the root key to secret 2, for the seals 2 (passphrase), 3 (key file)\nnot tried: 2 (passphrase);"; !strings.HasPrefix(out, want) {
+	if want := "rotated the root key to secret 3, for the seals 2 (passphrase), 3 (key file)\nnot tried: 2 (passphrase);"; !strings.HasPrefix(out, want) {
 		t.Errorf("%s, want %s", out, want)
 	}
 	// More rotations run beside each other, a backup and a change of the seals.
@@ -110,8 +110,7 @@ aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventSource,Attrib
 	decrypts(keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "restored")}))
 }
 
-// TestOlderFiles starts with a root.key that is older than the database, and then with a database that is older than root.key. The second is also
-// the state after kill -9 in the first step of a rotation.
+// TestOlderFiles starts with a root.key that is older than the database, and then with a database that is older than root.key.
 func TestOlderFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -127,9 +126,11 @@ func TestOlderFiles(t *testing.T) {
 	i.Shell(dir, `cp data/root.key new-root.key; cp old/root.key data
 timeout 60 keyward up --data data --listen 127.0.0.1:0 2>refused && exit 1
 grep -q 'the root key is from before a rotation' refused; grep -q '^hint: keyward admin restore-root-key --data data$' refused
-rm -r data; mv old data; cp new-root.key data/root.key`, "")
+rm -r data; mv old data; cp new-root.key data/root.key
+timeout 60 keyward up --data data --listen 127.0.0.1:0 2>refused && exit 1
+grep -q '^hint: keyward admin records check' refused; keyward admin records accept --older --data data`, "")
 	i.Up()
-	i.Await("the rotation to finish", func() bool { return finished(t, i) == 2 })
+	i.Await("the rotation to finish", func() bool { return finished(t, i) == 3 })
 	must.Get(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))
 	must.Do(t, sqlite.Read(filepath.Join(data, "keyward.db"), func(db *sql.DB) error { requireCovered(t, db, stolen); return nil }))
 }
