@@ -41,6 +41,7 @@ nav:
       - docs/install.md
       - docs/operations.md
       - docs/seals.md
+      - docs/records.md
       - docs/hardware.md
       - docs/tls.md
       - docs/backup.md
