@@ -54,6 +54,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	}
 	w.record.Missing, w.record.Tables = w.Damage.Missing, w.Damage.Others
 	c.addDamagedTables(w.record.Tables)
+	w.record.Proved = c.DB.DemandsProofs()
 	if len(w.Damage.Tables) > 0 {
 		w.record.Events = w.Damage.Describe()
 		c.addFault("the audit trail", w.record.Events+"; run keyward admin trail repair")

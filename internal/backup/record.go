@@ -26,6 +26,7 @@ type record struct {
 	Name    string `json:"name"` // without the directory
 	Gaps    []Gap  `json:"gaps,omitempty"`
 	Damaged bool   `json:"damaged,omitempty"` // the backup has found damaged records
+	Proved  bool   `json:"proved,omitempty"`  // the backup has verified the proofs of all records
 	Events  string `json:"events,omitempty"`  // describes damage among the events
 	// Missing describes the events that the file lacks. Tables are those outside the trail of which it may lack rows.
 	Missing []string `json:"missing,omitempty"`

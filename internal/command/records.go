@@ -33,7 +33,7 @@ type recordsCheck struct{ recordsFlags }
 
 type recordsAccept struct {
 	Hashes []string `arg:"" optional:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
-	Older  bool     `help:"Accept all records that keyward wrote before the last rotation of the root key, and no others."`
+	Older  bool     `help:"Accept all records that keyward wrote before the last rotation of the root key, except orders to erase keys in HSMs."`
 	All    bool     `help:"Accept all records, including forged ones, except orders to erase keys in HSMs."`
 	recordsFlags
 }
@@ -80,6 +80,9 @@ func (c *recordsCheck) Run(ctx context.Context, env Env) error {
 			fmt.Fprintf(&text, "    %s: %s\n", column, terminal.Visible(strings.Join(strings.Fields(bad.Columns[column]), " ")))
 		}
 	}
+	if len(all) > shownRecords {
+		fmt.Fprintf(&text, "Only the first %d records show their columns. Decide about those, and check again.\n", shownRecords)
+	}
 	if !demanded {
 		text.WriteString("Edited records cannot be found, because the installation has no proofs yet: keyward admin rotate-root-key --adopt\n")
 	} else if len(all) == 0 {
@@ -97,7 +100,7 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
 		return hinted{errors.New("name the records either by their hashes, or with --older or --all"), "keyward admin records check"}
 	}
-	return c.change(ctx, env, c.Hashes, false, func(bad sqlstore.BadRow) bool { return c.All && !bad.Erases() || (c.All || c.Older) && bad.Older })
+	return c.change(ctx, env, c.Hashes, false, func(bad sqlstore.BadRow) bool { return !bad.Erases() && (c.All || bad.Older && c.Older) })
 }
 
 // Run removes the records.

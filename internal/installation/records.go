@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"keyward/internal/base/fault"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -81,9 +80,11 @@ func (i *Installation) changeRecords(ctx context.Context, r recordChange) error 
 		event.Name = "RemoveRecords"
 		return i.DB.RemoveRows(ctx, event, r.Rows)
 	}
-	offset, err := i.ClockOffset(ctx)
-	if fault.UnlessNoProof(err) != nil {
-		return err
-	}
-	return i.DB.AcceptRows(ctx, event, r.Rows, time.Now().Add(offset+RescueWindow))
+	return i.DB.AcceptRows(ctx, event, r.Rows, i.rescueUntil(ctx))
+}
+
+// rescueUntil returns the earliest time at which a key whose record was refused may be deleted.
+func (i *Installation) rescueUntil(ctx context.Context) time.Time {
+	offset, _ := i.ClockOffset(sqlstore.WithoutChecks(ctx)) // it may be refused or damaged too, which must not block the repair
+	return time.Now().Add(max(offset, 0) + RescueWindow)
 }

@@ -20,7 +20,7 @@ type KeyRepair struct {
 	Key   string      // an ARN, or an ID, which names all related multi-Region keys
 	From  []*keys.Key // the records with that ID in a backup
 	File  string      // of that backup, for the event
-	Sound bool        // that backup has found no damage, so its records had valid proofs
+	Sound bool        // that backup has verified the proofs of its records, and found no damage
 	Force bool        // see RepairedKey.NeedsForce
 }
 
@@ -59,11 +59,15 @@ func RepairKeys(ctx context.Context, c Config, work func(*rootkey.Ring, RepairFu
 
 func (i *Installation) repairKey(ctx context.Context, r KeyRepair) (results []RepairedKey, err error) {
 	store := material.NewDefaultStore(i.Root)
+	until := i.rescueUntil(ctx)
 	var repaired []*keys.Key
 	err = i.DB.EachKey(ctx, r.ID(), func(k sqlstore.FoundKey) {
 		if r.Key == k.ID || r.Key == k.ARN() {
 			result := replaceParts(store, k, r.From)
 			result.Unproved = result.Unproved || !r.Sound && len(result.Parts) > 0 && i.DB.DemandsProofs()
+			if !k.Proved && !k.DeletionDate.IsZero() && k.DeletionDate.Before(until) {
+				k.DeletionDate = until
+			}
 			results, repaired = append(results, result), append(repaired, k.Key)
 		}
 	})

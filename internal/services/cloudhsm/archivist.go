@@ -59,7 +59,7 @@ func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Sc
 	for _, c := range clusters { // another process may have created it, and ended
 		found(c.Scope, c.ID)
 	}
-	if err != nil {
+	if fault.UnlessNoProof(err) != nil { // the backups of a missing cluster do not expire
 		return err
 	}
 	now, horizon := a.now(), a.horizon(ctx)

@@ -188,6 +188,8 @@ type Store interface {
 	Backup(ctx context.Context, scope arn.Scope, id string) (*Backup, error)
 	// Backups returns the backups of a scope, oldest first.
 	Backups(ctx context.Context, scope arn.Scope) ([]*Backup, error)
+	// RequireBackups returns fault.ErrNoProof if Backups leaves out a record.
+	RequireBackups(ctx context.Context, scope arn.Scope) error
 	// AllBackups returns the backups of all scopes, for background work.
 	AllBackups(ctx context.Context) ([]*Backup, error)
 	// BackupPart returns a part of a backup's contents. The first one has number 0.

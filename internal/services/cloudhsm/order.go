@@ -2,6 +2,7 @@ package cloudhsm
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 	"time"
@@ -58,6 +59,14 @@ func (c *Cluster) newestBackup(all []*Backup, kinds ...Kind) *Backup {
 		}
 	}
 	return nil
+}
+
+// backupsToRestore returns the list for latestBackup. It fails while a refused record may be the latest, because an older one would lack keys.
+func (c *Cluster) backupsToRestore(ctx context.Context, store Store) ([]*Backup, error) {
+	if err := store.RequireBackups(ctx, c.Scope); err != nil {
+		return nil, err
+	}
+	return store.AllBackups(ctx)
 }
 
 // latestBackup returns the backup that the cluster's next first HSM is restored from: the cluster's own newest one, or

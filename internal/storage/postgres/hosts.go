@@ -98,7 +98,8 @@ func (s hostStore) readReports(ctx context.Context, state *hosts.State) error {
 			return err
 		}
 		isPlaced := slices.ContainsFunc(state.Places, func(p hosts.Place) bool { return p.HsmID == r.HsmID })
-		if !isPlaced || !s.db.HasProof("hsm_report", r.HsmID, proof, reportParts(r, text)...) {
+		fromBeforeProofs := len(proof) == 0 && s.db.DemandsProofs() // of a machine that has been down since; no cause for an alarm
+		if !isPlaced || fromBeforeProofs || !s.db.HasProof("hsm_report", r.HsmID, proof, reportParts(r, text)...) {
 			return nil
 		}
 		state.Reports = append(state.Reports, r)

@@ -9,7 +9,7 @@ import (
 
 // backupTable has the hash of a backup's contents, so their parts need no proofs.
 var backupTable = describe(
-	layout{name: "backup", key: 3, beside: ofCopy("serial") + ofCopy("kind") + ofCopy("proof"), material: true},
+	layout{name: "backup", key: 3, beside: ofCopy("serial") + ofCopy("kind"), besideProof: ofCopy("proof"), material: true},
 	func(b *cloudhsm.Backup) []field {
 		return []field{
 			{"account", &b.Scope.Account}, {"region", &b.Scope.Region}, {"id", &b.ID},
@@ -18,7 +18,7 @@ var backupTable = describe(
 	}).then(openCopy)
 
 // copyTable has further fields of backups. A backup of an earlier release may have no row.
-var copyTable = describe(layout{name: "cluster_copy", key: 1}, func(b *cloudhsm.Backup) []field {
+var copyTable = describe(layout{name: "cluster_copy", key: 1, material: true}, func(b *cloudhsm.Backup) []field {
 	return []field{{"id", &b.ID}, {"serial", &b.Serial}, {"kind", &b.Kind}}
 })
 
@@ -30,8 +30,11 @@ func openCopy(b *cloudhsm.Backup, v verifier, r row) error {
 	if r.beside[0] == nil {
 		return nil
 	}
-	proof, _ := r.beside[2].([]byte)
-	return copyTable.open(v, row{values: []any{b.ID, r.beside[0], r.beside[1]}, proof: proof}, b)
+	stored := row{values: []any{b.ID, r.beside[0], r.beside[1]}}
+	if v.demands() {
+		stored.proof, _ = r.beside[2].([]byte)
+	}
+	return copyTable.open(v, stored, b)
 }
 
 type manifest struct {
@@ -74,6 +77,11 @@ func (s clusters) Backup(ctx context.Context, scope arn.Scope, id string) (*clou
 
 func (s clusters) Backups(ctx context.Context, scope arn.Scope) ([]*cloudhsm.Backup, error) {
 	return listBackups.proved(ctx, s.db.read, scope.Account, scope.Region)
+}
+
+func (s clusters) RequireBackups(ctx context.Context, scope arn.Scope) error {
+	_, err := listBackups.all(ctx, s.db.read, scope.Account, scope.Region)
+	return err
 }
 
 func (s clusters) AllBackups(ctx context.Context) ([]*cloudhsm.Backup, error) {

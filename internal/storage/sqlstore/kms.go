@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -262,7 +263,16 @@ func (t kmsTx) DeleteAlias(scope arn.Scope, name string) error {
 }
 
 // InsertDiscard replaces a forged row, which would otherwise hold up the key's deletion.
-func (t kmsTx) InsertDiscard(k *keys.Key) error { return discardTable.put(t.transaction, k) }
+func (t kmsTx) InsertDiscard(k *keys.Key) error {
+	_, err := discardTable.by("account, region, id", "").one(t.ctx, t, k.Scope.Account, k.Scope.Region, k.ID)
+	if errors.Is(err, fault.ErrNoProof) {
+		return discardTable.put(t.transaction, k)
+	}
+	if err != nil && !errors.Is(err, fault.ErrNotFound) {
+		return err
+	}
+	return discardTable.insert(t.transaction, k)
+}
 
 func (t kmsTx) DeleteDiscard(scope arn.Scope, id string) error {
 	return t.modify(`DELETE FROM kms_discard WHERE account = ? AND region = ? AND id = ?`,

@@ -336,3 +336,36 @@ func TestFailoverLosesTheFirstRound(t *testing.T) {
 		t.Errorf("storing the second round: %v", err)
 	}
 }
+
+func TestOnlyAForgedOrderIsReplaced(t *testing.T) {
+	t.Parallel()
+	p := startProving(t).rotate()
+	order := func(tx keys.Tx) error { return tx.InsertDiscard(&keys.Key{Scope: scope, ID: "d", StoreID: "other"}) }
+	if err := p.KMS().Change(t.Context(), nil, order); !errors.Is(err, fault.ErrExists) {
+		t.Errorf("a second order for one key: %v", err)
+	}
+	p.exec(`UPDATE kms_discard SET proof = x''`)
+	must.Do(t, p.KMS().Change(t.Context(), nil, order))
+}
+
+// TestRefusedOrderOfBackups must neither let an older backup pass as the latest, nor be removed.
+func TestRefusedOrderOfBackups(t *testing.T) {
+	t.Parallel()
+	p, ctx := startProving(t).rotate(), t.Context()
+	p.exec(`UPDATE cluster_copy SET serial = 7`)
+	if err := p.CloudHSM().RequireBackups(ctx, scope); !errors.Is(err, fault.ErrNoProof) {
+		t.Errorf("requiring all backups: %v", err)
+	}
+	if err := p.RemoveRows(ctx, nil, p.badRows()); err == nil {
+		t.Error("the order of a backup was removed")
+	}
+}
+
+func TestRotationFromTheFutureRefusesNothing(t *testing.T) {
+	t.Parallel()
+	p := startProving(t).rotate()
+	p.exec(`UPDATE setting SET value = CAST(json_set(CAST(value AS TEXT), '$.finished', 999) AS BLOB) WHERE name = $1`, sqlstore.RotationSetting)
+	if bad := p.badRows(); bad != nil {
+		t.Errorf("the bad rows are %v", bad)
+	}
+}

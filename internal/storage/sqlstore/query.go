@@ -29,14 +29,14 @@ type row struct {
 
 // selectSQL returns the beginning of a query. Proofs are optional, because commands also read the databases of earlier releases.
 func (l *layout) selectSQL(withProof bool) string {
-	proof, oldest := ", NULL", ", NULL"
+	proof, oldest, besideProof := ", NULL", ", NULL", ""
 	if withProof {
-		proof = ", proof"
+		proof, besideProof = ", proof", l.besideProof
 	}
 	if len(l.sealed) > 0 {
 		oldest = andOldestSecret
 	}
-	return `SELECT ` + strings.Join(l.columns, ", ") + proof + oldest + l.beside + ` FROM ` + l.name
+	return `SELECT ` + strings.Join(l.columns, ", ") + proof + oldest + l.beside + besideProof + ` FROM ` + l.name
 }
 
 // read returns the rows of a query that begins with selectSQL. It has given its connection back by then, because verifying a row may need one.

@@ -52,15 +52,19 @@ func (db *DB) UseRootKey(ctx context.Context, root *rootkey.Ring) error {
 func (db *DB) Rotation(ctx context.Context) (Rotation, error) { return readRotation(ctx, db.read) }
 
 func readRotation(ctx context.Context, from queryer) (Rotation, error) {
+	text := []byte("{}")
+	if err := from.QueryRowContext(ctx, selectSetting, RotationSetting).Scan(&text); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return Rotation{}, fmt.Errorf("reading the progress of the root key's rotation: %w", err)
+	}
+	return parseRotation(text)
+}
+
+func parseRotation(text []byte) (Rotation, error) {
 	r := Rotation{Current: rootkey.FirstSecret, Finished: rootkey.FirstSecret.Number}
-	var text []byte
-	err := from.QueryRowContext(ctx, selectSetting, RotationSetting).Scan(&text)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
+	if err := json.Unmarshal(text, &r); err != nil {
+		return r, fmt.Errorf("the setting %q is damaged; delete it with SQL, and start again: %w", RotationSetting, err)
 	}
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return r, fmt.Errorf("reading the progress of the root key's rotation: %w", err)
-	}
+	r.Finished = min(r.Finished, r.Current.Number) // the setting has no proof, and a higher number would refuse every value for good
 	return r, nil
 }
 

@@ -1,7 +1,6 @@
 package sqlstore
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -45,13 +44,10 @@ func oldestSecret(column any) (int, error) {
 	if column == nil {
 		return 0, nil
 	}
-	var r Rotation
 	text, err := textOf(column)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
 	if err != nil {
-		return 0, fmt.Errorf("reading the progress of the root key's rotation: %w", err)
+		return 0, err
 	}
-	return r.Finished, nil
+	r, err := parseRotation(text)
+	return r.Finished, err
 }

@@ -32,6 +32,8 @@ type layout struct {
 	exempt []string // columns that the proof leaves out
 	sealed []string // columns with values that only the root key protects
 	beside string   // further expressions to select, each after a comma; see row.beside
+	// besideProof is like beside, for the proof of those values. It follows them.
+	besideProof string
 	// material is set if a row may be the last way to key material.
 	material bool
 
