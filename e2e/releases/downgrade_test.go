@@ -32,7 +32,7 @@ keyward cloudhsm-cli key set-attribute --filter attr.label=kek --name unwrap-tem
 		"P-256":    {pair + "ec --curve prime256v1" + labels, true, true},
 		"template": {pair + "ec --curve prime256v1" + labels + template, false, true},
 		"ML-DSA":   {pair + "ml-dsa --mldsa-algorithm ML-DSA-44" + labels, false, false},
-		"rotation": {"keyward admin rotate-root-key", false, true},
+		"rotation": {"keyward admin rotate-root-key", false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

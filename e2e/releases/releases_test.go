@@ -40,7 +40,7 @@ func TestDataOfReleases(t *testing.T) {
 			checkDefaults(t, i)
 			backUp(t, i, dir)
 			adopt(t, i, dir)
-			saved.check(t, i)
+			saved.checkCalls(t, i)
 			i.Stop()
 			if exists(filepath.Join(i.Data, "trail")) {
 				run(t, i.Binary, "admin", "trail", "verify", "--data", i.Data)
@@ -62,7 +62,9 @@ func backUp(t *testing.T, i *keywardtest.Installation, dir string) {
 func adopt(t *testing.T, i *keywardtest.Installation, dir string) {
 	t.Helper()
 	keywardtest.WantTexts(t, i.Shell(dir, `keyward doctor 2>&1 || true`, ""), "keyward admin rotate-root-key --adopt")
-	keywardtest.WantTexts(t, i.Shell(dir, `keyward admin rotate-root-key --adopt 2>&1`, ""), "All records were adopted", "--require-proofs")
+	const script = `if [ -f seal-passphrase ]; then set -- --seal-passphrase-file seal-passphrase; fi # a rotation needs each seal of 0.3.0 once
+		keyward admin rotate-root-key --adopt "$@" 2>&1`
+	keywardtest.WantTexts(t, i.Shell(dir, script, ""), "All records were adopted", "--require-proofs")
 	i.CheckRecords()
 	backUp(t, i, dir)
 	i.Shell(dir, `keyward admin restore new.kwb --data moved --passphrase-file new-passphrase; keyward admin records check --data moved`, "")
