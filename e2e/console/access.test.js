@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { examine } from './examine.js'
 import { keyboardOf } from './keyboard.js'
-import { aws, callIn, createKey, keyward, newContext, signedIn } from './setup.js'
+import { aws, callIn, createKey, credentials, keyward, newContext, region, signedIn, start } from './setup.js'
 
 const page = await signedIn()
 const { open, press, follow, tab, tick, choose, confirm, section, dialog, write } = keyboardOf(page)
@@ -254,3 +254,18 @@ test('pages', t => examine(t, [
   { name: 'key-access', address: `keys/${key}/access`, text: 'IAM policy invitation' },
   { name: 'key-grant', address: `keys/${key}/access`, text: 'IAM policy invitation', open: pressing('Create grant', 'Grantee principal', 'arn:aws:iam::111122223333:user/alice') },
 ], page))
+
+test('deactivating the access key of this page warns', async () => {
+  const own = await (await newContext()).newPage()
+  await own.goto(`${start}#/${region}/users/admin`)
+  await own.getByLabel('Access key ID').fill(credentials.accessKeyId)
+  await own.getByLabel('Secret access key').fill(credentials.secretAccessKey)
+  await own.getByRole('button', { name: 'Sign in', exact: true }).click()
+  const keyboard = keyboardOf(own)
+  await keyboard.tab('Security credentials')
+  await keyboard.tick(`Select ${credentials.accessKeyId}`)
+  await keyboard.choose('Deactivate', 'Actions')
+  await keyboard.dialog().getByText('You are signed in with this access key').waitFor()
+  if (process.env.SHOT) await own.screenshot({ path: process.env.SHOT })
+  await own.context().close()
+})

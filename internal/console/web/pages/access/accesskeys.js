@@ -5,12 +5,13 @@ import { Button } from '../../kit/button.js'
 import { Id } from '../../kit/copy.js'
 import { Dialog } from '../../kit/dialog.js'
 import { Menu } from '../../kit/menu.js'
+import { Notice } from '../../kit/notice.js'
 import { Status } from '../../kit/status.js'
 import { Table } from '../../kit/table.js'
 import { Time, fromNow } from '../../kit/time.js'
 import { useRead } from '../../live.js'
 import { Problem, Unread } from '../../problem.js'
-import { machineTime } from '../../session.js'
+import { machineTime, session } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { ShellLines } from './shell.js'
 
@@ -69,6 +70,8 @@ export function AccessKeys({ user }) {
     ${open === 'deactivate' && html`
       <${ActionDialog} title=${`Deactivate ${what}?`} submit="Deactivate" operations=${change('Inactive')} onCancel=${close} onDone=${close}>
         <p>Requests with it are refused within a second. You can activate it again.</p>
+        ${chosen.some(key => key.AccessKeyId === session?.credentials.accessKeyId) && html`
+          <${Notice} is="atRisk" title="You are signed in with this access key">You will be signed out, and need another key or user to activate it again.<//>`}
         <${Grace} />
         <ul>${chosen.map(key => html`<li><code>${key.AccessKeyId}</code>: <${LastUsed} id=${key.AccessKeyId} /></li>`)}</ul>
       <//>`}
