@@ -33,6 +33,8 @@ type Request struct {
 	Close bool
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
 	PassphraseFile string
+	// Check restores the finished file as a test, before it counts as a backup and before older files are removed.
+	Check bool
 	// EventsSince leaves out older events, unless it is zero.
 	EventsSince time.Time
 	// Release is stored in the backup, for example "keyward 0.1.0".
@@ -56,15 +58,16 @@ type Written struct {
 type writer struct {
 	Request
 	Written
-	origin   origin
-	database database
-	work     installation.Dir // a private directory, because the copy of the database is not encrypted
-	place    string           // Request.To as an absolute path
-	began    time.Time
-	own      ownFiles
-	record   record
-	removed  []string // IDs of the files that this one has replaced
-	hsms     []string // IDs
+	origin      origin
+	database    database
+	work        installation.Dir // a private directory, because the copy of the database is not encrypted
+	place       string           // Request.To as an absolute path
+	began       time.Time
+	own         ownFiles
+	record      record
+	removed     []string // IDs of the files that this one has replaced
+	hsms        []string // IDs
+	checkFailed bool
 }
 
 // Write writes a backup of a running installation. An incomplete file does not count as the installation's last backup, and replaces no complete
@@ -115,7 +118,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	err = w.writeFile(ctx, seals)
-	if w.Path != "" && w.record.complete() { // even if an old one could not be removed
+	if w.Path != "" && w.record.complete() && !w.checkFailed { // even if an old one could not be removed
 		if unnoted := w.Call(ctx, "EndBackup", w.ending(seals), nil); unnoted != nil {
 			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", w.Path, unnoted))
 		}
@@ -133,7 +136,7 @@ func (w *writer) ending(seals *rootkey.Seals) *operator.EndBackupInput {
 	}
 	removed := slices.DeleteFunc(w.removed, func(id string) bool { return id == "" }) // files of releases before 0.4.0
 	return &operator.EndBackupInput{
-		Seals: new(strings.Join(fingerprints, " ")), OwnPassphrase: new(w.record.OwnSeal != 0), Proved: new(true),
+		Seals: new(strings.Join(fingerprints, " ")), OwnPassphrase: new(w.record.OwnSeal != 0), Proved: new(true), Checked: &w.Check,
 		RemovedFiles: operation.Optional(strings.Join(removed[:min(len(removed), operator.MaxRemovedFiles)], " ")), // others count as missing
 	}
 }
@@ -163,6 +166,24 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 		w.record.OwnSeal = added.ID
 	}
 	return seals, err
+}
+
+// ErrCheckFailed is returned for Request.Check.
+var ErrCheckFailed = errors.New("the file was written, but fails its check, so it does not count as a backup")
+
+// check is Request.Check.
+func (w *writer) check(ctx context.Context) error {
+	found, err := Check(ctx, Restoration{File: w.Path, Data: w.Data, PassphraseFile: w.PassphraseFile, SealConfig: w.SealConfig, Progress: w.Progress})
+	if err == nil {
+		err = found.Damaged
+	}
+	if err == nil && len(found.Faults) > 0 {
+		err = fmt.Errorf("%s: %s", found.Faults[0].Name, found.Faults[0].What)
+	}
+	if w.checkFailed = err != nil; w.checkFailed {
+		return fmt.Errorf("%w: %w", ErrCheckFailed, err)
+	}
+	return nil
 }
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }

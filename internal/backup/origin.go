@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
@@ -58,20 +57,7 @@ type directory struct {
 	seal installation.SealConfig
 }
 
-func (d directory) contains(path string) (bool, error) {
-	dir := string(d.Dir)
-	for _, p := range []*string{&dir, &path} {
-		real, err := filepath.EvalSymlinks(*p)
-		if err == nil {
-			*p, err = filepath.Abs(real)
-		}
-		if err != nil {
-			return false, err
-		}
-	}
-	rest, err := filepath.Rel(dir, path)
-	return filepath.IsLocal(rest), err
-}
+func (d directory) contains(path string) (bool, error) { return d.Contains(path) }
 
 // requireSealOutside accepts passphrases other than the one that the installation starts with: people know them. Otherwise it
 // checks the file of the seal that opened the root key, because the flags may also name one that is no seal.

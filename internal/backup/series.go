@@ -86,8 +86,11 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	if w.Path = path; absent == nil {
 		w.removed = append(w.removed, replaced.id)
 	}
-	if w.Keep == 0 || !w.record.complete() {
-		return nil
+	if w.Check && w.record.complete() {
+		err = w.check(ctx)
+	}
+	if err != nil || w.Keep == 0 || !w.record.complete() {
+		return err
 	}
 	w.removed, err = w.own.removeOld(dir, series, w.record, w.Keep)
 	return err

@@ -36,6 +36,7 @@ type adminCommand struct {
 	Seed          seedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles in a seed file."`
 	SeedSchema    seedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema of seed files."`
 	Explain       explainCommand `cmd:"" group:"accounts" help:"Show whether a principal may use a key, and why."`
+	HandOver      handOver       `cmd:"" group:"accounts" name:"hand-over" help:"Create your own administrator, and deactivate the first access key."`
 	Recover       recoverCommand `cmd:"" group:"accounts" help:"Create an access key after the last one is lost."`
 
 	Backup    backupCommand   `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"time"
@@ -26,6 +27,7 @@ type backupCommand struct {
 	To             string  `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
+	Check          bool    `help:"Restore the finished file as a test, as \"admin restore --check\" does. If that fails, it does not count as a backup, and older files stay."`
 	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
 	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
@@ -60,7 +62,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if c.Database == "" {
 		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.connect(ctx, env)
 	if c.Database != "" && (errors.Is(err, fs.ErrNotExist) || err == nil && i.shell == nil) {
 		return hinted{errors.New("the shell names no node of keyward serve"), callNode}
 	}
@@ -70,22 +72,10 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	key, err := i.config.Credentials.Retrieve(ctx)
-	if err != nil {
-		return err
+	written, err := c.write(ctx, env, i)
+	if written.Path == "" && (i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, backup.ErrOtherDatabase)) {
+		written, err = c.writeAsOwner(ctx, env, i)
 	}
-	var since time.Time
-	if c.EventDays != nil {
-		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
-	}
-	written, err := backup.Write(ctx, backup.Request{
-		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
-		To:     c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Close: c.Close, EventsSince: since, Release: "keyward " + Release,
-		Call: func(ctx context.Context, operation string, in, out any) error {
-			return c.call(ctx, env, i, operation, in, out)
-		},
-		AccessKeyID: key.AccessKeyID,
-	})
 	if c.Close {
 		err = c.afterClosing(ctx, *i.config.BaseEndpoint, err)
 	}
@@ -96,6 +86,8 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	case errors.Is(err, backup.ErrSealWithin):
 		return hinted{err, "choose a passphrase, keep it elsewhere too, and name its file: " +
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
+	case errors.Is(err, backup.ErrCheckFailed):
+		return hinted{err, "for all causes, and with the flag that opens the file: " + terminal.Command("keyward", "admin", "restore", "--check", written.Path)}
 	case errors.Is(err, backup.ErrNeedsTPM):
 		return hinted{err, "choose a passphrase, keep it elsewhere too, and repeat the command with --passphrase-file FILE"}
 	case errors.Is(err, installation.ErrNotOwner):
@@ -130,6 +122,55 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	return status
 }
 
+func (c *backupCommand) installation(env Env) installation.Config {
+	return installation.Config{
+		Data: c.Data, Database: c.Database, SealConfig: c.config(),
+		Log: slog.New(slog.DiscardHandler), Progress: commandProgress(env.Stderr).begin,
+	}
+}
+
+// write makes the backup with the credentials of i.
+func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (backup.Written, error) {
+	if i.noKey != nil {
+		return backup.Written{}, i.noKey
+	}
+	key, err := i.config.Credentials.Retrieve(ctx)
+	if err != nil {
+		return backup.Written{}, err
+	}
+	var since time.Time
+	if c.EventDays != nil {
+		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
+	}
+	return backup.Write(ctx, backup.Request{
+		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
+		EventsSince: since, Release: "keyward " + Release, AccessKeyID: key.AccessKeyID,
+		Call: func(ctx context.Context, operation string, in, out any) error {
+			return c.call(ctx, env, i, operation, in, out)
+		},
+	})
+}
+
+// writeAsOwner makes the backup without an access key.
+func (c *backupCommand) writeAsOwner(ctx context.Context, env Env, i *connection) (backup.Written, error) {
+	session, err := installation.OwnerSession(ctx, c.installation(env))
+	if errors.Is(err, installation.ErrNoListener) {
+		err = i.notRunning(err)
+	}
+	if err != nil {
+		return backup.Written{}, err
+	}
+	i.signWith(session)
+	written, err := c.write(ctx, env, i)
+	if errors.Is(err, errUnknownKey) { // the endpoint does not know the session that was just stored
+		err = backup.ErrRunsElsewhere
+		if c.Database != "" {
+			err = backup.ErrOtherDatabase
+		}
+	}
+	return written, err
+}
+
 // call calls the installation. An expired certificate, or one of a private CA, does not stop the backup of a data directory.
 func (c *backupCommand) call(ctx context.Context, env Env, i *connection, operation string, in, out any) error {
 	err := i.call(ctx, "backing up", operation, in, out)
@@ -145,8 +186,7 @@ func (c *backupCommand) call(ctx context.Context, env Env, i *connection, operat
 
 const (
 	// callNode follows errors about the installation that a backup of a database calls.
-	callNode = "call a node that uses the database, with an access key of an operator: " +
-		"export AWS_ENDPOINT_URL=https://… AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…"
+	callNode  = "call a node that uses the database: export AWS_ENDPOINT_URL=https://…"
 	otherDisk = "free some space, or name a directory on another disk with the environment variable TMPDIR"
 )
 

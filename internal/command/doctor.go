@@ -32,6 +32,7 @@ type doctorCommand struct {
 	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
+	Production  bool   `help:"Also check each point of docs/production.md, such as TLS, seals, backups and alerts."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Do the repair, with a confirmation before each step. Needs no shell, and deletes nothing."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
@@ -213,7 +214,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 	if err != nil {
 		return found, err
 	}
-	checks, warnings := examineInstallation(ctx, account)
+	checks, warnings := examineInstallation(ctx, account, c.Production)
 	found.Installation, found.Warnings = checks, append(found.Warnings, warnings...)
 	return found, nil
 }

@@ -29,7 +29,18 @@ const (
 
 // examineInstallation returns the checks and the other dangers of an installation of keyward. AWS has neither, earlier releases have no checks,
 // and users may lack the permissions.
-func examineInstallation(ctx context.Context, account aws.Config) (checks []diagnosis.Check, warnings []string) {
+func examineInstallation(ctx context.Context, account aws.Config, production bool) (checks []diagnosis.Check, warnings []string) {
+	checks, warnings = askInstallation(ctx, account, production)
+	if production && !slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.Name == diagnosis.CheckByHand }) {
+		checks = append(checks, diagnosis.Check{
+			Name: diagnosis.CheckMode, State: diagnosis.StateUnknown,
+			Text: "--production needs an installation of this version, and the permission keyward:CheckInstallation in its first account",
+		})
+	}
+	return checks, warnings
+}
+
+func askInstallation(ctx context.Context, account aws.Config, production bool) (checks []diagnosis.Check, warnings []string) {
 	if account.BaseEndpoint == nil {
 		return nil, nil
 	}
@@ -40,7 +51,7 @@ func examineInstallation(ctx context.Context, account aws.Config) (checks []diag
 	}
 	var checked operator.CheckInstallationOutput
 	var listed operator.ListWarningsOutput
-	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{}, &checked)
+	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{Production: &production}, &checked)
 	isKeyward := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{}, &listed) == nil
 	if err != nil && !isUnavailable(err) && (isKeyward || errors.Is(err, context.DeadlineExceeded)) {
 		checked.Checks = []diagnosis.Check{{Name: diagnosis.CheckStart, State: diagnosis.StateUnknown, Text: err.Error()}}

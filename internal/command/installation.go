@@ -78,6 +78,9 @@ func (f installationFlags) adopt(env *Env) error {
 	if local.Endpoint == "" { // the SDK would call AWS
 		return fmt.Errorf("%s has no AWS_ENDPOINT_URL", filepath.Join(dir, "env"))
 	}
+	if local.AccessKeyID == "" { // the SDK would ask the machine's metadata service
+		return retiredKey(dir)
+	}
 	local.Data = dir
 	for _, variable := range os.Environ() { // such as a session token, or the endpoint of one service
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
@@ -92,6 +95,16 @@ func (f installationFlags) adopt(env *Env) error {
 	return err
 }
 
+func retiredKey(dir string) error {
+	return hinted{
+		fmt.Errorf("%s has no access key, because the administrator's is no longer active", filepath.Join(dir, installation.EnvFile)),
+		"load your own credentials and AWS_ENDPOINT_URL into the shell, and leave out --data; if you have none: " + terminal.Command("keyward", "admin", "recover", "--data", dir),
+	}
+}
+
+// errUnknownKey marks refusals of an access key that is inactive or does not exist.
+var errUnknownKey = errors.New("UnrecognizedClientException")
+
 // connection is a running installation as a command calls it.
 type connection struct {
 	*operatorclient.Client
@@ -100,13 +113,23 @@ type connection struct {
 	local         installation.Environment // the content of DIR/env; empty if the file is missing
 	administrator bool                     // requests are signed with the key in DIR/env
 	shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
+	noKey         error                    // why there are no credentials, or nil
 }
 
-// open finds the endpoint and the credentials, and calls nothing.
+// open is connect for commands that need credentials.
+func (f installationFlags) open(ctx context.Context, env Env) (*connection, error) {
+	i, err := f.connect(ctx, env)
+	if err != nil {
+		return nil, err
+	}
+	return i, i.noKey
+}
+
+// connect finds the endpoint and the credentials, and calls nothing.
 //
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
-func (f installationFlags) open(ctx context.Context, env Env) (*connection, error) {
+func (f installationFlags) connect(ctx context.Context, env Env) (*connection, error) {
 	i := &connection{dir: f.dir(env), administrator: true}
 	var missing error
 	i.local, missing = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
@@ -138,13 +161,13 @@ func (f installationFlags) open(ctx context.Context, env Env) (*connection, erro
 			return nil, fmt.Errorf("no AWS credentials for %s: %w", endpoint, err)
 		}
 		if err != nil && endpoint != i.local.Endpoint {
-			return nil, hinted{fmt.Errorf("no AWS credentials for %s: %w", endpoint, err), "export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…"}
+			i.noKey = hinted{fmt.Errorf("no AWS credentials for %s: %w", endpoint, err), "export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…"}
 		}
 		i.administrator = err != nil || key.AccessKeyID == i.local.AccessKeyID
 	}
 	i.config = aws.Config{BaseEndpoint: &endpoint, Region: cmp.Or(shell.Region, installation.DefaultRegion), Credentials: shell.Credentials, HTTPClient: shell.HTTPClient}
-	if i.administrator {
-		i.signAsAdministrator()
+	if i.administrator && i.noKey == nil {
+		i.signAsAdministrator(ctx)
 	}
 	if endpoint == i.local.Endpoint && i.local.CABundle != "" {
 		if i.config.HTTPClient, err = trusting(i.local.CABundle); err != nil {
@@ -155,10 +178,26 @@ func (f installationFlags) open(ctx context.Context, env Env) (*connection, erro
 	return i, nil
 }
 
-// signAsAdministrator lets the key in DIR/env sign all requests.
-func (i *connection) signAsAdministrator() {
+// signAsAdministrator lets the key in DIR/env sign all requests. If the file has none, the shell's credentials stay, if they are for this endpoint.
+func (i *connection) signAsAdministrator(ctx context.Context) {
 	i.config.Region = i.local.Region
-	i.config.Credentials = credentials.NewStaticCredentialsProvider(i.local.AccessKeyID, string(i.local.SecretKey.Expose()), "")
+	if i.local.AccessKeyID != "" {
+		i.config.Credentials = credentials.NewStaticCredentialsProvider(i.local.AccessKeyID, string(i.local.SecretKey.Expose()), "")
+		return
+	}
+	if i.shell != nil {
+		if _, err := i.shell.Retrieve(ctx); err == nil {
+			i.administrator = false
+			return
+		}
+	}
+	i.noKey = retiredKey(i.dir)
+}
+
+// signWith lets a result of installation.OwnerSession sign all requests.
+func (i *connection) signWith(session aws.Credentials) {
+	i.config.Credentials, i.administrator, i.noKey = credentials.StaticCredentialsProvider{Value: session}, false, nil
+	i.Client = operatorclient.New(i.config)
 }
 
 // trusting makes an HTTP client that trusts only the certificates in a file.
@@ -206,6 +245,9 @@ func (i *connection) explain(doing, operation string, err error) error {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	said := fmt.Errorf("%s: %s: %s", doing, refused.ErrorCode(), refused.ErrorMessage())
+	if refused.ErrorCode() == errUnknownKey.Error() {
+		said = fmt.Errorf("%s: %w: %s", doing, errUnknownKey, refused.ErrorMessage())
+	}
 	if hint := i.hint(operation, refused.ErrorCode()); hint != "" {
 		return hinted{said, hint}
 	}

@@ -13,6 +13,7 @@ import (
 	"keyward/internal/base/delay"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/checkpoint"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudtrail"
 )
@@ -22,7 +23,9 @@ type trailFollow struct {
 	Position string `help:"Store the position in this file, and continue from there at the next start." absent:"store none" placeholder:"FILE"`
 	Start    string `help:"Where to start without a stored position: now, oldest, or a time such as 2026-01-02T15:04:05Z." default:"now" placeholder:"WHERE"`
 	Once     bool   `help:"Exit after the newest event, or at the first error."`
+	AsOwner  bool   `help:"Read with a seal of the data directory instead of an access key. Run it as the user that keyward runs as."`
 	installationFlags
+	sealFlags
 }
 
 // Help implements kong.HelpProvider.
@@ -51,7 +54,7 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 		return err
 	}
 	f := follower{trailFollow: c, env: env, patience: mostPatience}
-	if f.connection, err = c.open(ctx, env); err != nil {
+	if err := f.start(ctx); err != nil {
 		return err
 	}
 	out, err := checkpoint.Open(env.Stdout, c.Position)
@@ -63,6 +66,34 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
 	return f.follow(ctx, out, since)
+}
+
+// start connects, with a new session for --as-owner.
+func (f *follower) start(ctx context.Context) error {
+	if f.AsOwner {
+		f.Data = f.dir(f.env) // the directory and the endpoint must belong to the same installation
+		session, err := installation.OwnerSession(ctx, installation.Config{Data: f.Data, SealConfig: f.config(), Progress: commandProgress(f.env.Stderr).begin})
+		if err != nil {
+			return fmt.Errorf("opening a session with the seal: %w", err)
+		}
+		f.session, f.renew = &session, time.Now().Add(installation.OwnerSessionLength-time.Hour)
+	}
+	return f.reconnect(ctx)
+}
+
+// reconnect keeps the earlier connection if it fails.
+func (f *follower) reconnect(ctx context.Context) error {
+	i, err := f.connect(ctx, f.env)
+	if err != nil {
+		return err
+	}
+	if f.session != nil {
+		i.signWith(*f.session)
+	}
+	if i.noKey == nil {
+		f.connection = i
+	}
+	return i.noKey
 }
 
 // since returns ReadTrailInput.Since for --start.
@@ -85,8 +116,10 @@ type follower struct {
 	*trailFollow
 	env        Env
 	connection *connection
-	answered   bool          // a call has succeeded
-	patience   time.Duration // for the next answer
+	session    *aws.Credentials // for --as-owner
+	renew      time.Time        // when that needs a successor
+	answered   bool             // a call has succeeded
+	patience   time.Duration    // for the next answer
 }
 
 // follow prints pages. It lets the server wait only as long as there has been no news: a long wait saves events of ReadTrail, but cannot be
@@ -175,6 +208,11 @@ func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait ti
 func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait time.Duration) (*operator.ReadTrailOutput, error) {
 	pause := delay.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 	for reported := map[string]time.Time{}; ; wait = 0 {
+		if f.session != nil && time.Now().After(f.renew) {
+			if err := f.start(ctx); err != nil {
+				return nil, err
+			}
+		}
 		page, err := f.call(ctx, in, wait)
 		if err == nil {
 			if f.answered = true; len(reported) > 0 {
@@ -202,9 +240,7 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 			return nil, ctx.Err()
 		}
 		// A new connection may lead to another node, and after a restart DIR/env may name another port.
-		if again, err := f.open(ctx, f.env); err == nil {
-			f.connection = again
-		}
+		_ = f.reconnect(ctx)
 	}
 }
 

@@ -127,7 +127,7 @@ func (c *upCommand) hint(err error) string {
 	case errors.Is(err, rootkey.ErrWrongSeal) && tpmseal.IsName(c.Seal):
 		return addTPM(c.Seal, "--data", c.Data)
 	case errors.Is(err, rootkey.ErrWrongSeal):
-		return "name one of these seals: " + terminal.Command("keyward", "up", "--data", c.Data) + " --seal-key FILE, --seal-passphrase-file FILE or --seal URI" +
+		return c.defaultSealHint() + "name one of these seals: " + terminal.Command("keyward", "up", "--data", c.Data) + " --seal-key FILE, --seal-passphrase-file FILE or --seal URI" +
 			"; an older copy of the directory has the seals of its time; if only root.key is older: " + repairRootKey(c.Data, c.sealFlags)
 	case errors.Is(err, rootkey.ErrLacksSecret):
 		return repairRootKey(c.Data, c.sealFlags)
@@ -148,6 +148,14 @@ func (c *upCommand) hint(err error) string {
 	default:
 		return c.endpointFlags.hint(err)
 	}
+}
+
+// defaultSealHint names a key file that the flags pass over, or returns "". A restore without a seal makes one.
+func (c *upCommand) defaultSealHint() string {
+	if file := filepath.Join(c.Data, installation.SealKeyFile); c.config().NamesSeal() && exists(file) {
+		return "start without the flag for the seal, to use " + file + ", which a restore without a seal creates; or "
+	}
+	return ""
 }
 
 // deniesData reports whether err is a missing permission for the data folder.

@@ -11,19 +11,22 @@ import (
 
 // InstallationFacts are the input of ExamineInstallation.
 type InstallationFacts struct {
-	Processes  []Process // `keyward up`, or all running nodes
-	Data       string    // the data directory; empty for nodes
-	Seals      []Seal    // as they are stored now; empty if they cannot be read
-	Backup     *LastFile // nil if `keyward admin backup` has made none, or is not used
-	Damage     *Damage   // nil unless a backup has found some, and no later one was complete
-	NotAdopted bool      // records need no proofs
-	Now        time.Time // of the machine, as for clients that verify a certificate
+	Processes []Process // `keyward up`, or all running nodes
+	Data      string    // the data directory; empty for nodes
+	Seals     []Seal    // as they are stored now; empty if they cannot be read
+	Backup    *LastFile // nil if `keyward admin backup` has made none, or is not used
+	Damage    *Damage   // nil unless a backup has found some, and no later one was complete
+	// BackedUpElsewhere is set after `keyward admin backup-elsewhere`.
+	BackedUpElsewhere bool
+	NotAdopted        bool      // records need no proofs
+	Now               time.Time // of the machine, as for clients that verify a certificate
 }
 
 // Process is what a server has found out about itself. Nodes store it as JSON.
 type Process struct {
 	Node string `json:"node,omitempty"` // its machine and address; empty for `keyward up`
 	Trial
+	Setup
 	// NewSealFlag is the flag of `keyward admin seal add` that adds the process's seal anew, or nil.
 	NewSealFlag []string `json:"newSealFlag,omitempty"`
 	// CertificateEnd is zero without TLS. From CertificateDue on, somebody must renew the certificate.
@@ -69,6 +72,7 @@ type LastFile struct {
 	// made the file.
 	Seals         []string
 	OwnPassphrase bool
+	Checked       bool `json:",omitempty"` // it was restored as a test
 }
 
 // Check is the answer to one question about the installation.
@@ -78,9 +82,17 @@ type Check struct {
 	State string `json:"state"`          // StateWell, StateAtRisk or StateUnknown
 	Text  string `json:"text"`
 	// Optional is set with StateUnknown if keyward can never try this. It does not change the doctor's exit status.
-	Optional bool   `json:"optional,omitempty"`
-	Repair   []Step `json:"repair,omitempty"`
+	Optional bool `json:"optional,omitempty"`
+	// Label says what an optional check is, if "unknown" would mislead.
+	Label  string `json:"label,omitempty"`
+	Repair []Step `json:"repair,omitempty"`
 }
+
+// Labels of checks.
+const (
+	LabelRemark    = "remark"    // a fact that is a danger only for some installations
+	LabelUnchecked = "unchecked" // a point that keyward cannot observe
+)
 
 // Names of checks.
 const (

@@ -159,7 +159,7 @@ func backupsText(c *chain) string {
 	if len(ready) == 0 {
 		return "the first one is being made"
 	}
-	return fmt.Sprintf("%d ready, the newest %s old", len(ready), span(c.age(ready[0])))
+	return fmt.Sprintf("%d of the cluster alone, the newest %s old", len(ready), span(c.age(ready[0])))
 }
 
 func keysText(c *chain) string {

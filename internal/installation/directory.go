@@ -224,3 +224,19 @@ func (d directory) replaceSeals(_ context.Context, old, changed []byte) error {
 	}
 	return errors.Join(err, f.Close())
 }
+
+// Contains reports whether an existing file is in the directory, also by way of links.
+func (d Dir) Contains(path string) (bool, error) {
+	dir := string(d)
+	for _, p := range []*string{&dir, &path} {
+		real, err := filepath.EvalSymlinks(*p)
+		if err == nil {
+			*p, err = filepath.Abs(real)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	rest, err := filepath.Rel(dir, path)
+	return filepath.IsLocal(rest), err
+}

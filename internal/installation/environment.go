@@ -16,7 +16,7 @@ import (
 // Environment is what a shell needs to call an installation with an access key. DIR/env holds the administrator's.
 type Environment struct {
 	Endpoint    string
-	AccessKeyID string
+	AccessKeyID string // empty in DIR/env after the administrator's key was retired
 	SecretKey   secret.Bytes
 	Region      string
 	Data        string // the installation's directory; empty if it is on another machine
@@ -25,11 +25,9 @@ type Environment struct {
 
 // Variables lists NAME=VALUE texts, as a process gets them.
 func (e Environment) Variables() []string {
-	all := []string{
-		"AWS_ACCESS_KEY_ID=" + e.AccessKeyID,
-		"AWS_SECRET_ACCESS_KEY=" + string(e.SecretKey.Expose()),
-		"AWS_REGION=" + e.Region,
-		"AWS_DEFAULT_REGION=" + e.Region,
+	all := []string{"AWS_REGION=" + e.Region, "AWS_DEFAULT_REGION=" + e.Region}
+	if e.AccessKeyID != "" {
+		all = slices.Insert(all, 0, "AWS_ACCESS_KEY_ID="+e.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+string(e.SecretKey.Expose()))
 	}
 	if e.Endpoint != "" {
 		// The AWS SDK for Go ignores AWS_ENDPOINT_URL when it assumes the role of a profile, and would call AWS.

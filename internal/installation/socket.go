@@ -18,8 +18,8 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-// While `keyward up` runs, no other process may change its database. Recover, Reopen, RepairKeys and ChangeRecords send it a request through a
-// Unix socket in the data directory. Nodes have a socket only for Rescue.
+// While `keyward up` runs, no other process may change its database. Recover, OwnerSession, Reopen, RepairKeys and ChangeRecords send it a request
+// through a Unix socket in the data directory. Nodes have a socket only for Rescue.
 
 // ErrNoListener is returned if the data directory is locked, but no process listens on its socket.
 var ErrNoListener = errors.New("keyward up is starting or ending")
@@ -38,6 +38,8 @@ const (
 	forRepair    = "repair request"
 	forRecords   = "records request"
 	forRepaired  = "repair reply"
+	forOwner     = "session request"
+	forSession   = "session reply"
 )
 
 // socketFile is the name of the socket in the data directory.
@@ -101,6 +103,11 @@ func (i *Installation) Answer(ctx context.Context, c *net.UnixConn, s Server) er
 			s.Reopened()
 		}
 		return sendReply(c, nil, refused)
+	}
+	if _, err := i.Root.Open(forOwner, sealed); err == nil {
+		session, refused := i.OwnerSession(ctx, s.Accounts)
+		reply, err := sealJSON(i.Root, forSession, session)
+		return sendReply(c, reply, errors.Join(refused, err))
 	}
 	var repair KeyRepair
 	if openJSON(i.Root, forRepair, sealed, &repair) == nil {

@@ -125,6 +125,19 @@ func (i *Installation) NewSealFlag() []string {
 	return nil
 }
 
+// SealsBeside returns the files of seals in the data directory: the default one, whether or not it exists, and those that the flags name.
+func (i *Installation) SealsBeside() (files []string) {
+	if i.Node != nil {
+		return nil
+	}
+	for _, file := range []string{i.config.SealKey, i.config.SealPassphraseFile} {
+		if within, _ := i.Dir.Contains(file); within && file != "" { // a missing file is nowhere
+			files = append(files, absolute(file))
+		}
+	}
+	return append(files, absolute(i.Dir.Path(SealKeyFile)))
+}
+
 // absolute returns a path for a command that runs in another directory.
 func absolute(path string) string {
 	full, _ := filepath.Abs(path) // fails only if the working directory is gone
@@ -146,6 +159,8 @@ func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f di
 	if f.Backup, err = i.LastFile(ctx); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}
+	elsewhere, _ := i.DB.Setting(ctx, lastBackupSetting) // LastFile has read it
+	f.BackedUpElsewhere = string(elsewhere) == backedUpElsewhere
 	if f.Damage, err = i.damage(ctx); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}

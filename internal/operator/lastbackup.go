@@ -22,9 +22,9 @@ type LastBackup struct {
 	New bool
 	// Elsewhere is true if the installation needs no `keyward admin backup`. Time is then zero.
 	Elsewhere bool
-	// Seals and OwnPassphrase are as in diagnosis.LastFile. Only Backups.Note uses them.
-	Seals         []string
-	OwnPassphrase bool
+	// These are as in diagnosis.LastFile. Only Backups.Note uses them.
+	Seals                  []string
+	OwnPassphrase, Checked bool
 }
 
 // Backups remembers the backups of the whole installation.
@@ -66,7 +66,7 @@ func (s *Service) forgetBackupFiles(ctx context.Context, _ *operation.Call, in *
 
 // endBackup notes that the file of a backup is complete.
 func (s *Service) endBackup(ctx context.Context, c *operation.Call, in *EndBackupInput) (*operation.Void, error) {
-	b := LastBackup{Time: s.config.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase)}
+	b := LastBackup{Time: s.config.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase), Checked: aws.ToBool(in.Checked)}
 	if in.Seals != nil {
 		b.Seals = strings.Fields(*in.Seals)
 	}
@@ -86,11 +86,8 @@ func (s *Service) endBackup(ctx context.Context, c *operation.Call, in *EndBacku
 	return nil, s.config.Backups.Note(ctx, c.Event, b)
 }
 
-// Ages at which a missing backup is worth a warning. The first one needs a decision where to keep it.
-const (
-	maxBackupAge     = 48 * time.Hour
-	firstBackupGrace = 7 * 24 * time.Hour
-)
+// firstBackupGrace is the time before a missing first backup is worth a warning. It needs a decision where to keep it.
+const firstBackupGrace = 7 * 24 * time.Hour
 
 // backupWarning returns a warning if keys could be lost because there is no recent backup, or "". Installations for rehearsals have no keys that
 // matter.
@@ -102,7 +99,7 @@ func (s *Service) backupWarning(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	limit := maxBackupAge
+	limit := diagnosis.MaxBackupAge
 	if last.New {
 		limit = firstBackupGrace
 	}

@@ -49,6 +49,7 @@ func (s *Service) readTrail(ctx context.Context, c *operation.Call, in *ReadTrai
 	if err != nil {
 		return nil, err
 	}
+	s.config.Trials.NoteEventsRead()
 	c.Event.Additional.Add("records", len(page.Records))
 	return &ReadTrailOutput{append([]string{}, page.Records...), append([]string{}, page.Notices...), &page.Position, &page.More}, nil
 }

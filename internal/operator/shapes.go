@@ -124,6 +124,7 @@ type EndBackupInput struct {
 	Seals         *string // the fingerprints of the installation's seals in the file, separated by spaces
 	OwnPassphrase *bool   // a passphrase that is no seal of the installation opens the file, too
 	Proved        *bool   // the backup has opened all keys, and found no damage
+	Checked       *bool   // the file was restored as a test
 	// RemovedFiles has the FileId of each file that the backup has replaced or removed, separated by spaces.
 	RemovedFiles *string
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"keyward/internal/api/operation"
 	"keyward/internal/diagnosis"
 )
@@ -13,10 +15,16 @@ type Trials interface {
 	// Last returns the results of the last trials, and Repeat those of new ones.
 	Last(ctx context.Context) (diagnosis.InstallationFacts, error)
 	Repeat(ctx context.Context) (diagnosis.InstallationFacts, error)
+	// FirstKeys returns the second argument of diagnosis.ExamineProduction.
+	FirstKeys(ctx context.Context) ([]string, error)
+	// NoteEventsRead is for diagnosis.Setup.
+	NoteEventsRead()
 }
 
-// CheckInstallationInput is empty.
-type CheckInstallationInput struct{}
+// CheckInstallationInput selects further checks.
+type CheckInstallationInput struct {
+	Production *bool // the points of docs/production.md
+}
 
 // CheckInstallationOutput has the doctor's checks of the installation.
 type CheckInstallationOutput struct {
@@ -30,7 +38,7 @@ func (o *CheckInstallationOutput) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(o))
 }
 
-func (s *Service) checkInstallation(ctx context.Context, _ *operation.Call, _ *CheckInstallationInput) (*CheckInstallationOutput, error) {
+func (s *Service) checkInstallation(ctx context.Context, _ *operation.Call, in *CheckInstallationInput) (*CheckInstallationOutput, error) {
 	facts, err := s.config.Trials.Repeat(ctx)
 	if err != nil {
 		return nil, err
@@ -39,7 +47,15 @@ func (s *Service) checkInstallation(ctx context.Context, _ *operation.Call, _ *C
 	if err != nil {
 		return nil, err
 	}
-	out := &CheckInstallationOutput{Checks: checks}
+	further := diagnosis.Remarks(facts)
+	if aws.ToBool(in.Production) {
+		firstKeys, err := s.config.Trials.FirstKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		further = diagnosis.ExamineProduction(facts, firstKeys)
+	}
+	out := &CheckInstallationOutput{Checks: append(checks, further...)}
 	for _, seal := range facts.TriedSeals() {
 		out.TriedSeals = append(out.TriedSeals, seal.Name)
 	}

@@ -83,7 +83,7 @@ func (i *standalone) listen(ctx context.Context) error {
 		return errors.Join(err, l.Close())
 	}
 	i.serveOn(l)
-	if err := i.environment().Write(i.config.path(installation.EnvFile)); err != nil {
+	if err := i.environment(ctx).Write(i.config.path(installation.EnvFile)); err != nil {
 		return err
 	}
 	return i.openSocket(i.data.Dir.Listen)
@@ -232,20 +232,31 @@ func trusting(roots *x509.CertPool) *tls.Config {
 	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 }
 
-// environment returns the environment variables that a shell needs to call the installation as its administrator.
-func (i *standalone) environment() installation.Environment {
-	return installation.Environment{
+// environment returns the content of DIR/env. An access key that somebody has put into the file stays, as long as it is valid.
+func (i *standalone) environment(ctx context.Context) installation.Environment {
+	e := installation.Environment{
 		Endpoint: i.endpoint.URL, AccessKeyID: i.accessKeyID, SecretKey: i.secretKey, Region: i.data.Home.Region,
 		Data: i.config.Data, CABundle: i.endpoint.CABundle,
 	}
+	old, _ := installation.ReadEnvironment(i.config.path(installation.EnvFile)) // a missing or damaged file has no key
+	if valid, _ := i.identity.IsValid(ctx, old.AccessKeyID, old.SecretKey); valid {
+		e.AccessKeyID, e.SecretKey = old.AccessKeyID, old.SecretKey
+	}
+	return e
 }
 
-// asAdministrator configures clients that call the endpoint with the administrator's access key.
+// asAdministrator configures clients that call the endpoint with the administrator's access key, or without one as the root user.
 func (i *standalone) asAdministrator() aws.Config {
+	var signer aws.CredentialsProvider = credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), "")
+	if i.accessKeyID == "" {
+		signer = aws.NewCredentialsCache(aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
+			return i.data.OwnerSession(ctx, i.identity)
+		}))
+	}
 	return aws.Config{
 		Region:       i.data.Home.Region,
 		BaseEndpoint: aws.String(i.endpoint.URL),
-		Credentials:  credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), ""),
+		Credentials:  signer,
 		HTTPClient:   i.ownClient(),
 		AppID:        access.SetupAppID,
 	}

@@ -26,7 +26,7 @@ func (i *core) routes() http.Handler {
 	if i.common.Dev {
 		mux.HandleFunc("GET /_localstack/health", i.localStackHealth)
 	}
-	mux.Handle("GET /metrics", i.knownHost(i.metrics.Handler()))
+	mux.Handle("GET /metrics", i.knownHost(i.trials.notingMetricsRead(i.metrics.Handler())))
 	mux.Handle("GET /console/", i.knownHost(console.Handler(i.changes)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" && isClean(r.URL.Path) {

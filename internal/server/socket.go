@@ -13,7 +13,7 @@ import (
 // acceptRetryDelay is the pause after an error of the socket, such as too many open files.
 const acceptRetryDelay = time.Second
 
-// openSocket starts answering the requests of installation.Recover, Reopen, RepairKeys, ChangeRecords and Rescue.
+// openSocket starts answering the requests that package installation sends through a socket.
 func (i *core) openSocket(listen func() (*net.UnixListener, error)) error {
 	l, err := listen()
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -39,6 +40,9 @@ type trials struct {
 	round   atomic.Int64  // of `keyward up`
 	last    atomic.Pointer[trialResult]
 	login   loginTrial
+
+	sealsBeside             []string     // found at the start, because a seal's file system may hang later
+	eventsRead, metricsRead atomic.Int64 // the last times, in Unix seconds
 }
 
 // trialResult is the result of a process for a round.
@@ -49,7 +53,7 @@ type trialResult struct {
 
 // openTrials publishes the result of the start itself.
 func (i *core) openTrials(ctx context.Context) error {
-	t := &trials{core: i, changed: make(chan struct{}, 1)}
+	t := &trials{core: i, changed: make(chan struct{}, 1), sealsBeside: i.data.SealsBeside()}
 	if i.data.Node != nil {
 		t.node = nodeName(i.common.Listen)
 	}
@@ -127,6 +131,7 @@ func (t *trials) publish(ctx context.Context, round int64, trial diagnosis.Trial
 	r.LowSpace, r.Callers = t.lowSpace(ctx)
 	r.BadRecords, r.AcceptsOlderData = t.badRecords.review(ctx), t.data.Node != nil && t.data.Root.Adopted() && !t.common.RequireProofs
 	r.CertificateEnd, r.CertificateDue = t.certificateTimes()
+	r.Setup = t.setup()
 	before := t.last.Swap(r)
 	switch failed := before != nil && before.Failed(); {
 	case trial.Failed() && !failed:
@@ -143,6 +148,17 @@ func (t *trials) publish(ctx context.Context, round int64, trial diagnosis.Trial
 		return err
 	}
 	return t.data.Node.NoteTrial(ctx, text)
+}
+
+func (t *trials) setup() diagnosis.Setup {
+	s := diagnosis.Setup{Dev: t.common.Dev, Proxied: len(t.common.TrustedProxies) > 0}
+	s.NoteReaders(time.Unix(t.eventsRead.Load(), 0), time.Unix(t.metricsRead.Load(), 0))
+	for _, file := range t.sealsBeside {
+		if there, _ := installation.Exists(file); there {
+			s.SealBeside = file
+		}
+	}
+	return s
 }
 
 // certificateWarning is the time before the end of the endpoint's certificate from which on it is at risk. docs/alerts.yml has the same rule.
@@ -217,6 +233,20 @@ func (t *trials) processes(ctx context.Context, round int64) (all []diagnosis.Pr
 	}
 	slices.SortStableFunc(all, func(a, b diagnosis.Process) int { return strings.Compare(a.Node, b.Node) })
 	return all, nil
+}
+
+// FirstKeys implements operator.Trials.
+func (t *trials) FirstKeys(ctx context.Context) ([]string, error) { return t.data.FirstKeys(ctx) }
+
+// NoteEventsRead implements operator.Trials.
+func (t *trials) NoteEventsRead() { t.eventsRead.Store(time.Now().Unix()) }
+
+// notingMetricsRead wraps the handler of the metrics.
+func (t *trials) notingMetricsRead(metrics http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		t.metricsRead.Store(time.Now().Unix())
+		metrics.ServeHTTP(w, r)
+	})
 }
 
 // Last implements operator.Trials.

@@ -70,7 +70,7 @@ type standalone struct {
 	*core
 	config Config
 
-	accessKeyID string
+	accessKeyID string // the administrator's; empty if it is no longer active
 	secretKey   secret.Bytes
 	ownTLS      *tls.Config // with which this process verifies the endpoint's certificate; nil for plain HTTP
 }
@@ -166,7 +166,7 @@ func (i *standalone) fill(ctx context.Context, seeds *seed.File) error {
 // the next one creates another key.
 func (i *standalone) openIdentity(ctx context.Context) (err error) {
 	i.core.openIdentity()
-	i.accessKeyID, i.secretKey, err = i.data.AdministratorKey(ctx)
+	i.accessKeyID, i.secretKey, err = i.data.ActiveAdministratorKey(ctx, i.identity)
 	if errors.Is(err, fault.ErrNotFound) {
 		return i.makeAdministrator(ctx)
 	}

@@ -20,14 +20,16 @@ const width = 80
 
 // symbols begin the lines of links. The text names every state but the first, for readers without colours or eyes.
 var symbols = map[string]struct{ sign, colour string }{
-	diagnosis.StateWell:    {"✓", "\x1b[32m"},
-	diagnosis.StateAtRisk:  {"!", "\x1b[33m"},
-	diagnosis.StateBroken:  {"✗", "\x1b[31m"},
-	diagnosis.StateCutOff:  {"·", "\x1b[2m"},
-	diagnosis.StateRefused: {"·", "\x1b[2m"},
-	diagnosis.StateEnded:   {"·", "\x1b[2m"},
-	diagnosis.StateBusy:    {"…", "\x1b[36m"},
-	diagnosis.StateUnknown: {"?", "\x1b[35m"},
+	diagnosis.StateWell:      {"✓", "\x1b[32m"},
+	diagnosis.StateAtRisk:    {"!", "\x1b[33m"},
+	diagnosis.StateBroken:    {"✗", "\x1b[31m"},
+	diagnosis.StateCutOff:    {"·", "\x1b[2m"},
+	diagnosis.StateRefused:   {"·", "\x1b[2m"},
+	diagnosis.StateEnded:     {"·", "\x1b[2m"},
+	diagnosis.StateBusy:      {"…", "\x1b[36m"},
+	diagnosis.LabelRemark:    {"·", "\x1b[2m"},
+	diagnosis.LabelUnchecked: {"·", "\x1b[2m"},
+	diagnosis.StateUnknown:   {"?", "\x1b[35m"},
 }
 
 // printer writes reports for people.
@@ -102,7 +104,7 @@ func (p *printer) installation(checks []diagnosis.Check) {
 	worst := diagnosis.StateWell
 	var repair []diagnosis.Step
 	for _, c := range checks {
-		if c.State != diagnosis.StateWell && worst != diagnosis.StateAtRisk {
+		if c.State != diagnosis.StateWell && c.Label == "" && worst != diagnosis.StateAtRisk {
 			worst = c.State
 		}
 		for _, s := range c.Repair { // nodes may need the same
@@ -113,7 +115,7 @@ func (p *printer) installation(checks []diagnosis.Check) {
 	}
 	p.printf("\n%s installation\n", p.symbol(worst))
 	for _, c := range checks {
-		p.line(c.Name, c.State, c.Sentence())
+		p.line(c.Name, cmp.Or(c.Label, c.State), c.Sentence())
 	}
 	p.steps("Do    ", repair)
 }

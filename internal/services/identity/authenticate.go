@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"strings"
@@ -146,4 +147,13 @@ func (s *Service) Principal(ctx context.Context, accessKeyID string) (*policy.Pr
 		return nil, err
 	}
 	return e.principal, nil
+}
+
+// IsValid reports whether requests with an access key would be authenticated.
+func (s *Service) IsValid(ctx context.Context, accessKeyID string, plain secret.Bytes) (bool, error) {
+	e, err := s.lookup(ctx, accessKeyID, s.Now())
+	if errors.Is(err, sigv4.ErrUnknownKey) {
+		return false, nil
+	}
+	return err == nil && e.tokenHash == nil && subtle.ConstantTimeCompare(e.secret.Expose(), plain.Expose()) == 1, err
 }

@@ -238,6 +238,8 @@ const (
 	RoleSession      SessionKind = "role"
 	UserSession      SessionKind = "user"
 	FederatedSession SessionKind = "federated"
+	// OwnerSession is opened with a seal, and may do what an access key of the root user may.
+	OwnerSession SessionKind = "owner"
 )
 
 // Deletion records that a service-linked role was deleted, for GetServiceLinkedRoleDeletionStatus.

@@ -129,7 +129,7 @@ func (s principals) sessionPrincipal(ctx context.Context, t *Session) (p *policy
 	if t.Kind == FederatedSession {
 		federate(p, t)
 	}
-	if p.Temporary == nil {
+	if p.Temporary == nil && t.Kind != OwnerSession {
 		p.Temporary = &policy.Credentials{Created: t.Created}
 	}
 	p.AccessKeyID = t.AccessKeyID

@@ -1,0 +1,178 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Names of the checks of ExamineProduction, besides CheckCertificate. They follow docs/production.md.
+const (
+	CheckMode    = "mode"    // are the features for tests off?
+	CheckSeal    = "seal"    // is the seal away from the data?
+	CheckSpare   = "spare"   // is there a second seal?
+	CheckNightly = "nightly" // is there a recent backup file?
+	CheckRestore = "restore" // was that file restored as a test?
+	CheckEvents  = "events"  // does a program read the events?
+	CheckAlerts  = "alerts"  // does a program read the metrics?
+	CheckPeople  = "people"  // is the first access key retired?
+	CheckByHand  = "by hand" // what keyward cannot observe
+)
+
+// Longest pauses that count as regular.
+const (
+	MaxBackupAge  = 48 * time.Hour
+	maxEventsAge  = 2 * time.Minute // a reader calls at least every 20 seconds
+	maxMetricsAge = 10 * time.Minute
+)
+
+// Setup is what a process knows about the points of docs/production.md.
+type Setup struct {
+	Dev        bool   `json:"dev,omitempty"`
+	Proxied    bool   `json:"proxied,omitempty"`    // it trusts a proxy, which may end TLS
+	SealBeside string `json:"sealBeside,omitempty"` // the file of a seal in the data directory
+	// EventsRead and MetricsRead are set if a program has read them lately.
+	EventsRead  bool `json:"eventsRead,omitempty"`
+	MetricsRead bool `json:"metricsRead,omitempty"`
+}
+
+// NoteReaders sets the fields about readers, from the times of their last calls.
+func (s *Setup) NoteReaders(events, metrics time.Time) {
+	s.EventsRead, s.MetricsRead = time.Since(events) < maxEventsAge, time.Since(metrics) < maxMetricsAge
+}
+
+// ExamineProduction checks the points of docs/production.md that ExamineInstallation leaves open. firstKeys are the IDs of the active access
+// keys that belong to no person.
+func ExamineProduction(f InstallationFacts, firstKeys []string) (all []Check) {
+	for _, p := range f.Processes {
+		if !p.Late { // its check of the start says so
+			all = append(all, f.checkSetup(p)...)
+		}
+	}
+	all = append(append(all, f.checkSpare()), f.checkNightly()...)
+	return append(all, f.checkEvents(), f.checkPeople(firstKeys),
+		unchecked(CheckByHand, "that the spare seal is on paper, backups are on another machine, events reach the log system, and alerts reach a person"))
+}
+
+// Remarks returns what the plain doctor says instead of ExamineProduction. It says nothing about installations for tests.
+func Remarks(f InstallationFacts) (all []Check) {
+	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Dev }) {
+		return nil
+	}
+	for _, p := range f.Processes {
+		if p.SealBeside != "" {
+			all = append(all, remark(CheckSeal, "it lies in the data directory, so a copy of that directory reveals all keys"))
+		}
+	}
+	if f.Backup == nil && !f.BackedUpElsewhere {
+		all = append(all, remark(CheckNightly, "there is no backup file; before real use, run keyward doctor --production"))
+	}
+	return all
+}
+
+func well(name, text string) Check { return Check{Name: name, State: StateWell, Text: text} }
+
+func atRisk(name, text string, repair ...Step) Check {
+	return Check{Name: name, State: StateAtRisk, Text: text, Repair: repair}
+}
+
+func unchecked(name, text string) Check {
+	return Check{Name: name, State: StateUnknown, Optional: true, Label: LabelUnchecked, Text: text}
+}
+
+func remark(name, text string) Check {
+	return Check{Name: name, State: StateUnknown, Optional: true, Label: LabelRemark, Text: text}
+}
+
+// checkSetup returns the checks of one process.
+func (f InstallationFacts) checkSetup(p Process) (all []Check) {
+	if p.Dev {
+		all = append(all, atRisk(CheckMode, "The features for tests are on.", Step{Purpose: "Restart keyward without --dev."}))
+	}
+	switch {
+	case !p.CertificateEnd.IsZero(): // ExamineInstallation has this check
+	case p.Proxied:
+		all = append(all, unchecked(CheckCertificate, "keyward serves plain HTTP to its trusted proxies"))
+	default:
+		all = append(all, atRisk(CheckCertificate, "The endpoint has no TLS.", Step{Purpose: "Restart keyward with --tls-cert and --tls-key, or with --acme-directory."}))
+	}
+	all = append(all, f.checkSeal(p), checkAlerts(p))
+	for n := range all {
+		all[n].Node = p.Node
+	}
+	return all
+}
+
+func (f InstallationFacts) checkSeal(p Process) Check {
+	switch {
+	case f.Data == "":
+		return unchecked(CheckSeal, "that it is away from the database and its backups")
+	case p.SealBeside == "":
+		return well(CheckSeal, "outside the data directory")
+	}
+	return atRisk(CheckSeal, p.SealBeside+" lies in the data directory, so a copy of that directory reveals all keys.",
+		Step{Purpose: `Change the seal, as "Change the seal" in docs/seals.md shows. Then remove that file.`})
+}
+
+func checkAlerts(p Process) Check {
+	if p.MetricsRead {
+		return well(CheckAlerts, "a program reads the metrics")
+	}
+	return atRisk(CheckAlerts, "No program has read the metrics lately, so no alert can fire.",
+		Step{Purpose: "Let Prometheus scrape /metrics, with the rules in alerts.yml: docs/monitoring.md."})
+}
+
+func (f InstallationFacts) checkSpare() Check {
+	used := f.TriedSeals()
+	for _, s := range f.Seals {
+		if len(used) > 0 && !slices.Contains(used, s) {
+			return well(CheckSpare, "seal "+s.Name+" is listed; it was not tried")
+		}
+	}
+	if len(used) == 0 && len(f.Seals) > 1 {
+		return unchecked(CheckSpare, "there are several seals, but it is not known which one keyward uses")
+	}
+	return atRisk(CheckSpare, "There is no seal besides the one that keyward starts with. If that is lost, so are all keys.", Step{
+		Purpose: "Write a passphrase into FILE and on paper, and add it as a seal.", Cost: asOwner,
+		Command: f.command(slices.Concat([]string{"seal", "add", "--new-seal-passphrase-file", "FILE"}, f.sealFlag())...),
+	})
+}
+
+func (f InstallationFacts) checkNightly() []Check {
+	backUp := Step{
+		Purpose: "Make a checked backup, and repeat it every night. With the Debian package: systemctl enable --now keyward-backup.timer.", Cost: asOwner,
+		Command: f.command(slices.Concat([]string{"backup", "--check", "--to", "DIR"}, f.sealFlag())...),
+	}
+	switch b := f.Backup; {
+	case f.BackedUpElsewhere:
+		return []Check{unchecked(CheckNightly, "backups are made and tried in another way")}
+	case b == nil || b.Seals == nil: // or the time is that of a restore
+		return []Check{atRisk(CheckNightly, "This installation has written no backup file.", backUp)}
+	case f.Now.Sub(b.Time) > MaxBackupAge:
+		return []Check{atRisk(CheckNightly, "The last backup file is "+span(f.Now.Sub(b.Time))+" old.", backUp)}
+	case !b.Checked:
+		return []Check{atRisk(CheckRestore, "The last backup was made without --check, so nobody knows whether it can be restored.", backUp)}
+	default:
+		return []Check{
+			well(CheckNightly, "the last backup file is from "+b.Time.UTC().Format("2006-01-02 15:04 UTC")),
+			well(CheckRestore, "that file was restored as a test, and its keys opened"),
+		}
+	}
+}
+
+func (f InstallationFacts) checkEvents() Check {
+	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.EventsRead }) {
+		return well(CheckEvents, "a program reads the events")
+	}
+	return atRisk(CheckEvents, "No program has read the events lately, so only this installation has them.",
+		Step{Purpose: "Run keyward admin trail follow: docs/log-systems.md. With the Debian package and keyward up: systemctl enable --now keyward-events."})
+}
+
+func (f InstallationFacts) checkPeople(firstKeys []string) Check {
+	if len(firstKeys) == 0 {
+		return well(CheckPeople, "the first access key and those of the root user are inactive")
+	}
+	return atRisk(CheckPeople, "Access keys that name no person are active: "+strings.Join(firstKeys, ", ")+".", Step{
+		Purpose: "With such a key, create your own user. This deactivates the key.", Command: "keyward admin hand-over NAME --to NAME.env",
+	})
+}

@@ -1,0 +1,94 @@
+package installation
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/base/secret"
+	"keyward/internal/services/identity"
+)
+
+// People rotate and delete their access keys, and the installation's own work must go on: seeds, backups and the reader of events. Whoever has
+// the data and a seal can get a key of the root user anyway (Recover). So that work gets a session of the root user, which ends by itself.
+
+// OwnerSessionLength is how long the result of OwnerSession lasts.
+const OwnerSessionLength = 12 * time.Hour
+
+// OwnerSession returns a session of the first account's root user. It needs a seal. `keyward up` must be running.
+func OwnerSession(ctx context.Context, c Config) (session aws.Credentials, err error) {
+	if c.Database != "" {
+		return ownerSessionOfNodes(ctx, c)
+	}
+	seals, err := ReadSeals(ctx, c)
+	if err != nil {
+		return session, err
+	}
+	request, err := seals.Key().Seal(forOwner, nil)
+	if err != nil {
+		return session, err
+	}
+	reply, err := ask(ctx, Dir(c.Data), request)
+	if err == nil {
+		err = openJSON(seals.Key(), forSession, reply.Sealed, &session)
+	}
+	return session, err
+}
+
+func ownerSessionOfNodes(ctx context.Context, c Config) (session aws.Credentials, err error) {
+	i, err := Open(ctx, c, Options{Mode: Change})
+	if err != nil {
+		return session, err
+	}
+	defer func() { err = errors.Join(err, i.Close()) }()
+	offset, err := i.ClockOffset(ctx)
+	if err != nil {
+		return session, err
+	}
+	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: func() time.Time { return time.Now().Add(offset) }})
+	if err := i.ReadFirstAccount(ctx, accounts); err != nil {
+		return session, err
+	}
+	return i.OwnerSession(ctx, accounts)
+}
+
+// OwnerSession is the function OwnerSession for a process that has the installation open.
+func (i *Installation) OwnerSession(ctx context.Context, accounts *identity.Service) (aws.Credentials, error) {
+	now := accounts.Now()
+	s := &identity.Session{
+		AccessKeyID: identity.NewID(identity.SessionPrefix), Account: i.Home.Account, PrincipalID: i.Home.Account,
+		Created: now, Expires: now.Add(OwnerSessionLength), SessionFacts: identity.SessionFacts{Kind: identity.OwnerSession},
+	}
+	plain, token, err := accounts.InsertSession(ctx, i.Event("CreateOwnerSession"), s, func(identity.Tx) error { return nil })
+	return aws.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: string(plain.Expose()), SessionToken: string(token.Expose())}, err
+}
+
+// ActiveAdministratorKey is AdministratorKey, but returns an empty ID if somebody has deactivated or deleted that key.
+func (i *Installation) ActiveAdministratorKey(ctx context.Context, accounts *identity.Service) (string, secret.Bytes, error) {
+	id, plain, err := i.AdministratorKey(ctx)
+	if err != nil {
+		return "", secret.Bytes{}, err
+	}
+	if valid, err := accounts.IsValid(ctx, id, plain); !valid {
+		return "", secret.Bytes{}, fault.UnlessNoProof(err)
+	}
+	return id, plain, nil
+}
+
+// FirstKeys returns the active access keys that no person has as their own: the one for EnvFile, and those of the first account's root user.
+func (i *Installation) FirstKeys(ctx context.Context) (active []string, err error) {
+	stored, _, err := i.AdministratorKey(ctx)
+	if err != nil && !errors.Is(err, fault.ErrNotFound) {
+		return nil, err
+	}
+	all, err := i.DB.AllAccessKeys(ctx)
+	for _, k := range all {
+		if k.Status == identity.Active && (k.AccessKeyID == stored || k.PrincipalID == i.Home.Account) {
+			active = append(active, k.AccessKeyID)
+		}
+	}
+	return active, err
+}
