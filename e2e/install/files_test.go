@@ -20,11 +20,13 @@ import (
 var packaged = strings.Fields(`
 	etc/default/keyward
 	etc/default/keyward-backup
+	etc/logrotate.d/keyward
 	usr/bin/keyward
 	usr/bin/keyward-device
 	usr/lib/keyward/libkeyward-pkcs11.so
 	usr/lib/systemd/system/keyward-backup.service
 	usr/lib/systemd/system/keyward-backup.timer
+	usr/lib/systemd/system/keyward-events.service
 	usr/lib/systemd/system/keyward-node-backup.service
 	usr/lib/systemd/system/keyward-node-backup.timer
 	usr/lib/systemd/system/keyward-node.service

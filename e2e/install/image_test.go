@@ -4,6 +4,7 @@ package install
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,6 +27,12 @@ func TestImage(t *testing.T) {
 		t.Errorf("decrypted %q", got)
 	}
 	run(t, c.command("admin", "ready"))
+
+	passphrase := filepath.Join(dir, "tmp/passphrase")
+	if err := errors.Join(os.WriteFile(passphrase, []byte("a passphrase on paper"), 0o600), os.Chown(passphrase, 65532, 65532)); err != nil {
+		t.Fatal(err)
+	}
+	run(t, c.command("admin", "backup", "--to", "/tmp/b.kwb", "--check", "--passphrase-file", "/tmp/passphrase"))
 }
 
 // TestRepairsInImage follows docs/install.md. The image has neither a shell nor the AWS CLI, and sets no variables.

@@ -27,6 +27,10 @@ var (
 	nodeBackupUnitFile []byte
 	//go:embed files/keyward-node-backup.timer
 	nodeBackupTimerFile []byte
+	//go:embed files/keyward-events.service
+	eventsUnitFile []byte
+	//go:embed files/logrotate
+	logrotateFile []byte
 	//go:embed files/device.conf
 	deviceDropIn []byte
 	//go:embed files/tpm.conf
@@ -61,7 +65,7 @@ func (r *release) debianPackage(b binary) (artefact, error) {
 	}
 	control, err := r.tarGz([]file{
 		{name: "control", mode: 0o644, data: r.debianControl(b, content)},
-		{name: "conffiles", mode: 0o644, data: []byte("/etc/default/keyward\n/etc/default/keyward-backup\n")},
+		{name: "conffiles", mode: 0o644, data: []byte("/etc/default/keyward\n/etc/default/keyward-backup\n/etc/logrotate.d/keyward\n")},
 		{name: "md5sums", mode: 0o644, data: checksums(content)},
 		{name: "postinst", mode: 0o755, data: postinst},
 		{name: "prerm", mode: 0o755, data: prerm},
@@ -96,12 +100,14 @@ func (r *release) debianContent(b binary) ([]file, error) {
 		{name: "usr/lib/systemd/system/keyward-xks-proxy.service", mode: 0o644, data: proxyUnitFile},
 		{name: "usr/lib/systemd/system/keyward-backup.service", mode: 0o644, data: backupUnitFile},
 		{name: "usr/lib/systemd/system/keyward-backup.timer", mode: 0o644, data: backupTimerFile},
+		{name: "usr/lib/systemd/system/keyward-events.service", mode: 0o644, data: eventsUnitFile},
 		{name: "usr/lib/systemd/system/keyward-node-backup.service", mode: 0o644, data: nodeBackupUnitFile},
 		{name: "usr/lib/systemd/system/keyward-node-backup.timer", mode: 0o644, data: nodeBackupTimerFile},
 		{name: "usr/share/keyward/systemd/device.conf", mode: 0o644, data: deviceDropIn},
 		{name: "usr/share/keyward/systemd/tpm.conf", mode: 0o644, data: tpmDropIn},
 		{name: "etc/default/keyward", mode: 0o644, data: defaultFile},
 		{name: "etc/default/keyward-backup", mode: 0o644, data: defaultBackupFile},
+		{name: "etc/logrotate.d/keyward", mode: 0o644, data: logrotateFile},
 		{name: "usr/share/man/man1/keyward.1.gz", mode: 0o644, data: manual},
 		{name: "usr/share/bash-completion/completions/keyward", mode: 0o644, data: r.completions["bash"]},
 		{name: "usr/share/zsh/vendor-completions/_keyward", mode: 0o644, data: r.completions["zsh"]},

@@ -69,13 +69,14 @@ func (r *release) image(b binary) (image, error) {
 	return image{descriptor, manifest, config, layer}, nil
 }
 
-// imageFiles returns all that keyward needs. The certificate authorities are for identity providers, /tmp is for `keyward demo`. A
-// new volume inherits the owner and the mode of /keyward-data.
+// imageFiles returns all that keyward needs. The certificate authorities are for identity providers, /tmp is for `keyward demo`, and
+// /var/tmp for backups. A new volume inherits the owner and the mode of /keyward-data.
 func (r *release) imageFiles(b binary) []file {
 	return []file{
 		{name: "usr/bin/keyward", mode: 0o755, data: b.program},
 		{name: "keyward-data/", mode: 0o700, owner: user},
 		{name: "tmp/", mode: 0o1777},
+		{name: "var/tmp/", mode: 0o1777},
 		{name: "etc/passwd", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:0::/:/nologin\nkeyward:x:%[1]d:%[1]d::/:/nologin\n", user)},
 		{name: "etc/group", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:\nkeyward:x:%d:\n", user)},
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, data: authorities()},
