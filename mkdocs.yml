@@ -38,6 +38,7 @@ nav:
       - docs/seeds.md
       - docs/from-localstack.md
   - Set it up:
+      - docs/production.md
       - docs/install.md
       - docs/operations.md
       - docs/seals.md
