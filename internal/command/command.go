@@ -142,7 +142,7 @@ func Run(ctx context.Context, env Env) (status int) {
 		args = []string{"--help"}
 	}
 	parsed, err := parser.Parse(args)
-	if err != nil {
+	if err != nil && !slices.Equal(args, retyped(args)) { // a pipe as --config can be read only once
 		if again, failed := parser.Parse(retyped(args)); failed == nil {
 			parsed, err = again, nil
 		}

@@ -190,6 +190,9 @@ func variablesInCode(t *testing.T) (names []string) {
 			if !ok || len(call.Args) != 1 || !slices.Contains([]string{"getenv", "lookupenv"}, strings.ToLower(lastName(call.Fun))) {
 				continue
 			}
+			if inner, ok := call.Args[0].(*ast.CallExpr); ok && lastName(inner.Fun) == "variableOf" {
+				continue // a flag's variable
+			}
 			found := append(variableNames(call.Args[0]), constants[lastName(call.Args[0])]...)
 			if len(found) == 0 {
 				found = variableNames(declaration)

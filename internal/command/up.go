@@ -23,6 +23,7 @@ import (
 
 // upCommand is `keyward up`.
 type upCommand struct {
+	configFlag
 	Data          string `help:"The data directory. The first start creates it with mode 0700." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
 	Temporary     bool   `help:"Use a new data directory in TMPDIR, and delete it with all keys at the end. For tests."`
 	Database      string `help:"Store the data in this PostgreSQL database. Fixed at the first start." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`

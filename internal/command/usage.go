@@ -157,7 +157,7 @@ func flagHelp(v *kong.Value) string {
 	if value := cmp.Or(v.Default, v.Tag.Get("absent")); value != "" {
 		notes = append(notes, "default: "+value)
 	}
-	if name := cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")); name != "" {
+	if name := variableOf(v); name != "" {
 		notes = append(notes, "environment variable: "+name)
 	}
 	if len(notes) == 0 {
@@ -165,6 +165,9 @@ func flagHelp(v *kong.Value) string {
 	}
 	return strings.TrimSuffix(v.Help, ".") + " (" + strings.Join(notes, "; ") + ")."
 }
+
+// variableOf returns the name of a flag's environment variable, or "".
+func variableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
 
 // helpCommand is `keyward help`, for people who do not try --help first.
 type helpCommand struct {

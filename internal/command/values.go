@@ -64,6 +64,16 @@ func readValues(parsed *kong.Context, env *Env) error {
 	return nil
 }
 
+// flagNamed returns the flag with a name, or nil.
+func flagNamed(flags []*kong.Flag, name string) *kong.Flag {
+	for _, flag := range flags {
+		if flag.Name == name {
+			return flag
+		}
+	}
+	return nil
+}
+
 // takesEmptyURL are commands that took an empty --database for a missing one in earlier releases. Scripts may rely on that.
 var takesEmptyURL = []string{"recover", "verify", "keys"}
 
