@@ -78,6 +78,7 @@ type trailVerify struct {
 type trailDatabase struct {
 	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
 	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
+	databaseFromEnv
 }
 
 // sealFlags name what unlocks the root key. They have the fields of installation.SealConfig.

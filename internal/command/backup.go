@@ -31,7 +31,6 @@ type backupCommand struct {
 	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
 	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
-	databaseFromEnv
 }
 
 // statusIncomplete is the exit status if keys may be missing in the backup. Service managers report it as a failure, and systemd by its name in
@@ -50,15 +49,12 @@ func (c *backupCommand) Validate() error {
 	if c.Keep < 0 {
 		return errors.New("--keep needs the number of backups that stay")
 	}
-	return c.validateWith(&c.rootKeyFlags)
+	return c.rootKeyFlags.Validate()
 }
 
 // Run prints the path of the backup.
 func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	given := c.installationFlags
-	if err := c.setDatabase(env, &c.rootKeyFlags); err != nil {
-		return err
-	}
 	if c.Database == "" {
 		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
 	}
@@ -248,9 +244,10 @@ func reportFaults(env Env, faults []backup.Fault) error {
 
 // restoreCommand is `keyward admin restore`.
 type restoreCommand struct {
-	File           string `arg:"" help:"The backup's file."`
-	Data           string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Database       string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
+	File     string `arg:"" help:"The backup's file."`
+	Data     string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
+	Database string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
+	databaseFromEnv
 	PassphraseFile string `help:"A file with the passphrase of the backup." placeholder:"FILE"`
 	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
 	WithoutEvents  bool   `help:"Leave out the events and the HSMs' audit logs, for example because they are damaged."`

@@ -154,6 +154,9 @@ func Run(ctx context.Context, env Env) (status int) {
 		_ = report(env, misused(parser.Model, args, err))
 		return 2
 	}
+	if err := readDatabaseVariable(parsed, env); err != nil {
+		return report(env, err)
+	}
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	return report(env, parsed.Run(env))
 }

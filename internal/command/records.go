@@ -21,13 +21,7 @@ type recordsCommand struct {
 }
 
 // recordsFlags select an installation, which need not run, and one of its seals.
-type recordsFlags struct {
-	rootKeyFlags
-	databaseFromEnv
-}
-
-// Validate is called by the parser.
-func (f *recordsFlags) Validate() error { return f.validateWith(&f.rootKeyFlags) }
+type recordsFlags struct{ rootKeyFlags }
 
 type recordsCheck struct{ recordsFlags }
 
@@ -48,9 +42,6 @@ const shownRecords = 20
 
 // find returns the bad records. Only the first ones have their columns.
 func (f *recordsFlags) find(ctx context.Context, env Env) (c installation.Config, all []sqlstore.BadRow, demanded bool, err error) {
-	if err := f.setDatabase(env, &f.rootKeyFlags); err != nil {
-		return c, nil, false, err
-	}
 	if c, err = f.selected(env); err != nil {
 		return c, nil, false, err
 	}

@@ -14,11 +14,7 @@ type recoverCommand struct {
 	Account string `help:"The account ID." absent:"the first account" placeholder:"NUMBER"`
 	Replace bool   `help:"Delete the root user's other access keys, such as those from earlier recoveries."`
 	rootKeyFlags
-	databaseFromEnv
 }
-
-// Validate is called by the parser.
-func (c *recoverCommand) Validate() error { return c.validateWith(&c.rootKeyFlags) }
 
 // Help implements kong.HelpProvider.
 func (*recoverCommand) Help() string {
@@ -27,9 +23,6 @@ func (*recoverCommand) Help() string {
 
 // Run prints the command that makes a shell call with the new access key.
 func (c *recoverCommand) Run(ctx context.Context, env Env) error {
-	if err := c.setDatabase(env, &c.rootKeyFlags); err != nil {
-		return err
-	}
 	selected, err := c.selected(env)
 	if err != nil {
 		return err

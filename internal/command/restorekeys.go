@@ -32,7 +32,6 @@ type restoreKeys struct {
 
 	AllowDuplicateLabels bool `help:"Also restore keys whose label another key has now. Programs may then fail to find either key by its label."`
 	rootKeyFlags
-	databaseFromEnv
 }
 
 // Run prints a line for each key. The exit status is 1 if a key remains lost.

@@ -28,14 +28,11 @@ func (c *restoreKeys) Validate() error {
 	case c.File != "" && len(c.Key) == 0:
 		return errors.New("--file needs the ID or ARN of a damaged key: --key KEY-ID")
 	}
-	return c.validateWith(&c.rootKeyFlags)
+	return c.rootKeyFlags.Validate()
 }
 
 // fromFile is `keyward admin restore-keys --file`.
 func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
-	if err := c.setDatabase(env, &c.rootKeyFlags); err != nil {
-		return err
-	}
 	selected, err := c.selected(env)
 	if err != nil {
 		return err

@@ -24,10 +24,14 @@ type rootKeyFlags struct {
 	installationFlags
 	sealFlags
 	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
+	databaseFromEnv
 }
 
 // Validate is called by the parser. KEYWARD_DATA may be set beside --database.
 func (f *rootKeyFlags) Validate() error {
+	if f.Data != "" && f.DatabaseFromEnv {
+		return errors.New("--database-from-env replaces --data and --database: give only one of them")
+	}
 	if f.Data != "" && f.Database != "" {
 		return errors.New(`--data is for the folder of "up", --database for the database of "serve": give only one of them`)
 	}
@@ -274,26 +278,4 @@ func (f *rootKeyFlags) explain(env Env, what string, err error) error {
 		return err
 	}
 	return hinted{err, hint}
-}
-
-// databaseFromEnv is a flag beside rootKeyFlags. KEYWARD_DATABASE alone selects nothing, because "up" reads it too, and its installation needs the
-// data directory.
-type databaseFromEnv struct {
-	DatabaseFromEnv bool `help:"Read --database from KEYWARD_DATABASE, so that other users of the machine cannot see its password."`
-}
-
-func (d databaseFromEnv) validateWith(f *rootKeyFlags) error {
-	if d.DatabaseFromEnv && (f.Data != "" || f.Database != "") {
-		return errors.New("--database-from-env replaces --data and --database: give only one of them")
-	}
-	return f.Validate()
-}
-
-func (d databaseFromEnv) setDatabase(env Env, f *rootKeyFlags) error {
-	if d.DatabaseFromEnv {
-		if f.Database = env.Getenv("KEYWARD_DATABASE"); f.Database == "" {
-			return hinted{errors.New("--database-from-env needs KEYWARD_DATABASE, which is not set"), "export KEYWARD_DATABASE=postgres://…"}
-		}
-	}
-	return nil
 }

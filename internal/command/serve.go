@@ -18,7 +18,8 @@ import (
 // serveCommand is `keyward serve`.
 type serveCommand struct {
 	configFlag
-	Database   string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL"`
+	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL"`
+	databaseFromEnv
 	Trail      string `help:"Write the audit trail's files to this directory. Each node's directory gets the files of all nodes." placeholder:"DIR"`
 	HSMs       string `name:"hsms" help:"Run software HSMs on this machine, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
 	HSMAddress string `name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`

@@ -24,9 +24,10 @@ import (
 // upCommand is `keyward up`.
 type upCommand struct {
 	configFlag
-	Data          string `help:"The data directory. The first start creates it with mode 0700." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Temporary     bool   `help:"Use a new data directory in TMPDIR, and delete it with all keys at the end. For tests."`
-	Database      string `help:"Store the data in this PostgreSQL database. Fixed at the first start." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
+	Data      string `help:"The data directory. The first start creates it with mode 0700." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
+	Temporary bool   `help:"Use a new data directory in TMPDIR, and delete it with all keys at the end. For tests."`
+	Database  string `help:"Store the data in this PostgreSQL database. Fixed at the first start." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
+	databaseFromEnv
 	Empty         bool   `help:"Do not create the example cluster and key store at the first start."`
 	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
 	SingleAddress bool   `help:"Let all HSMs listen on 127.0.0.1, each on its own port. Always on, except on Linux."`

@@ -42,7 +42,7 @@ func readValues(parsed *kong.Context, env *Env) error {
 	}
 	needsVariable, noURL := command.Passthrough, false
 	for _, flag := range parsed.Flags() {
-		typed := slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == flag })
+		typed := isTyped(parsed, flag)
 		if err := readValue(flag.Value); err != nil {
 			source := "--" + flag.Name
 			if !typed && len(flag.Envs) > 0 {
@@ -56,12 +56,20 @@ func readValues(parsed *kong.Context, env *Env) error {
 	if noURL && needsVariable && !slices.Contains(takesEmptyURL, command.Name) { // the command would use whatever folder is there
 		return errors.New("--database is empty: set the variable with its URL, or name a folder with --data DIR instead")
 	}
+	if url := databaseToRead(parsed); url != nil && isTyped(parsed, url) && !url.Target.IsZero() {
+		return errors.New("--database-from-env replaces --database: give only one of them")
+	}
 	data, err := readPath(env.Getenv(dataVariable))
 	if err != nil && needsVariable {
 		return fmt.Errorf("%s: %w", dataVariable, err)
 	}
 	*env = env.with(dataVariable, data)
 	return nil
+}
+
+// isTyped reports whether a flag is on the command line.
+func isTyped(parsed *kong.Context, flag *kong.Flag) bool {
+	return slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == flag })
 }
 
 // flagNamed returns the flag with a name, or nil.

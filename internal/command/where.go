@@ -24,7 +24,6 @@ type whereCommand struct {
 
 	ForgetMissingFiles bool `help:"Forget all backup files that this machine does not find, including those on other machines and unmounted disks. Use it only if you have removed them all."`
 	rootKeyFlags
-	databaseFromEnv
 }
 
 // Help implements kong.HelpProvider.
@@ -38,7 +37,7 @@ func (c *whereCommand) Validate() error {
 	if (c.Key == "") == (c.Label == "") {
 		return errors.New("name either a KMS key, or keys in clusters with --label LABEL")
 	}
-	return c.validateWith(&c.rootKeyFlags)
+	return c.rootKeyFlags.Validate()
 }
 
 // whereabouts is the answer, as --json prints it.
@@ -49,9 +48,6 @@ type whereabouts struct {
 
 // Run prints the places.
 func (c *whereCommand) Run(ctx context.Context, env Env) error {
-	if err := c.setDatabase(env, &c.rootKeyFlags); err != nil {
-		return err
-	}
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err

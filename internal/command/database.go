@@ -1,0 +1,35 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/alecthomas/kong"
+)
+
+// databaseFromEnv stands beside every flag --database. For the commands of admin, KEYWARD_DATABASE alone selects nothing, because "up" reads it
+// too, and its installation needs the data directory.
+type databaseFromEnv struct {
+	DatabaseFromEnv bool `help:"Read --database from KEYWARD_DATABASE, so that other users of the machine cannot see its password."`
+}
+
+// databaseToRead returns the flag --database if --database-from-env is set, and otherwise nil.
+func databaseToRead(parsed *kong.Context) *kong.Flag {
+	if fromEnv := flagNamed(parsed.Flags(), "database-from-env"); fromEnv == nil || !fromEnv.Target.Bool() {
+		return nil
+	}
+	return flagNamed(parsed.Flags(), "database")
+}
+
+// readDatabaseVariable carries out --database-from-env.
+func readDatabaseVariable(parsed *kong.Context, env Env) error {
+	flag := databaseToRead(parsed)
+	if flag == nil {
+		return nil
+	}
+	url := env.Getenv("KEYWARD_DATABASE")
+	if url == "" {
+		return hinted{errors.New("--database-from-env needs KEYWARD_DATABASE, which is not set"), "export KEYWARD_DATABASE=postgres://…"}
+	}
+	flag.Target.SetString(url)
+	return nil
+}
