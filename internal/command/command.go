@@ -158,7 +158,12 @@ func Run(ctx context.Context, env Env) (status int) {
 		return report(env, err)
 	}
 	parsed.BindTo(ctx, (*context.Context)(nil))
-	return report(env, parsed.Run(env))
+	command := parsed.Selected().Target.Addr().Interface()
+	err = parsed.Run(env)
+	if daemon, ok := command.(interface{ errorOutput(io.Writer) io.Writer }); ok {
+		env.Stderr = daemon.errorOutput(env.Stderr)
+	}
+	return report(env, err)
 }
 
 // report prints err, with its hint if it has one, and returns the exit status.

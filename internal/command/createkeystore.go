@@ -48,7 +48,7 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	if err := errors.Join(durable.Mkdir(c.To), durable.Adopt(c.To)); err != nil {
 		return fmt.Errorf("making the folder of --to: %w", err)
 	}
-	log, progress := reporting(env.Stderr)
+	log, progress := logFlags{}.reporting(env.Stderr)
 	state := progressFile(filepath.Join(c.To, "progress.json"))
 	err = provision.Build(ctx, provision.Config{
 		Name: c.Name, Count: c.Hsms, Dir: c.To,

@@ -38,7 +38,7 @@ func (c *demoCommand) Run(ctx context.Context, env Env) error {
 
 // playOnOwn starts an installation in this process, plays on it and stops it.
 func playOnOwn(ctx context.Context, env Env, data string) error {
-	executable, err := hsmExecutable()
+	executable, err := hsmExecutable(logFlags{})
 	if err != nil {
 		return err
 	}

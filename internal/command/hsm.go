@@ -10,10 +10,10 @@ import (
 // hsmCommand is `keyward hsm`. `keyward up` starts one per HSM and sends its configuration over standard input.
 type hsmCommand struct {
 	Name string `arg:"" optional:"" help:"The ID of the HSM. It only labels the process in the process list."`
+	logFlags
 }
 
 // Run serves one HSM until its standard input is closed or ctx ends.
-func (hsmCommand) Run(ctx context.Context, env Env) error {
-	log := slog.New(slog.NewTextHandler(env.Stderr, nil))
-	return hsmnode.Main(ctx, env.Stdin, env.Stdout, log)
+func (c hsmCommand) Run(ctx context.Context, env Env) error {
+	return hsmnode.Main(ctx, env.Stdin, env.Stdout, c.logger(env.Stderr, slog.LevelInfo))
 }

@@ -30,6 +30,7 @@ type serveCommand struct {
 
 	OutageGrace time.Duration `help:"Keep serving cryptographic calls for this long without the database, at most 10m. A node that is cut off also accepts revoked keys and credentials for this long. Needs --outage-dir." absent:"no grace" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
 	OutageDir   string        `help:"Keep audit events in this directory while the database does not take them. Each node needs its own." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR"`
+	logFlags
 }
 
 // Run serves until the context ends.
@@ -37,9 +38,9 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	if c.Seed != "" {
 		return hinted{errors.New("nodes start at any time, so none of them applies a seed file"), terminal.Command("keyward", "admin", "seed", c.Seed) + ", once when the nodes run"}
 	}
-	log, progress := reporting(env.Stderr)
+	log, progress := c.reporting(env.Stderr)
 	tuneRuntime(log)
-	executable, err := hsmExecutable()
+	executable, err := hsmExecutable(c.logFlags)
 	if err != nil {
 		return err
 	}

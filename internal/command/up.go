@@ -36,6 +36,7 @@ type upCommand struct {
 	TLSSelfSigned bool     `name:"tls-self-signed" help:"Serve TLS with a self-signed certificate, endpoint.crt in the data directory. The env file then sets AWS_CA_BUNDLE."`
 	TLSNames      []string `name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a NAT gateway. Can be repeated." placeholder:"HOST"`
 	PlainHTTP     bool     `name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
+	logFlags
 }
 
 // Help implements kong.HelpProvider.
@@ -47,7 +48,7 @@ func (*upCommand) Help() string {
 
 // Run serves until the context ends.
 func (c *upCommand) Run(ctx context.Context, env Env) error {
-	log, progress := reporting(env.Stderr)
+	log, progress := c.reporting(env.Stderr)
 	tuneRuntime(log)
 	if c.Temporary {
 		return c.serveTemporarily(ctx, env, log, progress)
@@ -77,7 +78,7 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 	if err != nil {
 		return err
 	}
-	executable, err := hsmExecutable()
+	executable, err := hsmExecutable(c.logFlags)
 	if err != nil {
 		return err
 	}
@@ -179,21 +180,10 @@ func announce(stdout io.Writer, at server.Endpoint) {
 }
 
 // hsmExecutable returns the command that runs one HSM, which is this program's `keyward hsm`.
-func hsmExecutable() ([]string, error) {
+func hsmExecutable(log logFlags) ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, hinted{fmt.Errorf("finding this program to start HSMs with: %w", err), "mount -t proc proc /proc"}
 	}
-	return []string{self, "hsm"}, nil
-}
-
-// reporting returns the log and the progress of a start. A terminal shows the progress in its last line, and only warnings of the
-// log.
-func reporting(stderr io.Writer) (*slog.Logger, *progress) {
-	if isTerminal(stderr) {
-		line := &statusLine{terminal: stderr}
-		return slog.New(slog.NewTextHandler(line, &slog.HandlerOptions{Level: slog.LevelWarn})), line.progress()
-	}
-	log := slog.New(slog.NewTextHandler(stderr, nil))
-	return log, logged(log)
+	return append([]string{self, "hsm"}, log.args()...), nil
 }

@@ -130,6 +130,7 @@ type xksRun struct {
 	MetricsListen  string        `placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443."`
 	Timeout        time.Duration `default:"200ms" placeholder:"DURATION" help:"How long the HSMs may take for a request. AWS KMS gives up after 250 ms."`
 	MaxConnections int           `default:"2000" placeholder:"N" help:"The limit of open connections. Beyond it, each new one replaces an idle one."`
+	logFlags
 }
 
 // Help implements kong.HelpProvider.
@@ -148,7 +149,7 @@ func (c *xksRun) Validate() error {
 
 // Run serves until ctx ends.
 func (c *xksRun) Run(ctx context.Context, env Env) error {
-	log := slog.New(slog.NewTextHandler(env.Stderr, nil))
+	log := c.logger(env.Stderr, slog.LevelInfo)
 	return runService(ctx, env, log, func(ready func()) error { return c.serve(ctx, env, log, ready) })
 }
 

@@ -341,7 +341,7 @@ type HSM struct {
 	PID int
 }
 
-// HSMs returns the HSM processes of the installation. They are children of `keyward up`, and their last argument is the HSM's
+// HSMs returns the HSM processes of the installation. They are children of `keyward up`, and their second argument is the HSM's
 // ID.
 func (i *Installation) HSMs() []HSM {
 	i.T.Helper()
@@ -370,8 +370,8 @@ func (i *Installation) HSMs() []HSM {
 		if err != nil {
 			i.T.Fatal(err)
 		}
-		if last := args[len(args)-1]; strings.HasPrefix(last, "hsm-") {
-			found = append(found, HSM{last, pid})
+		if len(args) > 2 && strings.HasPrefix(args[2], "hsm-") {
+			found = append(found, HSM{args[2], pid})
 		}
 	}
 	return found

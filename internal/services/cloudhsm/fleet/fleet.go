@@ -40,7 +40,7 @@ import (
 type Config struct {
 	// Dir is the installation's data directory.
 	Dir string
-	// Executable is the command that runs one HSM, with its first arguments.
+	// Executable is the command that runs one HSM: the program, its subcommand and its flags.
 	Executable []string
 	// Authority issues the certificates of HSMs and the control plane.
 	Authority *cloudhsm.Authority

@@ -61,9 +61,9 @@ func (u *unit) start(ctx context.Context, o origin) (*process, cloudhsm.Hardware
 
 func (u *unit) spawn() (*process, error) {
 	f := u.fleet
-	// The id is only for the process list. The HSM gets its configuration on standard input.
-	args := append(slices.Clone(f.config.Executable[1:]), u.spec.HsmID)
-	cmd := exec.Command(f.config.Executable[0], args...)
+	// The id is only for the process list, in which runbooks search for "hsm ID". The HSM gets its configuration on standard input.
+	args := slices.Insert(slices.Clone(f.config.Executable), min(2, len(f.config.Executable)), u.spec.HsmID)
+	cmd := exec.Command(args[0], args[1:]...)
 	limits, ended := memory.Lend()
 	cmd.Env = append(hardening.Environment(), limits...)
 	// With its own process group, the HSM does not receive Ctrl-C. This process does, and shuts the HSMs down in order.

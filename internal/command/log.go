@@ -1,0 +1,63 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+)
+
+// logFlags configure the log of a daemon. The zero value has the defaults.
+type logFlags struct {
+	LogFormat string  `group:"log" help:"The format of the log: text, or json for one object per line." enum:"text,json" default:"text" placeholder:"FORMAT"`
+	LogLevel  *string `group:"log" help:"The lowest level in the log: debug, info, warn or error." enum:"debug,info,warn,error" absent:"info; warn where a terminal shows the progress" placeholder:"LEVEL"`
+}
+
+var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
+
+// logger returns the log. level applies without --log-level.
+func (f logFlags) logger(out io.Writer, level slog.Level) *slog.Logger {
+	if f.LogLevel != nil {
+		level = logLevels[*f.LogLevel]
+	}
+	if f.LogFormat == "json" {
+		return slog.New(slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: asInText}))
+	}
+	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: level}))
+}
+
+// asInText formats durations and composite values as the text format does. Their JSON would have nanoseconds, and members that String hides.
+func asInText(_ []string, a slog.Attr) slog.Attr {
+	if kind := a.Value.Kind(); kind == slog.KindAny || kind == slog.KindDuration {
+		return slog.String(a.Key, fmt.Sprintf("%+v", a.Value.Any()))
+	}
+	return a
+}
+
+// reporting returns the log and the progress of a start. With the text format, a terminal shows the progress in its last line.
+func (f logFlags) reporting(stderr io.Writer) (*slog.Logger, *progress) {
+	if isTerminal(stderr) && f.LogFormat != "json" {
+		line := &statusLine{terminal: stderr}
+		return f.logger(line, slog.LevelWarn), line.progress()
+	}
+	log := f.logger(stderr, slog.LevelInfo)
+	return log, logged(log)
+}
+
+// errorOutput returns the writer for the error that ends a daemon. With the format json, the error and its hint are records of the log.
+func (f logFlags) errorOutput(stderr io.Writer) io.Writer {
+	if f.LogFormat != "json" {
+		return stderr
+	}
+	return slog.NewLogLogger(f.logger(stderr, slog.LevelError).Handler(), slog.LevelError).Writer()
+}
+
+// args returns the flags that give an HSM the same log.
+func (f logFlags) args() (args []string) {
+	if f.LogFormat == "json" {
+		args = append(args, "--log-format=json")
+	}
+	if f.LogLevel != nil {
+		args = append(args, "--log-level="+*f.LogLevel)
+	}
+	return args
+}
