@@ -61,7 +61,10 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 }
 
 // listAccounts is `keyward admin list-accounts`.
-type listAccounts struct{ installationFlags }
+type listAccounts struct {
+	jsonFlag
+	installationFlags
+}
 
 // Run prints a line for each account.
 func (c *listAccounts) Run(ctx context.Context, env Env) error {
@@ -69,6 +72,7 @@ func (c *listAccounts) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
+	var all []operator.Account
 	for in := (operator.ListAccountsInput{}); ; {
 		var page operator.ListAccountsOutput
 		if err := i.call(ctx, "listing accounts", "ListAccounts", &in, &page); err != nil {
@@ -80,7 +84,9 @@ func (c *listAccounts) Run(ctx context.Context, env Env) error {
 				return err
 			}
 		}
+		all = append(all, page.Accounts...)
 		if in.NextToken = page.NextToken; in.NextToken == nil {
+			env.record(object{"accounts": all})
 			return nil
 		}
 	}

@@ -71,6 +71,7 @@ type trailVerify struct {
 	From  string `help:"Verify only digests that end at or after this time, such as 2026-01-02T15:04:05Z." placeholder:"TIME"`
 	To    string `help:"Verify only digests that begin at or before this time." placeholder:"TIME"`
 	Keys  string `help:"Verify with the public keys in this file, a saved output of \"admin trail keys\"." placeholder:"FILE"`
+	jsonFlag
 	sealFlags
 }
 
@@ -124,6 +125,11 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
+	env.record(object{
+		"verdict": verdict(report), "findings": report.Findings, "repairs": report.Repairs,
+		"digests": report.Digests, "logFiles": report.Logs, "undigestedLogFiles": report.Undigested, "events": report.Records,
+		"removedBefore": report.RemovedBefore, "removedDigests": report.Removed.Digests, "removedLogFiles": report.Removed.Logs,
+	})
 	for _, f := range report.Findings {
 		if _, err := fmt.Fprintf(env.Stdout, "%s: %s\n", filepath.Join(files.Dir(), f.Path), f.What); err != nil {
 			return err

@@ -252,8 +252,12 @@ type restoreCommand struct {
 	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
 	WithoutEvents  bool   `help:"Leave out the events and the HSMs' audit logs, for example because they are damaged."`
 	Original       string `help:"List what the restore undoes, from what is left of the original: its data directory, its trail's directory, or the URL of its database." placeholder:"PATH|URL"`
+	jsonFlag
 	sealFlags
 }
+
+// Validate is called by the parser.
+func (c *restoreCommand) Validate() error { return c.onlyWithCheck(c.Check) }
 
 // Run prints how to start the installation.
 func (c *restoreCommand) Run(ctx context.Context, env Env) error {

@@ -21,6 +21,8 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	if err != nil {
 		return err
 	}
+	env.record(found)
+	env.record(object{"undone": undoneObject(found.Undone)})
 	var text strings.Builder
 	for _, f := range found.Faults[:min(len(found.Faults), maxFaults)] {
 		_, _ = fmt.Fprintf(&text, "%s: %s\n", terminal.Visible(f.Name), terminal.Visible(f.What))

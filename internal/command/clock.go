@@ -24,7 +24,10 @@ type clockAdvance struct {
 	installationFlags
 }
 
-type clockShow struct{ installationFlags }
+type clockShow struct {
+	jsonFlag
+	installationFlags
+}
 
 type clockConfirm struct{ installationFlags }
 
@@ -83,6 +86,7 @@ func (f installationFlags) print(ctx context.Context, env Env, doing, operation 
 	if err := i.call(ctx, doing, operation, in, &clock); err != nil {
 		return err
 	}
+	env.record(clock)
 	ahead := time.Duration(aws.ToInt64(clock.SecondsAhead)) * time.Second
 	if _, err := fmt.Fprintf(env.Stdout, "%s (%s ahead)\n", aws.ToTime(clock.Time).Format(time.RFC3339), ahead); err != nil || clock.Warning == nil {
 		return err

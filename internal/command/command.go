@@ -29,6 +29,8 @@ type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
+
+	result object // nil without --json
 }
 
 // with returns the environment with another value of a variable.
@@ -159,6 +161,9 @@ func Run(ctx context.Context, env Env) (status int) {
 	}
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	command := parsed.Selected().Target.Addr().Interface()
+	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {
+		return report(env, runForJSON(parsed, env))
+	}
 	err = parsed.Run(env)
 	if daemon, ok := command.(interface{ errorOutput(io.Writer) io.Writer }); ok {
 		env.Stderr = daemon.errorOutput(env.Stderr)

@@ -18,6 +18,7 @@ import (
 // copiesCommand is `keyward admin copies`.
 type copiesCommand struct {
 	Lacking string `help:"Print the IDs and aliases of the KMS keys whose material this backup lacks." placeholder:"BACKUP-ID"`
+	jsonFlag
 	installationFlags
 }
 
@@ -31,6 +32,7 @@ func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "listing the copies of clusters", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
 		return err
 	}
+	env.record(out)
 	if c.Lacking != "" {
 		return c.printLacking(env, out.Copies)
 	}

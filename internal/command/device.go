@@ -39,6 +39,9 @@ type deviceCommand struct {
 type deviceCheck struct {
 	URI       string `arg:"" help:"The key, as in 'pkcs11:token=LABEL;object=LABEL?module-path=LIBRARY&pin-source=FILE'."`
 	CreateKey bool   `help:"Create an AES-256 key that cannot be extracted, if no key has the label."`
+	jsonFlag
+
+	steps []finding // that have succeeded
 }
 
 // Help implements kong.HelpProvider.
@@ -49,6 +52,7 @@ func (*deviceCheck) Help() string {
 
 // Run prints a line for each step that succeeds, and returns the error of the first one that fails.
 func (c *deviceCheck) Run(ctx context.Context, env Env) error {
+	defer func() { recordFindings(env, c.steps) }()
 	uri, err := device.ParseURI(c.URI)
 	if err != nil {
 		return err
@@ -66,22 +70,22 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	defer d.Close()
-	printStep(env, markWell, "library", d.Library)
+	c.printStep(env, markWell, "library", d.Library)
 	token, err := d.FindToken(ctx)
 	if err != nil {
 		return err
 	}
-	printStep(env, markWell, "token", fmt.Sprintf("%s: %s, %s, serial %s", token.Label, token.Manufacturer, token.Model, token.Serial))
+	c.printStep(env, markWell, "token", fmt.Sprintf("%s: %s, %s, serial %s", token.Label, token.Manufacturer, token.Model, token.Serial))
 	if token.IsKeyward() {
-		printStep(env, markWarning, "token", "these HSMs cannot be a seal of their own installation, only of another one")
+		c.printStep(env, markWarning, "token", "these HSMs cannot be a seal of their own installation, only of another one")
 	}
 	if err := d.Login(ctx, pin, token.LastTry && confirmLastTry(ctx, env, uri)); err != nil {
 		return err
 	}
 	if d.PINExamined {
-		printStep(env, markWell, "login", "with the PIN in "+uri.PINFile)
+		c.printStep(env, markWell, "login", "with the PIN in "+uri.PINFile)
 	} else {
-		printStep(env, markWarning, "login", "the user was logged in already, so the token has not examined the PIN in "+uri.PINFile)
+		c.printStep(env, markWarning, "login", "the user was logged in already, so the token has not examined the PIN in "+uri.PINFile)
 	}
 	return c.checkKey(ctx, env, d, uri.Object)
 }
@@ -104,8 +108,8 @@ func (c *deviceCheck) checkKey(ctx context.Context, env Env, d *device.Device, l
 	} else if key.Silent {
 		mark, protection = markWarning, "the device does not say whether it is extractable"
 	}
-	printStep(env, mark, "key", fmt.Sprintf("%s: %s, %s%s", label, key.Type, protection, created))
-	printStep(env, markWell, "scheme", key.Scheme)
+	c.printStep(env, mark, "key", fmt.Sprintf("%s: %s, %s%s", label, key.Type, protection, created))
+	c.printStep(env, markWell, "scheme", key.Scheme)
 
 	plaintext, aad := secret.FromString(rand.Text()), []byte("keyward device check")
 	ciphertext, err := d.Encrypt(ctx, label, plaintext, aad)
@@ -120,11 +124,12 @@ func (c *deviceCheck) checkKey(ctx context.Context, env Env, d *device.Device, l
 	if !decrypted.Equal(plaintext) {
 		return errors.New("the device decrypts to a different plaintext")
 	}
-	printStep(env, markWell, "time", fmt.Sprintf("%.1f ms for a decryption", time.Since(began).Seconds()*1000))
+	c.printStep(env, markWell, "time", fmt.Sprintf("%.1f ms for a decryption", time.Since(began).Seconds()*1000))
 	return nil
 }
 
-func printStep(env Env, mark, step, result string) {
+func (c *deviceCheck) printStep(env Env, mark, step, result string) {
+	c.steps = append(c.steps, finding{mark: mark, part: step, text: result})
 	_, _ = fmt.Fprintf(env.Stdout, "%s %-8s  %s\n", mark, step, terminal.Visible(result)) // the exit status has the result
 }
 

@@ -3,7 +3,6 @@ package command
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -167,18 +166,6 @@ func isWell(found diagnosis.Report) bool {
 }
 
 const clearScreen = "\x1b[H\x1b[2J"
-
-func printJSON(out io.Writer, found diagnosis.Report) error {
-	var text strings.Builder
-	encoder := json.NewEncoder(&text)
-	encoder.SetIndent("", "  ")
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(found); err != nil {
-		return err
-	}
-	_, err := io.WriteString(out, terminal.JSON(text.String()))
-	return err
-}
 
 // outcome returns the exit status for a report, or nil if everything is well.
 func outcome(found diagnosis.Report) error {

@@ -28,7 +28,7 @@ type drillCommand struct {
 	Stop  drillStop  `cmd:"" help:"End the drill: repair the key store and print the commands."`
 }
 
-type drillList struct{}
+type drillList struct{ jsonFlag }
 
 type drillStart struct {
 	Situation string  `arg:"" optional:"" help:"A situation from \"drill list\"."`
@@ -53,9 +53,12 @@ type drillStop struct {
 // Run prints a line for each situation.
 func (drillList) Run(env Env) error {
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
+	var situations []object
 	for _, s := range slices.Concat(drill.Situations, drill.External) {
+		situations = append(situations, object{"name": s.Name, "runbook": "docs/runbooks/" + s.Page})
 		_, _ = fmt.Fprintf(table, "%s\tdocs/runbooks/%s\n", s.Name, s.Page) // Flush returns the error
 	}
+	env.record(object{"situations": situations})
 	return table.Flush()
 }
 

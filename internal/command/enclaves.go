@@ -19,6 +19,7 @@ import (
 type enclaveRoots struct {
 	File   string `help:"Trust the roots in this PEM file, instead of those of an earlier file." xor:"change" placeholder:"FILE"`
 	Remove bool   `help:"Stop trusting the stored roots." xor:"change"`
+	jsonFlag
 	installationFlags
 }
 
@@ -54,6 +55,7 @@ func (c *enclaveRoots) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, listing, "ListEnclaveRoots", &operator.ListEnclaveRootsInput{}, &out); err != nil {
 		return err
 	}
+	env.record(out)
 	_, err = fmt.Fprint(env.Stdout, describeRoots(&out))
 	return err
 }

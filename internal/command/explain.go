@@ -23,6 +23,7 @@ type explainCommand struct {
 	Key               string   `help:"The key ID, key ARN, alias or alias ARN. Omit it for actions without a key." placeholder:"KEY"`
 	Context           []string `help:"A condition key and its value, such as aws:SourceIp=192.0.2.7. An unknown key causes a warning. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
 	EncryptionContext []string `help:"A key-value pair of the encryption context. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
+	jsonFlag
 	installationFlags
 }
 
@@ -69,6 +70,7 @@ func (c *explainCommand) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "explaining the permission", "ExplainPermission", &in, &answer); err != nil {
 		return err
 	}
+	env.record(answer)
 	if err := printAnswer(env.Stdout, &answer); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 // hsmAuditCommand is `keyward admin hsm-audit`.
 type hsmAuditCommand struct {
 	HSM string `name:"hsm" help:"The ID of the HSM." required:"" placeholder:"HSM-ID"`
+	jsonFlag
 	installationFlags
 }
 
@@ -25,6 +26,7 @@ func (c *hsmAuditCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
+	var all []string
 	for in := (operator.GetHsmAuditLogInput{HsmId: &c.HSM}); ; {
 		var page operator.GetHsmAuditLogOutput
 		if err := i.call(ctx, "reading the audit log of "+c.HSM, "GetHsmAuditLog", &in, &page); err != nil {
@@ -35,7 +37,9 @@ func (c *hsmAuditCommand) Run(ctx context.Context, env Env) error {
 				return err
 			}
 		}
+		all = append(all, page.Records...)
 		if in.NextToken = page.NextToken; in.NextToken == nil {
+			env.record(object{"records": all})
 			return nil
 		}
 	}

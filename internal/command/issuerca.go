@@ -21,6 +21,7 @@ type issuerCA struct {
 	Issuer string `help:"The URL of an identity provider of your account." required:"" placeholder:"URL"`
 	File   string `help:"Trust the CAs in this PEM file for the provider, instead of those of an earlier file." xor:"change" placeholder:"FILE"`
 	Remove bool   `help:"Trust only the system's CAs and the provider's thumbprints again." xor:"change"`
+	jsonFlag
 	installationFlags
 }
 
@@ -51,6 +52,7 @@ func (c *issuerCA) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, stored+"trying the provider failed", "CheckIssuer", &operator.CheckIssuerInput{ProviderId: id}, &out); err != nil {
 		return err
 	}
+	env.record(out)
 	report := "The provider has no private CA.\n"
 	if all, err := usertext.Certificates([]byte(aws.ToString(out.Authorities))); err == nil {
 		report = ""

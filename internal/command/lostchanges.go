@@ -12,6 +12,7 @@ import (
 // lostChanges is `keyward admin lost-changes`.
 type lostChanges struct {
 	Confirm string `help:"End the warning and the alert, after you have repeated the changes. The list ends with the ID." placeholder:"ID"`
+	jsonFlag
 	installationFlags
 }
 
@@ -28,6 +29,7 @@ func (c *lostChanges) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "listing lost changes", "ListLostChanges", &operator.ListLostChangesInput{}, &out); err != nil {
 		return err
 	}
+	env.record(out)
 	lines := []string{"No node has reported a loss that is not confirmed yet."}
 	for _, check := range out.Checks { // at most one
 		lines = []string{terminal.Visible(check.Text), ""}

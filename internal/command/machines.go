@@ -15,7 +15,10 @@ import (
 )
 
 // machinesCommand is `keyward admin machines`.
-type machinesCommand struct{ installationFlags }
+type machinesCommand struct {
+	jsonFlag
+	installationFlags
+}
 
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
 func (c *machinesCommand) Run(ctx context.Context, env Env) error {
@@ -27,6 +30,7 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "listing the machines", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
 		return err
 	}
+	env.record(out)
 	if len(out.Machines) == 0 {
 		return hinted{errors.New("no machine runs HSMs for nodes of keyward serve"), "keyward serve --hsms DIR …, on each machine that should"}
 	}

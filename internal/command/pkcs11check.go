@@ -24,7 +24,10 @@ import (
 )
 
 // pkcs11Check is `keyward pkcs11 check`.
-type pkcs11Check struct{ pkcs11Flags }
+type pkcs11Check struct {
+	jsonFlag
+	pkcs11Flags
+}
 
 // finding is the result of one check. next is the command that repairs it, or empty.
 type finding struct{ mark, part, text, next string }
@@ -36,9 +39,22 @@ const (
 	markWarning = "!" // programs work, so the exit status is 0
 )
 
+// markStates has the word for each mark in the output of --json.
+var markStates = map[string]string{markWell: "ok", markBroken: "broken", markUnknown: "unknown", markWarning: "warning"}
+
+// recordFindings records the result of checks for --json.
+func recordFindings(env Env, found []finding) {
+	var checks []object
+	for _, f := range found {
+		checks = append(checks, object{"name": f.part, "state": markStates[f.mark], "text": f.text, "next": f.next})
+	}
+	env.record(object{"checks": checks})
+}
+
 // Run prints a line for each thing that a program needs. The exit status is 1 if one is missing.
 func (c *pkcs11Check) Run(ctx context.Context, env Env) error {
 	found := append(checkLibrary(ctx, env), c.checkClusters(ctx, env)...)
+	recordFindings(env, found)
 	var failed error
 	for _, f := range found {
 		if _, err := fmt.Fprintf(env.Stdout, "%s %-8s  %s\n", f.mark, f.part, terminal.Visible(f.text)); err != nil {

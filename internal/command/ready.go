@@ -30,6 +30,7 @@ const (
 type readyCommand struct {
 	HSMs bool          `name:"hsms" help:"Also require that the HSMs of the node's machine have joined their clusters, as in a rolling upgrade."`
 	Wait time.Duration `placeholder:"DURATION" help:"Repeat the check until it succeeds, for at most this time, such as 3m."`
+	jsonFlag
 	installationFlags
 }
 
@@ -37,6 +38,7 @@ type readyCommand struct {
 func (c readyCommand) Run(ctx context.Context, env Env) error {
 	for deadline := time.Now().Add(c.Wait); ; {
 		if err := c.check(ctx, env); err == nil || !time.Now().Before(deadline) || !delay.Sleep(ctx, readyInterval) {
+			env.record(object{"ready": err == nil})
 			return err
 		}
 	}

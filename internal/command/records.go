@@ -23,7 +23,10 @@ type recordsCommand struct {
 // recordsFlags select an installation, which need not run, and one of its seals.
 type recordsFlags struct{ rootKeyFlags }
 
-type recordsCheck struct{ recordsFlags }
+type recordsCheck struct {
+	jsonFlag
+	recordsFlags
+}
 
 type recordsAccept struct {
 	Hashes []string `arg:"" optional:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
@@ -60,6 +63,7 @@ func (c *recordsCheck) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
+	env.record(object{"records": all, "hasProofs": demanded})
 	var text strings.Builder
 	for _, bad := range all {
 		cause := "damaged, or not written by keyward"

@@ -54,7 +54,10 @@ type sealAdd struct {
 	rootKeyFlags
 }
 
-type sealList struct{ rootKeyFlags }
+type sealList struct {
+	jsonFlag
+	rootKeyFlags
+}
 
 type sealRemove struct {
 	Seal int `arg:"" help:"The seal's number in \"admin seal list\"."`
@@ -155,6 +158,7 @@ func (c *sealList) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return c.explain(env, "listing the seals", err)
 	}
+	env.record(object{"seals": seals.List()})
 	for _, seal := range seals.List() {
 		used := ""
 		if seal.Opener {

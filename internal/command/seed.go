@@ -16,13 +16,18 @@ import (
 type seedCommand struct {
 	File  string `arg:"" help:"The seed file, as for \"up --seed\"." placeholder:"FILE"`
 	Check bool   `help:"Only check the file for errors. Needs no installation."`
+	jsonFlag
 	installationFlags
 }
+
+// Validate is called by the parser.
+func (c *seedCommand) Validate() error { return c.onlyWithCheck(c.Check) }
 
 // Run applies the file, or only checks it.
 func (c *seedCommand) Run(ctx context.Context, env Env) error {
 	log := slog.New(slog.NewTextHandler(env.Stderr, nil))
 	f, err := seed.Read(c.File, log)
+	env.record(object{"valid": err == nil})
 	if err != nil {
 		return err
 	}

@@ -175,7 +175,10 @@ func (f installationFlags) openAccount(ctx context.Context, env Env, issuer stri
 	return i, account, err
 }
 
-type signInList struct{ installationFlags }
+type signInList struct {
+	jsonFlag
+	installationFlags
+}
 
 // Run prints nothing if there is no provider and nobody is revoked.
 func (c *signInList) Run(ctx context.Context, env Env) error {
@@ -183,10 +186,12 @@ func (c *signInList) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	if err := account.List(ctx); err != nil {
+	providers, err := account.List(ctx)
+	if err != nil {
 		return err
 	}
-	return listRevoked(ctx, i, env.Stdout)
+	env.record(object{"providers": providers})
+	return listRevoked(ctx, i, env)
 }
 
 type signInRemove struct {

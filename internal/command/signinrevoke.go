@@ -151,17 +151,18 @@ func revokedPeople(ctx context.Context, i *connection) (out operator.ListRevoked
 }
 
 // listRevoked prints the revoked people.
-func listRevoked(ctx context.Context, i *connection, w io.Writer) error {
+func listRevoked(ctx context.Context, i *connection, env Env) error {
 	out, err := revokedPeople(ctx, i)
 	if err != nil {
 		return err
 	}
+	env.record(object{"revoked": out.People})
 	for _, p := range out.People {
 		line := *p.Person + " since " + p.Time.UTC().Format(time.RFC3339)
 		if _, provider, ok := strings.Cut(aws.ToString(p.ProviderArn), ":oidc-provider/"); ok {
 			line += " at " + provider
 		}
-		if _, err := fmt.Fprintf(w, "%-14s%s\n", "revoked:", terminal.Visible(line)); err != nil {
+		if _, err := fmt.Fprintf(env.Stdout, "%-14s%s\n", "revoked:", terminal.Visible(line)); err != nil {
 			return err
 		}
 	}

@@ -110,7 +110,10 @@ func (c *xksCreateKey) checkLabel(ctx context.Context, keys xks.Keys) error {
 		"restore that key from a backup, or choose another label; if its data is lost for good, add --reuse-label"}
 }
 
-type xksListKeys struct{ proxyFolder }
+type xksListKeys struct {
+	jsonFlag
+	proxyFolder
+}
 
 // Run prints a table of the keys.
 func (c *xksListKeys) Run(ctx context.Context, env Env) error {
@@ -128,6 +131,7 @@ func (c *xksListKeys) Run(ctx context.Context, env Env) error {
 		for _, key := range all {
 			labels[key.ID]++
 		}
+		var listed []object
 		table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "KEY\tSPEC\tUSAGE\tSTATUS\tMESSAGES\tNOTE")
 		for _, key := range all {
@@ -146,7 +150,9 @@ func (c *xksListKeys) Run(ctx context.Context, env Env) error {
 			}
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n",
 				terminal.Visible(key.ID), key.Spec, strings.Join(xksproxy.Usage(key), ","), status, messages, note)
+			listed = append(listed, object{"id": key.ID, "spec": key.Spec, "usage": xksproxy.Usage(key), "status": status, "messages": key.Messages, "note": note})
 		}
+		env.record(object{"keys": listed})
 		return table.Flush()
 	})
 }

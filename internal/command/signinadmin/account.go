@@ -140,17 +140,26 @@ func describe(groups []string) string {
 	return "for " + terminal.Command(groups...)
 }
 
+// Provider is a provider with which people can sign in.
+type Provider struct {
+	Issuer string
+	signin.Settings
+	SignInClient *operator.SignInClient // nil if people present the provider's tokens themselves
+	Groups       []Pair
+	OtherRoles   []string // whose trust policies allow the provider in another way
+}
+
 // List prints the providers for sign-in, with their settings and the roles of their groups.
-func (a *Account) List(ctx context.Context) error {
+func (a *Account) List(ctx context.Context) (listed []Provider, _ error) {
 	all, err := a.iam.ListOpenIDConnectProviders(ctx, &iam.ListOpenIDConnectProvidersInput{})
 	if err != nil {
-		return failed("listing providers", err)
+		return nil, failed("listing providers", err)
 	}
 	for _, entry := range all.OpenIDConnectProviderList {
 		_, address, _ := strings.Cut(aws.ToString(entry.Arn), ":oidc-provider/")
 		p, _, err := a.provider(ctx, address)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		s, ok := signin.SettingsOf(p)
 		if !ok {
@@ -158,7 +167,7 @@ func (a *Account) List(ctx context.Context) error {
 		}
 		roles, err := a.roles(ctx, p)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		lines := slices.Concat([][2]string{{"provider", p.URL}, {"name", s.Name}, {"client ID", s.Client}}, a.describeClient(p),
 			[][2]string{{"scopes", strings.Join(s.Scopes, " ")}, {"name claim", s.NameClaim}, {"groups claim", s.GroupsClaim}})
@@ -168,19 +177,23 @@ func (a *Account) List(ctx context.Context) error {
 		if s.Userinfo == signin.SkipUserinfo {
 			lines = append(lines, [2]string{"userinfo", s.Userinfo})
 		}
+		one := Provider{Issuer: p.URL, Settings: s, SignInClient: a.clientAt(p)}
 		for _, r := range roles {
 			for _, group := range r.Groups() {
 				lines = append(lines, [2]string{"group", group + "=" + r.name})
+				one.Groups = append(one.Groups, Pair{group, r.name})
 			}
 			if r.HasOther(policy.Allow) {
 				lines = append(lines, [2]string{"other role", r.name + " (see its trust policy)"})
+				one.OtherRoles = append(one.OtherRoles, r.name)
 			}
 		}
+		listed = append(listed, one)
 		for _, line := range lines {
 			if _, err := fmt.Fprintf(a.out, "%-14s%s\n", line[0]+":", terminal.Visible(line[1])); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	return nil
+	return listed, nil
 }

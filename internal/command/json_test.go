@@ -1,0 +1,55 @@
+package command
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// withoutJSON has the commands that neither list nor check something, and those whose output is JSON without a flag.
+var withoutJSON = []string{
+	"admin seed-schema", "admin trail follow", "admin trail keys", // always JSON
+	"cloudhsm-cli", // JSON as in AWS's tool
+
+	"up", "serve", "demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
+	"clock advance", "clock confirm", "drill start", "drill hint",
+	"xks-proxy init", "xks-proxy run", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",
+	"xks-proxy credential add", "xks-proxy credential remove",
+	"admin create-key-store", "admin forget-machine", "admin accept-loss", "admin accept-external-key", "admin restore-keys",
+	"admin records accept", "admin records remove", "admin create-account", "admin recover",
+	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin sign-in readmit",
+	"admin backup", "admin restore-root-key", "admin reopen", "admin backup-elsewhere",
+	"admin seal add", "admin seal remove", "admin rotate-root-key", "admin replace-secrets",
+	"admin trail deliver", "admin trail repair", "admin trail remove", "admin trail upload",
+}
+
+func TestListsAndChecksHaveJSON(t *testing.T) {
+	for _, command := range newParser(Env{}).Model.Leaves(true) {
+		if (flagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, command.Path()) {
+			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", command.Path())
+		}
+	}
+}
+
+// TestJSON runs the commands that need no installation. TestJSONOfCommands in e2e/commands has others.
+func TestJSON(t *testing.T) {
+	writeConfig(t, "keys: []\n")
+	t.Setenv("AWS_ENDPOINT_URL", "")
+	for line, want := range map[string]string{
+		"drill list":                   `"runbook": "docs/runbooks/`,
+		"admin seed k.yaml --check":    `"valid": true`,
+		"admin seed none.yaml --check": `"error": "reading the seed file`,
+		"admin ready --data none":      `"ready": false`,
+		"device check none":            `"checks": []`,
+	} {
+		_, wantStderr, wantStatus := keyward(t, line)
+		stdout, stderr, status := keyward(t, line+" --json")
+		if json.Unmarshal([]byte(stdout), new(object)) != nil || !strings.Contains(stdout, want) || stderr != wantStderr || status != wantStatus {
+			t.Errorf("%s --json gives status %d and %s%s", line, status, stdout, stderr)
+		}
+	}
+	if _, stderr, status := keyward(t, "admin restore a --json"); status != 2 || !strings.Contains(stderr, "--json needs --check") {
+		t.Errorf("status %d and %s", status, stderr)
+	}
+}
