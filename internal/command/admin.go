@@ -84,9 +84,9 @@ type trailDatabase struct {
 
 // sealFlags name what unlocks the root key. They have the fields of installation.SealConfig.
 type sealFlags struct {
-	SealKey            string `help:"The key file that unlocks the root key. Keep it on a different disk than the data." absent:"seal.key in the data directory, if there is one" placeholder:"FILE"`
-	SealPassphraseFile string `help:"Unlock the root key with the passphrase in this file. The environment variable KEYWARD_SEAL_PASSPHRASE can hold the passphrase instead." placeholder:"FILE"`
-	Seal               string `help:"Unlock the root key with the machine's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI"`
+	SealKey            string `group:"seals" help:"The key file that unlocks the root key. Keep it on a different disk than the data." absent:"seal.key in the data directory, if there is one" placeholder:"FILE"`
+	SealPassphraseFile string `group:"seals" help:"Unlock the root key with the passphrase in this file. The environment variable KEYWARD_SEAL_PASSPHRASE can hold the passphrase instead." placeholder:"FILE"`
+	Seal               string `group:"seals" help:"Unlock the root key with the machine's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI"`
 }
 
 func (f sealFlags) config() installation.SealConfig { return installation.SealConfig(f) }

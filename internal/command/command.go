@@ -91,7 +91,7 @@ type commands struct {
 	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 }
 
-// groups has the headings in the list of commands. They appear in the order of their first commands.
+// groups has the headings in the lists of commands and flags. They appear in the order of their first entries.
 var groups = kong.Groups{
 	"run":      "Run keyward:",
 	"hsms":     "HSMs and key stores:",
@@ -102,6 +102,11 @@ var groups = kong.Groups{
 	"trail":    "Audit trail:",
 	"test":     "Tests and drills:",
 	"other":    "Other commands:",
+	"network":  "Addresses and load balancers:",
+	"tls":      "TLS:",
+	"limits":   "Quotas and limits:",
+	"outages":  "Outages of the database:",
+	"log":      "Log:",
 }
 
 const description = "keyward is a self-hosted key management service that is compatible with AWS KMS and CloudHSM. " +

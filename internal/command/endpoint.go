@@ -24,44 +24,44 @@ import (
 
 // endpointFlags are the flags that `keyward up` and `keyward serve` share.
 type endpointFlags struct {
-	Listen       string        `help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR"`
-	Dev          bool          `help:"Enable features for tests: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack's tags, known secrets in \"admin seed\", and policies that name accounts which do not exist here."`
-	Region       string        `help:"The Region for the example key store and the env file. Clients can use any Region. Fixed at the first start." absent:"us-east-1" placeholder:"REGION"`
-	Account      string        `help:"The 12-digit ID of the first account. Fixed at the first start." absent:"111122223333" placeholder:"NUMBER"`
-	Organization string        `help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. Stored for later starts and for all nodes." absent:"generated at the first start" placeholder:"ID"`
-	SettleTime   time.Duration `help:"How long multi-Region keys stay in the states Creating and Updating. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
+	Listen       string        `group:"network" help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR"`
+	Dev          bool          `group:"test" help:"Enable features for tests: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack's tags, known secrets in \"admin seed\", and policies that name accounts which do not exist here."`
+	Region       string        `group:"accounts" help:"The Region for the example key store and the env file. Clients can use any Region. Fixed at the first start." absent:"us-east-1" placeholder:"REGION"`
+	Account      string        `group:"accounts" help:"The 12-digit ID of the first account. Fixed at the first start." absent:"111122223333" placeholder:"NUMBER"`
+	Organization string        `group:"accounts" help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. Stored for later starts and for all nodes." absent:"generated at the first start" placeholder:"ID"`
+	SettleTime   time.Duration `group:"test" help:"How long multi-Region keys stay in the states Creating and Updating. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
 	sealFlags
-	RequireProofs bool `help:"Do not start with data from before \"admin rotate-root-key --adopt\", which anybody can edit. New installations do not need it."`
+	RequireProofs bool `group:"seals" help:"Do not start with data from before \"admin rotate-root-key --adopt\", which anybody can edit. New installations do not need it."`
 
-	Audit       string   `help:"With durable, each response waits until its audit event is on disk. With relaxed, read-only requests do not wait, and a crash can lose about 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
-	TrailBucket string   `help:"The S3 bucket for copies of the audit trail. Signed digests contain its name. Fixed at the first start." absent:"trail" placeholder:"BUCKET"`
-	TrailDays   dayCount `help:"Keep only the audit trail's files of today and of the last N days that have files." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
+	Audit       string   `group:"trail" help:"With durable, each response waits until its audit event is on disk. With relaxed, read-only requests do not wait, and a crash can lose about 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
+	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit trail. Signed digests contain its name. Fixed at the first start." absent:"trail" placeholder:"BUCKET"`
+	TrailDays   dayCount `group:"trail" help:"Keep only the audit trail's files of today and of the last N days that have files." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
 
-	Quota          map[string]int     `help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
-	RequestQuotas  string             `help:"With aws, limit the request rates of each account as AWS does. With none, do not." enum:"none,aws" default:"none" placeholder:"MODE"`
-	RequestQuota   map[string]float64 `help:"Limit the requests per second of one of AWS's request quotas, such as DescribeKey=100. Can be repeated." placeholder:"NAME=N"`
-	KeyStoreRate   int                `help:"Limit the cryptographic operations per second of each key store. AWS's limit is 1800." absent:"no limit" placeholder:"N"`
-	MaxConnections int                `help:"Limit the number of client connections." absent:"as many as the limits of open files and memory allow, at most 20000" env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
+	Quota          map[string]int     `group:"limits" help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
+	RequestQuotas  string             `group:"limits" help:"With aws, limit the request rates of each account as AWS does. With none, do not." enum:"none,aws" default:"none" placeholder:"MODE"`
+	RequestQuota   map[string]float64 `group:"limits" help:"Limit the requests per second of one of AWS's request quotas, such as DescribeKey=100. Can be repeated." placeholder:"NAME=N"`
+	KeyStoreRate   int                `group:"limits" help:"Limit the cryptographic operations per second of each key store. AWS's limit is 1800." absent:"no limit" placeholder:"N"`
+	MaxConnections int                `group:"limits" help:"Limit the number of client connections." absent:"as many as the limits of open files and memory allow, at most 20000" env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
 
-	XKSRoute   []string      `name:"xks-route" help:"Reach the proxy of an external key store at this address, which may be private, such as xks.example.com=10.0.0.5:8443. Can be repeated." absent:"only port 443 of public addresses" placeholder:"HOST=ADDR"`
-	XKSCA      string        `name:"xks-ca" help:"Trust the CAs in this PEM file for the proxies of external key stores, besides the system's. A change needs no restart." placeholder:"FILE"`
-	XKSTimeout time.Duration `name:"xks-timeout" help:"How long a request to the proxy of an external key store may take." default:"250ms" placeholder:"DURATION"`
+	XKSRoute   []string      `group:"hsms" name:"xks-route" help:"Reach the proxy of an external key store at this address, which may be private, such as xks.example.com=10.0.0.5:8443. Can be repeated." absent:"only port 443 of public addresses" placeholder:"HOST=ADDR"`
+	XKSCA      string        `group:"hsms" name:"xks-ca" help:"Trust the CAs in this PEM file for the proxies of external key stores, besides the system's. A change needs no restart." placeholder:"FILE"`
+	XKSTimeout time.Duration `group:"hsms" name:"xks-timeout" help:"How long a request to the proxy of an external key store may take." default:"250ms" placeholder:"DURATION"`
 
-	IssuerHosts []string `help:"Internal host names, addresses or networks that the identity providers of all accounts may use, such as k8s.example.com,10.0.5.0/24." absent:"only the first account's providers may be internal" env:"KEYWARD_ISSUER_HOSTS" placeholder:"HOST"`
+	IssuerHosts []string `group:"accounts" help:"Internal host names, addresses or networks that the identity providers of all accounts may use, such as k8s.example.com,10.0.5.0/24." absent:"only the first account's providers may be internal" env:"KEYWARD_ISSUER_HOSTS" placeholder:"HOST"`
 
-	TrustedProxies []string `help:"The IP addresses or networks of load balancers that report their clients' addresses, such as 10.0.0.5,10.0.1.0/28. Requires --proxy-headers." placeholder:"ADDR"`
-	ProxyHeaders   []string `help:"The headers that the trusted proxies set: proxy-protocol, x-forwarded-for, or x-forwarded-for,x-forwarded-proto. All others are ignored." placeholder:"NAME"`
+	TrustedProxies []string `group:"network" help:"The IP addresses or networks of load balancers that report their clients' addresses, such as 10.0.0.5,10.0.1.0/28. Requires --proxy-headers." placeholder:"ADDR"`
+	ProxyHeaders   []string `group:"network" help:"The headers that the trusted proxies set: proxy-protocol, x-forwarded-for, or x-forwarded-for,x-forwarded-proto. All others are ignored." placeholder:"NAME"`
 
-	ConsoleHost string `help:"The host name of a TLS proxy in front of /console/ and /metrics." placeholder:"HOST"`
-	TLSCert     string `name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
-	TLSKey      string `name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE"`
+	ConsoleHost string `group:"network" help:"The host name of a TLS proxy in front of /console/ and /metrics." placeholder:"HOST"`
+	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
+	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE"`
 
-	ACMEDirectory  string   `name:"acme-directory" help:"Get and renew the certificate by ACME from the CA with this directory, and accept its terms of service. The CA must reach the API at port 443." placeholder:"URL"`
-	ACMENames      []string `name:"acme-name" help:"A host name for the certificate by ACME. Can be repeated." placeholder:"HOST"`
-	ACMECA         string   `name:"acme-ca" help:"The PEM file with the root certificate of a private ACME CA." placeholder:"FILE"`
-	ACMEEmail      string   `name:"acme-email" help:"The contact address of the ACME account." placeholder:"ADDRESS"`
-	ACMEBindingID  string   `name:"acme-eab-id" help:"The key ID, if the ACME CA requires an external account binding." placeholder:"ID"`
-	ACMEBindingKey string   `name:"acme-eab-key-file" help:"The file with the HMAC key of --acme-eab-id." placeholder:"FILE"`
+	ACMEDirectory  string   `group:"tls" name:"acme-directory" help:"Get and renew the certificate by ACME from the CA with this directory, and accept its terms of service. The CA must reach the API at port 443." placeholder:"URL"`
+	ACMENames      []string `group:"tls" name:"acme-name" help:"A host name for the certificate by ACME. Can be repeated." placeholder:"HOST"`
+	ACMECA         string   `group:"tls" name:"acme-ca" help:"The PEM file with the root certificate of a private ACME CA." placeholder:"FILE"`
+	ACMEEmail      string   `group:"tls" name:"acme-email" help:"The contact address of the ACME account." placeholder:"ADDRESS"`
+	ACMEBindingID  string   `group:"tls" name:"acme-eab-id" help:"The key ID, if the ACME CA requires an external account binding." placeholder:"ID"`
+	ACMEBindingKey string   `group:"tls" name:"acme-eab-key-file" help:"The file with the HMAC key of --acme-eab-id." placeholder:"FILE"`
 }
 
 // common returns the configuration that the flags set.

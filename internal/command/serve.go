@@ -20,16 +20,16 @@ type serveCommand struct {
 	configFlag
 	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL"`
 	databaseFromEnv
-	Trail      string `help:"Write the audit trail's files to this directory. Each node's directory gets the files of all nodes." placeholder:"DIR"`
-	HSMs       string `name:"hsms" help:"Run software HSMs on this machine, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
-	HSMAddress string `name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
-	HSMZone    string `name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines, or one in which an HSM waits" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
+	Trail      string `group:"trail" help:"Write the audit trail's files to this directory. Each node's directory gets the files of all nodes." placeholder:"DIR"`
+	HSMs       string `group:"hsms" name:"hsms" help:"Run software HSMs on this machine, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
+	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
+	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines, or one in which an HSM waits" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
 	endpointFlags
 	Seed  string        `hidden:"" help:"Rejected: use \"admin seed\"."`
-	Drain time.Duration `help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
+	Drain time.Duration `group:"network" help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
 
-	OutageGrace time.Duration `help:"Keep serving cryptographic calls for this long without the database, at most 10m. A node that is cut off also accepts revoked keys and credentials for this long. Needs --outage-dir." absent:"no grace" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
-	OutageDir   string        `help:"Keep audit events in this directory while the database does not take them. Each node needs its own." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR"`
+	OutageGrace time.Duration `group:"outages" help:"Keep serving cryptographic calls for this long without the database, at most 10m. A node that is cut off also accepts revoked keys and credentials for this long. Needs --outage-dir." absent:"no grace" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
+	OutageDir   string        `group:"outages" help:"Keep audit events in this directory while the database does not take them. Each node needs its own." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR"`
 	logFlags
 }
 

@@ -25,17 +25,17 @@ import (
 type upCommand struct {
 	configFlag
 	Data      string `help:"The data directory. The first start creates it with mode 0700." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Temporary bool   `help:"Use a new data directory in TMPDIR, and delete it with all keys at the end. For tests."`
+	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it with all keys at the end. For tests."`
 	Database  string `help:"Store the data in this PostgreSQL database. Fixed at the first start." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
 	databaseFromEnv
 	Empty         bool   `help:"Do not create the example cluster and key store at the first start."`
 	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
-	SingleAddress bool   `help:"Let all HSMs listen on 127.0.0.1, each on its own port. Always on, except on Linux."`
+	SingleAddress bool   `group:"hsms" help:"Let all HSMs listen on 127.0.0.1, each on its own port. Always on, except on Linux."`
 	AcceptLoss    string `help:"Start without the database changes that an earlier start reported as lost. Copy the value from that error." placeholder:"FOUND/NEWEST"`
 	endpointFlags
-	TLSSelfSigned bool     `name:"tls-self-signed" help:"Serve TLS with a self-signed certificate, endpoint.crt in the data directory. The env file then sets AWS_CA_BUNDLE."`
-	TLSNames      []string `name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a NAT gateway. Can be repeated." placeholder:"HOST"`
-	PlainHTTP     bool     `name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
+	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with a self-signed certificate, endpoint.crt in the data directory. The env file then sets AWS_CA_BUNDLE."`
+	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a NAT gateway. Can be repeated." placeholder:"HOST"`
+	PlainHTTP     bool     `group:"test" name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
 	logFlags
 }
 

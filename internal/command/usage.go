@@ -47,6 +47,9 @@ func misused(app *kong.Application, args []string, err error) error {
 			}
 		}
 	}
+	if meant, _ := completion.Descend(app.Node, append([]string{"admin"}, args...)); command == app.Node && meant.Name != "admin" {
+		return hinted{err, meant.FullPath()}
+	}
 	return hinted{err, command.FullPath() + " --help"}
 }
 

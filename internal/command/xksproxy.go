@@ -124,12 +124,12 @@ func (c *xksInit) Run(ctx context.Context, env Env) (err error) {
 type xksRun struct {
 	configFlag
 	proxyFolder
-	Listen         string        `default:":8443" placeholder:"ADDR" help:"The address for HTTPS. AWS KMS calls only port 443."`
-	TLSCert        string        `required:"" name:"tls-cert" placeholder:"FILE" help:"The certificate for the endpoint's host name, with its chain. A renewed one needs no restart."`
-	TLSKey         string        `required:"" name:"tls-key" placeholder:"FILE" help:"The certificate's private key."`
-	MetricsListen  string        `placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443."`
-	Timeout        time.Duration `default:"200ms" placeholder:"DURATION" help:"How long the HSMs may take for a request. AWS KMS gives up after 250 ms."`
-	MaxConnections int           `default:"2000" placeholder:"N" help:"The limit of open connections. Beyond it, each new one replaces an idle one."`
+	Listen         string        `group:"network" default:":8443" placeholder:"ADDR" help:"The address for HTTPS. AWS KMS calls only port 443."`
+	TLSCert        string        `group:"tls" required:"" name:"tls-cert" placeholder:"FILE" help:"The certificate for the endpoint's host name, with its chain. A renewed one needs no restart."`
+	TLSKey         string        `group:"tls" required:"" name:"tls-key" placeholder:"FILE" help:"The certificate's private key."`
+	MetricsListen  string        `group:"network" placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443."`
+	Timeout        time.Duration `group:"limits" default:"200ms" placeholder:"DURATION" help:"How long the HSMs may take for a request. AWS KMS gives up after 250 ms."`
+	MaxConnections int           `group:"limits" default:"2000" placeholder:"N" help:"The limit of open connections. Beyond it, each new one replaces an idle one."`
 	logFlags
 }
 
