@@ -27,7 +27,8 @@ func TestWithoutTheFirstKey(t *testing.T) {
 		keyward admin trail follow --as-owner --once --start oldest | grep CreateOwnerSession
 		`
 	i.Shell(dir, `umask 077; echo 'a passphrase on paper' >paper
-		keyward admin hand-over alice --to alice.env; ! keyward admin hand-over bob --to alice.env || exit 1
+		keyward admin hand-over alice --to alice.env
+		(. ./alice.env; ! keyward admin hand-over bob --to bob.env) # would deactivate her key
 		`+work, "")
 	i.Stop()
 	must.Do(t, os.WriteFile(seed, []byte("keys: [{aliases: [alias/second]}]\nusers: [{name: app}]"), 0o600))
@@ -41,6 +42,21 @@ func TestWithoutTheFirstKey(t *testing.T) {
 	i.Stop()
 	i.Up()
 	keywardtest.WantTexts(t, i.Shell(dir, `aws sts get-caller-identity`, ""), "user/alice")
+}
+
+// TestFailedCheckReplacesNoFile gives a key store a password with which a restored one could not connect.
+func TestFailedCheckReplacesNoFile(t *testing.T) {
+	t.Parallel()
+	i := keywardtest.Start(t, keywardtest.Options{})
+	keywardtest.WantTexts(t, i.Shell(t.TempDir(), `umask 077; echo 'a passphrase on paper' >paper
+		backUp() { keyward admin backup --to nightly.kwb --passphrase-file paper --check 2>&1; }
+		backUp; cp nightly.kwb good
+		store=$(aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text)
+		aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id "$store"
+		aws kms disconnect-custom-key-store --custom-key-store-id "$store"
+		until aws kms update-custom-key-store --custom-key-store-id "$store" --key-store-password wrong-password; do sleep 0.1; done
+		backUp || echo status $?
+		cmp nightly.kwb good; ls nightly.kwb.*.failed`, ""), "fails its check", "status 1")
 }
 
 func TestBackupOfNodesWithoutAnAccessKey(t *testing.T) {

@@ -33,7 +33,7 @@ type Request struct {
 	Close bool
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
 	PassphraseFile string
-	// Check restores the finished file as a test, before it counts as a backup and before older files are removed.
+	// Check restores the finished file as a test, before it gets its name.
 	Check bool
 	// EventsSince leaves out older events, unless it is zero.
 	EventsSince time.Time
@@ -58,16 +58,15 @@ type Written struct {
 type writer struct {
 	Request
 	Written
-	origin      origin
-	database    database
-	work        installation.Dir // a private directory, because the copy of the database is not encrypted
-	place       string           // Request.To as an absolute path
-	began       time.Time
-	own         ownFiles
-	record      record
-	removed     []string // IDs of the files that this one has replaced
-	hsms        []string // IDs
-	checkFailed bool
+	origin   origin
+	database database
+	work     installation.Dir // a private directory, because the copy of the database is not encrypted
+	place    string           // Request.To as an absolute path
+	began    time.Time
+	own      ownFiles
+	record   record
+	removed  []string // IDs of the files that this one has replaced
+	hsms     []string // IDs
 }
 
 // Write writes a backup of a running installation. An incomplete file does not count as the installation's last backup, and replaces no complete
@@ -118,7 +117,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	err = w.writeFile(ctx, seals)
-	if w.Path != "" && w.record.complete() && !w.checkFailed { // even if an old one could not be removed
+	if w.Path != "" && w.record.complete() { // even if an old one could not be removed
 		if unnoted := w.Call(ctx, "EndBackup", w.ending(seals), nil); unnoted != nil {
 			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", w.Path, unnoted))
 		}
@@ -168,22 +167,29 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 	return seals, err
 }
 
-// ErrCheckFailed is returned for Request.Check.
-var ErrCheckFailed = errors.New("the file was written, but fails its check, so it does not count as a backup")
+// FailedCheck is an error for Request.Check. The file has a name that replaces no other one.
+type FailedCheck struct {
+	Path  string
+	Cause error
+}
 
-// check is Request.Check.
-func (w *writer) check(ctx context.Context) error {
-	found, err := Check(ctx, Restoration{File: w.Path, Data: w.Data, PassphraseFile: w.PassphraseFile, SealConfig: w.SealConfig, Progress: w.Progress})
-	if err == nil {
-		err = found.Damaged
+func (f *FailedCheck) Error() string {
+	return fmt.Sprintf("%s fails its check, and does not count as a backup: %v", f.Path, f.Cause)
+}
+
+// Unwrap returns the cause.
+func (f *FailedCheck) Unwrap() error { return f.Cause }
+
+// check returns the first fault that Check finds in a file.
+func (w *writer) check(ctx context.Context, file string) error {
+	found, err := Check(ctx, Restoration{File: file, Data: w.Data, PassphraseFile: w.PassphraseFile, SealConfig: w.SealConfig, Progress: w.Progress})
+	if err != nil {
+		return err
 	}
-	if err == nil && len(found.Faults) > 0 {
-		err = fmt.Errorf("%s: %s", found.Faults[0].Name, found.Faults[0].What)
+	if len(found.Faults) > 0 {
+		return fmt.Errorf("%s: %s", found.Faults[0].Name, found.Faults[0].What)
 	}
-	if w.checkFailed = err != nil; w.checkFailed {
-		return fmt.Errorf("%w: %w", ErrCheckFailed, err)
-	}
-	return nil
+	return found.Damaged
 }
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }

@@ -79,6 +79,12 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 		return errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(unfinished))
 	}
 	path := filepath.Join(dir, w.record.Name)
+	if w.Check && w.record.complete() {
+		if err := w.check(ctx, unfinished); err != nil { // the file may still have the only copy of some keys
+			kept := path + "." + w.began.Format("20060102T150405Z") + ".failed"
+			return errors.Join(&FailedCheck{kept, err}, os.Rename(unfinished, kept), durable.SyncDir(dir))
+		}
+	}
 	replaced, absent := w.own.identify(path)
 	if err := errors.Join(os.Rename(unfinished, path), durable.SyncDir(dir), durable.Adopt(dir)); err != nil { // while the file is locked
 		return err
@@ -86,11 +92,8 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	if w.Path = path; absent == nil {
 		w.removed = append(w.removed, replaced.id)
 	}
-	if w.Check && w.record.complete() {
-		err = w.check(ctx)
-	}
-	if err != nil || w.Keep == 0 || !w.record.complete() {
-		return err
+	if w.Keep == 0 || !w.record.complete() {
+		return nil
 	}
 	w.removed, err = w.own.removeOld(dir, series, w.record, w.Keep)
 	return err

@@ -78,12 +78,13 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if written.Path != "" { // also with an error: the damage may have kept the installation from noting the backup
 		c.reportDamagedEvents(env, written)
 	}
+	failed, _ := errors.AsType[*backup.FailedCheck](err)
 	switch {
 	case errors.Is(err, backup.ErrSealWithin):
 		return hinted{err, "choose a passphrase, keep it elsewhere too, and name its file: " +
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
-	case errors.Is(err, backup.ErrCheckFailed):
-		return hinted{err, "for all causes, and with the flag that opens the file: " + terminal.Command("keyward", "admin", "restore", "--check", written.Path)}
+	case failed != nil:
+		return hinted{err, "for all causes, add the flag that opens the file to: " + terminal.Command("keyward", "admin", "restore", "--check", failed.Path)}
 	case errors.Is(err, backup.ErrNeedsTPM):
 		return hinted{err, "choose a passphrase, keep it elsewhere too, and repeat the command with --passphrase-file FILE"}
 	case errors.Is(err, installation.ErrNotOwner):

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
@@ -22,8 +25,8 @@ type handOver struct {
 
 // Help implements kong.HelpProvider.
 func (*handOver) Help() string {
-	return "The user gets the policy AdministratorAccess. When the file is on disk, the command deactivates the access key that it was called with. " +
-		"Backups and seeds do not need that key. If you lose the new one, use \"admin recover\"."
+	return "The user gets the policy AdministratorAccess. When the new key is on disk and works, the command deactivates the access key that it was called with, " +
+		"which must belong to the user admin or the root user. Backups and seeds do not need that key. If you lose the new one, use \"admin recover\"."
 }
 
 // Run replaces the caller's access key by one of a named user.
@@ -39,8 +42,15 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	if old.SessionToken != "" {
-		return hinted{errors.New("the shell has a session, and no access key to deactivate"), "aws iam update-access-key --status Inactive --user-name NAME --access-key-id ID"}
+	caller, err := sts.NewFromConfig(i.config).GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{})
+	if err != nil {
+		return i.explain("identifying the caller", "", err)
+	}
+	if isFirst := strings.HasSuffix(*caller.Arn, ":root") || strings.HasSuffix(*caller.Arn, ":user/admin"); !isFirst || old.SessionToken != "" {
+		return hinted{
+			fmt.Errorf("the credentials of %s are no access key of the user admin or of the root user", *caller.Arn),
+			"to add a colleague, invite them in the console: keyward console",
+		}
 	}
 	client := iam.NewFromConfig(i.config)
 	key, err := createAdministrator(ctx, client, c.User)
@@ -58,7 +68,13 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 		_, kept := client.DeleteAccessKey(ctx, &iam.DeleteAccessKeyInput{UserName: &c.User, AccessKeyId: key.AccessKeyId}) // a user may have only two
 		return errors.Join(err, kept)
 	}
-	if _, err := client.UpdateAccessKey(ctx, &iam.UpdateAccessKeyInput{AccessKeyId: &old.AccessKeyID, Status: types.StatusTypeInactive}); err != nil {
+	_, err = client.ListAccessKeys(ctx, &iam.ListAccessKeysInput{}, func(o *iam.Options) { // an existing user may have a Deny
+		o.Credentials = credentials.NewStaticCredentialsProvider(*key.AccessKeyId, *key.SecretAccessKey, "")
+	})
+	if err == nil {
+		_, err = client.UpdateAccessKey(ctx, &iam.UpdateAccessKeyInput{AccessKeyId: &old.AccessKeyID, Status: types.StatusTypeInactive})
+	}
+	if err != nil {
 		return i.explain(c.To+" is written, but "+old.AccessKeyID+" is still active", "", err)
 	}
 	_, err = fmt.Fprintf(env.Stdout, "The access key %s is inactive. To call as %s:\n%s\n", old.AccessKeyID, terminal.Visible(c.User), terminal.Command("source", c.To))

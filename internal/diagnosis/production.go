@@ -51,7 +51,7 @@ func ExamineProduction(f InstallationFacts, firstKeys []string) (all []Check) {
 	}
 	all = append(append(all, f.checkSpare()), f.checkNightly()...)
 	return append(all, f.checkEvents(), f.checkPeople(firstKeys),
-		unchecked(CheckByHand, "that the spare seal is on paper, backups are on another machine, events reach the log system, and alerts reach a person"))
+		unchecked(CheckByHand, "that the spare seal is on paper, backups have a timer and lie on another machine, events reach the log system, and alerts reach a person"))
 }
 
 // Remarks returns what the plain doctor says instead of ExamineProduction. It says nothing about installations for tests.

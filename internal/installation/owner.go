@@ -72,8 +72,8 @@ func (i *Installation) ActiveAdministratorKey(ctx context.Context, accounts *ide
 	if err != nil {
 		return "", secret.Bytes{}, err
 	}
-	if valid, err := accounts.IsValid(ctx, id, plain); !valid {
-		return "", secret.Bytes{}, fault.UnlessNoProof(err)
+	if valid, unknown := accounts.IsValid(ctx, id, plain); !valid && unknown == nil { // damage in IAM must not prevent the start
+		return "", secret.Bytes{}, nil
 	}
 	return id, plain, nil
 }
