@@ -3,6 +3,7 @@
 package seals
 
 import (
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -41,6 +42,34 @@ func TestChangeTheSealOfNodes(t *testing.T) {
 	nodes[1].Stop()
 	nodes[1].Up()
 	apitest.CheckDecrypts(t, nodes[1], sealed)
+}
+
+// TestSplitPaperSeal splits a passphrase as docs/seals.md says, loses all other seals, and starts the installation with three shares.
+func TestSplitPaperSeal(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("ssss-split"); err != nil {
+		t.Skip("ssss is not installed: apt-get install ssss")
+	}
+	page := func(name string) string {
+		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", name, "sh"))
+	}
+	s := sealShell{keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}}), t, t.TempDir()}
+	sealed := apitest.EncryptText(t, s.Installation, apitest.CreateKey(t, s.Installation))
+	shares := strings.Fields(s.Shell(s.dir, "{\n"+page("paper")+"} >&2\n"+page("split"), ""))
+	if len(shares) != 5 {
+		t.Fatalf("got %d shares, want 5", len(shares))
+	}
+	s.Stop()
+	s.says(`rm paper.txt "$KEYWARD_DATA/seal.key"`, "status 0")
+	combine := func(typed ...string) string {
+		return "{\n" + page("combine") + "} <<END\n" + strings.Join(typed, "\n") + "\nEND"
+	}
+
+	s.says(combine(shares[0], shares[1]), "status 1")
+	s.says(combine(shares[0], shares[1], strings.Replace(shares[2], "-3-", "-4-", 1)), "status 1")
+	s.says(combine(shares[4], shares[0], shares[2]), "2 passphrase", "(used by this command)", "status 0")
+	options := keywardtest.Options{Data: s.Data, Args: []string{"--seal-passphrase-file", filepath.Join(s.dir, "paper.txt")}}
+	apitest.CheckDecrypts(t, keywardtest.Start(t, options), sealed)
 }
 
 // TestAllSealsAreLost follows docs/seals.md with a backup that is older than a key.
