@@ -57,6 +57,7 @@ nav:
   - Give access:
       - docs/clients.md
       - docs/accounts.md
+      - docs/key-life.md
       - docs/sign-in.md
       - docs/workloads.md
       - docs/enclaves.md
