@@ -54,6 +54,7 @@ nav:
       - docs/hsms-of-nodes.md
       - docs/kubernetes.md
       - docs/database-outages.md
+      - docs/second-site.md
   - Give access:
       - docs/clients.md
       - docs/accounts.md

@@ -1,6 +1,7 @@
 //go:build long
 
 // Package patroni sets up PostgreSQL with automatic failover as docs/database-outages.md says, and fails it over under nodes with a grace.
+// Its machines also follow docs/second-site.md.
 package patroni
 
 import (
