@@ -24,8 +24,9 @@ func TestProduction(t *testing.T) {
 		sealed  = " --data /var/lib/keyward --seal-key /etc/keyward/seal.key"
 		scrape  = "curl --silent --fail --cacert /var/lib/keyward/endpoint.crt https://localhost:4766/metrics >/dev/null\n"
 		// A reader's own call is an event, so that line proves that this start of keyward was read.
-		readers = scrape + `systemctl stop keyward-events; : >/var/log/keyward/events.json; systemctl start keyward-events
-			timeout 60 sh -c 'until grep --quiet ReadTrail /var/log/keyward/events.json; do sleep 0.1; done'` + "\n"
+		readers = scrape + `systemctl stop keyward-events; rm --force /var/log/keyward/events.json; systemctl start keyward-events
+			timeout 60 sh -c 'until grep --quiet --no-messages ReadTrail /var/log/keyward/events.json; do sleep 0.1; done' ||
+				{ journalctl --unit=keyward-events; exit 1; }` + "\n"
 	)
 	// doctor requires exactly these lines at risk.
 	doctor := func(after, script string, atRisk ...string) {
@@ -67,7 +68,7 @@ func TestProduction(t *testing.T) {
 	green("all repairs", "cp /root/options /etc/default/keyward; systemctl restart keyward; ! grep -q ACCESS_KEY /var/lib/keyward/env\n"+readers)
 
 	const files = "FILE=/root/hsm.bin\n"
-	server.run(asAlice + files + encrypt + `aws kms encrypt --key-id "$(aws kms create-key --query KeyMetadata.KeyId --output text)" --plaintext c2VjcmV0 \
+	server.run(asAlice + files + encrypt + `aws kms encrypt --key-id "$(aws kms create-key --query KeyMetadata.KeyId --output text)" --plaintext fileb://<(printf secret) \
 		--query CiphertextBlob --output text | base64 -d >/root/ordinary.bin
 		systemctl start keyward-backup; systemctl kill --signal=KILL keyward; systemctl stop keyward; rm -r /var/lib/keyward
 		head -c 32 /dev/urandom >/etc/keyward/seal.key # as on a new machine`)
