@@ -2,6 +2,7 @@ package device_test
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -25,6 +26,9 @@ func openPool(t *testing.T, fake devicetest.Fake) (*device.Pool, device.URI) {
 		Program: device.ProgramName, URI: uri, Derive: fake.IV == devicetest.NoGCM, Log: slog.New(slog.DiscardHandler),
 		PIN: func() (secret.Bytes, error) {
 			pin, err := os.ReadFile(uri.PINFile)
+			if err == nil && len(pin) == 0 { // a test is writing it; the commands refuse such a file too
+				err = io.ErrUnexpectedEOF
+			}
 			return secret.New(bytes.TrimSpace(pin)), err
 		},
 	})
