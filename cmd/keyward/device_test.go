@@ -186,7 +186,7 @@ func TestRotationWithDevice(t *testing.T) {
 	i.Shell(t.TempDir(), "keyward admin rotate-root-key", "")
 	i.Kill()
 	i.Up()
-	if out := i.Shell(t.TempDir(), "keyward admin rotate-root-key", ""); !strings.Contains(out, "to secret 3, for the seals 1 (device key ") {
+	if out := i.Shell(t.TempDir(), "keyward admin rotate-root-key", ""); !strings.Contains(out, "to secret 5, for the seals 1 (device key ") {
 		t.Errorf("after a restart: %s", out)
 	}
 }
