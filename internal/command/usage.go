@@ -182,3 +182,27 @@ func (c *helpCommand) Run(ctx context.Context, env Env) error {
 	env.Args = append(c.Command, "--help")
 	return exitStatus(Run(ctx, env))
 }
+
+// printHelp is kong's help with all flags in one column. kong leaves room for "-h, " only in the section that has this flag.
+func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
+	if !slices.ContainsFunc(parsed.Flags(), func(f *kong.Flag) bool { return f.Group != nil }) {
+		return kong.DefaultHelpPrinter(options, parsed)
+	}
+	const room = "    "
+	var help, aligned strings.Builder
+	stdout := parsed.Stdout
+	parsed.Stdout, options.WrapUpperBound = &help, 80-len(room)
+	err := kong.DefaultHelpPrinter(options, parsed)
+	if parsed.Stdout = stdout; err != nil {
+		return err
+	}
+	inGroup := false
+	for line := range strings.Lines(help.String()) {
+		if inGroup = strings.HasPrefix(line, "  --") || inGroup && strings.HasPrefix(line, " "); inGroup {
+			aligned.WriteString(room)
+		}
+		aligned.WriteString(line)
+	}
+	_, err = fmt.Fprint(stdout, aligned.String())
+	return err
+}

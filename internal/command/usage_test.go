@@ -53,8 +53,11 @@ func TestLongHelpsHaveHeadings(t *testing.T) {
 			continue
 		}
 		help, _, _ := keyward(t, command.Path()+" --help")
+		if strings.Contains(help, "\n  --") {
+			t.Errorf("the flags of %s are not in one column", command.Path())
+		}
 		for section := range strings.SplitSeq(help, ":\n") {
-			if flags := strings.Count(section, "\n  --") + strings.Count(section, "\n      --"); flags > maxFlags {
+			if flags := strings.Count(section, "\n      --"); flags > maxFlags {
 				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", command.Path(), flags)
 			}
 		}
