@@ -53,7 +53,7 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 	if c.Temporary {
 		return c.serveTemporarily(ctx, env, log, progress)
 	}
-	chosen := c.Data != ""
+	chosen := c.Data != "" || c.Config != "" // the file may name another directory than the default one
 	c.Data = installationFlags{c.Data}.dir(env)
 	err := c.serve(ctx, env, log, progress)
 	if !chosen && (errors.Is(err, installation.ErrInUse) || c.deniesData(err)) && callsAnother(ctx, env) && !sameFolder(c.Data, installation.DefaultData) {
