@@ -167,6 +167,8 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 	return seals, err
 }
 
+const failedSuffix = ".failed"
+
 // FailedCheck is an error for Request.Check. The file has a name that replaces no other one.
 type FailedCheck struct {
 	Path  string

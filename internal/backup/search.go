@@ -134,7 +134,8 @@ func addFiles(paths map[string]bool, path string) error {
 	entries, err := os.ReadDir(path)
 	for _, e := range entries {
 		name := e.Name()
-		if !e.IsDir() && (strings.HasSuffix(name, fileSuffix) || strings.HasPrefix(name, ".") && strings.HasSuffix(name, "unfinished")) {
+		unfinished := strings.HasPrefix(name, ".") && strings.HasSuffix(name, "unfinished")
+		if !e.IsDir() && (unfinished || strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)) {
 			paths[filepath.Join(path, name)] = true
 		}
 	}

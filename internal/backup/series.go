@@ -81,7 +81,7 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	path := filepath.Join(dir, w.record.Name)
 	if w.Check && w.record.complete() {
 		if err := w.check(ctx, unfinished); err != nil { // the file may still have the only copy of some keys
-			kept := path + "." + w.began.Format("20060102T150405Z") + ".failed"
+			kept := path + "." + w.began.Format("20060102T150405Z") + failedSuffix
 			return errors.Join(&FailedCheck{kept, err}, os.Rename(unfinished, kept), durable.SyncDir(dir))
 		}
 	}
