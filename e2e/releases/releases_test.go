@@ -62,8 +62,8 @@ func backUp(t *testing.T, i *keywardtest.Installation, dir string) {
 func adopt(t *testing.T, i *keywardtest.Installation, dir string) {
 	t.Helper()
 	keywardtest.WantTexts(t, i.Shell(dir, `keyward doctor 2>&1 || true`, ""), "keyward admin rotate-root-key --adopt")
-	const script = `if [ -f seal-passphrase ]; then set -- --seal-passphrase-file seal-passphrase; fi # a rotation needs each seal of 0.3.0 once
-		keyward admin rotate-root-key --adopt "$@" 2>&1`
+	const script = `adopt() { keyward admin rotate-root-key --adopt "$@" 2>&1; }
+		adopt || adopt --seal-passphrase-file seal-passphrase # a rotation needs each seal of 0.3.0 once`
 	keywardtest.WantTexts(t, i.Shell(dir, script, ""), "All records were adopted", "--require-proofs")
 	i.CheckRecords()
 	backUp(t, i, dir)
