@@ -16,7 +16,7 @@ func TestProduction(t *testing.T) {
 	needOverlay(t)
 	server := bootMachine(t, connectMachines(t), t.TempDir(), artefact(t, "*.deb"), "the machine is running")
 	page := func(name string) string {
-		return "cd /root\n" + keywardtest.Script(keywardtest.Blocks(t, "../../docs/production.md", name, "sh"))
+		return "cd /root; unset TMPDIR\n" + keywardtest.Script(keywardtest.Blocks(t, "../../docs/production.md", name, "sh"))
 	}
 	const (
 		asAlice = "source /root/alice.env; export AWS_PAGER=\n"
