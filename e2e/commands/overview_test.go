@@ -70,7 +70,7 @@ func TestOverviewCalls(t *testing.T) {
 		t.Errorf("after a backup: %+v", got)
 	}
 	root := ask[api.ListSealsOutput](t, i.Config(), "ListSeals")
-	if *root.Secret != 2 || *root.Rotating || aws.ToTime(root.RotationTime).Before(began) || len(root.Seals) != 2 {
+	if *root.Secret != 3 || *root.Rotating || aws.ToTime(root.RotationTime).Before(began) || len(root.Seals) != 2 {
 		t.Fatalf("after a rotation: %+v", root)
 	}
 	if first := root.Seals[0]; *first.Kind != "key file" || !*first.InUse || first.AddedTime != nil {

@@ -94,7 +94,7 @@ describe('overview', () => {
     const added = page.getByRole('row', { name: /^2 Key file \d{4}-/ })
     await added.waitFor()
     await run('rotate-root-key')
-    await section('Rotation of the root key').getByText(/Rotated to secret 2 \d{4}-/).waitFor()
+    await section('Rotation of the root key').getByText(/Rotated to secret 3 \d{4}-/).waitFor()
     await look(page, 'seals-rotated')
     await run('remove')
     await added.waitFor({ state: 'detached' })
