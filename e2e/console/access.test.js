@@ -266,6 +266,5 @@ test('deactivating the access key of this page warns', async () => {
   await keyboard.tick(`Select ${credentials.accessKeyId}`)
   await keyboard.choose('Deactivate', 'Actions')
   await keyboard.dialog().getByText('You are signed in with this access key').waitFor()
-  if (process.env.SHOT) await own.screenshot({ path: process.env.SHOT })
   await own.context().close()
 })
