@@ -7,6 +7,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/services/keystore"
 )
 
 // This file decides which failures of clients' calls go on. clients.go reports them.
@@ -163,7 +165,7 @@ func (k *FailingKey) judge(s *streak, broken bool) cause {
 		return storeFault
 	case noSession(s.ErrorCode, s.ErrorMessage):
 		return noSessions
-	case k.workedSince(s), inStore && !strings.Contains(s.ErrorMessage, "cannot find the key material"):
+	case k.workedSince(s), inStore && !strings.Contains(s.ErrorMessage, keystore.NoMaterial):
 		return ended // the diagnosis of the key store covers all other errors
 	case inStore && slices.ContainsFunc(k.Changes.Value, func(e Event) bool { return !e.Time.Before(s.Time) }):
 		return ended // material was restored, or the key store was connected again

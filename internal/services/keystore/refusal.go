@@ -104,7 +104,10 @@ const (
 		"Update the kmsuser password for the custom key store and retry the request."
 	textNoSession = "KMS could not obtain a PKCS #11 session with your AWS CloudHSM cluster. Retry the request."
 	textTimedOut  = "The system timed out while trying to fulfill the request. You can retry the request."
-	textNoKey     = "KMS cannot find the key material for %s in your AWS CloudHSM cluster."
+
+	// NoMaterial is the part of textNoKey that the doctor looks for.
+	NoMaterial = "cannot find the key material"
+	textNoKey  = "KMS " + NoMaterial + " for %s in your AWS CloudHSM cluster."
 )
 
 // tooMany is returned if the quota of stores is reached.
