@@ -62,7 +62,7 @@ func TestPowers(t *testing.T) {
 	for _, task := range []string{"use", "read", "administer"} {
 		callers["invited-to-"+task] = withPermissions(t, i, "invited-to-"+task, invitation(t, task)...)
 	}
-	rows := api.New(api.Config{}).API().Rows
+	rows := api.API(&api.Groups{}).Rows
 	for _, name := range []string{"CreateAccount", "ReadTrail", "BeginBackup", "RotateRootKey", "ForgetMachine", "ConfirmClock", "CreateAccessKey"} {
 		if !slices.ContainsFunc(rows, func(row operation.Row) bool { return row.Name == name && !row.InAccount }) {
 			t.Errorf("%s is no power", name)

@@ -14,9 +14,9 @@ import (
 // accountsPage is the most accounts in one answer.
 const accountsPage = 1000
 
-func (s *Service) createAccount(ctx context.Context, c *operation.Call, in *CreateAccountInput) (*CreateAccountOutput, error) {
+func (s *PeopleService) createAccount(ctx context.Context, c *operation.Call, in *CreateAccountInput) (*CreateAccountOutput, error) {
 	a := &identity.Account{ID: *in.AccountId, Name: aws.ToString(in.AccountName)}
-	k, secretKey, err := s.config.Identity.CreateAccount(ctx, c.Event, a, aws.ToBool(in.RootAccessKey))
+	k, secretKey, err := s.Identity.CreateAccount(ctx, c.Event, a, aws.ToBool(in.RootAccessKey))
 	if errors.Is(err, identity.ErrAccountExists) {
 		return nil, fault.New("AccountAlreadyExistsException", "Account %s exists already.", a.ID)
 	}
@@ -29,8 +29,8 @@ func (s *Service) createAccount(ctx context.Context, c *operation.Call, in *Crea
 	}, nil
 }
 
-func (s *Service) listAccounts(ctx context.Context, _ *operation.Call, in *ListAccountsInput) (*ListAccountsOutput, error) {
-	all, err := s.config.Identity.Accounts(ctx)
+func (s *PeopleService) listAccounts(ctx context.Context, _ *operation.Call, in *ListAccountsInput) (*ListAccountsOutput, error) {
+	all, err := s.Identity.Accounts(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -54,10 +54,10 @@ type DayOfActivity struct {
 }
 
 // getActivity needs no permission on the keys, because the events that the caller may look up reveal more.
-func (s *Service) getActivity(ctx context.Context, c *operation.Call, _ *GetActivityInput) (*GetActivityOutput, error) {
-	now := s.config.Clock.Now()
+func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, _ *GetActivityInput) (*GetActivityOutput, error) {
+	now := s.Clock.Now()
 	first := now.UTC().AddDate(0, 0, 1-usualDays)
-	totals, since, err := s.config.Trail.DayTotals(ctx, c.Scope, cloudtrail.DayOf(first), cloudtrail.DayOf(now))
+	totals, since, err := s.Trail.DayTotals(ctx, c.Scope, cloudtrail.DayOf(first), cloudtrail.DayOf(now))
 	if err != nil {
 		return nil, err
 	}
@@ -69,9 +69,9 @@ func (s *Service) getActivity(ctx context.Context, c *operation.Call, _ *GetActi
 }
 
 // addMinutes sets the members of out that are counted by minute.
-func (s *Service) addMinutes(ctx context.Context, c *operation.Call, out *GetActivityOutput) error {
+func (s *TrailService) addMinutes(ctx context.Context, c *operation.Call, out *GetActivityOutput) error {
 	last := cloudtrail.MinuteOf(*out.Time)
-	minutes, uncounted, err := s.config.Trail.Minutes(ctx, c.Scope, last)
+	minutes, uncounted, err := s.Trail.Minutes(ctx, c.Scope, last)
 	if err != nil {
 		return err
 	}

@@ -14,44 +14,45 @@ import (
 
 // beginBackup packs all events into the database, from which `keyward admin backup` then makes its copy. If asked to, it closes the
 // installation before.
-func (s *Service) beginBackup(ctx context.Context, c *operation.Call, in *BeginBackupInput) (*BeginBackupOutput, error) {
+func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call, in *BeginBackupInput) (*BeginBackupOutput, error) {
 	if in.Damage != nil {
 		found := diagnosis.Damage{Text: *in.Damage, Keys: strings.Fields(aws.ToString(in.DamagedKeys)), Place: aws.ToString(in.Place)}
-		return &BeginBackupOutput{}, s.config.Backups.NoteDamage(ctx, c.Event, &found)
+		return &BeginBackupOutput{}, s.Backups.NoteDamage(ctx, c.Event, &found)
 	}
 	if in.FileId != nil {
-		if err := s.config.Backups.AddFile(ctx, BackupFile{
-			ID: *in.FileId, Place: aws.ToString(in.Place), Machine: aws.ToString(in.Machine), Begun: s.config.Clock.Now().UTC().Truncate(time.Second),
+		if err := s.Backups.AddFile(ctx, BackupFile{
+			ID: *in.FileId, Place: aws.ToString(in.Place), Machine: aws.ToString(in.Machine), Begun: s.Clock.Now().UTC().Truncate(time.Second),
 		}); err != nil {
 			return nil, err
 		}
 	}
 	out := &BeginBackupOutput{FileId: in.FileId}
 	if aws.ToBool(in.Close) {
-		if err := s.config.Closing.Close(ctx, c.Event); err != nil {
+		if err := s.Closing.Close(ctx, c.Event); err != nil {
 			return nil, err
 		}
-		ignored, err := s.config.Clusters.FollowClosing(ctx) // repeated for its result
+		ignored, err := s.Clusters.FollowClosing(ctx) // repeated for its result
 		if err != nil {
 			return nil, err
 		}
 		out.HsmsClosed = aws.Bool(!ignored)
-		if out.Journals, err = s.config.Closing.AbandonedJournals(ctx); err != nil {
+		out.Journals, err = s.Closing.AbandonedJournals(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
-	err := s.config.Trail.CatchUp(ctx)
+	err := s.Trail.CatchUp(ctx)
 	if err == nil || aws.ToBool(in.Close) || ctx.Err() != nil {
 		return out, err
 	}
-	s.config.Log.Error("packing events for a backup failed; it goes on without the newest ones", "error", err)
+	s.Log.Error("packing events for a backup failed; it goes on without the newest ones", "error", err)
 	out.Unpacked = new(true)
 	return out, nil
 }
 
 // backUpClusters returns a backup of each activated cluster, and makes one if the cluster has changed.
-func (s *Service) backUpClusters(ctx context.Context, c *operation.Call, _ *BackUpClustersInput) (*BackUpClustersOutput, error) {
-	all, err := s.config.Clusters.BackUpAll(ctx)
+func (s *InstallationService) backUpClusters(ctx context.Context, c *operation.Call, _ *BackUpClustersInput) (*BackUpClustersOutput, error) {
+	all, err := s.Clusters.BackUpAll(ctx)
 	if err != nil {
 		return nil, err
 	}

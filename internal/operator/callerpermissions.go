@@ -22,11 +22,11 @@ type GetCallerPermissionsInput struct {
 type GetCallerPermissionsOutput struct{ Allowed, Denied, Conditional []string }
 
 // getCallerPermissions needs no permission, because callers can find out the same by trying.
-func (s *Service) getCallerPermissions(ctx context.Context, c *operation.Call, in *GetCallerPermissionsInput) (*GetCallerPermissionsOutput, error) {
+func (s *PeopleService) getCallerPermissions(ctx context.Context, c *operation.Call, in *GetCallerPermissionsInput) (*GetCallerPermissionsOutput, error) {
 	if len(in.Actions) > 0 {
 		return s.decideActions(c, in.Actions), nil
 	}
-	may, err := s.config.Keys.Access.OfCaller(ctx, c, aws.ToString(in.KeyId))
+	may, err := s.Keys.Access.OfCaller(ctx, c, aws.ToString(in.KeyId))
 	if err != nil {
 		return nil, err
 	}
@@ -39,14 +39,15 @@ var iamPaths = map[string]string{
 }
 
 // decideActions decides as calls without input would be decided.
-func (s *Service) decideActions(c *operation.Call, actions []string) *GetCallerPermissionsOutput {
+func (s *Common) decideActions(c *operation.Call, actions []string) *GetCallerPermissionsOutput {
 	out := &GetCallerPermissionsOutput{Allowed: []string{}, Denied: []string{}}
 	for _, action := range actions {
 		r := c.RequestFor(operation.Resource{ARN: "*", Action: action, Power: s.isPower(action)})
 		if path, ok := iamPaths[action]; ok {
 			r.Resource = arn.IAM(c.Scope.Account, path)
 		}
-		if policy.Evaluate(&r).Allowed && (!r.Power || s.inFirstAccount(c)) {
+		inReach := !r.Power || s.inFirstAccount(c)
+		if inReach && policy.Evaluate(&r).Allowed {
 			out.Allowed = append(out.Allowed, action)
 		} else {
 			out.Denied = append(out.Denied, action)

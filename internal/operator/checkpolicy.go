@@ -29,11 +29,11 @@ type PolicyFinding struct {
 
 var policyTypes = map[string]policy.Kind{"KEY_POLICY": policy.Resource, "IDENTITY_POLICY": policy.Identity, "TRUST_POLICY": policy.Trust}
 
-func (s *Service) checkPolicy(ctx context.Context, c *operation.Call, in *CheckPolicyInput) (_ *CheckPolicyOutput, err error) {
+func (s *KeyService) checkPolicy(ctx context.Context, c *operation.Call, in *CheckPolicyInput) (_ *CheckPolicyOutput, err error) {
 	var found []policy.Finding
 	if kind := policyTypes[*in.PolicyType]; kind != policy.Resource {
 		found = policy.FindingsIn(kind, *in.PolicyDocument)
-	} else if found, err = s.config.Keys.Access.PolicyFindings(ctx, c, aws.ToString(in.KeyId), *in.PolicyDocument); err != nil {
+	} else if found, err = s.Keys.Access.PolicyFindings(ctx, c, aws.ToString(in.KeyId), *in.PolicyDocument); err != nil {
 		return nil, err
 	}
 	out := &CheckPolicyOutput{Findings: []PolicyFinding{}}

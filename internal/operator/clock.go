@@ -14,8 +14,8 @@ import (
 // ErrNotRehearsal is returned by Clock.Advance if the installation runs without --dev.
 var ErrNotRehearsal = errors.New("the clock moves only in rehearsals")
 
-func (s *Service) advanceClock(ctx context.Context, c *operation.Call, in *AdvanceClockInput) (*ClockOutput, error) {
-	err := s.config.Clock.Advance(ctx, c.Event, time.Duration(*in.Seconds)*time.Second)
+func (s *InstallationService) advanceClock(ctx context.Context, c *operation.Call, in *AdvanceClockInput) (*ClockOutput, error) {
+	err := s.Clock.Advance(ctx, c.Event, time.Duration(*in.Seconds)*time.Second)
 	if errors.Is(err, ErrNotRehearsal) {
 		return nil, fault.New("UnsupportedOperationException", "The clock can be moved only while keyward runs with --dev.")
 	}
@@ -25,7 +25,7 @@ func (s *Service) advanceClock(ctx context.Context, c *operation.Call, in *Advan
 	return s.clock(), nil
 }
 
-func (s *Service) getClock(ctx context.Context, c *operation.Call, _ *GetClockInput) (*ClockOutput, error) {
+func (s *InstallationService) getClock(ctx context.Context, c *operation.Call, _ *GetClockInput) (*ClockOutput, error) {
 	out := s.clock()
 	if !s.inFirstAccount(c) {
 		return out, nil
@@ -35,9 +35,9 @@ func (s *Service) getClock(ctx context.Context, c *operation.Call, _ *GetClockIn
 	return out, err
 }
 
-func (s *Service) clock() *ClockOutput {
+func (s *InstallationService) clock() *ClockOutput {
 	return &ClockOutput{
-		Time: aws.Time(s.config.Clock.Now()), SecondsAhead: aws.Int64(int64(s.config.Clock.Offset() / time.Second)),
-		Movable: aws.Bool(s.config.Clock.Movable()),
+		Time: aws.Time(s.Clock.Now()), SecondsAhead: aws.Int64(int64(s.Clock.Offset() / time.Second)),
+		Movable: aws.Bool(s.Clock.Movable()),
 	}
 }

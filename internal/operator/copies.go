@@ -54,12 +54,12 @@ type LackingKey struct {
 	Alias *string // if it has one
 }
 
-func (s *Service) listCopies(ctx context.Context, _ *operation.Call, in *ListCopiesInput) (*ListCopiesOutput, error) {
-	all, err := s.config.Clusters.AllCopies(ctx)
+func (s *HSMService) listCopies(ctx context.Context, _ *operation.Call, in *ListCopiesInput) (*ListCopiesOutput, error) {
+	all, err := s.Clusters.AllCopies(ctx)
 	if err != nil {
 		return nil, err
 	}
-	strays, err := s.config.HSMs.Strays(ctx)
+	strays, err := s.HSMs.Strays(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -17,19 +17,19 @@ import (
 )
 
 // diagnoseKeyStore examines key stores like `keyward doctor`. Each read needs the caller's permission.
-func (s *Service) diagnoseKeyStore(ctx context.Context, c *operation.Call, in *DiagnoseKeyStoreInput) (*diagnosis.Report, error) {
+func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call, in *DiagnoseKeyStoreInput) (*diagnosis.Report, error) {
 	config := gather.Config{
 		AWS: aws.Config{
-			Region: c.Scope.Region, HTTPClient: s.config.Within(c),
+			Region: c.Scope.Region, HTTPClient: s.Within(c),
 			BaseEndpoint: aws.String("http://localhost"),                              // never dialled
 			Credentials:  credentials.NewStaticCredentialsProvider("within", "-", ""), // the clients need any
 		},
 		InStores: func(ctx context.Context) ([]kmstypes.KeyMetadata, int, error) {
-			return s.config.Keys.Catalog.InStores(ctx, c)
+			return s.Keys.Catalog.InStores(ctx, c)
 		},
-		HSMs: &visitor{s, c}, Tool: diagnosis.DefaultTool, Now: s.config.Clock.Now(),
+		HSMs: &visitor{&s.groups.HSMs, c}, Tool: diagnosis.DefaultTool, Now: s.Clock.Now(),
 	}
-	if files := s.config.Files; files.Environment != nil && s.inFirstAccount(c) {
+	if files := s.Files; files.Environment != nil && s.inFirstAccount(c) {
 		config.Environment, config.Tool, config.AdminPassword = files.Environment(c.Scope.Region), files.Tool, files.AdminPassword
 	}
 	facts, err := gather.Facts(ctx, config, gather.Subject{Store: aws.ToString(in.CustomKeyStoreId)})
@@ -47,13 +47,13 @@ func (s *Service) diagnoseKeyStore(ctx context.Context, c *operation.Call, in *D
 
 // visitor reads facts from HSMs. It implements gather.HSMs.
 type visitor struct {
-	service *Service
+	service *HSMService
 	call    *operation.Call
 }
 
 // list asks the HSMs of a cluster for their users and rules.
 func (v *visitor) list(ctx context.Context, c *types.Cluster) (*ListHsmUsersOutput, error) {
-	cluster, err := v.service.config.Clusters.Cluster(ctx, v.call.Scope, aws.ToString(c.ClusterId))
+	cluster, err := v.service.Clusters.Cluster(ctx, v.call.Scope, aws.ToString(c.ClusterId))
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (v *visitor) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.
 
 // Labels implements gather.HSMs. While the key store is connected, KMS is logged in as the keys' owner.
 func (v *visitor) Labels(ctx context.Context, c *types.Cluster) ([]string, error) {
-	labels, connected, err := v.service.config.Stores.Labels(ctx, v.call.Scope, aws.ToString(c.ClusterId))
+	labels, connected, err := v.service.Stores.Labels(ctx, v.call.Scope, aws.ToString(c.ClusterId))
 	if err == nil && !connected {
 		err = &diagnosis.Missing{Why: "KMS sees its keys in the HSMs only while the key store is connected", Remedy: "connect the key store"}
 	}

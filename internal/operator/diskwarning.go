@@ -24,10 +24,10 @@ type DiskForecast struct {
 const diskFullHorizon = 8 * 24 * time.Hour
 
 // diskWarnings returns a warning for each disk that will be full soon.
-func (s *Service) diskWarnings(ctx context.Context) (all []string, err error) {
-	forecasts, err := s.config.Disks.Forecasts(ctx)
+func (s *DoctorService) diskWarnings(ctx context.Context) (all []string, err error) {
+	forecasts, err := s.Disks.Forecasts(ctx)
 	for _, f := range forecasts {
-		if f.Full.IsZero() || f.Full.Sub(s.config.Clock.Now()) > diskFullHorizon {
+		if f.Full.IsZero() || f.Full.Sub(s.Clock.Now()) > diskFullHorizon {
 			continue
 		}
 		outcome := "all calls are refused"

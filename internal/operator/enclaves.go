@@ -60,7 +60,7 @@ type AttestTestEnclaveInput struct {
 // AttestTestEnclaveOutput has a document of the test CA.
 type AttestTestEnclaveOutput struct{ AttestationDocument []byte }
 
-func (s *Service) putEnclaveRoots(ctx context.Context, c *operation.Call, in *PutEnclaveRootsInput) (_ *PutEnclaveRootsOutput, err error) {
+func (s *KeyService) putEnclaveRoots(ctx context.Context, c *operation.Call, in *PutEnclaveRootsInput) (_ *PutEnclaveRootsOutput, err error) {
 	var roots []*x509.Certificate
 	if in.Roots != nil {
 		if roots, err = usertext.Certificates([]byte(*in.Roots)); err != nil {
@@ -75,18 +75,18 @@ func (s *Service) putEnclaveRoots(ctx context.Context, c *operation.Call, in *Pu
 		fingerprints = append(fingerprints, attestation.Fingerprint(root))
 	}
 	c.Event.Request.Add("fingerprints", fingerprints)
-	if err := s.config.Enclaves.SetRoots(ctx, c.Event, roots); err != nil {
+	if err := s.Enclaves.SetRoots(ctx, c.Event, roots); err != nil {
 		return nil, err
 	}
 	return &PutEnclaveRootsOutput{s.confirmChange(ctx, c)}, nil
 }
 
-func (s *Service) listEnclaveRoots(ctx context.Context, _ *operation.Call, _ *ListEnclaveRootsInput) (*ListEnclaveRootsOutput, error) {
-	roots, err := s.config.Enclaves.Roots(ctx)
+func (s *KeyService) listEnclaveRoots(ctx context.Context, _ *operation.Call, _ *ListEnclaveRootsInput) (*ListEnclaveRootsOutput, error) {
+	roots, err := s.Enclaves.Roots(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ca, err := s.config.Enclaves.TestCA()
+	ca, err := s.Enclaves.TestCA()
 	out := &ListEnclaveRootsOutput{TrustsTestCA: new(ca != nil)}
 	for _, root := range roots {
 		out.Roots = append(out.Roots, EnclaveRoot{new(root.Subject.String()), new(attestation.Fingerprint(root)), &root.NotAfter})
@@ -94,8 +94,8 @@ func (s *Service) listEnclaveRoots(ctx context.Context, _ *operation.Call, _ *Li
 	return out, err
 }
 
-func (s *Service) attestTestEnclave(_ context.Context, c *operation.Call, in *AttestTestEnclaveInput) (*AttestTestEnclaveOutput, error) {
-	ca, err := s.config.Enclaves.TestCA()
+func (s *KeyService) attestTestEnclave(_ context.Context, c *operation.Call, in *AttestTestEnclaveInput) (*AttestTestEnclaveOutput, error) {
+	ca, err := s.Enclaves.TestCA()
 	if err != nil {
 		return nil, err
 	}

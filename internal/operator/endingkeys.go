@@ -28,7 +28,7 @@ func likeListKeys(row operation.Row) operation.Row {
 }
 
 // listEndingKeys lists the keys of the caller's account and Region that will be unusable. A token names the last key that was examined.
-func (s *Service) listEndingKeys(ctx context.Context, c *operation.Call, in *ListEndingKeysInput) (*ListEndingKeysOutput, error) {
+func (s *KeyService) listEndingKeys(ctx context.Context, c *operation.Call, in *ListEndingKeysInput) (*ListEndingKeysOutput, error) {
 	days, limit := cmp.Or(aws.ToInt64(in.WithinDays), endingDays), cmp.Or(aws.ToInt64(in.MaxResults), endingPage)
 	var after *keys.Ending
 	if in.NextToken != nil {
@@ -41,7 +41,7 @@ func (s *Service) listEndingKeys(ctx context.Context, c *operation.Call, in *Lis
 			after.At = time.UnixMilli(ms)
 		}
 	}
-	found, err := s.config.Keys.Catalog.EndingKeys(ctx, c, after, s.config.Clock.Now().AddDate(0, 0, int(days)), int(limit))
+	found, err := s.Keys.Catalog.EndingKeys(ctx, c, after, s.Clock.Now().AddDate(0, 0, int(days)), int(limit))
 	if err != nil {
 		return nil, err
 	}

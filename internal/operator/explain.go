@@ -14,7 +14,7 @@ import (
 
 // onPrincipal makes the row ask for permission on the principal that the input names. For principals of other accounts,
 // the operation is a power.
-func (s *Service) onPrincipal(row operation.Row) operation.Row {
+func (s *PeopleService) onPrincipal(row operation.Row) operation.Row {
 	return row.WithResources(func(_ context.Context, c *operation.Call, in any) ([]operation.Resource, error) {
 		name := *in.(*ExplainPermissionInput).PrincipalArn
 		owner := c.Caller.Account
@@ -29,8 +29,8 @@ func (s *Service) onPrincipal(row operation.Row) operation.Row {
 }
 
 // explainPermission decides as a call of the principal would be decided now.
-func (s *Service) explainPermission(ctx context.Context, c *operation.Call, in *ExplainPermissionInput) (*ExplainPermissionOutput, error) {
-	p, err := s.config.Identity.PrincipalNamed(ctx, *in.PrincipalArn)
+func (s *PeopleService) explainPermission(ctx context.Context, c *operation.Call, in *ExplainPermissionInput) (*ExplainPermissionOutput, error) {
+	p, err := s.Identity.PrincipalNamed(ctx, *in.PrincipalArn)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, fault.New("NotFoundException", "there is no principal %q", *in.PrincipalArn)
 	}
@@ -38,10 +38,10 @@ func (s *Service) explainPermission(ctx context.Context, c *operation.Call, in *
 		return nil, err
 	}
 	power := s.isPower(*in.ActionName)
-	if power && p.Account != s.config.FirstAccount {
+	if power && p.Account != s.FirstAccount {
 		return nil, fault.New("ValidationException", "%s is never allowed in account %s: %s.", *in.ActionName, p.Account, onlyFirstAccount)
 	}
-	d, err := s.config.Keys.Access.Explain(ctx, access.Explain{
+	d, err := s.Keys.Access.Explain(ctx, access.Explain{
 		Principal: p, Region: c.Scope.Region, Action: *in.ActionName, Power: power, Key: aws.ToString(in.KeyId),
 		Context: in.Context, EncryptionContext: in.EncryptionContext,
 	})

@@ -20,8 +20,8 @@ type AcceptExternalKeyOutput struct {
 }
 
 // acceptExternalKey lets a KMS key encrypt with an external key that has replaced its original.
-func (s *Service) acceptExternalKey(ctx context.Context, c *operation.Call, in *AcceptExternalKeyInput) (*AcceptExternalKeyOutput, error) {
-	k, err := s.config.Keys.Access.Key(ctx, c, access.Request{Operation: "DescribeKey", Accepts: access.ByAnyName}, *in.KeyId)
+func (s *KeyService) acceptExternalKey(ctx context.Context, c *operation.Call, in *AcceptExternalKeyInput) (*AcceptExternalKeyOutput, error) {
+	k, err := s.Keys.Access.Key(ctx, c, access.Request{Operation: "DescribeKey", Accepts: access.ByAnyName}, *in.KeyId)
 	switch {
 	case err != nil:
 		return nil, err
@@ -30,6 +30,6 @@ func (s *Service) acceptExternalKey(ctx context.Context, c *operation.Call, in *
 	case !k.InExternalStore():
 		return nil, fault.New("ValidationException", "%s is not in an external key store.", k.ARN)
 	}
-	changed, err := s.config.Stores.AcceptKey(ctx, c, k.Key)
+	changed, err := s.Stores.AcceptKey(ctx, c, k.Key)
 	return &AcceptExternalKeyOutput{new(k.XksKeyID()), &changed}, err
 }

@@ -32,7 +32,7 @@ type FindEventsOutput struct {
 	ReachedTime *time.Time
 }
 
-func (s *Service) findEvents(ctx context.Context, c *operation.Call, in *FindEventsInput) (*FindEventsOutput, error) {
+func (s *TrailService) findEvents(ctx context.Context, c *operation.Call, in *FindEventsInput) (*FindEventsOutput, error) {
 	f := cloudtrail.Filter{
 		Scope: c.Scope, Attributes: slices.Clone(in.LookupAttributes), OnlyFailed: aws.ToBool(in.OnlyRefused), Start: in.StartTime, End: in.EndTime,
 		Limit: int(cmp.Or(aws.ToInt64(in.MaxResults), historyPage)), Token: aws.ToString(in.NextToken),
@@ -49,7 +49,7 @@ func (s *Service) findEvents(ctx context.Context, c *operation.Call, in *FindEve
 			f.Attributes[i].AttributeValue = &id
 		}
 	}
-	page, err := s.config.Trail.Find(ctx, f)
+	page, err := s.Trail.Find(ctx, f)
 	if err != nil {
 		return nil, err
 	}

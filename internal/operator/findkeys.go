@@ -76,21 +76,21 @@ const foundPage = 100
 
 // findKeys lists the keys that the caller may describe, even without permission to list all keys. A token has the place of the last key, so that
 // changes between two pages neither repeat nor skip others.
-func (s *Service) findKeys(ctx context.Context, c *operation.Call, in *FindKeysInput) (*FindKeysOutput, error) {
+func (s *KeyService) findKeys(ctx context.Context, c *operation.Call, in *FindKeysInput) (*FindKeysOutput, error) {
 	by, down := strings.CutPrefix(cmp.Or(aws.ToString(in.SortBy), "Alias"), "-")
 	order := catalog.Order{By: by, Down: down}
 	after, err := readPlace(in.NextToken)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.config.Keys.Catalog.FindKeys(ctx, c, catalog.Filter{
+	found, err := s.Keys.Catalog.FindKeys(ctx, c, catalog.Filter{
 		Text: aws.ToString(in.Text), States: in.KeyStates, Origins: in.Origins, Specs: in.KeySpecs, StoreID: aws.ToString(in.CustomKeyStoreId),
 		TagKey: aws.ToString(in.TagKey), TagValue: aws.ToString(in.TagValue),
 	})
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.config.Keys.Access.AuthorizeList(ctx, c, len(found.Keys))
+	all, err := s.Keys.Access.AuthorizeList(ctx, c, len(found.Keys))
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,8 @@ func (s *Service) findKeys(ctx context.Context, c *operation.Call, in *FindKeysI
 	order.Sort(rest)
 	if limit := int(cmp.Or(aws.ToInt64(in.MaxResults), foundPage)); len(rest) > limit {
 		rest = rest[:limit]
-		if out.NextToken, err = writePlace(order.Place(&rest[limit-1])); err != nil {
+		out.NextToken, err = writePlace(order.Place(&rest[limit-1]))
+		if err != nil {
 			return nil, err
 		}
 	}

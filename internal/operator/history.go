@@ -46,7 +46,7 @@ func likeLookupEvents(row operation.Row) operation.Row {
 }
 
 // getHistory returns the changes of resources. Those of an alias include the changes of its key.
-func (s *Service) getHistory(ctx context.Context, c *operation.Call, in *GetHistoryInput) (*GetHistoryOutput, error) {
+func (s *TrailService) getHistory(ctx context.Context, c *operation.Call, in *GetHistoryInput) (*GetHistoryOutput, error) {
 	h := cloudtrail.History{
 		Scope: c.Scope, Resources: in.Resources, Since: aws.ToTime(in.Since), Token: aws.ToString(in.NextToken),
 		Limit: int(cmp.Or(aws.ToInt64(in.MaxResults), historyPage)),
@@ -60,7 +60,7 @@ func (s *Service) getHistory(ctx context.Context, c *operation.Call, in *GetHist
 			h.Resources = append(h.Resources, id)
 		}
 	}
-	all, token, err := s.config.Trail.History(ctx, h)
+	all, token, err := s.Trail.History(ctx, h)
 	if err != nil {
 		return nil, err
 	}
@@ -72,11 +72,11 @@ func (s *Service) getHistory(ctx context.Context, c *operation.Call, in *GetHist
 }
 
 // keyOfAlias returns the ID of an alias's key, or "" if the name is no alias of the caller's account and Region.
-func (s *Service) keyOfAlias(ctx context.Context, c *operation.Call, name string) (string, error) {
+func (s *TrailService) keyOfAlias(ctx context.Context, c *operation.Call, name string) (string, error) {
 	if !strings.Contains(name, "alias/") {
 		return "", nil
 	}
-	t, err := s.config.Keys.Access.Resolve(ctx, c, name, access.ByAnyName)
+	t, err := s.Keys.Access.Resolve(ctx, c, name, access.ByAnyName)
 	if _, refused := fault.As(err); err != nil && !refused {
 		return "", err
 	}
@@ -87,7 +87,7 @@ func (s *Service) keyOfAlias(ctx context.Context, c *operation.Call, name string
 }
 
 // keyNames returns the names of the keys that events list as their resources.
-func (s *Service) keyNames(ctx context.Context, c *operation.Call, events []types.Event) (all []KeyName, err error) {
+func (s *TrailService) keyNames(ctx context.Context, c *operation.Call, events []types.Event) (all []KeyName, err error) {
 	seen := make(map[string]bool)
 	for _, e := range events {
 		for _, r := range e.Resources {
@@ -96,7 +96,7 @@ func (s *Service) keyNames(ctx context.Context, c *operation.Call, events []type
 				continue
 			}
 			seen[id] = true
-			name, err := s.config.Keys.Catalog.NameOf(ctx, c, id)
+			name, err := s.Keys.Catalog.NameOf(ctx, c, id)
 			if err != nil {
 				return nil, err
 			}

@@ -35,8 +35,8 @@ type ClockDoubt struct {
 // ConfirmClockInput is empty.
 type ConfirmClockInput struct{}
 
-func (s *Service) confirmClock(ctx context.Context, c *operation.Call, _ *ConfirmClockInput) (*ClockOutput, error) {
-	err := s.config.Horizon.Confirm(ctx, c.Event)
+func (s *InstallationService) confirmClock(ctx context.Context, c *operation.Call, _ *ConfirmClockInput) (*ClockOutput, error) {
+	err := s.Horizon.Confirm(ctx, c.Event)
 	if errors.Is(err, ErrClocksDiffer) {
 		return nil, fault.New("UnsupportedOperationException", "The clocks of this node and of the database differ. Correct the wrong one first.")
 	}
@@ -45,12 +45,12 @@ func (s *Service) confirmClock(ctx context.Context, c *operation.Call, _ *Confir
 
 // heldBack returns a warning about the clock, and the ARNs of the keys that wait for it. A short gap that holds no key back is worth no warning.
 // Keys of other accounts are named only to callers who may use the operation as a power.
-func (s *Service) heldBack(ctx context.Context, c *operation.Call) (warning string, arns []string, err error) {
-	doubt, err := s.config.Horizon.Doubt(ctx)
+func (s *InstallationService) heldBack(ctx context.Context, c *operation.Call) (warning string, arns []string, err error) {
+	doubt, err := s.Horizon.Doubt(ctx)
 	if err != nil || doubt == (ClockDoubt{}) {
 		return "", nil, err
 	}
-	held, err := s.config.Keys.Life.HeldBack(ctx)
+	held, err := s.Keys.Life.HeldBack(ctx)
 	everywhere := s.mayUse(c, operation.Resource{ARN: "*"})
 	for _, k := range held {
 		if everywhere || k.Scope.Account == c.Caller.Account {

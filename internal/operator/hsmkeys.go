@@ -46,8 +46,8 @@ const hsmKeysPage = 1000
 
 // inspectHsmKeys lists the keys of all users of a cluster's HSMs, without a login. No API of AWS shows them, and a crypto user sees only
 // its own. So the name begins with none of the verbs that policies for readers allow by wildcards, such as "keyward:List*".
-func (s *Service) inspectHsmKeys(ctx context.Context, c *operation.Call, in *InspectHsmKeysInput) (*InspectHsmKeysOutput, error) {
-	cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, *in.ClusterId)
+func (s *HSMService) inspectHsmKeys(ctx context.Context, c *operation.Call, in *InspectHsmKeysInput) (*InspectHsmKeysOutput, error) {
+	cluster, err := s.Clusters.Cluster(ctx, c.Scope, *in.ClusterId)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, fault.New("NotFoundException", "Cluster %s does not exist.", *in.ClusterId)
 	}
@@ -55,12 +55,13 @@ func (s *Service) inspectHsmKeys(ctx context.Context, c *operation.Call, in *Ins
 		return nil, err
 	}
 	c.AddResource("AWS::CloudHSM::Cluster", cluster.ARN())
-	out := &InspectHsmKeysOutput{Keys: []HsmKey{}, Matching: new(int64), Time: aws.Time(s.config.Clock.Now())}
-	held, backup, err := s.config.Clusters.HeldKeys(ctx, cluster)
+	out := &InspectHsmKeysOutput{Keys: []HsmKey{}, Matching: new(int64), Time: aws.Time(s.Clock.Now())}
+	held, backup, err := s.Clusters.HeldKeys(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
-	if out.FromBackup = aws.Bool(backup != nil); backup != nil {
+	out.FromBackup = aws.Bool(backup != nil)
+	if backup != nil {
 		out.Time = &backup.Created
 	}
 	aliases, err := s.aliasesInHsms(ctx, c)
@@ -86,8 +87,8 @@ func (s *Service) inspectHsmKeys(ctx context.Context, c *operation.Call, in *Ins
 }
 
 // aliasesInHsms returns the first alias of each KMS key in an AWS CloudHSM key store by the key's ID, as far as the caller may read them.
-func (s *Service) aliasesInHsms(ctx context.Context, c *operation.Call) (map[string]string, error) {
-	found, err := s.config.Keys.Catalog.FindKeys(ctx, c, catalog.Filter{Origins: []string{"AWS_CLOUDHSM"}})
+func (s *HSMService) aliasesInHsms(ctx context.Context, c *operation.Call) (map[string]string, error) {
+	found, err := s.Keys.Catalog.FindKeys(ctx, c, catalog.Filter{Origins: []string{"AWS_CLOUDHSM"}})
 	aliases := make(map[string]string)
 	for _, k := range found.Keys {
 		if len(k.Aliases) > 0 {

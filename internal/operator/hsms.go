@@ -22,7 +22,7 @@ import (
 const auditLogTime = 10 * time.Second
 
 // onHsm makes the row ask for permission on the cluster of the HSM that the input names by its member HsmId.
-func (s *Service) onHsm(row operation.Row) operation.Row {
+func (s *HSMService) onHsm(row operation.Row) operation.Row {
 	return row.WithResources(func(ctx context.Context, c *operation.Call, in any) ([]operation.Resource, error) {
 		id := reflect.ValueOf(in).Elem().FieldByName("HsmId").Interface().(*string)
 		cluster, err := s.clusterOf(ctx, c, *id)
@@ -46,19 +46,20 @@ func resourceOf(cluster *cloudhsm.Cluster) operation.Resource {
 }
 
 // clusterOf finds the cluster of an HSM. HSMs of other accounts exist only for callers who may use the operation as a power.
-func (s *Service) clusterOf(ctx context.Context, c *operation.Call, hsmID string) (*cloudhsm.Cluster, error) {
-	cluster, err := s.config.Clusters.ClusterOf(ctx, hsmID)
+func (s *HSMService) clusterOf(ctx context.Context, c *operation.Call, hsmID string) (*cloudhsm.Cluster, error) {
+	cluster, err := s.Clusters.ClusterOf(ctx, hsmID)
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return nil, err
 	}
-	if err != nil || cluster.Scope.Account != c.Caller.Account && !s.mayUse(c, resourceOf(cluster)) {
+	visible := func() bool { return cluster.Scope.Account == c.Caller.Account || s.mayUse(c, resourceOf(cluster)) }
+	if err != nil || !visible() {
 		return nil, fault.New("NotFoundException", "HSM %s does not exist.", hsmID)
 	}
 	return cluster, nil
 }
 
 // about finds the HSM's cluster and notes it in the call's event, of which the cluster's account gets a copy.
-func (s *Service) about(ctx context.Context, c *operation.Call, hsmID string) error {
+func (s *HSMService) about(ctx context.Context, c *operation.Call, hsmID string) error {
 	cluster, err := s.clusterOf(ctx, c, hsmID)
 	if err != nil {
 		return err
@@ -71,7 +72,7 @@ func (s *Service) about(ctx context.Context, c *operation.Call, hsmID string) er
 }
 
 // getHsmAuditLog reads a page of the HSM's own log. A token is the number of the next record.
-func (s *Service) getHsmAuditLog(ctx context.Context, c *operation.Call, in *GetHsmAuditLogInput) (*GetHsmAuditLogOutput, error) {
+func (s *HSMService) getHsmAuditLog(ctx context.Context, c *operation.Call, in *GetHsmAuditLogInput) (*GetHsmAuditLogOutput, error) {
 	from := uint64(0)
 	if in.NextToken != nil {
 		var err error
@@ -84,9 +85,9 @@ func (s *Service) getHsmAuditLog(ctx context.Context, c *operation.Call, in *Get
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditLogTime)
 	defer cancel()
-	page, err := s.config.HSMs.AuditLog(ctx, *in.HsmId, from)
+	page, err := s.HSMs.AuditLog(ctx, *in.HsmId, from)
 	if newest := uint64(aws.ToInt64(in.Newest)); err == nil && in.NextToken == nil && newest > 0 && page.Next > newest {
-		page, err = s.config.HSMs.AuditLog(ctx, *in.HsmId, page.Next-newest)
+		page, err = s.HSMs.AuditLog(ctx, *in.HsmId, page.Next-newest)
 	}
 	if err != nil {
 		f := fault.New("HsmUnavailableException", "HSM %s does not answer. The StateMessage of its cluster says why.", *in.HsmId)
@@ -104,25 +105,25 @@ func (s *Service) getHsmAuditLog(ctx context.Context, c *operation.Call, in *Get
 }
 
 // acceptHsmLoss lets an HSM go on without data that it lost.
-func (s *Service) acceptHsmLoss(ctx context.Context, c *operation.Call, in *AcceptHsmLossInput) (*operation.Void, error) {
+func (s *HSMService) acceptHsmLoss(ctx context.Context, c *operation.Call, in *AcceptHsmLossInput) (*operation.Void, error) {
 	if err := s.about(ctx, c, *in.HsmId); err != nil {
 		return nil, err
 	}
-	if err := s.config.Clusters.PrepareLoss(ctx, *in.HsmId); err != nil {
+	if err := s.Clusters.PrepareLoss(ctx, *in.HsmId); err != nil {
 		return nil, err
 	}
-	if err := s.config.HSMs.AcceptLoss(*in.HsmId); err != nil {
+	if err := s.HSMs.AcceptLoss(*in.HsmId); err != nil {
 		return nil, fault.New("ConflictException", "%s", err)
 	}
 	return nil, nil
 }
 
 // getHsmAddresses lists where the HSMs of the caller's account listen.
-func (s *Service) getHsmAddresses(ctx context.Context, c *operation.Call, _ *GetHsmAddressesInput) (*GetHsmAddressesOutput, error) {
-	book := s.config.HSMs.Addresses()
+func (s *HSMService) getHsmAddresses(ctx context.Context, c *operation.Call, _ *GetHsmAddressesInput) (*GetHsmAddressesOutput, error) {
+	book := s.HSMs.Addresses()
 	out := &GetHsmAddressesOutput{Hsms: []HsmAddress{}, Supervisor: aws.String(book.Supervisor())}
 	for _, e := range book.Entries() {
-		cluster, err := s.config.Clusters.ClusterOf(ctx, e.HsmID)
+		cluster, err := s.Clusters.ClusterOf(ctx, e.HsmID)
 		if errors.Is(err, fault.ErrNotFound) {
 			continue // deleted meanwhile
 		}

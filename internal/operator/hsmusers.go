@@ -53,10 +53,10 @@ type HsmUser struct {
 const usersTime = 10 * time.Second
 
 // onCluster makes the row ask for permission on the cluster that the input names by its member ClusterId.
-func (s *Service) onCluster(row operation.Row) operation.Row {
+func (s *HSMService) onCluster(row operation.Row) operation.Row {
 	return row.WithResources(func(ctx context.Context, c *operation.Call, in any) ([]operation.Resource, error) {
 		id := reflect.ValueOf(in).Elem().FieldByName("ClusterId").Interface().(*string)
-		cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, *id)
+		cluster, err := s.Clusters.Cluster(ctx, c.Scope, *id)
 		if errors.Is(err, fault.ErrNotFound) {
 			return []operation.Resource{{ARN: "*"}}, nil // unauthorized callers must not learn that it does not exist
 		}
@@ -68,8 +68,8 @@ func (s *Service) onCluster(row operation.Row) operation.Row {
 }
 
 // runningCluster returns a cluster with an active HSM, and notes it in the call's event. need says what that HSM should do.
-func (s *Service) runningCluster(ctx context.Context, c *operation.Call, id, need string) (*cloudhsm.Cluster, error) {
-	cluster, err := s.config.Clusters.Cluster(ctx, c.Scope, id)
+func (s *HSMService) runningCluster(ctx context.Context, c *operation.Call, id, need string) (*cloudhsm.Cluster, error) {
+	cluster, err := s.Clusters.Cluster(ctx, c.Scope, id)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, fault.New("NotFoundException", "Cluster %s does not exist.", id)
 	}
@@ -84,7 +84,7 @@ func (s *Service) runningCluster(ctx context.Context, c *operation.Call, id, nee
 }
 
 // listHsmUsers lists the users of a cluster's HSMs. The HSMs need no login for that.
-func (s *Service) listHsmUsers(ctx context.Context, c *operation.Call, in *ListHsmUsersInput) (*ListHsmUsersOutput, error) {
+func (s *HSMService) listHsmUsers(ctx context.Context, c *operation.Call, in *ListHsmUsersInput) (*ListHsmUsersOutput, error) {
 	cluster, err := s.runningCluster(ctx, c, *in.ClusterId, "list its users")
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (s *Service) listHsmUsers(ctx context.Context, c *operation.Call, in *ListH
 }
 
 // usersOf asks the HSMs of a cluster for their users and rules.
-func (s *Service) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (out *ListHsmUsersOutput, err error) {
+func (s *HSMService) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (out *ListHsmUsersOutput, err error) {
 	client, err := s.connect(ctx, cluster)
 	if err != nil {
 		return nil, err
@@ -135,8 +135,8 @@ func (s *Service) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (out *
 }
 
 // connect connects to the active HSMs of a cluster.
-func (s *Service) connect(ctx context.Context, cluster *cloudhsm.Cluster) (*hsmclient.Cluster, error) {
-	book := s.config.HSMs.Addresses()
+func (s *HSMService) connect(ctx context.Context, cluster *cloudhsm.Cluster) (*hsmclient.Cluster, error) {
+	book := s.HSMs.Addresses()
 	client, err := hsmclient.New(hsmclient.Config{
 		TrustAnchor: []byte(cluster.TrustAnchor), ClusterCertificate: []byte(cluster.ClusterCertificate),
 		Supervisor: func(address string) string { return book.SupervisorAt(cluster.ID, address) },
@@ -149,7 +149,7 @@ func (s *Service) connect(ctx context.Context, cluster *cloudhsm.Cluster) (*hsmc
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return book.DialIn(ctx, cluster.ID, address)
 		},
-		ClientCertificate: book.ClientCertificate, Log: s.config.Log,
+		ClientCertificate: book.ClientCertificate, Log: s.Log,
 	})
 	if err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ type DescribeInstallationOutput struct {
 	Machines          []Machine
 }
 
-func (s *Service) describeInstallation(ctx context.Context, c *operation.Call, _ *DescribeInstallationInput) (*DescribeInstallationOutput, error) {
-	last, err := s.config.Backups.Last(ctx)
+func (s *InstallationService) describeInstallation(ctx context.Context, c *operation.Call, _ *DescribeInstallationInput) (*DescribeInstallationOutput, error) {
+	last, err := s.Backups.Last(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -29,21 +29,18 @@ func (s *Service) describeInstallation(ctx context.Context, c *operation.Call, _
 	if err != nil {
 		return nil, err
 	}
-	machines, err := s.listMachines(ctx, c, nil)
+	machines, err := s.hsms.listMachines(ctx, c, nil)
 	if err != nil {
 		return nil, err
 	}
 	out := &DescribeInstallationOutput{
-		BackedUpElsewhere: &last.Elsewhere, BackupOverdue: new(warning != ""), HasNodes: new(s.hasNodes()), Machines: machines.Machines,
+		BackedUpElsewhere: &last.Elsewhere, BackupOverdue: new(warning != ""), HasNodes: new(s.hsms.hasNodes()), Machines: machines.Machines,
 	}
 	if !last.New {
 		out.LastBackupTime = optionalTime(last.Time)
 	}
 	return out, nil
 }
-
-// hasNodes reports whether nodes of `keyward serve` run the installation.
-func (s *Service) hasNodes() bool { return s.config.Machines != nil }
 
 // optionalTime returns nil for the zero time.
 func optionalTime(t time.Time) *time.Time {

@@ -32,7 +32,7 @@ type CheckIssuerOutput struct {
 }
 
 // onIssuer makes the operations need the permissions that IAM requires to read and to change a provider's thumbprints.
-func (s *Service) onIssuer(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
+func (s *PeopleService) onIssuer(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
 	var id *string
 	var action string
 	switch in := input.(type) {
@@ -55,7 +55,7 @@ func findProvider(ctx context.Context, from identity.Reader, account, id string)
 	return p, err
 }
 
-func (s *Service) putIssuerAuthorities(ctx context.Context, c *operation.Call, in *PutIssuerAuthoritiesInput) (_ *operation.Void, err error) {
+func (s *PeopleService) putIssuerAuthorities(ctx context.Context, c *operation.Call, in *PutIssuerAuthoritiesInput) (_ *operation.Void, err error) {
 	var all []*x509.Certificate
 	if in.Authorities != nil {
 		if all, err = usertext.Certificates([]byte(*in.Authorities)); err != nil {
@@ -67,13 +67,13 @@ func (s *Service) putIssuerAuthorities(ctx context.Context, c *operation.Call, i
 		thumbprints = append(thumbprints, oidc.Thumbprint(certificate))
 	}
 	c.Event.Request.Add("thumbprints", thumbprints)
-	if earlier, err := s.config.EarlierNodes(ctx); err != nil {
+	if earlier, err := s.EarlierNodes(ctx); err != nil {
 		return nil, err
 	} else if earlier && all != nil {
 		return nil, fault.New("ConflictException", "A node of an earlier release runs, or did in the last 20 seconds, "+
 			"and would ignore the CA. Upgrade or stop it, and try again.")
 	}
-	return nil, s.config.Identity.Change(ctx, c.Event, func(tx identity.Tx) error {
+	return nil, s.Identity.Change(ctx, c.Event, func(tx identity.Tx) error {
 		p, err := findProvider(ctx, tx, c.Scope.Account, *in.ProviderId)
 		if err != nil {
 			return err
@@ -83,13 +83,13 @@ func (s *Service) putIssuerAuthorities(ctx context.Context, c *operation.Call, i
 	})
 }
 
-func (s *Service) checkIssuer(ctx context.Context, c *operation.Call, in *CheckIssuerInput) (*CheckIssuerOutput, error) {
-	p, err := findProvider(ctx, s.config.Identity, c.Scope.Account, *in.ProviderId)
+func (s *PeopleService) checkIssuer(ctx context.Context, c *operation.Call, in *CheckIssuerInput) (*CheckIssuerOutput, error) {
+	p, err := findProvider(ctx, s.Identity, c.Scope.Account, *in.ProviderId)
 	if err != nil {
 		return nil, err
 	}
 	out := &CheckIssuerOutput{Authorities: operation.Optional(p.Authorities), Thumbprints: p.Thumbprints}
-	switch err := s.config.SignIn.FetchKeys(ctx, p); {
+	switch err := s.SignIn.FetchKeys(ctx, p); {
 	case err == nil:
 	case s.inFirstAccount(c):
 		out.Problem = aws.String(fmt.Sprintf("%.500s", err))

@@ -58,8 +58,8 @@ func likeReading(row operation.Row) operation.Row {
 
 // listKeyAccess decides for the users and roles of the account, and for all others that the key's policy and grants name. A token names
 // the last principal that was examined.
-func (s *Service) listKeyAccess(ctx context.Context, c *operation.Call, in *ListKeyAccessInput) (*ListKeyAccessOutput, error) {
-	a := s.config.Keys.Access
+func (s *KeyService) listKeyAccess(ctx context.Context, c *operation.Call, in *ListKeyAccessInput) (*ListKeyAccessOutput, error) {
+	a := s.Keys.Access
 	k, err := a.Key(ctx, c, access.To("GetKeyPolicy", access.With(access.ConditionPolicyName, keys.PolicyName)...), *in.KeyId)
 	if err != nil {
 		return nil, err
@@ -110,8 +110,8 @@ func (s *Service) listKeyAccess(ctx context.Context, c *operation.Call, in *List
 }
 
 // candidates returns the sorted ARNs of the principals that may have access to a key.
-func (s *Service) candidates(ctx context.Context, k *keys.Snapshot) ([]string, error) {
-	named, err := s.config.Keys.Access.Named(ctx, k)
+func (s *KeyService) candidates(ctx context.Context, k *keys.Snapshot) ([]string, error) {
+	named, err := s.Keys.Access.Named(ctx, k)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (s *Service) candidates(ctx context.Context, k *keys.Snapshot) ([]string, e
 		names[name] = true
 	}
 	for _, kind := range []identity.Kind{identity.User, identity.Role} {
-		entities, err := s.config.Identity.Entities(ctx, k.Scope.Account, kind)
+		entities, err := s.Identity.Entities(ctx, k.Scope.Account, kind)
 		if err != nil {
 			return nil, err
 		}
@@ -134,15 +134,15 @@ func (s *Service) candidates(ctx context.Context, k *keys.Snapshot) ([]string, e
 	return slices.Sorted(maps.Keys(names)), nil
 }
 
-func (s *Service) candidate(ctx context.Context, name string) (*policy.Principal, error) {
+func (s *KeyService) candidate(ctx context.Context, name string) (*policy.Principal, error) {
 	p := &policy.Principal{Caller: policy.Caller{Type: policy.TypeRoot, ARN: name, Account: access.NoAccount}}
 	a, err := arn.Parse(name)
 	if session, federated := strings.CutPrefix(a.Resource, "federated-user/"); err == nil && federated {
 		// Its policies depend on its session, so only statements and grants that name it are found.
 		p.Type, p.Account, p.PrincipalID = policy.TypeFederatedUser, a.Account, a.Account+":"+session
 	} else if name != everyone {
-		return s.config.Identity.PrincipalNamed(ctx, name)
+		return s.Identity.PrincipalNamed(ctx, name)
 	}
-	p.Organization, err = s.config.Identity.Organization(ctx) // all accounts are in one
+	p.Organization, err = s.Identity.Organization(ctx) // all accounts are in one
 	return p, err
 }

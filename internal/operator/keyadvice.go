@@ -24,23 +24,23 @@ const (
 
 // keyAdvice searches for key policies and grants of earlier releases that AWS would refuse.
 type keyAdvice struct {
-	*Service
+	*KeyService
 	call    *operation.Call
 	account string // the caller's, or empty if the caller may examine all accounts
 }
 
 // keyWarnings returns the advice about key policies and grants. It searches all keys and grants, so frequent calls must not use it.
-func (s *Service) keyWarnings(ctx context.Context, c *operation.Call) []string {
+func (s *KeyService) keyWarnings(ctx context.Context, c *operation.Call) []string {
 	a := keyAdvice{s, c, c.Scope.Account}
 	if s.mayUse(c, operation.Resource{ARN: "*"}) {
 		a.account = ""
 	}
-	store := s.config.Keys.Access.Store
+	store := s.Keys.Access.Store
 	policies, policiesErr := advise(ctx, "key policies", a.account, store.KeysWithIAMConditions, a.onPolicy)
 	grants, grantsErr := advise(ctx, "grants", a.account, store.ExemptGrants, a.onGrant)
 	all := append(policies, grants...)
 	if err := errors.Join(policiesErr, grantsErr); err != nil { // this must not hide the other warnings
-		s.config.Log.Warn("key policies and grants cannot be compared with AWS's rules", "error", err)
+		s.Log.Warn("key policies and grants cannot be compared with AWS's rules", "error", err)
 		all = append(all, "Not all key policies and grants were compared with AWS's rules. The log says why.")
 	}
 	return all
@@ -70,7 +70,7 @@ func advise[T any](ctx context.Context, plural, account string, search func(cont
 
 // onPolicy returns the warning about a key's policy. It returns "" if the policy is sound, or if the caller may not read it.
 func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error) {
-	k, err := a.config.Keys.Access.Records.Key(ctx, ref)
+	k, err := a.Keys.Access.Records.Key(ctx, ref)
 	if err != nil {
 		return "", err
 	}
@@ -91,7 +91,7 @@ func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error
 // onGrant returns the warning about a grant. It returns "" if the grant is sound, or if the caller may not read it. The grantee's IAM
 // policies count only if the caller may read them.
 func (a keyAdvice) onGrant(ctx context.Context, g keys.Grant) (string, error) {
-	access := a.config.Keys.Access
+	access := a.Keys.Access
 	k, err := access.Records.Key(ctx, keys.KeyRef{Scope: g.Scope, ID: g.KeyID})
 	if err != nil {
 		return "", err
@@ -129,5 +129,5 @@ func (a keyAdvice) mayRead(ctx context.Context, operation string, k *keys.Snapsh
 	if a.account == "" {
 		return true, nil
 	}
-	return a.config.Keys.Access.May(ctx, a.call, operation, k)
+	return a.Keys.Access.May(ctx, a.call, operation, k)
 }

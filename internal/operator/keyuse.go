@@ -38,14 +38,14 @@ type DayOfUse struct {
 const usualDays = 30
 
 // getKeyUse returns the principals that used a key. The caller needs permission to look up events and to read the key's last use.
-func (s *Service) getKeyUse(ctx context.Context, c *operation.Call, in *GetKeyUseInput) (*GetKeyUseOutput, error) {
+func (s *TrailService) getKeyUse(ctx context.Context, c *operation.Call, in *GetKeyUseInput) (*GetKeyUseOutput, error) {
 	q := access.To("GetKeyLastUsage")
 	q.Accepts = access.ByAnyName
-	k, err := s.config.Keys.Access.Key(ctx, c, q, *in.KeyId)
+	k, err := s.Keys.Access.Key(ctx, c, q, *in.KeyId)
 	if err != nil {
 		return nil, err
 	}
-	now := s.config.Clock.Now()
+	now := s.Clock.Now()
 	until := now
 	if in.Until != nil && in.Until.Before(now) {
 		until = *in.Until
@@ -60,7 +60,7 @@ func (s *Service) getKeyUse(ctx context.Context, c *operation.Call, in *GetKeyUs
 			since = earliest
 		}
 	}
-	uses, counted, err := s.config.Trail.KeyUses(ctx, k.Scope, k.ID, cloudtrail.DayOf(since), cloudtrail.DayOf(until))
+	uses, counted, err := s.Trail.KeyUses(ctx, k.Scope, k.ID, cloudtrail.DayOf(since), cloudtrail.DayOf(until))
 	if err != nil {
 		return nil, err
 	}

@@ -16,46 +16,46 @@ import (
 )
 
 // admitSecret returns an exception unless the installation accepts secrets that people know.
-func (s *Service) admitSecret() error {
-	if s.config.Secrets.Accepted() {
+func admitSecret(secrets KnownSecrets) error {
+	if secrets.Accepted() {
 		return nil
 	}
 	return fault.New("UnsupportedOperationException",
 		"Key material and access keys that people know are accepted only while keyward runs with --dev, or from a seed file at its start.")
 }
 
-func (s *Service) createKey(ctx context.Context, c *operation.Call, in *CreateKeyInput) (*awskms.CreateKeyOutput, error) {
+func (s *KeyService) createKey(ctx context.Context, c *operation.Call, in *CreateKeyInput) (*awskms.CreateKeyOutput, error) {
 	material := secret.New(in.KeyMaterial)
 	defer material.Wipe()
 	if !material.Empty() {
 		c.Event.Request.Add("knownMaterial", true)
-		if err := s.admitSecret(); err != nil {
+		if err := admitSecret(s.Secrets); err != nil {
 			return nil, err
 		}
 	}
-	return s.config.Keys.Life.CreateGiven(ctx, c, &awskms.CreateKeyInput{
+	return s.Keys.Life.CreateGiven(ctx, c, &awskms.CreateKeyInput{
 		KeySpec: types.KeySpec(aws.ToString(in.KeySpec)), KeyUsage: types.KeyUsageType(aws.ToString(in.KeyUsage)),
 		Origin: types.OriginType(aws.ToString(in.Origin)), CustomKeyStoreId: in.CustomKeyStoreId,
 	}, life.Given{ID: *in.KeyId, Material: material})
 }
 
-func (s *Service) checkKeyMaterial(ctx context.Context, c *operation.Call, in *CheckKeyMaterialInput) (*CheckKeyMaterialOutput, error) {
+func (s *KeyService) checkKeyMaterial(ctx context.Context, c *operation.Call, in *CheckKeyMaterialInput) (*CheckKeyMaterialOutput, error) {
 	material := secret.New(in.KeyMaterial)
 	defer material.Wipe()
-	matches, err := s.config.Keys.Life.HasMaterial(ctx, c, *in.KeyId, material)
+	matches, err := s.Keys.Life.HasMaterial(ctx, c, *in.KeyId, material)
 	return &CheckKeyMaterialOutput{&matches}, err
 }
 
-func (s *Service) checkAccessKey(ctx context.Context, _ *operation.Call, in *CheckAccessKeyInput) (*CheckAccessKeyOutput, error) {
-	owner, matches, err := s.config.Identity.CheckProof(ctx, *in.AccessKeyId, in.Proof)
+func (s *PeopleService) checkAccessKey(ctx context.Context, _ *operation.Call, in *CheckAccessKeyInput) (*CheckAccessKeyOutput, error) {
+	owner, matches, err := s.Identity.CheckProof(ctx, *in.AccessKeyId, in.Proof)
 	return &CheckAccessKeyOutput{operation.Optional(owner), &matches}, err
 }
 
-func (s *Service) createAccessKey(ctx context.Context, c *operation.Call, in *CreateAccessKeyInput) (*operation.Void, error) {
-	if err := s.admitSecret(); err != nil {
+func (s *PeopleService) createAccessKey(ctx context.Context, c *operation.Call, in *CreateAccessKeyInput) (*operation.Void, error) {
+	if err := admitSecret(s.Secrets); err != nil {
 		return nil, err
 	}
-	return nil, iam.CreateGivenAccessKey(ctx, s.config.Identity, c, in.UserName, *in.AccessKeyId, secret.FromString(*in.SecretAccessKey))
+	return nil, iam.CreateGivenAccessKey(ctx, s.Identity, c, in.UserName, *in.AccessKeyId, secret.FromString(*in.SecretAccessKey))
 }
 
 // SecretsWarning is the warning of an installation that got a secret from a file or a tag, whether or not it still has it.
@@ -64,18 +64,18 @@ func SecretsWarning(since time.Time) string {
 		". Everybody who knows them can decrypt data or sign requests, so use the installation for tests only."
 }
 
-func (s *Service) listWarnings(ctx context.Context, c *operation.Call, _ *ListWarningsInput) (*ListWarningsOutput, error) {
+func (s *DoctorService) listWarnings(ctx context.Context, c *operation.Call, _ *ListWarningsInput) (*ListWarningsOutput, error) {
 	warnings, err := s.warnings(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	return &ListWarningsOutput{append(warnings, s.keyWarnings(ctx, c)...)}, nil
+	return &ListWarningsOutput{append(warnings, s.groups.Keys.keyWarnings(ctx, c)...)}, nil
 }
 
 // warnings returns the dangers of the installation. One with secrets that people know is for tests, and needs no backup. Users of other accounts
 // cannot make one.
-func (s *Service) warnings(ctx context.Context, c *operation.Call) ([]string, error) {
-	since, err := s.config.Secrets.Since(ctx)
+func (s *DoctorService) warnings(ctx context.Context, c *operation.Call) ([]string, error) {
+	since, err := s.Secrets.Since(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -87,17 +87,17 @@ func (s *Service) warnings(ctx context.Context, c *operation.Call) ([]string, er
 	if all = append(all, silent...); err != nil {
 		return nil, err
 	}
-	roles, err := s.openRoleWarnings(ctx, c)
+	roles, err := s.groups.People.openRoleWarnings(ctx, c)
 	if all = append(all, roles...); err != nil || !s.inFirstAccount(c) {
 		return all, err
 	}
-	all = append(append(all, s.signInWarnings(ctx)...), s.config.ProxyWarnings()...)
+	all = append(append(all, s.groups.People.signInWarnings(ctx)...), s.ProxyWarnings()...)
 	failing, err := s.trialWarnings(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all = append(all, failing...)
-	clock, _, err := s.heldBack(ctx, c)
+	clock, _, err := s.groups.Installation.heldBack(ctx, c)
 	if clock != "" {
 		all = append(all, clock)
 	}
@@ -105,12 +105,12 @@ func (s *Service) warnings(ctx context.Context, c *operation.Call) ([]string, er
 		return all, err
 	}
 	// Seals that cannot be read must not keep the doctor from examining key stores.
-	if risk, err := s.config.HardwareRisk(ctx); err != nil {
+	if risk, err := s.HardwareRisk(ctx); err != nil {
 		all = append(all, "The seals cannot be read, so keyward may not start again. See why with: keyward admin seal list")
 	} else if risk != "" {
 		all = append(all, "This installation has no second way in: "+risk+". Add a passphrase: keyward admin seal add --new-seal-passphrase-file FILE --seal URI")
 	}
-	backup, err := s.backupWarning(ctx)
+	backup, err := s.groups.Installation.backupWarning(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -60,13 +60,13 @@ type ForgetBackupFilesInput struct {
 // MaxRemovedFiles is the number of removed files that one call can name.
 const MaxRemovedFiles = 1000
 
-func (s *Service) forgetBackupFiles(ctx context.Context, _ *operation.Call, in *ForgetBackupFilesInput) (*operation.Void, error) {
-	return nil, s.config.Backups.NoteRemoved(ctx, strings.Fields(*in.FileIds))
+func (s *InstallationService) forgetBackupFiles(ctx context.Context, _ *operation.Call, in *ForgetBackupFilesInput) (*operation.Void, error) {
+	return nil, s.Backups.NoteRemoved(ctx, strings.Fields(*in.FileIds))
 }
 
 // endBackup notes that the file of a backup is complete.
-func (s *Service) endBackup(ctx context.Context, c *operation.Call, in *EndBackupInput) (*operation.Void, error) {
-	b := LastBackup{Time: s.config.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase), Checked: aws.ToBool(in.Checked)}
+func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, in *EndBackupInput) (*operation.Void, error) {
+	b := LastBackup{Time: s.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase), Checked: aws.ToBool(in.Checked)}
 	if in.Seals != nil {
 		b.Seals = strings.Fields(*in.Seals)
 	}
@@ -74,16 +74,16 @@ func (s *Service) endBackup(ctx context.Context, c *operation.Call, in *EndBacku
 		b = LastBackup{Elsewhere: true}
 	}
 	if in.RemovedFiles != nil {
-		if err := s.config.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); err != nil {
+		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); err != nil {
 			return nil, err
 		}
 	}
 	if aws.ToBool(in.Proved) {
-		if err := s.config.Backups.NoteDamage(ctx, nil, nil); err != nil {
+		if err := s.Backups.NoteDamage(ctx, nil, nil); err != nil {
 			return nil, err
 		}
 	}
-	return nil, s.config.Backups.Note(ctx, c.Event, b)
+	return nil, s.Backups.Note(ctx, c.Event, b)
 }
 
 // firstBackupGrace is the time before a missing first backup is worth a warning. It needs a decision where to keep it.
@@ -91,11 +91,11 @@ const firstBackupGrace = 7 * 24 * time.Hour
 
 // backupWarning returns a warning if keys could be lost because there is no recent backup, or "". Installations for rehearsals have no keys that
 // matter.
-func (s *Service) backupWarning(ctx context.Context) (string, error) {
-	if s.config.Clock.Movable() {
+func (s *InstallationService) backupWarning(ctx context.Context) (string, error) {
+	if s.Clock.Movable() {
 		return "", nil
 	}
-	last, err := s.config.Backups.Last(ctx)
+	last, err := s.Backups.Last(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -103,10 +103,10 @@ func (s *Service) backupWarning(ctx context.Context) (string, error) {
 	if last.New {
 		limit = firstBackupGrace
 	}
-	if last.Elsewhere || s.config.Clock.Now().Sub(last.Time) < limit {
+	if last.Elsewhere || s.Clock.Now().Sub(last.Time) < limit {
 		return "", nil
 	}
-	keys, err := s.config.Keys.Catalog.Condition(ctx)
+	keys, err := s.Keys.Catalog.Condition(ctx)
 	if err != nil || keys.Keys == 0 {
 		return "", err
 	}

@@ -16,11 +16,11 @@ import (
 
 // inClusters searches HSMs, the directories of former HSMs, and backups of clusters.
 func (s *keySearch) inClusters(ctx context.Context) error {
-	directories, err := s.config.HSMs.Directories(ctx)
+	directories, err := s.HSMs.Directories(ctx)
 	if err != nil {
 		return err
 	}
-	holders, err := s.config.Clusters.Holders(ctx, &s.Query, directories)
+	holders, err := s.Clusters.Holders(ctx, &s.Query, directories)
 	if err != nil {
 		return err
 	}
@@ -104,12 +104,12 @@ func (s *keySearch) inHsm(ctx context.Context, h cloudhsm.HsmHolding, directorie
 
 // untilDeletedInCluster sets the end of an HSM's place. KMS deletes material only in the cluster of the key's store.
 func (s *keySearch) untilDeletedInCluster(ctx context.Context, p *KeyPlace, c *cloudhsm.Cluster, k hsmproto.ManifestKey) error {
-	kmsKeys, err := s.config.Clusters.KmsKeys(ctx, c)
+	kmsKeys, err := s.Clusters.KmsKeys(ctx, c)
 	if err != nil {
 		return err
 	}
 	for _, using := range cloudhsm.Using([]hsmproto.ManifestKey{k}, kmsKeys) {
-		record, err := s.config.Keys.Life.Store.Key(ctx, using.Scope, using.ID)
+		record, err := s.Keys.Life.Store.Key(ctx, using.Scope, using.ID)
 		if errors.Is(err, fault.ErrNotFound) {
 			continue
 		}

@@ -36,7 +36,7 @@ type LocateKeyOutput struct {
 
 // keySearch is a call of LocateKey.
 type keySearch struct {
-	*Service
+	*KeyService
 	LocateKeyOutput
 	records []*keys.Key // the KMS key and its related keys, unless they are deleted
 	past    keyPast
@@ -44,9 +44,10 @@ type keySearch struct {
 
 // locateKey answers where a key still exists, and until when. The answer shows the owners of keys in all accounts' HSMs, so the name begins with
 // none of the verbs that policies for readers allow by wildcards, such as "keyward:List*".
-func (s *Service) locateKey(ctx context.Context, c *operation.Call, in *LocateKeyInput) (*LocateKeyOutput, error) {
-	search := keySearch{Service: s}
-	if search.Query.Label = aws.ToString(in.Label); (in.KeyId == nil) == (search.Query.Label == "") {
+func (s *KeyService) locateKey(ctx context.Context, c *operation.Call, in *LocateKeyInput) (*LocateKeyOutput, error) {
+	search := keySearch{KeyService: s}
+	search.Query.Label = aws.ToString(in.Label)
+	if (in.KeyId == nil) == (search.Query.Label == "") {
 		return nil, fault.New("ValidationException", "Give either KeyId or Label.")
 	}
 	if in.KeyId != nil {
@@ -65,14 +66,14 @@ func (s *Service) locateKey(ctx context.Context, c *operation.Call, in *LocateKe
 	if err := search.inDatabaseFiles(ctx); err != nil {
 		return nil, err
 	}
-	doubt, err := s.config.Horizon.Doubt(ctx)
+	doubt, err := s.Horizon.Doubt(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if doubt != (ClockDoubt{}) {
 		search.note(`keyward doubts the clock, so it destroys later than these dates say. "keyward clock show" explains why.`)
 	}
-	search.Files, err = s.config.Backups.Files(ctx)
+	search.Files, err = s.Backups.Files(ctx)
 	return &search.LocateKeyOutput, err
 }
 
@@ -90,10 +91,12 @@ func (s *keySearch) mayBeInClusters() bool {
 
 // inDatabase searches the records of all accounts and Regions. scope is that of an alias or a bare ID.
 func (s *keySearch) inDatabase(ctx context.Context, scope arn.Scope, name string) (err error) {
-	if scope, s.Query.KmsKeyID, err = s.resolve(ctx, scope, name); err != nil {
+	scope, s.Query.KmsKeyID, err = s.resolve(ctx, scope, name)
+	if err != nil {
 		return err
 	}
-	if s.records, err = s.config.Keys.Life.Store.WithID(ctx, s.Query.KmsKeyID); err != nil {
+	s.records, err = s.Keys.Life.Store.WithID(ctx, s.Query.KmsKeyID)
+	if err != nil {
 		return err
 	}
 	for _, k := range s.records {
@@ -110,10 +113,12 @@ func (s *keySearch) inDatabase(ctx context.Context, scope arn.Scope, name string
 		return nil
 	}
 	s.Places = append(s.Places, KeyPlace{Kind: PlaceDatabase, Name: "the database", Finding: Lacks})
-	if s.past, err = s.readPast(ctx, scope, s.Query.KmsKeyID); err != nil {
+	s.past, err = s.readPast(ctx, scope, s.Query.KmsKeyID)
+	if err != nil {
 		return err
 	}
-	if s.Query.BackingKeyID = s.past.backingKeyID; s.past.deleted.IsZero() {
+	s.Query.BackingKeyID = s.past.backingKeyID
+	if s.past.deleted.IsZero() {
 		s.note("No KMS key has the ID %s, and the last 90 days have no event of its deletion in %s of account %s. Check the ID.",
 			s.Query.KmsKeyID, scope.Region, scope.Account)
 	} else {
@@ -137,7 +142,7 @@ func (s *keySearch) resolve(ctx context.Context, scope arn.Scope, name string) (
 		}
 		return scope, strings.ToLower(id), nil
 	}
-	alias, err := s.config.Keys.Life.Store.Alias(ctx, scope, id)
+	alias, err := s.Keys.Life.Store.Alias(ctx, scope, id)
 	if errors.Is(err, fault.ErrNotFound) {
 		return scope, "", fault.New("NotFoundException", "%s does not exist. A deleted key has no aliases: give its ID or ARN.", scope.Alias(id))
 	}
@@ -150,7 +155,8 @@ func (s *keySearch) resolve(ctx context.Context, scope arn.Scope, name string) (
 // recordPlace returns the place for the record of a KMS key.
 func recordPlace(k *keys.Key) KeyPlace {
 	p := KeyPlace{Kind: PlaceDatabase, ID: k.ARN(), Name: "the database", Finding: Lacks}
-	if p.Detail = DescribeMaterial(k); p.Detail == "" {
+	p.Detail = DescribeMaterial(k)
+	if p.Detail == "" {
 		return p
 	}
 	p.Finding = Has
@@ -203,7 +209,7 @@ type keyPast struct {
 const maxPast = 1000
 
 func (s *keySearch) readPast(ctx context.Context, scope arn.Scope, id string) (past keyPast, err error) {
-	events, _, err := s.config.Trail.History(ctx, cloudtrail.History{Scope: scope, Resources: []string{id}, Limit: maxPast})
+	events, _, err := s.Trail.History(ctx, cloudtrail.History{Scope: scope, Resources: []string{id}, Limit: maxPast})
 	for _, e := range slices.Backward(events) {
 		var r struct {
 			EventName, ErrorCode string

@@ -28,13 +28,13 @@ type ListLostChangesOutput = CheckInstallationOutput
 // ConfirmLostChangesInput has the ID from the last step of the check.
 type ConfirmLostChangesInput struct{ LossId *string }
 
-func (s *Service) listLostChanges(ctx context.Context, _ *operation.Call, _ *ListLostChangesInput) (*ListLostChangesOutput, error) {
+func (s *DoctorService) listLostChanges(ctx context.Context, _ *operation.Call, _ *ListLostChangesInput) (*ListLostChangesOutput, error) {
 	checks, err := s.lossChecks(ctx, math.MaxInt)
 	return &ListLostChangesOutput{Checks: checks}, err
 }
 
-func (s *Service) confirmLostChanges(ctx context.Context, c *operation.Call, in *ConfirmLostChangesInput) (*operation.Void, error) {
-	err := s.config.LostChanges.Confirm(ctx, c.Event, *in.LossId)
+func (s *DoctorService) confirmLostChanges(ctx context.Context, c *operation.Call, in *ConfirmLostChangesInput) (*operation.Void, error) {
+	err := s.LostChanges.Confirm(ctx, c.Event, *in.LossId)
 	if errors.Is(err, fault.ErrConflict) {
 		return nil, fault.New("NotFoundException", "No unconfirmed loss has the ID %s. The ID changes when a node reports more.", *in.LossId)
 	}
@@ -45,8 +45,8 @@ func (s *Service) confirmLostChanges(ctx context.Context, c *operation.Call, in 
 const shownChanges = 20
 
 // lossChecks returns a check that names up to limit lost changes, or none.
-func (s *Service) lossChecks(ctx context.Context, limit int) ([]diagnosis.Check, error) {
-	losses, err := s.config.LostChanges.Unconfirmed(ctx)
+func (s *DoctorService) lossChecks(ctx context.Context, limit int) ([]diagnosis.Check, error) {
+	losses, err := s.LostChanges.Unconfirmed(ctx)
 	if err != nil || len(losses) == 0 {
 		return nil, err
 	}

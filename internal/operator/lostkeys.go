@@ -16,16 +16,17 @@ type FindLostKeysInput struct {
 }
 
 // findLostKeys lists what RestoreKeys could bring back. It needs no login to the HSMs.
-func (s *Service) findLostKeys(ctx context.Context, c *operation.Call, in *FindLostKeysInput) (*diagnosis.LostKeys, error) {
+func (s *HSMService) findLostKeys(ctx context.Context, c *operation.Call, in *FindLostKeysInput) (*diagnosis.LostKeys, error) {
 	cluster, err := s.runningCluster(ctx, c, *in.ClusterId, "list their keys")
 	if err != nil {
 		return nil, err
 	}
 	out := &diagnosis.LostKeys{Material: []diagnosis.LostMaterial{}}
-	if out.Forks, err = s.forksOf(ctx, cluster); err != nil {
+	out.Forks, err = s.forksOf(ctx, cluster)
+	if err != nil {
 		return nil, err
 	}
-	found, err := s.config.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{Quick: true})
+	found, err := s.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{Quick: true})
 	for _, k := range found.Lost {
 		material := diagnosis.LostMaterial{KeyId: k.KmsKey, Alias: k.Alias, Problem: k.Problem}
 		if k.Problem == "" {
@@ -37,8 +38,8 @@ func (s *Service) findLostKeys(ctx context.Context, c *operation.Call, in *FindL
 }
 
 // forksOf returns the cluster's own forks that have keys of programs which the cluster lacks.
-func (s *Service) forksOf(ctx context.Context, cluster *cloudhsm.Cluster) ([]diagnosis.Fork, error) {
-	copies, err := s.config.Clusters.Copies(ctx, cluster)
+func (s *HSMService) forksOf(ctx context.Context, cluster *cloudhsm.Cluster) ([]diagnosis.Fork, error) {
+	copies, err := s.Clusters.Copies(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (s *Service) forksOf(ctx context.Context, cluster *cloudhsm.Cluster) ([]dia
 		if b.Kind != cloudhsm.Fork || b.ClusterID != cluster.ID || b.State != types.BackupStateReady {
 			continue
 		}
-		found, err := s.config.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{BackupID: b.ID})
+		found, err := s.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{BackupID: b.ID})
 		if err != nil {
 			return nil, err
 		}

@@ -20,12 +20,15 @@ type Machines interface {
 	Remove(ctx context.Context, id string) error
 }
 
-func (s *Service) listMachines(context.Context, *operation.Call, *ListMachinesInput) (*ListMachinesOutput, error) {
+// hasNodes reports whether nodes of `keyward serve` run the installation.
+func (s *HSMService) hasNodes() bool { return s.Machines != nil }
+
+func (s *HSMService) listMachines(context.Context, *operation.Call, *ListMachinesInput) (*ListMachinesOutput, error) {
 	out := &ListMachinesOutput{Machines: []Machine{}}
-	if s.config.Machines == nil {
+	if s.Machines == nil {
 		return out, nil
 	}
-	for _, m := range s.config.Machines.Machines() {
+	for _, m := range s.Machines.Machines() {
 		state := "away"
 		if m.Ready {
 			state = "ready"
@@ -39,7 +42,7 @@ func (s *Service) listMachines(context.Context, *operation.Call, *ListMachinesIn
 }
 
 // likeListMachines makes the row need keyward:ListMachines in the first account, but not as a power: any wildcard allows it.
-func (s *Service) likeListMachines(row operation.Row) operation.Row {
+func (s *HSMService) likeListMachines(row operation.Row) operation.Row {
 	return row.WithResources(func(_ context.Context, c *operation.Call, _ any) ([]operation.Resource, error) {
 		if !s.inFirstAccount(c) {
 			return nil, denied(c, "ListMachines", onlyFirstAccount)
@@ -49,7 +52,7 @@ func (s *Service) likeListMachines(row operation.Row) operation.Row {
 }
 
 // listHsmMachines is listMachines without the HSMs of other accounts. The doctor and the console need no more to examine a cluster.
-func (s *Service) listHsmMachines(ctx context.Context, c *operation.Call, in *ListMachinesInput) (*ListMachinesOutput, error) {
+func (s *HSMService) listHsmMachines(ctx context.Context, c *operation.Call, in *ListMachinesInput) (*ListMachinesOutput, error) {
 	out, err := s.listMachines(ctx, c, in)
 	if err != nil {
 		return nil, err
@@ -57,7 +60,7 @@ func (s *Service) listHsmMachines(ctx context.Context, c *operation.Call, in *Li
 	for n, m := range out.Machines {
 		own := []string{}
 		for _, id := range m.HsmIds {
-			cluster, err := s.config.Clusters.ClusterOf(ctx, id)
+			cluster, err := s.Clusters.ClusterOf(ctx, id)
 			if err != nil && !errors.Is(err, fault.ErrNotFound) {
 				return nil, err
 			}
@@ -81,11 +84,11 @@ func machineFault(f hosts.Fault) *MachineFault {
 }
 
 // forgetMachine lets the HSMs of a machine be made anew on others.
-func (s *Service) forgetMachine(ctx context.Context, _ *operation.Call, in *ForgetMachineInput) (*operation.Void, error) {
-	if s.config.Machines == nil {
+func (s *HSMService) forgetMachine(ctx context.Context, _ *operation.Call, in *ForgetMachineInput) (*operation.Void, error) {
+	if s.Machines == nil {
 		return nil, fault.New("ConflictException", "The HSMs of this installation run on its own machine.")
 	}
-	m, known := s.config.Machines.Find(*in.Machine)
+	m, known := s.Machines.Find(*in.Machine)
 	if !known {
 		return nil, fault.New("NotFoundException", "No machine is named %s.", *in.Machine)
 	}
@@ -93,12 +96,12 @@ func (s *Service) forgetMachine(ctx context.Context, _ *operation.Call, in *Forg
 		return nil, fault.New("ConflictException", "%s runs. To take it out of service, stop its node first.", m.Label)
 	}
 	var remaining []string // other machines may have been forgotten before
-	for _, other := range s.config.Machines.Machines() {
+	for _, other := range s.Machines.Machines() {
 		if other.ID != m.ID {
 			remaining = append(remaining, other.Hsms...)
 		}
 	}
-	lost, err := s.config.Clusters.Losses(ctx, remaining)
+	lost, err := s.Clusters.Losses(ctx, remaining)
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +114,9 @@ func (s *Service) forgetMachine(ctx context.Context, _ *operation.Call, in *Forg
 			m.Label, len(lost), strings.Join(backups, "; "))
 	}
 	for _, c := range lost {
-		if err := s.config.Clusters.StartAgain(ctx, c); err != nil {
+		if err := s.Clusters.StartAgain(ctx, c); err != nil {
 			return nil, err
 		}
 	}
-	return nil, s.config.Machines.Remove(ctx, m.ID)
+	return nil, s.Machines.Remove(ctx, m.ID)
 }

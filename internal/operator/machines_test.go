@@ -17,9 +17,9 @@ func (o oneMachine) Machines() []hosts.Status { return []hosts.Status{o.status} 
 
 func TestFaultsNameNoHsmOfOthers(t *testing.T) {
 	const theirs = "hsm-abcdefghijk"
-	s := New(Config{Machines: oneMachine{status: hosts.Status{
+	s := &HSMService{Machines: oneMachine{status: hosts.Status{
 		Label: "kms1", Fault: hosts.Fault{Code: hosts.FaultStart, Cause: "the machine kms1 cannot start the HSM " + theirs + ": the disk is full"},
-	}}})
+	}}}
 	all, err := s.listMachines(t.Context(), nil, nil)
 	if err != nil || !strings.Contains(*all.Machines[0].Fault.Message, theirs) {
 		t.Fatalf("ListMachines does not name the HSM: %v", err)

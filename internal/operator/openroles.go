@@ -16,19 +16,20 @@ const maxOpenRoles = 10
 
 // openRoleWarnings returns a warning for each account with roles that other customers of a shared OIDC provider may assume. Every caller gets
 // that of its own account. The names of roles and other accounts appear only if the caller may list them.
-func (s *Service) openRoleWarnings(ctx context.Context, c *operation.Call) (all []string, err error) {
+func (s *PeopleService) openRoleWarnings(ctx context.Context, c *operation.Call) (all []string, err error) {
 	const listRoles, listAccounts = "iam:ListRoles", SigningName + ":ListAccounts"
 	allowed := s.decideActions(c, []string{listRoles, listAccounts}).Allowed
-	accounts := []string{c.Scope.Account}
+	accounts := []*identity.Account{{ID: c.Scope.Account}}
 	if slices.Contains(allowed, listAccounts) {
-		if accounts, err = s.accountIDs(ctx); err != nil {
+		if accounts, err = s.Identity.Accounts(ctx); err != nil {
 			return nil, err
 		}
 	}
-	for _, account := range accounts {
+	for _, a := range accounts {
+		account := a.ID
 		roles, issuers, err := s.openRoles(ctx, account)
 		if err != nil { // one damaged record must not hide the other warnings
-			s.config.Log.Warn("the trust policies of an account cannot be read", "account", account, "error", err)
+			s.Log.Warn("the trust policies of an account cannot be read", "account", account, "error", err)
 			all = append(all, "The roles or identity providers of the account "+account+" cannot be read, so it is unknown whether strangers may "+
 				"assume a role. The log says why.")
 			continue
@@ -49,17 +50,9 @@ func (s *Service) openRoleWarnings(ctx context.Context, c *operation.Call) (all 
 	return all, nil
 }
 
-func (s *Service) accountIDs(ctx context.Context) (ids []string, err error) {
-	accounts, err := s.config.Identity.Accounts(ctx)
-	for _, a := range accounts {
-		ids = append(ids, a.ID)
-	}
-	return ids, err
-}
-
 // openRoles returns the names of an account's roles that are open to strangers, and the URLs of the providers that they trust.
-func (s *Service) openRoles(ctx context.Context, account string) (names, issuers []string, err error) {
-	providers, err := s.config.Identity.Providers(ctx, account)
+func (s *PeopleService) openRoles(ctx context.Context, account string) (names, issuers []string, err error) {
+	providers, err := s.Identity.Providers(ctx, account)
 	var shared []string
 	for _, p := range providers {
 		if policy.IsSharedIssuer(p.ARN()) {
@@ -69,7 +62,7 @@ func (s *Service) openRoles(ctx context.Context, account string) (names, issuers
 	if err != nil || len(shared) == 0 {
 		return nil, nil, err
 	}
-	roles, err := s.config.Identity.Entities(ctx, account, identity.Role)
+	roles, err := s.Identity.Entities(ctx, account, identity.Role)
 	for _, role := range roles {
 		trust, invalid := policy.ParseTrust([]byte(role.Role.Trust))
 		if invalid != nil {

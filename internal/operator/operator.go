@@ -2,9 +2,9 @@
 // operations are rows like all others, so every call is signed, authorized, validated and recorded with its caller. Only the
 // steps of a sign-in have no signature.
 //
-// To add an operation, write its input and output types and its handler, add a row to table, and list the input's members
-// in internal/api/wire/validation/keyward-members.csv. Clients call it by name (package operatorclient). A new row is a
-// power of the installation (powers.go); mark it with inAccount if it ends at the caller's account.
+// To add an operation, write its input and output types, and its handler as a method of one of the Groups. Add a row to table, and list
+// the input's members in internal/api/wire/validation/keyward-members.csv. Clients call it by name (package operatorclient).
+// A new row is a power of the installation (powers.go); mark it with inAccount if it ends at the caller's account.
 // TestPermissionsOfOperators in package server writes the rows into docs/reference.md.
 package operator
 
@@ -43,48 +43,105 @@ const (
 	EventSource = "keyward.internal"
 )
 
-// Config is what a Service needs; every field without another comment is required.
-type Config struct {
+// Groups has the groups of operations. A field without another comment is required, except that API sets each group's Common.
+type Groups struct {
+	Common       Common
+	Keys         KeyService
+	HSMs         HSMService
+	People       PeopleService
+	Trail        TrailService
+	Installation InstallationService
+	Doctor       DoctorService
+}
+
+// Common has what the groups share. It decides on powers (powers.go), and warns of nodes that may miss a change (silentnodes.go).
+type Common struct {
 	// FirstAccount is the account that the installation began with. Its administrators run the installation.
 	FirstAccount string
-	FirstRegion  string
-	Identity     *identity.Service
-	SignIn       *sts.SignIn
 	Keys         *kms.Service
-	Clusters     *cloudhsm.Service
-	Stores       Stores
-	HSMs         HSMs
-	Machines     Machines // nil if the HSMs run on this machine
-	Trail        Trail
-	Refusals     Refusals
 	Clock        Clock
-	Horizon      Horizon
-	Secrets      KnownSecrets
-	Enclaves     Enclaves
-	Backups      Backups
-	Database     Database
-	Disks        Disks
-	Closing      Closing
-	RootKey      RootKey
-	Replacer     Replacer
-	Trials       Trials
 	Graces       Graces // nil without nodes
-	LostChanges  LostChanges
-	// EarlierNodes reports whether a node of a release up to 0.4.0 runs.
-	EarlierNodes func(context.Context) (bool, error)
-	// Serving reports false when the process stops or the installation is closed. Calls that wait for news then return.
-	Serving func() bool
+	Log          *slog.Logger
+	rows         []operation.Row
+}
+
+// KeyService has the operations on KMS keys, their copies and enclaves.
+type KeyService struct {
+	*Common
+	Identity *identity.Service
+	Clusters *cloudhsm.Service
+	Stores   Stores
+	HSMs     HSMs
+	Trail    Trail
+	Horizon  Horizon
+	Secrets  KnownSecrets
+	Enclaves Enclaves
+	Backups  Backups
+	Database Database
+}
+
+// HSMService has the operations on HSMs, their machines and the connections of key stores.
+type HSMService struct {
+	*Common
+	Clusters *cloudhsm.Service
+	Stores   Stores
+	HSMs     HSMs
+	Machines Machines // nil if the HSMs run on this machine
 	// Restored makes the key store on a cluster notice that keys were restored.
 	Restored func(ctx context.Context, clusterID string) error
+}
+
+// PeopleService has the operations on accounts, sign-in and permissions.
+type PeopleService struct {
+	*Common
+	FirstRegion string
+	Identity    *identity.Service
+	SignIn      *sts.SignIn
+	Refusals    Refusals
+	Secrets     KnownSecrets
+	// EarlierNodes reports whether a node of a release up to 0.4.0 runs.
+	EarlierNodes func(context.Context) (bool, error)
+	reviews      review.Queue
+}
+
+// TrailService has the operations on events.
+type TrailService struct {
+	*Common
+	Trail  Trail
+	Trials Trials
+	// Serving reports false when the process stops or the installation is closed. Calls that wait for news then return.
+	Serving func() bool
+}
+
+// InstallationService has the operations on backups, the root key and the clock.
+type InstallationService struct {
+	*Common
+	Identity *identity.Service
+	Clusters *cloudhsm.Service
+	Trail    Trail
+	Horizon  Horizon
+	Backups  Backups
+	Closing  Closing
+	RootKey  RootKey
+	Replacer Replacer
+	hsms     *HSMService
+}
+
+// DoctorService has the diagnoses, checks and warnings. It collects them from the other groups, too.
+type DoctorService struct {
+	*Common
+	Secrets     KnownSecrets
+	Disks       Disks
+	Trials      Trials
+	LostChanges LostChanges
+	Files       Files
 	// HardwareRisk returns a warning if only TPMs and devices unlock the root key, or "".
 	HardwareRisk func(context.Context) (string, error)
 	// ProxyWarnings returns warnings about the proxies in front of this process.
 	ProxyWarnings func() []string
-	// Files are what people on the installation's machine have, for diagnoses.
-	Files Files
 	// Within returns an HTTP client for reads on behalf of a call (wire.Handler.Within).
 	Within func(*operation.Call) aws.HTTPClient
-	Log    *slog.Logger
+	groups *Groups
 }
 
 // Files are in the installation's directory, for the people who run it. Without a directory, there are none.
@@ -177,105 +234,97 @@ type Clock interface {
 	Advance(ctx context.Context, event *audit.Event, by time.Duration) error
 }
 
-// Service answers the API. It may be used concurrently.
-type Service struct {
-	config  Config
-	rows    []operation.Row
-	reviews review.Queue
-}
-
-// New makes a Service.
-func New(c Config) *Service {
-	s := &Service{config: c}
-	s.rows = s.guardPowers(s.table())
-	return s
-}
-
-// API lists the operations.
-func (s *Service) API() operation.Service {
-	return operation.Service{SigningName: SigningName, Target: Target, EventSource: EventSource, Rows: slices.Clone(s.rows)}
+// API connects the groups and returns their operations, which may be used concurrently.
+func API(g *Groups) operation.Service {
+	c := &g.Common
+	g.Keys.Common, g.HSMs.Common, g.People.Common, g.Trail.Common, g.Installation.Common, g.Doctor.Common = c, c, c, c, c, c
+	g.Installation.hsms, g.Doctor.groups = &g.HSMs, g
+	c.rows = c.guardPowers(g.table())
+	return operation.Service{SigningName: SigningName, Target: Target, EventSource: EventSource, Rows: slices.Clone(c.rows)}
 }
 
 // table returns the rows. Each is a power of the installation, unless it is marked with inAccount.
-func (s *Service) table() []operation.Row {
+func (g *Groups) table() []operation.Row {
 	return []operation.Row{
-		operation.Write("CreateAccount", s.createAccount, "AccountId", "AccountName", "RootAccessKey"),
-		operation.Read("ListAccounts", s.listAccounts, "NextToken"),
-		inAccount(operation.Read("ListSignInProviders", s.listSignInProviders).WithoutSignature()),
-		inAccount(operation.Read("BeginSignIn", s.beginSignIn, "ProviderId").WithoutSignature()),
-		inAccount(operation.Read("RedeemSignInCode", s.redeemSignInCode, "ProviderId", "RedirectUri").WithoutSignature()),
-		inAccount(operation.Read("ListSignInRoles", s.listSignInRoles).WithoutSignature()),
-		inAccount(operation.Write("RevokeSessions", s.revokeSessions, "RoleName", "ProviderId", "Person", "Removed").WithResources(s.onRevoked)),
-		inAccount(onProviders("iam:CreateOpenIDConnectProvider", operation.Write("ReadmitPerson", s.readmitPerson, "Person"))),
-		inAccount(onProviders("iam:ListOpenIDConnectProviders", operation.Read("ListRevokedPeople", s.listRevokedPeople))),
-		inAccount(operation.Write("PutSignInClient", s.putSignInClient, "Issuer", "ClientId", "Url").WithResources(s.onSignInClient)),
-		inAccount(operation.Write("DeleteSignInClient", s.deleteSignInClient, "ProviderId").WithResources(s.onSignInClient)),
-		inAccount(onProviders("iam:ListOpenIDConnectProviders", operation.Read("ListSignInClients", s.listSignInClients))),
-		inAccount(operation.Write("PutIssuerAuthorities", s.putIssuerAuthorities, "ProviderId").WithResources(s.onIssuer)),
-		inAccount(operation.Read("CheckIssuer", s.checkIssuer, "ProviderId").WithResources(s.onIssuer)),
-		operation.Write("DeliverTrail", s.deliverTrail),
-		operation.Read("ReadTrail", s.readTrail, "Position", "Since", "WaitSeconds"),
-		whileClosed(operation.Write("BeginBackup", s.beginBackup, "Close", "FileId", "DamagedKeys")),
-		whileClosed(operation.Write("BackUpClusters", s.backUpClusters)),
-		whileClosed(operation.Write("EndBackup", s.endBackup, "Elsewhere")),
-		operation.Write("RotateRootKey", s.rotateRootKey),
-		operation.Write("AdoptRecords", s.adoptRecords),
-		operation.Read("GetRootKeyRotation", s.getRootKeyRotation),
-		operation.Write("ReplaceSecrets", s.replaceSecrets, "WithoutRotation"),
-		operation.Read("ListSeals", s.listSeals),
-		operation.Read("CheckInstallation", s.checkInstallation),
-		operation.Read("ListLostChanges", s.listLostChanges),
-		operation.Write("ConfirmLostChanges", s.confirmLostChanges, "LossId"),
-		operation.Read("DescribeInstallation", s.describeInstallation),
-		operation.Write("PutEnclaveRoots", s.putEnclaveRoots),
-		operation.Read("ListEnclaveRoots", s.listEnclaveRoots),
-		operation.Write("AttestTestEnclave", s.attestTestEnclave, "AgeSeconds"),
-		operation.Write("AdvanceClock", s.advanceClock, "Seconds"),
-		operation.Write("ConfirmClock", s.confirmClock),
-		inAccount(operation.Read("GetClock", s.getClock)),
-		inAccount(s.onPrincipal(operation.Read("ExplainPermission", s.explainPermission, "PrincipalArn", "ActionName", "KeyId"))),
-		inAccount(setCurrent(operation.Read("GetCallerPermissions", s.getCallerPermissions, "KeyId", "Actions")).WithOwnAuthorization()),
-		inAccount(whileClosed(s.onHsm(operation.Read("GetHsmAuditLog", s.getHsmAuditLog, "HsmId", "NextToken", "Newest")))),
+		operation.Write("CreateAccount", g.People.createAccount, "AccountId", "AccountName", "RootAccessKey"),
+		operation.Read("ListAccounts", g.People.listAccounts, "NextToken"),
+		inAccount(operation.Read("ListSignInProviders", g.People.listSignInProviders).WithoutSignature()),
+		inAccount(operation.Read("BeginSignIn", g.People.beginSignIn, "ProviderId").WithoutSignature()),
+		inAccount(operation.Read("RedeemSignInCode", g.People.redeemSignInCode, "ProviderId", "RedirectUri").WithoutSignature()),
+		inAccount(operation.Read("ListSignInRoles", g.People.listSignInRoles).WithoutSignature()),
+		inAccount(operation.Write("RevokeSessions", g.People.revokeSessions, "RoleName", "ProviderId", "Person", "Removed").WithResources(g.People.onRevoked)),
+		inAccount(onProviders("iam:CreateOpenIDConnectProvider", operation.Write("ReadmitPerson", g.People.readmitPerson, "Person"))),
+		inAccount(onProviders("iam:ListOpenIDConnectProviders", operation.Read("ListRevokedPeople", g.People.listRevokedPeople))),
+		inAccount(operation.Write("PutSignInClient", g.People.putSignInClient, "Issuer", "ClientId", "Url").WithResources(g.People.onSignInClient)),
+		inAccount(operation.Write("DeleteSignInClient", g.People.deleteSignInClient, "ProviderId").WithResources(g.People.onSignInClient)),
+		inAccount(onProviders("iam:ListOpenIDConnectProviders", operation.Read("ListSignInClients", g.People.listSignInClients))),
+		inAccount(operation.Write("PutIssuerAuthorities", g.People.putIssuerAuthorities, "ProviderId").WithResources(g.People.onIssuer)),
+		inAccount(operation.Read("CheckIssuer", g.People.checkIssuer, "ProviderId").WithResources(g.People.onIssuer)),
+		operation.Write("DeliverTrail", g.Trail.deliverTrail),
+		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds"),
+		whileClosed(operation.Write("BeginBackup", g.Installation.beginBackup, "Close", "FileId", "DamagedKeys")),
+		whileClosed(operation.Write("BackUpClusters", g.Installation.backUpClusters)),
+		whileClosed(operation.Write("EndBackup", g.Installation.endBackup, "Elsewhere")),
+		operation.Write("RotateRootKey", g.Installation.rotateRootKey),
+		operation.Write("AdoptRecords", g.Installation.adoptRecords),
+		operation.Read("GetRootKeyRotation", g.Installation.getRootKeyRotation),
+		operation.Write("ReplaceSecrets", g.Installation.replaceSecrets, "WithoutRotation"),
+		operation.Read("ListSeals", g.Installation.listSeals),
+		operation.Read("CheckInstallation", g.Doctor.checkInstallation),
+		operation.Read("ListLostChanges", g.Doctor.listLostChanges),
+		operation.Write("ConfirmLostChanges", g.Doctor.confirmLostChanges, "LossId"),
+		operation.Read("DescribeInstallation", g.Installation.describeInstallation),
+		operation.Write("PutEnclaveRoots", g.Keys.putEnclaveRoots),
+		operation.Read("ListEnclaveRoots", g.Keys.listEnclaveRoots),
+		operation.Write("AttestTestEnclave", g.Keys.attestTestEnclave, "AgeSeconds"),
+		operation.Write("AdvanceClock", g.Installation.advanceClock, "Seconds"),
+		operation.Write("ConfirmClock", g.Installation.confirmClock),
+		inAccount(operation.Read("GetClock", g.Installation.getClock)),
+		inAccount(g.People.onPrincipal(operation.Read("ExplainPermission", g.People.explainPermission, "PrincipalArn", "ActionName", "KeyId"))),
+		inAccount(setCurrent(operation.Read("GetCallerPermissions", g.People.getCallerPermissions, "KeyId", "Actions")).WithOwnAuthorization()),
+		inAccount(whileClosed(g.HSMs.onHsm(operation.Read("GetHsmAuditLog", g.HSMs.getHsmAuditLog, "HsmId", "NextToken", "Newest")))),
 		// Every user of the machine can see on which ports processes listen, so this needs no permission.
-		inAccount(operation.Read("GetHsmAddresses", s.getHsmAddresses).WithOwnAuthorization()),
-		operation.Read("ListMachines", s.listMachines),
-		inAccount(s.likeListMachines(operation.Read("ListHsmMachines", s.listHsmMachines))),
-		operation.Read("ListCopies", s.listCopies, "BackupId"),
-		setCurrent(operation.Read("LocateKey", s.locateKey, "KeyId", "Label")),
-		operation.Write("ForgetBackupFiles", s.forgetBackupFiles, "FileIds"),
-		operation.Write("PurgeDeletedKeys", s.purgeDeletedKeys),
-		operation.Write("ForgetMachine", s.forgetMachine, "Machine", "AcceptLoss"),
-		inAccount(s.onCluster(operation.Read("ListHsmUsers", s.listHsmUsers, "ClusterId"))),
-		inAccount(s.onCluster(operation.Read("InspectHsmKeys", s.inspectHsmKeys, "ClusterId", "MaxResults"))),
-		inAccount(s.onCluster(operation.Write("RestoreKeys", s.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun", "AllowDuplicateLabels"))),
-		inAccount(s.onCluster(operation.Read("FindLostKeys", s.findLostKeys, "ClusterId"))),
-		inAccount(likeDescribeClusters(operation.Read("GetClusterQuotas", s.getClusterQuotas))),
-		inAccount(s.onHsm(operation.Write("AcceptHsmLoss", s.acceptHsmLoss, "HsmId"))),
-		inAccount(operation.Read("GetKeyStoreSessions", s.getKeyStoreSessions, "CustomKeyStoreId")),
-		inAccount(operation.Read("GetLastConnectionError", s.getLastConnectionError, "CustomKeyStoreId")),
-		inAccount(operation.Read("GetProxyHealth", s.getProxyHealth, "CustomKeyStoreId")),
-		inAccount(setCurrent(operation.Write("AcceptExternalKey", s.acceptExternalKey, "KeyId"))),
-		inAccount(operation.Read("DiagnoseKeyStore", s.diagnoseKeyStore, "CustomKeyStoreId")),
-		operation.Write("CreateKey", s.createKey, "KeyId"),
-		operation.Read("CheckKeyMaterial", s.checkKeyMaterial, "KeyId"),
-		setCurrent(operation.Read("CheckAccessKey", s.checkAccessKey, "AccessKeyId")),
-		s.likeIAM(operation.Write("CreateAccessKey", s.createAccessKey, "UserName", "AccessKeyId")),
-		inAccount(operation.Read("ListWarnings", s.listWarnings)),
+		inAccount(operation.Read("GetHsmAddresses", g.HSMs.getHsmAddresses).WithOwnAuthorization()),
+		operation.Read("ListMachines", g.HSMs.listMachines),
+		inAccount(g.HSMs.likeListMachines(operation.Read("ListHsmMachines", g.HSMs.listHsmMachines))),
+		operation.Read("ListCopies", g.HSMs.listCopies, "BackupId"),
+		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label")),
+		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),
+		operation.Write("PurgeDeletedKeys", g.Keys.purgeDeletedKeys),
+		operation.Write("ForgetMachine", g.HSMs.forgetMachine, "Machine", "AcceptLoss"),
+		inAccount(g.HSMs.onCluster(operation.Read("ListHsmUsers", g.HSMs.listHsmUsers, "ClusterId"))),
+		inAccount(g.HSMs.onCluster(operation.Read("InspectHsmKeys", g.HSMs.inspectHsmKeys, "ClusterId", "MaxResults"))),
+		inAccount(g.HSMs.onCluster(operation.Write("RestoreKeys", g.HSMs.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun",
+			"AllowDuplicateLabels"))),
+		inAccount(g.HSMs.onCluster(operation.Read("FindLostKeys", g.HSMs.findLostKeys, "ClusterId"))),
+		inAccount(likeDescribeClusters(operation.Read("GetClusterQuotas", g.HSMs.getClusterQuotas))),
+		inAccount(g.HSMs.onHsm(operation.Write("AcceptHsmLoss", g.HSMs.acceptHsmLoss, "HsmId"))),
+		inAccount(operation.Read("GetKeyStoreSessions", g.HSMs.getKeyStoreSessions, "CustomKeyStoreId")),
+		inAccount(operation.Read("GetLastConnectionError", g.HSMs.getLastConnectionError, "CustomKeyStoreId")),
+		inAccount(operation.Read("GetProxyHealth", g.HSMs.getProxyHealth, "CustomKeyStoreId")),
+		inAccount(setCurrent(operation.Write("AcceptExternalKey", g.Keys.acceptExternalKey, "KeyId"))),
+		inAccount(operation.Read("DiagnoseKeyStore", g.Doctor.diagnoseKeyStore, "CustomKeyStoreId")),
+		operation.Write("CreateKey", g.Keys.createKey, "KeyId"),
+		operation.Read("CheckKeyMaterial", g.Keys.checkKeyMaterial, "KeyId"),
+		setCurrent(operation.Read("CheckAccessKey", g.People.checkAccessKey, "AccessKeyId")),
+		g.People.likeIAM(operation.Write("CreateAccessKey", g.People.createAccessKey, "UserName", "AccessKeyId")),
+		inAccount(operation.Read("ListWarnings", g.Doctor.listWarnings)),
 		// Whoever may end a power must be able to know when it ends, so this needs no permission.
-		inAccount(operation.Read("GetOutageGrace", s.getOutageGrace).WithOwnAuthorization()),
-		inAccount(likeReading(operation.Read("ListKeyAccess", s.listKeyAccess, "KeyId", "PrincipalArns", "MaxResults", "NextToken"))),
-		inAccount(likeReadingUsers(operation.Read("ListUserActivity", s.listUserActivity, "MaxResults", "NextToken"))),
-		inAccount(likeReading(operation.Read("ListAdministrators", s.listAdministrators))),
-		inAccount(likeListRoles(operation.Read("ListTrustedEntities", s.listTrustedEntities, "MaxResults", "NextToken"))),
-		inAccount(operation.Read("CheckPolicy", s.checkPolicy, "PolicyType", "KeyId").WithOwnAuthorization()),
-		inAccount(likeListKeys(operation.Read("ListEndingKeys", s.listEndingKeys, "WithinDays", "MaxResults", "NextToken"))),
-		inAccount(setCurrent(operation.Read("FindKeys", s.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",
+		inAccount(operation.Read("GetOutageGrace", g.Common.getOutageGrace).WithOwnAuthorization()),
+		inAccount(likeReading(operation.Read("ListKeyAccess", g.Keys.listKeyAccess, "KeyId", "PrincipalArns", "MaxResults", "NextToken"))),
+		inAccount(likeReadingUsers(operation.Read("ListUserActivity", g.People.listUserActivity, "MaxResults", "NextToken"))),
+		inAccount(likeReading(operation.Read("ListAdministrators", g.People.listAdministrators))),
+		inAccount(likeListRoles(operation.Read("ListTrustedEntities", g.People.listTrustedEntities, "MaxResults", "NextToken"))),
+		inAccount(operation.Read("CheckPolicy", g.Keys.checkPolicy, "PolicyType", "KeyId").WithOwnAuthorization()),
+		inAccount(likeListKeys(operation.Read("ListEndingKeys", g.Keys.listEndingKeys, "WithinDays", "MaxResults", "NextToken"))),
+		inAccount(setCurrent(operation.Read("FindKeys", g.Keys.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",
 			"SortBy", "MaxResults", "NextToken")).WithOwnAuthorization()),
-		inAccount(likeLookupEvents(operation.Read("GetActivity", s.getActivity))),
-		inAccount(likeLookupEvents(operation.Read("GetHistory", s.getHistory, "Resources", "Since", "MaxResults", "NextToken"))),
-		inAccount(likeLookupEvents(operation.Read("FindEvents", s.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime", "MaxResults", "NextToken"))),
-		inAccount(likeIAMToolbox(operation.Read("ExplainRefusal", s.explainRefusal, "AuthorizationId"))),
-		inAccount(likeLookupEvents(operation.Read("GetKeyUse", s.getKeyUse, "KeyId", "Since", "Until"))),
+		inAccount(likeLookupEvents(operation.Read("GetActivity", g.Trail.getActivity))),
+		inAccount(likeLookupEvents(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"))),
+		inAccount(likeLookupEvents(operation.Read("FindEvents", g.Trail.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime",
+			"MaxResults", "NextToken"))),
+		inAccount(likeIAMToolbox(operation.Read("ExplainRefusal", g.People.explainRefusal, "AuthorizationId"))),
+		inAccount(likeLookupEvents(operation.Read("GetKeyUse", g.Trail.getKeyUse, "KeyId", "Since", "Until"))),
 	}
 }
 
@@ -292,13 +341,13 @@ func whileClosed(row operation.Row) operation.Row {
 }
 
 // likeIAM makes CreateAccessKey need IAM's permission, too. Otherwise callers without it could become administrators.
-func (s *Service) likeIAM(row operation.Row) operation.Row {
+func (s *PeopleService) likeIAM(row operation.Row) operation.Row {
 	return row.WithResources(func(ctx context.Context, c *operation.Call, in any) ([]operation.Resource, error) {
-		return iam.NewAccessKeyOf(ctx, s.config.Identity, c, in.(*CreateAccessKeyInput).UserName)
+		return iam.NewAccessKeyOf(ctx, s.Identity, c, in.(*CreateAccessKeyInput).UserName)
 	})
 }
 
 // deliverTrail writes the files that are due later.
-func (s *Service) deliverTrail(ctx context.Context, _ *operation.Call, _ *DeliverTrailInput) (*operation.Void, error) {
-	return nil, s.config.Trail.Deliver(ctx)
+func (s *TrailService) deliverTrail(ctx context.Context, _ *operation.Call, _ *DeliverTrailInput) (*operation.Void, error) {
+	return nil, s.Trail.Deliver(ctx)
 }

@@ -20,7 +20,7 @@ func inAccount(row operation.Row) operation.Row {
 }
 
 // guardPowers makes each row that is not marked with inAccount a power of the installation.
-func (s *Service) guardPowers(rows []operation.Row) []operation.Row {
+func (s *Common) guardPowers(rows []operation.Row) []operation.Row {
 	for n, row := range rows {
 		if !row.InAccount {
 			rows[n] = s.asPower(row)
@@ -31,7 +31,7 @@ func (s *Service) guardPowers(rows []operation.Row) []operation.Row {
 
 // asPower restricts a row to the first account, and there to full administrators and policies that name the service. The row's own resources
 // need permission, too.
-func (s *Service) asPower(row operation.Row) operation.Row {
+func (s *Common) asPower(row operation.Row) operation.Row {
 	own := row.Resources
 	row.OwnAuthorization, row.Unsigned = false, false
 	return row.WithResources(func(ctx context.Context, c *operation.Call, in any) (more []operation.Resource, err error) {
@@ -46,22 +46,22 @@ func (s *Service) asPower(row operation.Row) operation.Row {
 }
 
 // isPower reports whether an action, such as "keyward:ReadTrail", is a power of the installation.
-func (s *Service) isPower(action string) bool {
+func (s *Common) isPower(action string) bool {
 	return slices.ContainsFunc(s.rows, func(row operation.Row) bool {
 		return !row.InAccount && strings.EqualFold(action, SigningName+":"+row.Name)
 	})
 }
 
 // mayUse reports whether the caller may use the current operation as a power, to reach other accounts.
-func (s *Service) mayUse(c *operation.Call, on operation.Resource) bool {
+func (s *Common) mayUse(c *operation.Call, on operation.Resource) bool {
 	on.Action, on.Power = SigningName+":"+c.Event.Name, true
 	r := c.RequestFor(on)
 	return s.inFirstAccount(c) && policy.Evaluate(&r).Allowed
 }
 
 // inFirstAccount reports whether the caller is a principal of the first account. That alone gives no access to other accounts: see mayUse.
-func (s *Service) inFirstAccount(c *operation.Call) bool {
-	return c.Caller.Account == s.config.FirstAccount
+func (s *Common) inFirstAccount(c *operation.Call) bool {
+	return c.Caller.Account == s.FirstAccount
 }
 
 func denied(c *operation.Call, action, why string) error {

@@ -10,8 +10,8 @@ import (
 // GetClusterQuotasInput is empty: all accounts have the same quotas.
 type GetClusterQuotasInput struct{}
 
-func (s *Service) getClusterQuotas(context.Context, *operation.Call, *GetClusterQuotasInput) (*diagnosis.Quotas, error) {
-	q := s.config.Clusters.Quotas()
+func (s *HSMService) getClusterQuotas(context.Context, *operation.Call, *GetClusterQuotasInput) (*diagnosis.Quotas, error) {
+	q := s.Clusters.Quotas()
 	return &diagnosis.Quotas{Clusters: q.Clusters, Hsms: q.Hsms}, nil
 }
 

@@ -34,7 +34,7 @@ type ReadTrailOutput struct {
 const trailPoll = 500 * time.Millisecond
 
 // readTrail returns a page of the stream.
-func (s *Service) readTrail(ctx context.Context, c *operation.Call, in *ReadTrailInput) (_ *ReadTrailOutput, err error) {
+func (s *TrailService) readTrail(ctx context.Context, c *operation.Call, in *ReadTrailInput) (_ *ReadTrailOutput, err error) {
 	var page cloudtrail.Page
 	switch {
 	case in.Position != nil && in.Since != nil:
@@ -42,26 +42,26 @@ func (s *Service) readTrail(ctx context.Context, c *operation.Call, in *ReadTrai
 	case in.Position != nil:
 		page, err = s.awaitRecords(ctx, *in.Position, time.Duration(aws.ToInt64(in.WaitSeconds))*time.Second)
 	case in.Since != nil && in.Since.Unix() <= 0:
-		page, err = s.config.Trail.Begin(ctx, &time.Time{})
+		page, err = s.Trail.Begin(ctx, &time.Time{})
 	default:
-		page, err = s.config.Trail.Begin(ctx, in.Since)
+		page, err = s.Trail.Begin(ctx, in.Since)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.config.Trials.NoteEventsRead()
+	s.Trials.NoteEventsRead()
 	c.Event.Additional.Add("records", len(page.Records))
 	return &ReadTrailOutput{append([]string{}, page.Records...), append([]string{}, page.Notices...), &page.Position, &page.More}, nil
 }
 
 // awaitRecords returns the page after a position as soon as it has news, or when the time is over or the process stops serving.
-func (s *Service) awaitRecords(ctx context.Context, position string, limit time.Duration) (cloudtrail.Page, error) {
+func (s *TrailService) awaitRecords(ctx context.Context, position string, limit time.Duration) (cloudtrail.Page, error) {
 	for began := time.Now(); ; {
-		page, err := s.config.Trail.Continue(ctx, position)
+		page, err := s.Trail.Continue(ctx, position)
 		if err != nil || page.More || len(page.Notices) > 0 || HasNews(page.Records) {
 			return page, err
 		}
-		if time.Since(began) >= limit || !delay.Sleep(ctx, trailPoll) || !s.config.Serving() {
+		if time.Since(began) >= limit || !delay.Sleep(ctx, trailPoll) || !s.Serving() {
 			return page, nil
 		}
 	}

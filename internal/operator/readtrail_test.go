@@ -30,7 +30,7 @@ func TestWhatEndsTheWaitForRecords(t *testing.T) {
 		{"the end of the process", `{` + own + `}`, false, trailPoll},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := New(Config{Trail: fixedTrail{page: cloudtrail.Page{Records: []string{c.record}}}, Serving: func() bool { return c.serving }})
+			s := &TrailService{Trail: fixedTrail{page: cloudtrail.Page{Records: []string{c.record}}}, Serving: func() bool { return c.serving }}
 			began := time.Now()
 			page, err := s.awaitRecords(t.Context(), "", limit)
 			if took := time.Since(began); took != c.want || len(page.Records) != 1 || err != nil {

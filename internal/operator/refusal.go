@@ -43,8 +43,8 @@ func likeIAMToolbox(row operation.Row) operation.Row {
 	})
 }
 
-func (s *Service) explainRefusal(ctx context.Context, c *operation.Call, in *ExplainRefusalInput) (*ExplainRefusalOutput, error) {
-	v, err := s.config.Refusals.Verdict(ctx, c.Scope.Account, *in.AuthorizationId)
+func (s *PeopleService) explainRefusal(ctx context.Context, c *operation.Call, in *ExplainRefusalInput) (*ExplainRefusalOutput, error) {
+	v, err := s.Refusals.Verdict(ctx, c.Scope.Account, *in.AuthorizationId)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ const hsmPurgeTime = 10 * time.Second
 func (s *keySearch) inHsmFiles(ctx context.Context, dir cloudhsm.HsmDirectory, held bool) {
 	ctx, cancel := context.WithTimeout(ctx, hsmPurgeTime)
 	defer cancel()
-	remains, err := s.config.HSMs.Remains(ctx, dir.HsmID, false)
+	remains, err := s.HSMs.Remains(ctx, dir.HsmID, false)
 	p := KeyPlace{Kind: PlaceHsmLog, ID: dir.HsmID, Name: "the log and snapshots of HSM " + dir.HsmID, Finding: MayHave}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
@@ -68,7 +68,7 @@ func onMachine(d cloudhsm.HsmDirectory) string {
 
 // inDatabaseFiles adds the place for deleted rows. It must run after the rows were searched, or it would miss one that is deleted in between.
 func (s *keySearch) inDatabaseFiles(ctx context.Context) error {
-	material, backups, err := s.config.Database.Remains(ctx)
+	material, backups, err := s.Database.Remains(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,16 +76,20 @@ func (s *keySearch) inDatabaseFiles(ctx context.Context) error {
 		Kind: PlaceDatabaseFiles, Name: "the files of the database", Finding: MayHave,
 		Until: "21 minutes after the deletion unless a long transaction delays that, or until you add --purge",
 	}
+	hasRow := func(p KeyPlace) bool {
+		inDatabase := p.Kind == PlaceDatabase || p.Kind == PlaceBackup
+		return inDatabase && p.Finding == Has
+	}
 	switch {
 	case material && s.mayHaveDeletedMaterial():
 		p.Detail = "material was deleted since their last purge"
 	case backups && s.mayBeInClusters():
 		p.Detail = "backups or checkpoints of clusters were deleted since their last purge"
-	case slices.ContainsFunc(s.Places, func(p KeyPlace) bool { return p.Finding == Has && (p.Kind == PlaceDatabase || p.Kind == PlaceBackup) }):
+	case slices.ContainsFunc(s.Places, hasRow):
 		return nil // they have the rows that were found
 	default:
 		p.Finding, p.Until = Lacks, ""
-		if s.config.Database.LeavesPieces() && s.mayBeInClusters() {
+		if s.Database.LeavesPieces() && s.mayBeInClusters() {
 			p.Detail = "PostgreSQL's files can keep pieces of deleted backups of clusters after a purge (docs/deleted-keys.md)"
 		}
 	}
@@ -109,8 +113,8 @@ type PurgeDeletedKeysInput struct{}
 type PurgeDeletedKeysOutput struct{ Problems []string }
 
 // purgeDeletedKeys does now what HSMs and the database do within an hour after a deletion.
-func (s *Service) purgeDeletedKeys(ctx context.Context, _ *operation.Call, _ *PurgeDeletedKeysInput) (*PurgeDeletedKeysOutput, error) {
-	clusters, err := s.config.Clusters.AllClusters(ctx)
+func (s *KeyService) purgeDeletedKeys(ctx context.Context, _ *operation.Call, _ *PurgeDeletedKeysInput) (*PurgeDeletedKeysOutput, error) {
+	clusters, err := s.Clusters.AllClusters(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -125,16 +129,16 @@ func (s *Service) purgeDeletedKeys(ctx context.Context, _ *operation.Call, _ *Pu
 			}
 		}
 	}
-	if err := s.config.Database.Purge(ctx); err != nil {
+	if err := s.Database.Purge(ctx); err != nil {
 		out.Problems = append(out.Problems, fmt.Sprintf("purging the files of the database: %v", err))
 	}
 	return out, ctx.Err()
 }
 
-func (s *Service) purgeHsm(ctx context.Context, hsmID string) error {
+func (s *KeyService) purgeHsm(ctx context.Context, hsmID string) error {
 	ctx, cancel := context.WithTimeout(ctx, hsmPurgeTime)
 	defer cancel()
-	remains, err := s.config.HSMs.Remains(ctx, hsmID, true)
+	remains, err := s.HSMs.Remains(ctx, hsmID, true)
 	if err == nil && remains.Pending && remains.Failure != "" {
 		return errors.New(remains.Failure)
 	}

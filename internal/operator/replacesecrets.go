@@ -53,12 +53,12 @@ const (
 	EndpointFiles      = "FILES"
 )
 
-func (s *Service) replaceSecrets(ctx context.Context, c *operation.Call, in *ReplaceSecretsInput) (*ReplaceSecretsOutput, error) {
-	providers, err := s.config.Identity.Providers(ctx, s.config.FirstAccount)
+func (s *InstallationService) replaceSecrets(ctx context.Context, c *operation.Call, in *ReplaceSecretsInput) (*ReplaceSecretsOutput, error) {
+	providers, err := s.Identity.Providers(ctx, s.FirstAccount)
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.config.Replacer.Replace(ctx, c.Event, aws.ToBool(in.WithoutRotation))
+	out, err := s.Replacer.Replace(ctx, c.Event, aws.ToBool(in.WithoutRotation))
 	if err != nil {
 		return nil, err
 	}

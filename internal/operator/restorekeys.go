@@ -62,7 +62,7 @@ const (
 )
 
 // restoreKeys inserts lost keys from backups into a running cluster. A token is the number of keys that earlier calls have left lost.
-func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *RestoreKeysInput) (_ *RestoreKeysOutput, err error) {
+func (s *HSMService) restoreKeys(ctx context.Context, c *operation.Call, in *RestoreKeysInput) (_ *RestoreKeysOutput, err error) {
 	left, err := strconv.Atoi(cmp.Or(aws.ToString(in.NextToken), "0"))
 	if err != nil || left < 0 {
 		return nil, fault.New("ValidationException", "Invalid NextToken.")
@@ -81,7 +81,7 @@ func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *Restor
 		_ = client.Logout(ctx) // closing the connections ends the login, too
 		err = errors.Join(err, client.Close())
 	}()
-	found, err := s.config.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{
+	found, err := s.Clusters.LostKeys(ctx, cluster, cloudhsm.KeyChoice{
 		KmsKeys: in.KeyIds, Labels: in.Labels, BackupID: aws.ToString(in.BackupId), DuplicateLabels: aws.ToBool(in.AllowDuplicateLabels),
 	})
 	if err != nil {
@@ -91,18 +91,19 @@ func (s *Service) restoreKeys(ctx context.Context, c *operation.Call, in *Restor
 	batch, dry := lost[:min(restoreBatch, len(lost))], aws.ToBool(in.DryRun)
 	if !dry {
 		var restored []string
-		err := s.config.Clusters.InsertKeys(ctx, cluster, client, batch, func(k *cloudhsm.LostKey) { restored = append(restored, cmp.Or(k.KmsKey, k.Label)) })
+		err := s.Clusters.InsertKeys(ctx, cluster, client, batch, func(k *cloudhsm.LostKey) { restored = append(restored, cmp.Or(k.KmsKey, k.Label)) })
 		c.Event.Additional.Add("restoredKeys", restored)
 		if hsmproto.IsUnknownOp(err) {
 			return nil, fault.New("ConflictException", "An HSM of cluster %s has an earlier release: upgrade its machine first.", cluster.ID)
 		}
-		if err := errors.Join(err, s.config.Restored(ctx, cluster.ID)); err != nil {
+		if err := errors.Join(err, s.Restored(ctx, cluster.ID)); err != nil {
 			return nil, hsmFault(err, "Restoring keys in cluster %s was interrupted after %d keys. Repeat it.", cluster.ID, len(restored))
 		}
 	}
 	out := &RestoreKeysOutput{Keys: []RestoredKey{}, Forks: found.Forks, DamagedBackups: found.Damaged}
 	for _, k := range batch {
-		if out.Keys = append(out.Keys, renderLostKey(k)); k.Problem != "" || dry {
+		out.Keys = append(out.Keys, renderLostKey(k))
+		if k.Problem != "" || dry {
 			left++
 		}
 	}
@@ -136,7 +137,7 @@ func hsmFault(cause error, format string, args ...any) error {
 	return f.Because(cause)
 }
 
-func (s *Service) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster, in *RestoreKeysInput) (*hsmclient.Cluster, error) {
+func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster, in *RestoreKeysInput) (*hsmclient.Cluster, error) {
 	password := secret.FromString(*in.Password)
 	defer password.Wipe()
 	client, err := s.connect(ctx, cluster)

@@ -40,13 +40,13 @@ type Administrator struct {
 // trusted entities.
 const maxSearch = 10 * time.Second
 
-func (s *Service) listAdministrators(ctx context.Context, c *operation.Call, _ *ListAdministratorsInput) (*ListAdministratorsOutput, error) {
+func (s *PeopleService) listAdministrators(ctx context.Context, c *operation.Call, _ *ListAdministratorsInput) (*ListAdministratorsOutput, error) {
 	leave, err := s.reviews.Enter(ctx, c.Principal)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	r, err := review.New(ctx, s.config.Identity, c)
+	r, err := review.New(ctx, s.Identity, c)
 	if err != nil {
 		return nil, err
 	}
@@ -99,13 +99,13 @@ func likeListRoles(row operation.Row) operation.Row {
 }
 
 // listTrustedEntities evaluates trust policies. A token is the name of the previous page's last role.
-func (s *Service) listTrustedEntities(ctx context.Context, c *operation.Call, in *ListTrustedEntitiesInput) (*ListTrustedEntitiesOutput, error) {
+func (s *PeopleService) listTrustedEntities(ctx context.Context, c *operation.Call, in *ListTrustedEntitiesInput) (*ListTrustedEntitiesOutput, error) {
 	leave, err := s.reviews.Enter(ctx, c.Principal)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	r, err := review.New(ctx, s.config.Identity, c)
+	r, err := review.New(ctx, s.Identity, c)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,8 @@ func (s *Service) listTrustedEntities(ctx context.Context, c *operation.Call, in
 	limited, cancel := context.WithTimeout(ctx, maxSearch)
 	defer cancel()
 	for n, role := range roles {
-		if n > 0 && (n == int(cmp.Or(aws.ToInt64(in.MaxResults), rolesPage)) || limited.Err() != nil) {
+		pageEnds := n == int(cmp.Or(aws.ToInt64(in.MaxResults), rolesPage)) || limited.Err() != nil
+		if n > 0 && pageEnds {
 			out.NextToken = &roles[n-1].Name
 			break
 		}

@@ -67,7 +67,7 @@ type RevokedPerson struct {
 }
 
 // onRevoked makes RevokeSessions need the permission with which IAM's API can lock the same callers out.
-func (s *Service) onRevoked(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
+func (s *PeopleService) onRevoked(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
 	in, keys := input.(*RevokeSessionsInput), operation.Keys{}
 	if (in.RoleName == nil) == (in.ProviderId == nil && in.Person == nil) {
 		return nil, fault.New("ValidationException", "Give either RoleName, or ProviderId, Person or both.")
@@ -75,7 +75,7 @@ func (s *Service) onRevoked(ctx context.Context, c *operation.Call, input any) (
 	if in.RoleName == nil {
 		return s.onRevokedProviders(ctx, c.Scope.Account, in.ProviderId)
 	}
-	role, err := s.config.Identity.Entity(ctx, c.Scope.Account, identity.Role, *in.RoleName)
+	role, err := s.Identity.Entity(ctx, c.Scope.Account, identity.Role, *in.RoleName)
 	if errors.Is(err, fault.ErrNotFound) {
 		role, err = &identity.Entity{Account: c.Scope.Account, Kind: identity.Role, Path: "/", Name: *in.RoleName}, nil
 	}
@@ -87,8 +87,8 @@ func (s *Service) onRevoked(ctx context.Context, c *operation.Call, input any) (
 }
 
 // onRevokedProviders returns the provider with an ID, or all providers if id is nil, because a policy may deny one of them.
-func (s *Service) onRevokedProviders(ctx context.Context, account string, id *string) (resources []operation.Resource, err error) {
-	all, err := s.config.Identity.Providers(ctx, account)
+func (s *PeopleService) onRevokedProviders(ctx context.Context, account string, id *string) (resources []operation.Resource, err error) {
+	all, err := s.Identity.Providers(ctx, account)
 	all = slices.DeleteFunc(all, func(p *identity.Provider) bool { return id != nil && !strings.EqualFold(p.URL, *id) })
 	if id == nil || len(all) == 0 { // removed and future providers
 		all = append(all, &identity.Provider{Account: account, URL: cmp.Or(aws.ToString(id), "*")})
@@ -108,7 +108,7 @@ func onProviders(action string, row operation.Row) operation.Row {
 	})
 }
 
-func (s *Service) revokeSessions(ctx context.Context, c *operation.Call, in *RevokeSessionsInput) (*RevokeSessionsOutput, error) {
+func (s *PeopleService) revokeSessions(ctx context.Context, c *operation.Call, in *RevokeSessionsInput) (*RevokeSessionsOutput, error) {
 	q := sts.Selection{
 		Account: c.Scope.Account, Person: aws.ToString(in.Person), Unregistered: aws.ToBool(in.Removed), Everywhere: s.mayUse(c, operation.Resource{ARN: "*"}),
 	}
@@ -117,7 +117,7 @@ func (s *Service) revokeSessions(ctx context.Context, c *operation.Call, in *Rev
 		c.AddResource("AWS::IAM::OIDCProvider", q.Provider)
 	}
 	if in.RoleName != nil {
-		role, err := s.config.Identity.Entity(ctx, q.Account, identity.Role, *in.RoleName)
+		role, err := s.Identity.Entity(ctx, q.Account, identity.Role, *in.RoleName)
 		if errors.Is(err, fault.ErrNotFound) {
 			return nil, fault.New("NotFoundException", "There is no role %s.", *in.RoleName)
 		} else if err != nil {
@@ -129,7 +129,7 @@ func (s *Service) revokeSessions(ctx context.Context, c *operation.Call, in *Rev
 	if err := s.requireRevocations(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.config.SignIn.Revoke(ctx, c.Event, q)
+	r, err := s.SignIn.Revoke(ctx, c.Event, q)
 	if err != nil {
 		return nil, err
 	}
@@ -140,8 +140,8 @@ func (s *Service) revokeSessions(ctx context.Context, c *operation.Call, in *Rev
 }
 
 // requireRevocations returns an error if a node would accept revoked tokens.
-func (s *Service) requireRevocations(ctx context.Context) error {
-	earlier, err := s.config.EarlierNodes(ctx)
+func (s *PeopleService) requireRevocations(ctx context.Context) error {
+	earlier, err := s.EarlierNodes(ctx)
 	if err == nil && earlier {
 		return fault.New("ConflictException", "Nothing was revoked: a node of an earlier release runs, or did in the last 20 seconds, "+
 			"and would accept revoked tokens. Upgrade or stop it, and try again.")
@@ -149,17 +149,17 @@ func (s *Service) requireRevocations(ctx context.Context) error {
 	return err
 }
 
-func (s *Service) readmitPerson(ctx context.Context, c *operation.Call, in *ReadmitPersonInput) (*ReadmitPersonOutput, error) {
-	until, err := s.config.SignIn.Readmit(ctx, c.Event, c.Scope.Account, *in.Person)
+func (s *PeopleService) readmitPerson(ctx context.Context, c *operation.Call, in *ReadmitPersonInput) (*ReadmitPersonOutput, error) {
+	until, err := s.SignIn.Readmit(ctx, c.Event, c.Scope.Account, *in.Person)
 	return &ReadmitPersonOutput{&until}, err
 }
 
-func (s *Service) listRevokedPeople(ctx context.Context, c *operation.Call, _ *ListRevokedPeopleInput) (*ListRevokedPeopleOutput, error) {
-	earlier, err := s.config.EarlierNodes(ctx)
+func (s *PeopleService) listRevokedPeople(ctx context.Context, c *operation.Call, _ *ListRevokedPeopleInput) (*ListRevokedPeopleOutput, error) {
+	earlier, err := s.EarlierNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.config.Identity.Barred(ctx, c.Scope.Account)
+	all, err := s.Identity.Barred(ctx, c.Scope.Account)
 	out := &ListRevokedPeopleOutput{People: []RevokedPerson{}, EarlierNodes: &earlier}
 	everywhere := "" // the last person who is revoked at all providers; this revocation comes first
 	for _, r := range all {

@@ -40,17 +40,17 @@ type GetRootKeyRotationOutput struct {
 	Problem  *string // the last error of a rotation that the installation keeps retrying
 }
 
-func (s *Service) rotateRootKey(ctx context.Context, c *operation.Call, _ *RotateRootKeyInput) (*RotateRootKeyOutput, error) {
+func (s *InstallationService) rotateRootKey(ctx context.Context, c *operation.Call, _ *RotateRootKeyInput) (*RotateRootKeyOutput, error) {
 	return s.rotate(ctx, c, false)
 }
 
 // adoptRecords is an operation of its own, so that an earlier release refuses it instead of ignoring a member.
-func (s *Service) adoptRecords(ctx context.Context, c *operation.Call, _ *RotateRootKeyInput) (*RotateRootKeyOutput, error) {
+func (s *InstallationService) adoptRecords(ctx context.Context, c *operation.Call, _ *RotateRootKeyInput) (*RotateRootKeyOutput, error) {
 	return s.rotate(ctx, c, true)
 }
 
-func (s *Service) rotate(ctx context.Context, c *operation.Call, adopt bool) (*RotateRootKeyOutput, error) {
-	seals, err := s.config.RootKey.Rotate(ctx, adopt)
+func (s *InstallationService) rotate(ctx context.Context, c *operation.Call, adopt bool) (*RotateRootKeyOutput, error) {
+	seals, err := s.RootKey.Rotate(ctx, adopt)
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +63,8 @@ func (s *Service) rotate(ctx context.Context, c *operation.Call, adopt bool) (*R
 	return out, nil
 }
 
-func (s *Service) getRootKeyRotation(ctx context.Context, _ *operation.Call, _ *GetRootKeyRotationInput) (*GetRootKeyRotationOutput, error) {
-	finished, problem, err := s.config.RootKey.Progress(ctx)
+func (s *InstallationService) getRootKeyRotation(ctx context.Context, _ *operation.Call, _ *GetRootKeyRotationInput) (*GetRootKeyRotationOutput, error) {
+	finished, problem, err := s.RootKey.Progress(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -41,14 +41,14 @@ type Seal struct {
 	InUse     *bool      // the process that answers started with it
 }
 
-func (s *Service) listSeals(ctx context.Context, _ *operation.Call, _ *ListSealsInput) (*ListSealsOutput, error) {
-	state, err := s.config.RootKey.State(ctx)
+func (s *InstallationService) listSeals(ctx context.Context, _ *operation.Call, _ *ListSealsInput) (*ListSealsOutput, error) {
+	state, err := s.RootKey.State(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := &ListSealsOutput{
 		Risk: operation.Optional(state.Risk), Secret: new(int64(state.Newest)), Rotating: new(state.Finished < state.Newest),
-		RotationTime: optionalTime(state.Rotated), Problem: state.Problem, HasNodes: new(s.hasNodes()),
+		RotationTime: optionalTime(state.Rotated), Problem: state.Problem, HasNodes: new(s.hsms.hasNodes()),
 	}
 	for _, seal := range state.Seals {
 		out.Seals = append(out.Seals, Seal{new(int64(seal.ID)), &seal.Kind, optionalTime(state.Added[seal.ID]), &seal.Opener})

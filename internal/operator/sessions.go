@@ -11,8 +11,8 @@ import (
 )
 
 // getLastConnectionError says why a key store could not connect, also after it was disconnected for the repair.
-func (s *Service) getLastConnectionError(ctx context.Context, c *operation.Call, in *GetLastConnectionErrorInput) (*GetLastConnectionErrorOutput, error) {
-	code, err := s.config.Stores.LastError(ctx, c.Scope, *in.CustomKeyStoreId)
+func (s *HSMService) getLastConnectionError(ctx context.Context, c *operation.Call, in *GetLastConnectionErrorInput) (*GetLastConnectionErrorOutput, error) {
+	code, err := s.Stores.LastError(ctx, c.Scope, *in.CustomKeyStoreId)
 	if err != nil || code == "" {
 		return new(GetLastConnectionErrorOutput), err
 	}
@@ -20,8 +20,8 @@ func (s *Service) getLastConnectionError(ctx context.Context, c *operation.Call,
 }
 
 // getKeyStoreSessions describes the sessions of a key store. A busy store has so many events that refused operations are hard to find among them.
-func (s *Service) getKeyStoreSessions(_ context.Context, c *operation.Call, in *GetKeyStoreSessionsInput) (*GetKeyStoreSessionsOutput, error) {
-	usage, connected := s.config.Stores.Usage(c.Scope, *in.CustomKeyStoreId)
+func (s *HSMService) getKeyStoreSessions(_ context.Context, c *operation.Call, in *GetKeyStoreSessionsInput) (*GetKeyStoreSessionsOutput, error) {
+	usage, connected := s.Stores.Usage(c.Scope, *in.CustomKeyStoreId)
 	if !connected {
 		return nil, fault.New("NotFoundException", "Custom key store %s does not exist or is not connected.", *in.CustomKeyStoreId)
 	}
@@ -35,8 +35,8 @@ func (s *Service) getKeyStoreSessions(_ context.Context, c *operation.Call, in *
 }
 
 // getProxyHealth checks the proxy of an external key store and the test ciphertexts of its keys. The store stays CONNECTED when its proxy fails.
-func (s *Service) getProxyHealth(ctx context.Context, c *operation.Call, in *GetProxyHealthInput) (*GetProxyHealthOutput, error) {
-	h, connected := s.config.Stores.CheckProxy(ctx, c.Scope, *in.CustomKeyStoreId)
+func (s *HSMService) getProxyHealth(ctx context.Context, c *operation.Call, in *GetProxyHealthInput) (*GetProxyHealthOutput, error) {
+	h, connected := s.Stores.CheckProxy(ctx, c.Scope, *in.CustomKeyStoreId)
 	if !connected {
 		return nil, fault.New("NotFoundException", "External key store %s does not exist or is not connected.", *in.CustomKeyStoreId)
 	}

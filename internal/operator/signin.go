@@ -63,9 +63,9 @@ type SignInRole struct {
 	MaxSessionDuration *int32 // seconds
 }
 
-func (s *Service) listSignInProviders(ctx context.Context, _ *operation.Call, _ *ListSignInProvidersInput) (*ListSignInProvidersOutput, error) {
-	all, err := s.config.SignIn.Providers(ctx)
-	out := &ListSignInProvidersOutput{Providers: []SignInProvider{}, InstallationProviders: []InstallationProvider{}, Region: &s.config.FirstRegion}
+func (s *PeopleService) listSignInProviders(ctx context.Context, _ *operation.Call, _ *ListSignInProvidersInput) (*ListSignInProvidersOutput, error) {
+	all, err := s.SignIn.Providers(ctx)
+	out := &ListSignInProvidersOutput{Providers: []SignInProvider{}, InstallationProviders: []InstallationProvider{}, Region: &s.FirstRegion}
 	for _, p := range all {
 		if p.URL != "" {
 			out.InstallationProviders = append(out.InstallationProviders, InstallationProvider{Id: &p.ID, Name: &p.Name, Url: &p.URL})
@@ -76,19 +76,19 @@ func (s *Service) listSignInProviders(ctx context.Context, _ *operation.Call, _ 
 	return out, err
 }
 
-func (s *Service) beginSignIn(ctx context.Context, _ *operation.Call, in *BeginSignInInput) (*BeginSignInOutput, error) {
-	endpoint, err := s.config.SignIn.Begin(ctx, *in.ProviderId)
+func (s *PeopleService) beginSignIn(ctx context.Context, _ *operation.Call, in *BeginSignInInput) (*BeginSignInOutput, error) {
+	endpoint, err := s.SignIn.Begin(ctx, *in.ProviderId)
 	return &BeginSignInOutput{&endpoint}, err
 }
 
-func (s *Service) redeemSignInCode(ctx context.Context, c *operation.Call, in *RedeemSignInCodeInput) (*RedeemSignInCodeOutput, error) {
+func (s *PeopleService) redeemSignInCode(ctx context.Context, c *operation.Call, in *RedeemSignInCodeInput) (*RedeemSignInCodeOutput, error) {
 	grant := oidc.Grant{Code: *in.Code, Verifier: *in.CodeVerifier, RedirectURI: *in.RedirectUri}
-	token, err := s.config.SignIn.Redeem(ctx, c, *in.ProviderId, grant, *in.Nonce)
+	token, err := s.SignIn.Redeem(ctx, c, *in.ProviderId, grant, *in.Nonce)
 	return &RedeemSignInCodeOutput{&token}, err
 }
 
-func (s *Service) listSignInRoles(ctx context.Context, c *operation.Call, in *ListSignInRolesInput) (*ListSignInRolesOutput, error) {
-	name, roles, err := s.config.SignIn.Roles(ctx, c, *in.IdToken)
+func (s *PeopleService) listSignInRoles(ctx context.Context, c *operation.Call, in *ListSignInRolesInput) (*ListSignInRolesOutput, error) {
+	name, roles, err := s.SignIn.Roles(ctx, c, *in.IdToken)
 	out := &ListSignInRolesOutput{SessionName: &name}
 	for _, role := range roles {
 		out.Roles = append(out.Roles, SignInRole{RoleArn: new(role.ARN()), RoleName: &role.Name, MaxSessionDuration: &role.Role.MaxSession})

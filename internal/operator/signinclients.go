@@ -48,7 +48,7 @@ type SignInClient struct {
 }
 
 // onSignInClient makes a change of a provider's client need the permissions to delete the provider and to create it again.
-func (s *Service) onSignInClient(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
+func (s *PeopleService) onSignInClient(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
 	if !s.inFirstAccount(c) {
 		return nil, denied(c, c.Event.Name, "people sign in through the installation only with the providers of its first account")
 	}
@@ -69,25 +69,25 @@ func (s *Service) onSignInClient(ctx context.Context, c *operation.Call, input a
 	return append(deleted, created), nil
 }
 
-func (s *Service) putSignInClient(ctx context.Context, c *operation.Call, in *PutSignInClientInput) (*PutSignInClientOutput, error) {
-	if earlier, err := s.config.EarlierNodes(ctx); err != nil {
+func (s *PeopleService) putSignInClient(ctx context.Context, c *operation.Call, in *PutSignInClientInput) (*PutSignInClientOutput, error) {
+	if earlier, err := s.EarlierNodes(ctx); err != nil {
 		return nil, err
 	} else if earlier {
 		return nil, fault.New("ConflictException", "A node of an earlier release runs, or did in the last 20 seconds, "+
 			"and would accept the provider's tokens from callers. Upgrade or stop it, and try again.")
 	}
-	r, err := s.config.SignIn.Register(ctx, c.Event, sts.Registration{
+	r, err := s.SignIn.Register(ctx, c.Event, sts.Registration{
 		Issuer: *in.Issuer, URL: *in.Url, Client: *in.ClientId, Secret: secret.FromString(aws.ToString(in.ClientSecret)),
 	})
 	return &PutSignInClientOutput{Created: &r.Created, Changed: &r.Changed, HasSecret: &r.HasSecret, ReplacedClientId: operation.Optional(r.Replaced)}, err
 }
 
-func (s *Service) deleteSignInClient(ctx context.Context, c *operation.Call, in *DeleteSignInClientInput) (*operation.Void, error) {
-	return nil, s.config.SignIn.Unregister(ctx, c.Event, *in.ProviderId)
+func (s *PeopleService) deleteSignInClient(ctx context.Context, c *operation.Call, in *DeleteSignInClientInput) (*operation.Void, error) {
+	return nil, s.SignIn.Unregister(ctx, c.Event, *in.ProviderId)
 }
 
-func (s *Service) listSignInClients(ctx context.Context, c *operation.Call, _ *ListSignInClientsInput) (*ListSignInClientsOutput, error) {
-	all, err := s.config.Identity.Providers(ctx, c.Scope.Account)
+func (s *PeopleService) listSignInClients(ctx context.Context, c *operation.Call, _ *ListSignInClientsInput) (*ListSignInClientsOutput, error) {
+	all, err := s.Identity.Providers(ctx, c.Scope.Account)
 	out := &ListSignInClientsOutput{Clients: []SignInClient{}}
 	for _, p := range all {
 		if r := p.Registration; r != nil {
@@ -103,8 +103,8 @@ func (s *Service) listSignInClients(ctx context.Context, c *operation.Call, _ *L
 const UnknownAddress = "https://ADDRESS"
 
 // signInWarnings returns a warning for each provider whose tokens people present themselves.
-func (s *Service) signInWarnings(ctx context.Context) (all []string) {
-	providers, err := s.config.SignIn.Providers(ctx)
+func (s *PeopleService) signInWarnings(ctx context.Context) (all []string) {
+	providers, err := s.SignIn.Providers(ctx)
 	if err != nil {
 		return nil // openRoleWarnings reports it
 	}

@@ -27,12 +27,12 @@ type GetOutageGraceOutput struct {
 	SilentNodes []string // a warning for each node that does not poll, and may still answer calls
 }
 
-func (s *Service) getOutageGrace(ctx context.Context, c *operation.Call, _ *GetOutageGraceInput) (*GetOutageGraceOutput, error) {
+func (s *Common) getOutageGrace(ctx context.Context, c *operation.Call, _ *GetOutageGraceInput) (*GetOutageGraceOutput, error) {
 	out := &GetOutageGraceOutput{Seconds: new(int64(0)), SilentNodes: []string{}}
-	if s.config.Graces == nil {
+	if s.Graces == nil {
 		return out, nil
 	}
-	longest, err := s.config.Graces.LongestGrace(ctx)
+	longest, err := s.Graces.LongestGrace(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -42,30 +42,30 @@ func (s *Service) getOutageGrace(ctx context.Context, c *operation.Call, _ *GetO
 }
 
 // silentWarnings returns a warning for each silent node.
-func (s *Service) silentWarnings(ctx context.Context, c *operation.Call) ([]string, error) {
-	if s.config.Graces == nil {
+func (s *Common) silentWarnings(ctx context.Context, c *operation.Call) ([]string, error) {
+	if s.Graces == nil {
 		return nil, nil
 	}
-	silent, err := s.config.Graces.SilentNodes(ctx)
+	silent, err := s.Graces.SilentNodes(ctx)
 	return s.warnOf(c, silent), err
 }
 
 // confirmChange follows a committed change that ends a power. It returns a warning for each node that may go on without the change. A failure
 // is a warning too, because the caller must learn that the change was made.
-func (s *Service) confirmChange(ctx context.Context, c *operation.Call) []string {
-	if s.config.Graces == nil {
+func (s *Common) confirmChange(ctx context.Context, c *operation.Call) []string {
+	if s.Graces == nil {
 		return []string{}
 	}
-	silent, err := s.config.Graces.AwaitGracedNodes(ctx)
+	silent, err := s.Graces.AwaitGracedNodes(ctx)
 	if err != nil {
-		s.config.Log.Error("checking that all nodes have a change failed", "error", err)
+		s.Log.Error("checking that all nodes have a change failed", "error", err)
 		return []string{follow.Unconfirmed}
 	}
 	return s.warnOf(c, silent)
 }
 
 // warnOf returns the warnings of nodes. Only the first account gets the names of machines.
-func (s *Service) warnOf(c *operation.Call, silent []follow.SilentNode) []string {
+func (s *Common) warnOf(c *operation.Call, silent []follow.SilentNode) []string {
 	all := []string{}
 	for _, n := range silent {
 		if !s.inFirstAccount(c) {
@@ -78,10 +78,10 @@ func (s *Service) warnOf(c *operation.Call, silent []follow.SilentNode) []string
 
 // inNodes lists the nodes that may have the material of a KMS key in memory, and would use it although it was deleted.
 func (s *keySearch) inNodes(ctx context.Context) error {
-	if s.config.Graces == nil {
+	if s.Graces == nil {
 		return nil
 	}
-	silent, err := s.config.Graces.AwaitGracedNodes(ctx)
+	silent, err := s.Graces.AwaitGracedNodes(ctx)
 	for _, n := range silent {
 		s.Places = append(s.Places, KeyPlace{
 			Kind: PlaceNode, ID: n.Name, Name: "the memory of node " + n.Name, Finding: NotSearched,

@@ -38,8 +38,8 @@ func (o *CheckInstallationOutput) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(o))
 }
 
-func (s *Service) checkInstallation(ctx context.Context, _ *operation.Call, in *CheckInstallationInput) (*CheckInstallationOutput, error) {
-	facts, err := s.config.Trials.Repeat(ctx)
+func (s *DoctorService) checkInstallation(ctx context.Context, _ *operation.Call, in *CheckInstallationInput) (*CheckInstallationOutput, error) {
+	facts, err := s.Trials.Repeat(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Service) checkInstallation(ctx context.Context, _ *operation.Call, in *
 	}
 	further := diagnosis.Remarks(facts)
 	if aws.ToBool(in.Production) {
-		firstKeys, err := s.config.Trials.FirstKeys(ctx)
+		firstKeys, err := s.Trials.FirstKeys(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -63,8 +63,8 @@ func (s *Service) checkInstallation(ctx context.Context, _ *operation.Call, in *
 }
 
 // trialWarnings returns a warning for each check that was at risk in the last trials.
-func (s *Service) trialWarnings(ctx context.Context) (all []string, err error) {
-	facts, err := s.config.Trials.Last(ctx)
+func (s *DoctorService) trialWarnings(ctx context.Context) (all []string, err error) {
+	facts, err := s.Trials.Last(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (s *Service) trialWarnings(ctx context.Context) (all []string, err error) {
 	return all, err
 }
 
-func (s *Service) checks(ctx context.Context, facts diagnosis.InstallationFacts) ([]diagnosis.Check, error) {
+func (s *DoctorService) checks(ctx context.Context, facts diagnosis.InstallationFacts) ([]diagnosis.Check, error) {
 	lost, err := s.lossChecks(ctx, shownChanges)
 	return append(diagnosis.ExamineInstallation(facts), lost...), err
 }

@@ -51,8 +51,8 @@ func likeReadingUsers(row operation.Row) operation.Row {
 }
 
 // listUserActivity describes the users of the caller's account. A token is the name of the previous page's last user.
-func (s *Service) listUserActivity(ctx context.Context, c *operation.Call, in *ListUserActivityInput) (*ListUserActivityOutput, error) {
-	users, err := s.config.Identity.Entities(ctx, c.Scope.Account, identity.User)
+func (s *PeopleService) listUserActivity(ctx context.Context, c *operation.Call, in *ListUserActivityInput) (*ListUserActivityOutput, error) {
+	users, err := s.Identity.Entities(ctx, c.Scope.Account, identity.User)
 	if err != nil {
 		return nil, err
 	}
@@ -71,13 +71,13 @@ func (s *Service) listUserActivity(ctx context.Context, c *operation.Call, in *L
 		if err != nil {
 			return nil, err
 		}
-		keys, err := s.config.Identity.AccessKeys(ctx, user.Account, user.ID)
+		keys, err := s.Identity.AccessKeys(ctx, user.Account, user.ID)
 		if err != nil {
 			return nil, err
 		}
 		one := UserActivity{UserName: &user.Name, Groups: append([]string{}, user.Groups...), Administrator: &administrator}
 		for _, k := range keys {
-			if use := s.config.Identity.LastUse(k); use.Time.After(aws.ToTime(one.LastTime)) {
+			if use := s.Identity.LastUse(k); use.Time.After(aws.ToTime(one.LastTime)) {
 				one.LastTime, one.LastService = &use.Time, &use.Service
 			}
 		}
@@ -95,11 +95,11 @@ func maySeeUse(c *operation.Call, user *identity.Entity) bool {
 
 // isAdministrator evaluates the user's policies, because their names prove nothing: a boundary can limit AdministratorAccess, and
 // IAMFullAccess leads to every other permission.
-func (s *Service) isAdministrator(ctx context.Context, c *operation.Call, user *identity.Entity) (bool, error) {
+func (s *PeopleService) isAdministrator(ctx context.Context, c *operation.Call, user *identity.Entity) (bool, error) {
 	if len(user.Attached)+len(user.Inline)+len(user.Groups) == 0 {
 		return false, nil
 	}
-	p, err := s.config.Identity.PrincipalNamed(ctx, user.ARN())
+	p, err := s.Identity.PrincipalNamed(ctx, user.ARN())
 	if err != nil {
 		return false, err
 	}

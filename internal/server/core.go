@@ -252,7 +252,7 @@ func (i *core) services() []operation.Service {
 	kmsAPI.Rows = append(kmsAPI.Rows, kms.OnNoKey(i.stores.Rows())...)
 	return []operation.Service{
 		kmsAPI, i.clusters.API(), iam.API(i.identity), sts.API(i.identity, i.tokens), i.refusals.API(), i.network.API(), i.trail.API(),
-		i.tagging().API(), oauth.API(i.identity, people, i.data.Root), i.operator(people).API(),
+		i.tagging().API(), oauth.API(i.identity, people, i.data.Root), i.operator(people),
 	}
 }
 
@@ -260,19 +260,31 @@ func (i *core) tagging() *tagging.Service {
 	return tagging.New(tagging.Resources{Keys: i.keys, Clusters: i.clusters})
 }
 
-func (i *core) operator(people *sts.SignIn) *operator.Service {
-	return operator.New(operator.Config{
-		HardwareRisk: i.data.HardwareRisk, FirstRegion: i.data.Home.Region, SignIn: people,
-		FirstAccount: i.data.Home.Account, Identity: i.identity, Keys: i.keys, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Trail: i.trail,
-		Clock: &rehearsalClock{Clock: i.clock, data: i.data, horizon: i.horizon, allowed: i.common.Dev}, Horizon: i.horizon, Secrets: knownSecrets{i},
-		Backups: i.data.Backups(), Disks: i.disks, Closing: closing{i}, RootKey: i.rootKey, Trials: i.trials, Files: i.files, EarlierNodes: i.earlierNodes,
-		Database: databaseFiles{i.data.DB}, Restored: i.keysRestored, Replacer: i.replacer, ProxyWarnings: i.proxyWarnings, Graces: i.graces(),
-		LostChanges: losses{i.data},
-		Enclaves:    i.enclaves,
-		Refusals:    i.refusals,
-		Serving:     func() bool { return !i.stopping.Load() && !i.calls.isClosed() },
-		Within:      func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
-		Log:         i.common.Log,
+func (i *core) operator(people *sts.SignIn) operation.Service {
+	secrets, backups := knownSecrets{i}, i.data.Backups()
+	return operator.API(&operator.Groups{
+		Common: operator.Common{
+			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces(), Log: i.common.Log,
+			Clock: &rehearsalClock{Clock: i.clock, data: i.data, horizon: i.horizon, allowed: i.common.Dev},
+		},
+		Keys: operator.KeyService{
+			Identity: i.identity, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Trail: i.trail, Horizon: i.horizon,
+			Secrets: secrets, Enclaves: i.enclaves, Backups: backups, Database: databaseFiles{i.data.DB},
+		},
+		HSMs: operator.HSMService{Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
+		People: operator.PeopleService{
+			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets, EarlierNodes: i.earlierNodes,
+		},
+		Trail: operator.TrailService{Trail: i.trail, Trials: i.trials, Serving: func() bool { return !i.stopping.Load() && !i.calls.isClosed() }},
+		Installation: operator.InstallationService{
+			Identity: i.identity, Clusters: i.clusters, Trail: i.trail, Horizon: i.horizon,
+			Backups: backups, Closing: closing{i}, RootKey: i.rootKey, Replacer: i.replacer,
+		},
+		Doctor: operator.DoctorService{
+			Secrets: secrets, Disks: i.disks, Trials: i.trials, LostChanges: losses{i.data}, Files: i.files,
+			HardwareRisk: i.data.HardwareRisk, ProxyWarnings: i.proxyWarnings,
+			Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
+		},
 	})
 }
 
