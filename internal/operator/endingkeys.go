@@ -19,14 +19,6 @@ const (
 	endingPage = 100
 )
 
-// likeListKeys makes the row need permission for kms:ListKeys instead of an action of its own.
-func likeListKeys(row operation.Row) operation.Row {
-	row.Current = true
-	return row.WithResources(func(context.Context, *operation.Call, any) ([]operation.Resource, error) {
-		return []operation.Resource{{ARN: "*", Action: "kms:ListKeys"}}, nil
-	})
-}
-
 // listEndingKeys lists the keys of the caller's account and Region that will be unusable. A token names the last key that was examined.
 func (s *KeyService) listEndingKeys(ctx context.Context, c *operation.Call, in *ListEndingKeysInput) (*ListEndingKeysOutput, error) {
 	days, limit := cmp.Or(aws.ToInt64(in.WithinDays), endingDays), cmp.Or(aws.ToInt64(in.MaxResults), endingPage)

@@ -38,13 +38,6 @@ type KeyName struct {
 
 const historyPage = 50
 
-// likeLookupEvents makes the row need permission for cloudtrail:LookupEvents instead of an action of its own.
-func likeLookupEvents(row operation.Row) operation.Row {
-	return row.WithResources(func(context.Context, *operation.Call, any) ([]operation.Resource, error) {
-		return []operation.Resource{{ARN: "*", Action: "cloudtrail:LookupEvents"}}, nil
-	})
-}
-
 // getHistory returns the changes of resources. Those of an alias include the changes of its key.
 func (s *TrailService) getHistory(ctx context.Context, c *operation.Call, in *GetHistoryInput) (*GetHistoryOutput, error) {
 	h := cloudtrail.History{

@@ -50,10 +50,7 @@ const everyone = "*"
 
 // likeReading makes the row need the permission to read the policies of all users and roles.
 func likeReading(row operation.Row) operation.Row {
-	row.Current = true
-	return row.WithResources(func(context.Context, *operation.Call, any) ([]operation.Resource, error) {
-		return []operation.Resource{{ARN: "*", Action: "iam:GetAccountAuthorizationDetails"}}, nil
-	})
+	return needing(setCurrent(row), "iam:GetAccountAuthorizationDetails")
 }
 
 // listKeyAccess decides for the users and roles of the account, and for all others that the key's policy and grants name. A token names

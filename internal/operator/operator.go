@@ -297,7 +297,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(g.HSMs.onCluster(operation.Write("RestoreKeys", g.HSMs.restoreKeys, "ClusterId", "KeyIds", "Labels", "BackupId", "Username", "DryRun",
 			"AllowDuplicateLabels"))),
 		inAccount(g.HSMs.onCluster(operation.Read("FindLostKeys", g.HSMs.findLostKeys, "ClusterId"))),
-		inAccount(likeDescribeClusters(operation.Read("GetClusterQuotas", g.HSMs.getClusterQuotas))),
+		inAccount(needing(operation.Read("GetClusterQuotas", g.HSMs.getClusterQuotas), "cloudhsm:DescribeClusters")),
 		inAccount(g.HSMs.onHsm(operation.Write("AcceptHsmLoss", g.HSMs.acceptHsmLoss, "HsmId"))),
 		inAccount(operation.Read("GetKeyStoreSessions", g.HSMs.getKeyStoreSessions, "CustomKeyStoreId")),
 		inAccount(operation.Read("GetLastConnectionError", g.HSMs.getLastConnectionError, "CustomKeyStoreId")),
@@ -316,15 +316,15 @@ func (g *Groups) table() []operation.Row {
 		inAccount(likeReading(operation.Read("ListAdministrators", g.People.listAdministrators))),
 		inAccount(likeListRoles(operation.Read("ListTrustedEntities", g.People.listTrustedEntities, "MaxResults", "NextToken"))),
 		inAccount(operation.Read("CheckPolicy", g.Keys.checkPolicy, "PolicyType", "KeyId").WithOwnAuthorization()),
-		inAccount(likeListKeys(operation.Read("ListEndingKeys", g.Keys.listEndingKeys, "WithinDays", "MaxResults", "NextToken"))),
+		inAccount(needing(setCurrent(operation.Read("ListEndingKeys", g.Keys.listEndingKeys, "WithinDays", "MaxResults", "NextToken")), "kms:ListKeys")),
 		inAccount(setCurrent(operation.Read("FindKeys", g.Keys.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",
 			"SortBy", "MaxResults", "NextToken")).WithOwnAuthorization()),
-		inAccount(likeLookupEvents(operation.Read("GetActivity", g.Trail.getActivity))),
-		inAccount(likeLookupEvents(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"))),
-		inAccount(likeLookupEvents(operation.Read("FindEvents", g.Trail.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime",
-			"MaxResults", "NextToken"))),
+		inAccount(needing(operation.Read("GetActivity", g.Trail.getActivity), "cloudtrail:LookupEvents")),
+		inAccount(needing(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
+		inAccount(needing(operation.Read("FindEvents", g.Trail.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime",
+			"MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
 		inAccount(likeIAMToolbox(operation.Read("ExplainRefusal", g.People.explainRefusal, "AuthorizationId"))),
-		inAccount(likeLookupEvents(operation.Read("GetKeyUse", g.Trail.getKeyUse, "KeyId", "Since", "Until"))),
+		inAccount(needing(operation.Read("GetKeyUse", g.Trail.getKeyUse, "KeyId", "Since", "Until"), "cloudtrail:LookupEvents")),
 	}
 }
 
@@ -338,6 +338,16 @@ func setCurrent(row operation.Row) operation.Row {
 func whileClosed(row operation.Row) operation.Row {
 	row.WhileClosed = true
 	return row
+}
+
+// needing makes a row need permission for other actions instead of its own.
+func needing(row operation.Row, actions ...string) operation.Row {
+	return row.WithResources(func(context.Context, *operation.Call, any) (all []operation.Resource, err error) {
+		for _, action := range actions {
+			all = append(all, operation.Resource{ARN: "*", Action: action})
+		}
+		return all, nil
+	})
 }
 
 // likeIAM makes CreateAccessKey need IAM's permission, too. Otherwise callers without it could become administrators.

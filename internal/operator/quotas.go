@@ -14,10 +14,3 @@ func (s *HSMService) getClusterQuotas(context.Context, *operation.Call, *GetClus
 	q := s.Clusters.Quotas()
 	return &diagnosis.Quotas{Clusters: q.Clusters, Hsms: q.Hsms}, nil
 }
-
-// likeDescribeClusters makes the row need permission for cloudhsm:DescribeClusters instead of an action of its own.
-func likeDescribeClusters(row operation.Row) operation.Row {
-	return row.WithResources(func(context.Context, *operation.Call, any) ([]operation.Resource, error) {
-		return []operation.Resource{{ARN: "*", Action: "cloudhsm:DescribeClusters"}}, nil
-	})
-}

@@ -38,9 +38,7 @@ type Refusals interface {
 
 // likeIAMToolbox makes the row need the permissions of the two operations whose answers it combines.
 func likeIAMToolbox(row operation.Row) operation.Row {
-	return row.WithResources(func(context.Context, *operation.Call, any) ([]operation.Resource, error) {
-		return []operation.Resource{{ARN: "*", Action: "iam:GetRequestAuthorizationDetails"}, {ARN: "*", Action: "iam:GetRequestAuthorizationPolicy"}}, nil
-	})
+	return needing(row, "iam:GetRequestAuthorizationDetails", "iam:GetRequestAuthorizationPolicy")
 }
 
 func (s *PeopleService) explainRefusal(ctx context.Context, c *operation.Call, in *ExplainRefusalInput) (*ExplainRefusalOutput, error) {

@@ -45,9 +45,7 @@ const activityPage = 1000
 
 // likeReadingUsers makes the row need IAM's permissions for the same facts.
 func likeReadingUsers(row operation.Row) operation.Row {
-	return setCurrent(row).WithResources(func(context.Context, *operation.Call, any) ([]operation.Resource, error) {
-		return []operation.Resource{{ARN: "*", Action: "iam:GetAccountAuthorizationDetails"}, {ARN: "*", Action: "iam:GetAccessKeyLastUsed"}}, nil
-	})
+	return needing(setCurrent(row), "iam:GetAccountAuthorizationDetails", "iam:GetAccessKeyLastUsed")
 }
 
 // listUserActivity describes the users of the caller's account. A token is the name of the previous page's last user.
