@@ -28,7 +28,7 @@ sed -i 's/modulus_bits = 1024/modulus_bits = 2048/' *.cc pkcs11test.h
 // and answers some calls itself, so through it keyward must pass the other tests only if SoftHSM2 does.
 func TestSuite(t *testing.T) {
 	if *sources == "" {
-		t.Skip("needs the tests' source: -args -pkcs11test=DIR (CONTRIBUTING.md)")
+		t.Skip("needs the tests' source: -args -pkcs11test=DIR (conformance/softhsm/README.md)")
 	}
 	forwarded, theirs := newPeers(t)
 	own := peer{library: ownLibrary(t), pin: forwarded.pin, data: forwarded.data}

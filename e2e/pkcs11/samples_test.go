@@ -70,7 +70,7 @@ as_admin key set-attribute --filter attr.label=trusted --name trusted --value tr
 // TestAWSSamples compiles and runs AWS's sample programs for PKCS #11.
 func TestAWSSamples(t *testing.T) {
 	if *samplesDir == "" {
-		t.Skip("needs the samples' source: -args -aws-samples=DIR (CONTRIBUTING.md)")
+		t.Skip("needs the samples' source: -args -aws-samples=DIR (e2e/pkcs11/README.md)")
 	}
 	t.Parallel()
 	u := newCryptoUser(t, keywardtest.Start(t, keywardtest.Options{Binary: keywardtest.BinaryWithLibrary(t)}))

@@ -1,6 +1,6 @@
 //go:build long
 
-// Package releases checks compatibility with released versions: their data, and their commands and APIs. CONTRIBUTING.md says how to add the next one.
+// Package releases checks compatibility with released versions: their data, and their commands and APIs. README.md says how to add the next one.
 package releases
 
 import (
