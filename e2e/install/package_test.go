@@ -52,7 +52,10 @@ func TestPackage(t *testing.T) {
 	}
 
 	server.backUp(page("backup.md", "backup-timer"))
-	server.run(page("seals.md", "package-seal") + "test -s /etc/keyward/seal-options; systemctl start keyward-backup")
+	server.run(page("seals.md", "package-seal") + `test -s /etc/keyward/seal-options
+		test "$(ls /var/backups/keyward | grep --count '\.kwb$')" = 3 # the page has made a backup
+		systemctl reset-failed keyward-backup # systemd allows five starts in ten seconds
+		systemctl start keyward-backup`)
 	server.run(page("hardware.md", "device-package") + createToken)
 	server.sealInDevice("keyward", "/etc/keyward/seal-options", "--data /var/lib/keyward", "/etc/keyward/new.key")
 	server.run("systemctl start keyward-backup")
