@@ -104,7 +104,7 @@ func TestLostRootKeyOfARunningServer(t *testing.T) {
 	apitest.CheckDecrypts(t, keywardtest.Start(t, keywardtest.Options{Data: s.Data}), ciphertext)
 }
 
-// TestSealThroughAPipe checks that no trial reads a pipe, on which it would wait.
+// TestSealThroughAPipe checks that no seal check reads a pipe, on which it would wait.
 func TestSealThroughAPipe(t *testing.T) {
 	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")
@@ -115,7 +115,7 @@ func TestSealThroughAPipe(t *testing.T) {
 	s := sealShell{keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seal-passphrase-file", pipe}}), t, t.TempDir()}
 	s.says("keyward doctor", "? start unknown: the seal was not tried", "status 0")
 	if strings.Contains(apitest.Scrape(t, s.Installation), "keyward_next_start_unlocks") {
-		t.Error("the metrics have a result without a trial")
+		t.Error("the metrics have a result without a check")
 	}
 }
 
@@ -141,8 +141,8 @@ func TestDeadSealOfANode(t *testing.T) {
 	s.says(`keyward admin seal remove 2 --database "$DATABASE" --seal-passphrase-file paper && keyward doctor`, "seal 3 (passphrase) unlocks", "status 0")
 }
 
-// TestTrialWithoutTheDatabase checks that an outage is not taken for the loss of the root key.
-func TestTrialWithoutTheDatabase(t *testing.T) {
+// TestSealCheckWithoutTheDatabase checks that an outage is not taken for the loss of the root key.
+func TestSealCheckWithoutTheDatabase(t *testing.T) {
 	t.Parallel()
 	proxy := postgrestest.NewProxy(t, postgrestest.Database(t, ""), nil)
 	key := filepath.Join(t.TempDir(), "key")
@@ -157,7 +157,7 @@ func TestTrialWithoutTheDatabase(t *testing.T) {
 	defer func() { _ = i.Close() }() // its connections may be broken
 	proxy.Cut()
 	defer proxy.Mend()
-	if trial := i.TryStart(t.Context()); trial.Untried == "" {
-		t.Errorf("the trial is %+v, want none", trial)
+	if check := i.TryStart(t.Context()); check.Untried == "" {
+		t.Errorf("the check is %+v, want none", check)
 	}
 }

@@ -25,7 +25,7 @@ type InstallationFacts struct {
 // Process is what a server has found out about itself. Nodes store it as JSON.
 type Process struct {
 	Node string `json:"node,omitempty"` // its machine and address; empty for `keyward up`
-	Trial
+	SealCheck
 	Setup
 	// NewSealFlag is the flag of `keyward admin seal add` that adds the process's seal anew, or nil.
 	NewSealFlag []string `json:"newSealFlag,omitempty"`
@@ -45,8 +45,8 @@ type Process struct {
 	Late bool `json:"-"`
 }
 
-// Trial is the result of an attempt to unlock the stored root key as a start does. It has one of the four strings.
-type Trial struct {
+// SealCheck is the result of an attempt to unlock the stored root key as a start does. It has one of the four strings.
+type SealCheck struct {
 	Seal         string `json:"seal,omitempty"` // the fingerprint of the seal that unlocked it
 	Untried      string `json:"untried,omitempty"`
 	RootKeyError string `json:"rootKeyError,omitempty"` // it is missing, damaged or out of date
@@ -56,7 +56,7 @@ type Trial struct {
 }
 
 // Failed reports whether the next start would fail.
-func (t Trial) Failed() bool { return t.RootKeyError != "" || t.SealError != "" }
+func (c SealCheck) Failed() bool { return c.RootKeyError != "" || c.SealError != "" }
 
 // Seal is a seal of the root key.
 type Seal struct {
@@ -131,7 +131,7 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 	return all
 }
 
-// TriedSeals returns the seals with which a process has unlocked the root key in its last trial.
+// TriedSeals returns the seals with which a process has unlocked the root key in its last check.
 func (f InstallationFacts) TriedSeals() []Seal {
 	return slices.DeleteFunc(slices.Clone(f.Seals), func(s Seal) bool {
 		return !slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Seal == s.Fingerprint })

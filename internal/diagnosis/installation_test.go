@@ -11,9 +11,9 @@ import (
 func TestChecksOfAnInstallation(t *testing.T) {
 	now := time.Now()
 	seals := []diagnosis.Seal{{Name: "1", Fingerprint: "one"}, {Name: "2", Fingerprint: "two", Added: now.AddDate(0, 0, -1)}}
-	second := diagnosis.Process{Trial: diagnosis.Trial{Seal: "two"}}
+	second := diagnosis.Process{SealCheck: diagnosis.SealCheck{Seal: "two"}}
 	certified := func(due time.Time) diagnosis.Process {
-		return diagnosis.Process{Trial: second.Trial, CertificateEnd: due.AddDate(0, 0, 14), CertificateDue: due}
+		return diagnosis.Process{SealCheck: second.SealCheck, CertificateEnd: due.AddDate(0, 0, 14), CertificateDue: due}
 	}
 	for name, c := range map[string]struct {
 		process  diagnosis.Process
@@ -22,7 +22,7 @@ func TestChecksOfAnInstallation(t *testing.T) {
 		optional bool
 	}{
 		"a silent node":                  {diagnosis.Process{Late: true}, nil, diagnosis.StateUnknown, false},
-		"a seal that was removed since":  {diagnosis.Process{Trial: diagnosis.Trial{Seal: "gone"}}, nil, diagnosis.StateUnknown, false},
+		"a seal that was removed since":  {diagnosis.Process{SealCheck: diagnosis.SealCheck{Seal: "gone"}}, nil, diagnosis.StateUnknown, false},
 		"a listed seal that is untried":  {second, &diagnosis.LastFile{Seals: []string{"one"}}, diagnosis.StateAtRisk, false},
 		"a passphrase of its own":        {second, &diagnosis.LastFile{Seals: []string{"one"}, OwnPassphrase: true}, diagnosis.StateUnknown, true},
 		"unrecorded, after the new seal": {second, &diagnosis.LastFile{Time: now}, diagnosis.StateUnknown, true},

@@ -23,7 +23,7 @@ func ChangeLostSeals(ctx context.Context, c Config, earlier *rootkey.Seals, chan
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	_, unusable := earlier.Key().Reopen(stored)
-	if err = i.requireFit(ctx, earlier); errors.Is(err, rootkey.ErrLacksSecret) {
+	if err = i.switchRootKey(ctx, earlier); errors.Is(err, rootkey.ErrLacksSecret) {
 		err = errors.New("the backup is from before the last rotation of the root key, or of another installation")
 	}
 	if d, ok := i.place.(directory); ok && unusable != nil && err == nil {

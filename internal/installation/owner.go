@@ -48,8 +48,8 @@ func ownerSessionOfNodes(ctx context.Context, c Config) (session aws.Credentials
 	if err != nil {
 		return session, err
 	}
-	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: func() time.Time { return time.Now().Add(offset) }})
-	if err := i.ReadFirstAccount(ctx, accounts); err != nil {
+	accounts, err := i.openAccounts(ctx, func() time.Time { return time.Now().Add(offset) })
+	if err != nil {
 		return session, err
 	}
 	return i.OwnerSession(ctx, accounts)

@@ -111,11 +111,17 @@ func (i *Installation) CreateAdministratorKey(ctx context.Context) (created bool
 
 // recoverAlone is recover in a process that is not a server.
 func (i *Installation) recoverAlone(ctx context.Context, r RecoveryRequest) (*recovered, error) {
-	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: time.Now})
-	if err := i.ReadFirstAccount(sqlstore.WithoutChecks(ctx), accounts); err != nil {
+	accounts, err := i.openAccounts(sqlstore.WithoutChecks(ctx), time.Now)
+	if err != nil {
 		return nil, err
 	}
 	return i.recover(ctx, accounts, r)
+}
+
+// openAccounts opens the accounts in a process that is not a server, and reads the first one into i.Home.
+func (i *Installation) openAccounts(ctx context.Context, now func() time.Time) (*identity.Service, error) {
+	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: now})
+	return accounts, i.ReadFirstAccount(ctx, accounts)
 }
 
 // recover creates an access key of the account's root user. In a data directory, a key of the first account also replaces the one for

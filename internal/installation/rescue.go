@@ -31,7 +31,7 @@ var ErrNoRescue = errors.New("no keyward runs here whose seal fails")
 const rescuePrefix = "rescue\n"
 
 // rescueTimeout limits a request, in which the server tries its own seal and makes the new one.
-const rescueTimeout = 3 * trialTimeout
+const rescueTimeout = 3 * sealCheckTimeout
 
 // rescueRequest has one member besides Node, or none to ask whether the server would add a seal. The command reads files itself, because a service
 // may not see them.
@@ -172,11 +172,11 @@ func (i *Installation) rescue(ctx context.Context, r rescueRequest) (done Rescue
 	if r.File {
 		return i.rescueFile(ctx)
 	}
-	trial := i.TryStart(ctx)
-	if err := ctx.Err(); err != nil { // the server is ending, and has cut the trial short
+	check := i.TryStart(ctx)
+	if err := ctx.Err(); err != nil { // the server is ending, and has cut the check short
 		return done, err
 	}
-	done.Needed = trial.SealError != ""
+	done.Needed = check.SealError != ""
 	if !done.Needed || r.Key == nil && r.Passphrase == nil && r.URI == "" {
 		return done, nil
 	}
@@ -184,7 +184,7 @@ func (i *Installation) rescue(ctx context.Context, r rescueRequest) (done Rescue
 	if err != nil {
 		return done, err
 	}
-	if err := i.recordRescue(ctx, sealer.Kind(), trial.SealError); err != nil {
+	if err := i.recordRescue(ctx, sealer.Kind(), check.SealError); err != nil {
 		return done, err
 	}
 	for err = fault.ErrConflict; errors.Is(err, fault.ErrConflict); {
@@ -200,7 +200,7 @@ func (i *Installation) rescue(ctx context.Context, r rescueRequest) (done Rescue
 
 // rescueFile writes RootKeyFile from the database's spare, if it is unusable. The former file may be another installation's, so it stays.
 func (i *Installation) rescueFile(ctx context.Context) (done Rescued, err error) {
-	_, cause := i.CurrentSeals(ctx) // a trial could cost a try of a PIN
+	_, cause := i.CurrentSeals(ctx) // a check could cost a try of a PIN
 	if done.Needed = cause != nil && i.Node == nil; !done.Needed {
 		return done, nil
 	}

@@ -79,7 +79,7 @@ func (i *Installation) CurrentSeals(ctx context.Context) (*rootkey.Seals, error)
 // It returns the seals that open the new secret. With adopt, the rotation proves all records as they are, unless proofs are demanded already.
 func (i *Installation) RotateRootKey(ctx context.Context, adopt bool) (*rootkey.Seals, error) {
 	if i.Node != nil { // the HSMs of 0.4.0 accept any copy of the installation, and its nodes accept rows under older secrets
-		if runs, err := i.Node.RunsWithoutTrial(ctx); err != nil {
+		if runs, err := i.Node.RunsWithoutSelfCheck(ctx); err != nil {
 			return nil, err
 		} else if runs {
 			return nil, ErrEarlierNodes

@@ -40,8 +40,8 @@ const (
 	RestoreSetting = "restore"
 	// RestoredKeysSetting has the cluster whose keys were restored last. Other nodes take inventories when it is stored.
 	RestoredKeysSetting = "restored keys"
-	// TrialRoundSetting has a number. When it changes, all nodes try their seals.
-	TrialRoundSetting = "trial round"
+	// CheckRoundSetting has a number. When it changes, all nodes try their seals.
+	CheckRoundSetting = "trial round"
 	// LossesSetting has the changes that the nodes' database has lost. It is missing before the first loss.
 	LossesSetting = "lost changes"
 	// EnclaveRootsSetting has the roots that are trusted for attestation documents, in DER. It is missing if there are none.

@@ -66,7 +66,7 @@ func RestoreRootKey(ctx context.Context, c Config, earlier *rootkey.Seals) (r Re
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	repaired, err := i.openSpare(ctx, earlier.Key(), sealer)
-	if present != nil && i.requireFit(ctx, present) == nil && (repaired == nil || present.Follows(repaired)) {
+	if present != nil && i.switchRootKey(ctx, present) == nil && (repaired == nil || present.Follows(repaired)) {
 		return RestoredRootKey{Seals: present.List()}, nil
 	}
 	if r.NoSpare = repaired == nil && err == nil; r.NoSpare {
@@ -96,11 +96,11 @@ func (i *Installation) openSpare(ctx context.Context, earlier *rootkey.Ring, sea
 	}
 	content, err := earlier.OpenSpare(spare)
 	if err != nil {
-		return nil, nil // the spare is damaged, or requireFit rejects this root key
+		return nil, nil // the spare is damaged, or switchRootKey rejects this root key
 	}
 	seals, err := rootkey.OpenSeals(content, sealer)
 	if err == nil {
-		err = i.requireFit(ctx, seals)
+		err = i.switchRootKey(ctx, seals)
 	}
 	switch {
 	case errors.Is(err, rootkey.ErrLacksSecret):
@@ -113,7 +113,7 @@ func (i *Installation) openSpare(ctx context.Context, earlier *rootkey.Ring, sea
 
 // reseal returns an earlier root key with one seal, if it fits the database. Its own seals may have been removed since.
 func (i *Installation) reseal(ctx context.Context, earlier *rootkey.Seals, sealer rootkey.Sealer) (*rootkey.Seals, error) {
-	if err := i.requireFit(ctx, earlier); err != nil {
+	if err := i.switchRootKey(ctx, earlier); err != nil {
 		return nil, err
 	}
 	content, err := earlier.Replace(sealer)
@@ -123,8 +123,8 @@ func (i *Installation) reseal(ctx context.Context, earlier *rootkey.Seals, seale
 	return rootkey.OpenSeals(content, sealer)
 }
 
-// requireFit returns an error unless a root key has the database's current secret, and opens a sealed value in it.
-func (i *Installation) requireFit(ctx context.Context, seals *rootkey.Seals) error {
+// switchRootKey replaces i.Root, also if it fails. It fails unless the key has the database's current secret, and opens a sealed value in it.
+func (i *Installation) switchRootKey(ctx context.Context, seals *rootkey.Seals) error {
 	i.Root = seals.Key()
 	if err := i.DB.UseRootKey(ctx, i.Root); err != nil {
 		return err

@@ -92,7 +92,7 @@ func (s *DoctorService) warnings(ctx context.Context, c *operation.Call) ([]stri
 		return all, err
 	}
 	all = append(append(all, s.groups.People.signInWarnings(ctx)...), s.ProxyWarnings()...)
-	failing, err := s.trialWarnings(ctx)
+	failing, err := s.selfCheckWarnings(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -107,8 +107,8 @@ type PeopleService struct {
 // TrailService has the operations on events.
 type TrailService struct {
 	*Common
-	Trail  Trail
-	Trials Trials
+	Trail      Trail
+	SelfChecks SelfChecks
 	// Serving reports false when the process stops or the installation is closed. Calls that wait for news then return.
 	Serving func() bool
 }
@@ -132,7 +132,7 @@ type DoctorService struct {
 	*Common
 	Secrets     KnownSecrets
 	Disks       Disks
-	Trials      Trials
+	SelfChecks  SelfChecks
 	LostChanges LostChanges
 	Files       Files
 	// HardwareRisk returns a warning if only TPMs and devices unlock the root key, or "".

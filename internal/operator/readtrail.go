@@ -49,7 +49,7 @@ func (s *TrailService) readTrail(ctx context.Context, c *operation.Call, in *Rea
 	if err != nil {
 		return nil, err
 	}
-	s.Trials.NoteEventsRead()
+	s.SelfChecks.NoteEventsRead()
 	c.Event.Additional.Add("records", len(page.Records))
 	return &ReadTrailOutput{append([]string{}, page.Records...), append([]string{}, page.Notices...), &page.Position, &page.More}, nil
 }

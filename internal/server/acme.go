@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"sync"
 	"time"
 
+	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
 	"keyward/internal/endpointcert"
 	"keyward/internal/nodes/lease"
@@ -28,7 +28,7 @@ func (i *core) openACME(ctx context.Context) (err error) {
 
 // acmeTLS returns the configuration of an endpoint that also answers the CA's checks.
 func (i *core) acmeTLS() *tls.Config {
-	config := tlsConfig(i.noteServed(i.acme.Certificate))
+	config := tlsConfig(endpointcert.NoteServed(i.acme.Certificate, i.servedFile, i.common.Log))
 	config.GetConfigForClient = i.acme.Challenge
 	return config
 }
@@ -53,21 +53,16 @@ func (i *core) startACME(ctx context.Context) {
 	if i.acme == nil {
 		return
 	}
-	settled := make(chan struct{})
-	settle := sync.OnceFunc(func() { close(settled) })
-	i.background(i.work.whileOpen(func(ctx context.Context) { i.acme.Run(ctx, i.orderAlone, i.common.Log, settle) }))
+	waiting, settle := context.WithCancel(ctx)
+	defer settle()
+	i.background(i.work.WhileOpen(func(ctx context.Context) { i.acme.Run(ctx, i.kind.orderAlone, i.common.Log, settle) }))
 	if !i.acme.Usable() {
 		i.common.Progress("getting a certificate by ACME", 0)
-		ctx, cancel := context.WithTimeout(ctx, firstCertificateTimeout)
-		defer cancel()
-		awaitClose(ctx, settled)
+		delay.Sleep(waiting, firstCertificateTimeout)
 	}
 }
 
 // orderAlone is an endpointcert.Exclusive. A node holds the lease only during an order, because each node orders for its own flags.
-func (i *core) orderAlone(ctx context.Context, order func(context.Context) error) error {
-	if i.data.Node == nil {
-		return order(ctx)
-	}
-	return lease.Do(ctx, leasesOnTime{i.data.Node.Leases(), i.horizon}, i.common.Log, "certificate", order)
+func (n *node) orderAlone(ctx context.Context, order func(context.Context) error) error {
+	return lease.Do(ctx, n.horizon.Leases(), n.common.Log, "certificate", order)
 }

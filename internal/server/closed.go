@@ -52,7 +52,7 @@ func (c closing) Close(ctx context.Context, event *audit.Event) error {
 		return err
 	}
 	if since == "" { // otherwise all other nodes would refuse calls while the closing waits for the end of a grace
-		if err := c.requireNoSilentNode(ctx, "The installation was not closed"); err != nil {
+		if err := c.kind.requireNoSilentNode(ctx, "The installation was not closed"); err != nil {
 			return err
 		}
 	}
@@ -62,9 +62,9 @@ func (c closing) Close(ctx context.Context, event *audit.Event) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	err = c.awaitClosed(limited, since)
+	err = c.kind.awaitClosed(limited, since)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		if err := c.requireNoSilentNode(ctx, "The installation is closed, but not at all nodes"); err != nil {
+		if err := c.kind.requireNoSilentNode(ctx, "The installation is closed, but not at all nodes"); err != nil {
 			return err
 		}
 		return fault.New("InvalidStateException", "The installation is closed, but calls that began before have not ended, a node has not sent "+
@@ -73,12 +73,14 @@ func (c closing) Close(ctx context.Context, event *audit.Event) error {
 	return err
 }
 
+// AbandonedJournals implements operator.Closing.
+func (c closing) AbandonedJournals(ctx context.Context) ([]string, error) {
+	return c.kind.abandonedJournals(ctx)
+}
+
 // requireNoSilentNode returns an exception that begins with outcome if a node may answer calls in its grace.
-func (c closing) requireNoSilentNode(ctx context.Context, outcome string) error {
-	if c.data.Node == nil {
-		return nil
-	}
-	silent, err := c.data.Node.SilentNodes(ctx)
+func (n *node) requireNoSilentNode(ctx context.Context, outcome string) error {
+	silent, err := n.data.Node.SilentNodes(ctx)
 	if err != nil || len(silent) == 0 {
 		return err
 	}
@@ -95,19 +97,19 @@ func (c closing) requireNoSilentNode(ctx context.Context, outcome string) error 
 // begins again if that happens before it has their clusters, and later only the old HSMs have the password. HSMs are replaced and backed up, which
 // the backup needs; the new installation has other HSMs. Records that are too old are deleted in both installations.
 func (i *core) closeHere(ctx context.Context) error {
-	if !i.calls.isClosed() {
+	if !i.calls.IsClosed() {
 		i.common.Log.Warn("closing the installation, because it moves; keyward admin reopen opens it again")
 	}
-	if err := i.calls.close(ctx); err != nil {
+	if err := i.calls.Close(ctx); err != nil {
 		return err
 	}
-	if err := i.work.close(ctx); err != nil {
+	if err := i.work.Close(ctx); err != nil {
 		return err
 	}
 	if _, err := i.clusters.FollowClosing(ctx); err != nil {
 		return err
 	}
-	if err := i.awaitJournal(ctx); err != nil {
+	if err := i.kind.awaitJournal(ctx); err != nil {
 		return err
 	}
 	return i.trail.CatchUp(ctx)
@@ -118,7 +120,7 @@ const reopenTimeout = 3 * time.Second
 
 // openHere serves calls again.
 func (i *core) openHere() {
-	if i.calls.isClosed() {
+	if i.calls.IsClosed() {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 		defer cancel()
 		if _, err := i.clusters.FollowClosing(ctx); err != nil {
@@ -126,12 +128,12 @@ func (i *core) openHere() {
 		}
 		i.common.Log.Info("the installation is open again")
 	}
-	i.work.open()
-	i.calls.open()
+	i.work.Open()
+	i.calls.Open()
 }
 
-// awaitNodes waits until all nodes have closed, also this one.
-func (n *node) awaitNodes(ctx context.Context, closing string) error {
+// awaitClosed waits until all nodes have closed, also this one.
+func (n *node) awaitClosed(ctx context.Context, closing string) error {
 	for {
 		left, err := n.data.Node.Unconfirmed(ctx, closing)
 		if err != nil || left == 0 {

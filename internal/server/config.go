@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/api/wire/forwarded"
 	"keyward/internal/api/xks"
+	"keyward/internal/api/xks/xksnetwork"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
 	"keyward/internal/services/identity"
@@ -194,7 +195,7 @@ func (c *Common) validate() error {
 	if c.issuerHosts, err = oidc.ParseHosts(c.IssuerHosts); err != nil {
 		return fmt.Errorf("--issuer-hosts: %w", err)
 	}
-	if c.proxies, err = c.readProxies(); err != nil {
+	if c.proxies, err = xksnetwork.Read(c.XKSRoutes, c.XKSCA, c.XKSTimeout, c.Log); err != nil {
 		return err
 	}
 	_, err = c.quotas()

@@ -2,11 +2,7 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"net"
-	"net/http"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -20,13 +16,19 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/clock"
 	"keyward/internal/base/delay"
+	"keyward/internal/base/loglimit"
 	"keyward/internal/console"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
+	"keyward/internal/installation/door"
+	"keyward/internal/installation/horizon"
+	"keyward/internal/installation/losses"
+	"keyward/internal/installation/selfcheck"
 	"keyward/internal/nodes/preload"
 	"keyward/internal/operator"
 	"keyward/internal/server/metrics"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/cloudhsm/fleet"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/iamtoolbox"
 	"keyward/internal/services/identity"
@@ -46,25 +48,23 @@ import (
 // closed in the reverse order of their opening.
 type core struct {
 	common  *Common
+	kind    kind
 	quotas  quotas
 	closers []func() error
 	failed  chan error // see fail
-	// alone runs work that only one process may do, until the installation closes. Each kind of work has a name.
-	alone func(name string, run func(context.Context))
 	// tidying has the functions that delete old records. They run every minute.
 	tidying []func(context.Context) error
 
 	data         *installation.Installation
 	hsms         hsms
 	clock        *clock.Clock
-	horizon      *horizon
+	horizon      *horizon.Keeper
 	disks        operator.Disks
 	dirs         []installation.Dir // whose disks this process watches
-	rootKey      *rootKey
+	rootKey      *installation.RootKeeper
 	replacer     *replacer
-	sealWatch    *sealWatch
-	trials       *trials
-	badRecords   *badRecords
+	selfCheck    *selfcheck.Checker
+	badRecords   *selfcheck.BadRecords
 	trail        *cloudtrail.Service
 	identity     *identity.Service
 	tokens       *oidc.Verifier
@@ -75,11 +75,12 @@ type core struct {
 	sharedStores *keystore.Shared // nil if only this process manages key stores
 	keys         *kms.Service
 	defaultStore *material.DefaultStore
-	enclaves     *enclaveRoots
+	enclaves     *installation.EnclaveRoots
 	handler      *wire.Handler
 	server       *httpserver.Server // nil before the endpoint is open
 	metrics      *metrics.Metrics
 	machines     operator.Machines // nil if the HSMs run on this machine
+	graces       operator.Graces   // nil unless the installation has nodes
 	host         string            // ID of this machine, if it is one of machines
 	draining     atomic.Bool       // the process is about to end, and still serves requests
 	joining      atomic.Bool       // the machine's HSMs are not in step with their clusters yet
@@ -94,21 +95,32 @@ type core struct {
 
 	stopping atomic.Bool // the endpoint is closed, and only requests in progress are served
 
-	calls *door // lets API calls in
-	work  *door // lets background work in that changes data
-	// awaitClosed waits until no process of the installation serves calls. closing is the value of installation.ClosedSetting.
-	awaitClosed func(ctx context.Context, closing string) error
+	calls *door.Door // lets API calls in
+	work  *door.Door // lets background work in that changes data
 
 	files operator.Files
 
-	endpoint    Endpoint
-	certificate *endpointcert.Files // of the endpoint; nil unless the operator provides it
-	acme        *endpointcert.ACME  // replaces certificate; nil unless the operator uses ACME
-	address     netip.AddrPort      // of the endpoint's listener
-	dial        string              // the address at which this process reaches its endpoint
-	secure      bool                // the endpoint needs TLS
+	endpoint   Endpoint
+	servedFile string             // the path of installation.ServedFile; empty on a node
+	acme       *endpointcert.ACME // replaces Common.tlsFiles; nil unless the operator uses ACME
+	address    netip.AddrPort     // of the endpoint's listener
+	dial       string             // the address at which this process reaches its endpoint
+	secure     bool               // the endpoint needs TLS
 
-	selfSigned atomic.Pointer[selfSigned] // nil without --tls-self-signed
+	selfSigned atomic.Pointer[endpointcert.SelfSigned] // nil without --tls-self-signed
+}
+
+// kind is the difference between `keyward up` (standalone) and `keyward serve` (node), for the parts that they share.
+type kind interface {
+	// alone runs work that only one process may do, until the installation closes. Each kind of work has a name.
+	alone(name string, run func(context.Context))
+	orderAlone(ctx context.Context, order func(context.Context) error) error
+	earlierNodes(context.Context) (bool, error)
+	requireNoSilentNode(ctx context.Context, outcome string) error
+	// awaitClosed waits until no process of the installation serves calls. closing is the value of installation.ClosedSetting.
+	awaitClosed(ctx context.Context, closing string) error
+	awaitJournal(context.Context) error
+	abandonedJournals(context.Context) ([]string, error)
 }
 
 // hsms runs the HSMs of an installation.
@@ -117,14 +129,14 @@ type hsms interface {
 	operator.HSMs
 }
 
-func newCore(c *Common) (*core, error) {
+func newCore(c *Common, k kind) (*core, error) {
 	limited, err := c.quotas()
 	if err != nil {
 		return nil, err
 	}
-	i := &core{common: c, quotas: limited, metrics: metrics.New(), secure: c.hasCertificate(), failed: make(chan error, 1)}
-	i.calls, i.work = newDoor(), newDoor()
-	i.readyLog = checkLog(c.Log)
+	i := &core{common: c, kind: k, quotas: limited, metrics: metrics.New(), secure: c.hasCertificate(), failed: make(chan error, 1)}
+	i.calls, i.work = door.New(), door.New()
+	i.readyLog = loglimit.New(c.Log)
 	i.changes = console.NewChanges(func() time.Time { return i.clock.Now() }) // the clock opens later
 	return i, nil
 }
@@ -139,7 +151,9 @@ func (i *core) openData(ctx context.Context, c installation.Config, o installati
 		return err
 	}
 	i.onClose(i.data.Close)
-	i.watchRecords()
+	i.badRecords = selfcheck.WatchRecords(i.data, i.common.Log, i.calls.IsClosed)
+	i.kind.alone("records", i.badRecords.Search)
+	i.metrics.AddBadRecords(i.badRecords.Count)
 	return nil
 }
 
@@ -155,11 +169,13 @@ func (i *core) background(run func(context.Context)) {
 	})
 }
 
-// serve runs s on l. It stops the installation if s fails.
-func (i *core) serve(s interface{ Serve(l net.Listener) error }, l net.Listener) {
-	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		i.fail(fmt.Errorf("serving %s: %w", l.Addr(), err))
-	}
+// every calls run in the background, after each pause of the given length.
+func (i *core) every(pause time.Duration, run func(context.Context)) {
+	i.background(func(ctx context.Context) {
+		for delay.Sleep(ctx, pause) {
+			run(ctx)
+		}
+	})
 }
 
 // fail stops the installation with err. It does not block: only the first error is returned.
@@ -177,25 +193,36 @@ func (i *core) openIdentity() {
 		Store: i.data.DB.Identity(), Sealer: i.data.Root, Now: time.Now, TakesGuessable: i.common.Dev, AbsentAccounts: i.common.Dev, Log: i.common.Log,
 		FirstAccount: func() string { return i.data.Home.Account },
 	})
-	i.background(i.work.whileOpen(func(ctx context.Context) {
+	i.background(i.work.WhileOpen(func(ctx context.Context) {
 		i.identity.Run(ctx, func(err error) { i.common.Log.Error("storing the last uses of access keys failed", "error", err) })
 	}))
 	i.openIssuers()
 	i.refusals = iamtoolbox.New(iamtoolbox.Config{Store: i.data.DB.Refusals(), Now: i.clock.Now})
-	i.background(i.work.whileOpen(func(ctx context.Context) {
+	i.background(i.work.WhileOpen(func(ctx context.Context) {
 		i.refusals.Run(ctx, func(err error) { i.common.Log.Error("storing explanations of refusals failed", "error", err) })
 	}))
 	i.tidying = append(i.tidying, i.identity.Purge, i.refusals.Purge)
+}
+
+// openFleet runs HSMs on this machine. The caller sets the parts of c that only its command has.
+func (i *core) openFleet(c fleet.Config) (*fleet.Fleet, error) {
+	c.Settings, c.Backups, c.PlatformSecret = i.data.DB, i.data.DB.CloudHSM(), i.data.PlatformSecret
+	c.Closed, c.RequireRelease, c.Now, c.Log = i.isClosed, i.requireRelease, i.clock.Now, i.common.Log
+	processes, err := fleet.New(c)
+	if err == nil {
+		i.onClose(processes.Close)
+	}
+	return processes, err
 }
 
 // openClusters opens the API of clusters, whose HSMs are in i.hsms.
 func (i *core) openClusters(authority *cloudhsm.Authority) {
 	i.clusters = cloudhsm.New(cloudhsm.Config{
 		Store: i.data.DB.CloudHSM(), Network: i.network, Fleet: i.hsms, Authority: authority,
-		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.waitFrom, Log: i.common.Log,
+		Quotas: i.quotas.hsms, PrincipalID: i.identity.UniqueID, Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.WaitFrom, Log: i.common.Log,
 	})
 	i.clock.OnMove(i.clusters.Wake)
-	i.alone("clusters", i.clusters.Run)
+	i.kind.alone("clusters", i.clusters.Run)
 }
 
 func (i *core) openKeyStores(ctx context.Context) error {
@@ -213,19 +240,37 @@ func (i *core) openKeyStores(ctx context.Context) error {
 	return i.stores.Start(ctx)
 }
 
+// keysRestored makes the key store on a cluster notice restored keys: in this process before it returns, and in other nodes a moment later.
+func (i *core) keysRestored(ctx context.Context, clusterID string) error {
+	if err := i.stores.TakeInventoryOf(ctx, clusterID); err != nil {
+		return err
+	}
+	i.changes.Note(console.Keys)
+	return i.data.DB.PutSetting(ctx, installation.RestoredKeysSetting, []byte(clusterID))
+}
+
 func (i *core) openKeys(context.Context) error {
 	i.quotas.requests.ExemptSetup(i.data.Home.Account)
 	i.defaultStore = material.NewDefaultStore(i.data.Root)
-	i.enclaves = newEnclaveRoots(i.data, i.common.Dev)
+	i.enclaves = i.data.EnclaveRoots(i.common.Dev)
 	i.keys = kms.New(kms.Config{
-		Store: i.data.DB.KMS(), Root: i.data.Root, Directory: i.identity, Default: i.defaultStore, Stores: i.stores, EnclaveRoots: i.enclaves.trusted,
-		Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.waitFrom, Log: i.common.Log, Settle: i.common.SettleTime,
+		Store: i.data.DB.KMS(), Root: i.data.Root, Directory: i.identity, Default: i.defaultStore, Stores: i.stores, EnclaveRoots: i.enclaves.Trusted,
+		Now: i.clock.Now, Horizon: i.horizon.Time, WaitFrom: i.horizon.WaitFrom, Log: i.common.Log, Settle: i.common.SettleTime,
 		Limits: i.quotas.limits, Requests: i.quotas.requests, AbsentAccounts: i.common.Dev, LocalStackTags: i.common.Dev,
 	})
 	i.clock.OnMove(i.keys.Life.Wake)
-	i.alone("keys", i.work.whileOpen(i.keys.Life.Run))
-	i.alone("tidy", i.tidy)
-	i.alone("purge", i.keepPurging)
+	i.kind.alone("keys", i.work.WhileOpen(i.keys.Life.Run))
+	i.kind.alone("tidy", i.tidy)
+	i.kind.alone("purge", i.data.KeepPurging)
+	return nil
+}
+
+// keepRootKey starts rotations of the root key. dir is for installation.KnownSealsFile.
+func (i *core) keepRootKey(ctx context.Context, dir installation.Dir) (err error) {
+	if i.rootKey, err = i.data.OpenRootKeeper(ctx, dir); err != nil {
+		return err
+	}
+	i.kind.alone("root", i.work.WhileOpen(i.rootKey.Run))
 	return nil
 }
 
@@ -264,52 +309,33 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 	secrets, backups := knownSecrets{i}, i.data.Backups()
 	return operator.API(&operator.Groups{
 		Common: operator.Common{
-			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces(), Log: i.common.Log,
-			Clock: &rehearsalClock{Clock: i.clock, data: i.data, horizon: i.horizon, allowed: i.common.Dev},
+			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces, Log: i.common.Log,
+			Clock: &horizon.RehearsalClock{Clock: i.clock, Horizon: i.horizon, Allowed: i.common.Dev},
 		},
 		Keys: operator.KeyService{
 			Identity: i.identity, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Trail: i.trail, Horizon: i.horizon,
-			Secrets: secrets, Enclaves: i.enclaves, Backups: backups, Database: databaseFiles{i.data.DB},
+			Secrets: secrets, Enclaves: i.enclaves, Backups: backups, Database: installation.DatabaseFiles{DB: i.data.DB},
 		},
 		HSMs: operator.HSMService{Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
 		People: operator.PeopleService{
-			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets, EarlierNodes: i.earlierNodes,
+			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets, EarlierNodes: i.kind.earlierNodes,
 		},
-		Trail: operator.TrailService{Trail: i.trail, Trials: i.trials, Serving: func() bool { return !i.stopping.Load() && !i.calls.isClosed() }},
+		Trail: operator.TrailService{Trail: i.trail, SelfChecks: i.selfCheck, Serving: func() bool { return !i.stopping.Load() && !i.calls.IsClosed() }},
 		Installation: operator.InstallationService{
 			Identity: i.identity, Clusters: i.clusters, Trail: i.trail, Horizon: i.horizon,
 			Backups: backups, Closing: closing{i}, RootKey: i.rootKey, Replacer: i.replacer,
 		},
 		Doctor: operator.DoctorService{
-			Secrets: secrets, Disks: i.disks, Trials: i.trials, LostChanges: losses{i.data}, Files: i.files,
+			Secrets: secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,
 			HardwareRisk: i.data.HardwareRisk, ProxyWarnings: i.proxyWarnings,
 			Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
 		},
 	})
 }
 
-// graces returns nil unless the installation has nodes.
-func (i *core) graces() operator.Graces {
-	if i.data.Node == nil {
-		return nil
-	}
-	return i.data.Node
-}
-
-// earlierNodes reports whether a node of a release up to 0.4.0 runs.
-func (i *core) earlierNodes(ctx context.Context) (bool, error) {
-	if i.data.Node == nil {
-		return false, nil
-	}
-	if n, err := i.data.Node.EarlierNodes(ctx); err != nil || n > 0 { // before 0.4.0
-		return n > 0, err
-	}
-	return i.data.Node.RunsWithoutTrial(ctx)
-}
-
 // requireRelease implements fleet.Config.RequireRelease. It waits for the end of an upgrade, during which earlier nodes may have to restart.
 func (i *core) requireRelease(ctx context.Context, release int) (bool, error) {
-	if earlier, err := i.earlierNodes(ctx); earlier || err != nil {
+	if earlier, err := i.kind.earlierNodes(ctx); earlier || err != nil {
 		return false, err
 	}
 	err := i.data.DB.RequireHSMRelease(ctx, release)
@@ -318,8 +344,8 @@ func (i *core) requireRelease(ctx context.Context, release int) (bool, error) {
 
 func (i *core) openHandler(context.Context) (err error) {
 	i.metrics.AddServices(metrics.Services{
-		DB: i.data.DB, Stores: i.stores, Clusters: i.clusters, Keys: i.keys, Backups: i.data.Backups(), Secrets: knownSecrets{i}, Lost: losses{i.data},
-		Clock: i.clock, Outvoted: i.horizon.outvoted.Load, Closed: i.calls.isClosed, Log: checkLog(i.common.Log),
+		DB: i.data.DB, Stores: i.stores, Clusters: i.clusters, Keys: i.keys, Backups: i.data.Backups(), Secrets: knownSecrets{i}, Lost: losses.Reports{Data: i.data},
+		Clock: i.clock, Outvoted: i.horizon.Outvoted, Closed: i.calls.IsClosed, Log: loglimit.New(i.common.Log),
 	})
 	i.handler, err = wire.New(wire.Config{
 		Services:      i.services(),
@@ -336,7 +362,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		Overloaded:    i.metrics.ObserveOverload,
 	})
 	if err == nil {
-		i.background(i.work.whileOpen(i.handler.SummarizeFloods))
+		i.background(i.work.WhileOpen(i.handler.SummarizeFloods))
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -76,10 +77,10 @@ func (i *standalone) listen(ctx context.Context) error {
 		if err := i.trustACME(); err != nil {
 			return errors.Join(err, l.Close())
 		}
-	} else if i.certificate != nil {
-		i.ownTLS = trusting(i.certificate.Roots())
+	} else if i.common.tlsFiles != nil {
+		i.ownTLS = trusting(i.common.tlsFiles.Roots())
 	}
-	if err := i.trials.start(ctx); err != nil {
+	if err := i.startSelfCheck(ctx); err != nil {
 		return errors.Join(err, l.Close())
 	}
 	i.serveOn(l)
@@ -109,12 +110,12 @@ func (i *core) usePort(l net.Listener) net.Listener {
 		i.endpoint.URL = "https://" + net.JoinHostPort(i.acme.HostName(), port)
 		return tls.NewListener(l, i.acmeTLS())
 	}
-	if i.certificate = i.common.tlsFiles; i.certificate == nil {
+	if i.common.tlsFiles == nil {
 		return l
 	}
-	i.metrics.AddCertificate(i.certificate)
-	i.endpoint.URL = "https://" + net.JoinHostPort(i.certificate.HostName(host), port)
-	return tls.NewListener(l, tlsConfig(i.noteServed(i.certificate.Certificate)))
+	i.metrics.AddCertificate(i.common.tlsFiles)
+	i.endpoint.URL = "https://" + net.JoinHostPort(i.common.tlsFiles.HostName(host), port)
+	return tls.NewListener(l, tlsConfig(endpointcert.NoteServed(i.common.tlsFiles.Certificate, i.servedFile, i.common.Log)))
 }
 
 // newServer returns a server that passes requests to routes. It runs onShutdown when it ends.
@@ -126,7 +127,7 @@ func (c *Common) newServer(routes http.Handler, onShutdown ...func()) *httpserve
 		WriteTimeout:      answerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
-		ErrorLog:          errorLog(c.Log),
+		ErrorLog:          slog.NewLogLogger(c.Log.Handler(), slog.LevelWarn),
 	}
 	for _, f := range onShutdown {
 		h.RegisterOnShutdown(f)
@@ -141,7 +142,11 @@ func (i *core) serveOn(l net.Listener) {
 	s := i.common.newServer(i.routes(), i.changes.Close)
 	i.limitConnections(s)
 	i.server = s
-	go i.serve(s, l)
+	go func() {
+		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			i.fail(fmt.Errorf("serving %s: %w", l.Addr(), err))
+		}
+	}()
 	i.onClose(i.finishRequests)
 }
 
@@ -169,18 +174,20 @@ func local(listener netip.AddrPort) netip.AddrPort {
 // selfSign issues the endpoint's certificates and chooses URLs that they are valid for.
 func (i *standalone) selfSign(ctx context.Context, listener netip.AddrPort) (*tls.Config, error) {
 	names, addresses := i.config.names()
-	s := &selfSigned{data: i.data, names: endpointcert.HostNames(ctx, names...), addresses: addresses, file: i.config.path(endpointRoots)}
-	if err := s.open(ctx); err != nil {
+	s := &endpointcert.SelfSigned{
+		Settings: i.data.DB, Sealer: i.data.Root, Names: endpointcert.HostNames(ctx, names...), Addresses: addresses, File: i.config.path(endpointRoots),
+	}
+	if err := s.Open(ctx); err != nil {
 		return nil, err
 	}
 	i.selfSigned.Store(s)
-	i.ownTLS = trusting(s.authority.Load().Roots())
+	i.ownTLS = trusting(s.Authority().Roots())
 	i.endpoint.URL = "https://" + i.dial
-	i.endpoint.CABundle = s.file
+	i.endpoint.CABundle = s.File
 	if listener.Addr().IsUnspecified() {
 		i.endpoint.Remote = "https://" + net.JoinHostPort(i.remoteHost(), fmt.Sprint(listener.Port()))
 	}
-	return tlsConfig(s.certificate), nil
+	return tlsConfig(s.Certificate), nil
 }
 
 // names returns the host names and addresses that operators gave the endpoint.

@@ -7,6 +7,7 @@ import (
 
 	"keyward/internal/base/delay"
 	"keyward/internal/installation"
+	"keyward/internal/installation/losses"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/storage/sqlstore"
 )
@@ -14,25 +15,38 @@ import (
 // firstPollTimeout limits how long a start waits until the caches can be used.
 const firstPollTimeout = 10 * time.Second
 
+// openWitness must be called before the first poll.
+func (n *node) openWitness(ctx context.Context) error {
+	w, err := losses.OpenWitness(ctx, n.data, n.config.OutageDir, n.config.Log)
+	if err != nil {
+		return err
+	}
+	n.onClose(w.Close)
+	n.background(w.Run)
+	return nil
+}
+
 // openFollower keeps the caches up to date with the changes of other nodes.
 func (n *node) openFollower(ctx context.Context) error {
-	moved, closed := settingCache{installation.OffsetSetting, make(chan struct{}, 1)}, settingCache{installation.ClosedSetting, make(chan struct{}, 1)}
-	restored := settingCache{installation.RestoredKeysSetting, make(chan struct{}, 1)}
-	sealed := settingCache{installation.RootKeySetting, make(chan struct{}, 1)}
-	tried := settingCache{installation.TrialRoundSetting, n.trials.changed}
+	moved := n.whenSet(installation.OffsetSetting, n.followClock)
+	restored := n.whenSet(installation.RestoredKeysSetting, func(context.Context) { n.stores.StartInventories() })
+	sealed := n.whenSet(installation.RootKeySetting, func(ctx context.Context) { n.rootKey.Follow(ctx, n.fail) })
+	closed := settingCache{installation.ClosedSetting, make(chan struct{}, 1)}
+	checked := settingCache{installation.CheckRoundSetting, n.selfCheck.Changed}
 	replaced := settingCache{sqlstore.ReplacementSetting, n.replacer.changed}
+	caches := []follow.Cache{n.identity, n.keys, n.enclaves, moved, closed, restored, sealed, checked, replaced, n.fleet, watchers{n}}
+	if n.loader != nil {
+		caches = append(caches, n.loader)
+	}
 	n.data.Node.SetGrace(n.config.OutageGrace)
 	n.follower = follow.New(follow.Config{
-		Log: n.data.Node.ChangeLog(), Caches: n.withLoader([]follow.Cache{n.identity, n.keys, n.enclaves, moved, closed, restored, sealed, tried, replaced, n.fleet, watchers{n}}),
+		Log: n.data.Node.ChangeLog(), Caches: caches,
 		Changed: n.noteAll, Nodes: n.countNodes, Removed: n.fail, Grace: n.config.OutageGrace, Logger: n.config.Log,
 	})
 	n.caches = n.follower
 	close(n.following)
 	n.background(n.follower.Run)
-	n.background(func(ctx context.Context) { n.followClock(ctx, moved.changed) })
 	n.background(func(ctx context.Context) { n.followClosing(ctx, closed.changed) })
-	n.background(func(ctx context.Context) { n.followRestoredKeys(ctx, restored.changed) })
-	n.background(func(ctx context.Context) { n.followRootKey(ctx, sealed.changed) })
 	ctx, cancel := context.WithTimeout(ctx, firstPollTimeout)
 	defer cancel()
 	for {
@@ -63,22 +77,20 @@ func (c settingCache) Forget(kind, ref string) bool {
 // ForgetAll implements follow.Cache.
 func (c settingCache) ForgetAll() { delay.Wake(c.changed) }
 
-// followClock moves the clock after another node has moved its clock.
-func (n *node) followClock(ctx context.Context, changed <-chan struct{}) {
-	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
+// whenSet returns a cache that calls run in the background after each change of a setting.
+func (n *node) whenSet(name string, run func(context.Context)) settingCache {
+	c := settingCache{name, make(chan struct{}, 1)}
+	n.background(func(ctx context.Context) {
+		for {
+			select {
+			case <-c.changed:
+				run(ctx)
+			case <-ctx.Done():
+				return
+			}
 		}
-		offset, err := n.data.ClockOffset(ctx)
-		if by := offset - n.clock.Offset(); err == nil && by > 0 {
-			n.clock.Advance(by)
-		}
-		if err != nil && ctx.Err() == nil {
-			n.config.Log.Error("moving the clock as another node did failed", "error", err)
-		}
-	}
+	})
+	return c
 }
 
 // awaitFresh is Follower.Fresh for key stores, which connect in the background before the follower has opened.

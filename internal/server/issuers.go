@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"keyward/internal/base/delay"
 	"keyward/internal/services/identity/oidc"
 	"keyward/internal/services/identity/sts"
 )
@@ -16,11 +15,9 @@ const issuerInterval = time.Minute
 func (i *core) openIssuers() {
 	i.tokens = oidc.NewVerifier(&oidc.Config{Allowed: i.common.issuerHosts, Log: i.common.Log}, i.identity.Now)
 	i.metrics.AddIssuers(i.tokens)
-	i.background(func(ctx context.Context) {
-		for delay.Sleep(ctx, issuerInterval) {
-			if err := sts.RenewKeys(ctx, i.identity, i.tokens); err != nil && ctx.Err() == nil {
-				i.common.Log.Error("renewing the keys of identity providers failed", "error", err)
-			}
+	i.every(issuerInterval, func(ctx context.Context) {
+		if err := sts.RenewKeys(ctx, i.identity, i.tokens); err != nil && ctx.Err() == nil {
+			i.common.Log.Error("renewing the keys of identity providers failed", "error", err)
 		}
 	})
 }

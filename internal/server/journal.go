@@ -23,24 +23,17 @@ func (n *node) openJournal(context.Context) error {
 const journalTimeout = 3 * time.Second
 
 // awaitJournal waits until the database has the events of the outage directory, if there is one.
-func (i *core) awaitJournal(ctx context.Context) error {
-	if i.data.Node == nil {
-		return nil
-	}
+func (n *node) awaitJournal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, journalTimeout)
 	defer cancel()
-	if err := i.data.Node.AwaitJournal(ctx); err != nil {
+	if err := n.data.Node.AwaitJournal(ctx); err != nil {
 		return fmt.Errorf("waiting until the database has the audit events of the outage directory: %w", err)
 	}
 	return nil
 }
 
-// AbandonedJournals implements operator.Closing.
-func (c closing) AbandonedJournals(ctx context.Context) ([]string, error) {
-	if c.data.Node == nil {
-		return nil, nil
-	}
-	return c.data.Node.AbandonedJournals(ctx)
+func (n *node) abandonedJournals(ctx context.Context) ([]string, error) {
+	return n.data.Node.AbandonedJournals(ctx)
 }
 
 // recordTrailFaults adds an event to the audit trail wherever it may lack events, or have some twice.

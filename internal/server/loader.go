@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"keyward/internal/base/delay"
-	"keyward/internal/nodes/follow"
 	"keyward/internal/nodes/preload"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/keys"
@@ -26,14 +25,6 @@ func (n *node) openLoader(context.Context) error {
 	n.loader = preload.New(n.config.Log, map[string]preload.Source{"keys": allKeys, "credentials": credentials, "enclave roots": n.enclaves})
 	n.background(n.loader.Run)
 	return nil
-}
-
-// withLoader adds the loader to the caches that polls update.
-func (n *node) withLoader(caches []follow.Cache) []follow.Cache {
-	if n.loader == nil {
-		return caches
-	}
-	return append(caches, n.loader)
 }
 
 // loading reports whether the first load is in progress.

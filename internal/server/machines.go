@@ -88,15 +88,12 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 	if at, err := netip.ParseAddr(m.Address); err == nil && at.IsLoopback() {
 		n.config.Log.Warn("other machines cannot reach this one's HSMs: give its address with --hsm-address", "address", m.Address)
 	}
-	processes, err := fleet.New(fleet.Config{
-		Dir: n.config.HSMs, Executable: n.config.Executable, Authority: authority, Settings: n.data.DB, Backups: n.data.DB.CloudHSM(),
-		PlatformSecret: n.data.PlatformSecret, Host: m.Address, Ledger: fleet.ProgressSetting + "/" + m.ID, Closed: n.isClosed,
-		RequireRelease: n.requireRelease, Now: n.clock.Now, Log: n.config.Log,
+	processes, err := n.openFleet(fleet.Config{
+		Dir: n.config.HSMs, Executable: n.config.Executable, Authority: authority, Host: m.Address, Ledger: fleet.ProgressSetting + "/" + m.ID,
 	})
 	if err != nil {
 		return err
 	}
-	n.onClose(processes.Close)
 	n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), processes.Addresses(), n.config.Log, n.showMachines)
 	if m, err = n.data.Node.Hosts().Enter(ctx, m); err != nil {
 		return err

@@ -21,28 +21,17 @@ type quotas struct {
 
 // resource returns the field of a resource quota, by its name on the command line, or nil.
 func (q *quotas) resource(name string) *int {
-	switch name {
-	case "keys":
-		return &q.limits.Keys
-	case "aliases-per-key":
-		return &q.limits.AliasesPerKey
-	case "grants-per-key":
-		return &q.limits.GrantsPerKey
-	case "tags-per-key":
-		return &q.limits.TagsPerKey
-	case "policy-bytes":
-		return &q.limits.PolicyBytes
-	case "on-demand-rotations":
-		return &q.limits.OnDemandRotations
-	case "custom-key-stores":
-		return &q.stores
-	case "clusters":
-		return &q.hsms.Clusters
-	case "hsms":
-		return &q.hsms.Hsms
-	default:
-		return nil
-	}
+	return map[string]*int{
+		"keys":                &q.limits.Keys,
+		"aliases-per-key":     &q.limits.AliasesPerKey,
+		"grants-per-key":      &q.limits.GrantsPerKey,
+		"tags-per-key":        &q.limits.TagsPerKey,
+		"policy-bytes":        &q.limits.PolicyBytes,
+		"on-demand-rotations": &q.limits.OnDemandRotations,
+		"custom-key-stores":   &q.stores,
+		"clusters":            &q.hsms.Clusters,
+		"hsms":                &q.hsms.Hsms,
+	}[name]
 }
 
 var resourceQuotas = []string{

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/endpointcert"
+	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/identity"
@@ -56,7 +58,7 @@ func (r *replacer) run(ctx context.Context) {
 			r.common.Log.Error("following a replacement of secrets failed; it is tried again", "error", err)
 		}
 		if retry = nil; err != nil {
-			retry = time.After(rootKeyInterval)
+			retry = time.After(installation.RootKeyInterval)
 		}
 	}
 }
@@ -72,7 +74,7 @@ func (r *replacer) follow(ctx context.Context) error {
 	r.identity.ForgetAll()
 	r.defaultStore.EndImportTokens(last.Secret)
 	if s := r.selfSigned.Load(); s != nil {
-		if err := s.open(ctx); err != nil {
+		if err := s.Open(ctx); err != nil {
 			return err
 		}
 	}
@@ -82,13 +84,13 @@ func (r *replacer) follow(ctx context.Context) error {
 
 // Replace implements operator.Replacer.
 func (r *replacer) Replace(ctx context.Context, event *audit.Event, withoutRotation bool) (*operator.ReplaceSecretsOutput, error) {
-	switch earlier, err := r.earlierNodes(ctx); {
+	switch earlier, err := r.kind.earlierNodes(ctx); {
 	case err != nil:
 		return nil, err
 	case earlier: // it would go on signing digests with the old key
 		return nil, notReplaced("a node of an earlier release runs, or did in the last 20 seconds. Upgrade all nodes, and try again.")
 	}
-	defer settingCache{changed: r.changed}.ForgetAll() // after an error, the outcome may be unknown
+	defer delay.Wake(r.changed) // after an error, the outcome may be unknown
 	out, err := r.store(ctx, event, withoutRotation)
 	if err != nil {
 		return nil, err
@@ -171,7 +173,7 @@ func (r *replacer) awaitEndpoint(ctx context.Context, out *operator.ReplaceSecre
 	err := r.follow(ctx)
 	switch s := r.selfSigned.Load(); {
 	case s != nil:
-		out.Endpoint, out.AuthorityFile, out.AuthorityHash = new(operator.EndpointSelfSigned), &s.file, new(s.authority.Load().Hash())
+		out.Endpoint, out.AuthorityFile, out.AuthorityHash = new(operator.EndpointSelfSigned), &s.File, new(s.Authority().Hash())
 	case r.acme != nil:
 		out.Endpoint = new(operator.EndpointACME)
 		if err != nil {

@@ -3,8 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"log"
-	"log/slog"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -26,7 +24,7 @@ func (i *core) routes() http.Handler {
 	if i.common.Dev {
 		mux.HandleFunc("GET /_localstack/health", i.localStackHealth)
 	}
-	mux.Handle("GET /metrics", i.knownHost(i.trials.notingMetricsRead(i.metrics.Handler())))
+	mux.Handle("GET /metrics", i.knownHost(i.selfCheck.NotingMetricsRead(i.metrics.Handler())))
 	mux.Handle("GET /console/", i.knownHost(console.Handler(i.changes)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" && isClean(r.URL.Path) {
@@ -111,9 +109,9 @@ func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 		return "this node is loading keys and credentials"
 	case i.unseeded.Load():
 		return "the seed file is not applied yet"
-	case i.horizon.outvoted.Load():
+	case i.horizon.Outvoted():
 		return "this machine's clock is wrong"
-	case i.calls.isClosed():
+	case i.calls.IsClosed():
 		return ErrClosed.Error()
 	}
 	if err := i.pingDatabase(ctx, fresh); err != nil {
@@ -160,5 +158,3 @@ func answerText(w http.ResponseWriter, status int, text string) {
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(text)) // the reader is gone if this fails
 }
-
-func errorLog(l *slog.Logger) *log.Logger { return slog.NewLogLogger(l.Handler(), slog.LevelWarn) }

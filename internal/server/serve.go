@@ -48,7 +48,7 @@ type node struct {
 	follower  *follow.Follower
 	following chan struct{} // closed when follower is set
 	fleet     *hosts.Fleet  // runs the HSMs of all nodes
-	leased    lease.Work    // see core.alone
+	leased    lease.Work    // see kind.alone
 	// endWork ends the work of this node and gives its leases back.
 	endWork func()
 }
@@ -131,21 +131,18 @@ func (c *NodeConfig) validateGrace() error {
 
 // openNode starts all services, but not the listener.
 func openNode(ctx context.Context, c NodeConfig) (_ *node, err error) {
-	n := &node{config: c, following: make(chan struct{})}
-	if n.core, err = newCore(&n.config.Common); err != nil {
+	n := &node{config: c, leased: make(lease.Work), following: make(chan struct{})}
+	if n.core, err = newCore(&n.config.Common, n); err != nil {
 		return nil, err
 	}
-	n.leased = make(lease.Work)
-	n.alone = func(name string, run func(context.Context)) { n.leased[name] = run }
-	n.awaitClosed = n.awaitNodes
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
 		}
 	}()
 	for _, part := range []func(context.Context) error{
-		n.openData, n.requireOpen, n.openClock, n.openHorizon, n.watchClock, n.openFiles, n.openAccounts, n.openHome, n.openHardware, n.openKeyStores,
-		n.openJournal, n.openKeys, n.openACME, n.openTrials, n.openSeals, n.openRootKey, n.openReplacer, n.openWitness,
+		n.openData, n.requireOpen, n.openClock, n.watchClock, n.openFiles, n.openAccounts, n.openHome, n.openHardware, n.openKeyStores,
+		n.openJournal, n.openKeys, n.openACME, n.openSelfCheck, n.openRootKey, n.openReplacer, n.openWitness,
 		n.openLoader, n.openFollower, n.openDisks, n.openHandler, n.checkSettings,
 	} {
 		if err := part(ctx); err != nil {
@@ -160,7 +157,17 @@ func openNode(ctx context.Context, c NodeConfig) (_ *node, err error) {
 	return n, nil
 }
 
-// startWork does the work of core.alone whenever this node has its lease.
+func (n *node) alone(name string, run func(context.Context)) { n.leased[name] = run }
+
+// earlierNodes reports whether a node of a release up to 0.4.0 runs.
+func (n *node) earlierNodes(ctx context.Context) (bool, error) {
+	if count, err := n.data.Node.EarlierNodes(ctx); err != nil || count > 0 { // before 0.4.0
+		return count > 0, err
+	}
+	return n.data.Node.RunsWithoutSelfCheck(ctx)
+}
+
+// startWork does the work of kind.alone whenever this node has its lease.
 func (n *node) startWork() {
 	ctx, cancel := context.WithCancel(context.Background())
 	for name, run := range n.leased {
@@ -168,7 +175,7 @@ func (n *node) startWork() {
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		lease.RunUnless(ctx, leasesOnTime{n.data.Node.Leases(), n.horizon}, n.config.Log, n.leased, n.unfit)
+		lease.RunUnless(ctx, n.horizon.Leases(), n.config.Log, n.leased, n.unfit)
 	})
 	n.endWork = func() {
 		cancel()
@@ -182,12 +189,20 @@ func (n *node) openData(ctx context.Context) error {
 	if err := n.core.openData(ctx, installation.Config{Database: n.config.Database}, options); err != nil {
 		return err
 	}
+	n.graces = n.data.Node
 	n.tidying = append(n.tidying, n.data.Node.Tidy)
 	return nil
 }
 
 func (n *node) openFiles(ctx context.Context) error {
 	return n.openTrail(ctx, n.config.Trail, true)
+}
+
+func (n *node) openRootKey(ctx context.Context) error {
+	if err := n.keepRootKey(ctx, installation.Dir(n.config.HSMs)); err != nil {
+		return err
+	}
+	return n.data.Node.NoteSeal(ctx, n.data.Root.Opener())
 }
 
 // openAccounts opens accounts and permissions. The first start creates an administrator without an access key, which a
@@ -210,7 +225,7 @@ func (n *node) listen(ctx context.Context, room *waitingRoom) error {
 		return err
 	}
 	l = n.usePort(l)
-	if err := n.trials.start(ctx); err != nil {
+	if err := n.startSelfCheck(ctx); err != nil {
 		return err
 	}
 	room.handOver()

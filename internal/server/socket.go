@@ -42,3 +42,12 @@ func (i *core) serveSocket(ctx context.Context, l *net.UnixListener) {
 		}
 	}
 }
+
+// forgetRecords makes `keyward up` read all records again, after a command has accepted or removed some.
+func (i *core) forgetRecords(ctx context.Context) error {
+	i.identity.ForgetAll()
+	i.keys.ForgetAll()
+	i.enclaves.ForgetAll()
+	i.clusters.Wake()
+	return i.stores.ReadRecords(ctx)
+}

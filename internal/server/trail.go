@@ -26,13 +26,13 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 	i.trail = cloudtrail.New(cloudtrail.Config{
 		Store: i.data.DB.Trail(), Sealer: i.data.Root, Dir: dir, Bucket: bucket, Shared: shared,
 		Days: i.common.TrailDays, Now: i.clock.Now, Horizon: i.horizon.Time, Log: i.common.Log, RegionSetting: installation.RegionSetting,
-		RestoreSetting: installation.RestoreSetting, ClockWrong: i.horizon.outvoted.Load,
+		RestoreSetting: installation.RestoreSetting, ClockWrong: i.horizon.Outvoted,
 		Regions: func(ctx context.Context, caller arn.Scope) ([]string, error) {
 			return i.network.Regions(ctx, caller) // the network opens later
 		},
 	})
 	i.onClose(func() error {
-		if dir == "" || i.work.isClosed() || i.horizon.outvoted.Load() {
+		if dir == "" || i.work.IsClosed() || i.horizon.Outvoted() {
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), lastDeliveryTimeout)
@@ -44,8 +44,8 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 		return nil
 	})
 	i.clock.OnMove(i.trail.Wake)
-	i.background(i.work.whileOpen(i.trail.Run))
-	i.background(i.work.whileOpen(i.trail.RunRemoval))
-	i.alone("segments", i.work.whileOpen(i.trail.MergeSegments))
+	i.background(i.work.WhileOpen(i.trail.Run))
+	i.background(i.work.WhileOpen(i.trail.RunRemoval))
+	i.kind.alone("segments", i.work.WhileOpen(i.trail.MergeSegments))
 	return nil
 }

@@ -75,13 +75,26 @@ type standalone struct {
 	ownTLS      *tls.Config // with which this process verifies the endpoint's certificate; nil for plain HTTP
 }
 
+// No other process has the database, so standalone implements kind without waiting for any.
+
+func (i *standalone) alone(_ string, run func(context.Context))           { i.background(run) }
+func (i *standalone) earlierNodes(context.Context) (bool, error)          { return false, nil }
+func (i *standalone) requireNoSilentNode(context.Context, string) error   { return nil }
+func (i *standalone) awaitClosed(ctx context.Context, _ string) error     { return i.closeHere(ctx) }
+func (i *standalone) awaitJournal(context.Context) error                  { return nil }
+func (i *standalone) abandonedJournals(context.Context) ([]string, error) { return nil, nil }
+
+func (i *standalone) orderAlone(ctx context.Context, order func(context.Context) error) error {
+	return order(ctx)
+}
+
 // open opens the data directory and starts all services, but not the listener.
 func open(ctx context.Context, c Config) (_ *standalone, err error) {
 	i := &standalone{config: c}
-	if i.core, err = newCore(&i.config.Common); err != nil {
+	if i.core, err = newCore(&i.config.Common, i); err != nil {
 		return nil, err
 	}
-	i.secure = c.tls()
+	i.secure, i.servedFile = c.tls(), c.path(installation.ServedFile)
 	i.files = operator.Files{
 		Tool: terminal.Command(c.Executable[0], "cloudhsm-cli"),
 		Environment: func(region string) string {
@@ -93,16 +106,14 @@ func open(ctx context.Context, c Config) (_ *standalone, err error) {
 		},
 		AdminPassword: func(trustAnchor string) string { return provision.AdminPasswordFile(c.Data, trustAnchor) },
 	}
-	i.alone = func(_ string, run func(context.Context)) { i.background(run) } // no other process has the database
-	i.awaitClosed = func(ctx context.Context, _ string) error { return i.closeHere(ctx) }
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, i.close())
 		}
 	}()
 	for _, part := range []func(context.Context) error{
-		i.openData, i.requireOpen, i.openClock, i.openHorizon, i.openDisk, i.openFiles, i.openIdentity, i.openHome,
-		i.openNetwork, i.openClusters, i.openKeyStores, i.openKeys, i.openACME, i.openTrials, i.openSeals, i.openRootKey, i.openReplacer,
+		i.openData, i.requireOpen, i.openClock, i.openDisk, i.openFiles, i.openIdentity, i.openHome,
+		i.openNetwork, i.openClusters, i.openKeyStores, i.openKeys, i.openACME, i.openSelfCheck, i.openRootKey, i.openReplacer,
 		i.openHandler, i.checkSettings,
 	} {
 		if err := part(ctx); err != nil {
@@ -131,6 +142,8 @@ func (i *standalone) openNetwork(context.Context) error {
 func (i *standalone) openFiles(ctx context.Context) error {
 	return i.openTrail(ctx, i.config.path(installation.TrailDir), false)
 }
+
+func (i *standalone) openRootKey(ctx context.Context) error { return i.keepRootKey(ctx, i.data.Dir) }
 
 // buildStore builds a key store unless an earlier start has.
 func (i *standalone) buildStore(ctx context.Context, name string, hsms int) error {
@@ -196,23 +209,10 @@ func (i *standalone) openClusters(ctx context.Context) error {
 	if err := i.importBackups(ctx); err != nil {
 		return err
 	}
-	hsms, err := fleet.New(fleet.Config{
-		Dir:            i.config.Data,
-		Executable:     i.config.Executable,
-		Authority:      authority,
-		Settings:       i.data.DB,
-		Backups:        i.data.DB.CloudHSM(),
-		PlatformSecret: i.data.PlatformSecret,
-		Closed:         i.isClosed,
-		RequireRelease: i.requireRelease,
-		SingleAddress:  i.config.SingleAddress,
-		Now:            i.clock.Now,
-		Log:            i.config.Log,
-	})
+	hsms, err := i.openFleet(fleet.Config{Dir: i.config.Data, Executable: i.config.Executable, Authority: authority, SingleAddress: i.config.SingleAddress})
 	if err != nil {
 		return err
 	}
-	i.onClose(hsms.Close)
 	i.hsms = hsms
 	i.core.openClusters(authority)
 	return nil

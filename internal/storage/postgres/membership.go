@@ -18,7 +18,7 @@ type membership struct {
 
 	// The values of the node's row.
 	seal      atomic.Int64
-	trial     atomic.Pointer[string]
+	selfCheck atomic.Pointer[string] // the column trial
 	clientKey atomic.Pointer[clientKey]
 }
 
@@ -69,7 +69,7 @@ func (m *membership) rejoin(ctx context.Context) error {
 	}
 	key := cmp.Or(m.clientKey.Load(), &clientKey{proof: []byte{}})
 	_, err = tx.ExecContext(ctx, `INSERT INTO node (id, seal, trial, client_key, proof) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
-		m.engine.id, m.seal.Load(), m.trial.Load(), key.fingerprint, key.proof)
+		m.engine.id, m.seal.Load(), m.selfCheck.Load(), key.fingerprint, key.proof)
 	if err == nil {
 		_, err = tx.ExecContext(ctx, openBatches, m.engine.id)
 	}

@@ -14,7 +14,7 @@ import (
 // TestRemovedNodeJoinsAgain removes a node as all releases do.
 func TestRemovedNodeJoinsAgain(t *testing.T) {
 	n := join(t, postgrestest.Database(t, ""))
-	noError(t, errors.Join(n.NoteSeal(t.Context(), 7), n.NoteTrial(t.Context(), []byte("{}"))))
+	noError(t, errors.Join(n.NoteSeal(t.Context(), 7), n.NoteSelfCheck(t.Context(), []byte("{}"))))
 	_, err := n.ChangeLog().Poll(t.Context(), true)
 	noError(t, err)
 	recordEach(t, n, "a")

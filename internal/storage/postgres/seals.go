@@ -38,17 +38,17 @@ func (n *Node) CannotRotate(ctx context.Context, seals []int) (earlier, unsealed
 	return earlier, unsealed, err
 }
 
-// NoteTrial stores what this node has found when it tried its seal.
-func (n *Node) NoteTrial(ctx context.Context, trial []byte) error {
-	n.member.trial.Store(new(string(trial)))
+// NoteSelfCheck stores what this node has found when it tried its seal.
+func (n *Node) NoteSelfCheck(ctx context.Context, result []byte) error {
+	n.member.selfCheck.Store(new(string(result)))
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Change)
 	defer cancel()
-	_, err := n.engine.control.ExecContext(ctx, `UPDATE node SET trial = ? WHERE id = ?`, string(trial), n.ID)
+	_, err := n.engine.control.ExecContext(ctx, `UPDATE node SET trial = ? WHERE id = ?`, string(result), n.ID)
 	return err
 }
 
-// RunsWithoutTrial reports whether a node of 0.4.0 runs, or did in the last 20 seconds. Such nodes call NoteSeal, but not NoteTrial.
-func (n *Node) RunsWithoutTrial(ctx context.Context) (runs bool, err error) {
+// RunsWithoutSelfCheck reports whether a node of 0.4.0 runs, or did in the last 20 seconds. Such nodes call NoteSeal, but not NoteSelfCheck.
+func (n *Node) RunsWithoutSelfCheck(ctx context.Context) (runs bool, err error) {
 	err = n.read.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM node WHERE seal > 0 AND trial IS NULL AND seen > clock_timestamp() - interval '20 s')`).Scan(&runs)
 	return runs, err
 }
@@ -59,9 +59,9 @@ func (n *Node) MayWriteUnproved(ctx context.Context) (may bool, err error) {
 	return may, err
 }
 
-// Trials returns a JSON array with the last NoteTrial of this node and of each live one. It has null for a node of an earlier release.
+// SelfChecks returns a JSON array with the last NoteSelfCheck of this node and of each live one. It has null for a node of an earlier release.
 // Commands that have joined the nodes are left out.
-func (n *Node) Trials(ctx context.Context) (array []byte, err error) {
+func (n *Node) SelfChecks(ctx context.Context) (array []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Read)
 	defer cancel()
 	err = n.read.QueryRowContext(ctx, `SELECT coalesce(json_agg(trial::json ORDER BY id), '[]')::text FROM node

@@ -1,0 +1,83 @@
+package operator
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/diagnosis"
+)
+
+// SelfChecks are the attempts of the installation's processes to unlock the root key as their next start would.
+type SelfChecks interface {
+	// Last returns the results of the last self-checks, and Repeat those of new ones.
+	Last(ctx context.Context) (diagnosis.InstallationFacts, error)
+	Repeat(ctx context.Context) (diagnosis.InstallationFacts, error)
+	// FirstKeys returns the second argument of diagnosis.ExamineProduction.
+	FirstKeys(ctx context.Context) ([]string, error)
+	// NoteEventsRead is for diagnosis.Setup.
+	NoteEventsRead()
+}
+
+// CheckInstallationInput selects further checks.
+type CheckInstallationInput struct {
+	Production *bool // the points of docs/production.md
+}
+
+// CheckInstallationOutput has the doctor's checks of the installation.
+type CheckInstallationOutput struct {
+	Checks     []diagnosis.Check
+	TriedSeals []string // that have just unlocked the root key, such as "1 (key file)"
+}
+
+// UnmarshalJSON ignores the case of names. The API has the names of the fields, and diagnosis.Check has tags for the doctor's JSON.
+func (o *CheckInstallationOutput) UnmarshalJSON(text []byte) error {
+	type plain CheckInstallationOutput
+	return json.Unmarshal(text, (*plain)(o))
+}
+
+func (s *DoctorService) checkInstallation(ctx context.Context, _ *operation.Call, in *CheckInstallationInput) (*CheckInstallationOutput, error) {
+	facts, err := s.SelfChecks.Repeat(ctx)
+	if err != nil {
+		return nil, err
+	}
+	checks, err := s.checks(ctx, facts)
+	if err != nil {
+		return nil, err
+	}
+	further := diagnosis.Remarks(facts)
+	if aws.ToBool(in.Production) {
+		firstKeys, err := s.SelfChecks.FirstKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		further = diagnosis.ExamineProduction(facts, firstKeys)
+	}
+	out := &CheckInstallationOutput{Checks: append(checks, further...)}
+	for _, seal := range facts.TriedSeals() {
+		out.TriedSeals = append(out.TriedSeals, seal.Name)
+	}
+	return out, nil
+}
+
+// selfCheckWarnings returns a warning for each check that was at risk in the last self-checks.
+func (s *DoctorService) selfCheckWarnings(ctx context.Context) (all []string, err error) {
+	facts, err := s.SelfChecks.Last(ctx)
+	if err != nil {
+		return nil, err
+	}
+	checks, err := s.checks(ctx, facts)
+	for _, c := range checks {
+		if c.State == diagnosis.StateAtRisk {
+			all = append(all, c.Warning())
+		}
+	}
+	return all, err
+}
+
+func (s *DoctorService) checks(ctx context.Context, facts diagnosis.InstallationFacts) ([]diagnosis.Check, error) {
+	lost, err := s.lossChecks(ctx, shownChanges)
+	return append(diagnosis.ExamineInstallation(facts), lost...), err
+}

@@ -1,0 +1,58 @@
+package metrics
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"keyward/internal/diagnosis"
+)
+
+var (
+	startUnlocks = describe("keyward_next_start_unlocks", "1 if this process's seal unlocked the stored root key in its last trial, 0 if not. It is missing if the seal cannot be tried.")
+	backupOpens  = describe("keyward_last_backup_opens", "1 if the last backup has a seal that worked in its last trial, 0 if it has none. It is missing if that is unknown.")
+	foundDamage  = describe("keyward_backup_found_damage", "1 if a backup has found a damaged key or another damaged record, until a backup is complete again.")
+)
+
+// sealChecks has the results of the last checks of seals. A scrape makes no check.
+type sealChecks struct {
+	own func() diagnosis.SealCheck
+	all func(context.Context) (diagnosis.InstallationFacts, error)
+}
+
+// AddSealChecks registers the metrics of seals. own returns this process's last check, and all the facts of the whole installation.
+func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context.Context) (diagnosis.InstallationFacts, error)) {
+	m.registry.MustRegister(sealChecks{own, all})
+}
+
+// AddBadRecords registers the metric of records without a valid proof.
+func (m *Metrics) AddBadRecords(count func() int) {
+	m.addGauge("keyward_bad_records", "Records without a valid proof that this process has met, and that are not repaired yet; at most 100.",
+		func() float64 { return float64(count()) })
+}
+
+// Describe implements prometheus.Collector.
+func (sealChecks) Describe(to chan<- *prometheus.Desc) {
+	to <- startUnlocks
+	to <- backupOpens
+	to <- foundDamage
+}
+
+// Collect implements prometheus.Collector.
+func (t sealChecks) Collect(to chan<- prometheus.Metric) {
+	if own := t.own(); own.Untried == "" {
+		to <- gauge(startUnlocks, oneIf(!own.Failed()))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	facts, err := t.all(ctx)
+	if err != nil {
+		return // warnings.Collect logs that the database cannot be read
+	}
+	to <- gauge(foundDamage, oneIf(facts.Damage != nil))
+	for _, c := range diagnosis.ExamineInstallation(facts) {
+		if c.Name == diagnosis.CheckBackup && c.State != diagnosis.StateUnknown {
+			to <- gauge(backupOpens, oneIf(c.State == diagnosis.StateWell))
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"context"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"keyward/internal/diagnosis"
+	"keyward/internal/installation/selfcheck"
+)
+
+func (i *core) openSelfCheck(ctx context.Context) (err error) {
+	config := selfcheck.Config{Data: i.data, Records: i.badRecords, Describe: i.describe, Stopping: i.stopping.Load, Log: i.common.Log}
+	if i.selfCheck, err = selfcheck.Open(ctx, config); err != nil {
+		return err
+	}
+	i.metrics.AddSealChecks(func() diagnosis.SealCheck { return i.selfCheck.Own().SealCheck }, i.selfCheck.Last)
+	if i.data.TryLogin != nil {
+		i.metrics.AddDatabaseLogin(func() bool { return i.selfCheck.Own().LoginError != "" })
+	}
+	return nil
+}
+
+// startSelfCheck makes further checks until the process ends. The endpoint's port must be open, because it is part of a node's name.
+func (i *core) startSelfCheck(ctx context.Context) error {
+	if err := i.selfCheck.Refresh(ctx); err != nil {
+		return err
+	}
+	i.every(time.Second, i.logLowSpace)
+	i.background(i.selfCheck.Run)
+	return nil
+}
+
+// describe implements selfcheck.Config.Describe.
+func (i *core) describe(ctx context.Context, p *diagnosis.Process) {
+	if i.data.Node != nil {
+		p.Node, p.AcceptsOlderData = i.nodeName(), i.data.Root.Adopted() && !i.common.RequireProofs
+	}
+	p.LowSpace, p.Callers = i.lowSpace(ctx)
+	p.CertificateEnd, p.CertificateDue = i.certificateTimes()
+	p.Setup = diagnosis.Setup{Dev: i.common.Dev, Proxied: len(i.common.TrustedProxies) > 0}
+}
+
+func (i *core) nodeName() string {
+	address := i.common.Listen
+	if i.address.IsValid() { // the port is open
+		host, _, _ := net.SplitHostPort(address) // the listener has accepted it
+		address = net.JoinHostPort(host, strconv.Itoa(int(i.address.Port())))
+	}
+	machine, _ := os.Hostname() // without it, the address remains
+	return strings.TrimSpace(machine + " (" + address + ")")
+}
+
+// certificateWarning is the time before the end of the endpoint's certificate from which on it is at risk. docs/alerts.yml has the same rule.
+const certificateWarning = 14 * 24 * time.Hour
+
+// certificateTimes returns diagnosis.Process.CertificateEnd and CertificateDue.
+func (i *core) certificateTimes() (end, due time.Time) {
+	switch {
+	case i.acme != nil:
+		if c := i.acme.Current(); c != nil { // it may last only a day, and is renewed when a third is left
+			return c.Leaf.NotAfter, c.Leaf.NotAfter.Add(-min(certificateWarning, c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)/4))
+		}
+	case i.common.tlsFiles != nil:
+		c, _ := i.common.tlsFiles.Certificate(nil) // never returns an error
+		return c.Leaf.NotAfter, c.Leaf.NotAfter.Add(-certificateWarning)
+	case i.selfSigned.Load() != nil:
+		end = i.selfSigned.Load().Authority().End()
+		return end, end.Add(-certificateWarning)
+	}
+	return end, due
+}
+
+// settingsInterval is the time between two checks of the database's settings.
+const settingsInterval = 5 * time.Second
+
+// checkSettings checks the database's settings now, and from then on regularly. SQLite has none.
+func (i *core) checkSettings(ctx context.Context) error {
+	if i.data.Advice != nil {
+		check := i.data.SettingsCheck(i.metrics.AddDatabaseSettings())
+		check(ctx)
+		i.every(settingsInterval, check)
+	}
+	return nil
+}
