@@ -20,9 +20,17 @@ const (
 	newAnchor     terminal.Shell = `"$ANCHOR"`  // the file with a new trust anchor for client certificates
 )
 
-// awsCall returns a call of an AWS API. input has the names of its members, each followed by the value.
-func awsCall(service, operation string, input ...any) Call {
+// AWSCall returns a call of an AWS API. input has the names of its members, each followed by the value.
+func AWSCall(service, operation string, input ...any) Call {
 	return newCall(terminal.Command("aws", service, kebab(operation)), service, operation, input)
+}
+
+// Command returns the call as a command of a shell. It is empty for a call that was read from JSON.
+func (c Call) Command() string { return c.command }
+
+// OpenGroup returns a call that adds the rule for key stores to a cluster's security group. operation is that of the rule's direction.
+func OpenGroup(operation, group string) Call {
+	return AWSCall("ec2", operation, "GroupId", group, "IpPermissions", []permission{{"tcp", clientPort, clientPort + 2, []groupPair{{group}}}})
 }
 
 func newCall(program, service, operation string, input []any) Call {

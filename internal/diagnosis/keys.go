@@ -91,7 +91,7 @@ func keyIn(states ...kmstypes.KeyState) func(*chain) []found {
 func (k *Key) withdrawal() found {
 	id := aws.ToString(k.Metadata.KeyId)
 	f := found{evidence: []Evidence{newEvidence("kms:DescribeKey", k.Read, "KeyState "+string(k.Metadata.KeyState))}}
-	enable := awsCall("kms", "EnableKey", "KeyId", id)
+	enable := AWSCall("kms", "EnableKey", "KeyId", id)
 	var step Step
 	var what string
 	switch k.Metadata.KeyState {
@@ -106,7 +106,7 @@ func (k *Key) withdrawal() found {
 		if when := k.Metadata.DeletionDate; when != nil {
 			f.sentence = fmt.Sprintf("%s will be deleted on %s.", k.Name, date(*when))
 		}
-		step = Step{Purpose: "Cancel the deletion of " + k.Name + ", and enable it."}.with(awsCall("kms", "CancelKeyDeletion", "KeyId", id), enable)
+		step = Step{Purpose: "Cancel the deletion of " + k.Name + ", and enable it."}.with(AWSCall("kms", "CancelKeyDeletion", "KeyId", id), enable)
 	}
 	authors := k.authors(what)
 	f.blame(act{text: authors}, k.Changes)

@@ -32,9 +32,9 @@ var lockedWhileConnected = Trouble{
 	},
 	Message: lockedOut,
 	Cause: []Call{
-		awsCall("ec2", "RevokeSecurityGroupIngress"), // ends the exclusive login of KMS
+		AWSCall("ec2", "RevokeSecurityGroupIngress"), // ends the exclusive login of KMS
 		cliCause("login", "Password", "wrong", "EveryHsm", true),
-		awsCall("ec2", "AuthorizeSecurityGroupIngress"),
+		AWSCall("ec2", "AuthorizeSecurityGroupIngress"),
 	},
 	Hints: []string{
 		"The network was cut for a while, and is in order again.",

@@ -6,7 +6,7 @@ var cutNetwork = Trouble{
 		ID: "network-cut", Severity: SeverityBroken, Link: LinkNetwork, Guide: guideOperation, Runbook: "network-cut.md",
 		explains: []string{"reconnect", "keys-fail", "unreachable-hsm", "missing-rule"}, look: networkCut,
 	},
-	Cause: []Call{awsCall("ec2", "RevokeSecurityGroupIngress")},
+	Cause: []Call{AWSCall("ec2", "RevokeSecurityGroupIngress")},
 	Hints: []string{
 		"The HSMs are active, but KMS does not reach them.",
 		"The security group of the cluster lacks a rule.",

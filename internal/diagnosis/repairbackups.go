@@ -12,7 +12,7 @@ import (
 
 func (p *planner) undeleteBackup() {
 	if p.undelete != "" {
-		p.add(Step{Purpose: "Cancel the deletion of the newest backup."}.with(awsCall("cloudhsmv2", "RestoreBackup", "BackupId", p.undelete)))
+		p.add(Step{Purpose: "Cancel the deletion of the newest backup."}.with(AWSCall("cloudhsmv2", "RestoreBackup", "BackupId", p.undelete)))
 		p.undelete = ""
 	}
 }
@@ -99,7 +99,7 @@ func (p *planner) freshBackup(newest string) {
 	if len(p.hsms(hsmtypes.HsmStateCreateInProgress))+len(p.ownBackups(hsmtypes.BackupStateCreateInProgress)) > 0 {
 		s = Step{Purpose: "Some keys are newer than the newest backup. Wait for the next one, which the old cluster is making.", Waits: true}
 	} else {
-		s = s.with(awsCall("cloudhsmv2", "CreateHsm", "ClusterId", p.clusterID(), "AvailabilityZone", zones(p.activeHsms())[0]))
+		s = s.with(AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", p.clusterID(), "AvailabilityZone", zones(p.activeHsms())[0]))
 	}
 	p.add(s.line(awaitBackup(p.clusterID(), newest)))
 }

@@ -104,7 +104,7 @@ func (p *planner) createCluster(backup *hsmtypes.Backup) *hsmtypes.Cluster {
 		purpose += " " + guessed
 	}
 	create := Step{Purpose: purpose}.with(
-		awsCall("cloudhsmv2", "CreateCluster", "HsmType", aws.ToString(backup.HsmType), "Mode", backup.Mode, "SourceBackupId", source,
+		AWSCall("cloudhsmv2", "CreateCluster", "HsmType", aws.ToString(backup.HsmType), "Mode", backup.Mode, "SourceBackupId", source,
 			"SubnetIds", []string{subnets[0].ID, subnets[1].ID}),
 	)
 	create.Command = "CLUSTER=$(" + create.Command + " --query Cluster.ClusterId --output text)"

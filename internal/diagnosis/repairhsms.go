@@ -29,7 +29,7 @@ func (p *planner) createHsm(n int) {
 // addHsm adds a step that creates an HSM and waits until the cluster has a number of active ones.
 func (p *planner) addHsm(condition, zone string, active int) {
 	s := Step{Purpose: condition + "Create an HSM in " + zone + " and wait until it is active.", Cost: costOfHsm}
-	p.add(s.with(awsCall("cloudhsmv2", "CreateHsm", "ClusterId", p.target, "AvailabilityZone", zone)).line(awaitHsms(p.target, active)))
+	p.add(s.with(AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", p.target, "AvailabilityZone", zone)).line(awaitHsms(p.target, active)))
 }
 
 // awaitHsm adds a step that waits for an HSM that is being created.
@@ -73,7 +73,7 @@ func (p *planner) replaceHsms() {
 		if strings.Contains(aws.ToString(h.StateMessage), cloudhsm.MessageStorageGone) {
 			purpose, condition = fmt.Sprintf("Delete %s, which cannot return without its storage. The active HSMs have all its keys.", id), ""
 		}
-		p.add(Step{Purpose: purpose, Deletes: true}.with(awsCall("cloudhsmv2", "DeleteHsm", "ClusterId", p.target, "HsmId", id)))
+		p.add(Step{Purpose: purpose, Deletes: true}.with(AWSCall("cloudhsmv2", "DeleteHsm", "ClusterId", p.target, "HsmId", id)))
 		p.addHsm(condition, aws.ToString(h.AvailabilityZone), len(p.activeHsms())+n+1)
 	}
 }

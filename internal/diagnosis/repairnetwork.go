@@ -14,9 +14,7 @@ func (p *planner) openNetwork() {
 		if r.egress {
 			operation = "AuthorizeSecurityGroupEgress"
 		}
-		p.add(Step{Purpose: fmt.Sprintf("Add the missing %s rule to the cluster's security group.", direction(r.egress))}.with(
-			awsCall("ec2", operation, "GroupId", r.group, "IpPermissions", []permission{{"tcp", clientPort, clientPort + 2, []groupPair{{r.group}}}}),
-		))
+		p.add(Step{Purpose: fmt.Sprintf("Add the missing %s rule to the cluster's security group.", direction(r.egress))}.with(OpenGroup(operation, r.group)))
 	}
 	for _, e := range p.entries {
 		if slices.ContainsFunc(p.entries, e.coveredBy) {
@@ -27,7 +25,7 @@ func (p *planner) openNetwork() {
 			continue
 		}
 		p.add(Step{Purpose: fmt.Sprintf("Allow %s TCP %s between the cluster's subnets in %s, before the entry that denies it.", direction(e.egress), portRange(e.ports), e.acl)}.with(
-			awsCall("ec2", "CreateNetworkAclEntry", "NetworkAclId", e.acl, "RuleNumber", e.number, "Egress", e.egress, "Protocol", tcp, "PortRange", e.ports,
+			AWSCall("ec2", "CreateNetworkAclEntry", "NetworkAclId", e.acl, "RuleNumber", e.number, "Egress", e.egress, "Protocol", tcp, "PortRange", e.ports,
 				"CidrBlock", e.block.String(), "RuleAction", "allow"),
 		))
 	}
@@ -60,7 +58,7 @@ func (p *planner) freeAddresses(urgent bool) {
 		for _, i := range unused[:max(0, min(needed, len(unused)))] {
 			p.freed[subnet]++
 			p.add(Step{Purpose: fmt.Sprintf("Free an address in %s: the network interface %s is attached to nothing.", subnet, i.ID), Deletes: true}.with(
-				awsCall("ec2", "DeleteNetworkInterface", "NetworkInterfaceId", i.ID),
+				AWSCall("ec2", "DeleteNetworkInterface", "NetworkInterfaceId", i.ID),
 			))
 		}
 		if needed > 0 && p.freed[subnet] == 0 {

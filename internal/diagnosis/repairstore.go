@@ -24,7 +24,7 @@ func (p *planner) reconnectStore() {
 		p.add(p.setPassword(Step{Purpose: p.purposeOfPassword()}))
 	case p.moved:
 		s := p.disconnect(Step{Purpose: fmt.Sprintf("Let the key store use %s.", p.targetName())})
-		p.add(p.configure(s.with(awsCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))))
+		p.add(p.configure(s.with(AWSCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))))
 	case p.is(kmstypes.ConnectionStateTypeDisconnecting):
 		p.add(p.disconnect(Step{Purpose: "Wait until the key store is disconnected.", Waits: true}))
 	case !p.is(kmstypes.ConnectionStateTypeDisconnected):
@@ -50,13 +50,13 @@ func (p *planner) disconnect(s Step) Step {
 		s.Cost = "The keys of the key store cannot be used now, so this costs nothing."
 	}
 	if !p.is(kmstypes.ConnectionStateTypeDisconnecting) {
-		s = s.with(awsCall("kms", "DisconnectCustomKeyStore", "CustomKeyStoreId", p.id()))
+		s = s.with(AWSCall("kms", "DisconnectCustomKeyStore", "CustomKeyStoreId", p.id()))
 	}
 	return s.line(awaitDisconnected(p.id()))
 }
 
 func (p *planner) connect(s Step) Step {
-	return s.with(awsCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", p.id())).line(awaitConnected(p.id()))
+	return s.with(AWSCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", p.id())).line(awaitConnected(p.id()))
 }
 
 func (p *planner) targetName() string {

@@ -62,7 +62,7 @@ func (p *planner) setPassword(s Step) Step {
 	if p.needsShell(userService) { // its exit status does not show whether the changes succeeded
 		s = s.line(terminal.Commandf("%s key list --cluster-id %s --max-items 1", asUser+p.tool(), p.target))
 	}
-	return s.with(awsCall("kms", "UpdateCustomKeyStore", append(changed, "KeyStorePassword", newPassword)...))
+	return s.with(AWSCall("kms", "UpdateCustomKeyStore", append(changed, "KeyStorePassword", newPassword)...))
 }
 
 // kmsuserChanges returns the commands of CloudHSM CLI after which kmsuser can log in with the new password alone.

@@ -51,7 +51,7 @@ func (c *chain) mayEmpty(spare hsmtypes.Cluster) bool {
 func emptyCluster(c hsmtypes.Cluster, purpose string) Step {
 	s := Step{Purpose: purpose + " The last one leaves a backup.", Deletes: true}
 	for _, h := range c.Hsms {
-		s = s.with(awsCall("cloudhsmv2", "DeleteHsm", "ClusterId", aws.ToString(c.ClusterId), "HsmId", aws.ToString(h.HsmId)))
+		s = s.with(AWSCall("cloudhsmv2", "DeleteHsm", "ClusterId", aws.ToString(c.ClusterId), "HsmId", aws.ToString(h.HsmId)))
 	}
 	return s
 }

@@ -24,7 +24,7 @@ var userLoggedIn = Trouble{
 	Cause: []Call{
 		cliCause("user change-password", "Password", newPassword),
 		cliCause("login", "Password", newPassword),
-		awsCall("kms", "UpdateCustomKeyStore", "KeyStorePassword", newPassword),
+		AWSCall("kms", "UpdateCustomKeyStore", "KeyStorePassword", newPassword),
 	},
 	Hints: []string{
 		"KMS has the right password of kmsuser, but it must be the only one who uses it.",

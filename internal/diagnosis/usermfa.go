@@ -22,7 +22,7 @@ var userMfa = Trouble{
 	Code: kmstypes.ConnectionErrorCodeTypeInvalidCredentials,
 	Cause: []Call{
 		cliCause("user change-mfa token-sign", "ChangePassword", newPassword),
-		awsCall("kms", "UpdateCustomKeyStore", "KeyStorePassword", newPassword),
+		AWSCall("kms", "UpdateCustomKeyStore", "KeyStorePassword", newPassword),
 	},
 	Hints: []string{
 		"KMS has the right password of kmsuser, but that is not enough.",

@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/performer"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 )
@@ -51,26 +52,8 @@ func (v *variables) wipe() {
 	v.kmsuser.Wipe()
 }
 
-// fill returns the input of a call with the values of its variables.
-func (v *variables) fill(c diagnosis.Call) (input map[string]any, err error) {
-	decoder := json.NewDecoder(bytes.NewReader(c.Input))
-	decoder.UseNumber()
-	if err := decoder.Decode(&input); err != nil {
-		return nil, err
-	}
-	for name, value := range input {
-		switch value {
-		case "$ADMIN":
-			input[name] = string(v.admin.Password.Expose())
-		case "$NEW":
-			input[name] = string(v.kmsuser.Expose())
-		case "$ANCHOR":
-			input[name] = v.anchor
-		case "$CLUSTER", "$BACKUP": // the diagnosis after that step has the ID
-			return nil, errors.New("this needs the result of an earlier step")
-		}
-	}
-	return input, nil
+func (v *variables) byName() map[string]string {
+	return map[string]string{"$NEW": string(v.kmsuser.Expose()), "$ANCHOR": v.anchor}
 }
 
 // prepare gets all that a step needs from the operator, and tries the login. The key store's keys may work until the first call.
@@ -89,9 +72,9 @@ func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, 
 	if !changesHSMs && step.Configure == "" && !uses(step, "$ADMIN") {
 		return v, nil
 	}
-	store, err := r.describeStore(ctx)
+	store, err := r.performer().Store(ctx, r.Store)
 	if err == nil && store.ConnectionState == kmstypes.ConnectionStateTypeDisconnecting {
-		err = r.awaitStore(ctx, kmstypes.ConnectionStateTypeDisconnected)
+		err = r.performer().AwaitStore(ctx, r.Store, kmstypes.ConnectionStateTypeDisconnected)
 	}
 	anchor := aws.ToString(store.TrustAnchorCertificate)
 	if err == nil && step.Configure != "" {
@@ -183,7 +166,7 @@ func (r *Repair) tryLogin(ctx context.Context, cluster string, as Login) error {
 
 // change makes a call of CloudHSM CLI as the administrator.
 func (r *Repair) change(ctx context.Context, c diagnosis.Call, values *variables) error {
-	input, err := values.fill(c)
+	input, err := performer.Fill(c, values.byName())
 	if err != nil {
 		return err
 	}

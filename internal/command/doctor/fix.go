@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/command/performer"
 	"keyward/internal/diagnosis"
 )
 
@@ -160,12 +161,12 @@ func (r *Repair) leave(ctx context.Context, step diagnosis.Step, planned bool) (
 
 // replan diagnoses until the plan is as expected, or until the limit has passed. It returns the last plan.
 func (r *Repair) replan(ctx context.Context, limit time.Duration, expected func([]diagnosis.Step) bool) (left []diagnosis.Step, err error) {
-	err = poll(ctx, diagnosisInterval, limit, func() (bool, error) {
+	err = performer.Poll(ctx, "for the plan to change", diagnosisInterval, limit, func() (bool, error) {
 		left, err = r.Plan(ctx)
 		left = r.without(left)
 		return expected(left), err
 	})
-	if errors.Is(err, errLate) {
+	if errors.Is(err, performer.ErrLate) {
 		err = nil
 	}
 	return left, err
@@ -203,23 +204,4 @@ func has(plan []diagnosis.Step, step diagnosis.Step) bool {
 		}
 		return s.Command == step.Command && (s.Command != "" || s.Purpose == step.Purpose)
 	})
-}
-
-var errLate = errors.New("the time limit has passed")
-
-// poll calls reached until it returns true or an error.
-func poll(ctx context.Context, interval, limit time.Duration, reached func() (bool, error)) error {
-	for end := time.Now().Add(limit); ; {
-		if ok, err := reached(); ok || err != nil {
-			return err
-		}
-		if time.Now().After(end) {
-			return errLate
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(interval):
-		}
-	}
 }

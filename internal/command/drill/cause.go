@@ -1,11 +1,13 @@
 package drill
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"keyward/internal/command/performer"
 )
 
 // Cause causes situations, which must combine with each other. Record must have been called.
@@ -42,13 +44,10 @@ func (s *Site) Cause(ctx context.Context, situations ...*Situation) error {
 
 // failToConnect connects the key store, which must fail with the code of one of the situations.
 func (s *Site) failToConnect(ctx context.Context, situations []*Situation) error {
-	store, err := s.connect(ctx)
-	if err != nil {
-		return err
+	err := s.connect(ctx)
+	failed, _ := errors.AsType[performer.StateError](err)
+	if slices.ContainsFunc(situations, func(one *Situation) bool { return one.Code != "" && one.Code == failed.Code }) {
+		return nil
 	}
-	expected := slices.ContainsFunc(situations, func(one *Situation) bool { return one.Code != "" && one.Code == store.ConnectionErrorCode })
-	if store.ConnectionState != types.ConnectionStateTypeFailed || !expected {
-		return fmt.Errorf("the key store is %s %s", store.ConnectionState, store.ConnectionErrorCode)
-	}
-	return nil
+	return cmp.Or(err, errors.New("the key store is CONNECTED"))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
-	"keyward/internal/base/terminal"
+	"keyward/internal/diagnosis"
 )
 
 // clusters calls AWS CloudHSM.
@@ -53,24 +53,15 @@ func zones(c types.Cluster) map[string]bool {
 	return all
 }
 
-// awaitHSMs waits until the cluster has this number of HSMs, all of them active, and can be changed.
-func (s *clusters) awaitHSMs(ctx context.Context, id string, count int) error {
-	return await(ctx, fmt.Sprintf("cluster %s to have %d active HSMs", id, count), stateTimeout, func() (bool, error) {
-		c, err := s.cluster(ctx, id)
-		return len(c.Hsms) == count && len(activeHSMs(c)) == count && c.State == types.ClusterStateActive, err
-	})
-}
-
-// createHSM adds an HSM to a cluster and waits until it is active.
+// createHSM adds an HSM to a cluster, and waits until it is active and the cluster can be changed.
 func (s *clusters) createHSM(ctx context.Context, id, zone string) (types.Hsm, error) {
-	s.report("aws cloudhsmv2 create-hsm --cluster-id %s --availability-zone %s", id, zone)
-	made, err := s.hsm.CreateHsm(ctx, &cloudhsmv2.CreateHsmInput{ClusterId: &id, AvailabilityZone: &zone})
+	made, err := s.create(ctx, diagnosis.AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", id, "AvailabilityZone", zone))
 	if err != nil {
 		return types.Hsm{}, err
 	}
-	return *made.Hsm, await(ctx, "HSM "+*made.Hsm.HsmId+" to be active", stateTimeout, func() (bool, error) {
+	return types.Hsm{HsmId: &made}, await(ctx, "cluster "+id+" to be active", stateTimeout, func() (bool, error) {
 		c, err := s.cluster(ctx, id)
-		return c.State == types.ClusterStateActive && slices.ContainsFunc(activeHSMs(c), func(h types.Hsm) bool { return *h.HsmId == *made.Hsm.HsmId }), err
+		return c.State == types.ClusterStateActive, err
 	})
 }
 
@@ -126,22 +117,7 @@ func (s *clusters) newestBackup(ctx context.Context, clusterID string) (types.Ba
 
 // restoreBackup cancels the deletion of a backup.
 func (s *clusters) restoreBackup(ctx context.Context, id string) error {
-	s.report("aws cloudhsmv2 restore-backup --backup-id %s", id)
-	_, err := s.hsm.RestoreBackup(ctx, &cloudhsmv2.RestoreBackupInput{BackupId: &id})
-	return err
-}
-
-// createCluster creates a cluster without HSMs from a backup.
-func (s *clusters) createCluster(ctx context.Context, backup string, subnets []string) (id string, err error) {
-	s.report("aws cloudhsmv2 create-cluster --hsm-type hsm2m.medium --mode FIPS --source-backup-id %s --subnet-ids %s", backup, terminal.Shell(terminal.Command(subnets...)))
-	made, err := s.hsm.CreateCluster(ctx, &cloudhsmv2.CreateClusterInput{
-		HsmType: aws.String("hsm2m.medium"), Mode: types.ClusterModeFips, SourceBackupId: &backup, SubnetIds: subnets,
-	})
-	if err != nil {
-		return "", err
-	}
-	id = *made.Cluster.ClusterId
-	return id, s.awaitHSMs(ctx, id, 0)
+	return s.do(ctx, diagnosis.AWSCall("cloudhsmv2", "RestoreBackup", "BackupId", id))
 }
 
 // relatedClusters returns the clusters other than c that share its backup history.

@@ -74,7 +74,7 @@ func (s *Site) repairExternal(ctx context.Context) error {
 		if err := s.disconnect(ctx); err != nil {
 			return err
 		}
-		if err := s.mustConnect(ctx); err != nil {
+		if err := s.connect(ctx); err != nil {
 			return s.proxyFails(err)
 		}
 	}

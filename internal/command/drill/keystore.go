@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/usertext"
+	"keyward/internal/diagnosis"
 )
 
 // store returns the key store.
@@ -17,11 +18,7 @@ func (s *Site) store(ctx context.Context) (store types.CustomKeyStoresListEntry,
 	if s.Before.Store == "" {
 		return s.findStore(ctx)
 	}
-	page, err := s.kms.DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{CustomKeyStoreId: &s.Before.Store})
-	if err != nil {
-		return store, fmt.Errorf("describing the key store: %w", err)
-	}
-	return page.CustomKeyStores[0], nil
+	return s.performer().Store(ctx, s.Before.Store)
 }
 
 // findStore finds the key store by its trust anchor, because operators may rename it and move it to another cluster.
@@ -59,32 +56,12 @@ func (s *Site) disconnect(ctx context.Context) error {
 	if err != nil || store.ConnectionState == types.ConnectionStateTypeDisconnected {
 		return err
 	}
-	s.report("aws kms disconnect-custom-key-store --custom-key-store-id %s", *store.CustomKeyStoreId)
-	_, err = s.kms.DisconnectCustomKeyStore(ctx, &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: store.CustomKeyStoreId})
-	if err != nil {
-		return err
-	}
-	_, err = s.settled(ctx)
-	return err
+	return s.do(ctx, diagnosis.AWSCall("kms", "DisconnectCustomKeyStore", "CustomKeyStoreId", *store.CustomKeyStoreId))
 }
 
-// connect connects the key store and waits for the outcome. The key store must be disconnected.
-func (s *Site) connect(ctx context.Context) (types.CustomKeyStoresListEntry, error) {
-	s.report("aws kms connect-custom-key-store --custom-key-store-id %s", s.Before.Store)
-	_, err := s.kms.ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: &s.Before.Store})
-	if err != nil {
-		return types.CustomKeyStoresListEntry{}, err
-	}
-	return s.settled(ctx)
-}
-
-// mustConnect connects the key store. It returns an error unless the store is then CONNECTED.
-func (s *Site) mustConnect(ctx context.Context) error {
-	store, err := s.connect(ctx)
-	if err == nil && store.ConnectionState != types.ConnectionStateTypeConnected {
-		err = fmt.Errorf("the key store is %s %s", store.ConnectionState, store.ConnectionErrorCode)
-	}
-	return err
+// connect connects the key store, which must be disconnected. It returns a performer.StateError if the connection fails.
+func (s *Site) connect(ctx context.Context) error {
+	return s.do(ctx, diagnosis.AWSCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", s.Before.Store))
 }
 
 // reconnect disconnects the key store, gives kmsuser a new password, performs calls, and connects the key store.
@@ -96,5 +73,5 @@ func (s *Site) reconnect(ctx context.Context, calls ...call) error {
 	if err := s.follow(ctx, append(plan, call{"UpdateCustomKeyStore", input{KeyStorePassword: "$NEW"}})...); err != nil {
 		return err
 	}
-	return s.mustConnect(ctx)
+	return s.connect(ctx)
 }

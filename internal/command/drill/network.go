@@ -2,7 +2,6 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -11,9 +10,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-	"github.com/aws/smithy-go"
 
-	"keyward/internal/base/terminal"
+	"keyward/internal/diagnosis"
+	netrules "keyward/internal/services/network"
 	"keyward/internal/services/network/ec2client"
 )
 
@@ -23,36 +22,12 @@ type vpc struct {
 	ec2 *ec2client.Client
 }
 
-// groupRule returns the parameters of the rule of a cluster's security group that lets the key store in.
-func groupRule(c types.Cluster) ec2client.Parameters {
-	return ec2client.Parameters{
-		"GroupId": *c.SecurityGroup, "IpPermissions.1.IpProtocol": "tcp", "IpPermissions.1.FromPort": "2223", "IpPermissions.1.ToPort": "2225",
-		"IpPermissions.1.Groups.1.GroupId": *c.SecurityGroup,
-	}
-}
-
 // cutGroup removes the inbound rule of the cluster's security group.
 func (s *vpc) cutGroup(ctx context.Context, c types.Cluster) error {
-	return s.ec2.Call(ctx, "RevokeSecurityGroupIngress", groupRule(c), nil)
-}
-
-// repairGroup adds the rules that the cluster's security group lacks.
-func (s *vpc) repairGroup(ctx context.Context, c types.Cluster) error {
-	for action, command := range map[string]string{
-		"AuthorizeSecurityGroupIngress": "aws ec2 authorize-security-group-ingress --group-id %[1]s --protocol tcp --port 2223-2225 --source-group %[1]s",
-		"AuthorizeSecurityGroupEgress":  "aws ec2 authorize-security-group-egress --group-id %[1]s --protocol tcp --port 2223-2225 --source-group %[1]s",
-	} {
-		err := s.ec2.Call(ctx, action, groupRule(c), nil)
-		refused, ok := errors.AsType[smithy.APIError](err)
-		if ok && refused.ErrorCode() == "InvalidPermission.Duplicate" {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		s.report(command, *c.SecurityGroup)
-	}
-	return nil
+	return s.ec2.Call(ctx, "RevokeSecurityGroupIngress", ec2client.Parameters{
+		"GroupId": *c.SecurityGroup, "IpPermissions.1.IpProtocol": "tcp", "IpPermissions.1.FromPort": "2223", "IpPermissions.1.ToPort": "2225",
+		"IpPermissions.1.Groups.1.GroupId": *c.SecurityGroup,
+	}, nil)
 }
 
 // acls returns the network ACLs of the cluster's VPC.
@@ -95,18 +70,11 @@ func unusedNumber(a ec2client.ACL) int {
 }
 
 func (s *vpc) createEntry(ctx context.Context, acl string, e ec2client.ACLEntry) error {
-	var ports terminal.Shell
-	in := ec2client.Parameters{
-		"NetworkAclId": acl, "RuleNumber": strconv.Itoa(e.Number), "Egress": strconv.FormatBool(e.Egress), "Protocol": e.Protocol,
-		"CidrBlock": e.CIDR, "RuleAction": e.Action,
-	}
+	members := []any{"NetworkAclId", acl, "RuleNumber", e.Number, "Egress", e.Egress, "Protocol", e.Protocol, "CidrBlock", e.CIDR, "RuleAction", e.Action}
 	if e.ToPort != 0 {
-		ports = terminal.Shell(fmt.Sprintf(" --port-range From=%d,To=%d", e.FromPort, e.ToPort))
-		in["PortRange.From"], in["PortRange.To"] = strconv.Itoa(e.FromPort), strconv.Itoa(e.ToPort)
+		members = append(members, "PortRange", netrules.Ports{From: e.FromPort, To: e.ToPort})
 	}
-	s.report("aws ec2 create-network-acl-entry --network-acl-id %s --rule-number %d %s --protocol %s%s --cidr-block %s --rule-action %s",
-		acl, e.Number, direction(e), e.Protocol, ports, e.CIDR, e.Action)
-	return s.ec2.Call(ctx, "CreateNetworkAclEntry", in, nil)
+	return s.do(ctx, diagnosis.AWSCall("ec2", "CreateNetworkAclEntry", members...))
 }
 
 func (s *vpc) deleteEntry(ctx context.Context, acl string, e ec2client.ACLEntry) error {

@@ -67,5 +67,5 @@ func leaveMaterial(ctx context.Context, s *Site) error {
 	if err != nil {
 		return err
 	}
-	return s.mustConnect(ctx)
+	return s.connect(ctx)
 }

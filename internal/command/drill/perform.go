@@ -2,13 +2,17 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/base/terminal"
+	"keyward/internal/command/performer"
+	"keyward/internal/diagnosis"
 	"keyward/internal/operator"
 )
 
@@ -21,31 +25,17 @@ type repair struct {
 	cluster  string        // the one that was created
 }
 
-// performs maps the operations of plans and causes to functions that perform them and wait for the effect.
+// performs maps the operations of plans and causes to functions that perform them and wait for the effect. They complete the
+// inputs, which causes leave out, and use package performer for the calls that the doctor makes too.
 var performs = map[string]func(context.Context, *repair, input) error{
 	"DisconnectCustomKeyStore": func(ctx context.Context, r *repair, _ input) error { return r.disconnect(ctx) },
 	"ConnectCustomKeyStore": func(ctx context.Context, r *repair, _ input) error {
-		_, err := r.connect(ctx) // the next diagnosis sees the outcome
-		return err
-	},
-	"UpdateCustomKeyStore": func(ctx context.Context, r *repair, in input) error {
-		changed, command := &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: &r.Before.Store}, "aws kms update-custom-key-store --custom-key-store-id %s"
-		if in.CloudHsmClusterId != "" {
-			cluster := in.CloudHsmClusterId
-			if cluster == "$CLUSTER" {
-				cluster = r.cluster
-			}
-			changed.CloudHsmClusterId = &cluster
-			command += " --cloud-hsm-cluster-id " + cluster
+		if err := r.connect(ctx); !errors.As(err, new(performer.StateError)) {
+			return err
 		}
-		if in.KeyStorePassword != "" {
-			changed.KeyStorePassword = aws.String(string(r.password.Expose()))
-			command += " --key-store-password $PASSWORD"
-		}
-		r.report(command, r.Before.Store)
-		_, err := r.kms.UpdateCustomKeyStore(ctx, changed)
-		return err
+		return nil // the next diagnosis sees the failure
 	},
+	"UpdateCustomKeyStore": updateStore,
 	"CreateHsm": func(ctx context.Context, r *repair, in input) error {
 		_, err := r.clusters.createHSM(ctx, in.ClusterId, in.AvailabilityZone)
 		return err
@@ -61,7 +51,8 @@ var performs = map[string]func(context.Context, *repair, input) error{
 				return err
 			}
 		}
-		if r.cluster, err = r.clusters.createCluster(ctx, in.SourceBackupId, in.SubnetIds); err != nil {
+		c := diagnosis.AWSCall("cloudhsmv2", "CreateCluster", "HsmType", "hsm2m.medium", "Mode", "FIPS", "SourceBackupId", in.SourceBackupId, "SubnetIds", in.SubnetIds)
+		if r.cluster, err = r.create(ctx, c); err != nil {
 			return err
 		}
 		return r.cli.configureShell(ctx, r.cluster)
@@ -75,8 +66,8 @@ var performs = map[string]func(context.Context, *repair, input) error{
 		return r.operator.Call(ctx, "RestoreKeys", login, nil) // the next diagnosis sees keys that remain lost
 	},
 	"RevokeSecurityGroupIngress":    func(ctx context.Context, r *repair, _ input) error { return r.vpc.cutGroup(ctx, r.before) },
-	"AuthorizeSecurityGroupIngress": func(ctx context.Context, r *repair, _ input) error { return r.vpc.repairGroup(ctx, r.before) },
-	"AuthorizeSecurityGroupEgress":  func(ctx context.Context, r *repair, _ input) error { return r.vpc.repairGroup(ctx, r.before) },
+	"AuthorizeSecurityGroupIngress": openGroup("AuthorizeSecurityGroupIngress"),
+	"AuthorizeSecurityGroupEgress":  openGroup("AuthorizeSecurityGroupEgress"),
 	"user create":                   onKmsuser("user create"),
 	"user change-password":          onKmsuser("user change-password"),
 	"user delete":                   onKmsuser("user delete"),
@@ -85,6 +76,28 @@ var performs = map[string]func(context.Context, *repair, input) error{
 	"key delete": func(ctx context.Context, r *repair, in input) error {
 		return r.cli.mustShell(ctx, in.ClusterId, loginKmsuser(r.password), line{text: "key delete --filter " + in.Filter})
 	},
+}
+
+// updateStore gives the key store the cluster and the password that the input names.
+func updateStore(ctx context.Context, r *repair, in input) error {
+	members := []any{"CustomKeyStoreId", r.Before.Store}
+	if in.CloudHsmClusterId != "" {
+		members = append(members, "CloudHsmClusterId", strings.ReplaceAll(in.CloudHsmClusterId, "$CLUSTER", r.cluster))
+	}
+	if in.KeyStorePassword != "" {
+		members = append(members, "KeyStorePassword", terminal.Shell("$PASSWORD"))
+	}
+	c := diagnosis.AWSCall("kms", "UpdateCustomKeyStore", members...)
+	r.Report(c.Command())
+	_, err := r.performer().Do(ctx, c, map[string]string{"$PASSWORD": string(r.password.Expose())})
+	return err
+}
+
+// openGroup returns a function that adds a missing rule to the cluster's security group.
+func openGroup(operation string) func(context.Context, *repair, input) error {
+	return func(ctx context.Context, r *repair, _ input) error {
+		return r.do(ctx, diagnosis.OpenGroup(operation, aws.ToString(r.before.SecurityGroup)))
+	}
 }
 
 // onKmsuser returns a function with which an administrator changes kmsuser.

@@ -49,7 +49,7 @@ func (s *Site) rebuild(ctx context.Context, backup string, subnets []ec2client.S
 	if err != nil {
 		return err
 	}
-	if err := s.mustConnect(ctx); err != nil {
+	if err := s.connect(ctx); err != nil {
 		return err
 	}
 	return s.clusters.deleteCluster(ctx, *old.ClusterId)

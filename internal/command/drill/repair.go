@@ -11,6 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/performer"
+	"keyward/internal/diagnosis"
 )
 
 // Repair makes the key store work as before, whatever an operator has changed since. It reports every command, even if an
@@ -75,16 +77,13 @@ func (s *Site) repairKey(ctx context.Context) error {
 		return err
 	}
 	if found.KeyMetadata.KeyState == types.KeyStatePendingDeletion {
-		s.report("aws kms cancel-key-deletion --key-id %s", s.Before.KeyARN)
-		if _, err := s.kms.CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: &s.Before.KeyARN}); err != nil {
+		if err := s.do(ctx, diagnosis.AWSCall("kms", "CancelKeyDeletion", "KeyId", s.Before.KeyARN)); err != nil {
 			return err
 		}
 	} else if found.KeyMetadata.KeyState != types.KeyStateDisabled {
 		return nil
 	}
-	s.report("aws kms enable-key --key-id %s", s.Before.KeyARN)
-	_, err = s.kms.EnableKey(ctx, &kms.EnableKeyInput{KeyId: &s.Before.KeyARN})
-	return err
+	return s.do(ctx, diagnosis.AWSCall("kms", "EnableKey", "KeyId", s.Before.KeyARN))
 }
 
 // heal does what the doctor says until the key store works and nothing is left to do. If a plan fails or does not help, it replaces the
@@ -126,7 +125,7 @@ func (s *Site) awaitPlan(ctx context.Context, deleteOrphans bool) (plan []call, 
 		problem, err := s.lacksHSMs(ctx)
 		return problem == "", err
 	})
-	if errors.Is(err, errStays) {
+	if errors.Is(err, performer.ErrLate) {
 		err = nil
 	}
 	return plan, err
@@ -141,7 +140,7 @@ func (s *Site) recover(ctx context.Context) (problem string, err error) {
 		problem, err = s.fails(ctx)
 		return problem == "", err
 	})
-	if errors.Is(err, errStays) {
+	if errors.Is(err, performer.ErrLate) {
 		err = nil
 	}
 	return problem, err

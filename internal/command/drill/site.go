@@ -3,7 +3,6 @@ package drill
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"time"
 
@@ -13,6 +12,8 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/performer"
+	"keyward/internal/diagnosis"
 	"keyward/internal/provision"
 	"keyward/internal/services/network/ec2client"
 )
@@ -68,25 +69,23 @@ const (
 	pollInterval = 100 * time.Millisecond
 )
 
-// errStays is returned if a state is not reached in time.
-var errStays = errors.New("gave up waiting")
-
 // await polls until reached returns true or an error. what completes "waiting for ".
 func await(ctx context.Context, what string, limit time.Duration, reached func() (bool, error)) error {
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		if ok, err := reached(); ok || err != nil {
-			return err
-		}
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			return fmt.Errorf("waiting for %s: %w after %v", what, errStays, limit)
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for %s: %w", what, ctx.Err())
-		}
-	}
+	return performer.Poll(ctx, "for "+what, pollInterval, limit, reached)
+}
+
+func (s Config) performer() performer.Performer {
+	return performer.Performer{AWS: s.AWS, Interval: pollInterval, Limit: stateTimeout}
+}
+
+// create reports a call, makes it and waits for its effect. It returns the ID of the new cluster or HSM.
+func (s Config) create(ctx context.Context, c diagnosis.Call) (string, error) {
+	s.Report(c.Command())
+	return s.performer().Do(ctx, c, nil)
+}
+
+// do is create for a call that creates nothing.
+func (s Config) do(ctx context.Context, c diagnosis.Call) error {
+	_, err := s.create(ctx, c)
+	return err
 }
