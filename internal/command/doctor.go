@@ -113,11 +113,7 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 	case c.Fix:
 		return c.fix(ctx, env, account, hsms, found)
 	case c.adopted && !c.JSON:
-		hint := "the commands need: " + terminal.Command("source", filepath.Join(c.dir(env), "env"))
-		if !slices.Contains(env.Args, "--fix") {
-			hint += "; without a shell, add --fix"
-		}
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint: "+hint)
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint: the commands need:", terminal.Command("source", filepath.Join(c.dir(env), "env")))
 	}
 	return outcome(found)
 }

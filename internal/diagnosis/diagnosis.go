@@ -22,6 +22,11 @@ func Diagnose(f Facts) Report {
 		r.KeyStores = append(r.KeyStores, examine(&chain{Store: &f.Stores[n], Facts: &f}))
 	}
 	r.Clients = examineClients(&f, r.KeyStores)
+	for _, part := range r.Parts() {
+		for n, s := range part.Repair {
+			part.Repair[n].Fixable = len(s.Calls) > 0 && !s.Deletes
+		}
+	}
 	return r
 }
 

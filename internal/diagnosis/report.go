@@ -161,6 +161,8 @@ type Step struct {
 	// Calls are the changes that Command makes, in this order. They do not wait for their effects, and lack the conditions of steps that
 	// delete something.
 	Calls []Call `json:"calls,omitempty"`
+	// Fixable is set if `keyward doctor --fix` makes the calls. Only the repairs of KeyStore and Clients have it.
+	Fixable bool `json:"fixable,omitempty"`
 	// Configure is the part of Command that gives CloudHSM CLI the CA certificate of a cluster. No call can do that for the reader's shell.
 	Configure string `json:"configure,omitempty"`
 	// Approve has the commands with which each approver signs the token while Command waits. It is empty if the step needs no approvals.

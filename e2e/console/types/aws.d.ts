@@ -190,7 +190,7 @@ declare global {
       Repair: Step[]; Guide: string; Runbook?: string
     }
     type Evidence = { Source: string; At?: Date; Text: string }
-    type Step = { Purpose: string; Command?: string; Cost?: string; Deletes?: boolean; Interrupts?: boolean; Waits?: boolean; Tidies?: boolean; Calls?: Call[]; Configure?: string; Approve?: string }
+    type Step = { Purpose: string; Command?: string; Cost?: string; Deletes?: boolean; Interrupts?: boolean; Waits?: boolean; Tidies?: boolean; Fixable?: boolean; Calls?: Call[]; Configure?: string; Approve?: string }
     type Call = { Service: string; Operation: string; Input: Record<string, unknown> }
     type Subnet = { SubnetId: string; VpcId: string; AvailabilityZone: string; CidrBlock: string; AvailableIpAddressCount: number; Tags: { Key: string; Value: string }[] }
     type Vpc = { VpcId: string; CidrBlock: string; IsDefault: boolean; State: string; Tags: { Key: string; Value: string }[] }

@@ -53,7 +53,7 @@ func (r *Repair) Run(ctx context.Context, plan []diagnosis.Step) error {
 		}
 		var err error
 		switch {
-		case hasOwnCalls(step):
+		case step.Fixable:
 			plan, err = r.do(ctx, step, len(steps) == 1)
 			due = followUps(steps[1:])
 		case onlyWaits(step):
@@ -69,9 +69,6 @@ func (r *Repair) Run(ctx context.Context, plan []diagnosis.Step) error {
 	return nil
 }
 
-// hasOwnCalls reports whether the doctor can do a step.
-func hasOwnCalls(step diagnosis.Step) bool { return len(step.Calls) > 0 && !step.Deletes }
-
 // onlyWaits reports whether a step needs nothing but time.
 func onlyWaits(step diagnosis.Step) bool {
 	return step.Waits && step.Command != "" && len(step.Calls) == 0
@@ -80,7 +77,7 @@ func onlyWaits(step diagnosis.Step) bool {
 // followUps returns the operator's steps at the beginning of a plan. After the doctor's own step they come first, because the next diagnosis may
 // not know of them: a disconnected key store has no error code, and nothing shows which HSM a new one replaces.
 func followUps(steps []diagnosis.Step) []diagnosis.Step {
-	if end := slices.IndexFunc(steps, func(s diagnosis.Step) bool { return hasOwnCalls(s) || s.Waits }); end >= 0 {
+	if end := slices.IndexFunc(steps, func(s diagnosis.Step) bool { return s.Fixable || s.Waits }); end >= 0 {
 		return steps[:end]
 	}
 	return steps

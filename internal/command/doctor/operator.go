@@ -40,7 +40,7 @@ func (o *Operator) show(title string, step diagnosis.Step) error {
 	p := &printer{out: o.Out}
 	p.printf("\n")
 	p.wrapped("", strings.Join([]string{title, step.Purpose, step.Cost}, " "))
-	if hasOwnCalls(step) {
+	if step.Fixable {
 		if step.Configure != "" {
 			p.wrapped("  ", "(CloudHSM CLI is first configured with the key store's trust anchor.)")
 		}

@@ -246,6 +246,10 @@ func (p *printer) reached(facts []diagnosis.Evidence) {
 }
 
 func (p *printer) steps(title string, steps []diagnosis.Step) {
+	if slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Fixable }) {
+		p.printf("\nFix   ")
+		p.hanging("      ", "keyward doctor --fix, with the same options, does these steps with you and asks before each. By hand:")
+	}
 	title = "\n" + title
 	last := strconv.Itoa(len(steps))
 	indent := strings.Repeat(" ", len("Later . ")+len(last))

@@ -2,6 +2,7 @@ package doctor_test
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -66,5 +67,24 @@ func TestPrintedCommandsCanBePasted(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The offer of --fix precedes the commands, and exists only if --fix can do a step.
+func TestFixIsOffered(t *testing.T) {
+	offers := 0
+	for _, w := range append(diagnosistest.All(t), diagnosistest.Healthy(t)) {
+		r, text := printed(t, w.Facts(), false)
+		want := slices.ContainsFunc(r.KeyStores[0].Repair, func(s diagnosis.Step) bool { return len(s.Calls) > 0 && !s.Deletes })
+		_, rest, offered := strings.Cut(text, "keyward doctor --fix")
+		if offered != want || offered != (want && strings.Contains(rest, "\nDo ")) {
+			t.Errorf("want an offer: %v\n%s", want, text)
+		}
+		if offered {
+			offers++
+		}
+	}
+	if offers == 0 {
+		t.Error("no report offers --fix")
 	}
 }
