@@ -38,6 +38,30 @@ func TestFix(t *testing.T) {
 	t.Run("a step that is left to the operator", func(t *testing.T) { leftStep(t, i) })
 	t.Run("a wrong password", func(t *testing.T) { wrongPassword(t, i) })
 	t.Run("a key that is being deleted", func(t *testing.T) { fixKey(t, i) })
+	t.Run("admin is locked", func(t *testing.T) { fixAsOtherAdmin(t, i) }) // last, because drills need admin
+}
+
+// fixAsOtherAdmin repairs kmsuser in a cluster whose first administrator cannot log in.
+func fixAsOtherAdmin(t *testing.T, i *keywardtest.Installation) {
+	start(t, i, "invalid-credentials")
+	i.Shell(t.TempDir(), `export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
+keyward cloudhsm-cli user create --username alice --role admin --password alicesPassword
+for n in {1..100}; do
+  CLOUDHSM_PIN=admin:notThePassword keyward cloudhsm-cli key list || true
+  if keyward cloudhsm-cli user list | jq -e '.data.users[] | select(.username == "admin") | .locked != "false"'; then break; fi
+done`, "")
+	shown, err := talk(t, i, doctorCommand(t, i, "--fix"), func(shown string) (string, bool) {
+		if strings.HasSuffix(shown, "Password of alice: ") {
+			return "alicesPassword", true
+		}
+		if strings.HasSuffix(shown, "type skip. ") {
+			return "skip", true
+		}
+		return "y", strings.HasSuffix(shown, doIt) || strings.HasSuffix(shown, "Password of admin: ")
+	})
+	if k, _ := examine(t, i); k.ConnectionState != "CONNECTED" {
+		t.Errorf("%v, and the key store is %s:\n%s", err, k.ConnectionState, shown)
+	}
 }
 
 // TestFixAfterSkippedDeletion keeps a lost HSM. Its replacement then fills the quota, and no deletion will make room for another.

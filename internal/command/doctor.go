@@ -97,7 +97,7 @@ func (c *doctorCommand) account(ctx context.Context, env *Env) (aws.Config, erro
 func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) error {
 	hsms := c.hsms(env)
 	found, err := c.examine(ctx, account, hsms)
-	if err == nil && c.needsLogin(env, found) && askLogin(&env) {
+	if err == nil && c.askLogin(&env, neededAdmin(found)) {
 		hsms = c.hsms(env)
 		found, err = c.examine(ctx, account, hsms)
 	}

@@ -27,7 +27,7 @@ import (
 func (c *doctorCommand) fix(ctx context.Context, env Env, account aws.Config, hsms *doctor.HSMs, found diagnosis.Report) error {
 	tools := doctor.Tools{
 		AWS: account, CLI: hsmCLI{env, c.CloudhsmCli},
-		KnownAdmin: func(trustAnchor string) (doctor.Login, string) { return knownAdmin(env, trustAnchor) },
+		KnownAdmin: func(name, trustAnchor string) (doctor.Login, string) { return knownAdmin(env, name, trustAnchor) },
 		RestoreKeys: func(ctx context.Context, in operator.RestoreKeysInput) error {
 			i := &connection{Client: operatorclient.New(account), config: account}
 			_, err := (&restoreKeys{Cluster: aws.ToString(in.ClusterId)}).restore(ctx, env, i, in) // the next diagnosis finds keys that remain lost
@@ -67,13 +67,13 @@ func (c *doctorCommand) fix(ctx context.Context, env Env, account aws.Config, hs
 }
 
 // knownAdmin implements doctor.Tools.KnownAdmin.
-func knownAdmin(env Env, trustAnchor string) (login doctor.Login, source string) {
+func knownAdmin(env Env, name, trustAnchor string) (login doctor.Login, source string) {
 	if user, password, err := cloudhsmcli.ReadPin(env.Getenv); err == nil && hasAdminLogin(env) {
 		return doctor.Login{Role: "admin", User: user, Password: password}, "your login as " + user
 	}
 	file := adminPassword(trustAnchor)
 	text, err := os.ReadFile(file)
-	if err != nil {
+	if err != nil || name != "admin" {
 		return login, ""
 	}
 	return doctor.Login{Role: "admin", User: "admin", Password: secret.New(usertext.Secret(text))}, "the file " + file

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"golang.org/x/term"
 
@@ -17,24 +18,30 @@ const (
 	pinVariable  = "CLOUDHSM_PIN"
 )
 
-// needsLogin reports whether a login to the HSMs could settle a finding, and there is a terminal to ask for it.
-func (c *doctorCommand) needsLogin(env Env, found diagnosis.Report) bool {
-	in, ok := env.Stdin.(*os.File)
-	return ok && isTerminal(in) && isTerminal(env.Stdout) && !c.NoHsmLogin && !c.JSON &&
-		slices.ContainsFunc(found.KeyStores, func(k diagnosis.KeyStore) bool {
-			return slices.ContainsFunc(k.Unknown, diagnosis.Unknown.NeedsLogin)
-		})
+// neededAdmin returns the administrator whose login to the HSMs could settle a finding, or "".
+func neededAdmin(found diagnosis.Report) string {
+	for _, k := range found.KeyStores {
+		if at := slices.IndexFunc(k.Unknown, diagnosis.Unknown.NeedsLogin); at >= 0 {
+			name, _, _ := strings.Cut(strings.TrimPrefix(k.Unknown[at].Remedy, diagnosis.ExportLogin), ":")
+			return name
+		}
+	}
+	return ""
 }
 
-// askLogin asks for the password of the HSMs' administrator and adds it to the environment. It reports whether it got one.
-func askLogin(env *Env) bool {
-	_, _ = io.WriteString(env.Stdout, "Only an administrator of the HSMs can see whether the material of deleted KMS keys is still there.\nPassword of admin (Enter to leave that out): ")
-	typed, err := term.ReadPassword(int(env.Stdin.(*os.File).Fd()))
+// askLogin asks for the password of an administrator of the HSMs at a terminal, and adds it to the environment. It reports whether it got one.
+func (c *doctorCommand) askLogin(env *Env, admin string) bool {
+	in, ok := env.Stdin.(*os.File)
+	if admin == "" || !ok || !isTerminal(in) || !isTerminal(env.Stdout) || c.NoHsmLogin || c.JSON {
+		return false
+	}
+	_, _ = io.WriteString(env.Stdout, "Only an administrator of the HSMs can see whether the material of deleted KMS keys is still there.\nPassword of "+admin+" (Enter to leave that out): ")
+	typed, err := term.ReadPassword(int(in.Fd()))
 	_, _ = io.WriteString(env.Stdout, "\n\n")
 	if err != nil || len(typed) == 0 {
 		return false
 	}
-	*env = withLogin(*env, "admin", "admin:"+string(usertext.Secret(typed)))
+	*env = withLogin(*env, "admin", admin+":"+string(usertext.Secret(typed)))
 	return true
 }
 

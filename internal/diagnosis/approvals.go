@@ -40,13 +40,9 @@ func (c *chain) approvals(service string) int {
 	return 0
 }
 
-// adminHasMfa reports whether admin needs a second factor, which single commands cannot give.
-func (c *chain) adminHasMfa() bool {
-	return slices.ContainsFunc(c.Users.Value, func(u User) bool { return u.Name == "admin" && u.MFA })
-}
-
-// needsShell reports whether the commands of a service must be typed in the interactive shell. A token ends with the login that generated it.
-func (c *chain) needsShell(service string) bool { return c.adminHasMfa() || c.approvals(service) > 0 }
+// needsShell reports whether the commands of a service must be typed in the interactive shell. Single commands cannot give a second
+// factor, and a token ends with the login that generated it.
+func (c *chain) needsShell(service string) bool { return c.admin().MFA || c.approvals(service) > 0 }
 
 // administer lets a step make the changes of a ceremony.
 func (c *chain) administer(s Step, y ceremony) Step {
@@ -74,9 +70,9 @@ func (c *chain) administer(s Step, y ceremony) Step {
 
 // singly makes each change with a command of its own. The reader finds the password first, because keys may work until then.
 func (c *chain) singly(s Step, y ceremony) Step {
-	s = y.prepare(s.line(strings.TrimSuffix(readAdminPassword+" && "+y.setup, " && ")))
+	s = y.prepare(s.line(strings.TrimSuffix(c.readAdminPassword()+" && "+y.setup, " && ")))
 	for _, one := range y.changes {
-		s = s.with(one.call(string(asAdmin+c.tool()), "ClusterId", y.cluster))
+		s = s.with(one.call(c.asAdmin()+c.Tool, "ClusterId", y.cluster))
 	}
 	return s.costs(c.askPassword())
 }
@@ -87,8 +83,8 @@ func (c *chain) inShell(s Step, y ceremony) Step {
 		s = s.line(y.setup)
 	}
 	s = y.prepare(s)
-	login := "login --username admin --role admin"
-	if c.adminHasMfa() {
+	login := "login --username " + c.admin().Name + " --role admin"
+	if c.admin().MFA {
 		login += " mfa-token-sign --token login.token"
 	}
 	s = s.types(login)
@@ -102,8 +98,8 @@ func (c *chain) inShell(s Step, y ceremony) Step {
 	}
 	s = s.types("quit").line(terminal.Commandf("%s interactive --cluster-id %s", c.tool(), y.cluster))
 	s = s.costs("The commands print some lines and open the shell of CloudHSM CLI. Type the lines there, one by one." + c.passwordFile("the password of admin"))
-	if c.adminHasMfa() {
-		s = s.costs("The login of admin waits until you have signed the tokens in login.token with the private key of that user.")
+	if c.admin().MFA {
+		s = s.costs("The login of " + c.admin().Name + " waits until you have signed the tokens in login.token with the private key of that user.")
 	}
 	return s
 }

@@ -197,8 +197,10 @@ func (c *chain) unknown(findings []found) []Unknown {
 			if u.link == LinkUser && c.unconfigured() {
 				one.Remedy = c.trust(c.clusterID())
 			}
-			if missing.NoLogin && c.AdminPassword != "" {
-				one.Remedy = ExportLogin + terminal.Commandf(`"$(cat %s)"`, c.AdminPassword)
+			if name := c.admin().Name; missing.NoLogin && name != "admin" {
+				one.Remedy = ExportLogin + name + ":PASSWORD"
+			} else if missing.NoLogin && c.AdminPassword != "" {
+				one.Remedy = ExportLogin + terminal.Commandf(`admin:"$(cat %s)"`, c.AdminPassword)
 			}
 			if missing.Uncertified {
 				one.Remedy = c.giveCertificate(c.clusterID())
@@ -209,8 +211,8 @@ func (c *chain) unknown(findings []found) []Unknown {
 	return all
 }
 
-// ExportLogin begins each remedy that provides the login of the HSMs' administrator. The password follows it.
-const ExportLogin = "export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:"
+// ExportLogin begins each remedy that provides the login of the HSMs' administrator. The name, a colon and the password follow it.
+const ExportLogin = "export CLOUDHSM_ROLE=admin CLOUDHSM_PIN="
 
 // NeedsLogin reports whether a finding stays uncertain without the login of the HSMs' administrator.
 func (u Unknown) NeedsLogin() bool { return !u.Optional && strings.HasPrefix(u.Remedy, ExportLogin) }

@@ -64,7 +64,7 @@ func (c *chain) insertMaterial(f *found, ids []string) {
 
 // restoreKeys returns a step that runs `keyward admin restore-keys`. Without a backup, it restores only the material of KMS keys.
 func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
-	input := []any{"ClusterId", c.clusterID(), "Username", "admin", "Password", adminPassword}
+	input := []any{"ClusterId", c.clusterID(), "Username", c.admin().Name, "Password", adminPassword}
 	if backup != "" {
 		input, options = append(input, "BackupId", backup), append(options, "--backup", backup)
 	}
@@ -73,11 +73,11 @@ func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
 		program = "keyward"
 	}
 	s := Step{Purpose: purpose, Cost: c.askPassword(), Calls: []Call{newCall("", "keyward", "RestoreKeys", input)}}
-	if c.adminHasMfa() {
-		s = s.costs("This command cannot log in as admin, who has MFA. Write the name of an administrator without MFA into CLOUDHSM_PIN, and type that user's password.")
+	if c.admin().MFA {
+		s = s.costs("This command cannot log in as " + c.admin().Name + ", who has MFA. Write the name of an administrator without MFA into CLOUDHSM_PIN, and type that user's password.")
 	}
-	return s.line(readAdminPassword).
-		line(string(asAdmin) + program + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
+	return s.line(c.readAdminPassword()).
+		line(c.asAdmin() + program + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
 }
 
 // forks finds keys of programs that only the backup of a former HSM has. They are lost when that backup expires.

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,26 +26,50 @@ func (p *planner) purposeOfPassword() string {
 	}
 }
 
-// askPassword says which password the commands of a step ask for, and where it is.
-func (c *chain) askPassword() string {
-	return "The commands ask for the password of admin, the administrator of the HSMs." + c.passwordFile("it") + " What you type stays invisible."
+// ChooseAdmin returns the administrator as whom a repair logs in. It prefers one who is not locked, then "admin", then one without MFA. If
+// the users are unknown, it returns "admin", the first user of every cluster.
+func ChooseAdmin(users []User) User {
+	choices := slices.DeleteFunc(slices.Clone(users), func(u User) bool {
+		return u.Role != "admin" || terminal.Command(u.Name) != u.Name // commands have the name without quotes
+	})
+	for _, worse := range []func(User) bool{
+		func(u User) bool { return u.Locked == lockedOnAll },
+		func(u User) bool { return u.Locked != lockedNowhere || u.Coverage != fullCoverage },
+		func(u User) bool { return u.Name != "admin" },
+		func(u User) bool { return u.MFA },
+	} {
+		if better := slices.DeleteFunc(slices.Clone(choices), worse); len(better) > 0 {
+			choices = better
+		}
+	}
+	return append(choices, User{Name: "admin"})[0]
 }
 
-// passwordFile returns a space and a sentence that names the file with the password of admin, or "". subject stands for the password.
+func (c *chain) admin() User { return ChooseAdmin(c.Users.Value) }
+
+// askPassword says which password the commands of a step ask for, and where it is.
+func (c *chain) askPassword() string {
+	return "The commands ask for the password of " + c.admin().Name + ", the administrator of the HSMs." + c.passwordFile("it") + " What you type stays invisible."
+}
+
+// passwordFile returns a space and a sentence that names the file with the administrator's password, or "". subject stands for the password.
 func (c *chain) passwordFile(subject string) string {
-	if c.AdminPassword == "" {
+	if c.AdminPassword == "" || c.admin().Name != "admin" {
 		return ""
 	}
 	return " Unless somebody has changed it, " + subject + " is in the file " + c.AdminPassword + "."
 }
 
-const readAdminPassword = `printf 'Password of admin: ' && read -rs ADMIN && echo`
+func (c *chain) readAdminPassword() string {
+	return "printf 'Password of " + c.admin().Name + ": ' && read -rs ADMIN && echo"
+}
 
-// Beginnings of commands that log in to the HSMs.
-const (
-	asAdmin terminal.Shell = `CLOUDHSM_ROLE=admin CLOUDHSM_PIN="admin:$ADMIN" `
-	asUser  terminal.Shell = `CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN="kmsuser:$NEW" `
-)
+// asAdmin and asUser begin commands that log in to the HSMs.
+func (c *chain) asAdmin() string {
+	return `CLOUDHSM_ROLE=admin CLOUDHSM_PIN="` + c.admin().Name + `:$ADMIN" `
+}
+
+const asUser terminal.Shell = `CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN="kmsuser:$NEW" `
 
 // setPassword lets a step give kmsuser a random password, which KMS replaces when it connects. This also unlocks the user. KMS gets the
 // password only if the HSMs have accepted it: otherwise it would lose the one that works. The store is disconnected after the reader has

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/secret"
@@ -59,14 +61,14 @@ func (v *variables) byName() map[string]string {
 // prepare gets all that a step needs from the operator, and tries the login. The key store's keys may work until the first call.
 func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, error) {
 	v := &variables{kmsuser: secret.FromString(rand.Text())}
+	var admin string
 	for _, c := range step.Calls {
-		var in struct{ ClusterId, CloudHsmClusterId string }
+		var in struct{ ClusterId, CloudHsmClusterId, Username string }
 		if err := json.Unmarshal(c.Input, &in); err != nil {
 			return v, err
 		}
-		if id := in.ClusterId + in.CloudHsmClusterId; id != "" {
-			v.cluster = id
-		}
+		v.cluster = cmp.Or(in.ClusterId, in.CloudHsmClusterId, v.cluster)
+		admin = in.Username // of RestoreKeys; before other changes, the HSMs list their users
 	}
 	changesHSMs := slices.ContainsFunc(step.Calls, func(c diagnosis.Call) bool { return c.Service == diagnosis.CloudHsmCli })
 	if !changesHSMs && step.Configure == "" && !uses(step, "$ADMIN") {
@@ -81,10 +83,10 @@ func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, 
 		err = r.trust(ctx, v.cluster, anchor)
 	}
 	if err == nil && changesHSMs {
-		err = r.reach(ctx, v.cluster)
+		admin, err = r.reach(ctx, v.cluster)
 	}
 	if err == nil && len(step.Typed()) == 0 && (changesHSMs || uses(step, "$ADMIN")) {
-		v.admin, err = r.askAdmin(ctx, anchor)
+		v.admin, err = r.askAdmin(ctx, admin, anchor)
 		if err == nil && changesHSMs {
 			err = r.tryLogin(ctx, v.cluster, v.admin)
 		}
@@ -116,38 +118,41 @@ func (r *Repair) trust(ctx context.Context, cluster, anchor string) (err error) 
 	return r.CLI.Configure(ctx, cluster, "--hsm-ca-cert", path)
 }
 
-// reach checks that CloudHSM CLI can use a cluster. It asks for a client certificate if the HSMs require one.
-func (r *Repair) reach(ctx context.Context, cluster string) error {
-	list := func() error { return r.CLI.As(Login{}).ask(ctx, cluster, new(any), "user", "list") }
-	err := list()
+// reach checks that CloudHSM CLI can use a cluster, and chooses one of its administrators. It asks for a client certificate if the HSMs require one.
+func (r *Repair) reach(ctx context.Context, cluster string) (admin string, err error) {
+	list := func() (string, error) {
+		users, err := r.CLI.As(Login{}).Users(ctx, &hsmtypes.Cluster{ClusterId: &cluster})
+		return diagnosis.ChooseAdmin(users).Name, err
+	}
+	admin, err = list()
 	if _, uncertified := errors.AsType[gather.Uncertified](err); !uncertified {
-		return err
+		return admin, err
 	}
 	certificate, err := r.Operator.ask(ctx, "File of your client certificate: ")
 	if err != nil {
-		return err
+		return "", err
 	}
 	key, err := r.Operator.ask(ctx, "File of its key: ")
 	if err != nil {
-		return err
+		return "", err
 	}
 	if err := r.CLI.Configure(ctx, cluster, "--client-cert-hsm-tls-file", certificate, "--client-key-hsm-tls-file", key); err != nil {
-		return err
+		return "", err
 	}
 	return list()
 }
 
-// askAdmin asks for the password of the HSMs' administrator. It also asks if it knows one, which may be outdated.
-func (r *Repair) askAdmin(ctx context.Context, anchor string) (Login, error) {
-	known, source := r.KnownAdmin(anchor)
+// askAdmin asks for the password of an administrator of the HSMs. It also asks if it knows one, which may be outdated.
+func (r *Repair) askAdmin(ctx context.Context, name, anchor string) (Login, error) {
+	known, source := r.KnownAdmin(name, anchor)
 	if source != "" {
 		r.Operator.say("Enter alone uses %s.", source)
 	}
-	password, err := r.Operator.askPassword(ctx, "Password of admin: ")
+	password, err := r.Operator.askPassword(ctx, "Password of "+name+": ")
 	switch {
 	case err != nil, !password.Empty():
 		known.Password.Wipe()
-		return Login{Role: "admin", User: "admin", Password: password}, err
+		return Login{Role: "admin", User: name, Password: password}, err
 	case source == "":
 		return Login{}, fmt.Errorf("%w, because no password was typed", ErrStopped)
 	default:

@@ -19,8 +19,8 @@ type Tools struct {
 	CLI CLI
 	// RestoreKeys calls the operation for all pages, and prints the keys.
 	RestoreKeys func(context.Context, operator.RestoreKeysInput) error
-	// KnownAdmin returns a stored login for the clusters that have the trust anchor. source names its origin, and is empty if there is no login.
-	KnownAdmin func(trustAnchor string) (login Login, source string)
+	// KnownAdmin returns the operator's login, or the stored one of name in the clusters with the trust anchor. source names its origin, or is empty.
+	KnownAdmin func(name, trustAnchor string) (login Login, source string)
 }
 
 // perform makes the calls of a step, and waits for the effect of each.

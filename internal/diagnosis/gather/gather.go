@@ -68,7 +68,7 @@ type Uncertified string
 func (u Uncertified) Error() string { return string(u) }
 
 // LoginRemedy is what lets a diagnosis compare KMS keys with the keys in the HSMs.
-const LoginRemedy = diagnosis.ExportLogin + "PASSWORD"
+const LoginRemedy = diagnosis.ExportLogin + "admin:PASSWORD"
 
 // Limits of reads.
 const (
