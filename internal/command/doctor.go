@@ -245,6 +245,9 @@ func (c *doctorCommand) explain(err error, account aws.Config) error {
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && account.BaseEndpoint != nil {
 		return hinted{err, "is keyward running at AWS_ENDPOINT_URL? Start it, or name another node. With a data directory, load it again: source keyward-data/env"}
 	}
+	if gather.Throttled(err) {
+		return hinted{err, "the call was throttled; " + gather.ThrottledRemedy}
+	}
 	if refused, ok := errors.AsType[smithy.APIError](err); ok && refused.ErrorCode() == "CustomKeyStoreNotFoundException" {
 		return hinted{err, "aws kms describe-custom-key-stores"}
 	}

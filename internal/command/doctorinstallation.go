@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/gather"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/server"
@@ -52,9 +53,12 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 	var checked operator.CheckInstallationOutput
 	var listed operator.ListWarningsOutput
 	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{Production: &production}, &checked)
-	isKeyward := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{}, &listed) == nil
-	if err != nil && !isUnavailable(err) && (isKeyward || errors.Is(err, context.DeadlineExceeded)) {
+	unlisted := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{}, &listed)
+	mayBeKeyward := unlisted == nil || errors.Is(err, context.DeadlineExceeded) || gather.Throttled(err)
+	if err != nil && !isUnavailable(err) && mayBeKeyward {
 		checked.Checks = []diagnosis.Check{{Name: diagnosis.CheckStart, State: diagnosis.StateUnknown, Text: err.Error()}}
+	} else if gather.Throttled(unlisted) {
+		checked.Checks = append(checked.Checks, diagnosis.Check{Name: "warnings", State: diagnosis.StateUnknown, Text: unlisted.Error()})
 	}
 	if full, ok := checkDisk(ctx, account, err); ok {
 		checked.Checks = []diagnosis.Check{full}

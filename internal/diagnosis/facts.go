@@ -66,6 +66,8 @@ type Missing struct {
 	Uncertified bool
 	// NoLogin is set if the doctor was not given the password of the HSMs' administrator.
 	NoLogin bool
+	// Throttled is set if the service throttled the call, which says nothing about the fact.
+	Throttled bool
 }
 
 // Error lets a source of facts return the reason as an error.

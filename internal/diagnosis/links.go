@@ -190,7 +190,8 @@ func (c *chain) unknown(findings []found) []Unknown {
 	}{
 		{LinkCluster, c.Cluster, false}, {LinkNetwork, c.Network, false}, {LinkUser, c.Users, false},
 		{LinkBackups, c.Backups, false}, {LinkKeys, c.Keys, false}, {LinkKeys, c.Material, certain}, {LinkStore, c.Events, true}, {LinkUser, c.Log, true},
-		{LinkBackups, c.Lost, true}, {LinkStore, c.Use, true}, {LinkCluster, c.Rules, true},
+		{LinkBackups, c.Lost, true}, {LinkStore, c.Use, c.Use.Missing == nil || !c.Use.Missing.Throttled}, {LinkCluster, c.Rules, true},
+		{LinkHsms, c.Machines, true}, {LinkStore, c.LastError, true}, {LinkStore, c.Refused, true},
 	} {
 		if _, _, missing := u.fact.origin(); missing != nil {
 			one := Unknown{Link: u.link, Why: missing.Why, Remedy: missing.Remedy, Optional: u.optional}

@@ -33,6 +33,7 @@ type recorded struct {
 	keys       string               // the output of `key list`; empty if no administrator is logged in
 	errors     map[string]string    // of DescribeKey, by the ID of the key
 	gone       string               // ARN of the key of the only event, DeleteKey
+	throttled  string               // an operation
 
 	mu      sync.Mutex
 	refused []string // operations
@@ -67,6 +68,9 @@ func (r *recorded) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	if code := r.errors[in.KeyId[strings.LastIndexByte(in.KeyId, '/')+1:]]; code != "" {
 		w.WriteHeader(http.StatusBadRequest)
 		text = []byte(`{"__type":"` + code + `"}`)
+	} else if r.throttled != "" && strings.HasSuffix(target, "."+r.throttled) {
+		w.WriteHeader(http.StatusBadRequest)
+		text = []byte(`{"__type":"ThrottlingException","message":"Rate exceeded"}`)
 	} else if err != nil {
 		r.mu.Lock()
 		r.refused = append(r.refused, target)
@@ -200,6 +204,32 @@ func TestDeletedKeys(t *testing.T) {
 				t.Errorf("deletes it: %v, unknown: %+v", deletes, k.Unknown)
 			}
 		})
+	}
+}
+
+// A throttled call is reported as such. It leads to no finding, and to no move of a key store that has lost material.
+func TestThrottledCalls(t *testing.T) {
+	for _, operation := range []string{"GenerateRandom", "DescribeClusters", "DescribeBackups", "DescribeKey", "GetKeyStoreSessions", "ListHsmMachines", "GetHsmAuditLog"} {
+		k := (&recorded{t: t, throttled: operation}).diagnose()
+		if len(k.Findings) > 0 || !strings.Contains(fmt.Sprint(k.Unknown), "was throttled") {
+			t.Errorf("%s: %+v %+v", operation, k.Findings, k.Unknown)
+		}
+	}
+	lost := map[string][2]string{"DescribeKey.json": {`"KeyState": "Enabled"`, `"KeyState": "Unavailable"`}}
+	if k := (&recorded{t: t, throttled: "FindLostKeys", changes: lost}).diagnose(); len(k.Repair) != 1 || !strings.Contains(k.Repair[0].Command, "restore-keys") {
+		t.Errorf("%+v", k.Repair)
+	}
+}
+
+// Lookups are retried for long, but must not end as a timeout.
+func TestThrottledLookup(t *testing.T) {
+	server := httptest.NewServer(&recorded{t: t, throttled: "LookupEvents"})
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	trail := gather.NewTrail(aws.Config{Region: "us-west-2", BaseEndpoint: &server.URL, Credentials: aws.AnonymousCredentials{}})
+	if _, err := trail.LookupEvents(ctx, nil); !gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
 	}
 }
 

@@ -43,6 +43,5 @@ func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.
 		}
 		return slices.DeleteFunc(all, func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" }), nil
 	})
-	f.Missing = nil
-	return f
+	return ifOffered(f)
 }

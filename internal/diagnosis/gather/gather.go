@@ -15,6 +15,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/middleware"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
@@ -208,6 +209,9 @@ func missing(source string, err error) *diagnosis.Missing {
 	}
 	refused, ok := errors.AsType[smithy.APIError](err)
 	switch {
+	case ok && Throttled(err):
+		why := fmt.Sprintf("%s: %s: the call was throttled, because too many calls arrive", source, refused.ErrorCode())
+		return &diagnosis.Missing{Why: why, Remedy: ThrottledRemedy, Throttled: true}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s did not answer within %v", source, readTime)}
 	case ok && isDenied(refused.ErrorCode()):
@@ -217,6 +221,22 @@ func missing(source string, err error) *diagnosis.Missing {
 	default:
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %v", source, err), Untrusted: errors.As(err, new(Untrusted)), Uncertified: errors.As(err, new(Uncertified))}
 	}
+}
+
+// Throttled reports whether a call failed because too many calls arrive.
+func Throttled(err error) bool {
+	return retry.IsErrorThrottles(retry.DefaultThrottles).IsErrorThrottle(err).Bool()
+}
+
+// ThrottledRemedy is the advice after a throttled call.
+const ThrottledRemedy = "run the doctor again when fewer calls arrive"
+
+// ifOffered returns a fact that only some servers and callers have. Of the reasons why it is unknown, it keeps only throttling.
+func ifOffered[T any](f diagnosis.Fact[T]) diagnosis.Fact[T] {
+	if f.Missing != nil && !f.Missing.Throttled {
+		f.Missing = nil
+	}
+	return f
 }
 
 func isDenied(code string) bool {

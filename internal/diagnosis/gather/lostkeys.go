@@ -69,6 +69,6 @@ func hasFindLostKeys(err error) bool {
 	if !ok {
 		return errors.Is(err, context.DeadlineExceeded)
 	}
-	return strings.Contains(refused.ErrorMessage(), "keyward:FindLostKeys") || // a lack of permission
+	return Throttled(err) || strings.Contains(refused.ErrorMessage(), "keyward:FindLostKeys") || // a lack of permission
 		slices.Contains([]string{"ConflictException", "HsmUnavailableException", "InternalFailure"}, refused.ErrorCode())
 }

@@ -37,6 +37,5 @@ func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.
 		}
 		return all, err
 	})
-	f.Missing = nil
-	return f
+	return ifOffered(f)
 }

@@ -22,8 +22,7 @@ func (g *gatherer) readSessions(ctx context.Context, store *string) diagnosis.Fa
 		err := operatorclient.New(g.AWS).Call(ctx, "GetKeyStoreSessions", &in, &out)
 		return aws.ToTime(out.LastRefused), err
 	})
-	f.Missing = nil
-	return f
+	return ifOffered(f)
 }
 
 // readLastError reads why a disconnected key store could not connect. Like readLogs, it only works with keyward.
@@ -39,6 +38,5 @@ func (g *gatherer) readLastError(ctx context.Context, store *string) diagnosis.F
 		err := operatorclient.New(g.AWS).Call(ctx, "GetLastConnectionError", &in, &out)
 		return out.ConnectionErrorCode, err
 	})
-	f.Missing = nil
-	return f
+	return ifOffered(f)
 }

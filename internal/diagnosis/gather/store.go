@@ -170,7 +170,7 @@ func (g *gatherer) tryHsms(ctx context.Context, store *string) diagnosis.Fact[*d
 	})
 	refused, ok := errors.AsType[smithy.APIError](err)
 	switch {
-	case ok && isDenied(refused.ErrorCode()):
+	case Throttled(err), ok && isDenied(refused.ErrorCode()):
 		reason := missing(f.Source, err)
 		reason.Why = "whether KMS can log in as kmsuser and use the HSMs: " + reason.Why
 		return diagnosis.Fact[*diagnosis.Failure]{Missing: reason}

@@ -42,8 +42,18 @@ func (r *record) exact() diagnosis.Event {
 // NewTrail returns a client for lookups, of which CloudTrail allows two a second for all callers of an account together. It waits for its turn.
 func NewTrail(c aws.Config) *cloudtrail.Client {
 	return cloudtrail.NewFromConfig(c, func(o *cloudtrail.Options) {
-		o.Retryer = retry.AddWithMaxBackoffDelay(retry.AddWithMaxAttempts(o.Retryer, 20), time.Second)
+		o.Retryer = timely{retry.AddWithMaxBackoffDelay(retry.AddWithMaxAttempts(o.Retryer, 20), time.Second)}
 	})
+}
+
+// timely ends retries before the time limit, so that a throttled call ends with its own error and not with a timeout.
+type timely struct{ aws.Retryer }
+
+func (t timely) GetRetryToken(ctx context.Context, failure error) (func(error) error, error) {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) < 2*time.Second {
+		return nil, failure
+	}
+	return t.Retryer.GetRetryToken(ctx, failure)
 }
 
 // readEvents reads the newest events that matter: connections, failed deletions of material, and failed uses of keys.
