@@ -57,7 +57,7 @@ func TestFirewall(t *testing.T) {
 		s.Await("the doctor's first finding to name the cause", func() bool {
 			said := n.Shell(s.Dir, "HOME=$PWD keyward doctor --json || true", "")
 			var report diagnosis.Report
-			return json.Unmarshal([]byte(said), &report) == nil && len(report.KeyStores[0].Findings) > 0 &&
+			return json.Unmarshal([]byte(said), &report) == nil && len(report.KeyStores) > 0 && len(report.KeyStores[0].Findings) > 0 &&
 				strings.Contains(report.KeyStores[0].Findings[0].Sentence, cause) && !strings.Contains(said, "delete-hsm")
 		})
 	}

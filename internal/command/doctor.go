@@ -102,7 +102,7 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 		found, err = c.examine(ctx, account, hsms)
 	}
 	if err != nil {
-		_ = report(env, err)
+		c.printFailure(env, found, err)
 		return exitStatus(statusUnexamined)
 	}
 	if err := c.print(env, found); err != nil {
@@ -125,6 +125,14 @@ func (c *doctorCommand) print(env Env, found diagnosis.Report) error {
 	return doctor.Print(env.Stdout, found, isTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "")
 }
 
+// printFailure prints why there is no diagnosis. With --json, it also prints the check that names the cause, if there is one.
+func (c *doctorCommand) printFailure(env Env, found diagnosis.Report, err error) {
+	if c.JSON && len(found.Installation) > 0 {
+		err = errors.Join(err, printJSON(env.Stdout, found))
+	}
+	_ = report(env, err)
+}
+
 // watchInterval is the pause between two diagnoses. It leaves some of CloudTrail's two lookups a second to others.
 const watchInterval = 3 * time.Second
 
@@ -140,7 +148,7 @@ func (c *doctorCommand) watch(ctx context.Context, env Env, account aws.Config) 
 			_, _ = io.WriteString(env.Stdout, separator)
 		}
 		if err != nil {
-			_ = report(env, err) // it may be possible later
+			c.printFailure(env, found, err) // it may be possible later
 		} else if err := c.print(env, found); err != nil {
 			return err
 		} else if isWell(found) {
@@ -203,6 +211,9 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 }
 
 func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *doctor.HSMs, about gather.Subject) (diagnosis.Report, error) {
+	if found, err := requireDatabase(ctx, account); err != nil {
+		return found, err
+	}
 	facts, err := gather.Facts(ctx, gather.Config{AWS: account, HSMs: hsms, Tool: c.tool(), AdminPassword: adminPassword}, about)
 	if full, ok := checkDisk(ctx, account, err); ok {
 		return diagnosis.Report{}, hinted{fmt.Errorf("%w\n%s", err, full.Text), full.Repair[0].Purpose}

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/delay"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 	"keyward/internal/installation"
@@ -71,6 +72,26 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 	return checked.Checks, slices.DeleteFunc(listed.Warnings, func(warning string) bool {
 		return slices.ContainsFunc(checked.Checks, func(c diagnosis.Check) bool { return c.Warning() == warning })
 	})
+}
+
+// requireDatabase returns an error, and a report with its check, if the node at the endpoint cannot use its database. Calls would fail only after
+// their retries, and without the cause. It asks twice, because a busy node can be late with one poll.
+func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report, error) {
+	if account.BaseEndpoint == nil {
+		return diagnosis.Report{}, nil
+	}
+	missing := func() bool {
+		err := requestReady(ctx, *account.BaseEndpoint, readyPath+"?fresh")
+		return errors.Is(err, errNotReady) && strings.Contains(err.Error(), " the database")
+	}
+	if !missing() || !delay.Sleep(ctx, time.Second) || !missing() {
+		return diagnosis.Report{}, nil
+	}
+	const advice = "Repair PostgreSQL or the way to it, and restart no node: no node can start without the database, and a restart ends a node's grace. " +
+		"The node's log has the cause."
+	text := "the node at " + *account.BaseEndpoint + " cannot use its database, which is down, unreachable or read-only, so no key store was examined"
+	check := diagnosis.Check{Name: diagnosis.CheckLogin, State: diagnosis.StateUnknown, Text: text, Repair: []diagnosis.Step{{Purpose: advice}}}
+	return diagnosis.Report{KeyStores: []diagnosis.KeyStore{}, Installation: []diagnosis.Check{check}}, hinted{errors.New(text), advice}
 }
 
 // checkDisk reports whether a full disk has failed a call. It makes no further call, because none could be recorded. It learns the callers

@@ -94,7 +94,7 @@ func requestReady(ctx context.Context, endpoint, path string) error {
 		return err
 	}
 	// Neither the request nor the answer has secrets. Without verification, the check works with every certificate of the operator.
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	answer, err := client.Do(request)
 	if err != nil {
 		return fmt.Errorf("%s does not answer: %w", endpoint, err)
