@@ -191,7 +191,7 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 	var seal rootkey.Seal
 	var left *rootkey.Seals
 	err := c.change(ctx, env, "removing a seal", func(s *rootkey.Seals) (err error) {
-		seal, err = s.Remove(c.Seal)
+		seal, err = s.Remove(c.Seal) // rootkey/removeseal.go says which seals must stay
 		left = s
 		return err
 	})

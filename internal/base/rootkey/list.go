@@ -46,17 +46,8 @@ func kindName(kind string) string {
 	return name
 }
 
-// Errors of Seals.
-var (
-	// ErrOnlySeal is returned by Remove if nothing else would open the root key.
-	ErrOnlySeal = errors.New("it is the only one")
-	// ErrOpener is returned by Remove for the seal that OpenSeals used: only a seal that works may replace it.
-	ErrOpener = errors.New("it is the one that opens the root key for this command")
-	// ErrNoSuchSeal is returned by Remove for an unknown ID.
-	ErrNoSuchSeal = errors.New("there is no such seal")
-	// errChanged is returned by OpenSeals if the list was written without the root key.
-	errChanged = fmt.Errorf("%w: the list of seals is damaged, or was changed by another program", ErrDamaged)
-)
+// errChanged is returned by OpenSeals if the list was written without the root key.
+var errChanged = fmt.Errorf("%w: the list of seals is damaged, or was changed by another program", ErrDamaged)
 
 // OpenSeals opens the content of a root key file. It returns ErrWrongSeal if the sealer does not open it.
 func OpenSeals(data []byte, by Sealer) (*Seals, error) {
@@ -237,24 +228,6 @@ func (s *Seals) Add(sealer Sealer) (added Seal, isNew bool, err error) {
 	s.file.Seals = append(s.file.Seals, e)
 	s.content = nil
 	return Seal{ID: e.ID, Kind: e.Kind}, true, nil
-}
-
-// Remove removes a seal. Earlier contents of the file still open with it.
-func (s *Seals) Remove(id int) (removed Seal, err error) {
-	all := s.List()
-	at := slices.IndexFunc(all, func(s Seal) bool { return s.ID == id })
-	switch {
-	case at < 0:
-		return removed, fmt.Errorf("%w as %d: the root key's seals are %s", ErrNoSuchSeal, id, s.names())
-	case len(all) == 1:
-		return removed, fmt.Errorf("seal %v cannot be removed: %w", all[at], ErrOnlySeal)
-	case all[at].Opener:
-		return removed, fmt.Errorf("seal %v cannot be removed: %w", all[at], ErrOpener)
-	}
-	s.Publish()
-	s.file.Seals = slices.Delete(s.file.Seals, at, at+1)
-	s.content = nil
-	return all[at], nil
 }
 
 // Content returns the content of the root key file with all changes, in the oldest version that can hold it.
