@@ -34,16 +34,6 @@ func (*explainCommand) Help() string {
 
 // Run prints the decision and its reason.
 func (c *explainCommand) Run(ctx context.Context, env Env) error {
-	for _, flag := range []struct {
-		name  string
-		value *string
-	}{{"principal", &c.Principal}, {"action", &c.Action}, {"key", &c.Key}} {
-		value, err := usertext.Value(*flag.value)
-		if err != nil {
-			return fmt.Errorf("--%s: %w", flag.name, err)
-		}
-		*flag.value = value
-	}
 	in := operator.ExplainPermissionInput{PrincipalArn: &c.Principal, ActionName: &c.Action}
 	if c.Key != "" {
 		in.KeyId = &c.Key

@@ -329,9 +329,6 @@ func (i *Installation) Log() string {
 	return string(text)
 }
 
-// Signal sends a signal to `keyward up`. It returns os.ErrProcessDone if the process has ended.
-func (i *Installation) Signal(s os.Signal) error { return i.process.Process.Signal(s) }
-
 // PID returns the process ID of `keyward up`.
 func (i *Installation) PID() int { return i.process.Process.Pid }
 

@@ -18,16 +18,15 @@ func failf(format string, args ...any) error { return failure(fmt.Sprintf(format
 
 // Messages. Scripts may depend on them; some are AWS's own.
 const (
-	textNotLoggedIn    = failure("User is not logged in")
-	textMismatch       = failure("Passwords do not match")
-	textUnreachable    = clusters.ErrNoHsm
-	textUntrusted      = failure("The HSM certificate could not be verified against the configured CA. Name the CA that signed the cluster's certificate: --hsm-ca-cert FILE")
-	textAmbiguous      = failure("The cluster did not confirm the request, which may or may not have been carried out")
-	textUnavailable    = failure("The cluster cannot carry out the request at the moment")
-	textEarlierHsm     = failure("An HSM has an earlier release: upgrade its machine first")
-	textInterrupted    = failure("Interrupted")
-	textBadSignature   = failure("Signature verification failed")
-	textNotDestroyable = failure("The key is not destroyable")
+	textNotLoggedIn  = failure("User is not logged in")
+	textMismatch     = failure("Passwords do not match")
+	textUnreachable  = clusters.ErrNoHsm
+	textUntrusted    = failure("The HSM certificate could not be verified against the configured CA. Name the CA that signed the cluster's certificate: --hsm-ca-cert FILE")
+	textAmbiguous    = failure("The cluster did not confirm the request, which may or may not have been carried out")
+	textUnavailable  = failure("The cluster cannot carry out the request at the moment")
+	textEarlierHsm   = failure("An HSM has an earlier release: upgrade its machine first")
+	textInterrupted  = failure("Interrupted")
+	textBadSignature = failure("Signature verification failed")
 )
 
 func selectionError(n int) error {
@@ -102,8 +101,6 @@ func loginText(refusal *hsmproto.Error) string {
 			text += ". " + refusal.Detail + ". It was not sent to the HSMs and does not count as a wrong password."
 		}
 		return text
-	case hsmproto.CodeLocked:
-		return "Login failed: User account is locked"
 	default:
 		return refusalText(refusal)
 	}

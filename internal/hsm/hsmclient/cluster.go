@@ -121,7 +121,7 @@ func (c *Cluster) isStarted() bool {
 // addLocked adds an HSM and starts the goroutine that maintains its connection.
 func (c *Cluster) addLocked(r dialled) {
 	life, stop := context.WithCancel(c.life)
-	m := &member{cluster: c, address: r.address, stop: stop, wake: make(chan struct{}, 1), err: r.err, since: c.cfg.Now()}
+	m := &member{cluster: c, address: r.address, stop: stop, wake: make(chan struct{}, 1), err: r.err}
 	if r.conn != nil {
 		m.link = &link{member: m, conn: r.conn}
 	}

@@ -67,7 +67,7 @@ type Config struct {
 	// Refresh is the time between calls of Addresses while all HSMs are connected; zero means five seconds, negative
 	// never, or every second with Machines.
 	Refresh time.Duration
-	// Now is the clock for the validity of certificates and for HsmState.Since; nil means time.Now.
+	// Now is the clock for the validity of certificates; nil means time.Now.
 	Now func() time.Time
 	// Refused is called when a call finds no free session, but at most once a minute; nil does nothing.
 	Refused func()

@@ -22,7 +22,6 @@ type member struct {
 	loggedIn bool
 	loginErr error // the last refusal of a login, nil after a success
 	err      error // why the HSM is not connected
-	since    time.Time
 }
 
 type link struct {
@@ -116,7 +115,7 @@ func (m *member) attach(l *link) {
 	if m.cluster.members[m.address] != m { // removed meanwhile
 		return
 	}
-	m.link, m.loggedIn, m.err, m.since = l, false, nil, m.cluster.cfg.Now()
+	m.link, m.loggedIn, m.err = l, false, nil
 	m.cluster.publishLocked()
 	m.cluster.cfg.Log.Info("connected to an HSM", "address", m.address)
 }
@@ -127,7 +126,7 @@ func (m *member) detach(l *link, cause error) {
 	if m.link != l {
 		return
 	}
-	m.link, m.loggedIn, m.err, m.since = nil, false, fmt.Errorf("connection lost: %w", cause), m.cluster.cfg.Now()
+	m.link, m.loggedIn, m.err = nil, false, fmt.Errorf("connection lost: %w", cause)
 	m.cluster.publishLocked()
 	if m.cluster.life.Err() == nil {
 		m.cluster.cfg.Log.Warn("connection to an HSM lost", "address", m.address, "error", cause)

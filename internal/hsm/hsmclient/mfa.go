@@ -2,9 +2,6 @@ package hsmclient
 
 import (
 	"context"
-	"crypto"
-	"crypto/rsa"
-	"crypto/x509"
 	"fmt"
 
 	"keyward/internal/base/secret"
@@ -18,20 +15,6 @@ type Signer func(digests [][]byte) (Proof, error)
 type Proof struct {
 	Signatures [][]byte // in the order of the digests
 	PublicKey  []byte   // SubjectPublicKeyInfo; only ChangeMFA needs it
-}
-
-// SignWith returns the Signer of a private key.
-func SignWith(key *rsa.PrivateKey) Signer {
-	return func(digests [][]byte) (proof Proof, err error) {
-		proof.Signatures = make([][]byte, len(digests))
-		for i, digest := range digests {
-			if proof.Signatures[i], err = rsa.SignPKCS1v15(nil, key, crypto.SHA256, digest); err != nil {
-				return Proof{}, err
-			}
-		}
-		proof.PublicKey, err = x509.MarshalPKIXPublicKey(&key.PublicKey)
-		return proof, err
-	}
 }
 
 // challenge has a challenge of each connection signed. It returns the connections whose HSMs have sent one, in the order of the signatures.

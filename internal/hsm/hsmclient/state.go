@@ -1,13 +1,10 @@
 package hsmclient
 
-import "time"
-
 // HsmState is the state of one HSM's connection, for diagnosis.
 type HsmState struct {
 	Address   string // host:port
 	Connected bool
 	LoggedIn  bool
-	Since     time.Time // time of the last change of Connected, by Config.Now
 	// Err is why the HSM is not connected or not logged in. It is nil if all is well or no login is wanted. Compare it
 	// with ErrUntrusted and codes of *hsmproto.Error.
 	Err error
@@ -24,7 +21,6 @@ func (c *Cluster) State() []HsmState {
 			Address:   m.address,
 			Connected: m.link != nil,
 			LoggedIn:  m.loggedIn,
-			Since:     m.since,
 			Err:       m.errorLocked(),
 		}
 	}

@@ -16,9 +16,6 @@ type Inspection struct {
 	Export *Export `json:"export,omitempty"`
 }
 
-// MaxHello is the maximum size of a BootHello in bytes. The largest ones have a backup in base64, and its manifest.
-const MaxHello = 2 * MaxBackup
-
 // Inspected is the result of an Inspection.
 type Inspected struct {
 	// Manifest has a Progress only for the directory of an HSM that has joined its cluster. That Progress is at least the last one that the HSM

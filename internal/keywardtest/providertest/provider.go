@@ -73,9 +73,6 @@ func (p *Provider) SetClaims(name string, claims map[string]any) { p.call("setPe
 // UseThinTokens leaves a person's claims out of ID tokens, so that only the userinfo has them.
 func (p *Provider) UseThinTokens() { p.call("useThinTokens") }
 
-// RemovePerson ends a person's account.
-func (p *Provider) RemovePerson(name string) { p.call("removePerson", name) }
-
 // OverrideClaims replaces claims, such as aud or exp, in all ID tokens until it is called with nil. Their signatures are valid.
 func (p *Provider) OverrideClaims(claims map[string]any) {
 	if claims == nil {
