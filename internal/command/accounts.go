@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
@@ -38,10 +39,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 	if _, err := os.Stat(filepath.Dir(path)); err != nil { // checked first: the secret is shown once
 		return hinted{fmt.Errorf("no folder for the new account's access key: %w", err), "keyward admin create-account --env-file FILE …"}
 	}
-	in := operator.CreateAccountInput{AccountId: &c.Account}
-	if c.Name != "" {
-		in.AccountName = &c.Name
-	}
+	in := operator.CreateAccountInput{AccountId: &c.Account, AccountName: operation.Optional(c.Name)}
 	if c.RootKey {
 		in.RootAccessKey = &c.RootKey
 	}

@@ -130,33 +130,27 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 		"digests": report.Digests, "logFiles": report.Logs, "undigestedLogFiles": report.Undigested, "events": report.Records,
 		"removedBefore": report.RemovedBefore, "removedDigests": report.Removed.Digests, "removedLogFiles": report.Removed.Logs,
 	})
+	var text strings.Builder
 	for _, f := range report.Findings {
-		if _, err := fmt.Fprintf(env.Stdout, "%s: %s\n", filepath.Join(files.Dir(), f.Path), f.What); err != nil {
-			return err
-		}
+		fmt.Fprintf(&text, "%s: %s\n", filepath.Join(files.Dir(), f.Path), f.What)
 	}
 	for _, r := range report.Repairs {
-		if _, err := fmt.Fprintf(env.Stdout, "lost through damage, and removed at %s: %s\n", r.Time, terminal.Visible(strings.Join(r.Missing, "; "))); err != nil {
-			return err
-		}
+		fmt.Fprintf(&text, "lost through damage, and removed at %s: %s\n", r.Time, terminal.Visible(strings.Join(r.Missing, "; ")))
 	}
 	if before := report.RemovedBefore; !before.IsZero() {
-		if _, err := fmt.Fprintf(env.Stdout, "removed by admin trail remove: the events before %s\n", before.Format(time.RFC3339)); err != nil {
-			return err
-		}
+		fmt.Fprintf(&text, "removed by admin trail remove: the events before %s\n", before.Format(time.RFC3339))
 	}
 	if r := report.Removed; r.Digests > 0 {
 		cause := "removed by --trail-days"
 		if r.Restored {
 			cause = "not in the restored backup, or " + cause
 		}
-		if _, err := fmt.Fprintf(env.Stdout, "%s: %d digests and %d log files, with events from %s to %s\n",
-			cause, r.Digests, r.Logs, r.Oldest.Format(time.RFC3339), r.Newest.Format(time.RFC3339)); err != nil {
-			return err
-		}
+		fmt.Fprintf(&text, "%s: %d digests and %d log files, with events from %s to %s\n",
+			cause, r.Digests, r.Logs, r.Oldest.Format(time.RFC3339), r.Newest.Format(time.RFC3339))
 	}
-	_, err = fmt.Fprintf(env.Stdout, "%d digests, %d log files (%d not in a digest yet), %d events: %s\n",
+	fmt.Fprintf(&text, "%d digests, %d log files (%d not in a digest yet), %d events: %s\n",
 		report.Digests, report.Logs, report.Undigested, report.Records, verdict(report))
+	_, err = fmt.Fprint(env.Stdout, text.String())
 	switch {
 	case err != nil:
 		return err
@@ -200,11 +194,7 @@ func parseInstant(s string) (time.Time, error) {
 
 // Run delivers.
 func (c *trailDeliver) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
-	return i.call(ctx, "delivering the audit trail", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
+	return c.callOnce(ctx, env, "delivering the audit trail", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
 }
 
 // Run prints the keys.

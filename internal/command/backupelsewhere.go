@@ -18,9 +18,5 @@ func (*backupElsewhere) Help() string {
 
 // Run ends the warnings until the next `keyward admin backup`.
 func (c *backupElsewhere) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
-	return i.call(ctx, "ending the warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
+	return c.callOnce(ctx, env, "ending the warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
 }

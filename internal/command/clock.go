@@ -78,12 +78,8 @@ func (c *clockShow) Run(ctx context.Context, env Env) error {
 
 // print performs an operation on the clock and prints the installation's time.
 func (f installationFlags) print(ctx context.Context, env Env, doing, operation string, in any) error {
-	i, err := f.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var clock operator.ClockOutput
-	if err := i.call(ctx, doing, operation, in, &clock); err != nil {
+	if err := f.callOnce(ctx, env, doing, operation, in, &clock); err != nil {
 		return err
 	}
 	env.record(clock)

@@ -24,12 +24,8 @@ type copiesCommand struct {
 
 // Run prints a table.
 func (c *copiesCommand) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var out operator.ListCopiesOutput
-	if err := i.call(ctx, "listing the copies of clusters", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "listing the copies of clusters", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
 		return err
 	}
 	env.record(out)

@@ -79,7 +79,8 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 	if token.IsKeyward() {
 		c.printStep(env, markWarning, "token", "these HSMs cannot be a seal of their own installation, only of another one")
 	}
-	if err := d.Login(ctx, pin, token.LastTry && confirmLastTry(ctx, env, uri)); err != nil {
+	const question = "One more wrong PIN locks the token. Type yes to try the PIN in %s: "
+	if err := d.Login(ctx, pin, token.LastTry && confirms(ctx, env, question, terminal.Visible(uri.PINFile))); err != nil {
 		return err
 	}
 	if d.PINExamined {
@@ -133,12 +134,12 @@ func (c *deviceCheck) printStep(env Env, mark, step, result string) {
 	_, _ = fmt.Fprintf(env.Stdout, "%s %-8s  %s\n", mark, step, terminal.Visible(result)) // the exit status has the result
 }
 
-// confirmLastTry asks the operator whether to risk locking the token. Without a terminal, the answer is no.
-func confirmLastTry(ctx context.Context, env Env, uri device.URI) bool {
+// confirms asks a question, and reports whether the answer is yes. Without a terminal it asks nothing.
+func confirms(ctx context.Context, env Env, question string, args ...any) bool {
 	if !isTerminal(env.Stdin) {
 		return false
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "One more wrong PIN locks the token. Type yes to try the PIN in %s: ", terminal.Visible(uri.PINFile))
-	answer, _ := readLine(ctx, env) // an error is no yes
+	_, _ = fmt.Fprintf(env.Stderr, question, args...)
+	answer, _ := readLine(ctx, env) // no answer is no
 	return answer == "yes"
 }

@@ -100,12 +100,8 @@ func (c *attestCommand) Run(ctx context.Context, env Env) error {
 		}
 		in.Pcrs[index] = value
 	}
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var out operator.AttestTestEnclaveOutput
-	if err := i.call(ctx, "making the document", "AttestTestEnclave", &in, &out); err != nil {
+	if err := c.callOnce(ctx, env, "making the document", "AttestTestEnclave", &in, &out); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(env.Stdout, base64.StdEncoding.EncodeToString(out.AttestationDocument))

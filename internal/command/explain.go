@@ -10,6 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
@@ -34,10 +35,7 @@ func (*explainCommand) Help() string {
 
 // Run prints the decision and its reason.
 func (c *explainCommand) Run(ctx context.Context, env Env) error {
-	in := operator.ExplainPermissionInput{PrincipalArn: &c.Principal, ActionName: &c.Action}
-	if c.Key != "" {
-		in.KeyId = &c.Key
-	}
+	in := operator.ExplainPermissionInput{PrincipalArn: &c.Principal, ActionName: &c.Action, KeyId: operation.Optional(c.Key)}
 	var err error
 	if in.Context, err = conditionKeys(c.Context, env.Stderr); err != nil {
 		return err
@@ -52,12 +50,8 @@ func (c *explainCommand) Run(ctx context.Context, env Env) error {
 		}
 		in.EncryptionContext[name] = values[len(values)-1]
 	}
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var answer operator.ExplainPermissionOutput
-	if err := i.call(ctx, "explaining the permission", "ExplainPermission", &in, &answer); err != nil {
+	if err := c.callOnce(ctx, env, "explaining the permission", "ExplainPermission", &in, &answer); err != nil {
 		return err
 	}
 	env.record(answer)
@@ -105,14 +99,11 @@ func conditionKey(key, written string) (name, value string, err error) {
 
 // pairs reads "NAME=VALUE" texts.
 func pairs(texts []string) (map[string][]string, error) {
-	var all map[string][]string
+	all := map[string][]string{}
 	for _, text := range texts {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
 			return nil, fmt.Errorf("%q is not NAME=VALUE", text)
-		}
-		if all == nil {
-			all = map[string][]string{}
 		}
 		all[name] = append(all[name], value)
 	}

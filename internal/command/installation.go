@@ -125,6 +125,15 @@ func (f installationFlags) open(ctx context.Context, env Env) (*connection, erro
 	return i, i.noKey
 }
 
+// callOnce opens the installation and calls one operation, for a command that needs nothing else from it.
+func (f installationFlags) callOnce(ctx context.Context, env Env, doing, operation string, in, out any) error {
+	i, err := f.open(ctx, env)
+	if err != nil {
+		return err
+	}
+	return i.call(ctx, doing, operation, in, out)
+}
+
 // connect finds the endpoint and the credentials, and calls nothing.
 //
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
@@ -248,10 +257,7 @@ func (i *connection) explain(doing, operation string, err error) error {
 	if refused.ErrorCode() == errUnknownKey.Error() {
 		said = fmt.Errorf("%s: %w: %s", doing, errUnknownKey, refused.ErrorMessage())
 	}
-	if hint := i.hint(operation, refused.ErrorCode()); hint != "" {
-		return hinted{said, hint}
-	}
-	return said
+	return addHint(said, i.hint(operation, refused.ErrorCode()))
 }
 
 // lists has the commands that list what an operation may name.

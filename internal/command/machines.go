@@ -22,12 +22,8 @@ type machinesCommand struct {
 
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
 func (c *machinesCommand) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var out operator.ListMachinesOutput
-	if err := i.call(ctx, "listing the machines", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "listing the machines", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
 		return err
 	}
 	env.record(out)

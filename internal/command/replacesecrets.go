@@ -27,12 +27,8 @@ func (*replaceSecrets) Help() string {
 
 // Run prints what was replaced, and what the operator must do next.
 func (c *replaceSecrets) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var done operator.ReplaceSecretsOutput
-	if err := i.call(ctx, "replacing secrets", "ReplaceSecrets", &operator.ReplaceSecretsInput{WithoutRotation: &c.WithoutRotation}, &done); err != nil {
+	if err := c.callOnce(ctx, env, "replacing secrets", "ReplaceSecrets", &operator.ReplaceSecretsInput{WithoutRotation: &c.WithoutRotation}, &done); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprint(env.Stdout, replacedSecrets(&done)); err != nil {

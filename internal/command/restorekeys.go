@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"golang.org/x/term"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
@@ -52,11 +53,10 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 		ClusterId: &c.Cluster, KeyIds: c.Key, Labels: c.Label, DryRun: &c.DryRun, AllowDuplicateLabels: &c.AllowDuplicateLabels,
 		Username: &user, Password: aws.String(string(password.Expose())),
 	}
-	if c.Backup != "" {
-		in.BackupId = &c.Backup
-	}
+	in.BackupId = operation.Optional(c.Backup)
 	t, err := c.restore(ctx, env, i, in)
-	if err == nil && t.duplicates > 0 && !c.DryRun && confirmDuplicates(ctx, env, t.duplicates) {
+	const question = "%d key(s) were skipped. With them, programs that find a key by its label fail or use the wrong one. Type yes to restore them: "
+	if err == nil && t.duplicates > 0 && !c.DryRun && confirms(ctx, env, question, t.duplicates) {
 		in.AllowDuplicateLabels = aws.Bool(true)
 		t, err = c.restore(ctx, env, i, in)
 	}
@@ -110,16 +110,6 @@ func (c *restoreKeys) restore(ctx context.Context, env Env, i *connection, in op
 			return t, err
 		}
 	}
-}
-
-// confirmDuplicates asks the operator whether to make labels ambiguous. Without a terminal, the answer is no.
-func confirmDuplicates(ctx context.Context, env Env, keys int) bool {
-	if !isTerminal(env.Stdin) {
-		return false
-	}
-	fmt.Fprintf(env.Stderr, "%d key(s) were skipped. With them, programs that find a key by its label fail or use the wrong one. Type yes to restore them: ", keys)
-	answer, _ := readLine(ctx, env) // an error is no yes
-	return answer == "yes"
 }
 
 func keyName(k operator.RestoredKey) string {

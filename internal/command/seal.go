@@ -277,9 +277,5 @@ func (f *rootKeyFlags) explain(env Env, what string, err error) error {
 	case f.Database == "" && errors.Is(err, os.ErrNotExist) && !exists(filepath.Join(f.dir(env), "root.key")), errors.Is(err, rootkey.ErrMissing):
 		hint = "name the folder of `keyward up` with --data DIR, or the database of `keyward serve` with --database URL"
 	}
-	err = fmt.Errorf("%s: %w", what, err)
-	if hint == "" {
-		return err
-	}
-	return hinted{err, hint}
+	return addHint(fmt.Errorf("%s: %w", what, err), hint)
 }

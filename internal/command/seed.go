@@ -49,9 +49,7 @@ func (c *seedCommand) Run(ctx context.Context, env Env) error {
 		return i.notRunning(err)
 	}
 	if refused, ok := errors.AsType[smithy.APIError](err); ok {
-		if hint := i.hint("", refused.ErrorCode()); hint != "" {
-			return hinted{err, hint}
-		}
+		return addHint(err, i.hint("", refused.ErrorCode()))
 	}
 	return err
 }

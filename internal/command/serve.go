@@ -55,10 +55,7 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 			ready()
 		})
 	})
-	if hint := c.hint(ctx, err); hint != "" {
-		return hinted{err, hint}
-	}
-	return err
+	return addHint(err, c.hint(ctx, err))
 }
 
 // hint returns what to do about an error that ended the start, or "".

@@ -127,15 +127,11 @@ func (*signInReadmit) Help() string {
 
 // Run readmits the person.
 func (c *signInReadmit) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var out operator.ReadmitPersonOutput
-	if err := i.call(ctx, "readmitting a person", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "readmitting a person", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(env.Stdout, "The name %s no longer bars ID tokens that are issued after %s.\n", terminal.Visible(c.Person), out.CutoffTime.UTC().Format(time.RFC3339))
+	_, err := fmt.Fprintf(env.Stdout, "The name %s no longer bars ID tokens that are issued after %s.\n", terminal.Visible(c.Person), out.CutoffTime.UTC().Format(time.RFC3339))
 	return err
 }
 

@@ -24,7 +24,8 @@ func (c *upCommand) serveTemporarily(ctx context.Context, env Env, log *slog.Log
 		return hinted{fmt.Errorf("creating the directory of --temporary: %w", err), "set TMPDIR to a directory that this user can write to"}
 	}
 	err = c.serve(ctx, env, log, progress)
-	return c.withHint(errors.Join(err, os.RemoveAll(c.Data)))
+	err = errors.Join(err, os.RemoveAll(c.Data))
+	return addHint(err, c.hint(err))
 }
 
 // holdSignals keeps the usual signals from killing the process until release is called. Ctrl-C, SIGTERM and a closed terminal only end the

@@ -61,15 +61,7 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 		c.Data = installation.DefaultData
 		err = c.serve(ctx, env, log, progress)
 	}
-	return c.withHint(err)
-}
-
-// withHint adds the hint for an error, if there is one.
-func (c *upCommand) withHint(err error) error {
-	if hint := c.hint(err); hint != "" {
-		return hinted{err, hint}
-	}
-	return err
+	return addHint(err, c.hint(err))
 }
 
 // serve serves the installation in c.Data.

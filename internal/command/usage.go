@@ -35,6 +35,14 @@ type hinted struct {
 
 func (h hinted) Unwrap() error { return h.error }
 
+// addHint adds a hint to an error, unless the hint is empty.
+func addHint(err error, hint string) error {
+	if hint == "" {
+		return err
+	}
+	return hinted{err, hint}
+}
+
 // misused adds the next command to an error of the parser: the command that the operator meant, or the help of the command that
 // was recognised.
 func misused(app *kong.Application, args []string, err error) error {

@@ -34,19 +34,15 @@ func (*acceptExternalKey) Help() string { return acceptHelp }
 
 // Run fails while the proxy refuses the key.
 func (c *acceptExternalKey) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
-	if err != nil {
-		return err
-	}
 	var out operator.AcceptExternalKeyOutput
-	if err := i.call(ctx, "accepting the external key of "+c.Key, "AcceptExternalKey", &operator.AcceptExternalKeyInput{KeyId: &c.Key}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "accepting the external key of "+c.Key, "AcceptExternalKey", &operator.AcceptExternalKeyInput{KeyId: &c.Key}, &out); err != nil {
 		return err
 	}
 	format := unchanged
 	if *out.Changed {
 		format = accepted
 	}
-	_, err = fmt.Fprintf(env.Stdout, format, terminal.Visible(*out.XksKeyId))
+	_, err := fmt.Fprintf(env.Stdout, format, terminal.Visible(*out.XksKeyId))
 	return err
 }
 

@@ -1,6 +1,7 @@
 package cloudhsmcli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -92,15 +93,9 @@ func (c *configureCommand) apply(to *clusterconfig.Config, options globals) erro
 	default:
 		to.Addresses, to.Machines = nil, c.Machines
 	}
-	if c.Region != "" {
-		to.Region = c.Region
-	}
-	if c.Endpoint != "" {
-		to.Endpoint = c.Endpoint
-	}
-	if c.Label != "" {
-		to.Label = c.Label
-	}
+	to.Region = cmp.Or(c.Region, to.Region)
+	to.Endpoint = cmp.Or(c.Endpoint, to.Endpoint)
+	to.Label = cmp.Or(c.Label, to.Label)
 	if c.Enable {
 		to.DisableKeyAvailabilityCheck = false
 	}

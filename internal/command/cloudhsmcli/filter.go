@@ -18,14 +18,12 @@ type filter struct {
 	none    bool              // no key can match, because terms contradict each other
 }
 
-func badFilter(term string) error { return failf("Invalid key filter: %s", term) }
-
 func parseFilter(terms []string) (*filter, error) {
 	f := &filter{}
 	for _, term := range terms {
 		name, value, ok := strings.Cut(term, "=")
 		if !ok || !f.add(name, value) {
-			return nil, badFilter(term)
+			return nil, failf("Invalid key filter: %s", term)
 		}
 	}
 	return f, nil

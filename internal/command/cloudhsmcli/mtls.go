@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/pem"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"keyward/internal/base/usertext"
@@ -71,12 +70,8 @@ type deregisterAnchorCommand struct {
 func (*deregisterAnchorCommand) needsLogin() {}
 
 func (c *deregisterAnchorCommand) run(ctx context.Context, s *session) (any, error) {
-	digits, base := c.Reference, 10
-	if hex, ok := strings.CutPrefix(strings.ToLower(digits), "0x"); ok {
-		digits, base = hex, 16
-	}
-	reference, err := strconv.ParseUint(digits, base, 64)
-	if err != nil {
+	reference, ok := parseReference(strings.ToLower(c.Reference))
+	if !ok {
 		return nil, failf("--certificate-reference needs a number, such as 0x01, and not %q", c.Reference)
 	}
 	approval, err := c.approval()

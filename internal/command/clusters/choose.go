@@ -72,10 +72,7 @@ func Choose(ctx context.Context, where Places, choice Choice) (*Target, error) {
 
 // configuration returns the stored settings for the chosen cluster. The cluster's id is empty if addresses are sufficient.
 func configuration(ctx context.Context, where Places, ids []string, chosen Standard, choice Choice) (clusterconfig.Config, error) {
-	id := choice.ClusterID
-	if id == "" {
-		id = chosen.ClusterID
-	}
+	id := cmp.Or(choice.ClusterID, chosen.ClusterID)
 	if id == "" && !chosen.NamesCluster() {
 		var err error
 		if id, err = onlyPossible(ctx, ids, chosen.Config, choice); err != nil {

@@ -133,10 +133,7 @@ func (s *stage) changeThePassword(ctx context.Context) error {
 	if err := s.disconnect(ctx); err != nil {
 		return err
 	}
-	err := s.shell(ctx, loginAdmin(s), line{
-		text: "user change-password --username kmsuser --role crypto-user", typed: []string{changedPassword, changedPassword},
-	}, line{text: "logout"})
-	if err != nil {
+	if err := s.setPassword(ctx, changedPassword); err != nil {
 		return err
 	}
 	if err := s.refusedUse(ctx); err != nil {
@@ -189,10 +186,7 @@ func (s *stage) repair(ctx context.Context) error {
 	if err := s.disconnect(ctx); err != nil {
 		return err
 	}
-	err := s.shell(ctx, loginAdmin(s), line{
-		text: "user change-password --username kmsuser --role crypto-user", typed: []string{repairPassword, repairPassword},
-	}, line{text: "logout"})
-	if err != nil {
+	if err := s.setPassword(ctx, repairPassword); err != nil {
 		return err
 	}
 	if err := s.update(ctx, repairPassword); err != nil {
@@ -295,4 +289,12 @@ func firstStore(a answer) (storeEntry, error) {
 		return storeEntry{}, errors.New("there is no such key store: was keyward started with --empty?")
 	}
 	return page.CustomKeyStores[0], nil
+}
+
+// setPassword changes kmsuser's password in the HSMs, as their admin.
+func (s *stage) setPassword(ctx context.Context, password string) error {
+	return s.shell(ctx,
+		line{text: "login --username admin --role admin", typed: []string{string(s.AdminPassword.Expose())}},
+		line{text: "user change-password --username kmsuser --role crypto-user", typed: []string{password, password}},
+		line{text: "logout"})
 }

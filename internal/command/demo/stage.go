@@ -58,10 +58,6 @@ type line struct {
 	fails bool     // the command is expected to fail
 }
 
-func loginAdmin(s *stage) line {
-	return line{text: "login --username admin --role admin", typed: []string{string(s.AdminPassword.Expose())}}
-}
-
 // shell runs the lines in `keyward cloudhsm-cli` and prints each with its answer.
 func (s *stage) shell(ctx context.Context, lines ...line) error {
 	var input strings.Builder
