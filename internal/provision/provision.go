@@ -277,8 +277,7 @@ func (b *builder) createCluster(ctx context.Context, id *string) error {
 		}
 		*id = aws.ToString(made.Cluster.ClusterId)
 	}
-	_, err := b.await(ctx, *id, func(c hsmtypes.Cluster) bool { return c.State != hsmtypes.ClusterStateCreateInProgress })
-	return err
+	return b.await(ctx, *id, func(c hsmtypes.Cluster) bool { return c.State != hsmtypes.ClusterStateCreateInProgress })
 }
 
 func (b *builder) firstHsm(ctx context.Context, id *string) error { return b.haveHsms(ctx, *id, 1) }
@@ -310,8 +309,7 @@ func (b *builder) haveHsms(ctx context.Context, id string, n int) error {
 		}
 		used[zone] = true
 	}
-	_, err = b.await(ctx, id, func(c hsmtypes.Cluster) bool { return activeHsms(c) >= n })
-	return err
+	return b.await(ctx, id, func(c hsmtypes.Cluster) bool { return activeHsms(c) >= n })
 }
 
 func activeHsms(c hsmtypes.Cluster) (n int) {
@@ -340,7 +338,7 @@ func (b *builder) initialize(ctx context.Context, id *string) error {
 			return err
 		}
 	}
-	_, err = b.await(ctx, *id, func(c hsmtypes.Cluster) bool {
+	err = b.await(ctx, *id, func(c hsmtypes.Cluster) bool {
 		return c.State != hsmtypes.ClusterStateUninitialized && c.State != hsmtypes.ClusterStateInitializeInProgress
 	})
 	if err != nil || b.state.CAKey == nil {
@@ -358,7 +356,7 @@ func (b *builder) activate(ctx context.Context, id *string) error {
 	if err != nil && !hsmproto.IsCode(err, hsmproto.CodeActivated) {
 		return err
 	}
-	_, err = b.await(ctx, *id, func(c hsmtypes.Cluster) bool { return c.State == hsmtypes.ClusterStateActive })
+	err = b.await(ctx, *id, func(c hsmtypes.Cluster) bool { return c.State == hsmtypes.ClusterStateActive })
 	if err != nil {
 		return err
 	}
@@ -508,11 +506,11 @@ func (b *builder) cluster(ctx context.Context, id string) (hsmtypes.Cluster, err
 }
 
 // await polls the cluster until reached returns true, and returns the cluster.
-func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cluster) bool) (hsmtypes.Cluster, error) {
+func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cluster) bool) error {
 	for {
 		cluster, err := b.cluster(ctx, id)
 		if err != nil || reached(cluster) {
-			return cluster, err
+			return err
 		}
 		if !delay.Sleep(ctx, pollInterval) {
 			why := aws.ToString(cluster.StateMessage)
@@ -521,7 +519,7 @@ func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cl
 					why = *h.HsmId + ": " + *h.StateMessage
 				}
 			}
-			return cluster, fmt.Errorf("cluster %s stays in state %s (%s): %w", id, cluster.State, why, ctx.Err())
+			return fmt.Errorf("cluster %s stays in state %s (%s): %w", id, cluster.State, why, ctx.Err())
 		}
 	}
 }

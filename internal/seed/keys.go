@@ -15,6 +15,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/delay"
 	"keyward/internal/operator"
 	"keyward/internal/services/kms/catalog"
 )
@@ -321,8 +322,6 @@ func leaving(k *types.KeyMetadata) bool {
 
 // settled returns a new key once it can be changed. Replicas take the time of --settle-time.
 func settled(ctx context.Context, c *kms.Client, id string) (*types.KeyMetadata, error) {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		out, err := c.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &id})
 		if err != nil {
@@ -331,9 +330,7 @@ func settled(ctx context.Context, c *kms.Client, id string) (*types.KeyMetadata,
 		if out.KeyMetadata.KeyState != types.KeyStateCreating {
 			return out.KeyMetadata, nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 50*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}

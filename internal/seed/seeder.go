@@ -1,6 +1,7 @@
 package seed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,18 +69,14 @@ func New(path string, f *File, c aws.Config, log *slog.Logger) *Seeder {
 // in returns a client for a Region. The empty name is the installation's.
 func (s *Seeder) in(region string) *kms.Client {
 	return kms.NewFromConfig(s.config, func(o *kms.Options) {
-		if region != "" {
-			o.Region = region
-		}
+		o.Region = cmp.Or(region, o.Region)
 	})
 }
 
 // operator returns a client of the operators' API for a Region.
 func (s *Seeder) operator(region string) *operatorclient.Client {
 	c := s.config
-	if region != "" {
-		c.Region = region
-	}
+	c.Region = cmp.Or(region, c.Region)
 	return operatorclient.New(c)
 }
 
@@ -133,23 +130,12 @@ const Parallel = 32
 
 // eachKey calls do for all keys of the file and returns the first error.
 func (s *Seeder) eachKey(ctx context.Context, do func(context.Context, *Key) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var all errgroup.Group
+	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(Parallel)
-	var failed sync.Once
-	var first error
 	for i := range s.file.Keys {
-		all.Go(func() error {
-			if err := do(ctx, &s.file.Keys[i]); err != nil {
-				failed.Do(func() { first = err })
-				cancel() // only now, because the other calls fail with it
-			}
-			return nil
-		})
+		all.Go(func() error { return do(ctx, &s.file.Keys[i]) })
 	}
-	_ = all.Wait() // the error is in first
-	return first
+	return all.Wait()
 }
 
 // checkNewSecret notes a known secret that the installation lacks and would refuse.
