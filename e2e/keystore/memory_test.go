@@ -3,11 +3,15 @@
 package keystore
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/tls"
+	"fmt"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -85,14 +89,14 @@ func TestMaterialStaysInTheHSMs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !keywardtest.InMemory(t, i.PID(), []byte(credentials.AccessKeyID)) {
+	if !inMemory(t, i.PID(), []byte(credentials.AccessKeyID)) {
 		t.Error("the search does not find the access key ID in the API process, which must contain it")
 	}
-	if keywardtest.InMemory(t, i.PID(), material) {
+	if inMemory(t, i.PID(), material) {
 		t.Error("the API process holds the material of a key-store key")
 	}
 	for _, h := range i.HSMs() {
-		if !keywardtest.InMemory(t, h.PID, material) {
+		if !inMemory(t, h.PID, material) {
 			t.Errorf("the search does not find the material in %s, which must contain it", h.ID)
 		}
 	}
@@ -106,4 +110,54 @@ func call(t *testing.T, conn *hsmproto.Conn, op hsmproto.Op, in, out any) {
 	if err := conn.Call(t.Context(), op, in, out); err != nil {
 		t.Fatalf("operation %#x: %v", op, err)
 	}
+}
+
+// inMemory reports whether the memory of a process contains needle. Unlike a heap dump, it also covers stacks and mappings. It
+// needs root, because keyward's processes are not dumpable.
+func inMemory(t testing.TB, pid int, needle []byte) bool {
+	t.Helper()
+	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = mem.Close() }()
+	searched := 0
+	for line := range strings.Lines(string(maps)) {
+		var from, to uint64
+		var access string
+		if _, err := fmt.Sscanf(line, "%x-%x %s", &from, &to, &access); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		if access[0] != 'r' || to > math.MaxInt64 { // the kernel's own page at the top
+			continue
+		}
+		found, n := inRange(mem, int64(from), int64(to), needle)
+		searched += n
+		if found {
+			return true
+		}
+	}
+	if searched < 1<<20 {
+		t.Fatalf("only %d bytes of process %d could be read", searched, pid)
+	}
+	return false
+}
+
+// inRange searches one mapping, in overlapping pieces. It also returns the number of bytes that it could read, because some
+// mappings are unreadable.
+func inRange(mem *os.File, from, to int64, needle []byte) (found bool, searched int) {
+	const piece = 1 << 20
+	buf := make([]byte, piece+len(needle))
+	for at := from; at < to; at += piece {
+		n, _ := mem.ReadAt(buf[:min(int64(len(buf)), to-at)], at)
+		searched += n
+		if bytes.Contains(buf[:n], needle) {
+			return true, searched
+		}
+	}
+	return false, searched
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"keyward/internal/keywardtest/must"
 )
 
 //go:embed awsserver.py
@@ -30,16 +32,12 @@ var awsCLI struct {
 func useFastAWS(t testing.TB) {
 	t.Helper()
 	awsCLI.Do(func() {
-		if err := skipShims(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, skipShims())
 		folder, err := serveAWS(ModuleRoot(t))
 		if awsCLI.folder = folder; folder != "" && err == nil {
 			err = os.Setenv("PATH", folder+":"+os.Getenv("PATH"))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	})
 }
 

@@ -1,7 +1,6 @@
 package keywardtest
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 )
 
 // BalancerIP is the address from which a Balancer connects to nodes, for --trusted-proxies. Tests' own calls come from 127.0.0.1.
@@ -30,13 +30,9 @@ type Balancer struct {
 func NewBalancer(t testing.TB) *Balancer {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	socket, err := l.File()
-	if err := errors.Join(err, l.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err, l.Close())
 	t.Cleanup(func() { _ = socket.Close() }) // it has sent nothing
 	return &Balancer{Address: l.Addr().String(), t: t, dir: t.TempDir(), socket: socket}
 }
@@ -88,15 +84,11 @@ func (b *Balancer) run(program, config string, nodes []*Installation, args ...st
 	})
 	file := filepath.Join(b.dir, "config")
 	log, err := os.Create(filepath.Join(b.dir, "log"))
-	if err := errors.Join(err, os.WriteFile(file, []byte(config), 0o600)); err != nil {
-		b.t.Fatal(err)
-	}
+	must.Do(b.t, err, os.WriteFile(file, []byte(config), 0o600))
 	logs.File(b.t, program, log.Name())
 	process := exec.Command(path, append(args, file)...)
 	process.Stdout, process.Stderr, process.ExtraFiles = log, log, []*os.File{b.socket}
-	if err := errors.Join(process.Start(), log.Close()); err != nil {
-		b.t.Fatal(err)
-	}
+	must.Do(b.t, process.Start(), log.Close())
 	b.t.Cleanup(func() {
 		_ = process.Process.Kill() // it may have ended
 		_ = process.Wait()         // fails for killed processes

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // Binary builds keyward once per test process and returns the path. Except in benchmarks, its HSMs hash passwords quickly.
@@ -30,9 +32,7 @@ func BinaryOfCommit(t testing.TB, commit string) string {
 		t.Fatalf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %v\n%s", commit, err, out)
 	}
 	path := filepath.Join(t.TempDir(), "keyward")
-	if err := compile(source, "./cmd/keyward", path, "-trimpath", "-tags", quickHashes(t)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, compile(source, "./cmd/keyward", path, "-trimpath", "-tags", quickHashes(t)))
 	return path
 }
 
@@ -69,13 +69,9 @@ func build(t testing.TB, race bool, tag string) string {
 		return path
 	}
 	dir, err := os.MkdirTemp("", "keyward-binary-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	path := filepath.Join(dir, "keyward")
-	if err := compileOnce(ModuleRoot(t), "./cmd/keyward", path, flags...); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, compileOnce(ModuleRoot(t), "./cmd/keyward", path, flags...))
 	builds.made[key] = path
 	return path
 }

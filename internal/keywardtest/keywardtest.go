@@ -25,6 +25,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/operator"
 )
@@ -93,9 +94,7 @@ func Prepare(t testing.TB, o Options) *Installation {
 		o.Log = filepath.Join(t.TempDir(), "up.log")
 	}
 	log, err := os.Create(o.Log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if o.Binary == "" {
 		o.Binary = build(t, o.Race, quickHashes(t))
 	}
@@ -131,12 +130,8 @@ func (i *Installation) Launch() {
 		process.SysProcAttr.Credential = &syscall.Credential{Gid: i.options.Group}
 	}
 	stdout, err := process.StdoutPipe()
-	if err != nil {
-		i.T.Fatal(err)
-	}
-	if err := process.Start(); err != nil {
-		i.T.Fatal(err)
-	}
+	must.Do(i.T, err)
+	must.Do(i.T, process.Start())
 	ready, exited := make(chan string, 1), make(chan struct{})
 	i.process, i.ready, i.isReady, i.exited = process, ready, false, exited
 	i.killed = false
@@ -273,9 +268,7 @@ func (i *Installation) Stop() {
 // Terminate sends SIGTERM to the process.
 func (i *Installation) Terminate() {
 	i.T.Helper()
-	if err := i.process.Process.Signal(syscall.SIGTERM); err != nil {
-		i.T.Fatal(err)
-	}
+	must.Do(i.T, i.process.Process.Signal(syscall.SIGTERM))
 }
 
 // Wait fails the test unless the process exits with status 0 within 30 seconds.
@@ -343,9 +336,7 @@ type HSM struct {
 func (i *Installation) HSMs() []HSM {
 	i.T.Helper()
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
-	if err != nil {
-		i.T.Fatal(err)
-	}
+	must.Do(i.T, err)
 	var found []HSM
 	for _, path := range stats {
 		stat, err := os.ReadFile(path)
@@ -364,9 +355,7 @@ func (i *Installation) HSMs() []HSM {
 		}
 		args := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
 		pid, err := strconv.Atoi(filepath.Base(dir))
-		if err != nil {
-			i.T.Fatal(err)
-		}
+		must.Do(i.T, err)
 		if len(args) > 2 && strings.HasPrefix(args[2], "hsm-") {
 			found = append(found, HSM{args[2], pid})
 		}
@@ -377,9 +366,7 @@ func (i *Installation) HSMs() []HSM {
 func (i *Installation) readEnv() {
 	i.T.Helper()
 	text, err := os.ReadFile(filepath.Join(i.Data, "env"))
-	if err != nil {
-		i.T.Fatal(err)
-	}
+	must.Do(i.T, err)
 	i.env = variables(i.T, string(text))
 }
 
@@ -434,9 +421,7 @@ func (i *Installation) Supervisor() string {
 	i.T.Helper()
 	var out operator.GetHsmAddressesOutput
 	err := operatorclient.New(i.Config()).Call(context.Background(), "GetHsmAddresses", &operator.GetHsmAddressesInput{}, &out)
-	if err != nil {
-		i.T.Fatal(err)
-	}
+	must.Do(i.T, err)
 	return aws.ToString(out.Supervisor)
 }
 

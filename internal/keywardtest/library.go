@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // BinaryWithLibrary is Binary with the PKCS #11 library in the same directory, so installations name it in KEYWARD_PKCS11_MODULE.
@@ -14,9 +16,7 @@ func BinaryWithLibrary(t testing.TB) string {
 	dir := t.TempDir()
 	BuildLibrary(t, dir)
 	binary := filepath.Join(dir, "keyward")
-	if err := os.Link(Binary(t), binary); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Link(Binary(t), binary))
 	return binary
 }
 
@@ -39,8 +39,6 @@ func BuildLibrary(t testing.TB, dir string, flags ...string) string {
 func BinaryWithDevice(t testing.TB) string {
 	t.Helper()
 	binary := BinaryWithLibrary(t)
-	if err := compileOnce(ModuleRoot(t), "./cmd/keyward-device", binary+"-device"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, compileOnce(ModuleRoot(t), "./cmd/keyward-device", binary+"-device"))
 	return binary
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // Resident is the resident memory of a process, in bytes.
@@ -25,9 +26,7 @@ type Resident struct {
 func ResidentMemory(t testing.TB, pid int) (r Resident) {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for name, value := range map[string]*int64{"VmRSS:": &r.Now, "VmHWM:": &r.Peak} {
 		_, rest, _ := strings.Cut(string(status), name)
 		if _, err := fmt.Sscanf(rest, "%d kB", value); err != nil {
@@ -48,56 +47,6 @@ func CPUTime(t testing.TB, pid int) time.Duration {
 	return time.Duration(used.Nano())
 }
 
-// InMemory reports whether the memory of a process contains needle. Unlike a heap dump, it also covers stacks and mappings. It
-// needs root, because keyward's processes are not dumpable.
-func InMemory(t testing.TB, pid int, needle []byte) bool {
-	t.Helper()
-	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = mem.Close() }()
-	searched := 0
-	for line := range strings.Lines(string(maps)) {
-		var from, to uint64
-		var access string
-		if _, err := fmt.Sscanf(line, "%x-%x %s", &from, &to, &access); err != nil {
-			t.Fatalf("%q: %v", line, err)
-		}
-		if access[0] != 'r' || to > math.MaxInt64 { // the kernel's own page at the top
-			continue
-		}
-		found, n := inRange(mem, int64(from), int64(to), needle)
-		searched += n
-		if found {
-			return true
-		}
-	}
-	if searched < 1<<20 {
-		t.Fatalf("only %d bytes of process %d could be read", searched, pid)
-	}
-	return false
-}
-
-// inRange searches one mapping, in overlapping pieces. It also returns the number of bytes that it could read, because some
-// mappings are unreadable.
-func inRange(mem *os.File, from, to int64, needle []byte) (found bool, searched int) {
-	const piece = 1 << 20
-	buf := make([]byte, piece+len(needle))
-	for at := from; at < to; at += piece {
-		n, _ := mem.ReadAt(buf[:min(int64(len(buf)), to-at)], at)
-		searched += n
-		if bytes.Contains(buf[:n], needle) {
-			return true, searched
-		}
-	}
-	return false, searched
-}
-
 // InFiles returns the regular files below dir that contain needle.
 func InFiles(t testing.TB, dir string, needle []byte) (found []string) {
 	t.Helper()
@@ -114,8 +63,6 @@ func InFiles(t testing.TB, dir string, needle []byte) (found []string) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return found
 }

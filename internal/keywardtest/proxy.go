@@ -32,6 +32,7 @@ import (
 
 	"keyward/internal/api/xks"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -75,13 +76,13 @@ func NewProxy(t testing.TB) *Proxy {
 		Address: fmt.Sprintf("127.88.%d.%d:%d", mathrand.N(250), 1+mathrand.N(250), 20000+mathrand.N(10000)),
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	p.check(err)
+	must.Do(p.T, err)
 	template := &x509.Certificate{DNSNames: []string{p.Host, "*." + p.Host}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0)}
 	template.Subject.CommonName = p.Host
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	p.check(err)
+	must.Do(p.T, err)
 	private, err := x509.MarshalPKCS8PrivateKey(key)
-	p.check(err)
+	must.Do(p.T, err)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	p.write("tls.crt", certificate)
 	p.write("tls.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}))
@@ -99,16 +100,9 @@ func NewProxy(t testing.TB) *Proxy {
 	return p
 }
 
-func (p *Proxy) check(err error) {
-	p.T.Helper()
-	if err != nil {
-		p.T.Fatal(err)
-	}
-}
-
 func (p *Proxy) write(name string, data []byte) {
 	p.T.Helper()
-	p.check(os.WriteFile(filepath.Join(p.Dir, name), data, 0o600))
+	must.Do(p.T, os.WriteFile(filepath.Join(p.Dir, name), data, 0o600))
 }
 
 // Flags returns the flags with which `keyward up` and `keyward serve` reach the proxy.
@@ -124,10 +118,10 @@ func (p *Proxy) InitDevice() {
 	}
 	if p.Binary == "" {
 		p.Binary = filepath.Join(p.T.TempDir(), "keyward")
-		p.check(os.Link(Binary(p.T), p.Binary))
-		p.check(compileOnce(ModuleRoot(p.T), "./cmd/keyward-device", p.Binary+"-device"))
+		must.Do(p.T, os.Link(Binary(p.T), p.Binary))
+		must.Do(p.T, compileOnce(ModuleRoot(p.T), "./cmd/keyward-device", p.Binary+"-device"))
 	}
-	p.check(os.Mkdir(filepath.Join(p.Dir, "tokens"), 0o700))
+	must.Do(p.T, os.Mkdir(filepath.Join(p.Dir, "tokens"), 0o700))
 	p.write("softhsm2.conf", []byte("directories.tokendir = "+filepath.Join(p.Dir, "tokens")+"\n"))
 	p.Env = append(p.Env, "SOFTHSM2_CONF="+filepath.Join(p.Dir, "softhsm2.conf"))
 	p.output("softhsm2-util", "--init-token", "--free", "--label", ProxyToken, "--pin", ProxySecret, "--so-pin", ProxySecret)
@@ -148,7 +142,7 @@ func (p *Proxy) InitCluster(i *Installation) {
 		p.Binary = i.Binary
 	}
 	stores, err := i.KMS().DescribeCustomKeyStores(p.T.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: aws.String("ExampleKeyStore")})
-	p.check(err)
+	must.Do(p.T, err)
 	cluster := *stores.CustomKeyStores[0].CloudHsmClusterId
 	i.Shell(p.Dir, `CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") keyward cloudhsm-cli user create `+
 		"--cluster-id "+cluster+" --role crypto-user --username "+ProxyUser+" --password "+ProxySecret, "")
@@ -190,15 +184,15 @@ func (p *Proxy) Try(args ...string) (output string, err error) {
 func (p *Proxy) Up(flags ...string) {
 	p.T.Helper()
 	log, err := os.OpenFile(filepath.Join(p.Dir, "log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-	p.check(err)
-	defer func() { p.check(log.Close()) }()
+	must.Do(p.T, err)
+	defer func() { must.Do(p.T, log.Close()) }()
 	process := p.command(p.Binary, append([]string{
 		"xks-proxy", "run", "--listen", p.Address, "--tls-cert", "tls.crt", "--tls-key", "tls.key", "--timeout", "20s",
 	}, flags...)...)
 	process.Stderr, process.SysProcAttr = log, &syscall.SysProcAttr{Setpgid: true}
 	stdout, err := process.StdoutPipe()
-	p.check(err)
-	p.check(process.Start())
+	must.Do(p.T, err)
+	must.Do(p.T, process.Start())
 	p.process = process
 	kill := time.AfterFunc(startTime, func() { _ = process.Process.Kill() })
 	line, _ := bufio.NewReader(stdout).ReadString('\n')
@@ -217,7 +211,7 @@ func (p *Proxy) PID() int { return p.process.Process.Pid }
 func (p *Proxy) Stop() {
 	p.T.Helper()
 	process := p.process
-	p.check(process.Process.Signal(syscall.SIGTERM))
+	must.Do(p.T, process.Process.Signal(syscall.SIGTERM))
 	kill := time.AfterFunc(time.Minute, func() { _ = process.Process.Kill() })
 	p.process = nil
 	p.client.CloseIdleConnections()
@@ -225,7 +219,7 @@ func (p *Proxy) Stop() {
 	if !kill.Stop() {
 		wait.Timeout(p.T, "waited a minute for the proxy to end after SIGTERM")
 	}
-	p.check(err)
+	must.Do(p.T, err)
 }
 
 // Kill kills the process, if it runs.
@@ -248,10 +242,10 @@ func (p *Proxy) Log() string {
 func (p *Proxy) Audit() (lines string) {
 	p.T.Helper()
 	files, err := filepath.Glob(filepath.Join(p.Data, "audit", "*.jsonl"))
-	p.check(err)
+	must.Do(p.T, err)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		p.check(err)
+		must.Do(p.T, err)
 		lines += string(text)
 	}
 	return lines
@@ -261,9 +255,9 @@ func (p *Proxy) Audit() (lines string) {
 func (p *Proxy) KeyStore() *kms.CreateCustomKeyStoreInput {
 	p.T.Helper()
 	text, err := os.ReadFile(filepath.Join(p.Data, "key-store.json"))
-	p.check(err)
+	must.Do(p.T, err)
 	input := new(kms.CreateCustomKeyStoreInput)
-	p.check(json.Unmarshal(text, input))
+	must.Do(p.T, json.Unmarshal(text, input))
 	return input
 }
 

@@ -10,6 +10,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // sealPolicy lets a user use a key as a seal, and the administrators of the account everything.
@@ -24,24 +26,16 @@ func (i *Installation) SealForOthers(t testing.TB, endpoint string) (name string
 	t.Helper()
 	users := iam.NewFromConfig(i.Config())
 	_, err := users.CreateUser(t.Context(), &iam.CreateUserInput{UserName: aws.String("keyward")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	access, err := users.CreateAccessKey(t.Context(), &iam.CreateAccessKeyInput{UserName: aws.String("keyward")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	policy := fmt.Sprintf(sealPolicy, "arn:aws:iam::111122223333")
 	made, err := i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{Policy: &policy})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	profiles := filepath.Join(t.TempDir(), "config")
 	err = os.WriteFile(profiles, fmt.Appendf(nil, "[profile seal]\nendpoint_url = %s\naws_access_key_id = %s\naws_secret_access_key = %s\n",
 		endpoint, *access.AccessKey.AccessKeyId, *access.AccessKey.SecretAccessKey), 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return "aws-kms:" + *made.KeyMetadata.Arn, []string{"KEYWARD_SEAL_PROFILE=seal", "AWS_CONFIG_FILE=" + profiles, "AWS_EC2_METADATA_DISABLED=true"}
 }
 

@@ -15,9 +15,9 @@ import (
 	"encoding/pem"
 	"log/slog"
 	"math/big"
-	mathrand "math/rand/v2"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +26,7 @@ import (
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest/loopback"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -88,7 +89,7 @@ func Start(t testing.TB, n int) *Cluster {
 func StartInMode(t testing.TB, n int, mode string) *Cluster {
 	t.Helper()
 	c := &Cluster{
-		ID: "cluster-" + randomID(11), t: t, mode: mode, platform: random(t, 32),
+		ID: "cluster-" + randomID(), t: t, mode: mode, platform: random(32),
 		provider: newAuthority(t, "provider root"), manufacturer: newAuthority(t, "manufacturer root"), customer: newAuthority(t, "customer CA"),
 		network: loopback.Reserve(t),
 	}
@@ -124,14 +125,14 @@ func (c *Cluster) initialize() {
 	first := c.Hsms[0].manage()
 	defer first.Close()
 	var request hsmproto.CertificatesReply
-	c.must(first.Call(c.t.Context(), hsmproto.OpCertificates, hsmproto.Empty{}, &request))
+	must.Do(c.t, first.Call(c.t.Context(), hsmproto.OpCertificates, hsmproto.Empty{}, &request))
 	block, _ := pem.Decode([]byte(request.ClusterCSR))
 	csr, err := x509.ParseCertificateRequest(block.Bytes)
-	c.must(err)
+	must.Do(c.t, err)
 	leaf := c.customer.issue(c.t, &x509.Certificate{Subject: csr.Subject}, csr.PublicKey)
 	c.Certificate = encodePEM(leaf)
 	in := hsmproto.InitializeRequest{ClusterCertificate: string(c.Certificate), TrustAnchor: string(c.CA)}
-	c.must(first.Call(c.t.Context(), hsmproto.OpInitialize, in, nil))
+	must.Do(c.t, first.Call(c.t.Context(), hsmproto.OpInitialize, in, nil))
 }
 
 // join sends the membership to every HSM and waits until all have joined.
@@ -143,7 +144,7 @@ func (c *Cluster) join() {
 	}
 	for _, h := range c.Hsms {
 		conn := h.manage()
-		c.must(conn.Call(c.t.Context(), hsmproto.OpSetMembers, request, nil))
+		must.Do(c.t, conn.Call(c.t.Context(), hsmproto.OpSetMembers, request, nil))
 		conn.Close()
 	}
 	for _, h := range c.Hsms {
@@ -161,13 +162,13 @@ func (c *Cluster) Client(addresses ...string) *hsmclient.Cluster {
 		Addresses:   func(context.Context) ([]string, error) { return addresses, nil },
 		TrustAnchor: c.CA, ClusterCertificate: c.Certificate,
 	})
-	c.must(err)
+	must.Do(c.t, err)
 	c.t.Cleanup(func() {
 		if err := client.Close(); err != nil {
 			c.t.Error(err)
 		}
 	})
-	c.must(client.Connect(c.t.Context()))
+	must.Do(c.t, client.Connect(c.t.Context()))
 	return client
 }
 
@@ -176,15 +177,15 @@ func (c *Cluster) Activate(users ...string) {
 	c.t.Helper()
 	client := c.Client()
 	ctx := c.t.Context()
-	c.must(client.Activate(ctx, secret.FromString(AdminPassword)))
+	must.Do(c.t, client.Activate(ctx, secret.FromString(AdminPassword)))
 	_, err := client.Login(ctx, Admin())
-	c.must(err)
+	must.Do(c.t, err)
 	for _, user := range users {
 		_, err := client.CreateUser(ctx, user, hsmproto.RoleCryptoUser, secret.FromString(UserPassword))
-		c.must(err)
+		must.Do(c.t, err)
 	}
-	c.must(client.Logout(ctx))
-	c.must(client.Close())
+	must.Do(c.t, client.Logout(ctx))
+	must.Do(c.t, client.Close())
 }
 
 // UntrustedServer returns a certificate that is not from the customer's CA.
@@ -229,32 +230,6 @@ func (c *Cluster) AwaitLoss(client *hsmclient.Cluster, h *Hsm) {
 	})
 }
 
-func (c *Cluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// randomID returns the random part of a CloudHSM id.
-func randomID(n int) string {
-	const alphabet = "abcdefghijklmnopqrstuvwxyz234567"
-	id := make([]byte, n)
-	for i := range id {
-		id[i] = alphabet[mathrand.IntN(len(alphabet))]
-	}
-	return string(id)
-}
-
-func random(t testing.TB, n int) []byte {
-	t.Helper()
-	b := make([]byte, n)
-	if _, err := rand.Read(b); err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
-
 type authority struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
@@ -262,7 +237,7 @@ type authority struct {
 
 func newAuthority(t testing.TB, name string) *authority {
 	t.Helper()
-	a := &authority{key: newKey(t)}
+	a := &authority{key: newKey()}
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
@@ -274,36 +249,34 @@ func newAuthority(t testing.TB, name string) *authority {
 // issue issues a certificate for a public key. It sets the serial number and dates.
 func (a *authority) issue(t testing.TB, template *x509.Certificate, public any) *x509.Certificate {
 	t.Helper()
-	template.SerialNumber = new(big.Int).SetBytes(random(t, 8))
+	template.SerialNumber = new(big.Int).SetBytes(random(8))
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
 	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, public, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	certificate, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return certificate
 }
 
 // identity returns a new key with a certificate.
 func (a *authority) identity(t testing.TB, name string, usages ...x509.ExtKeyUsage) tls.Certificate {
 	t.Helper()
-	key := newKey(t)
+	key := newKey()
 	leaf := a.issue(t, &x509.Certificate{Subject: pkix.Name{CommonName: name}, ExtKeyUsage: usages}, &key.PublicKey)
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
-}
-
-func newKey(t testing.TB) *ecdsa.PrivateKey {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key
 }
 
 func encodePEM(certificate *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})
 }
+
+// randomID returns what follows the prefix in the ID of a cluster or an HSM.
+func randomID() string { return strings.ToLower(rand.Text()[:11]) }
+
+func random(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // it never fails
+	return b
+}
+
+func newKey() *ecdsa.PrivateKey { return must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) }

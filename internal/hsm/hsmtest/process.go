@@ -17,6 +17,7 @@ import (
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -36,7 +37,7 @@ type Hsm struct {
 }
 
 func (c *Cluster) newHsm(address string) *Hsm {
-	h := &Hsm{ID: "hsm-" + randomID(11), Address: address, cluster: c, incarnation: "node-" + randomID(11)}
+	h := &Hsm{ID: "hsm-" + randomID(), Address: address, cluster: c, incarnation: "node-" + randomID()}
 	h.dir = filepath.Join(c.t.TempDir(), h.ID)
 	h.log = logs.Capture(c.t, h.ID)
 	c.t.Cleanup(func() {
@@ -50,7 +51,7 @@ func (c *Cluster) newHsm(address string) *Hsm {
 // Kill kills the process without a shutdown, like a power failure.
 func (h *Hsm) Kill() {
 	h.cluster.t.Helper()
-	h.cluster.must(h.process.Process.Kill())
+	must.Do(h.cluster.t, h.process.Process.Kill())
 	_ = h.process.Wait() // the error only says that the process was killed
 	_ = h.stdin.Close()  // the process no longer reads it
 	h.process = nil
@@ -68,13 +69,13 @@ func (h *Hsm) PID() int { return h.process.Process.Pid }
 // Pause stops the process with SIGSTOP until Resume. It no longer answers, but its connections stay open.
 func (h *Hsm) Pause() {
 	h.cluster.t.Helper()
-	h.cluster.must(h.process.Process.Signal(syscall.SIGSTOP))
+	must.Do(h.cluster.t, h.process.Process.Signal(syscall.SIGSTOP))
 }
 
 // Resume continues a paused process.
 func (h *Hsm) Resume() {
 	h.cluster.t.Helper()
-	h.cluster.must(h.process.Process.Signal(syscall.SIGCONT))
+	must.Do(h.cluster.t, h.process.Process.Signal(syscall.SIGCONT))
 }
 
 // boot starts the process and exchanges the messages that hsmproto/boot.go describes.
@@ -90,13 +91,13 @@ func (h *Hsm) boot(create hsmproto.Create) {
 	h.process.ExtraFiles = []*os.File{h.cluster.network.Lock}
 	h.process.Stderr = h.log
 	stdin, err := h.process.StdinPipe()
-	h.cluster.must(err)
+	must.Do(h.cluster.t, err)
 	stdout, err := h.process.StdoutPipe()
-	h.cluster.must(err)
+	must.Do(h.cluster.t, err)
 	h.stdin = stdin
-	h.cluster.must(h.process.Start())
+	must.Do(h.cluster.t, h.process.Start())
 	encoder, decoder := json.NewEncoder(stdin), json.NewDecoder(stdout)
-	h.cluster.must(encoder.Encode(h.config(create)))
+	must.Do(h.cluster.t, encoder.Encode(h.config(create)))
 	for {
 		var hello hsmproto.BootHello
 		if err := decoder.Decode(&hello); err != nil {
@@ -110,7 +111,7 @@ func (h *Hsm) boot(create hsmproto.Create) {
 		case hello.Reads > 0:
 			continue
 		}
-		h.cluster.must(encoder.Encode(h.certify(hello.HardwareKey)))
+		must.Do(h.cluster.t, encoder.Encode(h.certify(hello.HardwareKey)))
 	}
 }
 
@@ -127,7 +128,7 @@ func (h *Hsm) config(create hsmproto.Create) hsmproto.BootConfig {
 func (h *Hsm) certify(der []byte) hsmproto.BootCertificates {
 	t := h.cluster.t
 	public, err := x509.ParsePKIXPublicKey(der)
-	h.cluster.must(err)
+	must.Do(h.cluster.t, err)
 	template := func() *x509.Certificate {
 		return &x509.Certificate{
 			Subject: pkix.Name{CommonName: h.incarnation}, IsCA: true, BasicConstraintsValid: true,
@@ -154,7 +155,7 @@ func (h *Hsm) manage() *hsmproto.Conn {
 		},
 	}}
 	conn, err := dialer.DialContext(t.Context(), "tcp", net.JoinHostPort(h.Address, strconv.Itoa(hsmproto.ManagementPort)))
-	h.cluster.must(err)
+	must.Do(h.cluster.t, err)
 	return hsmproto.NewConn(conn)
 }
 
@@ -165,7 +166,7 @@ func (h *Hsm) awaitJoined() {
 	defer conn.Close()
 	wait.Within(h.cluster.t, joinLimit, h.ID+" to join", func() bool {
 		var status hsmproto.StatusReply
-		h.cluster.must(conn.Call(h.cluster.t.Context(), hsmproto.OpStatus, hsmproto.Empty{}, &status))
+		must.Do(h.cluster.t, conn.Call(h.cluster.t.Context(), hsmproto.OpStatus, hsmproto.Empty{}, &status))
 		return status.Joined && status.Initialized
 	})
 }

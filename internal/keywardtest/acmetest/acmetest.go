@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -76,7 +77,7 @@ func Start(t testing.TB, o Options) *CA {
 		"tlsPort": netip.MustParseAddrPort(c.Checked).Port(), "certificateValidityPeriod": int(cmp.Or(o.Lifetime, 24*time.Hour).Seconds()),
 		"externalAccountBindingRequired": o.Binding, "externalAccountMACKeys": map[string]string{"tests": bindingKey},
 	}})
-	c.check(err)
+	must.Do(c.t, err)
 	c.run("pebble-challtestsrv", "-dns01", dns, "-management", dnsManagement, "-defaultIPv6", "", "-http01", "", "-https01", "", "-tlsalpn01", "")
 	c.Install = func() {
 		c.Stop = c.run("pebble", "-config", c.write("pebble.json", config), "-dnsserver", dns)
@@ -117,7 +118,7 @@ func (c *CA) Served(address, name string) (*x509.Certificate, error) {
 // Revoked reports whether the CA has revoked one of its certificates.
 func (c *CA) Revoked(certificate *x509.Certificate) bool {
 	var answer struct{ Status string }
-	c.check(json.Unmarshal(c.await(fmt.Sprintf("%s/cert-status-by-serial/%x", c.management, certificate.SerialNumber.Bytes())), &answer))
+	must.Do(c.t, json.Unmarshal(c.await(fmt.Sprintf("%s/cert-status-by-serial/%x", c.management, certificate.SerialNumber.Bytes())), &answer))
 	return answer.Status == "Revoked"
 }
 
@@ -146,27 +147,27 @@ func FreeAddress(t testing.TB) string {
 // selfSign returns the certificate and the key of pebble's own listeners, in PEM.
 func (c *CA) selfSign() (certificate, key []byte) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), cryptorand.Reader)
-	c.check(err)
+	must.Do(c.t, err)
 	template := &x509.Certificate{IPAddresses: []net.IP{{127, 0, 0, 1}}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour)}
 	template.Subject.CommonName = "pebble"
 	certificate, err = x509.CreateCertificate(cryptorand.Reader, template, template, private.Public(), private)
-	c.check(err)
+	must.Do(c.t, err)
 	key, err = x509.MarshalPKCS8PrivateKey(private)
-	c.check(err)
+	must.Do(c.t, err)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 }
 
 // run starts a program, which stop or the end of the test kills.
 func (c *CA) run(program string, args ...string) (stop func()) {
 	log, err := os.Create(filepath.Join(c.dir, program+".log"))
-	c.check(err)
+	must.Do(c.t, err)
 	logs.File(c.t, program, log.Name())
 	process := exec.Command(program, args...)
 	// By default, pebble waits, rejects nonces and reuses checks at random.
 	process.Env = append(os.Environ(), "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0")
 	process.Stdout, process.Stderr = log, log
-	c.check(process.Start())
-	c.check(log.Close())
+	must.Do(c.t, process.Start())
+	must.Do(c.t, log.Close())
 	stop = sync.OnceFunc(func() {
 		_ = process.Process.Kill() // fails if it has ended
 		_ = process.Wait()         // reports the signal
@@ -183,25 +184,18 @@ func (c *CA) await(url string) []byte {
 		return err
 	})
 	body, err := io.ReadAll(answer.Body)
-	c.check(cmp.Or(err, answer.Body.Close()))
+	must.Do(c.t, cmp.Or(err, answer.Body.Close()))
 	return body
 }
 
 func (c *CA) log(program string) string {
 	text, err := os.ReadFile(filepath.Join(c.dir, program+".log"))
-	c.check(err)
+	must.Do(c.t, err)
 	return string(text)
 }
 
 func (c *CA) write(name string, content []byte) (path string) {
 	path = filepath.Join(c.dir, name)
-	c.check(os.WriteFile(path, content, 0o600))
+	must.Do(c.t, os.WriteFile(path, content, 0o600))
 	return path
-}
-
-func (c *CA) check(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }

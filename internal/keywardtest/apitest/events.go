@@ -14,6 +14,7 @@ import (
 	trailtypes "github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // Dates matches the dates in the parameters of an event, with their quotes.
@@ -37,9 +38,7 @@ func LookUpIn(t *testing.T, i *keywardtest.Installation, region string, in cloud
 	pages := cloudtrail.NewLookupEventsPaginator(client, &in)
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for _, e := range page.Events {
 			if *e.EventName != "LookupEvents" {
 				all = append(all, e)
@@ -53,9 +52,7 @@ func LookUpIn(t *testing.T, i *keywardtest.Installation, region string, in cloud
 func RequestID(t *testing.T, e trailtypes.Event) string {
 	t.Helper()
 	var record struct{ RequestID string }
-	if err := json.Unmarshal([]byte(*e.CloudTrailEvent), &record); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal([]byte(*e.CloudTrailEvent), &record))
 	return record.RequestID
 }
 
@@ -70,9 +67,7 @@ func Callers(t *testing.T, i *keywardtest.Installation, operation string) (all [
 			UserIdentity struct{ Arn string }
 			ErrorCode    string
 		}
-		if err := json.Unmarshal([]byte(*e.CloudTrailEvent), &record); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, json.Unmarshal([]byte(*e.CloudTrailEvent), &record))
 		all = append(all, strings.TrimSpace(record.UserIdentity.Arn+" "+record.ErrorCode))
 	}
 	slices.Sort(all)

@@ -11,15 +11,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // CreateKey creates a symmetric key in the default key store, and returns its ID.
 func CreateKey(t *testing.T, i *keywardtest.Installation) *string {
 	t.Helper()
 	made, err := i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return made.KeyMetadata.KeyId
 }
 
@@ -27,9 +26,7 @@ func CreateKey(t *testing.T, i *keywardtest.Installation) *string {
 func CountKeys(t *testing.T, i *keywardtest.Installation) int {
 	t.Helper()
 	page, err := i.KMS().ListKeys(t.Context(), &kms.ListKeysInput{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return len(page.Keys)
 }
 
@@ -37,9 +34,7 @@ func CountKeys(t *testing.T, i *keywardtest.Installation) int {
 func EncryptText(t *testing.T, i *keywardtest.Installation, key *string) []byte {
 	t.Helper()
 	out, err := i.KMS().Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return out.CiphertextBlob
 }
 

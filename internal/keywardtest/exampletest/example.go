@@ -12,15 +12,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // Store returns the key store that the first start creates.
 func Store(t *testing.T, i *keywardtest.Installation) types.CustomKeyStoresListEntry {
 	t.Helper()
 	page, err := i.KMS().DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: aws.String("ExampleKeyStore")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return page.CustomKeyStores[0]
 }
 
@@ -28,9 +27,7 @@ func Store(t *testing.T, i *keywardtest.Installation) types.CustomKeyStoresListE
 func Cluster(t *testing.T, i *keywardtest.Installation) hsmtypes.Cluster {
 	t.Helper()
 	page, err := i.CloudHSM().DescribeClusters(t.Context(), &cloudhsmv2.DescribeClustersInput{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return page.Clusters[0]
 }
 
@@ -58,8 +55,6 @@ func CreateKey(t *testing.T, i *keywardtest.Installation) *string {
 	made, err := i.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{
 		Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: Store(t, i).CustomKeyStoreId,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return made.KeyMetadata.KeyId
 }

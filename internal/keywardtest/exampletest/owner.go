@@ -7,6 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // Owner operates the example key store.
@@ -35,9 +36,7 @@ func (o Owner) Disconnect() {
 func (o Owner) Update(password string) {
 	o.t.Helper()
 	_, err := o.i.KMS().UpdateCustomKeyStore(o.t.Context(), &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: o.StoreID, KeyStorePassword: &password})
-	if err != nil {
-		o.t.Fatal(err)
-	}
+	must.Do(o.t, err)
 }
 
 // Connect connects the key store and checks the resulting state.

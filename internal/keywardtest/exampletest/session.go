@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/provision"
 )
 
@@ -34,9 +35,7 @@ type Operator struct {
 func NewOperator(t *testing.T, i *keywardtest.Installation) Operator {
 	t.Helper()
 	password, err := provision.ReadAdminPassword(i.Data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return Operator{t, i, aws.ToString(Cluster(t, i).ClusterId), string(password.Expose())}
 }
 
@@ -57,16 +56,10 @@ func (o Operator) Open() *Session {
 	cmd := exec.Command(o.i.Binary, "cloudhsm-cli", "--cluster-id", o.ClusterID, "interactive")
 	cmd.Env = o.i.Env()
 	input, err := cmd.StdinPipe()
-	if err != nil {
-		o.t.Fatal(err)
-	}
+	must.Do(o.t, err)
 	output, err := cmd.StdoutPipe()
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		o.t.Fatal(err)
-	}
+	must.Do(o.t, err)
+	must.Do(o.t, cmd.Start())
 	return &Session{o.t, input, json.NewDecoder(output), cmd}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	api "keyward/internal/operator"
 )
 
@@ -52,9 +53,7 @@ func (term Terminal) Expect(script string, parts ...string) string {
 func (term Terminal) BackUp() string {
 	term.T.Helper()
 	var out api.BackUpClustersOutput
-	if err := operatorclient.New(term.Config()).Call(term.T.Context(), "BackUpClusters", &api.BackUpClustersInput{}, &out); err != nil {
-		term.T.Fatal(err)
-	}
+	must.Do(term.T, operatorclient.New(term.Config()).Call(term.T.Context(), "BackUpClusters", &api.BackUpClustersInput{}, &out))
 	return *out.Clusters[0].BackupId
 }
 
@@ -64,9 +63,7 @@ func (term Terminal) Clone(backup string) (id string) {
 	made, err := term.CloudHSM().CreateCluster(ctx, &cloudhsmv2.CreateClusterInput{
 		HsmType: original.HsmType, Mode: original.Mode, SourceBackupId: &backup, SubnetIds: []string{*original.Hsms[0].SubnetId},
 	})
-	if err != nil {
-		term.T.Fatal(err)
-	}
+	must.Do(term.T, err)
 	clone := made.Cluster.ClusterId
 	term.Await("the clone", func() bool {
 		_, err := term.CloudHSM().CreateHsm(ctx, &cloudhsmv2.CreateHsmInput{ClusterId: clone, AvailabilityZone: original.Hsms[0].AvailabilityZone})
@@ -95,9 +92,7 @@ func (term Terminal) AsKmsuser(store *string, script string) {
 // AwaitConnection waits until the key store has a state, after a call that returned err.
 func (term Terminal) AwaitConnection(state types.ConnectionStateType, err error) (code types.ConnectionErrorCodeType) {
 	term.T.Helper()
-	if err != nil {
-		term.T.Fatal(err)
-	}
+	must.Do(term.T, err)
 	term.Await(string(state), func() bool {
 		out, err := term.KMS().DescribeCustomKeyStores(term.T.Context(), &kms.DescribeCustomKeyStoresInput{})
 		if err != nil {
@@ -113,9 +108,7 @@ func (term Terminal) AwaitConnection(state types.ConnectionStateType, err error)
 func (term Terminal) Describe(id *string) *types.KeyMetadata {
 	term.T.Helper()
 	out, err := term.KMS().DescribeKey(term.T.Context(), &kms.DescribeKeyInput{KeyId: id})
-	if err != nil {
-		term.T.Fatal(err)
-	}
+	must.Do(term.T, err)
 	return out.KeyMetadata
 }
 

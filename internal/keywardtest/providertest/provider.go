@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 )
 
 // The provider's clients accept keyward's redirect URIs on any port of this machine. The public one always gets refresh tokens, the others only
@@ -46,9 +47,7 @@ func Start(t testing.TB) *Provider {
 	node.Dir, node.Stderr = dir, logs.Capture(t, "the identity provider")
 	stdin, inErr := node.StdinPipe()
 	stdout, outErr := node.StdoutPipe()
-	if err := errors.Join(inErr, outErr, node.Start()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, inErr, outErr, node.Start())
 	t.Cleanup(func() {
 		if err := errors.Join(stdin.Close(), node.Wait()); err != nil {
 			t.Errorf("the identity provider: %v", err)

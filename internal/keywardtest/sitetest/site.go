@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -91,9 +92,7 @@ func (s *Site) Others(n *Node) []*Node {
 // Must ends the test if err is not nil.
 func (s *Site) Must(err error) {
 	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
+	must.Do(s, err)
 }
 
 // Shell runs a script as the operator who created the key store.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -34,23 +35,14 @@ func Start(t testing.TB) *TPM {
 		t.Skip("swtpm is not installed; make long-tests installs it")
 	}
 	dir, err := os.MkdirTemp("", "tpm") // t.TempDir can be too long for a socket
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	socket := filepath.Join(dir, "socket")
 	m := &TPM{Socket: socket, Seal: "tpm:" + socket, t: t, dir: dir}
-	t.Cleanup(func() { m.must(os.RemoveAll(dir)) })
+	t.Cleanup(func() { must.Do(m.t, os.RemoveAll(dir)) })
 	logs.File(t, "swtpm", filepath.Join(dir, "log"))
 	t.Cleanup(m.Off)
 	m.On()
 	return m
-}
-
-func (m *TPM) must(err error) {
-	m.t.Helper()
-	if err != nil {
-		m.t.Fatal(err)
-	}
 }
 
 // On starts a TPM that is off, and waits until it accepts connections.
@@ -59,7 +51,7 @@ func (m *TPM) On() {
 	process := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+m.dir, "--server", "type=unixio,path="+m.Socket,
 		"--ctrl", "type=unixio,path="+m.Socket+".ctrl", // for the TCG's software stack
 		"--flags", "not-need-init,startup-clear", "--log", "level=2,file="+filepath.Join(m.dir, "log"))
-	m.must(process.Start())
+	must.Do(m.t, process.Start())
 	m.process = process
 	wait.Success(m.t, time.Minute, "swtpm to start", func() error {
 		conn, err := net.Dial("unix", m.Socket)
@@ -76,18 +68,18 @@ func (m *TPM) Off() {
 	if m.process == nil {
 		return
 	}
-	m.must(m.process.Process.Kill())
+	must.Do(m.t, m.process.Process.Kill())
 	_ = m.process.Wait() // reports the signal
 	m.process = nil
-	m.must(os.RemoveAll(m.Socket))
-	m.must(os.RemoveAll(m.Socket + ".ctrl"))
+	must.Do(m.t, os.RemoveAll(m.Socket))
+	must.Do(m.t, os.RemoveAll(m.Socket+".ctrl"))
 }
 
 // Clear restarts the TPM without its secrets, like a new mainboard.
 func (m *TPM) Clear() {
 	m.t.Helper()
 	m.Off()
-	m.must(os.Remove(filepath.Join(m.dir, stateFile)))
+	must.Do(m.t, os.Remove(filepath.Join(m.dir, stateFile)))
 	m.On()
 }
 
@@ -96,8 +88,8 @@ func (m *TPM) Load(dir string) {
 	m.t.Helper()
 	m.Off()
 	state, err := os.ReadFile(filepath.Join(dir, stateFile))
-	m.must(err)
-	m.must(os.WriteFile(filepath.Join(m.dir, stateFile), state, 0o600))
+	must.Do(m.t, err)
+	must.Do(m.t, os.WriteFile(filepath.Join(m.dir, stateFile), state, 0o600))
 	m.On()
 }
 
@@ -105,8 +97,8 @@ const stateFile = "tpm2-00.permall"
 
 // Hang stops the TPM until resume is called.
 func (m *TPM) Hang() (resume func()) {
-	m.must(m.process.Process.Signal(syscall.SIGSTOP))
-	return func() { m.must(m.process.Process.Signal(syscall.SIGCONT)) }
+	must.Do(m.t, m.process.Process.Signal(syscall.SIGSTOP))
+	return func() { must.Do(m.t, m.process.Process.Signal(syscall.SIGCONT)) }
 }
 
 var hexLine = regexp.MustCompile(`(?m)^( +[0-9A-F]{2})+ *$`)
@@ -115,8 +107,8 @@ var hexLine = regexp.MustCompile(`(?m)^( +[0-9A-F]{2})+ *$`)
 func (m *TPM) Messages() []byte {
 	m.t.Helper()
 	log, err := os.ReadFile(filepath.Join(m.dir, "log"))
-	m.must(err)
+	must.Do(m.t, err)
 	messages, err := hex.DecodeString(strings.ReplaceAll(strings.Join(hexLine.FindAllString(string(log), -1), ""), " ", ""))
-	m.must(err)
+	must.Do(m.t, err)
 	return messages
 }

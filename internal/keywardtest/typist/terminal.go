@@ -10,6 +10,7 @@ import (
 
 	"github.com/creack/pty"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -38,9 +39,7 @@ func openTerminal(t testing.TB, dir string, env, shell []string) *terminal {
 	m.shell.Env = append(env, "TERM=xterm", "HISTFILE="+os.DevNull)
 	// The terminal is so wide that line editors do not wrap long commands.
 	device, err := pty.StartWithSize(m.shell, &pty.Winsize{Rows: 24, Cols: 1000})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	m.device = device
 	go m.read()
 	m.await("the shell's prompt", func() bool { return m.screen.prompts > 0 })

@@ -15,6 +15,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 )
 
 // Reader follows pages at one or two terminals.
@@ -57,12 +58,8 @@ func NewReader(t testing.TB, i *keywardtest.Installation) *Reader {
 	}
 	for name, target := range links {
 		target, err := filepath.Abs(target)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
+		must.Do(t, os.Symlink(target, filepath.Join(dir, name)))
 	}
 	env := append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "AWS_EC2_METADATA_DISABLED=true")
 	r := &Reader{T: t, Dir: dir, Env: env, Shell: Bash, terminals: map[bool]*terminal{}}
