@@ -123,7 +123,8 @@ func openArchive(file *os.File, passphraseFile string, seal rootkey.Sealer) (a *
 		}
 	}
 	a = new(archive)
-	if a.seals, a.data, err = backupfile.Open(file, seal); err != nil {
+	a.seals, a.data, err = backupfile.Open(file, seal)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file.Name(), err)
 	}
 	return a, nil
@@ -134,7 +135,8 @@ func (a *archive) extractKeys(ctx context.Context, dir installation.Dir, tempora
 	return a.readSection(ctx, func(head *tar.Header, content io.Reader) (err error) {
 		if head.Name == installation.SQLiteFile {
 			a.made, a.release = head.ModTime, head.PAXRecords[releaseRecord]
-			if a.record, err = recordOf(head); err != nil {
+			a.record, err = recordOf(head)
+			if err != nil {
 				return err
 			}
 		}

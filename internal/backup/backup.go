@@ -73,7 +73,8 @@ type writer struct {
 // file.
 func Write(ctx context.Context, r Request) (_ Written, err error) {
 	w := writer{Request: r, began: time.Now().UTC()}
-	if w.origin, err = r.origin(); err != nil {
+	w.origin, err = r.origin()
+	if err != nil {
 		return Written{}, err
 	}
 	if err := w.checkTarget(); err != nil {
@@ -83,10 +84,12 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err != nil {
 		return Written{}, err
 	}
-	if w.database, err = w.origin.database(ctx); err != nil {
+	w.database, err = w.origin.database(ctx)
+	if err != nil {
 		return Written{}, err
 	}
-	if w.own, err = readOwnFiles(ctx, w.Config, seals.Key()); err != nil {
+	w.own, err = readOwnFiles(ctx, w.Config, seals.Key())
+	if err != nil {
 		return Written{}, err
 	}
 	if !isDir(w.To) { // before the installation is closed
@@ -99,7 +102,8 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	var release func() error
-	if w.work, release, err = w.origin.workDir(size); err != nil {
+	w.work, release, err = w.origin.workDir(size)
+	if err != nil {
 		return Written{}, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
@@ -196,7 +200,7 @@ func (w *writer) check(ctx context.Context, file string) error {
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }
 
-// begin tells the installation about the file, and closes it if that is requested.
+// begin tells the installation about the file, and closes the installation if the request says so.
 func (w *writer) begin(ctx context.Context) error {
 	w.Progress("preparing the backup", 0)
 	place, err := filepath.Abs(w.To)
@@ -214,7 +218,8 @@ func (w *writer) begin(ctx context.Context) error {
 	if err := w.origin.requireRunning(); err != nil {
 		return err
 	}
-	if w.Unpacked = aws.ToBool(begun.Unpacked); w.Close && w.Unpacked {
+	w.Unpacked = aws.ToBool(begun.Unpacked)
+	if w.Close && w.Unpacked {
 		return ErrUnpacked
 	}
 	if w.Close { // now it is known which installation that closes
@@ -268,7 +273,8 @@ func (w *writer) copyDatabase(ctx context.Context, seals *rootkey.Seals) (*rootk
 // before its record: so they have the material of every key in the copy.
 func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 	w.Progress("copying the database", 0)
-	if w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince); err != nil {
+	w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince)
+	if err != nil {
 		return err
 	}
 	if w.Close && len(w.Damage.Missing) > 0 {

@@ -115,7 +115,8 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
 	c.addDamagedTables(from.record.Tables)
-	if c.Undone, err = original.compare(ctx, from, i); err != nil {
+	c.Undone, err = original.compare(ctx, from, i)
+	if err != nil {
 		return nil, err
 	}
 	if err := c.checkProofs(ctx); err != nil {
@@ -385,7 +386,9 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 		return r
 	}
 	for i := range k.Others {
-		if m := &k.Others[i]; (m.Present() || !k.Imported()) && c.material.Check(k, m) != nil {
+		m := &k.Others[i]
+		expected := m.Present() || !k.Imported()
+		if expected && c.material.Check(k, m) != nil {
 			r.fault = "its material " + m.ID + " is missing or damaged"
 		}
 	}

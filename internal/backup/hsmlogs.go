@@ -51,7 +51,8 @@ func (w *writer) readHsmLog(ctx context.Context, id string) (*bytes.Buffer, erro
 				return nil, err
 			}
 		}
-		if in.NextToken = page.NextToken; in.NextToken == nil {
+		in.NextToken = page.NextToken
+		if in.NextToken == nil {
 			return &log, text.Close()
 		}
 	}

@@ -59,7 +59,8 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 		w.record.Events = w.Damage.Describe()
 		c.addFault("the audit trail", w.record.Events+"; run keyward admin trail repair")
 	}
-	if w.Faults = c.Faults; len(w.Faults) > 0 && ctx.Err() == nil {
+	w.Faults = c.Faults
+	if len(w.Faults) > 0 && ctx.Err() == nil {
 		if err := w.Call(ctx, "BeginBackup", w.describeFaults(), nil); err != nil {
 			w.Warnings = append(w.Warnings, fmt.Errorf("reporting the damage for the doctor and the alerts: %w", err))
 		}
@@ -69,9 +70,10 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 
 const noProof = "its record has no valid proof"
 
-// checkProofs adds a fault for each bad row. It only notes those of keys, whose other faults say more.
+// checkProofs adds a fault for each bad row. A bad row of a key is only noted, because the key's other faults say more.
 func (c *checker) checkProofs(ctx context.Context) error {
-	if c.unproved = make(map[string]bool); !c.DB.DemandsProofs() {
+	c.unproved = make(map[string]bool)
+	if !c.DB.DemandsProofs() {
 		return nil
 	}
 	return c.DB.CheckRows(ctx, func(bad sqlstore.BadRow) {

@@ -67,7 +67,8 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 	defer r.Progress("", 0)
 	r.Progress("opening the backup", 0)
 	t := target{Restoration: r, dir: installation.Dir(r.Data), nodes: r.Data == ""}
-	if t.original, err = readOriginal(ctx, r.Original); err != nil {
+	t.original, err = readOriginal(ctx, r.Original)
+	if err != nil {
 		return made, err
 	}
 	if t.nodes {

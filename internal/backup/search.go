@@ -135,7 +135,8 @@ func addFiles(paths map[string]bool, path string) error {
 	for _, e := range entries {
 		name := e.Name()
 		unfinished := strings.HasPrefix(name, ".") && strings.HasSuffix(name, "unfinished")
-		if !e.IsDir() && (unfinished || strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)) {
+		isBackup := unfinished || strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)
+		if isBackup && !e.IsDir() {
 			paths[filepath.Join(path, name)] = true
 		}
 	}
@@ -199,7 +200,8 @@ func (a *archive) withDatabase(ctx context.Context, path string, root *rootkey.R
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	if a.data, err = backupfile.OpenWithKey(file, root); err != nil {
+	a.data, err = backupfile.OpenWithKey(file, root)
+	if err != nil {
 		return err
 	}
 	private, err := newScratch()
@@ -239,7 +241,8 @@ func (f *searchedFile) read(ctx context.Context, i *installation.Installation, q
 		return cloudhsm.ReadManifest(ctx, store, i.Root, b)
 	})
 	for _, b := range backups {
-		if f.held = append(f.held, b.Keys...); b.Err == nil {
+		f.held = append(f.held, b.Keys...)
+		if b.Err == nil {
 			continue
 		}
 		if _, err := store.BackupPart(ctx, b.Backup.ID, 0); !errors.Is(err, fault.ErrNotFound) { // it may have been only begun

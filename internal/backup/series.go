@@ -66,7 +66,8 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	// Until the lock was taken, other nodes could write files.
-	if w.own, err = readOwnFiles(ctx, w.Config, seals.Key()); err == nil {
+	w.own, err = readOwnFiles(ctx, w.Config, seals.Key())
+	if err == nil {
 		w.record.Name, err = w.chooseName(dir, series)
 	}
 	if err == nil {
@@ -89,7 +90,8 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	if err := errors.Join(os.Rename(unfinished, path), durable.SyncDir(dir), durable.Adopt(dir)); err != nil { // while the file is locked
 		return err
 	}
-	if w.Path = path; absent == nil {
+	w.Path = path
+	if absent == nil {
 		w.removed = append(w.removed, replaced.id)
 	}
 	if w.Keep == 0 || !w.record.complete() {

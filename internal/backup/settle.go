@@ -109,7 +109,8 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		made.Warnings = append(made.Warnings, errDamagedFile)
 	}
 	var err error
-	if made.Undone, err = t.original.compare(ctx, from, i); err != nil {
+	made.Undone, err = t.original.compare(ctx, from, i)
+	if err != nil {
 		return made, err
 	}
 	mark, err := os.ReadFile(t.dir.Path(installation.RestoringFile))

@@ -83,7 +83,8 @@ func (c *listAccounts) Run(ctx context.Context, env Env) error {
 			}
 		}
 		all = append(all, page.Accounts...)
-		if in.NextToken = page.NextToken; in.NextToken == nil {
+		in.NextToken = page.NextToken
+		if in.NextToken == nil {
 			env.record(object{"accounts": all})
 			return nil
 		}

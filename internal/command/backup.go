@@ -59,7 +59,9 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
 	}
 	i, err := c.connect(ctx, env)
-	if c.Database != "" && (errors.Is(err, fs.ErrNotExist) || err == nil && i.shell == nil) {
+	notOfShell := err == nil && i.shell == nil
+	namesNoNode := errors.Is(err, fs.ErrNotExist) || notOfShell
+	if c.Database != "" && namesNoNode {
 		return hinted{errors.New("the shell names no node of keyward serve"), callNode}
 	}
 	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) {
@@ -69,7 +71,8 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	written, err := c.write(ctx, env, i)
-	if written.Path == "" && (i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, backup.ErrOtherDatabase)) {
+	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, backup.ErrOtherDatabase)
+	if written.Path == "" && lacksAccess {
 		written, err = c.writeAsOwner(ctx, env, i)
 	}
 	if c.Close {

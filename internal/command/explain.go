@@ -37,7 +37,8 @@ func (*explainCommand) Help() string {
 func (c *explainCommand) Run(ctx context.Context, env Env) error {
 	in := operator.ExplainPermissionInput{PrincipalArn: &c.Principal, ActionName: &c.Action, KeyId: operation.Optional(c.Key)}
 	var err error
-	if in.Context, err = conditionKeys(c.Context, env.Stderr); err != nil {
+	in.Context, err = conditionKeys(c.Context, env.Stderr)
+	if err != nil {
 		return err
 	}
 	encryption, err := pairs(c.EncryptionContext)

@@ -81,7 +81,7 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 	return err
 }
 
-// createAdministrator returns a new access key of a user who may do everything.
+// createAdministrator creates a user with all permissions, and returns a new access key for that user.
 func createAdministrator(ctx context.Context, client *iam.Client, name string) (*types.AccessKey, error) {
 	_, err := client.CreateUser(ctx, &iam.CreateUserInput{UserName: &name})
 	if _, existed := errors.AsType[*types.EntityAlreadyExistsException](err); err != nil && !existed {

@@ -38,7 +38,8 @@ func (c *hsmAuditCommand) Run(ctx context.Context, env Env) error {
 			}
 		}
 		all = append(all, page.Records...)
-		if in.NextToken = page.NextToken; in.NextToken == nil {
+		in.NextToken = page.NextToken
+		if in.NextToken == nil {
 			env.record(object{"records": all})
 			return nil
 		}

@@ -179,7 +179,8 @@ func (f installationFlags) connect(ctx context.Context, env Env) (*connection, e
 		i.signAsAdministrator(ctx)
 	}
 	if endpoint == i.local.Endpoint && i.local.CABundle != "" {
-		if i.config.HTTPClient, err = trusting(i.local.CABundle); err != nil {
+		i.config.HTTPClient, err = trusting(i.local.CABundle)
+		if err != nil {
 			return nil, err
 		}
 	}

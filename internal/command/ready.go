@@ -57,7 +57,8 @@ func (c readyCommand) check(ctx context.Context, env Env) error {
 	}
 	if endpoint == "" {
 		var err error
-		if i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env")); err != nil {
+		i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
+		if err != nil {
 			return c.notFound(env, err)
 		}
 		endpoint = i.local.Endpoint

@@ -95,7 +95,11 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
 		return hinted{errors.New("name the records either by their hashes, or with --older or --all"), "keyward admin records check"}
 	}
-	return c.change(ctx, env, c.Hashes, false, func(bad sqlstore.BadRow) bool { return !bad.Erases() && (c.All || bad.Older && c.Older) })
+	return c.change(ctx, env, c.Hashes, false, func(bad sqlstore.BadRow) bool {
+		asOlder := c.Older && bad.Older
+		named := c.All || asOlder
+		return named && !bad.Erases()
+	})
 }
 
 // Run removes the records.
@@ -103,7 +107,7 @@ func (c *recordsRemove) Run(ctx context.Context, env Env) error {
 	return c.change(ctx, env, c.Hashes, true, func(sqlstore.BadRow) bool { return false })
 }
 
-// change accepts or removes the records with some hashes, and those that also selects.
+// change accepts or removes the refused records that have one of the hashes, or for which the function also returns true.
 func (f *recordsFlags) change(ctx context.Context, env Env, hashes []string, remove bool, also func(sqlstore.BadRow) bool) error {
 	selected, all, _, err := f.find(ctx, env)
 	if err != nil {
@@ -111,7 +115,8 @@ func (f *recordsFlags) change(ctx context.Context, env Env, hashes []string, rem
 	}
 	var chosen []sqlstore.BadRow
 	for _, bad := range all {
-		if bad.Columns = nil; also(bad) || slices.Contains(hashes, bad.Hash) {
+		bad.Columns = nil
+		if also(bad) || slices.Contains(hashes, bad.Hash) {
 			chosen = append(chosen, bad)
 		}
 	}

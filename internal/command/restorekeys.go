@@ -99,7 +99,8 @@ func (c *restoreKeys) restore(ctx context.Context, env Env, i *connection, in op
 				t.duplicates++
 			}
 		}
-		if in.NextToken = out.NextToken; in.NextToken == nil {
+		in.NextToken = out.NextToken
+		if in.NextToken == nil {
 			if t.keys == 0 && len(c.Label) > 0 && len(out.Held) == 0 {
 				return t, hinted{errors.New("the installation runs an earlier release, which searches only one backup for each label"),
 					"upgrade it, or try each backup of `keyward admin copies` with --backup BACKUP-ID --dry-run instead of --label"}

@@ -101,15 +101,18 @@ func (c *signInAdd) request() (q signinadmin.Request, err error) {
 		q.Userinfo = signin.ReadUserinfo
 	}
 	if c.URL != "" {
-		if q.URL, err = signin.ParseURL(c.URL); err != nil {
+		q.URL, err = signin.ParseURL(c.URL)
+		if err != nil {
 			return q, fmt.Errorf("--url %w", err)
 		}
 	}
-	if q.Authorities, err = readAuthorities("the provider's CA", c.CAFile); err != nil {
+	q.Authorities, err = readAuthorities("the provider's CA", c.CAFile)
+	if err != nil {
 		return q, err
 	}
 	if c.SecretFile != "" {
-		if q.Secret, err = readClientSecret(c.SecretFile); err != nil {
+		q.Secret, err = readClientSecret(c.SecretFile)
+		if err != nil {
 			return q, fmt.Errorf("reading the client secret: %w", err)
 		}
 	}
@@ -168,7 +171,8 @@ func (f installationFlags) openAccount(ctx context.Context, env Env, issuer stri
 	needed := slices.ContainsFunc(offered.InstallationProviders, func(p operator.InstallationProvider) bool {
 		return issuer == "" || strings.EqualFold(*p.Id, identity.WithoutScheme(issuer))
 	})
-	if err != nil && (needed || !isUnavailable(err)) {
+	dispensable := !needed && isUnavailable(err)
+	if err != nil && !dispensable {
 		return nil, nil, i.explain("listing the installation's clients at providers", "ListSignInClients", err)
 	}
 	account, err := signinadmin.Open(ctx, i.config, listed.Clients, env.Stdout)

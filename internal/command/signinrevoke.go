@@ -36,7 +36,8 @@ func (*signInRevoke) Help() string {
 func (c *signInRevoke) Run(ctx context.Context, env Env) error {
 	const example = "keyward admin sign-in revoke --person ada@example.com"
 	if c.Person != nil {
-		if *c.Person = strings.TrimSpace(*c.Person); *c.Person == "" { // an unset variable must not revoke the whole provider
+		*c.Person = strings.TrimSpace(*c.Person)
+		if *c.Person == "" { // an unset variable must not revoke the whole provider
 			return hinted{errors.New("nothing was revoked: --person is empty"), example}
 		}
 	} else if c.Issuer+c.Role == "" {

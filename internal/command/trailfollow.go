@@ -141,7 +141,7 @@ func (f *follower) follow(ctx context.Context, out *checkpoint.Writer, since *ti
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil || f.Once && !*page.More:
+		case err != nil, f.Once && !*page.More:
 			return err
 		case *page.More || operator.HasNews(page.Records):
 			news = time.Now()
@@ -195,10 +195,11 @@ func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait ti
 		f.patience = leastPatience
 	}
 	f.patience = max(f.patience, min(3*time.Since(due), mostPatience))
+	incomplete := page.Position == nil || page.More == nil
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errHangs
-	case err == nil && (page.Position == nil || page.More == nil):
+	case err == nil && incomplete:
 		return nil, errors.New("the endpoint is not keyward's: its answer has no position")
 	}
 	return &page, err
@@ -215,7 +216,8 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 		}
 		page, err := f.call(ctx, in, wait)
 		if err == nil {
-			if f.answered = true; len(reported) > 0 {
+			f.answered = true
+			if len(reported) > 0 {
 				f.note("reading the audit trail again")
 			}
 			return page, nil

@@ -56,7 +56,8 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 	chosen := c.Data != "" || c.Config != "" // the file may name another directory than the default one
 	c.Data = installationFlags{c.Data}.dir(env)
 	err := c.serve(ctx, env, log, progress)
-	if !chosen && (errors.Is(err, installation.ErrInUse) || c.deniesData(err)) && callsAnother(ctx, env) && !sameFolder(c.Data, installation.DefaultData) {
+	taken := errors.Is(err, installation.ErrInUse) || c.deniesData(err)
+	if !chosen && taken && callsAnother(ctx, env) && !sameFolder(c.Data, installation.DefaultData) {
 		log.Warn("the shell's installation runs already; using "+installation.DefaultData, "error", err)
 		c.Data = installation.DefaultData
 		err = c.serve(ctx, env, log, progress)

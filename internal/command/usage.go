@@ -201,12 +201,15 @@ func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	stdout := parsed.Stdout
 	parsed.Stdout, options.WrapUpperBound = &help, 80-len(room)
 	err := kong.DefaultHelpPrinter(options, parsed)
-	if parsed.Stdout = stdout; err != nil {
+	parsed.Stdout = stdout
+	if err != nil {
 		return err
 	}
 	inGroup := false
 	for line := range strings.Lines(help.String()) {
-		if inGroup = strings.HasPrefix(line, "  --") || inGroup && strings.HasPrefix(line, " "); inGroup {
+		continues := inGroup && strings.HasPrefix(line, " ")
+		inGroup = strings.HasPrefix(line, "  --") || continues
+		if inGroup {
 			aligned.WriteString(room)
 		}
 		aligned.WriteString(line)

@@ -50,8 +50,10 @@ func readValues(parsed *kong.Context, env *Env) error {
 			}
 			return fmt.Errorf("%s: %w", source, err)
 		}
-		needsVariable = needsVariable || flag.Name == "data" && flag.Target.IsZero()
-		noURL = noURL || flag.Name == "database" && typed && flag.Target.IsZero() && len(flag.Envs) == 0
+		emptyData := flag.Name == "data" && flag.Target.IsZero()
+		emptyURL := flag.Name == "database" && typed && flag.Target.IsZero() && len(flag.Envs) == 0
+		needsVariable = needsVariable || emptyData
+		noURL = noURL || emptyURL
 	}
 	if noURL && needsVariable && !slices.Contains(takesEmptyURL, command.Name) { // the command would use whatever folder is there
 		return errors.New("--database is empty: set the variable with its URL, or name a folder with --data DIR instead")

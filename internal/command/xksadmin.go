@@ -97,7 +97,8 @@ func (c *xksCreateKey) create(ctx context.Context, env Env, keys xks.Keys) error
 func (c *xksCreateKey) checkLabel(ctx context.Context, keys xks.Keys) error {
 	tests, err := c.Data.TestCiphertexts()
 	_, known := tests[c.Label]
-	if err != nil || c.ReuseLabel || !known && !xkskeys.Counted(c.Data.Path(xksproxy.CountsFile), c.Label) {
+	usedBefore := known || xkskeys.Counted(c.Data.Path(xksproxy.CountsFile), c.Label)
+	if err != nil || c.ReuseLabel || !usedBefore {
 		return err
 	}
 	switch _, err := keys.Find(ctx, c.Label); {

@@ -83,7 +83,8 @@ func (a *ACME) replaced(s *acmeState) bool {
 // certificates to it without a new check. A certificate must have its successor first.
 func (a *ACME) nextRetired(s *acmeState) int {
 	return slices.IndexFunc(s.Retired, func(k retiredKey) bool {
-		return k.Directory == a.config.directory && (k.Account.PrivateKey != nil || a.replaced(s))
+		mayEnd := k.Account.PrivateKey != nil || a.replaced(s)
+		return k.Directory == a.config.directory && mayEnd
 	})
 }
 
@@ -120,8 +121,13 @@ func (a *ACME) endRetired(ctx context.Context, ca *caClient, log *slog.Logger) e
 // isFinal reports whether the CA would refuse a request again.
 func isFinal(err error) bool {
 	refusal, ok := errors.AsType[*acme.Error](err)
-	return errors.Is(err, acme.ErrNoAccount) || ok && refusal.StatusCode != http.StatusTooManyRequests &&
-		(refusal.StatusCode < http.StatusInternalServerError || refusal.StatusCode == http.StatusNotImplemented)
+	if errors.Is(err, acme.ErrNoAccount) {
+		return true
+	}
+	if !ok || refusal.StatusCode == http.StatusTooManyRequests {
+		return false
+	}
+	return refusal.StatusCode < http.StatusInternalServerError || refusal.StatusCode == http.StatusNotImplemented
 }
 
 // end deactivates an account (RFC 8555, section 7.3.6) or revokes a certificate (section 7.6).

@@ -59,7 +59,9 @@ func build(t testing.TB, race bool, tag string) string {
 	forgetBundle()
 	useFastAWS(t)
 	flags := []string{"-tags", tag}
-	if more := strings.Fields(os.Getenv("KEYWARD_RACEFLAGS")); race && (raceEnabled || len(more) > 0) {
+	more := strings.Fields(os.Getenv("KEYWARD_RACEFLAGS"))
+	detectsRaces := raceEnabled || len(more) > 0
+	if race && detectsRaces {
 		flags = append(append(flags, "-race"), more...)
 	}
 	key := fmt.Sprint(flags)

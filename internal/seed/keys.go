@@ -182,9 +182,10 @@ func (s *Seeder) principalRepair(ctx context.Context, name string) (string, erro
 		return "", err
 	}
 	if root, ok := arn.RootOf(name); ok {
-		if known, err := s.principalExists(ctx, root); err != nil || !known && s.dev {
+		switch known, err := s.principalExists(ctx, root); {
+		case err != nil, !known && s.dev:
 			return "", err
-		} else if !known {
+		case !known:
 			return "create its account with keyward admin create-account, start with --dev for tests", nil
 		}
 	}
@@ -222,9 +223,10 @@ func (s *Seeder) applyFamily(ctx context.Context, k *Key) error {
 	}
 	for _, region := range k.regions() {
 		c := s.in(region)
-		if there, err := describe(ctx, c, k.ID); err != nil {
+		switch there, err := describe(ctx, c, k.ID); {
+		case err != nil:
 			return err
-		} else if there == nil || there.KeyState != types.KeyStateEnabled && there.KeyState != types.KeyStateUnavailable {
+		case there == nil, there.KeyState != types.KeyStateEnabled && there.KeyState != types.KeyStateUnavailable:
 			continue // disabled already, or without material
 		}
 		if _, err := c.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &k.ID}); isCode(err, "AccessDeniedException") && guardsUse(ctx, c, k.ID) {
@@ -280,7 +282,8 @@ func (s *Seeder) applyKey(ctx context.Context, k *Key, region string) error {
 		}
 	}
 	disabled := there.KeyState == types.KeyStateDisabled
-	if (disabled || there.KeyState == types.KeyStateUnavailable) && k.Enabled != nil && *k.Enabled {
+	mayBeDisabled := disabled || there.KeyState == types.KeyStateUnavailable
+	if mayBeDisabled && k.Enabled != nil && *k.Enabled {
 		if _, err := c.EnableKey(ctx, &kms.EnableKeyInput{KeyId: &k.ID}); err != nil {
 			return err
 		}

@@ -88,7 +88,8 @@ func (s *Seeder) Check(ctx context.Context, starting bool) error {
 }
 
 func (s *Seeder) check(ctx context.Context, starting bool) (err error) {
-	if s.caller, err = sts.NewFromConfig(s.config).GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{}); err != nil {
+	s.caller, err = sts.NewFromConfig(s.config).GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{})
+	if err != nil {
 		return access(err)
 	}
 	if err := s.findStores(ctx); err != nil {

@@ -97,7 +97,8 @@ func appendAuditLine(path string, line *AuditLine) error {
 // works reports whether the last line and the last check have succeeded, and the disk does not hang.
 func (a *auditLog) works() bool {
 	since := a.busySince.Load()
-	return !a.failed.Load() && !a.noRoom.Load() && (since == nil || time.Since(*since) < healthTimeout)
+	hangs := since != nil && time.Since(*since) >= healthTimeout
+	return !a.failed.Load() && !a.noRoom.Load() && !hangs
 }
 
 // check notices a full or broken disk without a request. After a line has failed, only another line proves that they can be written again.
@@ -197,7 +198,8 @@ func (a *auditLog) openToday() error {
 	if err != nil {
 		return err
 	}
-	if a.file, err = os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
+	a.file, err = os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
 		return err
 	}
 	return errors.Join(endLine(a.file), durable.SyncDir(a.dir.Name()))

@@ -238,16 +238,19 @@ func (c *currentSettings) get() (*Settings, error) {
 		return c.settings, nil
 	}
 	c.forget()
-	if c.file, err = os.Open(path); err != nil {
+	c.file, err = os.Open(path)
+	if err != nil {
 		return nil, err
 	}
-	if c.info, err = c.file.Stat(); err != nil {
+	c.info, err = c.file.Stat()
+	if err != nil {
 		return nil, err
 	}
 	if err := durable.Adopt(path); err != nil { // operators edit and copy the file
 		return nil, err
 	}
-	if c.settings, err = readSettings(c.file); err != nil {
+	c.settings, err = readSettings(c.file)
+	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
 	return c.settings, nil

@@ -51,7 +51,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // serveOther answers the health checks of load balancers. A disabled store passes, so that the KMS gets the reason of its refusal.
 func (p *Proxy) serveOther(w http.ResponseWriter, r *http.Request) {
 	_ = readBody(w, r, io.Discard) // the answer does not depend on it
-	if r.URL.Path != "/healthz" || r.Method != http.MethodGet && r.Method != http.MethodHead {
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if r.URL.Path != "/healthz" || !reads {
 		w.Header().Set("Allow", http.MethodPost)
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return

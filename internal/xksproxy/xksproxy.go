@@ -71,7 +71,8 @@ func Open(ctx context.Context, c Config) (p *Proxy, err error) {
 		Config: c, settings: currentSettings{folder: c.Folder},
 		strangerLines: quota.NewLimiter(0.1), failureLines: quota.NewLimiter(1),
 	}
-	if p.audit, err = openAuditLog(c.Folder.Path(AuditDir), c.Metrics.ObserveWrite); err != nil {
+	p.audit, err = openAuditLog(c.Folder.Path(AuditDir), c.Metrics.ObserveWrite)
+	if err != nil {
 		return nil, err
 	}
 	_ = p.audit.check() // for /healthz; watchAudit logs a failure

@@ -46,7 +46,8 @@ func (a *Account) Add(ctx context.Context, q Request) (s signin.Settings, err er
 	}
 	old, known := signin.SettingsOf(p)
 	// The client is stored before the tags, so an interrupted command may have left a provider without them.
-	known = known && (old.URL == "" || slices.ContainsFunc(p.Tags, func(t identity.Tag) bool { return t.Key == signin.TagScopes }))
+	complete := old.URL == "" || slices.ContainsFunc(p.Tags, func(t identity.Tag) bool { return t.Key == signin.TagScopes })
+	known = known && complete
 	s = q.settings(old, known, configuration)
 	if err := cmp.Or(q.checkClient(p, s), checkTagValues(s)); err != nil {
 		return s, err
@@ -64,7 +65,8 @@ func (a *Account) Add(ctx context.Context, q Request) (s signin.Settings, err er
 			return s, err
 		}
 	}
-	if s.URL != "" && (q.URL != "" || s.Client != old.Client || !q.Secret.Empty()) {
+	changesClient := q.URL != "" || s.Client != old.Client || !q.Secret.Empty()
+	if s.URL != "" && changesClient {
 		if p, err = a.putClient(ctx, q, s); err != nil {
 			return s, err
 		}
@@ -134,7 +136,8 @@ func (q Request) settings(old signin.Settings, known bool, configuration oidc.Co
 		Userinfo: cmp.Or(q.Userinfo, old.Userinfo),
 	}
 	// If the address is chosen on purpose, nobody gets another name. But a repeated command must not lock out people who already have one.
-	if q.NameClaim == "email" && q.Unverified == "" && (!known || old.NameClaim != "email") {
+	repeated := known && old.NameClaim == "email"
+	if q.NameClaim == "email" && q.Unverified == "" && !repeated {
 		s.Unverified = signin.RefuseUnverified
 	}
 	return s
@@ -153,7 +156,8 @@ func (a *Account) explainNames(old, s signin.Settings, known bool) {
 		a.say("An address names a person only if the provider has verified it (email_verified). Others are named sub,ID. %s", allow)
 	}
 	allowed := func(s signin.Settings) bool { return s.NameClaim == "email" && s.Unverified == signin.AllowUnverified }
-	if known && (old.NameClaim != s.NameClaim || allowed(old) != allowed(s)) {
+	renames := old.NameClaim != s.NameClaim || allowed(old) != allowed(s)
+	if known && renames {
 		a.say("Warning: people may get other names at their next sign-in. Add these to the policies and grants that name them, also to those that deny.")
 	}
 }

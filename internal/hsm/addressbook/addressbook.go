@@ -174,8 +174,10 @@ func (b *Book) SetOthers(all []Entry) {
 func SupervisorAt(entries []Entry, clusterID, address string) string {
 	ip, _, err := net.SplitHostPort(address)
 	for _, e := range entries {
-		here := err == nil && e.IP == ip || slices.Contains(slices.Collect(maps.Values(e.Listens)), address)
-		if here && (clusterID == "" || e.ClusterID == clusterID) {
+		hasIP := err == nil && e.IP == ip
+		here := hasIP || slices.Contains(slices.Collect(maps.Values(e.Listens)), address)
+		inCluster := clusterID == "" || e.ClusterID == clusterID
+		if here && inCluster {
 			return e.Supervisor
 		}
 	}
@@ -332,7 +334,8 @@ func Dial(ctx context.Context, entries []Entry, clusterID, address string) (net.
 	}
 	var found []Entry
 	for _, e := range entries {
-		if e.IP == ip && e.Listens[port] != "" && (clusterID == "" || e.ClusterID == clusterID) {
+		inCluster := clusterID == "" || e.ClusterID == clusterID
+		if e.IP == ip && e.Listens[port] != "" && inCluster {
 			found = append(found, e)
 		}
 	}

@@ -89,7 +89,8 @@ func (l *auditSpace) open() (err error) {
 	if err := durable.Mkdir(l.dir); err != nil {
 		return err
 	}
-	if l.starts, err = l.list(); err != nil {
+	l.starts, err = l.list()
+	if err != nil {
 		return err
 	}
 	if err := l.resume(); err != nil {
@@ -204,8 +205,9 @@ func cutFrame(data []byte) ([]byte, error) {
 	}
 	length, inverse := binary.BigEndian.Uint32(data), binary.BigEndian.Uint32(data[4:])
 	size := int(length)
+	unwritten := length == 0 || inverse == 0
 	switch {
-	case (length == 0 || inverse == 0) && len(data) <= auditPrefix+maxAuditSize: // the file's length was durable before its contents
+	case unwritten && len(data) <= auditPrefix+maxAuditSize: // the file's length was durable before its contents
 		return nil, nil
 	case inverse != ^length || size == 0 || size > maxAuditSize:
 		return nil, fmt.Errorf("%w: invalid start of a frame", errAuditDamaged)

@@ -122,7 +122,8 @@ func (n *node) startGroup() (*group, error) {
 	g := &group{number: d.Group, node: n, keys: keys, partitionKey: partitionKey, state: newState(keys), purges: make(chan chan<- struct{})}
 	g.ctx, g.stop = context.WithCancel(n.ctx)
 	logger := raftLogger(n.log)
-	if g.storage, err = openStorage(n.vault.raftDir(), keys, logger); err != nil {
+	g.storage, err = openStorage(n.vault.raftDir(), keys, logger)
+	if err != nil {
 		return nil, err
 	}
 	if err := n.bindLog(g.storage.log); err != nil {
@@ -148,12 +149,14 @@ func (g *group) start(d *device, logger hclog.Logger) error {
 	if err := g.prepare(d, config); err != nil {
 		return err
 	}
-	if g.restart, err = g.storage.log.LastIndex(); err != nil {
+	g.restart, err = g.storage.log.LastIndex()
+	if err != nil {
 		return fmt.Errorf("hsmnode: reading the log: %w", err)
 	}
 	g.state.opened = g.node.sessions.opened
 	g.state.auditor = &auditor{log: g.node.audit, incarnation: d.IncarnationID, dir: d.RaftDir}
-	if g.raft, err = raft.NewRaft(config, g.state, g.storage.log, g.storage.log, g.storage.snapshots, g.transport); err != nil {
+	g.raft, err = raft.NewRaft(config, g.state, g.storage.log, g.storage.log, g.storage.snapshots, g.transport)
+	if err != nil {
 		return errors.Join(fmt.Errorf("hsmnode: starting replication: %w", err), g.state.restoreError())
 	}
 	if d.Start == startBootstrap || d.Start == startRecover {

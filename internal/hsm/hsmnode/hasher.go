@@ -118,7 +118,8 @@ func (h *hasher) derive(ctx context.Context, password, salt []byte, iterations, 
 func (h *hasher) hash(ctx context.Context, password []byte) (hsmstate.PasswordHash, error) {
 	record := hsmstate.PasswordHash{Algorithm: hashAlgorithm, Iterations: hashIterations, Salt: random(hashSaltSize)}
 	var err error
-	if record.Hash, err = h.derive(ctx, password, record.Salt, record.Iterations, hashSize); err == nil {
+	record.Hash, err = h.derive(ctx, password, record.Salt, record.Iterations, hashSize)
+	if err == nil {
 		h.known.add(h.known.of(password, record))
 	}
 	return record, err

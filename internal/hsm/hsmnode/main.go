@@ -190,10 +190,12 @@ func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, lo
 	n.readOnly.on = config.ReadOnly
 	n.peers, n.sessions = newPeers(n), newSessions(n)
 	var err error
-	if n.roots, err = parseRoots(&config); err != nil {
+	n.roots, err = parseRoots(&config)
+	if err != nil {
 		return nil, err
 	}
-	if n.vault, err = openDevice(&config, n.roots, boot); err != nil {
+	n.vault, err = openDevice(&config, n.roots, boot)
+	if err != nil {
 		return nil, err
 	}
 	if err := n.openAudit(filepath.Join(config.Dir, auditFolder)); err != nil {
@@ -212,7 +214,8 @@ func newNode(ctx context.Context, config hsmproto.BootConfig, boot *dialogue, lo
 		return nil, errors.New("hsmnode: the hardware certificate is for another key")
 	}
 	n.hardware = tls.Certificate{Certificate: [][]byte{d.Provider}, PrivateKey: key, Leaf: leaf}
-	if n.peerKey, err = certifyPeerKey(config.PeerKey, n.hardware); err != nil {
+	n.peerKey, err = certifyPeerKey(config.PeerKey, n.hardware)
+	if err != nil {
 		return nil, err
 	}
 	return n, n.vault.removeOldGroups()

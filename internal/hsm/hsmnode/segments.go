@@ -41,7 +41,8 @@ func (s *segments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, err
 		return nil, err
 	}
 	var ended, torn bool
-	if ended, info.IndexStart, err = w.Sealed(); err == nil && ended {
+	ended, info.IndexStart, err = w.Sealed()
+	if err == nil && ended {
 		torn, err = s.hasTornIndex(info, w)
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // Dates matches the dates in the parameters of an event, with their quotes.
 var Dates = regexp.MustCompile(`"[A-Z][a-z]{2} \d{1,2}, \d{4}, \d{1,2}:\d{2}:\d{2} [AP]M"`)
 
-// LookUp returns all matching events in the installation's own Region, except those of LookupEvents calls.
+// LookUp returns all matching events in the installation's own Region, except the events of LookupEvents calls.
 func LookUp(t *testing.T, i *keywardtest.Installation, in cloudtrail.LookupEventsInput) []trailtypes.Event {
 	t.Helper()
 	return LookUpIn(t, i, i.Config().Region, in)

@@ -55,10 +55,12 @@ type runner struct {
 }
 
 func newRunner() (r runner, err error) {
-	if r.self, err = os.Executable(); err != nil {
+	r.self, err = os.Executable()
+	if err != nil {
 		return r, err
 	}
-	if r.temporary, err = os.MkdirTemp(memoryDirectory(), "ci"); err != nil {
+	r.temporary, err = os.MkdirTemp(memoryDirectory(), "ci")
+	if err != nil {
 		return r, err
 	}
 	if err := os.Chmod(r.temporary, 0o777|os.ModeSticky); err != nil { // PostgreSQL runs as another user
@@ -109,7 +111,7 @@ func (r runner) goCommand(buildName, root, verb string, args ...string) *exec.Cm
 	return command
 }
 
-// compile compiles the packages of jobs without linking them. Commands that run side by side would each compile what they share.
+// compile compiles the packages of jobs without linking them. Otherwise parallel commands would each compile the shared packages.
 func (r runner) compile(jobs []job) error {
 	type group struct{ build, root string }
 	groups := map[group][]string{}

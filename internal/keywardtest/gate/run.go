@@ -103,7 +103,8 @@ func reportQuickTests(out io.Writer, events io.Reader) error {
 			running[e.Package] = r
 		}
 		r.add(e)
-		if e.Test == "" && (e.Action == "pass" || e.Action == "fail") {
+		ended := e.Action == "pass" || e.Action == "fail"
+		if e.Test == "" && ended {
 			report.add(r)
 		}
 	})

@@ -26,7 +26,7 @@ var paces = []string{waits, shares, alone}
 type table struct {
 	suites      []string
 	rows        []row
-	guards      map[string][]string // files and directories by suite; those of all suites are under ""
+	guards      map[string][]string // files and directories by suite; the key "" stands for all suites
 	neverRepeat []string            // packages
 	maySkip     []string            // package and test, with a space between them
 
@@ -62,7 +62,8 @@ func readTable(repository fs.FS) (*table, error) {
 			return nil, fmt.Errorf("%s:%d: %w", tableFile, n+1, err)
 		}
 	}
-	if t.packages, err = findTests(repository); err != nil {
+	t.packages, err = findTests(repository)
+	if err != nil {
 		return nil, err
 	}
 	return t, errors.Join(t.checkRows(), t.checkPaths(), t.checkLongTests())

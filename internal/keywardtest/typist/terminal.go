@@ -101,8 +101,9 @@ func (m *terminal) enter(line string) (reading func() bool) {
 	row, prompts := m.screen.row(), m.screen.prompts
 	m.send(line + enter)
 	return func() bool {
-		return m.screen.prompts > prompts ||
-			m.screen.row() > row && (m.inOperatorShell() || passwordPrompt.MatchString(m.screen.current()))
+		asks := m.inOperatorShell() || passwordPrompt.MatchString(m.screen.current())
+		asksAgain := m.screen.row() > row && asks
+		return m.screen.prompts > prompts || asksAgain
 	}
 }
 

@@ -67,7 +67,8 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, module Module) erro
 	defer s.calls.Wait()
 	defer cancel() // the results of calls in progress are not needed
 	var err error
-	if s.version, err = s.in.ReadByte(); err != nil {
+	s.version, err = s.in.ReadByte()
+	if err != nil {
 		return endOf(err)
 	}
 	if err := s.greet(ctx); err != nil {

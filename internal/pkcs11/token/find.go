@@ -30,7 +30,8 @@ func (s *slot) object(ctx context.Context, handle uint64) (hsmproto.Key, error) 
 // hides reports whether the program must not see an object that an HSM has described.
 func (s *slot) hides(k *hsmproto.Key) bool {
 	_, noLogin := s.use()
-	return s.objects.isForeign(k) || noLogin != nil && isPrivate(k)
+	needsLogin := noLogin != nil && isPrivate(k)
+	return s.objects.isForeign(k) || needsLogin
 }
 
 // page returns a page of objects. Without a login, these are public keys and certificates.
