@@ -108,8 +108,6 @@ export async function startProvider() {
     issuer,
     /** setPerson adds or replaces a person, whose address is NAME@example.com by default. @param {string} name @param {Person} person */
     setPerson(name, person) { people.set(name, { email: `${name}@example.com`, email_verified: true, ...person }) },
-    /** removePerson ends a person's account. @param {string} name */
-    removePerson(name) { people.delete(name) },
     /** overrideClaims replaces claims, such as aud or exp, in all ID tokens from now on. Their signatures are valid. @param {object} claims */
     overrideClaims(claims) { overrides = claims },
     /** useThinTokens leaves a person's claims out of ID tokens, so that only the userinfo has them, as at Authelia. */

@@ -134,12 +134,12 @@ func (c *deviceCheck) printStep(env Env, mark, step, result string) {
 	_, _ = fmt.Fprintf(env.Stdout, "%s %-8s  %s\n", mark, step, terminal.Visible(result)) // the exit status has the result
 }
 
-// confirms asks a question, and reports whether the answer is yes. Without a terminal it asks nothing.
+// confirms asks the operator a question, and reports whether the answer is yes. Without a terminal, the answer is no.
 func confirms(ctx context.Context, env Env, question string, args ...any) bool {
 	if !isTerminal(env.Stdin) {
 		return false
 	}
 	_, _ = fmt.Fprintf(env.Stderr, question, args...)
-	answer, _ := readLine(ctx, env) // no answer is no
+	answer, _ := readLine(ctx, env) // an error is no yes
 	return answer == "yes"
 }
