@@ -122,7 +122,7 @@ func (w *world) restart(limits kms.Limits) {
 
 // start creates a service that calls forget with everything that it replaces.
 func (w *world) start(limits kms.Limits, forget func(kind, ref string) bool) (*kms.Service, map[string]operation.Row) {
-	store := storagetest.KMSShared{Store: w.store, Forget: func(kind, ref string) {
+	store := sharedStore{Store: w.store, Forget: func(kind, ref string) {
 		if !forget(kind, ref) {
 			w.Errorf("the other service does not understand %s %q", kind, ref)
 		}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // Proxy forwards connections to a database, as a network does.
@@ -41,10 +43,7 @@ func NewProxy(t testing.TB, database string, edit Edit) *Proxy {
 		edit = deliver
 	}
 	dir := t.TempDir()
-	listener, err := net.Listen("unix", filepath.Join(dir, SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := must.Value(net.Listen("unix", filepath.Join(dir, SocketName)))(t)
 	p := &Proxy{URL: at(t, database, dir), open: map[net.Conn]struct{}{}, mended: make(chan struct{})}
 	close(p.mended)
 	p.Redirect(t, database)
@@ -71,10 +70,7 @@ func NewProxy(t testing.TB, database string, edit Edit) *Proxy {
 
 // at returns the URL of a database with another directory of its socket.
 func at(t testing.TB, database, dir string) string {
-	u, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
+	u := must.Value(url.Parse(database))(t)
 	query := u.Query()
 	query.Set("host", dir)
 	u.RawQuery = query.Encode()
@@ -106,10 +102,7 @@ func (p *Proxy) Mend() {
 // Redirect breaks all connections, and forwards new ones to the same database of another server.
 func (p *Proxy) Redirect(t testing.TB, database string) {
 	t.Helper()
-	u, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
+	u := must.Value(url.Parse(database))(t)
 	p.mu.Lock()
 	p.server = filepath.Join(u.Query().Get("host"), SocketName)
 	p.mu.Unlock()

@@ -23,6 +23,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -121,9 +122,7 @@ func check(t testing.TB, err error) {
 	if errors.Is(err, errSlowStart) {
 		wait.Timeout(t, "%v", err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 // Database is Server.Database for the shared server.
@@ -248,9 +247,7 @@ func (s *Server) Database(t testing.TB, options string) (url string) {
 // Execute runs a statement as the superuser.
 func (s *Server) Execute(t testing.TB, statement string) {
 	t.Helper()
-	if err := s.execute(t.Context(), statement); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.execute(t.Context(), statement))
 }
 
 func (s *Server) execute(ctx context.Context, statement string) (err error) {
@@ -336,9 +333,8 @@ func (s *Server) Shutdown(t testing.TB) {
 // Restart starts the server again after Kill or Shutdown.
 func (s *Server) Restart(t testing.TB) {
 	t.Helper()
-	if _, err := io.WriteString(s.starts, "\n"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := io.WriteString(s.starts, "\n")
+	must.Do(t, err)
 	check(t, s.waitUntilReady())
 }
 

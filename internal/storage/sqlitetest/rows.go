@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/sqlite"
 )
 
@@ -38,8 +39,6 @@ func Rows(t testing.TB, path string) map[string][]string {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return all
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/sqlite"
 )
 
@@ -21,9 +22,7 @@ func Create(t testing.TB, dir string) (path string) {
 	if err == nil {
 		err = os.WriteFile(path, content, 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return path
 }
 

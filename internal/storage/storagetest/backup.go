@@ -27,15 +27,12 @@ func newBackup(id string) *cloudhsm.Backup {
 	}
 }
 
-func backupRoundTrip(t *testing.T, e ClusterEngine) {
+func backupRoundTrip(t *testing.T, e engine[cloudhsm.Store]) {
 	want := newBackup("aaaaaaaaaaa")
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.InsertBackup(want) })
+	change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.InsertBackup(want) })
 	check := func(what string) {
 		t.Helper()
-		got, err := e.Store.Backup(t.Context(), here, want.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Value(e.Store.Backup(t.Context(), here, want.ID))(t)
 		if diff := gocmp.Diff(want, got, cmpopts.IgnoreUnexported(types.Tag{})); diff != "" {
 			t.Errorf("%s: %s", what, diff)
 		}
@@ -43,7 +40,7 @@ func backupRoundTrip(t *testing.T, e ClusterEngine) {
 	check("inserted")
 	want.Serial, want.Kind = 4, cloudhsm.Ordinary
 	want.State, want.Removal, want.Tags, want.ClusterID = types.BackupStateReady, time.Time{}, nil, ""
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error {
+	change(t, e.Store, func(tx cloudhsm.Tx) error {
 		if err := tx.UpdateBackup(want); err != nil {
 			return err
 		}
@@ -54,17 +51,16 @@ func backupRoundTrip(t *testing.T, e ClusterEngine) {
 		return err
 	})
 	check("updated")
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.DeleteBackup(want) })
-	if _, err := e.Store.Backup(t.Context(), here, want.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("deleted: %v", err)
-	}
+	change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.DeleteBackup(want) })
+	_, err := e.Store.Backup(t.Context(), here, want.ID)
+	wantError(t, "deleted", err, fault.ErrNotFound)
 }
 
-func backupConflicts(t *testing.T, e ClusterEngine) {
+func backupConflicts(t *testing.T, e engine[cloudhsm.Store]) {
 	b := newBackup("aaaaaaaaaaa")
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.InsertBackup(b) })
+	change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.InsertBackup(b) })
 	stale := *b
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.UpdateBackup(b) })
+	change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.UpdateBackup(b) })
 	abroad := *b
 	abroad.Scope.Region = "eu-west-1"
 	for name, test := range map[string]struct {
@@ -76,25 +72,21 @@ func backupConflicts(t *testing.T, e ClusterEngine) {
 		"the same id":                  {func(tx cloudhsm.Tx) error { return tx.InsertBackup(b) }, fault.ErrExists},
 		"the same id in another scope": {func(tx cloudhsm.Tx) error { return tx.InsertBackup(&abroad) }, fault.ErrExists},
 	} {
-		if err := e.Store.Change(t.Context(), nil, test.fn); !errors.Is(err, test.want) {
-			t.Errorf("%s: %v", name, err)
-		}
+		wantError(t, name, e.Store.Change(t.Context(), nil, test.fn), test.want)
 	}
 }
 
-func backupListing(t *testing.T, e ClusterEngine) {
+func backupListing(t *testing.T, e engine[cloudhsm.Store]) {
 	for i, id := range []string{"ccccccccccc", "aaaaaaaaaaa", "bbbbbbbbbbb", "ddddddddddd"} {
 		b := newBackup(id)
 		b.Created = instant.Add(time.Duration(i/2) * time.Second) // two of an instant each
 		if id[0] == 'd' {
 			b.Scope.Region = "eu-west-1"
 		}
-		changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.InsertBackup(b) })
+		change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.InsertBackup(b) })
 	}
 	list := func(all []*cloudhsm.Backup, err error) (ids []string) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for _, b := range all {
 			ids = append(ids, b.ID[len("backup-"):][:1])
 		}
@@ -106,7 +98,7 @@ func backupListing(t *testing.T, e ClusterEngine) {
 	if got := list(e.Store.AllBackups(t.Context())); !slices.Equal(got, []string{"a", "c", "b", "d"}) {
 		t.Errorf("all backups %v", got)
 	}
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error {
+	change(t, e.Store, func(tx cloudhsm.Tx) error {
 		if got := list(tx.Backups(here)); len(got) != 3 {
 			t.Errorf("backups in a transaction %v", got)
 		}
@@ -114,12 +106,12 @@ func backupListing(t *testing.T, e ClusterEngine) {
 	})
 }
 
-func backupParts(t *testing.T, e ClusterEngine) {
+func backupParts(t *testing.T, e engine[cloudhsm.Store]) {
 	const a, b = "backup-aaaaaaaaaaa", "backup-bbbbbbbbbbb"
 	large := bytes.Repeat([]byte{0, 0xff, 'x', '\n'}, 1<<18)
 	put := func(id string, number int, data []byte) {
 		t.Helper()
-		changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.PutBackupPart(id, number, data) })
+		change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.PutBackupPart(id, number, data) })
 	}
 	for number := range 11 { // more than one digit
 		put(a, number, []byte{byte(number)})

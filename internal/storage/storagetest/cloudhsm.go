@@ -2,6 +2,7 @@ package storagetest
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -13,34 +14,21 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudhsm"
 )
 
-// ClusterEngine is an empty cloudhsm.Store.
-type ClusterEngine struct {
-	Store cloudhsm.Store
-	// Events returns the IDs of all stored events in order.
-	Events func() []string
-}
-
-// Clusters tests a cloudhsm.Store.
-func Clusters(t *testing.T, open func(t *testing.T) ClusterEngine) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, ClusterEngine)
-	}{
-		{"clusters come back as they were put", clusterRoundTrip},
-		{"compare and swap", clusterConflicts},
-		{"ids are unique", clusterUniqueness},
-		{"clusters are listed by creation, scopes apart", clusterListing},
-		{"change and event are kept together", clusterEvent},
-		{"backups come back as they were put", backupRoundTrip},
-		{"backups conflict", backupConflicts},
-		{"backups are listed by creation, scopes apart", backupListing},
-		{"contents of backups are stored in parts", backupParts},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// clusterTests test a cloudhsm.Store.
+var clusterTests = []test[engine[cloudhsm.Store]]{
+	{"clusters come back as they were put", clusterRoundTrip},
+	{"compare and swap", clusterConflicts},
+	{"ids are unique", clusterUniqueness},
+	{"clusters are listed by creation, scopes apart", clusterListing},
+	{"change and event are kept together", clusterEvent},
+	{"backups come back as they were put", backupRoundTrip},
+	{"backups conflict", backupConflicts},
+	{"backups are listed by creation, scopes apart", backupListing},
+	{"contents of backups are stored in parts", backupParts},
 }
 
 func newCluster(id string) *cloudhsm.Cluster {
@@ -60,34 +48,24 @@ func newCluster(id string) *cloudhsm.Cluster {
 	}
 }
 
-func changeClusters(t *testing.T, s cloudhsm.Store, fn func(cloudhsm.Tx) error) {
-	t.Helper()
-	if err := s.Change(t.Context(), nil, fn); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func putCluster(t *testing.T, s cloudhsm.Store, c *cloudhsm.Cluster) {
 	t.Helper()
-	changeClusters(t, s, func(tx cloudhsm.Tx) error { return tx.Insert(c) })
+	change(t, s, func(tx cloudhsm.Tx) error { return tx.Insert(c) })
 }
 
-func clusterRoundTrip(t *testing.T, e ClusterEngine) {
+func clusterRoundTrip(t *testing.T, e engine[cloudhsm.Store]) {
 	want := newCluster("aaaaaaaaaaa")
 	putCluster(t, e.Store, want)
 	check := func(what string) {
 		t.Helper()
-		got, err := e.Store.Cluster(t.Context(), here, want.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Value(e.Store.Cluster(t.Context(), here, want.ID))(t)
 		if diff := gocmp.Diff(want, got, cmpopts.IgnoreUnexported(types.Tag{})); diff != "" {
 			t.Errorf("%s: %s", what, diff)
 		}
 	}
 	check("inserted")
 	want.State, want.Hsms, want.LastBackup, want.Expires = types.ClusterStateDeleted, nil, time.Time{}, time.Time{}
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error {
+	change(t, e.Store, func(tx cloudhsm.Tx) error {
 		if err := tx.Update(want); err != nil {
 			return err
 		}
@@ -101,43 +79,38 @@ func clusterRoundTrip(t *testing.T, e ClusterEngine) {
 		t.Errorf("version %d after one change", want.Version)
 	}
 	check("updated")
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.Delete(want) })
-	if _, err := e.Store.Cluster(t.Context(), here, want.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("deleted: %v", err)
-	}
+	change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.Delete(want) })
+	_, err := e.Store.Cluster(t.Context(), here, want.ID)
+	wantError(t, "deleted", err, fault.ErrNotFound)
 }
 
-func clusterConflicts(t *testing.T, e ClusterEngine) {
+func clusterConflicts(t *testing.T, e engine[cloudhsm.Store]) {
 	c := newCluster("aaaaaaaaaaa")
 	putCluster(t, e.Store, c)
 	stale := *c
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error { return tx.Update(c) })
+	change(t, e.Store, func(tx cloudhsm.Tx) error { return tx.Update(c) })
 	for name, fn := range map[string]func(cloudhsm.Tx) error{
 		"update": func(tx cloudhsm.Tx) error { return tx.Update(&stale) },
 		"delete": func(tx cloudhsm.Tx) error { return tx.Delete(&stale) },
 	} {
-		if err := e.Store.Change(t.Context(), nil, fn); !errors.Is(err, fault.ErrConflict) {
-			t.Errorf("%s of a stale record: %v", name, err)
-		}
+		wantError(t, name+" of a stale record", e.Store.Change(t.Context(), nil, fn), fault.ErrConflict)
 	}
 	if stale.Version != 0 {
 		t.Errorf("a failed update changed the version to %d", stale.Version)
 	}
 }
 
-func clusterUniqueness(t *testing.T, e ClusterEngine) {
+func clusterUniqueness(t *testing.T, e engine[cloudhsm.Store]) {
 	putCluster(t, e.Store, newCluster("aaaaaaaaaaa"))
 	for _, scope := range []arn.Scope{here, {Account: "999999999999", Region: "eu-west-1"}} {
 		again := newCluster("aaaaaaaaaaa")
 		again.Scope = scope
 		err := e.Store.Change(t.Context(), nil, func(tx cloudhsm.Tx) error { return tx.Insert(again) })
-		if !errors.Is(err, fault.ErrExists) {
-			t.Errorf("the same id in %v: %v", scope, err)
-		}
+		wantError(t, fmt.Sprintf("the same id in %v", scope), err, fault.ErrExists)
 	}
 }
 
-func clusterListing(t *testing.T, e ClusterEngine) {
+func clusterListing(t *testing.T, e engine[cloudhsm.Store]) {
 	for i, id := range []string{"ccccccccccc", "aaaaaaaaaaa", "bbbbbbbbbbb"} {
 		c := newCluster(id)
 		c.Created = instant.Add(time.Duration(i/2) * time.Second) // the first two are of the same instant
@@ -147,9 +120,7 @@ func clusterListing(t *testing.T, e ClusterEngine) {
 	foreign.Scope.Region = "eu-west-1"
 	putCluster(t, e.Store, foreign)
 	list := func(all []*cloudhsm.Cluster, err error) (ids string) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for _, c := range all {
 			ids += c.ID[len("cluster-"):][:1]
 		}
@@ -161,18 +132,17 @@ func clusterListing(t *testing.T, e ClusterEngine) {
 	if got := list(e.Store.AllClusters(t.Context())); got != "acdb" {
 		t.Errorf("all clusters %s", got)
 	}
-	changeClusters(t, e.Store, func(tx cloudhsm.Tx) error {
+	change(t, e.Store, func(tx cloudhsm.Tx) error {
 		if got := list(tx.Clusters(foreign.Scope)); got != "d" {
 			t.Errorf("clusters of another Region %s", got)
 		}
 		return nil
 	})
-	if _, err := e.Store.Cluster(t.Context(), here, foreign.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("a cluster of another Region: %v", err)
-	}
+	_, err := e.Store.Cluster(t.Context(), here, foreign.ID)
+	wantError(t, "a cluster of another Region", err, fault.ErrNotFound)
 }
 
-func clusterEvent(t *testing.T, e ClusterEngine) {
+func clusterEvent(t *testing.T, e engine[cloudhsm.Store]) {
 	refusal := errors.New("no")
 	c := newCluster("aaaaaaaaaaa")
 	err := e.Store.Change(t.Context(), &audit.Event{ID: "refused", Time: instant}, func(tx cloudhsm.Tx) error {
@@ -185,7 +155,7 @@ func clusterEvent(t *testing.T, e ClusterEngine) {
 	if err := e.Store.Change(t.Context(), kept, func(tx cloudhsm.Tx) error { return tx.Insert(c) }); err != nil || !kept.Kept {
 		t.Fatal(err, kept.Kept)
 	}
-	if events := e.Events(); len(events) != 1 || events[0] != "kept" {
+	if events := EventIDs(t, e.db); len(events) != 1 || events[0] != "kept" {
 		t.Errorf("events %v", events)
 	}
 }

@@ -2,72 +2,89 @@ package storagetest
 
 import (
 	"context"
-	"database/sql"
+	"errors"
 	"strings"
 	"testing"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/identity"
+	"keyward/internal/services/keystore"
+	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/network"
 	"keyward/internal/storage/sqlstore"
 )
 
 // Databases tests all stores of a database. open returns an empty one.
 func Databases(t *testing.T, open func(t *testing.T) *sqlstore.DB) {
-	t.Run("kms", func(t *testing.T) {
-		KMS(t, func(t *testing.T) KMSEngine {
-			return kmsEngine(t, open(t))
-		})
-	})
-	t.Run("keystore", func(t *testing.T) {
-		KeyStores(t, func(t *testing.T) KeyStoreEngine {
-			db := open(t)
-			return KeyStoreEngine{Store: db.KeyStores(), Keys: db.KMS(), Events: func() []string { return EventIDs(t, db) }}
-		})
-	})
-	t.Run("cloudhsm", func(t *testing.T) {
-		Clusters(t, func(t *testing.T) ClusterEngine {
-			db := open(t)
-			return ClusterEngine{Store: db.CloudHSM(), Events: func() []string { return EventIDs(t, db) }}
-		})
-	})
-	t.Run("network", func(t *testing.T) {
-		Networks(t, func(t *testing.T) network.Store { return open(t).Network() })
-	})
-	t.Run("identity", func(t *testing.T) {
-		Identities(t, func(t *testing.T) identity.Store { return open(t).Identity() })
-	})
+	run(t, "kms", kmsTests, func(t *testing.T) engine[keys.Store] { return withStore(open(t), (*sqlstore.DB).KMS) })
+	run(t, "keystore", keyStoreTests, func(t *testing.T) engine[keystore.Store] { return withStore(open(t), (*sqlstore.DB).KeyStores) })
+	run(t, "cloudhsm", clusterTests, func(t *testing.T) engine[cloudhsm.Store] { return withStore(open(t), (*sqlstore.DB).CloudHSM) })
+	run(t, "network", networkTests, func(t *testing.T) network.Store { return open(t).Network() })
+	run(t, "identity", identityTests, func(t *testing.T) identity.Store { return open(t).Identity() })
 	Events(t, open)
-	t.Run("settings", func(t *testing.T) {
-		SettingStores(t, func(t *testing.T) Settings { return open(t) })
-	})
+	t.Run("settings", func(t *testing.T) { settings(t, open(t)) })
 	t.Run("known secrets", func(t *testing.T) { knownSecrets(t, open(t)) })
 	t.Run("refusals", func(t *testing.T) { refusals(t, open(t).Refusals()) })
 }
 
 // Events tests the stores that use the events of a database. open returns an empty one.
 func Events(t *testing.T, open func(t *testing.T) *sqlstore.DB) {
-	t.Run("cloudtrail", func(t *testing.T) {
-		Trails(t, func(t *testing.T) TrailEngine {
-			db := open(t)
-			return TrailEngine{Store: db.Trail(), Recorder: db, Change: func(e *audit.Event) error {
-				return db.Change(t.Context(), e, func(*sql.Tx) error { return nil })
-			}}
-		})
+	run(t, "cloudtrail", trailTests, func(t *testing.T) engine[cloudtrail.Store] {
+		db := open(t)
+		return engine[cloudtrail.Store]{db.Trail(), db}
 	})
-	t.Run("recorder", func(t *testing.T) {
-		Recorders(t, func(t *testing.T) RecorderEngine {
-			db := open(t)
-			return RecorderEngine{Recorder: db, Events: func() []string { return EventIDs(t, db) }}
-		})
-	})
-	t.Run("kms events", func(t *testing.T) {
-		KMSEvents(t, func(t *testing.T) KMSEngine { return kmsEngine(t, open(t)) })
+	run(t, "recorder", recorderTests, open)
+	run(t, "kms events", kmsEventTests, func(t *testing.T) engine[keys.Store] { return withStore(open(t), (*sqlstore.DB).KMS) })
+}
+
+// test is a test of a store.
+type test[Store any] struct {
+	name string
+	run  func(*testing.T, Store)
+}
+
+// run gives each test an empty store.
+func run[Store any](t *testing.T, name string, all []test[Store], open func(*testing.T) Store) {
+	t.Run(name, func(t *testing.T) {
+		for _, one := range all {
+			t.Run(one.name, func(t *testing.T) { one.run(t, open(t)) })
+		}
 	})
 }
 
-func kmsEngine(t *testing.T, db *sqlstore.DB) KMSEngine {
-	return KMSEngine{Store: db.KMS(), Recorder: db, Events: func() []string { return EventIDs(t, db) }}
+// engine is a store with its database, for tests that also read events or other stores.
+type engine[Store any] struct {
+	Store Store
+	db    *sqlstore.DB
+}
+
+func withStore[Store any](db *sqlstore.DB, store func(*sqlstore.DB) Store) engine[Store] {
+	return engine[Store]{store(db), db}
+}
+
+// changer is a store with transactions of the type Tx.
+type changer[Tx any] interface {
+	Change(context.Context, *audit.Event, func(Tx) error) error
+}
+
+// change makes a change without an event, which must succeed.
+func change[Tx any](t *testing.T, s changer[Tx], fn func(Tx) error) {
+	t.Helper()
+	must.Do(t, s.Change(t.Context(), nil, fn))
+}
+
+// insertAll inserts records in one change, which must succeed.
+func insertAll[Tx, Record any](t *testing.T, s changer[Tx], insert func(Tx, Record) error, all []Record) {
+	t.Helper()
+	change(t, s, func(tx Tx) (err error) {
+		for _, one := range all {
+			err = errors.Join(err, insert(tx, one))
+		}
+		return err
+	})
 }
 
 // EventIDs returns the IDs of all events that are not packed yet, in order.

@@ -1,3 +1,2 @@
-// Package storagetest tests storage engines. Each function runs the tests of one store interface, and takes a function that opens
-// an empty store. The tests of each storage engine call them.
+// Package storagetest tests storage engines. The tests of each engine call Databases with a function that opens an empty database.
 package storagetest

@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -26,17 +27,10 @@ func newGrant(k *keys.Key, n int, grantee keys.Party) *keys.Grant {
 
 func insertGrants(t *testing.T, s keys.Store, grants ...*keys.Grant) {
 	t.Helper()
-	change(t, s, func(tx keys.Tx) error {
-		for _, g := range grants {
-			if err := tx.InsertGrant(g); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	insertAll(t, s, keys.Tx.InsertGrant, grants)
 }
 
-func grantRoundTrip(t *testing.T, e KMSEngine) {
+func grantRoundTrip(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
 	insert(t, e.Store, k)
 	plain := newGrant(k, 1, keys.Party{ARN: grantee})
@@ -47,9 +41,7 @@ func grantRoundTrip(t *testing.T, e KMSEngine) {
 	insertGrants(t, e.Store, plain, full)
 	for _, want := range []*keys.Grant{plain, full} {
 		got, err := e.Store.Grant(t.Context(), here, k.ID, want.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		wantEqual(t, want, got)
 		if got.Equals == nil != (want.Equals == nil) || got.Subset == nil != (want.Subset == nil) {
 			t.Errorf("an absent constraint is not an empty one: %v %v", got.Equals, got.Subset)
@@ -67,7 +59,7 @@ func grantRoundTrip(t *testing.T, e KMSEngine) {
 	}
 }
 
-func grantListing(t *testing.T, e KMSEngine) {
+func grantListing(t *testing.T, e engine[keys.Store]) {
 	one, other := newKey(here), newKey(there)
 	insert(t, e.Store, one, other)
 	alice, bob := keys.Party{ARN: grantee, ID: "AIDAALICE"}, keys.Party{ARN: grantee}
@@ -97,15 +89,12 @@ func grantListing(t *testing.T, e KMSEngine) {
 		{keys.GrantFilter{Grantee: grantee, ID: ofAlice[0].ID}, 100, nil},
 		{keys.GrantFilter{ID: all[4].ID}, 100, all[4:5]},
 	} {
-		got, err := e.Store.Grants(t.Context(), here, one.ID, c.filter, c.limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Value(e.Store.Grants(t.Context(), here, one.ID, c.filter, c.limit))(t)
 		wantEqual(t, c.want, got)
 	}
 }
 
-func retirableGrants(t *testing.T, e KMSEngine) {
+func retirableGrants(t *testing.T, e engine[keys.Store]) {
 	foreign := arn.Scope{Account: "999988887777", Region: here.Region}
 	all := []*keys.Key{newKey(here), newKey(foreign), newKey(there)}
 	insert(t, e.Store, all...)
@@ -131,7 +120,7 @@ func retirableGrants(t *testing.T, e KMSEngine) {
 	wantEqual(t, []keys.Grant(nil), got)
 }
 
-func grantLife(t *testing.T, e KMSEngine) {
+func grantLife(t *testing.T, e engine[keys.Store]) {
 	k, other := newKey(here), newKey(here)
 	insert(t, e.Store, k, other)
 	g := newGrant(k, 1, keys.Party{ARN: grantee})
@@ -178,7 +167,7 @@ func grantLife(t *testing.T, e KMSEngine) {
 	count(k, 0)
 }
 
-func exemptions(t *testing.T, e KMSEngine) {
+func exemptions(t *testing.T, e engine[keys.Store]) {
 	const other, third = "999988887777", "444455556666"
 	k, guarded := newKey(here), newKey(here)
 	guarded.Policy = `{"Condition":{"Null":{"KMS:resourceAliases":"true"}}}`

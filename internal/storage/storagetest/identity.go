@@ -3,6 +3,7 @@ package storagetest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,35 +12,26 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/identity"
 )
 
-// Identities tests an identity.Store.
-func Identities(t *testing.T, open func(t *testing.T) identity.Store) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, identity.Store)
-	}{
-		{"records come back as they were put", identityRoundTrip},
-		{"names and ids are unique", identityUniqueness},
-		{"changes compare and swap", identityConflicts},
-		{"deletions", identityDeletions},
-		{"lists are complete", identityLists},
-		{"absent records", identityAbsence},
-		{"the organization changes", identityOrganization},
-		{"aliases are unique", identityAliases},
-		{"instance profiles change", identityProfiles},
-		{"uses are noted", identityUses},
-		{"what is over is purged", identityPurge},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// identityTests test an identity.Store.
+var identityTests = []test[identity.Store]{
+	{"records come back as they were put", identityRoundTrip},
+	{"names and ids are unique", identityUniqueness},
+	{"changes compare and swap", identityConflicts},
+	{"deletions", identityDeletions},
+	{"lists are complete", identityLists},
+	{"absent records", identityAbsence},
+	{"the organization changes", identityOrganization},
+	{"aliases are unique", identityAliases},
+	{"instance profiles change", identityProfiles},
+	{"uses are noted", identityUses},
+	{"what is over is purged", identityPurge},
 }
 
 const tenant = "111122223333"
-
-// moment has a resolution of milliseconds, like stored times.
-var moment = time.UnixMilli(1_700_000_000_123).UTC()
 
 // household has one record of each type.
 type household struct {
@@ -55,50 +47,43 @@ type household struct {
 
 func newHousehold() household {
 	return household{
-		&identity.Account{ID: tenant, Name: "n", Created: moment},
+		&identity.Account{ID: tenant, Name: "n", Created: instant},
 		&identity.Entity{
-			Account: tenant, Kind: identity.User, Name: "Alice", ID: "AIDA1", Path: "/a/", Created: moment, Boundary: "arn:b",
+			Account: tenant, Kind: identity.User, Name: "Alice", ID: "AIDA1", Path: "/a/", Created: instant, Boundary: "arn:b",
 			Attached: []string{"arn:p"}, Inline: []identity.Inline{{Name: "i", Document: "{}"}}, Groups: []string{"g"},
 			Tags: []identity.Tag{{Key: "k", Value: "v"}},
 		},
 		&identity.Entity{
-			Account: tenant, Kind: identity.Role, Name: "Alice", ID: "AROA1", Path: "/", Created: moment,
+			Account: tenant, Kind: identity.Role, Name: "Alice", ID: "AROA1", Path: "/", Created: instant,
 			Role: identity.RoleFacts{Description: "d", Trust: "{}", MaxSession: 3600},
 		},
 		&identity.ManagedPolicy{
-			Account: tenant, Name: "P", ID: "ANPA1", Path: "/", Description: "d", Created: moment, Updated: moment, Default: "v1", Next: 2,
-			Versions: []identity.PolicyVersion{{ID: "v1", Document: "{}", Created: moment}}, Tags: []identity.Tag{{Key: "k"}},
+			Account: tenant, Name: "P", ID: "ANPA1", Path: "/", Description: "d", Created: instant, Updated: instant, Default: "v1", Next: 2,
+			Versions: []identity.PolicyVersion{{ID: "v1", Document: "{}", Created: instant}}, Tags: []identity.Tag{{Key: "k"}},
 		},
 		&identity.Provider{
-			Account: tenant, URL: "issuer.example/a", Plain: true, Clients: []string{"c"}, Thumbprints: []string{"t"}, Created: moment,
+			Account: tenant, URL: "issuer.example/a", Plain: true, Clients: []string{"c"}, Thumbprints: []string{"t"}, Created: instant,
 			Authorities: "PEM", Confined: true,
 			Tags: []identity.Tag{{Key: "k"}},
 		},
 		&identity.AccessKey{
-			AccessKeyID: "AKIA1", Account: tenant, PrincipalID: "AIDA1", Status: identity.Active, SealedSecret: []byte{1}, Created: moment,
+			AccessKeyID: "AKIA1", Account: tenant, PrincipalID: "AIDA1", Status: identity.Active, SealedSecret: []byte{1}, Created: instant,
 		},
 		&identity.Session{
-			AccessKeyID: "ASIA1", Account: tenant, PrincipalID: "AROA1", SealedSecret: []byte{1}, TokenHash: []byte{2}, Created: moment,
-			Expires: moment.Add(time.Hour), SessionFacts: identity.SessionFacts{
+			AccessKeyID: "ASIA1", Account: tenant, PrincipalID: "AROA1", SealedSecret: []byte{1}, TokenHash: []byte{2}, Created: instant,
+			Expires: instant.Add(time.Hour), SessionFacts: identity.SessionFacts{
 				Kind: identity.RoleSession, Name: "s", Scoped: true, Inline: []string{"{}"}, Managed: []string{"arn:p"},
 				Tags: []identity.Tag{{Key: "k", Value: "v"}}, Transitive: []string{"k"}, SourceIdentity: "x", Provider: "arn:i",
 				Claims: map[string][]string{"i:sub": {"s"}},
 			},
 		},
-		&identity.Deletion{Account: tenant, ID: "task/1", Ended: moment},
+		&identity.Deletion{Account: tenant, ID: "task/1", Ended: instant},
 	}
 }
 
 func (h household) insert(tx identity.Tx) error {
 	return errors.Join(tx.InsertAccount(h.account), tx.InsertEntity(h.user), tx.InsertEntity(h.role), tx.InsertPolicy(h.policy),
 		tx.InsertProvider(h.provider), tx.InsertAccessKey(h.key), tx.InsertSession(h.session), tx.InsertDeletion(h.deletion))
-}
-
-func (h household) move(t *testing.T, s identity.Store) {
-	t.Helper()
-	if err := s.Change(t.Context(), nil, h.insert); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // read reads all records of h from the store.
@@ -117,13 +102,10 @@ func (h household) read(ctx context.Context, r identity.Reader) (got household, 
 
 func identityRoundTrip(t *testing.T, s identity.Store) {
 	h := newHousehold()
-	h.move(t, s)
+	change(t, s, h.insert)
 	compare := func() {
 		t.Helper()
-		got, err := h.read(t.Context(), s)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Value(h.read(t.Context(), s))(t)
 		if diff := gocmp.Diff(h, got, gocmp.AllowUnexported(household{})); diff != "" {
 			t.Error(diff)
 		}
@@ -131,16 +113,13 @@ func identityRoundTrip(t *testing.T, s identity.Store) {
 	compare()
 	h.user.Name, h.user.Path, h.user.Boundary, h.user.Attached, h.user.Groups = "Bob", "/b/", "", nil, []string{"h"}
 	h.role.Role, h.role.Inline = identity.RoleFacts{Trust: "{ }", MaxSession: 7200}, []identity.Inline{{Name: "j"}}
-	h.policy.Default, h.policy.Next, h.policy.Updated = "v2", 3, moment.Add(time.Minute)
+	h.policy.Default, h.policy.Next, h.policy.Updated = "v2", 3, instant.Add(time.Minute)
 	h.provider.Clients, h.provider.Tags = []string{"c", "d"}, nil
 	h.key.Status = identity.Inactive
-	err := s.Change(t.Context(), nil, func(tx identity.Tx) error {
+	change(t, s, func(tx identity.Tx) error {
 		return errors.Join(tx.UpdateEntity(h.user), tx.UpdateEntity(h.role), tx.UpdatePolicy(h.policy), tx.UpdateProvider(h.provider),
 			tx.UpdateAccessKey(h.key))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	compare()
 	users, err := s.Entities(t.Context(), tenant, identity.User)
 	if err != nil || len(users) != 1 || users[0].Name != "Bob" {
@@ -149,8 +128,8 @@ func identityRoundTrip(t *testing.T, s identity.Store) {
 }
 
 func identityUniqueness(t *testing.T, s identity.Store) {
-	newHousehold().move(t, s)
-	for what, change := range map[string]func(identity.Tx, household) error{
+	change(t, s, newHousehold().insert)
+	for what, fn := range map[string]func(identity.Tx, household) error{
 		"account": func(tx identity.Tx, h household) error { return tx.InsertAccount(h.account) },
 		"user in capitals": func(tx identity.Tx, h household) error {
 			h.user.Name, h.user.ID = "ALICE", "AIDA2"
@@ -174,10 +153,8 @@ func identityUniqueness(t *testing.T, s identity.Store) {
 		"session":  func(tx identity.Tx, h household) error { return tx.InsertSession(h.session) },
 		"deletion": func(tx identity.Tx, h household) error { return tx.InsertDeletion(h.deletion) },
 	} {
-		err := s.Change(t.Context(), nil, func(tx identity.Tx) error { return change(tx, newHousehold()) })
-		if !errors.Is(err, fault.ErrExists) {
-			t.Errorf("%s twice: %v", what, err)
-		}
+		err := s.Change(t.Context(), nil, func(tx identity.Tx) error { return fn(tx, newHousehold()) })
+		wantError(t, what+" twice", err, fault.ErrExists)
 	}
 	if e, err := s.Entity(t.Context(), tenant, identity.User, "aLICE"); err != nil || e.Name != "Alice" {
 		t.Errorf("by another spelling: %v, %v", e, err)
@@ -186,10 +163,10 @@ func identityUniqueness(t *testing.T, s identity.Store) {
 
 func identityConflicts(t *testing.T, s identity.Store) {
 	h := newHousehold()
-	h.move(t, s)
+	change(t, s, h.insert)
 	stale := newHousehold()
 	stale.user.Version, stale.policy.Version, stale.provider.Version = 9, 9, 9
-	for what, change := range map[string]func(identity.Tx) error{
+	for what, fn := range map[string]func(identity.Tx) error{
 		"entity":            func(tx identity.Tx) error { return tx.UpdateEntity(stale.user) },
 		"policy":            func(tx identity.Tx) error { return tx.UpdatePolicy(stale.policy) },
 		"provider":          func(tx identity.Tx) error { return tx.UpdateProvider(stale.provider) },
@@ -197,28 +174,22 @@ func identityConflicts(t *testing.T, s identity.Store) {
 		"deleting policy":   func(tx identity.Tx) error { return tx.DeletePolicy(stale.policy) },
 		"deleting provider": func(tx identity.Tx) error { return tx.DeleteProvider(stale.provider) },
 	} {
-		if err := s.Change(t.Context(), nil, change); !errors.Is(err, fault.ErrConflict) {
-			t.Errorf("%s: %v", what, err)
-		}
+		wantError(t, what, s.Change(t.Context(), nil, fn), fault.ErrConflict)
 	}
 }
 
 func identityDeletions(t *testing.T, s identity.Store) {
 	h := newHousehold()
-	h.move(t, s)
-	err := s.Change(t.Context(), nil, func(tx identity.Tx) error {
+	change(t, s, h.insert)
+	change(t, s, func(tx identity.Tx) error {
 		return errors.Join(tx.DeleteEntity(h.user), tx.DeletePolicy(h.policy), tx.DeleteProvider(h.provider), tx.DeleteAccessKey(h.key))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	keys, err := s.AccessKeys(t.Context(), tenant, "AIDA1")
 	if err != nil || len(keys) != 0 {
 		t.Errorf("keys: %v, %v", keys, err)
 	}
-	if _, err := s.Entity(t.Context(), tenant, identity.User, "Alice"); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("the user: %v", err)
-	}
+	_, err = s.Entity(t.Context(), tenant, identity.User, "Alice")
+	wantError(t, "the user", err, fault.ErrNotFound)
 	if _, err := s.EntityByID(t.Context(), "AROA1"); err != nil {
 		t.Errorf("the role: %v", err)
 	}
@@ -227,8 +198,8 @@ func identityDeletions(t *testing.T, s identity.Store) {
 // identityLists compares lists and their lengths with the records after each of several changes.
 func identityLists(t *testing.T, s identity.Store) {
 	h := newHousehold()
-	h.move(t, s)
-	group := &identity.Entity{Account: tenant, Kind: identity.Group, Name: "G", ID: "AGPA1", Path: "/", Created: moment, Attached: []string{"arn:p"}}
+	change(t, s, h.insert)
+	group := &identity.Entity{Account: tenant, Kind: identity.Group, Name: "G", ID: "AGPA1", Path: "/", Created: instant, Attached: []string{"arn:p"}}
 	for _, step := range []struct {
 		name   string
 		change func(identity.Tx) error
@@ -241,7 +212,7 @@ func identityLists(t *testing.T, s identity.Store) {
 			return errors.Join(tx.UpdateEntity(h.user), tx.UpdateEntity(h.role))
 		}},
 		{"nothing new", func(tx identity.Tx) error { return tx.UpdateEntity(h.user) }},
-		{"rolled back", func(tx identity.Tx) error { return errors.Join(tx.DeleteEntity(h.user), errUndone) }},
+		{"rolled back", func(tx identity.Tx) error { return errors.Join(tx.DeleteEntity(h.user), errRolledBack) }},
 		{"refused", func(tx identity.Tx) error { return tx.InsertEntity(group) }},
 		{"fewer references", func(tx identity.Tx) error {
 			h.user.Attached, h.user.Groups, h.user.Boundary = []string{"arn:q"}, []string{"G"}, ""
@@ -251,7 +222,7 @@ func identityLists(t *testing.T, s identity.Store) {
 			return errors.Join(tx.DeleteEntity(h.user), tx.DeleteEntity(group), tx.DeletePolicy(h.policy))
 		}},
 	} {
-		if err := s.Change(t.Context(), nil, step.change); err != nil && !errors.Is(err, errUndone) && !errors.Is(err, fault.ErrExists) {
+		if err := s.Change(t.Context(), nil, step.change); err != nil && !errors.Is(err, errRolledBack) && !errors.Is(err, fault.ErrExists) {
 			t.Fatalf("%s: %v", step.name, err)
 		}
 		if diff := gocmp.Diff(expectedLists(t, s), keptLists(t, s)); diff != "" {
@@ -259,8 +230,6 @@ func identityLists(t *testing.T, s identity.Store) {
 		}
 	}
 }
-
-var errUndone = errors.New("the change is rolled back")
 
 // lists has the names of the entities in each list, and the number of policies.
 type lists map[identity.List]map[string][]string
@@ -270,10 +239,7 @@ func expectedLists(t *testing.T, s identity.Store) lists {
 	t.Helper()
 	all := lists{identity.Attached: {}, identity.Bounded: {}, identity.Members: {}, identity.AllPolicies: {}}
 	for _, kind := range []identity.Kind{identity.Group, identity.Role, identity.User} {
-		entities, err := s.Entities(t.Context(), tenant, kind)
-		if err != nil {
-			t.Fatal(err)
-		}
+		entities := must.Value(s.Entities(t.Context(), tenant, kind))(t)
 		all[identity.List(kind)] = map[string][]string{}
 		for _, e := range entities {
 			add := func(list identity.List, name string) { all[list][name] = append(all[list][name], e.ID) }
@@ -289,10 +255,7 @@ func expectedLists(t *testing.T, s identity.Store) lists {
 			}
 		}
 	}
-	policies, err := s.Policies(t.Context(), tenant)
-	if err != nil {
-		t.Fatal(err)
-	}
+	policies := must.Value(s.Policies(t.Context(), tenant))(t)
 	for range policies {
 		all[identity.AllPolicies][""] = append(all[identity.AllPolicies][""], "")
 	}
@@ -310,15 +273,9 @@ func keptLists(t *testing.T, s identity.Store) lists {
 	all := lists{}
 	for list := range expectedLists(t, s) {
 		all[list] = map[string][]string{}
-		lengths, err := s.Counts(t.Context(), tenant, list)
-		if err != nil {
-			t.Fatal(err)
-		}
+		lengths := must.Value(s.Counts(t.Context(), tenant, list))(t)
 		for name, length := range lengths {
-			entities, err := s.Listed(t.Context(), tenant, list, name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			entities := must.Value(s.Listed(t.Context(), tenant, list, name))(t)
 			ids := make([]string, 0, length)
 			for _, e := range entities {
 				ids = append(ids, e.ID)
@@ -348,9 +305,7 @@ func identityAbsence(t *testing.T, s identity.Store) {
 	_, errs[6] = s.Session(t.Context(), h.session.AccessKeyID)
 	_, errs[7] = s.Deletion(t.Context(), tenant, h.deletion.ID)
 	for i, err := range errs {
-		if !errors.Is(err, fault.ErrNotFound) {
-			t.Errorf("record %d: %v", i, err)
-		}
+		wantError(t, fmt.Sprintf("record %d", i), err, fault.ErrNotFound)
 	}
 	if path, err := s.Organization(t.Context()); path != "" || err != nil {
 		t.Errorf("organization %q, %v", path, err)
@@ -368,10 +323,8 @@ func identityOrganization(t *testing.T, s identity.Store) {
 
 func identityAliases(t *testing.T, s identity.Store) {
 	const other = "999988887777"
-	newHousehold().move(t, s)
-	if err := s.Change(t.Context(), nil, func(tx identity.Tx) error { return tx.InsertAccount(&identity.Account{ID: other}) }); err != nil {
-		t.Fatal(err)
-	}
+	change(t, s, newHousehold().insert)
+	change(t, s, func(tx identity.Tx) error { return tx.InsertAccount(&identity.Account{ID: other}) })
 	for _, c := range []struct {
 		account, alias, want string
 		err                  error
@@ -387,20 +340,20 @@ func identityAliases(t *testing.T, s identity.Store) {
 }
 
 func identityProfiles(t *testing.T, s identity.Store) {
-	newHousehold().move(t, s)
-	change := func(do func(identity.Tx, *identity.InstanceProfile) error, p identity.InstanceProfile, want error) {
+	change(t, s, newHousehold().insert)
+	try := func(do func(identity.Tx, *identity.InstanceProfile) error, p identity.InstanceProfile, want error) {
 		t.Helper()
 		if err := s.Change(t.Context(), nil, func(tx identity.Tx) error { return do(tx, new(p)) }); !errors.Is(err, want) {
 			t.Fatalf("got %v, want %v", err, want)
 		}
 	}
-	p := identity.InstanceProfile{Account: tenant, Name: "Web", ID: "AIPA1", Path: "/shop/", Created: moment}
-	change(identity.Tx.InsertInstanceProfile, p, nil)
-	change(identity.Tx.InsertInstanceProfile, identity.InstanceProfile{Account: tenant, Name: "wEB", ID: "AIPA2"}, fault.ErrExists)
+	p := identity.InstanceProfile{Account: tenant, Name: "Web", ID: "AIPA1", Path: "/shop/", Created: instant}
+	try(identity.Tx.InsertInstanceProfile, p, nil)
+	try(identity.Tx.InsertInstanceProfile, identity.InstanceProfile{Account: tenant, Name: "wEB", ID: "AIPA2"}, fault.ErrExists)
 	p.RoleID, p.Tags = "AROA1", []identity.Tag{{Key: "team", Value: "red"}}
-	change(identity.Tx.UpdateInstanceProfile, p, nil)
-	change(identity.Tx.UpdateInstanceProfile, p, fault.ErrConflict)
-	change(identity.Tx.DeleteInstanceProfile, p, fault.ErrConflict)
+	try(identity.Tx.UpdateInstanceProfile, p, nil)
+	try(identity.Tx.UpdateInstanceProfile, p, fault.ErrConflict)
+	try(identity.Tx.DeleteInstanceProfile, p, fault.ErrConflict)
 	p.Version++
 	if got, err := s.InstanceProfile(t.Context(), tenant, "WEB"); err != nil || !gocmp.Equal(got, &p) {
 		t.Errorf("got %+v, %v", got, err)
@@ -408,18 +361,15 @@ func identityProfiles(t *testing.T, s identity.Store) {
 	if all, err := s.InstanceProfiles(t.Context(), tenant); err != nil || !gocmp.Equal(all, []*identity.InstanceProfile{&p}) {
 		t.Errorf("listed %+v, %v", all, err)
 	}
-	change(identity.Tx.DeleteInstanceProfile, p, nil)
-	if _, err := s.InstanceProfile(t.Context(), tenant, p.Name); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("after the deletion: %v", err)
-	}
+	try(identity.Tx.DeleteInstanceProfile, p, nil)
+	_, err := s.InstanceProfile(t.Context(), tenant, p.Name)
+	wantError(t, "after the deletion", err, fault.ErrNotFound)
 }
 
 func identityUses(t *testing.T, s identity.Store) {
-	newHousehold().move(t, s)
-	use := identity.Use{Time: moment, Service: "kms", Region: "us-east-1"}
-	if err := s.NoteUses(t.Context(), map[string]identity.Use{"AKIA1": use, "AKIAGONE": use}); err != nil {
-		t.Fatal(err)
-	}
+	change(t, s, newHousehold().insert)
+	use := identity.Use{Time: instant, Service: "kms", Region: "us-east-1"}
+	must.Do(t, s.NoteUses(t.Context(), map[string]identity.Use{"AKIA1": use, "AKIAGONE": use}))
 	if k, err := s.AccessKey(t.Context(), "AKIA1"); err != nil || k.LastUsed != use {
 		t.Errorf("got %+v, %v", k, err)
 	}
@@ -427,7 +377,7 @@ func identityUses(t *testing.T, s identity.Store) {
 
 func identityPurge(t *testing.T, s identity.Store) {
 	h := newHousehold()
-	h.move(t, s)
+	change(t, s, h.insert)
 	for _, c := range []struct {
 		what string
 		ends time.Time
@@ -436,20 +386,13 @@ func identityPurge(t *testing.T, s identity.Store) {
 		{"deletion", h.deletion.Ended, func() error { _, err := s.Deletion(t.Context(), tenant, h.deletion.ID); return err }},
 		{"session", h.session.Expires, func() error { _, err := s.Session(t.Context(), h.session.AccessKeyID); return err }},
 	} {
-		if err := s.Purge(t.Context(), c.ends); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, s.Purge(t.Context(), c.ends))
 		if err := c.read(); err != nil {
 			t.Errorf("a %s that has just ended: %v", c.what, err)
 		}
-		if err := s.Purge(t.Context(), c.ends.Add(time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.read(); !errors.Is(err, fault.ErrNotFound) {
-			t.Errorf("a %s that is over: %v", c.what, err)
-		}
+		must.Do(t, s.Purge(t.Context(), c.ends.Add(time.Millisecond)))
+		wantError(t, fmt.Sprintf("a %s that is over", c.what), c.read(), fault.ErrNotFound)
 	}
-	if _, err := s.Deletion(t.Context(), "999988887777", h.deletion.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("another account's deletion: %v", err)
-	}
+	_, err := s.Deletion(t.Context(), "999988887777", h.deletion.ID)
+	wantError(t, "another account's deletion", err, fault.ErrNotFound)
 }

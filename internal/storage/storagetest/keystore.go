@@ -8,44 +8,27 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
-	gocmp "github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/keystore/connection"
 	"keyward/internal/services/kms/keys"
 )
 
-// KeyStoreEngine is an empty keystore.Store with the keys.Store of the same database.
-type KeyStoreEngine struct {
-	Store keystore.Store
-	Keys  keys.Store
-	// Events returns the IDs of all stored events in order.
-	Events func() []string
-}
-
-// KeyStores tests a keystore.Store.
-func KeyStores(t *testing.T, open func(t *testing.T) KeyStoreEngine) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, KeyStoreEngine)
-	}{
-		{"stores come back as they were put", keyStoreRoundTrip},
-		{"compare and swap", keyStoreConflicts},
-		{"ids and names are unique", keyStoreUniqueness},
-		{"scopes are apart", keyStoreScopes},
-		{"stores are listed by creation", keyStoreListing},
-		{"keys of a store", keyStoreKeys},
-		{"unclaimed backing keys", keyStoreUnclaimed},
-		{"change and event are kept together", keyStoreEvent},
-		{"concurrent changes", keyStoreConcurrency},
-		{"a store is deleted while a key is created", keyStoreDeletion},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// keyStoreTests test a keystore.Store.
+var keyStoreTests = []test[engine[keystore.Store]]{
+	{"stores come back as they were put", keyStoreRoundTrip},
+	{"compare and swap", keyStoreConflicts},
+	{"ids and names are unique", keyStoreUniqueness},
+	{"scopes are apart", keyStoreScopes},
+	{"stores are listed by creation", keyStoreListing},
+	{"keys of a store", keyStoreKeys},
+	{"unclaimed backing keys", keyStoreUnclaimed},
+	{"change and event are kept together", keyStoreEvent},
+	{"concurrent changes", keyStoreConcurrency},
+	{"a store is deleted while a key is created", keyStoreDeletion},
 }
 
 func newKeyStore(n int) *keystore.Record {
@@ -56,44 +39,24 @@ func newKeyStore(n int) *keystore.Record {
 	}
 }
 
-func changeKeyStores(t *testing.T, s keystore.Store, fn func(keystore.Tx) error) {
-	t.Helper()
-	if err := s.Change(t.Context(), nil, fn); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func insertKeyStores(t *testing.T, s keystore.Store, records ...*keystore.Record) {
 	t.Helper()
-	changeKeyStores(t, s, func(tx keystore.Tx) error {
-		for _, r := range records {
-			if err := tx.Insert(r); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	insertAll(t, s, keystore.Tx.Insert, records)
 }
 
 func wantKeyStore(t *testing.T, s keystore.Store, want *keystore.Record) {
 	t.Helper()
-	got, err := s.KeyStore(t.Context(), want.Scope, want.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := gocmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
-		t.Errorf("the stored record differs (-want +got):\n%s", diff)
-	}
+	wantEqual(t, want, must.Value(s.KeyStore(t.Context(), want.Scope, want.ID))(t))
 }
 
-func keyStoreRoundTrip(t *testing.T, e KeyStoreEngine) {
+func keyStoreRoundTrip(t *testing.T, e engine[keystore.Store]) {
 	r := newKeyStore(1)
 	insertKeyStores(t, e.Store, r)
 	wantKeyStore(t, e.Store, r)
 	r.Name, r.ClusterID, r.State = "Renamed", "cluster-bbbbbbbbbbb", connection.Failed
 	r.ErrorCode, r.LastErrorCode = types.ConnectionErrorCodeTypeNetworkErrors, types.ConnectionErrorCodeTypeNetworkErrors
 	r.Attempt, r.Password, r.Candidate, r.Guesses = 7, []byte{9}, []byte{8, 7}, 3
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error {
+	change(t, e.Store, func(tx keystore.Tx) error {
 		if err := tx.Update(r); err != nil {
 			return err
 		}
@@ -104,17 +67,16 @@ func keyStoreRoundTrip(t *testing.T, e KeyStoreEngine) {
 		return err
 	})
 	wantKeyStore(t, e.Store, r)
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.Delete(r) })
-	if _, err := e.Store.KeyStore(t.Context(), here, r.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("after the deletion: %v", err)
-	}
+	change(t, e.Store, func(tx keystore.Tx) error { return tx.Delete(r) })
+	_, err := e.Store.KeyStore(t.Context(), here, r.ID)
+	wantError(t, "after the deletion", err, fault.ErrNotFound)
 }
 
-func keyStoreConflicts(t *testing.T, e KeyStoreEngine) {
+func keyStoreConflicts(t *testing.T, e engine[keystore.Store]) {
 	r := newKeyStore(1)
 	insertKeyStores(t, e.Store, r)
 	stale := *r
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.Update(r) })
+	change(t, e.Store, func(tx keystore.Tx) error { return tx.Update(r) })
 	if r.Version != stale.Version+1 {
 		t.Errorf("version %d after %d", r.Version, stale.Version)
 	}
@@ -123,60 +85,47 @@ func keyStoreConflicts(t *testing.T, e KeyStoreEngine) {
 		"delete":                     func(tx keystore.Tx) error { return tx.Delete(&stale) },
 		"update of a missing record": func(tx keystore.Tx) error { return tx.Update(newKeyStore(2)) },
 	} {
-		if err := e.Store.Change(t.Context(), nil, op); !errors.Is(err, fault.ErrConflict) {
-			t.Errorf("%s: %v", name, err)
-		}
+		wantError(t, name, e.Store.Change(t.Context(), nil, op), fault.ErrConflict)
 	}
 	wantKeyStore(t, e.Store, r)
 }
 
-func keyStoreUniqueness(t *testing.T, e KeyStoreEngine) {
+func keyStoreUniqueness(t *testing.T, e engine[keystore.Store]) {
 	a, b := newKeyStore(1), newKeyStore(2)
 	insertKeyStores(t, e.Store, a, b)
 	sameID, sameName := newKeyStore(1), newKeyStore(3)
 	sameID.Name, sameName.Name = "Other", a.Name
 	for _, r := range []*keystore.Record{sameID, sameName} {
-		if err := e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Insert(r) }); !errors.Is(err, fault.ErrExists) {
-			t.Errorf("inserting %s %q: %v", r.ID, r.Name, err)
-		}
+		wantError(t, fmt.Sprintf("inserting %s %q", r.ID, r.Name), e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Insert(r) }), fault.ErrExists)
 	}
 	renamed := *b
 	renamed.Name = a.Name
-	if err := e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Update(&renamed) }); !errors.Is(err, fault.ErrExists) {
-		t.Errorf("renaming to a name in use: %v", err)
-	}
+	wantError(t, "renaming to a name in use", e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Update(&renamed) }), fault.ErrExists)
 	elsewhere := newKeyStore(4)
 	elsewhere.Scope, elsewhere.Name = there, a.Name
 	insertKeyStores(t, e.Store, elsewhere)
 }
 
-func keyStoreScopes(t *testing.T, e KeyStoreEngine) {
+func keyStoreScopes(t *testing.T, e engine[keystore.Store]) {
 	r := newKeyStore(1)
 	insertKeyStores(t, e.Store, r)
-	if _, err := e.Store.KeyStore(t.Context(), there, r.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("read from another scope: %v", err)
-	}
+	_, err := e.Store.KeyStore(t.Context(), there, r.ID)
+	wantError(t, "read from another scope", err, fault.ErrNotFound)
 	moved := *r
 	moved.Scope = there
-	err := e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Delete(&moved) })
-	if !errors.Is(err, fault.ErrConflict) {
-		t.Errorf("deleted from another scope: %v", err)
-	}
+	err = e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Delete(&moved) })
+	wantError(t, "deleted from another scope", err, fault.ErrConflict)
 }
 
-func keyStoreListing(t *testing.T, e KeyStoreEngine) {
+func keyStoreListing(t *testing.T, e engine[keystore.Store]) {
 	late, early, twin, elsewhere := newKeyStore(1), newKeyStore(3), newKeyStore(2), newKeyStore(4)
 	late.Created = instant.Add(time.Millisecond)
 	elsewhere.Scope = there
 	insertKeyStores(t, e.Store, late, early, twin, elsewhere)
 	check := func(what string, list []*keystore.Record, err error, want ...*keystore.Record) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := gocmp.Diff(want, list, cmpopts.EquateEmpty()); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", what, diff)
-		}
+		wantError(t, what, err, nil)
+		wantEqual(t, want, list)
 	}
 	list, err := e.Store.KeyStores(t.Context(), here)
 	check("a scope", list, err, twin, early, late)
@@ -184,19 +133,19 @@ func keyStoreListing(t *testing.T, e KeyStoreEngine) {
 	check("an empty scope", list, err)
 	list, err = e.Store.AllKeyStores(t.Context())
 	check("all", list, err, twin, early, elsewhere, late)
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error {
+	change(t, e.Store, func(tx keystore.Tx) error {
 		list, err := tx.KeyStores(here)
 		check("a scope in a transaction", list, err, twin, early, late)
 		return nil
 	})
 }
 
-func keyStoreKeys(t *testing.T, e KeyStoreEngine) {
+func keyStoreKeys(t *testing.T, e engine[keystore.Store]) {
 	r := newKeyStore(1)
 	insertKeyStores(t, e.Store, r)
 	has := func(want bool) {
 		t.Helper()
-		changeKeyStores(t, e.Store, func(tx keystore.Tx) error {
+		change(t, e.Store, func(tx keystore.Tx) error {
 			got, err := tx.HasKeys(here, r.ID)
 			if err == nil && got != want {
 				t.Errorf("has keys: %v", got)
@@ -207,34 +156,30 @@ func keyStoreKeys(t *testing.T, e KeyStoreEngine) {
 	has(false)
 	k := newKey(here)
 	k.StoreID, k.State, k.DeletionDate = r.ID, types.KeyStatePendingDeletion, instant
-	change(t, e.Keys, func(tx keys.Tx) error { return tx.InsertKey(k) })
+	change(t, e.db.KMS(), func(tx keys.Tx) error { return tx.InsertKey(k) })
 	has(true)
-	change(t, e.Keys, func(tx keys.Tx) error { return tx.DeleteKey(k) })
+	change(t, e.db.KMS(), func(tx keys.Tx) error { return tx.DeleteKey(k) })
 	has(false)
 }
 
-func keyStoreUnclaimed(t *testing.T, e KeyStoreEngine) {
+func keyStoreUnclaimed(t *testing.T, e engine[keystore.Store]) {
 	r := newKeyStore(1)
 	insertKeyStores(t, e.Store, r)
 	expect := func(id string, after time.Duration) keystore.UnclaimedKey {
 		u := keystore.UnclaimedKey{StoreID: r.ID, BackingKeyID: id, Requested: instant.Add(after)}
-		changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.InsertUnclaimed(u) })
+		change(t, e.Store, func(tx keystore.Tx) error { return tx.InsertUnclaimed(u) })
 		return u
 	}
 	list := func(what string, want ...keystore.UnclaimedKey) {
 		t.Helper()
 		got, err := e.Store.UnclaimedKeys(t.Context(), r.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := gocmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", what, diff)
-		}
+		wantError(t, what, err, nil)
+		wantEqual(t, want, got)
 	}
 	claim := func(id string) error {
 		k := newKey(here)
 		k.StoreID, k.Material = r.ID, keys.MaterialRecord{BackingKeyID: id}
-		return e.Keys.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertKey(k) })
+		return e.db.KMS().Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertKey(k) })
 	}
 	abandon := func(id string) error {
 		return e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Abandon(id) })
@@ -247,20 +192,19 @@ func keyStoreUnclaimed(t *testing.T, e KeyStoreEngine) {
 	wantError(t, "claiming an abandoned key", claim("c"), fault.ErrConflict)
 	early.Abandoned = true
 	list("after claiming and abandoning", early, late)
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.AbandonAll(late.Requested.Add(-time.Millisecond)) })
+	change(t, e.Store, func(tx keystore.Tx) error { return tx.AbandonAll(late.Requested.Add(-time.Millisecond)) })
 	list("after abandoning earlier ones", early, late)
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.AbandonAll(late.Requested) })
+	change(t, e.Store, func(tx keystore.Tx) error { return tx.AbandonAll(late.Requested) })
 	late.Abandoned = true
 	list("after abandoning all", early, late)
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.DeleteUnclaimed("c") })
+	change(t, e.Store, func(tx keystore.Tx) error { return tx.DeleteUnclaimed("c") })
 	list("after a deletion", late)
-	changeKeyStores(t, e.Store, func(tx keystore.Tx) error { return tx.Delete(r) })
+	change(t, e.Store, func(tx keystore.Tx) error { return tx.Delete(r) })
 	list("after the deletion of the store")
 }
 
-func keyStoreEvent(t *testing.T, e KeyStoreEngine) {
-	event := func(id string) *audit.Event { return &audit.Event{ID: id, Name: "Test", Time: instant} }
-	kept, refused, alone := event("kept"), event("refused"), event("alone")
+func keyStoreEvent(t *testing.T, e engine[keystore.Store]) {
+	kept, refused, alone := plainEvent("kept"), plainEvent("refused"), plainEvent("alone")
 	r := newKeyStore(1)
 	if err := e.Store.Change(t.Context(), kept, func(tx keystore.Tx) error { return tx.Insert(r) }); err != nil || !kept.Kept {
 		t.Fatal(err, kept.Kept)
@@ -278,7 +222,7 @@ func keyStoreEvent(t *testing.T, e KeyStoreEngine) {
 	if err := e.Store.Change(t.Context(), alone, func(keystore.Tx) error { return nil }); err != nil || !alone.Kept {
 		t.Fatal(err, alone.Kept)
 	}
-	if got := fmt.Sprint(e.Events()); got != "[kept alone]" {
+	if got := fmt.Sprint(EventIDs(t, e.db)); got != "[kept alone]" {
 		t.Errorf("events %s", got)
 	}
 	if all, err := e.Store.AllKeyStores(t.Context()); err != nil || len(all) != 1 {
@@ -287,7 +231,7 @@ func keyStoreEvent(t *testing.T, e KeyStoreEngine) {
 }
 
 // keyStoreConcurrency checks that no concurrent change is lost.
-func keyStoreConcurrency(t *testing.T, e KeyStoreEngine) {
+func keyStoreConcurrency(t *testing.T, e engine[keystore.Store]) {
 	r := newKeyStore(1)
 	insertKeyStores(t, e.Store, r)
 	const writers, rounds = 4, 10
@@ -314,17 +258,14 @@ func keyStoreConcurrency(t *testing.T, e KeyStoreEngine) {
 		})
 	}
 	all.Wait()
-	got, err := e.Store.KeyStore(t.Context(), here, r.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Value(e.Store.KeyStore(t.Context(), here, r.ID))(t)
 	if got.Attempt != writers*rounds {
 		t.Errorf("%d of %d changes were stored", got.Attempt, writers*rounds)
 	}
 }
 
 // keyStoreDeletion creates a key and deletes its store at the same time. No key may be left without a store.
-func keyStoreDeletion(t *testing.T, e KeyStoreEngine) {
+func keyStoreDeletion(t *testing.T, e engine[keystore.Store]) {
 	const rounds = 500
 	deleted := 0
 	for n := range rounds {
@@ -346,7 +287,7 @@ func keyStoreDeletion(t *testing.T, e KeyStoreEngine) {
 }
 
 // createKeyIn creates a key as CreateKey does. Its backing key has a record before it is generated.
-func createKeyIn(t *testing.T, e KeyStoreEngine, r *keystore.Record, backingKeyID string) error {
+func createKeyIn(t *testing.T, e engine[keystore.Store], r *keystore.Record, backingKeyID string) error {
 	err := e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error {
 		return tx.InsertUnclaimed(keystore.UnclaimedKey{StoreID: r.ID, BackingKeyID: backingKeyID, Requested: instant})
 	})
@@ -355,7 +296,7 @@ func createKeyIn(t *testing.T, e KeyStoreEngine, r *keystore.Record, backingKeyI
 	}
 	k := newKey(here)
 	k.StoreID, k.Material = r.ID, keys.MaterialRecord{BackingKeyID: backingKeyID}
-	return e.Keys.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertKey(k) })
+	return e.db.KMS().Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertKey(k) })
 }
 
 // deleteUnused deletes a store unless it has keys.

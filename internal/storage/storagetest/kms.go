@@ -17,19 +17,11 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/google/uuid"
 
-	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms/keys"
 )
-
-// KMSEngine is an empty keys.Store with the audit.Recorder of the same database.
-type KMSEngine struct {
-	Store    keys.Store
-	Recorder audit.Recorder
-	// Events returns the IDs of all stored events in order.
-	Events func() []string
-}
 
 var (
 	here  = arn.Scope{Account: "111122223333", Region: "us-east-1"}
@@ -38,39 +30,32 @@ var (
 	instant = time.Date(2026, 1, 2, 3, 4, 5, 678e6, time.UTC)
 )
 
-// KMS tests a keys.Store.
-func KMS(t *testing.T, open func(t *testing.T) KMSEngine) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, KMSEngine)
-	}{
-		{"keys come back as they were put", keyRoundTrip},
-		{"compare and swap", keyConflicts},
-		{"key ids are unique in their scope", keyUniqueness},
-		{"deletion", keyDeletion},
-		{"keys are listed by id", keyListing},
-		{"tagged keys are listed by id", taggedKeys},
-		{"what is due", due},
-		{"keys are found by id and family", related},
-		{"keys of all scopes are loaded with their aliases and grants", loading},
-		{"due for other reasons", dueAgain},
-		{"keys that will be unusable", condition},
-		{"keys that will be unusable are listed by date", ending},
-		{"material is taken out of its key", materialRemoval},
-		{"aliases", aliases},
-		{"aliases are listed by name", aliasListing},
-		{"grants come back as they were put", grantRoundTrip},
-		{"grants are listed by id", grantListing},
-		{"grants are listed for who may retire them", retirableGrants},
-		{"grants are counted, found again and deleted", grantLife},
-		{"policies and grants that AWS would refuse are found", exemptions},
-		{"a transaction reads what it wrote", readYourWrites},
-		{"concurrent writers", concurrentWriters},
-		{"a quota with many writers", quotaWithManyWriters},
-		{"material to discard", discards},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// kmsTests test a keys.Store.
+var kmsTests = []test[engine[keys.Store]]{
+	{"keys come back as they were put", keyRoundTrip},
+	{"compare and swap", keyConflicts},
+	{"key ids are unique in their scope", keyUniqueness},
+	{"deletion", keyDeletion},
+	{"keys are listed by id", keyListing},
+	{"tagged keys are listed by id", taggedKeys},
+	{"what is due", due},
+	{"keys are found by id and family", related},
+	{"keys of all scopes are loaded with their aliases and grants", loading},
+	{"due for other reasons", dueAgain},
+	{"keys that will be unusable", condition},
+	{"keys that will be unusable are listed by date", ending},
+	{"material is taken out of its key", materialRemoval},
+	{"aliases", aliases},
+	{"aliases are listed by name", aliasListing},
+	{"grants come back as they were put", grantRoundTrip},
+	{"grants are listed by id", grantListing},
+	{"grants are listed for who may retire them", retirableGrants},
+	{"grants are counted, found again and deleted", grantLife},
+	{"policies and grants that AWS would refuse are found", exemptions},
+	{"a transaction reads what it wrote", readYourWrites},
+	{"concurrent writers", concurrentWriters},
+	{"a quota with many writers", quotaWithManyWriters},
+	{"material to discard", discards},
 }
 
 func newKey(scope arn.Scope) *keys.Key {
@@ -82,23 +67,9 @@ func newKey(scope arn.Scope) *keys.Key {
 	}
 }
 
-func change(t *testing.T, s keys.Store, fn func(keys.Tx) error) {
-	t.Helper()
-	if err := s.Change(t.Context(), nil, fn); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func insert(t *testing.T, s keys.Store, all ...*keys.Key) {
 	t.Helper()
-	change(t, s, func(tx keys.Tx) error {
-		for _, k := range all {
-			if err := tx.InsertKey(k); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	insertAll(t, s, keys.Tx.InsertKey, all)
 }
 
 // wantEqual compares values. Nil and empty slices and maps are equal.
@@ -117,7 +88,7 @@ func wantError(t *testing.T, what string, err, want error) {
 	}
 }
 
-func keyRoundTrip(t *testing.T, e KMSEngine) {
+func keyRoundTrip(t *testing.T, e engine[keys.Store]) {
 	plain, full := newKey(here), newKey(here)
 	plain.Tags, plain.Material.Wrapped, plain.Description = nil, nil, ""
 	full.Origin, full.StoreID, full.Material = types.OriginTypeAwsCloudhsm, "cks-1", keys.MaterialRecord{BackingKeyID: "ff00"}
@@ -135,9 +106,7 @@ func keyRoundTrip(t *testing.T, e KMSEngine) {
 	insert(t, e.Store, plain, full, eventful)
 	for _, want := range []*keys.Key{plain, full, eventful} {
 		got, err := e.Store.Key(t.Context(), here, want.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		wantEqual(t, want, got)
 	}
 	_, err := e.Store.Key(t.Context(), there, plain.ID)
@@ -146,7 +115,7 @@ func keyRoundTrip(t *testing.T, e KMSEngine) {
 	wantError(t, "a key of another account", err, fault.ErrNotFound)
 }
 
-func keyConflicts(t *testing.T, e KMSEngine) {
+func keyConflicts(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
 	insert(t, e.Store, k)
 	first, second := *k, *k
@@ -165,13 +134,11 @@ func keyConflicts(t *testing.T, e KMSEngine) {
 		t.Errorf("a failed update changed the version to %d", second.Version)
 	}
 	got, err := e.Store.Key(t.Context(), here, k.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	wantEqual(t, &first, got)
 }
 
-func keyUniqueness(t *testing.T, e KMSEngine) {
+func keyUniqueness(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
 	insert(t, e.Store, k)
 	elsewhere := *k
@@ -199,7 +166,7 @@ func countKeys(t *testing.T, s keys.Store, scope arn.Scope) (n int) {
 	return n
 }
 
-func keyDeletion(t *testing.T, e KMSEngine) {
+func keyDeletion(t *testing.T, e engine[keys.Store]) {
 	k, other := newKey(here), newKey(here)
 	insert(t, e.Store, k, other)
 	change(t, e.Store, func(tx keys.Tx) error {
@@ -221,7 +188,7 @@ func keyDeletion(t *testing.T, e KMSEngine) {
 	wantError(t, "deleting again", err, fault.ErrConflict)
 }
 
-func keyListing(t *testing.T, e KMSEngine) {
+func keyListing(t *testing.T, e engine[keys.Store]) {
 	var want []string
 	for range 10 {
 		k := newKey(here)
@@ -231,10 +198,7 @@ func keyListing(t *testing.T, e KMSEngine) {
 	slices.Sort(want)
 	var got []string
 	for after := ""; ; {
-		ids, err := e.Store.Keys(t.Context(), here, after, 3)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ids := must.Value(e.Store.Keys(t.Context(), here, after, 3))(t)
 		if len(ids) == 0 {
 			break
 		}
@@ -248,7 +212,7 @@ func keyListing(t *testing.T, e KMSEngine) {
 	}
 }
 
-func taggedKeys(t *testing.T, e KMSEngine) {
+func taggedKeys(t *testing.T, e engine[keys.Store]) {
 	var want []keys.TaggedKey
 	for range 5 {
 		tagged, untagged := newKey(here), newKey(here)
@@ -257,14 +221,11 @@ func taggedKeys(t *testing.T, e KMSEngine) {
 		want = append(want, keys.TaggedKey{ID: tagged.ID, Tags: tagged.Tags})
 	}
 	slices.SortFunc(want, func(a, b keys.TaggedKey) int { return strings.Compare(a.ID, b.ID) })
-	got, err := e.Store.TaggedKeys(t.Context(), here, want[0].ID, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Value(e.Store.TaggedKeys(t.Context(), here, want[0].ID, 3))(t)
 	wantEqual(t, want[1:4], got)
 }
 
-func due(t *testing.T, e KMSEngine) {
+func due(t *testing.T, e engine[keys.Store]) {
 	var due []string
 	for i, at := range []time.Time{{}, instant.Add(2), instant.Add(-time.Hour), instant, instant.Add(time.Millisecond)} {
 		k := newKey([]arn.Scope{here, there}[i%2])
@@ -277,17 +238,11 @@ func due(t *testing.T, e KMSEngine) {
 			due = append(due, k.ID)
 		}
 	}
-	all, err := e.Store.Due(t.Context(), instant, 10)
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := must.Value(e.Store.Due(t.Context(), instant, 10))(t)
 	var got []string
 	for _, k := range all {
 		got = append(got, k.ID)
-		stored, err := e.Store.Key(t.Context(), k.Scope, k.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		stored := must.Value(e.Store.Key(t.Context(), k.Scope, k.ID))(t)
 		wantEqual(t, stored, k)
 	}
 	slices.Sort(due)
@@ -298,7 +253,7 @@ func due(t *testing.T, e KMSEngine) {
 	}
 }
 
-func related(t *testing.T, e KMSEngine) {
+func related(t *testing.T, e engine[keys.Store]) {
 	alone, primary := newKey(here), newKey(there)
 	primary.ID, primary.PrimaryRegion = "mrk-00112233445566778899aabbccddeeff", there.Region
 	replica := newKey(here)
@@ -325,7 +280,7 @@ func related(t *testing.T, e KMSEngine) {
 	wantError(t, "finding a key in another Region", err, fault.ErrNotFound)
 }
 
-func loading(t *testing.T, e KMSEngine) {
+func loading(t *testing.T, e engine[keys.Store]) {
 	first, twin, last := newKey(there), newKey(here), newKey(here)
 	first.ID, twin.ID, last.ID = "a", "a", "b"
 	insert(t, e.Store, last, twin, first)
@@ -356,7 +311,7 @@ func loading(t *testing.T, e KMSEngine) {
 	}
 }
 
-func aliases(t *testing.T, e KMSEngine) {
+func aliases(t *testing.T, e engine[keys.Store]) {
 	k, other := newKey(here), newKey(here)
 	insert(t, e.Store, k, other)
 	a := &keys.Alias{Scope: here, Name: "alias/a", KeyID: k.ID, Created: instant, Updated: instant}
@@ -365,10 +320,7 @@ func aliases(t *testing.T, e KMSEngine) {
 	wantError(t, "inserting twice", err, fault.ErrExists)
 	a.KeyID, a.Updated = other.ID, instant.Add(time.Hour)
 	change(t, e.Store, func(tx keys.Tx) error { return tx.UpdateAlias(a) })
-	got, err := e.Store.Alias(t.Context(), here, "alias/a")
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Value(e.Store.Alias(t.Context(), here, "alias/a"))(t)
 	wantEqual(t, a, got)
 	change(t, e.Store, func(tx keys.Tx) error { return tx.DeleteAlias(here, "alias/a") })
 	for what, fn := range map[string]func(keys.Tx) error{
@@ -384,7 +336,7 @@ func aliases(t *testing.T, e KMSEngine) {
 	}
 }
 
-func aliasListing(t *testing.T, e KMSEngine) {
+func aliasListing(t *testing.T, e engine[keys.Store]) {
 	one, two, far := newKey(here), newKey(here), newKey(there)
 	insert(t, e.Store, one, two, far)
 	var all, ofTwo []keys.Alias
@@ -409,15 +361,12 @@ func aliasListing(t *testing.T, e KMSEngine) {
 		{"", "", 100, all}, {"", "", 3, all[:3]}, {"", all[2].Name, 3, all[3:6]}, {"", all[7].Name, 3, nil},
 		{two.ID, "", 100, ofTwo}, {two.ID, ofTwo[0].Name, 2, ofTwo[1:3]}, {far.ID, "", 100, nil},
 	} {
-		got, err := e.Store.Aliases(t.Context(), here, c.key, c.after, c.limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Value(e.Store.Aliases(t.Context(), here, c.key, c.after, c.limit))(t)
 		wantEqual(t, c.want, got)
 	}
 }
 
-func readYourWrites(t *testing.T, e KMSEngine) {
+func readYourWrites(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
 	change(t, e.Store, func(tx keys.Tx) error {
 		before, err := tx.CountKeys(here)
@@ -450,21 +399,20 @@ func readYourWrites(t *testing.T, e KMSEngine) {
 	})
 }
 
-func changeAndEvent(t *testing.T, e KMSEngine) {
+func changeAndEvent(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
-	event := func(id string) *audit.Event { return &audit.Event{ID: id, Name: "Test", Time: instant} }
 	refusal := errors.New("refused")
-	refused := event("refused")
+	refused := plainEvent("refused")
 	err := e.Store.Change(t.Context(), refused, func(tx keys.Tx) error { return errors.Join(tx.InsertKey(k), refusal) })
 	wantError(t, "a refused change", err, refusal)
-	unkeepable := event("unkeepable")
+	unkeepable := plainEvent("unkeepable")
 	unkeepable.Request.Add("plaintext", []byte("x"))
 	if err := e.Store.Change(t.Context(), unkeepable, func(tx keys.Tx) error { return tx.InsertKey(k) }); err == nil {
 		t.Error("a change was kept without its event")
 	}
 	_, err = e.Store.Key(t.Context(), here, k.ID)
 	wantError(t, "the key of refused changes", err, fault.ErrNotFound)
-	kept := event("kept")
+	kept := plainEvent("kept")
 	if err := e.Store.Change(t.Context(), kept, func(tx keys.Tx) error {
 		kept.Response.Add("keyId", k.ARN()) // operations also add details in the transaction
 		return tx.InsertKey(k)
@@ -474,14 +422,14 @@ func changeAndEvent(t *testing.T, e KMSEngine) {
 	if !kept.Kept || refused.Kept || unkeepable.Kept {
 		t.Errorf("kept %v, refused %v, unkeepable %v", kept.Kept, refused.Kept, unkeepable.Kept)
 	}
-	wantEqual(t, []string{"kept"}, e.Events())
+	wantEqual(t, []string{"kept"}, EventIDs(t, e.db))
 	if n := countKeys(t, e.Store, here); n != 1 {
 		t.Errorf("%d keys, want 1", n)
 	}
 }
 
 // concurrentWriters adds tags concurrently, by compare and swap. No tag may be lost.
-func concurrentWriters(t *testing.T, e KMSEngine) {
+func concurrentWriters(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
 	k.Tags = nil
 	insert(t, e.Store, k)
@@ -492,24 +440,19 @@ func concurrentWriters(t *testing.T, e KMSEngine) {
 	for w := range writers {
 		all.Go(func() {
 			for n := range additions {
-				if err := addTag(ctx, e.Store, k, fmt.Sprint(w, "-", n)); err != nil {
-					t.Error(err)
-				}
+				wantError(t, "adding a tag", addTag(ctx, e.Store, k, fmt.Sprint(w, "-", n)), nil)
 			}
 		})
 	}
 	all.Wait()
-	got, err := e.Store.Key(t.Context(), here, k.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Value(e.Store.Key(t.Context(), here, k.ID))(t)
 	if len(got.Tags) != writers*additions || got.Version != 1+writers*additions {
 		t.Errorf("%d tags in version %d, want %d in %d", len(got.Tags), got.Version, writers*additions, 1+writers*additions)
 	}
 }
 
 // quotaWithManyWriters has writers count keys and insert another one until they reach a quota.
-func quotaWithManyWriters(t *testing.T, e KMSEngine) {
+func quotaWithManyWriters(t *testing.T, e engine[keys.Store]) {
 	const writers, quota = 8, 100
 	full := errors.New("quota reached")
 	var all sync.WaitGroup
@@ -550,7 +493,7 @@ func addTag(ctx context.Context, s keys.Store, k *keys.Key, tag string) error {
 	}
 }
 
-func discards(t *testing.T, e KMSEngine) {
+func discards(t *testing.T, e engine[keys.Store]) {
 	var want []*keys.Key
 	for range 3 {
 		k := newKey(here)
@@ -561,11 +504,7 @@ func discards(t *testing.T, e KMSEngine) {
 	}
 	list := func(limit int) []*keys.Key {
 		t.Helper()
-		got, err := e.Store.Discards(t.Context(), limit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return got
+		return must.Value(e.Store.Discards(t.Context(), limit))(t)
 	}
 	wantEqual(t, want, list(10))
 	wantEqual(t, want[:2], list(2))

@@ -9,22 +9,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms/keys"
 )
 
-// KMSEvents tests the part of a keys.Store that uses events.
-func KMSEvents(t *testing.T, open func(t *testing.T) KMSEngine) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, KMSEngine)
-	}{
-		{"change and event are kept together", changeAndEvent},
-		{"further events are kept with the change", furtherEvents},
-		{"last uses", lastUses},
-		{"concurrent uses", concurrentUses},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// kmsEventTests test the part of a keys.Store that uses events.
+var kmsEventTests = []test[engine[keys.Store]]{
+	{"change and event are kept together", changeAndEvent},
+	{"further events are kept with the change", furtherEvents},
+	{"last uses", lastUses},
+	{"concurrent uses", concurrentUses},
 }
 
 // use returns the event of a call that used keys, the given number of seconds after instant.
@@ -39,17 +33,15 @@ func use(operation string, second int, all ...*keys.Key) *audit.Event {
 	return e
 }
 
-func record(t *testing.T, e KMSEngine, events ...*audit.Event) {
+func record(t *testing.T, e engine[keys.Store], events ...*audit.Event) {
 	t.Helper()
 	for _, event := range events {
-		if err := e.Recorder.Record(t.Context(), event); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, e.db.Record(t.Context(), event))
 	}
 }
 
 // lastUse checks the stored last use of a key.
-func lastUse(t *testing.T, e KMSEngine, k *keys.Key, want keys.LastUse) {
+func lastUse(t *testing.T, e engine[keys.Store], k *keys.Key, want keys.LastUse) {
 	t.Helper()
 	got, tracked, err := e.Store.LastUse(t.Context(), k.Scope, k.ID)
 	if err != nil || !tracked.IsZero() {
@@ -65,7 +57,7 @@ func seen(operation string, second int) keys.LastUse {
 	}
 }
 
-func lastUses(t *testing.T, e KMSEngine) {
+func lastUses(t *testing.T, e engine[keys.Store]) {
 	a, b, c := newKey(here), newKey(here), newKey(there)
 	c.ID, c.PrimaryRegion = a.ID, here.Region // a related key with the same ID has its own last use
 	insert(t, e.Store, a, b, c)
@@ -84,7 +76,7 @@ func lastUses(t *testing.T, e KMSEngine) {
 	record(t, e, gone)
 	lastUse(t, e, a, keys.LastUse{})
 	lastUse(t, e, b, seen("Encrypt", 3))
-	if events := e.Events(); events[len(events)-1] != gone.ID {
+	if events := EventIDs(t, e.db); events[len(events)-1] != gone.ID {
 		t.Errorf("the event of a deleted key's use is lost: %v", events)
 	}
 	a.Created = gone.Time.Add(time.Second)
@@ -93,7 +85,7 @@ func lastUses(t *testing.T, e KMSEngine) {
 }
 
 // concurrentUses records uses of several keys concurrently, and checks the last use of each.
-func concurrentUses(t *testing.T, e KMSEngine) {
+func concurrentUses(t *testing.T, e engine[keys.Store]) {
 	const n, calls = 8, 25
 	all := make([]*keys.Key, n)
 	for i := range all {
@@ -104,9 +96,7 @@ func concurrentUses(t *testing.T, e KMSEngine) {
 	for second := range calls {
 		for _, k := range all {
 			running.Go(func() {
-				if err := e.Recorder.Record(t.Context(), use("Encrypt", second, k)); err != nil {
-					t.Error(err)
-				}
+				wantError(t, "recording a use", e.db.Record(t.Context(), use("Encrypt", second, k)), nil)
 			})
 		}
 	}

@@ -11,11 +11,12 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms/keys"
 )
 
 // dueAgain checks each reason for which a key can be due. Due must return the key from that time on, until the reason is gone.
-func dueAgain(t *testing.T, e KMSEngine) {
+func dueAgain(t *testing.T, e engine[keys.Store]) {
 	soon := instant.Add(time.Hour)
 	for name, change := range map[string]func(k *keys.Key, at time.Time){
 		"rotation":           func(k *keys.Key, at time.Time) { k.Rotation.Next = at },
@@ -31,16 +32,13 @@ func dueAgain(t *testing.T, e KMSEngine) {
 			at    time.Time
 			found bool
 		}{{soon.Add(-time.Millisecond), false}, {soon, true}} {
-			all, err := e.Store.Due(t.Context(), c.at, 100)
-			if err != nil {
-				t.Fatal(err)
-			}
+			all := must.Value(e.Store.Due(t.Context(), c.at, 100))(t)
 			if slices.ContainsFunc(all, func(d *keys.Key) bool { return d.ID == k.ID }) != c.found {
 				t.Errorf("%s at %v: found %v, want %v", name, c.at, !c.found, c.found)
 			}
 		}
 		change(k, time.Time{})
-		changed(t, e.Store, k)
+		update(t, e.Store, k)
 		if all, err := e.Store.Due(t.Context(), soon.AddDate(1, 0, 0), 100); err != nil || len(all) != 0 {
 			t.Errorf("%s: still due for %v, %v", name, all, err)
 		}
@@ -48,13 +46,10 @@ func dueAgain(t *testing.T, e KMSEngine) {
 }
 
 // condition checks that only deletions and the expiry of imported material count, each with the earliest time.
-func condition(t *testing.T, e KMSEngine) {
+func condition(t *testing.T, e engine[keys.Store]) {
 	check := func(want keys.Condition) {
 		t.Helper()
-		got, err := e.Store.Condition(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Value(e.Store.Condition(t.Context()))(t)
 		wantEqual(t, want, got)
 	}
 	check(keys.Condition{})
@@ -77,7 +72,7 @@ func condition(t *testing.T, e KMSEngine) {
 }
 
 // ending checks the order of keys that end, whole and key by key, and that other keys are not among them.
-func ending(t *testing.T, e KMSEngine) {
+func ending(t *testing.T, e engine[keys.Store]) {
 	day := func(n int) time.Time { return instant.AddDate(0, 0, n) }
 	var want []keys.Ending
 	add := func(scope arn.Scope, id string, at time.Time, change func(k *keys.Key)) {
@@ -115,11 +110,7 @@ func ending(t *testing.T, e KMSEngine) {
 
 	list := func(after *keys.Ending, limit int) []keys.Ending {
 		t.Helper()
-		got, err := e.Store.Ending(t.Context(), here, after, day(3), limit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return got
+		return must.Value(e.Store.Ending(t.Context(), here, after, day(3), limit))(t)
 	}
 	wantEqual(t, want, list(nil, 100))
 	wantEqual(t, want[:6], list(nil, 6))
@@ -134,17 +125,17 @@ func ending(t *testing.T, e KMSEngine) {
 	}
 }
 
-func changed(t *testing.T, s keys.Store, k *keys.Key) {
+func update(t *testing.T, s keys.Store, k *keys.Key) {
 	t.Helper()
 	change(t, s, func(tx keys.Tx) error { return tx.UpdateKey(k) })
 }
 
-func materialRemoval(t *testing.T, e KMSEngine) {
+func materialRemoval(t *testing.T, e engine[keys.Store]) {
 	k := newKey(here)
 	k.Others = []keys.MaterialRecord{{ID: "cd", Wrapped: []byte{7}, State: types.KeyMaterialStateNonCurrent, ValidTo: instant}}
 	insert(t, e.Store, k)
 	k.Material.Wrapped, k.Others[0].Wrapped, k.Others[0].ValidTo = nil, nil, time.Time{}
-	changed(t, e.Store, k)
+	update(t, e.Store, k)
 	got, err := e.Store.Key(t.Context(), here, k.ID)
 	if err != nil || len(got.Material.Wrapped) != 0 || len(got.Others) != 1 || len(got.Others[0].Wrapped) != 0 {
 		t.Errorf("%+v, %v", got, err)
@@ -154,7 +145,7 @@ func materialRemoval(t *testing.T, e KMSEngine) {
 	}
 }
 
-func furtherEvents(t *testing.T, e KMSEngine) {
+func furtherEvents(t *testing.T, e engine[keys.Store]) {
 	event := func(id string) *audit.Event { return &audit.Event{ID: id, Name: "UpdatePrimaryRegion", Time: instant} }
 	main := event("main")
 	err := e.Store.Change(t.Context(), main, func(tx keys.Tx) error {
@@ -165,7 +156,7 @@ func furtherEvents(t *testing.T, e KMSEngine) {
 		return errors.Join(tx.AddEvent(event("lost too")), fault.ErrConflict)
 	})
 	wantError(t, "a change that fails", err, fault.ErrConflict)
-	got := e.Events()
+	got := EventIDs(t, e.db)
 	slices.Sort(got)
 	wantEqual(t, []string{"further", "main"}, got)
 	if !main.Kept {

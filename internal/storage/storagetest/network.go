@@ -2,6 +2,7 @@ package storagetest
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -11,24 +12,18 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/network"
 )
 
-// Networks tests a network.Store.
-func Networks(t *testing.T, open func(t *testing.T) network.Store) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, network.Store)
-	}{
-		{"records come back as they were put", networkRoundTrip},
-		{"addresses, names and the default VPC are unique", networkUniqueness},
-		{"changes compare and swap", networkConflicts},
-		{"deletions", networkDeletions},
-		{"absent records", networkAbsence},
-		{"the first use", networkFirstUse},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// networkTests test a network.Store.
+var networkTests = []test[network.Store]{
+	{"records come back as they were put", networkRoundTrip},
+	{"addresses, names and the default VPC are unique", networkUniqueness},
+	{"changes compare and swap", networkConflicts},
+	{"deletions", networkDeletions},
+	{"absent records", networkAbsence},
+	{"the first use", networkFirstUse},
 }
 
 // site has one record of each type.
@@ -75,9 +70,7 @@ func (s site) insert(tx network.Tx) error {
 func putSite(t *testing.T, s network.Store) site {
 	t.Helper()
 	put := newSite()
-	if err := s.Change(t.Context(), nil, put.insert); err != nil {
-		t.Fatal(err)
-	}
+	change(t, s, put.insert)
 	return put
 }
 
@@ -143,9 +136,7 @@ func networkUniqueness(t *testing.T, s network.Store) {
 		"an id":                func(tx network.Tx, o site) error { return tx.InsertSubnet(o.subnet) },
 	} {
 		err := s.Change(t.Context(), nil, func(tx network.Tx) error { return fn(tx, newSite()) })
-		if !errors.Is(err, fault.ErrExists) {
-			t.Errorf("%s: %v", name, err)
-		}
+		wantError(t, name, err, fault.ErrExists)
 	}
 }
 
@@ -171,9 +162,7 @@ func networkConflicts(t *testing.T, s network.Store) {
 		t.Fatal(err, put.group.Version, put.eni.Version)
 	}
 	for n, err := range update(newSite()) {
-		if !errors.Is(err, fault.ErrConflict) {
-			t.Errorf("a stale record, number %d: %v", n, err)
-		}
+		wantError(t, fmt.Sprintf("a stale record, number %d", n), err, fault.ErrConflict)
 	}
 	if v, err := s.VPC(t.Context(), here, "vpc-1"); err != nil || !v.DNS.Hostnames || v.Version != 1 {
 		t.Errorf("%+v, %v", v, err)
@@ -204,9 +193,7 @@ func networkDeletions(t *testing.T, s network.Store) {
 		if err := s.Change(t.Context(), nil, remove); err != nil {
 			t.Errorf("deletion %d: %v", n, err)
 		}
-		if err := s.Change(t.Context(), nil, remove); !errors.Is(err, fault.ErrNotFound) {
-			t.Errorf("deletion %d once more: %v", n, err)
-		}
+		wantError(t, fmt.Sprintf("deletion %d once more", n), s.Change(t.Context(), nil, remove), fault.ErrNotFound)
 	}
 	putSite(t, s) // fails if a deletion left something behind
 }
@@ -215,23 +202,17 @@ func networkAbsence(t *testing.T, s network.Store) {
 	put := putSite(t, s)
 	elsewhere := here
 	elsewhere.Region = "eu-west-1"
-	if _, err := s.Interface(t.Context(), elsewhere, put.eni.ID); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("an interface of another Region: %v", err)
-	}
+	_, err := s.Interface(t.Context(), elsewhere, put.eni.ID)
+	wantError(t, "an interface of another Region", err, fault.ErrNotFound)
 	remove := func() error {
 		return s.Change(t.Context(), nil, func(tx network.Tx) error { return tx.DeleteInterface(here, put.eni.ID) })
 	}
-	if err := remove(); err != nil {
-		t.Fatal(err)
-	}
-	if err := remove(); !errors.Is(err, fault.ErrNotFound) {
-		t.Errorf("deleted twice: %v", err)
-	}
+	must.Do(t, remove())
+	wantError(t, "deleted twice", remove(), fault.ErrNotFound)
 	again := newSite().eni
 	again.ID, again.Created = "eni-9", instant.Add(time.Second)
-	if err := s.Change(t.Context(), nil, func(tx network.Tx) error { return tx.InsertInterface(again) }); err != nil {
-		t.Errorf("its address is not free again: %v", err)
-	}
+	err = s.Change(t.Context(), nil, func(tx network.Tx) error { return tx.InsertInterface(again) })
+	wantError(t, "using its address again", err, nil)
 }
 
 // networkFirstUse uses a scope concurrently. A transaction that is rolled back does not count.
@@ -244,9 +225,7 @@ func networkFirstUse(t *testing.T, s network.Store) {
 			}
 			return errors.Join(err, failure)
 		})
-		if !errors.Is(err, failure) {
-			t.Error(err)
-		}
+		wantError(t, "a use", err, failure)
 		return first
 	}
 	if !use(fault.ErrConflict) {

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"testing"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/storage/sqlstore"
@@ -45,7 +46,7 @@ func Purge(t *testing.T, db *sqlstore.DB, dir string, flush func()) {
 	p.change(len(all)-living, func(tx keys.Tx, i int) error { return tx.DeleteKey(all[i]) })
 	p.purge(sqlstore.Remains{Material: true}, 2*living)
 
-	p.must(db.CloudHSM().Change(t.Context(), nil, func(tx cloudhsm.Tx) error {
+	must.Do(p, db.CloudHSM().Change(t.Context(), nil, func(tx cloudhsm.Tx) error {
 		return errors.Join(tx.PutBackupPart("backup", 0, bytes.Repeat(secretText(9999), 2000)), tx.DeleteLastBackupPart("backup"))
 	}))
 	p.purge(sqlstore.Remains{Backups: true}, 2*living)
@@ -68,17 +69,10 @@ func secretText(n int) []byte { return fmt.Appendf(nil, "SECRET%06d", n) }
 
 var secretPattern = regexp.MustCompile(`SECRET\d{6}|U0VDUkVU[[:alnum:]]{8}`)
 
-func (p *purgeTest) must(err error) {
-	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
-}
-
 // change calls do n times in one transaction.
 func (p *purgeTest) change(n int, do func(tx keys.Tx, i int) error) {
 	p.Helper()
-	p.must(p.db.KMS().Change(p.Context(), nil, func(tx keys.Tx) (err error) {
+	must.Do(p, p.db.KMS().Change(p.Context(), nil, func(tx keys.Tx) (err error) {
 		for i := 0; i < n && err == nil; i++ {
 			err = do(tx, i)
 		}
@@ -96,7 +90,7 @@ func (p *purgeTest) expect(want sqlstore.Remains) {
 func (p *purgeTest) purge(before sqlstore.Remains, secrets int) {
 	p.Helper()
 	p.expect(before)
-	p.must(p.db.Purge(p.Context()))
+	must.Do(p, p.db.Purge(p.Context()))
 	p.expect(sqlstore.Remains{})
 	p.requireSecrets(secrets)
 }
@@ -106,7 +100,7 @@ func (p *purgeTest) requireSecrets(want int) {
 	p.Helper()
 	p.flush()
 	found := make(map[string]bool)
-	p.must(filepath.WalkDir(p.dir, func(path string, e fs.DirEntry, err error) error {
+	must.Do(p, filepath.WalkDir(p.dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
 			return err
 		}

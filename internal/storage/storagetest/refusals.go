@@ -9,9 +9,9 @@ import (
 )
 
 func refusals(t *testing.T, s iamtoolbox.Store) {
-	first := iamtoolbox.Refusal{ID: "1", Account: tenant, Time: moment, Explanation: []byte("{}")}
+	first := iamtoolbox.Refusal{ID: "1", Account: tenant, Time: instant, Explanation: []byte("{}")}
 	second := first
-	second.ID, second.Time = "2", moment.Add(time.Millisecond)
+	second.ID, second.Time = "2", instant.Add(time.Millisecond)
 	for _, all := range [][]iamtoolbox.Refusal{{first}, {first, second}} { // as if the answer to the first commit was lost
 		wantError(t, "adding refusals", s.AddRefusals(t.Context(), all), nil)
 	}

@@ -1,7 +1,6 @@
 package storagetest
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -9,71 +8,48 @@ import (
 	"time"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/storage/sqlstore"
 )
 
-// Settings stores small values.
-type Settings interface {
-	Setting(ctx context.Context, name string) ([]byte, error)
-	PutSetting(ctx context.Context, name string, value []byte) error
-	InitSetting(ctx context.Context, name string, value []byte) ([]byte, error)
-	ReplaceSetting(ctx context.Context, name string, old, value []byte) error
-}
-
-// SettingStores tests a store of settings.
-func SettingStores(t *testing.T, open func(t *testing.T) Settings) {
-	s := open(t)
+func settings(t *testing.T, s *sqlstore.DB) {
 	_, err := s.Setting(t.Context(), "a")
 	wantError(t, "a missing setting", err, fault.ErrNotFound)
-	put := func(name string, value []byte) {
-		t.Helper()
-		if err := s.PutSetting(t.Context(), name, value); err != nil {
-			t.Fatal(err)
-		}
-	}
 	get := func(name string) string {
 		t.Helper()
-		value, err := s.Setting(t.Context(), name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		value := must.Value(s.Setting(t.Context(), name))(t)
 		return string(value)
 	}
-	put("a", []byte{0, 0xff, '\''})
-	put("A", []byte("names are case-sensitive"))
+	must.Do(t, s.PutSetting(t.Context(), "a", []byte{0, 0xff, '\''}))
+	must.Do(t, s.PutSetting(t.Context(), "A", []byte("names are case-sensitive")))
 	wantEqual(t, "\x00\xff'", get("a"))
-	put("a", []byte("new"))
+	must.Do(t, s.PutSetting(t.Context(), "a", []byte("new")))
 	wantEqual(t, "new", get("a"))
 	wantEqual(t, "names are case-sensitive", get("A"))
 	wantError(t, "replacing a value", s.ReplaceSetting(t.Context(), "a", []byte("new"), []byte("newer")), nil)
 	wantError(t, "replacing a value that was replaced", s.ReplaceSetting(t.Context(), "a", []byte("new"), []byte("lost")), fault.ErrConflict)
 	wantError(t, "replacing a missing setting", s.ReplaceSetting(t.Context(), "b", nil, []byte("lost")), fault.ErrConflict)
 	wantEqual(t, "newer", get("a"))
-	put("a", []byte{})
+	must.Do(t, s.PutSetting(t.Context(), "a", []byte{}))
 	wantEqual(t, "", get("a"))
 	initSettings(t, s)
 }
 
 // initSettings initialises a setting concurrently. All callers must get the value that is stored.
-func initSettings(t *testing.T, s Settings) {
+func initSettings(t *testing.T, s *sqlstore.DB) {
 	values := make([]string, 5)
 	var running sync.WaitGroup
 	for i := range values {
 		running.Go(func() {
 			value, err := s.InitSetting(t.Context(), "first", []byte{byte(i)})
-			if err != nil {
-				t.Error(err)
-			}
+			wantError(t, "initialising", err, nil)
 			values[i] = string(value)
 		})
 	}
 	running.Wait()
-	stored, err := s.Setting(t.Context(), "first")
-	if err != nil {
-		t.Fatal(err)
-	}
+	stored := must.Value(s.Setting(t.Context(), "first"))(t)
 	wantEqual(t, slices.Repeat([]string{string(stored)}, len(values)), values)
 }
 
@@ -83,9 +59,7 @@ func knownSecrets(t *testing.T, db *sqlstore.DB) {
 	since := func() time.Time {
 		t.Helper()
 		at, err := db.KnownSecretsSince(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		return at
 	}
 	wantEqual(t, time.Time{}, since())

@@ -2,6 +2,7 @@ package storagetest
 
 import (
 	"crypto/rand"
+	"database/sql"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -14,41 +15,42 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudtrail"
+	"keyward/internal/storage/sqlstore"
 )
 
-// TrailEngine is an empty cloudtrail.Store with the audit.Recorder of the same database.
-type TrailEngine struct {
-	Store    cloudtrail.Store
-	Recorder audit.Recorder
-	// Change stores an event as that of a change, in a transaction.
-	Change func(*audit.Event) error
+// trailTests test a cloudtrail.Store.
+var trailTests = []test[engine[cloudtrail.Store]]{
+	{"events are packed once and in order", packing},
+	{"large events are read in pieces", largeEvents},
+	{"segments are found by their terms", segmentSearch},
+	{"a search of many segments", longSearch},
+	{"searches find long segments", longSegments},
+	{"small segments are merged", merging},
+	{"log files take the oldest segments", logFiles},
+	{"digests list written log files", digests},
+	{"expired segments are removed", segmentExpiry},
+	{"uses of keys are counted", keyUses},
+	{"calls are counted by minute", minutes},
+	{"a view has the segments of all scopes", segmentView},
 }
 
-// Trails tests a cloudtrail.Store.
-func Trails(t *testing.T, open func(t *testing.T) TrailEngine) {
-	for _, c := range []struct {
-		name string
-		test func(*testing.T, TrailEngine)
-	}{
-		{"events are packed once and in order", packing},
-		{"large events are read in pieces", largeEvents},
-		{"segments are found by their terms", segmentSearch},
-		{"a search of many segments", longSearch},
-		{"searches find long segments", longSegments},
-		{"small segments are merged", merging},
-		{"log files take the oldest segments", logFiles},
-		{"digests list written log files", digests},
-		{"expired segments are removed", segmentExpiry},
-		{"uses of keys are counted", keyUses},
-		{"calls are counted by minute", minutes},
-		{"a view has the segments of all scopes", segmentView},
-	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
-	}
+// recordInChange stores an event as that of a change, in a transaction.
+func recordInChange(t *testing.T, db *sqlstore.DB, e *audit.Event) error {
+	return db.Change(t.Context(), e, func(*sql.Tx) error { return nil })
+}
+
+// search returns the first segments that a search finds, at most limit.
+func search(t *testing.T, e engine[cloudtrail.Store], q cloudtrail.Search, limit int) (found []*cloudtrail.Segment) {
+	t.Helper()
+	must.Do(t, e.Store.Search(t.Context(), q, func(s *cloudtrail.Segment) (bool, error) {
+		found = append(found, s)
+		return len(found) < limit, nil
+	}))
+	return found
 }
 
 // waitingIDs returns the event IDs in at most limit batches from Store.Waiting, and its other results.
-func waitingIDs(t *testing.T, e TrailEngine, limit int) (ids []string, upTo cloudtrail.Mark, more bool) {
+func waitingIDs(t *testing.T, e engine[cloudtrail.Store], limit int) (ids []string, upTo cloudtrail.Mark, more bool) {
 	t.Helper()
 	batches := 0
 	upTo, more, err := e.Store.Waiting(t.Context(), func(lines []byte) bool {
@@ -60,7 +62,7 @@ func waitingIDs(t *testing.T, e TrailEngine, limit int) (ids []string, upTo clou
 	return ids, upTo, more
 }
 
-func largeEvents(t *testing.T, e TrailEngine) {
+func largeEvents(t *testing.T, e engine[cloudtrail.Store]) {
 	var want, got []string
 	noise := make([]byte, 1<<20) // does not compress
 	for i := range 10 {
@@ -68,7 +70,7 @@ func largeEvents(t *testing.T, e TrailEngine) {
 		_, _ = rand.Read(noise)
 		event := plainEvent(want[i])
 		event.UserAgent = base64.StdEncoding.EncodeToString(noise)
-		must.Do(t, e.Change(event))
+		must.Do(t, recordInChange(t, e.db, event))
 	}
 	for more := true; more; {
 		ids, upTo, left := waitingIDs(t, e, 100)
@@ -78,14 +80,14 @@ func largeEvents(t *testing.T, e TrailEngine) {
 	wantEqual(t, want, got)
 }
 
-func packing(t *testing.T, e TrailEngine) {
+func packing(t *testing.T, e engine[cloudtrail.Store]) {
 	var want, got []string
 	for i := range 12 {
 		want = append(want, fmt.Sprint("event-", i))
 		if i%3 == 1 {
-			must.Do(t, e.Change(plainEvent(want[i])))
+			must.Do(t, recordInChange(t, e.db, plainEvent(want[i])))
 		} else {
-			must.Do(t, e.Recorder.Record(t.Context(), plainEvent(want[i])))
+			must.Do(t, e.db.Record(t.Context(), plainEvent(want[i])))
 		}
 	}
 	for more := true; more; {
@@ -98,7 +100,7 @@ func packing(t *testing.T, e TrailEngine) {
 		must.Do(t, e.Store.Pack(t.Context(), nil, upTo))
 	}
 	wantEqual(t, want, got)
-	must.Do(t, e.Recorder.Record(t.Context(), plainEvent("later")))
+	must.Do(t, e.db.Record(t.Context(), plainEvent("later")))
 	ids, _, more := waitingIDs(t, e, 5)
 	if !slices.Equal(ids, []string{"later"}) || more {
 		t.Errorf("%q wait, more %v; want only the event recorded after packing", ids, more)
@@ -115,17 +117,15 @@ func segment(scope arn.Scope, first, seconds int, terms ...int64) *cloudtrail.Se
 }
 
 // longSearch finds more segments than a store reads at once. Several end at the same time.
-func longSearch(t *testing.T, e TrailEngine) {
+func longSearch(t *testing.T, e engine[cloudtrail.Store]) {
 	const term, segments = 7, 101
 	var found []int
 	for i := range segments {
 		pack(t, e, segment(here, i, 200-i-i%4, term))
 	}
-	err := e.Store.Search(t.Context(), cloudtrail.Search{Terms: []int64{term}, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
+	for _, s := range search(t, e, cloudtrail.Search{Terms: []int64{term}, End: instant.Add(time.Hour)}, 2*segments) {
 		found = append(found, int(s.Seq))
-		return true, nil
-	})
-	must.Do(t, err)
+	}
 	if len(found) != segments {
 		t.Errorf("found %d of %d segments", len(found), segments)
 	}
@@ -135,7 +135,7 @@ func longSearch(t *testing.T, e TrailEngine) {
 	}
 }
 
-func pack(t *testing.T, e TrailEngine, segments ...*cloudtrail.Segment) {
+func pack(t *testing.T, e engine[cloudtrail.Store], segments ...*cloudtrail.Segment) {
 	t.Helper()
 	must.Do(t, e.Store.Pack(t.Context(), segments, cloudtrail.Mark{}))
 }
@@ -148,32 +148,24 @@ func starts(segments []*cloudtrail.Segment) (all []int) {
 	return all
 }
 
-func segmentSearch(t *testing.T, e TrailEngine) {
+func segmentSearch(t *testing.T, e engine[cloudtrail.Store]) {
 	const term, other = -1 << 63, 1<<63 - 1
 	first := segment(here, 0, 5, term)
 	pack(t, e, first, segment(here, 20, 5, term, other), segment(here, 10, 5, term))
 	pack(t, e, segment(here, 12, 3, term), segment(here, 30, 5, other)) // the first ends together with the one from 10 to 15
-	find := func(q cloudtrail.Search, limit int) (found []*cloudtrail.Segment) {
-		t.Helper()
-		must.Do(t, e.Store.Search(t.Context(), q, func(s *cloudtrail.Segment) (bool, error) {
-			found = append(found, s)
-			return len(found) < limit, nil
-		}))
-		return found
-	}
 	second := func(n int) time.Time { return instant.Add(time.Duration(n) * time.Second) }
 	all := cloudtrail.Search{Terms: []int64{term}, Start: second(0), End: second(100)}
-	wantEqual(t, []int{20, 12, 10, 0}, starts(find(all, 9)))
-	wantEqual(t, []int{20, 12}, starts(find(all, 2)))
-	wantEqual(t, []int{12, 10, 0}, starts(find(cloudtrail.Search{Terms: []int64{term}, Start: second(5), End: second(12)}, 9)))
-	wantEqual(t, []int{12, 10}, starts(find(cloudtrail.Search{Terms: []int64{term}, Start: second(6), End: second(19)}, 9)))
+	wantEqual(t, []int{20, 12, 10, 0}, starts(search(t, e, all, 9)))
+	wantEqual(t, []int{20, 12}, starts(search(t, e, all, 2)))
+	wantEqual(t, []int{12, 10, 0}, starts(search(t, e, cloudtrail.Search{Terms: []int64{term}, Start: second(5), End: second(12)}, 9)))
+	wantEqual(t, []int{12, 10}, starts(search(t, e, cloudtrail.Search{Terms: []int64{term}, Start: second(6), End: second(19)}, 9)))
 	all.Terms = []int64{other, term}
-	wantEqual(t, []int{30, 20, 12, 10, 0}, starts(find(all, 9)))
+	wantEqual(t, []int{30, 20, 12, 10, 0}, starts(search(t, e, all, 9)))
 	all.Terms = []int64{term}
 	all.ID = []byte("id000010")
-	wantEqual(t, []int{10}, starts(find(all, 9)))
+	wantEqual(t, []int{10}, starts(search(t, e, all, 9)))
 	all.ID = first.IDs
-	found := find(all, 9)
+	found := search(t, e, all, 9)
 	if len(found) != 1 {
 		t.Fatalf("%d segments with the id of one", len(found))
 	}
@@ -182,20 +174,14 @@ func segmentSearch(t *testing.T, e TrailEngine) {
 }
 
 // longSegments finds segments by the time of events that are far from their end.
-func longSegments(t *testing.T, e TrailEngine) {
+func longSegments(t *testing.T, e engine[cloudtrail.Store]) {
 	const term, other = 7, 8
 	const hour = 3600
 	pack(t, e, segment(here, 0, 5*hour, term), segment(here, 1, 6*hour, term), segment(here, 2, 7*hour, other), segment(here, 3, hour, term),
 		segment(here, 4, 1, term), segment(here, 4*hour, 1, term), segment(here, 5, 65, term), segment(here, 6, 65, term))
 	find := func(at int, terms ...int64) []int {
 		t.Helper()
-		var found []*cloudtrail.Segment
-		must.Do(t, e.Store.Search(t.Context(), cloudtrail.Search{Terms: terms, Start: instant, End: instant.Add(time.Duration(at) * time.Second)},
-			func(s *cloudtrail.Segment) (bool, error) {
-				found = append(found, s)
-				return true, nil
-			}))
-		return starts(found)
+		return starts(search(t, e, cloudtrail.Search{Terms: terms, Start: instant, End: instant.Add(time.Duration(at) * time.Second)}, 99))
 	}
 	wantEqual(t, []int{1, 0, 3, 6, 5, 4}, find(10, term))
 	wantEqual(t, []int{2, 1, 0, 3, 6, 5, 4}, find(10, term, other))
@@ -204,7 +190,7 @@ func longSegments(t *testing.T, e TrailEngine) {
 }
 
 // merging replaces segments unless they have changed since they were read.
-func merging(t *testing.T, e TrailEngine) {
+func merging(t *testing.T, e engine[cloudtrail.Store]) {
 	ctx := t.Context()
 	const term = 7
 	large := segment(here, 3, 1, term)
@@ -212,8 +198,7 @@ func merging(t *testing.T, e TrailEngine) {
 	pack(t, e, segment(here, 1, 1, term, 1), segment(here, 2, 1, term, 2), large, segment(here, 4, 1, term), segment(there, 5, 1, term), segment(here, 100, 1))
 	small := func() []*cloudtrail.Segment {
 		t.Helper()
-		found, err := e.Store.Small(ctx, instant.Add(time.Minute))
-		must.Do(t, err)
+		found := must.Value(e.Store.Small(ctx, instant.Add(time.Minute)))(t)
 		for _, s := range found {
 			s.Terms = []int64{term, int64(s.First.Sub(instant) / time.Second)}
 		}
@@ -234,13 +219,9 @@ func merging(t *testing.T, e TrailEngine) {
 	must.Do(t, merge(first))
 	wantError(t, "merging again", merge(first), fault.ErrConflict)
 	must.Do(t, e.Store.Prune(ctx, first[:1])) // was read before others were merged into it
-	find := func(term int64) (found []*cloudtrail.Segment) {
+	find := func(term int64) []*cloudtrail.Segment {
 		t.Helper()
-		must.Do(t, e.Store.Search(ctx, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
-			found = append(found, s)
-			return true, nil
-		}))
-		return found
+		return search(t, e, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: instant.Add(time.Hour)}, 99)
 	}
 	found := find(term)
 	wantEqual(t, []int{5, 4, 3, 1}, starts(found))
@@ -260,7 +241,7 @@ func newFile(scope arn.Scope, kind cloudtrail.Kind, path string) *cloudtrail.Fil
 }
 
 // written marks a planned file as delivered.
-func written(t *testing.T, e TrailEngine, f *cloudtrail.File) {
+func written(t *testing.T, e engine[cloudtrail.Store], f *cloudtrail.File) {
 	t.Helper()
 	f.Hash, f.FileHash, f.Oldest, f.Newest = "ab", "cd", instant, instant.Add(time.Minute)
 	must.Do(t, e.Store.Written(t.Context(), f))
@@ -269,18 +250,15 @@ func written(t *testing.T, e TrailEngine, f *cloudtrail.File) {
 	}
 }
 
-func planLog(t *testing.T, e TrailEngine, f *cloudtrail.File, limit int) bool {
+func planLog(t *testing.T, e engine[cloudtrail.Store], f *cloudtrail.File, limit int) bool {
 	t.Helper()
-	some, err := e.Store.PlanLog(t.Context(), f, limit)
-	must.Do(t, err)
-	return some
+	return must.Value(e.Store.PlanLog(t.Context(), f, limit))(t)
 }
 
-func logFiles(t *testing.T, e TrailEngine) {
+func logFiles(t *testing.T, e engine[cloudtrail.Store]) {
 	ctx := t.Context()
 	pack(t, e, segment(here, 1, 1), segment(there, 2, 1), segment(here, 3, 1), segment(here, 4, 1)) // of ten events each
-	scopes, err := e.Store.Undelivered(ctx)
-	must.Do(t, err)
+	scopes := must.Value(e.Store.Undelivered(ctx))(t)
 	wantEqual(t, []arn.Scope{there, here}, scopes)
 
 	a, b, c := newFile(here, cloudtrail.Log, "a"), newFile(here, cloudtrail.Log, "b"), newFile(here, cloudtrail.Log, "c")
@@ -295,12 +273,10 @@ func logFiles(t *testing.T, e TrailEngine) {
 		}))
 		wantEqual(t, want, starts(contents))
 	}
-	planned, err := e.Store.Planned(ctx)
-	must.Do(t, err)
+	planned := must.Value(e.Store.Planned(ctx))(t)
 	wantEqual(t, []*cloudtrail.File{a, b}, planned)
 	written(t, e, a)
-	planned, err = e.Store.Planned(ctx)
-	must.Do(t, err)
+	planned = must.Value(e.Store.Planned(ctx))(t)
 	wantEqual(t, []*cloudtrail.File{b}, planned)
 
 	var files []*cloudtrail.File
@@ -309,8 +285,7 @@ func logFiles(t *testing.T, e TrailEngine) {
 		return nil
 	}))
 	wantEqual(t, []*cloudtrail.File{a, b}, files)
-	open, err := e.Store.Undigested(ctx)
-	must.Do(t, err)
+	open := must.Value(e.Store.Undigested(ctx))(t)
 	wantEqual(t, []cloudtrail.Undigested{{Scope: here, Event: a.Oldest, Delivered: a.End}}, open)
 	if _, err := e.Store.PlanLog(ctx, newFile(there, cloudtrail.Log, "a"), 1); err == nil {
 		t.Error("two files have one path")
@@ -339,7 +314,7 @@ func logFiles(t *testing.T, e TrailEngine) {
 	wantEqual(t, 2, count)
 }
 
-func digests(t *testing.T, e TrailEngine) {
+func digests(t *testing.T, e engine[cloudtrail.Store]) {
 	ctx := t.Context()
 	wantAccounts := func(want ...string) {
 		t.Helper()
@@ -401,21 +376,18 @@ func digests(t *testing.T, e TrailEngine) {
 	wantAccounts("000000000001", here.Account)
 }
 
-func segmentExpiry(t *testing.T, e TrailEngine) {
+func segmentExpiry(t *testing.T, e engine[cloudtrail.Store]) {
 	ctx := t.Context()
 	const term = 7
 	pack(t, e, segment(here, 2, 1, term), segment(here, 1, 1, term), segment(here, 3, 1, term), segment(there, 0, 1, term))
 	later := instant.Add(time.Hour)
 	expired := func(before time.Time, limit int) []*cloudtrail.Segment {
 		t.Helper()
-		segments, err := e.Store.Expired(ctx, before, false, limit)
-		must.Do(t, err)
-		return segments
+		return must.Value(e.Store.Expired(ctx, before, false, limit))(t)
 	}
 	undelivered := func(before time.Time) []int {
 		t.Helper()
-		segments, err := e.Store.Expired(ctx, before, true, 9)
-		must.Do(t, err)
+		segments := must.Value(e.Store.Expired(ctx, before, true, 9))(t)
 		return starts(segments)
 	}
 	wantEqual(t, []int{0, 1, 2, 3}, undelivered(later))
@@ -435,16 +407,12 @@ func segmentExpiry(t *testing.T, e TrailEngine) {
 	}
 	must.Do(t, e.Store.Prune(ctx, old))
 	wantEqual(t, []int{3}, starts(expired(later, 9)))
-	var left []*cloudtrail.Segment
-	must.Do(t, e.Store.Search(ctx, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: later}, func(s *cloudtrail.Segment) (bool, error) {
-		left = append(left, s)
-		return true, nil
-	}))
+	left := search(t, e, cloudtrail.Search{Terms: []int64{term}, Start: instant, End: later}, 99)
 	wantEqual(t, []int{3, 0}, starts(left))
 }
 
 // dayTotals sums up a day on which one key was used twice, and another one only refused.
-func dayTotals(t *testing.T, e TrailEngine, day int64) {
+func dayTotals(t *testing.T, e engine[cloudtrail.Store], day int64) {
 	one := segment(there, 1, 1)
 	one.Uses = []cloudtrail.KeyUse{
 		{KeyID: "a", Day: day, Principal: "p", Operation: "Decrypt", Succeeded: 2, Refused: 1, Last: 1},
@@ -453,16 +421,14 @@ func dayTotals(t *testing.T, e TrailEngine, day int64) {
 		{KeyID: "c", Day: day + 1, Principal: "p", Operation: "Encrypt", Succeeded: 1, Last: 1},
 	}
 	pack(t, e, one)
-	total, err := e.Store.DayTotal(t.Context(), there, day)
-	must.Do(t, err)
+	total := must.Value(e.Store.DayTotal(t.Context(), there, day))(t)
 	wantEqual(t, cloudtrail.DayTotal{Day: day, Keys: 1, Succeeded: 5, Refused: 8}, total)
-	total, err = e.Store.DayTotal(t.Context(), here, day)
-	must.Do(t, err)
+	total = must.Value(e.Store.DayTotal(t.Context(), here, day))(t)
 	wantEqual(t, cloudtrail.DayTotal{Day: day}, total)
 }
 
 // keyUses counts uses when segments are packed, and when segments of an earlier release are indexed.
-func keyUses(t *testing.T, e TrailEngine) {
+func keyUses(t *testing.T, e engine[cloudtrail.Store]) {
 	const day, term = 20_000, 7
 	use := func(day, succeeded, last int64) cloudtrail.KeyUse {
 		return cloudtrail.KeyUse{KeyID: "k", Day: day, Principal: "p", Operation: "Encrypt", Succeeded: succeeded, Refused: 1, Last: last}
@@ -474,28 +440,22 @@ func keyUses(t *testing.T, e TrailEngine) {
 	}
 	read := func(first, last int64) []cloudtrail.KeyUse {
 		t.Helper()
-		all, err := e.Store.KeyUses(t.Context(), here, "k", first, last)
-		must.Do(t, err)
-		return all
+		return must.Value(e.Store.KeyUses(t.Context(), here, "k", first, last))(t)
 	}
 	sum := use(day, 5, 5)
 	sum.Refused = 2
 	wantEqual(t, []cloudtrail.KeyUse{use(day+1, 1, 9), sum}, read(day, day+1))
 	wantEqual(t, []cloudtrail.KeyUse(nil), read(day+3, day))
-	elsewhere, err := e.Store.KeyUses(t.Context(), there, "k", day, day+2)
-	must.Do(t, err)
+	elsewhere := must.Value(e.Store.KeyUses(t.Context(), there, "k", day, day+2))(t)
 	wantEqual(t, []cloudtrail.KeyUse(nil), elsewhere)
 	dayTotals(t, e, day+10)
 
-	unindexed, err := e.Store.Unindexed(t.Context(), 9)
-	must.Do(t, err)
+	unindexed := must.Value(e.Store.Unindexed(t.Context(), 9))(t)
 	wantEqual(t, 0, len(unindexed))
-	var all []*cloudtrail.Segment
-	must.Do(t, e.Store.Search(t.Context(), cloudtrail.Search{Terms: []int64{term}, End: instant.Add(time.Hour)}, func(s *cloudtrail.Segment) (bool, error) {
+	all := search(t, e, cloudtrail.Search{Terms: []int64{term}, End: instant.Add(time.Hour)}, 99)
+	for _, s := range all {
 		s.Uses = []cloudtrail.KeyUse{use(day, 1, 1)}
-		all = append(all, s)
-		return true, nil
-	}))
+	}
 	must.Do(t, e.Store.Index(t.Context(), all)) // changes nothing, because all are indexed
 	wantEqual(t, []cloudtrail.KeyUse{sum}, read(day, day))
 
@@ -505,7 +465,7 @@ func keyUses(t *testing.T, e TrailEngine) {
 	wantEqual(t, []cloudtrail.KeyUse{use(day+2, 1, 20), use(day+1, 1, 9)}, read(day, day+2))
 }
 
-func minutes(t *testing.T, e TrailEngine) {
+func minutes(t *testing.T, e engine[cloudtrail.Store]) {
 	n := cloudtrail.MinuteOf(instant)
 	for _, minutes := range [][]cloudtrail.Minute{
 		{{Number: n, Succeeded: 2}, {Number: n + 1, Succeeded: 1}},
@@ -519,14 +479,11 @@ func minutes(t *testing.T, e TrailEngine) {
 	}
 	read := func(scope arn.Scope) []cloudtrail.Minute {
 		t.Helper()
-		all, err := e.Store.Minutes(t.Context(), scope, n, n+1)
-		must.Do(t, err)
-		return all
+		return must.Value(e.Store.Minutes(t.Context(), scope, n, n+1))(t)
 	}
 	wantEqual(t, []cloudtrail.Minute{{Number: n, Succeeded: 3, Failed: 3, FirstFailure: 5, LastFailure: 7}, {Number: n + 1, Succeeded: 1}}, read(here))
 	wantEqual(t, []cloudtrail.Minute(nil), read(there))
-	uncounted, err := e.Store.Uncounted(t.Context(), 9)
-	must.Do(t, err)
+	uncounted := must.Value(e.Store.Uncounted(t.Context(), 9))(t)
 	wantEqual(t, 0, len(uncounted))
 
 	old := segment(here, 1, 1, 7)
@@ -535,7 +492,7 @@ func minutes(t *testing.T, e TrailEngine) {
 	wantEqual(t, []cloudtrail.Minute{{Number: n + 1, Succeeded: 1}}, read(here))
 }
 
-func segmentView(t *testing.T, e TrailEngine) {
+func segmentView(t *testing.T, e engine[cloudtrail.Store]) {
 	merged := segment(here, 0, 1)
 	merged.Parts = []byte{2, 8, 4, 12} // parts 1 and 2, with 4 and 6 records
 	pack(t, e, merged)
@@ -564,8 +521,7 @@ func segmentView(t *testing.T, e TrailEngine) {
 		add(v.Pruned())
 		addAll(v.Outlines(2, 1))
 		addAll(v.Merged(0, 3))
-		s, err := v.Segment(1)
-		must.Do(t, err)
+		s := must.Value(v.Segment(1))(t)
 		wantEqual(t, merged.Data, s.Data)
 		return nil
 	}))

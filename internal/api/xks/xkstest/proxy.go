@@ -29,6 +29,7 @@ import (
 	"keyward/internal/api/sigv4"
 	"keyward/internal/api/xks"
 	"keyward/internal/base/secret"
+	"keyward/internal/keywardtest/must"
 )
 
 // The proxy's host, which is in the certificate of package httptest, and its first credential.
@@ -70,9 +71,7 @@ func (p *Proxy) Network() xks.Network {
 // Flags is like Network, for `keyward up` and `keyward serve`.
 func (p *Proxy) Flags(t testing.TB) []string {
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600))
 	return []string{"--xks-route", Host + "=" + p.Listener.Addr().String(), "--xks-ca", file, "--xks-timeout", "10s"}
 }
 

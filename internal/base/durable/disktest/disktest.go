@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // Fill uses all free space of the file system of a directory, until release is called.
@@ -15,9 +17,7 @@ func Fill(t testing.TB, dir string) (release func()) {
 	t.Helper()
 	path := filepath.Join(dir, ".filler")
 	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for err == nil {
 		_, err = f.Write(make([]byte, 4096))
 	}
@@ -26,8 +26,6 @@ func Fill(t testing.TB, dir string) (release func()) {
 	}
 	_ = f.Close() // may fail: the disk is full
 	return func() {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Remove(path))
 	}
 }

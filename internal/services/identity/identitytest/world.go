@@ -24,6 +24,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/api/wire"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/identity"
 	awsiam "keyward/internal/services/identity/iam"
 	"keyward/internal/services/identity/oidc"
@@ -64,23 +65,12 @@ type World struct {
 func New(t testing.TB) *World {
 	t.Helper()
 	w := &World{TB: t, Dir: t.TempDir()}
-	var err error
-	if w.Root, err = rootkey.Create(filepath.Join(w.Dir, "root.key"), rootkey.KeyFile(filepath.Join(w.Dir, "seal.key"))); err != nil {
-		t.Fatal(err)
-	}
-	if w.DB, err = sqlite.Open(t.Context(), sqlitetest.Create(t, w.Dir), sqlite.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.DB.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w.Root = must.Value(rootkey.Create(filepath.Join(w.Dir, "root.key"), rootkey.KeyFile(filepath.Join(w.Dir, "seal.key"))))(t)
+	w.DB = must.Value(sqlite.Open(t.Context(), sqlitetest.Create(t, w.Dir), sqlite.Options{}))(t)
+	t.Cleanup(func() { must.Do(t, w.DB.Close()) })
 	w.Identity = w.Service(storagetest.IdentityTwice{Store: w.DB.Identity()})
 	key, secret, err := w.Identity.CreateAdministrator(t.Context(), Account)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	w.Admin = aws.Credentials{AccessKeyID: key.AccessKeyID, SecretAccessKey: string(secret.Expose())}
 	w.Tokens = oidc.NewVerifier(nil, w.Now)
 	w.Serve()
@@ -122,9 +112,7 @@ func (w *World) Serve() {
 		Services:      []operation.Service{toy, awsiam.API(w.Identity), awssts.API(w.Identity, w.Tokens)},
 		Authenticator: w.Identity, Recorder: w.DB, Now: w.Now, Log: slog.New(slog.DiscardHandler),
 	})
-	if err != nil {
-		w.Fatal(err)
-	}
+	w.Must(err)
 	server := httptest.NewServer(h)
 	w.Cleanup(server.Close)
 	w.URL = server.URL
@@ -215,9 +203,7 @@ func (w *World) LastEvent(name string) string {
 func (w *World) NewAccount(id string) aws.Credentials {
 	w.Helper()
 	k, secret, err := w.Identity.CreateAccount(context.Background(), nil, &identity.Account{ID: id}, false)
-	if err != nil {
-		w.Fatal(err)
-	}
+	w.Must(err)
 	return aws.Credentials{AccessKeyID: k.AccessKeyID, SecretAccessKey: string(secret.Expose())}
 }
 
@@ -225,9 +211,8 @@ func (w *World) NewAccount(id string) aws.Credentials {
 func (w *World) User(name, document string) aws.Credentials {
 	w.Helper()
 	admin := w.IAM(w.Admin)
-	if _, err := admin.CreateUser(w.Context(), &iam.CreateUserInput{UserName: &name}); err != nil {
-		w.Fatal(err)
-	}
+	_, err := admin.CreateUser(w.Context(), &iam.CreateUserInput{UserName: &name})
+	w.Must(err)
 	if document != "" {
 		w.Put(name, document)
 	}
@@ -237,10 +222,7 @@ func (w *World) User(name, document string) aws.Credentials {
 // Key creates an access key of a user.
 func (w *World) Key(name string) aws.Credentials {
 	w.Helper()
-	out, err := w.IAM(w.Admin).CreateAccessKey(w.Context(), &iam.CreateAccessKeyInput{UserName: &name})
-	if err != nil {
-		w.Fatal(err)
-	}
+	out := must.Value(w.IAM(w.Admin).CreateAccessKey(w.Context(), &iam.CreateAccessKeyInput{UserName: &name}))(w)
 	return aws.Credentials{AccessKeyID: *out.AccessKey.AccessKeyId, SecretAccessKey: *out.AccessKey.SecretAccessKey}
 }
 
@@ -250,18 +232,13 @@ func (w *World) Put(name, document string) {
 	_, err := w.IAM(w.Admin).PutUserPolicy(w.Context(), &iam.PutUserPolicyInput{
 		UserName: &name, PolicyName: aws.String("inline"), PolicyDocument: &document,
 	})
-	if err != nil {
-		w.Fatal(err)
-	}
+	w.Must(err)
 }
 
 // Managed creates a managed policy.
 func (w *World) Managed(name, document string) *string {
 	w.Helper()
-	out, err := w.IAM(w.Admin).CreatePolicy(w.Context(), &iam.CreatePolicyInput{PolicyName: &name, PolicyDocument: &document})
-	if err != nil {
-		w.Fatal(err)
-	}
+	out := must.Value(w.IAM(w.Admin).CreatePolicy(w.Context(), &iam.CreatePolicyInput{PolicyName: &name, PolicyDocument: &document}))(w)
 	return out.Policy.Arn
 }
 
@@ -303,19 +280,13 @@ func (w *World) Assume(c aws.Credentials, role *string, change func(*sts.AssumeR
 // Assumed opens a session of a role that c may assume.
 func (w *World) Assumed(c aws.Credentials, role *string) aws.Credentials {
 	w.Helper()
-	s, err := w.Assume(c, role, nil)
-	w.Must(err)
-	return s
+	return must.Value(w.Assume(c, role, nil))(w)
 }
 
 // Must fails the test if any error is not nil.
 func (w *World) Must(errs ...error) {
 	w.Helper()
-	for _, err := range errs {
-		if err != nil {
-			w.Fatal(err)
-		}
-	}
+	must.Do(w, errs...)
 }
 
 // Refused checks the code and message of an error.

@@ -15,6 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // kind is the kind of key that an operation requires.
@@ -191,19 +193,12 @@ func (f *fixture) newMaterial() []byte {
 	f.t.Helper()
 	switch f.kind {
 	case signing, agreement:
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			f.t.Fatal(err)
-		}
-		der, err := x509.MarshalPKCS8PrivateKey(key)
-		if err != nil {
-			f.t.Fatal(err)
-		}
-		return der
+		key := must.Value(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(f.t)
+		return must.Value(x509.MarshalPKCS8PrivateKey(key))(f.t)
 	case encapsulation:
 		return seedOfMLKEM768(f.t)
 	default:
-		return random(f.t, 32)
+		return random(32)
 	}
 }
 
@@ -211,24 +206,19 @@ func (f *fixture) newMaterial() []byte {
 func seedOfMLKEM768(t *testing.T) []byte {
 	t.Helper()
 	type identifier struct{ Algorithm asn1.ObjectIdentifier }
-	seed := random(t, mlkem.SeedSize)
+	seed := random(mlkem.SeedSize)
 	der, err := asn1.Marshal(struct {
 		Version   int
 		Algorithm identifier
 		Key       []byte
 	}{0, identifier{asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 4, 2}}, append([]byte{0x80, byte(len(seed))}, seed...)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return der
 }
 
-func random(t *testing.T, size int) []byte {
-	t.Helper()
+func random(size int) []byte {
 	b := make([]byte, size)
-	if _, err := rand.Read(b); err != nil {
-		t.Fatal(err)
-	}
+	_, _ = rand.Read(b) // never fails
 	return b
 }
 
@@ -252,14 +242,8 @@ func (f *fixture) wrapped(region string, material []byte) *kms.ImportKeyMaterial
 	p := f.call(region, "GetParametersForImport", &kms.GetParametersForImportInput{
 		KeyId: &f.id, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 	}).(*kms.GetParametersForImportOutput)
-	public, err := x509.ParsePKIXPublicKey(p.PublicKey)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	sealed, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), material, nil)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	public := must.Value(x509.ParsePKIXPublicKey(p.PublicKey))(f.t)
+	sealed := must.Value(rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), material, nil))(f.t)
 	return &kms.ImportKeyMaterialInput{
 		KeyId: &f.id, ImportToken: p.ImportToken, EncryptedKeyMaterial: sealed,
 		ExpirationModel: types.ExpirationModelTypeKeyMaterialDoesNotExpire,
@@ -272,10 +256,6 @@ var message = []byte("message")
 // use creates the ciphertext, signature, MAC or encapsulation for later calls.
 func (f *fixture) use() {
 	f.t.Helper()
-	if f.inStore() {
-		f.made = f.call(f.region, "Encrypt", &kms.EncryptInput{KeyId: &f.id, Plaintext: message}).(*kms.EncryptOutput).CiphertextBlob
-		return
-	}
 	switch f.kind {
 	case signing:
 		f.made = f.call(f.region, "Sign", &kms.SignInput{KeyId: &f.id, Message: message, SigningAlgorithm: ecdsaSHA256}).(*kms.SignOutput).Signature
@@ -293,13 +273,6 @@ func (f *fixture) use() {
 // peer returns a new public key for a key agreement.
 func peer(t *testing.T) []byte {
 	t.Helper()
-	key, err := ecdh.P256().GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKIXPublicKey(key.PublicKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return der
+	key := must.Value(ecdh.P256().GenerateKey(rand.Reader))(t)
+	return must.Value(x509.MarshalPKIXPublicKey(key.PublicKey()))(t)
 }

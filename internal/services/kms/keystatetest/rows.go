@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // row is a row of the table.
@@ -16,15 +18,9 @@ func (r *row) name() string { return r.operation + "/" + r.state + "/" + strings
 
 func read(t *testing.T, path string) []row {
 	t.Helper()
-	file, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	file := must.Value(os.Open(path))(t)
 	defer func() { _ = file.Close() }()
-	lines, err := csv.NewReader(file).ReadAll()
-	if err != nil {
-		t.Fatal(err)
-	}
+	lines := must.Value(csv.NewReader(file).ReadAll())(t)
 	rows := make([]row, 0, len(lines))
 	for _, l := range lines[1:] {
 		rows = append(rows, row{l[0], l[1], l[2], l[3], l[4], l[5]})

@@ -78,9 +78,7 @@ func (p Page) Ticket() string {
 
 func (l *Laptop) read(response *http.Response, err error) Page {
 	l.T.Helper()
-	if err != nil {
-		l.T.Fatal(err)
-	}
+	must.Do(l.T, err)
 	defer func() { _ = response.Body.Close() }()
 	return Page{response.StatusCode, response.Header, html.UnescapeString(string(must.Get(io.ReadAll(response.Body))))}
 }

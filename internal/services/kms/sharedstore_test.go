@@ -1,4 +1,4 @@
-package storagetest
+package kms_test
 
 import (
 	"context"
@@ -7,15 +7,15 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-// KMSShared is a store that several services use. It notifies the other services of the records that each change replaces, like a database's
+// sharedStore is a store that several services use. It notifies the other services of the records that each change replaces, like a database's
 // change log.
-type KMSShared struct {
+type sharedStore struct {
 	keys.Store
 	Forget func(kind, ref string)
 }
 
 // Change implements keys.Store.
-func (s KMSShared) Change(ctx context.Context, event *audit.Event, fn func(keys.Tx) error) error {
+func (s sharedStore) Change(ctx context.Context, event *audit.Event, fn func(keys.Tx) error) error {
 	var replaced [][2]string
 	err := s.Store.Change(ctx, event, func(tx keys.Tx) error {
 		replaced = nil
