@@ -48,10 +48,3 @@ func (k *KeyCache) refresh(id cacheKey, secretAccessKey secret.Bytes, c Credenti
 	k.young[id] = key
 	return key
 }
-
-// Len returns the number of cached keys, counting those in both generations twice.
-func (k *KeyCache) Len() int {
-	k.mu.RLock()
-	defer k.mu.RUnlock()
-	return len(k.young) + len(k.old)
-}

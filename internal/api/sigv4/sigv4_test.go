@@ -334,8 +334,8 @@ func TestKeyCacheIsBoundedAndCorrect(t *testing.T) {
 		if string(cache.Key(s, c).appendMAC(nil, nil)) != string(DeriveKey(s, c).appendMAC(nil, nil)) {
 			t.Fatal("the cached key differs from the derived one")
 		}
-		if cache.Len() > 10 {
-			t.Fatalf("%d keys", cache.Len())
+		if n := len(cache.young) + len(cache.old); n > 10 {
+			t.Fatalf("%d keys", n)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package cloudhsm
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,24 +60,6 @@ func (c *Cluster) copies(all []*Backup) []*Backup {
 	copies = append(copies, c.ownBackups(all)...)
 	slices.Reverse(copies)
 	return slices.DeleteFunc(copies, func(b *Backup) bool { return !b.hasContents() })
-}
-
-// CopiesWith returns those of Copies that have a matching key. It omits backups without a manifest.
-func (s *Service) CopiesWith(ctx context.Context, c *Cluster, match func(hsmproto.ManifestKey) bool) (found []*Backup, err error) {
-	copies, err := s.Copies(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range copies {
-		m, err := s.Manifest(ctx, b)
-		if err != nil && !errors.Is(err, ErrNoManifest) {
-			return nil, err
-		}
-		if err == nil && slices.ContainsFunc(m.Keys, match) {
-			found = append(found, b)
-		}
-	}
-	return found, nil
 }
 
 // KmsKey is a KMS key whose material is in a cluster.

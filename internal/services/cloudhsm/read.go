@@ -20,11 +20,6 @@ func (s *Service) Cluster(ctx context.Context, scope arn.Scope, id string) (*Clu
 	return s.store.Cluster(ctx, scope, id)
 }
 
-// Clusters returns the clusters of a scope, oldest first.
-func (s *Service) Clusters(ctx context.Context, scope arn.Scope) ([]*Cluster, error) {
-	return s.store.Clusters(ctx, scope)
-}
-
 // AllClusters returns the clusters of all accounts and Regions.
 func (s *Service) AllClusters(ctx context.Context) ([]*Cluster, error) {
 	return s.store.AllClusters(ctx)

@@ -24,11 +24,26 @@ import (
 
 var quickCheckpoints = cloudhsm.Timing{CheckpointDelay: 200 * time.Millisecond, CheckpointInterval: 200 * time.Millisecond}
 
+// copiesWith returns the copies of a cluster that have a key. It omits backups without a manifest.
+func (w *installation) copiesWith(ctx context.Context, cluster, key string) (found []*cloudhsm.Backup, err error) {
+	copies, err := w.service.Copies(ctx, w.record(cluster))
+	for _, b := range copies {
+		m, err := w.service.Manifest(ctx, b)
+		if err != nil && !errors.Is(err, cloudhsm.ErrNoManifest) {
+			return nil, err
+		}
+		if err == nil && slices.ContainsFunc(m.Keys, func(k hsmproto.ManifestKey) bool { return string(k.ID) == key }) {
+			found = append(found, b)
+		}
+	}
+	return found, err
+}
+
 // awaitCopies waits until the copies that have a key are of exactly these kinds, newest first.
 func (w *installation) awaitCopies(cluster, key string, want ...cloudhsm.Kind) (copies []*cloudhsm.Backup) {
 	w.Helper()
 	w.eventually(fmt.Sprintf("the copies of %s are %q", key, want), func(ctx context.Context) (err error) {
-		copies, err = w.service.CopiesWith(ctx, w.record(cluster), func(k hsmproto.ManifestKey) bool { return string(k.ID) == key })
+		copies, err = w.copiesWith(ctx, cluster, key)
 		var kinds []cloudhsm.Kind
 		for _, b := range copies {
 			kinds = append(kinds, b.Kind)

@@ -39,16 +39,6 @@ var algorithms = map[types.AlgorithmSpec]algorithm{
 	types.AlgorithmSpecRsaAesKeyWrapSha256: {crypto.SHA256, true},
 }
 
-// MaxDirect returns the maximum size in bytes of material that RSA wraps directly, for an RSA key with this number of
-// bits. It is 0 for algorithms that use an AES key.
-func MaxDirect(name types.AlgorithmSpec, bits int) int {
-	a, ok := algorithms[name]
-	if !ok || a.withAES {
-		return 0
-	}
-	return bits/8 - 2*a.hash.Size() - 2
-}
-
 // Unwrap decrypts wrapped material with the private wrapping key. It returns ErrUnwrap unless the algorithm is unknown.
 func Unwrap(name types.AlgorithmSpec, private *rsa.PrivateKey, wrapped []byte) (secret.Bytes, error) {
 	a, ok := algorithms[name]

@@ -32,12 +32,15 @@ var all = []types.AlgorithmSpec{
 	types.AlgorithmSpecRsaAesKeyWrapSha1, types.AlgorithmSpecRsaAesKeyWrapSha256,
 }
 
+// maxDirect has the most bytes that an RSA key of 2048 bits wraps without an AES key.
+var maxDirect = map[types.AlgorithmSpec]int{types.AlgorithmSpecRsaesOaepSha1: 214, types.AlgorithmSpecRsaesOaepSha256: 190}
+
 // TestRoundTrip uses lengths around multiples of a semiblock and checks that changed bytes are detected.
 func TestRoundTrip(t *testing.T) {
 	private, public := pair(t)
 	for _, name := range all {
 		for _, n := range []int{1, 7, 8, 9, 15, 16, 17, 24, 32, 190, 2400} {
-			if most := keywrap.MaxDirect(name, 2048); most > 0 && n > most {
+			if most := maxDirect[name]; most > 0 && n > most {
 				continue
 			}
 			material := make([]byte, n)
