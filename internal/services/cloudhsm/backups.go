@@ -119,14 +119,7 @@ func (s *backups) describeBackups(ctx context.Context, call *operation.Call, in 
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(b *Backup) bool {
-		for name, values := range in.Filters {
-			if !slices.Contains(values, backupFilters[name](b)) {
-				return true
-			}
-		}
-		return false
-	})
+	all = slices.DeleteFunc(all, func(b *Backup) bool { return !matches(b, backupFilters, in.Filters) })
 	key, order := newestFirst, "newest first"
 	if aws.ToBool(in.SortAscending) {
 		key, order = oldestFirst, "oldest first"
@@ -139,11 +132,7 @@ func (s *backups) describeBackups(ctx context.Context, call *operation.Call, in 
 	if err != nil {
 		return nil, err
 	}
-	out := &api.DescribeBackupsOutput{Backups: make([]types.Backup, 0, len(page)), NextToken: token}
-	for _, b := range page {
-		out.Backups = append(out.Backups, b.wire())
-	}
-	return out, nil
+	return &api.DescribeBackupsOutput{Backups: operation.Each(page, (*Backup).wire), NextToken: token}, nil
 }
 
 func (s *backups) ownBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
@@ -209,10 +198,7 @@ func (s *backups) deleteBackup(ctx context.Context, call *operation.Call, in *ap
 		}
 		return b.enter(types.BackupStatePendingDeletion, from.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.DeleteBackupOutput{Backup: b}, nil
+	return &api.DeleteBackupOutput{Backup: b}, err
 }
 
 // restoreBackup cancels the deletion of a backup. It does not load the backup into a cluster.
@@ -223,10 +209,7 @@ func (s *backups) restoreBackup(ctx context.Context, call *operation.Call, in *a
 		}
 		return b.enter(types.BackupStateReady, time.Time{})
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.RestoreBackupOutput{Backup: b}, nil
+	return &api.RestoreBackupOutput{Backup: b}, err
 }
 
 func (s *backups) modifyBackupAttributes(ctx context.Context, call *operation.Call, in *api.ModifyBackupAttributesInput) (*api.ModifyBackupAttributesOutput, error) {
@@ -237,10 +220,7 @@ func (s *backups) modifyBackupAttributes(ctx context.Context, call *operation.Ca
 		b.NeverExpires = aws.ToBool(in.NeverExpires)
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.ModifyBackupAttributesOutput{Backup: b}, nil
+	return &api.ModifyBackupAttributesOutput{Backup: b}, err
 }
 
 // copyBackupToRegion records the copy, and the archivist makes it. The response does not contain the copy's id;

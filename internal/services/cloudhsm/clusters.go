@@ -248,10 +248,10 @@ var filters = map[string]func(*Cluster) string{
 	"states":     func(c *Cluster) string { return string(c.State) },
 }
 
-// matches reports whether the cluster passes all filters. A filter passes if one of its values matches.
-func matches(c *Cluster, asked map[string][]string) bool {
+// matches reports whether a cluster or backup passes all filters that were asked for. A filter passes if one of its values matches.
+func matches[T any](one T, filters map[string]func(T) string, asked map[string][]string) bool {
 	for name, values := range asked {
-		if !slices.Contains(values, filters[name](c)) {
+		if !slices.Contains(values, filters[name](one)) {
 			return false
 		}
 	}
@@ -269,19 +269,15 @@ func (s *Service) describeClusters(ctx context.Context, call *operation.Call, in
 		return nil, err
 	}
 	now := s.now()
-	all = slices.DeleteFunc(all, func(c *Cluster) bool { return c.gone(now) || !matches(c, in.Filters) })
+	all = slices.DeleteFunc(all, func(c *Cluster) bool { return c.gone(now) || !matches(c, filters, in.Filters) })
 	page, token, err := paginate(s.authority, pageRequest{
 		operation: "DescribeClusters", scope: call.Scope, size: 25,
 		max: in.MaxResults, token: aws.ToString(in.NextToken),
-	}, all, func(c *Cluster) string { return sortKey(c) })
+	}, all, sortKey)
 	if err != nil {
 		return nil, err
 	}
-	out := &api.DescribeClustersOutput{Clusters: make([]types.Cluster, 0, len(page)), NextToken: token}
-	for _, c := range page {
-		out.Clusters = append(out.Clusters, s.describe(c))
-	}
-	return out, nil
+	return &api.DescribeClustersOutput{Clusters: operation.Each(page, s.describe), NextToken: token}, nil
 }
 
 // sortKey orders clusters like the store, oldest first.

@@ -107,20 +107,9 @@ type associatedACL struct {
 	subnets []*Subnet
 }
 
-func (a associatedACL) each(of func(*Subnet) string) []string {
-	var values []string
-	for _, s := range a.subnets {
-		values = append(values, of(s))
-	}
-	return values
-}
-
 func (a associatedACL) entries(of func(Entry) string) []string {
 	values := []string{of(Entry{Number: lastRule, Protocol: all, Deny: true, CIDR: everywhere})}
-	for _, e := range a.Entries {
-		values = append(values, of(e))
-	}
-	return values
+	return append(values, operation.Each(a.Entries, of)...)
 }
 
 var aclKind = kind[associatedACL]{
@@ -132,9 +121,15 @@ var aclKind = kind[associatedACL]{
 		"default":        func(a associatedACL) []string { return yesNo(a.Default) },
 		"owner-id":       func(a associatedACL) []string { return []string{a.Scope.Account} },
 
-		"association.association-id": func(a associatedACL) []string { return a.each(func(s *Subnet) string { return s.Association }) },
-		"association.network-acl-id": func(a associatedACL) []string { return a.each(func(s *Subnet) string { return s.ACL }) },
-		"association.subnet-id":      func(a associatedACL) []string { return a.each(func(s *Subnet) string { return s.ID }) },
+		"association.association-id": func(a associatedACL) []string {
+			return operation.Each(a.subnets, func(s *Subnet) string { return s.Association })
+		},
+		"association.network-acl-id": func(a associatedACL) []string {
+			return operation.Each(a.subnets, func(s *Subnet) string { return s.ACL })
+		},
+		"association.subnet-id": func(a associatedACL) []string {
+			return operation.Each(a.subnets, func(s *Subnet) string { return s.ID })
+		},
 
 		"entry.rule-number": func(a associatedACL) []string {
 			return a.entries(func(e Entry) string { return strconv.Itoa(e.Number) })
@@ -181,9 +176,7 @@ func (a associatedACL) item() aclItem {
 		Associations: []associationItem{}, Tags: list(a.Tags),
 	}
 	for _, egress := range []bool{true, false} {
-		for _, e := range a.ordered(egress) {
-			shown.Entries = append(shown.Entries, e.item())
-		}
+		shown.Entries = append(shown.Entries, operation.Each(a.ordered(egress), Entry.item)...)
 		last := Entry{Egress: egress, Number: lastRule, Protocol: all, Deny: true, CIDR: everywhere}
 		shown.Entries = append(shown.Entries, last.item())
 	}
@@ -195,10 +188,7 @@ func (a associatedACL) item() aclItem {
 
 type describeACLsInput struct {
 	NetworkAclId []string
-	Filter       []Filter
-	MaxResults   int
-	NextToken    string
-	DryRun       bool
+	listing
 }
 
 type describeACLsOutput struct {
@@ -219,15 +209,8 @@ func (s api) describeACLs(ctx context.Context, call *operation.Call, in *describ
 	for n, a := range acls {
 		all[n] = associatedACL{a, subnetsOf(a, subnets)}
 	}
-	page, next, err := aclKind.selectFrom(all, listing{in.NetworkAclId, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	out := &describeACLsOutput{ACLs: []aclItem{}, NextToken: operation.Optional(next)}
-	for _, a := range page {
-		out.ACLs = append(out.ACLs, a.item())
-	}
-	return out, nil
+	page, next, err := aclKind.selectFrom(all, in.NetworkAclId, in.listing)
+	return &describeACLsOutput{operation.Each(page, associatedACL.item), operation.Optional(next)}, err
 }
 
 func subnetsOf(a *ACL, all []*Subnet) []*Subnet {
@@ -290,10 +273,7 @@ func (s api) createACL(ctx context.Context, call *operation.Call, in *createACLI
 		}
 		return tx.InsertACL(a)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &createACLOutput{associatedACL{a, nil}.item()}, nil
+	return &createACLOutput{associatedACL{a, nil}.item()}, err
 }
 
 type deleteACLInput struct {
@@ -360,8 +340,5 @@ func (s api) replaceAssociation(ctx context.Context, call *operation.Call, in *r
 		subnet.ACL, subnet.Association = a.ID, out.ID
 		return tx.UpdateSubnet(subnet)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
+	return out, err
 }

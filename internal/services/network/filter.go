@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"encoding/base64"
 	"slices"
 	"strconv"
@@ -16,12 +17,12 @@ type Filter struct {
 	Value []string
 }
 
-// listing holds the members that all Describe operations share.
+// listing holds the members that the inputs of Describe operations share.
 type listing struct {
-	ids        []string
-	filters    []Filter
-	maxResults int // 0: not given
-	nextToken  string
+	Filter     []Filter
+	MaxResults int // 0: not given
+	NextToken  string
+	DryRun     bool
 }
 
 // Bounds of MaxResults.
@@ -42,43 +43,40 @@ type kind[T any] struct {
 
 // selectFrom returns one page of the resources that match all filters. All requested IDs must exist. all is sorted by
 // ID.
-func (k kind[T]) selectFrom(all []T, l listing) (page []T, next string, err error) {
-	if err := k.check(l); err != nil {
+func (k kind[T]) selectFrom(all []T, ids []string, l listing) (page []T, next string, err error) {
+	if err := k.check(ids, l); err != nil {
 		return nil, "", err
 	}
-	for _, id := range l.ids {
+	for _, id := range ids {
 		if !slices.ContainsFunc(all, func(one T) bool { return k.id(one) == id }) {
 			return nil, "", k.missing(id)
 		}
 	}
-	after, err := openToken(l.nextToken)
+	after, err := openToken(l.NextToken)
 	if err != nil {
 		return nil, "", err
 	}
-	limit := l.maxResults
-	if limit == 0 {
-		limit = maxPage
-	}
+	limit := cmp.Or(l.MaxResults, maxPage)
 	for _, one := range all {
-		if k.id(one) <= after || (len(l.ids) > 0 && !slices.Contains(l.ids, k.id(one))) || !k.matches(one, l.filters) {
+		if k.id(one) <= after || (len(ids) > 0 && !slices.Contains(ids, k.id(one))) || !k.matches(one, l.Filter) {
 			continue
 		}
 		if len(page) == limit {
-			return page, token(k.id(page[limit-1])), nil
+			return page, token(k.id(page[limit-1])), dryRun(l.DryRun)
 		}
 		page = append(page, one)
 	}
-	return page, "", nil
+	return page, "", dryRun(l.DryRun)
 }
 
-func (k kind[T]) check(l listing) error {
-	if l.maxResults != 0 && (l.maxResults < minPage || l.maxResults > maxPage) {
-		return fault.New("InvalidParameterValue", "Value ( %d ) for parameter maxResults is invalid. Expecting a value between %d and %d.", l.maxResults, minPage, maxPage)
+func (k kind[T]) check(ids []string, l listing) error {
+	if l.MaxResults != 0 && (l.MaxResults < minPage || l.MaxResults > maxPage) {
+		return fault.New("InvalidParameterValue", "Value ( %d ) for parameter maxResults is invalid. Expecting a value between %d and %d.", l.MaxResults, minPage, maxPage)
 	}
-	if l.maxResults != 0 && len(l.ids) > 0 {
+	if l.MaxResults != 0 && len(ids) > 0 {
 		return fault.New("InvalidParameterCombination", "The parameter maxResults cannot be used with explicit ids in the request.")
 	}
-	for _, f := range l.filters {
+	for _, f := range l.Filter {
 		if k.attributes[f.Name] == nil && f.Name != "tag-key" && !strings.HasPrefix(f.Name, "tag:") {
 			return fault.New("InvalidParameterValue", "The filter '%s' is invalid", f.Name)
 		}

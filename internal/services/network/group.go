@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"regexp"
@@ -15,12 +14,9 @@ import (
 )
 
 type describeGroupsInput struct {
-	GroupId    []string
-	GroupName  []string
-	Filter     []Filter
-	MaxResults int
-	NextToken  string
-	DryRun     bool
+	GroupId   []string
+	GroupName []string
+	listing
 }
 
 type describeGroupsOutput struct {
@@ -101,18 +97,15 @@ func (s api) describeGroups(ctx context.Context, call *operation.Call, in *descr
 	if err != nil {
 		return nil, err
 	}
-	page, next, err := groupKind.selectFrom(all, listing{ids, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
+	page, next, err := groupKind.selectFrom(all, ids, in.listing)
+	return &describeGroupsOutput{operation.Each(page, (*Group).item), operation.Optional(next)}, err
+}
+
+func (g *Group) item() groupItem {
+	return groupItem{
+		OwnerID: g.Scope.Account, GroupID: g.ID, Name: g.Name, Description: g.Description, VpcID: g.VpcID, ARN: g.arn(),
+		Ingress: g.permissions(false), Egress: g.permissions(true), Tags: list(g.Tags),
 	}
-	out := &describeGroupsOutput{Groups: []groupItem{}, NextToken: operation.Optional(next)}
-	for _, g := range page {
-		out.Groups = append(out.Groups, groupItem{
-			OwnerID: g.Scope.Account, GroupID: g.ID, Name: g.Name, Description: g.Description, VpcID: g.VpcID, ARN: g.arn(),
-			Ingress: g.permissions(false), Egress: g.permissions(true), Tags: list(g.Tags),
-		})
-	}
-	return out, nil
 }
 
 func (g *Group) arn() string { return ec2ARN(g.Scope, "security-group/"+g.ID) }
@@ -210,10 +203,7 @@ func (s api) createGroup(ctx context.Context, call *operation.Call, in *createGr
 		call.Event.Response.Add("groupId", g.ID)
 		return insertGroup(ctx, tx, g, in.VpcId)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &createGroupOutput{GroupID: g.ID, ARN: g.arn(), Tags: g.Tags, Return: true}, nil
+	return &createGroupOutput{GroupID: g.ID, ARN: g.arn(), Tags: g.Tags, Return: true}, err
 }
 
 const maxGroups = 2500 // per scope
@@ -277,10 +267,7 @@ func (s api) deleteGroup(ctx context.Context, call *operation.Call, in *deleteGr
 		}
 		return discard(ctx, tx, g)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
+	return out, err
 }
 
 func mustBeUnused(ctx context.Context, tx Tx, g *Group) error {

@@ -14,10 +14,7 @@ import (
 
 type describeInterfacesInput struct {
 	NetworkInterfaceId []string
-	Filter             []Filter
-	MaxResults         int
-	NextToken          string
-	DryRun             bool
+	listing
 }
 
 type describeInterfacesOutput struct {
@@ -131,15 +128,8 @@ func (s api) describeInterfaces(ctx context.Context, call *operation.Call, in *d
 	if err != nil {
 		return nil, err
 	}
-	page, next, err := interfaceKind.selectFrom(all, listing{in.NetworkInterfaceId, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	out := &describeInterfacesOutput{Interfaces: []interfaceItem{}, NextToken: operation.Optional(next)}
-	for _, i := range page {
-		out.Interfaces = append(out.Interfaces, i.item(around))
-	}
-	return out, nil
+	page, next, err := interfaceKind.selectFrom(all, in.NetworkInterfaceId, in.listing)
+	return &describeInterfacesOutput{operation.Each(page, around.item), operation.Optional(next)}, err
 }
 
 // surroundings are the groups and VPCs of a scope, which interfaces refer to.
@@ -156,7 +146,7 @@ func readSurroundings(ctx context.Context, r Reader, scope arn.Scope) (s surroun
 	return s, err
 }
 
-func (i *Interface) item(around surroundings) interfaceItem {
+func (around surroundings) item(i *Interface) interfaceItem {
 	shown := interfaceItem{
 		ID: i.ID, SubnetID: i.SubnetID, VpcID: i.VpcID, Zone: i.Zone, Description: i.Description, OwnerID: i.Scope.Account,
 		RequesterID: operation.Optional(i.Requester), RequesterManaged: i.Requester != "", Status: i.status(), MAC: i.MAC,
@@ -263,7 +253,7 @@ func (s api) createInterface(ctx context.Context, call *operation.Call, in *crea
 	if err != nil {
 		return nil, err
 	}
-	made := i.item(around)
+	made := around.item(i)
 	made.Status = "pending"
 	return &createInterfaceOutput{made, operation.Optional(in.ClientToken)}, nil
 }

@@ -63,10 +63,10 @@ func (s api) describeRegions(ctx context.Context, call *operation.Call, in *desc
 	for i, name := range names {
 		all[i] = regionItem{Name: name, OptIn: "opt-in-not-required"}
 	}
-	for l := (listing{ids: in.RegionName, filters: in.Filter}); ; { // the operation has no pages
+	for l := (listing{Filter: in.Filter}); ; { // the operation has no pages
 		var page []regionItem
-		page, l.nextToken, err = regionKind.selectFrom(all, l)
-		if out.Regions = append(out.Regions, page...); l.nextToken == "" {
+		page, l.NextToken, err = regionKind.selectFrom(all, in.RegionName, l)
+		if out.Regions = append(out.Regions, page...); l.NextToken == "" {
 			return out, cmp.Or(err, dryRun(in.DryRun))
 		}
 	}

@@ -77,10 +77,7 @@ func mainTable(v *VPC) routeTableItem {
 
 type describeRouteTablesInput struct {
 	RouteTableId []string
-	Filter       []Filter
-	MaxResults   int
-	NextToken    string
-	DryRun       bool
+	listing
 }
 
 type describeRouteTablesOutput struct {
@@ -93,15 +90,9 @@ func (s api) describeRouteTables(ctx context.Context, call *operation.Call, in *
 	if err != nil {
 		return nil, err
 	}
-	tables := make([]routeTableItem, len(vpcs))
-	for n, v := range vpcs {
-		tables[n] = mainTable(v)
-	}
-	page, next, err := routeTableKind.selectFrom(tables, listing{in.RouteTableId, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	return &describeRouteTablesOutput{list(page), operation.Optional(next)}, nil
+	tables := operation.Each(vpcs, mainTable)
+	page, next, err := routeTableKind.selectFrom(tables, in.RouteTableId, in.listing)
+	return &describeRouteTablesOutput{list(page), operation.Optional(next)}, err
 }
 
 // nothing is the type of resources that keyward does not have. Requests may use any filter, because the result is
@@ -126,10 +117,8 @@ type describeEndpointsOutput struct {
 }
 
 func (s api) describeEndpoints(_ context.Context, _ *operation.Call, in *describeEndpointsInput) (*describeEndpointsOutput, error) {
-	if err := cmp.Or(noSuch(in.VpcEndpointId, "InvalidVpcEndpointId.NotFound", "Vpc Endpoint"), dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	return &describeEndpointsOutput{[]nothing{}}, nil
+	err := cmp.Or(noSuch(in.VpcEndpointId, "InvalidVpcEndpointId.NotFound", "Vpc Endpoint"), dryRun(in.DryRun))
+	return &describeEndpointsOutput{[]nothing{}}, err
 }
 
 type describeGatewaysInput struct {
@@ -143,8 +132,6 @@ type describeGatewaysOutput struct {
 }
 
 func (s api) describeGateways(_ context.Context, _ *operation.Call, in *describeGatewaysInput) (*describeGatewaysOutput, error) {
-	if err := cmp.Or(noSuch(in.InternetGatewayId, "InvalidInternetGatewayID.NotFound", "internetGateway"), dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	return &describeGatewaysOutput{[]nothing{}}, nil
+	err := cmp.Or(noSuch(in.InternetGatewayId, "InvalidInternetGatewayID.NotFound", "internetGateway"), dryRun(in.DryRun))
+	return &describeGatewaysOutput{[]nothing{}}, err
 }

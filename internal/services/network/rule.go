@@ -98,10 +98,7 @@ func ruleItems(g *Group, rules []Rule) []ruleItem {
 
 type describeRulesInput struct {
 	SecurityGroupRuleId []string
-	Filter              []Filter
-	MaxResults          int
-	NextToken           string
-	DryRun              bool
+	listing
 }
 
 type describeRulesOutput struct {
@@ -121,15 +118,8 @@ func (s api) describeRules(ctx context.Context, call *operation.Call, in *descri
 		}
 	}
 	slices.SortFunc(rules, func(a, b groupRule) int { return cmp.Compare(a.Rule.ID, b.Rule.ID) })
-	page, next, err := ruleKind.selectFrom(rules, listing{in.SecurityGroupRuleId, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	out := &describeRulesOutput{Rules: []ruleItem{}, NextToken: operation.Optional(next)}
-	for _, r := range page {
-		out.Rules = append(out.Rules, r.item())
-	}
-	return out, nil
+	page, next, err := ruleKind.selectFrom(rules, in.SecurityGroupRuleId, in.listing)
+	return &describeRulesOutput{operation.Each(page, groupRule.item), operation.Optional(next)}, err
 }
 
 // rulesInput holds the rules to add or remove: as permissions, as a single permission in the request's own members, or,
@@ -326,10 +316,7 @@ func (s api) revoke(ctx context.Context, call *operation.Call, in *rulesInput, e
 		}
 		return sweep(ctx, tx, g.Scope)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
+	return out, err
 }
 
 func (o *revokeOutput) withdrawByID(g *Group, id string, egress bool) error {

@@ -14,11 +14,8 @@ import (
 )
 
 type describeSubnetsInput struct {
-	SubnetId   []string
-	Filter     []Filter
-	MaxResults int
-	NextToken  string
-	DryRun     bool
+	SubnetId []string
+	listing
 }
 
 type describeSubnetsOutput struct {
@@ -87,15 +84,8 @@ func (s api) describeSubnets(ctx context.Context, call *operation.Call, in *desc
 	if err != nil {
 		return nil, err
 	}
-	page, next, err := subnetKind.selectFrom(all, listing{in.SubnetId, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	out := &describeSubnetsOutput{Subnets: []subnetItem{}, NextToken: operation.Optional(next)}
-	for _, c := range page {
-		out.Subnets = append(out.Subnets, c.item())
-	}
-	return out, nil
+	page, next, err := subnetKind.selectFrom(all, in.SubnetId, in.listing)
+	return &describeSubnetsOutput{operation.Each(page, countedSubnet.item), operation.Optional(next)}, err
 }
 
 func (c countedSubnet) item() subnetItem {

@@ -215,10 +215,7 @@ var tagKind = kind[tagItem]{
 }
 
 type describeTagsInput struct {
-	Filter     []Filter
-	MaxResults int
-	NextToken  string
-	DryRun     bool
+	listing
 }
 
 type describeTagsOutput struct {
@@ -232,11 +229,8 @@ func (s api) describeTags(ctx context.Context, call *operation.Call, in *describ
 		return nil, err
 	}
 	slices.SortFunc(all, func(a, b tagItem) int { return cmp.Compare(tagKind.id(a), tagKind.id(b)) })
-	page, next, err := tagKind.selectFrom(all, listing{nil, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	return &describeTagsOutput{list(page), operation.Optional(next)}, nil
+	page, next, err := tagKind.selectFrom(all, nil, in.listing)
+	return &describeTagsOutput{list(page), operation.Optional(next)}, err
 }
 
 func (s api) allTags(ctx context.Context, scope arn.Scope) (all []tagItem, err error) {

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -13,11 +12,8 @@ import (
 
 // Input types name their members as EC2's Query protocol does.
 type describeVpcsInput struct {
-	VpcId      []string
-	Filter     []Filter
-	MaxResults int
-	NextToken  string
-	DryRun     bool
+	VpcId []string
+	listing
 }
 
 type describeVpcsOutput struct {
@@ -72,15 +68,8 @@ func (s api) describeVpcs(ctx context.Context, call *operation.Call, in *describ
 	if err != nil {
 		return nil, err
 	}
-	page, next, err := vpcKind.selectFrom(all, listing{in.VpcId, in.Filter, in.MaxResults, in.NextToken})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	out := &describeVpcsOutput{Vpcs: []vpcItem{}, NextToken: operation.Optional(next)}
-	for _, v := range page {
-		out.Vpcs = append(out.Vpcs, v.item())
-	}
-	return out, nil
+	page, next, err := vpcKind.selectFrom(all, in.VpcId, in.listing)
+	return &describeVpcsOutput{operation.Each(page, (*VPC).item), operation.Optional(next)}, err
 }
 
 func (v *VPC) item() vpcItem {
@@ -134,10 +123,7 @@ func (s api) createVpc(ctx context.Context, call *operation.Call, in *createVpcI
 		}
 		return insertVPC(tx, vpc)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return vpc.created(), nil
+	return vpc.created(), err
 }
 
 // created returns the answer to the creation of the VPC.

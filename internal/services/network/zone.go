@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -73,9 +72,6 @@ func (s api) describeZones(_ context.Context, call *operation.Call, in *describe
 		}
 		names = append(names, all[at].Name)
 	}
-	page, _, err := zoneKind.selectFrom(all, listing{ids: names, filters: in.Filter})
-	if err = cmp.Or(err, dryRun(in.DryRun)); err != nil {
-		return nil, err
-	}
-	return &describeZonesOutput{Zones: append([]zoneItem{}, page...)}, nil
+	page, _, err := zoneKind.selectFrom(all, names, listing{Filter: in.Filter, DryRun: in.DryRun})
+	return &describeZonesOutput{Zones: list(page)}, err
 }

@@ -3,7 +3,7 @@
 //
 // An input field is named by its tag `query:"Name"`, or by its Go name without one. Elements of a list of scalars are
 // named Name.1, Name.2, …, or Name.member.1 as in IAM and STS. Fields of a list's structures are named Name.1.Field,
-// and fields of a nested structure Name.Field.
+// and fields of a nested structure Name.Field. Fields of an embedded structure have no prefix.
 //
 // An output field is named by its tag `xml:"name"`, or by its Go name. EC2's lists are written as
 // <name><item>…</item></name>, IAM's and STS's lists as <name><member>…</member></name>. Nil pointers and nil lists are
@@ -101,6 +101,11 @@ func (p *parameters) structure(v reflect.Value, path string) error {
 	t := v.Type()
 	for i := range t.NumField() {
 		f := t.Field(i)
+		if f.Anonymous && f.Type.Kind() == reflect.Struct {
+			if err := p.structure(v.Field(i), path); err != nil {
+				return err
+			}
+		}
 		if !f.IsExported() {
 			continue
 		}

@@ -147,7 +147,7 @@ func (s credentials) listAccessKeys(ctx context.Context, c *operation.Call, in *
 	slices.SortFunc(keys, func(a, b *identity.AccessKey) int { return strings.Compare(keyOrder(a), keyOrder(b)) })
 	p, err := paged(keys, in.Marker, in.MaxItems, keyOrder)
 	return &iam.ListAccessKeysOutput{
-		IsTruncated: p.truncated, Marker: p.marker, AccessKeyMetadata: each(p.items, func(k *identity.AccessKey) types.AccessKeyMetadata {
+		IsTruncated: p.truncated, Marker: p.marker, AccessKeyMetadata: operation.Each(p.items, func(k *identity.AccessKey) types.AccessKeyMetadata {
 			return types.AccessKeyMetadata{
 				AccessKeyId: aws.String(k.AccessKeyID), Status: types.StatusType(k.Status), UserName: operation.Optional(userName), CreateDate: wholeSeconds(k.Created),
 			}

@@ -39,15 +39,6 @@ func paged[T any](all []T, marker *string, most *int32, key func(T) string) (p p
 	return p, nil
 }
 
-// each converts a list. The result is never nil, because IAM sends empty lists as empty elements.
-func each[T, U any](items []T, render func(T) U) []U {
-	out := make([]U, len(items))
-	for i := range items {
-		out[i] = render(items[i])
-	}
-	return out
-}
-
 // wholeSeconds truncates a time to seconds, as IAM does.
 func wholeSeconds(t time.Time) *time.Time { return aws.Time(t.Truncate(time.Second)) }
 

@@ -94,7 +94,7 @@ func (s policies) attached(ctx context.Context, c *operation.Call, kind identity
 	}
 	arns := slices.DeleteFunc(slices.Clone(e.Attached), func(name string) bool { return !strings.Contains(name, ":policy"+cmp.Or(aws.ToString(prefix), "/")) })
 	slices.SortFunc(arns, func(a, b string) int { return strings.Compare(strings.ToLower(a), strings.ToLower(b)) })
-	return paged(each(arns, renderAttached), marker, most, func(p types.AttachedPolicy) string { return strings.ToLower(*p.PolicyArn) })
+	return paged(operation.Each(arns, renderAttached), marker, most, func(p types.AttachedPolicy) string { return strings.ToLower(*p.PolicyArn) })
 }
 
 func renderAttached(name string) types.AttachedPolicy {

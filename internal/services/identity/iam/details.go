@@ -90,8 +90,8 @@ func (s account) details(ctx context.Context, id string, filter []types.EntityTy
 }
 
 func (s account) addEntityDetail(ctx context.Context, out *iam.GetAccountAuthorizationDetailsOutput, e *identity.Entity, profiles []*identity.InstanceProfile) error {
-	name, created, attached, tags := aws.String(e.ARN()), wholeSeconds(e.Created), each(e.Attached, renderAttached), each(e.Tags, renderTag)
-	inline := each(e.Inline, func(p identity.Inline) types.PolicyDetail {
+	name, created, attached, tags := aws.String(e.ARN()), wholeSeconds(e.Created), operation.Each(e.Attached, renderAttached), operation.Each(e.Tags, renderTag)
+	inline := operation.Each(e.Inline, func(p identity.Inline) types.PolicyDetail {
 		return types.PolicyDetail{PolicyName: &p.Name, PolicyDocument: encoded(p.Document)}
 	})
 	switch e.Kind {
@@ -131,7 +131,7 @@ func (s account) addPolicyDetail(ctx context.Context, out *iam.GetAccountAuthori
 	if err != nil {
 		return err
 	}
-	versions := each(p.Versions, func(v identity.PolicyVersion) types.PolicyVersion { return *renderVersion(&v, p, true) })
+	versions := operation.Each(p.Versions, func(v identity.PolicyVersion) types.PolicyVersion { return *renderVersion(&v, p, true) })
 	slices.Reverse(versions)
 	r := renderPolicy(p, used[name])
 	out.Policies = append(out.Policies, types.ManagedPolicyDetail{

@@ -56,14 +56,14 @@ func (s entities) getGroup(ctx context.Context, c *operation.Call, in *iam.GetGr
 		return nil, err
 	}
 	return &iam.GetGroupOutput{
-		Group: new(renderGroup(group)), Users: each(p.items, renderUser),
+		Group: new(renderGroup(group)), Users: operation.Each(p.items, renderUser),
 		IsTruncated: p.truncated, Marker: p.marker,
 	}, nil
 }
 
 func (s entities) listGroups(ctx context.Context, c *operation.Call, in *iam.ListGroupsInput) (*iam.ListGroupsOutput, error) {
 	p, err := s.list(ctx, c, identity.Group, in.PathPrefix, in.Marker, in.MaxItems)
-	return &iam.ListGroupsOutput{Groups: each(p.items, renderGroup), IsTruncated: p.truncated, Marker: p.marker}, err
+	return &iam.ListGroupsOutput{Groups: operation.Each(p.items, renderGroup), IsTruncated: p.truncated, Marker: p.marker}, err
 }
 
 func (s entities) updateGroup(ctx context.Context, c *operation.Call, in *iam.UpdateGroupInput) (*operation.Void, error) {
@@ -167,7 +167,7 @@ func (s entities) listGroupsForUser(ctx context.Context, c *operation.Call, in *
 	}
 	slices.SortFunc(groups, func(a, b *identity.Entity) int { return strings.Compare(entityOrder(a), entityOrder(b)) })
 	p, err := paged(groups, in.Marker, in.MaxItems, entityOrder)
-	return &iam.ListGroupsForUserOutput{Groups: each(p.items, renderGroup), IsTruncated: p.truncated, Marker: p.marker}, err
+	return &iam.ListGroupsForUserOutput{Groups: operation.Each(p.items, renderGroup), IsTruncated: p.truncated, Marker: p.marker}, err
 }
 
 func renderGroup(e *identity.Entity) types.Group {

@@ -85,7 +85,7 @@ func (s policies) inlineNames(ctx context.Context, c *operation.Call, kind ident
 	if err != nil {
 		return page[string]{}, err
 	}
-	return paged(each(e.Inline, func(p identity.Inline) string { return p.Name }), marker, most, strings.ToLower)
+	return paged(operation.Each(e.Inline, func(p identity.Inline) string { return p.Name }), marker, most, strings.ToLower)
 }
 
 func (s policies) deleteInline(ctx context.Context, c *operation.Call, kind identity.Kind, name, policyName *string) (*operation.Void, error) {

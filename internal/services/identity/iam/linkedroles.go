@@ -143,10 +143,7 @@ func (s entities) deleteServiceLinkedRole(ctx context.Context, c *operation.Call
 		}
 		return tx.InsertDeletion(task)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &iam.DeleteServiceLinkedRoleOutput{DeletionTaskId: aws.String(task.ID)}, nil
+	return &iam.DeleteServiceLinkedRoleOutput{DeletionTaskId: aws.String(task.ID)}, err
 }
 
 // getServiceLinkedRoleDeletionStatus finds deletions for as long as identity.Service.Purge keeps them.
@@ -155,8 +152,5 @@ func (s entities) getServiceLinkedRoleDeletionStatus(ctx context.Context, c *ope
 	if isMissing(err) {
 		return nil, noSuchEntity("The deletion task with id %s cannot be found.", *in.DeletionTaskId)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return &iam.GetServiceLinkedRoleDeletionStatusOutput{Status: types.DeletionTaskStatusTypeSucceeded}, nil
+	return &iam.GetServiceLinkedRoleDeletionStatusOutput{Status: types.DeletionTaskStatusTypeSucceeded}, err
 }

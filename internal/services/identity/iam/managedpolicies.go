@@ -148,7 +148,7 @@ func renderPolicy(p *identity.ManagedPolicy, u usage) types.Policy {
 	return types.Policy{
 		Arn: aws.String(p.ARN()), AttachmentCount: aws.Int32(int32(u.attached)), PermissionsBoundaryUsageCount: aws.Int32(int32(u.bounds)),
 		CreateDate: wholeSeconds(p.Created), UpdateDate: wholeSeconds(p.Updated), DefaultVersionId: aws.String(p.Default), Description: operation.Optional(p.Description),
-		IsAttachable: true, Path: aws.String(p.Path), PolicyId: aws.String(p.ID), PolicyName: aws.String(p.Name), Tags: each(p.Tags, renderTag),
+		IsAttachable: true, Path: aws.String(p.Path), PolicyId: aws.String(p.ID), PolicyName: aws.String(p.Name), Tags: operation.Each(p.Tags, renderTag),
 	}
 }
 
@@ -224,7 +224,7 @@ func (s policies) listPolicies(ctx context.Context, c *operation.Call, in *iam.L
 	key := func(p *identity.ManagedPolicy) string { return strings.ToLower(p.Name + " " + p.Account) }
 	slices.SortFunc(all, func(a, b *identity.ManagedPolicy) int { return strings.Compare(key(a), key(b)) })
 	p, err := paged(all, in.Marker, in.MaxItems, key)
-	return &iam.ListPoliciesOutput{IsTruncated: p.truncated, Marker: p.marker, Policies: each(p.items, func(p *identity.ManagedPolicy) types.Policy {
+	return &iam.ListPoliciesOutput{IsTruncated: p.truncated, Marker: p.marker, Policies: operation.Each(p.items, func(p *identity.ManagedPolicy) types.Policy {
 		rendered := renderPolicy(p, used[p.ARN()])
 		rendered.Tags, rendered.Description = nil, nil // omitted in lists (IAM API Reference, ListPolicies)
 		return rendered
@@ -356,7 +356,7 @@ func (s policies) listPolicyVersions(ctx context.Context, c *operation.Call, in 
 	versions, err := paged(all, in.Marker, in.MaxItems, versionOrder)
 	return &iam.ListPolicyVersionsOutput{
 		IsTruncated: versions.truncated, Marker: versions.marker,
-		Versions: each(versions.items, func(v identity.PolicyVersion) types.PolicyVersion { return *renderVersion(&v, p, false) }),
+		Versions: operation.Each(versions.items, func(v identity.PolicyVersion) types.PolicyVersion { return *renderVersion(&v, p, false) }),
 	}, err
 }
 

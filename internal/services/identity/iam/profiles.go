@@ -145,7 +145,7 @@ func renderProfile(p *identity.InstanceProfile) types.InstanceProfile {
 
 // renderProfiles returns profiles with their roles. Lists have no tags (IAM API Reference, ListInstanceProfiles).
 func (s service) renderProfiles(ctx context.Context, all ...*identity.InstanceProfile) ([]types.InstanceProfile, error) {
-	out := each(all, renderProfile)
+	out := operation.Each(all, renderProfile)
 	for i, p := range all {
 		role, err := roleOf(ctx, s, p)
 		if err != nil {
@@ -173,7 +173,7 @@ func (s profiles) get(ctx context.Context, c *operation.Call, in *iam.GetInstanc
 	if err != nil {
 		return nil, err
 	}
-	one[0].Tags = each(p.Tags, renderTag)
+	one[0].Tags = operation.Each(p.Tags, renderTag)
 	return &iam.GetInstanceProfileOutput{InstanceProfile: &one[0]}, nil
 }
 

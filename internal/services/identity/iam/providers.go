@@ -142,14 +142,14 @@ func (s credentials) getProvider(ctx context.Context, c *operation.Call, in *iam
 	}
 	return &iam.GetOpenIDConnectProviderOutput{
 		Url: aws.String(p.URL), ClientIDList: append([]string{}, p.Clients...), ThumbprintList: append([]string{}, p.Thumbprints...),
-		CreateDate: wholeSeconds(p.Created), Tags: each(p.Tags, renderTag),
+		CreateDate: wholeSeconds(p.Created), Tags: operation.Each(p.Tags, renderTag),
 	}, nil
 }
 
 func (s credentials) listProviders(ctx context.Context, c *operation.Call, _ *iam.ListOpenIDConnectProvidersInput) (*iam.ListOpenIDConnectProvidersOutput, error) {
 	all, err := s.Providers(ctx, c.Scope.Account)
 	return &iam.ListOpenIDConnectProvidersOutput{
-		OpenIDConnectProviderList: each(all, func(p *identity.Provider) types.OpenIDConnectProviderListEntry {
+		OpenIDConnectProviderList: operation.Each(all, func(p *identity.Provider) types.OpenIDConnectProviderListEntry {
 			return types.OpenIDConnectProviderListEntry{Arn: aws.String(p.ARN())}
 		}),
 	}, err

@@ -94,7 +94,7 @@ func (s entities) untag(ctx context.Context, c *operation.Call, kind identity.Ki
 func tagPage(tags []identity.Tag, marker *string, most *int32) (page[types.Tag], error) {
 	slices.SortFunc(tags, func(a, b identity.Tag) int { return strings.Compare(tagOrder(a), tagOrder(b)) })
 	p, err := paged(tags, marker, most, tagOrder)
-	return page[types.Tag]{each(p.items, renderTag), p.truncated, p.marker}, err
+	return page[types.Tag]{operation.Each(p.items, renderTag), p.truncated, p.marker}, err
 }
 
 // tagOrder is the sort key for tags. Keys that differ only in case are adjacent.
@@ -105,7 +105,7 @@ func optionalTags(tags []identity.Tag) []types.Tag {
 	if len(tags) == 0 {
 		return nil
 	}
-	return each(tags, renderTag)
+	return operation.Each(tags, renderTag)
 }
 
 func renderTag(t identity.Tag) types.Tag {

@@ -80,7 +80,7 @@ func (s entities) listUsers(ctx context.Context, c *operation.Call, in *iam.List
 	if err != nil {
 		return nil, err
 	}
-	users := each(p.items, func(e *identity.Entity) types.User {
+	users := operation.Each(p.items, func(e *identity.Entity) types.User {
 		u := renderUser(e)
 		u.Tags, u.PermissionsBoundary = nil, nil // omitted in lists (IAM API Reference, ListUsers)
 		return u
