@@ -275,9 +275,7 @@ func (q query) unauthenticated(e *sigv4.Error) *fault.Error {
 	if q.EC2 {
 		return ec2Refusal(e)
 	}
-	f := fault.New(queryRefusals[e.Kind], "%s", e.Message)
-	f.Status = http.StatusForbidden
-	return f
+	return forbidden(fault.New(queryRefusals[e.Kind], "%s", e.Message))
 }
 
 var queryRefusals = map[sigv4.Kind]string{
@@ -296,9 +294,7 @@ func ec2Refusal(e *sigv4.Error) *fault.Error {
 	case sigv4.Expired, sigv4.ExpiredToken:
 		return fault.New("RequestExpired", "Request has expired.")
 	case sigv4.Missing, sigv4.Incomplete:
-		f := fault.New(queryRefusals[e.Kind], "%s", e.Message)
-		f.Status = http.StatusForbidden
-		return f
+		return forbidden(fault.New(queryRefusals[e.Kind], "%s", e.Message))
 	default:
 		f := fault.New("AuthFailure", "AWS was not able to validate the provided access credentials")
 		f.Status = http.StatusUnauthorized
@@ -307,12 +303,10 @@ func ec2Refusal(e *sigv4.Error) *fault.Error {
 }
 
 func (q query) denied(message string) *fault.Error {
-	f := fault.New("AccessDenied", "%s", message)
 	if q.EC2 {
-		f = fault.New("UnauthorizedOperation", "You are not authorized to perform this operation. %s", message)
+		return forbidden(fault.New("UnauthorizedOperation", "You are not authorized to perform this operation. %s", message))
 	}
-	f.Status = http.StatusForbidden
-	return f
+	return forbidden(fault.New("AccessDenied", "%s", message))
 }
 
 func (query) internal(cause error) *fault.Error {

@@ -61,6 +61,8 @@ func (s sealer) Seal(purpose string, plaintext []byte) ([]byte, error) {
 	return s.AEAD.Seal(nil, nil, plaintext, []byte(purpose)), nil
 }
 
+func (sealer) Derive(string) secret.Bytes { panic("the service derives no key") }
+
 func (s sealer) Open(purpose string, sealed []byte) ([]byte, error) {
 	return s.AEAD.Open(nil, nil, sealed, []byte(purpose))
 }

@@ -29,6 +29,7 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/services/cloudhsm"
@@ -41,6 +42,8 @@ import (
 var scope = arn.Scope{Account: "111122223333", Region: "us-east-1"}
 
 type clearSealer struct{}
+
+func (clearSealer) Derive(string) secret.Bytes { panic("the service derives no key") }
 
 func (clearSealer) Seal(_ string, b []byte) ([]byte, error) { return slices.Clone(b), nil }
 func (clearSealer) Open(_ string, b []byte) ([]byte, error) { return slices.Clone(b), nil }

@@ -17,15 +17,10 @@ import (
 	"time"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/hsm/hsmproto"
 )
-
-// Sealer encrypts secrets under the installation's root key.
-type Sealer interface {
-	Seal(purpose string, plaintext []byte) ([]byte, error)
-	Open(purpose string, sealed []byte) ([]byte, error)
-}
 
 // Settings stores small values. It returns fault.ErrNotFound for missing ones.
 type Settings interface {
@@ -52,7 +47,7 @@ type Authority struct {
 	provider, manufacturer root
 	tokenKey               []byte // authenticates page tokens
 	now                    func() time.Time
-	sealer                 Sealer
+	sealer                 rootkey.Key
 }
 
 type root struct {
@@ -71,7 +66,7 @@ type sealedAuthority struct {
 
 // OpenAuthority returns the installation's authority and creates it on the first start. now dates certificates. It
 // should return real time, because HSM processes verify certificates by their own clocks.
-func OpenAuthority(ctx context.Context, settings Settings, sealer Sealer, now func() time.Time) (*Authority, error) {
+func OpenAuthority(ctx context.Context, settings Settings, sealer rootkey.Key, now func() time.Time) (*Authority, error) {
 	sealed, err := settings.Setting(ctx, sealedsetting.HSMAuthority)
 	if errors.Is(err, fault.ErrNotFound) {
 		sealed, err = createAuthority(ctx, settings, sealer, now)
@@ -91,7 +86,7 @@ func OpenAuthority(ctx context.Context, settings Settings, sealer Sealer, now fu
 	return kept.open(sealer, now)
 }
 
-func (s *sealedAuthority) open(sealer Sealer, now func() time.Time) (*Authority, error) {
+func (s *sealedAuthority) open(sealer rootkey.Key, now func() time.Time) (*Authority, error) {
 	provider, err := openRoot(s.Provider, s.ProviderKey)
 	if err != nil {
 		return nil, fmt.Errorf("reading the provider root: %w", err)
@@ -120,7 +115,7 @@ func openRoot(der, keyDER []byte) (root, error) {
 }
 
 // createAuthority returns the stored form of a new authority, or of one that another node stored first.
-func createAuthority(ctx context.Context, settings Settings, sealer Sealer, now func() time.Time) ([]byte, error) {
+func createAuthority(ctx context.Context, settings Settings, sealer rootkey.Key, now func() time.Time) ([]byte, error) {
 	a := &Authority{tokenKey: make([]byte, 32), now: now}
 	_, _ = rand.Read(a.tokenKey)
 	var err error

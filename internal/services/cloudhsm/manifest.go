@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -42,7 +43,7 @@ func (s *Service) Manifest(ctx context.Context, b *Backup) (*Manifest, error) {
 }
 
 // ReadManifest is Service.Manifest for a database that no service uses.
-func ReadManifest(ctx context.Context, store Store, sealer Sealer, b *Backup) (*Manifest, error) {
+func ReadManifest(ctx context.Context, store Store, sealer rootkey.Key, b *Backup) (*Manifest, error) {
 	sealed, err := store.Manifest(ctx, b.ID)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, ErrNoManifest

@@ -14,28 +14,20 @@ import (
 // Rebuild changes the clusters of a restored database, whose HSMs are gone. The HSMs of activated clusters are made anew from the newest
 // backup. Other clusters lose theirs and begin again.
 func Rebuild(ctx context.Context, store Store, now time.Time) error {
-	all, err := store.AllClusters(ctx)
-	if err != nil {
-		return err
-	}
-	for _, c := range all {
-		err := store.Change(ctx, nil, func(tx Tx) error {
-			next := c.clone()
-			if err := next.rebuild(tx, now); err != nil {
-				return err
-			}
-			return tx.Update(next)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return changeClusters(ctx, store, func(tx Tx, c *Cluster) error { return c.rebuild(tx, now) })
 }
 
 // RemoveHSMs removes the HSMs of a restored database after Rebuild, for an installation that runs none. As after DeleteHsm, a new HSM is made
 // from the newest backup.
 func RemoveHSMs(ctx context.Context, store Store) error {
+	return changeClusters(ctx, store, func(_ Tx, c *Cluster) error {
+		c.Hsms = nil
+		return c.settleState()
+	})
+}
+
+// changeClusters changes each cluster in a transaction of its own.
+func changeClusters(ctx context.Context, store Store, change func(Tx, *Cluster) error) error {
 	all, err := store.AllClusters(ctx)
 	if err != nil {
 		return err
@@ -43,8 +35,7 @@ func RemoveHSMs(ctx context.Context, store Store) error {
 	for _, c := range all {
 		err := store.Change(ctx, nil, func(tx Tx) error {
 			next := c.clone()
-			next.Hsms = nil
-			if err := next.settleState(); err != nil {
+			if err := change(tx, next); err != nil {
 				return err
 			}
 			return tx.Update(next)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
 )
 
@@ -79,7 +80,7 @@ func (s *Service) putSealed(ctx context.Context, tx KeyTx, name string, plain []
 type keyring []storedKey
 
 // readKeys returns all keys. The dates of the present one come from PublicKeysSetting, and are zero if that lacks the key.
-func readKeys(ctx context.Context, settings Settings, sealer Sealer) (keyring, error) {
+func readKeys(ctx context.Context, settings Settings, sealer rootkey.Key) (keyring, error) {
 	key, err := openSigningKey(ctx, settings, sealer)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, nil
@@ -111,7 +112,7 @@ func readKeys(ctx context.Context, settings Settings, sealer Sealer) (keyring, e
 	return append(keys, present), nil
 }
 
-func readRetired(ctx context.Context, settings Settings, sealer Sealer) (keys keyring, err error) {
+func readRetired(ctx context.Context, settings Settings, sealer rootkey.Key) (keys keyring, err error) {
 	sealed, err := settings.Setting(ctx, sealedsetting.RetiredTrailKeys)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, nil

@@ -17,6 +17,7 @@ import (
 	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/quota"
+	"keyward/internal/base/rootkey"
 )
 
 // Retention is how long events can be looked up, measured with the installation's clock.
@@ -43,16 +44,10 @@ const (
 	digestEvery = time.Hour
 )
 
-// Sealer encrypts the signing key. Open needs the same purpose as Seal.
-type Sealer interface {
-	Seal(purpose string, plaintext []byte) ([]byte, error)
-	Open(purpose string, sealed []byte) ([]byte, error)
-}
-
 // Config configures a Service. Store, Sealer, Regions, Now and Log are required.
 type Config struct {
 	Store  Store
-	Sealer Sealer
+	Sealer rootkey.Key
 	Dir    string // directory for delivered files, created with the first one; if empty, none are delivered
 	Bucket string // see ChooseBucket
 	// RegionSetting names the setting with the installation's own Region, which has a digest every hour even without events. It is not

@@ -19,6 +19,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
 )
 
@@ -74,7 +75,7 @@ func (s *Service) openSigner(ctx context.Context, digest int64) (*signer, error)
 }
 
 // openSigningKey returns fault.ErrNotFound before the first digest.
-func openSigningKey(ctx context.Context, settings Settings, sealer Sealer) (*rsa.PrivateKey, error) {
+func openSigningKey(ctx context.Context, settings Settings, sealer rootkey.Key) (*rsa.PrivateKey, error) {
 	sealed, err := settings.Setting(ctx, sealedsetting.TrailKey)
 	if err != nil {
 		return nil, err
@@ -164,7 +165,7 @@ func ReadPublicKeys(text []byte) ([]PublicKey, error) {
 
 // ProvenKeys returns the public keys that digests are signed with, the oldest first, or none before the first digest. An attacker with write
 // access to the database can change its list of public keys, so the keys come from the settings that are sealed under the root key.
-func ProvenKeys(ctx context.Context, settings Settings, sealer Sealer) ([]PublicKey, error) {
+func ProvenKeys(ctx context.Context, settings Settings, sealer rootkey.Key) ([]PublicKey, error) {
 	keys, err := readKeys(ctx, settings, sealer)
 	defer keys.wipe()
 	return keys.public(), err

@@ -184,7 +184,7 @@ type AccessKey struct {
 	Account      string
 	PrincipalID  string // the user's ID, or the account's for its root user
 	Status       Status
-	SealedSecret []byte // sealed by Sealer with a purpose that contains AccessKeyID
+	SealedSecret []byte // sealed under the root key with a purpose that contains AccessKeyID
 	Created      time.Time
 	LastUsed     Use
 }
@@ -349,10 +349,4 @@ type Tx interface {
 	NoteKnownSecret(since time.Time) error
 	// Replaces names what the transaction changes, if other processes may have cached it. They pass it to Service.Forget.
 	Replaces(kind, ref string) error
-}
-
-// Sealer encrypts secrets. Open needs the same purpose as Seal.
-type Sealer interface {
-	Seal(purpose string, plaintext []byte) ([]byte, error)
-	Open(purpose string, sealed []byte) ([]byte, error)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 )
 
@@ -70,7 +71,7 @@ func (s *Service) Accepts(id string, plain secret.Bytes) bool {
 func purpose(accessKeyID string) string { return "identity/secret-access-key/" + accessKeyID }
 
 // Check returns an error if the secret of an access key does not open.
-func (k *AccessKey) Check(sealer Sealer) error {
+func (k *AccessKey) Check(sealer rootkey.Key) error {
 	plain, err := sealer.Open(purpose(k.AccessKeyID), k.SealedSecret)
 	clear(plain)
 	return err

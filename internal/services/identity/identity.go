@@ -16,12 +16,13 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/api/sigv4"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 )
 
 // Config configures a Service.
 type Config struct {
 	Store  Store
-	Sealer Sealer
+	Sealer rootkey.Key
 	Now    func() time.Time
 	// FirstAccount returns the account of the operators, which a first start creates after the Service. It may be nil.
 	FirstAccount func() string

@@ -182,12 +182,6 @@ type Network interface {
 	Dial(ctx context.Context, scope arn.Scope, storeID, address string) (net.Conn, error)
 }
 
-// Sealer encrypts secrets. A secret sealed for one purpose cannot be opened for another.
-type Sealer interface {
-	Seal(purpose string, plaintext []byte) ([]byte, error)
-	Open(purpose string, sealed []byte) ([]byte, error)
-}
-
 // Pool holds a store's connections to its HSMs. *hsmclient.Cluster implements it and documents the errors.
 type Pool interface {
 	Connect(ctx context.Context) error

@@ -14,6 +14,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
 	"keyward/internal/api/xks"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/services/keystore/connection"
 )
@@ -88,7 +89,7 @@ func (m *Manager) apply(r *Record, p *proxyMembers, call *operation.Call) (err e
 }
 
 // OpenCredential returns the secret access key of an external key store.
-func OpenCredential(sealer Sealer, r *Record) (secret.Bytes, error) {
+func OpenCredential(sealer rootkey.Key, r *Record) (secret.Bytes, error) {
 	plain, err := sealer.Open(purposeCredential(r.ID), r.Password)
 	if err != nil {
 		return secret.Bytes{}, fmt.Errorf("opening the proxy credential of %s: %w", r.ID, err)

@@ -30,6 +30,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/quota"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/nodes/lease"
 	"keyward/internal/services/keystore/connection"
@@ -43,7 +44,7 @@ type Config struct {
 	Store    Store
 	Clusters Clusters
 	Network  Network // nil: stores have no network interfaces in the VPC
-	Sealer   Sealer
+	Sealer   rootkey.Key
 	// Supervisor names the supervisor of the HSM at an address in a cluster, for hsmclient.Config; nil accepts any.
 	Supervisor func(clusterID, address string) string
 	// ClientCertificate is that of hsmclient.Config.
@@ -113,7 +114,7 @@ type Manager struct {
 	store       Store
 	clusters    Clusters
 	network     Network
-	sealer      Sealer
+	sealer      rootkey.Key
 	supervisor  func(clusterID, address string) string
 	identity    func() *tls.Certificate
 	refused     func()

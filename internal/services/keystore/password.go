@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
@@ -37,7 +38,7 @@ func purposePassword(id string) string   { return "keystore password " + id }
 func purposeCredential(id string) string { return "keystore proxy credential " + id }
 func purposeClient(id string) string     { return "keystore client " + id }
 
-func sealPassword(sealer Sealer, id string, password secret.Bytes) ([]byte, error) {
+func sealPassword(sealer rootkey.Key, id string, password secret.Bytes) ([]byte, error) {
 	sealed, err := sealer.Seal(purposePassword(id), password.Expose())
 	if err != nil {
 		return nil, fmt.Errorf("sealing the password of %s: %w", id, err)
@@ -46,7 +47,7 @@ func sealPassword(sealer Sealer, id string, password secret.Bytes) ([]byte, erro
 }
 
 // openPassword returns an empty secret if sealed is empty.
-func openPassword(sealer Sealer, id string, sealed []byte) (secret.Bytes, error) {
+func openPassword(sealer rootkey.Key, id string, sealed []byte) (secret.Bytes, error) {
 	if len(sealed) == 0 {
 		return secret.Bytes{}, nil
 	}
@@ -59,7 +60,7 @@ func openPassword(sealer Sealer, id string, sealed []byte) (secret.Bytes, error)
 
 // Logins returns the credentials with which a store would log in to its cluster, in the order in which it would try them. With an error, it
 // also returns those whose password does not open.
-func Logins(sealer Sealer, r *Record) (all []hsmclient.Credentials, err error) {
+func Logins(sealer rootkey.Key, r *Record) (all []hsmclient.Credentials, err error) {
 	client, err := sealer.Open(purposeClient(r.ID), r.Client)
 	clear(client)
 	for _, sealed := range [][]byte{r.Candidate, r.Password} {

@@ -293,7 +293,7 @@ type fakeStores struct {
 	failDiscard error
 }
 
-func newFakeStores(root material.RootKey) *fakeStores {
+func newFakeStores(root rootkey.Key) *fakeStores {
 	return &fakeStores{connected: true, material: map[string]keys.MaterialRecord{}, keys: material.NewDefaultStore(root)}
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"keyward/internal/base/rootkey"
 	"keyward/internal/services/kms/access"
 	"keyward/internal/services/kms/catalog"
 	"keyward/internal/services/kms/keys"
@@ -36,7 +37,7 @@ func (l Limits) withDefaults() Limits {
 type Config struct {
 	Store keys.Store
 	// Root derives the keys for grant tokens and for the marks of ciphertexts.
-	Root material.RootKey
+	Root rootkey.Key
 	// Directory looks up principals. It may be nil.
 	Directory access.Directory
 	// AbsentAccounts lets key policies name principals of accounts that the Directory does not have.

@@ -89,11 +89,7 @@ func (r groupRule) item() ruleItem {
 }
 
 func ruleItems(g *Group, rules []Rule) []ruleItem {
-	items := []ruleItem{}
-	for _, r := range rules {
-		items = append(items, groupRule{g, r}.item())
-	}
-	return items
+	return operation.Each(rules, func(r Rule) ruleItem { return groupRule{g, r}.item() })
 }
 
 type describeRulesInput struct {

@@ -21,10 +21,7 @@ func (i inventory) CredentialIDs(ctx context.Context, sessions bool, now time.Ti
 		query, valid = `SELECT id FROM session WHERE expires_ms > ?`, millis(now)
 	}
 	rows, err := i.q.QueryContext(ctx, query+` AND id > ? ORDER BY id LIMIT ?`, valid, after, limit)
-	return collect(rows, err, func(row scanner) (id string, err error) {
-		err = row.Scan(&id)
-		return id, err
-	})
+	return collect(rows, err, scanValue[string])
 }
 
 func (i inventory) Credentials(ctx context.Context, ids []string) ([]*identity.AccessKey, []*identity.Session, error) {

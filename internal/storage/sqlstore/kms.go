@@ -94,7 +94,7 @@ func (s *kmsStore) Keys(ctx context.Context, scope arn.Scope, after string, limi
 	rows, err := s.db.read.QueryContext(ctx,
 		`SELECT id FROM kms_key WHERE account = ? AND region = ? AND id > ? ORDER BY id LIMIT ?`,
 		scope.Account, scope.Region, after, limit)
-	return collect(rows, err, func(row scanner) (id string, err error) { return id, row.Scan(&id) })
+	return collect(rows, err, scanValue[string])
 }
 
 func (s *kmsStore) KeyRecords(ctx context.Context, scope arn.Scope, after string, limit int) ([]*keys.Key, error) {
@@ -135,15 +135,13 @@ func (s *kmsStore) Due(ctx context.Context, now time.Time, limit int) ([]*keys.K
 // Condition implements keys.Store. Rotations and transient states of imported material are due only for a moment, so that other due times are
 // expiries.
 func (s *kmsStore) Condition(ctx context.Context) (c keys.Condition, err error) {
-	var deletion, expiry int64
 	err = s.db.read.QueryRowContext(ctx, `SELECT coalesce(sum(keys), 0) FROM kms_key_count`).Scan(&c.Keys)
 	if err == nil {
-		err = s.db.read.QueryRowContext(ctx, keysPendingDeletion).Scan(&c.PendingDeletion, &deletion)
+		err = s.db.read.QueryRowContext(ctx, keysPendingDeletion).Scan(&c.PendingDeletion, asMillis(&c.NextDeletion))
 	}
 	if err == nil {
-		err = s.db.read.QueryRowContext(ctx, nextExpiry).Scan(&expiry)
+		err = s.db.read.QueryRowContext(ctx, nextExpiry).Scan(asMillis(&c.NextExpiry))
 	}
-	c.NextDeletion, c.NextExpiry = fromMillis(deletion), fromMillis(expiry)
 	return c, err
 }
 
@@ -152,9 +150,7 @@ func (s *kmsStore) Ending(ctx context.Context, scope arn.Scope, after *keys.Endi
 	read := func(query string, args ...any) error {
 		rows, err := s.db.read.QueryContext(ctx, query, args...)
 		found, err := collect(rows, err, func(row scanner) (one keys.Ending, err error) {
-			var at int64
-			err = row.Scan(&one.KeyID, &at)
-			one.At = fromMillis(at)
+			err = row.Scan(&one.KeyID, asMillis(&one.At))
 			return one, err
 		})
 		all = append(all, found...)

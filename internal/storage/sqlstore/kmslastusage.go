@@ -2,13 +2,11 @@ package sqlstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
-	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/storage/events"
 )
@@ -58,9 +56,7 @@ func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope) (map[string]ke
 	_, err = collect(rows, err, func(row scanner) (struct{}, error) {
 		var id string
 		var last keys.LastUse
-		var used int64
-		err := row.Scan(&id, &last.Operation, &used, &last.EventID, &last.RequestID)
-		last.Time = fromMillis(used)
+		err := row.Scan(&id, &last.Operation, asMillis(&last.Time), &last.EventID, &last.RequestID)
 		all[id] = last
 		return struct{}{}, err
 	})
@@ -77,12 +73,5 @@ func (s *kmsStore) AwaitUses(ctx context.Context) (lost time.Time, err error) {
 	if err := s.db.events.AwaitDelivery(ctx); err != nil {
 		return lost, err
 	}
-	text, err := s.db.Setting(ctx, lostUsesSetting)
-	if errors.Is(err, fault.ErrNotFound) {
-		return lost, nil
-	}
-	if err != nil {
-		return lost, err
-	}
-	return time.Parse(time.RFC3339, string(text))
+	return s.db.timeSetting(ctx, lostUsesSetting)
 }

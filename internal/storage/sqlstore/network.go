@@ -36,10 +36,7 @@ func (s networks) Regions(ctx context.Context, account string) ([]string, error)
 	rows, err := s.db.read.QueryContext(ctx, `SELECT region FROM kms_key_count WHERE account = ?1 AND keys > 0
 		UNION SELECT region FROM key_store WHERE account = ?1 UNION SELECT region FROM cluster WHERE account = ?1
 		UNION SELECT region FROM backup WHERE account = ?1 UNION SELECT region FROM vpc WHERE account = ?1`, account)
-	return collect(rows, err, func(row scanner) (region string, err error) {
-		err = row.Scan(&region)
-		return region, err
-	})
+	return collect(rows, err, scanValue[string])
 }
 
 func (s networks) ManagedInterfaces(ctx context.Context, requester string) ([]*network.Interface, error) {
@@ -143,10 +140,8 @@ func scanGroup(row scanner) (*network.Group, error) {
 
 func scanInterface(row scanner) (*network.Interface, error) {
 	var i network.Interface
-	var created int64
 	err := row.Scan(&i.Scope.Account, &i.Scope.Region, &i.ID, &i.Version, &i.VpcID, &i.SubnetID, &i.Zone, (*address)(&i.Address), &i.MAC,
-		asJSON(&i.Groups), &i.Description, &i.Requester, &i.SourceDestCheck, &i.ClientToken, &created, asJSON(&i.Tags))
-	i.Created = fromMillis(created)
+		asJSON(&i.Groups), &i.Description, &i.Requester, &i.SourceDestCheck, &i.ClientToken, asMillis(&i.Created), asJSON(&i.Tags))
 	return &i, err
 }
 

@@ -36,7 +36,7 @@ func (db *DB) LeavesPieces() bool { return db.pieces }
 // markedTables returns the table of keys first, so that a failure with the much larger backups does not delay its purge.
 func markedTables(ctx context.Context, from queryer) ([]string, error) {
 	rows, err := from.QueryContext(ctx, `SELECT DISTINCT source FROM remains ORDER BY source DESC`)
-	return collect(rows, err, func(row scanner) (table string, err error) { return table, row.Scan(&table) })
+	return collect(rows, err, scanValue[string])
 }
 
 // Purge removes the key material that has been deleted so far from the database's files. Other changes may have to wait for it.

@@ -26,10 +26,8 @@ func (s refusals) AddRefusals(ctx context.Context, all []iamtoolbox.Refusal) err
 }
 
 func (s refusals) Refusal(ctx context.Context, id string) (r iamtoolbox.Refusal, err error) {
-	var refused int64
 	err = s.db.read.QueryRowContext(ctx, `SELECT id, account, refused_ms, explanation FROM refusal WHERE id = ?`, id).
-		Scan(&r.ID, &r.Account, &refused, &r.Explanation)
-	r.Time = fromMillis(refused)
+		Scan(&r.ID, &r.Account, asMillis(&r.Time), &r.Explanation)
 	return r, asNotFound(err)
 }
 

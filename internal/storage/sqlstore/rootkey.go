@@ -242,7 +242,7 @@ func (db *DB) awaitTransactions(ctx context.Context, query string) error {
 	}
 	list := func() ([]string, error) {
 		rows, err := db.read.QueryContext(ctx, query)
-		return collect(rows, err, func(row scanner) (id string, err error) { return id, row.Scan(&id) })
+		return collect(rows, err, scanValue[string])
 	}
 	earlier, err := list()
 	for err == nil && len(earlier) > 0 {

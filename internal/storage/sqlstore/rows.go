@@ -37,6 +37,12 @@ func collect[T any](rows *sql.Rows, err error, scan func(scanner) (T, error)) (a
 	return all, rows.Err()
 }
 
+// scanValue reads a row of one column.
+func scanValue[T any](row scanner) (value T, err error) {
+	err = row.Scan(&value)
+	return value, err
+}
+
 // damaged is fault.ErrDamaged with the text of its cause.
 type damaged struct{ error }
 

@@ -143,8 +143,13 @@ func (t transaction) NoteKnownSecret(since time.Time) error {
 }
 
 // KnownSecretsSince returns when the installation got its first secret that people know, or zero.
-func (db *DB) KnownSecretsSince(ctx context.Context) (since time.Time, err error) {
-	text, err := db.Setting(ctx, knownSecretsSetting)
+func (db *DB) KnownSecretsSince(ctx context.Context) (time.Time, error) {
+	return db.timeSetting(ctx, knownSecretsSetting)
+}
+
+// timeSetting returns the time in a setting, or zero if the setting is missing.
+func (db *DB) timeSetting(ctx context.Context, name string) (since time.Time, err error) {
+	text, err := db.Setting(ctx, name)
 	if errors.Is(err, fault.ErrNotFound) {
 		return since, nil
 	}

@@ -120,9 +120,7 @@ func scanSegment(row scanner) (*cloudtrail.Segment, error) { return scanSegmentA
 // scanSegmentAnd also scans the columns that follow segmentColumns.
 func scanSegmentAnd(row scanner, more ...any) (*cloudtrail.Segment, error) {
 	var s cloudtrail.Segment
-	var first, last int64
-	err := row.Scan(append([]any{&s.Seq, &s.Scope.Account, &s.Scope.Region, &first, &last, &s.Count, &s.File, &s.IDs, &s.Data}, more...)...)
-	s.First, s.Last = fromMillis(first), fromMillis(last)
+	err := row.Scan(append([]any{&s.Seq, &s.Scope.Account, &s.Scope.Region, asMillis(&s.First), asMillis(&s.Last), &s.Count, &s.File, &s.IDs, &s.Data}, more...)...)
 	return &s, err
 }
 

@@ -120,10 +120,8 @@ const selectFile = `SELECT seq, account, region, kind, path, start_ms, end_ms, d
 
 func scanFile(row scanner) (*cloudtrail.File, error) {
 	var f cloudtrail.File
-	var start, end, oldest, newest int64
-	err := row.Scan(&f.Seq, &f.Scope.Account, &f.Scope.Region, &f.Kind, &f.Path, &start, &end, &f.Digest, &f.Written,
-		&f.Hash, &f.FileHash, &oldest, &newest, &f.Signature)
-	f.Start, f.End, f.Oldest, f.Newest = fromMillis(start), fromMillis(end), fromMillis(oldest), fromMillis(newest)
+	err := row.Scan(&f.Seq, &f.Scope.Account, &f.Scope.Region, &f.Kind, &f.Path, asMillis(&f.Start), asMillis(&f.End), &f.Digest, &f.Written,
+		&f.Hash, &f.FileHash, asMillis(&f.Oldest), asMillis(&f.Newest), &f.Signature)
 	return &f, err
 }
 
@@ -192,9 +190,7 @@ const undigested = `SELECT account, region, MIN(oldest_ms), MIN(end_ms) FROM tra
 func (t Trail) Undigested(ctx context.Context) ([]cloudtrail.Undigested, error) {
 	rows, err := t.read.QueryContext(ctx, undigested)
 	return collect(rows, err, func(row scanner) (u cloudtrail.Undigested, err error) {
-		var event, delivered int64
-		err = row.Scan(&u.Scope.Account, &u.Scope.Region, &event, &delivered)
-		u.Event, u.Delivered = fromMillis(event), fromMillis(delivered)
+		err = row.Scan(&u.Scope.Account, &u.Scope.Region, asMillis(&u.Event), asMillis(&u.Delivered))
 		return u, err
 	})
 }
@@ -209,10 +205,7 @@ const trailAccounts = `WITH RECURSIVE found (account) AS (
 // Accounts implements cloudtrail.Store.
 func (t Trail) Accounts(ctx context.Context) ([]string, error) {
 	rows, err := t.read.QueryContext(ctx, trailAccounts)
-	return collect(rows, err, func(row scanner) (account string, err error) {
-		err = row.Scan(&account)
-		return account, err
-	})
+	return collect(rows, err, scanValue[string])
 }
 
 // filePage is the number of files that are read at once.

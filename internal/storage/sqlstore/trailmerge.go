@@ -42,7 +42,7 @@ func (t Trail) Small(ctx context.Context, before time.Time) ([]*cloudtrail.Segme
 		return nil, err
 	}
 	rows, err = t.read.QueryContext(ctx, successors, file, account, region, small[0].Seq, len(small))
-	all, err := collect(rows, err, func(row scanner) (seq int64, err error) { return seq, row.Scan(&seq) })
+	all, err := collect(rows, err, scanValue[int64])
 	n := 0 // of those without another between them, so that the file's records keep their order
 	for n < min(len(all), len(small)) && all[n] == small[n].Seq {
 		n++

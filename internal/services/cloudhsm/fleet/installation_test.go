@@ -49,6 +49,8 @@ var scope = arn.Scope{Account: "111122223333", Region: "us-east-1"}
 // clearSealer does not encrypt. The package of the root key has its own tests.
 type clearSealer struct{}
 
+func (clearSealer) Derive(string) secret.Bytes { panic("the service derives no key") }
+
 func (clearSealer) Seal(_ string, plaintext []byte) ([]byte, error) {
 	return slices.Clone(plaintext), nil
 }

@@ -246,12 +246,17 @@ var (
 	}
 )
 
+// ownOperations returns the cryptographic operations that a key supports.
+func ownOperations(k *keys.Key) []types.GrantOperation {
+	if k.Spec == types.KeySpecSymmetricDefault {
+		return symmetricOperations
+	}
+	return usageOperations[k.Usage]
+}
+
 // checkGrantKey checks that k supports the operations and constraints of the grant.
 func checkGrantKey(k *keys.Key, g *keys.Grant) error {
-	own := usageOperations[k.Usage]
-	if k.Spec == types.KeySpecSymmetricDefault {
-		own = symmetricOperations
-	}
+	own := ownOperations(k)
 	for _, o := range g.Operations {
 		if !slices.Contains(anyKeysOperations, o) && !slices.Contains(own, o) {
 			return exception.Invalid("The grant operation %s is not supported for a KMS key with key spec %s and key usage %s.", o, k.Spec, k.Usage)

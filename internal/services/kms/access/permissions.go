@@ -62,10 +62,7 @@ func (s *Service) Permissions(ctx context.Context, p *policy.Principal, k *keys.
 
 // actionsOn returns the actions that a key supports, sorted. RetireGrant is not among them, because it acts on a grant.
 func actionsOn(k *keys.Key) []string {
-	own := usageOperations[k.Usage]
-	if k.Spec == types.KeySpecSymmetricDefault {
-		own = symmetricOperations
-	}
+	own := ownOperations(k)
 	others := slices.Concat(slices.Collect(maps.Values(usageOperations))...)
 	others = append(others, symmetricOperations...)
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(fullNames())), func(action string) bool {

@@ -14,20 +14,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/memory"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/xaes"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/keyspec"
 )
-
-// RootKey encrypts the material of keys in the default store. Package rootkey implements it.
-type RootKey interface {
-	// Seal encrypts plaintext for a purpose. Open fails for any other purpose.
-	Seal(purpose string, plaintext []byte) ([]byte, error)
-	Open(purpose string, sealed []byte) ([]byte, error)
-	// Derive returns a 32-byte key that depends only on the root key and the purpose.
-	Derive(purpose string) secret.Bytes
-}
 
 // Limits of the cache of ciphers. Without it, decrypting a key's material takes some microseconds.
 const (
@@ -46,7 +38,7 @@ type DefaultStore struct {
 	// NewWrappingKey generates the key of an import token. Tests replace it to share these slow keys.
 	NewWrappingKey func(bits int) (*rsa.PrivateKey, error)
 
-	root    RootKey
+	root    rootkey.Key
 	idKey   secret.Bytes // key of the MAC that yields material IDs, so that an ID does not help to guess the material
 	ciphers *keys.Cache[string, owned[cipher.AEAD]]
 	keys    *keys.Cache[string, owned[*keyspec.Key]]
@@ -56,7 +48,7 @@ type DefaultStore struct {
 }
 
 // NewDefaultStore returns a DefaultStore that uses root.
-func NewDefaultStore(root RootKey) *DefaultStore {
+func NewDefaultStore(root rootkey.Key) *DefaultStore {
 	return &DefaultStore{
 		NewWrappingKey: func(bits int) (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, bits) },
 
