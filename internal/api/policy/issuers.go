@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -134,12 +135,7 @@ func (i sharedIssuer) isControlledBy(conditions []Condition) bool {
 			scoped[operator] = (others || !found) && !slices.ContainsFunc(c.Values, i.isScopedToAll)
 		}
 	}
-	for _, ok := range scoped {
-		if ok {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(slices.Collect(maps.Values(scoped)), true)
 }
 
 // requiresText reports whether c has one of the operators that IAM accepts for the required keys.

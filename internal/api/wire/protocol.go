@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -255,10 +256,7 @@ func (q query) otherVersion(x *exchange, name string) *fault.Error {
 	if q.EC2 {
 		return fault.New("InvalidAction", "The action %s is not valid for this web service.", name)
 	}
-	version := x.form.Get("Version")
-	if version == "" {
-		version = "NO_VERSION_SPECIFIED"
-	}
+	version := cmp.Or(x.form.Get("Version"), "NO_VERSION_SPECIFIED")
 	return fault.New("InvalidAction", "Could not find operation %s for version %s", name, version)
 }
 

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -78,9 +79,7 @@ func (p restJSON) operation(x *exchange, r *http.Request) (string, error) {
 		return "", fault.New("ValidationException", "The query string contains a syntax error.")
 	}
 	name, found := p.match(r.URL.Path)
-	for parameter, values := range found {
-		query[parameter] = values
-	}
+	maps.Copy(query, found)
 	x.form = query
 	return name, nil
 }

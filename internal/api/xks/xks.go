@@ -5,6 +5,7 @@ package xks
 import (
 	"crypto/sha256"
 	"regexp"
+	"slices"
 )
 
 // Names in requests.
@@ -97,12 +98,7 @@ const (
 
 // Usable reports whether a key manager is active or degraded.
 func (h Health) Usable() bool {
-	for _, m := range h.Managers {
-		if m.Status == Active || m.Status == Degraded {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(h.Managers, func(m KeyManager) bool { return m.Status == Active || m.Status == Degraded })
 }
 
 // KeyMetadata is the answer to GetKeyMetadata.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -44,12 +45,8 @@ func (s situation) backupDone() bool {
 	if !s.cluster.Serving() || !s.cluster.backupPending() {
 		return true
 	}
-	for _, h := range s.cluster.Hsms {
-		if h.Member && h.InStep && !s.health[h.ID].FolderGone {
-			return false
-		}
-	}
-	return true
+	mayMakeIt := func(h Hsm) bool { return h.Member && h.InStep && !s.health[h.ID].FolderGone }
+	return !slices.ContainsFunc(s.cluster.Hsms, mayMakeIt)
 }
 
 // requestBackup makes a backup due.

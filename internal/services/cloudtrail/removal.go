@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -168,11 +169,7 @@ func (s *Service) oldest(ctx context.Context, after int64) (int64, error) {
 		}
 		return nil
 	})
-	days := make([]int64, 0, len(newest))
-	for _, seq := range newest {
-		days = append(days, seq)
-	}
-	slices.Sort(days)
+	days := slices.Sorted(maps.Values(newest))
 	if old := len(days) - 1 - s.config.Days; err == nil && old > 0 { // the last one is today
 		return days[old-1], nil
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -201,10 +202,7 @@ func (b *builder) finish() (_ *Segment, err error) {
 }
 
 func (b *builder) sortedTerms() []int64 {
-	all := make([]int64, 0, len(b.terms))
-	for t := range b.terms {
-		all = append(all, t)
-	}
+	all := slices.AppendSeq(make([]int64, 0, len(b.terms)), maps.Keys(b.terms))
 	slices.Sort(all)
 	return all
 }

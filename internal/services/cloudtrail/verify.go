@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -136,14 +137,9 @@ func (v *verifier) walk() error {
 }
 
 func (v *verifier) scopes() []arn.Scope {
-	var all []arn.Scope
-	for scope := range v.digests {
-		all = append(all, scope)
-	}
-	slices.SortFunc(all, func(a, b arn.Scope) int {
+	return slices.SortedFunc(maps.Keys(v.digests), func(a, b arn.Scope) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Region, b.Region))
 	})
-	return all
 }
 
 func (v *verifier) readKnown(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -103,10 +104,7 @@ type ManagedPolicy struct {
 
 // ARN returns the policy's ARN.
 func (p *ManagedPolicy) ARN() string {
-	account := p.Account
-	if account == "" {
-		account = "aws"
-	}
+	account := cmp.Or(p.Account, "aws")
 	return arn.IAM(account, "policy"+p.Path+p.Name)
 }
 

@@ -3,6 +3,7 @@ package identity
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -177,9 +178,7 @@ func federate(p *policy.Principal, t *Session) {
 
 // addSession adds the condition keys of a session. Session tags override role or user tags with the same key.
 func addSession(p *policy.Principal, t *Session) {
-	for key, values := range tagContext(t.Tags) {
-		p.Context[key] = values
-	}
+	maps.Copy(p.Context, tagContext(t.Tags))
 	for key, values := range t.Claims {
 		p.Context[strings.ToLower(key)] = values
 	}

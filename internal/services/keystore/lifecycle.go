@@ -46,11 +46,9 @@ func (m *Manager) disconnectCustomKeyStore(ctx context.Context, call *operation.
 		return nil, err
 	}
 	if e := m.entry(id); e != nil && e.tornDown != nil {
-		timer := time.NewTimer(m.timing.Teardown)
-		defer timer.Stop()
 		select {
 		case <-e.tornDown:
-		case <-timer.C:
+		case <-time.After(m.timing.Teardown):
 		case <-ctx.Done():
 		}
 	}

@@ -341,12 +341,10 @@ func (l *link) ready(ctx context.Context) (Pool, error) {
 		return l.pool, l.awaitTurn(ctx, l.refusal)
 	default:
 	}
-	timer := time.NewTimer(l.m.timing.Restore - time.Since(l.began))
-	defer timer.Stop()
 	select {
 	case <-l.settled:
 		return l.pool, l.awaitTurn(ctx, l.refusal)
-	case <-timer.C:
+	case <-time.After(l.m.timing.Restore - time.Since(l.began)):
 	case <-l.ended:
 	case <-ctx.Done():
 		return nil, ctx.Err()

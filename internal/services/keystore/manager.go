@@ -193,9 +193,7 @@ func New(c Config) *Manager {
 	if m.keysChanged == nil {
 		m.keysChanged = func() {}
 	}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
-	}
+	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	m.life, m.stop = context.WithCancel(context.Background())
 	if m.shared == nil {
 		m.leading = m.life

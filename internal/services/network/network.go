@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	cryptorand "crypto/rand"
 	"encoding/hex"
@@ -55,9 +56,7 @@ func New(c Config) *Service {
 	if s.defaultBlock == nil {
 		s.defaultBlock = func() netip.Prefix { return awsBlock }
 	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
+	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	return s
 }
 

@@ -276,10 +276,8 @@ func (r *Recorder) yield() {
 
 // gather waits for relaxedBatchDelay or Close.
 func (r *Recorder) gather() {
-	timer := time.NewTimer(relaxedBatchDelay)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(relaxedBatchDelay):
 	case <-r.closing:
 	}
 }

@@ -26,9 +26,7 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	if config.ConnectTimeout == 0 {
-		config.ConnectTimeout = defaultConnectTime
-	}
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, defaultConnectTime)
 	if config.ValidateConnect == nil && len(eachServer(config)) > 1 {
 		config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}

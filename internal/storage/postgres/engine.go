@@ -83,9 +83,8 @@ func (e engine) Close() error { return e.lock.release() }
 
 // sqlState returns the code of an error that the server reported, or "" for other errors.
 func sqlState(err error) string {
-	var e *pgconn.PgError
-	if !errors.As(err, &e) {
-		return ""
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
 	}
-	return e.Code
+	return ""
 }

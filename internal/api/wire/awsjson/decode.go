@@ -69,8 +69,7 @@ func (m conversionError) Error() string { return string(m) }
 
 // clientMessage returns the message for the client. Like AWS, it is empty for malformed JSON and names a wrong type.
 func clientMessage(err error) string {
-	var own conversionError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[conversionError](err); ok {
 		return string(own)
 	}
 	var s *json.SemanticError
@@ -129,12 +128,10 @@ func kindName(t reflect.Type) string {
 
 // withoutValues returns an error for the log that gives err's position but no value, which may be a secret.
 func withoutValues(err error) error {
-	var semantic *json.SemanticError
-	if errors.As(err, &semantic) {
+	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
 		return fmt.Errorf("json: unfit value of kind %v at offset %d", semantic.JSONKind, semantic.ByteOffset)
 	}
-	var syntactic *jsontext.SyntacticError
-	if errors.As(err, &syntactic) {
+	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		return fmt.Errorf("json: malformed at offset %d", syntactic.ByteOffset)
 	}
 	return errors.New("json: malformed")

@@ -11,6 +11,7 @@
 package awsquery
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"net/url"
@@ -123,10 +124,7 @@ func (p *parameters) structure(v reflect.Value, path string) error {
 // child finds the parameter of a field. Names are case-sensitive. The one exception is PolicyArns.member.1.arn of STS,
 // whose field in the SDK is Arn.
 func (p *parameters) child(f reflect.StructField) (string, *parameters) {
-	name := f.Tag.Get("query")
-	if name == "" {
-		name = f.Name
-	}
+	name := cmp.Or(f.Tag.Get("query"), f.Name)
 	if child := p.children[name]; child != nil || name != "Arn" {
 		return name, child
 	}

@@ -2,6 +2,7 @@ package awsquery
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/xml"
 	"fmt"
@@ -146,9 +147,7 @@ func (w *writer) structure(v reflect.Value) error {
 		if name == "-" {
 			continue
 		}
-		if name == "" {
-			name = f.Name
-		}
+		name = cmp.Or(name, f.Name)
 		if err := w.element(name, v.Field(i)); err != nil {
 			return err
 		}

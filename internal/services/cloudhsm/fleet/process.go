@@ -126,11 +126,9 @@ func (p *process) kill() {
 // stop asks the process to exit, and kills it if it does not exit in time.
 func (p *process) stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM) // an error means that it is dead already
-	timer := time.NewTimer(stopTime)
-	defer timer.Stop()
 	select {
 	case <-p.exited:
-	case <-timer.C:
+	case <-time.After(stopTime):
 		p.kill()
 	}
 }

@@ -2,6 +2,7 @@ package sts
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -230,10 +231,7 @@ func (m *matcher) revocations() []identity.Revocation {
 		return []identity.Revocation{{Target: m.RoleID}}
 	}
 	all := []identity.Revocation{{Name: strings.ToLower(m.Person), Target: strings.ToLower(m.Provider)}}
-	for subject := range m.subjects {
-		all = append(all, subject)
-	}
-	return all
+	return slices.AppendSeq(all, maps.Keys(m.subjects))
 }
 
 // Readmit accepts the tokens that a revoked person gets from now on. It returns the time up to which tokens remain refused.

@@ -300,9 +300,7 @@ func (q *Request) addConstraints(g *keys.Grant) {
 		if pairs != nil {
 			constraints = append(constraints, name)
 		}
-		for k, v := range pairs {
-			q.EncryptionContext[k] = v
-		}
+		maps.Copy(q.EncryptionContext, pairs)
 	}
 	if slices.Sort(constraints); constraints != nil {
 		q.add("kms:grantconstrainttype", constraints...)

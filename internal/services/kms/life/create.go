@@ -133,24 +133,16 @@ type Properties struct {
 
 // newProperties checks the parameters that depend on each other (AWS KMS API Reference, CreateKey).
 func newProperties(in *kms.CreateKeyInput) (Properties, error) {
-	w := Properties{in.KeySpec, in.KeyUsage, in.Origin, aws.ToBool(in.MultiRegion)}
-	if w.Spec == "" {
-		w.Spec = types.KeySpec(in.CustomerMasterKeySpec)
-	}
-	if w.Spec == "" {
-		w.Spec = types.KeySpecSymmetricDefault
-	}
-	usageGiven := w.Usage != ""
-	if !usageGiven {
-		w.Usage = types.KeyUsageTypeEncryptDecrypt
-	}
-	if w.Origin == "" {
-		w.Origin = types.OriginTypeAwsKms
+	w := Properties{
+		Spec:        cmp.Or(in.KeySpec, types.KeySpec(in.CustomerMasterKeySpec), types.KeySpecSymmetricDefault),
+		Usage:       cmp.Or(in.KeyUsage, types.KeyUsageTypeEncryptDecrypt),
+		Origin:      cmp.Or(in.Origin, types.OriginTypeAwsKms),
+		MultiRegion: aws.ToBool(in.MultiRegion),
 	}
 	switch {
 	case in.KeySpec != "" && in.CustomerMasterKeySpec != "":
 		return w, exception.Invalid("You cannot specify KeySpec and CustomerMasterKeySpec in the same request. CustomerMasterKeySpec is deprecated.")
-	case w.Spec != types.KeySpecSymmetricDefault && !usageGiven:
+	case w.Spec != types.KeySpecSymmetricDefault && in.KeyUsage == "":
 		return w, exception.Invalid("You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.")
 	case !keyspec.Compatible(w.Spec, w.Usage):
 		return w, exception.Invalid("KeyUsage %s is not compatible with KeySpec %s", w.Usage, w.Spec)

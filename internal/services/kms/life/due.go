@@ -33,13 +33,11 @@ func (s *Service) Run(ctx context.Context) {
 		if err = errors.Join(err, unlogged, later); err != nil && ctx.Err() == nil {
 			s.Log.Error("background key maintenance failed", "error", err)
 		}
-		next := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
-		case <-next.C:
+		case <-time.After(pause):
 		case <-s.Woken:
 		}
-		next.Stop()
 		if ctx.Err() != nil {
 			return
 		}

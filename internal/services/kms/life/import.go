@@ -59,9 +59,7 @@ func (s *Service) ImportKeyMaterial(
 	ctx context.Context, call *operation.Call, in *kms.ImportKeyMaterialInput,
 ) (*kms.ImportKeyMaterialOutput, error) {
 	sent := importConditions(in)
-	if in.ExpirationModel == "" {
-		in.ExpirationModel = types.ExpirationModelTypeKeyMaterialExpires
-	}
+	in.ExpirationModel = cmp.Or(in.ExpirationModel, types.ExpirationModelTypeKeyMaterialExpires)
 	logImport(call, in)
 	if err := checkImport(s.Now(), in); err != nil {
 		return nil, err

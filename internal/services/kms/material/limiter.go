@@ -75,14 +75,12 @@ func (l *limiter) acquire(ctx context.Context) error {
 func (l *limiter) awaitSlot(ctx context.Context) error {
 	l.waiting.Add(1)
 	defer l.waiting.Add(-1)
-	patience := time.NewTimer(maxWait)
-	defer patience.Stop()
 	select {
 	case l.slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-patience.C:
+	case <-time.After(maxWait):
 		return operation.Queued
 	}
 }
