@@ -73,8 +73,6 @@ type Row struct {
 	Unsigned bool
 	// Current is set if the answer contains records that services cache, and must include what other processes have just changed.
 	Current bool
-	// Outlasts is set if the operation is also served in grace: from caches alone, during an outage of the database. It must change nothing.
-	Outlasts bool
 	// WhileClosed is set if the operation is also served while the installation is closed.
 	WhileClosed bool
 	// Resources returns the resources of a call from its validated input. Nil stands for "*".
@@ -100,12 +98,6 @@ func (r Row) WithOwnAuthorization() Row {
 // WithoutSignature returns a copy of r with Unsigned and OwnAuthorization set.
 func (r Row) WithoutSignature() Row {
 	r.Unsigned, r.OwnAuthorization = true, true
-	return r
-}
-
-// Outlasting returns a copy of r with Outlasts set.
-func (r Row) Outlasting() Row {
-	r.Outlasts = true
 	return r
 }
 

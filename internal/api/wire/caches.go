@@ -16,7 +16,7 @@ import (
 type Caches interface {
 	// Fresh returns an error if the caches are too old to decide a request.
 	Fresh(context.Context) error
-	// InGrace reports whether the caches are too old, but may still decide the operations with Row.Outlasts.
+	// InGrace reports whether the caches are too old, but may still decide the calls of operation.ServedInGrace.
 	InGrace() bool
 	// GraceLeft returns the time until they may decide none. It is zero without a grace.
 	GraceLeft() time.Duration
@@ -53,7 +53,7 @@ func (x *exchange) needsDatabase(err error) bool {
 	case !x.inGrace:
 		return false
 	case err == nil:
-		return !x.row.Outlasts
+		return !operation.ServedInGrace(x.row.action)
 	default:
 		return errors.Is(err, sigv4.ErrUnknownKey) || x.fault(err).HTTPStatus() >= http.StatusInternalServerError
 	}
@@ -80,14 +80,14 @@ func (x *exchange) context(r *http.Request) context.Context {
 }
 
 // catchUp brings the caches up to date for a call that shows records. Otherwise a client would not see its own change if a load balancer
-// sends its next request to another process. A call that outlasts outages goes on without that, also before the grace begins.
+// sends its next request to another process. A call that a grace serves goes on without that, also before the grace begins.
 func (h *Handler) catchUp(ctx context.Context, x *exchange) error {
 	caches := h.config.Caches
 	if caches == nil || !x.row.Current || x.inGrace {
 		return nil
 	}
 	err := caches.CatchUp(ctx)
-	if err != nil && x.row.Outlasts && caches.GraceLeft() > 0 {
+	if err != nil && operation.ServedInGrace(x.row.action) && caches.GraceLeft() > 0 {
 		x.inGrace = caches.InGrace()
 		return nil
 	}

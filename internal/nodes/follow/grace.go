@@ -14,5 +14,5 @@ func (f *Follower) GraceLeft() time.Duration {
 	return max(0, f.config.Grace-f.Age())
 }
 
-// InGrace reports whether the caches are older than MaxAge, but may still decide cryptographic calls.
+// InGrace reports whether the caches are older than MaxAge, but may still decide the calls of operation.ServedInGrace.
 func (f *Follower) InGrace() bool { return f.GraceLeft() > 0 && f.Age() >= MaxAge }

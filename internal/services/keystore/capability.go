@@ -14,7 +14,7 @@ func (c *Cluster) capability() capability {
 	switch {
 	case !c.Serving || len(c.Hsms) == 0:
 		return unusable
-	case c.zones() < 2:
+	case !c.canCreateKeys():
 		return useOnly
 	default:
 		return unrestricted

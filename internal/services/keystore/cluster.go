@@ -13,15 +13,6 @@ import (
 	"keyward/internal/base/usertext"
 )
 
-// zones returns the number of Availability Zones with active HSMs.
-func (c *Cluster) zones() int {
-	seen := make(map[string]bool)
-	for _, h := range c.Hsms {
-		seen[h.Zone] = true
-	}
-	return len(seen)
-}
-
 // certificate returns the parsed cluster certificate, or nil if the cluster is not initialized.
 func (c *Cluster) certificate() *x509.Certificate {
 	all, err := usertext.Certificates(c.Certificate)
@@ -62,7 +53,7 @@ func (c *clusterInfo) usable() error {
 	if err := c.checkConnectable(); err != nil {
 		return err
 	}
-	if c.zones() < 2 {
+	if !c.canCreateKeys() {
 		return misconfigured(needTwoHsms)
 	}
 	return nil

@@ -59,7 +59,7 @@ func (m *Manager) Admit(ctx context.Context, scope arn.Scope, storeID string) er
 	if err != nil {
 		return err
 	}
-	if c.zones() < 2 {
+	if !c.canCreateKeys() {
 		return misconfigured(needTwoHsms)
 	}
 	return nil
@@ -101,7 +101,7 @@ func (m *Manager) Generate(ctx context.Context, k *keys.Key) (keys.MaterialRecor
 		return keys.MaterialRecord{}, fmt.Errorf("recording the backing key of %s: %w", k.ARN(), err)
 	}
 	_, err = pool.GenerateKey(ctx, hsmproto.GenerateKeyRequest{
-		Label: k.ARN(), ID: id, Length: 32, Set: attributes, MinHsms: 2,
+		Label: k.ARN(), ID: id, Length: 32, Set: attributes, MinHsms: hsmsOfNewKey,
 	})
 	if err != nil {
 		m.generationFailed(ctx, pool, k.StoreID, id, err)

@@ -82,7 +82,6 @@ const (
 	needSubnets = "The CloudHSM cluster must be configured with private subnets in at least two different Availability Zones in the Region."
 	needRules   = "The security group for the cluster must include inbound rules and outbound rules that allow TCP traffic on ports 2223-2225. " +
 		"The Source in the inbound rules and the Destination in the outbound rules must match the security group ID."
-	needTwoHsms = "The CloudHSM cluster must have at least two active HSMs, each in a different Availability Zone."
 )
 
 func invalid(format string, args ...any) error {

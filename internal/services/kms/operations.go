@@ -14,9 +14,9 @@ func (s *Service) API() operation.Service {
 		Target:      "TrentService",
 		EventSource: "kms.amazonaws.com",
 		Admit:       s.requests.Admit,
-		Rows: setAuthorization(append(setOutlasts(s.cryptography()), setCurrent(
+		Rows: setAuthorization(append(s.cryptography(), setCurrent(
 			operation.Write("CreateKey", s.Life.CreateKey).WithMask(s.maskTags),
-			operation.Read("DescribeKey", s.Catalog.DescribeKey, "KeyId").Outlasting(),
+			operation.Read("DescribeKey", s.Catalog.DescribeKey, "KeyId"),
 			operation.Read("GetKeyLastUsage", s.Catalog.GetKeyLastUsage, "KeyId"),
 			operation.Read("ListKeys", s.Catalog.ListKeys, "Limit", "Marker", "ResourceOwners"),
 			operation.Write("EnableKey", s.Life.EnableKey, "KeyId"),
@@ -62,7 +62,7 @@ func (s *Service) API() operation.Service {
 }
 
 // cryptography returns the rows of the operations that use keys. Events include the same request members as in
-// CloudTrail, and never data.
+// CloudTrail, and never data. A grace serves them all, see operation.ServedInGrace.
 func (s *Service) cryptography() []operation.Row {
 	return []operation.Row{
 		operation.Read("Encrypt", s.Use.Encrypt, "KeyId", "EncryptionContext", "DryRun"),
@@ -87,14 +87,6 @@ func (s *Service) cryptography() []operation.Row {
 		operation.Read("Encapsulate", s.Use.Encapsulate, "KeyId", "EncapsulationAlgorithm", "DryRun"),
 		operation.Read("Decapsulate", s.Use.Decapsulate, "KeyId", "EncapsulationAlgorithm", "DryRun"),
 	}
-}
-
-// setOutlasts sets Row.Outlasts for all rows.
-func setOutlasts(rows []operation.Row) []operation.Row {
-	for i := range rows {
-		rows[i].Outlasts = true
-	}
-	return rows
 }
 
 // setCurrent sets Row.Current for rows that show records.

@@ -148,10 +148,7 @@ func (s *service) authenticate(ctx context.Context, c *operation.Call, provider 
 	if err != nil {
 		return nil, nil, err
 	}
-	in.Holder, in.Ends = p.Holder(), now.Add(p.Longest)
-	if who.RefreshToken.Empty() {
-		in.Ends = now.Add(min(p.Longest, unrenewedLifetime))
-	}
+	in.Holder, in.Ends = p.Holder(), now.Add(in.lifetime(p))
 	return in, p, nil
 }
 

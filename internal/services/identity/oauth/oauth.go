@@ -9,11 +9,12 @@
 //	POST /v1/sessions/confirmation  gives the program a code
 //	POST /v1/token                  exchanges the code, and later a refresh token, for a session (token.go, renewal.go, dpop.go)
 //	POST /v1/revoke                 ends the sign-in
+//
+// lifetime.go says how long a sign-in and its sessions last.
 package oauth
 
 import (
 	"net/http"
-	"time"
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/quota"
@@ -39,19 +40,6 @@ const (
 	SameDevice  = "arn:aws:signin:::devtools/same-device"
 	CrossDevice = "arn:aws:signin:::devtools/cross-device"
 	Console     = "arn:aws:signin:::console/keyward"
-)
-
-// HourScope asks for sessions of an hour. A credential_process needs them, because botocore starts it for each call in a session's last 15 minutes.
-const HourScope = "keyward:hour"
-
-// Lifetimes of the stages of a sign-in. sts.Person.Longest limits the whole.
-const (
-	attemptLifetime  = 15 * time.Minute // at the provider
-	questionLifetime = 10 * time.Minute
-	codeLifetime     = 5 * time.Minute
-	sessionLifetime  = 15 * time.Minute // AWS Sign-In API Reference, CreateOAuth2Token
-	// unrenewedLifetime limits a sign-in whose provider cannot be asked again, because it has issued no refresh token.
-	unrenewedLifetime = time.Hour
 )
 
 // service has the operations.

@@ -164,14 +164,7 @@ func (s *service) open(ctx context.Context, c *operation.Call, in *signIn, with 
 	if err != nil {
 		return sts.Session{}, err
 	}
-	limit := sessionLifetime
-	if in.Request.Hour {
-		limit = time.Hour
-	}
-	limit = min(limit, in.Ends.Sub(s.identity.Now()))
-	if in.Request.Client == Console {
-		limit = p.Longest
-	}
+	limit := in.sessionLimit(p, s.identity.Now())
 	if limit < shortestSession {
 		return sts.Session{}, errEnded
 	}
@@ -183,9 +176,6 @@ func (s *service) open(ctx context.Context, c *operation.Call, in *signIn, with 
 		return with(tx, present)
 	})
 }
-
-// shortestSession ends a sign-in a little early, so that no session has expired when it arrives.
-const shortestSession = 10 * time.Second
 
 func (s *service) output(session sts.Session, refreshToken string) tokenOutput {
 	return tokenOutput{

@@ -1,5 +1,6 @@
 // Package signin has the rules by which people sign in through an OpenID Connect provider: the provider's settings, the name of a
 // person's session, and the statements of trust policies that give roles to groups. Package sts enforces them.
+// oauth/lifetime.go says how long a sign-in lasts.
 //
 // Most settings are tags of the provider in IAM. They allow nothing: only a role's trust policy decides who may assume it. The settings that
 // decide where codes and secrets go are in the provider's identity.Registration, which no tag overrides.

@@ -34,7 +34,7 @@ func API(i *identity.Service, tokens *oidc.Verifier) operation.Service {
 		EventSource: "sts.amazonaws.com",
 		Admit:       admitToSTS,
 		Rows: []operation.Row{
-			operation.Read("GetCallerIdentity", getCallerIdentity).WithOwnAuthorization().Outlasting(),
+			operation.Read("GetCallerIdentity", getCallerIdentity).WithOwnAuthorization(),
 			operation.Read("GetAccessKeyInfo", s.getAccessKeyInfo, "AccessKeyId"),
 			operation.Read("GetSessionToken", s.getSessionToken, "DurationSeconds").WithOwnAuthorization(),
 			operation.Read("GetFederationToken", s.getFederationToken, "Name", "Policy", "PolicyArns", "DurationSeconds", "Tags").WithResources(onFederatedUser),
