@@ -36,7 +36,7 @@ func appendMembers(buf []byte, members Members, end int) ([]byte, error) {
 		for v.Kind() == reflect.Pointer && !v.IsNil() {
 			v = v.Elem()
 		}
-		if !v.IsValid() || (nilable(v.Kind()) && v.IsNil()) {
+		if isNil := nilable(v.Kind()) && v.IsNil(); isNil || !v.IsValid() {
 			continue
 		}
 		if !first {

@@ -110,7 +110,8 @@ func (e *evaluation) resourceAccess() (closest relation, by Source) {
 // resourcePolicyCanAllow reports whether a resource policy can give the principal access, or IAM if there is no such
 // policy.
 func (e *evaluation) resourcePolicyCanAllow() bool {
-	return !e.foreign || e.principal.withoutIAMPolicies() || e.AcrossAccounts && e.attached != nil
+	shared := e.AcrossAccounts && e.attached != nil
+	return !e.foreign || e.principal.withoutIAMPolicies() || shared
 }
 
 func (e *evaluation) byResource() (closest relation, by Source) {

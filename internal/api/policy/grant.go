@@ -9,7 +9,10 @@ import (
 // policy that names the grantee. If NeedsIAM is set, it only delegates to IAM, except for RetireGrant (AWS KMS Developer Guide,
 // "Troubleshooting AWS KMS permissions").
 func (e *evaluation) grantRelation(g *Grant) relation {
-	if !e.operation(g) || !e.IgnoreConstraints && !e.constraintsMet(g) {
+	if !e.operation(g) {
+		return unrelated
+	}
+	if !e.IgnoreConstraints && !e.constraintsMet(g) {
 		return unrelated
 	}
 	is := newMatcher(g.Grantee, nil).relation(e.principal)

@@ -49,11 +49,13 @@ func (h *Handler) authorize(ctx context.Context, x *exchange, c *operation.Call,
 // identify authenticates the caller, then finds the operation. Only operations that need no signature are looked up for
 // callers that sent none.
 func (h *Handler) identify(r *http.Request, x *exchange) (*policy.Principal, arn.Scope, error) {
-	if x.service.hasUnsigned && !signed(r) || x.isWeb() {
+	unsigned := x.service.hasUnsigned && !signed(r)
+	if unsigned || x.isWeb() {
 		if len(x.request.Body) > maxUnsigned {
 			return nil, arn.Scope{}, errUnsignedTooLarge
 		}
-		if x.isWeb() || x.dispatch(r) == nil && x.row.Unsigned {
+		found := x.isWeb() || x.dispatch(r) == nil
+		if found && x.row.Unsigned {
 			return &anonymous, arn.Scope{Region: anonymousRegion}, nil
 		}
 		x.row = nil

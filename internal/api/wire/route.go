@@ -86,7 +86,8 @@ func (h *Handler) route(r *http.Request, x *exchange) error {
 		x.chosen = queryJSON{q}
 	}
 	post := r.Method == http.MethodPost && hasType(r, formType)
-	if x.service == nil || !post && r.Method != http.MethodGet || !root(r) {
+	isQuery := post || r.Method == http.MethodGet
+	if x.service == nil || !isQuery || !root(r) {
 		return errUnknownOperation
 	}
 	return nil

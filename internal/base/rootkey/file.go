@@ -238,8 +238,9 @@ func parse(data []byte) (*file, error) {
 	default:
 		return nil, fmt.Errorf("version %d of the root key file is unknown, this program reads versions up to %d", f.Version, proving)
 	}
-	isRotated := f.Version == rotated || f.Version == proving && f.Secrets != 0
-	if isRotated && (f.Secrets < 2 || f.Secrets > maxFileSize) || !isRotated && f.Secrets != 0 {
+	neverRotated := f.Secrets == 0 && f.Version != rotated
+	validRotation := f.Secrets >= 2 && f.Secrets <= maxFileSize && slices.Contains([]int{rotated, proving}, f.Version)
+	if !neverRotated && !validRotation {
 		return nil, fmt.Errorf("%w: %d secrets in version %d", ErrDamaged, f.Secrets, f.Version)
 	}
 	needsProofs := f.isSet() || slices.ContainsFunc(f.Seals, func(e entry) bool { return e.Strict })

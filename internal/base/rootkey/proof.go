@@ -56,7 +56,8 @@ func (r *Ring) Prover(proof, text []byte) (int, error) {
 	}
 	number := int(binary.BigEndian.Uint32(proof))
 	want, err := r.Prove(number, text)
-	if errors.Is(err, ErrLacksSecret) || err == nil && !hmac.Equal(proof, want) {
+	differs := err == nil && !hmac.Equal(proof, want)
+	if differs || errors.Is(err, ErrLacksSecret) {
 		return 0, nil
 	}
 	return number, err

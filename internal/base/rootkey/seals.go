@@ -179,7 +179,8 @@ func ReadPrivate(path string) (secret.Bytes, error) {
 func isPrivate(info fs.FileInfo) bool {
 	open := info.Mode().Perm() & 0o077
 	owner, ok := info.Sys().(*syscall.Stat_t)
-	return open == 0 || open == 0o040 && ok && owner.Uid == 0
+	sharedByRoot := open == 0o040 && ok && owner.Uid == 0
+	return open == 0 || sharedByRoot
 }
 
 // Passphrase returns a sealer that derives its key from a passphrase with PBKDF2-HMAC-SHA-512. saved is the content of a file or variable;

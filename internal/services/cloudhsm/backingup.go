@@ -21,7 +21,8 @@ func (c *Cluster) backupPending() bool { return c.Backup != "" || c.BackupDue }
 // needsBackup reports whether a backup must be started or finished at this time of the service's clock. A LastBackup in the future means
 // that the clock was wrong, or is wrong now.
 func (c *Cluster) needsBackup(now time.Time) bool {
-	return c.Serving() && (c.backupPending() || !now.Before(c.LastBackup.Add(backupEvery)) || now.Before(c.LastBackup))
+	due := c.backupPending() || !now.Before(c.LastBackup.Add(backupEvery)) || now.Before(c.LastBackup)
+	return c.Serving() && due
 }
 
 // backupSteps returns the step that makes a due backup. Any live HSM that holds every acknowledged write can make it.

@@ -33,7 +33,9 @@ func (d Depositor) Deposit(ctx context.Context, found *hsmproto.Inspected, read 
 	}
 	all, err := d.Store.EveryCluster(ctx)
 	n := slices.IndexFunc(all, func(c *Cluster) bool {
-		return c.ID == found.ClusterID && (c.Serving() || len(c.Hsms) == 0 && c.ClusterCertificate != "")
+		emptied := len(c.Hsms) == 0 && c.ClusterCertificate != ""
+		takesKeys := c.Serving() || emptied
+		return c.ID == found.ClusterID && takesKeys
 	})
 	if n < 0 && err != nil {
 		return false, err

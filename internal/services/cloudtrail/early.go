@@ -56,7 +56,8 @@ func (s *Service) RemoveEarly(ctx context.Context, e Early, record func(setting 
 	// Waiting events are packed, which stores the last uses of their keys. That needs space, so it ends as soon as it yields no old segment.
 	for packed := false; err == nil; {
 		var old []*Segment
-		if old, err = s.config.Store.Removable(ctx, e, pruneAtOnce); err != nil || packed && len(old) == 0 {
+		old, err = s.config.Store.Removable(ctx, e, pruneAtOnce)
+		if done := packed && len(old) == 0; done || err != nil {
 			break
 		}
 		if packed = len(old) == 0; packed {

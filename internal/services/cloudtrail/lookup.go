@@ -226,7 +226,9 @@ func (s *Service) find(ctx context.Context, q *query) ([]hit, error) {
 	if q.attribute.key == types.LookupAttributeKeyEventId {
 		if at, ok := audit.IDTime(q.attribute.value); ok && !at.Before(q.start) && !at.After(end) {
 			search.Start, search.End = at, at
-		} else if search.ID = appendIDPrefix(nil, q.attribute.value); search.ID == nil {
+		} else if prefix := appendIDPrefix(nil, q.attribute.value); prefix != nil {
+			search.ID = prefix
+		} else {
 			return nil, nil // not the ID of any event in this time
 		}
 	}
@@ -249,7 +251,11 @@ type merger struct {
 
 // add adds a segment and reports whether the merger needs another one.
 func (m *merger) add(s *Segment) (bool, error) {
-	if m.settle(s); m.full() || m.query.stop != nil && m.query.stop(s) {
+	m.settle(s)
+	if m.full() {
+		return false, nil
+	}
+	if m.query.stop != nil && m.query.stop(s) {
 		return false, nil
 	}
 	entries, err := s.entries()
@@ -292,7 +298,8 @@ func (m *merger) add(s *Segment) (bool, error) {
 // result.
 func (m *merger) settle(next *Segment) {
 	n := 0
-	for n < len(m.waiting) && !m.full() && (next == nil || m.waiting[n].ms > next.Last.UnixMilli()) {
+	isSettled := func(h hit) bool { return next == nil || h.ms > next.Last.UnixMilli() }
+	for n < len(m.waiting) && !m.full() && isSettled(m.waiting[n]) {
 		m.settled = append(m.settled, m.waiting[n])
 		n++
 	}
@@ -303,5 +310,6 @@ func (m *merger) settle(next *Segment) {
 func (m *merger) full() bool { return len(m.settled) > m.query.limit }
 
 func (q *query) covers(at position) bool {
-	return at.ms >= q.start.UnixMilli() && at.ms <= q.end.UnixMilli() && (q.after == nil || newer(*q.after, at) < 0)
+	afterToken := q.after == nil || newer(*q.after, at) < 0
+	return at.ms >= q.start.UnixMilli() && at.ms <= q.end.UnixMilli() && afterToken
 }

@@ -75,7 +75,7 @@ func (s *Service) removed(ctx context.Context) (Removed, error) {
 	if err == nil && r.Until != 0 {
 		var last []*File
 		last, err = s.digests(ctx, r.Until-1, r.Until, func(*File) bool { return true })
-		if err == nil && (len(last) == 0 || last[0].Path != r.Last) {
+		if known := len(last) > 0 && last[0].Path == r.Last; err == nil && !known {
 			err = errOtherDatabase
 		}
 	}
@@ -182,7 +182,8 @@ var errEnough = errors.New("enough files")
 // digests returns the next digests after one number and up to another that are wanted, at most removeAtOnce.
 func (s *Service) digests(ctx context.Context, after, end int64, wanted func(*File) bool) (all []*File, err error) {
 	err = s.config.Store.Files(ctx, after, func(f *File) error {
-		if f.Seq > end || len(all) == removeAtOnce || f.Kind == Digest && !f.Written {
+		unwritten := f.Kind == Digest && !f.Written
+		if f.Seq > end || len(all) == removeAtOnce || unwritten {
 			return errEnough
 		}
 		if f.Kind == Digest && wanted(f) {

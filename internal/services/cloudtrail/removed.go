@@ -154,7 +154,8 @@ func (v *verifier) forgiveRemoved() {
 		return // the numbers are the database's
 	}
 	r, err := v.readRemoved()
-	if last := v.known[r.Last]; err == nil && r.Until != 0 && (last == nil || last.Seq != r.Until) {
+	last := v.known[r.Last]
+	if known := last != nil && last.Seq == r.Until; err == nil && r.Until != 0 && !known {
 		err = errOtherDatabase
 	}
 	if err != nil {

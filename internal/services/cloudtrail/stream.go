@@ -197,7 +197,10 @@ func (r *pageReader) withMerged(outlines []*Segment, low, first, last int64) ([]
 // isComplete reports whether sorted parts, of which none is after last, have each number from first to last.
 func isComplete(parts []part, first, last int64) bool {
 	n := last - first + 1
-	return n <= 0 || n <= int64(len(parts)) && parts[int64(len(parts))-n].number == first
+	if n <= 0 {
+		return true
+	}
+	return n <= int64(len(parts)) && parts[int64(len(parts))-n].number == first
 }
 
 func partsBetween(segments []*Segment, first, last int64) (all []part) {

@@ -160,7 +160,9 @@ func (v *verifier) pending(path string) bool {
 
 // within reports whether a time span overlaps the range to verify.
 func (v *verifier) within(start, end time.Time) bool {
-	return (v.From.IsZero() || !end.Before(v.From)) && (v.To.IsZero() || !start.After(v.To))
+	tooEarly := !v.From.IsZero() && end.Before(v.From)
+	tooLate := !v.To.IsZero() && start.After(v.To)
+	return !tooEarly && !tooLate
 }
 
 // beforeRange reports whether a file was delivered before the range to verify. The first digest in the range names such files, which an
@@ -292,7 +294,10 @@ func (v *verifier) verifySignature(c *chained) {
 		v.addFinding(c.path, "signed with the unknown key %s", d.PublicKeyFingerprint)
 		return
 	}
-	if k, f := &v.Keys[i], v.known[c.path]; k.Retired && c.end.After(k.To) || f != nil && k.retiredBefore(f.Seq) {
+	k, f := &v.Keys[i], v.known[c.path]
+	lateByTime := k.Retired && c.end.After(k.To)
+	lateByOrder := f != nil && k.retiredBefore(f.Seq)
+	if lateByTime || lateByOrder {
 		v.addFinding(c.path, "forged: signed with the key %s, which was replaced before it, by %s", k.Fingerprint, instant(k.To))
 	}
 	if err := v.Keys[i].verify(d.toSign(c.hash), c.meta.Signature); err != nil || c.meta.Algorithm != signatureName {
@@ -300,18 +305,24 @@ func (v *verifier) verifySignature(c *chained) {
 	}
 }
 
+// hasHashesOf reports whether c has the hashes and the signature of the digest before it.
+func (c *chained) hasHashesOf(previous *chained) bool {
+	return deref(c.file.PreviousHashValue) == previous.hash && deref(c.file.PreviousFileHash) == previous.compressed &&
+		deref(c.file.PreviousSignature) == previous.meta.Signature
+}
+
 // verifyLink checks that c refers to previous, the digest before it.
 func (v *verifier) verifyLink(c, previous *chained) {
 	named := deref(c.file.PreviousObject)
+	found := previous != nil && previous.path == named
 	switch {
 	case named == "" && previous != nil:
 		v.addFinding(c.path, "begins a new chain, though %s is before it", previous.path)
-	case named != "" && (previous == nil || previous.path != named):
+	case named != "" && !found:
 		if !v.beforeRange(named) {
 			v.addFinding(named, "missing: %s names it as the digest before it", c.path)
 		}
-	case previous != nil && previous.file != nil && (deref(c.file.PreviousHashValue) != previous.hash ||
-		deref(c.file.PreviousFileHash) != previous.compressed || deref(c.file.PreviousSignature) != previous.meta.Signature):
+	case previous != nil && previous.file != nil && !c.hasHashesOf(previous):
 		v.addFinding(previous.path, "changed: %s holds another hash or signature of it", c.path)
 	}
 }

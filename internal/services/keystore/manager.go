@@ -305,7 +305,8 @@ func (m *Manager) reconcile(r *Record) {
 	}
 	switch r.State {
 	case connection.Connecting, connection.Connected:
-		if r.Proxy == nil && next.link == nil && (r.State == connection.Connected || m.leading != nil) {
+		mayLink := r.State == connection.Connected || m.leading != nil
+		if r.Proxy == nil && next.link == nil && mayLink {
 			next.link = m.startLink(r)
 		}
 		next.endTeardown()

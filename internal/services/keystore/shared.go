@@ -90,7 +90,10 @@ func (m *Manager) ReadRecords(ctx context.Context) error {
 	there := make(map[string]bool)
 	for _, r := range records {
 		there[r.ID] = true
-		if e := m.entry(r.ID); e == nil || e.record.Version != r.Version || e.link != nil && e.link.isOver(r) {
+		e := m.entry(r.ID)
+		same := e != nil && e.record.Version == r.Version
+		linkOver := same && e.link != nil && e.link.isOver(r)
+		if !same || linkOver {
 			m.reconcile(r)
 		}
 	}

@@ -37,8 +37,9 @@ func transactionID(ctx context.Context, tx *sql.Tx) (id string, err error) {
 // isAnswer reports whether the server has answered COMMIT with an error, so that the transaction is rolled back. A server that
 // ends the connection (FATAL) may have committed before.
 func isAnswer(err error) bool {
-	var answer *pgconn.PgError
-	return errors.Is(err, pgx.ErrTxCommitRollback) || errors.As(err, &answer) && answer.SeverityUnlocalized == "ERROR"
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	refused := ok && answer.SeverityUnlocalized == "ERROR"
+	return refused || errors.Is(err, pgx.ErrTxCommitRollback)
 }
 
 // awaitOutcome returns nil if a transaction was committed, and errRolledBack if it was not. broken is the error of the commit. status

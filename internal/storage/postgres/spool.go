@@ -204,7 +204,8 @@ func (s *spool) readGroup() (group []batch, end journal.Position, err error) {
 	err = s.journal.Read(s.position(), func(record []byte, next journal.Position) bool {
 		var b batch
 		header, compressed, _ := bytes.Cut(record, []byte{'\n'})
-		if unreadable = json.Unmarshal(header, &b); unreadable != nil || len(group) > 0 && !b.follows(group[len(group)-1]) {
+		unreadable = json.Unmarshal(header, &b)
+		if gap := len(group) > 0 && !b.follows(group[len(group)-1]); gap || unreadable != nil {
 			return false
 		}
 		b.events = compressed

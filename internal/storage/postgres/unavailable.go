@@ -113,8 +113,8 @@ var outageErrors = []error{
 func isOutage(cause error) bool {
 	switch e := cause.(type) {
 	case *pgconn.PgError:
-		return slices.ContainsFunc(outageStates, func(state string) bool { return strings.HasPrefix(e.Code, state) }) ||
-			e.Code == protocolViolation && poolerOutage.MatchString(e.Message)
+		ofPooler := e.Code == protocolViolation && poolerOutage.MatchString(e.Message)
+		return ofPooler || slices.ContainsFunc(outageStates, func(state string) bool { return strings.HasPrefix(e.Code, state) })
 	case *net.DNSError: // in Kubernetes, Consul and Docker, a name may exist only while its server runs
 		return true
 	case *net.OpError: // also has the alerts of TLS, but those are no errors of system calls

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 	sqlite3 "modernc.org/sqlite"
@@ -37,8 +38,8 @@ func (*engine) Conflict(error) bool { return false }
 
 // Duplicate implements sqlstore.Engine.
 func (*engine) Duplicate(err error) bool {
-	var e *sqlite3.Error
-	return errors.As(err, &e) && (e.Code() == lib.SQLITE_CONSTRAINT_UNIQUE || e.Code() == lib.SQLITE_CONSTRAINT_PRIMARYKEY)
+	e, ok := errors.AsType[*sqlite3.Error](err)
+	return ok && slices.Contains([]int{lib.SQLITE_CONSTRAINT_UNIQUE, lib.SQLITE_CONSTRAINT_PRIMARYKEY}, e.Code())
 }
 
 // Explain implements sqlstore.Engine.

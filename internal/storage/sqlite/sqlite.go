@@ -61,7 +61,8 @@ func Open(ctx context.Context, path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	if loss != nil && (o.Accept == nil || o.Accept.Loss != *loss) {
+	accepted := loss != nil && o.Accept != nil && o.Accept.Loss == *loss
+	if loss != nil && !accepted {
 		return nil, loss
 	}
 	write, err := openWriter(ctx, path, o.Create)

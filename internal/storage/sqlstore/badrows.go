@@ -151,7 +151,7 @@ func (db *DB) changeBad(ctx context.Context, event *audit.Event, rows []BadRow, 
 	return db.change(ctx, event, func(t transaction) error {
 		for _, want := range rows {
 			l, r, bad, err := db.findBad(ctx, t, want.RowName)
-			if errors.Is(err, fault.ErrNotFound) || err == nil && bad.Hash != want.Hash {
+			if differs := err == nil && bad.Hash != want.Hash; differs || errors.Is(err, fault.ErrNotFound) {
 				err = errors.New("it has changed since it was checked")
 			}
 			if err == nil {
@@ -168,7 +168,8 @@ func (db *DB) changeBad(ctx context.Context, event *audit.Event, rows []BadRow, 
 // RemoveRows deletes bad rows. It refuses those that may be the last way to key material.
 func (db *DB) RemoveRows(ctx context.Context, event *audit.Event, rows []BadRow) error {
 	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
-		if l.material || l == settingTable.layout && l.hasSealed(r.values) {
+		sealedSetting := l == settingTable.layout && l.hasSealed(r.values)
+		if l.material || sealedSetting {
 			return errors.New("keys may depend on it: correct and accept it, and then delete it through the API if you do not need it")
 		}
 		return t.exec(`DELETE FROM `+l.name+l.whereKey(), r.values[:l.key]...)
@@ -187,9 +188,9 @@ func (db *DB) AcceptRows(ctx context.Context, event *audit.Event, rows []BadRow,
 		}
 		k, err := selectKey.one(ctx, t, r.values[:l.key]...)
 		switch {
-		case errors.Is(err, fault.ErrDamaged), err == nil && (k.DeletionDate.IsZero() || k.DeletionDate.After(until)):
+		case errors.Is(err, fault.ErrDamaged):
 			return nil
-		case err != nil:
+		case err != nil, k.DeletionDate.IsZero(), k.DeletionDate.After(until):
 			return err
 		}
 		if k.DeletionDate = until; k.State != types.KeyStatePendingDeletion {

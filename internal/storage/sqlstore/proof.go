@@ -27,8 +27,10 @@ func (l *layout) provedText(values []any) []byte {
 }
 
 func isEmpty(value any) bool {
-	bytes, isBytes := value.([]byte)
-	return isBytes && len(bytes) == 0 || !isBytes && (value == "" || value == int64(0))
+	if bytes, ok := value.([]byte); ok {
+		return len(bytes) == 0
+	}
+	return value == "" || value == int64(0)
 }
 
 // appendValue appends a stored value with its type and length.
@@ -53,7 +55,8 @@ func (l *layout) needsProof(values []any) bool {
 // protect returns the row to store: the current secret of the root key covers its sealed values, and proves it.
 func (t transaction) protect(l *layout, values []any) (r row, err error) {
 	r = row{values: values, proof: []byte{}}
-	if t.db.root == nil || !l.needsProof(values) && !l.hasSealed(values) {
+	protected := l.needsProof(values) || l.hasSealed(values)
+	if t.db.root == nil || !protected {
 		return r, nil
 	}
 	by, err := t.currentSecret()

@@ -9,7 +9,8 @@ import (
 
 // hasSealed reports whether a row has columns that only the root key protects.
 func (l *layout) hasSealed(values []any) bool {
-	return len(l.sealed) > 0 && (l != settingTable.layout || sealedsetting.Is(fmt.Sprint(values[0])))
+	plainSetting := l == settingTable.layout && !sealedsetting.Is(fmt.Sprint(values[0]))
+	return len(l.sealed) > 0 && !plainSetting
 }
 
 // mapSealed returns the values of a row, in which change has replaced each sealed one.

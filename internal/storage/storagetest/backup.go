@@ -121,7 +121,8 @@ func backupParts(t *testing.T, e engine[cloudhsm.Store]) {
 	check := func(id string, number int, want []byte) {
 		t.Helper()
 		got, err := e.Store.BackupPart(t.Context(), id, number)
-		if want == nil && !errors.Is(err, fault.ErrNotFound) || want != nil && (err != nil || !bytes.Equal(got, want)) {
+		absent := want == nil && errors.Is(err, fault.ErrNotFound)
+		if same := want != nil && err == nil && bytes.Equal(got, want); !same && !absent {
 			t.Errorf("part %d of %s has %d bytes, %v; want %d", number, id, len(got), err, len(want))
 		}
 	}

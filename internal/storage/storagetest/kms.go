@@ -229,7 +229,7 @@ func due(t *testing.T, e engine[keys.Store]) {
 	var due []string
 	for i, at := range []time.Time{{}, instant.Add(2), instant.Add(-time.Hour), instant, instant.Add(time.Millisecond)} {
 		k := newKey([]arn.Scope{here, there}[i%2])
-		if k.DeletionDate = at; !at.IsZero() {
+		if !at.IsZero() {
 			k.State = types.KeyStatePendingDeletion
 			k.DeletionDate = at.Truncate(time.Millisecond)
 		}

@@ -33,7 +33,8 @@ func (lc *limitedConn) waitsSince() (time.Time, bool) {
 
 func (lc *limitedConn) waitsLocked() bool {
 	stranger, transferring := !lc.trusted || lc.shared, lc.blocked > 0 || lc.sending
-	return lc.idleLocked() || stranger && transferring
+	slowStranger := stranger && transferring
+	return lc.idleLocked() || slowStranger
 }
 
 func (lc *limitedConn) idleLocked() bool { return !lc.answering }

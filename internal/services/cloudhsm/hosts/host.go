@@ -308,7 +308,8 @@ func (h *Host) send(ctx context.Context, r Report) {
 	defer h.mu.Unlock()
 	last := h.reports[r.HsmID]
 	urgent := relevant(last.Health, r.Health) || last.Entry.Supervisor != r.Entry.Supervisor
-	if reflect.DeepEqual(last.Report, r) || !urgent && time.Since(last.at) < reportEvery {
+	canWait := !urgent && time.Since(last.at) < reportEvery
+	if canWait || reflect.DeepEqual(last.Report, r) {
 		return
 	}
 	err := h.fleet.store.Report(ctx, r)

@@ -218,8 +218,9 @@ func (s policies) listPolicies(ctx context.Context, c *operation.Call, in *iam.L
 	}
 	all = slices.DeleteFunc(all, func(p *identity.ManagedPolicy) bool {
 		u := used[p.ARN()]
-		return !strings.HasPrefix(p.Path, aws.ToString(in.PathPrefix)) || in.OnlyAttached && u == usage{} ||
-			in.PolicyUsageFilter == types.PolicyUsageTypePermissionsBoundary && u.bounds == 0
+		unused := in.OnlyAttached && u == usage{}
+		noBoundary := in.PolicyUsageFilter == types.PolicyUsageTypePermissionsBoundary && u.bounds == 0
+		return !strings.HasPrefix(p.Path, aws.ToString(in.PathPrefix)) || unused || noBoundary
 	})
 	key := func(p *identity.ManagedPolicy) string { return strings.ToLower(p.Name + " " + p.Account) }
 	slices.SortFunc(all, func(a, b *identity.ManagedPolicy) int { return strings.Compare(key(a), key(b)) })
@@ -407,7 +408,8 @@ func (s policies) listEntitiesForPolicy(ctx context.Context, c *operation.Call, 
 		return nil, err
 	}
 	having := slices.DeleteFunc(append(attached, bounded...), func(e *identity.Entity) bool {
-		return in.EntityFilter != "" && string(in.EntityFilter) != word(e.Kind) || !hasPolicy(e, p, in.PolicyUsageFilter)
+		otherKind := in.EntityFilter != "" && string(in.EntityFilter) != word(e.Kind)
+		return otherKind || !hasPolicy(e, p, in.PolicyUsageFilter)
 	})
 	order := func(e *identity.Entity) string { return fmt.Sprint(listedKinds[e.Kind], entityOrder(e)) }
 	slices.SortFunc(having, func(a, b *identity.Entity) int { return strings.Compare(order(a), order(b)) })

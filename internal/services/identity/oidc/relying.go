@@ -73,7 +73,8 @@ func promptOf(c Client, login bool) url.Values {
 	case login:
 		prompts = append(prompts, "login")
 	}
-	if google || slices.Contains(c.Scopes, OfflineAccess) && !entra {
+	offlineNeedsConsent := slices.Contains(c.Scopes, OfflineAccess) && !entra
+	if google || offlineNeedsConsent {
 		prompts = append(prompts, "consent")
 	}
 	parameters := url.Values{}

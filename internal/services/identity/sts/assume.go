@@ -166,7 +166,8 @@ func (s sessions) assumableRole(ctx context.Context, c *operation.Call, in *sts.
 	if err == nil {
 		denied, err = deniedRequest(c, c.Principal, role, facts, "sts:AssumeRole", keysFor(role))
 	}
-	if denied == nil || err != nil && !errors.Is(err, fault.ErrNotFound) {
+	failed := err != nil && !errors.Is(err, fault.ErrNotFound)
+	if denied == nil || failed {
 		return role, err
 	}
 	if role == nil || role.Account != c.Scope.Account {

@@ -141,7 +141,8 @@ func (m *matcher) hasProvider(h *identity.Holder) bool {
 	if h == nil {
 		return false
 	}
-	return strings.EqualFold(h.Provider, m.Provider) || m.Provider == "" && strings.HasPrefix(h.Provider, arn.IAM(m.Account, ""))
+	anyOfAccount := m.Provider == "" && strings.HasPrefix(h.Provider, arn.IAM(m.Account, ""))
+	return anyOfAccount || strings.EqualFold(h.Provider, m.Provider)
 }
 
 // isNamed reports whether a holder has one of the person's names.
@@ -164,7 +165,10 @@ func (m *matcher) includes(t *identity.Session, origin identity.Lineage) bool {
 	if m.RoleID != "" {
 		return t.PrincipalID == m.RoleID || slices.Contains(origin.Roles, m.RoleID)
 	}
-	return m.hasProvider(origin.Holder) && (m.Person == "" || m.subjects[subjectOf(origin.Holder)])
+	if !m.hasProvider(origin.Holder) {
+		return false
+	}
+	return m.Person == "" || m.subjects[subjectOf(origin.Holder)]
 }
 
 // nextSessions returns the lineage and role of the sessions that stored sign-ins would open.
@@ -192,7 +196,8 @@ func (m *matcher) choose(all []*identity.Session, now time.Time) (ids []string, 
 	for _, t := range all {
 		origin, open := t.Origin(), now.Before(t.Expires)
 		proven := m.includes(t, origin)
-		suspect := origin.Incomplete && (m.Person == "" || m.identities[strings.ToLower(t.SourceIdentity)])
+		nameFits := m.Person == "" || m.identities[strings.ToLower(t.SourceIdentity)]
+		suspect := origin.Incomplete && nameFits
 		inReach := m.Everywhere || t.Account == m.Account
 		switch {
 		case proven, suspect && inReach:

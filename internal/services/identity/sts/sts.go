@@ -58,7 +58,8 @@ func admitToSTS(c *operation.Call, name string) error {
 	admitted := c.Caller.Temporary == nil || name == "GetCallerIdentity" || name == "AssumeRoleWithWebIdentity"
 	switch c.Caller.Type {
 	case policy.TypeAssumedRole:
-		admitted = admitted || name != "GetSessionToken" && name != "GetFederationToken"
+		opensUserSession := name == "GetSessionToken" || name == "GetFederationToken"
+		admitted = admitted || !opensUserSession
 	case policy.TypeUser, policy.TypeRoot:
 		admitted = admitted || name == "AssumeRole"
 	}

@@ -221,7 +221,8 @@ func (s sessions) verifyToken(ctx context.Context, account, token string) (*iden
 		return nil, nil, invalidToken("The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)").Because(err)
 	}
 	p, err := s.Provider(ctx, account, identity.WithoutScheme(parsed.Issuer))
-	if errors.Is(err, fault.ErrNotFound) || err == nil && parsed.Issuer != issuer(p) {
+	otherIssuer := err == nil && parsed.Issuer != issuer(p)
+	if otherIssuer || errors.Is(err, fault.ErrNotFound) {
 		return nil, nil, invalidToken("No OpenIDConnect provider found in your account for %s", parsed.Issuer)
 	}
 	if err != nil {
@@ -238,7 +239,10 @@ func (s sessions) verifyToken(ctx context.Context, account, token string) (*iden
 		return nil, nil, invalidToken("Couldn't retrieve verification key from your identity provider, please reference " +
 			"AssumeRoleWithWebIdentity documentation for requirements").Because(err)
 	}
-	if r := p.Registration; r != nil && (verified.AuthorizedParty == r.Client || verified.Audience.Contains(r.Client)) {
+	isFor := func(client string) bool {
+		return verified.AuthorizedParty == client || verified.Audience.Contains(client)
+	}
+	if r := p.Registration; r != nil && isFor(r.Client) {
 		return nil, nil, errOnlyThroughInstallation(p.Registration.URL)
 	}
 	proven, err := newClaims(verified)
@@ -274,7 +278,8 @@ func (c *claims) check(p *identity.Provider, now time.Time) error {
 		return fault.New("ExpiredTokenException", "Token expired: current date/time %d must be before the expiration date/time %d",
 			now.Unix(), ends.Unix())
 	}
-	if c.NotBefore != nil && now.Add(tokenLeeway).Before(c.NotBefore.Time()) || now.Add(tokenLeeway).Before(c.IssuedAt.Time()) {
+	early := c.NotBefore != nil && now.Add(tokenLeeway).Before(c.NotBefore.Time())
+	if early || now.Add(tokenLeeway).Before(c.IssuedAt.Time()) {
 		return invalidToken("Token is not valid yet")
 	}
 	for _, audience := range append([]string{c.AuthorizedParty}, c.Audience...) {

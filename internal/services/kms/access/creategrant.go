@@ -109,7 +109,7 @@ func checkPrincipals(in *kms.CreateGrantInput) error {
 		return exception.Invalid("Specify either RetiringPrincipal or RetiringServicePrincipal, but not both.")
 	case !toService && source != nil: // ignoring it would widen the grant
 		return exception.Unsupported("The grant constraint SourceArn is supported only with GranteeServicePrincipal.")
-	case toService && (!arn.Is(aws.ToString(source)) || len(*source) > maxSourceARN):
+	case toService && !arn.Is(aws.ToString(source)), toService && len(*source) > maxSourceARN:
 		return exception.Invalid("A grant with GranteeServicePrincipal must have an ARN as its constraint SourceArn.")
 	case toService && in.RetiringPrincipal == nil && in.RetiringServicePrincipal == nil:
 		return exception.Invalid("A grant with GranteeServicePrincipal must have RetiringPrincipal or RetiringServicePrincipal.")
@@ -144,7 +144,8 @@ func (s *Service) storeGrant(ctx context.Context, call *operation.Call, k *keys.
 	fresh := g.ID
 	err := s.changeGrant(ctx, call, k, g, func(tx keys.Tx) error {
 		current, err := tx.Key(k.Scope, k.ID)
-		if errors.Is(err, fault.ErrNotFound) || err == nil && !current.Created.Equal(k.Created) {
+		replaced := err == nil && !current.Created.Equal(k.Created)
+		if replaced || errors.Is(err, fault.ErrNotFound) {
 			return exception.KeyNotFound(k.Scope, k.ID)
 		}
 		if err != nil {
@@ -262,7 +263,8 @@ func checkGrantKey(k *keys.Key, g *keys.Grant) error {
 			return exception.Invalid("The grant operation %s is not supported for a KMS key with key spec %s and key usage %s.", o, k.Spec, k.Usage)
 		}
 	}
-	if k.Spec != types.KeySpecSymmetricDefault && (g.Equals != nil || g.Subset != nil) {
+	constrained := g.Equals != nil || g.Subset != nil
+	if constrained && k.Spec != types.KeySpecSymmetricDefault {
 		return exception.Invalid("Grant constraints are supported for symmetric encryption KMS keys only.")
 	}
 	return nil
@@ -323,7 +325,8 @@ func allowsChild(parent *policy.Grant, child *keys.Grant) bool {
 			return false
 		}
 	}
-	if e := parent.EncryptionContextEquals; e != nil && (child.Equals == nil || !policy.SameContext(e, child.Equals)) {
+	sameContext := child.Equals != nil && policy.SameContext(parent.EncryptionContextEquals, child.Equals)
+	if parent.EncryptionContextEquals != nil && !sameContext {
 		return false
 	}
 	subset := parent.EncryptionContextSubset

@@ -48,7 +48,8 @@ func (s *Service) Permissions(ctx context.Context, p *policy.Principal, k *keys.
 			continue
 		}
 		one := Permission{By: d.By, Conditional: conditional}
-		if one.By == (policy.Source{}) || foreign && one.By.Kind == policy.Identity { // root users and stand-ins have no policy to name
+		byStandIn := foreign && one.By.Kind == policy.Identity
+		if one.By == (policy.Source{}) || byStandIn { // root users and stand-ins have no policy to name
 			one.By = d.Through
 		}
 		n := slices.IndexFunc(all, func(other Permission) bool { return other.By == one.By && other.Conditional == one.Conditional })
@@ -67,7 +68,8 @@ func actionsOn(k *keys.Key) []string {
 	others = append(others, symmetricOperations...)
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(fullNames())), func(action string) bool {
 		o := types.GrantOperation(action)
-		return action == "ReEncrypt" || action == "RetireGrant" || actionsWithoutKey[action] || slices.Contains(others, o) && !slices.Contains(own, o)
+		onlyOfOthers := slices.Contains(others, o) && !slices.Contains(own, o)
+		return action == "ReEncrypt" || action == "RetireGrant" || actionsWithoutKey[action] || onlyOfOthers
 	})
 }
 
