@@ -114,7 +114,8 @@ func New(c Config) (*Handler, error) {
 		}
 	}
 	var err error
-	if h.queue.read, h.queue.write, err = os.Pipe(); err != nil {
+	h.queue.read, h.queue.write, err = os.Pipe()
+	if err != nil {
 		return nil, fmt.Errorf("wire: %w", err)
 	}
 	return h, nil
@@ -266,7 +267,8 @@ func (h *Handler) perform(r *http.Request, x *exchange, eventID string, principa
 		Scope: scope, Caller: principal.Caller, Principal: principal, RequestID: x.requestID, Time: x.event.Time, Event: x.event, Quotas: x.quotas,
 		CheckAddress: h.addressCheck(r, x), Flooding: h.floods.has(&principal.Caller),
 	}
-	if x.flood = !h.allowances.admit(c, x.row.action); x.flood {
+	x.flood = !h.allowances.admit(c, x.row.action)
+	if x.flood {
 		return nil, x.throttled()
 	}
 	out, err := h.execute(x.context(r), x, c)

@@ -174,7 +174,8 @@ func (x *exchange) dispatch(r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if x.row = x.service.rows[name]; x.row == nil {
+	x.row = x.service.rows[name]
+	if x.row == nil {
 		return x.protocol().unknown(x, name)
 	}
 	return nil

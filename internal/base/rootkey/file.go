@@ -136,7 +136,8 @@ func (f *file) nextEntry(secrets []root, sealer Sealer, create bool) (entry, *re
 	defer key.Wipe()
 	entryKey := e.key(key)
 	defer entryKey.Wipe()
-	if e.Sealed, err = seal(entryKey, e.header(), secrets[0].secret.Expose()); err != nil {
+	e.Sealed, err = seal(entryKey, e.header(), secrets[0].secret.Expose())
+	if err != nil {
 		return e, nil, err
 	}
 	pair, err := e.recipient(key)

@@ -81,7 +81,8 @@ func OpenSeals(data []byte, by Sealer) (*Seals, error) {
 	case err != nil:
 		return nil, fmt.Errorf("opening the root key: %w; its seals are %s", err, s.names())
 	}
-	if s.secrets, err = f.receive(first, opener); err != nil {
+	s.secrets, err = f.receive(first, opener)
+	if err != nil {
 		return nil, err
 	}
 	s.ring = newRing(s.secrets, f.proofRule, opener)

@@ -158,7 +158,8 @@ func (k *keeper) restoreHsm(ctx context.Context, c *Cluster, h *Hsm) error {
 		return k.failRestore(ctx, h.ID, "There is no READY backup from which the HSM could be restored.")
 	}
 	next := c.clone()
-	if next.Generation, err = k.nextGeneration(ctx, c, all); err != nil {
+	next.Generation, err = k.nextGeneration(ctx, c, all)
+	if err != nil {
 		return err
 	}
 	err = k.makeHsm(ctx, next, h, hsmproto.CreateRestore, b)

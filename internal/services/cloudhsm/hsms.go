@@ -37,7 +37,8 @@ func (s *Service) createHsm(ctx context.Context, call *operation.Call, in *api.C
 	if err := s.admitRestore(ctx, c); err != nil {
 		return nil, err
 	}
-	if h.EniID, h.EniIP, err = s.allocate(ctx, c, &h, aws.ToString(in.IpAddress)); err != nil {
+	h.EniID, h.EniIP, err = s.allocate(ctx, c, &h, aws.ToString(in.IpAddress))
+	if err != nil {
 		return nil, err
 	}
 	// The interface exists before the HSM is recorded. If there is a crash in between, the archivist releases it.

@@ -301,7 +301,8 @@ func (s *Service) writeDigest(ctx context.Context, f *File) error {
 	}); err != nil {
 		return err
 	}
-	if f.Signature, err = signer.sign(d.toSign(f.Hash)); err != nil {
+	f.Signature, err = signer.sign(d.toSign(f.Hash))
+	if err != nil {
 		return err
 	}
 	return durable.WriteFile(s.file(sidecar(f.Path)), metadata{f.Signature, signatureName, f.FileHash}.text())

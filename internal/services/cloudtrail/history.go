@@ -33,7 +33,8 @@ func (s *Service) History(ctx context.Context, h History) (all []types.Event, to
 	if h.Since.After(q.start) {
 		q.start = h.Since
 	}
-	if q.after, err = readPosition(h.Token); err != nil {
+	q.after, err = readPosition(h.Token)
+	if err != nil {
 		return nil, "", err
 	}
 	for _, r := range h.Resources {

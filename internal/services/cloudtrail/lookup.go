@@ -95,7 +95,8 @@ func newQuery(scope arn.Scope, in *cloudtrail.LookupEventsInput, now time.Time) 
 		return nil, errCategory
 	}
 	var err error
-	if q.attribute, err = readAttribute(in.LookupAttributes); err != nil {
+	q.attribute, err = readAttribute(in.LookupAttributes)
+	if err != nil {
 		return nil, err
 	}
 	if in.EndTime != nil {

@@ -145,7 +145,8 @@ func (s *Service) examine(ctx context.Context, v *verifier, r *Removed, digest *
 	for _, l := range logs {
 		v.known[l.Path] = l
 	}
-	if v.report = (Report{}); v.intact(digest, logs) || v.forgiveEarly() {
+	v.report = (Report{})
+	if v.intact(digest, logs) || v.forgiveEarly() {
 		r.remove(digest, logs)
 	} else if !r.keeps(digest.Seq) {
 		r.keep(digest.Seq)

@@ -99,10 +99,12 @@ func (s *Service) signRemoval(ctx context.Context, r any) ([]byte, error) {
 		return nil, err
 	}
 	signed := signedRemoval{Fingerprint: signer.fingerprint}
-	if signed.Removed, err = json.Marshal(r); err != nil {
+	signed.Removed, err = json.Marshal(r)
+	if err != nil {
 		return nil, err
 	}
-	if signed.Signature, err = signer.sign(signed.toSign()); err != nil {
+	signed.Signature, err = signer.sign(signed.toSign())
+	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(signed)

@@ -189,7 +189,8 @@ func compress(text []byte) ([]byte, error) {
 }
 
 func (b *builder) finish() (_ *Segment, err error) {
-	if b.segment.Data, err = compress(b.text); err != nil {
+	b.segment.Data, err = compress(b.text)
+	if err != nil {
 		return nil, err
 	}
 	b.segment.Terms, b.segment.Uses, b.segment.Minutes = b.sortedTerms(), b.uses.all(), b.minutes

@@ -70,20 +70,24 @@ func (s *Service) page(ctx context.Context, at cursor, read func(*pageReader) er
 			return Page{}, err
 		}
 	}
-	if r.top, err = s.config.Store.Settled(ctx); err != nil {
+	r.top, err = s.config.Store.Settled(ctx)
+	if err != nil {
 		return Page{}, fmt.Errorf("cloudtrail: waiting for segments of other nodes: %w", err)
 	}
 	restore, err := s.config.Store.Setting(ctx, s.config.RestoreSetting)
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return Page{}, err
 	}
-	if r.restore = hashOf(restore); r.restore != at.restore {
-		if r.inherited, err = inherited(ctx, s.config.Store); err != nil {
+	r.restore = hashOf(restore)
+	if r.restore != at.restore {
+		r.inherited, err = inherited(ctx, s.config.Store)
+		if err != nil {
 			return Page{}, err
 		}
 	}
 	err = s.config.Store.View(ctx, func(v View) (err error) {
-		if r.pruned, err = v.Pruned(); err != nil {
+		r.pruned, err = v.Pruned()
+		if err != nil {
 			return err
 		}
 		r.view = v
@@ -91,7 +95,8 @@ func (s *Service) page(ctx context.Context, at cursor, read func(*pageReader) er
 			return err
 		}
 		shape, err := r.shape()
-		if r.at.check = 2 * shape; r.More {
+		r.at.check = 2 * shape
+		if r.More {
 			r.at.check++
 		}
 		return err

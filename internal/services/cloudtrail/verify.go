@@ -230,7 +230,8 @@ func (v *verifier) read(c *chained) {
 		v.addFinding(sidecar(c.path), "missing or unreadable, so the digest's signature cannot be checked: %v", err)
 		return
 	}
-	if c.meta, err = readMetadata(side); err != nil {
+	c.meta, err = readMetadata(side)
+	if err != nil {
 		v.addFinding(sidecar(c.path), "changed: %v", err)
 		return
 	}

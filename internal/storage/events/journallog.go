@@ -42,7 +42,8 @@ func OpenJournal(ctx context.Context, dir string, c JournalConfig) (*JournalLog,
 	if err != nil {
 		return nil, fmt.Errorf("reading how far events are packed: %w", err)
 	}
-	if l.journal, err = journal.Open(dir, packed); err != nil {
+	l.journal, err = journal.Open(dir, packed)
+	if err != nil {
 		return nil, err
 	}
 	if err := l.recoverUses(packed); err != nil {

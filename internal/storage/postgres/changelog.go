@@ -186,7 +186,8 @@ func (l *poller) connect(ctx context.Context) error {
 	if _, err := conn.Exec(ctx, `SET lock_timeout = '2s'`); err != nil {
 		return errors.Join(fmt.Errorf("connecting to the database: %w", err), l.close())
 	}
-	if l.snapshot, err = l.beats.resume(ctx, conn, l.node); err != nil {
+	l.snapshot, err = l.beats.resume(ctx, conn, l.node)
+	if err != nil {
 		return errors.Join(err, l.close())
 	}
 	l.resumed = l.snapshot != nil

@@ -69,7 +69,8 @@ func (s hostStore) State(ctx context.Context) (*hosts.State, error) {
 	if err != nil || len(state.Machines) == 0 {
 		return state, err
 	}
-	if state.Places, err = s.db.Places(ctx); err != nil {
+	state.Places, err = s.db.Places(ctx)
+	if err != nil {
 		return nil, err
 	}
 	return state, errors.Join(s.readClientKeys(ctx, state), s.readReports(ctx, state))

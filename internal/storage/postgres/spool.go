@@ -58,13 +58,15 @@ func openSpool(dir outageDir, sender *sender, log *slog.Logger) (_ *spool, err e
 	var sent, end journal.Position
 	_, _ = fmt.Sscan(noted, &sent, &end) // a missing note leaves zeros
 	s.sent.Store(int64(sent))
-	if s.journal, err = journal.Salvage(dir.file(spoolJournal), sent); err != nil {
+	s.journal, err = journal.Salvage(dir.file(spoolJournal), sent)
+	if err != nil {
 		return nil, err
 	}
 	if s.journal.End() < end { // the journal takes a damaged last record for an interrupted write
 		s.reportDamage(fmt.Errorf("the newest records of %s are missing", dir.file(spoolJournal)))
 	}
-	if s.note, err = durable.OpenNote(dir.file(spoolNote)); err != nil {
+	s.note, err = durable.OpenNote(dir.file(spoolNote))
+	if err != nil {
 		return nil, errors.Join(err, s.journal.Close())
 	}
 	if err := s.writeNote(); err != nil {

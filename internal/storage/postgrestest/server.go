@@ -176,10 +176,12 @@ func create(program string, options ...string) (*Server, error) {
 		return nil, errMissing
 	}
 	s := &Server{}
-	if s.dir, err = os.MkdirTemp("", "postgres"); err != nil {
+	s.dir, err = os.MkdirTemp("", "postgres")
+	if err != nil {
 		return nil, err
 	}
-	if s.account, err = unprivileged(s.dir); err != nil {
+	s.account, err = unprivileged(s.dir)
+	if err != nil {
 		return s, err
 	}
 	return s, s.tool(fill, slices.Concat(options, []string{"--pgdata", s.data(), "--no-sync"})...)
@@ -207,7 +209,8 @@ func (s *Server) run(env, settings []string) (err error) {
 	defer func() { _ = log.Close() }() // the server has its own descriptor
 	run := exec.Command("sh", args...)
 	run.Dir, run.SysProcAttr, run.Stderr = s.dir, s.account, log
-	if s.starts, err = run.StdinPipe(); err != nil {
+	s.starts, err = run.StdinPipe()
+	if err != nil {
 		return err
 	}
 	if err := run.Start(); err != nil {

@@ -25,7 +25,8 @@ func Copy(ctx context.Context, from, to string, since time.Time) (salvage.Damage
 	}
 	c := copier{since: since}
 	err := using(to, unsynced+"&_pragma=temp_store(memory)", func(db *sql.DB) (err error) {
-		if c.conn, err = db.Conn(ctx); err != nil {
+		c.conn, err = db.Conn(ctx)
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, c.conn.Close()) }()

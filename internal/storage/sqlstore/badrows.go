@@ -193,7 +193,8 @@ func (db *DB) AcceptRows(ctx context.Context, event *audit.Event, rows []BadRow,
 		case err != nil, k.DeletionDate.IsZero(), k.DeletionDate.After(until):
 			return err
 		}
-		if k.DeletionDate = until; k.State != types.KeyStatePendingDeletion {
+		k.DeletionDate = until
+		if k.State != types.KeyStatePendingDeletion {
 			k.DeletionDate = time.Time{}
 		}
 		return kmsTx{t}.UpdateKey(k)

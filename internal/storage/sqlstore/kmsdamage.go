@@ -22,7 +22,8 @@ func (db *DB) EachKey(ctx context.Context, id string, visit func(FoundKey)) erro
 	visitAll := func(v verifier, rows []row) (err error) {
 		for _, r := range rows {
 			k := FoundKey{Key: new(keys.Key)}
-			if k.Proved, _, err = v.judge(keyTable.layout, r); err != nil {
+			k.Proved, _, err = v.judge(keyTable.layout, r)
+			if err != nil {
 				return err
 			}
 			details, _ := textOf(r.values[slices.Index(keyTable.columns, "details")]) // decode reports another type

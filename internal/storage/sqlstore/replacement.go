@@ -58,10 +58,12 @@ func (db *DB) ReplaceSecrets(ctx context.Context, event *audit.Event, replace fu
 			return err
 		}
 		tx := ReplacementTx{t: t}
-		if tx.Last, err = readReplacement(ctx, t); err != nil {
+		tx.Last, err = readReplacement(ctx, t)
+		if err != nil {
 			return err
 		}
-		if tx.Rotation, err = readRotation(ctx, t); err != nil {
+		tx.Rotation, err = readRotation(ctx, t)
+		if err != nil {
 			return err
 		}
 		if err := replace(tx); err != nil {

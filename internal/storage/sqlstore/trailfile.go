@@ -25,10 +25,12 @@ func (t Trail) PlanLog(ctx context.Context, f *cloudtrail.File, limit int) (some
 		if err != nil || !last.Valid {
 			return err
 		}
-		if last.Int64, err = tx.lastFitting(f.Scope, last.Int64); err != nil {
+		last.Int64, err = tx.lastFitting(f.Scope, last.Int64)
+		if err != nil {
 			return err
 		}
-		if f.Seq, err = tx.insertFile(f); err != nil {
+		f.Seq, err = tx.insertFile(f)
+		if err != nil {
 			return err
 		}
 		some = true
@@ -81,7 +83,8 @@ func (t Trail) PlanDigest(ctx context.Context, f *cloudtrail.File) error {
 		if _, err := readReplacement(ctx, tx); err != nil {
 			return err
 		}
-		if f.Seq, err = tx.insertFile(f); err != nil {
+		f.Seq, err = tx.insertFile(f)
+		if err != nil {
 			return err
 		}
 		return tx.exec(listLogs, f.Seq, f.Scope.Account, f.Scope.Region)

@@ -115,13 +115,16 @@ func New(c Config) (*Fleet, error) {
 		failed: make(map[string]failedStarts),
 	}
 	var err error
-	if f.provider, err = x509.ParseCertificate(c.Authority.ProviderRoot()); err != nil {
+	f.provider, err = x509.ParseCertificate(c.Authority.ProviderRoot())
+	if err != nil {
 		return nil, fmt.Errorf("reading the provider root: %w", err)
 	}
-	if f.controlPlane, err = c.Authority.ControlPlane(); err != nil {
+	f.controlPlane, err = c.Authority.ControlPlane()
+	if err != nil {
 		return nil, err
 	}
-	if f.peerKey, err = newPeerKey(); err != nil {
+	f.peerKey, err = newPeerKey()
+	if err != nil {
 		return nil, fmt.Errorf("creating the HSMs' peer key: %w", err)
 	}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
@@ -134,7 +137,8 @@ func New(c Config) (*Fleet, error) {
 	if err := f.writeRoots(); err != nil { // a full disk must not keep the API from starting
 		c.Log.Warn("writing the roots of the HSMs' hardware certificates failed", "error", err)
 	}
-	if f.ledger, err = openLedger(f.ctx, c.Settings, cmp.Or(c.Ledger, ProgressSetting)); err != nil {
+	f.ledger, err = openLedger(f.ctx, c.Settings, cmp.Or(c.Ledger, ProgressSetting))
+	if err != nil {
 		return nil, err
 	}
 	earlier, err := addressbook.Read(f.addressesPath())

@@ -87,7 +87,8 @@ func (u *unit) spawn() (*process, error) {
 
 // run starts the process and returns its standard output.
 func (p *process) run() (stdout io.Reader, err error) {
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
+	p.stdin, err = p.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	if stdout, err = p.cmd.StdoutPipe(); err != nil {

@@ -122,7 +122,8 @@ type usage struct{ attached, bounds int }
 
 // usageOf returns the usage of a policy in an account.
 func usageOf(ctx context.Context, r identity.Reader, account, policy string) (u usage, err error) {
-	if u.attached, err = r.Count(ctx, account, identity.Attached, policy); err == nil {
+	u.attached, err = r.Count(ctx, account, identity.Attached, policy)
+	if err == nil {
 		u.bounds, err = r.Count(ctx, account, identity.Bounded, policy)
 	}
 	return u, err

@@ -69,7 +69,8 @@ func (q *Queue) count(key string, by int) chan struct{} {
 	}
 	l := cmp.Or(q.lines[key], &line{turn: make(chan struct{}, 1)})
 	q.lines[key] = l
-	if l.length += by; l.length == 0 {
+	l.length += by
+	if l.length == 0 {
 		delete(q.lines, key)
 	}
 	return l.turn

@@ -175,7 +175,8 @@ func (s sessions) getFederationToken(ctx context.Context, c *operation.Call, in 
 	}
 	session.Scoped = true // without session policies, the session has no permissions
 	var err error
-	if session.Tags, err = sessionTags(in.Tags, nil); err != nil {
+	session.Tags, err = sessionTags(in.Tags, nil)
+	if err != nil {
 		return nil, err
 	}
 	id, name := session.Account+":"+session.Name, arn.STS(session.Account, "federated-user/"+session.Name)

@@ -450,7 +450,8 @@ func (a *assertions) fill(facts *identity.SessionFacts) error {
 		}
 	}
 	var err error
-	if facts.Tags, err = sessionTags(a.tags, a.transitive); err != nil {
+	facts.Tags, err = sessionTags(a.tags, a.transitive)
+	if err != nil {
 		return err
 	}
 	if a.sourceIdentity != "" && !sessionText.MatchString(a.sourceIdentity) {

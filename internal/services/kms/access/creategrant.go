@@ -132,7 +132,8 @@ func dropEmptyConstraint(equals, subset map[string]string) (_, _ map[string]stri
 // bindPrincipals sets the principals of the grant.
 func (s *Service) bindPrincipals(ctx context.Context, in *kms.CreateGrantInput, g *keys.Grant) (err error) {
 	grantee, retiring := cmp.Or(in.GranteePrincipal, in.GranteeServicePrincipal), cmp.Or(in.RetiringPrincipal, in.RetiringServicePrincipal)
-	if g.Grantee, err = s.party(ctx, *grantee); err != nil || retiring == nil {
+	g.Grantee, err = s.party(ctx, *grantee)
+	if err != nil || retiring == nil {
 		return err
 	}
 	g.Retiring, err = s.party(ctx, *retiring)
@@ -154,7 +155,8 @@ func (s *Service) storeGrant(ctx context.Context, call *operation.Call, k *keys.
 		if err := s.Records.CheckState("CreateGrant", current); err != nil {
 			return err
 		}
-		if g.ID, err = s.insertGrant(tx, g, fresh); err != nil {
+		g.ID, err = s.insertGrant(tx, g, fresh)
+		if err != nil {
 			return err
 		}
 		call.Event.Response.Add("grantId", g.ID)

@@ -115,7 +115,8 @@ func (s *Service) examinePolicy(c *keyContext, document, stored string, waived b
 		return p, malformed(policy.IAMOnlyMessage, refused[0])
 	}
 	p.findings = compiled.Document.Findings(policy.Resource)
-	if p.bound, err = s.bind(c.ctx, compiled.Document); err != nil {
+	p.bound, err = s.bind(c.ctx, compiled.Document)
+	if err != nil {
 		return p, err
 	}
 	compiled.Document.NameRoots()

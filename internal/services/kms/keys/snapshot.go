@@ -55,11 +55,13 @@ func (all *Records) Prepare(k *Key, family []*Key) (*Snapshot, error) {
 	}
 	k.ID = s.ARN[len(s.ARN)-len(k.ID):] // shares memory
 	var err error
-	if s.shared, err = all.pool.adopt(k); err != nil {
+	s.shared, err = all.pool.adopt(k)
+	if err != nil {
 		return nil, fmt.Errorf("kms: denying access to %s, because its policy is invalid: %w", s.ARN, err)
 	}
 	s.Compiled = s.shared.compiled
-	if s.Header, err = headerOf(k, &k.Material); err != nil {
+	s.Header, err = headerOf(k, &k.Material)
+	if err != nil {
 		return nil, err
 	}
 	for i := range k.Others {

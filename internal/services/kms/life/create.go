@@ -234,7 +234,8 @@ func (s *Service) newKey(call *operation.Call, in *kms.CreateKeyInput, w Propert
 // storeKey generates the key's material, unless it is given, and stores the key. If that fails, it discards the material.
 func (s *Service) storeKey(ctx context.Context, call *operation.Call, k *keys.Key, g Given) (*types.KeyMetadata, error) {
 	var err error
-	if k.Material, err = s.generateOrTake(ctx, call, k, g.Material); err != nil {
+	k.Material, err = s.generateOrTake(ctx, call, k, g.Material)
+	if err != nil {
 		return nil, exception.Internal("making key material", err)
 	}
 	made, err := s.Records.Prepare(k, []*keys.Key{k})
