@@ -7,8 +7,8 @@ import (
 	"errors"
 )
 
-// A proof shows that a process with the root key has written a record. The root key itself says which proofs count, because whoever can forge
-// records could also change a switch among them.
+// A proof shows that a process with the root key has written a record. The root key itself says which proofs count, because an intruder who can
+// forge records could also change a switch in the database.
 //
 // That rule changes only together with a new secret, so no file with a weaker rule opens the same data. A rotation therefore has two rounds.
 // The first adds a secret, under which all proofs are renewed. The second adds another one, and refuses the earlier proofs.
@@ -34,7 +34,7 @@ func (r *Ring) Adopting() bool { return r.state.Load().adopting() }
 // Adopting is like Ring.Adopting.
 func (s *Seals) Adopting() bool { return s.file.adopting() }
 
-// Adopted reports whether the root key has earlier states without proofs, which somebody may have kept.
+// Adopted reports whether the root key began without proofs. An old copy of its file then demands no proofs.
 func (r *Ring) Adopted() bool { return r.state.Load().Adopted }
 
 // A proof is the number of a secret (4 bytes, big-endian), and an HMAC under a key that is derived from that secret.
@@ -49,7 +49,7 @@ func (r *Ring) Prove(number int, text []byte) ([]byte, error) {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(number)), secrets[number-1].mac("proof of a record", text)...), nil
 }
 
-// Prover returns the number of the secret under which proof is that of text, or 0 if there is none. It fails only if it cannot read a secret.
+// Prover returns the number of the secret that made a proof of text, or 0 if the proof is invalid. It fails only if it cannot read a secret.
 func (r *Ring) Prover(proof, text []byte) (int, error) {
 	if len(proof) != proofSize {
 		return 0, nil

@@ -55,12 +55,12 @@ func AwaitConnections() {
 	}
 }
 
-// sockets counts the connections of this process, including those of cancel requests.
+// sockets counts the connections of this process, including the connections for cancel requests.
 var sockets = socketCount{drained: make(chan struct{})}
 
 type socketCount struct {
 	mu       sync.Mutex // guards open and draining
-	open     int        // includes those that are being opened
+	open     int        // includes connections that are being opened
 	draining bool
 	drained  chan struct{} // closed when none is open while draining
 }

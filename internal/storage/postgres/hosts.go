@@ -83,7 +83,7 @@ func (s hostStore) readClientKeys(ctx context.Context, state *hosts.State) error
 		if err := rows.Scan(&node, &key, &proof); err != nil {
 			return err
 		}
-		if key == addressbook.NoClientKey || s.db.HasProof("node", node, proof, "client key", node, key) { // the first admits nobody
+		if key == addressbook.NoClientKey || s.db.HasProof("node", node, proof, "client key", node, key) { // NoClientKey admits no client
 			state.ClientKeys = append(state.ClientKeys, key)
 		}
 		return nil

@@ -38,7 +38,7 @@ func (l *layout) nameOf(r row) RowName {
 // BadRow is a row without a valid proof, or with a sealed value under an older secret of the root key.
 type BadRow struct {
 	RowName
-	// Hash identifies the row's content. Only the root key can compute it, so nobody can prepare another row with the same.
+	// Hash identifies the row's content. Only the root key can compute it, so an intruder cannot prepare another row with the same hash.
 	Hash string `json:"hash"`
 	// Older is set if keyward has written the row, but before the last rotation of the root key.
 	Older bool `json:"older"`
@@ -165,7 +165,7 @@ func (db *DB) changeBad(ctx context.Context, event *audit.Event, rows []BadRow, 
 	})
 }
 
-// RemoveRows deletes bad rows. It refuses those that may be the last way to key material.
+// RemoveRows deletes bad rows. It refuses a row if key material may be lost without that row.
 func (db *DB) RemoveRows(ctx context.Context, event *audit.Event, rows []BadRow) error {
 	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
 		sealedSetting := l == settingTable.layout && l.hasSealed(r.values)

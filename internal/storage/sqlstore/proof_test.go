@@ -63,7 +63,7 @@ func isListed(reasons map[string]string, name string) bool {
 	return false
 }
 
-// proving is a database of 0.5.0 with a row in each table, and a connection of somebody without a seal.
+// proving is a database of 0.5.0 with a row in each table, and the connection of an intruder, who has no seal.
 type proving struct {
 	*sqlstore.DB
 	t       *testing.T

@@ -19,7 +19,7 @@ type source interface {
 	verifier(context.Context) verifier
 }
 
-// row is a row of a table as it is stored. Its values are int64, string or []byte, unless somebody has changed the schema.
+// row is a row of a table as it is stored. Its values are int64, string or []byte, unless the schema was changed by hand.
 type row struct {
 	values []any
 	proof  []byte

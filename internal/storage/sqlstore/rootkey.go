@@ -296,7 +296,7 @@ func (v verifier) renew(l *layout, old row, by rootkey.SecretID) (next row, err 
 	if root.Adopting() {
 		number = by.Number
 	} else if v.demands() {
-		// An older proof keeps its secret, so that BadRow.Older still tells the row from a forged one.
+		// An older proof keeps its secret, so that BadRow.Older can still distinguish the row from a forged row.
 		if number, err = root.Prover(old.proof, l.provedText(old.values)); number >= v.from {
 			number = by.Number
 		}

@@ -2,7 +2,7 @@
 // they are packed into the trail. Each service's store has a file of its own (kms.go, cloudhsm.go, …).
 //
 // The statements are the same for all databases. A package for each database opens it, migrates its schema, and implements Engine.
-// table.go describes the tables whose rows have proofs, and proof.go says what they prove. Times are stored as integers, in milliseconds since 1970.
+// table.go describes the tables with proofs, and proof.go explains the proofs. Times are stored as integers, in milliseconds since 1970.
 package sqlstore
 
 import (

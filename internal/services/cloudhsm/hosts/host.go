@@ -191,7 +191,7 @@ func (h *Host) isRecorded() bool {
 	return m != nil && m.Node == h.machine.Node
 }
 
-// begin reports whether a request is new. A failover can lose its reply, and whoever can write to the database can store it again.
+// begin reports whether a request is new. A request returns if a failover has lost its reply, or if an intruder stores it again.
 func (h *Host) begin(r Request) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
