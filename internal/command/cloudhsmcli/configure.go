@@ -24,6 +24,12 @@ type configureCommand struct {
 	Endpoint string   `type:"value" placeholder:"URL" help:"The endpoint of the CloudHSM API."`
 	Label    string   `type:"value" placeholder:"LABEL" help:"The label of the cluster's PKCS #11 token (default: hsm1)."`
 	Enable   bool     `name:"enable-key-availability-check" help:"Undo --disable-key-availability-check: allow only keys that exist on at least two HSMs."`
+	NoClient bool     `name:"no-client-cert" help:"Unset the client certificate for mTLS."`
+
+	EnableCertificateStorage  bool `help:"Ignored: certificates can always be stored."`
+	DisableCertificateStorage bool `help:"Ignored."`
+	EnableValidateKeyAtInit   bool `help:"Ignored: keys are always validated."`
+	DisableValidateKeyAtInit  bool `help:"Ignored."`
 }
 
 func (*configureCommand) needsNoHsm() {}
@@ -54,7 +60,9 @@ func (c *configureCommand) configure(s *session, save func(clusters.Places, clus
 	if err != nil {
 		return nil, err
 	}
-	kept.Addresses = nil
+	if !c.NoClient { // an error suggests this option without the addresses
+		kept.Addresses = nil
+	}
 	if kept, err = s.options.choice().Over(kept); err != nil {
 		return nil, err
 	}
@@ -72,7 +80,14 @@ func (c *configureCommand) configure(s *session, save func(clusters.Places, clus
 	if err := save(where, kept); err != nil {
 		return nil, err
 	}
-	return messageAnswer{"Configuration saved"}, nil
+	return c.saved(), nil
+}
+
+func (c *configureCommand) saved() messageAnswer {
+	if c.DisableCertificateStorage || c.DisableValidateKeyAtInit {
+		return messageAnswer{"Configuration saved. --disable-certificate-storage and --disable-validate-key-at-init have no effect"}
+	}
+	return messageAnswer{"Configuration saved"}
 }
 
 // hostName matches the names of DNS.
@@ -85,6 +100,8 @@ func (c *configureCommand) apply(to *clusterconfig.Config, options globals) erro
 		}
 	}
 	switch {
+	case c.NoClient && options.ClientCert != "":
+		return failure("Give either --no-client-cert or --client-cert-hsm-tls-file")
 	case len(c.Machines) == 0:
 	case len(options.Address) > 0:
 		return failure("Give either --machines or --address")
@@ -98,6 +115,9 @@ func (c *configureCommand) apply(to *clusterconfig.Config, options globals) erro
 	to.Label = cmp.Or(c.Label, to.Label)
 	if c.Enable {
 		to.DisableKeyAvailabilityCheck = false
+	}
+	if c.NoClient {
+		to.ClientFiles = clusterconfig.ClientFiles{}
 	}
 	return nil
 }
@@ -160,7 +180,7 @@ func (c *standardCommand) run(ctx context.Context, s *session) (any, error) {
 	if err := where.SaveStandard(kept); err != nil {
 		return nil, err
 	}
-	return messageAnswer{"Configuration saved"}, nil
+	return c.saved(), nil
 }
 
 // isIP reports whether an address is an IP address, perhaps with a port.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/clusterconfig"
+	"keyward/internal/hsm/hsmtest"
 )
 
 const (
@@ -21,6 +22,7 @@ const (
 
 // TestMain keeps calls of AWS in this process: no test should make any.
 func TestMain(m *testing.M) {
+	hsmtest.RunHsm()
 	proxy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { panic("a test called " + r.Host) }))
 	if err := os.Setenv("HTTPS_PROXY", proxy.URL); err != nil {
 		panic(err)

@@ -37,7 +37,7 @@ func (t *Target) Connect(ctx context.Context, c hsmclient.Config) (*hsmclient.Cl
 	}
 	c.TrustAnchor = []byte(anchor)
 	if c.ClientCertificate, err = followClient(t.ClientFiles); err != nil {
-		return nil, err
+		return nil, failf("%v. Restore its files, or unset it: %s", err, t.unsetCommand())
 	}
 	if t.local.has(t.ClusterID) {
 		c.Addresses = func(context.Context) ([]string, error) { return t.local.listeners(t.ClusterID) }

@@ -108,6 +108,8 @@ func (c *Cluster) tryEach(ctx context.Context, links []*link, op hsmproto.Op, in
 			}
 			return nil
 		case isLost(err), errors.Is(err, hsmproto.ErrSlow):
+		case l.isOutdated(err):
+			l.conn.Close()
 		case op == hsmproto.OpIssueIV && hsmproto.IsUnknownOp(err):
 			result = err // another HSM may be upgraded already
 		case errors.Is(err, ErrNotLoggedIn):

@@ -123,7 +123,7 @@ func (c *Cluster) addLocked(r dialled) {
 	life, stop := context.WithCancel(c.life)
 	m := &member{cluster: c, address: r.address, stop: stop, wake: make(chan struct{}, 1), err: r.err}
 	if r.conn != nil {
-		m.link = &link{member: m, conn: r.conn}
+		m.link = &link{member: m, conn: r.conn, certificate: r.certificate}
 	}
 	c.members[r.address] = m
 	first := m.link

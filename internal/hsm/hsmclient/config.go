@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"time"
 
 	"keyward/internal/base/delay"
@@ -45,7 +46,7 @@ type Config struct {
 	// ClusterCertificate (PEM) is optional. If it is set, only this HSM certificate is accepted, whatever its common
 	// name.
 	ClusterCertificate []byte
-	// ClientCertificate is optional. It returns the certificate for mutual TLS, and is called for each connection.
+	// ClientCertificate is optional. It returns the certificate for mutual TLS. Each heartbeat calls it, and takes another pointer for a renewal.
 	ClientCertificate func() *tls.Certificate
 	// Dial opens a connection; nil means net.Dialer with a timeout of two seconds.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -147,7 +148,7 @@ func (cfg *Config) complete() error {
 		cfg.Supervisor = func(string) string { return "" }
 	}
 	if cfg.ClientCertificate == nil {
-		cfg.ClientCertificate = func() *tls.Certificate { return new(tls.Certificate) }
+		cfg.ClientCertificate = sync.OnceValue(func() *tls.Certificate { return new(tls.Certificate) })
 	}
 	if cfg.MayLogIn == nil {
 		cfg.MayLogIn = func(context.Context) error { return nil }

@@ -120,18 +120,20 @@ func ignoreClosed(err error) error {
 
 // dialled is the result of one connection attempt.
 type dialled struct {
-	address string
-	conn    *hsmproto.Conn
-	err     error
+	address     string
+	conn        *hsmproto.Conn
+	certificate *tls.Certificate // as in link
+	err         error
 }
 
 func (d *dialer) dialAll(ctx context.Context, addresses []string) []dialled {
 	results := make([]dialled, len(addresses))
+	certificate := d.cfg.ClientCertificate()
 	var wg sync.WaitGroup
 	for i, address := range addresses {
 		wg.Go(func() {
 			conn, err := d.dial(ctx, address)
-			results[i] = dialled{address, conn, err}
+			results[i] = dialled{address, conn, certificate, err}
 		})
 	}
 	wg.Wait()

@@ -2,6 +2,7 @@ package hsmclient
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -25,9 +26,10 @@ type member struct {
 }
 
 type link struct {
-	member *member
-	conn   *hsmproto.Conn
-	slow   atomic.Bool // the HSM was slow to reply; calls start with another one until the next heartbeat
+	member      *member
+	conn        *hsmproto.Conn
+	certificate *tls.Certificate // the client's, just before the handshake
+	slow        atomic.Bool      // the HSM was slow to reply; calls start with another one until the next heartbeat
 }
 
 var (
@@ -60,21 +62,23 @@ func (m *member) reconnect(ctx context.Context, pause *delay.Backoff) *link {
 		if !pause.Sleep(ctx) {
 			return nil
 		}
+		certificate := m.cluster.cfg.ClientCertificate()
 		conn, err := m.cluster.dialer.dial(ctx, m.address)
 		if err != nil {
 			m.noteFailure(err)
 			continue
 		}
-		l := &link{member: m, conn: conn}
+		l := &link{member: m, conn: conn, certificate: certificate}
 		m.attach(l)
 		return l
 	}
 }
 
-// watch renews the login of a connection when necessary and sends heartbeats. It returns why the connection has ended;
+// watch renews the login and the certificate of a connection when necessary, and sends heartbeats. It returns why the connection has ended;
 // calls in progress can then fail over.
 func (m *member) watch(ctx context.Context, l *link) error {
 	pause := m.cluster.timing.pauses()
+	presented := l.certificate
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -93,6 +97,7 @@ func (m *member) watch(ctx context.Context, l *link) error {
 		if err := m.heartbeat(ctx, l); err != nil {
 			return err
 		}
+		presented = l.presentRenewal(ctx, presented)
 		timer.Reset(next)
 	}
 }
@@ -104,6 +109,9 @@ func (m *member) heartbeat(ctx context.Context, l *link) error {
 	err := l.conn.Call(ctx, hsmproto.OpInfo, hsmproto.Empty{}, nil)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if l.isOutdated(err) {
+		return err
 	}
 	l.slow.Store(false)
 	return nil // if the connection broke, watch sees its Done channel

@@ -80,7 +80,7 @@ func (c *client) ownAnchors() ([]uint64, error) {
 	if err := c.loggedIn(); err != nil {
 		return nil, err
 	}
-	accepted, _ := verifyClient(c.chain, c.node.group.Load().mtls().Anchors, time.Now()) // after an error there are none
+	accepted, _ := verifyClient(c.currentChain(), c.node.group.Load().mtls().Anchors, time.Now()) // after an error there are none
 	return accepted.anchors, nil
 }
 

@@ -24,8 +24,9 @@ func (n *node) acceptClients(l net.Listener) {
 	n.accept(l, newPort(hsmproto.MaxConnections), func(v *visitor) {
 		if c := n.handshake(v, n.clientTLS()); c != nil {
 			served := &client{node: n, visitor: v, chain: c.ConnectionState().PeerCertificates, signing: newSlots()}
-			n.clients.Store(served, nil)
-			defer n.clients.Delete(served)
+			binding := string(hsmproto.BindingOf(c).Secret)
+			n.clients.Store(binding, served)
+			defer n.clients.Delete(binding)
 			n.serve(c, served)
 		}
 	})
@@ -36,6 +37,7 @@ type client struct {
 	node    *node
 	visitor *visitor
 	chain   []*x509.Certificate // not verified; the client has the key of the first
+	renewed atomic.Pointer[[]*x509.Certificate]
 	verdict atomic.Pointer[verdict]
 	change  sync.Mutex // one login or logout at a time
 	signing slots      // limits the CPUs that use private keys
@@ -107,6 +109,8 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (_ any, 
 		return handle(ctx, body, c.deregisterAnchor)
 	case hsmproto.OpSetEnforcement:
 		return handle(ctx, body, c.setEnforcement)
+	case hsmproto.OpRenew:
+		return handle(ctx, body, c.renew)
 	case hsmproto.OpActivate:
 		return handle(ctx, body, c.activate)
 	case hsmproto.OpLogin:

@@ -1,6 +1,7 @@
 package hsmnode
 
 import (
+	"context"
 	"crypto/x509"
 	"slices"
 	"time"
@@ -39,15 +40,34 @@ func (c *client) enforce(g *group) error {
 	return v.refusal
 }
 
+// renew implements hsmproto.OpRenew. The other connection keeps its verdict until that expires or the settings change.
+func (c *client) renew(_ context.Context, q *hsmproto.Binding) (any, error) {
+	other, ok := c.node.clients.Load(string(q.Secret))
+	if !ok {
+		return nil, &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "no connection has this binding"}
+	}
+	other.(*client).renewed.Store(&c.chain)
+	return hsmproto.Empty{}, nil
+}
+
+// currentChain returns the chain of the last renewal, or else that of the handshake.
+func (c *client) currentChain() []*x509.Certificate {
+	if renewed := c.renewed.Load(); renewed != nil {
+		return *renewed
+	}
+	return c.chain
+}
+
 func (c *client) judge(settings *hsmproto.MTLSReply) *verdict {
-	if len(c.chain) > 0 {
+	chain := c.currentChain()
+	if len(chain) > 0 {
 		c.node.handshakes.acquire() // strangers choose how much work their chains are
 		defer c.node.handshakes.release()
-		if c.node.isInstallation(c.chain[0]) {
+		if c.node.isInstallation(chain[0]) {
 			return &verdict{settings: settings}
 		}
 	}
-	accepted, err := verifyClient(c.chain, settings.Anchors, time.Now())
+	accepted, err := verifyClient(chain, settings.Anchors, time.Now())
 	if err != nil {
 		time.AfterFunc(refusedLimit, func() { _ = c.visitor.Close() }) // it may be closed already
 		return &verdict{refusal: &hsmproto.Error{Code: hsmproto.CodeClientCertificate, Detail: err.Error()}}
@@ -77,8 +97,8 @@ func (n *node) followEnforcement() {
 		if g == nil || !g.mtls().Enforced {
 			continue
 		}
-		for key := range n.clients.Range {
-			c := key.(*client)
+		for _, served := range n.clients.Range {
+			c := served.(*client)
 			if v := c.verdict.Load(); v != nil && !v.until.IsZero() && time.Now().After(v.until) {
 				c.verdict.CompareAndSwap(v, nil)
 			}

@@ -165,7 +165,7 @@ type node struct {
 	links      *links
 	peers      *peers
 	sessions   *sessions
-	clients    sync.Map // has a *client for each connection to the client port
+	clients    sync.Map // from hsmproto.Binding to *client, for each connection to the client port
 	hasher     *hasher
 	strangers  *quota.Queue // limits requests of unauthenticated clients
 	handshakes slots        // limits the CPUs that handshakes use

@@ -1,12 +1,32 @@
 package hsmproto
 
+import "crypto/tls"
+
 // Client operations for mutual TLS (CloudHSM User Guide, "Set up mutual TLS between client and AWS CloudHSM").
 const (
 	OpMTLS             Op = iota + 56 // Empty; the reply is an MTLSReply. It needs no login.
 	OpRegisterAnchor                  // MTLSRequest with Chain; the reply is a TrustAnchor
 	OpDeregisterAnchor                // MTLSRequest with Reference
 	OpSetEnforcement                  // MTLSRequest with Enforced
+	// OpRenew gives the certificate of this connection to another one, which keeps its login, session keys and calls. The request is that
+	// connection's Binding. It needs no login.
+	OpRenew
 )
+
+// Binding is a secret that only the two ends of a TLS connection know.
+type Binding struct {
+	Secret []byte `cbor:"1,keyasint"`
+}
+
+// BindingOf returns the Binding of a connection whose handshake is complete (RFC 8446, section 7.5).
+func BindingOf(c *tls.Conn) Binding {
+	state := c.ConnectionState()
+	secret, _ := state.ExportKeyingMaterial("EXPERIMENTAL keyward renewal", nil, 32) // never fails with TLS 1.3
+	return Binding{secret}
+}
+
+// Binding returns the connection's Binding. The connection must use TLS.
+func (c *Conn) Binding() Binding { return BindingOf(c.net.(*tls.Conn)) }
 
 // CodeClientCertificate refuses each request of a connection that lacks a trusted client certificate while mutual TLS is enforced. Detail
 // is the cause.
