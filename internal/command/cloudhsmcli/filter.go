@@ -31,7 +31,7 @@ func parseFilter(terms []string) (*filter, error) {
 
 // add adds a term and reports whether it is valid.
 func (f *filter) add(name, value string) bool {
-	if name == "key-reference" {
+	if name == "key-reference" || name == "attr.key-reference" { // the KMS Developer Guide has the second
 		return setTerm(f, &f.request.Reference, value, parseReference)
 	}
 	attribute, ok := strings.CutPrefix(name, "attr.")

@@ -16,6 +16,7 @@ func TestParseFilter(t *testing.T) {
 		"nothing":                         {nil, hsmproto.FindKeysRequest{}},
 		"label":                           {[]string{"attr.label=a=b"}, hsmproto.FindKeysRequest{Label: new("a=b")}},
 		"reference, hexadecimal":          {[]string{"key-reference=0x1F"}, hsmproto.FindKeysRequest{Reference: new(uint64(31))}},
+		"reference as attribute":          {[]string{"attr.key-reference=0x1F"}, hsmproto.FindKeysRequest{Reference: new(uint64(31))}},
 		"reference, decimal":              {[]string{"key-reference=31"}, hsmproto.FindKeysRequest{Reference: new(uint64(31))}},
 		"id with upper-case digits":       {[]string{"attr.id=0xAB01"}, hsmproto.FindKeysRequest{ID: new([]byte{0xab, 1})}},
 		"id with an odd number of digits": {[]string{"attr.id=0xa2b3c"}, hsmproto.FindKeysRequest{ID: new([]byte{0x0a, 0x2b, 0x3c})}},
