@@ -16,9 +16,13 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/smithy-go"
+
+	"keyward/internal/base/delay"
 )
 
 // version is the version of the EC2 API.
@@ -49,12 +53,9 @@ type Parameters map[string]string
 // result. The lists in out get the items of all pages. Refusals are smithy.APIErrors, as in SDK clients.
 func (c *Client) Call(ctx context.Context, action string, in Parameters, out any) error {
 	for token := ""; ; {
-		text, status, err := c.send(ctx, action, in, token)
+		text, err := c.sendWithRetries(ctx, action, in, token)
 		if err != nil {
 			return fmt.Errorf("%s: %w", action, err)
-		}
-		if status != http.StatusOK {
-			return fmt.Errorf("%s: %w", action, refusal(status, text))
 		}
 		if out == nil {
 			return nil
@@ -71,6 +72,22 @@ func (c *Client) Call(ctx context.Context, action string, in Parameters, out any
 	}
 }
 
+// sendWithRetries repeats a throttled request, which EC2 has not executed.
+func (c *Client) sendWithRetries(ctx context.Context, action string, in Parameters, token string) ([]byte, error) {
+	const maxAttempts = 5 // their pauses add up to about three seconds
+	pause := delay.Backoff{First: 200 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.25}
+	for attempt := 1; ; attempt++ {
+		text, status, err := c.send(ctx, action, in, token)
+		if err == nil && status != http.StatusOK {
+			err = refusal(status, text)
+		}
+		throttled := retry.IsErrorThrottles(retry.DefaultThrottles).IsErrorThrottle(err).Bool()
+		if !throttled || attempt == maxAttempts || !pause.Sleep(ctx) {
+			return text, err
+		}
+	}
+}
+
 func (c *Client) send(ctx context.Context, action string, in Parameters, token string) (text []byte, status int, err error) {
 	form := url.Values{"Action": {action}, "Version": {version}}
 	for name, value := range in {
@@ -80,7 +97,11 @@ func (c *Client) send(ctx context.Context, action string, in Parameters, token s
 		form.Set("NextToken", token)
 	}
 	body := form.Encode()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.endpoint(), strings.NewReader(body))
+	endpoint, err := c.endpoint(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(body))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -101,11 +122,13 @@ func (c *Client) send(ctx context.Context, action string, in Parameters, token s
 	return text, response.StatusCode, err
 }
 
-func (c *Client) endpoint() string {
+// endpoint returns EC2's URL. The domain depends on the Region's partition, and is the same as for KMS.
+func (c *Client) endpoint(ctx context.Context) (string, error) {
 	if c.config.BaseEndpoint != nil {
-		return *c.config.BaseEndpoint
+		return *c.config.BaseEndpoint, nil
 	}
-	return "https://ec2." + c.config.Region + ".amazonaws.com/"
+	ofKMS, err := kms.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, kms.EndpointParameters{Region: &c.config.Region})
+	return "https://ec2" + strings.TrimPrefix(ofKMS.URI.Host, "kms") + "/", err
 }
 
 func (c *Client) sign(ctx context.Context, request *http.Request, body string) error {
