@@ -185,7 +185,8 @@ func keysFail(c *chain) []found {
 		sentence: "The key store is CONNECTED, but KMS cannot use its HSMs.", evidence: c.failedUse(),
 		needs: needs{advice: []string{
 			"Run the diagnosis again in a minute: HSMs may be starting, or KMS may be connecting to them again.",
-			"If that does not help, disconnect the key store and connect it. Either it works then, or KMS names the cause, such as another password of kmsuser.",
+			"If that does not help, disconnect the key store and connect it. Either it works then, or KMS names the cause, such as another password of kmsuser. " +
+				"On AWS, connecting takes up to 20 minutes.",
 		}},
 	}}
 }

@@ -45,7 +45,7 @@ func (p *planner) disconnect(s Step) Step {
 	switch {
 	case s.Cost != "":
 	case s.Interrupts:
-		s.Cost = "The keys of the key store cannot be used until it is connected again."
+		s.Cost = "The keys of the key store cannot be used until it is connected again. On AWS, connecting takes up to 20 minutes."
 	default:
 		s.Cost = "The keys of the key store cannot be used now, so this costs nothing."
 	}

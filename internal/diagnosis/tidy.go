@@ -62,9 +62,9 @@ func (p *planner) deleteOrphans() {
 	after := *p.chain.Store
 	after.Entry.ConnectionState = kmstypes.ConnectionStateTypeConnected
 	then := &planner{chain: &chain{&after, p.Facts}, target: p.target}
-	outage := "for some seconds"
+	outage := "for some seconds, on AWS for up to 20 minutes"
 	if p.needsShell(userService) {
-		outage = "until you leave the shell of CloudHSM CLI"
+		outage = "until you leave the shell of CloudHSM CLI, and on AWS for up to 20 minutes more"
 	}
 	s := then.setPassword(Step{
 		Purpose: "Delete the material of deleted KMS keys, as kmsuser, who owns it. This is done only if KMS still says that these keys do not exist.",
