@@ -102,7 +102,7 @@ type Store struct {
 	Machines Fact[[]Machine]
 
 	Backups Fact[[]hsmtypes.Backup]      // the READY backups from which the cluster can be restored, newest first
-	Network Fact[Network]                // of the cluster's VPC
+	Network Fact[Network]                // of the cluster's VPC; if it is Missing, Value has the parts that were read
 	Users   Fact[[]User]                 // of the HSMs
 	Rules   Fact[Rules]                  // of the HSMs
 	Keys    Fact[[]kmstypes.KeyMetadata] // the store's KMS keys

@@ -41,9 +41,17 @@ func (c *chain) groupID() string {
 	return aws.ToString(c.cluster().SecurityGroup)
 }
 
+// knowsGroups reports whether the security groups were read. That is possible even if other parts of the network are unknown.
+func (c *chain) knowsGroups() bool { return c.Network.Known() || len(c.Network.Value.Groups) > 0 }
+
+// openGroups returns a replacement for the security groups that allows all traffic within the cluster's group.
+func (c *chain) openGroups() []*network.Group {
+	return []*network.Group{{ID: c.groupID(), Rules: []network.Rule{{Protocol: "-1", Group: c.groupID()}, {Protocol: "-1", Group: c.groupID(), Egress: true}}}}
+}
+
 // groupCuts returns the rules that the cluster's security group lacks.
 func (c *chain) groupCuts() []cut {
-	if !c.Network.Known() || c.cluster() == nil {
+	if !c.knowsGroups() || c.cluster() == nil {
 		return nil
 	}
 	group := c.Network.Value.group(c.groupID())
@@ -164,12 +172,13 @@ func (c *chain) targets() []hsmtypes.Hsm {
 	return all
 }
 
-// unreachable returns the targets that KMS cannot reach.
+// unreachable returns the targets that KMS cannot reach, as far as the rules are known.
 func (c *chain) unreachable() []hsmtypes.Hsm {
-	if !c.Network.Known() {
-		return nil
+	n := c.Network.Value
+	if !c.knowsGroups() {
+		n.Groups = c.openGroups()
 	}
-	return slices.DeleteFunc(c.targets(), func(h hsmtypes.Hsm) bool { return c.blocked(c.Network.Value, h) == nil })
+	return slices.DeleteFunc(c.targets(), func(h hsmtypes.Hsm) bool { return c.blocked(n, h) == nil })
 }
 
 func (c *chain) foundCuts(cuts []cut) []found {
@@ -200,7 +209,8 @@ func (c *chain) foundCuts(cuts []cut) []found {
 
 // networkErrors finds failed connections for which no rule of the network is to blame.
 func networkErrors(c *chain) []found {
-	if !c.failed(kmstypes.ConnectionErrorCodeTypeNetworkErrors) || c.Network.Known() && (c.cut() || c.Users.Known()) {
+	causeIsGone := c.Network.Known() && c.Users.Known()
+	if !c.failed(kmstypes.ConnectionErrorCodeTypeNetworkErrors) || causeIsGone || c.cut() {
 		return nil
 	}
 	return []found{{

@@ -57,7 +57,7 @@ func unreachableHsm(c *chain) []found {
 func (c *chain) aclCuts(hsms []hsmtypes.Hsm) []cut {
 	trial := c.Network.Value
 	trial.ACLs = slices.Clone(trial.ACLs)
-	trial.Groups = []*network.Group{{ID: c.groupID(), Rules: []network.Rule{{Protocol: "-1", Group: c.groupID()}, {Protocol: "-1", Group: c.groupID(), Egress: true}}}}
+	trial.Groups = c.openGroups()
 	var all []cut
 	for _, h := range hsms {
 		for b := c.blocked(trial, h); b != nil && b.ACL; b = c.blocked(trial, h) {

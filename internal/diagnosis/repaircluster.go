@@ -74,7 +74,7 @@ func (p *planner) restored(best *hsmtypes.Backup) (*hsmtypes.Cluster, *hsmtypes.
 // hasSubnets reports whether all subnets of a cluster exist, as far as that is known.
 func (c *chain) hasSubnets(cluster *hsmtypes.Cluster) bool {
 	for _, id := range cluster.SubnetMapping {
-		if c.Network.Known() && c.subnet(id) == nil {
+		if c.lacksSubnet(id) {
 			return false
 		}
 	}

@@ -44,7 +44,7 @@ func (p *planner) zonesForHsms() []string {
 	var free, used, empty []string
 	for _, zone := range slices.Sorted(maps.Keys(p.subnetMapping())) {
 		switch {
-		case p.Network.Known() && p.subnet(p.subnetMapping()[zone]) == nil:
+		case p.lacksSubnet(p.subnetMapping()[zone]):
 		case !p.offersHsms(zone):
 			empty = append(empty, zone)
 		case slices.Contains(zones(p.activeHsms()), zone):

@@ -41,11 +41,14 @@ func (c *chain) subnet(id string) *Subnet {
 	return &c.Network.Value.Subnets[at]
 }
 
+// lacksSubnet reports whether a subnet is known not to exist.
+func (c *chain) lacksSubnet(id string) bool {
+	wereRead := c.Network.Known() || len(c.Network.Value.Subnets) > 0
+	return wereRead && c.subnet(id) == nil
+}
+
 func (c *chain) missingSubnets() []string {
-	if !c.Network.Known() {
-		return nil
-	}
-	return slices.DeleteFunc(c.subnetIDs(), func(id string) bool { return c.subnet(id) != nil })
+	return slices.DeleteFunc(c.subnetIDs(), func(id string) bool { return !c.lacksSubnet(id) })
 }
 
 func subnetNotFound(c *chain) []found {
@@ -65,7 +68,8 @@ func subnetNotFound(c *chain) []found {
 
 // free returns the number of addresses that a connection of the store could use: a connected store gives its own back.
 func (c *chain) free(s Subnet) int {
-	if slices.ContainsFunc(c.storeInterfaces(), func(i *network.Interface) bool { return i.SubnetID == s.ID }) {
+	presumed := c.connected() && !c.Network.Known() // the interfaces may not have been read
+	if presumed || slices.ContainsFunc(c.storeInterfaces(), func(i *network.Interface) bool { return i.SubnetID == s.ID }) {
 		return s.Free + 1
 	}
 	return s.Free

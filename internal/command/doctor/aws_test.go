@@ -34,6 +34,9 @@ type recorded struct {
 	errors     map[string]string    // of DescribeKey, by the ID of the key
 	gone       string               // ARN of the key of the only event, DeleteKey
 	throttled  string               // an operation
+	denied     string               // an action of EC2
+	busy       string               // an action of EC2 whose first call is throttled
+	partition  string               // of all ARNs, if it is not aws
 
 	mu      sync.Mutex
 	refused []string // operations
@@ -48,13 +51,34 @@ func (r *recorded) read(name string) ([]byte, error) {
 		}
 		text = []byte(changed)
 	}
+	if r.partition != "" {
+		text = []byte(strings.ReplaceAll(string(text), "arn:aws:", "arn:"+r.partition+":"))
+	}
 	return text, err
+}
+
+// refusalOfEC2 returns the error code for an action, or "".
+func (r *recorded) refusalOfEC2(action string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch action {
+	case r.denied:
+		return "UnauthorizedOperation"
+	case r.busy:
+		r.busy = ""
+		return "RequestLimitExceeded"
+	}
+	return ""
 }
 
 func (r *recorded) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	target, kind := q.Header.Get("X-Amz-Target"), ".json"
 	if target == "" {
 		target, kind = q.FormValue("Action"), ".xml"
+	}
+	if code := r.refusalOfEC2(target); code != "" {
+		http.Error(w, "<Response><Errors><Error><Code>"+code+"</Code></Error></Errors></Response>", http.StatusBadRequest)
+		return
 	}
 	text, err := r.read(target[strings.LastIndexByte(target, '.')+1:] + kind)
 	if q.FormValue("Filter.2.Value.1") == "available" { // network interfaces that are attached to nothing
@@ -166,6 +190,57 @@ func TestAWS(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The doctor finds what the readable parts of the network show, invents nothing, and names a denied action.
+func TestPartsOfTheNetwork(t *testing.T) {
+	const subnets, acls, groups, interfaces = "DescribeSubnets", "DescribeNetworkAcls", "DescribeSecurityGroups", "DescribeNetworkInterfaces"
+	for _, c := range []struct {
+		finding string
+		changes map[string][2]string
+		needs   []string
+	}{
+		{"", nil, nil},
+		{"network-cut", map[string][2]string{groups + ".xml": {"<toPort>2225", "<toPort>2222"}}, []string{groups}},
+		{"network-acl", map[string][2]string{acls + ".xml": {"<protocol>-1", "<protocol>17"}}, []string{subnets, acls}},
+		{"subnet-nearly-full", map[string][2]string{subnets + ".xml": {"249", "0"}}, []string{subnets}},
+	} {
+		for _, denied := range []string{subnets, acls, groups, interfaces} {
+			k := (&recorded{t: t, changes: c.changes, denied: denied}).diagnose()
+			got, want := "", c.finding
+			if slices.Contains(c.needs, denied) {
+				want = ""
+			}
+			if len(k.Findings) > 0 {
+				got = k.Findings[0].Id
+			}
+			if got != want || !strings.Contains(fmt.Sprint(k.Unknown), "no permission for ec2:"+denied) {
+				t.Errorf("%q without %s: %+v, unknown: %+v", c.finding, denied, k.Findings, k.Unknown)
+			}
+		}
+	}
+	k := (&recorded{t: t, busy: groups, changes: map[string][2]string{
+		groups + ".xml":  {"<toPort>2225", "<toPort>2222"},
+		subnets + ".xml": {"<subnetSet>", "<subnetSet><item><subnetId>subnet-66666666</subnetId><ipv6Native>true</ipv6Native></item>"},
+	}}).diagnose()
+	if len(k.Findings) == 0 || strings.Contains(fmt.Sprint(k.Unknown), "ec2:") {
+		t.Errorf("with throttling and an IPv6-only subnet: %+v, unknown: %+v", k.Findings, k.Unknown)
+	}
+}
+
+// The material of deleted keys is found in all partitions.
+func TestPartitions(t *testing.T) {
+	const id = "0987dcba-09fe-87dc-65ba-ab0987654321"
+	for _, partition := range []string{"aws-us-gov", "aws-cn"} {
+		key := "arn:" + partition + ":kms:us-west-2:111122223333:key/" + id
+		k := (&recorded{
+			t: t, partition: partition, gone: key, errors: map[string]string{id: "NotFoundException"},
+			keys: fmt.Sprintf(`{"error_code":0,"data":{"matched_keys":[{"attributes":{"label":%q}}]}}`, key),
+		}).diagnose()
+		if len(k.Findings) != 1 || k.Findings[0].Id != "orphans" {
+			t.Errorf("%s: %+v", partition, k.Findings)
+		}
 	}
 }
 

@@ -76,8 +76,9 @@ func (g *gatherer) deleted(ctx context.Context, scope arn.Scope, named []string)
 	}
 	named = slices.Compact(slices.Sorted(slices.Values(named)))
 	named = slices.DeleteFunc(named, func(name string) bool {
-		id, ok := strings.CutPrefix(name, scope.Key(""))
-		return !ok || !keyID.MatchString(id) || exists[name]
+		key, _ := arn.Parse(name) // of any partition; after an error it is empty
+		id, isKey := strings.CutPrefix(key.Resource, "key/")
+		return key.Service != "kms" || key.Scope() != scope || !isKey || !keyID.MatchString(id) || exists[name]
 	})
 	if len(named) > maxProofs {
 		unknown = &diagnosis.Missing{Why: fmt.Sprintf("only %d are examined at a time", maxProofs), Remedy: "repair what is known, and run the diagnosis again"}

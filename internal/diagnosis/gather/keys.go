@@ -103,7 +103,8 @@ func (g *gatherer) describeKeys(ctx context.Context, ids []string) ([]kmstypes.K
 			out, err := g.kms.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &id})
 			mu.Lock()
 			defer mu.Unlock()
-			if refused, ok := errors.AsType[smithy.APIError](err); ok && isDenied(refused.ErrorCode()) {
+			refused, ok := errors.AsType[smithy.APIError](err)
+			if denied := ok && isDenied(refused.ErrorCode()); denied || errors.Is(err, context.DeadlineExceeded) {
 				g.hidden++
 				return nil
 			} else if ok && refused.ErrorCode() == "NotFoundException" {

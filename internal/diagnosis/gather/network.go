@@ -2,14 +2,16 @@ package gather
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+	"github.com/aws/smithy-go"
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/services/network"
@@ -17,31 +19,49 @@ import (
 )
 
 // readNetwork reads the subnets of the account, and the rules and interfaces that matter to a cluster. Without a cluster, only the
-// subnets matter: a new cluster could be there.
+// subnets matter: a new cluster could be there. If EC2 refuses some calls, the fact is unknown, but has the results of the others.
 func (g *gatherer) readNetwork(ctx context.Context, c *hsmtypes.Cluster) diagnosis.Fact[diagnosis.Network] {
-	var n diagnosis.Network
-	return read(ctx, "ec2:DescribeSubnets", func(ctx context.Context) (diagnosis.Network, error) {
-		var subnets ec2client.Subnets
-		if err := g.ec2.Call(ctx, "DescribeSubnets", nil, &subnets); err != nil {
-			return n, err
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	parts := []struct {
+		source string
+		read   func(context.Context, *hsmtypes.Cluster, *diagnosis.Network) error
+	}{
+		{"ec2:DescribeSubnets", g.readSubnets}, {"ec2:DescribeNetworkAcls", g.readACLs},
+		{"ec2:DescribeSecurityGroups", g.readGroups}, {"ec2:DescribeNetworkInterfaces", g.readInterfaces},
+	}
+	if c == nil {
+		parts = parts[:1]
+	}
+	f := diagnosis.Fact[diagnosis.Network]{Source: parts[0].source, At: time.Now()}
+	var reasons []string
+	for _, part := range parts {
+		err := part.read(ctx, c, &f.Value)
+		if err == nil {
+			continue
 		}
-		for _, s := range subnets.Items {
-			block, err := netip.ParsePrefix(s.CIDR)
-			if err != nil {
-				return n, fmt.Errorf("subnet %s: %w", s.ID, err)
-			}
+		f.Missing = missing(part.source, err)
+		reasons = append(reasons, f.Missing.Why)
+		f.Missing.Why = strings.Join(reasons, "; ")
+		if !errors.As(err, new(smithy.APIError)) { // EC2 does not answer
+			break
+		}
+	}
+	return f
+}
+
+// readSubnets leaves out IPv6-only subnets, which clusters cannot use.
+func (g *gatherer) readSubnets(ctx context.Context, _ *hsmtypes.Cluster, n *diagnosis.Network) error {
+	var subnets ec2client.Subnets
+	if err := g.ec2.Call(ctx, "DescribeSubnets", nil, &subnets); err != nil {
+		return err
+	}
+	for _, s := range subnets.Items {
+		if block, err := netip.ParsePrefix(s.CIDR); err == nil {
 			n.Subnets = append(n.Subnets, diagnosis.Subnet{Subnet: network.Subnet{ID: s.ID, VpcID: s.VpcID, Zone: s.Zone, CIDR: block}, Free: s.FreeAddresses})
 		}
-		if c == nil {
-			return n, nil
-		}
-		for _, part := range []func(context.Context, *hsmtypes.Cluster, *diagnosis.Network) error{g.readACLs, g.readGroups, g.readInterfaces} {
-			if err := part(ctx, c, &n); err != nil {
-				return n, err
-			}
-		}
-		return n, nil
-	})
+	}
+	return nil
 }
 
 // filter returns the parameters for one filter of a Describe operation.

@@ -52,8 +52,8 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 	s.Events = g.storeEvents(&s)
 	if g.hidden > 0 {
 		s.Unseen = []diagnosis.Unknown{{
-			Link: diagnosis.LinkKeys, Optional: true, Why: fmt.Sprintf("%d of the account's KMS keys could not be described. Some may be in this store", g.hidden),
-			Remedy: "allow kms:DescribeKey in the key policies",
+			Link: diagnosis.LinkKeys, Optional: true, Remedy: "allow kms:DescribeKey in the key policies",
+			Why: fmt.Sprintf("%d of the account's KMS keys could not be described, for lack of permission or time. Some may be in this store", g.hidden),
 		}}
 	}
 	if isDisconnected(entry) {

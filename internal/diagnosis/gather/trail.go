@@ -180,7 +180,8 @@ func parseEvent(e types.Event) record {
 	if caller, err := arn.Parse(who.ARN); err == nil {
 		r.By = caller.Resource
 	} else if r.Principal == "" && who.AccountID != "" {
-		r.By, r.Principal = "a caller in the account "+who.AccountID, "arn:aws:iam::"+who.AccountID+":root"
+		key, _ := arn.Parse(keyInMessage.FindString(*e.CloudTrailEvent)) // without a key, it is empty
+		r.By, r.Principal = "a caller in the account "+who.AccountID, "arn:"+cmp.Or(key.Partition, arn.Partition)+":iam::"+who.AccountID+":root"
 	}
 	var request struct{ CustomKeyStoreID string }
 	r.Request, r.Address = string(body.RequestParameters), body.SourceIPAddress
