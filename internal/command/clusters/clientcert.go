@@ -3,7 +3,6 @@ package clusters
 import (
 	"bytes"
 	"crypto/tls"
-	"os"
 	"sync"
 
 	"keyward/internal/hsm/clusterconfig"
@@ -29,7 +28,7 @@ func followClient(files clusterconfig.ClientFiles) (func() *tls.Certificate, err
 	return func() *tls.Certificate {
 		mu.Lock()
 		defer mu.Unlock()
-		text, err := os.ReadFile(files.Certificate)
+		text, err := clusterconfig.ReadPEM(files.Certificate)
 		if err != nil || bytes.Equal(text, lastText) {
 			return last
 		}

@@ -29,11 +29,11 @@ func (f ClientFiles) Read() (*tls.Certificate, error) {
 	if f == (ClientFiles{}) {
 		return nil, nil
 	}
-	chain, err := readPEM(f.Certificate)
+	chain, err := ReadPEM(f.Certificate)
 	if err != nil {
 		return nil, err
 	}
-	key, err := readPEM(f.Key)
+	key, err := ReadPEM(f.Key)
 	defer clear(key)
 	if err != nil {
 		return nil, err
@@ -45,8 +45,8 @@ func (f ClientFiles) Read() (*tls.Certificate, error) {
 	return &pair, nil
 }
 
-// readPEM returns the blocks of a file as plain PEM.
-func readPEM(path string) (plain []byte, err error) {
+// ReadPEM returns the blocks of a file as plain PEM.
+func ReadPEM(path string) (plain []byte, err error) {
 	text, err := readSmall(path)
 	defer clear(text)
 	if err != nil {
