@@ -6,8 +6,10 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +20,14 @@ import (
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
+
+// anyOutput is true after a write.
+type anyOutput struct{ atomic.Bool }
+
+func (a *anyOutput) Write(text []byte) (int, error) {
+	a.Store(true)
+	return len(text), nil
+}
 
 // writeClient writes a new self-signed certificate with its key, and returns it as the chain of a trust anchor.
 func writeClient(t *testing.T, files clusterconfig.ClientFiles) [][]byte {
@@ -40,9 +50,11 @@ func TestRenewal(t *testing.T) {
 	cluster := hsmtest.Start(t, 1)
 	cluster.Activate()
 	ctx, dir := t.Context(), t.TempDir()
+	var lost anyOutput
+	warnings := slog.New(slog.NewTextHandler(&lost, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	connect := func(files clusterconfig.ClientFiles) *hsmclient.Cluster {
 		target := Target{Config: clusterconfig.Config{Addresses: cluster.Addresses(), TrustAnchor: string(cluster.CA), ClientFiles: files}}
-		client, err := target.Connect(ctx, hsmclient.Config{})
+		client, err := target.Connect(ctx, hsmclient.Config{Log: warnings})
 		must.Do(t, err)
 		t.Cleanup(func() { _ = client.Close() })
 		_, err = client.Login(ctx, hsmtest.Admin())
@@ -59,7 +71,6 @@ func TestRenewal(t *testing.T) {
 	client := connect(files)
 	first := register(client, chain)
 	must.Do(t, client.SetEnforcement(ctx, true, nil))
-	connected := client.State()[0].Since
 
 	second := register(client, writeClient(t, files))
 	wait.Within(t, time.Minute, "the connection to need the first anchor no more", func() bool {
@@ -67,8 +78,8 @@ func TestRenewal(t *testing.T) {
 	})
 	_, err := client.MTLS(ctx)
 	must.Do(t, err)
-	if since := client.State()[0].Since; !since.Equal(connected) {
-		t.Errorf("the connection of %v was replaced at %v", connected, since)
+	if lost.Load() {
+		t.Error("the renewal has replaced the connection")
 	}
 
 	late := clusterconfig.ClientFiles{Certificate: files.Certificate + ".new", Key: files.Key + ".new"}
