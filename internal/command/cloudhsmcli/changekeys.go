@@ -74,6 +74,9 @@ func (o *sharingOptions) share(ctx context.Context, s *session, shared bool) err
 	if err != nil {
 		return err
 	}
+	if approval != nil { // the key has a quorum
+		defer s.watchApprovers(ctx)()
+	}
 	return s.cluster.ShareKey(ctx, hsmproto.ShareKeyRequest{Reference: key.Reference, User: o.Username, Shared: shared, Approval: approval})
 }
 

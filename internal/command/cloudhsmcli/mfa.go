@@ -62,6 +62,7 @@ func (s *session) changeMFA(ctx context.Context, request hsmproto.ChangeMFAReque
 	}
 	defer password.Wipe()
 	request.Password = password.Expose()
+	defer s.watchApprovers(ctx)()
 	return userResult(s.cluster.ChangeMFA(ctx, request, sign))
 }
 

@@ -17,6 +17,7 @@ type tokenSignCommands struct {
 	List             listTokensCommand    `cmd:"" help:"List the active tokens."`
 	Delete           deleteTokensCommand  `cmd:"" help:"Delete tokens."`
 	ListQuorumValues listValuesCommand    `cmd:"" name:"list-quorum-values" help:"Show how many admins must approve the commands of each service."`
+	ListApprovers    listApproversCommand `cmd:"" name:"list-approvers" help:"Show whose signatures count, for the admins' services and for each key with a quorum."`
 	SetQuorumValue   setValueCommand      `cmd:"" name:"set-quorum-value" help:"Set how many admins must approve the commands of a service."`
 	ListTimeouts     listTimeoutsCommand  `cmd:"" name:"list-timeouts" help:"Show the lifetimes of tokens."`
 	SetTimeout       setTimeoutCommand    `cmd:"" name:"set-timeout" help:"Set the lifetimes of new tokens."`
@@ -156,6 +157,7 @@ func (v *setValueCommand) run(ctx context.Context, s *session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer s.watchApprovers(ctx)()
 	return "Set quorum value successful", s.cluster.SetQuorum(ctx, hsmproto.Service(v.Service), v.Value, approval)
 }
 
@@ -206,6 +208,7 @@ func (r *registerCommand) run(ctx context.Context, s *session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer s.watchApprovers(ctx)()
 	return userResult(s.cluster.RegisterKey(ctx, hsmproto.RegisterKeyRequest{
 		PublicKey: key, Data: file.Tokens[0].ApprovalData, Signature: file.Tokens[0].Signed, Approval: approval,
 	}))

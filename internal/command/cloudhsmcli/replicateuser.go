@@ -34,6 +34,7 @@ func (c *replicateUserCommand) run(ctx context.Context, s *session) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	defer destination.watchApprovers(ctx)()
 	inserted, err := destination.cluster.InsertUser(ctx, record, approval)
 	switch {
 	case hsmproto.IsCode(err, hsmproto.CodeBadCiphertext):

@@ -136,6 +136,9 @@ func (s *session) setPassword(ctx context.Context, op hsmproto.Op, request hsmpr
 	}
 	defer password.Wipe()
 	request.Password = password.Expose()
+	if request.DeregisterQuorum {
+		defer s.watchApprovers(ctx)()
+	}
 	return userResult(s.cluster.ChangeUser(ctx, op, request))
 }
 
@@ -151,6 +154,7 @@ func (u *userDeleteCommand) run(ctx context.Context, s *session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer s.watchApprovers(ctx)()
 	return userResult(s.cluster.ChangeUser(ctx, hsmproto.OpDeleteUser, request))
 }
 

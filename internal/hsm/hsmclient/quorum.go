@@ -15,6 +15,17 @@ func (c *Cluster) Quorum(ctx context.Context) (reply hsmproto.QuorumReply, err e
 	return reply, err
 }
 
+// KeyApprovers returns the approvers of all keys that have a quorum. It needs no login. An HSM of 0.5.0 returns hsmproto.ErrUnknownOp.
+func (c *Cluster) KeyApprovers(ctx context.Context) (all []hsmproto.KeyApprovers, err error) {
+	for after := uint64(0); ; after = all[len(all)-1].Reference {
+		var page hsmproto.KeyApproversReply
+		if err := c.call(ctx, needConn, hsmproto.OpKeyApprovers, &hsmproto.KeyApproversRequest{After: after}, &page); err != nil || len(page.Keys) == 0 {
+			return all, err
+		}
+		all = append(all, page.Keys...)
+	}
+}
+
 // RegisterKey registers the public key of the user that is logged in. Refusals: QUORUM, BAD_REQUEST. It may return ErrAmbiguous.
 func (c *Cluster) RegisterKey(ctx context.Context, request hsmproto.RegisterKeyRequest) (reply hsmproto.UserReply, err error) {
 	err = c.callOnce(ctx, needLogin, hsmproto.OpRegisterKey, &request, &reply)

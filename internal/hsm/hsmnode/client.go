@@ -176,6 +176,8 @@ func (c *client) call(ctx context.Context, op hsmproto.Op, body []byte) (_ any, 
 		return handle(ctx, body, c.confirm)
 	case hsmproto.OpQuorum:
 		return c.quorum(g)
+	case hsmproto.OpKeyApprovers:
+		return handle(ctx, body, c.keyApprovers)
 	case hsmproto.OpRegisterKey:
 		return handle(ctx, body, c.registerKey)
 	case hsmproto.OpGenerateToken:

@@ -38,6 +38,7 @@ func FuzzStranger(f *testing.F) {
 		hsmproto.OpCopyKey:        hsmproto.CopyKeyRequest{Reference: 1, Key: hsmproto.NewKey{ID: []byte("id")}},
 		hsmproto.OpDeriveKey:      hsmproto.DeriveKeyRequest{Reference: 1, Type: hsmproto.TypeAES, Length: 32},
 		hsmproto.OpVerify:         hsmproto.CryptRequest{Reference: 1, Mechanism: hsmproto.MechanismAESCMAC, AAD: []byte("mac"), Data: []byte("x")},
+		hsmproto.OpKeyApprovers:   hsmproto.KeyApproversRequest{After: 1},
 		hsmproto.OpExportKey:      hsmproto.ExportKeyRequest{Reference: 1},
 		hsmproto.OpInsertKey:      hsmproto.InsertKeyRequest{Record: make([]byte, 64)},
 		hsmproto.OpDeleteKey:      hsmproto.DeleteKeyRequest{Reference: 1},

@@ -24,6 +24,12 @@ func (c *client) quorum(g *group) (any, error) {
 	return reply, nil
 }
 
+func (c *client) keyApprovers(_ context.Context, q *hsmproto.KeyApproversRequest) (any, error) {
+	var reply hsmproto.KeyApproversReply
+	c.node.group.Load().state.read(func(m *hsmstate.Machine) { reply = m.KeyApprovers(q.After) })
+	return reply, nil
+}
+
 func (c *client) registerKey(ctx context.Context, q *hsmproto.RegisterKeyRequest) (any, error) {
 	return c.userResult(c.propose(ctx, &hsmstate.RegisterKey{
 		Session: c.id(), PublicKey: q.PublicKey, Data: q.Data, Signature: q.Signature, Approval: stamp(q.Approval),

@@ -18,3 +18,24 @@ type SignApprovedRequest struct {
 	Sign     CryptRequest `cbor:"1,keyasint"` // names the key by its Reference
 	Approval Approval     `cbor:"2,keyasint"`
 }
+
+// OpKeyApprovers lists the keys that have a quorum, one page at a time. Like OpQuorum it needs no login, so it shows no attribute of a key.
+const OpKeyApprovers Op = 80
+
+// KeyApproversRequest requests the page that follows a key.
+type KeyApproversRequest struct {
+	After uint64 `cbor:"1,keyasint,omitempty"` // a reference
+}
+
+// KeyApproversReply has keys in the order of their references. It is empty after the last page.
+type KeyApproversReply struct {
+	Keys []KeyApprovers `cbor:"1,keyasint"`
+}
+
+// KeyApprovers names the users whose signatures count for a key.
+type KeyApprovers struct {
+	Reference uint64   `cbor:"1,keyasint"`
+	Owner     string   `cbor:"2,keyasint"`
+	Quorum    int      `cbor:"3,keyasint"` // the higher of the key's two values
+	Users     []string `cbor:"4,keyasint"`
+}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"maps"
+	"slices"
 
 	"keyward/internal/hsm/hsmproto"
 )
@@ -85,6 +87,23 @@ func (m *Machine) keyApprovers(q *keyQuorum, except string) (n int) {
 		}
 	}
 	return n
+}
+
+// KeyApprovers returns a page of the keys that have a quorum, from the first one after a reference.
+func (m *Machine) KeyApprovers(after uint64) (page hsmproto.KeyApproversReply) {
+	size := 0
+	for _, reference := range m.order {
+		k := m.keys[reference]
+		if reference <= after || k.Quorum == nil {
+			continue
+		}
+		users := slices.DeleteFunc(slices.Sorted(maps.Keys(k.Quorum.Approvers)), func(name string) bool { return !k.Quorum.accepts(m.users[name]) })
+		page.Keys = append(page.Keys, hsmproto.KeyApprovers{Reference: reference, Owner: k.Owner, Quorum: k.Quorum.highest(), Users: users})
+		if size += (1 + len(k.Quorum.Approvers)) * userSize; size > strangerBytes {
+			break
+		}
+	}
+	return page
 }
 
 // checkRemaining returns an error if a key cannot lose the user as an approver.
