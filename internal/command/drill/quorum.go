@@ -13,8 +13,8 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// approvers are the administrators whom the situation locked-with-quorum creates.
-var approvers = []string{"drill_alice", "drill_bob"}
+// approvers are the administrators whom the situation locked-with-quorum creates. The third is the spare.
+var approvers = []string{"drill_alice", "drill_bob", "drill_carol"}
 
 // rules say what the HSMs require of an administrator.
 type rules struct {
@@ -157,7 +157,7 @@ func (s *cli) approved(ctx context.Context, clusterID, service string, l line) e
 		if err := open.do(generate); err != nil {
 			return err
 		}
-		for _, name := range approvers {
+		for _, name := range approvers[:2] {
 			if err := s.signer(name).approve(token); err != nil {
 				return err
 			}

@@ -50,7 +50,7 @@ var others = []*Situation{
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",
 			"One administrator cannot repair this alone. In the operator's shell, `quorum token-sign list-quorum-values` shows why.",
-			"The private keys of the approvers drill_alice and drill_bob are in the folder drill of the data directory.",
+			"The private keys of the approvers drill_alice, drill_bob and drill_carol are in the folder drill of the data directory.",
 		},
 	},
 	{
