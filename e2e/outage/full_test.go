@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/base/durable/disktest"
+	"keyward/internal/keywardtest"
 )
 
 // TestCallsOutlastAFullDatabase fills the disk that has the database's table of events. Polls still commit, so the node is not even in grace.
@@ -37,6 +38,20 @@ func TestCallsOutlastAFullDatabase(t *testing.T) {
 	c.awaitRounds()
 	release()
 	n.Await("an empty journal", func() bool { return n.metric("keyward_outage_journal_bytes") == 0 })
+}
+
+// TestDoctorNamesFullOutageDir asks a node about the outage directory of another one.
+func TestDoctorNamesFullOutageDir(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	disktest.Mount(t, dir, 16<<20)
+	w := newWorld(t, setup{shared: true})
+	asked := w.nodes[0]
+	asked.Join(w.database, keywardtest.Options{Args: []string{"--outage-grace", "1m", "--outage-dir", dir}})
+	release := disktest.Fill(t, dir)
+	keywardtest.WantTexts(t, asked.outputOf("keyward doctor --json"), dir, "That is --outage-dir", "status 3")
+	release()
+	asked.Shell(t.TempDir(), "keyward doctor", "")
 }
 
 // diskOfPostgres mounts a small file system on which PostgreSQL can keep tables.

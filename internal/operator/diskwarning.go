@@ -32,7 +32,7 @@ func (s *DoctorService) diskWarnings(ctx context.Context) (all []string, err err
 		}
 		outcome := "all calls are refused"
 		if f.OfNode {
-			outcome = "HSMs on it fail, and it gets no more files of the audit trail"
+			outcome = "HSMs on it fail, and it gets no more events or files of the audit trail"
 		}
 		all = append(all, fmt.Sprintf("The disk with %s fills by %.1f MB a day and will be full on %s. Then %s. Free some space, enlarge the disk, "+
 			"or let keyward remove old files of the audit trail with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly), outcome))

@@ -61,6 +61,7 @@ type core struct {
 	horizon      *horizon.Keeper
 	disks        operator.Disks
 	dirs         []installation.Dir // whose disks this process watches
+	outageDir    string             // one of dirs, or empty
 	rootKey      *installation.RootKeeper
 	replacer     *replacer
 	selfCheck    *selfcheck.Checker

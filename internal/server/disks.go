@@ -21,8 +21,8 @@ func (i *standalone) openDisk(ctx context.Context) error {
 
 func (n *node) openDisks(ctx context.Context) error {
 	all := diskspace.OfNodes{DB: n.data.DB, Now: n.clock.Now}
-	n.disks = all
-	own, err := all.Open(ctx, map[string]string{"hsms": n.config.HSMs, "trail": n.config.Trail})
+	n.disks, n.outageDir = all, n.config.OutageDir
+	own, err := all.Open(ctx, map[string]string{"hsms": n.config.HSMs, "trail": n.config.Trail, "outage": n.outageDir})
 	for use, d := range own {
 		n.watchDisk(use, d)
 	}
@@ -41,7 +41,11 @@ func (i *core) watchDisk(use string, d *diskspace.Disk) {
 // lowSpace returns diagnosis.Process.LowSpace and Callers.
 func (i *core) lowSpace(ctx context.Context) (low, callers string) {
 	for _, dir := range i.dirs {
-		low = strings.TrimSpace(low + " " + dir.LowSpace())
+		text := dir.LowSpace()
+		if text != "" && string(dir) == i.outageDir {
+			text += " That is --outage-dir: without space, calls fail in an outage of the database. Delete none of keyward's files in it."
+		}
+		low = strings.TrimSpace(low + " " + text)
 	}
 	if i.writes.diskFull.Load() {
 		low = cmp.Or(low, "The database's disk is full.")
