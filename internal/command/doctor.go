@@ -152,7 +152,7 @@ func (c *doctorCommand) watch(ctx context.Context, env Env, account aws.Config) 
 		} else if err := c.print(env, found); err != nil {
 			return err
 		} else if isWell(found) {
-			return outcome(diagnosis.Report{Installation: found.Installation})
+			return outcome(diagnosis.Report{Installation: found.Installation, Clusters: found.Clusters})
 		}
 		select {
 		case <-ctx.Done():
@@ -173,7 +173,7 @@ const clearScreen = "\x1b[H\x1b[2J"
 
 // outcome returns the exit status for a report, or nil if everything is well.
 func outcome(found diagnosis.Report) error {
-	status := checksStatus(found.Installation)
+	status := checksStatus(slices.Concat(found.Installation, found.Clusters))
 	for _, k := range found.Parts() {
 		for _, f := range k.Findings {
 			if f.Severity == diagnosis.SeverityBroken {

@@ -97,7 +97,7 @@ func (c hsmCLI) with(role, pin string) *doctor.HSMs {
 	if c.program != "" {
 		return &doctor.HSMs{Run: doctor.Program(c.program, roleVariable+"="+role, pinVariable+"="+pin)}
 	}
-	return &doctor.HSMs{Run: ownShell(withLogin(c.env, role, pin))}
+	return &doctor.HSMs{Run: ownShell(withLogin(c.env, role, pin)), Own: true}
 }
 
 func (c hsmCLI) Interact(ctx context.Context, cluster string) error {

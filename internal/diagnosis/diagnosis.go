@@ -17,7 +17,7 @@ import "slices"
 
 // Diagnose examines each key store.
 func Diagnose(f Facts) Report {
-	r := Report{KeyStores: []KeyStore{}, Warnings: f.anchorWarnings()}
+	r := Report{KeyStores: []KeyStore{}, Clusters: f.lastOnes(), Warnings: f.anchorWarnings()}
 	for n := range f.Stores {
 		r.KeyStores = append(r.KeyStores, examine(&chain{Store: &f.Stores[n], Facts: &f}))
 	}

@@ -186,7 +186,15 @@ type User struct {
 type Rules struct {
 	Quorums  map[string]int // by service, as `quorum token-sign list-quorum-values` shows them
 	Anchors  []Anchor
-	Enforced bool // clients are known to need a certificate of one of the anchors
+	Enforced bool        // clients are known to need a certificate of one of the anchors
+	Keys     []KeyQuorum // unknown with AWS; those with a spare approver may be missing
+}
+
+// KeyQuorum is the quorum of a key in the HSMs.
+type KeyQuorum struct {
+	Key, Owner string // Key is the reference: "0x0000000000000007"
+	Value      int    // the higher of the key's two values
+	Approvers  []string
 }
 
 // Anchor is a trust anchor for client certificates.
@@ -199,6 +207,8 @@ type Anchor struct {
 type OtherCluster struct {
 	ClusterID string
 	Anchors   []Anchor
+	Users     []User
+	Rules     Rules
 }
 
 // Network is the part of a VPC that a key store uses.

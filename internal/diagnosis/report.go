@@ -15,6 +15,8 @@ type Report struct {
 	Clients *Clients `json:"clients,omitempty"`
 	// Installation has the checks of an installation of keyward. Only the doctor fills it in, and only for operators.
 	Installation []Check `json:"installation,omitempty"`
+	// Clusters names the last admins and approvers of the clusters, also of those without a key store.
+	Clusters []Check `json:"clusters,omitempty"`
 	// Warnings has a sentence for each danger of the whole installation.
 	Warnings []string `json:"warnings,omitempty"`
 }

@@ -40,6 +40,11 @@ func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call,
 		return nil, err
 	}
 	report := diagnosis.Diagnose(facts)
+	for _, check := range report.Clusters {
+		if check.State == diagnosis.StateAtRisk {
+			report.Warnings = append(report.Warnings, check.Warning())
+		}
+	}
 	warnings, err := s.warnings(ctx, c)
 	report.Warnings = append(report.Warnings, warnings...)
 	return &report, err
@@ -78,7 +83,8 @@ func (v *visitor) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.
 	if err != nil {
 		return rules, err
 	}
-	rules.Quorums, rules.Enforced = map[string]int{"user": out.QuorumValues.User, "cluster": out.QuorumValues.Cluster}, out.MtlsEnforced
+	rules.Quorums = map[string]int{"user": out.QuorumValues.User, "quorum": out.QuorumValues.Quorum, "cluster": out.QuorumValues.Cluster}
+	rules.Enforced, rules.Keys = out.MtlsEnforced, out.KeysWithoutSpare
 	for _, a := range out.TrustAnchors {
 		rules.Anchors = append(rules.Anchors, diagnosis.Anchor(a))
 	}

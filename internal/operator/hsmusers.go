@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/fault"
+	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
@@ -24,10 +25,11 @@ type ListHsmUsersInput struct{ ClusterId *string }
 
 // ListHsmUsersOutput has the users of a cluster's HSMs in the order of their creation, and what the HSMs require besides passwords.
 type ListHsmUsersOutput struct {
-	Users        []HsmUser
-	QuorumValues QuorumValues
-	TrustAnchors []TrustAnchor
-	MtlsEnforced bool
+	Users            []HsmUser
+	QuorumValues     QuorumValues
+	TrustAnchors     []TrustAnchor
+	MtlsEnforced     bool
+	KeysWithoutSpare []diagnosis.KeyQuorum // their quorums need all their approvers
 }
 
 // QuorumValues say how many administrators must approve the commands of each service. 1 means that no approval is needed.
@@ -117,6 +119,10 @@ func (s *HSMService) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (ou
 	if err != nil {
 		return nil, err
 	}
+	keys, err := client.KeyApprovers(ctx)
+	if err != nil && !hsmproto.IsUnknownOp(err) {
+		return nil, err
+	}
 	out = &ListHsmUsersOutput{
 		Users: []HsmUser{}, TrustAnchors: []TrustAnchor{}, MtlsEnforced: mtls.Enforced,
 		QuorumValues: QuorumValues{quorum.Values[hsmproto.ServiceUser], quorum.Values[hsmproto.ServiceQuorum], quorum.Values[hsmproto.ServiceCluster]},
@@ -126,6 +132,11 @@ func (s *HSMService) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (ou
 			Username: aws.String(u.Name), Role: aws.String(string(u.Role)), Locked: aws.String(found.Locked(u)), LockedOn: append([]string{}, u.LockedOn...),
 			Mfa: slices.Contains(quorum.MFA, u.Name), Approves: slices.Contains(quorum.Registered, u.Name),
 		})
+	}
+	for _, k := range keys {
+		if len(k.Users) <= k.Quorum {
+			out.KeysWithoutSpare = append(out.KeysWithoutSpare, diagnosis.KeyQuorum{Key: fmt.Sprintf("0x%016x", k.Reference), Owner: k.Owner, Value: k.Quorum, Approvers: k.Users})
+		}
 	}
 	for _, a := range mtls.Anchors {
 		certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Chain[0]})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 
@@ -23,6 +24,7 @@ type HSMs struct {
 	Run func(ctx context.Context, args ...string) ([]byte, error)
 	// Administrator reports whether the environment of Run has an administrator's login. Labels needs it.
 	Administrator bool
+	Own           bool // the CLI is keyward's, which also lists the approvers of keys
 
 	refused sync.Map // IDs of clusters that refused the login
 }
@@ -105,6 +107,11 @@ func (h *HSMs) Users(ctx context.Context, c *types.Cluster) ([]diagnosis.User, e
 func (h *HSMs) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.Rules, err error) {
 	if err := h.ask(ctx, aws.ToString(c.ClusterId), &rules.Quorums, "quorum", "token-sign", "list-quorum-values"); err != nil {
 		return rules, err
+	}
+	if h.Own {
+		var listed struct{ Quorums []diagnosis.KeyQuorum }
+		_ = h.ask(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers") // it fails with an HSM of 0.5.0
+		rules.Keys = slices.DeleteFunc(listed.Quorums, func(q diagnosis.KeyQuorum) bool { return q.Key == "" })
 	}
 	if aws.ToString(c.HsmType) == "hsm1.medium" { // it has no mTLS
 		return rules, nil

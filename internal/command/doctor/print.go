@@ -79,7 +79,8 @@ func Print(out io.Writer, r diagnosis.Report, colour bool) error {
 	for _, u := range clients.Unknown {
 		p.unseen(u)
 	}
-	p.installation(r.Installation)
+	p.checks("installation", r.Installation)
+	p.checks("clusters", r.Clusters)
 	for _, warning := range r.Warnings {
 		p.warning(warning)
 	}
@@ -96,8 +97,8 @@ func (p *printer) warning(text string) {
 	}
 }
 
-// installation prints the checks under a line with the worst of their states, and then their repairs.
-func (p *printer) installation(checks []diagnosis.Check) {
+// checks prints checks under a title with the worst of their states, and then their repairs.
+func (p *printer) checks(title string, checks []diagnosis.Check) {
 	if len(checks) == 0 {
 		return
 	}
@@ -113,7 +114,7 @@ func (p *printer) installation(checks []diagnosis.Check) {
 			}
 		}
 	}
-	p.printf("\n%s installation\n", p.symbol(worst))
+	p.printf("\n%s %s\n", p.symbol(worst), title)
 	for _, c := range checks {
 		p.line(c.Name, cmp.Or(c.Label, c.State), c.Sentence())
 	}

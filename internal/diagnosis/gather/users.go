@@ -31,7 +31,7 @@ func (g *gatherer) readUsers(ctx context.Context, s *diagnosis.Store) {
 	s.Rules.Value.Enforced = true
 }
 
-// readOthers reads the trust anchors of running clusters that have no key store. It skips unreadable clusters.
+// readOthers reads the users and rules of running clusters that have no key store. It skips unreadable clusters.
 func (g *gatherer) readOthers(ctx context.Context, stores []kmstypes.CustomKeyStoresListEntry) []diagnosis.OtherCluster {
 	others := slices.DeleteFunc(slices.Clone(g.clusters.Value), func(c hsmtypes.Cluster) bool {
 		return c.State != hsmtypes.ClusterStateActive || !slices.ContainsFunc(c.Hsms, isActive) ||
@@ -44,7 +44,8 @@ func (g *gatherer) readOthers(ctx context.Context, stores []kmstypes.CustomKeySt
 	reads.SetLimit(parallel)
 	for n, c := range others {
 		reads.Go(func() error {
-			all[n] = diagnosis.OtherCluster{ClusterID: aws.ToString(c.ClusterId), Anchors: g.listHsmUsers(ctx, &c).Value.TrustAnchors}
+			listed := g.listHsmUsers(ctx, &c).Value
+			all[n] = diagnosis.OtherCluster{ClusterID: aws.ToString(c.ClusterId), Anchors: listed.TrustAnchors, Users: listed.users(), Rules: listed.rules()}
 			return nil
 		})
 	}
@@ -58,8 +59,9 @@ type hsmUsers struct {
 		Username, Role, Locked string
 		Mfa, Approves          bool
 	}
-	QuorumValues struct{ User, Cluster int }
-	TrustAnchors []diagnosis.Anchor
+	QuorumValues     struct{ User, Quorum, Cluster int }
+	KeysWithoutSpare []diagnosis.KeyQuorum
+	TrustAnchors     []diagnosis.Anchor
 }
 
 // listHsmUsers calls ListHsmUsers. Like readLogs, it only works with keyward.
@@ -81,5 +83,6 @@ func (h hsmUsers) users() (all []diagnosis.User) {
 }
 
 func (h hsmUsers) rules() diagnosis.Rules {
-	return diagnosis.Rules{Quorums: map[string]int{"user": h.QuorumValues.User, "cluster": h.QuorumValues.Cluster}, Anchors: h.TrustAnchors}
+	values := map[string]int{"user": h.QuorumValues.User, "quorum": h.QuorumValues.Quorum, "cluster": h.QuorumValues.Cluster}
+	return diagnosis.Rules{Quorums: values, Anchors: h.TrustAnchors, Keys: h.KeysWithoutSpare}
 }

@@ -1,0 +1,85 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+)
+
+// Names of the checks of Report.Clusters.
+const (
+	CheckAdmins = "admins" // exists only while fewer than two admins of the HSMs can log in
+	CheckQuorum = "quorum" // exists only while a quorum has no spare approver
+)
+
+// lastOnes returns a check for each admin or approver whom a cluster cannot lose.
+func (f Facts) lastOnes() (all []Check) {
+	clusters := slices.Clone(f.Others)
+	for _, s := range f.Stores {
+		clusters = append(clusters, OtherCluster{ClusterID: aws.ToString(s.Entry.CloudHsmClusterId), Users: s.Users.Value, Rules: s.Rules.Value})
+	}
+	for _, c := range clusters {
+		all = slices.Concat(all, c.checkAdmins(), c.checkAdminQuorum(), c.checkKeyQuorums())
+	}
+	return all
+}
+
+// admins returns the names of the admins that match.
+func (c OtherCluster) admins(match func(User) bool) (names []string) {
+	for _, u := range c.Users {
+		if u.Role == "admin" && match(u) {
+			names = append(names, u.Name)
+		}
+	}
+	return names
+}
+
+// checkAdmins counts an admin as locked if one HSM has the lock, because CloudHSM CLI logs in to all HSMs.
+func (c OtherCluster) checkAdmins() []Check {
+	free := c.admins(func(u User) bool { return u.Locked == lockedNowhere })
+	locked := strings.Join(c.admins(func(u User) bool { return u.Locked != lockedNowhere }), ", ")
+	switch {
+	case len(free) == 0 && locked != "":
+		return []Check{atRisk(CheckAdmins, fmt.Sprintf("Wrong passwords have locked every admin of %s (%s), so nobody can repair kmsuser or another user.", c.ClusterID, locked),
+			Step{Purpose: "Stop the client that sends the wrong passwords. The audit logs of the HSMs have its logins."},
+			Step{Purpose: "A lock holds only on the HSM that received them. Replace the HSMs of " + c.ClusterID + " one by one, until user list of CloudHSM CLI " +
+				"shows no lock: create an HSM in the same zone, wait until it is ACTIVE, and only then delete the old one."})}
+	case len(free) == 1:
+		return []Check{remark(CheckAdmins, fmt.Sprintf("%s is the only admin who can log in to %s; create or unlock a second one with CloudHSM CLI", free[0], c.ClusterID))}
+	}
+	return nil
+}
+
+// checkAdminQuorum counts locked admins too, because approvers need no login.
+func (c OtherCluster) checkAdminQuorum() []Check {
+	approvers := c.admins(func(u User) bool { return u.Approves })
+	highest := max(c.Rules.Quorums[userService], c.Rules.Quorums[clusterService], c.Rules.Quorums["quorum"])
+	if highest < 2 || len(approvers) > highest {
+		return nil
+	}
+	return []Check{noSpare("The admins' quorum of "+c.ClusterID, highest, approvers,
+		"Let another admin of "+c.ClusterID+" register a public key, as docs/quorum.md shows. If there is none, first create one, with approvals.")}
+}
+
+// checkKeyQuorums names only the first key without a spare approver, because there may be thousands.
+func (c OtherCluster) checkKeyQuorums() []Check {
+	keys := slices.DeleteFunc(slices.Clone(c.Rules.Keys), func(k KeyQuorum) bool { return len(k.Approvers) > k.Value })
+	if len(keys) == 0 {
+		return nil
+	}
+	k := keys[0]
+	check := noSpare("The quorum of key "+k.Key+" in "+c.ClusterID, k.Value, k.Approvers, fmt.Sprintf(
+		"Let another crypto user of %s register a public key, as docs/quorum.md shows. Then %s runs key share for that user and key-reference=%s, "+
+			"with approvals for key-management. That also brings back a user who has a new public key.", c.ClusterID, k.Owner, k.Key))
+	if len(keys) > 1 {
+		check.Text += fmt.Sprintf(" This affects %d keys, which keyward cloudhsm-cli quorum token-sign list-approvers shows.", len(keys))
+	}
+	return []Check{check}
+}
+
+func noSpare(quorum string, value int, approvers []string, advice string) Check {
+	return atRisk(CheckQuorum, fmt.Sprintf("%s has no spare approver: it needs %d, and only %s count. If one private key is lost, it cannot be reached again.",
+		quorum, value, strings.Join(approvers, ", ")), Step{Purpose: advice})
+}
