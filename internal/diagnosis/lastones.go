@@ -42,12 +42,13 @@ func (c OtherCluster) checkAdmins() []Check {
 	locked := strings.Join(c.admins(func(u User) bool { return u.Locked != lockedNowhere }), ", ")
 	switch {
 	case len(free) == 0 && locked != "":
-		return []Check{atRisk(CheckAdmins, fmt.Sprintf("Wrong passwords have locked every admin of %s (%s), so nobody can repair kmsuser or another user.", c.ClusterID, locked),
+		return []Check{atRisk(CheckAdmins,
+			fmt.Sprintf("Wrong passwords have locked every admin of %s (%s), so nobody can repair kmsuser or another user.", c.ClusterID, locked),
 			Step{Purpose: "Stop the client that sends the wrong passwords. The audit logs of the HSMs have its logins."},
 			Step{Purpose: "A lock holds only on the HSM that received them. Replace the HSMs of " + c.ClusterID + " one by one, until user list of CloudHSM CLI " +
 				"shows no lock: create an HSM in the same zone, wait until it is ACTIVE, and only then delete the old one."})}
 	case len(free) == 1:
-		return []Check{remark(CheckAdmins, fmt.Sprintf("%s is the only admin who can log in to %s; create or unlock a second one with CloudHSM CLI", free[0], c.ClusterID))}
+		return []Check{remark(CheckAdmins, free[0]+" is the only admin who can log in to "+c.ClusterID+"; create or unlock a second one with CloudHSM CLI")}
 	}
 	return nil
 }

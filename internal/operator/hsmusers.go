@@ -135,7 +135,8 @@ func (s *HSMService) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (ou
 	}
 	for _, k := range keys {
 		if len(k.Users) <= k.Quorum {
-			out.KeysWithoutSpare = append(out.KeysWithoutSpare, diagnosis.KeyQuorum{Key: fmt.Sprintf("0x%016x", k.Reference), Owner: k.Owner, Value: k.Quorum, Approvers: k.Users})
+			key := diagnosis.KeyQuorum{Key: fmt.Sprintf("0x%016x", k.Reference), Owner: k.Owner, Value: k.Quorum, Approvers: k.Users}
+			out.KeysWithoutSpare = append(out.KeysWithoutSpare, key)
 		}
 	}
 	for _, a := range mtls.Anchors {

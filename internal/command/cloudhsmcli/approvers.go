@@ -28,7 +28,7 @@ func (*listApproversCommand) run(ctx context.Context, s *session) (any, error) {
 	return object{{"quorums", all}}, err
 }
 
-// listQuorums returns the admins' quorum, and then those of keys. It returns the first even if it cannot list the others.
+// listQuorums returns the admins' quorum, followed by the keys' quorums. If listing the keys fails, it still returns the admins' quorum.
 func (s *session) listQuorums(ctx context.Context) ([]listedQuorum, error) {
 	users, err := s.cluster.Users(ctx)
 	if err != nil {
