@@ -53,6 +53,13 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_requests_total{instance="a", code="InvalidClientTokenId"} 0x4 0+60x5 300x15`},
 	{"UnusableKeyRequested", "firing 2m, ended 6m", `keyward_unusable_key_calls_total 0x1 1x9`},
 	{"KeyMaterialExpires", "pending 1m, firing 6m, ended 8m", `keyward_key_material_remaining_seconds 604800-60x7 _`},
+	{"EndingSoon", "firing 1m, ended 2m, firing 3m, ended 4m", `
+		keyward_ending_remaining_seconds{kind="way-back", state="later"} 9999999 _x3
+		keyward_ending_remaining_seconds{kind="way-back", state="due"} _ 86400 _x2
+		keyward_ending_remaining_seconds{kind="imported-material", state="due"} _ _ _ 604800 600000
+		keyward_ending_remaining_seconds{kind="endpoint-certificate", state="due"} 86400x4`},
+	{"KeyDeletionScheduled", "firing 1m, ended 3m", `keyward_ending_remaining_seconds{kind="key-deletion", state="due"} _ 604800-60x1 _`},
+	{"SignInClientRejected", "firing 1m, ended 3m", `keyward_ending_remaining_seconds{kind="client-secret", state="due"} _ 0 -60 _`},
 	{"KeyHeldBack", "pending 1m, firing 2m, ended 4m", `keyward_key_held_back{key="a", region="us-east-1"} _ 1x2 _`},
 	{"ClockJumped", "pending 3m, firing 4m, ended 5m, pending 6m, firing 7m, ended 8m", `
 		keyward_clock_gap_seconds 7200 7200 90000 90000 90000 0 700000 700000 0

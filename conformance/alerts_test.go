@@ -59,6 +59,7 @@ var otherwise = []string{
 	"EventsWaitInJournal", "Overloaded",
 	"KeysLeftOut",
 	"EndpointCertificateEndsSoon", "ProxyCertificateEndsSoon",
+	"EndingSoon", "KeyDeletionScheduled", "SignInClientRejected",
 }
 
 // TestAlertsOfKeyStores evaluates the alerts with Prometheus's own engine on the metrics of an installation, first healthy, then in each
@@ -137,7 +138,7 @@ func TestAlertsOfClients(t *testing.T) {
 		}
 		defer func() { _ = c.Close() }() // the installation may have closed it
 	}
-	want := []string{"ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested", "KeyMaterialExpires"}
+	want := []string{"ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested", "KeyDeletionScheduled", "KeyMaterialExpires"}
 	if fire := firing(t, append(history, scrape(t, i))...); !slices.Equal(fire, want) {
 		t.Errorf("%v fire, want %v", fire, want)
 	}

@@ -142,6 +142,19 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Calls to {{ $labels.instance }} failed, because their key is pending deletion, or its key store or material cannot be used.'
+      - alert: EndingSoon
+        # The kinds that are left out have alerts of their own. So has imported material, in its last week.
+        expr: |
+          keyward_ending_remaining_seconds{state="due", kind!~"key-deletion|client-secret|(cluster|endpoint|proxy)-certificate"}
+            unless keyward_ending_remaining_seconds{kind="imported-material"} < 7 * 86400 - 600
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Something of the kind {{ $labels.kind }} ends in {{ $value | humanizeDuration }}. keyward doctor names it, and says how to avoid the failure.'
+      - alert: KeyDeletionScheduled
+        expr: min(keyward_ending_remaining_seconds{kind="key-deletion"})
+        labels: {severity: ticket}
+        annotations:
+          summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. keyward doctor names it in its account and Region.
       - alert: KeyMaterialExpires
         expr: keyward_key_material_remaining_seconds < 7 * 86400
         for: 5m
@@ -174,7 +187,7 @@ groups:
         annotations:
           summary: The certificate of the API expires in {{ $value | humanizeDuration }}.
       - alert: EndpointCertificateEndsSoon
-        # The wait lets a new installation get its first certificate by ACME. The lifetime of a file is unknown, and may be one day.
+        # The wait lets a new installation get its first certificate by ACME. A process that reports no lifetime may have a certificate for one day.
         expr: >-
           (keyward_endpoint_certificate_remaining_seconds < 2 * 86400
           and keyward_endpoint_certificate_remaining_seconds <= keyward_endpoint_certificate_lifetime_seconds / 6)
@@ -210,6 +223,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} cannot fetch the keys of {{ $labels.issuer }} for the account {{ $labels.account }}. It keeps earlier ones for 12 hours, unless it restarts.'
+      - alert: SignInClientRejected
+        expr: min(keyward_ending_remaining_seconds{kind="client-secret"})
+        labels: {severity: page}
+        annotations:
+          summary: An identity provider rejects keyward's client secret, so nobody can sign in with it. keyward doctor names the provider.
       - alert: IssuerKeysExpire
         expr: 0 < keyward_issuer_keys_remaining_seconds < 4 * 3600
         labels: {severity: page}
@@ -248,7 +266,11 @@ groups:
         annotations:
           summary: '{{ $value }} key managers of external key store {{ $labels.key_store }} are {{ $labels.state }}.'
       - alert: ProxyCertificateExpires
-        expr: min by (key_store) (keyward_xks_certificate_expiry_timestamp_seconds) - time() < 10 * 86400
+        # A certificate with a short lifetime is "later" even in its last ten days.
+        expr: |
+          min by (key_store) (keyward_xks_certificate_expiry_timestamp_seconds) - time() < 10 * 86400
+            unless on () (keyward_ending_remaining_seconds{kind="proxy-certificate", state="later"} < 10 * 86400
+              unless on (kind) keyward_ending_remaining_seconds{state="due"})
         labels: {severity: ticket}
         annotations:
           summary: The certificate of the proxy of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.

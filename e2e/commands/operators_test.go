@@ -77,6 +77,7 @@ func TestOperatorsCalls(t *testing.T) {
 			PrincipalArn: aws.String("arn:aws:iam::111122223333:user/admin"), ActionName: aws.String("kms:ListKeys"),
 		}, "AccessDeniedException"},
 		{"ListEndingKeys", &api.ListEndingKeysInput{}, ""},
+		{"ListEndings", &api.ListEndingsInput{}, ""},
 		{"ListKeyAccess", &api.ListKeyAccessInput{KeyId: aws.String("1234abcd-12ab-34cd-56ef-1234567890ab")}, "NotFoundException"},
 		{"ListUserActivity", &api.ListUserActivityInput{}, ""},
 		{"ListAdministrators", &api.ListAdministratorsInput{}, ""},

@@ -16,8 +16,8 @@ import (
 )
 
 // ignored matches the alerts that would be red on a good day, and so hide a false green. The test's disks may be small, its database has no
-// standby, and a node needs up to a minute for its first check of a proxy.
-const ignored = "DiskNearlyFull|ProxyDiskNearlyFull|DatabaseSettingUnsafe|ProxyUnhealthy"
+// standby, and a node needs up to a minute for its first check of a proxy. The operator schedules the deletion of lost keys.
+const ignored = "DiskNearlyFull|ProxyDiskNearlyFull|DatabaseSettingUnsafe|ProxyUnhealthy|KeyDeletionScheduled"
 
 var sample = regexp.MustCompile(`(?m)^(keyward_\w+)(?:\{(.*)\})? (\S+)$`)
 

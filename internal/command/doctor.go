@@ -32,6 +32,7 @@ type doctorCommand struct {
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
 	Production  bool   `help:"Also check each point of docs/production.md, such as TLS, seals, backups and alerts."`
+	Endings     bool   `help:"List everything that ends on a date, such as certificates, also before its warning begins."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Do the repair, with a confirmation before each step. Needs no shell, and deletes nothing."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
@@ -207,6 +208,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
 	found.Installation, found.Warnings = checks, append(found.Warnings, warnings...)
+	c.addEndings(ctx, account, &found)
 	return found, nil
 }
 

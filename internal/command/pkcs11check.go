@@ -17,6 +17,7 @@ import (
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/clusters"
+	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
@@ -166,6 +167,11 @@ func (c *pkcs11Check) checkClusters(ctx context.Context, env Env) (found []findi
 	}
 	for _, t := range configured {
 		found = append(found, checkCluster(ctx, env, t)...)
+		for _, e := range clientEnding(t.ClientFiles) {
+			if e.State != diagnosis.StateWell {
+				found = append(found, finding{markWarning, "mTLS", e.Sentence(), e.Advice})
+			}
+		}
 	}
 	return found
 }

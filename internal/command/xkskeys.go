@@ -45,7 +45,7 @@ func (f proxyFolder) openKeys(ctx context.Context, s *xksproxy.Settings, log *sl
 	return xkskeys.OpenDevice(ctx, xkskeys.DeviceConfig{URI: uri, Derive: s.DeriveKeys, Counts: f.Data.Path(xksproxy.CountsFile), Log: log})
 }
 
-func (f proxyFolder) openCluster(ctx context.Context, c *xksproxy.Cluster, log *slog.Logger) (xks.Keys, error) {
+func configuredCluster(c *xksproxy.Cluster) (*clusters.Target, error) {
 	configured, err := clusters.Configured(c.Configurations)
 	n := slices.IndexFunc(configured, func(t *clusters.Target) bool { return t.ClusterID == c.ID })
 	if n < 0 {
@@ -53,9 +53,17 @@ func (f proxyFolder) openCluster(ctx context.Context, c *xksproxy.Cluster, log *
 		return nil, hinted{err, "source DIR/env, where DIR is keyward's data folder, or: " +
 			terminal.Commandf("keyward cloudhsm-cli configure-cli --cluster-id %s", c.ID)}
 	}
+	return configured[n], nil
+}
+
+func (f proxyFolder) openCluster(ctx context.Context, c *xksproxy.Cluster, log *slog.Logger) (xks.Keys, error) {
+	target, err := configuredCluster(c)
+	if err != nil {
+		return nil, err
+	}
 	var client *hsmclient.Cluster
 	err = clusters.AwaitStart(ctx, time.Now().Add(clusters.StartTimeout), func() {}, func(ctx context.Context) (err error) {
-		client, err = configured[n].Connect(ctx, hsmclient.Config{Failover: xkskeys.Failover, Instance: []byte("xks-proxy"), Log: log})
+		client, err = target.Connect(ctx, hsmclient.Config{Failover: xkskeys.Failover, Instance: []byte("xks-proxy"), Log: log})
 		return err
 	})
 	if errors.Is(err, hsmclient.ErrCertificateRefused) {

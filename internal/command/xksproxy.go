@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/base/terminal"
+	"keyward/internal/diagnosis"
 	"keyward/internal/endpointcert"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/server/metrics"
@@ -177,6 +178,15 @@ func (c *xksRun) serve(ctx context.Context, env Env, log *slog.Logger, ready fun
 	}
 	defer keys.Close()
 	counts := metrics.New()
+	if s.Cluster != nil {
+		counts.AddEndings(func(context.Context) ([]diagnosis.Ending, error) {
+			target, err := configuredCluster(s.Cluster)
+			if err != nil {
+				return nil, err
+			}
+			return clientEnding(target.ClientFiles), nil
+		}, log)
+	}
 	proxy, err := xksproxy.Open(ctx, xksproxy.Config{
 		Folder: c.Data, Keys: keys, HealthKey: s.HealthKey(), Timeout: c.Timeout, Version: "keyward " + Release, Metrics: counts, Log: log,
 	})

@@ -225,7 +225,7 @@ const proxyCertificateWarning = 10 * 24 * time.Hour
 
 func proxyCertificate(c *chain) []found {
 	ends := c.Proxy.Value.CertificateExpiry
-	if ends.IsZero() || ends.Sub(c.Proxy.At) > proxyCertificateWarning { // TLS uses the machine's clock
+	if ends.IsZero() || c.Proxy.At.Before(NewEnding("proxy-certificate", "", c.Proxy.Value.CertificateStart, ends).WarnFrom) { // TLS uses the machine's clock
 		return nil
 	}
 	return []found{{

@@ -145,6 +145,7 @@ type Proxy struct {
 	Failure           *Failure // the error that a use of a key would return; nil if the proxy is healthy
 	Managers          []string // the health status of each key manager
 	CertificateExpiry time.Time
+	CertificateStart  time.Time // zero if it is unknown
 	Unproven          []UnprovenKey
 }
 

@@ -32,6 +32,8 @@ type Process struct {
 	// CertificateEnd is zero without TLS. From CertificateDue on, somebody must renew the certificate.
 	CertificateEnd time.Time `json:"certificateEnd,omitzero"`
 	CertificateDue time.Time `json:"certificateDue,omitzero"`
+	// Endings are those that the process knows from its files and connections.
+	Endings []Ending `json:"endings,omitempty"`
 	// LoginError is set while new connections to the database fail.
 	LoginError string `json:"loginError,omitempty"`
 	// LowSpace describes the process's disks that are nearly full, and Callers the callers who fill them.
@@ -242,10 +244,14 @@ func (f InstallationFacts) checkCertificate(p Process) Check {
 	if f.Now.Before(p.CertificateDue) {
 		return Check{Name: CheckCertificate, Node: p.Node, State: StateWell, Text: "certificate until " + end}
 	}
+	advice := EndingKinds["endpoint-certificate"].Advice
+	if len(p.Endings) > 0 { // the first is the certificate's
+		advice = EndingKinds[p.Endings[0].Kind].Advice
+	}
 	return Check{
 		Name: CheckCertificate, Node: p.Node, State: StateAtRisk,
 		Text:   fmt.Sprintf("The endpoint's certificate is valid only until %s. After that, clients cannot connect.", end),
-		Repair: []Step{{Purpose: "Replace the files of --tls-cert and --tls-key, which needs no restart. With ACME, keyward's log says why the renewal fails."}},
+		Repair: []Step{{Purpose: advice}},
 	}
 }
 

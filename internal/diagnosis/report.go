@@ -17,6 +17,8 @@ type Report struct {
 	Installation []Check `json:"installation,omitempty"`
 	// Clusters names the last admins and approvers of the clusters, also of those without a key store.
 	Clusters []Check `json:"clusters,omitempty"`
+	// Endings has everything that ends on a date. Only `keyward doctor --endings` fills it in.
+	Endings []Ending `json:"endings,omitempty"`
 	// Warnings has a sentence for each danger of the whole installation.
 	Warnings []string `json:"warnings,omitempty"`
 }

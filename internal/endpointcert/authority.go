@@ -54,6 +54,7 @@ type Sealer interface {
 type Authority struct {
 	key         *ecdsa.PrivateKey
 	certificate *x509.Certificate
+	copyEnd     time.Time    // see CopyEnd
 	common      []string     // the first host names, which every copy of the certificate permits
 	names       []string     // the current host names
 	addresses   []netip.Addr // in all certificates, besides the address that the client connected to
@@ -65,9 +66,10 @@ type Authority struct {
 
 // record is an authority in the settings.
 type record struct {
-	Key         []byte   `json:"key"`         // PKCS #8
-	Certificate []byte   `json:"certificate"` // DER, the newest one
-	Common      []string `json:"common"`
+	Key         []byte    `json:"key"`         // PKCS #8
+	Certificate []byte    `json:"certificate"` // DER, the newest one
+	Common      []string  `json:"common"`
+	CopyEnd     time.Time `json:"copyEnd,omitzero"`
 }
 
 // OpenAuthority returns the installation's authority, which it creates on the first call. names are the endpoint's host names,
@@ -88,6 +90,9 @@ func OpenAuthority(ctx context.Context, settings Settings, sealer Sealer, names 
 	if a.current() {
 		return a, nil
 	}
+	if a.certificate != nil && a.copyEnd.Before(a.now()) {
+		a.copyEnd = a.End()
+	}
 	if err := a.certify(); err != nil {
 		return nil, fmt.Errorf("certifying the endpoint's authority: %w", err)
 	}
@@ -99,6 +104,9 @@ func OpenAuthority(ctx context.Context, settings Settings, sealer Sealer, names 
 
 // End returns when the authority expires. Until then, it renews the endpoint's certificates.
 func (a *Authority) End() time.Time { return a.certificate.NotAfter }
+
+// CopyEnd returns when the oldest of the authority's earlier certificates expires, of which clients may have a copy. It is zero without one.
+func (a *Authority) CopyEnd() time.Time { return a.copyEnd }
 
 // loopback is in all certificates, for tunnels and published ports of containers.
 var loopback = []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
@@ -126,7 +134,7 @@ func (a *Authority) load(ctx context.Context, settings Settings, sealer Sealer) 
 	if a.key, ok = key.(*ecdsa.PrivateKey); !ok {
 		return fmt.Errorf("unexpected key type %T", key)
 	}
-	a.common = kept.Common
+	a.common, a.copyEnd = kept.Common, kept.CopyEnd
 	a.certificate, err = x509.ParseCertificate(kept.Certificate)
 	return err
 }
@@ -137,7 +145,7 @@ func (a *Authority) save(ctx context.Context, settings Settings, sealer Sealer) 
 		return err
 	}
 	defer clear(key)
-	plain, err := json.Marshal(record{key, a.certificate.Raw, a.common})
+	plain, err := json.Marshal(record{key, a.certificate.Raw, a.common, a.copyEnd})
 	if err != nil {
 		return err
 	}

@@ -134,7 +134,7 @@ func (d directory) openPostgres(ctx context.Context, i *Installation, url string
 		return err
 	}
 	i.DB, i.Advice = db.DB, db.Advice
-	i.TryLogin = func(ctx context.Context) error { return postgres.TryLogin(ctx, url) }
+	i.TryLogin = func(ctx context.Context) error { return postgres.TryLogin(ctx, url, &i.LastLogin) }
 	i.onClose(db.Close)
 	if err := claimDatabase(ctx, i.DB, UsedByUp); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -104,7 +105,8 @@ type Installation struct {
 	// Advice checks the settings of the database's server. It is nil for SQLite.
 	Advice func(context.Context) ([]postgres.Advice, error)
 	// TryLogin tries a new connection to the database's server. It is nil for SQLite.
-	TryLogin func(context.Context) error
+	TryLogin  func(context.Context) error
+	LastLogin atomic.Pointer[postgres.Login] // of the last TryLogin that succeeded
 
 	config  Config
 	options Options

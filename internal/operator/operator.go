@@ -12,6 +12,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -22,6 +23,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/arn"
+	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
@@ -141,7 +143,10 @@ type DoctorService struct {
 	ProxyWarnings func() []string
 	// Within returns an HTTP client for reads on behalf of a call (wire.Handler.Within).
 	Within func(*operation.Call) aws.HTTPClient
-	groups *Groups
+	// OwnEndings returns the endings that this process knows from its files and connections.
+	OwnEndings func() []diagnosis.Ending
+	groups     *Groups
+	rules      sync.Map // from the ID of a cluster to its askedRules
 }
 
 // Files are in the installation's directory, for the people who run it. Without a directory, there are none.
@@ -309,6 +314,7 @@ func (g *Groups) table() []operation.Row {
 		setCurrent(operation.Read("CheckAccessKey", g.People.checkAccessKey, "AccessKeyId")),
 		g.People.likeIAM(operation.Write("CreateAccessKey", g.People.createAccessKey, "UserName", "AccessKeyId")),
 		inAccount(operation.Read("ListWarnings", g.Doctor.listWarnings)),
+		inAccount(operation.Read("ListEndings", g.Doctor.listEndings)),
 		// Whoever may end a power must be able to know when it ends, so this needs no permission.
 		inAccount(operation.Read("GetOutageGrace", g.Common.getOutageGrace).WithOwnAuthorization()),
 		inAccount(likeReading(operation.Read("ListKeyAccess", g.Keys.listKeyAccess, "KeyId", "PrincipalArns", "MaxResults", "NextToken"))),

@@ -12,6 +12,8 @@ import (
 
 // SelfChecks are the attempts of the installation's processes to unlock the root key as their next start would.
 type SelfChecks interface {
+	// Own returns the last result of this process.
+	Own() diagnosis.Process
 	// Last returns the results of the last self-checks, and Repeat those of new ones.
 	Last(ctx context.Context) (diagnosis.InstallationFacts, error)
 	Repeat(ctx context.Context) (diagnosis.InstallationFacts, error)

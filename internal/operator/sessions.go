@@ -40,7 +40,7 @@ func (s *HSMService) getProxyHealth(ctx context.Context, c *operation.Call, in *
 	if !connected {
 		return nil, fault.New("NotFoundException", "External key store %s does not exist or is not connected.", *in.CustomKeyStoreId)
 	}
-	out := &GetProxyHealthOutput{CertificateExpiry: h.CertificateEnd}
+	out := &GetProxyHealthOutput{CertificateExpiry: h.CertificateEnd, CertificateStart: h.CertificateStart}
 	for _, m := range h.Managers {
 		out.KeyManagers = append(out.KeyManagers, m.Status)
 	}

@@ -223,6 +223,7 @@ type GetProxyHealthOutput struct {
 	ErrorCode, ErrorMessage *string
 	KeyManagers             []string // the health status of each
 	CertificateExpiry       *time.Time
+	CertificateStart        *time.Time
 	UnprovenKeys            []UnprovenKey
 }
 

@@ -77,6 +77,7 @@ type core struct {
 	keys         *kms.Service
 	defaultStore *material.DefaultStore
 	enclaves     *installation.EnclaveRoots
+	operators    *operator.Groups
 	handler      *wire.Handler
 	server       *httpserver.Server // nil before the endpoint is open
 	metrics      *metrics.Metrics
@@ -308,7 +309,7 @@ func (i *core) tagging() *tagging.Service {
 
 func (i *core) operator(people *sts.SignIn) operation.Service {
 	secrets, backups := knownSecrets{i}, i.data.Backups()
-	return operator.API(&operator.Groups{
+	i.operators = &operator.Groups{
 		Common: operator.Common{
 			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces, Log: i.common.Log,
 			Clock: &horizon.RehearsalClock{Clock: i.clock, Horizon: i.horizon, Allowed: i.common.Dev},
@@ -328,10 +329,11 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		},
 		Doctor: operator.DoctorService{
 			Secrets: secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,
-			HardwareRisk: i.data.HardwareRisk, ProxyWarnings: i.proxyWarnings,
+			HardwareRisk: i.data.HardwareRisk, ProxyWarnings: i.proxyWarnings, OwnEndings: i.ownEndings,
 			Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
 		},
-	})
+	}
+	return operator.API(i.operators)
 }
 
 // requireRelease implements fleet.Config.RequireRelease. It waits for the end of an upgrade, during which earlier nodes may have to restart.
@@ -363,6 +365,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		Overloaded:    i.metrics.ObserveOverload,
 	})
 	if err == nil {
+		i.metrics.AddEndings(i.operators.Doctor.AllEndings, loglimit.New(i.common.Log))
 		i.background(i.work.WhileOpen(i.handler.SummarizeFloods))
 	}
 	return err

@@ -30,6 +30,7 @@ var handlerChecks = map[string]string{
 	"GetHsmAuditLog":    "As a power, it reaches the HSMs of all accounts.",
 	"GetKeyUse":         "Also needs `kms:GetKeyLastUsage` on the key.",
 	"ListEndingKeys":    "Lists only keys that the caller may describe.",
+	"ListEndings":       "Lists only what the caller may read with other operations. As a power, it adds the other accounts and Regions.",
 	"ListKeyAccess":     "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
 	"ListWarnings":      "The first account also gets warnings about the installation. As a power, it names the keys and grantees of all accounts, and actions that their IAM policies lack.",
 	"RevokeSessions":    "As a power, it also revokes other accounts' sessions whose origin is not fully known.",

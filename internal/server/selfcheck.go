@@ -40,7 +40,10 @@ func (i *core) describe(ctx context.Context, p *diagnosis.Process) {
 		p.Node, p.AcceptsOlderData = i.nodeName(), i.data.Root.Adopted() && !i.common.RequireProofs
 	}
 	p.LowSpace, p.Callers = i.lowSpace(ctx)
-	p.CertificateEnd, p.CertificateDue = i.certificateTimes()
+	if endpoint := i.endpointEndings(); len(endpoint) > 0 {
+		p.CertificateEnd, p.CertificateDue = endpoint[0].End, endpoint[0].WarnFrom
+	}
+	p.Endings = i.ownEndings()
 	p.Setup = diagnosis.Setup{Dev: i.common.Dev, Proxied: len(i.common.TrustedProxies) > 0}
 }
 
@@ -52,26 +55,6 @@ func (i *core) nodeName() string {
 	}
 	machine, _ := os.Hostname() // without it, the address remains
 	return strings.TrimSpace(machine + " (" + address + ")")
-}
-
-// certificateWarning is the time before the end of the endpoint's certificate from which on it is at risk. docs/alerts.yml has the same rule.
-const certificateWarning = 14 * 24 * time.Hour
-
-// certificateTimes returns diagnosis.Process.CertificateEnd and CertificateDue.
-func (i *core) certificateTimes() (end, due time.Time) {
-	switch {
-	case i.acme != nil:
-		if c := i.acme.Current(); c != nil { // it may last only a day, and is renewed when a third is left
-			return c.Leaf.NotAfter, c.Leaf.NotAfter.Add(-min(certificateWarning, c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)/4))
-		}
-	case i.common.tlsFiles != nil:
-		c, _ := i.common.tlsFiles.Certificate(nil) // never returns an error
-		return c.Leaf.NotAfter, c.Leaf.NotAfter.Add(-certificateWarning)
-	case i.selfSigned.Load() != nil:
-		end = i.selfSigned.Load().Authority().End()
-		return end, end.Add(-certificateWarning)
-	}
-	return end, due
 }
 
 // settingsInterval is the time between two checks of the database's settings.

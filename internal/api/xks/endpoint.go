@@ -1,8 +1,10 @@
 package xks
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"net/http"
@@ -22,12 +24,12 @@ const (
 
 // Endpoint holds the connections to a proxy. They use HTTP/1.1: with HTTP/2 all calls would share one, and fail together if it died silently.
 type Endpoint struct {
-	network        *Network
-	host           string
-	slots          chan struct{} // has an element for each request under way, on the current transport or an earlier one
-	current        atomic.Pointer[transport]
-	closed         atomic.Bool
-	certificateEnd atomic.Pointer[time.Time]
+	network *Network
+	host    string
+	slots   chan struct{} // has an element for each request under way, on the current transport or an earlier one
+	current atomic.Pointer[transport]
+	closed  atomic.Bool
+	chain   atomic.Pointer[[]*x509.Certificate]
 }
 
 // transport is a set of connections that are given up together: after maxAge, or when the proxy may have failed over. Otherwise each
@@ -68,7 +70,17 @@ func (e *Endpoint) Close() {
 }
 
 // CertificateEnd returns when the certificate of the newest connection expires, or nil before the first one.
-func (e *Endpoint) CertificateEnd() *time.Time { return e.certificateEnd.Load() }
+func (e *Endpoint) CertificateEnd() *time.Time {
+	if chain := e.Chain(); chain != nil {
+		return new(chain[0].NotAfter)
+	}
+	return nil
+}
+
+// Chain returns the verified certificates of the newest connection, or nil before the first one.
+func (e *Endpoint) Chain() []*x509.Certificate {
+	return *cmp.Or(e.chain.Load(), new([]*x509.Certificate))
+}
 
 // answer is the result of a request.
 type answer struct {
@@ -174,8 +186,7 @@ func (e *Endpoint) connect(ctx context.Context, _, _ string) (net.Conn, error) {
 		}
 		return nil, &Failure{BadTLS, err}
 	}
-	end := secure.ConnectionState().PeerCertificates[0].NotAfter
-	e.certificateEnd.Store(&end)
+	e.chain.Store(&secure.ConnectionState().VerifiedChains[0])
 	return conn{secure}, nil
 }
 

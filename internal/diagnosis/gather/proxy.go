@@ -28,10 +28,11 @@ func (g *gatherer) readProxy(ctx context.Context, store *string) diagnosis.Fact[
 			ErrorCode, ErrorMessage *string
 			KeyManagers             []string
 			CertificateExpiry       *time.Time
+			CertificateStart        time.Time
 			UnprovenKeys            []struct{ KeyId, XksKeyId, ErrorCode, ErrorMessage *string }
 		}
 		err := operatorclient.New(g.AWS).Call(ctx, "GetProxyHealth", &in, &out)
-		p := diagnosis.Proxy{Managers: out.KeyManagers, CertificateExpiry: aws.ToTime(out.CertificateExpiry)}
+		p := diagnosis.Proxy{Managers: out.KeyManagers, CertificateExpiry: aws.ToTime(out.CertificateExpiry), CertificateStart: out.CertificateStart}
 		if out.ErrorCode != nil {
 			p.Failure = &diagnosis.Failure{Code: *out.ErrorCode, Message: aws.ToString(out.ErrorMessage)}
 		}

@@ -1,7 +1,9 @@
 package clusterconfig
 
 import (
+	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -43,6 +45,19 @@ func (f ClientFiles) Read() (*tls.Certificate, error) {
 		return nil, fmt.Errorf("%s and %s: %w", f.Certificate, f.Key, err)
 	}
 	return &pair, nil
+}
+
+// Chain returns the certificates, or nil if the files cannot be used. It leaves out a root, because HSMs use their own copy.
+func (f ClientFiles) Chain() []*x509.Certificate {
+	pair, _ := f.Read() // connecting reports the error
+	if pair == nil {
+		return nil
+	}
+	chain, _ := x509.ParseCertificates(bytes.Join(pair.Certificate, nil))
+	if n := len(chain) - 1; n > 0 && bytes.Equal(chain[n].RawIssuer, chain[n].RawSubject) {
+		return chain[:n]
+	}
+	return chain
 }
 
 // ReadPEM returns the blocks of a file as plain PEM.

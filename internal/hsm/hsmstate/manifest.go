@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 
 	"keyward/internal/hsm/hsmproto"
 )
@@ -62,6 +63,13 @@ func (s *state) settings() ([]byte, error) {
 		return nil, nil
 	}
 	return encoder.Marshal([]any{s.Quorum, s.MTLS})
+}
+
+// HasDefaultSettings reports whether a manifest is of a cluster without quorums and mTLS. The record of app_user never changes, so its
+// fingerprint depends only on the settings. Manifests without users are older than both features.
+func HasDefaultSettings(m *hsmproto.Manifest) bool {
+	fresh, _ := New().Manifest() // its users are admin and app_user
+	return len(m.Users) == 0 || slices.ContainsFunc(m.Users, func(f hsmproto.Fingerprint) bool { return bytes.Equal(f, fresh.Users[1]) })
 }
 
 func fingerprint(data []byte) hsmproto.Fingerprint {

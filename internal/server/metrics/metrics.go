@@ -166,7 +166,7 @@ func (m *Metrics) AddConnections(s *httpserver.Server, limit int) {
 	}, func() float64 { _, replaced := s.Conns(); return float64(replaced) }))
 }
 
-// AddCertificate registers the metric of the operator's certificate for the endpoint.
+// AddCertificate registers the metrics of the operator's certificate for the endpoint.
 func (m *Metrics) AddCertificate(files *endpointcert.Files) {
 	m.addExpiry(func() *tls.Certificate {
 		current, _ := files.Certificate(nil) // never returns an error
@@ -175,17 +175,15 @@ func (m *Metrics) AddCertificate(files *endpointcert.Files) {
 }
 
 // AddACME registers the metrics of the endpoint's certificate by ACME. Both are 0 before the first one arrives.
-func (m *Metrics) AddACME(acme *endpointcert.ACME) {
-	m.addExpiry(acme.Current)
-	m.addGauge("keyward_endpoint_certificate_lifetime_seconds", "The whole validity period of the endpoint's certificate, with ACME.", func() float64 {
-		if c := acme.Current(); c != nil {
+func (m *Metrics) AddACME(acme *endpointcert.ACME) { m.addExpiry(acme.Current) }
+
+func (m *Metrics) addExpiry(current func() *tls.Certificate) {
+	m.addGauge("keyward_endpoint_certificate_lifetime_seconds", "The whole validity period of the endpoint's certificate.", func() float64 {
+		if c := current(); c != nil {
 			return c.Leaf.NotAfter.Sub(c.Leaf.NotBefore).Seconds()
 		}
 		return 0
 	})
-}
-
-func (m *Metrics) addExpiry(current func() *tls.Certificate) {
 	m.addGauge("keyward_endpoint_certificate_remaining_seconds", "Time until the endpoint's certificate expires.", func() float64 {
 		if c := current(); c != nil {
 			return time.Until(c.Leaf.NotAfter).Seconds() // clients use the machine's clock

@@ -34,10 +34,9 @@ const authorityPurpose = "cloudhsm authority"
 
 // Validity of certificates. They are not rotated, so they must outlive the HSMs. Clocks of machines may differ a little.
 const (
-	rootYears         = 50
-	hardwareYears     = 30
-	controlPlaneYears = 10
-	clockTolerance    = 24 * time.Hour
+	rootYears      = 50
+	hardwareYears  = 30
+	clockTolerance = 24 * time.Hour
 )
 
 // Authority holds the two roots of hardware certificates: the provider's and the manufacturer's. A genuine HSM has a
@@ -233,7 +232,7 @@ func (a *Authority) ControlPlane() (tls.Certificate, error) {
 	certificate, err := issue(&x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"keyward"}, CommonName: hsmproto.ControlPlaneName},
 		NotBefore:             a.now().Add(-clockTolerance),
-		NotAfter:              a.now().AddDate(controlPlaneYears, 0, 0),
+		NotAfter:              a.provider.certificate.NotAfter, // the key ends with the process
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,

@@ -2,6 +2,7 @@ package cloudhsm
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 // Condition describes what may soon cause a failure of an activated cluster.
 type Condition struct {
+	Cluster   *Cluster
 	ClusterID string
 	Hsms      map[types.HsmState]int
 	Zones     int // Availability Zones with an active HSM
@@ -41,7 +43,12 @@ func (s *Service) Conditions(ctx context.Context) ([]Condition, error) {
 		if !c.Serving() {
 			continue
 		}
-		one := Condition{ClusterID: c.ID, CertificateEnd: c.certificateEnd()}
+		one := Condition{Cluster: c, ClusterID: c.ID}
+		for _, certificate := range c.Chain() {
+			if one.CertificateEnd.IsZero() || certificate.NotAfter.Before(one.CertificateEnd) {
+				one.CertificateEnd = certificate.NotAfter
+			}
+		}
 		if b := c.latestBackup(backups); b != nil {
 			one.LastBackup = b.Created
 		}
@@ -69,15 +76,14 @@ func (s *Service) countHsms(c *Cluster, in *Condition) {
 	in.Zones = len(zones)
 }
 
-// certificateEnd returns when the first of the cluster's certificates expires. Both were parsed when the cluster was initialized.
-func (c *Cluster) certificateEnd() (end time.Time) {
+// Chain returns the cluster certificate and the trust anchor. Both were parsed when the cluster was initialized.
+func (c *Cluster) Chain() (chain []*x509.Certificate) {
 	for _, text := range []string{c.ClusterCertificate, c.TrustAnchor} {
-		all, err := usertext.Certificates([]byte(text))
-		if err == nil && (end.IsZero() || all[0].NotAfter.Before(end)) {
-			end = all[0].NotAfter
+		if all, err := usertext.Certificates([]byte(text)); err == nil {
+			chain = append(chain, all[0])
 		}
 	}
-	return end
+	return chain
 }
 
 func (s *Service) fewestAddresses(ctx context.Context, c *Cluster) (fewest int, err error) {

@@ -73,6 +73,8 @@ type Service struct {
 	backups   *backups
 	archivist *archivist
 	curating  chan struct{} // capacity 1; wakes the curator
+	// plainBackups maps the IDs of backups to hsmstate.HasDefaultSettings, because manifests can be large.
+	plainBackups sync.Map
 
 	mu      sync.Mutex         // guards the fields below
 	run     context.Context    // the context of Run; nil while Run is not active

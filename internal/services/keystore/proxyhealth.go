@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"crypto/x509"
 	"math"
 	"time"
 
@@ -12,9 +13,9 @@ import (
 
 // ProxyHealth is the result of CheckProxy.
 type ProxyHealth struct {
-	Err            error // with which a use of a key would fail; like that, it has nothing that the proxy wrote
-	Managers       []xks.KeyManager
-	CertificateEnd *time.Time
+	Err                              error // with which a use of a key would fail; like that, it has nothing that the proxy wrote
+	Managers                         []xks.KeyManager
+	CertificateStart, CertificateEnd *time.Time
 	// Unproven has the enabled keys that have not decrypted their test ciphertexts lately. It is empty if Err is set.
 	Unproven []KeyTrial
 }
@@ -37,6 +38,9 @@ func (m *Manager) CheckProxy(ctx context.Context, scope arn.Scope, storeID strin
 	}
 	h.Err = useError(err)
 	h.CertificateEnd, h.Managers = m.ProxyCondition(storeID)
+	if chain := e.proxy.endpoint.Chain(); chain != nil {
+		h.CertificateStart = new(chain[0].NotBefore)
+	}
 	if h.Err == nil {
 		h.Unproven, h.Err = e.proxy.unprovenKeys(ctx, e.client)
 	}
@@ -58,4 +62,15 @@ func (l *proxyLink) unprovenKeys(ctx context.Context, c *xks.Client) (unproven [
 		unproven = append(unproven, t)
 	}
 	return unproven, err
+}
+
+// ProxyChains returns the certificates that this process has last seen of the proxies of CONNECTED stores.
+func (m *Manager) ProxyChains() map[*Record][]*x509.Certificate {
+	all := map[*Record][]*x509.Certificate{}
+	for _, e := range *m.view.Load() {
+		if e.client != nil && e.proxy.endpoint.Chain() != nil {
+			all[e.record] = e.proxy.endpoint.Chain()
+		}
+	}
+	return all
 }

@@ -3,8 +3,12 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -28,8 +32,15 @@ func reread(config *pgx.ConnConfig) (*pgx.ConnConfig, error) {
 // ErrFull means that TryLogin has learned nothing. The caller's own connections may fill the server.
 var ErrFull = errors.New("the server has no free connection")
 
-// TryLogin opens a new connection and closes it. It returns ErrFull for a full server, unless another one shows wrong credentials.
-func TryLogin(ctx context.Context, url string) error {
+// Login has the parts of a login that end on a date.
+type Login struct {
+	Server, Client []*x509.Certificate // Server is empty unless it is verified
+	PasswordEnd    time.Time           // zero without VALID UNTIL
+}
+
+// TryLogin opens a new connection, describes it in seen, and closes it. It returns ErrFull for a full server, unless another one shows wrong
+// credentials.
+func TryLogin(ctx context.Context, url string, seen *atomic.Pointer[Login]) error {
 	ctx, cancel := context.WithTimeout(ctx, defaultConnectTime)
 	defer cancel()
 	config, err := parseURL(url)
@@ -41,7 +52,35 @@ func TryLogin(ctx context.Context, url string) error {
 		return ErrFull
 	}
 	if err == nil {
+		seen.Store(describeLogin(ctx, conn))
 		_ = conn.Close(ctx) // it has no work that could be lost
 	}
 	return err
+}
+
+// describeLogin leaves out what it cannot read.
+func describeLogin(ctx context.Context, conn *pgx.Conn) *Login {
+	l, config := &Login{}, conn.Config().TLSConfig
+	if conn.Config().Password != "" {
+		const query = `SELECT rolvaliduntil FROM pg_roles WHERE rolname = session_user AND isfinite(rolvaliduntil)`
+		_ = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&l.PasswordEnd)
+	}
+	secure, ok := conn.PgConn().Conn().(*tls.Conn)
+	if !ok || config == nil {
+		return l
+	}
+	for _, pair := range config.Certificates {
+		l.Client, _ = x509.ParseCertificates(slices.Concat(pair.Certificate...))
+	}
+	if !config.InsecureSkipVerify || config.VerifyPeerCertificate != nil { // verify-full or verify-ca
+		sent := secure.ConnectionState().PeerCertificates
+		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
+		for _, c := range sent {
+			options.Intermediates.AddCert(c)
+		}
+		if chains, err := sent[0].Verify(options); err == nil {
+			l.Server = chains[0]
+		}
+	}
+	return l
 }

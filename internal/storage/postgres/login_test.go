@@ -3,14 +3,20 @@
 package postgres
 
 import (
+	"crypto/tls"
 	"encoding/pem"
 	"errors"
+	"io"
+	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"keyward/internal/endpointcert"
 	"keyward/internal/storage/postgrestest"
@@ -30,7 +36,7 @@ func TestNewPassword(t *testing.T) {
 		noError(t, os.WriteFile(file, []byte(prefix+"old\n"), 0o600))
 		db := pool(must(parseURL(url+parameter+file)), 1)
 		server.Execute(t, `ALTER ROLE keyward PASSWORD 'new'`)
-		if err := TryLogin(t.Context(), url+parameter+file); sqlState(err) != invalidPassword {
+		if err := TryLogin(t.Context(), url+parameter+file, new(atomic.Pointer[Login])); sqlState(err) != invalidPassword {
 			t.Errorf("%s with the old password: %v", parameter, err)
 		}
 		noError(t, os.WriteFile(file, []byte(prefix+"new\n"), 0o600))
@@ -40,13 +46,13 @@ func TestNewPassword(t *testing.T) {
 		noError(t, db.Close())
 	}
 	server.Execute(t, `ALTER ROLE keyward CONNECTION LIMIT 0`)
-	if err := TryLogin(t.Context(), url+"&password=new"); !errors.Is(err, ErrFull) {
+	if err := TryLogin(t.Context(), url+"&password=new", new(atomic.Pointer[Login])); !errors.Is(err, ErrFull) {
 		t.Errorf("a full server: %v", err)
 	}
 	full := postgrestest.Start(t) // it asks for no password
 	full.Execute(t, `CREATE ROLE keyward LOGIN CONNECTION LIMIT 0`)
 	both := withServer(t, url, full.Same(t, url)) + "&password=old"
-	if err := TryLogin(t.Context(), both); !isFull(err) || !slices.ContainsFunc(causes(err), isMistake) {
+	if err := TryLogin(t.Context(), both, new(atomic.Pointer[Login])); !isFull(err) || !slices.ContainsFunc(causes(err), isMistake) {
 		t.Errorf("a full server, and one that refuses the password: %v", err)
 	}
 }
@@ -70,5 +76,36 @@ func TestNewCA(t *testing.T) {
 	trust(https.Certificate().Raw)
 	if after := trusts(); before || !after {
 		t.Errorf("the server is trusted before the change: %v; after it: %v", before, after)
+	}
+}
+
+// TestDatesOfALogin reaches a server through a relay with TLS.
+func TestDatesOfALogin(t *testing.T) {
+	https := httptest.NewTLSServer(nil)
+	https.Close() // only its certificate is needed
+	ca := filepath.Join(t.TempDir(), "ca.crt")
+	noError(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: https.Certificate().Raw}), 0o600))
+	server := postgrestest.Start(t)
+	plain := must(parseURL(server.Database(t, "")))
+	server.Execute(t, `CREATE ROLE keyward LOGIN VALID UNTIL '2099-01-01 00:00 UTC'`)
+	relay := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer func() { _ = relay.Close() }()
+	go func() {
+		for conn, err := relay.Accept(); err == nil; conn, err = relay.Accept() {
+			// The client reports all errors.
+			_, _ = io.ReadFull(conn, make([]byte, 8))
+			_, _ = conn.Write([]byte("S"))
+			front, back := tls.Server(conn, &tls.Config{Certificates: https.TLS.Certificates}), must(net.Dial(pgconn.NetworkAddress(plain.Host, plain.Port)))
+			go func() { _, _ = io.Copy(front, back); _ = front.Close() }()
+			go func() { _, _ = io.Copy(back, front); _ = back.Close() }()
+		}
+	}()
+	url := "postgres://keyward:any@" + relay.Addr().String() + "/" + plain.Database + "?sslmode="
+	for mode, certificates := range map[string]int{"verify-full&sslrootcert=" + ca: 1, "verify-ca&sslrootcert=" + ca: 1, "require": 0} {
+		var seen atomic.Pointer[Login]
+		noError(t, TryLogin(t.Context(), url+mode, &seen))
+		if l := seen.Load(); len(l.Server) != certificates || l.PasswordEnd.UTC().Year() != 2099 {
+			t.Errorf("%s: %+v", mode, l)
+		}
 	}
 }

@@ -219,6 +219,7 @@ export const actions = [
   "keyward:ListCopies",
   "keyward:ListEnclaveRoots",
   "keyward:ListEndingKeys",
+  "keyward:ListEndings",
   "keyward:ListHsmMachines",
   "keyward:ListHsmUsers",
   "keyward:ListKeyAccess",

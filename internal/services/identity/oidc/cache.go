@@ -1,7 +1,9 @@
 package oidc
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
 	"fmt"
 	"sync"
 	"time"
@@ -33,13 +35,14 @@ type cache struct {
 type provider struct {
 	trust Trust
 
-	mu       sync.Mutex    // guards the following fields
-	cached   *documents    // of the last successful fetch
-	fetched  time.Time     // the last successful fetch
-	tried    time.Time     // the last fetch
-	err      error         // of the last fetch
-	fetching chan struct{} // closed when the running fetch ends; nil without one
-	waiting  int           // calls that wait for it
+	mu        sync.Mutex    // guards the following fields
+	cached    *documents    // of the last successful fetch
+	fetched   time.Time     // the last successful fetch
+	tried     time.Time     // the last fetch
+	err       error         // of the last fetch
+	fetching  chan struct{} // closed when the running fetch ends; nil without one
+	waiting   int           // calls that wait for it
+	rejection Rejection
 }
 
 // documents returns the issuer's documents if they suffice, or else nil and the error of the last fetch. It fetches them if the cached
@@ -137,8 +140,26 @@ func (c *cache) evict() {
 // Status describes the keys of a provider in the cache.
 type Status struct {
 	Name
-	Failing   bool          // the last fetch failed
-	Remaining time.Duration // until the keys are dropped, unless a fetch succeeds; 0 without keys
+	Failing   bool                // the last fetch failed
+	Remaining time.Duration       // until the keys are dropped, unless a fetch succeeds; 0 without keys
+	Chain     []*x509.Certificate // of the last successful fetch
+	Rejection Rejection
+}
+
+// Rejection says which version of the installation's client a provider rejects. Client is empty if it rejects none.
+type Rejection struct {
+	Client string
+	Since  time.Time
+}
+
+// NoteRejection sets the Rejection of an issuer.
+func (v *Verifier) NoteRejection(issuer, client string) {
+	p := v.cache.provider(issuer, v.trust)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rejection.Client != client {
+		p.rejection = Rejection{client, v.now()}
+	}
 }
 
 // Cached returns the status of all providers in the cache.
@@ -147,7 +168,7 @@ func (v *Verifier) Cached() (all []Status) {
 	defer v.cache.mu.Unlock()
 	for name, p := range v.cache.entries {
 		p.mu.Lock()
-		all = append(all, Status{name, p.err != nil, p.remaining(v.now())})
+		all = append(all, Status{name, p.err != nil, p.remaining(v.now()), cmp.Or(p.cached, &documents{}).chain, p.rejection})
 		p.mu.Unlock()
 	}
 	return all

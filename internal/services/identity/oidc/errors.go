@@ -26,8 +26,8 @@ type ClientError struct {
 
 func (e *ClientError) Error() string { return "the provider rejects the client: " + e.Reason }
 
-// isAboutScopes reports whether the provider has accepted the client's credentials, and may have used up the code.
-func (e *ClientError) isAboutScopes() bool {
+// IsAboutScopes reports whether the provider has accepted the client's credentials, and may have used up the code.
+func (e *ClientError) IsAboutScopes() bool {
 	return e.Reason == "invalid_scope" || e.Reason == "not_allowed"
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/ecdsa"
 	"crypto/rsa"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -57,7 +58,8 @@ type Verifier struct {
 // documents are a provider's configuration and keys. They are never modified.
 type documents struct {
 	Configuration
-	keys []jose.JSONWebKey
+	keys  []jose.JSONWebKey
+	chain []*x509.Certificate // verified, of the servers of both
 }
 
 // Configuration is a provider's metadata (OpenID Connect Discovery 1.0, section 3).
@@ -131,24 +133,24 @@ func (v *Verifier) fetch(ctx context.Context, issuer string) (*documents, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	text, err := v.get(ctx, address, "application/json")
+	d := &documents{}
+	text, err := v.get(ctx, d, address, "application/json")
 	if err != nil {
 		return nil, err
 	}
-	d := &documents{}
 	if d.Configuration, err = readConfiguration(text, issuer); err != nil {
 		return nil, err
 	}
 	// The API server of Kubernetes has only the first type (RFC 7517, section 8.5.1), and others only the second.
-	if text, err = v.get(ctx, d.Keys, "application/jwk-set+json, application/json"); err != nil {
+	if text, err = v.get(ctx, d, d.Keys, "application/jwk-set+json, application/json"); err != nil {
 		return nil, err
 	}
 	d.keys, err = readKeys(text)
 	return d, err
 }
 
-// get returns the document at address.
-func (v *Verifier) get(ctx context.Context, address, accept string) ([]byte, error) {
+// get returns the document at address, and adds the server's certificates to d.
+func (v *Verifier) get(ctx context.Context, d *documents, address, accept string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
@@ -159,6 +161,11 @@ func (v *Verifier) get(ctx context.Context, address, accept string) ([]byte, err
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	defer func() { _ = response.Body.Close() }()
+	if response.TLS != nil {
+		if chains, err := v.trust.verify("", response.TLS.PeerCertificates); err == nil { // the transport has checked the name
+			d.chain = append(d.chain, chains[0]...)
+		}
+	}
 	switch {
 	case isTemporary(response.StatusCode):
 		return nil, fmt.Errorf("%w: %s returns status %s", ErrUnreachable, address, response.Status)

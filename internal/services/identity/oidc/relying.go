@@ -228,7 +228,7 @@ func (v *Verifier) requestTokens(ctx context.Context, c Client, provider Configu
 		return tokens, tokenError(provider.Token, err)
 	}
 	tokens, err := try(c.Post)
-	if rejection, ok := errors.AsType[*ClientError](err); !ok || rejection.isAboutScopes() || c.Secret.Empty() {
+	if rejection, ok := errors.AsType[*ClientError](err); !ok || rejection.IsAboutScopes() || c.Secret.Empty() {
 		return tokens, c.Post, err
 	}
 	tokens, err = try(!c.Post)

@@ -40,7 +40,7 @@ func (t Trust) equal(u Trust) bool {
 
 // verify checks a server's chain. A thumbprint makes one of its certificates a root, so names, dates and signatures still count (IAM API
 // Reference, UpdateOpenIDConnectProviderThumbprint).
-func (t Trust) verify(host string, chain []*x509.Certificate) error {
+func (t Trust) verify(host string, chain []*x509.Certificate) ([][]*x509.Certificate, error) {
 	options := x509.VerifyOptions{DNSName: host, Intermediates: x509.NewCertPool()}
 	own := x509.NewCertPool()
 	stored, _ := usertext.Certificates([]byte(t.Authorities)) // checked before they were stored; an empty text has none
@@ -54,12 +54,12 @@ func (t Trust) verify(host string, chain []*x509.Certificate) error {
 			own.AddCert(certificate)
 		}
 	}
-	_, err := chain[0].Verify(options)
+	verified, err := chain[0].Verify(options)
 	if err != nil && !own.Equal(x509.NewCertPool()) {
 		options.Roots = own
-		_, err = chain[0].Verify(options)
+		return chain[0].Verify(options)
 	}
-	return err
+	return verified, err
 }
 
 // Thumbprint returns a certificate's thumbprint as IAM has it.
@@ -148,7 +148,10 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	host, dialer := r.URL.Hostname(), &net.Dialer{Timeout: fetchTimeout}
 	secure := &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection replaces it
-		VerifyConnection:   func(s tls.ConnectionState) error { return t.verify(cmp.Or(s.ServerName, host), s.PeerCertificates) },
+		VerifyConnection: func(s tls.ConnectionState) error {
+			_, err := t.verify(cmp.Or(s.ServerName, host), s.PeerCertificates)
+			return err
+		},
 	}
 	switch {
 	case !t.Confined || slices.Contains(t.allowed.names, strings.ToLower(host)):

@@ -3,6 +3,7 @@ package sts
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"keyward/internal/base/fault"
@@ -33,8 +34,23 @@ func RenewKeys(ctx context.Context, i *identity.Service, tokens *oidc.Verifier) 
 		case err != nil:
 			return err
 		default:
+			if rejected := cached.Rejection.Client; rejected != "" && rejected != clientVersion(p) { // another node has replaced the client
+				sessions{Service: i, tokens: tokens}.verifier(p).NoteRejection(cached.Issuer, "")
+			}
 			fetches.Go(func() { sessions{Service: i, tokens: tokens}.verifier(p).Renew(ctx, cached.Issuer) })
 		}
 	}
 	return nil
 }
+
+// noteClient records whether a provider accepts the installation's client, from the result of a request for tokens.
+func (s *SignIn) noteClient(p *identity.Provider, result error) {
+	if rejection, ok := errors.AsType[*oidc.ClientError](result); ok && !rejection.IsAboutScopes() {
+		s.sessions.verifier(p).NoteRejection(issuer(p), clientVersion(p))
+	} else if result == nil {
+		s.sessions.verifier(p).NoteRejection(issuer(p), "")
+	}
+}
+
+// clientVersion changes with a provider's client and with its sealed secret.
+func clientVersion(p *identity.Provider) string { return fmt.Sprint(p.Registration, p.SealedSecret) }

@@ -81,6 +81,9 @@ func (s *SignIn) Register(ctx context.Context, event *audit.Event, q Registratio
 		}
 		return storeRegistration(tx, p)
 	})
+	if err == nil {
+		s.noteClient(before, nil)
+	}
 	return result, err
 }
 

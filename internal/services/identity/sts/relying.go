@@ -62,6 +62,15 @@ func (s *SignIn) Exchange(ctx context.Context, id string, a oidc.Attempt, answer
 		return nil, err
 	}
 	who, err := s.sessions.verifier(p.record).Exchange(ctx, client, a, answer)
+	switch rejection, rejected := errors.AsType[*oidc.ClientError](err); {
+	case answer.Has("error"): // anybody can write that into the address
+	case rejected && rejection.Reason != "invalid_client": // the caller's code may be the cause
+		if _, failed := s.sessions.verifier(p.record).CheckClient(ctx, client); failed != nil {
+			s.noteClient(p.record, failed)
+		}
+	default:
+		s.noteClient(p.record, err)
+	}
 	if err != nil {
 		return nil, relyingFault(p, err)
 	}
@@ -87,6 +96,7 @@ func (s *SignIn) Refresh(ctx context.Context, id string, old *oidc.Identity) (*o
 	}
 	// A caller that hangs up must not interrupt the request, or the next token would be lost. The verifier limits the time.
 	who, err := s.sessions.verifier(p.record).Refresh(context.WithoutCancel(ctx), client, old)
+	s.noteClient(p.record, err)
 	return who, relyingFault(p, err)
 }
 

@@ -42,6 +42,7 @@ type State struct {
 	NoRefresh bool     // it issues no refresh tokens
 	Down      bool     // its token endpoint fails
 	Refuses   bool     // it refuses refresh tokens
+	Error     string   // its token endpoint answers with this code
 	Before    func()   // is called before each request for tokens, without a lock; may be nil
 	Requests  int      // for tokens
 	Issued    []string // all tokens
@@ -98,6 +99,8 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case p.state.Down:
 		w.WriteHeader(http.StatusBadGateway)
+	case p.state.Error != "":
+		respond(w, http.StatusUnauthorized, map[string]any{"error": p.state.Error})
 	case asked.Get("code_challenge") == oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")), p.tokens[token] && !p.state.Refuses:
 		delete(p.codes, code)
 		delete(p.tokens, token)

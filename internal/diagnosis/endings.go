@@ -1,0 +1,163 @@
+package diagnosis
+
+import (
+	"crypto/x509"
+	"fmt"
+	"time"
+)
+
+// EndingKind is a row of EndingKinds.
+type EndingKind struct {
+	// Notice is how long before the end the warning begins, but at most a quarter of the lifetime. ACME clients renew when a third is left.
+	Notice time.Duration
+	Needs  string // the action that lets a caller see the entries
+	Fails  string
+	Advice string
+	// Moves is set if the installation's clock decides, which a rehearsal can move. Otherwise the machine's clock does.
+	Moves  bool
+	Remark bool   // the warning changes no exit status
+	said   string // words of the finding, warning or check that reports the same
+}
+
+const (
+	fortnight      = 14 * 24 * time.Hour
+	ofInstallation = "keyward:CheckInstallation"
+)
+
+// EndingKinds lists everything that ends on a date. The doctor, the metric keyward_ending_remaining_seconds, the alert EndingSoon and the console
+// show each row. For a new kind, add a row, and call NewEnding or CertificateEnding in operator/endings.go or server/endings.go.
+var EndingKinds = map[string]EndingKind{
+	"endpoint-certificate": {
+		Notice: fortnight, Needs: ofInstallation, Fails: "Clients cannot connect.", said: "The endpoint's certificate",
+		Advice: "Replace the files of --tls-cert and --tls-key, which needs no restart. With ACME, keyward's log says why the renewal fails.",
+	},
+	"endpoint-authority": {
+		Notice: fortnight, Needs: ofInstallation, Fails: "Clients cannot connect.", said: "The endpoint's certificate",
+		Advice: "Get a certificate from a renewed CA. With --tls-self-signed, restart keyward, and give all clients the new endpoint.crt.",
+	},
+	"endpoint-authority-copy": {
+		Notice: fortnight, Needs: ofInstallation, Fails: "Clients with that copy cannot connect.", Remark: true,
+		Advice: "Give all clients the present endpoint.crt from the data directory.",
+	},
+	"cluster-certificate": {
+		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Fails: "Connections to the HSMs fail.", Moves: true, said: "Connections to the HSMs",
+		Advice: "It cannot be renewed. Create a key store on a new cluster, re-encrypt your data under its keys (aws kms re-encrypt), and delete the old HSMs.",
+	},
+	"hsm-certificate": {
+		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Fails: "The HSM stops working.",
+		Advice: "Add another HSM to the cluster, and delete this one.",
+	},
+	"mtls-anchor": {
+		Notice: certificateWarning, Needs: "keyward:ListHsmUsers", Fails: "The HSMs refuse its client certificates.", said: "The mTLS trust anchor",
+		Advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister the old one (docs/mtls.md).",
+	},
+	"client-certificate": { // only clients have it
+		Notice: fortnight, Fails: "HSMs that enforce mTLS refuse CloudHSM CLI, PKCS #11 programs and xks-proxy.",
+		Advice: "Write a renewed certificate into the same file, which needs no restart.",
+	},
+	"way-back": {
+		Notice: fortnight, Needs: "cloudhsm:DescribeBackups", Fails: "No backup helps if the approvers' keys or the client certificates are lost.", Moves: true,
+		Advice: "To keep the backup, run aws cloudhsmv2 modify-backup-attributes --never-expires --backup-id ID. If it is PENDING_DELETION, run restore-backup first.",
+	},
+	"proxy-certificate": {
+		Notice: proxyCertificateWarning, Needs: "kms:DescribeCustomKeyStores", Fails: "No key of the key store can be used.", said: "The proxy's certificate",
+		Advice: "Renew the proxy's certificate.",
+	},
+	"proxy-authority": {
+		Notice: fortnight, Needs: "kms:DescribeCustomKeyStores", Fails: "No key of the key store can be used.",
+		Advice: "Give the proxy a certificate from a renewed CA, and let keyward trust that CA.",
+	},
+	"database-certificate": {
+		Notice: fortnight, Needs: ofInstallation, Fails: "New connections to the database fail.",
+		Advice: "Renew the certificate on the database's server. Add a new CA to the file of sslrootcert first, which needs no restart.",
+	},
+	"database-client-certificate": {
+		Notice: fortnight, Needs: ofInstallation, Fails: "New connections to the database fail.",
+		Advice: "Replace the files of sslcert and sslkey, which needs no restart.",
+	},
+	"database-password": {
+		Notice: fortnight, Needs: ofInstallation, Fails: "New connections to the database fail.",
+		Advice: "In PostgreSQL, give the role a later date with ALTER ROLE and VALID UNTIL.",
+	},
+	"enclave-root": {
+		Notice: fortnight, Needs: "keyward:ListEnclaveRoots", Fails: "Calls with its attestation documents fail.",
+		Advice: "Trust a new root, move the enclaves to it, and remove the old one (docs/enclaves.md).",
+	},
+	"issuer-certificate": {
+		Notice: fortnight, Needs: "iam:ListOpenIDConnectProviders", Fails: "Sign-ins and tokens of the provider fail.",
+		Advice: "Renew it at the provider. Then run keyward admin issuer-ca --issuer URL, which can also store a new CA.",
+	},
+	"client-secret": { // providers do not publish its end, so it is listed from the first rejection
+		Needs: "iam:ListOpenIDConnectProviders", Fails: "Nobody can sign in with the provider, or renew a sign-in.",
+		Advice: "Check the client at the provider, create a new secret, and store it with keyward admin sign-in add --client-secret-file.",
+	},
+	"imported-material": {
+		Notice: fortnight, Needs: "kms:ListKeys", Fails: "The key cannot be used.", Moves: true,
+		Advice: "Import the same material again, with a later date or none.",
+	},
+	"key-deletion": { // the notice exceeds the longest waiting period
+		Notice: 3 * fortnight, Needs: "kms:ListKeys", Fails: "Its ciphertexts can never be decrypted.", Moves: true, Remark: true, said: "will be deleted",
+		Advice: "If the key is still needed, run aws kms cancel-key-deletion and aws kms enable-key.",
+	},
+}
+
+// Ending is something that ends on a date.
+type Ending struct {
+	Kind     string    `json:"kind"` // a key of EndingKinds
+	What     string    `json:"what"`
+	Node     string    `json:"node,omitempty"`    // if only another node has reported it
+	Account  string    `json:"account,omitempty"` // empty for the installation's own
+	Region   string    `json:"region,omitempty"`
+	End      time.Time `json:"end"`
+	WarnFrom time.Time `json:"warnFrom"`
+	// At sets the other fields.
+	RemainingSeconds int64  `json:"remainingSeconds"`
+	State            string `json:"state"` // StateWell, StateAtRisk or LabelRemark
+	Fails            string `json:"fails"`
+	Advice           string `json:"advice"`
+}
+
+// NewEnding returns an entry of a kind. begin is zero if the lifetime is unknown.
+func NewEnding(kind, what string, begin, end time.Time) Ending {
+	return Ending{Kind: kind, What: what, End: end, WarnFrom: end.Add(-min(EndingKinds[kind].Notice, end.Sub(begin)/4))}
+}
+
+// CertificateEnding returns the entry for the certificate of a chain whose warning begins first. An empty chain has none.
+func CertificateEnding(kind, what string, chain ...*x509.Certificate) (first []Ending) {
+	for n, c := range chain {
+		e := NewEnding(kind, what, c.NotBefore, c.NotAfter)
+		if n > 0 {
+			e.What += fmt.Sprintf(" (its CA %.100q)", c.Subject.String())
+		}
+		if first == nil || e.WarnFrom.Before(first[0].WarnFrom) {
+			first = []Ending{e}
+		}
+	}
+	return first
+}
+
+// At returns the entry with its state. ahead is how far the installation's clock is ahead of now.
+func (e Ending) At(now time.Time, ahead time.Duration) Ending {
+	kind := EndingKinds[e.Kind]
+	if kind.Moves {
+		now = now.Add(ahead)
+	}
+	e.RemainingSeconds, e.Fails, e.Advice = e.End.Unix()-now.Unix(), kind.Fails, kind.Advice
+	switch {
+	case now.Before(e.WarnFrom):
+		e.State = StateWell
+	case kind.Remark:
+		e.State = LabelRemark
+	default:
+		e.State = StateAtRisk
+	}
+	return e
+}
+
+// Sentence says what ends when, and what fails.
+func (e Ending) Sentence() string {
+	if e.RemainingSeconds <= 0 {
+		return fmt.Sprintf("%s ended on %s. %s", e.What, date(e.End), e.Fails)
+	}
+	return fmt.Sprintf("%s ends on %s. After that: %s", e.What, date(e.End), e.Fails)
+}

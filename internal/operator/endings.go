@@ -1,0 +1,196 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/api/policy"
+	"keyward/internal/base/arn"
+	"keyward/internal/base/usertext"
+	"keyward/internal/diagnosis"
+	"keyward/internal/services/cloudhsm"
+)
+
+// ListEndingsInput is empty.
+type ListEndingsInput struct{}
+
+// ListEndingsOutput has the entries of diagnosis.EndingKinds that the caller may see, the next one first.
+type ListEndingsOutput struct {
+	Endings []Ending
+	Problem *string // why the list is incomplete
+}
+
+// Ending is a diagnosis.Ending with the API's names.
+type Ending struct {
+	Kind, What, Node, Account, Region string
+	End, WarnFrom                     time.Time
+	RemainingSeconds                  int64
+	State, Fails, Advice              string
+}
+
+// Limits of the list of endings.
+const (
+	maxEndingKeys = 1000
+	rulesTimeout  = 2 * time.Second // for the HSMs of one cluster
+	rulesInterval = time.Minute     // between two requests for metrics, which anybody can read
+)
+
+// listEndings lists the endings of the caller's account and Region. As a power, it adds the others as remarks.
+func (s *DoctorService) listEndings(ctx context.Context, c *operation.Call, _ *ListEndingsInput) (*ListEndingsOutput, error) {
+	power := s.mayUse(c, operation.Resource{ARN: "*"})
+	keys, more, keysErr := s.keyEndings(ctx, c)
+	others, othersErr := s.endings(ctx, 0, func(cluster *cloudhsm.Cluster) bool {
+		if cluster.Scope != c.Scope {
+			return power
+		}
+		on := resourceOf(cluster)
+		on.Action = "keyward:ListHsmUsers"
+		return policy.Evaluate(new(c.RequestFor(on))).Allowed
+	})
+	facts, nodesErr := s.SelfChecks.Last(ctx)
+	all := slices.Concat(keys, others)
+	for _, p := range facts.Processes {
+		for _, e := range p.Endings {
+			e.Node = p.Node
+			if p.Node != s.SelfChecks.Own().Node { // this process has newer facts
+				all = append(all, e)
+			}
+		}
+	}
+	out := &ListEndingsOutput{Endings: []Ending{}}
+	for _, e := range all {
+		e = e.At(time.Now(), s.Clock.Offset())
+		own := e.Account == "" || arn.Scope{Account: e.Account, Region: cmp.Or(e.Region, c.Scope.Region)} == c.Scope
+		visible := power
+		if own {
+			visible = len(s.decideActions(c, []string{diagnosis.EndingKinds[e.Kind].Needs}).Allowed) > 0
+		} else if e.State == diagnosis.StateAtRisk {
+			e.State = diagnosis.LabelRemark
+		}
+		repeated := slices.ContainsFunc(out.Endings, func(f Ending) bool {
+			same := f.What == e.What || e.Account == anyAccount
+			return same && f.Kind == e.Kind && f.End.Equal(e.End)
+		})
+		if visible && !repeated {
+			out.Endings = append(out.Endings, Ending(e))
+		}
+	}
+	slices.SortStableFunc(out.Endings, func(a, b Ending) int { return cmp.Compare(a.RemainingSeconds, b.RemainingSeconds) })
+	if err := errors.Join(keysErr, othersErr, nodesErr); err != nil {
+		s.Log.Warn("listing what ends on a date failed in part", "error", err)
+		out.Problem = new("Some dates cannot be read. keyward's log says why.")
+	} else if more {
+		out.Problem = new("Only the next 1,000 keys were examined for their dates.")
+	}
+	return out, nil
+}
+
+// AllEndings returns the endings of all accounts as this process sees them, for the metric. Of the keys, it has only the next of each kind.
+func (s *DoctorService) AllEndings(ctx context.Context) ([]diagnosis.Ending, error) {
+	all, err := s.endings(ctx, rulesInterval, func(*cloudhsm.Cluster) bool { return true })
+	for n, e := range all {
+		all[n] = e.At(time.Now(), s.Clock.Offset())
+	}
+	return all, err
+}
+
+// anyAccount is the account of the entries that stand for the next key of the whole installation.
+const anyAccount = "*"
+
+// endings returns all that it can read. It asks the HSMs of selected clusters, unless their answer is younger than maxAge.
+func (s *DoctorService) endings(ctx context.Context, maxAge time.Duration, selected func(*cloudhsm.Cluster) bool) ([]diagnosis.Ending, error) {
+	all := s.OwnEndings()
+	roots, rootsErr := s.groups.Keys.Enclaves.Roots(ctx)
+	for _, root := range roots {
+		all = append(all, diagnosis.CertificateEnding("enclave-root", "The root for enclaves "+root.Subject.String(), root)...)
+	}
+	keys, keysErr := s.Keys.Catalog.Condition(ctx)
+	all = append(all, inScope(arn.Scope{Account: anyAccount}, keyEnding(true, "a KMS key in some account and Region", keys.NextDeletion))...)
+	all = append(all, inScope(arn.Scope{Account: anyAccount}, keyEnding(false, "a KMS key in some account and Region", keys.NextExpiry))...)
+	clusters, err := s.groups.HSMs.Clusters.Conditions(ctx)
+	for _, c := range clusters {
+		if len(c.Hsms) > 0 {
+			all = append(all, inScope(c.Cluster.Scope, clusterEndings(c.Cluster))...)
+		}
+		if len(c.Hsms) > 0 && selected(c.Cluster) {
+			found, failed := s.ruleEndings(ctx, c.Cluster, maxAge)
+			all, err = append(all, inScope(c.Cluster.Scope, found)...), errors.Join(err, failed)
+		}
+	}
+	return all, errors.Join(rootsErr, keysErr, err)
+}
+
+func inScope(scope arn.Scope, all []diagnosis.Ending) []diagnosis.Ending {
+	for n := range all {
+		all[n].Account, all[n].Region = scope.Account, scope.Region
+	}
+	return all
+}
+
+// keyEndings returns the endings of the keys that the caller may describe, and reports whether there are more.
+func (s *DoctorService) keyEndings(ctx context.Context, c *operation.Call) (all []diagnosis.Ending, more bool, err error) {
+	found, err := s.Keys.Catalog.EndingKeys(ctx, c, nil, s.Clock.Now().AddDate(2, 0, 0), maxEndingKeys)
+	for _, k := range found.Keys {
+		all = append(all, keyEnding(k.State == types.KeyStatePendingDeletion, "the KMS key "+k.KeyID, k.At)...)
+	}
+	return inScope(c.Scope, all), found.Next != nil, err
+}
+
+func keyEnding(deleted bool, key string, end time.Time) []diagnosis.Ending {
+	switch {
+	case end.IsZero():
+		return nil
+	case deleted:
+		return []diagnosis.Ending{diagnosis.NewEnding("key-deletion", "The waiting period before the deletion of "+key, time.Time{}, end)}
+	}
+	return []diagnosis.Ending{diagnosis.NewEnding("imported-material", "The imported material of "+key, time.Time{}, end)}
+}
+
+func clusterEndings(c *cloudhsm.Cluster) []diagnosis.Ending {
+	all := diagnosis.CertificateEnding("cluster-certificate", "The certificate of "+c.ID, c.Chain()...)
+	for _, h := range c.Hsms {
+		hardware, _ := x509.ParseCertificates(h.Hardware) // it is empty until the HSM exists
+		all = append(all, diagnosis.CertificateEnding("hsm-certificate", "The hardware certificate of "+h.ID, hardware...)...)
+	}
+	return all
+}
+
+// askedRules is the last answer of a cluster's HSMs, and the time of the last request.
+type askedRules struct {
+	ListHsmUsersOutput
+	at time.Time
+}
+
+// ruleEndings returns the endings of a cluster's quorums and mTLS. While its HSMs do not answer, their last answer counts.
+func (s *DoctorService) ruleEndings(ctx context.Context, c *cloudhsm.Cluster, maxAge time.Duration) (all []diagnosis.Ending, _ error) {
+	stored, _ := s.rules.Load(c.ID)
+	rules, _ := stored.(askedRules)
+	if time.Since(rules.at) >= maxAge && len(c.ActiveHsms()) > 0 {
+		limited, cancel := context.WithTimeout(ctx, rulesTimeout)
+		defer cancel()
+		if answer, err := s.groups.HSMs.usersOf(limited, c); err == nil { // other findings and alerts report a failure
+			rules.ListHsmUsersOutput = *answer
+		}
+		rules.at = time.Now()
+		s.rules.Store(c.ID, rules)
+	}
+	for _, a := range rules.TrustAnchors {
+		anchor, _ := usertext.Certificates([]byte(a.Certificate)) // the HSMs have checked it
+		all = append(all, diagnosis.CertificateEnding("mtls-anchor", "The mTLS trust anchor "+a.Reference+" of "+c.ID, anchor...)...)
+	}
+	if q := rules.QuorumValues; !rules.MtlsEnforced && max(q.User, q.Quorum, q.Cluster) < 2 {
+		return all, nil
+	}
+	id, end, err := s.groups.HSMs.Clusters.WayBack(ctx, c)
+	if !end.IsZero() {
+		all = append(all, diagnosis.NewEnding("way-back", "The last backup of "+c.ID+" from before its quorum or mTLS, "+id+",", time.Time{}, end))
+	}
+	return all, err
+}
