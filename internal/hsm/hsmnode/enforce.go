@@ -46,7 +46,7 @@ func (c *client) renew(_ context.Context, q *hsmproto.Binding) (any, error) {
 	if !ok {
 		return nil, &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "no connection has this binding"}
 	}
-	other.(*client).renewed.Store(&c.chain)
+	other.(*client).renewed.Store(new(c.chain)) // &c.chain would keep c in memory, and each client that has renewed c
 	return hsmproto.Empty{}, nil
 }
 

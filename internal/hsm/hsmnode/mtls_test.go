@@ -4,10 +4,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest/wait"
@@ -54,6 +56,14 @@ func TestEnforcement(t *testing.T) {
 	if busy.call(hsmproto.OpListUsers, hsmproto.Empty{}, nil) == nil {
 		t.Error("an open connection without a certificate is served")
 	}
+	if first.clientOf(newAuthority(t, "clients")).call(hsmproto.OpRenew, admin.conn.Binding(), nil) == nil {
+		t.Error("a client of another CA has replaced the certificate of a connection")
+	}
+	refused(t, admin.call(hsmproto.OpRenew, hsmproto.Binding{}, nil), hsmproto.CodeBadRequest)
+	_ = second.clientOf(ca).call(hsmproto.OpRenew, busy.conn.Binding(), nil) // fails if busy is closed already
+	if busy.call(hsmproto.OpListUsers, hsmproto.Empty{}, nil) == nil {
+		t.Error("a refused connection is served after a renewal")
+	}
 	r := f.from(first.takeBackup())
 	restored := r.add(hsmproto.CreateRestore)
 	r.setMembers(restored)
@@ -63,6 +73,22 @@ func TestEnforcement(t *testing.T) {
 		t.Error("the restored cluster accepts a certificate of another CA")
 	}
 	wait.Within(t, maxWait, "the idle connection to be closed", func() bool { return idle.conn.Err() != nil })
+}
+
+// TestRenewalKeepsNoClient checks that closed connections which have renewed each other cannot fill the memory.
+func TestRenewalKeepsNoClient(t *testing.T) {
+	n := new(node)
+	n.clients.Store("open", &client{node: n})
+	closed := &client{node: n}
+	if _, err := closed.renew(t.Context(), &hsmproto.Binding{Secret: []byte("open")}); err != nil {
+		t.Fatal(err)
+	}
+	kept := weak.Make(closed)
+	runtime.GC()
+	if kept.Value() != nil {
+		t.Error("the open connection keeps the closed one in memory")
+	}
+	runtime.KeepAlive(n)
 }
 
 // TestExpiredAnchor checks that only the holder of an expired anchor's key gets in, and only if no anchor is left.
