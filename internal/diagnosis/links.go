@@ -198,7 +198,7 @@ func (c *chain) unknown(findings []found) []Unknown {
 			if u.link == LinkUser && c.unconfigured() {
 				one.Remedy = c.trust(c.clusterID())
 			}
-			if name := c.admin().Name; missing.NoLogin && name != "admin" {
+			if name := c.admin().Name; strings.HasPrefix(missing.Remedy, ExportLogin) && name != "admin" {
 				one.Remedy = ExportLogin + name + ":PASSWORD"
 			} else if missing.NoLogin && c.AdminPassword != "" {
 				one.Remedy = ExportLogin + terminal.Commandf(`admin:"$(cat %s)"`, c.AdminPassword)

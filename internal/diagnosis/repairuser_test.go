@@ -33,3 +33,16 @@ func TestRepairsNameAnAdminWhoCanLogIn(t *testing.T) {
 		}
 	}
 }
+
+// The HSMs refuse the login of a locked admin, so another password of that user is no remedy.
+func TestRefusedLoginNamesAnotherAdmin(t *testing.T) {
+	f := diagnosistest.Healthy(t).Facts()
+	store := &f.Stores[0]
+	store.Users.Value[0].Locked = "true"
+	store.Users.Value = append(store.Users.Value, diagnosis.User{Name: "alice", Role: "admin", Locked: "false", Coverage: "full"})
+	store.Material = diagnosis.Fact[[]string]{Missing: &diagnosis.Missing{Why: "refused", Remedy: diagnosis.ExportLogin + "admin:PASSWORD"}}
+	unknown := diagnosis.Diagnose(f).KeyStores[0].Unknown
+	if len(unknown) != 1 || unknown[0].Remedy != diagnosis.ExportLogin+"alice:PASSWORD" {
+		t.Errorf("%+v", unknown)
+	}
+}
