@@ -38,6 +38,8 @@ func TestFailingCalls(t *testing.T) {
 	t.Run("disabled key", c.disabledKey)
 	t.Run("deleted material", c.deletedMaterial)
 	t.Run("lost permission", c.lostPermission)
+	t.Run("inactive access key", c.inactiveAccessKey)
+	t.Run("changed alias", c.changedAlias)
 	t.Run("mistakes of callers", c.mistakes)
 }
 
@@ -165,4 +167,62 @@ func (c clinic) mistakes(t *testing.T) {
 	encrypt(t, c.Config(), key, "a", 200, "")
 	encrypt(t, sloppy, key, "b", 1, "AccessDenied")
 	c.expect(t, 0, nil, []string{"--key", key}, "refused:", "user/sloppy")
+}
+
+func (c clinic) inactiveAccessKey(t *testing.T) {
+	key := createKeys(t, c.Installation, 1, kms.CreateKeyInput{})[0]
+	web, _ := user(t, c.Installation, "web", onlyTenantA)
+	id := must.Value(web.Credentials.Retrieve(t.Context()))(t).AccessKeyID
+	guard := iam.NewFromConfig(c.guard, func(o *iam.Options) { o.Region = "us-east-1" })
+	must.Value(guard.UpdateAccessKey(t.Context(), &iam.UpdateAccessKeyInput{UserName: new("web"), AccessKeyId: &id, Status: "Inactive"}))(t)
+	c.expect(t, 0, nil, nil) // no client uses it
+	encrypt(t, web, key, "a", 3, "UnrecognizedClientException")
+	c.expect(t, 3, nil, nil, "3 calls failed with UnrecognizedClientException", "inactive access key "+id+" of user/web",
+		"Do 1. user/guard deactivated "+id+" on", "leave it inactive", "aws iam update-access-key")
+	c.undo(t)
+	c.expect(t, 0, nil, nil, "ended: At least 3 calls")
+	encrypt(t, web, key, "a", 1, "")
+}
+
+// undo pastes the only step of the repair, which --fix must leave to a person.
+func (c clinic) undo(t *testing.T) {
+	t.Helper()
+	out, _ := run(t, c.Installation, nil, "doctor", "--json")
+	var found diagnosis.Report
+	if err := json.Unmarshal([]byte(out), &found); err != nil || len(found.Clients.Repair) != 1 || found.Clients.Repair[0].Fixable {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	c.Shell(t.TempDir(), found.Clients.Repair[0].Command, "")
+}
+
+func (c clinic) changedAlias(t *testing.T) {
+	const name = "alias/till"
+	keys := createKeys(t, c.Installation, 2, kms.CreateKeyInput{})
+	must.Value(c.KMS().CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new(name), TargetKeyId: &keys[0]}))(t)
+	till, _ := user(t, c.Installation, "till", `{"Version": "2012-10-17", "Statement": [
+		{"Effect": "Allow", "Action": "kms:Encrypt", "Resource": "arn:aws:kms:*:*:key/`+keys[0]+`"}]}`)
+	encrypt(t, till, name, "a", 1, "")
+	old := &kms.DecryptInput{KeyId: new(name)}
+	old.CiphertextBlob = must.Value(c.KMS().Encrypt(t.Context(), &kms.EncryptInput{KeyId: new(name), Plaintext: []byte("x")}))(t).CiphertextBlob
+	must.Value(c.KMS().Decrypt(t.Context(), old))(t)
+
+	guard := kms.NewFromConfig(c.guard)
+	must.Value(guard.UpdateAlias(t.Context(), &kms.UpdateAliasInput{AliasName: new(name), TargetKeyId: &keys[1]}))(t)
+	visitor, _ := user(t, c.Installation, "visitor", fmt.Sprintf(everythingBut, "kms:*"))
+	encrypt(t, visitor, name, "a", 1, "AccessDenied")
+	c.expect(t, 0, nil, nil) // this caller never had the permission
+	encrypt(t, till, name, "a", 2, "AccessDenied")
+	if _, err := c.KMS().Decrypt(t.Context(), old); err == nil {
+		t.Fatal("another key decrypts")
+	}
+	c.expect(t, 3, nil, nil, "IncorrectKeyException", "Encrypt by user/till", "no longer points to", "Do 1. user/guard moved "+name+" on", "aws kms update-alias")
+	c.undo(t)
+	encrypt(t, till, name, "a", 1, "")
+
+	must.Value(guard.DeleteAlias(t.Context(), &kms.DeleteAliasInput{AliasName: new(name)}))(t)
+	encrypt(t, till, name, "a", 1, "NotFoundException")
+	c.expect(t, 3, nil, nil, "NotFoundException", "Do 1. user/guard deleted "+name+" on", "aws kms create-alias")
+	c.undo(t)
+	c.expect(t, 0, nil, nil)
+	encrypt(t, till, name, "a", 1, "")
 }

@@ -93,6 +93,8 @@ var Catalogue = []Kind{
 	{"calls-refused", SeverityBroken, LinkKeys, guideStates, "key-refused.md", callsRefused, nil},
 
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
+	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},
+	{"calls-alias", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedAliases, nil},
 	{callsFailID, SeverityAtRisk, LinkKeys, guideFailing, "key-refused.md", callsFail, nil},
 	{"machine-fault", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", machineFault, []string{"one-hsm", "one-zone"}},
 	{"missing-rule", SeverityAtRisk, LinkNetwork, guideRequirements, "network-cut.md", missingRule, nil},

@@ -32,6 +32,8 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"key-pending-import":   aboutKey(diagnosis.Key{Metadata: kmstypes.KeyMetadata{KeyState: kmstypes.KeyStatePendingImport}}),
 	"calls-refused":        failedCall(kmstypes.KeyStateDisabled, "DisabledException", "… is disabled."),
 	"calls-denied":         lostPermission,
+	"calls-inactive-key":   cutoff(diagnosis.Cutoff{AccessKey: "AKIA1"}, diagnosis.Event{Request: `{"status":"Inactive"}`}),
+	"calls-alias":          cutoff(diagnosis.Cutoff{Alias: "alias/a"}, diagnosis.Event{Name: "DeleteAlias", FormerKey: "1"}),
 	"calls-fail":           failedCall(kmstypes.KeyStateEnabled, "KMSInvalidStateException", "KMS cannot find the key material for …"),
 	"key-fails":            aboutKey(diagnosis.Key{Use: diagnosis.Fact[*diagnosis.Failure]{Source: "kms:Decrypt", Value: &diagnosis.Failure{Message: "…"}}}),
 	"sessions-exhausted":   failedUse("KMSInternalException", "… PKCS #11 …"),
@@ -152,6 +154,13 @@ func failedCall(state kmstypes.KeyState, code, message string) func(*testing.T, 
 	}
 }
 
+func cutoff(o diagnosis.Cutoff, change diagnosis.Event) func(*testing.T, *diagnosis.Facts) {
+	return func(_ *testing.T, f *diagnosis.Facts) {
+		o.Calls, o.Changes.Value = []diagnosis.Event{{Name: "Decrypt", Time: f.Now, ErrorCode: "…"}}, []diagnosis.Event{change}
+		f.Cutoffs = []diagnosis.Cutoff{o}
+	}
+}
+
 func failedUse(code, message string) func(*testing.T, *diagnosis.Facts) {
 	return func(_ *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].Use = diagnosis.Fact[*diagnosis.Failure]{Source: "kms:GenerateRandom", Value: &diagnosis.Failure{Code: code, Message: message}}
@@ -192,6 +201,9 @@ func TestCatalogue(t *testing.T) {
 		f := diagnosistest.Healthy(t).Facts()
 		sign(t, &f)
 		k := diagnosis.Diagnose(f).KeyStores[0]
+		if kind.Link == diagnosis.LinkCalls { // it concerns no key store
+			k = diagnosis.Diagnose(f).Parts()[0]
+		}
 		if diff := cmp.Diff([]string{kind.ID}, ids(k)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", kind.ID, diff)
 		} else if len(k.Repair) == 0 || k.Findings[0].Severity != kind.Severity {

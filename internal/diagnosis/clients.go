@@ -23,12 +23,18 @@ func examineClients(f *Facts, stores []KeyStore) *Clients {
 		broken := slices.ContainsFunc(stores, func(s KeyStore) bool {
 			return s.Id == k.store() && slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Severity == SeverityBroken && !ownCause(f.Id) })
 		})
-		out.Failures = append(out.Failures, k.summarize(k.judged(f.Now, broken))...)
+		streaks := slices.DeleteFunc(k.judged(f.Now, broken), func(s *streak) bool {
+			return s.cause == ownFault && slices.ContainsFunc(f.Cutoffs, func(o Cutoff) bool { return slices.Contains(o.Calls, s.Event) })
+		})
+		out.Failures = append(out.Failures, k.summarize(streaks)...)
 		for _, n := range k.Hidden(f.Now) {
 			out.Unknown = append(out.Unknown, Unknown{Link: LinkCalls, Optional: true, Why: fmt.Sprintf(
 				"when and why %s of %s by %s failed on %s: the events that were read for %s do not show it",
 				count(int(n.Refused), "call"), n.Operation, caller(n.PrincipalArn), n.LastTime.UTC().Format(time.DateOnly), k.Name)})
 		}
+	}
+	for _, o := range f.Cutoffs {
+		out.Failures = append(out.Failures, o.summarize(f.Now)...)
 	}
 	slices.SortStableFunc(out.Failures, func(a, b FailedCalls) int {
 		return slices.Index(failureStates, a.State) - slices.Index(failureStates, b.State)
@@ -77,6 +83,7 @@ var outcomes = map[cause]struct{ state, text string }{
 	lostRights:  {StateAtRisk, ""},
 	storeFault:  {StateBroken, "The cause is in the key store."},
 	noSessions:  {StateAtRisk, "All sessions on the HSMs were busy."},
+	cutOff:      {StateAtRisk, ""},
 	unexplained: {StateAtRisk, ""},
 }
 

@@ -5,7 +5,8 @@
 // returns the evidence and what a repair needs. A Trouble (trouble.go) also says how to cause it. The steps of a repair are planned
 // from the needs of all findings together (repair.go), so that one disconnect and one connect are enough for several.
 //
-// Failed calls of clients are judged in failures.go and reported in clients.go. acts.go names who caused a finding on purpose.
+// Failed calls of clients are judged in failures.go and reported in clients.go. cutoffs.go has those that fail because of an access key or
+// alias. acts.go names who caused a finding on purpose.
 //
 // External key stores have no cluster. Their findings, links and repairs are in external.go and proxyfaults.go.
 //

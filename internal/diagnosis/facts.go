@@ -20,6 +20,7 @@ type Facts struct {
 	// Failing are the keys with which calls of clients may have failed lately. UnseenCalls says which failures may be missing.
 	Failing     []FailingKey
 	UnseenCalls []Unknown
+	Cutoffs     []Cutoff // read only from keyward, and only if the diagnosis is about all key stores
 	// OrdinaryKey is the key that the diagnosis is about, if it is in no key store.
 	OrdinaryKey *Key
 	// Others are the clusters without a key store. They are read only from keyward, and only if the diagnosis is about all key stores.
@@ -238,6 +239,7 @@ type Event struct {
 	ErrorCode    string
 	ErrorMessage string
 	Key          string // the ARN of the KMS key that the event is about
+	FormerKey    string // the ARN of the KMS key from which the event took an alias
 	Cluster      string // the ID of the store's cluster, in events about a key store
 	// Orphaned is set in a DeleteKey event if KMS could not delete the key's material from the cluster.
 	Orphaned bool

@@ -90,6 +90,7 @@ const (
 	lostRights       // the caller had the permission
 	storeFault       // the key store has a finding that explains it
 	noSessions       // sessionsExhausted reports it
+	cutOff           // an access key or alias was changed
 	unexplained
 )
 

@@ -101,7 +101,7 @@ const (
 	LinkProxy   = "proxy"   // an external key store has this link and the next instead of the five before
 	LinkManager = "manager" // the external key manager
 	LinkKeys    = "keys"
-	LinkCalls   = "calls" // of clients; only in Clients.Unknown
+	LinkCalls   = "calls" // of clients; only in Clients
 )
 
 // States of a link.

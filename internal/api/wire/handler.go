@@ -204,6 +204,7 @@ func (h *Handler) safeCall(w http.ResponseWriter, r *http.Request, x *exchange, 
 	out, err := h.call(w, r, x, eventID, buffer)
 	if err != nil {
 		h.advise(r, x, err)
+		h.recordInactive(r, x, eventID, err)
 		return h.refuse(r.Context(), x, err)
 	}
 	return out, answer{status: http.StatusOK}

@@ -39,6 +39,7 @@ type search struct {
 	sample     []record // the newest events of some operations
 	suspects   []diagnosis.FailingKey
 	unseen     []diagnosis.Unknown
+	failing    bool // a cryptographic call has failed in the FailureWindow
 }
 
 // readCalls reads the failed calls of the last minutes.
@@ -64,6 +65,9 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 		s.suspect(g.withdrawn[n], nil)
 	}
 	f.Failing = s.examine(ctx, f.Stores, key)
+	if counts.Known() && store == "" && key == nil {
+		f.Cutoffs = s.readCutoffs(ctx, f.Scope)
+	}
 	f.UnseenCalls = s.unseen
 }
 
@@ -107,6 +111,7 @@ func (s *search) readCounts(ctx context.Context) error {
 	if err := operatorclient.New(s.AWS).Call(ctx, "GetActivity", &struct{}{}, &activity); err != nil || len(activity.Days) < 2 {
 		return errors.Join(err, errors.ErrUnsupported)
 	}
+	s.failing = activity.Failures != nil && s.now.Sub(activity.Failures.LastTime) < diagnosis.FailureWindow
 	began := s.now.Add(-diagnosis.FailureWindow).UTC().Truncate(24 * time.Hour) // the first day that matters
 	left := activity.Days[len(activity.Days)-1].Refused
 	if s.now.Sub(began) >= 24*time.Hour {

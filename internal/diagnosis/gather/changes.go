@@ -93,7 +93,7 @@ var iamChanges = []string{
 // readKeyChanges returns the changes with one of the names that concern a key itself, or one of the other resources.
 func (g *gatherer) readKeyChanges(ctx context.Context, key string, names []string, others ...string) diagnosis.Fact[[]diagnosis.Event] {
 	f := g.readChanges(ctx, append(others, key), names)
-	f.Value = slices.DeleteFunc(f.Value, func(e diagnosis.Event) bool { return e.Key != "" && e.Key != key })
+	f.Value = slices.DeleteFunc(f.Value, func(e diagnosis.Event) bool { return e.Key != "" && e.Key != key && e.FormerKey != key })
 	return f
 }
 

@@ -184,7 +184,7 @@ func lastSuccess(k *diagnosis.FailingKey, like diagnosis.Event) *diagnosis.Event
 }
 
 // permissionChanges are the changes that can give or take a permission.
-var permissionChanges = append([]string{"PutKeyPolicy", "CreateGrant", "RevokeGrant", "RetireGrant"}, iamChanges...)
+var permissionChanges = append([]string{"PutKeyPolicy", "CreateGrant", "RevokeGrant", "RetireGrant", "UpdateAlias", "DeleteAlias"}, iamChanges...)
 
 // readRights examines the permissions of the callers who have used the key, and have been refused since.
 func (s *search) readRights(ctx context.Context, k *diagnosis.FailingKey) {

@@ -27,6 +27,7 @@ const tracedKeys = 3
 type record struct {
 	diagnosis.Event
 	id, store string
+	accessKey string // the caller's
 	second    string // the ARN of the other key of a ReEncrypt
 }
 
@@ -157,8 +158,8 @@ func (g *gatherer) traceKeys(ctx context.Context, s *diagnosis.Store) {
 func parseEvent(e types.Event) record {
 	var body struct {
 		UserIdentity struct {
-			ARN, AccountID, InvokedBy string
-			SessionContext            struct{ SessionIssuer struct{ ARN string } }
+			ARN, AccountID, AccessKeyID, InvokedBy string
+			SessionContext                         struct{ SessionIssuer struct{ ARN string } }
 		}
 		ErrorCode         string
 		ErrorMessage      string
@@ -168,6 +169,7 @@ func parseEvent(e types.Event) record {
 			CustomKeyStoreID          string
 			ClusterID                 string
 			BackingKeysDeletionStatus string
+			PreviousKeyID             string
 		} `json:"additionalEventData"`
 		Resources []struct{ ARN string }
 	}
@@ -195,6 +197,10 @@ func parseEvent(e types.Event) record {
 		} else if r.Name == "ReEncrypt" {
 			r.second = resource.ARN
 		}
+	}
+	r.accessKey, r.FormerKey = who.AccessKeyID, body.AdditionalData.PreviousKeyID
+	if r.Name == "DeleteAlias" {
+		r.FormerKey = r.Key
 	}
 	if r.Key == "" && r.Denied() { // AWS names the key only in the message
 		r.Key = keyInMessage.FindString(r.ErrorMessage)

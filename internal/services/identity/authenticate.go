@@ -28,6 +28,9 @@ func (s *Service) Authenticate(ctx context.Context, r *sigv4.Request, service st
 	}
 	now := s.Now()
 	e, err := s.lookup(ctx, signature.AccessKeyID, now)
+	if errors.Is(err, errInactiveKey) {
+		err = s.refuseInactive(ctx, r, signature, now)
+	}
 	if err != nil {
 		return nil, arn.Scope{}, err
 	}
@@ -46,8 +49,8 @@ func (s *Service) Authenticate(ctx context.Context, r *sigv4.Request, service st
 	return e.principal, arn.Scope{Account: e.principal.Account, Region: signature.Region}, nil
 }
 
-// lookup returns the credentials with this ID. Unknown and inactive ones, and those without a principal, cause the same
-// error.
+// lookup returns the credentials with this ID. Unknown and inactive ones, and those without a principal, cause
+// sigv4.ErrUnknownKey.
 func (s *Service) lookup(ctx context.Context, id string, now time.Time) (*entry, error) {
 	if e := s.credentials.get(id, now); e != nil {
 		return e, nil
@@ -64,6 +67,9 @@ func (s *Service) lookup(ctx context.Context, id string, now time.Time) (*entry,
 		if old := s.credentials.fallback(id); old != nil {
 			return old, nil
 		}
+	}
+	if errors.Is(err, errInactive) {
+		return nil, errInactiveKey
 	}
 	if isInvalid(err) {
 		return nil, sigv4.ErrUnknownKey
@@ -103,7 +109,7 @@ func (s *Service) load(ctx context.Context, from Reader, id string) (*entry, err
 		return nil, err
 	}
 	if k.Status != Active {
-		return nil, fault.ErrNotFound
+		return nil, errInactive
 	}
 	p, err := s.principals(from).userPrincipal(ctx, k.Account, k.PrincipalID)
 	if err != nil {

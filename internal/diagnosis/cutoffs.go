@@ -1,0 +1,100 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Cutoff is an access key or alias whose change keeps clients from their KMS keys. Either AccessKey or Alias is set.
+type Cutoff struct {
+	AccessKey, Alias string
+	Calls            []Event       // that failed in the FailureWindow, newest first; at least one
+	Changes          Fact[[]Event] // of the access key or alias, newest first
+}
+
+// Removal returns the last change that took the alias from a key, or nil.
+func (o *Cutoff) Removal() *Event {
+	if at := slices.IndexFunc(o.Changes.Value, func(e Event) bool { return e.FormerKey != "" }); at >= 0 {
+		return &o.Changes.Value[at]
+	}
+	return nil
+}
+
+// deactivation returns the last change of the access key if that was its deactivation, or nil.
+func (o *Cutoff) deactivation() *Event {
+	if all := o.Changes.Value; len(all) > 0 && strings.Contains(all[0].Request, `"status":"Inactive"`) {
+		return &all[0]
+	}
+	return nil
+}
+
+// ended reports whether the access key was activated or deleted after the last call.
+func (o *Cutoff) ended() bool {
+	changedSince := len(o.Changes.Value) > 0 && o.Changes.Value[0].Time.After(o.Calls[0].Time)
+	return changedSince && o.deactivation() == nil
+}
+
+func (o *Cutoff) summarize(now time.Time) []FailedCalls {
+	k := &FailingKey{Uses: o.Calls}
+	streaks := k.streaks(now)
+	for _, s := range streaks {
+		if !o.ended() {
+			s.cause = cutOff
+		}
+	}
+	return k.summarize(streaks)
+}
+
+// finding returns a finding whose step has no calls, so that --fix cannot undo the answer to a leak.
+func (o *Cutoff) finding(sentence, author, purpose string, undo Call) found {
+	f := found{sentence: sentence, evidence: []Evidence{(&streak{Event: o.Calls[0]}).evidence()}}
+	f.blame(act{text: author}, o.Changes)
+	f.needs.steps = []Step{{Purpose: author + " " + purpose, Command: undo.command}}
+	return f
+}
+
+// inactiveAccessKeys finds clients that sign with an inactive access key. That may be intended, so it is only a risk.
+func inactiveAccessKeys(c *chain) (all []found) {
+	for _, o := range c.Cutoffs {
+		if !c.storeless() || o.AccessKey == "" || o.ended() {
+			continue
+		}
+		owner, author := caller(o.Calls[0].Principal), unknownAuthor("deactivated "+o.AccessKey, o.Changes)
+		if e := o.deactivation(); e != nil {
+			author = e.did("deactivated "+o.AccessKey) + ". Ask why."
+		}
+		input := []any{"AccessKeyId", o.AccessKey, "Status", "Active"}
+		if strings.HasPrefix(owner, "user/") {
+			input = append(input, "UserName", owner[strings.LastIndexByte(owner, '/')+1:])
+		}
+		all = append(all, o.finding(
+			fmt.Sprintf("A client at %s still signs with the inactive access key %s of %s.", o.Calls[0].Address, o.AccessKey, owner), author,
+			"If the key may have leaked, these calls can be a thief's: leave it inactive, and give your client a new access key. "+
+				"Activate it only if its deactivation was a mistake.", AWSCall("iam", "UpdateAccessKey", input...)))
+	}
+	return all
+}
+
+// changedAliases finds clients whose calls fail since their alias was moved or deleted.
+func changedAliases(c *chain) (all []found) {
+	for _, o := range c.Cutoffs {
+		removal := o.Removal()
+		if !c.storeless() || removal == nil {
+			continue
+		}
+		what, undo := "moved ", "UpdateAlias"
+		if removal.Name == "DeleteAlias" {
+			what = "deleted "
+		}
+		if o.Changes.Value[0].Name == "DeleteAlias" {
+			undo = "CreateAlias"
+		}
+		all = append(all, o.finding(
+			fmt.Sprintf("Calls with %s fail since it no longer points to %s.", o.Alias, removal.FormerKey), removal.did(what+o.Alias)+"."+askFirst,
+			"If that was intended, change the clients or their permissions. Otherwise point the alias to its former key, which cannot decrypt another key's ciphertexts.",
+			AWSCall("kms", undo, "AliasName", o.Alias, "TargetKeyId", removal.FormerKey)))
+	}
+	return all
+}
