@@ -44,11 +44,7 @@ func ownerSessionOfNodes(ctx context.Context, c Config) (session aws.Credentials
 		return session, err
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
-	offset, err := i.ClockOffset(ctx)
-	if err != nil {
-		return session, err
-	}
-	accounts, err := i.openAccounts(ctx, func() time.Time { return time.Now().Add(offset) })
+	accounts, err := i.openAccounts(ctx)
 	if err != nil {
 		return session, err
 	}

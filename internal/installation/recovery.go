@@ -111,7 +111,7 @@ func (i *Installation) CreateAdministratorKey(ctx context.Context) (created bool
 
 // recoverAlone is recover in a process that is not a server.
 func (i *Installation) recoverAlone(ctx context.Context, r RecoveryRequest) (*recovered, error) {
-	accounts, err := i.openAccounts(sqlstore.WithoutChecks(ctx), time.Now)
+	accounts, err := i.openAccounts(sqlstore.WithoutChecks(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +119,8 @@ func (i *Installation) recoverAlone(ctx context.Context, r RecoveryRequest) (*re
 }
 
 // openAccounts opens the accounts in a process that is not a server, and reads the first one into i.Home.
-func (i *Installation) openAccounts(ctx context.Context, now func() time.Time) (*identity.Service, error) {
-	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: now})
+func (i *Installation) openAccounts(ctx context.Context) (*identity.Service, error) {
+	accounts := identity.New(identity.Config{Store: i.DB.Identity(), Sealer: i.Root, Now: time.Now})
 	return accounts, i.ReadFirstAccount(ctx, accounts)
 }
 
