@@ -93,13 +93,14 @@ func (c *xksCreateKey) create(ctx context.Context, env Env, keys xks.Keys) error
 	return err
 }
 
-// checkLabel refuses the label of a key that is gone. Keys that were deleted under an earlier release have left only their counts.
+// checkLabel refuses the label of a key that is gone. Keys that an earlier release deleted have left only their counts.
 func (c *xksCreateKey) checkLabel(ctx context.Context, keys xks.Keys) error {
 	tests, err := c.Data.TestCiphertexts()
-	_, known := tests[c.Label]
-	usedBefore := known || xkskeys.Counted(c.Data.Path(xksproxy.CountsFile), c.Label)
-	if err != nil || c.ReuseLabel || !usedBefore {
+	if err != nil || c.ReuseLabel {
 		return err
+	}
+	if _, known := tests[c.Label]; !known && !xkskeys.Counted(c.Data.Path(xksproxy.CountsFile), c.Label) {
+		return nil
 	}
 	switch _, err := keys.Find(ctx, c.Label); {
 	case err == nil:

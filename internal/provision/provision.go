@@ -505,7 +505,7 @@ func (b *builder) cluster(ctx context.Context, id string) (hsmtypes.Cluster, err
 	return page.Clusters[0], nil
 }
 
-// await polls the cluster until reached returns true, and returns the cluster.
+// await polls the cluster until reached returns true.
 func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cluster) bool) error {
 	for {
 		cluster, err := b.cluster(ctx, id)

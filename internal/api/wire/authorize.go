@@ -54,8 +54,11 @@ func (h *Handler) identify(r *http.Request, x *exchange) (*policy.Principal, arn
 		if len(x.request.Body) > maxUnsigned {
 			return nil, arn.Scope{}, errUnsignedTooLarge
 		}
-		found := x.isWeb() || x.dispatch(r) == nil
-		if found && x.row.Unsigned {
+		open := x.isWeb()
+		if !open && x.dispatch(r) == nil {
+			open = x.row.Unsigned
+		}
+		if open {
 			return &anonymous, arn.Scope{Region: anonymousRegion}, nil
 		}
 		x.row = nil
