@@ -96,6 +96,7 @@ func listKeys(ctx context.Context, client *kms.Client) (ids []string, err error)
 func (g *gatherer) describeKeys(ctx context.Context, ids []string) ([]kmstypes.KeyMetadata, error) {
 	var mu sync.Mutex
 	var inStores []kmstypes.KeyMetadata
+	var answered bool // after one answer, a timeout means that the account is large, and not that KMS hangs
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallel)
 	for _, id := range ids {
@@ -104,7 +105,9 @@ func (g *gatherer) describeKeys(ctx context.Context, ids []string) ([]kmstypes.K
 			mu.Lock()
 			defer mu.Unlock()
 			refused, ok := errors.AsType[smithy.APIError](err)
-			if denied := ok && isDenied(refused.ErrorCode()); denied || errors.Is(err, context.DeadlineExceeded) {
+			answered = answered || ok || err == nil
+			denied, late := ok && isDenied(refused.ErrorCode()), answered && errors.Is(err, context.DeadlineExceeded)
+			if denied || late {
 				g.hidden++
 				return nil
 			} else if ok && refused.ErrorCode() == "NotFoundException" {
@@ -119,7 +122,8 @@ func (g *gatherer) describeKeys(ctx context.Context, ids []string) ([]kmstypes.K
 			return err
 		})
 	}
-	return inStores, reads.Wait()
+	err := reads.Wait()
+	return inStores, err
 }
 
 // key describes the KMS key that a diagnosis is about, and tries whether the caller may use it.

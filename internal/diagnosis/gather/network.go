@@ -34,15 +34,17 @@ func (g *gatherer) readNetwork(ctx context.Context, c *hsmtypes.Cluster) diagnos
 		parts = parts[:1]
 	}
 	f := diagnosis.Fact[diagnosis.Network]{Source: parts[0].source, At: time.Now()}
-	var reasons []string
 	for _, part := range parts {
 		err := part.read(ctx, c, &f.Value)
 		if err == nil {
 			continue
 		}
-		f.Missing = missing(part.source, err)
-		reasons = append(reasons, f.Missing.Why)
-		f.Missing.Why = strings.Join(reasons, "; ")
+		m := missing(part.source, err)
+		if earlier := f.Missing; earlier != nil {
+			m.Why = earlier.Why + "; " + m.Why
+			m.Remedy = strings.Trim(earlier.Remedy+"; "+m.Remedy, "; ")
+		}
+		f.Missing = m
 		if !errors.As(err, new(smithy.APIError)) { // EC2 does not answer
 			break
 		}
