@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"time"
 
 	"keyward/internal/console"
 )
@@ -131,6 +132,8 @@ func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 func (i *core) pingDatabase(ctx context.Context, fresh bool) error {
 	switch {
 	case i.caches == nil:
+		ctx, cancel := context.WithTimeout(ctx, 8*time.Second) // the doctor waits for ten
+		defer cancel()
 		return i.data.DB.Ping(ctx)
 	case !fresh && i.caches.GraceLeft() > 0:
 		return nil
