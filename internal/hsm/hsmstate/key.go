@@ -127,6 +127,9 @@ func (m *Machine) addKey(k *key) {
 	if k.isPublic() {
 		m.public = append(m.public, k.Reference)
 	}
+	if k.Quorum != nil {
+		m.guarded = append(m.guarded, k.Reference)
+	}
 	m.noteID(k)
 }
 
@@ -137,6 +140,7 @@ func (m *Machine) removeKey(k *key) {
 	m.forgetID(k)
 	m.order = without(m.order, k.Reference)
 	m.public = without(m.public, k.Reference)
+	m.guarded = without(m.guarded, k.Reference)
 }
 
 // without removes a reference from an ascending list, if it is there.

@@ -89,14 +89,16 @@ func (m *Machine) keyApprovers(q *keyQuorum, except string) (n int) {
 	return n
 }
 
-// KeyApprovers returns a page of the keys that have a quorum, from the first one after a reference.
+// KeyApprovers returns a page of the keys that have a quorum, from the first one after a reference. Clients need no login for it, so it
+// reads only the keys of the page.
 func (m *Machine) KeyApprovers(after uint64) (page hsmproto.KeyApproversReply) {
+	first, found := slices.BinarySearch(m.guarded, after)
+	if found {
+		first++
+	}
 	size := 0
-	for _, reference := range m.order {
+	for _, reference := range m.guarded[first:] {
 		k := m.keys[reference]
-		if reference <= after || k.Quorum == nil {
-			continue
-		}
 		users := slices.DeleteFunc(slices.Sorted(maps.Keys(k.Quorum.Approvers)), func(name string) bool { return !k.Quorum.accepts(m.users[name]) })
 		page.Keys = append(page.Keys, hsmproto.KeyApprovers{Reference: reference, Owner: k.Owner, Quorum: k.Quorum.highest(), Users: users})
 		if size += (1 + len(k.Quorum.Approvers)) * userSize; size > strangerBytes {

@@ -53,6 +53,7 @@ type Machine struct {
 	classes   map[string]int      // numbers of keys
 	temporary map[uint64]*key     // session keys
 	public    []uint64            // references of public keys and certificates in ascending order
+	guarded   []uint64            // references of keys with a quorum in ascending order
 	ended     bool                // a session has ended during the current command
 	reference uint64              // of the newest key
 	identity  identity
