@@ -239,6 +239,20 @@ describe('the list', () => {
     await heading('Add labels')
   })
 
+  test('a narrow list shows alias and status first', async () => {
+    const [KeyId] = await create('an-alias-that-is-much-longer-than-a-phone-is-wide/', 1)
+    await aws('kms', 'ScheduleKeyDeletion', { KeyId })
+    await open('keys')
+    await page.setViewportSize({ width: 390, height: 900 })
+    const key = page.getByRole('row').filter({ hasText: KeyId })
+    const [alias, status, id] = await Promise.all(['an-alias-that', 'Pending deletion', KeyId].map(text => key.getByText(text).boundingBox()))
+    await page.setViewportSize({ width: 1400, height: 900 })
+    assert.ok(alias && status && id)
+    assert.ok(alias.x + alias.width <= status.x && status.x + status.width <= 390, 'the status is not in sight after the alias')
+    assert.ok(status.y + status.height <= id.y + 1, 'the key ID is not below the status')
+    await aws('kms', 'CancelKeyDeletion', { KeyId })
+  })
+
   test('preferences, and filters over several pages', async () => {
     const count = 30
     const [last] = (await create('many/', count)).slice(-1)

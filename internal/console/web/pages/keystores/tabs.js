@@ -20,8 +20,8 @@ export function StoreKeys({ store }) {
   /** @type {import('../../kit/table.js').Column<AWS.FoundKey>[]} */
   const columns = [
     { name: 'Alias', value: row => row.Aliases?.[0] ?? '-' },
-    { name: 'Key ID', value: row => row.KeyId, cell: row => html`<${Id} href=${href('keys', row.KeyId)}>${row.KeyId}<//>` },
     { name: 'Status', value: row => keyStates[row.KeyState].word, cell: row => html`<${StatusOf} ...${row} />` },
+    { name: 'Key ID', value: row => row.KeyId, cell: row => html`<${Id} href=${href('keys', row.KeyId)}>${row.KeyId}<//>` },
   ]
   const create = html`
     <${Button} onClick=${() => go('keys', 'create', store.CustomKeyStoreId, ...isExternal(store) ? ['external'] : [])}
