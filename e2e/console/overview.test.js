@@ -58,6 +58,7 @@ describe('overview', () => {
     const change = (/** @type {string} */ name) => section('Latest changes').getByRole('listitem').filter({ has: page.getByRole('link', { name, exact: true }) }).first()
     const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Refused' }
     for (const [name, subject] of Object.entries(subjects)) await change(name).getByText(subject).waitFor()
+    await change('CreateUser').getByText('CreateUser by admin').waitFor()
     assert.ok(calls.length < 10, String(calls))
 
     await page.setViewportSize({ width: 320, height: 900 })

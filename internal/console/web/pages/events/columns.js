@@ -30,7 +30,7 @@ export const details = [
     cell: event => html`<a href=${href('events', event.EventId)}>${event.EventName}</a> <${Outcome} code=${recordOf(event).errorCode} />`,
   },
   { name: 'Event time', text: event => event.EventTime.toISOString(), cell: event => html`<${Time} at=${event.EventTime} />` },
-  { name: 'User name', text: userOf },
+  { name: 'User name', text: userOf, cell: event => (userOf(event) ? html`<span class="actor">${userOf(event)}</span>` : '-') },
   { name: 'Event source', text: event => event.EventSource, cell: ({ EventSource }) => html`<span class="source minor" title=${EventSource}>${EventSource}</span>` },
   { name: 'Resource type', text: event => ofResources(event, 'ResourceType'), optional: true },
   { name: 'Resource name', text: event => ofResources(event, 'ResourceName'), cell: links },

@@ -39,7 +39,7 @@ export function History({ title = 'History', ids, marks = [], names, limit }) {
       <ol ref=${list} onScroll=${() => setOpen(true)}>
         ${fold(lines.toSorted((a, b) => Number(b.at) - Number(a.at))).slice(0, limit).map(line => html`
           <li>
-            <span><a href=${line.href}>${line.text}</a>${line.count > 1 && ` × ${line.count}`} <bdi>${line.by}</bdi></span>
+            <span><a href=${line.href}>${line.text}</a>${line.count > 1 && ` × ${line.count}`}${line.by && html` <span class="by">by <bdi>${line.by}</bdi></span>`}</span>
             <time datetime=${line.at.toISOString()} title=${line.at.toISOString()}>${fromNow(line.at, now())}</time>
             ${line.subjects.length > 0 && html`
               <span class="subject"><bdi title=${line.subjects[0]}>${nameOf(line.subjects[0])}</bdi>${line.subjects.length > 1 && ` and ${line.subjects.length - 1} ${line.subjects.length > 2 ? 'others' : 'other'}`}</span>`}
