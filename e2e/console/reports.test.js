@@ -61,6 +61,9 @@ test('each finding stands at its link, with its repair', async () => {
     const text = (await article.innerText()).replace(/\s+/g, ' ')
     for (const { Sentence } of Findings) assert.ok(text.includes(Sentence), Sentence)
     for (const { Purpose } of Repair) assert.ok(text.includes(Purpose), Purpose)
+    const offer = text.indexOf('keyward doctor --fix')
+    const fixable = Repair.find(step => step.Fixable && !step.Tidies)
+    assert.ok(fixable ? offer >= 0 && offer < text.indexOf(fixable.Purpose) : offer < 0, `the offer of --fix in: ${text}`)
     if (!Findings.length) assert.ok(text.includes('Everything is healthy'))
   }
   await look(page, 'key-store-reports')

@@ -1,7 +1,12 @@
+import { address } from '../../address.js'
+import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
+import { commandOf } from '../../command.js'
+import { FoldedCommand } from '../../kit/copy.js'
 import { Icon } from '../../kit/icon.js'
 import { Status } from '../../kit/status.js'
 import { fromNow, Time } from '../../kit/time.js'
+import * as session from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { RestoreMaterial } from './calls.js'
 import { Unseen } from './chain.js'
@@ -28,7 +33,10 @@ export function Repair({ diagnosis, children }) {
       </h2></div>
       ${findings.map(finding => html`<${Finding} key=${finding.Sentence} finding=${finding} />`)}
       ${unseen.map(one => html`<p><${Icon} name="unknown" /> <${Unseen} what=${one} /></p>`)}
-      ${urgent.length > 0 && html`<h2>Repair</h2><${Steps} steps=${urgent} reached=${reached} store=${diagnosis} onRestore=${setRestoring} />`}
+      ${urgent.length > 0 && html`
+        <h2>Repair</h2>
+        ${urgent.some(step => step.Fixable) && html`<${Fix} store=${diagnosis} />`}
+        <${Steps} steps=${urgent} reached=${reached} store=${diagnosis} onRestore=${setRestoring} />`}
       ${tidying.length > 0 && html`
         <h2 class="apart">Tidy up</h2>
         ${tidying.map(step => html`
@@ -39,6 +47,16 @@ export function Repair({ diagnosis, children }) {
       ${children}
     </section>
     ${restoring && html`<${RestoreMaterial} step=${restoring} onClose=${() => setRestoring(null)} />`}`
+}
+
+/** Fix offers the doctor's own repair. @param {{ store: AWS.Diagnosis }} props */
+function Fix({ store: { Id, Environment } }) {
+  const doctor = commandOf(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: Id }), address.region, session.session?.region)
+  return html`
+    <div class="fix">
+      <p>In a terminal${Environment && " on keyward's machine"}, <code>keyward doctor --fix</code> does these steps with you, and asks before each.</p>
+      <${FoldedCommand}>${[Environment, `${doctor} --fix`].filter(Boolean).join(' && ')}<//>
+    </div>`
 }
 
 /**
