@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { fromNow } from '../../internal/console/web/kit/time.js'
+import { look } from './look.js'
 import { aws, data, keyward, region, scripts, signedIn, start } from './setup.js'
 
 /** @type {import('playwright-core').Page} */
@@ -58,6 +59,38 @@ describe('weeks later', () => {
     await open('')
     await page.getByRole('region', { name: 'Latest changes' }).getByText('17 days ago').first().waitFor()
     await page.getByRole('listitem').filter({ hasText: 'Ends' }).getByText(/will be deleted in 1[23] days/).waitFor()
+  })
+
+  test('the list of end dates, and its warnings on the overview', async () => {
+    await open('')
+    await page.getByRole('link', { name: 'All end dates' }).click()
+    const rows = page.getByRole('region', { name: 'End dates' }).getByRole('row')
+    await rows.nth(1).filter({ hasText: /deletion of the KMS key .*Remark.*in 1[23] days.*cancel-key-deletion/ }).getByRole('link').waitFor()
+    await rows.filter({ hasText: /The certificate of cluster-.*Not due.*in \d+ years/ }).getByRole('link').waitFor()
+
+    // The machine's clock ends most kinds, so the test changes the answers.
+    const end = (/** @type {number} */ days) => ({ End: Date.now() / 1000 + days * 86_400, RemainingSeconds: days * 86_400, State: 'at risk' })
+    const added = [
+      { ...end(-2), Kind: 'database-password', What: 'The password of the database', Node: 'b', Fails: 'New connections fail.', Advice: 'Give it a later date.' },
+      { ...end(5), Kind: 'mtls-anchor', What: 'The mTLS trust anchor', Fails: 'The HSMs refuse clients.', Advice: 'Register a new CA.' },
+    ]
+    await page.route('**/', async (route, request) => {
+      const name = request.headers()['x-amz-target']?.split('.').at(-1)
+      if (name !== 'ListEndings' && name !== 'DiagnoseKeyStore') return route.continue()
+      const json = await (await route.fetch()).json()
+      json.Endings?.unshift(...added)
+      await route.fulfill({ json: { ...json, Warnings: [`The mTLS trust anchor ends on ${new Date(added[1].End * 1000).toISOString().slice(0, 10)}.`] } })
+    })
+    await page.reload()
+    await rows.nth(1).filter({ hasText: /Node b.*Ended.*2 days ago.*Give it a later date/ }).waitFor()
+    await look(page, 'end-dates')
+    await open('')
+    const health = page.getByRole('region', { name: 'Health' }).getByRole('listitem')
+    await health.filter({ hasText: /The password of the database It ended 2 days ago/ }).waitFor()
+    await health.filter({ hasText: 'The mTLS trust anchor ends on' }).waitFor()
+    assert.equal(await health.filter({ hasText: /mTLS trust anchor|KMS key/ }).count(), 2, 'the anchor or the key is named twice')
+    await look(page, 'overview-end-dates')
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
   })
 
   test('the use of access keys counts by the clock of the machine', async () => {

@@ -33,6 +33,7 @@ declare global {
         GetClock: [{}, { Time: Date; SecondsAhead: number }]
         GetOutageGrace: [{}, { Seconds: number; SilentNodes: string[] }]
         ListEndingKeys: [{ WithinDays?: number; MaxResults?: number; NextToken?: string }, { Keys: EndingKey[]; Hidden: boolean; NextToken?: string }]
+        ListEndings: [{}, { Endings: Ending[]; Problem?: string }]
         InspectHsmKeys: [{ ClusterId: string; Text?: string; MaxResults?: number }, { Keys: HsmKey[]; Matching: number; Time: Date; FromBackup: boolean }]
         FindLostKeys: [{ ClusterId: string }, { Material: LostMaterial[] }]
         RestoreKeys: [{ ClusterId: string; KeyIds: string[]; Username: string; Password: string }, { Keys: LostMaterial[] }]
@@ -138,6 +139,10 @@ declare global {
     type SignInClient = { ProviderId: string; ClientId: string; Url: string; RedirectUri: string; HasSecret: boolean }
     type SignInRole = { RoleArn: string; RoleName: string; MaxSessionDuration: number }
     /** A KMS key that will be deleted, or whose imported material expires. Without EndDate, it is deleted after its replicas. */
+    type Ending = {
+      Kind: string; What: string; Node?: string; Account?: string; Region?: string; End: Date; RemainingSeconds: number
+      State: 'well' | 'at risk' | 'remark'; Fails: string; Advice: string
+    }
     type EndingKey = { KeyId: string; Description: string; KeyState: string; EndDate?: Date; LastUse?: { Operation: string; Time: Date }; TrackingStartDate?: Date }
     type PolicyType = 'KEY_POLICY' | 'IDENTITY_POLICY' | 'TRUST_POLICY'
     /** Why a policy would be refused, or what in it never matches. Statements count from 1. Element is a text in the statement. */

@@ -30,6 +30,7 @@ const kinds = {
   'keyward InspectHsmKeys': '', // too much work for an HSM; the page says how old the answer is
   'keyward ListAdministrators': 'identity',
   'keyward ListEndingKeys': 'keys',
+  'keyward ListEndings': 'keys keyStores clusters hsms identity settings',
   'keyward ListHsmUsers': 'hsms clusters',
   'keyward ListKeyAccess': 'keys grants identity',
   'keyward ListHsmMachines': 'hsms clusters',

@@ -5,6 +5,7 @@ import { Shown } from './aws/values.js'
 const keyward = {
   GetClock: () => ['clock', 'show'],
   DiagnoseKeyStore: ({ CustomKeyStoreId }) => ['doctor', ...(CustomKeyStoreId ? ['--key-store', quote(CustomKeyStoreId)] : [])],
+  ListEndings: () => ['doctor', '--endings'],
   ReadmitPerson: input => ['admin', 'sign-in', 'readmit', ...options(input)],
   RevokeSessions: ({ RoleName, ProviderId, ...rest }) => ['admin', 'sign-in', 'revoke', ...options({ Role: RoleName, Issuer: ProviderId && `https://${ProviderId}`, ...rest })],
 }
@@ -18,7 +19,7 @@ const keyward = {
 export function commandOf({ service, name, input }, region, shellRegion = region) {
   const words = service === 'keyward' ? ['keyward', ...keyward[name](input)] : ['aws', service, kebab(name), ...awsOptions(input)]
   if (region !== shellRegion && service !== 'keyward') words.push('--region', quote(region))
-  if (region !== shellRegion && name === 'DiagnoseKeyStore') words.unshift(`AWS_REGION=${quote(region)}`) // the doctor has no --region
+  if (region !== shellRegion && service === 'keyward' && words[1] === 'doctor') words.unshift(`AWS_REGION=${quote(region)}`) // the doctor has no --region
   const asked = Object.values(input).find(value => value instanceof Shown && value.secretName)?.secretName
   if (asked) words.unshift(`printf ${quote(`${asked}: `)} && IFS= read -rs SECRET && echo &&`)
   return words.join(' ')

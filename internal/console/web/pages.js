@@ -39,6 +39,7 @@ export const pages = [
   { at: 'application/:id', page: later(async () => (await import('./pages/application/application.js')).Application) },
   { at: 'identity-providers', page: later(async () => (await import('./pages/access/providers.js')).Providers) },
   { at: 'invite', page: later(async () => (await import('./pages/access/invite.js')).Invite) },
+  { at: 'end-dates', page: later(async () => (await import('./pages/endings/endings.js')).Endings) },
   { at: 'seals', page: later(async () => (await import('./pages/seals/seals.js')).Seals) },
   { at: 'events', page: later(async () => (await import('./pages/events/list.js')).EventHistory) },
   { at: 'events/:id', page: later(async () => (await import('./pages/events/event.js')).EventPage) },
@@ -56,6 +57,7 @@ export const navigation = [
       { text: 'Overview', at: '' },
       { text: 'Customer managed keys', at: 'keys' },
       { text: 'Custom key stores', at: 'key-stores', needs: 'kms:DescribeCustomKeyStores' },
+      { text: 'End dates', at: 'end-dates', needs: 'keyward:ListEndings' },
     ],
   },
   {

@@ -1,10 +1,12 @@
 import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Status } from '../../kit/status.js'
+import { Time } from '../../kit/time.js'
 import { later } from '../../later.js'
 import { useRead } from '../../live.js'
 import { Problem, missingAction } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
+import { useEndings } from '../endings/read.js'
 import { History } from '../events/history.js'
 import { isChosen, LinkState, Unseen } from '../keystores/chain.js'
 import { ConnectionState, isExternal } from '../keystores/state.js'
@@ -100,9 +102,20 @@ const Stores = ({ title, links, stores, examining }) => stores.length > 0 && htm
 const withWholeDates = text => text.split(/(\d{4}-\d\d-\d\d)/).map((part, n) => (n % 2 ? html`<time>${part}</time>` : part))
 
 const maxKeys = 20 // that are seen at once
+const maxEndings = 5 // their page has the others
 
 /**
- * Attention lists what is wrong, and the keys that will soon be lost. Callers who may not examine key stores see the keys.
+ * dueEndings returns the endings that need attention. It leaves out keys, whose own lines also have their last use, and endings whose day is
+ * in a sentence of the doctor.
+ *
+ * @param {AWS.Ending[]} endings @param {string[]} sentences
+ */
+const dueEndings = (endings, sentences) => endings
+  .filter(({ State, Kind }) => State === 'at risk' && Kind !== 'imported-material')
+  .filter(({ End }) => !sentences.some(text => text.includes(End.toISOString().slice(0, 10))))
+
+/**
+ * Attention lists what is wrong, and what ends soon. Callers who may not examine key stores see the keys.
  *
  * @param {{ diagnosis: import('../../live.js').Answer<AWS.Output<'keyward', 'DiagnoseKeyStore'>> }} props
  */
@@ -110,6 +123,7 @@ function Attention({ diagnosis }) {
   const { KeyStores: stores = [], Clients: clients, Warnings: warnings = [] } = diagnosis.output ?? {}
   const { output, error } = useEndingKeys()
   const { activity, failures, harmless } = useFailures(diagnosis.output)
+  const endings = useEndings()
   const keys = output?.Keys ?? []
   const unseenKeys = error ? `Keys that will be deleted cannot be listed: ${error.message}`
     : output?.Hidden && 'Some keys will be deleted or lose their imported key material. To see them, you need the permission kms:DescribeKey.'
@@ -119,8 +133,10 @@ function Attention({ diagnosis }) {
   ]
   const unseen = stores.flatMap(store => store.Unknown.filter(one => !one.Optional).map(one => ({ store, one })))
   const changing = stores.filter(store => !store.Findings.length && ['CONNECTING', 'DISCONNECTING'].includes(store.ConnectionState))
-  const count = findings.length + unseen.length + changing.length + keys.length + Number(!!unseenKeys) + warnings.length + Number(!!failures && !harmless)
-  const known = output && [diagnosis, activity].every(answer => answer.output || answer.error)
+  const due = dueEndings(endings.output?.Endings ?? [], [...findings.map(({ finding }) => finding.Sentence), ...warnings])
+  const unseenEndings = !missingAction(endings.error) && endings.error
+  const count = [findings, unseen, changing, keys, warnings, due].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
+  const known = output && [diagnosis, activity, endings].every(answer => answer.output || answer.error)
   if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Examining …</h2><p>Key stores, keys and the latest calls.</p></section>`
   return html`
     <section class="panel attention ${count ? 'needed' : ''}" aria-label="Health">
@@ -134,6 +150,13 @@ function Attention({ diagnosis }) {
             ${causeOf(finding) && html`<small class="cause">${withWholeDates(causeOf(finding))}</small>`}
           </li>`)}
         ${warnings.map(warning => html`<li key=${warning}><${Status} is="atRisk">Installation<//> ${withWholeDates(warning.replaceAll('https://ADDRESS', location.origin))}</li>`)}
+        ${due.slice(0, maxEndings).map(one => html`
+          <li>
+            <${Status} is=${one.RemainingSeconds > 0 ? 'atRisk' : 'broken'}>${one.What}<//>
+            ${one.RemainingSeconds > 0 ? ' It ends ' : ' It ended '}${endings.distance(one)} (<${Time} at=${one.End} />).
+            ${one.RemainingSeconds > 0 ? ' After that: ' : ' '}${one.Fails}
+          </li>`)}
+        ${unseenEndings && html`<li><${Status} is="unknown">End dates<//> They cannot be listed: ${unseenEndings.message}</li>`}
         ${unseen.map(({ store, one }) => html`<li><${Status} is="unknown"><a href=${href('key-stores', store.Id)}>${store.Name}</a><//> <${Unseen} what=${one} /></li>`)}
         ${changing.map(store => html`
           <li key=${store.Id}><${Status} is="busy"><a href=${href('key-stores', store.Id)}>${store.Name}</a><//> Its keys cannot be used while it is ${store.ConnectionState.toLowerCase()}.</li>`)}
@@ -141,5 +164,6 @@ function Attention({ diagnosis }) {
         ${keys.slice(0, maxKeys).map(key => html`<${EndingKey} key=${key.KeyId} of=${key} />`)}
         ${keys.length > maxKeys && html`<${FurtherKeys} keys=${keys.slice(maxKeys)} />`}
       </ul>
+      ${!!endings.output?.Endings.length && html`<p><a href=${href('end-dates')}>All end dates</a></p>`}
     </section>`
 }

@@ -1,0 +1,59 @@
+// Everything that ends on a date. The server has the kinds, their states and their advice (internal/diagnosis/endings.go).
+import { CommandFor } from '../../action.js'
+import { address } from '../../address.js'
+import { operation } from '../../aws/operation.js'
+import { Notice } from '../../kit/notice.js'
+import { Status } from '../../kit/status.js'
+import { Table } from '../../kit/table.js'
+import { Time } from '../../kit/time.js'
+import { placeOf } from '../../places.js'
+import { Problem } from '../../problem.js'
+import * as session from '../../session.js'
+import { html } from '../../vendor/preact.js'
+import { useEndings } from './read.js'
+
+/** Endings is the page of the list. */
+export function Endings() {
+  const { output, error, distance } = useEndings()
+  /** @type {import('../../kit/table.js').Column<AWS.Ending>[]} */
+  const columns = [
+    { name: 'What', value: one => [one.What, whereOf(one)].filter(Boolean), cell: one => html`<${What} of=${one} /><small>${whereOf(one)}</small>` },
+    { name: 'Status', value: one => stateOf(one).word, cell: one => html`<${Status} is=${stateOf(one).is}>${stateOf(one).word}<//>` },
+    { name: 'End', value: one => one.End.toISOString(), cell: one => html`${distance(one)} <small><${Time} at=${one.End} /></small>` },
+    { name: 'After the end', cell: one => html`<span class="fails">${one.Fails}</span>${one.State !== 'well' && html`<small>${one.Advice}</small>`}` },
+  ]
+  return html`
+    <${Problem} error=${error} />
+    ${output?.Problem && html`<${Notice} is="unknown" title="The list is incomplete">${output.Problem}<//>`}
+    <div class="endings">
+      <${Table} title="End dates" rows=${output?.Endings} id=${idOf} columns=${columns} order=${{ column: '', down: false }}
+        empty="Nothing that you may see ends on a date. Certificates, imported key material and scheduled deletions would be listed here." />
+    </div>
+    <section class="commands">
+      <h2>What this page shows</h2>
+      <p>The command also lists the client certificates on its machine, which keyward cannot see.</p>
+      <${CommandFor} operation=${operation('keyward', 'ListEndings')} />
+    </section>`
+}
+
+/** @param {AWS.Ending} ending */
+const idOf = ({ Kind, What, End }) => [Kind, What, Number(End)].join()
+
+/** @param {AWS.Ending} ending @returns {{ is: import('../../kit/status.js').State, word: string }} */
+function stateOf({ State, RemainingSeconds }) {
+  if (State === 'well') return { is: 'well', word: 'Not due' }
+  if (State === 'remark') return { is: 'cutOff', word: 'Remark' }
+  return RemainingSeconds > 0 ? { is: 'atRisk', word: 'Ends soon' } : { is: 'broken', word: 'Ended' }
+}
+
+/** whereOf names the node, the account and the Region of an entry, if they are not the page's. @param {AWS.Ending} ending */
+function whereOf({ Node, Account, Region }) {
+  const otherAccount = Account && Account !== '*' && Account !== session.session?.account
+  return [Node && `Node ${Node}`, otherAccount && `Account ${Account}`, Region !== address.region && Region].filter(Boolean).join(', ')
+}
+
+/** What names the thing that ends. IDs of the page's account and Region lead to their pages. @param {{ of: AWS.Ending }} props */
+function What({ of }) {
+  if (whereOf(of)) return of.What
+  return of.What.split(/([ ,])/).map(word => (placeOf(word).href ? html`<a href=${placeOf(word).href}>${word}</a>` : word))
+}
