@@ -154,6 +154,16 @@ test('a diagnosis that failed is repeated without a change', async () => {
   await tab.context().close()
 })
 
+test('a key store whose last admin is locked is not called healthy', async () => {
+  const tab = await withSlowCall('DiagnoseKeyStore', async route => {
+    const Clusters = [{ Name: 'admins', State: 'at risk', Text: 'Wrong passwords have locked every admin.', Repair: [{ Purpose: 'Stop the client.' }] }]
+    await route.fulfill({ json: { ...await (await route.fetch()).json(), Clusters } })
+  }, 0)
+  await tab.getByRole('heading', { name: "The HSMs' users need attention" }).waitFor()
+  await tab.getByText('Stop the client.').waitFor()
+  await tab.context().close()
+})
+
 test('calls go on after an error page without a date, as HAProxy sends', async t => {
   t.mock.method(globalThis, 'fetch', async () => new Response('<h1>504 Gateway Time-out</h1>', { status: 504 }), { times: 1 })
   await assert.rejects(aws('kms', 'ListKeys', {}))

@@ -71,7 +71,7 @@ declare global {
         ListSeals: [{}, { Seals: Seal[]; Risk?: string; Secret: number; Rotating: boolean; RotationTime?: Date; Problem?: string; HasNodes: boolean }]
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]
         ListKeyAccess: [{ KeyId: string; PrincipalArns?: string[]; MaxResults?: number; NextToken?: string }, { Principals: KeyAccess[]; NextToken?: string }]
-        DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Warnings?: string[] }]
+        DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[] }]
       }
       // AWS's SDKs for the following have types of tens of megabytes. These are the parts that the console uses.
       ec2: {
@@ -194,6 +194,7 @@ declare global {
       Id: string; Severity: 'broken' | 'at risk'; Link: string; Sentence: string; Evidence: Evidence[]
       Repair: Step[]; Guide: string; Runbook?: string
     }
+    type Check = { Name: string; State: string; Text: string; Repair?: Step[] }
     type Evidence = { Source: string; At?: Date; Text: string }
     type Step = { Purpose: string; Command?: string; Cost?: string; Deletes?: boolean; Interrupts?: boolean; Waits?: boolean; Tidies?: boolean; Fixable?: boolean; Calls?: Call[]; Configure?: string; Approve?: string }
     type Call = { Service: string; Operation: string; Input: Record<string, unknown> }

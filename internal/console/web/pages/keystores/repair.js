@@ -4,6 +4,7 @@ import { now } from '../../changes.js'
 import { commandOf } from '../../command.js'
 import { FoldedCommand } from '../../kit/copy.js'
 import { Icon } from '../../kit/icon.js'
+import { Notice } from '../../kit/notice.js'
 import { Status } from '../../kit/status.js'
 import { fromNow, Time } from '../../kit/time.js'
 import * as session from '../../session.js'
@@ -16,12 +17,13 @@ import { StepAction, WithLinks } from './step.js'
  * Repair shows what is wrong with a key store, by what evidence, what has been done, and what comes next. All of that is in the doctor's
  * report, so every reader sees the same, also after a reload.
  *
- * @param {{ diagnosis: AWS.Diagnosis, children?: any }} props
+ * @param {{ diagnosis: AWS.Diagnosis, checks?: AWS.Check[], children?: any }} props checks are those of the key store's cluster
  */
-export function Repair({ diagnosis, children }) {
+export function Repair({ diagnosis, checks = [], children }) {
   const { Findings: findings, Repair: steps, Reached: reached = [], Links: links } = diagnosis
   const [restoring, setRestoring] = useState(/** @type {AWS.Step | null} */ (null))
   const unseen = diagnosis.Unknown.filter(one => !one.Optional)
+  const risks = checks.filter(({ State }) => State === 'at risk')
   const urgent = steps.filter(step => !step.Tidies)
   const tidying = steps.filter(step => step.Tidies)
   const works = diagnosis.ConnectionState === 'CONNECTED' && !findings.some(({ Severity }) => Severity === 'broken')
@@ -29,7 +31,8 @@ export function Repair({ diagnosis, children }) {
   return html`
     <section class="repair">
       <div role="status"><h2>
-        ${findings.length ? 'Why' : changing ? html`<${Status} is="busy">The key store is ${changing.Text}<//>` : unseen.length ? 'What could not be examined' : html`<${Status} is="well">Everything is healthy<//>`}
+        ${findings.length ? 'Why' : changing ? html`<${Status} is="busy">The key store is ${changing.Text}<//>` : unseen.length ? 'What could not be examined'
+    : risks.length ? "The HSMs' users need attention" : html`<${Status} is="well">Everything is healthy<//>`}
       </h2></div>
       ${findings.map(finding => html`<${Finding} key=${finding.Sentence} finding=${finding} />`)}
       ${unseen.map(one => html`<p><${Icon} name="unknown" /> <${Unseen} what=${one} /></p>`)}
@@ -44,6 +47,8 @@ export function Repair({ diagnosis, children }) {
             <p><${WithLinks}>${step.Purpose}<//> <small>${step.Cost}</small></p>
             ${works ? html`<${StepAction} step=${step} store=${diagnosis} onRestore=${setRestoring} />` : html`<p><small>Repair the key store first.</small></p>`}
           </div>`)}`}
+      ${risks.map(({ Text, Repair: advice = [] }) => html`
+        <${Notice} is="atRisk"><p><${WithLinks}>${Text}<//></p>${advice.map(({ Purpose }) => html`<p><small>${Purpose}</small></p>`)}<//>`)}
       ${children}
     </section>
     ${restoring && html`<${RestoreMaterial} step=${restoring} onClose=${() => setRestoring(null)} />`}`
