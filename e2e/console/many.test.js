@@ -146,6 +146,18 @@ test('a diagnosis that timed out is repeated without a change', async () => {
   await tab.context().close()
 })
 
+test('a diagnosis whose calls were throttled is repeated without a change', async () => {
+  const tab = await withSlowCall('DiagnoseKeyStore', async route => {
+    const json = await (await route.fetch()).json()
+    json.KeyStores[0].Unknown = [{ Link: 'key store', Why: 'kms:GenerateRandom: ThrottlingException: the call was throttled, because too many calls arrive' }]
+    await route.fulfill({ json })
+  }, 0)
+  await tab.getByText('the call was throttled').waitFor()
+  await tab.clock.fastForward(5000)
+  await tab.getByText('the call was throttled').waitFor({ state: 'detached' })
+  await tab.context().close()
+})
+
 test('a diagnosis that failed is repeated without a change', async () => {
   const tab = await withSlowCall('DiagnoseKeyStore', route => route.fulfill({ status: 500, json: { __type: 'InternalFailure' } }), 0)
   await tab.getByText('InternalFailure').waitFor()

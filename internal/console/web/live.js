@@ -29,7 +29,10 @@ const retryRest = 5000
 const maxRetryRest = 60_000
 
 /** isTemporary reports whether an error is a fault of the server or of a proxy. @param {Error} [error] */
-const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable/.test(error.code))
+const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable|Throttling/.test(error.code))
+
+/** wasThrottled reports whether a diagnosis lacks facts because its own calls were throttled. @param {AWS.Output<'keyward', 'DiagnoseKeyStore'>} [report] */
+const wasThrottled = report => !!report && [...report.KeyStores, report.Clients].some(part => part?.Unknown?.some(({ Why }) => Why.includes('was throttled')))
 
 /** isEndless reports whether a list is too long to read all its pages: events, and the keys of a whole Region. @param {AWS.AnyOperation} operation */
 const isEndless = ({ name, input }) => ['LookupEvents', 'FindEvents', 'GetHistory'].includes(name) || (name === 'FindKeys' && !('CustomKeyStoreId' in input))
@@ -73,8 +76,8 @@ class Read {
       this.#show({ output: this.answer.output, error: /** @type {Error} */ (error) })
     }
     const took = Date.now() - began
-    // The end of an overload is no change, so no message would replace a diagnosis that timed out.
-    if (this.operation.name === 'DiagnoseKeyStore' && (took >= slowDiagnosis || isTemporary(this.answer.error))) {
+    // The end of an overload is no change, so no message would replace a diagnosis that timed out or was throttled.
+    if (this.operation.name === 'DiagnoseKeyStore' && (took >= slowDiagnosis || isTemporary(this.answer.error) || wasThrottled(this.answer.output))) {
       this.#retry = setTimeout(() => expire(this), this.#retryRest)
       this.#retryRest = Math.min(2 * this.#retryRest, maxRetryRest)
     } else {
