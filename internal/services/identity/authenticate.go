@@ -28,7 +28,7 @@ func (s *Service) Authenticate(ctx context.Context, r *sigv4.Request, service st
 	}
 	now := s.Now()
 	e, err := s.lookup(ctx, signature.AccessKeyID, now)
-	if errors.Is(err, errInactiveKey) {
+	if errors.Is(err, errInactive) {
 		err = s.refuseInactive(ctx, r, signature, now)
 	}
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Service) lookup(ctx context.Context, id string, now time.Time) (*entry,
 		}
 	}
 	if errors.Is(err, errInactive) {
-		return nil, errInactiveKey
+		return nil, errInactive
 	}
 	if isInvalid(err) {
 		return nil, sigv4.ErrUnknownKey

@@ -11,11 +11,8 @@ import (
 	"keyward/internal/base/secret"
 )
 
-// The errors of load and lookup for an inactive access key. Clients cannot distinguish it from an unknown one.
-var (
-	errInactive    = fmt.Errorf("the access key is inactive: %w", fault.ErrNotFound)
-	errInactiveKey = fmt.Errorf("%w", sigv4.ErrUnknownKey)
-)
+// errInactive is the error of load and lookup for an inactive access key. Only Authenticate distinguishes it from that for an unknown key.
+var errInactive = fmt.Errorf("%w: %w", fault.ErrNotFound, sigv4.ErrUnknownKey)
 
 // signedInactive rejects a request that is correctly signed with an inactive access key. It implements wire.InactiveKey.
 type signedInactive struct {
