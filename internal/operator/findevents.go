@@ -35,7 +35,7 @@ type FindEventsOutput struct {
 func (s *TrailService) findEvents(ctx context.Context, c *operation.Call, in *FindEventsInput) (*FindEventsOutput, error) {
 	f := cloudtrail.Filter{
 		Scope: c.Scope, Attributes: slices.Clone(in.LookupAttributes), OnlyFailed: aws.ToBool(in.OnlyRefused), Start: in.StartTime, End: in.EndTime,
-		Limit: int(cmp.Or(aws.ToInt64(in.MaxResults), historyPage)), Token: aws.ToString(in.NextToken),
+		Limit: int(cmp.Or(aws.ToInt64(in.MaxResults), historyPage)), Token: aws.ToString(in.NextToken), Inner: c.Inner,
 	}
 	for i, a := range f.Attributes {
 		if a.AttributeKey != types.LookupAttributeKeyResourceName {

@@ -20,6 +20,7 @@ type Filter struct {
 	Start, End *time.Time // inclusive, to the second; nil for any
 	Limit      int
 	Token      string // of the previous page; empty for the first
+	Inner      bool   // as in operation.Call; see lookupRate
 }
 
 // Found is a page of events, newest first.
@@ -78,7 +79,7 @@ func (n *narrowing) allows(f *facts) bool {
 // Find returns a page of events. It includes all calls answered before, and shares the rate limit of LookupEvents.
 func (s *Service) Find(ctx context.Context, f Filter) (page Found, err error) {
 	now := s.config.Now()
-	if !s.lookups.Take(f.Scope, 1, lookupRate, now) {
+	if !f.Inner && !s.lookups.Take(f.Scope, 1, lookupRate, now) {
 		return page, errThrottled
 	}
 	q, err := f.query(now)
