@@ -43,7 +43,7 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 
 // clientEndings returns the endings of the client certificates that are configured on this machine.
 func clientEndings() (all []diagnosis.Ending) {
-	where, _ := clusters.FindPlaces(os.Getenv) // commands that connect report what they cannot read
+	where, _ := clusters.FindPlaces(os.Getenv) // CloudHSM CLI reports unreadable configurations
 	_, standard, _ := where.Read()
 	configured, _ := clusters.Configured(where)
 	files := []clusterconfig.ClientFiles{standard.ClientFiles}

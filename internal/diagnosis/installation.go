@@ -32,7 +32,7 @@ type Process struct {
 	// CertificateEnd is zero without TLS. From CertificateDue on, somebody must renew the certificate.
 	CertificateEnd time.Time `json:"certificateEnd,omitzero"`
 	CertificateDue time.Time `json:"certificateDue,omitzero"`
-	// Endings are those that the process knows from its files and connections.
+	// Endings come from the files and connections of the process.
 	Endings []Ending `json:"endings,omitempty"`
 	// LoginError is set while new connections to the database fail.
 	LoginError string `json:"loginError,omitempty"`

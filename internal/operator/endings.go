@@ -39,7 +39,7 @@ type Ending struct {
 const (
 	maxEndingKeys = 1000
 	rulesTimeout  = 2 * time.Second // for the HSMs of one cluster
-	rulesInterval = time.Minute     // between two requests for metrics, which anybody can read
+	rulesInterval = time.Minute     // between two requests to HSMs for a scrape, because scrapes need no permission
 )
 
 // listEndings lists the endings of the caller's account and Region. As a power, it adds the others as remarks.
