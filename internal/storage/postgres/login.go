@@ -6,11 +6,15 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"os"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"keyward/internal/base/usertext"
 )
 
 // reread returns config with the present content of its files: the CAs, the client's certificate and key, the password file and the service
@@ -69,9 +73,7 @@ func describeLogin(ctx context.Context, conn *pgx.Conn) *Login {
 	if !ok || config == nil {
 		return l
 	}
-	for _, pair := range config.Certificates {
-		l.Client, _ = x509.ParseCertificates(slices.Concat(pair.Certificate...))
-	}
+	l.Client = clientChain(conn.Config().ConnString())
 	if !config.InsecureSkipVerify || config.VerifyPeerCertificate != nil { // verify-full or verify-ca
 		sent := secure.ConnectionState().PeerCertificates
 		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
@@ -83,4 +85,23 @@ func describeLogin(ctx context.Context, conn *pgx.Conn) *Login {
 		}
 	}
 	return l
+}
+
+var clientSetting = regexp.MustCompile(`([?&\s]|^)(ssl(?:cert|key)\s*=)`)
+
+// clientChain returns the readable certificates in the file of sslcert or PGSSLCERT. pgx reveals neither the file nor its content, but it
+// returns settings that it does not know. So the URL is parsed with other names.
+func clientChain(url string) (chain []*x509.Certificate) {
+	renamed, err := readURL(clientSetting.ReplaceAllString(url, "${1}own.${2}"))
+	if err != nil {
+		return nil
+	}
+	text, _ := os.ReadFile(cmp.Or(renamed.RuntimeParams["own.sslcert"], os.Getenv("PGSSLCERT")))
+	blocks, _ := usertext.PEM(text)
+	for _, block := range blocks {
+		if c, err := usertext.Certificate(block); err == nil { // the file may also have the key
+			chain = append(chain, c)
+		}
+	}
+	return chain
 }
