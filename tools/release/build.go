@@ -1,6 +1,7 @@
 package main
 
 import (
+	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,6 +19,18 @@ const (
 	authors     = "The authors of keyward"
 	ownLicense  = "Apache-2.0"
 )
+
+//go:embed files
+var embeddedFiles embed.FS
+
+// embedded returns one of the files that are not built, such as a unit of systemd.
+func embedded(name string) []byte {
+	data, err := embeddedFiles.ReadFile("files/" + name)
+	if err != nil {
+		panic(err) // the names are constants
+	}
+	return data
+}
 
 // release is what all artefacts have in common.
 type release struct {

@@ -2,18 +2,12 @@ package main
 
 import (
 	"bytes"
-	_ "embed"
 	"errors"
 	"fmt"
 	"regexp"
 	"runtime"
 	"strings"
 )
-
-// manualTemplate is the manual page with the line "@COMMANDS@" instead of the commands.
-//
-//go:embed files/keyward.1
-var manualTemplate []byte
 
 // describeCommands makes what follows from keyward's command line: the manual page and the scripts that complete commands in shells.
 func (r *release) describeCommands() error {
@@ -25,7 +19,7 @@ func (r *release) describeCommands() error {
 	if len(commands) == 0 {
 		return errors.New("keyward --help lists no commands")
 	}
-	r.manual = bytes.Replace(manualTemplate, []byte("@COMMANDS@\n"), commands, 1)
+	r.manual = bytes.Replace(embedded("keyward.1"), []byte("@COMMANDS@\n"), commands, 1)
 	r.completions = make(map[string][]byte)
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		if r.completions[shell], err = r.keyward("completion", shell); err != nil {

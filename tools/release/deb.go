@@ -4,51 +4,10 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/md5"
-	_ "embed"
 	"fmt"
 	"path"
 	"strings"
 	"time"
-)
-
-// The files of the Debian package that are not built.
-var (
-	//go:embed files/keyward.service
-	unitFile []byte
-	//go:embed files/keyward-node.service
-	nodeUnitFile []byte
-	//go:embed files/keyward-xks-proxy.service
-	proxyUnitFile []byte
-	//go:embed files/keyward-backup.service
-	backupUnitFile []byte
-	//go:embed files/keyward-backup.timer
-	backupTimerFile []byte
-	//go:embed files/keyward-node-backup.service
-	nodeBackupUnitFile []byte
-	//go:embed files/keyward-node-backup.timer
-	nodeBackupTimerFile []byte
-	//go:embed files/keyward-events.service
-	eventsUnitFile []byte
-	//go:embed files/logrotate
-	logrotateFile []byte
-	//go:embed files/device.conf
-	deviceDropIn []byte
-	//go:embed files/tpm.conf
-	tpmDropIn []byte
-	//go:embed files/default
-	defaultFile []byte
-	//go:embed files/default-backup
-	defaultBackupFile []byte
-	//go:embed files/copyright
-	copyrightFile []byte
-	//go:embed files/lintian-overrides
-	lintianOverrides []byte
-	//go:embed files/postinst
-	postinst []byte
-	//go:embed files/prerm
-	prerm []byte
-	//go:embed files/postrm
-	postrm []byte
 )
 
 // debianPackage makes the package for Debian and Ubuntu. A package is an ar archive of a version, control files and content
@@ -67,9 +26,9 @@ func (r *release) debianPackage(b binary) (artefact, error) {
 		{name: "control", mode: 0o644, data: r.debianControl(b, content)},
 		{name: "conffiles", mode: 0o644, data: []byte("/etc/default/keyward\n/etc/default/keyward-backup\n/etc/logrotate.d/keyward\n")},
 		{name: "md5sums", mode: 0o644, data: checksums(content)},
-		{name: "postinst", mode: 0o755, data: postinst},
-		{name: "prerm", mode: 0o755, data: prerm},
-		{name: "postrm", mode: 0o755, data: postrm},
+		{name: "postinst", mode: 0o755, data: embedded("postinst")},
+		{name: "prerm", mode: 0o755, data: embedded("prerm")},
+		{name: "postrm", mode: 0o755, data: embedded("postrm")},
 	})
 	if err != nil {
 		return artefact{name: name}, err
@@ -95,26 +54,26 @@ func (r *release) debianContent(b binary) ([]file, error) {
 		{name: "usr/bin/keyward", mode: 0o755, data: b.program},
 		{name: "usr/bin/keyward-device", mode: 0o755, data: b.device},
 		{name: "usr/lib/keyward/" + libraryName, mode: 0o644, data: b.library},
-		{name: "usr/lib/systemd/system/keyward.service", mode: 0o644, data: unitFile},
-		{name: "usr/lib/systemd/system/keyward-node.service", mode: 0o644, data: nodeUnitFile},
-		{name: "usr/lib/systemd/system/keyward-xks-proxy.service", mode: 0o644, data: proxyUnitFile},
-		{name: "usr/lib/systemd/system/keyward-backup.service", mode: 0o644, data: backupUnitFile},
-		{name: "usr/lib/systemd/system/keyward-backup.timer", mode: 0o644, data: backupTimerFile},
-		{name: "usr/lib/systemd/system/keyward-events.service", mode: 0o644, data: eventsUnitFile},
-		{name: "usr/lib/systemd/system/keyward-node-backup.service", mode: 0o644, data: nodeBackupUnitFile},
-		{name: "usr/lib/systemd/system/keyward-node-backup.timer", mode: 0o644, data: nodeBackupTimerFile},
-		{name: "usr/share/keyward/systemd/device.conf", mode: 0o644, data: deviceDropIn},
-		{name: "usr/share/keyward/systemd/tpm.conf", mode: 0o644, data: tpmDropIn},
-		{name: "etc/default/keyward", mode: 0o644, data: defaultFile},
-		{name: "etc/default/keyward-backup", mode: 0o644, data: defaultBackupFile},
-		{name: "etc/logrotate.d/keyward", mode: 0o644, data: logrotateFile},
+		{name: "usr/lib/systemd/system/keyward.service", mode: 0o644, data: embedded("keyward.service")},
+		{name: "usr/lib/systemd/system/keyward-node.service", mode: 0o644, data: embedded("keyward-node.service")},
+		{name: "usr/lib/systemd/system/keyward-xks-proxy.service", mode: 0o644, data: embedded("keyward-xks-proxy.service")},
+		{name: "usr/lib/systemd/system/keyward-backup.service", mode: 0o644, data: embedded("keyward-backup.service")},
+		{name: "usr/lib/systemd/system/keyward-backup.timer", mode: 0o644, data: embedded("keyward-backup.timer")},
+		{name: "usr/lib/systemd/system/keyward-events.service", mode: 0o644, data: embedded("keyward-events.service")},
+		{name: "usr/lib/systemd/system/keyward-node-backup.service", mode: 0o644, data: embedded("keyward-node-backup.service")},
+		{name: "usr/lib/systemd/system/keyward-node-backup.timer", mode: 0o644, data: embedded("keyward-node-backup.timer")},
+		{name: "usr/share/keyward/systemd/device.conf", mode: 0o644, data: embedded("device.conf")},
+		{name: "usr/share/keyward/systemd/tpm.conf", mode: 0o644, data: embedded("tpm.conf")},
+		{name: "etc/default/keyward", mode: 0o644, data: embedded("default")},
+		{name: "etc/default/keyward-backup", mode: 0o644, data: embedded("default-backup")},
+		{name: "etc/logrotate.d/keyward", mode: 0o644, data: embedded("logrotate")},
 		{name: "usr/share/man/man1/keyward.1.gz", mode: 0o644, data: manual},
 		{name: "usr/share/bash-completion/completions/keyward", mode: 0o644, data: r.completions["bash"]},
 		{name: "usr/share/zsh/vendor-completions/_keyward", mode: 0o644, data: r.completions["zsh"]},
 		{name: "usr/share/fish/vendor_completions.d/keyward.fish", mode: 0o644, data: r.completions["fish"]},
-		{name: "usr/share/lintian/overrides/keyward", mode: 0o644, data: lintianOverrides},
+		{name: "usr/share/lintian/overrides/keyward", mode: 0o644, data: embedded("lintian-overrides")},
 		{name: doc + "changelog.gz", mode: 0o644, data: changes},
-		{name: doc + "copyright", mode: 0o644, data: bytes.Join([][]byte{copyrightFile, licenses(b.components...)}, nil)},
+		{name: doc + "copyright", mode: 0o644, data: bytes.Join([][]byte{embedded("copyright"), licenses(b.components...)}, nil)},
 	}
 	for _, page := range r.pages {
 		name := doc + page.name

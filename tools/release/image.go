@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
-	_ "embed"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -13,16 +12,6 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
-)
-
-// Examples of how to run the image.
-var (
-	//go:embed files/compose.yaml
-	composeFile []byte
-	//go:embed files/kubernetes.yaml
-	kubernetesFile []byte
-	//go:embed files/kubernetes-hsms.yaml
-	kubernetesHSMsFile []byte
 )
 
 // user is the ID of the user and group that keyward runs as in a container. Distroless images use the same.

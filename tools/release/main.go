@@ -155,8 +155,8 @@ func (r *release) pack(binaries []binary) (all []artefact, err error) {
 			return nil, err
 		}
 		all = append(all, both)
-		for name, example := range map[string][]byte{"compose.yaml": composeFile, "kubernetes.yaml": kubernetesFile, "kubernetes-hsms.yaml": kubernetesHSMsFile} {
-			all = append(all, artefact{name, bytes.ReplaceAll(example, []byte("VERSION"), []byte(r.number))})
+		for _, name := range []string{"compose.yaml", "kubernetes.yaml", "kubernetes-hsms.yaml"} { // examples of how to run the image
+			all = append(all, artefact{name, bytes.ReplaceAll(embedded(name), []byte("VERSION"), []byte(r.number))})
 		}
 	}
 	slices.SortFunc(all, func(a, b artefact) int { return strings.Compare(a.name, b.name) })
