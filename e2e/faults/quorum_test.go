@@ -128,7 +128,7 @@ func (a *signer) act(ctx context.Context) {
 }
 
 func (a *signer) generate(ctx context.Context, c *connection) error {
-	t, err := c.GenerateToken(ctx, hsmproto.ServiceKeyUsage, a.key)
+	t, err := c.GenerateToken(ctx, hsmproto.GenerateTokenRequest{Service: hsmproto.ServiceKeyUsage, Key: a.key})
 	a.run.judge(quorumKey, "generate a token on "+c.hsm, err)
 	if err == nil {
 		a.tokens = append(a.tokens, &token{name: fmt.Sprintf("token %d", len(a.tokens)), approval: keyholder.Approve(t, a.holders...)})

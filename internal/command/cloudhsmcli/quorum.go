@@ -66,11 +66,8 @@ func (g *generateTokenCommand) generate(ctx context.Context, s *session, service
 		}
 		file.Service, file.KeyReference = g.Service, reference(key.Reference)
 	}
-	generate := s.cluster.GenerateToken
-	if s.single { // its login ends at once
-		generate = s.cluster.GenerateLastingToken
-	}
-	token, err := generate(ctx, service, key.Reference)
+	request := hsmproto.GenerateTokenRequest{Service: service, Key: key.Reference, Lasting: s.single} // a single command's login ends at once
+	token, err := s.cluster.GenerateToken(ctx, request)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/term"
 )
@@ -37,7 +36,6 @@ type Env struct {
 	Getenv         func(string) string // nil: os.Getenv
 	// IsTerminal reports whether a stream is a terminal; nil checks an *os.File.
 	IsTerminal func(stream any) bool
-	Now        func() time.Time // nil: time.Now
 	Version    string
 	// FindInstallation points the AWS environment to the installation in the data directory, and returns the new Getenv. It may be nil.
 	FindInstallation func() (getenv func(string) string, found bool)
@@ -49,9 +47,6 @@ func (e *Env) setDefaults() {
 	}
 	if e.IsTerminal == nil {
 		e.IsTerminal = isTerminal
-	}
-	if e.Now == nil {
-		e.Now = time.Now
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *session) tryConnect(ctx context.Context) error {
 		s.target = t
 	}
 	var err error
-	s.cluster, err = s.target.Connect(ctx, hsmclient.Config{Refresh: -1, Now: s.env.Now})
+	s.cluster, err = s.target.Connect(ctx, hsmclient.Config{Refresh: -1})
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 
+	"keyward/internal/base/usertext"
 	"keyward/internal/hsm/clusterconfig"
 )
 
@@ -42,7 +43,7 @@ func ReadCA(path string) (string, error) {
 	if err != nil {
 		return "", failf("The CA certificate cannot be read: %v", err)
 	}
-	if err := clusterconfig.CheckTrustAnchor(anchor); err != nil {
+	if _, err := usertext.Certificates([]byte(anchor)); err != nil {
 		return "", failf("The CA certificate cannot be used: %s: %v", path, err)
 	}
 	return anchor, nil

@@ -51,39 +51,24 @@ func expect(err error, code string) error {
 	}
 }
 
-// api sends signed AWS JSON requests. It is not an SDK client because the demo prints the responses as they are.
-type api struct {
-	cfg         Config
-	credentials aws.Credentials
-	signer      *v4.Signer
-	http        *http.Client
-}
-
-func newAPI(cfg Config) *api {
-	return &api{
-		cfg:         cfg,
-		credentials: aws.Credentials{AccessKeyID: cfg.AccessKeyID, SecretAccessKey: string(cfg.SecretKey.Expose())},
-		signer:      v4.NewSigner(),
-		http:        &http.Client{Timeout: time.Minute},
-	}
-}
-
-func (a *api) do(ctx context.Context, target string, in members) (answer, error) {
+// send sends a signed AWS JSON request. It uses no SDK client, because the demo prints the responses as they are.
+func (s *stage) send(ctx context.Context, target string, in members) (answer, error) {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.cfg.Endpoint+"/", bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.Endpoint+"/", bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	request.Header.Set("X-Amz-Target", target)
 	hash := sha256.Sum256(body)
-	if err := a.signer.SignHTTP(ctx, a.credentials, request, hex.EncodeToString(hash[:]), "kms", a.cfg.Region, time.Now()); err != nil {
+	credentials := aws.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: string(s.SecretKey.Expose())}
+	if err := v4.NewSigner().SignHTTP(ctx, credentials, request, hex.EncodeToString(hash[:]), "kms", s.Region, time.Now()); err != nil {
 		return nil, err
 	}
-	response, err := a.http.Do(request)
+	response, err := (&http.Client{Timeout: time.Minute}).Do(request)
 	if err != nil {
 		return nil, err
 	}

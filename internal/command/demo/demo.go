@@ -39,7 +39,7 @@ const connectTimeout = 60 * time.Second
 
 // Play runs all scenes. The store must be CONNECTED, and is CONNECTED again if Play returns nil.
 func Play(ctx context.Context, cfg Config) error {
-	s := &stage{Config: cfg, api: newAPI(cfg)}
+	s := &stage{Config: cfg}
 	for _, scene := range []func(context.Context) error{
 		s.useTheStore, s.changeThePassword, s.lockTheUser, s.diagnose, s.repair, s.examine,
 	} {
@@ -53,7 +53,6 @@ func Play(ctx context.Context, cfg Config) error {
 // stage is the state that the scenes share.
 type stage struct {
 	Config
-	api    *api
 	failed error // from writing to Out
 
 	storeID, clusterID string
@@ -262,7 +261,7 @@ func (s *stage) settle(ctx context.Context, state string) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	for {
-		a, err := s.api.do(ctx, "TrentService.DescribeCustomKeyStores", members{"CustomKeyStoreId": s.storeID})
+		a, err := s.send(ctx, "TrentService.DescribeCustomKeyStores", members{"CustomKeyStoreId": s.storeID})
 		if err != nil {
 			return nil, err
 		}

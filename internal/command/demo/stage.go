@@ -38,7 +38,7 @@ func (s *stage) show(a answer) {
 func (s *stage) call(ctx context.Context, command, target string, in members) (answer, error) {
 	s.say("$ %s", command)
 	s.Progress("waiting for the answer", 0)
-	a, err := s.api.do(ctx, target, in)
+	a, err := s.send(ctx, target, in)
 	s.Progress("", 0)
 	var r *refusal
 	if errors.As(err, &r) {

@@ -34,7 +34,7 @@ func (r rules) has(name string) bool {
 // rules reads the rules of a cluster.
 func (s *cli) rules(ctx context.Context, clusterID string) (r rules, err error) {
 	lines := []line{{text: "quorum token-sign list-quorum-values"}, {text: "user list"}}
-	answers, err := s.shell(ctx, clusterID, lines...)
+	answers, err := s.shell(ctx, clusterID, nil, lines...)
 	if err != nil {
 		return r, err
 	}

@@ -70,13 +70,8 @@ func (s *cli) anchorFile() string {
 	return filepath.Join(s.Data, provision.ExampleName, provision.CAFile)
 }
 
-// shell runs commands in one session of the operator's shell and returns their answers.
-func (s *cli) shell(ctx context.Context, clusterID string, lines ...line) ([]answer, error) {
-	return s.shellOn(ctx, clusterID, nil, lines...)
-}
-
-// shellOn is shell with further options, such as the address of the only HSM to use.
-func (s *cli) shellOn(ctx context.Context, clusterID string, options []string, lines ...line) (answers []answer, err error) {
+// shell runs commands in one session of the operator's shell and returns their answers. The options may name the only HSM to use.
+func (s *cli) shell(ctx context.Context, clusterID string, options []string, lines ...line) (answers []answer, err error) {
 	command, err := s.shellCommand(ctx, clusterID, options...)
 	if err != nil {
 		return nil, err
@@ -113,7 +108,7 @@ func (s *cli) mustShell(ctx context.Context, clusterID string, lines ...line) er
 		}
 		s.report("%s keyward cloudhsm-cli --cluster-id %s %s", terminal.Shell(credentials), clusterID, terminal.Shell(text))
 	}
-	answers, err := s.shell(ctx, clusterID, lines...)
+	answers, err := s.shell(ctx, clusterID, nil, lines...)
 	for n, a := range answers {
 		err = errors.Join(err, a.err(lines[n].text))
 	}

@@ -27,7 +27,7 @@ func (s *cli) lock(ctx context.Context, clusterID, address string) error {
 	}
 	// An HSM refuses to check passwords until it notices that KMS is gone.
 	return await(ctx, "an HSM to lock kmsuser", stateTimeout, func() (bool, error) {
-		answers, err := s.shellOn(ctx, clusterID, options, guesses...)
+		answers, err := s.shell(ctx, clusterID, options, guesses...)
 		return err == nil && strings.Contains(string(answers[hsmproto.MaxWrongPasswords].Data), "locked"), err
 	})
 }

@@ -134,12 +134,6 @@ func ReadTrustAnchor(path string) (string, error) {
 	return string(anchor), err
 }
 
-// CheckTrustAnchor returns an error if anchor is not a list of PEM certificates, and so cannot verify any HSM.
-func CheckTrustAnchor(anchor string) error {
-	_, err := usertext.Certificates([]byte(anchor))
-	return err
-}
-
 // readSmall reads a file of at most maxFileSize bytes. It may be a pipe.
 func readSmall(path string) ([]byte, error) {
 	file, err := os.Open(path)

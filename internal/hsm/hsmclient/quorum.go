@@ -32,16 +32,10 @@ func (c *Cluster) RegisterKey(ctx context.Context, request hsmproto.RegisterKeyR
 	return reply, err
 }
 
-// GenerateToken generates a token, which ends with this client's login. key is zero for the admins' services. Refusals: PERMISSION, QUORUM,
-// KEY_NOT_FOUND. It may return ErrAmbiguous.
-func (c *Cluster) GenerateToken(ctx context.Context, service hsmproto.Service, key uint64) (reply hsmproto.TokenReply, err error) {
-	err = c.callOnce(ctx, needLogin, hsmproto.OpGenerateToken, &hsmproto.GenerateTokenRequest{Service: service, Key: key}, &reply)
-	return reply, err
-}
-
-// GenerateLastingToken is GenerateToken for a token that later logins of the user can spend.
-func (c *Cluster) GenerateLastingToken(ctx context.Context, service hsmproto.Service, key uint64) (reply hsmproto.TokenReply, err error) {
-	err = c.callOnce(ctx, needLogin, hsmproto.OpGenerateToken, &hsmproto.GenerateTokenRequest{Service: service, Key: key, Lasting: true}, &reply)
+// GenerateToken generates a token. Unless it is lasting, it ends with this client's login. The key is zero for the admins' services. Refusals:
+// PERMISSION, QUORUM, KEY_NOT_FOUND. It may return ErrAmbiguous.
+func (c *Cluster) GenerateToken(ctx context.Context, request hsmproto.GenerateTokenRequest) (reply hsmproto.TokenReply, err error) {
+	err = c.callOnce(ctx, needLogin, hsmproto.OpGenerateToken, &request, &reply)
 	return reply, err
 }
 
