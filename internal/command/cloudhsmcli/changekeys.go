@@ -65,6 +65,8 @@ type sharingOptions struct {
 	approvalOption
 }
 
+func (*sharingOptions) needsLogin() {}
+
 func (o *sharingOptions) share(ctx context.Context, s *session, shared bool) error {
 	key, err := s.findOne(ctx, o.Filter)
 	if err != nil {
@@ -82,15 +84,11 @@ func (o *sharingOptions) share(ctx context.Context, s *session, shared bool) err
 
 type shareCommand struct{ sharingOptions }
 
-func (*shareCommand) needsLogin() {}
-
 func (c *shareCommand) run(ctx context.Context, s *session) (any, error) {
 	return messageAnswer{"Key shared successfully"}, c.share(ctx, s, true)
 }
 
 type unshareCommand struct{ sharingOptions }
-
-func (*unshareCommand) needsLogin() {}
 
 func (c *unshareCommand) run(ctx context.Context, s *session) (any, error) {
 	return messageAnswer{"Key unshared successfully"}, c.share(ctx, s, false)

@@ -13,8 +13,6 @@ type generateMLDSACommand struct {
 	pairOptions
 }
 
-func (*generateMLDSACommand) needsLogin() {}
-
 func (g *generateMLDSACommand) run(ctx context.Context, s *session) (any, error) {
 	return g.generate(ctx, s, hsmproto.GeneratePairRequest{MLDSA: g.Algorithm})
 }

@@ -14,6 +14,8 @@ type newKeyOptions struct {
 	Share   []string `name:"share-crypto-users" sep:"none" placeholder:"USER" help:"Share the key with these crypto users."`
 }
 
+func (*newKeyOptions) needsLogin() {}
+
 func (o *newKeyOptions) lifetime(s *session) hsmproto.Lifetime {
 	l := hsmproto.Lifetime{Session: o.Session}
 	if s.target.DisableKeyAvailabilityCheck {
@@ -61,8 +63,6 @@ type keyAnswer struct {
 	Key keyOutput `json:"key"`
 }
 
-func (*generateAesCommand) needsLogin() {}
-
 func (g *generateAesCommand) run(ctx context.Context, s *session) (any, error) {
 	return s.generateSecret(ctx, hsmproto.TypeAES, g.Label, g.Length, g.Attributes, g.newKeyOptions, g.keyQuorumOptions)
 }
@@ -74,8 +74,6 @@ type generateGenericCommand struct {
 	newKeyOptions
 	keyQuorumOptions
 }
-
-func (*generateGenericCommand) needsLogin() {}
 
 func (g *generateGenericCommand) run(ctx context.Context, s *session) (any, error) {
 	return s.generateSecret(ctx, hsmproto.TypeGeneric, g.Label, g.Length, g.Attributes, g.newKeyOptions, g.keyQuorumOptions)
@@ -132,8 +130,6 @@ type generateRsaCommand struct {
 	pairOptions
 }
 
-func (*generateRsaCommand) needsLogin() {}
-
 func (g *generateRsaCommand) run(ctx context.Context, s *session) (any, error) {
 	if g.Exponent != hsmkey.MinExponent {
 		return nil, failf("keyward's HSMs generate RSA keys with the public exponent %d only", hsmkey.MinExponent)
@@ -179,8 +175,6 @@ type generateEcCommand struct {
 	Curve string `required:"" placeholder:"CURVE" help:"The curve: secp224r1, secp256r1 (also prime256v1), secp384r1, secp521r1, secp256k1 or ed25519."`
 	pairOptions
 }
-
-func (*generateEcCommand) needsLogin() {}
 
 func (g *generateEcCommand) run(ctx context.Context, s *session) (any, error) {
 	curve := curveOf(g.Curve)

@@ -174,8 +174,6 @@ type unwrapOptions struct {
 	approvalOption
 }
 
-func (*unwrapOptions) needsLogin() {}
-
 // unwrap adds the wrapped key. iv comes before the data.
 func (o *unwrapOptions) unwrap(ctx context.Context, s *session, iv []byte, complete func(*hsmproto.Wrapping) error) (any, error) {
 	if o.Class == "des3" {
