@@ -208,8 +208,5 @@ func (*removeCommand) run(_ context.Context, s *session) (any, error) {
 	if err == nil && !found {
 		err = failf("Cluster %s is not configured", id)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return messageAnswer{"Configuration removed"}, nil
+	return messageAnswer{"Configuration removed"}, err
 }

@@ -14,7 +14,7 @@ import (
 	"keyward/internal/hsm/clusterconfig"
 )
 
-// operation is a command that prints a JSON document with data or an error.
+// operation is a command that prints a JSON document with data or an error. Data that comes with an error is ignored.
 type operation interface {
 	run(ctx context.Context, s *session) (data any, err error)
 }

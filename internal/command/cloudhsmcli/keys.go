@@ -137,10 +137,7 @@ func (k *keyDeleteCommand) run(ctx context.Context, s *session) (any, error) {
 	if err == nil {
 		err = s.cluster.DeleteKey(ctx, key.Reference)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return messageAnswer{"Key deleted successfully"}, nil
+	return messageAnswer{"Key deleted successfully"}, err
 }
 
 // findOne returns the key that matches a filter. It fails unless exactly one does.

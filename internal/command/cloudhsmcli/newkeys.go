@@ -87,10 +87,7 @@ func (s *session) generateSecret(
 		return nil, err
 	}
 	made, err := s.add(ctx, &hsmproto.GenerateSecretRequest{Type: keyType, Length: length, Key: k, Lifetime: o.lifetime(s)})
-	if err != nil {
-		return nil, err
-	}
-	return keyAnswer{made}, nil
+	return keyAnswer{made}, err
 }
 
 // pairOptions are the options of all kinds of pairs.
@@ -213,10 +210,7 @@ func (i *importPemCommand) run(ctx context.Context, s *session) (any, error) {
 	described, err := s.add(ctx, &hsmproto.ImportKeyRequest{
 		Class: hsmproto.ClassPublic, Type: made.Type, Material: made.Public, Key: k, Lifetime: new(newKeyOptions).lifetime(s),
 	})
-	if err != nil {
-		return nil, err
-	}
-	return importAnswer{described, "Successfully imported key"}, nil
+	return importAnswer{described, "Successfully imported key"}, err
 }
 
 // publicKey returns the key in the file, if it has the right class and HSMs support it.

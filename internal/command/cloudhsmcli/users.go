@@ -181,8 +181,5 @@ func (u *changePasswordCommand) run(ctx context.Context, s *session) (any, error
 }
 
 func userResult(reply hsmproto.UserReply, err error) (any, error) {
-	if err != nil {
-		return nil, err
-	}
-	return userAnswer{reply.User, reply.Role}, nil
+	return userAnswer{reply.User, reply.Role}, err
 }

@@ -218,10 +218,7 @@ func (o *unwrapOptions) unwrap(ctx context.Context, s *session, iv []byte, compl
 		return nil, failf("%s. A private key must be in PKCS #8 and DER before it is wrapped: openssl pkcs8 -topk8 -nocrypt -in KEY -outform der -out KEY.der",
 			errorText(err))
 	}
-	if err != nil {
-		return nil, err
-	}
-	return keyAnswer{added}, nil
+	return keyAnswer{added}, err
 }
 
 func isWrongMaterial(err error) bool {
