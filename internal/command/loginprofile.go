@@ -153,12 +153,8 @@ func (p *profile) setUp(env Env, s *login.Session) error {
 // remains when a package manager installs the next version.
 func installedPath() (string, error) {
 	self, err := os.Executable()
-	if link, missing := exec.LookPath("keyward"); missing == nil && err == nil {
-		linked, _ := os.Stat(link) // SameFile is false after an error
-		running, _ := os.Stat(self)
-		if os.SameFile(linked, running) {
-			return filepath.Abs(link)
-		}
+	if link, missing := exec.LookPath("keyward"); missing == nil && err == nil && sameFile(link, self) {
+		return filepath.Abs(link)
 	}
 	return self, err
 }

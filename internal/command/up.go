@@ -57,7 +57,7 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 	c.Data = installationFlags{c.Data}.dir(env)
 	err := c.serve(ctx, env, log, progress)
 	taken := errors.Is(err, installation.ErrInUse) || c.deniesData(err)
-	if !chosen && taken && callsAnother(ctx, env) && !sameFolder(c.Data, installation.DefaultData) {
+	if !chosen && taken && callsAnother(ctx, env) && !sameFile(c.Data, installation.DefaultData) {
 		log.Warn("the shell's installation runs already; using "+installation.DefaultData, "error", err)
 		c.Data = installation.DefaultData
 		err = c.serve(ctx, env, log, progress)
@@ -98,8 +98,8 @@ func callsAnother(ctx context.Context, env Env) bool {
 	return endpoint != "" && requestReady(ctx, endpoint, readyPath) == nil
 }
 
-// sameFolder reports whether both paths lead to one folder.
-func sameFolder(a, b string) bool {
+// sameFile reports whether both paths lead to one file or folder.
+func sameFile(a, b string) bool {
 	first, err := os.Stat(a)
 	second, missing := os.Stat(b)
 	return err == nil && missing == nil && os.SameFile(first, second)

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 )
@@ -64,12 +66,8 @@ func (s *Site) requireSoleAdmin(ctx context.Context) error {
 }
 
 // lockWithQuorum lets user management need two approvals, and locks kmsuser.
-func lockWithQuorum(ctx context.Context, s *Site) error {
-	c, err := s.storeCluster(ctx)
-	if err != nil {
-		return err
-	}
-	err = s.cli.asAdmin(ctx, *c.ClusterId, func(open *session) error {
+func lockWithQuorum(ctx context.Context, s *Site, c types.Cluster) error {
+	err := s.cli.asAdmin(ctx, *c.ClusterId, func(open *session) error {
 		for _, name := range approvers {
 			if err := errors.Join(open.appoint(s.cli.signer(name)), open.do(s.cli.loginAdmin())); err != nil {
 				return err
@@ -109,11 +107,7 @@ func (s *session) appoint(user signer) error {
 }
 
 // dismissApprovers sets all quorum values to 1, as before the drill, and deletes the approvers that exist.
-func dismissApprovers(ctx context.Context, s *Site) error {
-	c, err := s.storeCluster(ctx)
-	if err != nil {
-		return err
-	}
+func dismissApprovers(ctx context.Context, s *Site, c types.Cluster) error {
 	r, err := s.cli.rules(ctx, *c.ClusterId)
 	for _, service := range slices.Sorted(maps.Keys(r.quorums)) {
 		if err == nil && r.quorums[service] > 1 {

@@ -46,7 +46,8 @@ var fewerHSMs = []*Situation{
 var others = []*Situation{
 	{
 		Name: "locked-with-quorum", Page: "locked-with-quorum.md", Pager: pagerDecrypt,
-		Code: types.ConnectionErrorCodeTypeUserLockedOut, effect: closes, part: users, alone: true, chosenOnly: true, cause: lockWithQuorum, undo: dismissApprovers,
+		Code: types.ConnectionErrorCodeTypeUserLockedOut, effect: closes, part: users, alone: true, chosenOnly: true,
+		cause: onCluster(lockWithQuorum), undo: onCluster(dismissApprovers),
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",
 			"One administrator cannot repair this alone. In the operator's shell, `quorum token-sign list-quorum-values` shows why.",

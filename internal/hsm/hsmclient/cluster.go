@@ -3,6 +3,7 @@ package hsmclient
 import (
 	"context"
 	"crypto/tls"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -161,12 +162,7 @@ func (g *group) setEmptySince(old group) {
 }
 
 func (c *Cluster) sortedLocked() []*member {
-	list := make([]*member, 0, len(c.members))
-	for _, m := range c.members {
-		list = append(list, m)
-	}
-	slices.SortFunc(list, func(a, b *member) int { return strings.Compare(a.address, b.address) })
-	return list
+	return slices.SortedFunc(maps.Values(c.members), func(a, b *member) int { return strings.Compare(a.address, b.address) })
 }
 
 // followAddresses looks up the HSM addresses every Config.Refresh, when an HSM goes missing, and every timing.refresh

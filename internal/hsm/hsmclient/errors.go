@@ -42,8 +42,7 @@ var (
 // IsTransient reports whether a retry may succeed soon: HSMs restart, or elect a new leader after losing one. Untrusted HSMs
 // are not a transient error.
 func IsTransient(err error) bool {
-	var lost *hsmproto.LostError
-	return errors.Is(err, ErrUnreachable) || errors.As(err, &lost) ||
+	return errors.Is(err, ErrUnreachable) || isLost(err) ||
 		hsmproto.IsCode(err, hsmproto.CodeUnavailable) || hsmproto.IsCode(err, hsmproto.CodeNoSession)
 }
 

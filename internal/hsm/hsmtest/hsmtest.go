@@ -17,6 +17,7 @@ import (
 	"math/big"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -208,12 +209,7 @@ func User(name string) hsmclient.Credentials {
 func (c *Cluster) AwaitLogins(client *hsmclient.Cluster) {
 	c.t.Helper()
 	wait.Within(c.t, joinLimit, "the client to log in on every HSM", func() bool {
-		for _, state := range client.State() {
-			if !state.LoggedIn {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(client.State(), func(state hsmclient.HsmState) bool { return !state.LoggedIn })
 	})
 }
 

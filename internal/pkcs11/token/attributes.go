@@ -65,12 +65,7 @@ var objectKinds = []objectKind{
 
 // kindOf returns the kind of an object. An HSM of a newer version may have others, which have no attributes.
 func kindOf(k *hsmproto.Key) objectKind {
-	for _, known := range objectKinds {
-		if known.hsmClass == k.Class && known.hsmType == k.Type {
-			return known
-		}
-	}
-	return objectKind{}
+	return firstKind(func(known objectKind) bool { return known.hsmClass == k.Class && known.hsmType == k.Type })
 }
 
 // attribute describes an attribute: the objects that have it, its value and its role in templates.

@@ -200,14 +200,9 @@ func (s *scheme) readPSS(m *ck.Mechanism) error {
 
 // sign signs the hash or the data.
 func (s *slot) sign(ctx context.Context, how *scheme, sum []byte) ([]byte, error) {
-	hsms, err := s.use()
-	if err != nil {
-		return nil, err
-	}
-	signature, err := hsms.Sign(ctx, hsmproto.CryptRequest{
+	return s.crypt(ctx, HSMs.Sign, hsmproto.CryptRequest{
 		Reference: how.key.Reference, Mechanism: how.mechanism, AAD: how.parameter, Data: append(how.prefix[:len(how.prefix):len(how.prefix)], sum...),
 	})
-	return signature, aboutKey(how.key.Reference, s.failure(useErrors, err))
 }
 
 func (s *session) signInit(ctx context.Context, call *rpc.Call) (rpc.Reply, error) {
