@@ -261,24 +261,23 @@ func (d *drillSession) page(env Env, situations []*drill.Situation, load bool) e
 	return nil
 }
 
-// requireExercise returns an error if no drill is in progress.
-func (d *drillSession) requireExercise() error {
-	if d.exercise == nil {
-		return hinted{errors.New("no drill is in progress"), d.command("start --surprise")}
+// openExercise is openDrill for commands that need a drill in progress.
+func (f installationFlags) openExercise(ctx context.Context, env Env, report func(command string)) (*drillSession, error) {
+	d, err := f.openDrill(ctx, env, report)
+	if err == nil && d.exercise == nil {
+		d.close()
+		return nil, hinted{errors.New("no drill is in progress"), d.command("start --surprise")}
 	}
-	return nil
+	return d, err
 }
 
 // Run prints the next hint.
 func (c *drillHint) Run(ctx context.Context, env Env) error {
-	d, err := c.openDrill(ctx, env, nil)
+	d, err := c.openExercise(ctx, env, nil)
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	if err := d.requireExercise(); err != nil {
-		return err
-	}
 	hint, err := d.exercise.Hint()
 	if err != nil {
 		return err

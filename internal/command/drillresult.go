@@ -26,14 +26,11 @@ type drillResult struct {
 
 // Run reports whether everything works. If so, the drill is over.
 func (c *drillCheck) Run(ctx context.Context, env Env) error {
-	d, err := c.openDrill(ctx, env, nil)
+	d, err := c.openExercise(ctx, env, nil)
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	if err := d.requireExercise(); err != nil {
-		return err
-	}
 	if _, err := d.clock(ctx); err != nil {
 		return err
 	}
@@ -69,14 +66,11 @@ func (c *drillCheck) Run(ctx context.Context, env Env) error {
 
 // Run repairs the installation and prints the commands for that.
 func (c *drillStop) Run(ctx context.Context, env Env) error {
-	d, err := c.openDrill(ctx, env, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
+	d, err := c.openExercise(ctx, env, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	if err := d.requireExercise(); err != nil {
-		return err
-	}
 	situations, err := d.exercise.All()
 	if err != nil {
 		return err

@@ -38,15 +38,10 @@ type messageOptions struct {
 // digest returns the hash of the data.
 func (o *messageOptions) digest(ctx context.Context) ([]byte, error) {
 	h := hashOf(o.Hash).New()
-	switch {
-	case o.DataType == "digest":
+	if o.DataType == "digest" {
 		return o.givenDigest(h.Size())
-	case o.DataPath != "":
-		err := hashFile(ctx, h, o.DataPath)
-		return h.Sum(nil), err
 	}
-	content, err := decodeOption(o.Data)
-	h.Write(content)
+	err := hashData(ctx, h, o.Data, o.DataPath)
 	return h.Sum(nil), err
 }
 

@@ -38,8 +38,13 @@ func readStart(path string, n int64) ([]byte, error) {
 	return content, fileError(path, err)
 }
 
-// hashFile writes a file of any size to h, until ctx ends.
-func hashFile(ctx context.Context, h io.Writer, path string) error {
+// hashData writes an option's Base64 text to h, or the file of any size that the other option names, until ctx ends.
+func hashData(ctx context.Context, h io.Writer, text, path string) error {
+	if path == "" {
+		content, err := decodeOption(text)
+		_, _ = h.Write(content) // hashes never fail
+		return err
+	}
 	file, err := os.Open(path)
 	if err != nil {
 		return fileError(path, err)

@@ -42,12 +42,7 @@ func (o *mldsaOptions) mu(ctx context.Context, public []byte) ([]byte, error) {
 		return mu, err
 	}
 	h := hsmkey.NewMu(k, nil)
-	if o.DataPath != "" {
-		err := hashFile(ctx, h, o.DataPath)
-		return h.Sum(nil), err
-	}
-	content, err := decodeOption(o.Data)
-	h.Write(content)
+	err := hashData(ctx, h, o.Data, o.DataPath)
 	return h.Sum(nil), err
 }
 
