@@ -75,6 +75,3 @@ func readAnswers(decoder *json.Decoder, lines ...line) error {
 	}
 	return nil
 }
-
-// LogOut ends the session that the situation user-logged-in leaves open.
-func (s *Site) LogOut() error { return s.endBackground(forgottenShell) }
