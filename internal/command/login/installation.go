@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -39,15 +38,6 @@ type Person struct {
 
 // Role is a role that a person may assume.
 type Role struct{ Name, ARN string }
-
-// Role finds one of the person's roles by its name or ARN.
-func (p Person) Role(nameOrARN string) (Role, bool) {
-	i := slices.IndexFunc(p.Roles, func(r Role) bool { return r.Name == nameOrARN || r.ARN == nameOrARN })
-	if i < 0 {
-		return Role{}, false
-	}
-	return p.Roles[i], true
-}
 
 // Providers returns the installation's identity providers, and its first Region.
 func (i Installation) Providers(ctx context.Context) (providers []Provider, region string, err error) {

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"keyward/internal/base/terminal"
@@ -155,7 +156,7 @@ func (s *Session) renew(ctx context.Context, save func() error) error {
 	if err != nil {
 		return err
 	}
-	if _, ok := person.Role(s.RoleARN); !ok {
+	if !slices.ContainsFunc(person.Roles, func(r Role) bool { return r.Name == s.RoleARN || r.ARN == s.RoleARN }) {
 		return fmt.Errorf("%w: %s no longer has the role %s", ErrEnded, terminal.Visible(person.SessionName), terminal.Visible(s.RoleARN))
 	}
 	return s.Assume(ctx, tokens.ID, person.SessionName)

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"testing"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/driver"
 )
@@ -85,21 +86,15 @@ func (f Fake) Install(t testing.TB) (uri, library, pinFile string) {
 	t.Helper()
 	if f.Key == nil && f.OAEP != 0 {
 		key, err := rsa.GenerateKey(rand.Reader, 2048)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		f.Key = x509.MarshalPKCS1PrivateKey(key)
 	} else if f.Key == nil {
 		f.Key = random(32)
 	}
 	dir := t.TempDir()
 	f.path, pinFile = filepath.Join(dir, "library"), filepath.Join(dir, "pin")
-	if err := f.save(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(pinFile, []byte(PIN+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, f.save())
+	must.Do(t, os.WriteFile(pinFile, []byte(PIN+"\n"), 0o600))
 	return "pkcs11:token=fake;object=" + Label + "?module-path=" + f.path + "&pin-source=" + pinFile, f.path, pinFile
 }
 
@@ -117,13 +112,9 @@ func Read(library string) (*Fake, error) {
 func Change(t testing.TB, library string, change func(*Fake)) {
 	t.Helper()
 	f, err := Read(library)
-	if err == nil {
-		change(f)
-		err = f.save()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
+	change(f)
+	must.Do(t, f.save())
 }
 
 // Calls returns the number of searches, reads of attributes, encryptions and decryptions so far. Each is a round trip to a network HSM.
