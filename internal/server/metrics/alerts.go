@@ -37,7 +37,11 @@ type Services struct {
 // AddServices registers the metrics of s.
 func (m *Metrics) AddServices(s Services) {
 	w := warnings{s}
-	m.registry.MustRegister(w)
+	m.addCollector([]*prometheus.Desc{
+		storeState, storeError, storeInfo, storeHsms, storeFree, storeBusy, proxyCredential, proxyCertificate, proxyManagers, proxyReplaced,
+		hsmCount, hsmZones, backupAge, certLeft, freeInNet, guesses, userGuesses,
+		allKeys, doomedKeys, deletion, expiry, heldBack, losses, backupTime,
+	}, w.collect)
 	m.addGauge("keyward_clock_ahead_seconds", "How far a rehearsal has moved the installation's clock ahead of the machine's.",
 		func() float64 { return s.Clock.Offset().Seconds() })
 	m.addGauge("keyward_closed", "1 if the installation serves no calls, because it was closed to move.", func() float64 { return oneIf(s.Closed()) })
@@ -84,21 +88,8 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, labels, nil)
 }
 
-// Describe implements prometheus.Collector.
-func (w warnings) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{
-		storeState, storeError, storeInfo, storeHsms, storeFree, storeBusy, proxyCredential, proxyCertificate, proxyManagers, proxyReplaced,
-		hsmCount, hsmZones, backupAge, certLeft, freeInNet, guesses, userGuesses,
-		allKeys, doomedKeys, deletion, expiry, heldBack, losses, backupTime,
-	} {
-		to <- d
-	}
-}
-
-// Collect implements prometheus.Collector. If records cannot be read, their metrics are missing and the log has the reason.
-func (w warnings) Collect(to chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
-	defer cancel()
+// collect sends all metrics of records. If records cannot be read, their metrics are missing and the log has the reason.
+func (w warnings) collect(ctx context.Context, to chan<- prometheus.Metric) {
 	used, err := w.collectStores(ctx, to)
 	if err == nil {
 		err = w.collectClusters(ctx, to, used)

@@ -12,38 +12,25 @@ import (
 var endingLeft = describe("keyward_ending_remaining_seconds",
 	`Time until the next thing of a kind ends. state is "due" for those whose warning has begun, and "later" for the others.`, "kind", "state")
 
-type endings struct {
-	list func(context.Context) ([]diagnosis.Ending, error)
-	log  *slog.Logger
-}
-
 // AddEndings registers the metric of diagnosis.EndingKinds. list may return a part with an error.
 func (m *Metrics) AddEndings(list func(context.Context) ([]diagnosis.Ending, error), log *slog.Logger) {
-	m.registry.MustRegister(endings{list, log})
-}
-
-// Describe implements prometheus.Collector.
-func (endings) Describe(to chan<- *prometheus.Desc) { to <- endingLeft }
-
-// Collect implements prometheus.Collector.
-func (c endings) Collect(to chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
-	defer cancel()
-	all, err := c.list(ctx)
-	if err != nil {
-		c.log.Error("computing metrics failed", "error", err)
-	}
-	next := map[[2]string]int64{}
-	for _, e := range all {
-		labels := [2]string{e.Kind, "due"}
-		if e.State == diagnosis.StateWell {
-			labels[1] = "later"
+	m.addCollector([]*prometheus.Desc{endingLeft}, func(ctx context.Context, to chan<- prometheus.Metric) {
+		all, err := list(ctx)
+		if err != nil {
+			log.Error("computing metrics failed", "error", err)
 		}
-		if seconds, found := next[labels]; !found || e.RemainingSeconds < seconds {
-			next[labels] = e.RemainingSeconds
+		next := map[[2]string]int64{}
+		for _, e := range all {
+			labels := [2]string{e.Kind, "due"}
+			if e.State == diagnosis.StateWell {
+				labels[1] = "later"
+			}
+			if seconds, found := next[labels]; !found || e.RemainingSeconds < seconds {
+				next[labels] = e.RemainingSeconds
+			}
 		}
-	}
-	for labels, seconds := range next {
-		to <- gauge(endingLeft, float64(seconds), labels[:]...)
-	}
+		for labels, seconds := range next {
+			to <- gauge(endingLeft, float64(seconds), labels[:]...)
+		}
+	})
 }

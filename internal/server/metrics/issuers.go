@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"keyward/internal/services/identity/oidc"
@@ -13,24 +15,14 @@ var (
 		"How long an identity provider's tokens can be verified without another successful fetch of its keys.", "account", "issuer")
 )
 
-// issuers describes the identity providers whose keys the process has fetched.
-type issuers struct{ *oidc.Verifier }
-
-// AddIssuers registers the metrics of identity providers.
-func (m *Metrics) AddIssuers(v *oidc.Verifier) { m.registry.MustRegister(issuers{v}) }
-
-// Describe implements prometheus.Collector.
-func (issuers) Describe(to chan<- *prometheus.Desc) {
-	to <- issuerUp
-	to <- issuerKeysLeft
-}
-
-// Collect implements prometheus.Collector.
-func (i issuers) Collect(to chan<- prometheus.Metric) {
-	for _, s := range i.Cached() {
-		if s.Failing || s.Remaining > 0 { // otherwise the first fetch still runs
-			to <- gauge(issuerUp, oneIf(!s.Failing), s.Account, s.Issuer)
-			to <- gauge(issuerKeysLeft, s.Remaining.Seconds(), s.Account, s.Issuer)
+// AddIssuers registers the metrics of the identity providers whose keys the process has fetched.
+func (m *Metrics) AddIssuers(v *oidc.Verifier) {
+	m.addCollector([]*prometheus.Desc{issuerUp, issuerKeysLeft}, func(_ context.Context, to chan<- prometheus.Metric) {
+		for _, s := range v.Cached() {
+			if s.Failing || s.Remaining > 0 { // otherwise the first fetch still runs
+				to <- gauge(issuerUp, oneIf(!s.Failing), s.Account, s.Issuer)
+				to <- gauge(issuerKeysLeft, s.Remaining.Seconds(), s.Account, s.Issuer)
+			}
 		}
-	}
+	})
 }

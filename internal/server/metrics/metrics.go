@@ -3,6 +3,7 @@
 package metrics
 
 import (
+	"context"
 	"crypto/tls"
 	"math"
 	"net/http"
@@ -195,6 +196,30 @@ func (m *Metrics) addExpiry(current func() *tls.Certificate) {
 // addGauge registers a value that is read on each scrape.
 func (m *Metrics) addGauge(name, help string, read func() float64) {
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
+}
+
+// addCollector registers series that collect computes on each scrape. Its context ends after readTimeout.
+func (m *Metrics) addCollector(series []*prometheus.Desc, collect func(context.Context, chan<- prometheus.Metric)) {
+	m.registry.MustRegister(collector{series, collect})
+}
+
+type collector struct {
+	series  []*prometheus.Desc
+	collect func(context.Context, chan<- prometheus.Metric)
+}
+
+// Describe implements prometheus.Collector.
+func (c collector) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range c.series {
+		to <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c collector) Collect(to chan<- prometheus.Metric) {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	c.collect(ctx, to)
 }
 
 func oneIf(condition bool) float64 {

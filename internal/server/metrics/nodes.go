@@ -11,14 +11,19 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-// AddNode registers the metrics of a node of `keyward serve`: its caches, and the machines that run HSMs.
+// AddNode registers the metrics of a node of `keyward serve`: its caches, and the machines that run HSMs, as it sees them.
 func (m *Metrics) AddNode(f *follow.Follower, fleet *hosts.Fleet) {
 	m.addGauge("keyward_cache_age_seconds", "Time since the node last confirmed that its caches are up to date. From 0.9 on, it is in grace or refuses requests.",
 		func() float64 { return f.Age().Seconds() })
 	m.addGauge("keyward_outage_grace_left_seconds", "How long the node would still serve cryptographic calls without the database; 0 without --outage-grace.",
 		func() float64 { return f.GraceLeft().Seconds() })
 	m.addGauge("keyward_nodes", "Nodes that use the database.", func() float64 { return float64(f.Nodes()) })
-	m.registry.MustRegister(machines{fleet})
+	m.addCollector([]*prometheus.Desc{machineReady, machineHsms}, func(_ context.Context, to chan<- prometheus.Metric) {
+		for _, s := range fleet.Machines() {
+			to <- gauge(machineReady, oneIf(s.Ready), s.Name, s.ID, s.Zone)
+			to <- gauge(machineHsms, float64(len(s.Hsms)), s.Name, s.ID, s.Zone)
+		}
+	})
 }
 
 // AddJournal registers the metric of a node's outage directory.
@@ -56,25 +61,8 @@ func (m *Metrics) AddLease(name string, run func(context.Context)) func(context.
 	}
 }
 
-// machines describes the machines that run HSMs, as this node sees them.
-type machines struct{ fleet *hosts.Fleet }
-
 // A new machine may have the name of the one that it replaces, so the ID is a label, too.
 var (
 	machineReady = describe("keyward_machine_ready", "1 if a machine that runs HSMs reaches the database, 0 if it is away.", "machine", "id", "zone")
 	machineHsms  = describe("keyward_machine_hsms", "HSMs that belong on a machine.", "machine", "id", "zone")
 )
-
-// Describe implements prometheus.Collector.
-func (machines) Describe(to chan<- *prometheus.Desc) {
-	to <- machineReady
-	to <- machineHsms
-}
-
-// Collect implements prometheus.Collector.
-func (m machines) Collect(to chan<- prometheus.Metric) {
-	for _, s := range m.fleet.Machines() {
-		to <- gauge(machineReady, oneIf(s.Ready), s.Name, s.ID, s.Zone)
-		to <- gauge(machineHsms, float64(len(s.Hsms)), s.Name, s.ID, s.Zone)
-	}
-}

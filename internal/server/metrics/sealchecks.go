@@ -14,45 +14,28 @@ var (
 	foundDamage  = describe("keyward_backup_found_damage", "1 if a backup has found a damaged key or another damaged record, until a backup is complete again.")
 )
 
-// sealChecks has the results of the last checks of seals. A scrape makes no check.
-type sealChecks struct {
-	own func() diagnosis.SealCheck
-	all func(context.Context) (diagnosis.InstallationFacts, error)
-}
-
 // AddSealChecks registers the metrics of seals. own returns this process's last check, and all the facts of the whole installation.
+// A scrape makes no check.
 func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context.Context) (diagnosis.InstallationFacts, error)) {
-	m.registry.MustRegister(sealChecks{own, all})
+	m.addCollector([]*prometheus.Desc{startUnlocks, backupOpens, foundDamage}, func(ctx context.Context, to chan<- prometheus.Metric) {
+		if check := own(); check.Untried == "" {
+			to <- gauge(startUnlocks, oneIf(!check.Failed()))
+		}
+		facts, err := all(ctx)
+		if err != nil {
+			return // warnings.collect logs that the database cannot be read
+		}
+		to <- gauge(foundDamage, oneIf(facts.Damage != nil))
+		for _, c := range diagnosis.ExamineInstallation(facts) {
+			if c.Name == diagnosis.CheckBackup && c.State != diagnosis.StateUnknown {
+				to <- gauge(backupOpens, oneIf(c.State == diagnosis.StateWell))
+			}
+		}
+	})
 }
 
 // AddBadRecords registers the metric of records without a valid proof.
 func (m *Metrics) AddBadRecords(count func() int) {
 	m.addGauge("keyward_bad_records", "Records without a valid proof that this process has met, and that are not repaired yet; at most 100.",
 		func() float64 { return float64(count()) })
-}
-
-// Describe implements prometheus.Collector.
-func (sealChecks) Describe(to chan<- *prometheus.Desc) {
-	to <- startUnlocks
-	to <- backupOpens
-	to <- foundDamage
-}
-
-// Collect implements prometheus.Collector.
-func (t sealChecks) Collect(to chan<- prometheus.Metric) {
-	if own := t.own(); own.Untried == "" {
-		to <- gauge(startUnlocks, oneIf(!own.Failed()))
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
-	defer cancel()
-	facts, err := t.all(ctx)
-	if err != nil {
-		return // warnings.Collect logs that the database cannot be read
-	}
-	to <- gauge(foundDamage, oneIf(facts.Damage != nil))
-	for _, c := range diagnosis.ExamineInstallation(facts) {
-		if c.Name == diagnosis.CheckBackup && c.State != diagnosis.StateUnknown {
-			to <- gauge(backupOpens, oneIf(c.State == diagnosis.StateWell))
-		}
-	}
 }
