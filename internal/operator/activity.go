@@ -89,9 +89,7 @@ func (s *TrailService) addMinutes(ctx context.Context, c *operation.Call, out *G
 	}
 	if f := cloudtrail.LatestFailures(minutes); f != nil {
 		out.Failures = &Failures{FirstTime: &f.First, LastTime: &f.Last, MayBeOlder: aws.Bool(f.First.Sub(known) < cloudtrail.FailurePause), Refused: &f.Count}
-		if !f.Surge.IsZero() {
-			out.Failures.SurgeTime = &f.Surge
-		}
+		out.Failures.SurgeTime = optionalTime(f.Surge)
 	}
 	return nil
 }

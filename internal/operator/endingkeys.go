@@ -40,12 +40,9 @@ func (s *KeyService) listEndingKeys(ctx context.Context, c *operation.Call, in *
 	out := &ListEndingKeysOutput{Keys: make([]EndingKey, len(found.Keys)), Hidden: &found.Hidden}
 	for i := range found.Keys {
 		k := &found.Keys[i]
-		out.Keys[i] = EndingKey{KeyId: &k.KeyID, Description: &k.Description, KeyState: aws.String(string(k.State)), LastUse: keyUse(&k.LastUse)}
-		if !k.At.IsZero() {
-			out.Keys[i].EndDate = &k.At
-		}
-		if !k.Tracked.IsZero() {
-			out.Keys[i].TrackingStartDate = &k.Tracked
+		out.Keys[i] = EndingKey{
+			KeyId: &k.KeyID, Description: &k.Description, KeyState: aws.String(string(k.State)), LastUse: keyUse(&k.LastUse),
+			EndDate: optionalTime(k.At), TrackingStartDate: optionalTime(k.Tracked),
 		}
 	}
 	if next := found.Next; next != nil {

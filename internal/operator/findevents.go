@@ -53,10 +53,7 @@ func (s *TrailService) findEvents(ctx context.Context, c *operation.Call, in *Fi
 	if err != nil {
 		return nil, err
 	}
-	out := &FindEventsOutput{Events: page.Events, NextToken: operation.Optional(page.Token)}
-	if !page.Reached.IsZero() {
-		out.ReachedTime = &page.Reached
-	}
+	out := &FindEventsOutput{Events: page.Events, NextToken: operation.Optional(page.Token), ReachedTime: optionalTime(page.Reached)}
 	out.KeyNames, err = s.keyNames(ctx, c, page.Events)
 	return out, err
 }

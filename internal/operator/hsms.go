@@ -90,9 +90,7 @@ func (s *HSMService) getHsmAuditLog(ctx context.Context, c *operation.Call, in *
 		page, err = s.HSMs.AuditLog(ctx, *in.HsmId, page.Next-newest)
 	}
 	if err != nil {
-		f := fault.New("HsmUnavailableException", "HSM %s does not answer. The StateMessage of its cluster says why.", *in.HsmId)
-		f.Status = 503
-		return nil, f.Because(err)
+		return nil, hsmFault(err, "HSM %s does not answer. The StateMessage of its cluster says why.", *in.HsmId)
 	}
 	out := &GetHsmAuditLogOutput{Records: make([]string, len(page.Records)), Entries: make([]diagnosis.LogEntry, len(page.Records))}
 	for n := range page.Records {

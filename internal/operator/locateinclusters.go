@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,10 +156,7 @@ func directoryPlace(d cloudhsm.HsmDirectory) KeyPlace {
 // backupPlace returns the place for a backup of any kind.
 func backupPlace(h cloudhsm.BackupHolding) KeyPlace {
 	b := h.Backup
-	kind := "backup"
-	if b.Kind != cloudhsm.Ordinary {
-		kind = string(b.Kind)
-	}
+	kind := cmp.Or(string(b.Kind), "backup")
 	p := found(PlaceBackup, b.ID, fmt.Sprintf("%s %s of %s", kind, b.ARN(), minute(b.Created)), h.Holding)
 	switch {
 	case p.Finding == Lacks:

@@ -50,13 +50,13 @@ func (s *PeopleService) explainRefusal(ctx context.Context, c *operation.Call, i
 	for _, r := range v.Reasons {
 		reason := RefusalReason{&r.CheckType, &r.Explicit, []RefusalPolicy{}}
 		for _, p := range r.Policies {
-			one := RefusalPolicy{&p.Name, operation.Optional(string(p.Document)), []int64{}}
-			for _, n := range p.Denying {
-				one.DenyingStatements = append(one.DenyingStatements, int64(n))
-			}
-			reason.Policies = append(reason.Policies, one)
+			reason.Policies = append(reason.Policies, RefusalPolicy{&p.Name, operation.Optional(string(p.Document)), statementNumbers(p.Denying)})
 		}
 		out.Reasons = append(out.Reasons, reason)
 	}
 	return out, nil
+}
+
+func statementNumbers(all []int) []int64 {
+	return operation.Each(all, func(n int) int64 { return int64(n) })
 }

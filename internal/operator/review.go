@@ -125,11 +125,10 @@ func (s *PeopleService) listTrustedEntities(ctx context.Context, c *operation.Ca
 			return nil, err
 		}
 		for _, t := range all {
-			one := TrustedEntity{RoleName: &role.Name, Principal: &t.Principal, ActionName: &t.Action, Denied: &t.Denied, Conditional: &t.Conditional, Statements: []int64{}}
-			for _, n := range t.Statements {
-				one.Statements = append(one.Statements, int64(n))
-			}
-			out.Entities = append(out.Entities, one)
+			out.Entities = append(out.Entities, TrustedEntity{
+				RoleName: &role.Name, Principal: &t.Principal, ActionName: &t.Action, Denied: &t.Denied, Conditional: &t.Conditional,
+				Statements: statementNumbers(t.Statements),
+			})
 		}
 	}
 	return out, nil
