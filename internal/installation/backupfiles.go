@@ -106,11 +106,7 @@ func (b backups) Files(ctx context.Context) (files []operator.BackupFile, err er
 		return nil, err
 	}
 	var places []operator.BackupFile
-	text, err := b.DB.Setting(ctx, filePlacesSetting)
-	if err == nil {
-		err = json.Unmarshal(text, &places)
-	}
-	if err != nil && !errors.Is(err, fault.ErrNotFound) {
+	if err := b.readJSON(ctx, filePlacesSetting, &places); err != nil {
 		return nil, err
 	}
 	placed := make(map[string]bool)

@@ -70,18 +70,6 @@ func (b backups) NoteDamage(ctx context.Context, event *audit.Event, d *diagnosi
 	return b.DB.ChangeSetting(ctx, event, damageSetting, text)
 }
 
-// damage returns the result of NoteDamage.
-func (i *Installation) damage(ctx context.Context) (d *diagnosis.Damage, err error) {
-	text, err := i.DB.Setting(ctx, damageSetting)
-	if errors.Is(err, fault.ErrNotFound) {
-		return nil, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &d)
-	}
-	return d, err
-}
-
 // LastFile describes the file of the last backup or restore. It returns nil if there is none, or if backups are made elsewhere.
 func (i *Installation) LastFile(ctx context.Context) (*diagnosis.LastFile, error) {
 	text, err := i.DB.Setting(ctx, lastBackupSetting)
@@ -96,11 +84,7 @@ func (i *Installation) LastFile(ctx context.Context) (*diagnosis.LastFile, error
 		return nil, err
 	}
 	var file diagnosis.LastFile
-	if text, err = i.DB.Setting(ctx, lastFileSetting); err == nil {
-		err = json.Unmarshal(text, &file)
-	} else if errors.Is(err, fault.ErrNotFound) {
-		err = nil
-	}
+	err = i.readJSON(ctx, lastFileSetting, &file)
 	if !file.Time.Equal(made) {
 		file = diagnosis.LastFile{Time: made}
 	}

@@ -161,7 +161,7 @@ func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f di
 	}
 	elsewhere, _ := i.DB.Setting(ctx, lastBackupSetting) // LastFile has read it
 	f.BackedUpElsewhere = string(elsewhere) == backedUpElsewhere
-	if f.Damage, err = i.damage(ctx); fault.UnlessNoProof(err) != nil {
+	if err := i.readJSON(ctx, damageSetting, &f.Damage); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}
 	added, err := i.SealDates(ctx)

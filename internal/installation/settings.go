@@ -60,6 +60,18 @@ const (
 	filePlacesSetting = "backup file places"
 )
 
+// readJSON decodes a setting into value. If the setting is missing, value stays as it is.
+func (i *Installation) readJSON(ctx context.Context, name string, value any) error {
+	text, err := i.DB.Setting(ctx, name)
+	if errors.Is(err, fault.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, value)
+}
+
 // storedHome returns the home of an installation whose first start was completed.
 func (i *Installation) storedHome(ctx context.Context) (arn.Scope, error) {
 	account, err := i.DB.Setting(ctx, FirstAccountSetting)
