@@ -3,7 +3,6 @@
 package endpointcert
 
 import (
-	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -211,9 +210,7 @@ func (a *Authority) sign(template, parent *x509.Certificate, subject *ecdsa.Priv
 
 // PEM returns the authority's certificate, for clients to trust.
 func (a *Authority) PEM() []byte {
-	var text bytes.Buffer
-	_ = pem.Encode(&text, &pem.Block{Type: "CERTIFICATE", Bytes: a.certificate.Raw}) // a bytes.Buffer accepts everything
-	return text.Bytes()
+	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: a.certificate.Raw})
 }
 
 // Hash returns the SHA-256 of the authority's certificate, as `openssl x509 -fingerprint -sha256` prints it.

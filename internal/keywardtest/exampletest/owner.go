@@ -26,9 +26,8 @@ func NewOwner(t *testing.T, i *keywardtest.Installation) Owner {
 // Disconnect disconnects the key store, and waits until it is DISCONNECTED.
 func (o Owner) Disconnect() {
 	o.t.Helper()
-	if _, err := o.i.KMS().DisconnectCustomKeyStore(o.t.Context(), &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: o.StoreID}); err != nil {
-		o.t.Fatal(err)
-	}
+	_, err := o.i.KMS().DisconnectCustomKeyStore(o.t.Context(), &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: o.StoreID})
+	must.Do(o.t, err)
 	o.i.Await("DISCONNECTED", func() bool { return Store(o.t, o.i).ConnectionState == types.ConnectionStateTypeDisconnected })
 }
 
@@ -42,9 +41,8 @@ func (o Owner) Update(password string) {
 // Connect connects the key store and checks the resulting state.
 func (o Owner) Connect(state types.ConnectionStateType, code types.ConnectionErrorCodeType) {
 	o.t.Helper()
-	if _, err := o.i.KMS().ConnectCustomKeyStore(o.t.Context(), &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: o.StoreID}); err != nil {
-		o.t.Fatal(err)
-	}
+	_, err := o.i.KMS().ConnectCustomKeyStore(o.t.Context(), &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: o.StoreID})
+	must.Do(o.t, err)
 	o.i.Await("the end of CONNECTING", func() bool { return Store(o.t, o.i).ConnectionState != types.ConnectionStateTypeConnecting })
 	if s := Store(o.t, o.i); s.ConnectionState != state || s.ConnectionErrorCode != code {
 		o.t.Fatalf("the store is %s %s; want %s %s", s.ConnectionState, s.ConnectionErrorCode, state, code)

@@ -2,6 +2,7 @@ package exampletest
 
 import (
 	"encoding/json"
+	"io"
 	"os/exec"
 	"strings"
 	"testing"
@@ -41,11 +42,8 @@ func NewOperator(t *testing.T, i *keywardtest.Installation) Operator {
 
 // Session is an interactive cloudhsm-cli that stays open until Quit.
 type Session struct {
-	t     *testing.T
-	input interface {
-		Write([]byte) (int, error)
-		Close() error
-	}
+	t       *testing.T
+	input   io.WriteCloser
 	answers *json.Decoder
 	process *exec.Cmd
 }
@@ -66,9 +64,8 @@ func (o Operator) Open() *Session {
 // Run enters a command, and the input for its prompts, and returns the answer as compact JSON.
 func (s *Session) Run(command string, typed ...string) string {
 	s.t.Helper()
-	if _, err := s.input.Write([]byte(strings.Join(append([]string{command}, typed...), "\n") + "\n")); err != nil {
-		s.t.Fatal(err)
-	}
+	_, err := s.input.Write([]byte(strings.Join(append([]string{command}, typed...), "\n") + "\n"))
+	must.Do(s.t, err)
 	var answer json.RawMessage
 	if err := s.answers.Decode(&answer); err != nil {
 		s.t.Fatalf("%s: %v", command, err)
@@ -91,9 +88,8 @@ func (s *Session) Want(answer, command string, typed ...string) {
 // Quit ends the session, and waits for the process.
 func (s *Session) Quit() {
 	s.t.Helper()
-	if _, err := s.input.Write([]byte("quit\n")); err != nil {
-		s.t.Fatal(err)
-	}
+	_, err := s.input.Write([]byte("quit\n"))
+	must.Do(s.t, err)
 	if err := s.process.Wait(); err != nil {
 		s.t.Errorf("the shell: %v", err)
 	}

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"keyward/internal/keywardtest/must"
 )
 
 const password = "correct horse" // everybody's, as in provider.js
@@ -61,14 +63,10 @@ func (p *Provider) browse(address string, typed url.Values) (*http.Response, str
 	defer browser.CloseIdleConnections()
 	response, err := browser.Get(address)
 	for forms := 0; ; forms++ {
-		if err != nil {
-			p.t.Fatal(err)
-		}
+		must.Do(p.t, err)
 		body, readErr := io.ReadAll(response.Body)
 		_ = response.Body.Close()
-		if readErr != nil {
-			p.t.Fatal(readErr)
-		}
+		must.Do(p.t, readErr)
 		page := string(body)
 		if !strings.Contains(page, "<form") || forms == 5 { // a form that returns has refused the input
 			return response, page

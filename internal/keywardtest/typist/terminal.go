@@ -82,9 +82,8 @@ func (m *terminal) history() string {
 
 func (m *terminal) send(keys string) {
 	m.t.Helper()
-	if _, err := m.device.WriteString(keys); err != nil {
-		m.t.Fatal(err)
-	}
+	_, err := m.device.WriteString(keys)
+	must.Do(m.t, err)
 }
 
 const (
