@@ -20,8 +20,7 @@ func (i inventory) CredentialIDs(ctx context.Context, sessions bool, now time.Ti
 	if sessions {
 		query, valid = `SELECT id FROM session WHERE expires_ms > ?`, millis(now)
 	}
-	rows, err := i.q.QueryContext(ctx, query+` AND id > ? ORDER BY id LIMIT ?`, valid, after, limit)
-	return collect(rows, err, scanValue[string])
+	return queryAll(ctx, i.q, scanValue[string], query+` AND id > ? ORDER BY id LIMIT ?`, valid, after, limit)
 }
 
 func (i inventory) Credentials(ctx context.Context, ids []string) ([]*identity.AccessKey, []*identity.Session, error) {

@@ -91,10 +91,9 @@ func (s *kmsStore) Alias(ctx context.Context, scope arn.Scope, name string) (*ke
 }
 
 func (s *kmsStore) Keys(ctx context.Context, scope arn.Scope, after string, limit int) ([]string, error) {
-	rows, err := s.db.read.QueryContext(ctx,
+	return queryAll(ctx, s.db.read, scanValue[string],
 		`SELECT id FROM kms_key WHERE account = ? AND region = ? AND id > ? ORDER BY id LIMIT ?`,
 		scope.Account, scope.Region, after, limit)
-	return collect(rows, err, scanValue[string])
 }
 
 func (s *kmsStore) KeyRecords(ctx context.Context, scope arn.Scope, after string, limit int) ([]*keys.Key, error) {

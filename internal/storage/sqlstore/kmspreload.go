@@ -8,8 +8,7 @@ import (
 
 // KeyIDs implements keys.Store.
 func (s *kmsStore) KeyIDs(ctx context.Context, after string, limit int) ([]string, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT DISTINCT id FROM kms_key WHERE id > ? ORDER BY id LIMIT ?`, after, limit)
-	return collect(rows, err, scanValue[string])
+	return queryAll(ctx, s.db.read, scanValue[string], `SELECT DISTINCT id FROM kms_key WHERE id > ? ORDER BY id LIMIT ?`, after, limit)
 }
 
 // withIDs is the condition for the keys whose IDs are in its parameter, an array as JSON.

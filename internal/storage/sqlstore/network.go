@@ -33,16 +33,14 @@ const (
 
 // Regions implements network.Store.
 func (s networks) Regions(ctx context.Context, account string) ([]string, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT region FROM kms_key_count WHERE account = ?1 AND keys > 0
+	return queryAll(ctx, s.db.read, scanValue[string], `SELECT region FROM kms_key_count WHERE account = ?1 AND keys > 0
 		UNION SELECT region FROM key_store WHERE account = ?1 UNION SELECT region FROM cluster WHERE account = ?1
 		UNION SELECT region FROM backup WHERE account = ?1 UNION SELECT region FROM vpc WHERE account = ?1`, account)
-	return collect(rows, err, scanValue[string])
 }
 
 func (s networks) ManagedInterfaces(ctx context.Context, requester string) ([]*network.Interface, error) {
-	rows, err := s.db.read.QueryContext(ctx, `SELECT `+interfaceColumns+` FROM network_interface
+	return queryAll(ctx, s.db.read, scanInterface, `SELECT `+interfaceColumns+` FROM network_interface
 		WHERE requester = ? AND requester <> '' ORDER BY created_ms, id`, requester)
-	return collect(rows, err, scanInterface)
 }
 
 func (s networks) Change(ctx context.Context, event *audit.Event, fn func(network.Tx) error) error {
@@ -58,8 +56,7 @@ func (r networkReader) VPC(ctx context.Context, scope arn.Scope, id string) (*ne
 }
 
 func (r networkReader) VPCs(ctx context.Context, scope arn.Scope) ([]*network.VPC, error) {
-	rows, err := r.q.QueryContext(ctx, `SELECT `+vpcColumns+` FROM vpc`+inScope+` ORDER BY id`, scope.Account, scope.Region)
-	return collect(rows, err, scanVPC)
+	return queryAll(ctx, r.q, scanVPC, `SELECT `+vpcColumns+` FROM vpc`+inScope+` ORDER BY id`, scope.Account, scope.Region)
 }
 
 func (r networkReader) Subnet(ctx context.Context, scope arn.Scope, id string) (*network.Subnet, error) {
@@ -68,8 +65,7 @@ func (r networkReader) Subnet(ctx context.Context, scope arn.Scope, id string) (
 }
 
 func (r networkReader) Subnets(ctx context.Context, scope arn.Scope) ([]*network.Subnet, error) {
-	rows, err := r.q.QueryContext(ctx, `SELECT `+subnetColumns+` FROM subnet`+inScope+` ORDER BY id`, scope.Account, scope.Region)
-	return collect(rows, err, scanSubnet)
+	return queryAll(ctx, r.q, scanSubnet, `SELECT `+subnetColumns+` FROM subnet`+inScope+` ORDER BY id`, scope.Account, scope.Region)
 }
 
 func (r networkReader) Group(ctx context.Context, scope arn.Scope, id string) (*network.Group, error) {
@@ -78,8 +74,7 @@ func (r networkReader) Group(ctx context.Context, scope arn.Scope, id string) (*
 }
 
 func (r networkReader) Groups(ctx context.Context, scope arn.Scope) ([]*network.Group, error) {
-	rows, err := r.q.QueryContext(ctx, `SELECT `+groupColumns+` FROM security_group`+inScope+` ORDER BY id`, scope.Account, scope.Region)
-	return collect(rows, err, scanGroup)
+	return queryAll(ctx, r.q, scanGroup, `SELECT `+groupColumns+` FROM security_group`+inScope+` ORDER BY id`, scope.Account, scope.Region)
 }
 
 func (r networkReader) ACL(ctx context.Context, scope arn.Scope, id string) (*network.ACL, error) {
@@ -88,8 +83,7 @@ func (r networkReader) ACL(ctx context.Context, scope arn.Scope, id string) (*ne
 }
 
 func (r networkReader) ACLs(ctx context.Context, scope arn.Scope) ([]*network.ACL, error) {
-	rows, err := r.q.QueryContext(ctx, `SELECT `+aclColumns+` FROM network_acl`+inScope+` ORDER BY id`, scope.Account, scope.Region)
-	return collect(rows, err, scanACL)
+	return queryAll(ctx, r.q, scanACL, `SELECT `+aclColumns+` FROM network_acl`+inScope+` ORDER BY id`, scope.Account, scope.Region)
 }
 
 func (r networkReader) InterfaceAt(ctx context.Context, scope arn.Scope, vpcID string, at netip.Addr) (*network.Interface, error) {
@@ -108,8 +102,7 @@ func (r networkReader) Interfaces(ctx context.Context, scope arn.Scope, subnetID
 	if subnetID != "" {
 		query, args = query+` AND subnet_id = ?`, append(args, subnetID)
 	}
-	rows, err := r.q.QueryContext(ctx, query+` ORDER BY created_ms, id`, args...)
-	return collect(rows, err, scanInterface)
+	return queryAll(ctx, r.q, scanInterface, query+` ORDER BY created_ms, id`, args...)
 }
 
 func scanVPC(row scanner) (*network.VPC, error) {

@@ -35,8 +35,7 @@ func (db *DB) LeavesPieces() bool { return db.pieces }
 
 // markedTables returns the table of keys first, so that a failure with the much larger backups does not delay its purge.
 func markedTables(ctx context.Context, from queryer) ([]string, error) {
-	rows, err := from.QueryContext(ctx, `SELECT DISTINCT source FROM remains ORDER BY source DESC`)
-	return collect(rows, err, scanValue[string])
+	return queryAll(ctx, from, scanValue[string], `SELECT DISTINCT source FROM remains ORDER BY source DESC`)
 }
 
 // Purge removes the key material that has been deleted so far from the database's files. Other changes may have to wait for it.

@@ -70,8 +70,7 @@ func (db *DB) Resources(ctx context.Context) (all []Resource, err error) {
 		kinds = append(kinds, registrationKind)
 	}
 	for _, kind := range kinds {
-		rows, err := db.read.QueryContext(ctx, kind.query)
-		found, err := collect(rows, err, kind.scan)
+		found, err := queryAll(ctx, db.read, kind.scan, kind.query)
 		if err != nil {
 			return nil, fmt.Errorf("listing each %s: %w", kind.name, err)
 		}

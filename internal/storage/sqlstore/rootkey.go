@@ -241,8 +241,7 @@ func (db *DB) awaitTransactions(ctx context.Context, query string) error {
 		return nil
 	}
 	list := func() ([]string, error) {
-		rows, err := db.read.QueryContext(ctx, query)
-		return collect(rows, err, scanValue[string])
+		return queryAll(ctx, db.read, scanValue[string], query)
 	}
 	earlier, err := list()
 	for err == nil && len(earlier) > 0 {

@@ -18,6 +18,12 @@ type queryer interface {
 // scanner is implemented by *sql.Row and *sql.Rows.
 type scanner interface{ Scan(dest ...any) error }
 
+// queryAll runs a query, and reads all its rows with scan.
+func queryAll[T any](ctx context.Context, from queryer, scan func(scanner) (T, error), query string, args ...any) ([]T, error) {
+	rows, err := from.QueryContext(ctx, query, args...)
+	return collect(rows, err, scan)
+}
+
 // collect reads all rows with scan.
 func collect[T any](rows *sql.Rows, err error, scan func(scanner) (T, error)) (all []T, _ error) {
 	if err != nil {

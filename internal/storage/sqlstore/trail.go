@@ -126,8 +126,7 @@ func scanSegmentAnd(row scanner, more ...any) (*cloudtrail.Segment, error) {
 
 // Expired implements cloudtrail.Store.
 func (t Trail) Expired(ctx context.Context, before time.Time, undelivered bool, limit int) ([]*cloudtrail.Segment, error) {
-	rows, err := t.read.QueryContext(ctx, expiredSegments, millis(before), undelivered, limit)
-	return collect(rows, err, scanFound)
+	return queryAll(ctx, t.read, scanFound, expiredSegments, millis(before), undelivered, limit)
 }
 
 const removableSegments = ` FROM trail_segment s LEFT JOIN trail_file f ON f.seq = s.file
@@ -135,8 +134,7 @@ const removableSegments = ` FROM trail_segment s LEFT JOIN trail_file f ON f.seq
 
 // Removable implements cloudtrail.Store.
 func (t Trail) Removable(ctx context.Context, e cloudtrail.Early, limit int) ([]*cloudtrail.Segment, error) {
-	rows, err := t.read.QueryContext(ctx, `SELECT `+foundColumns+removableSegments+` ORDER BY s.last_ms LIMIT ?3`, millis(e.Before), e.Until, limit)
-	return collect(rows, err, scanFound)
+	return queryAll(ctx, t.read, scanFound, `SELECT `+foundColumns+removableSegments+` ORDER BY s.last_ms LIMIT ?3`, millis(e.Before), e.Until, limit)
 }
 
 // CountRemovable counts the events that e would remove. It also returns how many of them are in no written file.
@@ -182,8 +180,7 @@ const unindexedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s WH
 
 // Unindexed implements cloudtrail.Store.
 func (t Trail) Unindexed(ctx context.Context, limit int) ([]*cloudtrail.Segment, error) {
-	rows, err := t.read.QueryContext(ctx, unindexedSegments, limit)
-	return collect(rows, err, scanSegment)
+	return queryAll(ctx, t.read, scanSegment, unindexedSegments, limit)
 }
 
 // Index implements cloudtrail.Store. Another node may have indexed some of the segments.

@@ -130,8 +130,7 @@ func scanFile(row scanner) (*cloudtrail.File, error) {
 
 // Planned implements cloudtrail.Store.
 func (t Trail) Planned(ctx context.Context) ([]*cloudtrail.File, error) {
-	rows, err := t.read.QueryContext(ctx, selectFile+`WHERE written = 0 ORDER BY seq`)
-	return collect(rows, err, scanFile)
+	return queryAll(ctx, t.read, scanFile, selectFile+`WHERE written = 0 ORDER BY seq`)
 }
 
 // Contents implements cloudtrail.Store.
@@ -152,8 +151,7 @@ func (t Trail) Contents(ctx context.Context, f *cloudtrail.File, yield func(*clo
 
 // Listed implements cloudtrail.Store.
 func (t Trail) Listed(ctx context.Context, digest *cloudtrail.File) ([]*cloudtrail.File, error) {
-	rows, err := t.read.QueryContext(ctx, selectFile+`WHERE kind = 'log' AND digest = ? ORDER BY seq`, digest.Seq)
-	return collect(rows, err, scanFile)
+	return queryAll(ctx, t.read, scanFile, selectFile+`WHERE kind = 'log' AND digest = ? ORDER BY seq`, digest.Seq)
 }
 
 // LastDigest implements cloudtrail.Store.
@@ -207,8 +205,7 @@ const trailAccounts = `WITH RECURSIVE found (account) AS (
 
 // Accounts implements cloudtrail.Store.
 func (t Trail) Accounts(ctx context.Context) ([]string, error) {
-	rows, err := t.read.QueryContext(ctx, trailAccounts)
-	return collect(rows, err, scanValue[string])
+	return queryAll(ctx, t.read, scanValue[string], trailAccounts)
 }
 
 // filePage is the number of files that are read at once.
@@ -217,8 +214,7 @@ const filePage = 1000
 // Files implements cloudtrail.Store. It reads pages, because there can be many files, and the time of each query is limited.
 func (t Trail) Files(ctx context.Context, after int64, yield func(*cloudtrail.File) error) error {
 	for {
-		rows, err := t.read.QueryContext(ctx, selectFile+`WHERE seq > ? ORDER BY seq LIMIT ?`, after, filePage)
-		page, err := collect(rows, err, scanFile)
+		page, err := queryAll(ctx, t.read, scanFile, selectFile+`WHERE seq > ? ORDER BY seq LIMIT ?`, after, filePage)
 		if err != nil {
 			return err
 		}

@@ -36,13 +36,11 @@ func (t Trail) Small(ctx context.Context, before time.Time) ([]*cloudtrail.Segme
 	if err != nil {
 		return nil, err
 	}
-	rows, err := t.read.QueryContext(ctx, smallSegments, file, account, region, millis(before), mergeAtOnce)
-	small, err := collect(rows, err, scanSegment)
+	small, err := queryAll(ctx, t.read, scanSegment, smallSegments, file, account, region, millis(before), mergeAtOnce)
 	if err != nil || len(small) == 0 {
 		return nil, err
 	}
-	rows, err = t.read.QueryContext(ctx, successors, file, account, region, small[0].Seq, len(small))
-	all, err := collect(rows, err, scanValue[int64])
+	all, err := queryAll(ctx, t.read, scanValue[int64], successors, file, account, region, small[0].Seq, len(small))
 	n := 0 // of those without another between them, so that the file's records keep their order
 	for n < min(len(all), len(small)) && all[n] == small[n].Seq {
 		n++

@@ -44,6 +44,5 @@ const uncountedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s WH
 
 // Uncounted implements cloudtrail.Store.
 func (t Trail) Uncounted(ctx context.Context, limit int) ([]*cloudtrail.Segment, error) {
-	rows, err := t.read.QueryContext(ctx, uncountedSegments, limit)
-	return collect(rows, err, scanSegment)
+	return queryAll(ctx, t.read, scanSegment, uncountedSegments, limit)
 }

@@ -70,8 +70,7 @@ func (s *snapshot) limited() (end func()) {
 
 func (s *snapshot) segments(query string, args ...any) ([]*cloudtrail.Segment, error) {
 	defer s.limited()()
-	rows, err := s.transaction.QueryContext(s.ctx, query, args...)
-	return collect(rows, err, scanFound)
+	return queryAll(s.ctx, s.transaction, scanFound, query, args...)
 }
 
 func scanFound(row scanner) (*cloudtrail.Segment, error) {
