@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"encoding"
 	"errors"
 	"net/netip"
 
@@ -107,13 +108,13 @@ func (r networkReader) Interfaces(ctx context.Context, scope arn.Scope, subnetID
 
 func scanVPC(row scanner) (*network.VPC, error) {
 	var v network.VPC
-	err := row.Scan(&v.Scope.Account, &v.Scope.Region, &v.ID, &v.Version, (*prefix)(&v.CIDR), &v.Default, asJSON(&v.DNS), asJSON(&v.Tags))
+	err := row.Scan(&v.Scope.Account, &v.Scope.Region, &v.ID, &v.Version, asText{&v.CIDR}, &v.Default, asJSON(&v.DNS), asJSON(&v.Tags))
 	return &v, err
 }
 
 func scanSubnet(row scanner) (*network.Subnet, error) {
 	var s network.Subnet
-	err := row.Scan(&s.Scope.Account, &s.Scope.Region, &s.ID, &s.Version, &s.VpcID, &s.Zone, (*prefix)(&s.CIDR), &s.Default,
+	err := row.Scan(&s.Scope.Account, &s.Scope.Region, &s.ID, &s.Version, &s.VpcID, &s.Zone, asText{&s.CIDR}, &s.Default,
 		asJSON(&s.Options), &s.ACL, &s.Association, asJSON(&s.Tags))
 	return &s, err
 }
@@ -133,7 +134,7 @@ func scanGroup(row scanner) (*network.Group, error) {
 
 func scanInterface(row scanner) (*network.Interface, error) {
 	var i network.Interface
-	err := row.Scan(&i.Scope.Account, &i.Scope.Region, &i.ID, &i.Version, &i.VpcID, &i.SubnetID, &i.Zone, (*address)(&i.Address), &i.MAC,
+	err := row.Scan(&i.Scope.Account, &i.Scope.Region, &i.ID, &i.Version, &i.VpcID, &i.SubnetID, &i.Zone, asText{&i.Address}, &i.MAC,
 		asJSON(&i.Groups), &i.Description, &i.Requester, &i.SourceDestCheck, &i.ClientToken, asMillis(&i.Created), asJSON(&i.Tags))
 	return &i, err
 }
@@ -245,26 +246,14 @@ func (t networkTx) DeleteInterface(scope arn.Scope, id string) error {
 	return t.modify(`DELETE FROM network_interface`+byID, scope.Account, scope.Region, id)
 }
 
-// prefix and address are stored as text.
-type (
-	prefix  netip.Prefix
-	address netip.Addr
-)
+// asText reads a text column into an address or a block of addresses.
+type asText struct{ into encoding.TextUnmarshaler }
 
 // Scan implements sql.Scanner.
-func (p *prefix) Scan(v any) error {
+func (c asText) Scan(v any) error {
 	text, err := textOf(v)
 	if err != nil {
 		return err
 	}
-	return (*netip.Prefix)(p).UnmarshalText(text)
-}
-
-// Scan implements sql.Scanner.
-func (a *address) Scan(v any) error {
-	text, err := textOf(v)
-	if err != nil {
-		return err
-	}
-	return (*netip.Addr)(a).UnmarshalText(text)
+	return c.into.UnmarshalText(text)
 }
