@@ -141,9 +141,7 @@ var aclKind = kind[associatedACL]{
 		},
 		"entry.cidr": func(a associatedACL) []string { return a.entries(func(e Entry) string { return e.CIDR.String() }) },
 	},
-	missing: func(id string) error {
-		return fault.New("InvalidNetworkAclID.NotFound", "The networkAcl ID '%s' does not exist", id)
-	},
+	missing: unknownID("InvalidNetworkAclID.NotFound", "networkAcl"),
 }
 
 func (e Entry) action() string {

@@ -152,6 +152,11 @@ func list[T any](items []T) []T {
 	return items
 }
 
+// unknownID makes EC2's usual error for an ID that no resource of a kind has.
+func unknownID(code, what string) func(id string) error {
+	return func(id string) error { return fault.New(code, "The %s ID '%s' does not exist", what, id) }
+}
+
 // asNotFound replaces the store's error for a missing record by EC2's error for this kind of resource.
 func (k kind[T]) asNotFound(one T, err error, id string) (T, error) {
 	if isMissing(err) {

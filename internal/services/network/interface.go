@@ -90,9 +90,7 @@ var interfaceKind = kind[*Interface]{
 		"attachment.instance-id":           func(*Interface) []string { return nil },
 		"attachment.delete-on-termination": func(i *Interface) []string { return i.attached("true") },
 	},
-	missing: func(id string) error {
-		return fault.New("InvalidNetworkInterfaceID.NotFound", "The networkInterface ID '%s' does not exist", id)
-	},
+	missing: unknownID("InvalidNetworkInterfaceID.NotFound", "networkInterface"),
 }
 
 // status returns "in-use" for interfaces of services: they are always attached.

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"keyward/internal/api/operation"
-	"keyward/internal/base/fault"
 )
 
 // Route tables, endpoints and gateways are read-only. Every VPC has a main route table with only the local route.
@@ -59,9 +58,7 @@ var routeTableKind = kind[routeTableItem]{
 
 		"association.route-table-association-id": func(t routeTableItem) []string { return []string{t.Associations[0].ID} },
 	},
-	missing: func(id string) error {
-		return fault.New("InvalidRouteTableID.NotFound", "The routeTable ID '%s' does not exist", id)
-	},
+	missing: unknownID("InvalidRouteTableID.NotFound", "routeTable"),
 }
 
 // mainTable returns a VPC's main route table.
@@ -103,7 +100,7 @@ func noSuch(ids []string, code, what string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	return fault.New(code, "The %s ID '%s' does not exist", what, ids[0])
+	return unknownID(code, what)(ids[0])
 }
 
 type describeEndpointsInput struct {

@@ -66,9 +66,7 @@ var ruleKind = kind[groupRule]{
 		"group-id":               func(r groupRule) []string { return []string{r.Group.ID} },
 		"security-group-rule-id": func(r groupRule) []string { return []string{r.Rule.ID} },
 	},
-	missing: func(id string) error {
-		return fault.New("InvalidSecurityGroupRuleId.NotFound", "The security group rule ID '%s' does not exist", id)
-	},
+	missing: unknownID("InvalidSecurityGroupRuleId.NotFound", "security group rule"),
 }
 
 func (r groupRule) item() ruleItem {

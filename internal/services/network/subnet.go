@@ -74,9 +74,7 @@ var subnetKind = kind[countedSubnet]{
 		"state":                      func(countedSubnet) []string { return []string{"available"} },
 		"subnet-arn":                 func(c countedSubnet) []string { return []string{c.Scope.Subnet(c.ID)} },
 	},
-	missing: func(id string) error {
-		return fault.New("InvalidSubnetID.NotFound", "The subnet ID '%s' does not exist", id)
-	},
+	missing: unknownID("InvalidSubnetID.NotFound", "subnet"),
 }
 
 func (s api) describeSubnets(ctx context.Context, call *operation.Call, in *describeSubnetsInput) (*describeSubnetsOutput, error) {

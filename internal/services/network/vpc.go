@@ -58,9 +58,7 @@ var vpcKind = kind[*VPC]{
 		"cidr-block-association.cidr-block": func(v *VPC) []string { return []string{v.CIDR.String()} },
 		"dhcp-options-id":                   func(*VPC) []string { return []string{"default"} },
 	},
-	missing: func(id string) error {
-		return fault.New("InvalidVpcID.NotFound", "The vpc ID '%s' does not exist", id)
-	},
+	missing: unknownID("InvalidVpcID.NotFound", "vpc"),
 }
 
 func (s api) describeVpcs(ctx context.Context, call *operation.Call, in *describeVpcsInput) (*describeVpcsOutput, error) {
