@@ -151,14 +151,18 @@ func (r groupRef) find(ctx context.Context, from Reader, scope arn.Scope) (*Grou
 		return nil, missing("groupId")
 	}
 	if r.id != "" {
-		g, err := from.Group(ctx, scope, r.id)
-		return groupKind.asNotFound(g, err, r.id)
+		return readGroup(ctx, from, scope, r.id)
 	}
 	all, err := from.Groups(ctx, scope)
 	if err != nil {
 		return nil, err
 	}
 	return byName(ctx, from, scope, all, r.name)
+}
+
+func readGroup(ctx context.Context, r Reader, scope arn.Scope, id string) (*Group, error) {
+	g, err := r.Group(ctx, scope, id)
+	return groupKind.asNotFound(g, err, id)
 }
 
 type createGroupInput struct {

@@ -358,10 +358,15 @@ func (s api) modifyInterface(ctx context.Context, call *operation.Call, in *modi
 	})
 }
 
+func readInterface(ctx context.Context, r Reader, scope arn.Scope, id string) (*Interface, error) {
+	i, err := r.Interface(ctx, scope, id)
+	return interfaceKind.asNotFound(i, err, id)
+}
+
 // usersInterface returns an interface unless a service owns it, in which case users may not change it.
 func usersInterface(ctx context.Context, tx Tx, scope arn.Scope, id string) (*Interface, error) {
-	i, err := tx.Interface(ctx, scope, id)
-	if i, err = interfaceKind.asNotFound(i, err, id); err != nil {
+	i, err := readInterface(ctx, tx, scope, id)
+	if err != nil {
 		return nil, err
 	}
 	if i.Requester != "" {

@@ -234,8 +234,8 @@ func (g *Group) checkPeer(ctx context.Context, tx Tx, peer string) error {
 	if peer == "" || peer == g.ID {
 		return nil
 	}
-	other, err := tx.Group(ctx, g.Scope, peer)
-	if other, err = groupKind.asNotFound(other, err, peer); err != nil {
+	other, err := readGroup(ctx, tx, g.Scope, peer)
+	if err != nil {
 		return err
 	}
 	if other.VpcID != g.VpcID {

@@ -71,44 +71,28 @@ type tagged struct {
 	save func() error
 }
 
+// A tagFinder finds the tags of a resource.
+type tagFinder func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error)
+
 // taggable looks up a resource by its ID. The map's keys are the prefixes of IDs.
-var taggable = map[string]func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error){
-	"vpc": func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
-		v, err := readVPC(ctx, tx, scope, id)
+var taggable = map[string]tagFinder{
+	"vpc":    inRecord(readVPC, Tx.UpdateVPC, func(v *VPC) *[]Tag { return &v.Tags }),
+	"subnet": inRecord(readSubnet, Tx.UpdateSubnet, func(s *Subnet) *[]Tag { return &s.Tags }),
+	"sg":     inRecord(readGroup, Tx.UpdateGroup, func(g *Group) *[]Tag { return &g.Tags }),
+	"sgr":    taggedRule,
+	"acl":    inRecord(readACL, Tx.UpdateACL, func(a *ACL) *[]Tag { return &a.Tags }),
+	"eni":    inRecord(readInterface, Tx.UpdateInterface, func(i *Interface) *[]Tag { return &i.Tags }),
+}
+
+// inRecord finds the tags of resources that have a record of their own.
+func inRecord[T any](read func(context.Context, Reader, arn.Scope, string) (T, error), update func(Tx, T) error, tags func(T) *[]Tag) tagFinder {
+	return func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
+		record, err := read(ctx, tx, scope, id)
 		if err != nil {
 			return tagged{}, err
 		}
-		return tagged{&v.Tags, func() error { return tx.UpdateVPC(v) }}, nil
-	},
-	"subnet": func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
-		s, err := readSubnet(ctx, tx, scope, id)
-		if err != nil {
-			return tagged{}, err
-		}
-		return tagged{&s.Tags, func() error { return tx.UpdateSubnet(s) }}, nil
-	},
-	"sg": func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
-		g, err := groupRef{id: id}.find(ctx, tx, scope)
-		if err != nil {
-			return tagged{}, err
-		}
-		return tagged{&g.Tags, func() error { return tx.UpdateGroup(g) }}, nil
-	},
-	"sgr": taggedRule,
-	"acl": func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
-		a, err := readACL(ctx, tx, scope, id)
-		if err != nil {
-			return tagged{}, err
-		}
-		return tagged{&a.Tags, func() error { return tx.UpdateACL(a) }}, nil
-	},
-	"eni": func(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
-		i, err := tx.Interface(ctx, scope, id)
-		if i, err = interfaceKind.asNotFound(i, err, id); err != nil {
-			return tagged{}, err
-		}
-		return tagged{&i.Tags, func() error { return tx.UpdateInterface(i) }}, nil
-	},
+		return tagged{tags(record), func() error { return update(tx, record) }}, nil
+	}
 }
 
 func taggedRule(ctx context.Context, tx Tx, scope arn.Scope, id string) (tagged, error) {
