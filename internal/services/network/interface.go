@@ -284,10 +284,7 @@ func insertOnce(ctx context.Context, tx Tx, i *Interface, address string) error 
 	if i.Groups, err = groupsFor(ctx, tx, i.Scope, subnet.VpcID, i.Groups); err != nil {
 		return err
 	}
-	if err := place(ctx, tx, i, address); err != nil {
-		return err
-	}
-	return tx.InsertInterface(i)
+	return insertInterface(ctx, tx, i, address)
 }
 
 // groupsFor checks the requested groups of an interface. Without any, it returns the VPC's default group.

@@ -130,10 +130,7 @@ func (s *Service) AllocateInterface(ctx context.Context, scope arn.Scope, subnet
 		Description: description, Requester: requester, SourceDestCheck: true, Created: s.now(),
 	}
 	err = s.change(ctx, scope, nil, func(tx Tx) error {
-		if err := place(ctx, tx, i, address); err != nil {
-			return err
-		}
-		return tx.InsertInterface(i)
+		return insertInterface(ctx, tx, i, address)
 	})
 	if err != nil {
 		return "", "", err
@@ -141,8 +138,8 @@ func (s *Service) AllocateInterface(ctx context.Context, scope arn.Scope, subnet
 	return i.ID, i.Address.String(), nil
 }
 
-// place assigns the interface's address. tx must also insert the interface.
-func place(ctx context.Context, tx Tx, i *Interface, address string) error {
+// insertInterface assigns the interface's address, and inserts the interface.
+func insertInterface(ctx context.Context, tx Tx, i *Interface, address string) error {
 	subnet, err := tx.Subnet(ctx, i.Scope, i.SubnetID)
 	if err != nil {
 		return fmt.Errorf("subnet %s: %w", i.SubnetID, err)
@@ -162,7 +159,10 @@ func place(ctx context.Context, tx Tx, i *Interface, address string) error {
 	}
 	i.VpcID, i.Zone = subnet.VpcID, subnet.Zone
 	i.Address, err = pick(subnet, address, taken)
-	return err
+	if err != nil {
+		return err
+	}
+	return tx.InsertInterface(i)
 }
 
 // newMAC returns a random, locally administered address, as EC2's are.

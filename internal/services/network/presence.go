@@ -103,10 +103,7 @@ func (s *Service) joinSubnets(ctx context.Context, tx Tx, p Presence, own *Group
 			Scope: p.Scope, ID: newID("eni"), SubnetID: id, MAC: newMAC(), Groups: groups, Description: p.Description,
 			Requester: p.Requester, SourceDestCheck: true, Created: s.now(),
 		}
-		if err := place(ctx, tx, i, ""); err != nil {
-			return err
-		}
-		if err := tx.InsertInterface(i); err != nil {
+		if err := insertInterface(ctx, tx, i, ""); err != nil {
 			return err
 		}
 	}
