@@ -35,13 +35,9 @@ type vpcItem struct {
 }
 
 type cidrAssociation struct {
-	CIDR  string    `xml:"cidrBlock"`
-	ID    string    `xml:"associationId"`
-	State cidrState `xml:"cidrBlockState"`
-}
-
-type cidrState struct {
-	State string `xml:"state"`
+	CIDR  string           `xml:"cidrBlock"`
+	ID    string           `xml:"associationId"`
+	State associationState `xml:"cidrBlockState"`
 }
 
 var vpcKind = kind[*VPC]{
@@ -73,7 +69,7 @@ func (s api) describeVpcs(ctx context.Context, call *operation.Call, in *describ
 func (v *VPC) item() vpcItem {
 	return vpcItem{
 		VpcID: v.ID, State: "available", CIDR: v.CIDR.String(),
-		CIDRAssociations:     []cidrAssociation{{v.CIDR.String(), derived("vpc-cidr-assoc", v.ID), cidrState{"associated"}}},
+		CIDRAssociations:     []cidrAssociation{{v.CIDR.String(), derived("vpc-cidr-assoc", v.ID), associationState{"associated"}}},
 		IPv6CIDRAssociations: []cidrAssociation{},
 		DHCPOptionsID:        "default", InstanceTenancy: "default", IsDefault: v.Default, OwnerID: v.Scope.Account,
 		Tags: list(v.Tags),
