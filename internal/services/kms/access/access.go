@@ -82,6 +82,15 @@ func (s *Service) Key(ctx context.Context, call *operation.Call, q Request, name
 	return t.Key, s.Admit(ctx, call, &q, &t)
 }
 
+// UsableKey is like Key, and also checks that the key's state allows the operation.
+func (s *Service) UsableKey(ctx context.Context, call *operation.Call, q Request, name string) (*keys.Snapshot, error) {
+	k, err := s.Key(ctx, call, q, name)
+	if err != nil {
+		return nil, err
+	}
+	return k, s.Records.CheckState(q.Operation, k.Key)
+}
+
 // Admit authorizes access to a key that was already found.
 func (s *Service) Admit(ctx context.Context, call *operation.Call, q *Request, t *Target) error {
 	own := t.Account == call.Scope.Account

@@ -33,11 +33,8 @@ func (s *Service) CreateGrant(ctx context.Context, call *operation.Call, in *kms
 	if err != nil {
 		return nil, err
 	}
-	k, err := s.Key(ctx, call, grantAccess(in, g), *in.KeyId)
+	k, err := s.UsableKey(ctx, call, grantAccess(in, g), *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("CreateGrant", k.Key); err != nil {
 		return nil, err
 	}
 	if err := checkGrantKey(k.Key, g); err != nil {

@@ -29,11 +29,8 @@ func (s *Service) ListGrants(ctx context.Context, call *operation.Call, in *kms.
 	if in.GrantId != nil && !isGrantID(*in.GrantId) {
 		return nil, errGrantID
 	}
-	k, err := s.Key(ctx, call, ToGrants("ListGrants"), *in.KeyId)
+	k, err := s.UsableKey(ctx, call, ToGrants("ListGrants"), *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("ListGrants", k.Key); err != nil {
 		return nil, err
 	}
 	f := keys.GrantFilter{ID: aws.ToString(in.GrantId)}

@@ -13,11 +13,8 @@ import (
 )
 
 func (s *Service) GetKeyLastUsage(ctx context.Context, call *operation.Call, in *kms.GetKeyLastUsageInput) (*kms.GetKeyLastUsageOutput, error) {
-	k, err := s.Access.Key(ctx, call, access.To("GetKeyLastUsage"), *in.KeyId)
+	k, err := s.Access.UsableKey(ctx, call, access.To("GetKeyLastUsage"), *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("GetKeyLastUsage", k.Key); err != nil {
 		return nil, err
 	}
 	last, started, err := s.Store.LastUse(ctx, k.Scope, k.ID)

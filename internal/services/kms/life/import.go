@@ -30,14 +30,11 @@ const importTime = 24 * time.Hour
 func (s *Service) GetParametersForImport(
 	ctx context.Context, call *operation.Call, in *kms.GetParametersForImportInput,
 ) (*kms.GetParametersForImportOutput, error) {
-	k, err := s.Access.Key(ctx, call, access.Request{Operation: "GetParametersForImport", Conditions: []access.Condition{
+	k, err := s.Access.UsableKey(ctx, call, access.Request{Operation: "GetParametersForImport", Conditions: []access.Condition{
 		{Key: "kms:wrappingalgorithm", Values: []string{string(in.WrappingAlgorithm)}},
 		{Key: "kms:wrappingkeyspec", Values: []string{string(in.WrappingKeySpec)}},
 	}}, *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("GetParametersForImport", k.Key); err != nil {
 		return nil, err
 	}
 	if err := material.CheckWrapping(in.WrappingAlgorithm, in.WrappingKeySpec, k.Spec); err != nil {
@@ -64,11 +61,8 @@ func (s *Service) ImportKeyMaterial(
 	if err := checkImport(s.Now(), in); err != nil {
 		return nil, err
 	}
-	k, err := s.Access.Key(ctx, call, access.Request{Operation: "ImportKeyMaterial", Conditions: sent}, *in.KeyId)
+	k, err := s.Access.UsableKey(ctx, call, access.Request{Operation: "ImportKeyMaterial", Conditions: sent}, *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("ImportKeyMaterial", k.Key); err != nil {
 		return nil, err
 	}
 	if err := onlySymmetric(k.Key, in); err != nil {

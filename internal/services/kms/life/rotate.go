@@ -84,11 +84,8 @@ func checkRotatable(k *keys.Key) error {
 
 // rotatableKey returns the key for an operation on rotations. It must be a symmetric encryption key and not a replica.
 func (s *Service) rotatableKey(ctx context.Context, call *operation.Call, q access.Request, name string) (*keys.Snapshot, error) {
-	k, err := s.Access.Key(ctx, call, q, name)
+	k, err := s.Access.UsableKey(ctx, call, q, name)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState(q.Operation, k.Key); err != nil {
 		return nil, err
 	}
 	if err := checkRotatable(k.Key); err != nil {
@@ -100,11 +97,8 @@ func (s *Service) rotatableKey(ctx context.Context, call *operation.Call, q acce
 func (s *Service) GetKeyRotationStatus(
 	ctx context.Context, call *operation.Call, in *kms.GetKeyRotationStatusInput,
 ) (*kms.GetKeyRotationStatusOutput, error) {
-	k, err := s.Access.Key(ctx, call, access.To("GetKeyRotationStatus"), *in.KeyId)
+	k, err := s.Access.UsableKey(ctx, call, access.To("GetKeyRotationStatus"), *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("GetKeyRotationStatus", k.Key); err != nil {
 		return nil, err
 	}
 	out := &kms.GetKeyRotationStatusOutput{KeyId: &k.ARN}
@@ -271,11 +265,8 @@ func (s *Service) ListKeyRotations(
 	ctx context.Context, call *operation.Call, in *kms.ListKeyRotationsInput,
 ) (*kms.ListKeyRotationsOutput, error) {
 	size := paging.Size(in.Limit, 100)
-	k, err := s.Access.Key(ctx, call, access.To("ListKeyRotations"), *in.KeyId)
+	k, err := s.Access.UsableKey(ctx, call, access.To("ListKeyRotations"), *in.KeyId)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.Records.CheckState("ListKeyRotations", k.Key); err != nil {
 		return nil, err
 	}
 	if k.Spec != types.KeySpecSymmetricDefault { // such keys never rotate
