@@ -33,7 +33,10 @@ func (s *Service) TagResource(ctx context.Context, call *operation.Call, in *kms
 	}
 	_, err := s.Access.ChangeKey(ctx, call, access.To("TagResource", TagConditions(in.Tags)...), *in.KeyId, func(k *keys.Key, _ *audit.Members) error {
 		k.Tags = mergeTags(k.Tags, in.Tags)
-		return checkTagCount(len(k.Tags), s.TagsPerKey)
+		if len(k.Tags) > s.TagsPerKey {
+			return exception.LimitExceeded("A KMS key can have at most %d tags.", s.TagsPerKey)
+		}
+		return nil
 	})
 	return nil, err
 }
@@ -103,13 +106,6 @@ func CheckTags(tags []types.Tag, limit int) error {
 		if err := CheckTagCharacters(key, aws.ToString(t.TagValue)); err != nil {
 			return fault.New("TagException", "Invalid tag").Because(err)
 		}
-	}
-	return nil
-}
-
-func checkTagCount(n, limit int) error {
-	if n > limit {
-		return exception.LimitExceeded("A KMS key can have at most %d tags.", limit)
 	}
 	return nil
 }

@@ -73,23 +73,14 @@ func (s *Service) schedule(ctx context.Context, call *operation.Call, q access.R
 	return nil, err
 }
 
-// checkRotatable rejects all keys except symmetric encryption keys, without a message as in AWS. The table of key
-// states rejects keys by origin.
-func checkRotatable(k *keys.Key) error {
-	if k.Spec != types.KeySpecSymmetricDefault {
-		return exception.Unsupported("")
-	}
-	return nil
-}
-
 // rotatableKey returns the key for an operation on rotations. It must be a symmetric encryption key and not a replica.
 func (s *Service) rotatableKey(ctx context.Context, call *operation.Call, q access.Request, name string) (*keys.Snapshot, error) {
 	k, err := s.Access.UsableKey(ctx, call, q, name)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkRotatable(k.Key); err != nil {
-		return nil, err
+	if k.Spec != types.KeySpecSymmetricDefault { // the table of key states rejects keys by origin
+		return nil, exception.Unsupported("") // AWS sends no message
 	}
 	return k, onlyPrimary(q.Operation, k.Key)
 }
