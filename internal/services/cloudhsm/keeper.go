@@ -130,15 +130,12 @@ func (k *keeper) loop(ctx context.Context) {
 		case err != nil && ctx.Err() == nil:
 			k.log.Error("updating the cluster failed", "error", err)
 		}
-		timer := time.NewTimer(tick)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		case <-k.signal:
-		case <-timer.C:
+		case <-time.After(tick):
 		}
-		timer.Stop()
 	}
 }
 

@@ -2,6 +2,7 @@ package cloudtrail
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -169,21 +170,7 @@ type position struct {
 
 // newer compares positions, newest first.
 func newer(a, b position) int {
-	switch {
-	case a.ms != b.ms:
-		return sign(b.ms - a.ms)
-	case a.segment != b.segment:
-		return sign(b.segment - a.segment)
-	default:
-		return b.index - a.index
-	}
-}
-
-func sign(d int64) int {
-	if d < 0 {
-		return -1
-	}
-	return 1
+	return cmp.Or(cmp.Compare(b.ms, a.ms), cmp.Compare(b.segment, a.segment), cmp.Compare(b.index, a.index))
 }
 
 // hit is a matching record.

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"keyward/internal/base/arn"
 )
 
@@ -96,7 +98,7 @@ func (v *verifier) upload(ctx context.Context, c *chained, to Objects) (files in
 			continue
 		}
 		err := put(l.Object, l.FileHash, nil)
-		removed := errors.Is(err, fs.ErrNotExist) && !v.paths[deref(c.file.PreviousObject)] // RemoveEarly can end among the oldest digest's files
+		removed := errors.Is(err, fs.ErrNotExist) && !v.paths[aws.ToString(c.file.PreviousObject)] // RemoveEarly can end among the oldest digest's files
 		if err != nil && !removed {
 			return files, err
 		}

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"keyward/internal/base/arn"
 )
 
@@ -308,13 +310,13 @@ func (v *verifier) verifySignature(c *chained) {
 
 // hasHashesOf reports whether c has the hashes and the signature of the digest before it.
 func (c *chained) hasHashesOf(previous *chained) bool {
-	return deref(c.file.PreviousHashValue) == previous.hash && deref(c.file.PreviousFileHash) == previous.compressed &&
-		deref(c.file.PreviousSignature) == previous.meta.Signature
+	return aws.ToString(c.file.PreviousHashValue) == previous.hash && aws.ToString(c.file.PreviousFileHash) == previous.compressed &&
+		aws.ToString(c.file.PreviousSignature) == previous.meta.Signature
 }
 
 // verifyLink checks that c refers to previous, the digest before it.
 func (v *verifier) verifyLink(c, previous *chained) {
-	named := deref(c.file.PreviousObject)
+	named := aws.ToString(c.file.PreviousObject)
 	found := previous != nil && previous.path == named
 	switch {
 	case named == "" && previous != nil:
@@ -326,13 +328,6 @@ func (v *verifier) verifyLink(c, previous *chained) {
 	case previous != nil && previous.file != nil && !c.hasHashesOf(previous):
 		v.addFinding(previous.path, "changed: %s holds another hash or signature of it", c.path)
 	}
-}
-
-func deref(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }
 
 func (v *verifier) verifyLogs(c *chained) {

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -150,10 +151,8 @@ func (m *Manager) create(tx Tx, fresh *Record, cluster *clusterInfo) (*Record, e
 
 // checkNew checks the name and the cluster. AWS does not document the order of these exceptions.
 func checkNew(stores []*Record, fresh *Record, cluster *clusterInfo) error {
-	for _, other := range stores {
-		if other.Name == fresh.Name {
-			return errNameInUse
-		}
+	if slices.ContainsFunc(stores, func(other *Record) bool { return other.Name == fresh.Name }) {
+		return errNameInUse
 	}
 	if cluster.missing {
 		return errClusterNotFound

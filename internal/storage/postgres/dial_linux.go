@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"strings"
@@ -24,10 +25,7 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 			failed := c.Control(func(fd uintptr) {
 				err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(unacknowledgedTime/time.Millisecond))
 			})
-			if failed != nil {
-				return failed
-			}
-			return err
+			return cmp.Or(failed, err)
 		},
 	}
 	return d.DialContext(ctx, network, address)

@@ -97,13 +97,9 @@ func lockLease(ctx context.Context, c *stdlib.Conn) error {
 	if !needed {
 		return nil
 	}
-	valid, err := c.ExecContext(ctx, `SELECT 1 FROM lease WHERE name = $1 AND token = $2 FOR SHARE`,
-		[]driver.NamedValue{{Ordinal: 1, Value: l.Name}, {Ordinal: 2, Value: l.Token}})
-	if err != nil {
-		return err
-	}
-	n, err := valid.RowsAffected()
-	if err == nil && n == 0 {
+	valid, err := changesRow(c.ExecContext(ctx, `SELECT 1 FROM lease WHERE name = $1 AND token = $2 FOR SHARE`,
+		[]driver.NamedValue{{Ordinal: 1, Value: l.Name}, {Ordinal: 2, Value: l.Token}}))
+	if err == nil && !valid {
 		err = fmt.Errorf("%s: %w", l.Name, lease.ErrLost)
 	}
 	return err

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"keyward/internal/storage/events"
 	"keyward/internal/storage/salvage"
 )
@@ -56,9 +54,8 @@ func (s Source) RepairEvents(ctx context.Context, record func(salvage.Damage) ([
 
 // reindex builds a table's indexes again. It tolerates the damage that a survey finds.
 func reindex(ctx context.Context, tx *sql.Tx, table string) error {
-	const uniqueViolation = "23505"
 	_, err := tx.ExecContext(ctx, `SAVEPOINT survey; REINDEX TABLE `+table)
-	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && answer.Code == uniqueViolation {
+	if sqlState(err) == uniqueViolation {
 		_, err = tx.ExecContext(ctx, `ROLLBACK TO survey`)
 		return err
 	}
@@ -157,8 +154,7 @@ func (s surveyed) Between(ctx context.Context, table, condition string, first, l
 
 // Tolerate accepts internal errors, among them damaged data, and errors of the server's files.
 func (s surveyed) Tolerate(ctx context.Context, err error) error {
-	answer, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || !slices.Contains([]string{"XX000", "XX001", "XX002", "58030", "58P01"}, answer.Code) {
+	if !slices.Contains([]string{"XX000", "XX001", "XX002", "58030", "58P01"}, sqlState(err)) {
 		return err
 	}
 	_, err = s.tx.ExecContext(ctx, `ROLLBACK TO survey`)

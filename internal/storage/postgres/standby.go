@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +44,5 @@ func requireStandby(server *pgconn.PgConn, err error) error {
 		return err
 	}
 	delete(server.CustomData(), waitCancelled)
-	if err == nil {
-		err = errNoStandby
-	}
-	return err
+	return cmp.Or(err, errNoStandby)
 }

@@ -64,13 +64,6 @@ func To(operation string, request ...Condition) Request {
 	return Request{Operation: operation, Conditions: request}
 }
 
-func (q *Request) iam() string {
-	if q.Action != "" {
-		return q.Action
-	}
-	return q.Operation
-}
-
 // Key returns the key that the caller named if the caller may perform the operation. It adds the key to the call's
 // event. Keys of other accounts are added only if access is allowed: the caller's trail must not reveal which keys
 // exist in other accounts.

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -82,7 +83,7 @@ func (c *keyContext) addKeyPolicy() (err error) {
 
 // newKeyContext returns a request for t that only the principal's own policies could allow.
 func (s *Service) newKeyContext(ctx context.Context, call *operation.Call, q *Request, t *Target) *keyContext {
-	p, action := principal(call), q.iam()
+	p, action := principal(call), cmp.Or(q.Action, q.Operation)
 	c := &keyContext{service: s, ctx: ctx, call: call, access: *q, target: *t}
 	c.request = policy.Request{
 		Principal: p, Action: fullName(action), Resource: t.ARN, Account: t.Account, AcrossAccounts: acrossAccounts[action],
