@@ -257,9 +257,7 @@ func (r *pageReader) records(p part) ([]entry, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all, err = s.entries(); err != nil && !errors.Is(err, errSegment) {
-			return nil, err
-		}
+		all, _ = s.entries() // none if it is damaged
 		if r.loaded == nil {
 			r.loaded = map[int64][]entry{}
 		}

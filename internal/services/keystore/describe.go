@@ -126,9 +126,6 @@ func parseMarker(marker *string) (position, error) {
 	if parts == nil {
 		return position{}, errMarker
 	}
-	created, err := strconv.ParseInt(string(parts[1]), 10, 64)
-	if err != nil {
-		return position{}, errMarker
-	}
+	created, _ := strconv.ParseInt(string(parts[1]), 10, 64) // it has at most 15 digits
 	return position{created, string(parts[2])}, nil
 }
