@@ -110,7 +110,10 @@ func (h *HSMs) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.Rul
 	}
 	if h.Own {
 		var listed struct{ Quorums []diagnosis.KeyQuorum }
-		_ = h.ask(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers") // it fails with an HSM of 0.5.0
+		err := h.ask(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers")
+		if err != nil && !strings.Contains(err.Error(), "earlier version") { // during an upgrade, the other rules are still useful
+			return rules, err
+		}
 		rules.Keys = slices.DeleteFunc(listed.Quorums, func(q diagnosis.KeyQuorum) bool { return q.Key == "" })
 	}
 	if aws.ToString(c.HsmType) == "hsm1.medium" { // it has no mTLS

@@ -42,10 +42,14 @@ func (s *search) group(all []record, nameOf func(*record) string) map[string][]d
 	groups := map[string][]diagnosis.Event{}
 	for _, r := range all {
 		name := nameOf(&r)
-		fits := groups[name] != nil || len(groups) < failingKeys
-		if name != "" && fits && r.FailedLately(s.now) {
-			groups[name] = append(groups[name], r.exact())
+		if name == "" || !r.FailedLately(s.now) {
+			continue
 		}
+		if groups[name] == nil && len(groups) == failingKeys {
+			s.miss("older failed calls with further access keys or aliases")
+			break
+		}
+		groups[name] = append(groups[name], r.exact())
 	}
 	return groups
 }
