@@ -215,41 +215,29 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 	p := h.processes
 	switch r.Method {
 	case methodRun:
-		return nil, with(r, func(spec cloudhsm.HsmSpec) error { p.Run(spec); return nil })
+		return with(r, func(spec cloudhsm.HsmSpec) (any, error) { p.Run(spec); return nil, nil })
 	case methodMake:
-		var in making
-		if err := json.Unmarshal(r.Body, &in); err != nil {
-			return nil, err
-		}
-		return p.Make(ctx, in.Spec, in.Create, in.Backup.record())
+		return with(r, func(in making) (any, error) { return p.Make(ctx, in.Spec, in.Create, in.Backup.record()) })
 	case methodHalt:
-		return nil, with(r, func(incarnation string) error { return p.Halt(ctx, r.HsmID, incarnation) })
+		return with(r, func(incarnation string) (any, error) { return nil, p.Halt(ctx, r.HsmID, incarnation) })
 	case methodDiscard:
 		return nil, p.Discard(ctx, r.HsmID)
 	case methodCertificates:
 		return p.Certificates(ctx, r.HsmID)
 	case methodInitialize:
-		return nil, with(r, func(in hsmproto.InitializeRequest) error { return p.Initialize(ctx, r.HsmID, in) })
+		return with(r, func(in hsmproto.InitializeRequest) (any, error) { return nil, p.Initialize(ctx, r.HsmID, in) })
 	case methodSetMembers:
-		return nil, with(r, func(in hsmproto.SetMembersRequest) error { return p.SetMembers(ctx, r.HsmID, in) })
+		return with(r, func(in hsmproto.SetMembersRequest) (any, error) { return nil, p.SetMembers(ctx, r.HsmID, in) })
 	case methodTakeOver:
-		return nil, with(r, func(in hsmproto.TakeOverRequest) error { return p.TakeOver(ctx, r.HsmID, in) })
+		return with(r, func(in hsmproto.TakeOverRequest) (any, error) { return nil, p.TakeOver(ctx, r.HsmID, in) })
 	case methodBackup:
-		var in contents
-		if err := json.Unmarshal(r.Body, &in); err != nil {
-			return nil, err
-		}
-		return p.Backup(ctx, r.HsmID, in.record())
+		return with(r, func(in contents) (any, error) { return p.Backup(ctx, r.HsmID, in.record()) })
 	case methodDigest:
 		return p.Digest(ctx, r.HsmID)
 	case methodRemains:
-		var purge bool
-		if err := json.Unmarshal(r.Body, &purge); err != nil {
-			return nil, err
-		}
-		return p.Remains(ctx, r.HsmID, purge)
+		return with(r, func(purge bool) (any, error) { return p.Remains(ctx, r.HsmID, purge) })
 	case methodInspect:
-		return nil, with(r, func(in contents) error { return p.Inspect(ctx, in.record()) })
+		return with(r, func(in contents) (any, error) { return nil, p.Inspect(ctx, in.record()) })
 	case methodStrays:
 		return p.Strays(ctx)
 	case methodDirectories:
@@ -257,17 +245,9 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 	case methodManifest:
 		return p.Manifest(ctx, r.HsmID)
 	case methodExportKeys:
-		var in exporting
-		if err := json.Unmarshal(r.Body, &in); err != nil {
-			return nil, err
-		}
-		return p.ExportKeys(ctx, r.HsmID, in.Backup.record(), in.Keys)
+		return with(r, func(in exporting) (any, error) { return p.ExportKeys(ctx, r.HsmID, in.Backup.record(), in.Keys) })
 	case methodAuditLog:
-		var from uint64
-		if err := json.Unmarshal(r.Body, &from); err != nil {
-			return nil, err
-		}
-		return p.AuditLog(ctx, r.HsmID, from)
+		return with(r, func(from uint64) (any, error) { return p.AuditLog(ctx, r.HsmID, from) })
 	case methodFollowClosing:
 		return nil, p.FollowClosing(ctx, r.HsmID)
 	case methodAcceptLoss:
@@ -278,10 +258,10 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 }
 
 // with decodes the body of a request for fn.
-func with[T any](r Request, fn func(T) error) error {
+func with[T any](r Request, fn func(T) (any, error)) (any, error) {
 	var in T
 	if err := json.Unmarshal(r.Body, &in); err != nil {
-		return err
+		return nil, err
 	}
 	return fn(in)
 }
