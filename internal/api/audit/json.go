@@ -106,12 +106,7 @@ func appendMap(buf []byte, v reflect.Value, end int) ([]byte, error) {
 		return buf, fmt.Errorf("a %s cannot be part of an event", v.Type())
 	}
 	keys := v.MapKeys()
-	slices.SortFunc(keys, func(a, b reflect.Value) int {
-		if a.String() < b.String() {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
 	buf = append(buf, '{')
 	for i, k := range keys {
 		if cutText(k.String(), end-len(buf)) != k.String() { // a cut key could equal another

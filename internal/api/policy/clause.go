@@ -1,6 +1,10 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // kms:ResourceAliases has an effect only in IAM policies, and only for keys with at most 50 aliases (AWS KMS Developer
 // Guide, "AWS KMS condition keys").
@@ -66,11 +70,11 @@ func (c *clause) holds(e *evaluation, effect Effect) bool {
 	values, present := e.lookup(c.kind, c.key)
 	switch {
 	case c.null:
-		return c.fitsAny(e, truth(len(values) == 0))
+		return c.fitsAny(e, strconv.FormatBool(len(values) == 0))
 	case c.key == resourceAliases && len(values) > maxAliases:
 		return effect == Deny
 	case c.quantifier == ForAllValues:
-		return allEmpty(values) || c.all(e, values)
+		return !slices.ContainsFunc(values, nonEmpty) || c.all(e, values)
 	case c.quantifier == ForAnyValue:
 		// IfExists makes no difference: without values, no value matches.
 		return c.any(e, values)
@@ -120,21 +124,4 @@ func (c *clause) fitsAny(e *evaluation, value string) bool {
 		}
 	}
 	return false
-}
-
-// allEmpty reports whether values has no non-empty value.
-func allEmpty(values []string) bool {
-	for _, v := range values {
-		if v != "" {
-			return false
-		}
-	}
-	return true
-}
-
-func truth(b bool) string {
-	if b {
-		return "true"
-	}
-	return "false"
 }

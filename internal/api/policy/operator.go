@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"encoding/base64"
 	"maps"
 	"net/netip"
@@ -105,19 +106,8 @@ func numeric(holds func(order int) bool) func(string) comparison {
 		}
 		return func(v string) bool {
 			n, ok := number(v)
-			return ok && holds(order(n, limit))
+			return ok && holds(cmp.Compare(n, limit))
 		}
-	}
-}
-
-func order(a, b float64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	default:
-		return 0
 	}
 }
 

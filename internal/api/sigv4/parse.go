@@ -1,6 +1,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"net/http"
@@ -41,7 +42,7 @@ func parseHeader(r *Request, header string) (*Signature, error) {
 			signature = value
 		}
 	}
-	s.dateSent = headerDate(r.Header)
+	s.dateSent = cmp.Or(first(r.Header, "X-Amz-Date"), first(r.Header, "Date"))
 	if text := missingParts(credential, signature, s); text != "" {
 		return nil, refuse(Incomplete, "%sAuthorization=%s", text, header)
 	}
@@ -69,13 +70,6 @@ func first(h http.Header, name string) string {
 		return v[0]
 	}
 	return ""
-}
-
-func headerDate(h http.Header) string {
-	if d := first(h, "X-Amz-Date"); d != "" {
-		return d
-	}
-	return first(h, "Date")
 }
 
 // presignParts are the required parameters of a presigned query. X-Amz-Expires is ignored: only S3 heeds it.

@@ -432,12 +432,7 @@ func panicked(p any) error {
 // maxText is CloudTrail's limit for the user agent and for error messages, in bytes.
 const maxText = 1024
 
-func truncate(s string, n int) string {
-	if len(s) > n {
-		return s[:n]
-	}
-	return s
-}
+func truncate(s string, n int) string { return s[:min(len(s), n)] }
 
 func sourceIP(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)

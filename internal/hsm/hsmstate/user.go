@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -92,15 +93,8 @@ func userResult(u *user) Result {
 // Users returns all users in order of creation, with the appliance user last. LockedOn holds HSM ids, or incarnation IDs
 // until FollowHsms replaces them.
 func (m *Machine) Users() []hsmproto.User {
-	sorted := make([]*user, 0, len(m.users))
-	for _, u := range m.users {
-		sorted = append(sorted, u)
-	}
-	slices.SortFunc(sorted, func(a, b *user) int {
-		if a.Role == hsmproto.RoleAppliance || b.Role == hsmproto.RoleAppliance {
-			return cmp.Compare(rank(a), rank(b))
-		}
-		return cmp.Compare(a.Created, b.Created)
+	sorted := slices.SortedFunc(maps.Values(m.users), func(a, b *user) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Created, b.Created))
 	})
 	list := make([]hsmproto.User, len(sorted))
 	for i, u := range sorted {

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -138,7 +139,7 @@ func compileMap(t reflect.Type) (writer, error) {
 	}
 	return writer{func(b []byte, v reflect.Value) []byte {
 		keys := v.MapKeys()
-		slices.SortFunc(keys, func(x, y reflect.Value) int { return compare(x.String(), y.String()) })
+		slices.SortFunc(keys, func(x, y reflect.Value) int { return strings.Compare(x.String(), y.String()) })
 		b = append(b, '{')
 		for i, k := range keys {
 			if i > 0 {
@@ -149,16 +150,6 @@ func compileMap(t reflect.Type) (writer, error) {
 		}
 		return append(b, '}')
 	}, isNil}, nil
-}
-
-func compare(x, y string) int {
-	switch {
-	case x < y:
-		return -1
-	case x > y:
-		return 1
-	}
-	return 0
 }
 
 type member struct {

@@ -30,15 +30,12 @@ func (f *Fleet) Follow(ctx context.Context) {
 		if !failing && len(f.view.Load().state.Machines) == 0 {
 			wait = idleRefreshInterval
 		}
-		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		case <-f.noticed:
-		case <-timer.C:
+		case <-time.After(wait):
 		}
-		timer.Stop()
 	}
 }
 

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 
@@ -16,12 +17,7 @@ type Party struct {
 }
 
 // Handle returns the value that identifies the principal in grants: its ID, or its ARN if it has none.
-func (p Party) Handle() string {
-	if p.ID != "" {
-		return p.ID
-	}
-	return p.ARN
-}
+func (p Party) Handle() string { return cmp.Or(p.ID, p.ARN) }
 
 // PolicyGrantee returns the grantee for package policy, which matches sessions by ARN. The lookup by Handle has already
 // made sure that it is the same session.

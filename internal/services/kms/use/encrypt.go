@@ -1,6 +1,7 @@
 package use
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -42,10 +43,7 @@ func (s *Service) Encrypt(ctx context.Context, call *operation.Call, in *kms.Enc
 
 // algorithmOf returns the algorithm or its default. Events always include it.
 func algorithmOf(a types.EncryptionAlgorithmSpec) types.EncryptionAlgorithmSpec {
-	if a == "" {
-		return symmetric
-	}
-	return a
+	return cmp.Or(a, symmetric)
 }
 
 // Maximum sizes of all keys and values of an encryption context in bytes, for decrypting and for encrypting. AWS rejects larger ones when

@@ -1,6 +1,7 @@
 package use
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -27,16 +28,8 @@ func signing(
 	return use{q, types.KeyUsageTypeSignVerify, string(algorithm), ""}
 }
 
-// messageTypeOf returns the message type or its default.
-func messageTypeOf(m types.MessageType) types.MessageType {
-	if m == "" {
-		return types.MessageTypeRaw
-	}
-	return m
-}
-
 func (s *Service) Sign(ctx context.Context, call *operation.Call, in *kms.SignInput) (*kms.SignOutput, error) {
-	message := messageTypeOf(in.MessageType)
+	message := cmp.Or(in.MessageType, types.MessageTypeRaw)
 	k, err := s.keyFor(ctx, call, signing(call, "Sign", in.SigningAlgorithm, message, in.GrantTokens), *in.KeyId)
 	if err != nil {
 		return nil, err
@@ -59,7 +52,7 @@ func (s *Service) Sign(ctx context.Context, call *operation.Call, in *kms.SignIn
 }
 
 func (s *Service) Verify(ctx context.Context, call *operation.Call, in *kms.VerifyInput) (*kms.VerifyOutput, error) {
-	message := messageTypeOf(in.MessageType)
+	message := cmp.Or(in.MessageType, types.MessageTypeRaw)
 	k, err := s.keyFor(ctx, call, signing(call, "Verify", in.SigningAlgorithm, message, in.GrantTokens), *in.KeyId)
 	if err != nil {
 		return nil, err
