@@ -2,6 +2,7 @@ package cloudhsm
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -75,14 +76,7 @@ func (c *Cluster) ARN() string { return c.Scope.Cluster(c.ID) }
 
 // Serving reports whether the cluster is activated and not deleted. An ACTIVE cluster is UPDATE_IN_PROGRESS while HSMs
 // are added or removed, and DEGRADED while none is healthy.
-func (c *Cluster) Serving() bool {
-	switch c.State {
-	case types.ClusterStateActive, types.ClusterStateUpdateInProgress, types.ClusterStateDegraded:
-		return true
-	default:
-		return false
-	}
-}
+func (c *Cluster) Serving() bool { return slices.Contains(serving, c.State) }
 
 // ActiveHsms returns the HSMs in state ACTIVE.
 func (c *Cluster) ActiveHsms() []Hsm {

@@ -15,14 +15,14 @@ import (
 // wire returns the cluster as the API shows it. Hsms and Certificates are always present; other empty members are
 // omitted.
 func (c *Cluster) wire() types.Cluster {
-	out := types.Cluster{
+	return types.Cluster{
 		BackupPolicy:          types.BackupPolicyDefault,
 		BackupRetentionPolicy: &types.BackupRetentionPolicy{Type: types.BackupRetentionTypeDays, Value: &c.RetentionDays},
 		Certificates:          c.certificates(),
 		ClusterId:             &c.ID,
 		CreateTimestamp:       &c.Created,
 		HsmType:               &c.HsmType,
-		Hsms:                  make([]types.Hsm, 0, len(c.Hsms)),
+		Hsms:                  operation.Each(c.Hsms, func(h Hsm) types.Hsm { return h.wire(c) }),
 		Mode:                  c.Mode,
 		NetworkType:           types.NetworkTypeIpv4,
 		SecurityGroup:         &c.SecurityGroup,
@@ -33,10 +33,6 @@ func (c *Cluster) wire() types.Cluster {
 		TagList:               slices.Clone(c.Tags),
 		VpcId:                 &c.VpcID,
 	}
-	for _, h := range c.Hsms {
-		out.Hsms = append(out.Hsms, h.wire(c))
-	}
-	return out
 }
 
 // certificates returns the certificates that the API shows: the cluster certificate once an HSM has it (in a cluster

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/base/memory"
 )
 
@@ -151,10 +152,7 @@ func (p *Preloader) loadBacklog(ctx context.Context) error {
 		p.reading = 0
 	}()
 	for refs := range slices.Chunk(slices.Collect(maps.Keys(b.keys)), preloadPage) {
-		ids := make([]string, len(refs))
-		for i, ref := range refs {
-			ids[i] = ref.ID
-		}
+		ids := operation.Each(refs, func(ref KeyRef) string { return ref.ID })
 		if err := p.loadIDs(ctx, ids, false); err != nil {
 			return err
 		}

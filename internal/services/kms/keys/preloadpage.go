@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/fault"
 )
@@ -150,10 +151,7 @@ func (t grantTable) add(all []Grant) {
 // readGrants reads the grants of keys with one query if they are few, and otherwise page by page for each key.
 func (p *Preloader) readGrants(ctx context.Context, keys []*Snapshot) (grantTable, error) {
 	store, table := p.records.store, make(grantTable)
-	ids := make([]string, len(keys))
-	for i, k := range keys {
-		ids[i] = k.ID
-	}
+	ids := operation.Each(keys, func(k *Snapshot) string { return k.ID })
 	page, err := store.GrantsOfIDs(ctx, ids, grantPage)
 	if err != nil || len(page) < grantPage {
 		slices.SortFunc(page, func(a, b Grant) int { return strings.Compare(a.ID, b.ID) }) // like Store.Grants

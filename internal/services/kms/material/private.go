@@ -98,11 +98,7 @@ func (d *DefaultStore) GeneratePair(ctx context.Context, name types.KeySpec) (pr
 	if private, err = d.generate(ctx, name); err != nil {
 		return private, nil, err
 	}
-	spec, err := specOf(name)
-	if err != nil {
-		return private, nil, err
-	}
-	key, err := spec.Parse(private.Expose())
+	key, err := parserOf(name)(private.Expose())
 	if err != nil {
 		return private, nil, err
 	}
