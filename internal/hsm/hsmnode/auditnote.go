@@ -352,9 +352,5 @@ func (n *node) recordBackup(share []byte) ([]byte, *hsmproto.Manifest, error) {
 }
 
 func (m *manager) readAudit(_ context.Context, q *hsmproto.AuditLogRequest) (any, error) {
-	page, err := m.node.audit.read(q.From)
-	if err != nil {
-		return nil, err
-	}
-	return page, nil
+	return m.node.audit.read(q.From)
 }

@@ -151,10 +151,7 @@ func (s *Service) deleteHsm(ctx context.Context, call *operation.Call, in *api.D
 		c.BackupDue = c.Serving() // the backup is made before the HSM is removed
 		return c.settleState()
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.DeleteHsmOutput{HsmId: &id}, nil
+	return &api.DeleteHsmOutput{HsmId: &id}, err
 }
 
 // selectHsm returns the HSM that matches all given selectors.

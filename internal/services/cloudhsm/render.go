@@ -39,8 +39,6 @@ func (c *Cluster) wire() types.Cluster {
 // created from a backup, at once), and the first HSM's certificates before that.
 func (c *Cluster) certificates() *types.Certificates {
 	switch c.State {
-	case types.ClusterStateCreateInProgress:
-		return &types.Certificates{ClusterCertificate: operation.Optional(c.ClusterCertificate)}
 	case types.ClusterStateUninitialized, types.ClusterStateInitializeInProgress:
 		return &types.Certificates{
 			ClusterCsr:                      operation.Optional(c.ClusterCSR),

@@ -63,10 +63,7 @@ func (s *backups) putResourcePolicy(ctx context.Context, call *operation.Call, i
 		b.Policy, b.Bound = *in.Policy, bound
 		return b.require("PutResourcePolicy", types.BackupStateReady)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.PutResourcePolicyOutput{ResourceArn: in.ResourceArn, Policy: in.Policy}, nil
+	return &api.PutResourcePolicyOutput{ResourceArn: in.ResourceArn, Policy: in.Policy}, err
 }
 
 // bind returns the unique IDs of the users, roles and sessions in a policy, so that a later principal with the same name gets no access.
@@ -110,10 +107,7 @@ func (s *backups) deleteResourcePolicy(ctx context.Context, call *operation.Call
 		removed, b.Policy, b.Bound = b.Policy, "", nil
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.DeleteResourcePolicyOutput{ResourceArn: in.ResourceArn, Policy: operation.Optional(removed)}, nil
+	return &api.DeleteResourcePolicyOutput{ResourceArn: in.ResourceArn, Policy: operation.Optional(removed)}, err
 }
 
 // sharedWith reports whether a caller from another account may perform an action on the backup.

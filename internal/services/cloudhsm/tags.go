@@ -97,10 +97,7 @@ func (s *Service) tagResource(ctx context.Context, call *operation.Call, in *api
 		}
 		return merged, err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.TagResourceOutput{}, nil
+	return &api.TagResourceOutput{}, err
 }
 
 func (s *Service) untagResource(ctx context.Context, call *operation.Call, in *api.UntagResourceInput) (*api.UntagResourceOutput, error) {
@@ -109,10 +106,7 @@ func (s *Service) untagResource(ctx context.Context, call *operation.Call, in *a
 			return slices.Contains(in.TagKeyList, aws.ToString(t.Key))
 		}), nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &api.UntagResourceOutput{}, nil
+	return &api.UntagResourceOutput{}, err
 }
 
 func (s *Service) listTags(ctx context.Context, call *operation.Call, in *api.ListTagsInput) (*api.ListTagsOutput, error) {
