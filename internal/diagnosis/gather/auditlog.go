@@ -17,11 +17,8 @@ const newestRecords = 200
 // readLogs reads what the audit logs of a cluster's HSMs say about kmsuser. Only keyward has an API for them. With AWS, an earlier
 // keyward or without permission, the fact is not read, because every finding can do without it.
 func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.Fact[[]diagnosis.LogEntry] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[[]diagnosis.LogEntry]{}
-	}
 	client := operatorclient.New(g.AWS)
-	f := read(ctx, "keyward:GetHsmAuditLog", func(ctx context.Context) (all []diagnosis.LogEntry, err error) {
+	f := readKeyward(ctx, g, "GetHsmAuditLog", func(ctx context.Context) (all []diagnosis.LogEntry, err error) {
 		for _, h := range c.Hsms {
 			in := struct {
 				HsmId  *string

@@ -18,7 +18,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
 )
@@ -202,7 +201,7 @@ func (s *search) readRights(ctx context.Context, k *diagnosis.FailingKey) {
 
 // decide asks keyward whether it would allow a call again. ReEncrypt has two actions and keys, which its event does not keep apart.
 func (s *search) decide(ctx context.Context, key string, call diagnosis.Event) diagnosis.Fact[diagnosis.Decision] {
-	if s.AWS.BaseEndpoint == nil || call.Name == "ReEncrypt" {
+	if call.Name == "ReEncrypt" {
 		return diagnosis.Fact[diagnosis.Decision]{}
 	}
 	var request struct{ EncryptionContext map[string]string }
@@ -215,8 +214,5 @@ func (s *search) decide(ctx context.Context, key string, call diagnosis.Event) d
 	if net.ParseIP(call.Address) != nil {
 		in.Context = map[string][]string{"aws:SourceIp": {call.Address}}
 	}
-	return read(ctx, "keyward:ExplainPermission", func(ctx context.Context) (out diagnosis.Decision, err error) {
-		err = operatorclient.New(s.AWS).Call(ctx, "ExplainPermission", &in, &out)
-		return out, err
-	})
+	return callKeyward[diagnosis.Decision](ctx, s.gatherer, "ExplainPermission", &in)
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/aws/smithy-go"
 	"golang.org/x/sync/errgroup"
 
+	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
 	"keyward/internal/services/network/ec2client"
@@ -200,6 +201,22 @@ func read[T any](ctx context.Context, source string, f func(context.Context) (T,
 		return diagnosis.Fact[T]{Missing: missing(source, err)}
 	}
 	return diagnosis.Fact[T]{Value: value, Source: source, At: time.Now()}
+}
+
+// readKeyward is read for an operation that only keyward has. With AWS, the fact is not read.
+func readKeyward[T any](ctx context.Context, g *gatherer, operation string, f func(context.Context) (T, error)) diagnosis.Fact[T] {
+	if g.AWS.BaseEndpoint == nil {
+		return diagnosis.Fact[T]{}
+	}
+	return read(ctx, "keyward:"+operation, f)
+}
+
+// callKeyward is readKeyward for a fact that is the output of one call.
+func callKeyward[T any](ctx context.Context, g *gatherer, operation string, in any) diagnosis.Fact[T] {
+	return readKeyward(ctx, g, operation, func(ctx context.Context) (out T, err error) {
+		err = operatorclient.New(g.AWS).Call(ctx, operation, in, &out)
+		return out, err
+	})
 }
 
 // missing explains why a read failed.

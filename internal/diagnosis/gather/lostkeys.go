@@ -19,12 +19,9 @@ import (
 // readLostKeys reads which backups have the keys that the cluster of a connected store lacks. With AWS or an earlier keyward, the fact is not
 // read. Other errors make it Missing if KMS keys lack their material, so that a passing failure does not lead to a move of the store.
 func (g *gatherer) readLostKeys(ctx context.Context, s *diagnosis.Store) diagnosis.Fact[diagnosis.LostKeys] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[diagnosis.LostKeys]{}
-	}
 	in := struct{ ClusterId *string }{s.Entry.CloudHsmClusterId}
 	var err error
-	f := read(ctx, "keyward:FindLostKeys", func(ctx context.Context) (out diagnosis.LostKeys, _ error) {
+	f := readKeyward(ctx, g, "FindLostKeys", func(ctx context.Context) (out diagnosis.LostKeys, _ error) {
 		err = operatorclient.New(g.AWS).Call(ctx, "FindLostKeys", &in, &out)
 		return out, err
 	})

@@ -13,10 +13,7 @@ import (
 
 // readMachines reads the machines on which nodes of keyward run HSMs. With AWS or without permission, the fact is not read.
 func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.Machine] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[[]diagnosis.Machine]{}
-	}
-	f := read(ctx, "keyward:ListMachines", func(ctx context.Context) (all []diagnosis.Machine, err error) {
+	f := readKeyward(ctx, g, "ListMachines", func(ctx context.Context) (all []diagnosis.Machine, err error) {
 		var out struct {
 			Machines []struct {
 				MachineId, Name, Label, Zone, State, Address, BootId string

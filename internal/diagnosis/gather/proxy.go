@@ -19,10 +19,7 @@ func isExternal(s kmstypes.CustomKeyStoresListEntry) bool {
 
 // readProxy lets KMS check the proxy of a connected external key store, and try its keys. It only works with keyward.
 func (g *gatherer) readProxy(ctx context.Context, store *string) diagnosis.Fact[diagnosis.Proxy] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[diagnosis.Proxy]{}
-	}
-	return read(ctx, "keyward:GetProxyHealth", func(ctx context.Context) (diagnosis.Proxy, error) {
+	return readKeyward(ctx, g, "GetProxyHealth", func(ctx context.Context) (diagnosis.Proxy, error) {
 		in := struct{ CustomKeyStoreId *string }{store}
 		var out struct {
 			ErrorCode, ErrorMessage *string

@@ -5,19 +5,12 @@ import (
 
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
 )
 
 // readQuotas reads the quotas of clusters and HSMs. Like readLogs, it only works with keyward.
 func (g *gatherer) readQuotas(ctx context.Context) diagnosis.Fact[diagnosis.Quotas] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[diagnosis.Quotas]{}
-	}
-	return read(ctx, "keyward:GetClusterQuotas", func(ctx context.Context) (out diagnosis.Quotas, err error) {
-		err = operatorclient.New(g.AWS).Call(ctx, "GetClusterQuotas", &struct{}{}, &out)
-		return out, err
-	})
+	return callKeyward[diagnosis.Quotas](ctx, g, "GetClusterQuotas", &struct{}{})
 }
 
 // usage counts the account's clusters and HSMs.

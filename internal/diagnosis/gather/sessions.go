@@ -13,10 +13,7 @@ import (
 
 // readSessions reads when a connected key store last had no free session. Like readLogs, it only works with keyward.
 func (g *gatherer) readSessions(ctx context.Context, store *string) diagnosis.Fact[time.Time] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[time.Time]{}
-	}
-	f := read(ctx, "keyward:GetKeyStoreSessions", func(ctx context.Context) (time.Time, error) {
+	f := readKeyward(ctx, g, "GetKeyStoreSessions", func(ctx context.Context) (time.Time, error) {
 		in := struct{ CustomKeyStoreId *string }{store}
 		var out struct{ LastRefused *time.Time }
 		err := operatorclient.New(g.AWS).Call(ctx, "GetKeyStoreSessions", &in, &out)
@@ -27,10 +24,7 @@ func (g *gatherer) readSessions(ctx context.Context, store *string) diagnosis.Fa
 
 // readLastError reads why a disconnected key store could not connect. Like readLogs, it only works with keyward.
 func (g *gatherer) readLastError(ctx context.Context, store *string) diagnosis.Fact[kmstypes.ConnectionErrorCodeType] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[kmstypes.ConnectionErrorCodeType]{}
-	}
-	f := read(ctx, "keyward:GetLastConnectionError", func(ctx context.Context) (kmstypes.ConnectionErrorCodeType, error) {
+	f := readKeyward(ctx, g, "GetLastConnectionError", func(ctx context.Context) (kmstypes.ConnectionErrorCodeType, error) {
 		in := struct{ CustomKeyStoreId *string }{store}
 		var out struct {
 			ConnectionErrorCode kmstypes.ConnectionErrorCodeType

@@ -9,7 +9,6 @@ import (
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"golang.org/x/sync/errgroup"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
 )
 
@@ -66,13 +65,7 @@ type hsmUsers struct {
 
 // listHsmUsers calls ListHsmUsers. Like readLogs, it only works with keyward.
 func (g *gatherer) listHsmUsers(ctx context.Context, c *hsmtypes.Cluster) diagnosis.Fact[hsmUsers] {
-	if g.AWS.BaseEndpoint == nil {
-		return diagnosis.Fact[hsmUsers]{}
-	}
-	return read(ctx, "keyward:ListHsmUsers", func(ctx context.Context) (out hsmUsers, err error) {
-		err = operatorclient.New(g.AWS).Call(ctx, "ListHsmUsers", &struct{ ClusterId *string }{c.ClusterId}, &out)
-		return out, err
-	})
+	return callKeyward[hsmUsers](ctx, g, "ListHsmUsers", &struct{ ClusterId *string }{c.ClusterId})
 }
 
 func (h hsmUsers) users() (all []diagnosis.User) {
