@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
-	"golang.org/x/sync/errgroup"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
@@ -151,9 +151,9 @@ func (s *search) readCounts(ctx context.Context) error {
 // countBatch returns the counts of yesterday and today for each key.
 func (s *search) countBatch(ctx context.Context, keys []string) []diagnosis.Fact[[]diagnosis.Count] {
 	all := make([]diagnosis.Fact[[]diagnosis.Count], len(keys))
-	var reads errgroup.Group
+	var reads sync.WaitGroup
 	for n, key := range keys {
-		reads.Go(func() error {
+		reads.Go(func() {
 			all[n] = read(ctx, "keyward:GetKeyUse", func(ctx context.Context) ([]diagnosis.Count, error) {
 				in := struct {
 					KeyId string
@@ -163,10 +163,9 @@ func (s *search) countBatch(ctx context.Context, keys []string) []diagnosis.Fact
 				err := operatorclient.New(s.AWS).Call(ctx, "GetKeyUse", &in, &out)
 				return out.Uses, err
 			})
-			return nil
 		})
 	}
-	_ = reads.Wait() // errors are in the facts
+	reads.Wait()
 	return all
 }
 

@@ -23,7 +23,6 @@ import (
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
-	"golang.org/x/sync/errgroup"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/arn"
@@ -129,28 +128,27 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	if err != nil {
 		return f, err
 	}
-	var reads errgroup.Group
-	reads.Go(func() error { f.Scope.Account = g.account(ctx); return nil })
-	reads.Go(func() error { g.readClusters(ctx); return nil })
-	reads.Go(func() error { f.Quotas = g.readQuotas(ctx); return nil })
-	reads.Go(func() error { g.readKeys(ctx); return nil })
-	reads.Go(func() error { g.readEvents(ctx, stores); return nil })
-	_ = reads.Wait() // errors are in the facts
+	var reads sync.WaitGroup
+	reads.Go(func() { f.Scope.Account = g.account(ctx) })
+	reads.Go(func() { g.readClusters(ctx) })
+	reads.Go(func() { f.Quotas = g.readQuotas(ctx) })
+	reads.Go(func() { g.readKeys(ctx) })
+	reads.Go(func() { g.readEvents(ctx, stores) })
+	reads.Wait()
 	g.now = g.readClock(ctx)
 	f.Now, f.Usage = g.now, usage(g.clusters.Value)
 	f.Stores = make([]diagnosis.Store, len(stores))
 	for n, entry := range stores {
-		reads.Go(func() error {
+		reads.Go(func() {
 			f.Stores[n] = g.store(ctx, entry)
 			g.readDeleted(ctx, f.Scope, &f.Stores[n])
 			f.Stores[n].Key = key
-			return nil
 		})
 	}
 	if about.Store == "" {
 		f.Others = g.readOthers(ctx, stores)
 	}
-	_ = reads.Wait()
+	reads.Wait()
 	if about.Store != "" && len(stores) > 0 {
 		about.Store = aws.ToString(stores[0].CustomKeyStoreId)
 	}

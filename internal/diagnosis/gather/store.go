@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -14,7 +15,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/smithy-go"
-	"golang.org/x/sync/errgroup"
 
 	"keyward/internal/diagnosis"
 )
@@ -74,26 +74,25 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 		s.AdminPassword = g.AdminPassword(aws.ToString(entry.TrustAnchorCertificate))
 	}
 	g.traceKeys(ctx, &s)
-	var reads errgroup.Group
+	var reads sync.WaitGroup
 	if entry.ConnectionState == kmstypes.ConnectionStateTypeConnected {
-		reads.Go(func() error { s.Use = g.tryHsms(ctx, entry.CustomKeyStoreId); return nil })
-		reads.Go(func() error { s.Refused = g.readSessions(ctx, entry.CustomKeyStoreId); return nil })
-		reads.Go(func() error {
+		reads.Go(func() { s.Use = g.tryHsms(ctx, entry.CustomKeyStoreId) })
+		reads.Go(func() { s.Refused = g.readSessions(ctx, entry.CustomKeyStoreId) })
+		reads.Go(func() {
 			s.Lost = g.readLostKeys(ctx, &s)
 			s.Aliases = g.readAliases(ctx, &s)
-			return nil
 		})
 	}
 	if s.Cluster.Missing == nil {
-		reads.Go(func() error { s.Network = g.readNetwork(ctx, s.Cluster.Value); return nil })
+		reads.Go(func() { s.Network = g.readNetwork(ctx, s.Cluster.Value) })
 	}
 	if s.Cluster.Value != nil && slices.ContainsFunc(s.Cluster.Value.Hsms, isActive) {
-		reads.Go(func() error { g.askHsms(ctx, &s); return nil })
+		reads.Go(func() { g.askHsms(ctx, &s) })
 	}
 	if s.Cluster.Value != nil {
-		reads.Go(func() error { s.Machines = g.readMachines(ctx); return nil })
+		reads.Go(func() { s.Machines = g.readMachines(ctx) })
 	}
-	_ = reads.Wait() // errors are in the facts
+	reads.Wait()
 	return s
 }
 
@@ -186,12 +185,11 @@ func (g *gatherer) tryHsms(ctx context.Context, store *string) diagnosis.Fact[*d
 
 // askHsms reads what only the HSMs know.
 func (g *gatherer) askHsms(ctx context.Context, s *diagnosis.Store) {
-	var reads errgroup.Group
-	reads.Go(func() error { g.readUsers(ctx, s); return nil })
-	reads.Go(func() error {
+	var reads sync.WaitGroup
+	reads.Go(func() { g.readUsers(ctx, s) })
+	reads.Go(func() {
 		s.Material = read(ctx, "cloudhsm-cli key list", func(ctx context.Context) ([]string, error) { return g.HSMs.Labels(ctx, s.Cluster.Value) })
-		return nil
 	})
-	reads.Go(func() error { s.Log = g.readLogs(ctx, s.Cluster.Value); return nil })
-	_ = reads.Wait() // errors are in the facts
+	reads.Go(func() { s.Log = g.readLogs(ctx, s.Cluster.Value) })
+	reads.Wait()
 }
