@@ -120,9 +120,7 @@ const maxDeletions = 20
 
 // deletions returns the given key ARNs that have a DeleteKey event, sorted.
 func deletions(ctx context.Context, trail *cloudtrail.Client, keys []string) (recorded []string, err error) {
-	pages := cloudtrail.NewLookupEventsPaginator(trail, &cloudtrail.LookupEventsInput{
-		LookupAttributes: []types.LookupAttribute{{AttributeKey: types.LookupAttributeKeyEventName, AttributeValue: aws.String("DeleteKey")}},
-	})
+	pages := cloudtrail.NewLookupEventsPaginator(trail, lookupOf(types.LookupAttributeKeyEventName, "DeleteKey"))
 	for n := 0; n < maxDeletions && pages.HasMorePages() && len(recorded) < len(keys); n++ {
 		page, err := pages.NextPage(ctx)
 		if err != nil {

@@ -164,11 +164,7 @@ func (c *Cluster) Client(addresses ...string) *hsmclient.Cluster {
 		TrustAnchor: c.CA, ClusterCertificate: c.Certificate,
 	})
 	must.Do(c.t, err)
-	c.t.Cleanup(func() {
-		if err := client.Close(); err != nil {
-			c.t.Error(err)
-		}
-	})
+	c.t.Cleanup(func() { must.Do(c.t, client.Close()) })
 	must.Do(c.t, client.Connect(c.t.Context()))
 	return client
 }

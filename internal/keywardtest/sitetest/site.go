@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/apitest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
@@ -196,12 +197,7 @@ func (s *Site) MustCreate(n *Node) string {
 
 // Use encrypts and decrypts with a key.
 func (s *Site) Use(client *kms.Client, key string) error {
-	box, err := client.Encrypt(s.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte("a")})
-	if err != nil {
-		return err
-	}
-	_, err = client.Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: box.CiphertextBlob})
-	return err
+	return apitest.RoundTrip(s.Context(), client, key, []byte("a"))
 }
 
 // AwaitUse waits until all nodes can use the key.

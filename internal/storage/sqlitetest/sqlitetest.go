@@ -17,12 +17,9 @@ import (
 // the migrations would take most of the time of many tests.
 func Create(t testing.TB, dir string) (path string) {
 	t.Helper()
-	content, err := empty()
+	content := must.Value(empty())(t)
 	path = filepath.Join(dir, "keyward.db")
-	if err == nil {
-		err = os.WriteFile(path, content, 0o600)
-	}
-	must.Do(t, err)
+	must.Do(t, os.WriteFile(path, content, 0o600))
 	return path
 }
 

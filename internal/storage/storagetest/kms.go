@@ -413,12 +413,10 @@ func changeAndEvent(t *testing.T, e engine[keys.Store]) {
 	_, err = e.Store.Key(t.Context(), here, k.ID)
 	wantError(t, "the key of refused changes", err, fault.ErrNotFound)
 	kept := plainEvent("kept")
-	if err := e.Store.Change(t.Context(), kept, func(tx keys.Tx) error {
+	must.Do(t, e.Store.Change(t.Context(), kept, func(tx keys.Tx) error {
 		kept.Response.Add("keyId", k.ARN()) // operations also add details in the transaction
 		return tx.InsertKey(k)
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	if !kept.Kept || refused.Kept || unkeepable.Kept {
 		t.Errorf("kept %v, refused %v, unkeepable %v", kept.Kept, refused.Kept, unkeepable.Kept)
 	}

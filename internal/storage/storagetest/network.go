@@ -200,9 +200,7 @@ func networkDeletions(t *testing.T, s network.Store) {
 
 func networkAbsence(t *testing.T, s network.Store) {
 	put := putSite(t, s)
-	elsewhere := here
-	elsewhere.Region = "eu-west-1"
-	_, err := s.Interface(t.Context(), elsewhere, put.eni.ID)
+	_, err := s.Interface(t.Context(), there, put.eni.ID)
 	wantError(t, "an interface of another Region", err, fault.ErrNotFound)
 	remove := func() error {
 		return s.Change(t.Context(), nil, func(tx network.Tx) error { return tx.DeleteInterface(here, put.eni.ID) })

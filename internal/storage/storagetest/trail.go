@@ -91,9 +91,7 @@ func packing(t *testing.T, e engine[cloudtrail.Store]) {
 		}
 	}
 	for more := true; more; {
-		var ids []string
-		var upTo cloudtrail.Mark
-		ids, _, _ = waitingIDs(t, e, 5)
+		ids, _, _ := waitingIDs(t, e, 5)
 		again, upTo, left := waitingIDs(t, e, 5)
 		wantEqual(t, ids, again) // Waiting removes nothing
 		got, more = append(got, ids...), left
