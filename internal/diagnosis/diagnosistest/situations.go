@@ -36,7 +36,7 @@ func Deny(number int, egress bool, from, to int) network.Entry {
 
 func (w *World) loseHsms() {
 	w.Now = w.Now.Add(time.Minute)
-	w.backUp(w.Cluster(), 0) // deleting the last HSM makes a backup
+	w.backUp(w.clusterID, 0) // deleting the last HSM makes a backup
 	w.Cluster().hsms = nil
 }
 
@@ -58,7 +58,7 @@ var Situations = append(troubles(), []Situation{
 	{"near-lock-out", WhileConnected, "user", "cluster hsms", func(w *World) { w.Cluster().Locked = "inconsistent" }},
 	{"disconnected", kmstypes.ConnectionStateTypeDisconnected, "store", "", func(*World) {}},
 	{"material-deleted", WhileConnected, "keys", "cluster", func(w *World) {
-		w.backUp(w.Cluster(), 0)
+		w.backUp(w.clusterID, 0)
 		lost := w.Cluster().material[0]
 		w.Cluster().material = w.Cluster().material[1:]
 		w.events = slices.Insert(w.events, 0, diagnosis.Event{Name: "Decrypt", Time: w.Now, Key: lost, ErrorCode: "KMSInvalidStateException"})

@@ -100,7 +100,7 @@ func Healthy(t testing.TB) *World {
 	first := &Cluster{hsms: []string{zoneA, zoneB}, Locked: "false", contents: contents{User: true, Password: "by KMS"}}
 	w.clusters = map[string]*Cluster{firstCluster: first}
 	w.CreateKey("1", 2*time.Hour)
-	w.backUp(first, time.Hour)
+	w.backUp(firstCluster, time.Hour)
 	w.CreateKey("2", 30*time.Minute)
 	return w
 }
@@ -111,22 +111,16 @@ func (w *World) CreateKey(id string, age time.Duration) {
 	w.Cluster().material = append(w.Cluster().material, scope.Key(id))
 }
 
-func (w *World) backUp(c *Cluster, age time.Duration) {
-	kept := c.contents
+func (w *World) backUp(cluster string, age time.Duration) {
+	kept := w.clusters[cluster].contents
 	kept.material = slices.Clone(kept.material)
-	id := ""
-	for name, one := range w.clusters {
-		if one == c {
-			id = name
-		}
-	}
-	w.backups = append(w.backups, backup{fmt.Sprintf("backup-%d", len(w.backups)), "READY", id, w.Now.Add(-age), kept})
+	w.backups = append(w.backups, backup{fmt.Sprintf("backup-%d", len(w.backups)), "READY", cluster, w.Now.Add(-age), kept})
 }
 
 // NextDay lets a day pass, on which the store's cluster makes a backup.
 func (w *World) NextDay() {
 	w.Now = w.Now.Add(24 * time.Hour)
-	w.backUp(w.Cluster(), time.Hour)
+	w.backUp(w.clusterID, time.Hour)
 }
 
 // DeleteMaterial deletes the material of the oldest key from the store's cluster.
@@ -402,7 +396,7 @@ var effects = map[string]func(*World, input){
 		c := w.clusters[in.ClusterId]
 		if len(c.hsms) > 0 {
 			w.Now = w.Now.Add(time.Minute)
-			w.backUp(c, 0)
+			w.backUp(in.ClusterId, 0)
 			w.variables["BACKUP"] = w.backups[len(w.backups)-1].id
 		}
 		c.hsms = append(c.hsms, in.AvailabilityZone)
