@@ -72,7 +72,7 @@ func backupConflicts(t *testing.T, e engine[cloudhsm.Store]) {
 		"the same id":                  {func(tx cloudhsm.Tx) error { return tx.InsertBackup(b) }, fault.ErrExists},
 		"the same id in another scope": {func(tx cloudhsm.Tx) error { return tx.InsertBackup(&abroad) }, fault.ErrExists},
 	} {
-		wantError(t, name, e.Store.Change(t.Context(), nil, test.fn), test.want)
+		wantChange(t, name, e.Store, test.fn, test.want)
 	}
 }
 

@@ -93,7 +93,7 @@ func clusterConflicts(t *testing.T, e engine[cloudhsm.Store]) {
 		"update": func(tx cloudhsm.Tx) error { return tx.Update(&stale) },
 		"delete": func(tx cloudhsm.Tx) error { return tx.Delete(&stale) },
 	} {
-		wantError(t, name+" of a stale record", e.Store.Change(t.Context(), nil, fn), fault.ErrConflict)
+		wantChange(t, name+" of a stale record", e.Store, fn, fault.ErrConflict)
 	}
 	if stale.Version != 0 {
 		t.Errorf("a failed update changed the version to %d", stale.Version)
@@ -105,8 +105,7 @@ func clusterUniqueness(t *testing.T, e engine[cloudhsm.Store]) {
 	for _, scope := range []arn.Scope{here, {Account: "999999999999", Region: "eu-west-1"}} {
 		again := newCluster("aaaaaaaaaaa")
 		again.Scope = scope
-		err := e.Store.Change(t.Context(), nil, func(tx cloudhsm.Tx) error { return tx.Insert(again) })
-		wantError(t, fmt.Sprintf("the same id in %v", scope), err, fault.ErrExists)
+		wantChange(t, fmt.Sprintf("the same id in %v", scope), e.Store, func(tx cloudhsm.Tx) error { return tx.Insert(again) }, fault.ErrExists)
 	}
 }
 

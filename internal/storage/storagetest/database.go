@@ -76,6 +76,12 @@ func change[Tx any](t *testing.T, s changer[Tx], fn func(Tx) error) {
 	must.Do(t, s.Change(t.Context(), nil, fn))
 }
 
+// wantChange makes a change without an event, and checks its error as wantError does.
+func wantChange[Tx any](t *testing.T, what string, s changer[Tx], fn func(Tx) error, want error) {
+	t.Helper()
+	wantError(t, what, s.Change(t.Context(), nil, fn), want)
+}
+
 // insertAll inserts records in one change, which must succeed.
 func insertAll[Tx, Record any](t *testing.T, s changer[Tx], insert func(Tx, Record) error, all []Record) {
 	t.Helper()

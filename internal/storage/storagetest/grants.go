@@ -51,9 +51,8 @@ func grantRoundTrip(t *testing.T, e engine[keys.Store]) {
 		_, err := e.Store.Grant(t.Context(), scope, k.ID, plain.ID)
 		wantError(t, "a grant in "+what, err, fault.ErrNotFound)
 	}
-	err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertGrant(plain) })
-	wantError(t, "inserting twice", err, fault.ErrExists)
-	err = e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertGrant(newGrant(newKey(here), 3, plain.Grantee)) })
+	wantChange(t, "inserting twice", e.Store, func(tx keys.Tx) error { return tx.InsertGrant(plain) }, fault.ErrExists)
+	err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertGrant(newGrant(newKey(here), 3, plain.Grantee)) })
 	if err == nil {
 		t.Error("a grant of a key that does not exist was kept")
 	}
@@ -150,10 +149,10 @@ func grantLife(t *testing.T, e engine[keys.Store]) {
 	})
 	again := newGrant(k, 4, g.Grantee)
 	again.Fingerprint = "f"
-	wantError(t, "a fingerprint twice", e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertGrant(again) }), fault.ErrExists)
+	wantChange(t, "a fingerprint twice", e.Store, func(tx keys.Tx) error { return tx.InsertGrant(again) }, fault.ErrExists)
 	change(t, e.Store, func(tx keys.Tx) error { return tx.DeleteGrant(here, k.ID, g.ID) })
 	count(k, 2)
-	wantError(t, "deleting again", e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.DeleteGrant(here, k.ID, g.ID) }), fault.ErrNotFound)
+	wantChange(t, "deleting again", e.Store, func(tx keys.Tx) error { return tx.DeleteGrant(here, k.ID, g.ID) }, fault.ErrNotFound)
 	change(t, e.Store, func(tx keys.Tx) error { return tx.DeleteKey(k) })
 	_, err := e.Store.Grant(t.Context(), here, k.ID, newGrant(k, 2, g.Grantee).ID)
 	wantError(t, "a grant of a deleted key", err, fault.ErrNotFound)
@@ -162,8 +161,7 @@ func grantLife(t *testing.T, e engine[keys.Store]) {
 	insert(t, e.Store, k) // as a multi-Region key can come back
 	count(k, 0)
 	broken := errors.New("broken")
-	err = e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return errors.Join(tx.InsertGrant(newGrant(k, 5, g.Grantee)), broken) })
-	wantError(t, "a change that fails", err, broken)
+	wantChange(t, "a change that fails", e.Store, func(tx keys.Tx) error { return errors.Join(tx.InsertGrant(newGrant(k, 5, g.Grantee)), broken) }, broken)
 	count(k, 0)
 }
 

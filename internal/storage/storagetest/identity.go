@@ -153,8 +153,7 @@ func identityUniqueness(t *testing.T, s identity.Store) {
 		"session":  func(tx identity.Tx, h household) error { return tx.InsertSession(h.session) },
 		"deletion": func(tx identity.Tx, h household) error { return tx.InsertDeletion(h.deletion) },
 	} {
-		err := s.Change(t.Context(), nil, func(tx identity.Tx) error { return fn(tx, newHousehold()) })
-		wantError(t, what+" twice", err, fault.ErrExists)
+		wantChange(t, what+" twice", s, func(tx identity.Tx) error { return fn(tx, newHousehold()) }, fault.ErrExists)
 	}
 	if e, err := s.Entity(t.Context(), tenant, identity.User, "aLICE"); err != nil || e.Name != "Alice" {
 		t.Errorf("by another spelling: %v, %v", e, err)
@@ -174,7 +173,7 @@ func identityConflicts(t *testing.T, s identity.Store) {
 		"deleting policy":   func(tx identity.Tx) error { return tx.DeletePolicy(stale.policy) },
 		"deleting provider": func(tx identity.Tx) error { return tx.DeleteProvider(stale.provider) },
 	} {
-		wantError(t, what, s.Change(t.Context(), nil, fn), fault.ErrConflict)
+		wantChange(t, what, s, fn, fault.ErrConflict)
 	}
 }
 

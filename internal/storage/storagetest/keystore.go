@@ -85,7 +85,7 @@ func keyStoreConflicts(t *testing.T, e engine[keystore.Store]) {
 		"delete":                     func(tx keystore.Tx) error { return tx.Delete(&stale) },
 		"update of a missing record": func(tx keystore.Tx) error { return tx.Update(newKeyStore(2)) },
 	} {
-		wantError(t, name, e.Store.Change(t.Context(), nil, op), fault.ErrConflict)
+		wantChange(t, name, e.Store, op, fault.ErrConflict)
 	}
 	wantKeyStore(t, e.Store, r)
 }
@@ -96,11 +96,11 @@ func keyStoreUniqueness(t *testing.T, e engine[keystore.Store]) {
 	sameID, sameName := newKeyStore(1), newKeyStore(3)
 	sameID.Name, sameName.Name = "Other", a.Name
 	for _, r := range []*keystore.Record{sameID, sameName} {
-		wantError(t, fmt.Sprintf("inserting %s %q", r.ID, r.Name), e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Insert(r) }), fault.ErrExists)
+		wantChange(t, fmt.Sprintf("inserting %s %q", r.ID, r.Name), e.Store, func(tx keystore.Tx) error { return tx.Insert(r) }, fault.ErrExists)
 	}
 	renamed := *b
 	renamed.Name = a.Name
-	wantError(t, "renaming to a name in use", e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Update(&renamed) }), fault.ErrExists)
+	wantChange(t, "renaming to a name in use", e.Store, func(tx keystore.Tx) error { return tx.Update(&renamed) }, fault.ErrExists)
 	elsewhere := newKeyStore(4)
 	elsewhere.Scope, elsewhere.Name = there, a.Name
 	insertKeyStores(t, e.Store, elsewhere)
@@ -113,8 +113,7 @@ func keyStoreScopes(t *testing.T, e engine[keystore.Store]) {
 	wantError(t, "read from another scope", err, fault.ErrNotFound)
 	moved := *r
 	moved.Scope = there
-	err = e.Store.Change(t.Context(), nil, func(tx keystore.Tx) error { return tx.Delete(&moved) })
-	wantError(t, "deleted from another scope", err, fault.ErrConflict)
+	wantChange(t, "deleted from another scope", e.Store, func(tx keystore.Tx) error { return tx.Delete(&moved) }, fault.ErrConflict)
 }
 
 func keyStoreListing(t *testing.T, e engine[keystore.Store]) {

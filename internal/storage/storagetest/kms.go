@@ -126,10 +126,8 @@ func keyConflicts(t *testing.T, e engine[keys.Store]) {
 		t.Errorf("version %d after one change", first.Version)
 	}
 	second.Description = "second"
-	err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.UpdateKey(&second) })
-	wantError(t, "updating from an old version", err, fault.ErrConflict)
-	err = e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.DeleteKey(&second) })
-	wantError(t, "deleting an old version", err, fault.ErrConflict)
+	wantChange(t, "updating from an old version", e.Store, func(tx keys.Tx) error { return tx.UpdateKey(&second) }, fault.ErrConflict)
+	wantChange(t, "deleting an old version", e.Store, func(tx keys.Tx) error { return tx.DeleteKey(&second) }, fault.ErrConflict)
 	if second.Version != 1 {
 		t.Errorf("a failed update changed the version to %d", second.Version)
 	}
@@ -144,8 +142,7 @@ func keyUniqueness(t *testing.T, e engine[keys.Store]) {
 	elsewhere := *k
 	elsewhere.Scope = there
 	insert(t, e.Store, &elsewhere)
-	err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertKey(k) })
-	wantError(t, "inserting twice", err, fault.ErrExists)
+	wantChange(t, "inserting twice", e.Store, func(tx keys.Tx) error { return tx.InsertKey(k) }, fault.ErrExists)
 	for scope, want := range map[arn.Scope]int{here: 1, there: 1, {Account: "999988887777", Region: here.Region}: 0} {
 		if got := countKeys(t, e.Store, scope); got != want {
 			t.Errorf("%v has %d keys, want %d", scope, got, want)
@@ -184,8 +181,7 @@ func keyDeletion(t *testing.T, e engine[keys.Store]) {
 	if n := countKeys(t, e.Store, here); n != 1 {
 		t.Errorf("%d keys are left, want 1", n)
 	}
-	err = e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.DeleteKey(k) })
-	wantError(t, "deleting again", err, fault.ErrConflict)
+	wantChange(t, "deleting again", e.Store, func(tx keys.Tx) error { return tx.DeleteKey(k) }, fault.ErrConflict)
 }
 
 func keyListing(t *testing.T, e engine[keys.Store]) {
@@ -316,8 +312,7 @@ func aliases(t *testing.T, e engine[keys.Store]) {
 	insert(t, e.Store, k, other)
 	a := &keys.Alias{Scope: here, Name: "alias/a", KeyID: k.ID, Created: instant, Updated: instant}
 	change(t, e.Store, func(tx keys.Tx) error { return tx.InsertAlias(a) })
-	err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertAlias(a) })
-	wantError(t, "inserting twice", err, fault.ErrExists)
+	wantChange(t, "inserting twice", e.Store, func(tx keys.Tx) error { return tx.InsertAlias(a) }, fault.ErrExists)
 	a.KeyID, a.Updated = other.ID, instant.Add(time.Hour)
 	change(t, e.Store, func(tx keys.Tx) error { return tx.UpdateAlias(a) })
 	got := must.Value(e.Store.Alias(t.Context(), here, "alias/a"))(t)
@@ -328,7 +323,7 @@ func aliases(t *testing.T, e engine[keys.Store]) {
 		"deleting it again":        func(tx keys.Tx) error { return tx.DeleteAlias(here, "alias/a") },
 		"reading it":               func(tx keys.Tx) error { _, err := tx.Alias(here, "alias/a"); return err },
 	} {
-		wantError(t, what, e.Store.Change(t.Context(), nil, fn), fault.ErrNotFound)
+		wantChange(t, what, e.Store, fn, fault.ErrNotFound)
 	}
 	orphan := &keys.Alias{Scope: here, Name: "alias/orphan", KeyID: uuid.NewString(), Created: instant, Updated: instant}
 	if err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.InsertAlias(orphan) }); err == nil {
@@ -508,6 +503,5 @@ func discards(t *testing.T, e engine[keys.Store]) {
 	wantEqual(t, want[:2], list(2))
 	change(t, e.Store, func(tx keys.Tx) error { return tx.DeleteDiscard(here, want[1].ID) })
 	wantEqual(t, []*keys.Key{want[0], want[2]}, list(10))
-	err := e.Store.Change(t.Context(), nil, func(tx keys.Tx) error { return tx.DeleteDiscard(here, want[1].ID) })
-	wantError(t, "forgetting twice", err, fault.ErrNotFound)
+	wantChange(t, "forgetting twice", e.Store, func(tx keys.Tx) error { return tx.DeleteDiscard(here, want[1].ID) }, fault.ErrNotFound)
 }

@@ -135,8 +135,7 @@ func networkUniqueness(t *testing.T, s network.Store) {
 		"a second default ACL": func(tx network.Tx, o site) error { o.acl.ID = "acl-2"; return tx.InsertACL(o.acl) },
 		"an id":                func(tx network.Tx, o site) error { return tx.InsertSubnet(o.subnet) },
 	} {
-		err := s.Change(t.Context(), nil, func(tx network.Tx) error { return fn(tx, newSite()) })
-		wantError(t, name, err, fault.ErrExists)
+		wantChange(t, name, s, func(tx network.Tx) error { return fn(tx, newSite()) }, fault.ErrExists)
 	}
 }
 
@@ -193,7 +192,7 @@ func networkDeletions(t *testing.T, s network.Store) {
 		if err := s.Change(t.Context(), nil, remove); err != nil {
 			t.Errorf("deletion %d: %v", n, err)
 		}
-		wantError(t, fmt.Sprintf("deletion %d once more", n), s.Change(t.Context(), nil, remove), fault.ErrNotFound)
+		wantChange(t, fmt.Sprintf("deletion %d once more", n), s, remove, fault.ErrNotFound)
 	}
 	putSite(t, s) // fails if a deletion left something behind
 }
@@ -209,8 +208,7 @@ func networkAbsence(t *testing.T, s network.Store) {
 	wantError(t, "deleted twice", remove(), fault.ErrNotFound)
 	again := newSite().eni
 	again.ID, again.Created = "eni-9", instant.Add(time.Second)
-	err = s.Change(t.Context(), nil, func(tx network.Tx) error { return tx.InsertInterface(again) })
-	wantError(t, "using its address again", err, nil)
+	wantChange(t, "using its address again", s, func(tx network.Tx) error { return tx.InsertInterface(again) }, nil)
 }
 
 // networkFirstUse uses a scope concurrently. A transaction that is rolled back does not count.

@@ -63,12 +63,10 @@ func knownSecrets(t *testing.T, db *sqlstore.DB) {
 		return at
 	}
 	wantEqual(t, time.Time{}, since())
-	err := db.KMS().Change(t.Context(), nil, func(tx keys.Tx) error { return errors.Join(tx.NoteKnownSecret(first), errRolledBack) })
-	wantError(t, "a change that fails", err, errRolledBack)
+	wantChange(t, "a change that fails", db.KMS(), func(tx keys.Tx) error { return errors.Join(tx.NoteKnownSecret(first), errRolledBack) }, errRolledBack)
 	wantEqual(t, time.Time{}, since())
 	change(t, db.KMS(), func(tx keys.Tx) error { return tx.NoteKnownSecret(first) })
 	wantEqual(t, first, since())
-	err = db.Identity().Change(t.Context(), nil, func(tx identity.Tx) error { return tx.NoteKnownSecret(first.Add(time.Hour)) })
-	wantError(t, "another secret", err, nil)
+	wantChange(t, "another secret", db.Identity(), func(tx identity.Tx) error { return tx.NoteKnownSecret(first.Add(time.Hour)) }, nil)
 	wantEqual(t, first, since())
 }
