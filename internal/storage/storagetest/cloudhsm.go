@@ -1,7 +1,6 @@
 package storagetest
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/keywardtest/must"
@@ -142,19 +140,5 @@ func clusterListing(t *testing.T, e engine[cloudhsm.Store]) {
 }
 
 func clusterEvent(t *testing.T, e engine[cloudhsm.Store]) {
-	refusal := errors.New("no")
-	c := newCluster("aaaaaaaaaaa")
-	err := e.Store.Change(t.Context(), &audit.Event{ID: "refused", Time: instant}, func(tx cloudhsm.Tx) error {
-		return errors.Join(tx.Insert(c), refusal)
-	})
-	if !errors.Is(err, refusal) {
-		t.Fatal(err)
-	}
-	kept := &audit.Event{ID: "kept", Time: instant}
-	if err := e.Store.Change(t.Context(), kept, func(tx cloudhsm.Tx) error { return tx.Insert(c) }); err != nil || !kept.Kept {
-		t.Fatal(err, kept.Kept)
-	}
-	if events := EventIDs(t, e.db); len(events) != 1 || events[0] != "kept" {
-		t.Errorf("events %v", events)
-	}
+	keepsEvents(t, e.db, e.Store, func(tx cloudhsm.Tx) error { return tx.Insert(newCluster("aaaaaaaaaaa")) })
 }

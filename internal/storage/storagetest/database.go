@@ -1,6 +1,7 @@
 package storagetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -91,6 +92,20 @@ func insertAll[Tx, Record any](t *testing.T, s changer[Tx], insert func(Tx, Reco
 		}
 		return err
 	})
+}
+
+// keepsEvents checks that a change and its event are kept together, or not at all. insert must fail if its record exists.
+func keepsEvents[Tx any](t *testing.T, db *sqlstore.DB, s changer[Tx], insert func(Tx) error) {
+	kept, refused, alone := plainEvent("kept"), plainEvent("refused"), plainEvent("alone")
+	refusal := errors.New("no")
+	err := s.Change(t.Context(), refused, func(tx Tx) error { return cmp.Or(insert(tx), refusal) })
+	wantError(t, "a refused change", err, refusal)
+	must.Do(t, s.Change(t.Context(), kept, insert))
+	must.Do(t, s.Change(t.Context(), alone, func(Tx) error { return nil }))
+	if !kept.Kept || refused.Kept || !alone.Kept {
+		t.Errorf("kept %v, refused %v, alone %v", kept.Kept, refused.Kept, alone.Kept)
+	}
+	wantEqual(t, []string{"kept", "alone"}, EventIDs(t, db))
 }
 
 // EventIDs returns the IDs of all events that are not packed yet, in order.

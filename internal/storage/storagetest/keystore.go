@@ -203,27 +203,7 @@ func keyStoreUnclaimed(t *testing.T, e engine[keystore.Store]) {
 }
 
 func keyStoreEvent(t *testing.T, e engine[keystore.Store]) {
-	kept, refused, alone := plainEvent("kept"), plainEvent("refused"), plainEvent("alone")
-	r := newKeyStore(1)
-	if err := e.Store.Change(t.Context(), kept, func(tx keystore.Tx) error { return tx.Insert(r) }); err != nil || !kept.Kept {
-		t.Fatal(err, kept.Kept)
-	}
-	failure := errors.New("no")
-	err := e.Store.Change(t.Context(), refused, func(tx keystore.Tx) error {
-		if err := tx.Insert(newKeyStore(2)); err != nil {
-			return err
-		}
-		return failure
-	})
-	if !errors.Is(err, failure) || refused.Kept {
-		t.Fatal(err, refused.Kept)
-	}
-	if err := e.Store.Change(t.Context(), alone, func(keystore.Tx) error { return nil }); err != nil || !alone.Kept {
-		t.Fatal(err, alone.Kept)
-	}
-	if got := fmt.Sprint(EventIDs(t, e.db)); got != "[kept alone]" {
-		t.Errorf("events %s", got)
-	}
+	keepsEvents(t, e.db, e.Store, func(tx keystore.Tx) error { return tx.Insert(newKeyStore(1)) })
 	if all, err := e.Store.AllKeyStores(t.Context()); err != nil || len(all) != 1 {
 		t.Errorf("%d stores, %v", len(all), err)
 	}
