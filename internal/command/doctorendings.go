@@ -11,6 +11,7 @@ import (
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/command/clusters"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/gather"
 	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/operator"
 )
@@ -18,11 +19,13 @@ import (
 // addEndings adds the warnings about what ends on a date to a report, or with --endings the whole list.
 func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, found *diagnosis.Report) {
 	var listed operator.ListEndingsOutput
+	required := c.Endings
 	if account.BaseEndpoint != nil {
 		ctx, cancel := context.WithTimeout(ctx, checksTimeout)
 		defer cancel()
 		err := operatorclient.New(account).Call(ctx, "ListEndings", &operator.ListEndingsInput{}, &listed)
-		if err != nil && c.Endings {
+		required = required || gather.Throttled(err)
+		if err != nil && required {
 			listed.Problem = new(err.Error())
 		}
 	}
@@ -33,7 +36,7 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 	found.Installation = append(found.Installation, found.EndingChecks(all, c.Endings)...)
 	if listed.Problem != nil {
 		found.Installation = append(found.Installation, diagnosis.Check{
-			Name: diagnosis.CheckEnding, State: diagnosis.StateUnknown, Optional: !c.Endings, Text: *listed.Problem,
+			Name: diagnosis.CheckEnding, State: diagnosis.StateUnknown, Optional: !required, Text: *listed.Problem,
 		})
 	}
 	if c.Endings {
