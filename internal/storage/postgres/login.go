@@ -66,7 +66,7 @@ func TryLogin(ctx context.Context, url string, seen *atomic.Pointer[Login]) erro
 func describeLogin(ctx context.Context, conn *pgx.Conn) *Login {
 	l, config := &Login{}, conn.Config().TLSConfig
 	if conn.Config().Password != "" {
-		const query = `SELECT rolvaliduntil FROM pg_roles WHERE rolname = session_user AND isfinite(rolvaliduntil)`
+		const query = `SELECT rolvaliduntil FROM pg_roles WHERE rolname = session_user AND rolvaliduntil BETWEEN 'epoch' AND '9999-01-01'` // JSON's last year
 		_ = conn.QueryRow(ctx, query, pgx.QueryExecModeSimpleProtocol).Scan(&l.PasswordEnd)
 	}
 	secure, ok := conn.PgConn().Conn().(*tls.Conn)
