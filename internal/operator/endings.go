@@ -172,7 +172,7 @@ type askedRules struct {
 func (s *DoctorService) ruleEndings(ctx context.Context, c *cloudhsm.Cluster, maxAge time.Duration) (all []diagnosis.Ending, _ error) {
 	stored, _ := s.rules.Load(c.ID)
 	rules, _ := stored.(askedRules)
-	if time.Since(rules.at) >= maxAge && len(c.ActiveHsms()) > 0 {
+	if time.Since(rules.at) >= maxAge && len(c.ActiveHsms()) > 0 && ctx.Err() == nil {
 		limited, cancel := context.WithTimeout(ctx, rulesTimeout)
 		defer cancel()
 		if answer, err := s.groups.HSMs.usersOf(limited, c); err == nil { // other findings and alerts report a failure
