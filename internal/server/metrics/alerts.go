@@ -2,9 +2,11 @@ package metrics
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"time"
 
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -145,7 +147,7 @@ func (w warnings) collectStore(to chan<- prometheus.Metric, store *keystore.Reco
 func (w warnings) collectClusters(ctx context.Context, to chan<- prometheus.Metric, used map[string]bool) error {
 	conditions, err := w.Clusters.Conditions(ctx)
 	for _, c := range conditions {
-		if len(c.Hsms) > 0 || used[c.ClusterID] {
+		if len(c.Hsms) > 0 || used[c.Cluster.ID] {
 			w.collectCluster(to, c)
 		}
 	}
@@ -155,20 +157,23 @@ func (w warnings) collectClusters(ctx context.Context, to chan<- prometheus.Metr
 func (w warnings) collectCluster(to chan<- prometheus.Metric, c cloudhsm.Condition) {
 	for _, state := range hsmtypes.HsmState("").Values() {
 		if state != hsmtypes.HsmStateDeleted { // they are no longer in a cluster
-			to <- gauge(hsmCount, float64(c.Hsms[state]), c.ClusterID, string(state))
+			to <- gauge(hsmCount, float64(c.Hsms[state]), c.Cluster.ID, string(state))
 		}
 	}
-	to <- gauge(hsmZones, float64(c.Zones), c.ClusterID)
-	to <- gauge(certLeft, c.CertificateEnd.Sub(w.Clock.Now()).Seconds(), c.ClusterID)
-	to <- gauge(freeInNet, float64(c.FreeAddresses), c.ClusterID)
-	to <- gauge(guesses, float64(c.WrongPasswords[kmsuser]), c.ClusterID)
+	to <- gauge(hsmZones, float64(c.Zones), c.Cluster.ID)
+	if chain := c.Cluster.Chain(); len(chain) > 0 {
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		to <- gauge(certLeft, first.NotAfter.Sub(w.Clock.Now()).Seconds(), c.Cluster.ID)
+	}
+	to <- gauge(freeInNet, float64(c.FreeAddresses), c.Cluster.ID)
+	to <- gauge(guesses, float64(c.WrongPasswords[kmsuser]), c.Cluster.ID)
 	others := 0
 	for user, n := range c.WrongPasswords {
 		if user != kmsuser {
 			others = max(others, n)
 		}
 	}
-	to <- gauge(userGuesses, float64(others), c.ClusterID)
+	to <- gauge(userGuesses, float64(others), c.Cluster.ID)
 	if len(c.Hsms) == 0 {
 		return // the last HSM left a backup, and there is nothing new to back up
 	}
@@ -176,7 +181,7 @@ func (w warnings) collectCluster(to chan<- prometheus.Metric, c cloudhsm.Conditi
 	if !c.LastBackup.IsZero() {
 		age = w.Clock.Now().Sub(c.LastBackup).Seconds()
 	}
-	to <- gauge(backupAge, age, c.ClusterID)
+	to <- gauge(backupAge, age, c.Cluster.ID)
 }
 
 func (w warnings) collectKeys(ctx context.Context, to chan<- prometheus.Metric) error {

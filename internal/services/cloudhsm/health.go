@@ -15,15 +15,12 @@ import (
 
 // Condition describes what may soon cause a failure of an activated cluster.
 type Condition struct {
-	Cluster   *Cluster
-	ClusterID string
-	Hsms      map[types.HsmState]int
-	Zones     int // Availability Zones with an active HSM
+	Cluster *Cluster
+	Hsms    map[types.HsmState]int
+	Zones   int // Availability Zones with an active HSM
 	// LastBackup is when the backup was made from which an HSM would be restored. It is zero without one.
-	LastBackup time.Time
-	// CertificateEnd is when the cluster certificate or the trust anchor expires, whichever is first.
-	CertificateEnd time.Time
-	FreeAddresses  int // in the subnet that has the fewest; 0 if a subnet is missing
+	LastBackup    time.Time
+	FreeAddresses int // in the subnet that has the fewest; 0 if a subnet is missing
 	// WrongPasswords counts the wrong passwords in a row by user, on the HSM that had the most.
 	WrongPasswords map[string]int
 }
@@ -43,12 +40,7 @@ func (s *Service) Conditions(ctx context.Context) ([]Condition, error) {
 		if !c.Serving() {
 			continue
 		}
-		one := Condition{Cluster: c, ClusterID: c.ID}
-		for _, certificate := range c.Chain() {
-			if one.CertificateEnd.IsZero() || certificate.NotAfter.Before(one.CertificateEnd) {
-				one.CertificateEnd = certificate.NotAfter
-			}
-		}
+		one := Condition{Cluster: c}
 		if b := c.latestBackup(backups); b != nil {
 			one.LastBackup = b.Created
 		}
