@@ -3,13 +3,14 @@ package hsmstate
 import (
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"keyward/internal/hsm/hsmproto"
 )
 
-// Command is a change of the machine. The constants of type kind list all its types.
+// Command is a change of the machine. commandTypes lists all its types.
 type Command interface {
 	apply(*Machine) Result
 }
@@ -212,36 +213,36 @@ type FollowMembership struct {
 // kind is the number of a command's type in its encoding. Numbers are never reused.
 type kind uint8
 
-const (
-	kindActivate kind = iota + 1
-	kindLoginFailed
-	kindOpenSession
-	kindCloseSession
-	kindCloseSessionsOf
-	kindForgetHsm
-	kindCreateUser
-	kindDeleteUser
-	kindChangePassword
-	kindGenerateKey
-	kindDeleteKey
-	kindInitialize
-	kindFollowMembership
-	kindFollowHsms
-	kindAddKeys
-	kindChangeKey
-	kindShareKey
-	kindInsertKey
-	kindRegisterKey
-	kindGenerateToken
-	kindDeleteTokens
-	kindSetQuorum
-	kindSetTimeouts
-	kindUseKeys
-	kindRegisterAnchor
-	kindDeregisterAnchor
-	kindSetEnforcement
-	kindInsertUser
-)
+var commandTypes = map[kind]reflect.Type{
+	1:  reflect.TypeFor[Activate](),
+	2:  reflect.TypeFor[LoginFailed](),
+	3:  reflect.TypeFor[OpenSession](),
+	4:  reflect.TypeFor[CloseSession](),
+	5:  reflect.TypeFor[CloseSessionsOf](),
+	6:  reflect.TypeFor[ForgetHsm](),
+	7:  reflect.TypeFor[CreateUser](),
+	8:  reflect.TypeFor[DeleteUser](),
+	9:  reflect.TypeFor[ChangePassword](),
+	10: reflect.TypeFor[GenerateKey](),
+	11: reflect.TypeFor[DeleteKey](),
+	12: reflect.TypeFor[Initialize](),
+	13: reflect.TypeFor[FollowMembership](),
+	14: reflect.TypeFor[FollowHsms](),
+	15: reflect.TypeFor[AddKeys](),
+	16: reflect.TypeFor[ChangeKey](),
+	17: reflect.TypeFor[ShareKey](),
+	18: reflect.TypeFor[InsertKey](),
+	19: reflect.TypeFor[RegisterKey](),
+	20: reflect.TypeFor[GenerateToken](),
+	21: reflect.TypeFor[DeleteTokens](),
+	22: reflect.TypeFor[SetQuorum](),
+	23: reflect.TypeFor[SetTimeouts](),
+	24: reflect.TypeFor[UseKeys](),
+	25: reflect.TypeFor[RegisterAnchor](),
+	26: reflect.TypeFor[DeregisterAnchor](),
+	27: reflect.TypeFor[SetEnforcement](),
+	28: reflect.TypeFor[InsertUser](),
+}
 
 type envelope struct {
 	Kind kind            `cbor:"1,keyasint"`
@@ -252,133 +253,26 @@ type envelope struct {
 
 var errUnknownCommand = errors.New("hsm: unknown command")
 
+// kindOf returns 0 if c does not point to one of commandTypes.
 func kindOf(c Command) kind {
-	switch c.(type) {
-	case *Activate:
-		return kindActivate
-	case *LoginFailed:
-		return kindLoginFailed
-	case *OpenSession:
-		return kindOpenSession
-	case *CloseSession:
-		return kindCloseSession
-	case *CloseSessionsOf:
-		return kindCloseSessionsOf
-	case *ForgetHsm:
-		return kindForgetHsm
-	case *CreateUser:
-		return kindCreateUser
-	case *DeleteUser:
-		return kindDeleteUser
-	case *ChangePassword:
-		return kindChangePassword
-	case *GenerateKey:
-		return kindGenerateKey
-	case *DeleteKey:
-		return kindDeleteKey
-	case *Initialize:
-		return kindInitialize
-	case *FollowMembership:
-		return kindFollowMembership
-	case *FollowHsms:
-		return kindFollowHsms
-	case *AddKeys:
-		return kindAddKeys
-	case *ChangeKey:
-		return kindChangeKey
-	case *ShareKey:
-		return kindShareKey
-	case *InsertKey:
-		return kindInsertKey
-	case *RegisterKey:
-		return kindRegisterKey
-	case *GenerateToken:
-		return kindGenerateToken
-	case *DeleteTokens:
-		return kindDeleteTokens
-	case *SetQuorum:
-		return kindSetQuorum
-	case *SetTimeouts:
-		return kindSetTimeouts
-	case *UseKeys:
-		return kindUseKeys
-	case *RegisterAnchor:
-		return kindRegisterAnchor
-	case *DeregisterAnchor:
-		return kindDeregisterAnchor
-	case *SetEnforcement:
-		return kindSetEnforcement
-	case *InsertUser:
-		return kindInsertUser
-	default:
-		return 0
+	for k, t := range commandTypes {
+		if reflect.TypeOf(c) == reflect.PointerTo(t) {
+			return k
+		}
 	}
+	return 0
 }
 
+// newCommand returns nil for an unknown kind.
 func newCommand(k kind) Command {
-	switch k {
-	case kindActivate:
-		return new(Activate)
-	case kindLoginFailed:
-		return new(LoginFailed)
-	case kindOpenSession:
-		return new(OpenSession)
-	case kindCloseSession:
-		return new(CloseSession)
-	case kindCloseSessionsOf:
-		return new(CloseSessionsOf)
-	case kindForgetHsm:
-		return new(ForgetHsm)
-	case kindCreateUser:
-		return new(CreateUser)
-	case kindDeleteUser:
-		return new(DeleteUser)
-	case kindChangePassword:
-		return new(ChangePassword)
-	case kindGenerateKey:
-		return new(GenerateKey)
-	case kindDeleteKey:
-		return new(DeleteKey)
-	case kindInitialize:
-		return new(Initialize)
-	case kindFollowMembership:
-		return new(FollowMembership)
-	case kindFollowHsms:
-		return new(FollowHsms)
-	case kindAddKeys:
-		return new(AddKeys)
-	case kindChangeKey:
-		return new(ChangeKey)
-	case kindShareKey:
-		return new(ShareKey)
-	case kindInsertKey:
-		return new(InsertKey)
-	case kindRegisterKey:
-		return new(RegisterKey)
-	case kindGenerateToken:
-		return new(GenerateToken)
-	case kindDeleteTokens:
-		return new(DeleteTokens)
-	case kindSetQuorum:
-		return new(SetQuorum)
-	case kindSetTimeouts:
-		return new(SetTimeouts)
-	case kindUseKeys:
-		return new(UseKeys)
-	case kindRegisterAnchor:
-		return new(RegisterAnchor)
-	case kindDeregisterAnchor:
-		return new(DeregisterAnchor)
-	case kindSetEnforcement:
-		return new(SetEnforcement)
-	case kindInsertUser:
-		return new(InsertUser)
-	default:
+	t, ok := commandTypes[k]
+	if !ok {
 		return nil
 	}
+	return reflect.New(t).Interface().(Command)
 }
 
-// EncodeCommand encodes a command, which must be a pointer to one of the types that kindOf knows.
+// EncodeCommand encodes a command, which must be a pointer to one of commandTypes.
 func EncodeCommand(c Command) ([]byte, error) {
 	k := kindOf(c)
 	if k == 0 {

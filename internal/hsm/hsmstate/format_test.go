@@ -14,7 +14,7 @@ func TestOtherFormats(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		command, err := encoder.Marshal(envelope{kindCloseSession, body, format})
+		command, err := encoder.Marshal(envelope{kindOf(&CloseSession{}), body, format})
 		if err != nil {
 			t.Fatal(err)
 		}
