@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"time"
@@ -24,7 +25,7 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 		ctx, cancel := context.WithTimeout(ctx, checksTimeout)
 		defer cancel()
 		err := operatorclient.New(account).Call(ctx, "ListEndings", &operator.ListEndingsInput{}, &listed)
-		required = required || gather.Throttled(err)
+		required = required || gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded)
 		if err != nil && required {
 			listed.Problem = new(err.Error())
 		}
