@@ -186,10 +186,11 @@ type User struct {
 
 // Rules say what the HSMs of a cluster require besides passwords.
 type Rules struct {
-	Quorums  map[string]int // by service, as `quorum token-sign list-quorum-values` shows them
-	Anchors  []Anchor
-	Enforced bool        // clients are known to need a certificate of one of the anchors
-	Keys     []KeyQuorum // unknown with AWS; those with a spare approver may be missing
+	Quorums   map[string]int // by service, as `quorum token-sign list-quorum-values` shows them
+	Anchors   []Anchor
+	Enforced  bool        // clients are known to need a certificate of one of the anchors
+	Keys      []KeyQuorum // unknown with AWS; those with a spare approver may be missing
+	KeysError error       // why Keys could not be read
 }
 
 // KeyQuorum is the quorum of a key in the HSMs.

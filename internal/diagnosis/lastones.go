@@ -11,7 +11,7 @@ import (
 // Names of the checks of Report.Clusters.
 const (
 	CheckAdmins = "admins" // exists only while fewer than two admins of the HSMs can log in
-	CheckQuorum = "quorum" // exists only while a quorum has no spare approver
+	CheckQuorum = "quorum" // exists only while a quorum has no spare approver, or its approvers are unknown
 )
 
 // lastOnes returns a check for each admin or approver whom a cluster cannot lose.
@@ -66,6 +66,9 @@ func (c OtherCluster) checkAdminQuorum() []Check {
 
 // checkKeyQuorums names only the first key without a spare approver, because there may be thousands.
 func (c OtherCluster) checkKeyQuorums() []Check {
+	if err := c.Rules.KeysError; err != nil {
+		return []Check{unchecked(CheckQuorum, fmt.Sprintf("the approvers of the keys in %s could not be read: %v", c.ClusterID, err))}
+	}
 	keys := slices.DeleteFunc(slices.Clone(c.Rules.Keys), func(k KeyQuorum) bool { return len(k.Approvers) > k.Value })
 	if len(keys) == 0 {
 		return nil

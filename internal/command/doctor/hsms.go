@@ -110,10 +110,7 @@ func (h *HSMs) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.Rul
 	}
 	if h.Own {
 		var listed struct{ Quorums []diagnosis.KeyQuorum }
-		err := h.ask(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers")
-		if err != nil && !strings.Contains(err.Error(), "earlier version") { // during an upgrade, the other rules are still useful
-			return rules, err
-		}
+		rules.KeysError = h.ask(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers")
 		rules.Keys = slices.DeleteFunc(listed.Quorums, func(q diagnosis.KeyQuorum) bool { return q.Key == "" })
 	}
 	if aws.ToString(c.HsmType) == "hsm1.medium" { // it has no mTLS

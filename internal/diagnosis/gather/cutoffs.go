@@ -39,17 +39,20 @@ func (s *search) readCutoffs(ctx context.Context, scope arn.Scope) (all []diagno
 
 // group returns the recent failures by a name, for a limited number of names. It leaves out those whose name is empty.
 func (s *search) group(all []record, nameOf func(*record) string) map[string][]diagnosis.Event {
-	groups := map[string][]diagnosis.Event{}
+	groups, leftOut := map[string][]diagnosis.Event{}, false
 	for _, r := range all {
 		name := nameOf(&r)
 		if name == "" || !r.FailedLately(s.now) {
 			continue
 		}
 		if groups[name] == nil && len(groups) == failingKeys {
-			s.miss("older failed calls with further access keys or aliases")
-			break
+			leftOut = true
+			continue
 		}
 		groups[name] = append(groups[name], r.exact())
+	}
+	if leftOut {
+		s.miss("failed calls with further access keys or aliases")
 	}
 	return groups
 }
