@@ -22,7 +22,8 @@ func RemoveEvents(ctx context.Context, c Config, before time.Time, confirmed boo
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	config, now := cloudtrail.Config{Store: i.DB.Trail(), Sealer: i.Root, Now: time.Now, Log: c.Log}, time.Now()
-	if i.Home, err = i.storedHome(ctx); i.Node == nil {
+	i.Home, err = i.storedHome(ctx)
+	if i.Node == nil {
 		config.Dir = i.Dir.Path(TrailDir)
 	} else if err == nil {
 		now, err = i.Node.Now(ctx) // this machine's clock may be wrong

@@ -201,7 +201,8 @@ func (i *Installation) rescue(ctx context.Context, r rescueRequest) (done Rescue
 // rescueFile writes RootKeyFile from the database's spare, if it is unusable. The former file may be another installation's, so it stays.
 func (i *Installation) rescueFile(ctx context.Context) (done Rescued, err error) {
 	_, cause := i.CurrentSeals(ctx) // a check could cost a try of a PIN
-	if done.Needed = cause != nil && i.Node == nil; !done.Needed {
+	done.Needed = cause != nil && i.Node == nil
+	if !done.Needed {
 		return done, nil
 	}
 	seals, err := i.reopenSpare(ctx)

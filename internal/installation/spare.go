@@ -69,7 +69,8 @@ func RestoreRootKey(ctx context.Context, c Config, earlier *rootkey.Seals) (r Re
 	if present != nil && i.switchRootKey(ctx, present) == nil && (repaired == nil || present.Follows(repaired)) {
 		return RestoredRootKey{Seals: present.List()}, nil
 	}
-	if r.NoSpare = repaired == nil && err == nil; r.NoSpare {
+	r.NoSpare = repaired == nil && err == nil
+	if r.NoSpare {
 		repaired, err = i.reseal(ctx, earlier, sealer)
 	}
 	if err != nil {

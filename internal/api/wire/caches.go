@@ -36,11 +36,13 @@ func (h *Handler) awaitFresh(ctx context.Context, x *exchange) error {
 		return nil
 	}
 	x.cached = caches.Mark()
-	if x.inGrace = caches.InGrace(); x.inGrace {
+	x.inGrace = caches.InGrace()
+	if x.inGrace {
 		return nil
 	}
 	err := caches.Fresh(ctx)
-	if x.inGrace = err != nil && caches.InGrace(); x.inGrace { // it began between the two checks
+	x.inGrace = err != nil && caches.InGrace()
+	if x.inGrace { // it began between the two checks
 		return nil
 	}
 	return x.unconfirmed(err)

@@ -53,7 +53,8 @@ func (g *gatherer) history(ctx context.Context, resources []string, pages int) (
 		for _, e := range page.Events {
 			all = append(all, parseEvent(e))
 		}
-		if in.NextToken = page.NextToken; in.NextToken == nil {
+		in.NextToken = page.NextToken
+		if in.NextToken == nil {
 			break
 		}
 	}

@@ -88,7 +88,8 @@ func (s *search) suspicion(k *diagnosis.FailingKey) (share float64) {
 func (s *search) describe(ctx context.Context, k *diagnosis.FailingKey) {
 	k.Read = time.Now()
 	out, err := s.kms.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &k.ARN})
-	if _, k.Gone = errors.AsType[*kmstypes.NotFoundException](err); err != nil {
+	_, k.Gone = errors.AsType[*kmstypes.NotFoundException](err)
+	if err != nil {
 		return
 	}
 	k.Metadata, k.Name = *out.KeyMetadata, aws.ToString(out.KeyMetadata.KeyId)

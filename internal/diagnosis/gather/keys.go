@@ -73,7 +73,8 @@ func FindKeys(ctx context.Context, c aws.Config, origins ...kmstypes.OriginType)
 			return nil, 0, errors.New("FindKeys: the answer is not keyward's")
 		}
 		found = append(found, page.Keys...)
-		if in.NextToken = page.NextToken; in.NextToken == nil {
+		in.NextToken = page.NextToken
+		if in.NextToken == nil {
 			return found, int(*page.Hidden), nil
 		}
 	}

@@ -161,7 +161,8 @@ func (m *Machine) noteID(k *key) {
 
 func (m *Machine) forgetID(k *key) {
 	others := slices.DeleteFunc(m.ids[string(k.ID)], func(r uint64) bool { return r == k.Reference })
-	if m.ids[string(k.ID)] = others; len(others) == 0 {
+	m.ids[string(k.ID)] = others
+	if len(others) == 0 {
 		delete(m.ids, string(k.ID))
 	}
 }

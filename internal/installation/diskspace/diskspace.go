@@ -86,7 +86,8 @@ func (d *Disk) measure() []diskMark {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := diskMark{At: d.now().UTC().Truncate(time.Second)}
-	if now.Size, now.Free = d.Dir.Space(); !math.IsNaN(now.Free) {
+	now.Size, now.Free = d.Dir.Space()
+	if !math.IsNaN(now.Free) {
 		d.marks = addMark(d.marks, now)
 	}
 	return slices.Clone(d.marks)

@@ -90,7 +90,8 @@ func (b *BadRecords) review(ctx context.Context) (names []string) {
 		}
 		isBad, err := b.data.DB.IsBad(ctx, r.RowName)
 		b.mu.Lock()
-		if r.met = b.known[r.String()].met; isBad || err != nil || r.Message && time.Since(r.met) < messageMemory {
+		r.met = b.known[r.String()].met
+		if recentMessage := r.Message && time.Since(r.met) < messageMemory; isBad || err != nil || recentMessage {
 			b.known[r.String()], names = r, append(names, r.String())
 		} else {
 			delete(b.known, r.String())

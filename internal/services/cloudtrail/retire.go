@@ -48,7 +48,8 @@ func (s *Service) ReplaceKey(ctx context.Context, tx KeyTx, next *rsa.PrivateKey
 		if old.LastDigest, old.To, err = tx.NewestDigests(ctx); err != nil {
 			return "", err
 		}
-		if old.Retired = true; old.To.Before(now) { // otherwise the clock was ahead
+		old.Retired = true
+		if old.To.Before(now) { // otherwise the clock was ahead
 			old.To = now
 		}
 		text, err := json.Marshal(keys)

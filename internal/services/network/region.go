@@ -66,7 +66,8 @@ func (s api) describeRegions(ctx context.Context, call *operation.Call, in *desc
 	for l := (listing{Filter: in.Filter}); ; { // the operation has no pages
 		var page []regionItem
 		page, l.NextToken, err = regionKind.selectFrom(all, in.RegionName, l)
-		if out.Regions = append(out.Regions, page...); l.NextToken == "" {
+		out.Regions = append(out.Regions, page...)
+		if l.NextToken == "" {
 			return out, cmp.Or(err, dryRun(in.DryRun))
 		}
 	}

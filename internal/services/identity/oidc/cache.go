@@ -91,7 +91,8 @@ func (v *Verifier) update(ctx context.Context, p *provider, issuer string) {
 	case err == nil && p.err != nil:
 		v.config.Log.Info("fetching the keys of an issuer works again", "account", p.trust.Account, "issuer", issuer)
 	}
-	if p.tried, p.err = v.now(), err; err == nil {
+	p.tried, p.err = v.now(), err
+	if err == nil {
 		p.cached, p.fetched = d, p.tried
 	}
 }
