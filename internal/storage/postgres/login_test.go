@@ -95,7 +95,8 @@ func TestDatesOfALogin(t *testing.T) {
 			// The client reports all errors.
 			_, _ = io.ReadFull(conn, make([]byte, 8))
 			_, _ = conn.Write([]byte("S"))
-			front, back := tls.Server(conn, &tls.Config{Certificates: https.TLS.Certificates}), must(net.Dial(pgconn.NetworkAddress(plain.Host, plain.Port)))
+			network, address := pgconn.NetworkAddress(plain.Host, plain.Port) // go vet crashes if Dial takes both from one call
+			front, back := tls.Server(conn, &tls.Config{Certificates: https.TLS.Certificates}), must(net.Dial(network, address))
 			go func() { _, _ = io.Copy(front, back); _ = front.Close() }()
 			go func() { _, _ = io.Copy(back, front); _ = back.Close() }()
 		}
