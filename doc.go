@@ -11,11 +11,11 @@
 //	server        runs the services of `keyward up` and `keyward serve` behind an endpoint
 //	provision     creates a cluster of HSMs and its key store, through the APIs
 //	endpointcert  the TLS certificate of an endpoint: from files, by ACME, or from the installation's own authority
-//	installation  opens the database and the root key, in a data directory or a shared database
+//	installation  opens the database and the root key, in a data directory or a shared database, and watches them
 //	seed          creates the resources that a file describes, through the APIs
 //	operator      the API of the installation's operators
 //	console       the web console
-//	diagnosis     the faults of a key store: how to cause, find and repair them
+//	diagnosis     the faults of a key store: how to cause, find and repair them; and what ends on a date
 //	storage       SQL for both databases, and the journal of events
 //	services      the rules of AWS's APIs: KMS, key stores, CloudHSM, IAM and STS, EC2's networks, CloudTrail
 //	nodes         leases and cache invalidation for nodes that share a database

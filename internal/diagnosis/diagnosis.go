@@ -6,7 +6,7 @@
 // from the needs of all findings together (repair.go), so that one disconnect and one connect are enough for several.
 //
 // Failed calls of clients are judged in failures.go and reported in clients.go. cutoffs.go has those that fail because of an access key or
-// alias. acts.go names who caused a finding on purpose.
+// alias. acts.go names who caused a finding on purpose. endings.go lists end dates, and lastones.go last admins and approvers.
 //
 // External key stores have no cluster. Their findings, links and repairs are in external.go and proxyfaults.go.
 //
