@@ -130,7 +130,8 @@ func (a *Authority) load(ctx context.Context, settings Settings, sealer Sealer) 
 		return err
 	}
 	var ok bool
-	if a.key, ok = key.(*ecdsa.PrivateKey); !ok {
+	a.key, ok = key.(*ecdsa.PrivateKey)
+	if !ok {
 		return fmt.Errorf("unexpected key type %T", key)
 	}
 	a.common, a.copyEnd = kept.Common, kept.CopyEnd

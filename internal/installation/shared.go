@@ -37,7 +37,8 @@ func (s shared) start(ctx context.Context, i *Installation) error {
 	i.onClose(node.Close)
 	i.Node, i.DB, i.Advice, i.Home = node, node.DB, node.Advice, s.assumeHome("")
 	i.TryLogin = func(ctx context.Context) error { return postgres.TryLogin(ctx, s.Database, &i.LastLogin) }
-	if i.Root, err = s.openOrCreateRoot(ctx, i.DB); err != nil || s.OutageDir == "" {
+	i.Root, err = s.openOrCreateRoot(ctx, i.DB)
+	if err != nil || s.OutageDir == "" {
 		return err
 	}
 	// The name survives rotations of the root key, and restores. It reveals nothing about the key.

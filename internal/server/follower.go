@@ -69,7 +69,7 @@ type settingCache struct {
 // Forget implements follow.Cache.
 func (c settingCache) Forget(kind, ref string) bool {
 	if kind == sqlstore.SettingKind && ref == c.name {
-		c.ForgetAll()
+		delay.Wake(c.changed)
 	}
 	return kind == sqlstore.SettingKind
 }

@@ -181,7 +181,8 @@ func (r *replacer) awaitEndpoint(ctx context.Context, out *operator.ReplaceSecre
 		}
 		ctx, cancel := context.WithTimeout(ctx, acmeWait)
 		defer cancel()
-		if out.LeftAtCA, err = r.acme.AwaitReplacement(ctx); err != nil && ctx.Err() != nil {
+		out.LeftAtCA, err = r.acme.AwaitReplacement(ctx)
+		if err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("the CA has not finished within %v", acmeWait)
 		}
 		return err

@@ -25,7 +25,8 @@ func (o Choice) Over(c clusterconfig.Config) (clusterconfig.Config, error) {
 	}
 	c.DisableKeyAvailabilityCheck = c.DisableKeyAvailabilityCheck || o.DisableKeyAvailabilityCheck
 	var err error
-	if c.ClientFiles, err = o.ClientOr(c.ClientFiles); err != nil || o.CAFile == "" {
+	c.ClientFiles, err = o.ClientOr(c.ClientFiles)
+	if err != nil || o.CAFile == "" {
 		return c, err
 	}
 	c.TrustAnchor, err = ReadCA(o.CAFile)

@@ -302,7 +302,8 @@ func (s session) Decrypt(m ck.Mechanism, _ uint64, ciphertext []byte) ([]byte, e
 	}
 	if len(s.DecryptErrors) > 0 {
 		code := s.DecryptErrors[0]
-		if s.DecryptErrors = s.DecryptErrors[1:]; code != 0 {
+		s.DecryptErrors = s.DecryptErrors[1:]
+		if code != 0 {
 			return nil, code
 		}
 	}

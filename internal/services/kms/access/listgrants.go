@@ -47,7 +47,8 @@ func (s *Service) ListGrants(ctx context.Context, call *operation.Call, in *kms.
 	}
 	found, truncated := paging.Cut(found, size)
 	out := &kms.ListGrantsOutput{Truncated: truncated}
-	if out.Grants, err = s.grantEntries(ctx, found); err == nil && truncated {
+	out.Grants, err = s.grantEntries(ctx, found)
+	if err == nil && truncated {
 		out.NextMarker = l.Marker(found[size-1].ID)
 	}
 	return out, err
@@ -95,7 +96,8 @@ func (s *Service) ListRetirableGrants(
 	}
 	found, truncated := paging.Cut(found, size)
 	out := &kms.ListRetirableGrantsOutput{Truncated: truncated}
-	if out.Grants, err = s.grantEntries(ctx, found); err == nil && truncated {
+	out.Grants, err = s.grantEntries(ctx, found)
+	if err == nil && truncated {
 		out.NextMarker = l.Marker(found[size-1].ID)
 	}
 	return out, err
