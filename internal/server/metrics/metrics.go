@@ -152,7 +152,7 @@ func (m *Metrics) AddDatabaseSettings() (set func(setting string, unsafe bool)) 
 
 // AddDatabaseLogin registers the metric of new connections to the database.
 func (m *Metrics) AddDatabaseLogin(refused func() bool) {
-	m.addGauge("keyward_database_login_refused", "1 if the last trial of a new connection to the database failed. The log has the cause.",
+	m.addGauge("keyward_database_login_refused", "1 if the last check of a new connection to the database failed. The log has the cause.",
 		func() float64 { return oneIf(refused()) })
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 var (
-	startUnlocks = describe("keyward_next_start_unlocks", "1 if this process's seal unlocked the stored root key in its last trial, 0 if not. It is missing if the seal cannot be tried.")
-	backupOpens  = describe("keyward_last_backup_opens", "1 if the last backup has a seal that worked in its last trial, 0 if it has none. It is missing if that is unknown.")
+	startUnlocks = describe("keyward_next_start_unlocks", "1 if this process's seal unlocked the stored root key in its last check, 0 if not. It is missing if the seal cannot be tried.")
+	backupOpens  = describe("keyward_last_backup_opens", "1 if the last backup has a seal that worked in its last check, 0 if it has none. It is missing if that is unknown.")
 	foundDamage  = describe("keyward_backup_found_damage", "1 if a backup has found a damaged key or another damaged record, until a backup is complete again.")
 )
 

@@ -19,8 +19,8 @@ const (
 // HourScope asks for sessions of an hour. A credential_process needs them, because botocore starts it for each call in a session's last 15 minutes.
 const HourScope = "keyward:hour"
 
-// lifetime returns how long a sign-in lasts: 12 hours, unless the provider's token has a lower limit (sts.Person.Longest). Without a refresh
-// token, keyward cannot ask the provider again, so the sign-in lasts at most an hour.
+// lifetime returns how long a sign-in lasts: 12 hours (maxRoleDuration in package sts), unless the provider's token has a lower
+// limit. Without a refresh token, keyward cannot ask the provider again, so the sign-in lasts at most an hour.
 func (in *signIn) lifetime(p *sts.Person) time.Duration {
 	if in.Who.RefreshToken.Empty() {
 		return min(p.Longest, time.Hour)
