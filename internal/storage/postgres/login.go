@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -92,7 +93,12 @@ var clientSetting = regexp.MustCompile(`([?&\s]|^)(ssl(?:cert|key)\s*=)`)
 // clientChain returns the readable certificates in the file of sslcert or PGSSLCERT. pgx reveals neither the file nor its content, but it
 // returns settings that it does not know. So the URL is parsed with other names.
 func clientChain(url string) (chain []*x509.Certificate) {
-	renamed, err := readURL(clientSetting.ReplaceAllString(url, "${1}own.${2}"))
+	separator := " "
+	if strings.HasPrefix(url, "postgres") { // no setting's name begins like that
+		separator = "&"
+	}
+	// Without sslcertmode, pgx would refuse a certificate or key from the environment whose other half was renamed.
+	renamed, err := readURL(clientSetting.ReplaceAllString(url, "${1}sslcertmode=disable"+separator+"own.${2}"))
 	if err != nil {
 		return nil
 	}

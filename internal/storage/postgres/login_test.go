@@ -4,6 +4,7 @@ package postgres
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"io"
@@ -107,6 +108,28 @@ func TestDatesOfALogin(t *testing.T) {
 		noError(t, TryLogin(t.Context(), url+mode, &seen))
 		if l := seen.Load(); len(l.Server) != certificates || l.PasswordEnd.UTC().Year() != 2099 {
 			t.Errorf("%s: %+v", mode, l)
+		}
+	}
+}
+
+// TestClientCertificate names the certificate and its key in the URL, in the environment, and one in each.
+func TestClientCertificate(t *testing.T) {
+	pair, file := must(endpointcert.Placeholder()), filepath.Join(t.TempDir(), "client.pem")
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]})
+	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(pair.PrivateKey))})
+	noError(t, os.WriteFile(file, append(certificate, key...), 0o600))
+	for _, c := range []struct{ url, PGSSLCERT, PGSSLKEY string }{
+		{url: "postgres://db/keys?sslcert=FILE&sslkey=FILE"},
+		{url: "sslkey=FILE host=db sslcert = FILE"},
+		{url: "postgres://db/keys", PGSSLCERT: file, PGSSLKEY: file},
+		{url: "postgresql://db/keys?sslcert=FILE", PGSSLKEY: file},
+		{url: "host=db sslkey=FILE", PGSSLCERT: file},
+	} {
+		t.Setenv("PGSSLCERT", c.PGSSLCERT)
+		t.Setenv("PGSSLKEY", c.PGSSLKEY)
+		config := must(readURL(strings.ReplaceAll(c.url, "FILE", file)))
+		if chain := clientChain(config.ConnString()); len(chain) != 1 {
+			t.Errorf("%+v: %d certificates", c, len(chain))
 		}
 	}
 }
