@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // likeAWS starts an endpoint that only has operations of AWS. It returns the variable that selects it, and a count of the other calls.
@@ -48,5 +49,23 @@ func withoutOwn(t *testing.T, i *keywardtest.Installation) {
 		if l.State != all.Links[n].State || withoutAge(l.Text) != withoutAge(all.Links[n].Text) {
 			t.Errorf("%s is %s (%s) instead of %s (%s)", l.Name, l.State, l.Text, all.Links[n].State, all.Links[n].Text)
 		}
+	}
+}
+
+// TestEndingsBehindAFailingProxy checks that the doctor is not green without the list of end dates.
+func TestEndingsBehindAFailingProxy(t *testing.T) {
+	t.Parallel()
+	i := keywardtest.Start(t, keywardtest.Options{})
+	forward := httputil.NewSingleHostReverseProxy(must.Get(url.Parse(*i.Config().BaseEndpoint)))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Target") == "Keyward.ListEndings" {
+			http.Error(w, "Bad Gateway", http.StatusBadGateway)
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	if out, status := run(t, i, []string{"AWS_ENDPOINT_URL=" + proxy.URL}, "doctor"); status != 4 || !strings.Contains(out, "502") {
+		t.Errorf("status %d:\n%s", status, out)
 	}
 }

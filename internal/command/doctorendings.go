@@ -25,7 +25,10 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 		ctx, cancel := context.WithTimeout(ctx, checksTimeout)
 		defer cancel()
 		err := operatorclient.New(account).Call(ctx, "ListEndings", &operator.ListEndingsInput{}, &listed)
-		required = required || gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded)
+		mayBeKeyward := len(found.Installation) > 0 || gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded)
+		if err != nil && !isUnavailable(err) && mayBeKeyward {
+			required = true
+		}
 		if err != nil && required {
 			listed.Problem = new(err.Error())
 		}
