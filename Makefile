@@ -12,7 +12,7 @@ export GOFLAGS += -trimpath
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
 	CGO_ENABLED=0 go build -o dist/ ./cmd/keyward ./cmd/keyward-device
 	@if [[ $$(uname) == Linux ]] && $(CC) -E -D_GNU_SOURCE -include spawn.h - </dev/null 2>/dev/null | grep addclosefrom_np >/dev/null; then $(MAKE) --no-print-directory library; \
-	else echo 'Left out libkeyward-pkcs11.so, which needs Linux, glibc 2.34 and a C compiler. p11-kit can replace it: docs/pkcs11.md'; fi
+	else echo 'Left out libkeyward-pkcs11.so, which needs Linux, glibc 2.34 and a C compiler. p11-kit can replace it: docs/hsms/pkcs11.md'; fi
 
 LIBRARY = @cmd/libkeyward-pkcs11/compile_flags.txt cmd/libkeyward-pkcs11/*.c
 library: ## the PKCS #11 library, dist/libkeyward-pkcs11.so
@@ -87,7 +87,7 @@ replacements: ## 100 replacements of HSMs under load for each size of cluster, a
 BENCH = Realistic|Encrypt|Sign
 ROUNDS = 20
 bench: export PATH := $(PATH):$(CURDIR)/dist/conda/bin
-bench: ## the main ratios of docs/performance.md, with data in /var/tmp; KEYWARD_BASELINE=PROGRAM adds another version
+bench: ## the main ratios of docs/reference/performance.md, with data in /var/tmp; KEYWARD_BASELINE=PROGRAM adds another version
 	TMPDIR=/var/tmp go test -tags long ./e2e/bench -run '^$$' -bench '^Benchmark($(BENCH))$$' -benchtime $(ROUNDS)x -timeout 1h
 
 SEED = 1

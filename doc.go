@@ -27,5 +27,5 @@
 //
 // A request passes through wire/httpserver → wire → sigv4 → identity → kms (or cloudhsm, network) → keystore → hsm/hsmclient →
 // hsm/hsmnode → hsm/hsmstate, and its event through audit → storage/events → storage/journal → cloudtrail. For an external key
-// store, keystore goes on to api/xks → xksproxy → xksproxy/xkskeys. docs/architecture.md explains the design.
+// store, keystore goes on to api/xks → xksproxy → xksproxy/xkskeys. docs/development/architecture.md explains the design.
 package keyward

@@ -2,7 +2,7 @@ module keyward
 
 go 1.26.8
 
-// raft-wal needs one function of etcd 3.3. See docs/dependencies.md.
+// raft-wal needs one function of etcd 3.3. See docs/development/dependencies.md.
 replace github.com/coreos/etcd => ./third_party/etcd
 
 require (

@@ -28,70 +28,70 @@ markdown_extensions:
 not_in_nav: /docs/runbooks/*.md
 nav:
   - README.md
-  - Try it:
-      - docs/tour.md
-      - docs/concepts.md
-      - docs/getting-started.md
-      - docs/encrypt-a-cluster.md
-  - Use it in tests:
-      - docs/testing.md
-      - docs/seeds.md
-      - docs/from-localstack.md
-  - Set it up:
-      - docs/production.md
-      - docs/install.md
-      - docs/operations.md
-      - docs/seals.md
-      - docs/records.md
-      - docs/hardware.md
-      - docs/tls.md
-      - docs/backup.md
-      - docs/monitoring.md
-      - docs/upgrading.md
-  - Run several nodes:
-      - docs/company.md
-      - docs/many-nodes.md
-      - docs/hsms-of-nodes.md
-      - docs/kubernetes.md
-      - docs/database-outages.md
-      - docs/second-site.md
-  - Give access:
-      - docs/clients.md
-      - docs/accounts.md
-      - docs/key-life.md
-      - docs/sign-in.md
-      - docs/workloads.md
-      - docs/enclaves.md
-      - docs/console.md
-  - Use HSMs:
-      - docs/cloudhsm-cli.md
-      - docs/pkcs11.md
-      - docs/mtls.md
-      - docs/quorum.md
-      - docs/external-key-stores.md
-  - Audit it:
-      - docs/security.md
-      - docs/trail.md
-      - docs/log-systems.md
-      - docs/disk-space.md
-      - docs/deleted-keys.md
-  - Repair it:
-      - docs/doctor.md
-      - docs/troubleshooting.md
+  - Getting started:
+      - docs/getting-started/install.md
+      - docs/getting-started/tutorial.md
+      - docs/getting-started/concepts.md
+      - docs/getting-started/console.md
+  - Testing and CI:
+      - docs/testing/local-kms.md
+      - docs/testing/seed-files.md
+      - docs/testing/migrate-from-localstack.md
+      - docs/testing/drills.md
       - docs/runbooks/README.md
-      - docs/drills.md
-      - docs/disaster-recovery.md
-      - docs/theft.md
-  - Look it up:
-      - docs/reference.md
-      - docs/compatibility.md
-      - docs/key-operations.md
-      - docs/pkcs11-reference.md
-      - docs/data.md
-      - docs/performance.md
+  - Keys and integrations:
+      - docs/keys/key-lifecycle.md
+      - docs/keys/deleted-keys.md
+      - docs/keys/clients.md
+      - docs/keys/kubernetes-vault-s3.md
+      - docs/keys/nitro-enclaves.md
+  - Access control:
+      - docs/access/iam.md
+      - docs/access/sso.md
+      - docs/access/workload-identity.md
+  - Operations:
+      - docs/operations/production.md
+      - docs/operations/configuration.md
+      - docs/operations/tls.md
+      - docs/operations/seals.md
+      - docs/operations/hardware-seals.md
+      - docs/operations/backup.md
+      - docs/operations/monitoring.md
+      - docs/operations/upgrading.md
+      - docs/operations/audit-log.md
+      - docs/operations/siem-export.md
+      - docs/operations/disk-space.md
+  - High availability:
+      - docs/high-availability/multi-node.md
+      - docs/high-availability/company.md
+      - docs/high-availability/kubernetes.md
+      - docs/high-availability/database-failover.md
+      - docs/high-availability/hsm-hosts.md
+      - docs/high-availability/disaster-recovery-site.md
+  - HSMs:
+      - docs/hsms/create-key-store.md
+      - docs/hsms/cloudhsm-cli.md
+      - docs/hsms/pkcs11.md
+      - docs/hsms/quorum-mfa-mtls.md
+      - docs/hsms/mtls.md
+      - docs/hsms/external-key-stores.md
+  - Troubleshooting:
+      - docs/troubleshooting/doctor.md
+      - docs/troubleshooting/key-stores.md
+      - docs/troubleshooting/disaster-recovery.md
+      - docs/troubleshooting/records.md
+      - docs/troubleshooting/key-compromise.md
+  - Reference:
+      - docs/reference/threat-model.md
+      - docs/reference/cli.md
+      - docs/reference/compatibility.md
+      - docs/reference/key-operations.md
+      - docs/reference/pkcs11-library.md
+      - docs/reference/data-directory.md
+      - docs/reference/performance.md
       - CHANGELOG.md
-  - Work on it:
+  - Development:
+      - docs/development/architecture.md
+      - docs/development/dependencies.md
       - CONTRIBUTING.md
-      - docs/architecture.md
-      - docs/dependencies.md
       - SECURITY.md

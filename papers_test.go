@@ -32,7 +32,7 @@ func TestChangelogNamesTheRelease(t *testing.T) {
 
 func TestPagesNameTheRelease(t *testing.T) {
 	version := regexp.MustCompile(`(?:keyward[:_]|Version )(\d+\.\d+\.\d+)`)
-	for _, path := range []string{"README.md", "docs/install.md", "docs/testing.md"} {
+	for _, path := range []string{"README.md", "docs/getting-started/install.md", "docs/testing/local-kms.md"} {
 		names := version.FindAllStringSubmatch(strings.Join(lines(t, path), "\n"), -1)
 		if len(names) == 0 {
 			t.Errorf("%s names no version", path)
@@ -45,16 +45,16 @@ func TestPagesNameTheRelease(t *testing.T) {
 	}
 }
 
-// TestDependenciesHaveReasons compares the direct dependencies in go.mod, and those of the console, with docs/dependencies.md.
+// TestDependenciesHaveReasons compares the direct dependencies in go.mod, and those of the console, with docs/development/dependencies.md.
 func TestDependenciesHaveReasons(t *testing.T) {
-	reasons := strings.Join(lines(t, "docs/dependencies.md"), "\n")
+	reasons := strings.Join(lines(t, "docs/development/dependencies.md"), "\n")
 	direct := regexp.MustCompile(`^\t(\S+) v\S+$`) // indirect ones have a comment
 	found := make(map[string]bool)
 	for _, line := range lines(t, "go.mod") {
 		if m := direct.FindStringSubmatch(line); m != nil {
 			found[m[1]] = true
 			if !strings.Contains(reasons, "`"+m[1]+"`") {
-				t.Errorf("docs/dependencies.md gives no reason for %s", m[1])
+				t.Errorf("docs/development/dependencies.md gives no reason for %s", m[1])
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func TestDependenciesHaveReasons(t *testing.T) {
 	for _, m := range row.FindAllStringSubmatch(reasons, -1) {
 		for _, module := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(m[1], -1) {
 			if !found[module[1]] {
-				t.Errorf("docs/dependencies.md lists %s, which neither go.mod nor the console requires directly", module[1])
+				t.Errorf("docs/development/dependencies.md lists %s, which neither go.mod nor the console requires directly", module[1])
 			}
 		}
 	}
@@ -115,11 +115,13 @@ func TestLinksHaveTargets(t *testing.T) {
 	})
 }
 
-// TestReadmeListsAllPages checks the README's table of pages. A directory in docs/ is listed by its own README.
+// TestReadmeListsAllPages checks the README's table of pages. A directory with a README lists its own pages.
 func TestReadmeListsAllPages(t *testing.T) {
 	_, table, _ := strings.Cut(prose(t, "README.md"), "\n## Documentation\n")
 	walk(t, ".md", func(path string) {
-		listed := filepath.Dir(path) == "docs" || strings.HasPrefix(path, "docs/") && filepath.Base(path) == "README.md"
+		_, err := os.Stat(filepath.Join(filepath.Dir(path), "README.md"))
+		inOwnIndex := err == nil && filepath.Base(path) != "README.md"
+		listed := strings.HasPrefix(path, "docs/") && !inOwnIndex
 		if listed && !strings.Contains(table, "]("+path+")") {
 			t.Errorf(`README.md does not list %s under "Documentation"`, path)
 		}

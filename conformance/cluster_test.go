@@ -10,9 +10,9 @@ import (
 	"keyward/internal/keywardtest/logs"
 )
 
-// TestCluster types the commands of docs/encrypt-a-cluster.md for the programs that are on the PATH. They use their default ports.
+// TestCluster types the commands of docs/keys/kubernetes-vault-s3.md for the programs that are on the PATH. They use their default ports.
 func TestCluster(t *testing.T) {
-	const page = "../docs/encrypt-a-cluster.md"
+	const page = "../docs/keys/kubernetes-vault-s3.md"
 	for _, program := range []struct {
 		name, section string
 		wants         []string

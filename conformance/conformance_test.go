@@ -1,5 +1,5 @@
 // Package conformance runs third-party clients of AWS KMS against an installation, with the commands and code that
-// docs/clients.md shows. It is a separate Go module, so that these clients do not become dependencies of keyward.
+// docs/keys/clients.md shows. It is a separate Go module, so that these clients do not become dependencies of keyward.
 package conformance
 
 import (
@@ -17,7 +17,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-const page = "../docs/clients.md"
+const page = "../docs/keys/clients.md"
 
 func TestMain(m *testing.M) {
 	code := m.Run()

@@ -72,10 +72,10 @@ func showsAnInstallation(t *testing.T, i *keywardtest.Installation) {
 	mustBeDocumented(t, history[0])
 }
 
-// mustBeDocumented checks that docs/monitoring.md has all metrics.
+// mustBeDocumented checks that docs/operations/monitoring.md has all metrics.
 func mustBeDocumented(t *testing.T, all []metric) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/monitoring.md")
+	page, err := os.ReadFile("../docs/operations/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -72,16 +72,16 @@ func TestNewestSDK(t *testing.T) {
 	r.print()
 }
 
-// served returns the operations in docs/compatibility.md, such as "kms Encrypt", of services that have an SDK for Go. It leaves out the
+// served returns the operations in docs/reference/compatibility.md, such as "kms Encrypt", of services that have an SDK for Go. It leaves out the
 // sign-in, which needs a browser.
 func served(t *testing.T) map[string]bool {
-	page, err := os.ReadFile("../../docs/compatibility.md")
+	page, err := os.ReadFile("../../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, list, found := strings.Cut(string(page), "| service | operations |\n|---|---|\n")
 	if !found {
-		t.Fatal("docs/compatibility.md has no list of operations")
+		t.Fatal("docs/reference/compatibility.md has no list of operations")
 	}
 	list, _, _ = strings.Cut(list, "\n\n")
 	all := map[string]bool{}

@@ -36,7 +36,7 @@ const officePolicy = `{"Version": "2012-10-17", "Statement": [
 	{"Effect": "Deny", "Principal": "*", "Action": "kms:Encrypt", "Resource": "*", "Condition": {"NotIpAddress": {"aws:SourceIp": "` + officeIP + `"}}},
 	{"Effect": "Deny", "Principal": "*", "Action": "kms:Encrypt", "Resource": "*", "Condition": {"Bool": {"aws:SecureTransport": "false"}}}]}`
 
-// TestBalancers runs HAProxy and nginx with the configurations and flags of docs/tls.md.
+// TestBalancers runs HAProxy and nginx with the configurations and flags of docs/operations/tls.md.
 func TestBalancers(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -52,7 +52,7 @@ func TestBalancers(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.marker, " ", c.program, " serve=", c.serve), func(t *testing.T) {
 			block := func(language string) string {
-				return keywardtest.Blocks(t, "../../docs/tls.md", c.marker, language)[0].Text
+				return keywardtest.Blocks(t, "../../docs/operations/tls.md", c.marker, language)[0].Text
 			}
 			s := newBalancedSite(t, block("text"), c.nodeTLS, c.serve)
 			balancer, config := keywardtest.NewBalancer(t), certificateFile.ReplaceAllString(block(c.program), s.pem)

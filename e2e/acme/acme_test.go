@@ -136,7 +136,7 @@ func TestRenewal(t *testing.T) {
 	balancer := keywardtest.NewBalancer(t)
 	ca := acmetest.Start(t, acmetest.Options{Lifetime: 10 * time.Second, Checked: balancer.Address})
 	first, second := acmetest.FreeAddress(t), acmetest.FreeAddress(t)
-	config := keywardtest.Blocks(t, "../../docs/tls.md", "balancer-tcp", "haproxy")[0].Text
+	config := keywardtest.Blocks(t, "../../docs/operations/tls.md", "balancer-tcp", "haproxy")[0].Text
 	balancer.HAProxy(regexp.MustCompile(`ca-file \S+`).ReplaceAllString(config, "verify none"),
 		&keywardtest.Installation{Endpoint: "https://" + first}, &keywardtest.Installation{Endpoint: "https://" + second})
 	at := func(listen string) keywardtest.Options {

@@ -17,7 +17,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestPrometheusScrapesNodes runs the configuration of docs/monitoring.md against nodes with the flags of docs/company.md.
+// TestPrometheusScrapesNodes runs the configuration of docs/operations/monitoring.md against nodes with the flags of docs/high-availability/company.md.
 func TestPrometheusScrapesNodes(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("prometheus"); err != nil {
@@ -34,7 +34,7 @@ func TestPrometheusScrapesNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	config := strings.NewReplacer("alerts.yml", alerts, "root_ca.crt", ca.RootFile, "10.0.1.1:4766", ca.Checked, "10.0.1.2:4766", second).
-		Replace(keywardtest.Blocks(t, "../../docs/monitoring.md", "nodes", "yaml")[0].Text)
+		Replace(keywardtest.Blocks(t, "../../docs/operations/monitoring.md", "nodes", "yaml")[0].Text)
 	prometheus := exec.CommandContext(t.Context(), "prometheus", "--config.file=config.yml", "--storage.tsdb.path=data", "--web.listen-address="+web)
 	prometheus.Dir, prometheus.Stderr = t.TempDir(), logs.Capture(t, "Prometheus")
 	if err := os.WriteFile(filepath.Join(prometheus.Dir, "config.yml"), []byte(config+"\nglobal: {scrape_interval: 5s}\n"), 0o600); err != nil {

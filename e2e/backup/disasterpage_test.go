@@ -17,7 +17,7 @@ import (
 	"keyward/internal/keywardtest/exampletest"
 )
 
-// TestDisasterRecoveryPage follows docs/disaster-recovery.md and docs/seals.md after each loss that needs only `keyward up`.
+// TestDisasterRecoveryPage follows docs/troubleshooting/disaster-recovery.md and docs/operations/seals.md after each loss that needs only `keyward up`.
 func TestDisasterRecoveryPage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -53,7 +53,7 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 	}
 
 	l.DeleteMaterial(key)
-	follow("disaster-recovery.md", "material")
+	follow("troubleshooting/disaster-recovery.md", "material")
 	apitest.CheckDecrypts(t, i, sealed)
 
 	lose("hsms/" + *hsm.HsmId)
@@ -61,17 +61,17 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 	l.Await("the HSM to be DEGRADED", func() bool {
 		return slices.ContainsFunc(exampletest.Cluster(t, l.Installation).Hsms, func(h types.Hsm) bool { return h.State == types.HsmStateDegraded })
 	})
-	follow("disaster-recovery.md", "hsm")
+	follow("troubleshooting/disaster-recovery.md", "hsm")
 	l.Await("two active HSMs", func() bool { return exampletest.ActiveHSMs(exampletest.Cluster(t, l.Installation)) == 2 })
 
 	lose("seal.key")
 	start("--seal-passphrase-file", filepath.Join(dir, "paper.txt"))
-	follow("seals.md", "seal")
+	follow("operations/seals.md", "seal")
 
 	l.Stop()
 	start("--seal-key", filepath.Join(dir, "new.key"))
 	lose(".")
-	follow("disaster-recovery.md", "installation")
+	follow("troubleshooting/disaster-recovery.md", "installation")
 	start()
 	l.Expect("gzip -dc keyward-data/hsm-audit/*.log.gz", "CN_CREATE_USER")
 }

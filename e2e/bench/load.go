@@ -1,5 +1,5 @@
 // Package bench compares keyward's throughput with references in the same run: a bare server, Go's own cryptography, Vault and other
-// versions. It reports ratios, since absolute numbers depend mostly on the machine. docs/performance.md has the results.
+// versions. It reports ratios, since absolute numbers depend mostly on the machine. docs/reference/performance.md has the results.
 //
 // `make bench BENCH=Sign ROUNDS=5` runs one benchmark briefly. KEYWARD_BASELINE=PROGRAM adds rows for another version. Vault's rows need
 // vault on the PATH or in dist/conda/bin. With go test, TMPDIR must be on a disk, because a sync costs nothing in memory. The flag

@@ -24,7 +24,7 @@ import (
 	"keyward/internal/keywardtest/providertest"
 )
 
-// office is an installation whose administrator follows docs/sign-in.md.
+// office is an installation whose administrator follows docs/access/sso.md.
 type office struct {
 	*keywardtest.Installation
 	issuer string
@@ -37,7 +37,7 @@ func newOffice(t *testing.T) *office {
 }
 
 func manual(t testing.TB, name, language string) string {
-	return keywardtest.Blocks(t, "../../docs/sign-in.md", name, language)[0].Text
+	return keywardtest.Blocks(t, "../../docs/access/sso.md", name, language)[0].Text
 }
 
 // typed returns a block of the manual with the office's addresses.

@@ -34,7 +34,7 @@ const (
 	administratorIP = "127.0.0.4"
 )
 
-// TestCompany follows docs/company.md from an empty database to the refused sign-in.
+// TestCompany follows docs/high-availability/company.md from an empty database to the refused sign-in.
 func TestCompany(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -55,14 +55,14 @@ func TestCompany(t *testing.T) {
 		"--client-id keyward", "--client-id "+providertest.BasicClientID,
 		"10.0.0.5", keywardtest.BalancerIP,
 		"10.0.7.23", adaIP,
-	).Replace(read("../../docs/company.md")))
+	).Replace(read("../../docs/high-availability/company.md")))
 	block := func(name, language string) string {
 		return strings.TrimSpace(keywardtest.Blocks(t, page, name, language)[0].Text)
 	}
 	i := &keywardtest.Installation{T: t, Binary: keywardtest.Binary(t)} // the page starts the processes
 
 	addresses := []string{acmetest.FreeAddress(t), acmetest.FreeAddress(t)}
-	config := keywardtest.Blocks(t, "../../docs/tls.md", "balancer-tcp", "haproxy")[0].Text
+	config := keywardtest.Blocks(t, "../../docs/operations/tls.md", "balancer-tcp", "haproxy")[0].Text
 	balancer.HAProxy(regexp.MustCompile(`ca-file \S+`).ReplaceAllString(config, "verify none"),
 		&keywardtest.Installation{Endpoint: "https://" + addresses[0]}, &keywardtest.Installation{Endpoint: "https://" + addresses[1]})
 

@@ -9,9 +9,9 @@ import (
 	"keyward/internal/keywardtest/typist"
 )
 
-const page = "../../docs/doctor.md"
+const page = "../../docs/troubleshooting/doctor.md"
 
-// TestPage types the commands of docs/doctor.md into a terminal.
+// TestPage types the commands of docs/troubleshooting/doctor.md into a terminal.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)

@@ -252,9 +252,9 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestPage types the commands of docs/drills.md into a terminal.
+// TestPage types the commands of docs/testing/drills.md into a terminal.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	typist.NewReader(t, start(t).Installation).Follow(t, "../../docs/drills.md", "drill")
+	typist.NewReader(t, start(t).Installation).Follow(t, "../../docs/testing/drills.md", "drill")
 }

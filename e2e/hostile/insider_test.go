@@ -38,7 +38,7 @@ const (
 	insiderTime = 12 * time.Second            // at least; on a slow machine, the attack goes on until it is throttled
 	checkPolicy = "Keyward.CheckPolicy"       // needs no permission
 	getIdentity = "Action=GetCallerIdentity&" // begins the body of another such call
-	// mainMemory is what two HSMs leave of the GiB of docs/operations.md, in bytes. containerHeap is what keyward chooses in such a container.
+	// mainMemory is what two HSMs leave of the GiB of docs/operations/configuration.md, in bytes. containerHeap is what keyward chooses in such a container.
 	mainMemory    = 1<<30 - 2*64<<20
 	containerHeap = "GOMEMLIMIT=772MiB"
 )
@@ -209,7 +209,7 @@ func withstandInsider(t *testing.T, i *keywardtest.Installation, trail, flags st
 	v.awaitThrottling(t)
 	attacker.stop()
 	attacker.end()
-	most := 25e6 + 250e3*time.Since(began).Seconds() // the limits of docs/trail.md, and room for summaries
+	most := 25e6 + 250e3*time.Since(began).Seconds() // the limits of docs/operations/audit-log.md, and room for summaries
 	var events, size, throttled int
 	i.Await("a log file with the number of throttled calls", func() bool {
 		i.Shell(t.TempDir(), "keyward admin trail deliver", "")

@@ -12,7 +12,7 @@ import (
 	"keyward/internal/keywardtest/exampletest"
 )
 
-// TestQuorumPage types the admins' part of docs/quorum.md. Afterwards the key store must still connect, for which it changes its own password.
+// TestQuorumPage types the admins' part of docs/hsms/quorum-mfa-mtls.md. Afterwards the key store must still connect, for which it changes its own password.
 func TestQuorumPage(t *testing.T) {
 	t.Parallel()
 	i := keywardtest.Start(t, keywardtest.Options{})
@@ -21,7 +21,7 @@ func TestQuorumPage(t *testing.T) {
 	as := func(name, step string) string {
 		return `cloudhsm-cli() { keyward cloudhsm-cli "$@"; }
 export CLOUDHSM_ROLE=admin NAME=` + name + " CLOUDHSM_PIN=" + name + ":password1\n" +
-			keywardtest.Script(keywardtest.Blocks(t, "../../docs/quorum.md", step, "sh")) + "true"
+			keywardtest.Script(keywardtest.Blocks(t, "../../docs/hsms/quorum-mfa-mtls.md", step, "sh")) + "true"
 	}
 	for _, name := range []string{"ann", "ben"} {
 		l.Run("admin cloudhsm-cli user create --role admin --password password1 --username " + name + "\n" + as(name, "register"))

@@ -14,7 +14,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestGoInstall runs the command of docs/install.md for clones. The program must know its version and commit, and have the web console.
+// TestGoInstall runs the command of docs/getting-started/install.md for clones. The program must know its version and commit, and have the web console.
 func TestGoInstall(t *testing.T) {
 	clone, bin := cloneSource(t), t.TempDir()
 	install := func(prepare string) {
@@ -52,8 +52,8 @@ func cloneSource(t *testing.T) string {
 	return clone
 }
 
-// typed returns the commands of docs/install.md after a marker.
+// typed returns the commands of docs/getting-started/install.md after a marker.
 func typed(t *testing.T, marker string) string {
 	t.Helper()
-	return keywardtest.Script(keywardtest.Blocks(t, "../../docs/install.md", marker, "sh"))
+	return keywardtest.Script(keywardtest.Blocks(t, "../../docs/getting-started/install.md", marker, "sh"))
 }

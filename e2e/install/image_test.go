@@ -35,7 +35,7 @@ func TestImage(t *testing.T) {
 	run(t, c.command("admin", "backup", "--to", "/tmp/b.kwb", "--check", "--passphrase-file", "/tmp/passphrase"))
 }
 
-// TestRepairsInImage follows docs/install.md. The image has neither a shell nor the AWS CLI, and sets no variables.
+// TestRepairsInImage follows docs/getting-started/install.md. The image has neither a shell nor the AWS CLI, and sets no variables.
 func TestRepairsInImage(t *testing.T) {
 	needRoot(t, "chroot")
 	c := newContainer(t)

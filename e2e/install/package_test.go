@@ -13,7 +13,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestPackage runs the commands of docs/install.md for Debian on a machine with systemd, crashes keyward, upgrades the package while
+// TestPackage runs the commands of docs/getting-started/install.md for Debian on a machine with systemd, crashes keyward, upgrades the package while
 // keyward serves requests, boots the machine again without the node's database, and purges the package. The machine is a container, so
 // the test changes nothing on this one.
 func TestPackage(t *testing.T) {
@@ -25,11 +25,11 @@ func TestPackage(t *testing.T) {
 	page := func(of, name string) string {
 		return "cd /root\nsudo() { \"$@\"; }\n" + keywardtest.Script(keywardtest.Blocks(t, "../../docs/"+of, name, "sh"))
 	}
-	server.run(page("install.md", "install-package"))
+	server.run(page("getting-started/install.md", "install-package"))
 	server.run(`zsh -c 'autoload -Uz compinit; compinit -uD; [[ $_comps[keyward] == _keyward ]]'
 		test "$(fish -c 'complete --do-complete "keyward adm"' | cut -f1)" = admin`)
 	server.run(`echo 'KEYWARD_OPTIONS="--listen 0.0.0.0:4766 --tls-self-signed"' >/etc/default/keyward`)
-	if got := server.run(page("install.md", "start-package")); !strings.Contains(got, `"ConnectionState": "CONNECTED"`) {
+	if got := server.run(page("getting-started/install.md", "start-package")); !strings.Contains(got, `"ConnectionState": "CONNECTED"`) {
 		t.Errorf("the page's commands did not print a connected key store:\n%s", got)
 	}
 
@@ -51,12 +51,12 @@ func TestPackage(t *testing.T) {
 		t.Errorf("decrypted %q after a crash", got)
 	}
 
-	server.backUp(page("backup.md", "backup-timer"))
-	server.run(page("seals.md", "package-seal") + `test -s /etc/keyward/seal-options
+	server.backUp(page("operations/backup.md", "backup-timer"))
+	server.run(page("operations/seals.md", "package-seal") + `test -s /etc/keyward/seal-options
 		test "$(ls /var/backups/keyward | grep --count '\.kwb$')" = 3 # the page has made a backup
 		systemctl reset-failed keyward-backup # systemd allows five starts in ten seconds
 		systemctl start keyward-backup`)
-	server.run(page("hardware.md", "device-package") + createToken)
+	server.run(page("operations/hardware-seals.md", "device-package") + createToken)
 	server.sealInDevice("keyward", "/etc/keyward/seal-options", "--data /var/lib/keyward", "/etc/keyward/new.key")
 	server.run("systemctl start keyward-backup")
 
@@ -69,14 +69,14 @@ func TestPackage(t *testing.T) {
 		t.Errorf("decrypted %q after the upgrade", got)
 	}
 	server.run("systemctl stop keyward")
-	server.run(createDatabase + page("many-nodes.md", "node-package") + page("hsms-of-nodes.md", "node-package") +
+	server.run(createDatabase + page("high-availability/multi-node.md", "node-package") + page("high-availability/hsm-hosts.md", "node-package") +
 		"AWS_ENDPOINT_URL=https://localhost:4766 keyward admin ready; test -s /var/lib/keyward/hsms/host")
 	server.sealInDevice("keyward-node", "/etc/keyward/node", "--database postgres://postgres@127.0.0.1/keyward", "/etc/keyward/seal.key")
 	server.run(`eval "$(keyward admin recover --database postgres://postgres@127.0.0.1/keyward --seal-key /etc/keyward/seal.key)"
 		export AWS_ENDPOINT_URL=https://localhost:4766 AWS_CA_BUNDLE=/etc/keyward/tls.crt
 		trap 'journalctl --unit=keyward-node-backup >&2' EXIT
 		before=$(ls /var/backups/keyward | wc --lines)
-		` + page("backup.md", "node-backup-timer") + `test "$(ls /var/backups/keyward | wc --lines)" = $((before + 1))`)
+		` + page("operations/backup.md", "node-backup-timer") + `test "$(ls /var/backups/keyward | wc --lines)" = $((before + 1))`)
 
 	server.runProxy()
 

@@ -9,14 +9,14 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestProduction types docs/production.md into a machine with systemd. curl stands in for Prometheus, whose configuration the package
+// TestProduction types docs/operations/production.md into a machine with systemd. curl stands in for Prometheus, whose configuration the package
 // conformance tries.
 func TestProduction(t *testing.T) {
 	needRoot(t, "apt", "dpkg", "systemd-nspawn", "adduser")
 	needOverlay(t)
 	server := bootMachine(t, connectMachines(t), t.TempDir(), artefact(t, "*.deb"), "the machine is running")
 	page := func(name string) string {
-		return "cd /root; unset TMPDIR\n" + keywardtest.Script(keywardtest.Blocks(t, "../../docs/production.md", name, "sh"))
+		return "cd /root; unset TMPDIR\n" + keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/production.md", name, "sh"))
 	}
 	const (
 		asAlice = "source /root/alice.env; export AWS_PAGER=\n"

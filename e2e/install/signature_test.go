@@ -14,7 +14,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestSignature follows docs/install.md: it signs a release with a key in keyward, and verifies it with the public key alone.
+// TestSignature follows docs/getting-started/install.md: it signs a release with a key in keyward, and verifies it with the public key alone.
 func TestSignature(t *testing.T) {
 	if _, err := exec.LookPath("cosign"); err != nil {
 		t.Skip("cosign is not installed; make long-tests installs it")

@@ -12,7 +12,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestNetworkOfAKeyStore breaks and repairs the network of a key store with the AWS CLI. It follows docs/getting-started.md, but
+// TestNetworkOfAKeyStore breaks and repairs the network of a key store with the AWS CLI. It follows docs/hsms/create-key-store.md, but
 // with small subnets, so that one can be filled. The scripts share their shell variables and functions.
 func TestNetworkOfAKeyStore(t *testing.T) {
 	t.Parallel()
@@ -26,10 +26,10 @@ func TestNetworkOfAKeyStore(t *testing.T) {
 		t.Logf("%s succeeded", name)
 	}
 	play("0-site", networkScript(t, "0-site"))
-	build := keywardtest.Script(keywardtest.Blocks(t, "../../docs/getting-started.md", "getting-started", "sh"))
+	build := keywardtest.Script(keywardtest.Blocks(t, "../../docs/hsms/create-key-store.md", "getting-started", "sh"))
 	const anySubnets = "$(aws ec2 describe-subnets --query 'Subnets[].SubnetId' --output text)"
 	if !strings.Contains(build, anySubnets) {
-		t.Fatalf("getting-started.md does not choose its subnets with %s", anySubnets)
+		t.Fatalf("create-key-store.md does not choose its subnets with %s", anySubnets)
 	}
 	build = strings.Replace(build, anySubnets, "$SUBNET_A $SUBNET_B $SUBNET_C", 1)
 	play("getting started", strings.Replace(build, "STORE=", networkScript(t, "before-store")+"STORE=", 1))

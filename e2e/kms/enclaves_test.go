@@ -11,16 +11,16 @@ import (
 	"keyward/internal/keywardtest/typist"
 )
 
-// TestEnclavesPage types the commands of docs/enclaves.md. A CA of the test stands in for AWS's.
+// TestEnclavesPage types the commands of docs/keys/nitro-enclaves.md. A CA of the test stands in for AWS's.
 func TestEnclavesPage(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev"}})
 	r := typist.NewReader(t, i)
 	r.Excerpts = true
-	r.Follow(t, "../../docs/enclaves.md", "enclaves")
+	r.Follow(t, "../../docs/keys/nitro-enclaves.md", "enclaves")
 	i.Shell(r.Dir, "openssl req -x509 -key enclave.key -subj /CN=root -addext keyUsage=keyCertSign -out root.pem", "")
-	r.Follow(t, "../../docs/enclaves.md", "roots")
+	r.Follow(t, "../../docs/keys/nitro-enclaves.md", "roots")
 
 	prints := func(script, want string) {
 		t.Helper()

@@ -13,13 +13,13 @@ import (
 	"keyward/internal/keywardtest/must"
 )
 
-// TestKeyLifePage follows docs/key-life.md, and advances the clock through the guard and the waiting period.
+// TestKeyLifePage follows docs/keys/key-lifecycle.md, and advances the clock through the guard and the waiting period.
 func TestKeyLifePage(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
 	i, dir := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev"}}), t.TempDir()
 	page := func(name string) string {
-		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/key-life.md", name, "sh"))
+		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/keys/key-lifecycle.md", name, "sh"))
 	}
 	// variable runs a script, and returns a variable that it sets.
 	variable := func(name, script string) *string {

@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 
-const manual = "../../docs/kubernetes.md"
+const manual = "../../docs/high-availability/kubernetes.md"
 
 // TestKubernetes installs the files of 0.3.0, upgrades them, lets the scheduler place new pods, and creates a key store as the manual says.
 func TestKubernetes(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-const workloads = "../../docs/workloads.md"
+const workloads = "../../docs/access/workload-identity.md"
 
 // TestWorkloads types the page about a pod on one node, and runs the pod's command against another. As with kubeadm, the API server has RBAC and
 // sends a certificate without its CA.

@@ -3,7 +3,7 @@
 // Package machines tests key stores whose HSMs run on the machines of several nodes.
 //
 // A machine is a node with its HSMs. A proxy is its network to the database, and a frozen machine is one without power. e2e/faults also cuts
-// the network between machines. Limits of time are three times those of docs/hsms-of-nodes.md, because the tests' machine may be busy.
+// the network between machines. Limits of time are three times those of docs/high-availability/hsm-hosts.md, because the tests' machine may be busy.
 package machines
 
 import (

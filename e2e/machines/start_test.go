@@ -15,7 +15,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestGettingStarted starts three machines at once on an empty database, and types docs/getting-started.md. Each request goes to another node.
+// TestGettingStarted starts three machines at once on an empty database, and types docs/hsms/create-key-store.md. Each request goes to another node.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -34,7 +34,7 @@ func TestGettingStarted(t *testing.T) {
 	}
 	r := typist.NewReader(t, all)
 	r.Excerpts = true
-	r.Follow(t, "../../docs/getting-started.md", "getting-started")
+	r.Follow(t, "../../docs/hsms/create-key-store.md", "getting-started")
 	if strings.Contains(all.Log(), "level=ERROR") {
 		t.Errorf("a first day with errors:\n%s", all.Log())
 	}

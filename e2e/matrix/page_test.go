@@ -1,7 +1,7 @@
 //go:build long
 
 // Package matrix calls every operation of the KMS API on a key of every spec, usage and origin, and compares the results with
-// docs/key-operations.md.
+// docs/reference/key-operations.md.
 package matrix
 
 import (
@@ -24,9 +24,9 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/key-operations.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/key-operations.md")
 
-const page = "../../docs/key-operations.md"
+const page = "../../docs/reference/key-operations.md"
 
 func TestMain(m *testing.M) {
 	code := m.Run()
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// TestPage checks that docs/key-operations.md is up to date.
+// TestPage checks that docs/reference/key-operations.md is up to date.
 func TestPage(t *testing.T) {
 	i := keywardtest.Start(t, keywardtest.Options{Args: xkstest.Start(t).Flags(t)})
 	api := i.KMS()

@@ -17,14 +17,14 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestPage types the commands of docs/many-nodes.md in one shell.
+// TestPage types the commands of docs/high-availability/multi-node.md in one shell.
 func TestPage(t *testing.T) {
 	keywardtest.NeedTools(t)
 	server, err := url.Parse(postgrestest.Database(t, ""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/many-nodes.md", "many-nodes", "sh"))
+	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/high-availability/multi-node.md", "many-nodes", "sh"))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-uc", "createdb() { /usr/lib/postgresql/15/bin/createdb \"$@\"; }\n"+

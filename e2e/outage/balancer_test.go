@@ -14,7 +14,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestBalancerPrefersFreshNodes runs HAProxy with the configuration of docs/tls.md, without TLS.
+// TestBalancerPrefersFreshNodes runs HAProxy with the configuration of docs/operations/tls.md, without TLS.
 func TestBalancerPrefersFreshNodes(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, setup{nodes: 2, grace: longGrace, shared: true, options: keywardtest.Options{
@@ -26,7 +26,7 @@ func TestBalancerPrefersFreshNodes(t *testing.T) {
 		n.Await("the node to use the key", func() bool { return n.encrypt(key) == nil })
 	}
 
-	config := keywardtest.Blocks(t, "../../docs/tls.md", "balancer-tcp", "haproxy")[0].Text
+	config := keywardtest.Blocks(t, "../../docs/operations/tls.md", "balancer-tcp", "haproxy")[0].Text
 	config = regexp.MustCompile(` check-ssl| ca-file \S+`).ReplaceAllString(config, "")
 	balancer := keywardtest.NewBalancer(t)
 	balancer.HAProxy(strings.ReplaceAll(config, "fall 1", "fall 2"), first.Installation, second.Installation)

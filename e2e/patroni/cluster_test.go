@@ -19,7 +19,7 @@ import (
 	"keyward/internal/keywardtest/wait"
 )
 
-const page = "../../docs/database-outages.md"
+const page = "../../docs/high-availability/database-failover.md"
 
 // commands returns a part of the page.
 func commands(t *testing.T, name string) string {

@@ -1,7 +1,7 @@
 //go:build long
 
-// Package patroni sets up PostgreSQL with automatic failover as docs/database-outages.md says, and fails it over under nodes with a grace.
-// Its machines also follow docs/second-site.md.
+// Package patroni sets up PostgreSQL with automatic failover as docs/high-availability/database-failover.md says, and fails it over under nodes with a grace.
+// Its machines also follow docs/high-availability/disaster-recovery-site.md.
 package patroni
 
 import (

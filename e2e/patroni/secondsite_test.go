@@ -23,7 +23,7 @@ import (
 	"keyward/internal/keywardtest/wait"
 )
 
-const sitePage = "../../docs/second-site.md"
+const sitePage = "../../docs/high-availability/disaster-recovery-site.md"
 
 // siteCommands returns a part of sitePage, with the names of the test's machines.
 func siteCommands(t *testing.T, name string) string {
@@ -123,7 +123,7 @@ func (s *sites) goBack(lost ciphertext) {
 	db2.boot()
 	s.awaitHSMs(db3)
 	s.awaitOutput(db3, "keyward admin copies", ` fork `)
-	restore := keywardtest.Script(keywardtest.Blocks(s.t, "../../docs/disaster-recovery.md", "material", "sh"))
+	restore := keywardtest.Script(keywardtest.Blocks(s.t, "../../docs/troubleshooting/disaster-recovery.md", "material", "sh"))
 	s.operate(db3, strings.Replace(restore, "CLUSTER-ID", s.cluster, 1))
 	s.awaitDecrypts(db3, lost)
 

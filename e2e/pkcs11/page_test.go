@@ -28,7 +28,7 @@ import (
 	"keyward/internal/keywardtest/wait"
 )
 
-// TestPKCS11 follows docs/pkcs11.md to an HTTPS page whose key is in the HSMs. Then HSMs die under the web server's load, and other programs
+// TestPKCS11 follows docs/hsms/pkcs11.md to an HTTPS page whose key is in the HSMs. Then HSMs die under the web server's load, and other programs
 // use the key.
 func TestPKCS11(t *testing.T) {
 	t.Parallel()
@@ -45,7 +45,7 @@ func TestPKCS11(t *testing.T) {
 			signal(t, master, syscall.SIGTERM)
 		}
 	})
-	r.Follow(t, withPort(t, "../../docs/pkcs11.md", port), "https-page")
+	r.Follow(t, withPort(t, "../../docs/hsms/pkcs11.md", port), "https-page")
 
 	t.Run("one HSM dies", func(t *testing.T) {
 		page := newPage(t, web, port)
@@ -98,7 +98,7 @@ func TestPKCS11(t *testing.T) {
 		awaitAllWorkers(t, i, web, port)
 	})
 	t.Run("pkcs11-tool", func(t *testing.T) {
-		r.Follow(t, "../../docs/pkcs11.md", "pkcs-tool")
+		r.Follow(t, "../../docs/hsms/pkcs11.md", "pkcs-tool")
 		printed := i.Shell(r.Dir, `pkcs11-tool --module "$KEYWARD_PKCS11_MODULE" --login --pin "$(cat web/pin)" --test 2>&1`, "")
 		if !strings.Contains(printed, "\nNo errors\n") {
 			t.Error(printed)
@@ -136,12 +136,12 @@ pkcs11-tool --module "$KEYWARD_PKCS11_MODULE" --login --pin "$(cat web/pin)" --t
 	})
 }
 
-// signWithJava generates a key, gets it certified and signs a program, as docs/pkcs11.md says.
+// signWithJava generates a key, gets it certified and signs a program, as docs/hsms/pkcs11.md says.
 func signWithJava(t *testing.T, i *keywardtest.Installation, dir string) {
 	if _, err := exec.LookPath("jarsigner"); err != nil {
 		t.Skip("Java is not installed: apt-get install default-jdk-headless")
 	}
-	const page, imports = "../../docs/pkcs11.md", "keytool $HSMS -noprompt -importcert"
+	const page, imports = "../../docs/hsms/pkcs11.md", "keytool $HSMS -noprompt -importcert"
 	settings := keywardtest.Blocks(t, page, "java", "")[0].Text
 	settings = regexp.MustCompile(`library = .*`).ReplaceAllString(settings, "library = "+filepath.Join(filepath.Dir(i.Binary), installation.LibraryName))
 	if err := os.WriteFile(filepath.Join(dir, "java.cfg"), []byte(settings), 0o600); err != nil {
@@ -281,7 +281,7 @@ func workersOf(t *testing.T, master int) (pids []int) {
 	return pids
 }
 
-// page is the HTTPS page of docs/pkcs11.md under load.
+// page is the HTTPS page of docs/hsms/pkcs11.md under load.
 type page struct {
 	t                 *testing.T
 	address           string

@@ -12,7 +12,7 @@ import (
 	"keyward/internal/keywardtest/p11test"
 )
 
-// TestPKCS11Programs runs programs of the table in docs/pkcs11.md.
+// TestPKCS11Programs runs programs of the table in docs/hsms/pkcs11.md.
 func TestPKCS11Programs(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)

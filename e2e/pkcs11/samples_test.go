@@ -50,7 +50,7 @@ var samples = map[string]string{
 	"destroy_cmd":          `^$`,
 }
 
-// failingSamples are explained in docs/pkcs11-reference.md.
+// failingSamples are explained in docs/reference/pkcs11-library.md.
 var failingSamples = map[string]bool{"des_ecb": true, "tdes_generate": true, "aes_cmac_kdf": true}
 
 // prepareSamples compiles the common code, and generates the keys that the programs get as arguments.

@@ -23,7 +23,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestWebServerOnAnotherMachine follows docs/pkcs11.md on a machine that has no access key and no way to the API. The HSMs run on three other
+// TestWebServerOnAnotherMachine follows docs/hsms/pkcs11.md on a machine that has no access key and no way to the API. The HSMs run on three other
 // machines, and each is replaced while NGINX runs.
 func TestWebServerOnAnotherMachine(t *testing.T) {
 	t.Parallel()
@@ -68,7 +68,7 @@ mount --bind opt /opt`)
 			signal(t, master, syscall.SIGTERM)
 		}
 	})
-	const manual, content = "../../docs/pkcs11.md", "The key of this page is in an HSM.\n"
+	const manual, content = "../../docs/hsms/pkcs11.md", "The key of this page is in an HSM.\n"
 	steps := slices.Concat(keywardtest.Blocks(t, manual, "other-machines", "sh"), keywardtest.Blocks(t, manual, "https-page", "sh"))
 	// This machine has p11-kit's client instead of keyward's library.
 	steps[0].Text = strings.Replace(steps[0].Text, "keyward pkcs11 check", keywardtest.Blocks(t, manual, "without-library", "sh")[0].Text+"\nkeyward pkcs11 check", 1)

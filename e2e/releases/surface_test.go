@@ -247,7 +247,7 @@ func (s surface) metrics() {
 		}
 	}
 	executable := s.read(s.i.Binary)
-	for _, m := range matches(`keyward_\w+`, s.read("../../docs/monitoring.md")) {
+	for _, m := range matches(`keyward_\w+`, s.read("../../docs/operations/monitoring.md")) {
 		if strings.Contains(executable, m[0]) {
 			s.add("rare-metric %s", m[0])
 		}
@@ -260,12 +260,12 @@ var services = map[string]string{
 	"cloudtrail": "com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101", "iam": "2010-05-08", "sts": "2011-06-15", "ec2": "2016-11-15",
 }
 
-// operations adds the operations in docs/compatibility.md that the installation serves. The caller has no permissions, so nothing changes.
+// operations adds the operations in docs/reference/compatibility.md that the installation serves. The caller has no permissions, so nothing changes.
 func (s surface) operations() {
 	s.call("", "CreateUser", members{"UserName": "visitor"})
 	made := s.call("", "CreateAccessKey", members{"UserName": "visitor"})["AccessKey"].(members)
 	key := aws.Credentials{AccessKeyID: made["AccessKeyId"].(string), SecretAccessKey: made["SecretAccessKey"].(string)}
-	for _, row := range matches("^\\| `(\\w+)` \\| ([\\w, ]+) \\|$", s.read("../../docs/compatibility.md")) {
+	for _, row := range matches("^\\| `(\\w+)` \\| ([\\w, ]+) \\|$", s.read("../../docs/reference/compatibility.md")) {
 		service := row[1]
 		if services[service] == "" {
 			continue // another table

@@ -19,7 +19,7 @@ import (
 
 // sealsPage returns the commands of a part of the page on seals.
 func sealsPage(t *testing.T, name string) string {
-	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", name, "sh"))
+	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/seals.md", name, "sh"))
 	return strings.ReplaceAll(script, "/mnt/backups/FILE", "old.kwb") + "\n"
 }
 

@@ -16,7 +16,7 @@ import (
 // The tests of a theft copy an installation, type "After a theft", and try everything with the copy. Each try belongs to a row of the page's
 // tables. It must work before the steps, which shows that it is a real one. Afterwards it must work only if its row is in "What remains".
 
-const theftPage = "../../docs/theft.md"
+const theftPage = "../../docs/troubleshooting/key-compromise.md"
 
 // try is something that the holder of a stolen copy attempts. It returns nil if that works.
 type try[Scene any] struct {

@@ -20,14 +20,14 @@ import (
 	"keyward/internal/storage/sqlite"
 )
 
-// TestAfterATheft follows docs/theft.md in an installation with a key store, after root.key and seal.key were stolen.
+// TestAfterATheft follows docs/troubleshooting/key-compromise.md in an installation with a key store, after root.key and seal.key were stolen.
 func TestAfterATheft(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	data := filepath.Join(dir, "data")
 	i := keywardtest.Start(t, keywardtest.Options{Data: data})
 	page := func(name string) string {
-		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/theft.md", name, "sh"))
+		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/troubleshooting/key-compromise.md", name, "sh"))
 	}
 	key := createKey(t, i)
 	boxes := [][]byte{encrypt(t, i, key)}

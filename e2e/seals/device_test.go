@@ -13,7 +13,7 @@ import (
 	"keyward/internal/keywardtest/p11test"
 )
 
-// TestSealInDevice follows docs/hardware.md with SoftHSM2, and restores a backup with an RSA key. keyward's own library is another device.
+// TestSealInDevice follows docs/operations/hardware-seals.md with SoftHSM2, and restores a backup with an RSA key. keyward's own library is another device.
 func TestSealInDevice(t *testing.T) {
 	t.Parallel()
 	p11test.NeedPrograms(t)
@@ -21,7 +21,7 @@ func TestSealInDevice(t *testing.T) {
 		t.Skip("SoftHSM2 is not installed: apt-get install softhsm2")
 	}
 	page := func(name string) string {
-		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/hardware.md", name, "sh"))
+		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/hardware-seals.md", name, "sh"))
 	}
 	binary, dir := keywardtest.BinaryWithDevice(t), t.TempDir()
 	env := []string{"SOFTHSM2_CONF=" + filepath.Join(dir, "softhsm2.conf")}

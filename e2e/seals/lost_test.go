@@ -69,7 +69,7 @@ func TestClearedTPM(t *testing.T) {
 	apitest.CheckDecrypts(t, keywardtest.Start(t, options), ciphertext)
 }
 
-// TestBackupAfterAChangeOfSeals changes the seal as docs/seals.md says, but forgets the backup.
+// TestBackupAfterAChangeOfSeals changes the seal as docs/operations/seals.md says, but forgets the backup.
 func TestBackupAfterAChangeOfSeals(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -13,14 +13,14 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestChangeTheSealOfNodes follows docs/seals.md with two nodes, and a backup from before the change.
+// TestChangeTheSealOfNodes follows docs/operations/seals.md with two nodes, and a backup from before the change.
 func TestChangeTheSealOfNodes(t *testing.T) {
 	t.Parallel()
 	nodes := keywardtest.Nodes(t, postgrestest.Database(t, ""), 2, keywardtest.Options{})
 	s := sealShell{nodes[0], t, t.TempDir()}
 	follow := func(name string, texts ...string) {
 		t.Helper()
-		script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", name, "sh"))
+		script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/seals.md", name, "sh"))
 		s.says("set -e; export KEYWARD_DATABASE=$DATABASE\n"+script, texts...)
 	}
 	sealed := apitest.EncryptText(t, nodes[0], apitest.CreateKey(t, nodes[0]))
@@ -44,14 +44,14 @@ func TestChangeTheSealOfNodes(t *testing.T) {
 	apitest.CheckDecrypts(t, nodes[1], sealed)
 }
 
-// TestSplitPaperSeal splits a passphrase as docs/seals.md says, loses all other seals, and starts the installation with three shares.
+// TestSplitPaperSeal splits a passphrase as docs/operations/seals.md says, loses all other seals, and starts the installation with three shares.
 func TestSplitPaperSeal(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("ssss-split"); err != nil {
 		t.Skip("ssss is not installed: apt-get install ssss")
 	}
 	page := func(name string) string {
-		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", name, "sh"))
+		return keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/seals.md", name, "sh"))
 	}
 	s := sealShell{keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}}), t, t.TempDir()}
 	sealed := apitest.EncryptText(t, s.Installation, apitest.CreateKey(t, s.Installation))
@@ -72,10 +72,10 @@ func TestSplitPaperSeal(t *testing.T) {
 	apitest.CheckDecrypts(t, keywardtest.Start(t, options), sealed)
 }
 
-// TestAllSealsAreLost follows docs/seals.md with a backup that is older than a key.
+// TestAllSealsAreLost follows docs/operations/seals.md with a backup that is older than a key.
 func TestAllSealsAreLost(t *testing.T) {
 	t.Parallel()
-	page := keywardtest.Script(keywardtest.Blocks(t, "../../docs/seals.md", "dead-seal", "sh"))
+	page := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/seals.md", "dead-seal", "sh"))
 	command := func(file string) string {
 		return strings.TrimSpace(strings.ReplaceAll(page, "/mnt/backups/FILE", file))
 	}

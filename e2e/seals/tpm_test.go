@@ -17,14 +17,14 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// tpmCommands returns commands of docs/hardware.md, with an emulated TPM instead of the machine's.
+// tpmCommands returns commands of docs/operations/hardware-seals.md, with an emulated TPM instead of the machine's.
 func tpmCommands(t *testing.T, name string, m *tpmtest.TPM) string {
 	t.Helper()
-	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/hardware.md", name, "sh"))
+	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/hardware-seals.md", name, "sh"))
 	return strings.NewReplacer(" tpm", " "+m.Seal, "/mnt/backups/FILE", "backups/*.kwb", "/mnt/backups", "backups").Replace(script)
 }
 
-// TestTPMPage follows docs/hardware.md from a key file to the TPM, and then loses the TPM, and the machine.
+// TestTPMPage follows docs/operations/hardware-seals.md from a key file to the TPM, and then loses the TPM, and the machine.
 func TestTPMPage(t *testing.T) {
 	t.Parallel()
 	m, dir := tpmtest.Start(t), t.TempDir()

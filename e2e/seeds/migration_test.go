@@ -223,7 +223,7 @@ roles: [{name: function, policies: [AWSLambdaBasicExecutionRole]}]
 }
 
 func TestLocalKMSFiles(t *testing.T) {
-	page := keywardtest.Blocks(t, "../../docs/from-localstack.md", "local-kms", "yaml")[0].Text
+	page := keywardtest.Blocks(t, "../../docs/testing/migrate-from-localstack.md", "local-kms", "yaml")[0].Text
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev", "--seed", write(t, page)}})
 	config := i.Config()
 	config.Credentials = credentials.NewStaticCredentialsProvider("test-key", "test", "")

@@ -17,10 +17,10 @@ import (
 	"keyward/internal/keywardtest/logs"
 )
 
-// TestBesideMoto types the recipe of docs/testing.md, with free ports, and checks what the page says about it.
+// TestBesideMoto types the recipe of docs/testing/local-kms.md, with free ports, and checks what the page says about it.
 func TestBesideMoto(t *testing.T) {
 	keywardtest.NeedTools(t)
-	const page = "../../docs/testing.md"
+	const page = "../../docs/testing/local-kms.md"
 	servers := keywardtest.Blocks(t, page, "moto-servers", "sh")
 	file := write(t, keywardtest.Blocks(t, page, "testing", "yaml")[0].Text)
 	flags := replaced(t, replaced(t, servers[0].Text, " --temporary", ""), "seed.yaml", file) // Start chooses the directory

@@ -21,7 +21,7 @@ import (
 
 func TestSeededRoles(t *testing.T) {
 	const prefix = "arn:aws:iam::111122223333:role/"
-	file := keywardtest.Blocks(t, "../../docs/seeds.md", "roles", "yaml")[0].Text + `
+	file := keywardtest.Blocks(t, "../../docs/testing/seed-files.md", "roles", "yaml")[0].Text + `
 keys: [{id: ` + app + `, policy: {Statement: {Effect: Allow, Principal: {AWS: ["111122223333", "` + prefix + `worker"]}, Action: "kms:*", Resource: "*"}}}]`
 	i, ctx := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", write(t, file)}}), t.Context()
 	as := func(chain ...string) *kms.Client {

@@ -1,6 +1,6 @@
 //go:build long
 
-// Package seeds tests `keyward up --seed` and `keyward admin seed` with the example of docs/seeds.md.
+// Package seeds tests `keyward up --seed` and `keyward admin seed` with the example of docs/testing/seed-files.md.
 package seeds
 
 import (
@@ -49,10 +49,10 @@ const (
 	payments = "87654321-43cd-21ab-65fe-ba0987654321"
 )
 
-// example returns the file of docs/seeds.md.
+// example returns the file of docs/testing/seed-files.md.
 func example(t *testing.T) string {
 	t.Helper()
-	return keywardtest.Blocks(t, "../../docs/seeds.md", "seeds", "yaml")[0].Text
+	return keywardtest.Blocks(t, "../../docs/testing/seed-files.md", "seeds", "yaml")[0].Text
 }
 
 // withoutHSMs returns the example without the key store and its key.
@@ -329,10 +329,10 @@ keys:
 	}
 }
 
-// cluster applies the file of docs/encrypt-a-cluster.md and repeats the calls of the programs on that page. Each user may use only its own
+// cluster applies the file of docs/keys/kubernetes-vault-s3.md and repeats the calls of the programs on that page. Each user may use only its own
 // keys.
 func cluster(t *testing.T, i *keywardtest.Installation) {
-	if out, err := adminSeed(t, i, keywardtest.Blocks(t, "../../docs/encrypt-a-cluster.md", "cluster", "yaml")[0].Text); err != nil {
+	if out, err := adminSeed(t, i, keywardtest.Blocks(t, "../../docs/keys/kubernetes-vault-s3.md", "cluster", "yaml")[0].Text); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	encrypt := func(c *kms.Client, key string) ([]byte, error) {
@@ -380,7 +380,7 @@ func cluster(t *testing.T, i *keywardtest.Installation) {
 	}
 }
 
-// made elsewhere with the example of docs/seeds.md.
+// made elsewhere with the example of docs/testing/seed-files.md.
 const foreign = "AxI0q80SqzTNVu8SNFZ4kKuh6h6Q50/ZOU134d96VHlvTL8Qo7oqnYraCglyOhmtoJnOSQQFdsrBXzx2fXP5Xmnnv6IvzTLEXPtVhFHv2LakCsC5OTJbKeXqlKg6AQ=="
 
 // interrupted is a client whose connection breaks after a number of requests. The last one may have been executed.
@@ -519,7 +519,7 @@ func TestSameFileTogether(t *testing.T) {
 
 // TestEmulators uses the access key that tests have for other emulators. Without --dev, neither a file nor a request may use it.
 func TestEmulators(t *testing.T) {
-	path := write(t, keywardtest.Blocks(t, "../../docs/testing.md", "testing", "yaml")[0].Text)
+	path := write(t, keywardtest.Blocks(t, "../../docs/testing/local-kms.md", "testing", "yaml")[0].Text)
 	account := []string{"--empty", "--account", "000000000000"}
 	i := keywardtest.Start(t, keywardtest.Options{Args: append(account, "--dev", "--seed", path)})
 	describe := func(i *keywardtest.Installation) (string, error) {

@@ -53,9 +53,9 @@ func newTemporary(t *testing.T, args ...string) *temporary {
 	return r
 }
 
-// TestComposeService runs the command and the health check of docs/testing.md.
+// TestComposeService runs the command and the health check of docs/testing/local-kms.md.
 func TestComposeService(t *testing.T) {
-	blocks := keywardtest.Blocks(t, "../../docs/testing.md", "testing", "yaml")
+	blocks := keywardtest.Blocks(t, "../../docs/testing/local-kms.md", "testing", "yaml")
 	var compose struct {
 		Services map[string]struct {
 			Command     []string

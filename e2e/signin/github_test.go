@@ -76,7 +76,7 @@ func TestGitHubActions(t *testing.T) {
 	if !keywardtest.InOwnNetwork(t) {
 		return
 	}
-	const page = "../../docs/workloads.md"
+	const page = "../../docs/access/workload-identity.md"
 	dir, actions := t.TempDir(), gitHubActions()
 	certificate, key := filepath.Join(dir, "github.crt"), filepath.Join(dir, "github.key")
 	must.Get(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, "-subj", "/CN=mock",

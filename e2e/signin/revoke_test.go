@@ -49,7 +49,7 @@ func works(t testing.TB, session aws.Config) bool {
 
 // follow runs a recipe of the manual, after replacing pairs of old and new texts in it.
 func (c *company) follow(name string, replacements ...string) string {
-	script := keywardtest.Script(keywardtest.Blocks(c.T, "../../docs/sign-in.md", name, "sh"))
+	script := keywardtest.Script(keywardtest.Blocks(c.T, "../../docs/access/sso.md", name, "sh"))
 	return c.Shell(c.T.TempDir(), strings.NewReplacer(replacements...).Replace(script), "")
 }
 

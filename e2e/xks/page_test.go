@@ -16,7 +16,7 @@ import (
 	"keyward/internal/keywardtest/typist"
 )
 
-// TestExternalKeyStorePage types docs/external-key-stores.md, up to the part that needs AWS.
+// TestExternalKeyStorePage types docs/hsms/external-key-stores.md, up to the part that needs AWS.
 func TestExternalKeyStorePage(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -25,7 +25,7 @@ func TestExternalKeyStorePage(t *testing.T) {
 			t.Skipf("%s is not installed; make long-tests installs it", tool)
 		}
 	}
-	text, err := os.ReadFile("../../docs/external-key-stores.md")
+	text, err := os.ReadFile("../../docs/hsms/external-key-stores.md")
 	if err != nil {
 		t.Fatal(err)
 	}

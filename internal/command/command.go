@@ -2,7 +2,7 @@
 //
 // Commands print results to standard output and everything else to standard error. An error is one line with the prefix
 // "keyward: ". If the operator can fix the cause, a line with the prefix "hint: " suggests the next command. The exit status
-// is 0 for success, 1 for failure and 2 for wrong usage. docs/reference.md lists further statuses.
+// is 0 for success, 1 for failure and 2 for wrong usage. docs/reference/cli.md lists further statuses.
 package command
 
 import (

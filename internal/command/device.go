@@ -22,12 +22,12 @@ const statusLoginRefused = 77
 var deviceHints = map[device.Cause]string{
 	device.BadURI: "write it like this, in quotation marks: '" + device.ExampleURI + "'",
 	device.NoProgram: "put " + device.ProgramName + " from the release's archive beside keyward, or build both with make; " +
-		"for containers, see docs/hardware.md",
+		"for containers, see docs/operations/hardware-seals.md",
 	device.NoLibrary:    "install and configure the vendor's PKCS #11 library, and name its file in the URI's module-path",
 	device.NoToken:      "connect the device, give this user access to it, and name the token's present label in the URI; seals survive a new label",
 	device.LoginRefused: "correct the file in the URI's pin-source, then try it once: keyward device check URI",
 	device.NoKey:        "correct the URI's object, or create a key for a new seal: keyward device check URI --create-key",
-	device.BadKey:       "name another key in the URI's object; docs/hardware.md shows how to create one",
+	device.BadKey:       "name another key in the URI's object; docs/operations/hardware-seals.md shows how to create one",
 	device.Failed:       "check the device and its connection, or use another seal with --seal-key FILE or --seal-passphrase-file FILE",
 }
 

@@ -31,7 +31,7 @@ type doctorCommand struct {
 	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
-	Production  bool   `help:"Also check each point of docs/production.md, such as TLS, seals, backups and alerts."`
+	Production  bool   `help:"Also check each point of docs/operations/production.md, such as TLS, seals, backups and alerts."`
 	Endings     bool   `help:"List everything that ends on a date, such as certificates, also before its warning begins."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Do the repair, with a confirmation before each step. Needs no shell, and deletes nothing."`

@@ -223,7 +223,7 @@ func (d *drillSession) explain(err error) error {
 	case errors.Is(err, drill.ErrNoExternalKey):
 		return hinted{err, "see what is wrong with keyward doctor, or create one: docs/runbooks/external-key-store.md"}
 	case errors.Is(err, drill.ErrNotHealthy):
-		return hinted{err, "repair it first: docs/troubleshooting.md"}
+		return hinted{err, "repair it first: docs/troubleshooting/key-stores.md"}
 	default:
 		return err
 	}

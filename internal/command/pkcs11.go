@@ -56,7 +56,7 @@ func (f *pkcs11Flags) clusters(env Env) ([]*clusters.Target, error) {
 	if f.Config != "" && !slices.Contains(where, f.Config) {
 		err = fmt.Errorf("user %d cannot read %s, and %w", os.Geteuid(), f.Config, err)
 	}
-	return nil, hinted{err, "keyward cloudhsm-cli configure-cli -a IP-OF-AN-HSM; with sudo, it applies to all users (docs/pkcs11.md)"}
+	return nil, hinted{err, "keyward cloudhsm-cli configure-cli -a IP-OF-AN-HSM; with sudo, it applies to all users (docs/hsms/pkcs11.md)"}
 }
 
 // pkcs11Serve is `keyward pkcs11` without a subcommand, which the PKCS #11 library starts.

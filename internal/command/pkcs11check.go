@@ -86,7 +86,7 @@ func checkLibrary(ctx context.Context, env Env) []finding {
 		}
 	}
 	if err != nil {
-		return []finding{{markBroken, "library", err.Error(), "install keyward again, or run make in its source (docs/pkcs11.md#the-library)"}}
+		return []finding{{markBroken, "library", err.Error(), "install keyward again, or run make in its source (docs/hsms/pkcs11.md#the-library)"}}
 	}
 	program := installation.ProgramOf(path)
 	if err := greet(ctx, program); err != nil {
@@ -118,7 +118,7 @@ func greet(ctx context.Context, program string) error {
 
 // checkP11Kit finds the version of p11-kit's client. The library does not contain the version, but the names of the functions that it forwards.
 func checkP11Kit(path string, content []byte, err error) finding {
-	version := "0.24 or older; it forwards only some mechanisms (docs/pkcs11.md)"
+	version := "0.24 or older; it forwards only some mechanisms (docs/hsms/pkcs11.md)"
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return finding{markBroken, "library", path + " is missing: p11-kit's client is not installed", "sudo apt-get install p11-kit-modules"}
@@ -213,7 +213,7 @@ func checkMode(ctx context.Context, hsms *hsmclient.Cluster) []finding {
 	case !info[0].IsFIPS():
 		return nil
 	}
-	const text = "FIPS, so RSA does not decrypt with PKCS #1 v1.5: disks of systemd-cryptenroll do not open (docs/pkcs11.md#fips-mode)"
+	const text = "FIPS, so RSA does not decrypt with PKCS #1 v1.5: disks of systemd-cryptenroll do not open (docs/hsms/pkcs11.md#fips-mode)"
 	return []finding{{markUnknown, "mode", text, ""}}
 }
 
@@ -252,6 +252,6 @@ func checkKeys(ctx context.Context, hsms *hsmclient.Cluster) (found []finding) {
 	if len(found) == 0 {
 		return []finding{{markWell, "keys", "this user has no extractable private key", ""}}
 	}
-	found[len(found)-1].next = "the owner's password can export such keys; replace them (docs/pkcs11.md#extractable-keys)"
+	found[len(found)-1].next = "the owner's password can export such keys; replace them (docs/hsms/pkcs11.md#extractable-keys)"
 	return found
 }

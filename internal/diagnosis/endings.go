@@ -49,7 +49,7 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"mtls-anchor": {
 		Notice: certificateWarning, Needs: "keyward:ListHsmUsers", Fails: "The HSMs refuse its client certificates.", said: "The mTLS trust anchor",
-		Advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister the old one (docs/mtls.md).",
+		Advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister the old one (docs/hsms/mtls.md).",
 	},
 	"client-certificate": { // only clients have it
 		Notice: fortnight, Fails: "HSMs that enforce mTLS refuse CloudHSM CLI, PKCS #11 programs and xks-proxy.",
@@ -81,7 +81,7 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"enclave-root": {
 		Notice: fortnight, Needs: "keyward:ListEnclaveRoots", Fails: "Calls with its attestation documents fail.",
-		Advice: "Trust a new root, move the enclaves to it, and remove the old one (docs/enclaves.md).",
+		Advice: "Trust a new root, move the enclaves to it, and remove the old one (docs/keys/nitro-enclaves.md).",
 	},
 	"issuer-certificate": {
 		Notice: fortnight, Needs: "iam:ListOpenIDConnectProviders", Fails: "Sign-ins and tokens of the provider fail.",

@@ -61,7 +61,7 @@ func (c OtherCluster) checkAdminQuorum() []Check {
 		return nil
 	}
 	return []Check{noSpare("The admins' quorum of "+c.ClusterID, highest, approvers,
-		"Let another admin of "+c.ClusterID+" register a public key, as docs/quorum.md shows. If there is none, first create one, with approvals.")}
+		"Let another admin of "+c.ClusterID+" register a public key, as docs/hsms/quorum-mfa-mtls.md shows. If there is none, first create one, with approvals.")}
 }
 
 // checkKeyQuorums names only the first key without a spare approver, because there may be thousands.
@@ -75,7 +75,7 @@ func (c OtherCluster) checkKeyQuorums() []Check {
 	}
 	k := keys[0]
 	check := noSpare("The quorum of key "+k.Key+" in "+c.ClusterID, k.Value, k.Approvers, fmt.Sprintf(
-		"Let another crypto user of %s register a public key, as docs/quorum.md shows. Then %s runs key share for that user and key-reference=%s, "+
+		"Let another crypto user of %s register a public key, as docs/hsms/quorum-mfa-mtls.md shows. Then %s runs key share for that user and key-reference=%s, "+
 			"with approvals for key-management. That also brings back a user who has a new public key.", c.ClusterID, k.Owner, k.Key))
 	if len(keys) > 1 {
 		check.Text += fmt.Sprintf(" This affects %d keys, which keyward cloudhsm-cli quorum token-sign list-approvers shows.", len(keys))

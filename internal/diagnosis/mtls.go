@@ -84,7 +84,7 @@ func expiringAnchor(c *chain) (all []found) {
 // replaces it.
 func (c *chain) replaceAnchor(old Anchor) (steps []Step) {
 	if expiry(old.Certificate).Before(c.Now) {
-		steps = append(steps, Step{Purpose: "If the HSMs refuse all your client certificates, first renew the certificate of your CA, as docs/mtls.md describes."})
+		steps = append(steps, Step{Purpose: "If the HSMs refuse all your client certificates, first renew the certificate of your CA, as docs/hsms/mtls.md describes."})
 	}
 	if len(c.Rules.Value.Anchors) < maxAnchors {
 		steps = append(steps, c.administer(Step{Purpose: "Register the certificate of a new CA as a second trust anchor."}, ceremony{

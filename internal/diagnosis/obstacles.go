@@ -56,7 +56,7 @@ func (c *chain) obstacles() (all []found) {
 		}
 		remedy := "Remove this cause on " + where + ". keyward keeps trying, so the HSM then returns by itself."
 		if len(c.activeHsms()) == 0 {
-			remedy += " If the HSM's own files are damaged, see docs/disaster-recovery.md."
+			remedy += " If the HSM's own files are damaged, see docs/troubleshooting/disaster-recovery.md."
 		}
 		all = append(all, found{
 			sentence: strings.Replace(*h.StateMessage, "The HSM", fmt.Sprintf("The HSM %s in %s", id, aws.ToString(h.AvailabilityZone)), 1),

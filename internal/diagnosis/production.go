@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Names of the checks of ExamineProduction, besides CheckCertificate. They follow docs/production.md.
+// Names of the checks of ExamineProduction, besides CheckCertificate. They follow docs/operations/production.md.
 const (
 	CheckMode    = "mode"    // are the features for tests off?
 	CheckSeal    = "seal"    // is the seal away from the data?
@@ -26,7 +26,7 @@ const (
 	maxMetricsAge = 10 * time.Minute
 )
 
-// Setup is what a process knows about the points of docs/production.md.
+// Setup is what a process knows about the points of docs/operations/production.md.
 type Setup struct {
 	Dev        bool   `json:"dev,omitempty"`
 	Proxied    bool   `json:"proxied,omitempty"`    // it trusts a proxy, which may end TLS
@@ -41,7 +41,7 @@ func (s *Setup) NoteReaders(events, metrics time.Time) {
 	s.EventsRead, s.MetricsRead = time.Since(events) < maxEventsAge, time.Since(metrics) < maxMetricsAge
 }
 
-// ExamineProduction checks the points of docs/production.md that ExamineInstallation leaves open. firstKeys are the IDs of the active access
+// ExamineProduction checks the points of docs/operations/production.md that ExamineInstallation leaves open. firstKeys are the IDs of the active access
 // keys that belong to no person.
 func ExamineProduction(f InstallationFacts, firstKeys []string) (all []Check) {
 	for _, p := range f.Processes {
@@ -111,7 +111,7 @@ func (f InstallationFacts) checkSeal(p Process) Check {
 		return well(CheckSeal, "outside the data directory")
 	}
 	return atRisk(CheckSeal, p.SealBeside+" lies in the data directory, so a copy of that directory reveals all keys.",
-		Step{Purpose: `Change the seal, as "Change the seal" in docs/seals.md shows. Then remove that file.`})
+		Step{Purpose: `Change the seal, as "Change the seal" in docs/operations/seals.md shows. Then remove that file.`})
 }
 
 func checkAlerts(p Process) Check {
@@ -119,7 +119,7 @@ func checkAlerts(p Process) Check {
 		return well(CheckAlerts, "a program reads the metrics")
 	}
 	return atRisk(CheckAlerts, "No program has read the metrics lately, so no alert can fire.",
-		Step{Purpose: "Let Prometheus scrape /metrics, with the rules in alerts.yml: docs/monitoring.md."})
+		Step{Purpose: "Let Prometheus scrape /metrics, with the rules in alerts.yml: docs/operations/monitoring.md."})
 }
 
 func (f InstallationFacts) checkSpare() Check {
@@ -165,7 +165,7 @@ func (f InstallationFacts) checkEvents() Check {
 		return well(CheckEvents, "a program reads the events")
 	}
 	return atRisk(CheckEvents, "No program has read the events lately, so only this installation has them.",
-		Step{Purpose: "Run keyward admin trail follow: docs/log-systems.md. With the Debian package and keyward up: systemctl enable --now keyward-events."})
+		Step{Purpose: "Run keyward admin trail follow: docs/operations/siem-export.md. With the Debian package and keyward up: systemctl enable --now keyward-events."})
 }
 
 func (f InstallationFacts) checkPeople(firstKeys []string) Check {

@@ -44,7 +44,7 @@ func (s *PeopleService) openRoleWarnings(ctx context.Context, c *operation.Call)
 				which += " and the others"
 			}
 		}
-		all = append(all, fmt.Sprintf("Other customers of %s may be able to assume %d role(s) of the account %s. %s (docs/workloads.md, \"Shared providers\").",
+		all = append(all, fmt.Sprintf("Other customers of %s may be able to assume %d role(s) of the account %s. %s (docs/access/workload-identity.md, \"Shared providers\").",
 			strings.Join(issuers, " and "), len(roles), account, which))
 	}
 	return all, nil

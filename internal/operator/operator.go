@@ -5,7 +5,7 @@
 // To add an operation, write its input and output types, and its handler as a method of one of the Groups. Add a row to table, and list
 // the input's members in internal/api/wire/validation/keyward-members.csv. Clients call it by name (package operatorclient).
 // A new row is a power of the installation (powers.go); mark it with inAccount if it ends at the caller's account.
-// TestPermissionsOfOperators in package server writes the rows into docs/reference.md.
+// TestPermissionsOfOperators in package server writes the rows into docs/reference/cli.md.
 package operator
 
 import (

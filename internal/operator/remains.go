@@ -90,7 +90,7 @@ func (s *keySearch) inDatabaseFiles(ctx context.Context) error {
 	default:
 		p.Finding, p.Until = Lacks, ""
 		if s.Database.LeavesPieces() && s.mayBeInClusters() {
-			p.Detail = "PostgreSQL's files can keep pieces of deleted backups of clusters after a purge (docs/deleted-keys.md)"
+			p.Detail = "PostgreSQL's files can keep pieces of deleted backups of clusters after a purge (docs/keys/deleted-keys.md)"
 		}
 	}
 	s.Places = append(s.Places, p)

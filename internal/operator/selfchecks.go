@@ -25,7 +25,7 @@ type SelfChecks interface {
 
 // CheckInstallationInput selects further checks.
 type CheckInstallationInput struct {
-	Production *bool // the points of docs/production.md
+	Production *bool // the points of docs/operations/production.md
 }
 
 // CheckInstallationOutput has the doctor's checks of the installation.

@@ -270,8 +270,8 @@ func TestSchema(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := resolved.Validate(read(t, keywardtest.Blocks(t, "../../docs/seeds.md", "seeds", "yaml")[0].Text)); err != nil {
-		t.Errorf("the example of docs/seeds.md: %v", err)
+	if err := resolved.Validate(read(t, keywardtest.Blocks(t, "../../docs/testing/seed-files.md", "seeds", "yaml")[0].Text)); err != nil {
+		t.Errorf("the example of docs/testing/seed-files.md: %v", err)
 	}
 	for _, m := range mistakes(t) {
 		switch m.name {

@@ -25,7 +25,7 @@ var beyondReference = regexp.MustCompile(`^(` + strings.Join([]string{
 	`kms:(En|De)capsulate (aws:ResourceTag/a|kms:(KeyOrigin|KeySpec|KeyUsage|MultiRegion|MultiRegionKeyType|RequestAlias|ResourceAliases))`,
 	// All actions of one request have the same keys.
 	`sts:(SetSourceIdentity|TagSession) (aws:RequestTag/a|aws:TagKeys|sts:(ExternalId|RoleSessionName|SourceIdentity|TransitiveTagKeys))`,
-	// Stored policies may rely on these. docs/compatibility.md names them.
+	// Stored policies may rely on these. docs/reference/compatibility.md names them.
 	`iam:\w+ iam:(PermissionsBoundary|PolicyARN|ResourceTag/a)`,
 	`cloudhsm:DeleteHsm aws:ResourceTag/a`,
 }, "|") + `)$`)
@@ -100,7 +100,7 @@ func checkMissing(t *testing.T, action, key string) {
 	if warnings(action, key) == nil {
 		t.Errorf("%s lacks %s, but a policy with it gets no warning", action, key)
 	}
-	manual := string(must.Get(os.ReadFile("../../docs/compatibility.md")))
+	manual := string(must.Get(os.ReadFile("../../docs/reference/compatibility.md")))
 	_, section, _ := strings.Cut(manual, "### Condition keys\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	named := slices.ContainsFunc(strings.Split(section, "`"), func(name string) bool {
@@ -108,7 +108,7 @@ func checkMissing(t *testing.T, action, key string) {
 		return name == key || open && strings.HasPrefix(key, begin)
 	})
 	if !named {
-		t.Errorf("%s lacks %s, but docs/compatibility.md does not name it", action, key)
+		t.Errorf("%s lacks %s, but docs/reference/compatibility.md does not name it", action, key)
 	}
 }
 

@@ -1,4 +1,4 @@
-# The calls with which auditing tools begin, as their sources make them. docs/clients.md has the tools. $KEY is a key in eu-west-1.
+# The calls with which auditing tools begin, as their sources make them. docs/keys/clients.md has the tools. $KEY is a key in eu-west-1.
 
 aws iam create-account-alias --account-alias shop-test
 aws iam create-role --role-name auditor --assume-role-policy-document '{"Version": "2012-10-17", "Statement":

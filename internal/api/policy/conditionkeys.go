@@ -64,7 +64,7 @@ var suppliedKeys = map[string]valueType{
 	"sts:SourceIdentity": nameType, "sts:TransitiveTagKeys": chosenText,
 }
 
-// absentKeys are condition keys of AWS that no call to keyward has. docs/compatibility.md names them.
+// absentKeys are condition keys of AWS that no call to keyward has. docs/reference/compatibility.md names them.
 var absentKeys = map[string]valueType{
 	// No service calls keyward.
 	"kms:ViaService": nameType, "aws:CalledVia": nameType, "aws:CalledViaFirst": nameType, "aws:CalledViaLast": nameType,

@@ -11,9 +11,9 @@ import (
 const (
 	adviceNoAddress advice = "a policy has a condition on aws:SourceIp, but a call came from a trusted proxy without a client's address. " +
 		"Such statements deny the call, or do not allow it. Let the proxy send what --proxy-headers names, and let clients at a trusted " +
-		"address call through the proxy (docs/tls.md)"
+		"address call through the proxy (docs/operations/tls.md)"
 	adviceTrustedAddress advice = "a policy has used a reported address that is in --trusted-proxies as aws:SourceIp. If it is a proxy's, " +
-		"let that proxy report its clients. If it is a client's, trust fewer addresses, because that client can claim any (docs/tls.md)"
+		"let that proxy report its clients. If it is a client's, trust fewer addresses, because that client can claim any (docs/operations/tls.md)"
 )
 
 // MissingAddress describes a call whose policies needed the client's address, which a trusted proxy did not report.

@@ -289,7 +289,7 @@ func TestAdminQuorumOutlivesItsTokens(t *testing.T) {
 	}
 }
 
-// TestWayBackFromALostQuorum moves a newer key to a cluster from before the quorum, as docs/quorum.md says. One admin is enough for that.
+// TestWayBackFromALostQuorum moves a newer key to a cluster from before the quorum, as docs/hsms/quorum-mfa-mtls.md says. One admin is enough for that.
 func TestWayBackFromALostQuorum(t *testing.T) {
 	t.Parallel()
 	b := newBoard(t, 1)

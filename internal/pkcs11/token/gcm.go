@@ -13,7 +13,7 @@ import (
 const gcmTagSize = 16 // bytes
 
 // seeGCM ends errors about the IV. They must not advise zeros: a program that does not read the HSM's IV back would lose its data.
-const seeGCM = `see "AES-GCM" in docs/pkcs11-reference.md`
+const seeGCM = `see "AES-GCM" in docs/reference/pkcs11-library.md`
 
 var errLostIV = fmt.Errorf("%w: an IV of zeros lets the HSM choose one, which neither Java's SunPKCS11 nor p11-kit returns to the program; %s",
 	ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)

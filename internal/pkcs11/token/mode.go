@@ -23,7 +23,7 @@ func needsMode(f sessionMethod) sessionMethod {
 		reply, err := f(s, ctx, call)
 		if errors.Is(err, ck.CKR_MECHANISM_INVALID) && !s.slot.notFIPS.Load() {
 			err = fmt.Errorf("%w: the cluster is in FIPS mode, in which CKM_RSA_PKCS (PKCS #1 v1.5) only signs and verifies; "+
-				"use RSA-OAEP, or a cluster in NON_FIPS mode (docs/pkcs11.md#fips-mode)", err)
+				"use RSA-OAEP, or a cluster in NON_FIPS mode (docs/hsms/pkcs11.md#fips-mode)", err)
 		}
 		return reply, err
 	}

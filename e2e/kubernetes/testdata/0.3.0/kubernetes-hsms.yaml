@@ -1,4 +1,4 @@
-# Three nodes that run HSMs for those of kubernetes.yaml, with the same secrets. docs/many-nodes.md explains them. All nodes must reach the
+# Three nodes that run HSMs for those of kubernetes.yaml, with the same secrets. docs/high-availability/multi-node.md explains them. All nodes must reach the
 # TCP ports 2200 to 2299 of these pods.
 
 apiVersion: apps/v1

@@ -1,4 +1,4 @@
-# Three API nodes of keyward over one PostgreSQL database. docs/many-nodes.md explains them, and how to make the two secrets:
+# Three API nodes of keyward over one PostgreSQL database. docs/high-availability/multi-node.md explains them, and how to make the two secrets:
 #
 #   keyward       database: the URL; seal.key: the file that unlocks the root key
 #   keyward-tls   a certificate for the name that clients use, for example from cert-manager

@@ -55,7 +55,7 @@ func sdkMembers(t reflect.Type, prefix string) (paths []string) {
 	return paths
 }
 
-// ignored are members that no operation here uses. docs/compatibility.md has the reasons.
+// ignored are members that no operation here uses. docs/reference/compatibility.md has the reasons.
 var ignored = []string{
 	"ContextProvider", "IdentityCenterInstanceArn", "MaxSigninSessionDuration", "ResetMaxSigninSessionDuration",
 	"MinimumSessionTokenSize", "ProvidedContexts",

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// The tags with which users of LocalStack choose the ID and the material of a new key (docs/from-localstack.md).
+// The tags with which users of LocalStack choose the ID and the material of a new key (docs/testing/migrate-from-localstack.md).
 const (
 	IDTag       = "_custom_id_"
 	MaterialTag = "_custom_key_material_"

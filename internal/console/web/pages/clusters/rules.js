@@ -53,6 +53,6 @@ export function ChangeUser({ cluster, listed: { Users, QuorumValues = { User: 1,
     <${Command}>${`login --username ${quote(admin.Username)} --role admin${admin.Mfa ? ' mfa-token-sign --token login.token' : ''}`}<//>
     ${approvals > 1 && html`
       <${Command}>quorum token-sign generate --service user --token user.token<//>
-      <p>Stay logged in while ${approvals} administrators (of ${approvers.join(', ')}) sign this file, as <code>docs/quorum.md</code> describes.</p>`}
+      <p>Stay logged in while ${approvals} administrators (of ${approvers.join(', ')}) sign this file, as <code>docs/hsms/quorum-mfa-mtls.md</code> describes.</p>`}
     <${Command}>${approvals > 1 ? `${command} --approval user.token` : command}<//>`
 }
