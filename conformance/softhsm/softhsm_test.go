@@ -18,7 +18,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest"

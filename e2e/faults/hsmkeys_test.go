@@ -12,7 +12,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"

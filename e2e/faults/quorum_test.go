@@ -10,7 +10,7 @@ import (
 	mathrand "math/rand/v2"
 	"sync"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"

@@ -21,7 +21,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"keyward/internal/base/backupfile"
-	"keyward/internal/base/xaes"
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest/must"

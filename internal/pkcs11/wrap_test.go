@@ -5,7 +5,7 @@ import (
 	"crypto/cipher"
 	"testing"
 
-	"keyward/internal/base/aeskw"
+	"keyward/internal/base/crypto/aeskw"
 	"keyward/internal/hsm/hsmtest"
 	"keyward/internal/pkcs11/ck"
 )

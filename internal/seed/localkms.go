@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"go.yaml.in/yaml/v4"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/usertext"
 	"keyward/internal/services/kms/keyspec"

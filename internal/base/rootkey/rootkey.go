@@ -12,8 +12,8 @@ import (
 	"errors"
 	"fmt"
 
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/xaes"
 )
 
 // Key seals small secrets and derives keys. Data sealed for one purpose does not open for another, and keys derived for

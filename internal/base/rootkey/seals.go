@@ -14,9 +14,9 @@ import (
 	"strings"
 	"syscall"
 
+	"keyward/internal/base/crypto/stretch"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/stretch"
 	"keyward/internal/base/usertext"
 )
 

@@ -3,7 +3,7 @@ package cloudhsmcli
 import (
 	"context"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 )

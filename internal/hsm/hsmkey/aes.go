@@ -7,8 +7,8 @@ import (
 	"crypto/subtle"
 	"slices"
 
-	"keyward/internal/base/aeskw"
-	"keyward/internal/base/xaes"
+	"keyward/internal/base/crypto/aeskw"
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/hsm/hsmproto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"encoding/binary"
 	"math/big"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmproto"
 )
 

@@ -5,7 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/hsm/hsmproto"
 )
 

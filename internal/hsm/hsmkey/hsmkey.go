@@ -6,7 +6,7 @@ import (
 	"crypto/sha1" //nolint:gosec // CloudHSM's check values
 	"errors"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
 )

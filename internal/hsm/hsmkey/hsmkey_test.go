@@ -12,7 +12,7 @@ import (
 	"errors"
 	"testing"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 )

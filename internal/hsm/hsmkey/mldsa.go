@@ -7,7 +7,7 @@ import (
 	"filippo.io/mldsa/mldsacrypto"
 	mldsax509 "filippo.io/mldsa/x509"
 
-	"keyward/internal/base/mldsamu"
+	"keyward/internal/base/crypto/mldsamu"
 	"keyward/internal/hsm/hsmproto"
 )
 

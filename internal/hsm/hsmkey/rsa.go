@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/bigmod"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/hsm/hsmproto"
 )
 

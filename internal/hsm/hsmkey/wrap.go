@@ -8,7 +8,7 @@ import (
 	"errors"
 	"slices"
 
-	"keyward/internal/base/aeskw"
+	"keyward/internal/base/crypto/aeskw"
 	"keyward/internal/hsm/hsmproto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"keyward/internal/base/xaes"
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"keyward/internal/base/stretch"
+	"keyward/internal/base/crypto/stretch"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
 )

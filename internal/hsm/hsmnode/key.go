@@ -6,7 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 )

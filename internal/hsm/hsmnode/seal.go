@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/xaes"
 )
 
 // Every purpose has its own key, derived from its name. Changing a name makes existing data unreadable.

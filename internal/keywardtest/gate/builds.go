@@ -40,7 +40,7 @@ var raceFlags = []string{
 	"-gcflags=modernc.org/memory=-race=false",
 	"-gcflags=crypto/internal/fips140/...=-race=false",
 	"-gcflags=crypto/pbkdf2=-race=false",
-	"-gcflags=keyward/internal/base/stretch=-race=false",
+	"-gcflags=keyward/internal/base/crypto/stretch=-race=false",
 	// These two compile the same generic function, and the linker keeps one of the copies.
 	"-gcflags=github.com/jackc/pgx/v5/pgconn=-race=false",
 	"-gcflags=github.com/go-jose/go-jose/v4=-race=false",

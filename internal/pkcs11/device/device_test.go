@@ -12,8 +12,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sync/errgroup"
 
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/xaes"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"keyward/internal/base/xaes"
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/device"
 )

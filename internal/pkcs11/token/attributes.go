@@ -10,8 +10,8 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"keyward/internal/base/ecc"
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/ecc"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/pkcs11/ck"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/pkcs11/ck"
 	"keyward/internal/pkcs11/rpc"

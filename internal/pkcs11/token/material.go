@@ -10,8 +10,8 @@ import (
 	"math/big"
 	"slices"
 
-	"keyward/internal/base/ecc"
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/ecc"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/pkcs11/ck"
 )
 

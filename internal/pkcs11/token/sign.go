@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/pkcs11/ck"

@@ -6,7 +6,7 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/pkcs11/ck"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/xaes"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"keyward/internal/api/xks"
-	"keyward/internal/base/xaes"
+	"keyward/internal/base/crypto/xaes"
 )
 
 // Schemes are the first byte of a ciphertext's metadata. The KMS stores them, so they must never change.

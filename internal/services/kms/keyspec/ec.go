@@ -5,7 +5,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"keyward/internal/base/ecc"
+	"keyward/internal/base/crypto/ecc"
 )
 
 var curves = map[types.KeySpec]ecc.Curve{

@@ -13,7 +13,7 @@ import (
 	"github.com/cloudflare/circl/sign/mldsa/mldsa65"
 	"github.com/cloudflare/circl/sign/mldsa/mldsa87"
 
-	"keyward/internal/base/mldsamu"
+	"keyward/internal/base/crypto/mldsamu"
 )
 
 var mldsaParameters = map[types.KeySpec]mldsa.Parameters{

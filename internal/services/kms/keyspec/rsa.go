@@ -13,7 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 )
 
 type rsaKey struct {

@@ -4,7 +4,7 @@ import (
 	"crypto/subtle"
 	"encoding/asn1"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 )
 
 // seedForm describes the PKCS #8 form of keys that are generated from a short seed.

@@ -16,7 +16,7 @@ import (
 	_ "crypto/sha1"   // for OAEP
 	_ "crypto/sha256" // likewise
 
-	"keyward/internal/base/aeskw"
+	"keyward/internal/base/crypto/aeskw"
 	"keyward/internal/base/secret"
 )
 

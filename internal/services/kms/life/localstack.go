@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/operation"
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/base/secret"
 	"keyward/internal/services/kms/catalog"
 	"keyward/internal/services/kms/exception"

@@ -13,10 +13,10 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/base/crypto/xaes"
 	"keyward/internal/base/memory"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/xaes"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/keyspec"
 )

@@ -17,7 +17,7 @@ import (
 
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 	"keyward/internal/keywardtest/must"
 )
 

@@ -12,7 +12,7 @@ import (
 	"encoding/asn1"
 	"errors"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 )
 
 // Curve is a curve's name in the standard library, or Secp256k1.

@@ -8,7 +8,7 @@ import (
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 	"github.com/decred/dcrd/dcrec/secp256k1/v4/ecdsa"
 
-	"keyward/internal/base/pkcs8"
+	"keyward/internal/base/crypto/pkcs8"
 )
 
 // koblitzKey is a key of secp256k1.
