@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,7 +40,10 @@ func TestDataOfReleases(t *testing.T) {
 			saved.check(t, i)
 			checkDefaults(t, i)
 			backUp(t, i, dir)
-			adopt(t, i, dir)
+			if !createdWithIntegrityTags(archive) {
+				adopt(t, i, dir)
+			}
+			checkIntegrity(t, i, dir)
 			saved.checkCalls(t, i)
 			i.Stop()
 			if exists(filepath.Join(i.Data, "trail")) {
@@ -58,13 +62,26 @@ func backUp(t *testing.T, i *keywardtest.Installation, dir string) {
 		keyward admin backup "$@"`, "")
 }
 
-// adopt follows the doctor's advice, and moves the proved records to SQLite.
+// createdWithIntegrityTags reports whether 0.6.0 or later created the archive's installation.
+func createdWithIntegrityTags(archive string) bool {
+	earlier := []string{"v0.1.0", "9e2a7bb", "d94feab", "bc560dc", "e4e11d0d", "fe556900"}
+	return !slices.ContainsFunc(earlier, func(release string) bool {
+		return strings.HasPrefix(filepath.Base(archive), release)
+	})
+}
+
+// adopt follows the doctor's advice to enable integrity protection.
 func adopt(t *testing.T, i *keywardtest.Installation, dir string) {
 	t.Helper()
 	keywardtest.WantTexts(t, i.Shell(dir, `keyward doctor 2>&1 || true`, ""), "keyward admin rotate-root-key --adopt")
 	const script = `adopt() { keyward admin rotate-root-key --adopt "$@" 2>&1; }
 		adopt || adopt --seal-passphrase-file seal-passphrase # a rotation needs each seal of 0.3.0 once`
 	keywardtest.WantTexts(t, i.Shell(dir, script, ""), "All records were adopted", "--require-proofs")
+}
+
+// checkIntegrity verifies all integrity tags, before and after a move to a new SQLite database.
+func checkIntegrity(t *testing.T, i *keywardtest.Installation, dir string) {
+	t.Helper()
 	i.CheckRecords()
 	backUp(t, i, dir)
 	i.Shell(dir, `keyward admin restore new.kwb --data moved --passphrase-file new-passphrase; keyward admin records check --data moved`, "")
