@@ -69,6 +69,7 @@ type commands struct {
 	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Let PKCS #11 applications, such as web servers, use keys in the software HSMs."`
 
 	Doctor doctorCommand `cmd:"" group:"repair" meant:"diagnose,check,status,fix" help:"Diagnose and repair custom key stores, on keyward or on AWS."`
+	Wait   waitCommand   `cmd:"" group:"repair" meant:"await,poll" help:"Wait for a key store, cluster, HSM or cluster backup, on keyward or on AWS."`
 	Login  loginCommand  `cmd:"" group:"accounts" meant:"signin,sign-in,sso,auth" help:"Sign in with your company's identity provider, for the AWS CLI and SDKs."`
 	Logout logoutCommand `cmd:"" group:"accounts" meant:"signout,sign-out" help:"End the sign-in of \"login\" on this machine."`
 	Admin  adminCommand  `cmd:"" help:"Manage an installation."`

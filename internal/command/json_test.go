@@ -14,6 +14,7 @@ var withoutJSON = []string{
 
 	"up", "serve", "demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
 	"clock advance", "clock confirm", "drill start", "drill hint",
+	"wait key-store", "wait cluster", "wait hsm", "wait hsms", "wait backup",
 	"xks-proxy init", "xks-proxy run", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",
 	"xks-proxy credential add", "xks-proxy credential remove",
 	"admin create-key-store", "admin forget-machine", "admin accept-loss", "admin accept-external-key", "admin restore-keys",

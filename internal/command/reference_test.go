@@ -64,6 +64,7 @@ const exitStatuses = `
 | 1 | all | failure |
 | 1 | admin explain | the request would be denied |
 | 1 | admin ready, admin trail verify, admin restore --check, pkcs11 check, device check, drill check | the check found a problem |
+| 1 | wait | the timeout expired, or the resource failed or stopped in another state |
 | %d | doctor | a key store is broken, or a key's state stops clients |
 | 2 | all | an invalid command line |
 | %d | doctor | a key store or the installation is at risk |

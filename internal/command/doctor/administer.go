@@ -76,7 +76,7 @@ func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, 
 	}
 	store, err := r.performer().Store(ctx, r.Store)
 	if err == nil && store.ConnectionState == kmstypes.ConnectionStateTypeDisconnecting {
-		err = r.performer().AwaitStore(ctx, r.Store, kmstypes.ConnectionStateTypeDisconnected)
+		_, err = r.performer().AwaitStore(ctx, r.Store, kmstypes.ConnectionStateTypeDisconnected)
 	}
 	anchor := aws.ToString(store.TrustAnchorCertificate)
 	if err == nil && step.Configure != "" {

@@ -60,6 +60,6 @@ func (r *Repair) restoreKeys(ctx context.Context, c diagnosis.Call, admin Login)
 }
 
 func (r *Repair) performer() performer.Performer {
-	announce := func(goal string) { r.Operator.say("Waiting until %s.", goal) }
+	announce := func(goal string) { r.Operator.say("Waiting for %s.", goal) }
 	return performer.Performer{AWS: r.AWS, Interval: time.Second / 2, Limit: diagnosis.WaitLimit, Announce: announce}
 }

@@ -1,4 +1,5 @@
-// Package performer makes the calls of package diagnosis, and waits for their effects. `keyward doctor --fix` and drills use it.
+// Package performer makes the calls of package diagnosis, and waits for their effects.
+// `keyward doctor --fix`, `keyward wait` and drills use it.
 package performer
 
 import (
@@ -12,6 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
@@ -44,11 +46,11 @@ func (p Performer) Do(ctx context.Context, c diagnosis.Call, variables map[strin
 		_, err = send(ctx, keys.UpdateCustomKeyStore, input)
 	case "DisconnectCustomKeyStore":
 		if _, err = send(ctx, keys.DisconnectCustomKeyStore, input); err == nil {
-			err = p.AwaitStore(ctx, store, kmstypes.ConnectionStateTypeDisconnected)
+			_, err = p.AwaitStore(ctx, store, kmstypes.ConnectionStateTypeDisconnected)
 		}
 	case "ConnectCustomKeyStore":
 		if _, err = send(ctx, keys.ConnectCustomKeyStore, input); err == nil {
-			err = p.AwaitStore(ctx, store, kmstypes.ConnectionStateTypeConnected)
+			_, err = p.AwaitStore(ctx, store, kmstypes.ConnectionStateTypeConnected)
 		}
 	case "RestoreBackup":
 		_, err = send(ctx, hsms.RestoreBackup, input)
@@ -57,13 +59,17 @@ func (p Performer) Do(ctx context.Context, c diagnosis.Call, variables map[strin
 		if err != nil {
 			return "", err
 		}
-		return p.awaitActive(ctx, aws.ToString(out.Cluster.ClusterId), aws.ToString(out.Cluster.ClusterId))
+		id := aws.ToString(out.Cluster.ClusterId)
+		_, err = p.AwaitCluster(ctx, id, hsmtypes.ClusterStateActive)
+		return id, err
 	case "CreateHsm":
 		out, err := send(ctx, hsms.CreateHsm, input)
 		if err != nil {
 			return "", err
 		}
-		return p.awaitActive(ctx, aws.ToString(out.Hsm.ClusterId), aws.ToString(out.Hsm.HsmId))
+		id := aws.ToString(out.Hsm.HsmId)
+		_, err = p.AwaitHSM(ctx, id, hsmtypes.HsmStateActive)
+		return id, err
 	case "AuthorizeSecurityGroupIngress", "AuthorizeSecurityGroupEgress", "CreateNetworkAclEntry":
 		err = ec2client.New(p.AWS).Call(ctx, c.Operation, parameters(ec2client.Parameters{}, "", input), nil)
 	default:
