@@ -6,6 +6,7 @@
 // one directory have one direction, too:
 //
 //	command       the commands, and the operator's shell of the HSMs
+//	systemd       finds the installed service and reads its configuration
 //	backup        writes, restores and checks backup files
 //	xksproxy      the proxy of an external key store, `keyward xks-proxy`
 //	server        runs the services of `keyward up` and `keyward serve` behind an endpoint

@@ -30,7 +30,8 @@ type Env struct {
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 
-	result object // nil without --json
+	result  object         // nil without --json
+	service *serviceTarget // nil unless the command runs against the installed service
 }
 
 // with returns the environment with another value of a variable.

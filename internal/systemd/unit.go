@@ -1,0 +1,139 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// queryTimeout limits the wait for an unresponsive systemd.
+const queryTimeout = 30 * time.Second
+
+// Unit is the state of a systemd unit, and the configuration that its next startup will use.
+type Unit struct {
+	Name                    string
+	Enabled, Active, Failed bool
+
+	Args        []string // the command line, with variables expanded
+	Environment map[string]string
+	Files       []string // the environment files and the file of --config
+	Err         error    // why the configuration is unknown, or nil
+
+	user     string
+	groups   []string
+	settings map[string][]string // from --config
+}
+
+// Systemctl runs systemctl and returns its standard output.
+func Systemctl(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, "systemctl", args...).Output()
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok && len(failed.Stderr) > 0 {
+		err = errors.New(strings.TrimSpace(string(failed.Stderr)))
+	}
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w", args[0], err)
+	}
+	return string(out), nil
+}
+
+// LoadUnit queries systemd about a unit, and reads the unit's configuration files.
+func LoadUnit(ctx context.Context, name string) (*Unit, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+
+	out, err := Systemctl(ctx, "show", name)
+	if err != nil {
+		return nil, err
+	}
+	return ParseUnit(out), nil
+}
+
+// ParseUnit is LoadUnit for the output of "systemctl show".
+func ParseUnit(shown string) *Unit {
+	properties := map[string]string{}
+	var environmentFiles []string
+	for line := range strings.SplitSeq(shown, "\n") {
+		name, value, _ := strings.Cut(line, "=")
+		properties[name] = value
+		if name == "EnvironmentFiles" {
+			environmentFiles = append(environmentFiles, value)
+		}
+	}
+
+	u := &Unit{
+		Name:        properties["Id"],
+		Enabled:     properties["UnitFileState"] == "enabled",
+		Active:      properties["ActiveState"] == "active",
+		Failed:      properties["ActiveState"] == "failed",
+		Environment: map[string]string{},
+		user:        properties["User"],
+		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
+	}
+	u.Err = u.readEnvironment(properties["Environment"], environmentFiles)
+	u.expand(properties["ExecStart"])
+	u.Err = errors.Join(u.Err, requirePackagedCommand(properties), u.readConfig())
+	return u
+}
+
+func (u *Unit) readEnvironment(assignments string, files []string) error {
+	for _, assignment := range SplitWords(assignments) {
+		name, value, _ := strings.Cut(assignment, "=")
+		u.Environment[name] = value
+	}
+
+	for _, file := range files {
+		path, optional, _ := strings.Cut(file, " (ignore_errors=")
+		u.Files = append(u.Files, path)
+
+		text, err := os.ReadFile(path)
+		if errors.Is(err, os.ErrNotExist) && optional == "yes)" {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		maps.Copy(u.Environment, ParseEnvironment(string(text)))
+	}
+	return nil
+}
+
+func (u *Unit) expand(execStart string) {
+	_, command, _ := strings.Cut(execStart, "argv[]=")
+	command, _, _ = strings.Cut(command, " ; ")
+
+	for arg := range strings.FieldsSeq(command) {
+		if name, ok := strings.CutPrefix(arg, "$"); ok {
+			u.Args = append(u.Args, SplitWords(u.Environment[name])...)
+		} else {
+			u.Args = append(u.Args, arg)
+		}
+	}
+}
+
+var setsCommand = regexp.MustCompile(`(?m)^\s*ExecStart\s*=`)
+
+// requirePackagedCommand rejects a custom command line. systemctl prints it without its quoting, and
+// it may run a wrapper script.
+func requirePackagedCommand(properties map[string]string) error {
+	overrides := SplitWords(properties["DropInPaths"])
+	if fragment := properties["FragmentPath"]; fragment != "" && !strings.Contains(fragment, "/lib/systemd/") {
+		overrides = append(overrides, fragment)
+	}
+
+	for _, path := range overrides {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if setsCommand.Match(text) {
+			return fmt.Errorf("%s replaces ExecStart, so the flags of %s are unknown", path, properties["Id"])
+		}
+	}
+	return nil
+}
