@@ -115,13 +115,8 @@ type archive struct {
 	hasHsmLogs bool
 }
 
-// openArchive opens a file with the passphrase in passphraseFile or, without one, with seal.
-func openArchive(file *os.File, passphraseFile string, seal rootkey.Sealer) (a *archive, err error) {
-	if passphraseFile != "" {
-		if seal, err = readPassphrase(passphraseFile); err != nil {
-			return nil, err
-		}
-	}
+// openArchive opens a file with one of its seals.
+func openArchive(file *os.File, seal rootkey.Sealer) (a *archive, err error) {
 	a = new(archive)
 	a.seals, a.data, err = backupfile.Open(file, seal)
 	if err != nil {
@@ -215,13 +210,6 @@ func writeStream(path string, from io.Reader) error {
 		err = to.Sync()
 	}
 	return errors.Join(err, to.Close(), durable.SyncDir(filepath.Dir(path)))
-}
-
-func readPassphrase(file string) (rootkey.Sealer, error) {
-	if there, err := installation.Exists(file); !there || err != nil { // its name may be the passphrase
-		return nil, errors.Join(err, errors.New("--passphrase-file needs the name of a file that has the passphrase, and there is no such file"))
-	}
-	return rootkey.ChooseSealer("", file)
 }
 
 // cancellable stops reading when its context ends.

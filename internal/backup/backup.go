@@ -15,6 +15,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/storage/salvage"
@@ -33,6 +34,7 @@ type Request struct {
 	Close bool
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
 	PassphraseFile string
+	Passphrase     secret.Bytes // replaces PassphraseFile
 	// Check restores the finished file as a test, before it gets its name.
 	Check bool
 	// EventsSince leaves out older events, unless it is zero.
@@ -150,25 +152,39 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.PassphraseFile == "" {
-		return seals, w.requireLastingSeal(ctx, seals.List())
+	if w.Passphrase.Empty() {
+		if w.PassphraseFile == "" {
+			return seals, w.requireLastingSeal(ctx, seals.List())
+		}
+		if err := w.readPassphrase(ctx, seals); err != nil {
+			return nil, err
+		}
 	}
-	by, err := readPassphrase(w.PassphraseFile)
+	by, err := rootkey.Passphrase(w.Passphrase)
 	if err != nil {
 		return nil, err
-	}
-	lost, err := w.origin.contains(w.PassphraseFile)
-	if err == nil && lost {
-		err = w.requireLastingSeal(ctx, seals.List())
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", w.PassphraseFile, err)
 	}
 	added, isNew, err := seals.Add(by)
 	if isNew {
 		w.record.OwnSeal = added.ID
 	}
 	return seals, err
+}
+
+// readPassphrase sets w.Passphrase. A file that would be lost with the installation is not enough.
+func (w *writer) readPassphrase(ctx context.Context, seals *rootkey.Seals) (err error) {
+	if w.Passphrase, err = ReadPassphrase(w.PassphraseFile); err != nil {
+		return err
+	}
+
+	lost, err := w.origin.contains(w.PassphraseFile)
+	if err == nil && lost {
+		err = w.requireLastingSeal(ctx, seals.List())
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", w.PassphraseFile, err)
+	}
+	return nil
 }
 
 const failedSuffix = ".failed"
@@ -188,7 +204,7 @@ func (f *FailedCheck) Unwrap() error { return f.Cause }
 
 // check returns the first fault that Check finds in a file.
 func (w *writer) check(ctx context.Context, file string) error {
-	found, err := Check(ctx, Restoration{File: file, Data: w.Data, PassphraseFile: w.PassphraseFile, SealConfig: w.SealConfig, Progress: w.Progress})
+	found, err := Check(ctx, Restoration{File: file, Data: w.Data, Passphrase: w.Passphrase, SealConfig: w.SealConfig, Progress: w.Progress})
 	if err != nil {
 		return err
 	}
@@ -215,6 +231,12 @@ func (w *writer) begin(ctx context.Context) error {
 		return err
 	}
 	w.record.ID = aws.ToString(begun.FileId)
+	if begun.Settings != nil {
+		w.record.Settings = &Settings{Command: "up", Flags: begun.Settings}
+		if w.Database != "" {
+			w.record.Settings.Command = "serve"
+		}
+	}
 	if err := w.origin.requireRunning(); err != nil {
 		return err
 	}

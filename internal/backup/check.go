@@ -43,7 +43,8 @@ type Report struct {
 	Gaps     []Gap
 	Events   string // describes the damage that the backup has found among the events
 	Undone   Undone
-	Damaged  error // wraps ErrEventsDamaged, or is nil
+	Settings *Settings // nil if the server ran a release up to 0.6.0
+	Damaged  error     // wraps ErrEventsDamaged, or is nil
 }
 
 // CheckedStore is a key store in a backup.
@@ -82,7 +83,11 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	from, err := openArchive(file, r.PassphraseFile, seal)
+	opener, err := r.opener(ctx, seal)
+	if err != nil {
+		return nil, err
+	}
+	from, err := openArchive(file, opener)
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +119,7 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 		Report: Report{Made: from.made, Release: from.release, Gaps: from.record.Gaps, Events: from.record.Events, Damaged: damaged}, Installation: i,
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
+	c.Settings = from.record.Settings
 	c.addDamagedTables(from.record.Tables)
 	c.Undone, err = original.compare(ctx, from, i)
 	if err != nil {

@@ -13,6 +13,10 @@
 //	record.go    the description of a file in its first header
 //	hsmlogs.go   the audit logs of the HSMs
 //	archive.go   the file's content: writing and extracting
+//	settings.go  the server's settings in a file
+//	passphrase.go the passphrase of a file
+//	scan.go      ListDirectory: reading a directory of backups
+//	listing.go   which of its files is the newest
 //	restore.go   Restore: the steps of a restore
 //	settle.go    the changes to a restored database
 //	original.go  the changes since a backup, in what is left of its installation

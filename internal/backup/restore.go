@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
 	"keyward/internal/installation"
 	"keyward/internal/services/keystore"
 	"keyward/internal/storage/postgres"
@@ -27,7 +28,8 @@ type Restoration struct {
 	Database string
 	// PassphraseFile has the passphrase that the backup was made with. If it is empty, the seal opens the backup.
 	PassphraseFile          string
-	installation.SealConfig // of the new installation
+	Passphrase              secret.Bytes // replaces PassphraseFile
+	installation.SealConfig              // of the new installation
 	// WithoutEvents leaves out the events and the HSMs' audit logs, which may be damaged. It has no effect on files of releases before 0.4.0.
 	WithoutEvents bool
 	// Original is optional: the data directory, the directory of the trail or the URL of the database that the backup is compared with.
@@ -46,7 +48,8 @@ type Restored struct {
 	Kept         int                // the ID of the original's seal that opens this installation, or 0
 	Revived      bool               // that seal is one of Undone.RemovedSeals
 	Undone       Undone
-	Warnings     []error // about damage, and parts other than keys that are not restored
+	Warnings     []error   // about damage, and parts other than keys that are not restored
+	Settings     *Settings // nil if the server ran a release up to 0.6.0
 	HasClusters  bool
 	HasHsmLogs   bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
@@ -86,7 +89,11 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 	if err != nil {
 		return made, err
 	}
-	from, err := openArchive(file, r.PassphraseFile, seal)
+	opener, err := r.opener(ctx, seal)
+	if err != nil {
+		return made, err
+	}
+	from, err := openArchive(file, opener)
 	if err != nil {
 		return made, err
 	}

@@ -159,7 +159,12 @@ func freeName(dir, series string, at time.Time) (string, error) {
 // not remove the backups of its original.
 func (w *writer) series(ctx context.Context, root rootkey.Key) (string, error) {
 	restore, err := sqlite.ReadSetting(ctx, w.copyPath(), installation.RestoreSetting) // empty if the installation was never restored
+	return "keyward-" + seriesID(root, restore) + "-", err
+}
+
+// seriesID returns File.Series for a value of installation.RestoreSetting.
+func seriesID(root rootkey.Key, restore []byte) string {
 	name := root.Derive("backups " + string(restore))
 	defer name.Wipe()
-	return "keyward-" + hex.EncodeToString(name.Expose()[:4]) + "-", err
+	return hex.EncodeToString(name.Expose()[:4])
 }

@@ -104,7 +104,7 @@ var errDamagedFile = errors.New("the backup found damaged records when it wrote 
 
 // settle prepares the restored database for the command that will use it, which may not be the one that the backup was made of.
 func (t target) settle(ctx context.Context, i *installation.Installation, from *archive) (Restored, error) {
-	made := Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs}
+	made := Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs, Settings: from.record.Settings}
 	if from.record.Damaged {
 		made.Warnings = append(made.Warnings, errDamagedFile)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/installation/deviceseal"
@@ -31,6 +32,8 @@ type backupCommand struct {
 	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
 	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
+
+	typed secret.Bytes // the passphrase from the prompt
 }
 
 // statusIncomplete is the exit status if keys may be missing in the backup. Service managers report it as a failure, and systemd by its name in
@@ -142,13 +145,27 @@ func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (back
 	if c.EventDays != nil {
 		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
 	}
-	return backup.Write(ctx, backup.Request{
+	request := backup.Request{
 		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
 		EventsSince: since, Release: "keyward " + Release, AccessKeyID: key.AccessKeyID,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return c.call(ctx, env, i, operation, in, out)
 		},
-	})
+		Passphrase: c.typed,
+	}
+	written, err := backup.Write(ctx, request)
+	needsPassphrase := errors.Is(err, backup.ErrSealWithin) || errors.Is(err, backup.ErrNeedsTPM)
+	if !needsPassphrase || c.PassphraseFile != "" {
+		return written, err
+	}
+
+	typed, promptErr := askBackupPassphrase(ctx, env)
+	if promptErr != nil || typed.Empty() {
+		return written, cmp.Or(promptErr, err)
+	}
+	c.typed = typed
+	request.Passphrase = typed
+	return backup.Write(ctx, request)
 }
 
 // writeAsOwner makes the backup without an access key.
@@ -248,11 +265,11 @@ func reportFaults(env Env, faults []backup.Fault) error {
 
 // restoreCommand is `keyward admin restore`.
 type restoreCommand struct {
-	File     string `arg:"" help:"The backup's file."`
+	File     string `arg:"" help:"The backup file, or a directory from which to choose the newest backup."`
 	Data     string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
 	Database string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
 	databaseFromEnv
-	PassphraseFile string `help:"A file with the passphrase of the backup." placeholder:"FILE"`
+	PassphraseFile string `help:"A file with the passphrase of the backup." absent:"use the seal, or ask on a terminal" placeholder:"FILE"`
 	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
 	WithoutEvents  bool   `help:"Leave out the events and the HSMs' audit logs, for example because they are damaged."`
 	Original       string `help:"List what the restore undoes, from what is left of the original: its data directory, its trail's directory, or the URL of its database." placeholder:"PATH|URL"`
@@ -273,6 +290,10 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 		File: c.File, Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
 		WithoutEvents: c.WithoutEvents, Original: c.Original, Progress: commandProgress(env.Stderr).begin,
 	}
+	if err := chooseBackup(ctx, env, &from); err != nil {
+		return c.explain(given, env, err)
+	}
+	c.File = from.File
 	if c.Check {
 		return c.explain(given, env, checkBackup(ctx, env, from))
 	}
@@ -293,6 +314,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
+	reportSavedSettings(env, made.Settings)
 	status := reportGaps(env, made.Gaps, "keep the disks of its HSMs, which may have the only copies")
 	_, err = fmt.Fprint(env.Stdout, c.summary(env, made))
 	return cmp.Or(err, status)

@@ -22,7 +22,7 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 		return err
 	}
 	env.record(found)
-	env.record(object{"undone": undoneObject(found.Undone)})
+	env.record(object{"file": from.File, "undone": undoneObject(found.Undone)})
 	var text strings.Builder
 	for _, f := range found.Faults[:min(len(found.Faults), maxFaults)] {
 		_, _ = fmt.Fprintf(&text, "%s: %s\n", terminal.Visible(f.Name), terminal.Visible(f.What))
@@ -38,6 +38,9 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	reportWarnings(env, found.Undone.Warnings)
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
+	}
+	if found.Settings != nil {
+		reportSavedSettings(env, found.Settings)
 	}
 	status := reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE")
 	if len(found.Faults) > 0 {

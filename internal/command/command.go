@@ -167,6 +167,8 @@ func Run(ctx context.Context, env Env) (status int) {
 	if err := readDatabaseVariable(parsed, env); err != nil {
 		return report(env, err)
 	}
+	traceSettings(parsed, env)
+	ctx = withPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	command := parsed.Selected().Target.Addr().Interface()
 	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {

@@ -15,10 +15,19 @@ import (
 	"keyward/internal/base/usertext"
 )
 
-// configFlag is the flag --config of the daemons.
+// configFlag has the flags with which servers read and check their configuration.
 type configFlag struct {
 	Config configFile `help:"Read flags from this YAML file, with lines such as \"listen: 127.0.0.1:8443\". The command line and environment variables take precedence." placeholder:"FILE"`
+	Check  bool       `help:"Validate the configuration and print each setting with its source, without starting."`
+	jsonFlag
+
+	settings configuration
 }
+
+func (f *configFlag) configuration() *configuration { return &f.settings }
+
+// Validate is called by the parser.
+func (f *configFlag) Validate() error { return f.onlyWithCheck(f.Check) }
 
 // configFile is the path of a YAML file whose keys are names of flags. Its errors never quote the file, which may contain a password.
 type configFile string
@@ -26,6 +35,10 @@ type configFile string
 // BeforeResolve stores the file's settings in the flags. The parser calls it after it has read the defaults and environment variables, and
 // before it stores the command line's values.
 func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
+	first := slices.IndexFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == given.Flag })
+	if parsed.Path[first] != given {
+		return nil // each repetition of the flag has the last value, which may be a pipe
+	}
 	path, err := readPath(string(parsed.Value(given).Interface().(configFile)))
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
@@ -34,17 +47,21 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 	if err != nil {
 		return err
 	}
-	flags := slices.DeleteFunc(slices.Clone(parsed.Selected().Flags), func(f *kong.Flag) bool { return f == given.Flag })
+	flags := slices.DeleteFunc(slices.Clone(parsed.Selected().Flags), func(f *kong.Flag) bool { return f == given.Flag || isAction(f) })
+	file := make(map[string]setting)
+	configurationOf(parsed).file = file
 	lines := map[string]int{}
-	for setting := range slices.Chunk(settings, 2) {
-		key, value := setting[0], setting[1]
-		if err := applySetting(flags, key.Value, value); err != nil {
+	for pair := range slices.Chunk(settings, 2) {
+		key, value := pair[0], pair[1]
+		values, err := applySetting(flags, key.Value, value)
+		if err != nil {
 			return fmt.Errorf("%s:%d: %w", path, key.Line, err)
 		}
 		if first, repeated := lines[key.Value]; repeated {
 			return fmt.Errorf("%s:%d: %s is already set in line %d", path, key.Line, key.Value, first)
 		}
 		lines[key.Value] = key.Line
+		file[key.Value] = setting{values: values, source: fromFile, location: fmt.Sprintf("%s:%d", path, key.Line)}
 	}
 	return nil
 }
@@ -88,24 +105,25 @@ func lineOf(err error) int {
 func isNull(node *yaml.Node) bool { return node.ShortTag() == "!!null" }
 
 // applySetting checks a setting, and stores it in its flag unless the flag's environment variable is set.
-func applySetting(flags []*kong.Flag, name string, node *yaml.Node) error {
+// It returns the normalized values.
+func applySetting(flags []*kong.Flag, name string, node *yaml.Node) ([]string, error) {
 	flag := flagNamed(flags, name)
 	if flag == nil {
-		return unknownSetting(flags, name)
+		return nil, unknownSetting(flags, name)
 	}
 	value := *flag.Value
 	value.Target = reflect.New(flag.Target.Type()).Elem()
 	texts, ok := flagTexts(node, flag)
 	if !ok || !parseAll(&value, texts) {
-		return fmt.Errorf("%s needs %s", name, expectedValue(flag))
+		return nil, fmt.Errorf("%s needs %s", name, expectedValue(flag))
 	}
 	if err := readValue(&value); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if os.Getenv(variableOf(flag.Value)) == "" {
 		flag.Apply(value.Target)
 	}
-	return nil
+	return flagValues(value.Target), nil
 }
 
 func unknownSetting(flags []*kong.Flag, name string) error {

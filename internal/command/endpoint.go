@@ -65,13 +65,15 @@ type endpointFlags struct {
 }
 
 // common returns the configuration that the flags set.
-func (c *endpointFlags) common(log *slog.Logger, progress *progress) server.Common {
+func (c *endpointFlags) common(log *slog.Logger, progress *progress, settings *configuration) server.Common {
 	return server.Common{
 		Listen: c.Listen, Dev: c.Dev, Region: c.Region, Account: c.Account, TLSCert: c.TLSCert, TLSKey: c.TLSKey, ConsoleHost: c.ConsoleHost,
 		Organization:     c.Organization,
 		TrailBucket:      c.TrailBucket,
 		TrailDays:        int(c.TrailDays),
 		SealConfig:       c.config(),
+		FirstSeal:        settings.commandLineSeal(),
+		Settings:         settings.forBackups(),
 		RequireProofs:    c.RequireProofs,
 		Quotas:           c.Quota,
 		AWSRequestQuotas: c.RequestQuotas == "aws",

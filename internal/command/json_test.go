@@ -12,10 +12,10 @@ var withoutJSON = []string{
 	"admin seed-schema", "admin trail follow", "admin trail keys", // always JSON
 	"cloudhsm-cli", // JSON as in AWS's tool
 
-	"up", "serve", "demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
+	"demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
 	"clock advance", "clock confirm", "drill start", "drill hint",
 	"wait key-store", "wait cluster", "wait hsm", "wait hsms", "wait backup",
-	"xks-proxy init", "xks-proxy run", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",
+	"xks-proxy init", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",
 	"xks-proxy credential add", "xks-proxy credential remove",
 	"admin create-key-store", "admin forget-machine", "admin accept-loss", "admin accept-external-key", "admin restore-keys",
 	"admin records accept", "admin records remove", "admin create-account", "admin recover", "admin hand-over",

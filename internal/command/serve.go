@@ -40,14 +40,18 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	}
 	log, progress := c.reporting(env.Stderr)
 	tuneRuntime(log)
+	c.settings.logWarnings(log)
 	executable, err := hsmExecutable(c.logFlags)
 	if err != nil {
 		return err
 	}
 	config := server.NodeConfig{
-		Common: c.common(log, progress), Database: c.Database, Trail: c.Trail, Drain: c.Drain,
+		Common: c.common(log, progress, &c.settings), Database: c.Database, Trail: c.Trail, Drain: c.Drain,
 		HSMs: c.HSMs, HSMAddress: c.HSMAddress, HSMZone: c.HSMZone, Executable: executable,
 		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir,
+	}
+	if c.Check {
+		return c.settings.report(env, config.Check(ctx))
 	}
 	err = runService(ctx, env, log, func(ready func()) error {
 		return server.Serve(ctx, config, func(at server.Endpoint) {

@@ -37,6 +37,8 @@ type upCommand struct {
 	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a NAT gateway. Can be repeated." placeholder:"HOST"`
 	PlainHTTP     bool     `group:"test" name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
 	logFlags
+
+	forTests bool // dropTestSettings has accepted the file's seed or dev
 }
 
 // Help implements kong.HelpProvider.
@@ -50,6 +52,8 @@ func (*upCommand) Help() string {
 func (c *upCommand) Run(ctx context.Context, env Env) error {
 	log, progress := c.reporting(env.Stderr)
 	tuneRuntime(log)
+	c.dropTestSettings(ctx)
+	c.settings.logWarnings(log)
 	if c.Temporary {
 		return c.serveTemporarily(ctx, env, log, progress)
 	}
@@ -76,9 +80,13 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 		return err
 	}
 	config := server.Config{
-		Common: c.common(log, progress), Data: data, Empty: c.Empty, Seed: c.Seed, SingleAddress: c.SingleAddress,
+		Common: c.common(log, progress, &c.settings), Data: data, Empty: c.Empty, Seed: c.Seed, SingleAddress: c.SingleAddress,
 		TLSSelfSigned: c.TLSSelfSigned, TLSNames: c.TLSNames, PlainHTTP: c.PlainHTTP,
 		Database: c.Database, AcceptLoss: c.AcceptLoss, Executable: executable,
+		MarkSeeded: c.Seed != "" || c.forTests,
+	}
+	if c.Check {
+		return c.settings.report(env, config.Check(ctx))
 	}
 	return runService(ctx, env, log, func(ready func()) error {
 		return server.Run(ctx, config, func(at server.Endpoint) {

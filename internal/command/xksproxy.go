@@ -145,13 +145,39 @@ func (c *xksRun) Validate() error {
 	if c.Timeout <= 0 || c.MaxConnections <= 0 {
 		return errors.New("--timeout and --max-connections must be more than 0")
 	}
-	return nil
+	return c.configFlag.Validate()
 }
 
 // Run serves until ctx ends.
 func (c *xksRun) Run(ctx context.Context, env Env) error {
 	log := c.logger(env.Stderr, slog.LevelInfo)
+	c.settings.logWarnings(log)
+	if c.Check {
+		return c.settings.report(env, c.check(log))
+	}
 	return runService(ctx, env, log, func(ready func()) error { return c.serve(ctx, env, log, ready) })
+}
+
+// check validates the configuration without logging in or listening.
+func (c *xksRun) check(log *slog.Logger) error {
+	for _, address := range []string{c.Listen, c.MetricsListen} {
+		if address == "" {
+			continue
+		}
+		_, port, err := net.SplitHostPort(address)
+		if err == nil {
+			_, err = net.LookupPort("tcp", port)
+		}
+		if err != nil {
+			return hinted{err, "specify --listen and --metrics-listen as HOST:PORT"}
+		}
+	}
+
+	if _, err := c.Data.Read(); err != nil {
+		return c.withHint(err)
+	}
+	_, err := endpointcert.OpenFiles(c.TLSCert, c.TLSKey, log)
+	return err
 }
 
 // serve logs in last, so that other mistakes cost no login.
@@ -160,6 +186,7 @@ func (c *xksRun) serve(ctx context.Context, env Env, log *slog.Logger, ready fun
 	if err != nil {
 		return c.withHint(err)
 	}
+	log.Info("opened the proxy's directory", "data", string(c.Data))
 	certificate, err := endpointcert.OpenFiles(c.TLSCert, c.TLSKey, log)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package installation
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,6 +146,7 @@ func (d directory) openOrCreateRoot(ctx context.Context) (*rootkey.Ring, error) 
 	}
 	key, err := Exists(path)
 	if err == nil && !key {
+		d.SealConfig = cmp.Or(d.FirstSeal, d.SealConfig)
 		err = d.adoptSeal()
 	}
 	if err != nil {
@@ -174,7 +176,7 @@ func (d directory) openOrCreateRoot(ctx context.Context) (*rootkey.Ring, error) 
 
 func (d directory) sealer(ctx context.Context) (rootkey.Sealer, error) {
 	if !d.NamesSeal() {
-		return rootkey.KeyFile(d.Path(SealKeyFile)), nil
+		return d.OrPrompt(ctx, rootkey.KeyFile(d.Path(SealKeyFile))), nil
 	}
 	own, err := d.environment()
 	if err != nil && !errors.Is(err, fs.ErrPermission) { // a restore may not need the directory

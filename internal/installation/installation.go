@@ -69,6 +69,8 @@ type Options struct {
 	Mode Mode
 	// Home is the account and the Region for a first start. Empty parts get defaults.
 	Home arn.Scope
+	// FirstSeal, if set, seals a new root key in place of Config.SealConfig, which must include it.
+	FirstSeal SealConfig
 	// Events configures the writing of events.
 	Events events.RecorderOptions
 	// RequireProofs refuses a root key that demands no proofs of records.

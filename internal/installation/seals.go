@@ -100,10 +100,12 @@ func (c Config) externalSealer(ctx context.Context, own []string) (rootkey.Seale
 	case strings.HasPrefix(c.Seal, kmsseal.Prefix):
 		return kmsseal.New(ctx, kmsseal.Config{Key: c.Seal, Own: own, Patience: c.patience, Progress: c.Progress})
 	}
-	// The error omits the name, which may be a passphrase.
-	return nil, errors.New("a seal's URI must be tpm, tpm:PATH, pkcs11:… or aws-kms:ARN, with the first word in lower case; " +
-		"key files and passphrases have flags of their own")
+	return nil, errSealURI
 }
+
+// errSealURI omits the value, which may be a passphrase.
+var errSealURI = errors.New("a seal's URI must be tpm, tpm:PATH, pkcs11:… or aws-kms:ARN, with the first word in lower case; " +
+	"key files and passphrases have flags of their own")
 
 // unsealAndWarn opens the root key, and logs a warning if it depends on hardware or another KMS.
 func (c Config) unsealAndWarn(content []byte, by rootkey.Sealer) (*rootkey.Ring, error) {

@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -47,7 +48,7 @@ func (s shared) start(ctx context.Context, i *Installation) error {
 
 // change joins the nodes, which follow its changes like any other node's.
 func (s shared) change(ctx context.Context, i *Installation) error {
-	if !s.NamesSeal() {
+	if !s.NamesSeal() && !canPrompt(ctx) {
 		return ErrNoSeal
 	}
 	err := s.readServed(ctx, func(db *sqlstore.DB) error {
@@ -103,6 +104,7 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 		return nil, errRootKeyDeleted
 	}
 	if isNew {
+		s.SealConfig = cmp.Or(s.FirstSeal, s.SealConfig)
 		err = s.adoptSeal()
 	}
 	if err != nil {
@@ -128,6 +130,9 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 }
 
 func (s shared) sealer(ctx context.Context) (rootkey.Sealer, error) {
+	if !s.NamesSeal() && canPrompt(ctx) {
+		return s.OrPrompt(ctx, rootkey.Unavailable(ErrNoSeal)), nil
+	}
 	if !s.NamesSeal() {
 		return nil, ErrNoSeal
 	}

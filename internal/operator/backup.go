@@ -26,7 +26,7 @@ func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call
 			return nil, err
 		}
 	}
-	out := &BeginBackupOutput{FileId: in.FileId}
+	out := &BeginBackupOutput{FileId: in.FileId, Settings: s.Settings}
 	if aws.ToBool(in.Close) {
 		if err := s.Closing.Close(ctx, c.Event); err != nil {
 			return nil, err

@@ -126,6 +126,7 @@ type InstallationService struct {
 	Closing  Closing
 	RootKey  RootKey
 	Replacer Replacer
+	Settings map[string][]string // for BeginBackupOutput
 	hsms     *HSMService
 }
 

@@ -101,6 +101,8 @@ type BeginBackupOutput struct {
 	Journals []string `json:",omitempty"`
 	// Unpacked is true if the newest events could not be packed into the database. With Close, the call fails instead.
 	Unpacked *bool `json:",omitempty"`
+	// Settings are the server's flags, without secrets. Releases up to 0.6.0 return none.
+	Settings map[string][]string
 }
 
 // BackUpClustersInput is empty.

@@ -70,6 +70,10 @@ type Common struct {
 	// ConsoleHost is a further host name, or a URL with it, under which the console and the metrics are served over plain HTTP.
 	ConsoleHost string
 	installation.SealConfig
+	// FirstSeal is that of installation.Options.
+	FirstSeal installation.SealConfig
+	// Settings are the flags that backups save (backup.Settings.Flags).
+	Settings map[string][]string
 	// Log receives the installation's log.
 	Log *slog.Logger
 	// Progress is called before each slow step with a short description and the time that the step usually takes, and with "" at
@@ -92,6 +96,8 @@ type Config struct {
 	Empty bool
 	// Seed is a file with keys, users and key stores to create. It may be empty.
 	Seed string
+	// MarkSeeded marks the data directory for installation.Dir.Seeded.
+	MarkSeeded bool
 	// SingleAddress makes all HSMs listen on 127.0.0.1 instead of the addresses of their network interfaces.
 	SingleAddress bool
 	// With TLSSelfSigned, the installation issues the endpoint's certificates itself, for the machine's names and addresses and those

@@ -147,12 +147,14 @@ func newCore(c *Common, k kind) (*core, error) {
 func (i *core) openData(ctx context.Context, c installation.Config, o installation.Options) (err error) {
 	c.SealConfig, c.Log, c.Progress = i.common.SealConfig, i.common.Log, i.common.Progress
 	o.Mode, o.RequireProofs = installation.Start, i.common.RequireProofs
+	o.FirstSeal = i.common.FirstSeal
 	o.Home = arn.Scope{Account: i.common.Account, Region: i.common.Region}
 	o.Events = events.RecorderOptions{Relaxed: i.common.RelaxedAudit, Written: i.observeWrite}
 	if i.data, err = installation.Open(ctx, c, o); err != nil {
 		return err
 	}
 	i.onClose(i.data.Close)
+	i.data.LogInUse(ctx)
 	i.badRecords = selfcheck.WatchRecords(i.data, i.common.Log, i.calls.IsClosed)
 	i.kind.alone("records", i.badRecords.Search)
 	i.metrics.AddBadRecords(i.badRecords.Count)
@@ -326,6 +328,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		Installation: operator.InstallationService{
 			Identity: i.identity, Clusters: i.clusters, Trail: i.trail, Horizon: i.horizon,
 			Backups: backups, Closing: closing{i}, RootKey: i.rootKey, Replacer: i.replacer,
+			Settings: i.common.Settings,
 		},
 		Doctor: operator.DoctorService{
 			Secrets: secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,

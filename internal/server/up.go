@@ -46,6 +46,11 @@ func Run(ctx context.Context, c Config, ready func(Endpoint)) (err error) {
 		c.Progress("stopping", 0)
 		err = errors.Join(err, i.close())
 	}()
+	if c.MarkSeeded {
+		if err := i.data.Dir.MarkSeeded(); err != nil { // a full disk must not prevent the startup
+			c.Log.Warn("marking the data directory as seeded failed", "error", err)
+		}
+	}
 	i.unseeded.Store(seeds != nil)
 	if err := i.listen(ctx); err != nil {
 		return err

@@ -51,6 +51,9 @@ var errChanged = fmt.Errorf("%w: the list of seals is damaged, or was changed by
 
 // OpenSeals opens the content of a root key file. It returns ErrWrongSeal if the sealer does not open it.
 func OpenSeals(data []byte, by Sealer) (*Seals, error) {
+	if p, ok := by.(prompting); ok {
+		return p.open(data)
+	}
 	if u, ok := by.(unavailable); ok {
 		return nil, u.err
 	}

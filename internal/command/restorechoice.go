@@ -1,0 +1,107 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"keyward/internal/backup"
+	"keyward/internal/base/terminal"
+	"keyward/internal/command/prompt"
+)
+
+// chooseBackup replaces a directory in from.File with the backup to restore. If the choice is
+// ambiguous, it asks on a terminal and fails otherwise.
+func chooseBackup(ctx context.Context, env Env, from *backup.Restoration) error {
+	if info, err := os.Stat(from.File); err != nil || !info.IsDir() {
+		return nil // the restore reports a missing file
+	}
+
+	if from.Passphrase.Empty() && from.PassphraseFile != "" {
+		var err error
+		if from.Passphrase, err = backup.ReadPassphrase(from.PassphraseFile); err != nil {
+			return err
+		}
+	}
+
+	listing, err := backup.ListDirectory(ctx, *from)
+	if errors.Is(err, backup.ErrNoBackups) {
+		return hinted{err, "check that the backup file system is mounted, or specify another directory"}
+	}
+	if err != nil {
+		return err
+	}
+	env.record(object{"candidates": listing.Candidates})
+	for _, file := range listing.Skipped {
+		_, _ = fmt.Fprintf(env.Stderr, "Skipping %s (%s).\n", terminal.Visible(file.Path), summarizeBackup(file))
+	}
+
+	chosen, ok := listing.Choice()
+	if !ok {
+		if chosen, err = askForBackup(ctx, env, listing.Candidates); err != nil {
+			return err
+		}
+	}
+
+	from.File = chosen.Path
+	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", terminal.Visible(chosen.Path), summarizeBackup(chosen))
+	return nil
+}
+
+// askForBackup has no default answer: after a data loss, the latest file may be the backup of an
+// empty installation.
+func askForBackup(ctx context.Context, env Env, files []backup.File) (backup.File, error) {
+	_, _ = fmt.Fprintln(env.Stderr, "Backups that may contain the newest keys (each installation or restore has its own series):")
+	for i, file := range files {
+		_, _ = fmt.Fprintf(env.Stderr, "%3d  %s\n     %s\n", i+1, terminal.Visible(file.Path), summarizeBackup(file))
+	}
+
+	operator := prompt.New(env.Stdin, env.Stderr)
+	if operator == nil {
+		return backup.File{}, hinted{
+			errors.New("cannot choose a backup automatically; nothing was changed"),
+			"repeat the command with one of these files instead of the directory",
+		}
+	}
+
+	for {
+		answer, err := operator.Line(ctx, fmt.Sprintf("Backup to use (1-%d, or Ctrl-C): ", len(files)))
+		if err != nil {
+			return backup.File{}, err
+		}
+		if n, err := strconv.Atoi(answer); err == nil && n >= 1 && n <= len(files) {
+			return files[n-1], nil
+		}
+	}
+}
+
+func summarizeBackup(file backup.File) string {
+	var parts []string
+	if file.Readable {
+		parts = []string{file.Made.UTC().Format("2006-01-02 15:04 UTC"), numberOfKeys(file.Keys), "series " + file.Series}
+	}
+	if file.Problem != "" {
+		parts = append(parts, terminal.Visible(file.Problem))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// reportSavedSettings prints the original's settings in the format of --config.
+func reportSavedSettings(env Env, saved *backup.Settings) {
+	settings := saved.Portable()
+	switch {
+	case settings == nil:
+		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. "+
+			"Start the restored installation with the original's flags, such as --tls-name.")
+	case len(settings.Flags) > 0:
+		text := fmt.Sprintf("The original ran \"keyward %s\" with these settings, which a restore does not apply.\n"+
+			"To use them, save them in a file and start keyward with --config FILE:\n", settings.Command)
+		for line := range strings.Lines(settings.YAML()) {
+			text += "  " + line
+		}
+		_, _ = fmt.Fprint(env.Stderr, terminal.VisibleLines(text))
+	}
+}

@@ -1,0 +1,87 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"keyward/internal/base/rootkey"
+	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
+	"keyward/internal/storage/postgres"
+)
+
+const hiddenValue = "(hidden)"
+
+// secretFiles are the flags in which operators sometimes put the secret instead of its file name.
+var secretFiles = []string{"seal-key", "seal-passphrase-file", "tls-key", "acme-eab-key-file"}
+
+// redacted returns the values without secrets.
+func (s setting) redacted() (values []string) {
+	for _, value := range s.values {
+		switch name := s.flag.Name; {
+		case name == "database":
+			value = postgres.Redact(value)
+		case name == "seal" && installation.CheckSealURI(value) != nil:
+			value = hiddenValue
+		case slices.Contains(secretFiles, name) && !exists(value) && !strings.HasSuffix(value, ".key"):
+			value = hiddenValue
+		case strings.Contains(value, "://"):
+			value = withoutUserinfo(value)
+		}
+		values = append(values, value)
+	}
+	return values
+}
+
+func withoutUserinfo(text string) string {
+	parsed, err := url.Parse(text)
+	if err != nil {
+		return hiddenValue
+	}
+	parsed.User = nil
+	return parsed.String()
+}
+
+// reportedSetting is a row in the output of --check.
+type reportedSetting struct {
+	Name     string
+	Values   []string
+	Source   source
+	Location string
+}
+
+// report prints the result of --check. It returns invalid, which is the result of the validation.
+func (c *configuration) report(env Env, invalid error) error {
+	var rows []reportedSetting
+	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(table, "SETTING\tSOURCE\tVALUE") // Flush returns the error
+
+	for _, name := range slices.Sorted(maps.Keys(c.effective)) {
+		s := c.effective[name]
+		values := s.redacted()
+		rows = append(rows, reportedSetting{name, values, s.source, s.location})
+
+		text := cmp.Or(strings.Join(values, ", "), "-")
+		if absent := s.flag.Tag.Get("absent"); absent != "" && (s.source == fromDefault || len(values) == 0) {
+			text = "(" + absent + ")"
+		}
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\n", name, terminal.Visible(s.origin()), terminal.Visible(text))
+
+		if variable := rootkey.PassphraseVariable; name == "seal" && env.Getenv(variable) != "" {
+			rows = append(rows, reportedSetting{"seal-passphrase", []string{hiddenValue}, fromEnvironment, variable})
+			_, _ = fmt.Fprintf(table, "seal-passphrase\t%s\t%s\n", variable, hiddenValue)
+		}
+	}
+
+	env.record(object{"valid": invalid == nil, "settings": rows, "warnings": c.warnings})
+	if err := cmp.Or(table.Flush(), invalid); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(env.Stdout, "\nThe configuration is valid. Ports, databases, devices and remote services were not tested.")
+	return err
+}
