@@ -129,7 +129,8 @@ func TestAlertsOfClients(t *testing.T) {
 		}
 		history = append(history, scrape(t, i))
 	}
-	importMaterial(t, client, time.Now().AddDate(0, 0, 6))
+	importMaterial(t, client, time.Now().Add(10*time.Minute))
+	i.Shell(t.TempDir(), "keyward clock advance 8m", "") // into the last quarter of its lifetime
 	useDeletedKey(t, client)
 	for range maxConnections {
 		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(i.Endpoint, "http://"))

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -134,12 +135,17 @@ func clientCertificates(t *testing.T, i *keywardtest.Installation) {
 }
 
 // endingAnchor registers ca30.crt, which ends in 30 days. The directory that it returns also has ca3000.crt, and client certificates of both.
-func endingAnchor(t *testing.T, i *keywardtest.Installation) string {
+func endingAnchor(t *testing.T, i *keywardtest.Installation) string { return anchorOfAge(t, i, 335) }
+
+// anchorOfAge is endingAnchor with CA certificates that were issued some days ago.
+func anchorOfAge(t *testing.T, i *keywardtest.Installation, days int) string {
 	dir := t.TempDir()
 	i.Shell(dir, `set -e
 export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
 for days in 30 3000; do
-  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca$days -days $days -keyout ca$days.key -out ca$days.crt
+  age=`+strconv.Itoa(days)+`
+  LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketime.so.1) FAKETIME=-${age}d \
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca$days -days $((age + days)) -keyout ca$days.key -out ca$days.crt
 done
 openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=client -keyout client.key -out client.csr
 for days in 30 3000; do

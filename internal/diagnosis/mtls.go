@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"keyward/internal/base/terminal"
+	"keyward/internal/base/usertext"
 )
 
 // NoCertificate is part of the error of keyward's CloudHSM CLI if the HSMs require a client certificate that it does not have.
@@ -33,8 +34,11 @@ func (c *chain) giveCertificate(cluster any) string {
 
 // endsSoon reports whether the end of an anchor is near, or has passed.
 func (a Anchor) endsSoon(now time.Time) bool {
-	ends := expiry(a.Certificate)
-	return !ends.IsZero() && ends.Sub(now) <= certificateWarning
+	chain, err := usertext.Certificates([]byte(a.Certificate))
+	if err != nil {
+		return false
+	}
+	return !now.Before(NewEnding("mtls-anchor", "", chain[0].NotBefore, chain[0].NotAfter).WarnFrom)
 }
 
 // warning says when an anchor of a cluster ends.

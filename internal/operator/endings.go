@@ -112,8 +112,9 @@ func (s *DoctorService) endings(ctx context.Context, maxAge time.Duration, selec
 		all = append(all, diagnosis.CertificateEnding("enclave-root", "The root for enclaves "+root.Subject.String(), root)...)
 	}
 	keys, keysErr := s.Keys.Catalog.Condition(ctx)
-	all = append(all, inScope(arn.Scope{Account: anyAccount}, keyEnding(true, "a KMS key in some account and Region", keys.NextDeletion))...)
-	all = append(all, inScope(arn.Scope{Account: anyAccount}, keyEnding(false, "a KMS key in some account and Region", keys.NextExpiry))...)
+	all = append(all, inScope(arn.Scope{Account: anyAccount}, deletionEnding(anyKey, keys.NextDeletion))...)
+	material, materialErr := s.nextMaterialEnding(ctx, keys.NextExpiry)
+	all = append(all, inScope(arn.Scope{Account: anyAccount}, material)...)
 	clusters, err := s.groups.HSMs.Clusters.Conditions(ctx)
 	for _, c := range clusters {
 		if len(c.Hsms) > 0 {
@@ -124,7 +125,7 @@ func (s *DoctorService) endings(ctx context.Context, maxAge time.Duration, selec
 			all, err = append(all, inScope(c.Cluster.Scope, found)...), errors.Join(err, failed)
 		}
 	}
-	return all, errors.Join(rootsErr, keysErr, err)
+	return all, errors.Join(rootsErr, keysErr, materialErr, err)
 }
 
 func inScope(scope arn.Scope, all []diagnosis.Ending) []diagnosis.Ending {
@@ -138,19 +139,23 @@ func inScope(scope arn.Scope, all []diagnosis.Ending) []diagnosis.Ending {
 func (s *DoctorService) keyEndings(ctx context.Context, c *operation.Call) (all []diagnosis.Ending, more bool, err error) {
 	found, err := s.Keys.Catalog.EndingKeys(ctx, c, nil, s.Clock.Now().AddDate(2, 0, 0), maxEndingKeys)
 	for _, k := range found.Keys {
-		all = append(all, keyEnding(k.State == types.KeyStatePendingDeletion, "the KMS key "+k.KeyID, k.At)...)
+		name := "the KMS key " + k.KeyID
+		switch k.State {
+		case types.KeyStatePendingDeletion, types.KeyStatePendingReplicaDeletion:
+			all = append(all, deletionEnding(name, k.At)...)
+		default:
+			all = append(all, materialEnding(name, k.Lifetimes, s.Clock.Now())...)
+		}
 	}
 	return inScope(c.Scope, all), found.Next != nil, err
 }
 
-func keyEnding(deleted bool, key string, end time.Time) []diagnosis.Ending {
-	switch {
-	case end.IsZero():
+// deletionEnding passes no lifetime, so that the warning begins immediately.
+func deletionEnding(key string, end time.Time) []diagnosis.Ending {
+	if end.IsZero() {
 		return nil
-	case deleted:
-		return []diagnosis.Ending{diagnosis.NewEnding("key-deletion", "The waiting period before the deletion of "+key, time.Time{}, end)}
 	}
-	return []diagnosis.Ending{diagnosis.NewEnding("imported-material", "The imported material of "+key, time.Time{}, end)}
+	return []diagnosis.Ending{diagnosis.NewEnding("key-deletion", "The waiting period before the deletion of "+key, time.Time{}, end)}
 }
 
 func clusterEndings(c *cloudhsm.Cluster) []diagnosis.Ending {

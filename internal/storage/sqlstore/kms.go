@@ -144,6 +144,12 @@ func (s *kmsStore) Condition(ctx context.Context) (c keys.Condition, err error) 
 	return c, err
 }
 
+// Expiring implements keys.Store.
+func (s *kmsStore) Expiring(ctx context.Context, before time.Time, limit int) ([]*keys.Key, error) {
+	const expiring = ` AND due_ms > 0 AND deletion_ms = 0 AND origin = 'EXTERNAL' AND due_ms <= ? ORDER BY due_ms LIMIT ?`
+	return keyTable.by("", expiring).page(ctx, s.db.read, limit, millis(before))
+}
+
 // Ending implements keys.Store.
 func (s *kmsStore) Ending(ctx context.Context, scope arn.Scope, after *keys.Ending, before time.Time, limit int) (all []keys.Ending, err error) {
 	read := func(query string, args ...any) error {

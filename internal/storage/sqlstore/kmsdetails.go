@@ -55,7 +55,8 @@ func (k *detailsColumn) Value() (driver.Value, error) {
 		},
 		Material: detailsOf(&k.Material), Managed: k.Managed,
 	}
-	d.Material.ID, d.Material.Wrapped = "", nil
+	d.Material.ID = encodeImportDates((*keys.Key)(k))
+	d.Material.Wrapped = nil
 	for i := range k.Others {
 		d.Others = append(d.Others, detailsOf(&k.Others[i]))
 	}
@@ -74,6 +75,7 @@ func (k *detailsColumn) Scan(v any) error {
 	k.Rotation = keys.Rotation{
 		Enabled: r.Enabled, Period: r.Period, Next: fromMillis(r.Next), Started: fromMillis(r.Started), OnDemand: r.OnDemand,
 	}
+	importDates := d.Material.ID
 	d.Material.ID, d.Material.Wrapped = k.Material.ID, k.Material.Wrapped
 	backing := k.Material.BackingKeyID
 	k.Material = d.Material.record()
@@ -81,6 +83,7 @@ func (k *detailsColumn) Scan(v any) error {
 	for i := range d.Others {
 		k.Others = append(k.Others, d.Others[i].record())
 	}
+	decodeImportDates((*keys.Key)(k), importDates)
 	return nil
 }
 

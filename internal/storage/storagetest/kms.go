@@ -101,7 +101,7 @@ func keyRoundTrip(t *testing.T, e engine[keys.Store]) {
 	eventful.Material.State, eventful.Material.Description = types.KeyMaterialStateCurrent, "der Schlüssel"
 	eventful.Others = []keys.MaterialRecord{
 		{ID: "cd", Wrapped: []byte{1}, State: types.KeyMaterialStateNonCurrent, Rotated: instant, RotationType: types.RotationTypeOnDemand},
-		{ID: "ef", State: types.KeyMaterialStatePendingRotation, ValidTo: instant},
+		{ID: "ef", State: types.KeyMaterialStatePendingRotation, ValidTo: instant, Imported: instant.AddDate(0, 0, -7)},
 	}
 	insert(t, e.Store, plain, full, eventful)
 	for _, want := range []*keys.Key{plain, full, eventful} {

@@ -69,6 +69,11 @@ func condition(t *testing.T, e engine[keys.Store]) {
 	check(keys.Condition{Keys: 2})
 	insert(t, e.Store, deleted(newKey(here), day(9)), deleted(newKey(there), day(8)), imported(day(6)), imported(day(5)), deleted(imported(day(4)), day(10)))
 	check(keys.Condition{Keys: 7, PendingDeletion: 3, NextDeletion: day(8), NextExpiry: day(5)})
+
+	expiring := must.Value(e.Store.Expiring(t.Context(), day(5), 10))(t)
+	if len(expiring) != 1 || !expiring[0].Material.ValidTo.Equal(day(5)) {
+		t.Errorf("keys that expire within five days: %v", expiring)
+	}
 }
 
 // ending checks the order of keys that end, whole and key by key, and that other keys are not among them.

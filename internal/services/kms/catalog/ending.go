@@ -20,6 +20,7 @@ type EndingKey struct {
 	keys.Ending
 	Description string
 	State       types.KeyState
+	Lifetimes   []keys.Lifetime
 	LastUse     keys.LastUse // zero if the key was not used since Tracked
 	Tracked     time.Time    // zero if the caller may not read the last use
 }
@@ -67,6 +68,7 @@ func (s *Service) EndingKeys(ctx context.Context, call *operation.Call, after *k
 			continue
 		}
 		one := EndingKey{Ending: keys.Ending{KeyID: k.ID, At: at}, Description: k.Description, State: s.Records.State(k.Key)}
+		one.Lifetimes = k.Lifetimes()
 		if one.LastUse, one.Tracked, err = s.lastUse(ctx, call, k); err != nil {
 			return EndingKeys{}, err
 		}
@@ -105,4 +107,16 @@ func ends(k *keys.Key) (at time.Time, ends bool) {
 // Condition returns the condition of the keys in all accounts and Regions.
 func (s *Service) Condition(ctx context.Context) (keys.Condition, error) {
 	return s.Store.Condition(ctx)
+}
+
+// ExpiringMaterial returns the key material lifetimes of the next limit keys, in all accounts and
+// Regions, whose imported key material expires before a time.
+func (s *Service) ExpiringMaterial(ctx context.Context, before time.Time, limit int) ([]keys.Lifetime, error) {
+	expiring, err := s.Store.Expiring(ctx, before, limit)
+
+	var all []keys.Lifetime
+	for _, k := range expiring {
+		all = append(all, k.Lifetimes()...)
+	}
+	return all, err
 }

@@ -34,3 +34,18 @@ func (e Ending) Compare(f Ending) int {
 		return -1
 	}
 }
+
+// Lifetime is the period from the import of key material to its expiry.
+type Lifetime struct{ From, To time.Time }
+
+// Lifetimes returns the lifetime of each of the key's materials that expires. If an import date
+// is unknown, the key's creation date stands in for it.
+func (k *Key) Lifetimes() []Lifetime {
+	var all []Lifetime
+	for _, m := range append([]MaterialRecord{k.Material}, k.Others...) {
+		if !m.ValidTo.IsZero() {
+			all = append(all, Lifetime{From: cmp.Or(m.Imported, k.Created), To: m.ValidTo})
+		}
+	}
+	return all
+}

@@ -131,6 +131,8 @@ type MaterialRecord struct {
 
 	// ValidTo is when imported material expires; zero if it does not expire or was deleted.
 	ValidTo time.Time
+	// Imported is when key material with a ValidTo was last imported; zero if that is unknown.
+	Imported time.Time
 	// Description is the KeyMaterialDescription of the import.
 	Description string
 	// Known is set for material that an operator gave (life.Given.Material). Other installations may have the same, and they decrypt each

@@ -79,7 +79,11 @@ func deletePending(tx keys.Tx, k *keys.Key, family []*keys.Key, materialID strin
 }
 
 // removeMaterial deletes the material and keeps its record.
-func removeMaterial(m *keys.MaterialRecord) { m.Wrapped, m.ValidTo = nil, time.Time{} }
+func removeMaterial(m *keys.MaterialRecord) {
+	m.Wrapped = nil
+	m.ValidTo = time.Time{}
+	m.Imported = time.Time{}
+}
 
 // disableIfIncomplete makes a key PendingImport if material is missing. Keys that are pending deletion do not change.
 func disableIfIncomplete(k *keys.Key) {

@@ -141,6 +141,7 @@ func (s *Service) unwrap(k *keys.Key, in *kms.ImportKeyMaterialInput) (keys.Mate
 	m.Description = aws.ToString(in.KeyMaterialDescription)
 	if in.ValidTo != nil {
 		m.ValidTo = in.ValidTo.UTC().Truncate(time.Millisecond)
+		m.Imported = s.Now().UTC().Truncate(time.Millisecond)
 	}
 	return m, nil
 }
@@ -234,6 +235,7 @@ func addAgain(k *keys.Key, m keys.MaterialRecord, wanted *string) error {
 		return incorrectMaterial("Imported key material does not have the expected identifier (%s).", *expected)
 	}
 	known.Wrapped, known.ValidTo = m.Wrapped, m.ValidTo
+	known.Imported = m.Imported
 	if m.Description != "" {
 		known.Description = m.Description
 	}
