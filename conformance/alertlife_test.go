@@ -52,7 +52,9 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_requests_total{instance="a", code="InvalidSignatureException"} 0+60x5 300x20
 		keyward_requests_total{instance="a", code="InvalidClientTokenId"} 0x4 0+60x5 300x15`},
 	{"UnusableKeyRequested", "firing 2m, ended 6m", `keyward_unusable_key_calls_total 0x1 1x9`},
-	{"KeyMaterialExpires", "pending 1m, firing 6m, ended 8m", `keyward_key_material_remaining_seconds 604800-60x7 _`},
+	{"KeyMaterialExpires", "pending 1m, firing 6m, ended 8m", `
+		keyward_key_material_remaining_seconds 604800-60x8
+		keyward_ending_remaining_seconds{kind="imported-material", state="later"} _ _ _ _ _ _ _ _ 604320`},
 	{"EndingSoon", "firing 1m, ended 2m, firing 3m, ended 4m", `
 		keyward_ending_remaining_seconds{kind="way-back", state="later"} 9999999 _x3
 		keyward_ending_remaining_seconds{kind="way-back", state="due"} _ 86400 _x2
@@ -65,7 +67,7 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_clock_gap_seconds 7200 7200 90000 90000 90000 0 700000 700000 0
 		keyward_key_held_back{key="a", region="us-east-1"} 1 1 _ 1 1 _ _ _ _`},
 	{"ClocksDiffer", "pending 1m, firing 2m, ended 3m", `keyward_clock_difference_seconds 0 -90 90 0`},
-	{"ClusterCertificateExpires", "firing 1m, ended 2m", `keyward_cluster_certificate_remaining_seconds{cluster="a"} 7776000-60x1 311040000`},
+	{"ClusterCertificateExpires", "firing 1m, ended 2m", `keyward_cluster_certificate_remaining_seconds{cluster="a"} 7776000-60x1 311040000 -700000`},
 	{"EndpointCertificateExpires", "firing 1m, ended 2m, firing 4m, ended 5m, firing 6m, ended 7m", `
 		keyward_endpoint_certificate_remaining_seconds 1209600-60x1 7776000 21660 21600 86400 0 86400
 		keyward_endpoint_certificate_lifetime_seconds _ _ _ 86400 86400 86400 0 86400`},

@@ -156,7 +156,10 @@ groups:
         annotations:
           summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. keyward doctor names it in its account and Region.
       - alert: KeyMaterialExpires
-        expr: keyward_key_material_remaining_seconds < 7 * 86400
+        # Short-lived key material is reported only in the last quarter of its lifetime.
+        expr: >-
+          keyward_key_material_remaining_seconds < 7 * 86400
+          unless ignoring (kind, state) keyward_ending_remaining_seconds{kind="imported-material", state="later"}
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -174,7 +177,8 @@ groups:
         annotations:
           summary: 'The clock has skipped {{ $value | humanizeDuration }}. Within a day, keys, backups and events are destroyed by the new date. Run: keyward clock show'
       - alert: ClusterCertificateExpires
-        expr: keyward_cluster_certificate_remaining_seconds < 90 * 86400
+        # The certificate cannot be renewed, so the alert resolves a week after the expiry.
+        expr: keyward_cluster_certificate_remaining_seconds < 90 * 86400 > -7 * 86400
         labels: {severity: ticket}
         annotations:
           summary: The cluster certificate of {{ $labels.cluster }}, or its trust anchor, expires in {{ $value | humanizeDuration }}.

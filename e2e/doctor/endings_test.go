@@ -58,7 +58,10 @@ aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
 		backup = i.Shell("", `aws cloudhsmv2 describe-backups --filters states=READY --query 'Backups[].BackupId' --output text`, "")
 		return strings.Contains(backup, "backup-")
 	})
-	dir := endingAnchor(t, i)
+	dir := anchorOfAge(t, i, 0)
+	if out, _ := run(t, i, nil, "doctor"); strings.Contains(out, "The mTLS trust anchor") {
+		t.Errorf("the doctor warns about a new trust anchor:\n%s", out)
+	}
 	enforce(i, dir)
 	i.Shell(dir, `openssl x509 -req -in client.csr -CA ca30.crt -CAkey ca30.key -days -1 -out ended.crt
 keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file client30.crt --client-key-hsm-tls-file client.key; keyward clock advance 85d`, "")
@@ -72,4 +75,5 @@ keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file client30.crt --cli
 		t.Errorf("with a kept backup and an expired client certificate: %q", got)
 	}
 	keywardtest.WantTexts(t, i.Shell("", "keyward pkcs11 check || true", ""), "client30.crt ended on")
+	keywardtest.WantTexts(t, i.Shell("", "! keyward pkcs11 check --fail-on-expiry", ""), "✗ mTLS")
 }

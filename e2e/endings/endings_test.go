@@ -26,7 +26,7 @@ var sites = map[string]func(*life) site{
 
 // uncovered has the reason for each kind of ending that no site has.
 var uncovered = map[string]string{
-	"hsm-certificate": "it lasts 30 years, and an HSM's cluster lasts ten",
+	"hsm-certificate": "it lasts 30 years, so TestExpiredHardwareCertificates has it",
 	"way-back":        "the end of a backup fails no call",
 	"client-secret":   "its end is unknown, so no warning can precede it",
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"sync/atomic"
@@ -34,6 +35,7 @@ type thing struct {
 	probe   func() error    // makes a call that needs it
 	refusal string          // a regular expression for the probe's error after the end
 	named   string          // a regular expression for the doctor's warning
+	cause   string          // one for the doctor's output after the end; empty if only refusal explains it
 	alert   string          // the name of its alert, if it has one besides EndingSoon
 	advice  string          // the words of the advice that renew follows
 	renew   func()          // replaces it with one that lasts until life.end
@@ -168,9 +170,26 @@ func (l *life) repair(th *thing) {
 		l.t.Logf("%s has ended: %v", th.kind, err)
 		return nil
 	})
+	if th.cause != "" {
+		l.awaitDiagnosis(th.cause)
+	}
 	l.failures = append(l.failures, failure{th, th.ends[0] - th.begin, len(l.history)})
 	th.replace()
 	wait.Success(l.t, time.Minute, "the renewal of "+th.kind+" to end the failure", th.probe)
+}
+
+// awaitDiagnosis waits until the doctor's output matches a regular expression.
+func (l *life) awaitDiagnosis(cause string) {
+	wait.Success(l.t, time.Minute, "the doctor to report "+cause, func() error {
+		doctor := exec.CommandContext(l.t.Context(), l.i.Binary, "doctor", "--json")
+		doctor.Env = append(l.i.Env(), l.env...)
+
+		out, status := doctor.CombinedOutput()
+		if !regexp.MustCompile(cause).Match(out) {
+			return fmt.Errorf("it reports (%v):\n%s", status, out)
+		}
+		return nil
+	})
 }
 
 func (th *thing) replace() {

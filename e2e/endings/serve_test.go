@@ -42,20 +42,22 @@ type node struct {
 func (n *node) things() []*thing {
 	type ages = []time.Duration
 	return []*thing{{
-		kind: "database-certificate", ends: ages{3 * year}, probe: n.startNode, refusal: "x509: certificate has expired",
+		kind: "database-certificate", ends: ages{3 * year}, probe: n.startNode, refusal: "the database's certificate or its CA has expired",
 		named: "The database's certificate", advice: "Renew the certificate on the database's server", renew: n.renewDatabase,
 	}, {
-		kind: "database-client-certificate", ends: ages{day, 6 * year}, probe: n.startNode, refusal: "expired certificate",
+		kind: "database-client-certificate", ends: ages{day, 6 * year}, probe: n.startNode, refusal: "the client certificate for the database has expired",
 		named: "The client certificate for the database", advice: "Replace the files of sslcert and sslkey", renew: n.certifyClient,
 	}, {
-		kind: "database-password", ends: ages{9 * year}, probe: n.startNode, refusal: "password authentication failed",
+		kind: "database-password", ends: ages{9 * year}, probe: n.startNode, refusal: "(?s)password authentication failed.*VALID UNTIL",
 		named: "The password for the database", advice: "ALTER ROLE and VALID UNTIL", renew: n.extendPassword,
 	}, {
 		kind: "endpoint-authority", ends: ages{6 * year}, probe: n.decrypts(&n.data), refusal: "x509: certificate has expired",
 		named: "A CA of the endpoint", advice: "Get a certificate from a renewed CA", renew: n.replaceIntermediate,
+		cause: `A CA of the endpoint.* expired on .* renewed CA`,
 	}, {
 		kind: "endpoint-certificate", ends: ages{day, 3 * year}, probe: n.decrypts(&n.data), refusal: "x509: certificate has expired",
 		named: "The endpoint's certificate", alert: "EndpointCertificateExpires", advice: "Replace the files of --tls-cert and --tls-key", renew: n.certifyEndpoint,
+		cause: `The endpoint's certificate expired on .* --tls-cert`,
 	}}
 }
 

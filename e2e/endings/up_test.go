@@ -19,7 +19,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -45,7 +44,9 @@ type single struct {
 	admin  string // the file with the password of the HSMs' admin
 	anchor *credential
 
-	proxy        *keywardtest.Proxy // nil after the move to a new cluster
+	remoteTrust string // the --hsm-ca-cert file of a client on another host
+
+	proxy        *keywardtest.Proxy
 	proxyRuns    bool
 	proxyMetrics string // an address
 	proxyCA      *credential
@@ -66,32 +67,40 @@ func (s *single) things() []*thing {
 		// A start after five years renews the CA, but not the copies of applications.
 		kind: "endpoint-authority-copy", ends: ages{10 * year}, probe: s.decrypts(&s.plainData), refusal: "x509: certificate has expired",
 		named: "An earlier endpoint.crt", advice: "Give all clients the present endpoint.crt", renew: s.copyEndpointCA,
+		cause: `this client's copy of it, expired on .* endpoint.crt`,
 	}, {
-		kind: "cluster-certificate", ends: ages{10*year + 2*day}, probe: s.decrypts(&s.storeData), refusal: "cannot communicate with your CloudHSM cluster",
-		named: "The certificate of (the )?cluster", alert: "ClusterCertificateExpires",
-		advice: "Create a key store on a new cluster, re-encrypt your data under its keys (aws kms re-encrypt), and delete the old HSMs", renew: s.moveToNewCluster,
+		kind: "cluster-certificate", ends: ages{10*year + 2*day}, probe: s.useCluster, refusal: "this client has not pinned it",
+		named: "The certificate of cluster", alert: "ClusterCertificateExpires", advice: "pin the certificate", renew: s.pinClusterCertificate,
+		cause: `The certificate of cluster\S+ .*ended on`,
 	}, {
 		kind: "mtls-anchor", ends: ages{7 * year}, probe: s.listHsmUsers, refusal: "certificate has expired",
 		named: "The mTLS trust anchor", advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister", renew: s.replaceAnchor,
+		cause: `The mTLS trust anchor .* ended on`,
 	}, {
 		kind: "client-certificate", ends: ages{day, 3 * year}, probe: s.listHsmUsers, refusal: "certificate has expired",
 		named: `The client certificate \S+client.crt`, advice: "Write a renewed certificate into the same file", renew: s.certifyClient,
+		cause: `client.crt ended on`,
 	}, {
 		kind: "proxy-authority", ends: ages{7 * year}, probe: s.useProxy, refusal: "cannot establish a TLS connection",
 		named: "A CA of the proxy", advice: "a certificate from a renewed CA, and let keyward trust that CA", renew: s.replaceProxyCA,
+		cause: `A CA of the proxy .* ended on`,
 	}, {
 		kind: "proxy-certificate", ends: ages{day, 3 * year}, probe: s.useProxy, refusal: "cannot establish a TLS connection",
 		named: "The proxy's certificate|The certificate of the proxy", alert: "ProxyCertificateExpires",
 		advice: "Renew the proxy's certificate", renew: s.certifyProxy,
+		cause: `The proxy's certificate expired on|The certificate of the proxy .* ended on`,
 	}, {
 		kind: "issuer-certificate", ends: ages{day, 3 * year}, probe: s.signIn, refusal: "IDPCommunicationError",
 		named: "The certificate of https://", advice: "Renew it at the provider. Then run keyward admin issuer-ca", renew: s.certifyProvider,
+		cause: `The certificate of https://\S+ ended on`,
 	}, {
 		kind: "enclave-root", ends: ages{3 * year}, probe: s.callFromEnclave, refusal: "has a certificate that has expired",
 		named: "The root for enclaves", advice: "Trust a new root, move the enclaves to it, and remove the old one", renew: s.replaceEnclaveRoot,
+		cause: `The root for enclaves .* ended on`,
 	}, {
 		kind: "imported-material", ends: ages{30 * day}, probe: s.decrypts(&s.importedData), refusal: "is pending import",
 		named: "The imported material of", alert: "KeyMaterialExpires", advice: "Import the same material again", renew: s.importMaterial,
+		cause: `deleted the key's expired material`,
 	}, {
 		kind: "key-deletion", ends: ages{30 * day}, probe: s.describeDoomedKey, refusal: "NotFoundException",
 		named: "the deletion of the KMS key|will be deleted", alert: "KeyDeletionScheduled",
@@ -109,6 +118,7 @@ func (s *single) create() {
 
 	s.plainData = s.encrypt(s.createKey(kms.CreateKeyInput{}))
 	s.storeData = s.encrypt(s.adoptStore("ExampleKeyStore", filepath.Join(s.i.Data, "ExampleKeyStore")))
+	s.remoteTrust = filepath.Join(s.i.Data, "ExampleKeyStore", "customerCA.crt")
 	s.proxy.InitCluster(s.i)
 	s.startProxy()
 	s.externalData = s.encrypt(s.proxy.CreateStoreWithKey(s.i, "payroll").KeyId)
@@ -152,13 +162,16 @@ func (s *single) start() {
 }
 
 func (s *single) endpoints() []string {
-	if s.proxy == nil {
-		return []string{s.i.Endpoint}
-	}
 	return []string{s.i.Endpoint, "http://" + s.proxyMetrics}
 }
 
-func (s *single) copyEndpointCA() { s.trust(filepath.Join(s.i.Data, "endpoint.crt")) }
+// copyEndpointCA gives the applications and the doctor a copy of endpoint.crt.
+func (s *single) copyEndpointCA() {
+	s.i.Shell(s.dir, `cp "$KEYWARD_DATA/endpoint.crt" .`, "")
+	path := filepath.Join(s.dir, "endpoint.crt")
+	s.trust(path)
+	s.env = []string{"AWS_CA_BUNDLE=" + path}
+}
 
 // adoptStore makes a key store the site's own, and returns a new key in it. dir has the admin's password.
 func (s *single) adoptStore(name, dir string) (key *string) {
@@ -167,27 +180,18 @@ func (s *single) adoptStore(name, dir string) (key *string) {
 	return s.createKey(kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: s.store.CustomKeyStoreId})
 }
 
-// moveToNewCluster also moves the data of the external key store, whose proxy needs the old HSMs. After the end, the data is lost.
-func (s *single) moveToNewCluster() {
-	ctx, old := s.t.Context(), s.store.CloudHsmClusterId
-	s.i.Shell(s.dir, "keyward admin create-key-store Second --to second", "")
-	key := s.adoptStore("Second", filepath.Join(s.dir, "second"))
-	for _, data := range []*[]byte{&s.storeData, &s.externalData} {
-		if s.heeding {
-			*data = must.Value(s.kms().ReEncrypt(ctx, &kms.ReEncryptInput{CiphertextBlob: *data, DestinationKeyId: key}))(s.t).CiphertextBlob
-		} else {
-			*data = s.encrypt(key)
-		}
+// useCluster uses the key store, which always pins the cluster certificate, and then a client that
+// has neither the data directory nor an access key.
+func (s *single) useCluster() error {
+	if err := s.decrypts(&s.storeData)(); err != nil {
+		return err
 	}
-	s.enforceMTLS()
-	s.stopProxy()
-	s.proxy = nil
-	hsms := cloudhsmv2.NewFromConfig(s.config())
-	page := must.Value(hsms.DescribeClusters(ctx, &cloudhsmv2.DescribeClustersInput{Filters: map[string][]string{"clusterIds": {*old}}}))(s.t)
-	for _, h := range page.Clusters[0].Hsms {
-		must.Value(hsms.DeleteHsm(ctx, &cloudhsmv2.DeleteHsmInput{ClusterId: old, HsmId: h.HsmId}))(s.t)
-	}
+	_, err := s.remote("cloudhsm-cli", "user", "list", "-a", s.hsmAddress(), "--hsm-ca-cert", s.remoteTrust,
+		"--client-cert-hsm-tls-file", "client.crt", "--client-key-hsm-tls-file", "client.key")
+	return err
 }
+
+func (s *single) pinClusterCertificate() { s.remoteTrust = s.saveClusterCertificate() }
 
 // changeMTLS runs a command of `cloudhsm-cli cluster mtls` as the admin.
 func (s *single) changeMTLS(command string) {
@@ -235,7 +239,7 @@ func (s *single) listHsmUsers() error {
 }
 
 func (s *single) startProxy() {
-	if s.proxy != nil && !s.proxyRuns {
+	if !s.proxyRuns {
 		s.proxy.Binary, s.proxyRuns = s.i.Binary, true
 		s.proxy.Up("--metrics-listen", s.proxyMetrics)
 	}

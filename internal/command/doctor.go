@@ -255,6 +255,9 @@ const environmentHint = "for an installation of keyward: source keyward-data/env
 
 // explain adds what to do to an error of a diagnosis that found no key stores.
 func (c *doctorCommand) explain(err error, account aws.Config) error {
+	if hint := endpointExpiryHint(err); hint != "" {
+		return hinted{err, hint}
+	}
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && account.BaseEndpoint != nil {
 		return hinted{err, "is keyward running at AWS_ENDPOINT_URL? Start it, or name another node. With a data directory, load it again: source keyward-data/env"}
 	}

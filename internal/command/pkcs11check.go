@@ -28,6 +28,7 @@ import (
 type pkcs11Check struct {
 	jsonFlag
 	pkcs11Flags
+	FailOnExpiry bool `help:"Exit with status 1 if a client certificate, or a cluster certificate that is not pinned, is about to expire."`
 }
 
 // finding is the result of one check. next is the command that repairs it, or empty.
@@ -166,17 +167,28 @@ func (c *pkcs11Check) checkClusters(ctx context.Context, env Env) (found []findi
 		found = append(found, finding{markBroken, "clusters", err.Error(), hintFor(err, nil)})
 	}
 	for _, t := range configured {
-		found = append(found, checkCluster(ctx, env, t)...)
-		for _, e := range clientEnding(t.ClientFiles) {
-			if e.State != diagnosis.StateWell {
-				found = append(found, finding{markWarning, "mTLS", e.Sentence(), e.Advice})
-			}
+		found = append(found, c.checkCluster(ctx, env, t)...)
+		found = append(found, c.checkExpiry("mTLS", clientEnding(t.ClientFiles))...)
+	}
+	return found
+}
+
+// checkExpiry reports the certificates whose warning period has begun.
+func (c *pkcs11Check) checkExpiry(part string, endings []diagnosis.Ending) (found []finding) {
+	mark := markWarning
+	if c.FailOnExpiry {
+		mark = markBroken
+	}
+
+	for _, e := range endings {
+		if e = e.At(time.Now(), 0); e.State != diagnosis.StateWell {
+			found = append(found, finding{mark, part, e.Sentence(), e.Advice})
 		}
 	}
 	return found
 }
 
-func checkCluster(ctx context.Context, env Env, t *clusters.Target) []finding {
+func (c *pkcs11Check) checkCluster(ctx context.Context, env Env, t *clusters.Target) []finding {
 	hsms, err := connectStarted(ctx, t, time.Now().Add(clusters.StartTimeout))
 	if err != nil {
 		return []finding{{markBroken, "cluster", t.ClusterID + ": " + cloudhsmcli.Explain(err, false), ""}}
@@ -187,6 +199,9 @@ func checkCluster(ctx context.Context, env Env, t *clusters.Target) []finding {
 	if login.mark == markWell {
 		found = append(found, checkKeys(ctx, hsms)...)
 	}
+
+	unpinned := diagnosis.CertificateEnding("cluster-certificate", "The unpinned certificate of "+t.ClusterID, hsms.UnpinnedChain()...)
+	found = append(found, c.checkExpiry("pinning", unpinned)...)
 	return append(found, checkMode(ctx, hsms)...)
 }
 

@@ -56,6 +56,7 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 		n.Subnets[0].ACL = "acl-2"
 	},
 	"expiring-certificate": func(t *testing.T, f *diagnosis.Facts) {
+		f.Quotas = diagnosis.Fact[diagnosis.Quotas]{} // as on AWS
 		f.Stores[0].Entry.TrustAnchorCertificate = aws.String(certificate(t, f.Now.AddDate(0, 1, 0)))
 	},
 	"expiring-anchor": func(t *testing.T, f *diagnosis.Facts) {

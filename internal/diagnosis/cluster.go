@@ -156,7 +156,13 @@ func oneZone(c *chain) []found {
 // certificateWarning is how long before its end a certificate is reported.
 const certificateWarning = 90 * 24 * time.Hour
 
+// expiringCertificate applies only to AWS. keyward's key stores pin the certificate, and its list of
+// endings has the warning for other clients.
 func expiringCertificate(c *chain) []found {
+	if isKeyward := c.Quotas.Known(); isKeyward {
+		return nil
+	}
+
 	var all []found
 	for _, given := range []struct{ what, text string }{
 		{"The certificate of the cluster", c.certificate()},
@@ -167,10 +173,10 @@ func expiringCertificate(c *chain) []found {
 			continue
 		}
 		all = append(all, found{
-			sentence: fmt.Sprintf("%s is valid only until %s. Connections to the HSMs fail then.", given.what, ends.Format(time.DateOnly)),
+			sentence: fmt.Sprintf("%s is valid only until %s. On AWS, connections to the HSMs may fail after that.", given.what, ends.Format(time.DateOnly)),
 			evidence: []Evidence{c.Cluster.evidence("notAfter " + date(ends))},
 			needs: needs{advice: []string{
-				"A cluster keeps its certificate, and so do clusters from its backups. Before that day, create a key store on a new cluster, and re-encrypt your data under its keys (aws kms re-encrypt).",
+				"A cluster keeps its certificate, and so do clusters from its backups. keyward's key stores keep working. On AWS, before that day, create a key store on a new cluster, and re-encrypt your data under its keys (aws kms re-encrypt).",
 			}},
 		})
 	}

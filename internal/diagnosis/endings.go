@@ -39,12 +39,15 @@ var EndingKinds = map[string]EndingKind{
 		Notice: fortnight, Needs: ofInstallation, Fails: "Clients with that copy cannot connect.", Remark: true,
 		Advice: "Give all clients the present endpoint.crt from the data directory.",
 	},
-	"cluster-certificate": {
-		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Fails: "Connections to the HSMs fail.", Moves: true, said: "Connections to the HSMs",
-		Advice: "It cannot be renewed. Create a key store on a new cluster, re-encrypt your data under its keys (aws kms re-encrypt), and delete the old HSMs.",
+	"cluster-certificate": { // a note, because it cannot be renewed and keyward cannot see the clients' pins
+		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Moves: true, Remark: true,
+		Fails: "HSM clients that have not pinned it cannot connect. Key stores keep working.",
+		Advice: "Run keyward pkcs11 check on each client host, and pin the certificate where it warns " +
+			"(docs/hsms/cloudhsm-cli.md#cluster-certificate-expiry).",
 	},
 	"hsm-certificate": {
-		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Fails: "The HSM stops working.",
+		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Remark: true,
+		Fails:  "The certificate no longer attests the HSM, which keeps working.",
 		Advice: "Add another HSM to the cluster, and delete this one.",
 	},
 	"mtls-anchor": {

@@ -228,8 +228,13 @@ func proxyCertificate(c *chain) []found {
 	if ends.IsZero() || c.Proxy.At.Before(NewEnding("proxy-certificate", "", c.Proxy.Value.CertificateStart, ends).WarnFrom) { // TLS uses the machine's clock
 		return nil
 	}
+
+	format := "The proxy's certificate expires on %s. Then no key can be used."
+	if c.Proxy.At.After(ends) {
+		format = "The proxy's certificate expired on %s, so new connections to the proxy fail."
+	}
 	return []found{{
-		sentence: fmt.Sprintf("The proxy's certificate expires on %s. Then no key can be used.", date(ends)),
+		sentence: fmt.Sprintf(format, date(ends)),
 		evidence: []Evidence{c.Proxy.evidence("CertificateExpiry " + date(ends))}, needs: needs{advice: []string{"Renew the proxy's certificate."}},
 	}}
 }

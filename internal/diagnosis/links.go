@@ -132,7 +132,11 @@ func (c *chain) cutOffKeys(l *Link, all []found) {
 func clusterText(c *chain) string {
 	text := fmt.Sprintf("%s is %s", c.clusterID(), c.cluster().State)
 	if ends := expiry(c.certificate()); !ends.IsZero() {
-		text += ", certificate until " + ends.Format(time.DateOnly)
+		label := ", certificate until "
+		if ends.Before(c.Now) {
+			label = ", certificate expired on "
+		}
+		text += label + ends.Format(time.DateOnly)
 	}
 	return text
 }

@@ -360,7 +360,17 @@ func (b *builder) activate(ctx context.Context, id *string) error {
 	if err != nil {
 		return err
 	}
-	return b.Configure(clusterconfig.Config{ClusterID: *id, Endpoint: b.Endpoint, TrustAnchor: string(b.state.CACert)})
+
+	cluster, err := b.cluster(ctx, *id)
+	if err != nil {
+		return err
+	}
+	return b.Configure(clusterconfig.Config{
+		ClusterID:          *id,
+		Endpoint:           b.Endpoint,
+		TrustAnchor:        string(b.state.CACert),
+		ClusterCertificate: aws.ToString(cluster.Certificates.ClusterCertificate),
+	})
 }
 
 func (b *builder) createUser(ctx context.Context, id *string) error {

@@ -83,6 +83,9 @@ func (i *standalone) listen(ctx context.Context) error {
 	if err := i.startSelfCheck(ctx); err != nil {
 		return errors.Join(err, l.Close())
 	}
+	if err := i.pinClusterCertificates(ctx); err != nil {
+		i.config.Log.Warn("pinning cluster certificates for local HSM clients failed", "error", err)
+	}
 	i.serveOn(l)
 	if err := i.environment(ctx).Write(i.config.path(installation.EnvFile)); err != nil {
 		return err

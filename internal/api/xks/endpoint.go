@@ -11,6 +11,8 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"keyward/internal/base/certexpiry"
 )
 
 const (
@@ -77,7 +79,7 @@ func (e *Endpoint) CertificateEnd() *time.Time {
 	return nil
 }
 
-// Chain returns the verified certificates of the newest connection, or nil before the first one.
+// Chain returns the certificates of the newest handshake that succeeded or failed because of an expiry, or nil.
 func (e *Endpoint) Chain() []*x509.Certificate {
 	return *cmp.Or(e.chain.Load(), new([]*x509.Certificate))
 }
@@ -183,6 +185,9 @@ func (e *Endpoint) connect(ctx context.Context, _, _ string) (net.Conn, error) {
 		_ = plain.Close() // the handshake's error says more
 		if isBroken(err) {
 			return nil, &Failure{Broken, err}
+		}
+		if expired := certexpiry.Rejected(err); expired != nil {
+			e.chain.Store(&expired)
 		}
 		return nil, &Failure{BadTLS, err}
 	}

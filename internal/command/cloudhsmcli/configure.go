@@ -38,17 +38,17 @@ func (c *configureCommand) run(ctx context.Context, s *session) (any, error) {
 	if s.options.ClusterID == "" && len(s.options.Address) > 0 { // the HSMs know their cluster
 		return (&standardCommand{configureCommand: *c}).run(ctx, s)
 	}
-	return c.configure(s, clusters.Places.SaveOwn)
+	return c.configure(ctx, s, clusters.Places.SaveOwn)
 }
 
 // addCommand is `configure-cli add-cluster`.
 type addCommand struct{ configureCommand }
 
-func (c *addCommand) run(_ context.Context, s *session) (any, error) {
-	return c.configure(s, clusters.Places.Save)
+func (c *addCommand) run(ctx context.Context, s *session) (any, error) {
+	return c.configure(ctx, s, clusters.Places.Save)
 }
 
-func (c *configureCommand) configure(s *session, save func(clusters.Places, clusterconfig.Config) error) (any, error) {
+func (c *configureCommand) configure(ctx context.Context, s *session, save func(clusters.Places, clusterconfig.Config) error) (any, error) {
 	if s.options.ClusterID == "" {
 		return nil, failure("Which cluster: give --cluster-id ID")
 	}
@@ -77,6 +77,7 @@ func (c *configureCommand) configure(s *session, save func(clusters.Places, clus
 	if kept.TrustAnchor == "" {
 		return nil, failure("Which CA signed the cluster certificate: give --hsm-ca-cert FILE")
 	}
+	clusters.Pin(ctx, &kept, clusters.At(c.Endpoint))
 	if err := save(where, kept); err != nil {
 		return nil, err
 	}
@@ -151,6 +152,9 @@ func (c *standardCommand) run(ctx context.Context, s *session) (any, error) {
 		}
 	}
 	if s.options.ClusterID != "" || len(s.options.Address) > 0 {
+		if kept.ClusterID != s.options.ClusterID {
+			kept.ClusterCertificate = ""
+		}
 		kept.ClusterID, kept.Addresses, kept.Machines = s.options.ClusterID, s.options.Address, nil
 	}
 	kept.DisableKeyAvailabilityCheck = kept.DisableKeyAvailabilityCheck || s.options.DisableKeyAvailabilityCheck
@@ -169,13 +173,15 @@ func (c *standardCommand) run(ctx context.Context, s *session) (any, error) {
 		}
 	}
 	if s.options.ClusterID != "" && len(s.options.Address) == 0 && len(c.Machines) == 0 {
-		kept.Addresses, _, err = clusters.ActiveHsms(ctx, kept.Config, clusters.At(c.Endpoint))
+		kept.Addresses, kept.ClusterCertificate, err = clusters.ActiveHsms(ctx, kept.Config, clusters.At(c.Endpoint))
 		if errors.Is(err, textUnreachable) {
 			return nil, failf("Cluster %s has no active HSM: create one with aws cloudhsmv2 create-hsm", kept.ClusterID)
 		}
 		if err != nil {
 			return nil, err
 		}
+	} else {
+		clusters.Pin(ctx, &kept.Config, clusters.At(c.Endpoint))
 	}
 	if err := where.SaveStandard(kept); err != nil {
 		return nil, err

@@ -60,6 +60,9 @@ func errorText(err error) string {
 		cause, _ := hsmclient.CertificateRefusal(err)
 		return "HSM is disconnected, because the cluster enforces mTLS: " + cause +
 			". Name a certificate of a trust anchor: configure-cli --client-cert-hsm-tls-file FILE --client-key-hsm-tls-file FILE"
+	case errors.Is(err, hsmclient.ErrExpired):
+		return "The cluster certificate or its CA has expired, and this client has not pinned it. " +
+			"Save the ClusterCertificate of aws cloudhsmv2 describe-clusters to a file, and run configure-cli --hsm-ca-cert FILE"
 	case errors.Is(err, hsmclient.ErrUntrusted):
 		return textUntrusted.Error()
 	case errors.Is(err, hsmclient.ErrAmbiguous):

@@ -39,6 +39,7 @@ func (s Standard) over(c clusterconfig.Config) (clusterconfig.Config, error) {
 	}
 	c.Region = cmp.Or(s.Region, c.Region)
 	c.Endpoint = cmp.Or(s.Endpoint, c.Endpoint)
+	c.ClusterCertificate = joinPEM(s.ClusterCertificate, c.ClusterCertificate)
 	c.Label = cmp.Or(s.Label, c.Label)
 	c.DisableKeyAvailabilityCheck = s.DisableKeyAvailabilityCheck || c.DisableKeyAvailabilityCheck
 	if s.HsmCaCert == "" {

@@ -36,6 +36,8 @@ func (t *Target) Connect(ctx context.Context, c hsmclient.Config) (*hsmclient.Cl
 		return nil, err
 	}
 	c.TrustAnchor = []byte(anchor)
+	c.Pins = []byte(t.ClusterCertificate)
+	c.LookUpPins = t.pinLookup()
 	if c.ClientCertificate, err = followClient(t.ClientFiles); err != nil {
 		return nil, failf("%v. Restore its files, or unset it: %s", err, t.unsetCommand())
 	}

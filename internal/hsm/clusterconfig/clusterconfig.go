@@ -31,6 +31,8 @@ type Config struct {
 	// DisableKeyAvailabilityCheck allows the use of keys that exist on only one HSM.
 	DisableKeyAvailabilityCheck bool `json:"disableKeyAvailabilityCheck,omitempty"`
 	ClientFiles
+	// ClusterCertificate is the pinned cluster certificate in PEM, which is accepted after it expires.
+	ClusterCertificate string `json:"clusterCertificate,omitempty"`
 	// TrustAnchor is the customer's CA certificate in PEM. It is stored in a file of its own.
 	TrustAnchor string `json:"-"`
 }

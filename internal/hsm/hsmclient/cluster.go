@@ -2,7 +2,6 @@ package hsmclient
 
 import (
 	"context"
-	"crypto/tls"
 	"maps"
 	"slices"
 	"strings"
@@ -51,7 +50,7 @@ type group struct {
 	emptySince time.Time // zero if the group has connections or never had any
 }
 
-func newCluster(cfg Config, config *tls.Config) *Cluster {
+func newCluster(cfg Config, trust *trust) *Cluster {
 	c := &Cluster{
 		cfg:     cfg,
 		timing:  defaultTiming,
@@ -59,7 +58,7 @@ func newCluster(cfg Config, config *tls.Config) *Cluster {
 		missing: make(chan struct{}, 1),
 		members: make(map[string]*member),
 	}
-	c.dialer = dialer{cfg: &c.cfg, tls: config, timing: &c.timing}
+	c.dialer = dialer{cfg: &c.cfg, trust: trust, timing: &c.timing}
 	c.sessions.cfg = &c.cfg
 	if len(cfg.Machines) > 0 {
 		c.cfg.Addresses = c.search

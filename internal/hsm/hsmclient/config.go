@@ -41,11 +41,16 @@ type Config struct {
 	ClusterID string
 	// TrustAnchor holds one or more PEM certificates, usually the customer's CA. An HSM's certificate must chain to one
 	// of them, and its common name must be that of an HSM partition. Host names and key usages are not checked. A
-	// cluster certificate with another common name can itself be an anchor.
+	// cluster certificate with another common name can itself be an anchor, which also pins it.
 	TrustAnchor []byte
 	// ClusterCertificate (PEM) is optional. If it is set, only this HSM certificate is accepted, whatever its common
-	// name.
+	// name and even after it or its CA has expired.
 	ClusterCertificate []byte
+	// Pins (PEM) are optional. These cluster certificates stay valid after they or their CAs expire.
+	// Unlike ClusterCertificate, they do not exclude other, unexpired certificates.
+	Pins []byte
+	// LookUpPins is optional. It returns more Pins when an HSM presents an expired certificate.
+	LookUpPins func(context.Context) []byte
 	// ClientCertificate is optional. It returns the certificate for mutual TLS. Each heartbeat calls it, and takes another pointer for a renewal.
 	ClientCertificate func() *tls.Certificate
 	// Dial opens a connection; nil means net.Dialer with a timeout of two seconds.
@@ -128,7 +133,7 @@ func New(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newCluster(cfg, trust.config()), nil
+	return newCluster(cfg, trust), nil
 }
 
 // complete sets the defaults.

@@ -16,7 +16,7 @@ import (
 // dialer finds the HSMs of a cluster and opens verified connections to them.
 type dialer struct {
 	cfg    *Config
-	tls    *tls.Config
+	trust  *trust
 	timing *timing
 }
 
@@ -83,7 +83,7 @@ func (d *dialer) handshake(ctx context.Context, address string) (*hsmproto.Conn,
 	if err != nil {
 		return nil, fmt.Errorf("dialling: %w", err)
 	}
-	config, enforced := d.tls.Clone(), false
+	config, enforced := d.trust.config(ctx, address), false
 	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		enforced = len(request.AcceptableCAs) > 0
 		return d.cfg.ClientCertificate(), nil

@@ -68,8 +68,11 @@ type unreachableError struct {
 
 func (e *unreachableError) Unwrap() error { return e.kind }
 
-// Is reports whether target is ErrCertificateRefused, and an HSM has refused the certificate.
+// Is reports whether target is ErrExpired or ErrCertificateRefused, and applies to one of the HSMs.
 func (e *unreachableError) Is(target error) bool {
+	if target == ErrExpired {
+		return slices.ContainsFunc(e.reasons, func(r reason) bool { return errors.Is(r.err, ErrExpired) })
+	}
 	_, refused := CertificateRefusal(e)
 	return refused && target == ErrCertificateRefused
 }
@@ -111,6 +114,7 @@ var causes = []struct {
 }{
 	{errUnavailable, "the HSM has not joined its cluster"},
 	{ErrCertificateRefused, "the HSM requires a trusted client certificate"},
+	{ErrExpired, "an expired cluster certificate that is not pinned"},
 	{errOtherCluster, "an HSM of another cluster"},
 	{ErrUntrusted, "a certificate that the configured CA did not sign"},
 	{context.DeadlineExceeded, "no answer"},

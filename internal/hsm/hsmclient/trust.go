@@ -1,22 +1,31 @@
 package hsmclient
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/certexpiry"
 	"keyward/internal/base/usertext"
 )
 
 // trust verifies an HSM's certificate before anything is sent to the HSM.
 type trust struct {
-	anchors  *x509.CertPool
-	accepted []*x509.Certificate // certificates that need no partition name
-	pinned   bool                // only the certificate in accepted is valid
-	now      func() time.Time
+	anchors   []*x509.Certificate
+	accepted  []*x509.Certificate // certificates that need no partition name
+	exclusive bool                // only the certificate in accepted is valid
+	now       func() time.Time
+
+	pins       []byte                           // Config.Pins
+	lookUpPins func(context.Context) []byte     // Config.LookUpPins
+	confirmed  atomic.Pointer[x509.Certificate] // the last match of lookUpPins
+	chains     sync.Map                         // the last verified chain by HSM address
 }
 
 // partitionName matches the common name of cluster certificates, such as "HSM:1A2B3C:PARTN:1, for FIPS mode". The first
@@ -29,10 +38,7 @@ func newTrust(cfg Config) (*trust, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hsmclient: trust anchor: %w", err)
 	}
-	t := &trust{anchors: x509.NewCertPool(), now: cfg.Now, accepted: anchors}
-	for _, anchor := range anchors {
-		t.anchors.AddCert(anchor)
-	}
+	t := &trust{anchors: anchors, now: cfg.Now, accepted: anchors, pins: cfg.Pins, lookUpPins: cfg.LookUpPins}
 	if len(cfg.ClusterCertificate) == 0 {
 		return t, nil
 	}
@@ -40,38 +46,37 @@ func newTrust(cfg Config) (*trust, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hsmclient: cluster certificate: %w", err)
 	}
-	t.accepted, t.pinned = leaf[:1], true
+	t.accepted, t.exclusive = leaf[:1], true
 	return t, nil
 }
 
 // config replaces Go's own verification, which requires a host name that cluster certificates do not have.
-func (t *trust) config() *tls.Config {
+func (t *trust) config(ctx context.Context, address string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		InsecureSkipVerify: true, // VerifyConnection verifies instead, also on resumption
-		VerifyConnection:   t.verify,
+		VerifyConnection:   func(s tls.ConnectionState) error { return t.verify(ctx, address, s.PeerCertificates) },
 	}
 }
 
-func (t *trust) verify(state tls.ConnectionState) error {
-	chain := state.PeerCertificates
-	if len(chain) == 0 {
+func (t *trust) verify(ctx context.Context, address string, presented []*x509.Certificate) error {
+	if len(presented) == 0 {
 		return fmt.Errorf("%w: none was presented", ErrUntrusted)
 	}
-	intermediates := x509.NewCertPool()
-	for _, certificate := range chain[1:] {
-		intermediates.AddCert(certificate)
-	}
-	_, err := chain[0].Verify(x509.VerifyOptions{
-		Roots:         t.anchors,
-		Intermediates: intermediates,
-		CurrentTime:   t.now(),
-		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-	})
+
+	chain, err := certexpiry.Verify(presented[0], presented[1:], t.anchors, t.now())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
-	return t.identify(chain[0])
+	if err := t.identify(chain[0]); err != nil {
+		return err
+	}
+	if err := t.checkExpiry(ctx, chain); err != nil {
+		return err
+	}
+
+	t.chains.Store(address, chain)
+	return nil
 }
 
 // identify distinguishes the cluster's certificate from the customer CA's other certificates, such as a web server's.
@@ -79,7 +84,7 @@ func (t *trust) identify(leaf *x509.Certificate) error {
 	switch {
 	case slices.ContainsFunc(t.accepted, leaf.Equal):
 		return nil
-	case t.pinned:
+	case t.exclusive:
 		return fmt.Errorf("%w: it is not the cluster's", ErrUntrusted)
 	case !partitionName.MatchString(leaf.Subject.CommonName):
 		return fmt.Errorf("%w: its common name %q is not that of an HSM", ErrUntrusted, leaf.Subject.CommonName)

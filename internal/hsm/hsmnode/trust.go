@@ -31,8 +31,11 @@ func parseRoots(c *hsmproto.BootConfig) (roots, error) {
 	return roots{provider, manufacturer}, nil
 }
 
-// issued checks that root itself issued cert, and that cert is valid now. Certificates from intermediate authorities
+// issued checks that root itself issued cert, and that its validity has begun. Certificates from intermediate authorities
 // are rejected, because hardware keys may certify partitions, but not peers or the control plane.
+//
+// Expiry is not checked. The membership pins each hardware certificate, and HSMs that were created
+// together would otherwise all stop together, with none left to copy the keys from.
 func issued(cert, root *x509.Certificate) error {
 	if !bytes.Equal(cert.RawIssuer, root.RawSubject) {
 		return errors.New("hsmnode: the certificate has another issuer")
@@ -40,7 +43,7 @@ func issued(cert, root *x509.Certificate) error {
 	if err := cert.CheckSignatureFrom(root); err != nil {
 		return fmt.Errorf("hsmnode: the certificate is not its issuer's: %w", err)
 	}
-	if now := time.Now(); now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
+	if time.Now().Before(cert.NotBefore) {
 		return errors.New("hsmnode: the certificate is not valid now")
 	}
 	return nil
@@ -105,6 +108,9 @@ func (n *node) managementTLS() *tls.Config {
 		}
 		if own := n.config.ControlPlane; len(own) > 0 && !bytes.Equal(leaf.Raw, own) {
 			return errors.New("hsmnode: not the control plane that has started this HSM")
+		}
+		if time.Now().After(leaf.NotAfter) {
+			return errors.New("hsmnode: the control plane's certificate has expired")
 		}
 		return issued(leaf, n.roots.provider)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/base/certexpiry"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/usertext"
 )
@@ -74,23 +75,18 @@ func (c *clusterInfo) checkConnectable() error {
 }
 
 // checkTrustAnchor checks that the cluster certificate chains to one of the certificates in a PEM text. It must not be one of them.
+// Expiry is ignored, because the key store pins the certificate.
 func checkTrustAnchor(text string, cluster *x509.Certificate, now time.Time) error {
 	given, err := usertext.Certificates([]byte(text))
 	if err != nil {
 		return badAnchor("cannot be read: %v.", err)
 	}
-	roots := x509.NewCertPool()
 	for _, certificate := range given {
 		if certificate.Equal(cluster) {
 			return badAnchor(notAnchor + "It is the cluster's own certificate. Use the certificate of the CA that signed it, customerCA.crt.")
 		}
-		roots.AddCert(certificate)
 	}
-	_, err = cluster.Verify(x509.VerifyOptions{
-		Roots:       roots,
-		CurrentTime: now,
-		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-	})
+	_, err = certexpiry.Verify(cluster, nil, given, now)
 	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
 	case unknown && bytes.Equal(given[0].RawSubject, cluster.RawIssuer):

@@ -146,7 +146,7 @@ func (s anyServer) open(ctx context.Context) (*pgx.Conn, error) {
 		err = errors.New("the server does not know one of the settings after the password; a password with spaces needs quotation marks (')")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("connecting to the database: %w", err)
+		return nil, fmt.Errorf("connecting to the database: %w", explainExpiry(err))
 	}
 	return conn.(*stdlib.Conn).Conn(), nil
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"keyward/internal/base/certexpiry"
 )
 
 // Limits of the cache.
@@ -143,7 +145,7 @@ type Status struct {
 	Name
 	Failing   bool                // the last fetch failed
 	Remaining time.Duration       // until the keys are dropped, unless a fetch succeeds; 0 without keys
-	Chain     []*x509.Certificate // of the last successful fetch
+	Chain     []*x509.Certificate // of the last successful fetch, or the expired ones that fail the fetch
 	Rejection Rejection
 }
 
@@ -169,7 +171,11 @@ func (v *Verifier) Cached() (all []Status) {
 	defer v.cache.mu.Unlock()
 	for name, p := range v.cache.entries {
 		p.mu.Lock()
-		all = append(all, Status{name, p.err != nil, p.remaining(v.now()), cmp.Or(p.cached, &documents{}).chain, p.rejection})
+		chain := certexpiry.Rejected(p.err)
+		if chain == nil {
+			chain = cmp.Or(p.cached, &documents{}).chain
+		}
+		all = append(all, Status{name, p.err != nil, p.remaining(v.now()), chain, p.rejection})
 		p.mu.Unlock()
 	}
 	return all

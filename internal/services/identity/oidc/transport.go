@@ -149,8 +149,10 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	secure := &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection replaces it
 		VerifyConnection: func(s tls.ConnectionState) error {
-			_, err := t.verify(cmp.Or(s.ServerName, host), s.PeerCertificates)
-			return err
+			if _, err := t.verify(cmp.Or(s.ServerName, host), s.PeerCertificates); err != nil {
+				return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+			}
+			return nil
 		},
 	}
 	switch {
