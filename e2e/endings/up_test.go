@@ -98,7 +98,7 @@ func (s *single) things() []*thing {
 		named: "The root for enclaves", advice: "Trust a new root, move the enclaves to it, and remove the old one", renew: s.replaceEnclaveRoot,
 		cause: `The root for enclaves .* ended on`,
 	}, {
-		kind: "imported-material", ends: ages{30 * day}, probe: s.decrypts(&s.importedData), refusal: "is pending import",
+		kind: "imported-material", ends: ages{60 * day}, probe: s.decrypts(&s.importedData), refusal: "is pending import",
 		named: "The imported material of", alert: "KeyMaterialExpires", advice: "Import the same material again", renew: s.importMaterial,
 		cause: `deleted the key's expired material`,
 	}, {
