@@ -25,7 +25,6 @@ markdown_extensions:
       permalink: true
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # the same anchors as on GitHub
 
-not_in_nav: /docs/runbooks/*.md
 nav:
   - README.md
   - Getting started:
@@ -38,7 +37,8 @@ nav:
       - docs/testing/seed-files.md
       - docs/testing/migrate-from-localstack.md
       - docs/testing/drills.md
-      - docs/runbooks/README.md
+      - docs/testing/failure-scenarios.md
+      - docs/testing/xks-scenarios.md
   - Keys and integrations:
       - docs/keys/key-lifecycle.md
       - docs/keys/deleted-keys.md
@@ -78,6 +78,15 @@ nav:
   - Troubleshooting:
       - docs/troubleshooting/doctor.md
       - docs/troubleshooting/key-stores.md
+      - docs/troubleshooting/connection.md
+      - docs/troubleshooting/kmsuser.md
+      - docs/troubleshooting/hsms.md
+      - docs/troubleshooting/network.md
+      - docs/troubleshooting/cluster-backups.md
+      - docs/troubleshooting/key-material.md
+      - docs/troubleshooting/xks.md
+      - docs/troubleshooting/request-errors.md
+      - docs/troubleshooting/alerts.md
       - docs/troubleshooting/disaster-recovery.md
       - docs/troubleshooting/records.md
       - docs/troubleshooting/key-compromise.md

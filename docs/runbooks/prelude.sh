@@ -1,4 +1,9 @@
-# Shell functions and variables of the runbooks, for interactive bash and zsh. README.md in this directory explains how to load them.
+# Shell functions and variables for the drills in docs/testing/failure-scenarios.md. Source this file in bash or zsh.
+# It is for test installations only. In a real outage, see docs/troubleshooting/key-stores.md.
+#
+#   KEY_STORE  the name or ID of the key store to use; required if there are several CloudHSM key stores
+#   NO_KEY=1   do not create a test key
+
 
 # await WHAT COMMAND ... repeats a command as long as its exit status is 1. It shows WHAT and the elapsed time. It gives up after
 # two minutes, or when the command fails with another status.
@@ -29,23 +34,30 @@ connection() {
 }
 
 # settled waits until the key store is neither connecting nor disconnecting, then prints what connection prints.
-settled() { await 'the key store is connecting or disconnecting' is_settled && echo "$CONNECTION"; }
-is_settled() {
-  CONNECTION=$(connection) || return
-  case $CONNECTION in *CONNECTING*) return 1 ;; esac
+settled() {
+  case $(connection) in
+  CONNECTING*) keyward wait key-store "$STORE" --timeout 2m > /dev/null 2>&1 || true ;; # drills expect FAILED
+  DISCONNECTING*) keyward wait key-store "$STORE" --timeout 2m --state DISCONNECTED > /dev/null || return ;;
+  esac
+  CONNECTION=$(connection) && echo "$CONNECTION" && [[ $CONNECTION != *CONNECTING* ]]
 }
 
-# hsms COUNT waits until the cluster has that many HSMs, all of them active, and can be changed.
-hsms() { await "waiting until the cluster has $1 active HSMs" has_hsms "$1"; }
-has_hsms() {
-  local found
-  found=$(aws cloudhsmv2 describe-clusters --filters clusterIds="$CLUSTER" --output text --query \
-    'Clusters[0].join(`" "`, [to_string(length(Hsms)), to_string(length(Hsms[?State==`"ACTIVE"`])), State])') || return
-  case $found in
-  *_IN_PROGRESS) return 1 ;;
-  "$1 $1 "*) ;;
-  *) return 1 ;;
-  esac
+connect() { aws kms connect-custom-key-store --custom-key-store-id "${STORE:?}" && settled; }
+disconnect() { aws kms disconnect-custom-key-store --custom-key-store-id "${STORE:?}" && settled; }
+
+# cluster QUERY prints part of the cluster's description.
+cluster() { aws cloudhsmv2 describe-clusters --filters "clusterIds=${CLUSTER:?}" --query "Clusters[0].$1" --output text; }
+
+# hsms COUNT waits until no HSM is being created or deleted, and at least COUNT are active.
+hsms() { keyward wait hsms "${CLUSTER:?}" --active "$1" --timeout 2m > /dev/null; }
+
+# as_admin COMMAND ... and as_kmsuser PASSWORD COMMAND ... run CloudHSM CLI with that login.
+as_admin() {
+  CLOUDHSM_ROLE=admin CLOUDHSM_PIN="admin:${ADMIN:?set it to the HSM admin password}" \
+    keyward cloudhsm-cli --cluster-id "${CLUSTER:?}" "$@"
+}
+as_kmsuser() {
+  CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN="kmsuser:$1" keyward cloudhsm-cli --cluster-id "${CLUSTER:?}" "${@:2}"
 }
 
 # decrypts decrypts cipher.bin.
@@ -65,32 +77,77 @@ recovers() {
 }
 is_decrypted() { PLAINTEXT=$(decrypts 2> /dev/null) || return 1; }
 
-# prepare sets the variables, and encrypts cipher.bin under a new key unless an earlier call has.
-prepare() {
-  if [ -z "$KEYWARD_DATA" ]; then
-    echo 'First load the environment of the installation: source keyward-data/env' >&2
-    return 1
-  elif ! command -v keyward > /dev/null; then
-    echo 'The program keyward is not on your PATH: export PATH="$PWD:$PATH" in the directory that contains it' >&2
+# select_store sets STORE and CLUSTER. Drills are destructive, so it never chooses between key stores.
+select_store() {
+  local stores id cluster name matches=0
+  stores=$(aws kms describe-custom-key-stores --output text \
+    --query 'CustomKeyStores[?CloudHsmClusterId].[CustomKeyStoreId, CloudHsmClusterId, CustomKeyStoreName]') || return
+  if [ -z "$stores" ]; then
+    echo 'There is no CloudHSM key store in this account and Region.' >&2
     return 1
   fi
-  export AWS_PAGER= # print long answers instead of opening them in a pager
-  local found state
-  found=$(aws kms describe-custom-key-stores --output text --query \
-    'CustomKeyStores[?CloudHsmClusterId] | [0].join(`" "`, [CustomKeyStoreId, CloudHsmClusterId, ConnectionState, ConnectionErrorCode || `"-"`])') || return
-  read -r STORE CLUSTER state <<< "$found"
-  ADMIN=$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") || return
+
+  while read -r id cluster name; do
+    case ${KEY_STORE-} in
+    '' | "$id" | "$name")
+      STORE=$id
+      CLUSTER=$cluster
+      matches=$((matches + 1))
+      ;;
+    esac
+  done <<< "$stores"
+
+  if [ $matches != 1 ]; then
+    unset STORE CLUSTER
+    printf 'Set KEY_STORE to the name or ID of the key store to break, and load this file again:\n%s\n' "$stores" >&2
+    return 1
+  fi
+}
+
+# find_admin_password sets ADMIN from the directory with the key store's CA certificate, which survives renames and
+# cluster restores.
+find_admin_password() {
+  local anchor file
+  anchor=$(aws kms describe-custom-key-stores --custom-key-store-id "$STORE" --output text \
+    --query 'CustomKeyStores[0].TrustAnchorCertificate') || return
+
+  while read -r file; do
+    if [ -n "$file" ] && [ "$(cat "${file%/*}/customerCA.crt")" = "$anchor" ]; then
+      ADMIN=$(cat "$file")
+      return
+    fi
+  done <<< "$(find "$KEYWARD_DATA/" -maxdepth 3 -name admin-password)"
+
+  echo "The data directory does not contain the admin password of $CLUSTER. Set ADMIN to it." >&2
+}
+
+# prepare sets the variables, and encrypts cipher.bin under a new key unless an earlier call has.
+prepare() {
+  unset STORE CLUSTER ADMIN KEY
+  if [ -z "${KEYWARD_DATA-}" ]; then
+    echo "First load the installation's environment: source keyward-data/env" >&2
+    return 1
+  elif ! command -v keyward > /dev/null; then
+    echo 'keyward is not on your PATH. In the directory that contains it, run: export PATH="$PWD:$PATH"' >&2
+    return 1
+  fi
+
+  export AWS_PAGER= # print long responses instead of opening a pager
+  local state
+  select_store && find_admin_password && state=$(connection) || return
+
+  if [ -e cipher.bin ] && grep -qs "^$STORE " key.txt; then
+    KEY=$(cut -d ' ' -f 2 key.txt)
+  fi
+
   if [ "$state" != 'CONNECTED -' ]; then
-    echo "The key store is not connected, but $state. The variables for a repair are set, and keyward doctor says what to do. Load this file again before you rehearse." >&2
-  elif [ -z "$NO_KEY" ]; then
+    echo "The key store is ${state% -}. Before the next drill, repair it and load this file again." >&2
+  elif [ -z "${KEY-}" ] && [ -z "${NO_KEY-}" ]; then
     make_key
   fi
 }
+
 make_key() {
-  local owner
-  if [ -e cipher.bin ] && read -r owner KEY < key.txt && [ "$owner" = "$STORE" ]; then
-    return
-  fi
   KEY=$(aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id "$STORE" --query KeyMetadata.KeyId --output text) || return
   echo 'attack at dawn' > plain.txt
   aws kms encrypt --key-id "$KEY" --plaintext fileb://plain.txt --query CiphertextBlob --output text > cipher.txt || return

@@ -15,7 +15,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestMove loses a key's material after the clock was moved, as docs/runbooks/recovery.md does, and repairs that as on AWS. The backup has an
+// TestMove loses a key's material after the clock was moved, as failure-scenarios.md does, and repairs that as on AWS. The backup has an
 // older password of kmsuser. The old cluster's HSMs then fill the quota when the new one needs an HSM.
 func TestMove(t *testing.T) {
 	t.Parallel()

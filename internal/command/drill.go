@@ -55,8 +55,9 @@ func (drillList) Run(env Env) error {
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	var situations []object
 	for _, s := range slices.Concat(drill.Situations, drill.External) {
-		situations = append(situations, object{"name": s.Name, "runbook": "docs/runbooks/" + s.Page})
-		_, _ = fmt.Fprintf(table, "%s\tdocs/runbooks/%s\n", s.Name, s.Page) // Flush returns the error
+		file, _, _ := strings.Cut(s.Page, "#")
+		situations = append(situations, object{"name": s.Name, "runbook": file, "manual": s.Page})
+		_, _ = fmt.Fprintf(table, "%s\t%s\n", s.Name, s.Page) // Flush returns the error
 	}
 	env.record(object{"situations": situations})
 	return table.Flush()
@@ -221,7 +222,7 @@ func (d *drillSession) explain(err error) error {
 	case errors.Is(err, drill.ErrHasKeys), errors.Is(err, drill.ErrNoCluster):
 		return hinted{err, newRehearsal}
 	case errors.Is(err, drill.ErrNoExternalKey):
-		return hinted{err, "see what is wrong with keyward doctor, or create one: docs/runbooks/external-key-store.md"}
+		return hinted{err, "see what is wrong with keyward doctor, or create one: docs/testing/xks-scenarios.md"}
 	case errors.Is(err, drill.ErrNotHealthy):
 		return hinted{err, "repair it first: docs/troubleshooting/key-stores.md"}
 	default:

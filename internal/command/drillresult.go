@@ -124,7 +124,7 @@ func (d *drillSession) finish(out io.Writer, file string, r *drillResult, situat
 	}
 	lines += fmt.Sprintf("hints:       %d\n", r.Hints)
 	for _, s := range situations {
-		lines += fmt.Sprintf("it was:      %s, docs/runbooks/%s\n", s.Name, s.Page)
+		lines += fmt.Sprintf("it was:      %s, %s\n", s.Name, s.Page)
 	}
 	if _, err := io.WriteString(out, lines); err != nil {
 		return err

@@ -38,7 +38,7 @@ func TestJSON(t *testing.T) {
 	writeConfig(t, "keys: []\n")
 	t.Setenv("AWS_ENDPOINT_URL", "")
 	for line, want := range map[string]string{
-		"drill list":                   `"runbook": "docs/runbooks/`,
+		"drill list":                   `"runbook": "docs/troubleshooting/`,
 		"admin seed k.yaml --check":    `"valid": true`,
 		"admin seed none.yaml --check": `"error": "reading the seed file`,
 		"admin ready --data none":      `"ready": false`,

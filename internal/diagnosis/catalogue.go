@@ -8,7 +8,7 @@ type Kind struct {
 	Severity string
 	Link     string // the broken part of the chain
 	Guide    string // section of AWS's guide
-	Runbook  string // page in docs/runbooks
+	Runbook  string // see Finding.Runbook
 	look     func(*chain) []found
 	explains []string // findings that follow from this one and are not listed besides it
 }
@@ -26,11 +26,11 @@ type found struct {
 func (f found) finding(c *chain) Finding {
 	return Finding{
 		Id: f.kind.ID, Severity: f.kind.Severity, Link: f.kind.Link, Sentence: f.sentence, Evidence: f.evidence,
-		Repair: f.needs.plan(c).planned, Guide: f.kind.Guide, Runbook: f.runbook(c),
+		Repair: f.needs.plan(c).planned, Guide: f.kind.Guide, Runbook: f.runbook(c), Manual: f.manual(c),
 	}
 }
 
-// runbook returns the page that rehearses the finding.
+// runbook returns the value of Finding.Runbook.
 func (f found) runbook(c *chain) string {
 	if f.kind.ID == userLockedOut.ID && c.approvals(userService) > 0 {
 		return "locked-with-quorum.md"

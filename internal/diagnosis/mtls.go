@@ -56,7 +56,7 @@ func (f Facts) anchorWarnings() (all []string) {
 	for _, other := range f.Others {
 		for _, a := range other.Anchors {
 			if a.endsSoon(f.Now) {
-				all = append(all, a.warning(other.ClusterID, f.Now)+" Replace it (docs/runbooks/early-warnings.md).")
+				all = append(all, a.warning(other.ClusterID, f.Now)+" Replace it (docs/hsms/mtls.md).")
 			}
 		}
 	}

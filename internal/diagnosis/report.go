@@ -123,7 +123,8 @@ type Finding struct {
 	Evidence []Evidence `json:"evidence"`
 	Repair   []Step     `json:"repair"`
 	Guide    string     `json:"guide"`             // the section of AWS's guide "Troubleshooting a custom key store", or another page
-	Runbook  string     `json:"runbook,omitempty"` // the page in docs/runbooks where the situation is rehearsed
+	Runbook  string     `json:"runbook,omitempty"` // a stable name for related findings; not a link
+	Manual   string     `json:"manual,omitempty"`  // the section of the manual with the repair
 }
 
 // Severities of findings.

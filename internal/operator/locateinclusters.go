@@ -121,7 +121,7 @@ func (s *keySearch) untilDeletedInCluster(ctx context.Context, p *KeyPlace, c *c
 		return err
 	}
 	if k.Owner == "kmsuser" { // no command, because a newer state of the database may have the KMS key
-		p.Until = "you delete it as kmsuser, because no KMS key uses it in this cluster. See docs/runbooks/orphans.md"
+		p.Until = "you delete it as kmsuser, because no KMS key uses it in this cluster. See docs/troubleshooting/key-material.md"
 		return nil
 	}
 	p.Until = "its owner deletes it"

@@ -192,7 +192,7 @@ declare global {
     type Unknown = { Link: string; Why: string; Remedy?: string; Optional?: boolean }
     type Finding = {
       Id: string; Severity: 'broken' | 'at risk'; Link: string; Sentence: string; Evidence: Evidence[]
-      Repair: Step[]; Guide: string; Runbook?: string
+      Repair: Step[]; Guide: string; Runbook?: string; Manual?: string
     }
     type Check = { Name: string; State: string; Text: string; Repair?: Step[] }
     type Evidence = { Source: string; At?: Date; Text: string }

@@ -20,14 +20,14 @@ type advice string
 
 const (
 	adviceRoute advice = "a request is not a call of an API. Use an endpoint URL without a path, and the method and content type of " +
-		"AWS's protocols (docs/troubleshooting/key-stores.md)"
+		"AWS's protocols (docs/troubleshooting/request-errors.md)"
 	adviceService  advice = "a request is for a service that keyward does not have. Set AWS_ENDPOINT_URL_KMS instead of AWS_ENDPOINT_URL"
 	adviceUnsigned advice = "a request has no signature. Give the client an access key, and let health checks request /readyz"
 	adviceForm     advice = "a signature is incomplete. Use Signature Version 4 with a date, and check that the access key ID and the secret " +
 		"access key are not swapped"
 	adviceRegion advice = "a request is signed for a name that is not a Region. Use a name such as us-east-1"
 	adviceScope  advice = "a signature has the wrong scope or lacks a header. Sign for the called service and the day of the request, and " +
-		"sign Host, X-Amz-Date and X-Amz-Target (docs/troubleshooting/key-stores.md)"
+		"sign Host, X-Amz-Date and X-Amz-Target (docs/troubleshooting/request-errors.md)"
 	adviceKey advice = "an access key is unknown or inactive, or its session token is wrong. Use an access key of this installation, and " +
 		"unset AWS_SESSION_TOKEN unless it belongs to that key"
 	adviceSession advice = "a session has expired. Let the client get new credentials"

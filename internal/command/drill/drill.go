@@ -16,7 +16,7 @@ import (
 // Situation is a failure of a key store.
 type Situation struct {
 	Name  string
-	Page  string   // the runbook, a file in docs/runbooks
+	Page  string   // the section of the manual with the repair
 	Pager string   // the symptom, as monitoring reports it
 	Hints []string // facts about the cause, the least revealing first
 	// Code is the ConnectionErrorCode with which the store fails to connect again. It is empty if the situation does not involve a

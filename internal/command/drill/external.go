@@ -9,13 +9,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/diagnosis"
 )
 
 // External are the situations of an external key store. They never change its proxy configuration: UpdateCustomKeyStore rejects an
 // endpoint, path or credential that fails a health check, and KMS never returns the secret that a repair would need.
 var External = []*Situation{
 	{
-		Name: "external-disconnected", Page: "unavailable.md", Pager: pagerDecrypt,
+		Name: "external-disconnected", Page: diagnosis.ManualNotConnected, Pager: pagerDecrypt,
 		effect: closes, part: connection, alone: true, cause: func(ctx context.Context, s *Site) error { return s.disconnect(ctx) },
 		Hints: []string{
 			"The proxy works, but gets no requests. The KeyState of the key says more.",
@@ -23,7 +25,7 @@ var External = []*Situation{
 		},
 	},
 	{
-		Name: "external-kms-key-disabled", Page: "key-refused.md", Pager: pagerDecrypt,
+		Name: "external-kms-key-disabled", Page: diagnosis.ManualDisabledKey, Pager: pagerDecrypt,
 		effect: cuts, part: keys, alone: true, cause: disableKey,
 		Hints: []string{
 			"The key store is CONNECTED, and the proxy works. The exception of the failing call says more.",

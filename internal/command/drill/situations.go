@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/diagnosis"
 )
 
 const (
@@ -18,7 +20,7 @@ var Situations = slices.Concat(fewerHSMs, troubles(), others)
 
 var fewerHSMs = []*Situation{
 	{
-		Name: "one-hsm", Page: "early-warnings.md", Pager: pagerCreate,
+		Name: "one-hsm", Page: diagnosis.ManualTooFewHSMs, Pager: pagerCreate,
 		effect: warns, part: hsms, cause: onCluster(leaveOneHSM),
 		Hints: []string{
 			"Keys can be used. The message of the failing call says more.",
@@ -26,7 +28,7 @@ var fewerHSMs = []*Situation{
 		},
 	},
 	{
-		Name: "one-zone", Page: "early-warnings.md", Pager: pagerCreate,
+		Name: "one-zone", Page: diagnosis.ManualTooFewHSMs, Pager: pagerCreate,
 		effect: warns, part: hsms, cause: onCluster(leaveOneZone),
 		Hints: []string{
 			"Keys can be used. The message of the failing call says more.",
@@ -34,7 +36,7 @@ var fewerHSMs = []*Situation{
 		},
 	},
 	{
-		Name: "hsm-lost", Page: "early-warnings.md", Pager: "An HSM is not active",
+		Name: "hsm-lost", Page: diagnosis.ManualDegradedHSM, Pager: "An HSM is not active",
 		effect: warns, part: hsms, cause: onCluster(loseHSM), remains: finds("hsm-degraded", "An HSM is not active"),
 		Hints: []string{
 			"Keys can be used. The cluster shows the StateMessage of the HSM.",
@@ -45,7 +47,7 @@ var fewerHSMs = []*Situation{
 
 var others = []*Situation{
 	{
-		Name: "locked-with-quorum", Page: "locked-with-quorum.md", Pager: pagerDecrypt,
+		Name: "locked-with-quorum", Page: diagnosis.ManualQuorum, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeUserLockedOut, effect: closes, part: users, alone: true, chosenOnly: true,
 		cause: onCluster(lockWithQuorum), undo: onCluster(dismissApprovers),
 		Hints: []string{
@@ -55,7 +57,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "internal-error", Page: "internal-error.md", Pager: pagerDecrypt,
+		Name: "internal-error", Page: diagnosis.ManualInternalError, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeInternalError, effect: closes, part: users, alone: true, cause: damagePassword,
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode covers many causes.",
@@ -64,7 +66,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "material-deleted", Page: "recovery.md", Pager: pagerDecrypt,
+		Name: "material-deleted", Page: diagnosis.ManualDeletedMaterial, Pager: pagerDecrypt,
 		effect: cuts, part: keys, alone: true, cause: deleteMaterial,
 		Hints: []string{
 			"The key store is CONNECTED, and other keys in it work. The KeyState of this key says more.",
@@ -73,7 +75,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "orphans", Page: "orphans.md", Pager: "An auditor asks whether the material of deleted keys is destroyed",
+		Name: "orphans", Page: diagnosis.ManualOrphans, Pager: "An auditor asks whether the material of deleted keys is destroyed",
 		effect: warns, part: keys, alone: true, chosenOnly: true, prepare: requireNoDeletions, cause: leaveMaterial, remains: finds("orphans", "The HSMs have the material of deleted keys"),
 		Hints: []string{
 			"The audit trail has an event DeleteKey with the outcome.",
@@ -82,7 +84,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "sessions-exhausted", Page: "sessions-exhausted.md", Pager: "Some calls with " + Alias + " fail with status 500",
+		Name: "sessions-exhausted", Page: diagnosis.ManualSessions, Pager: "Some calls with " + Alias + " fail with status 500",
 		effect: cuts, part: keys, alone: true, chosenOnly: true, cause: exhaustSessions, remains: crowdRemains,
 		Hints: []string{
 			"The failing calls return KMSInternalException. The message says more.",
@@ -91,7 +93,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "acl-answers", Page: "network-errors.md", Pager: pagerDecrypt,
+		Name: "acl-answers", Page: diagnosis.ManualNetworkACL, Pager: pagerDecrypt,
 		effect: cuts, part: network, cause: onCluster(denyAnswers),
 		Hints: []string{
 			"The key store is CONNECTED. The message of the failing call says more.",
@@ -100,7 +102,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "network-errors", Page: "network-errors.md", Pager: pagerDecrypt,
+		Name: "network-errors", Page: diagnosis.ManualNetworkACL, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeNetworkErrors, effect: closes, part: network, cause: onCluster(denyAnswers),
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",
@@ -109,7 +111,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "insufficient-addresses", Page: "insufficient-addresses.md", Pager: pagerDecrypt,
+		Name: "insufficient-addresses", Page: diagnosis.ManualFullSubnet, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeInsufficientFreeAddressesInSubnet, effect: closes, part: addresses, prepare: shrinkSubnets, cause: fillSubnet,
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",
@@ -118,7 +120,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "subnet-not-found", Page: "subnet-not-found.md", Pager: pagerDecrypt,
+		Name: "subnet-not-found", Page: diagnosis.ManualDeletedSubnet, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeSubnetNotFound, effect: closes, part: addresses, prepare: ensureSpareSubnet, cause: onCluster(deleteSubnet),
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",
@@ -127,7 +129,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "subnet-nearly-full", Page: "early-warnings.md", Pager: "A subnet of the cluster has hardly any free addresses",
+		Name: "subnet-nearly-full", Page: diagnosis.ManualFullSubnet, Pager: "A subnet of the cluster has hardly any free addresses",
 		effect: warns, part: addresses, prepare: shrinkSubnets, cause: nearlyFillSubnet, remains: finds("subnet-nearly-full", "A subnet of the cluster has hardly any free addresses"),
 		Hints: []string{
 			"The key store works, but it could not connect again if one more address was taken.",
@@ -135,7 +137,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "disconnected", Page: "unavailable.md", Pager: pagerDecrypt,
+		Name: "disconnected", Page: diagnosis.ManualNotConnected, Pager: pagerDecrypt,
 		effect: closes, part: connection, alone: true, cause: func(ctx context.Context, s *Site) error { return s.disconnect(ctx) },
 		Hints: []string{
 			"The KeyState of the key says more.",
@@ -143,7 +145,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "no-backup", Page: "early-warnings.md", Pager: "The cluster has no backup",
+		Name: "no-backup", Page: diagnosis.ManualNoBackup, Pager: "The cluster has no backup",
 		effect: warns, part: backups, alone: true, cause: onCluster(deleteBackups), remains: finds("no-backup", "The cluster has no backup"),
 		Hints: []string{
 			"The cluster makes the next backup when an HSM is added or removed, or when a day is over.",
@@ -151,7 +153,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "insufficient-hsms", Page: "insufficient-hsms.md", Pager: pagerDecrypt,
+		Name: "insufficient-hsms", Page: diagnosis.ManualTooFewHSMs, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeInsufficientCloudhsmHsms, effect: closes, part: noHSMs, cause: onCluster(deleteAllHSMs),
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",
@@ -160,7 +162,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "no-active-hsm", Page: "no-active-hsm.md", Pager: pagerDecrypt,
+		Name: "no-active-hsm", Page: diagnosis.ManualTooFewHSMs, Pager: pagerDecrypt,
 		effect: cuts, part: noHSMs, cause: onCluster(deleteAllHSMs),
 		Hints: []string{
 			"The key store is CONNECTED. The message of the failing call says more.",
@@ -169,7 +171,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "cluster-deleted", Page: "cluster-deleted.md", Pager: pagerDecrypt,
+		Name: "cluster-deleted", Page: diagnosis.ManualDeletedCluster, Pager: pagerDecrypt,
 		effect: cuts, part: noHSMs, alone: true, cause: onCluster(deleteStoreCluster),
 		Hints: []string{
 			"The key store is CONNECTED. The message of the failing call says more.",
@@ -178,7 +180,7 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "cluster-not-found", Page: "cluster-deleted.md", Pager: pagerDecrypt,
+		Name: "cluster-not-found", Page: diagnosis.ManualDeletedCluster, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeClusterNotFound, effect: closes, part: noHSMs, alone: true, cause: onCluster(deleteStoreCluster),
 		Hints: []string{
 			"The key store is FAILED. Its ConnectionErrorCode says more.",

@@ -14,7 +14,7 @@ import (
 func troubles() (all []*Situation) {
 	for _, t := range diagnosis.Troubles {
 		one := &Situation{
-			Name: t.ID, Page: t.Runbook, Pager: pagerDecrypt, Code: t.Code, effect: closes, part: users,
+			Name: t.ID, Page: t.Manual(), Pager: pagerDecrypt, Code: t.Code, effect: closes, part: users,
 			Hints: append([]string{"The key store is FAILED. Its ConnectionErrorCode says more."}, t.Hints...),
 			cause: func(ctx context.Context, s *Site) error { return s.bring(ctx, t) },
 		}

@@ -100,7 +100,8 @@ func (m *terminal) enter(line string) (reading func() bool) {
 	row, prompts := m.screen.row(), m.screen.prompts
 	m.send(line + enter)
 	return func() bool {
-		asks := m.inOperatorShell() || passwordPrompt.MatchString(m.screen.current())
+		current := m.screen.current()
+		asks := m.inOperatorShell() || passwordPrompt.MatchString(current) || userPrompt.MatchString(current)
 		asksAgain := m.screen.row() > row && asks
 		return m.screen.prompts > prompts || asksAgain
 	}

@@ -28,6 +28,10 @@ type Reader struct {
 	Prepare string
 	// Excerpts allows pages to show only some lines of the output, or none unless the output looks like an error.
 	Excerpts bool
+	// Placeholders maps text that the reader replaces in commands, such as KEY-ID, to its value.
+	Placeholders map[string]string
+	// Passwords maps user names to what the reader types at the prompt "Password of NAME: ".
+	Passwords map[string]string
 
 	terminals map[bool]*terminal // true: the other one
 }
@@ -95,6 +99,22 @@ func (r *Reader) Follow(t testing.TB, path, name string) {
 	}
 }
 
+// Try types the commands after a marker and returns their output, which may differ from the page.
+func (r *Reader) Try(t testing.TB, path, name string) string {
+	t.Helper()
+	r.T = t
+	m := r.terminal(false)
+	m.t = t
+
+	for _, s := range read(t, path, name) {
+		r.typeCommands(m, s)
+	}
+
+	printed := m.printed()
+	m.began = m.screen.row()
+	return printed
+}
+
 func (r *Reader) terminal(other bool) *terminal {
 	r.T.Helper()
 	if r.terminals[other] == nil {
@@ -137,12 +157,19 @@ func (r *Reader) typeCommands(m *terminal, s step) {
 	r.T.Helper()
 	for n, line := range s.commands {
 		m.typed[m.screen.row()] = true
+		for placeholder, value := range r.Placeholders {
+			line = strings.ReplaceAll(line, placeholder, value)
+		}
 		reading := m.enter(line)
 		mayGoOn := s.other && n == len(s.commands)-1 && s.shown != "" && !dialogue.MatchString(s.shown)
 		m.await("the end of "+line, func() bool {
 			m.running = mayGoOn && !reading() && contains(m.printed(), s.shown)
 			return m.running || reading()
 		})
+
+		if prompt := userPrompt.FindStringSubmatch(m.screen.current()); prompt != nil {
+			m.await("the end of "+line, m.enter(r.Passwords[prompt[1]]))
+		}
 	}
 }
 
@@ -174,6 +201,7 @@ func (r *Reader) adminPassword(m *terminal) string {
 var (
 	operatorPrompt = regexp.MustCompile(`^(aws-cloudhsm|\S+@cluster-\S+) > $`)
 	passwordPrompt = regexp.MustCompile(`^(Enter|Confirm) password: ?$`)
+	userPrompt     = regexp.MustCompile(`^Password of (\w+): $`)
 	clusterPrompt  = regexp.MustCompile(`(?m)^\S+@cluster-\S+ > `)
 	// dialogue matches the lines of a page that the reader types into the operator's shell.
 	dialogue = regexp.MustCompile(`(?m)^(?:aws-cloudhsm > (.+)|(?:Enter|Confirm) password: (.+))$`)

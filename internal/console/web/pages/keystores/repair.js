@@ -91,6 +91,7 @@ const Finding = ({ finding }) => html`
     <details>
       <summary>Evidence</summary>
       <ul>${finding.Evidence.map(({ Source, At, Text }) => html`<li>${Text}<br /><small>${At && html`<${Time} at=${At} />, `}${Source}</small></li>`)}</ul>
+      ${finding.Manual && html`<p><small>Repair instructions: <code>${finding.Manual}</code></small></p>`}
       <p><small>See “${finding.Guide}” in AWS's guide.</small></p>
     </details>
   </div>`

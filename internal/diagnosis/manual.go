@@ -1,0 +1,112 @@
+package diagnosis
+
+const troubleshooting = "docs/troubleshooting/"
+
+// Sections of the manual that describe a repair, relative to the root of the source tree.
+const (
+	ManualNotConnected  = troubleshooting + "connection.md#the-key-store-is-not-connected"
+	ManualInternalError = troubleshooting + "connection.md#the-connection-fails-with-internal_error"
+
+	ManualPassword = troubleshooting + "kmsuser.md#kmsuser-is-locked-or-its-password-is-wrong"
+	ManualQuorum   = troubleshooting + "kmsuser.md#the-password-reset-requires-a-quorum"
+
+	ManualTooFewHSMs  = troubleshooting + "hsms.md#the-cluster-has-too-few-hsms"
+	ManualDegradedHSM = troubleshooting + "hsms.md#an-hsm-is-degraded"
+	ManualSessions    = troubleshooting + "hsms.md#all-hsm-sessions-are-in-use"
+
+	ManualSecurityGroup = troubleshooting + "network.md#a-security-group-rule-is-missing"
+	ManualNetworkACL    = troubleshooting + "network.md#a-network-acl-blocks-the-hsms"
+	ManualFullSubnet    = troubleshooting + "network.md#a-subnet-is-full"
+
+	ManualNoBackup       = troubleshooting + "cluster-backups.md#the-cluster-has-no-recent-backup"
+	ManualDeletedCluster = troubleshooting + "cluster-backups.md#the-cluster-was-deleted"
+	ManualDeletedSubnet  = troubleshooting + "cluster-backups.md#a-subnet-was-deleted"
+
+	ManualDeletedMaterial = troubleshooting + "key-material.md#key-material-was-deleted"
+	ManualOrphans         = troubleshooting + "key-material.md#orphaned-key-material"
+
+	ManualDisabledKey = troubleshooting + "request-errors.md#disabledexception"
+	ManualProxy       = troubleshooting + "xks.md#the-proxy-fails"
+	ManualExternalKey = troubleshooting + "xks.md#an-external-key-fails"
+)
+
+// manualSections maps the ID of each Kind in the Catalogue to its repair.
+var manualSections = map[string]string{
+	"key-denied":           troubleshooting + "request-errors.md#accessdeniedexception",
+	"key-disabled":         ManualDisabledKey,
+	"key-pending-deletion": troubleshooting + "request-errors.md#kmsinvalidstateexception",
+	"key-pending-import":   troubleshooting + "request-errors.md#kmsinvalidstateexception",
+	"key-fails":            troubleshooting + "request-errors.md",
+	"calls-refused":        troubleshooting + "request-errors.md",
+	"calls-fail":           troubleshooting + "request-errors.md",
+	"calls-denied":         troubleshooting + "request-errors.md#accessdeniedexception",
+	"calls-inactive-key":   troubleshooting + "request-errors.md#authentication-errors",
+	"calls-alias":          troubleshooting + "request-errors.md#notfoundexception",
+
+	"disconnected":   ManualNotConnected,
+	"reconnect":      ManualNotConnected,
+	"internal-error": ManualInternalError,
+	"keys-fail":      troubleshooting + "key-stores.md#requests-fail-while-connected",
+
+	"cluster-deleted":      ManualDeletedCluster,
+	"expiring-certificate": troubleshooting + "alerts.md#clustercertificateexpires",
+	"expiring-anchor":      troubleshooting + "alerts.md#endingsoon",
+
+	"subnet-not-found":       ManualDeletedSubnet,
+	"insufficient-addresses": ManualFullSubnet,
+	"subnet-nearly-full":     ManualFullSubnet,
+	"network-cut":            ManualSecurityGroup,
+	"missing-rule":           ManualSecurityGroup,
+	"network-acl":            ManualNetworkACL,
+	"network-errors":         ManualNetworkACL,
+	"unreachable-hsm":        troubleshooting + "network.md",
+
+	"insufficient-hsms":  ManualTooFewHSMs,
+	"no-active-hsm":      ManualTooFewHSMs,
+	"one-hsm":            ManualTooFewHSMs,
+	"one-zone":           ManualTooFewHSMs,
+	"hsm-degraded":       ManualDegradedHSM,
+	"sessions-exhausted": ManualSessions,
+	"shared-machine":     troubleshooting + "hsms.md#hsms-share-a-host",
+	"machines-fail":      "docs/high-availability/hsm-hosts.md#when-an-hsm-cannot-start-or-join",
+	"machine-fault":      "docs/high-availability/hsm-hosts.md#when-an-hsm-cannot-start-or-join",
+	"machine-away":       "docs/high-availability/hsm-hosts.md#when-a-machine-fails",
+	"no-machine":         "docs/high-availability/hsm-hosts.md#set-up-the-machines",
+	"wrong-zone":         "docs/high-availability/hsm-hosts.md#set-up-the-machines",
+
+	"invalid-credentials":    ManualPassword,
+	"user-locked-out":        ManualPassword,
+	"locked-while-connected": ManualPassword,
+	"user-mfa":               troubleshooting + "kmsuser.md#kmsuser-has-mfa",
+	"user-not-found":         troubleshooting + "kmsuser.md#kmsuser-does-not-exist",
+	"user-logged-in":         troubleshooting + "kmsuser.md#kmsuser-is-logged-in",
+	"near-lock-out":          troubleshooting + "alerts.md#kmsusernearlockout",
+
+	"no-backup":        ManualNoBackup,
+	"old-backup":       ManualNoBackup,
+	"material-deleted": ManualDeletedMaterial,
+	"fork":             ManualDeletedMaterial,
+	"orphans":          ManualOrphans,
+}
+
+// Manual returns the section of the manual that repairs this kind of finding.
+func (k Kind) Manual() string {
+	switch {
+	case k.Guide != guideExternal:
+		return manualSections[k.ID]
+	case k.Link == LinkKeys:
+		return ManualExternalKey
+	default:
+		return ManualProxy
+	}
+}
+
+// manual is Kind.Manual, adjusted for a cluster that requires approvals.
+func (f found) manual(c *chain) string {
+	section := f.kind.Manual()
+	if section == ManualPassword && c.approvals(userService) > 0 {
+		return ManualQuorum
+	}
+
+	return section
+}
