@@ -143,7 +143,20 @@ func (w *writer) ending(seals *rootkey.Seals) *operator.EndBackupInput {
 	return &operator.EndBackupInput{
 		Seals: new(strings.Join(fingerprints, " ")), OwnPassphrase: new(w.record.OwnSeal != 0), Proved: new(true), Checked: &w.Check,
 		RemovedFiles: operation.Optional(strings.Join(removed[:min(len(removed), operator.MaxRemovedFiles)], " ")), // others count as missing
+		BesideData:   w.besideData(),
 	}
+}
+
+// besideData returns diagnosis.LastFile.BesideData for the finished file.
+func (w *writer) besideData() *bool {
+	if w.Database != "" {
+		return nil
+	}
+	shares, err := installation.Dir(w.Data).SharesFileSystem(w.Path)
+	if err != nil {
+		return nil
+	}
+	return &shares
 }
 
 // seals returns the root key with all seals of the installation. If there is a passphrase for the backup, it opens the root key, too.

@@ -40,6 +40,7 @@ type doctorCommand struct {
 	installationFlags
 
 	adopted bool // the data directory has replaced the shell's AWS environment
+	host    serviceExaminer
 }
 
 // Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
@@ -63,6 +64,7 @@ func (c *doctorCommand) Run(ctx context.Context, env Env) error {
 		_ = report(env, err)
 		return exitStatus(statusUnexamined)
 	}
+	c.host.service = env.installed()
 	if c.Watch {
 		return c.watch(ctx, env, account)
 	}
@@ -207,6 +209,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 		return found, err
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
+	checks = c.host.refine(ctx, account, checks, c.Production)
 	found.Installation, found.Warnings = checks, append(found.Warnings, warnings...)
 	c.addEndings(ctx, account, &found)
 	return found, nil

@@ -38,6 +38,9 @@ func (f InstallationFacts) checkDamage() Check {
 // sealFlag returns the flag with which one of the processes has unlocked the root key, or nil.
 func (f InstallationFacts) sealFlag() []string {
 	for _, p := range f.Processes {
+		if p.Seal != "" && p.SealFlags != nil {
+			return p.SealFlags
+		}
 		if p.Seal != "" && len(p.NewSealFlag) == 2 {
 			return []string{strings.Replace(p.NewSealFlag[0], "--new-", "--", 1), p.NewSealFlag[1]}
 		}

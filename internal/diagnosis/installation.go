@@ -29,6 +29,8 @@ type Process struct {
 	Setup
 	// NewSealFlag is the flag of `keyward admin seal add` that adds the process's seal anew, or nil.
 	NewSealFlag []string `json:"newSealFlag,omitempty"`
+	// SealFlags are the process's flags for its seal. Releases up to 0.6.0 report none.
+	SealFlags []string `json:"sealFlags,omitempty"`
 	// CertificateEnd is zero without TLS. From CertificateDue on, somebody must renew the certificate.
 	CertificateEnd time.Time `json:"certificateEnd,omitzero"`
 	CertificateDue time.Time `json:"certificateDue,omitzero"`
@@ -75,6 +77,8 @@ type LastFile struct {
 	Seals         []string
 	OwnPassphrase bool
 	Checked       bool `json:",omitempty"` // it was restored as a test
+	// BesideData reports whether it is on the data directory's file system. It is nil if unknown.
+	BesideData *bool `json:",omitempty"`
 }
 
 // Check is the answer to one question about the installation.
@@ -186,11 +190,13 @@ func (f InstallationFacts) repairSeal(p Process) []Step {
 	}, Step{Purpose: "Then keyward may be stopped. Start it with --seal-key FILE instead of the lost seal."})
 }
 
+const databaseFromShell = ` --database "$KEYWARD_DATABASE"`
+
 // command returns a command of `keyward admin` for this installation.
 func (f InstallationFacts) command(words ...string) string {
 	words = slices.Concat([]string{"keyward", "admin"}, words)
 	if f.Data == "" {
-		return terminal.Command(words...) + ` --database "$KEYWARD_DATABASE"`
+		return terminal.Command(words...) + databaseFromShell
 	}
 	return terminal.Command(append(words, "--data", f.Data)...)
 }
@@ -216,8 +222,8 @@ func (f InstallationFacts) checkBackup() Check {
 		c.Text = "seal " + listed + " is a seal of " + last + ", but was not tried"
 	default:
 		c.State, c.Optional, c.Text = StateAtRisk, false, "No seal with which keyward starts is known to open "+last+"."
-		words := []string{"backup", "--to", "DIR"}
-		if f.Data == "" { // nodes have no default seal
+		words := append([]string{"backup", "--to", "DIR"}, f.sealFlag()...)
+		if f.Data == "" && f.sealFlag() == nil { // nodes have no default seal
 			words = append(words, "--seal-key", "FILE")
 		}
 		c.Repair = []Step{{

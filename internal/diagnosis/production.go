@@ -8,15 +8,18 @@ import (
 
 // Names of the checks of ExamineProduction, besides CheckCertificate. They follow docs/operations/production.md.
 const (
-	CheckMode    = "mode"    // are the features for tests off?
-	CheckSeal    = "seal"    // is the seal away from the data?
-	CheckSpare   = "spare"   // is there a second seal?
-	CheckNightly = "nightly" // is there a recent backup file?
-	CheckRestore = "restore" // was that file restored as a test?
-	CheckEvents  = "events"  // does a program read the events?
-	CheckAlerts  = "alerts"  // does a program read the metrics?
-	CheckPeople  = "people"  // is the first access key retired?
-	CheckByHand  = "by hand" // what keyward cannot observe
+	CheckMode       = "mode"     // are the features for tests off?
+	CheckSeal       = "seal"     // is the seal away from the data?
+	CheckSpare      = "spare"    // is there a second seal?
+	CheckNightly    = "nightly"  // is there a recent backup file?
+	CheckRestore    = "restore"  // was that file restored as a test?
+	CheckEvents     = "events"   // does a program read the events?
+	CheckAlerts     = "alerts"   // does a program read the metrics?
+	CheckPeople     = "people"   // is the first access key retired?
+	CheckDurability = "postgres" // are PostgreSQL's settings safe?
+	CheckStorage    = "storage"  // are the backups on another file system than the data?
+	CheckTimer      = "timer"    // are backups scheduled?
+	CheckByHand     = "by hand"  // what keyward cannot observe
 )
 
 // Longest pauses that count as regular.
@@ -41,17 +44,47 @@ func (s *Setup) NoteReaders(events, metrics time.Time) {
 	s.EventsRead, s.MetricsRead = time.Since(events) < maxEventsAge, time.Since(metrics) < maxMetricsAge
 }
 
-// ExamineProduction checks the points of docs/operations/production.md that ExamineInstallation leaves open. firstKeys are the IDs of the active access
-// keys that belong to no person.
-func ExamineProduction(f InstallationFacts, firstKeys []string) (all []Check) {
-	for _, p := range f.Processes {
-		if !p.Late { // its check of the start says so
-			all = append(all, f.checkSetup(p)...)
-		}
+// ProductionFacts are the additional input of ExamineProduction.
+type ProductionFacts struct {
+	SharedKeys []string // IDs of the active access keys that belong to no person
+	InitialKey string   // the ID of the initial access key; other shared keys are the root user's
+	CallerKey  string   // the ID of the doctor's access key
+
+	Database      []DatabaseSetting // empty for SQLite
+	DatabaseError error
+}
+
+// ExamineProduction checks the points of docs/operations/production.md that ExamineInstallation
+// leaves open. Repairs are printed in the order of the checks. So the backup storage comes before
+// anything that writes a backup, and the seal is replaced after all commands that specify it.
+func ExamineProduction(f InstallationFacts, production ProductionFacts) []Check {
+	all := f.checkDurability(production)
+	if !f.BackedUpElsewhere {
+		all = append(all, f.checkStorage())
 	}
-	all = append(append(all, f.checkSpare()), f.checkNightly()...)
-	return append(all, f.checkEvents(), f.checkPeople(firstKeys),
-		unchecked(CheckByHand, "that the spare seal is on paper, backups have a timer and lie on another machine, events reach the log system, and alerts reach a person"))
+
+	var seals []Check
+	for _, p := range f.Processes {
+		if p.Late { // its check of the start says so
+			continue
+		}
+		all = append(all, f.checkSetup(p)...)
+
+		seal := f.checkSeal(p)
+		seal.Node = p.Node
+		seals = append(seals, seal)
+	}
+
+	all = append(all, f.checkSpare())
+	if !f.BackedUpElsewhere {
+		all = append(all, unchecked(CheckTimer, "that backups are scheduled; root can check the package's timer on its host"))
+	}
+	return slices.Concat(all, f.checkNightly(), seals, []Check{
+		f.checkEvents(),
+		production.checkPeople(),
+		unchecked(CheckByHand, "that the recovery passphrase is on paper, backups are stored on another host, "+
+			"events reach the SIEM, and alerts reach a person"),
+	})
 }
 
 // Remarks returns what the plain doctor says instead of ExamineProduction. It says nothing about installations for tests.
@@ -84,6 +117,8 @@ func remark(name, text string) Check {
 	return Check{Name: name, State: StateUnknown, Optional: true, Label: LabelRemark, Text: text}
 }
 
+const noTLS = "The endpoint has no TLS."
+
 // checkSetup returns the checks of one process.
 func (f InstallationFacts) checkSetup(p Process) (all []Check) {
 	if p.Dev {
@@ -94,9 +129,9 @@ func (f InstallationFacts) checkSetup(p Process) (all []Check) {
 	case p.Proxied:
 		all = append(all, unchecked(CheckCertificate, "keyward serves plain HTTP to its trusted proxies"))
 	default:
-		all = append(all, atRisk(CheckCertificate, "The endpoint has no TLS.", Step{Purpose: "Restart keyward with --tls-cert and --tls-key, or with --acme-directory."}))
+		all = append(all, atRisk(CheckCertificate, noTLS, f.enableTLS()))
 	}
-	all = append(all, f.checkSeal(p), checkAlerts(p))
+	all = append(all, checkAlerts(p))
 	for n := range all {
 		all[n].Node = p.Node
 	}
@@ -111,7 +146,7 @@ func (f InstallationFacts) checkSeal(p Process) Check {
 		return well(CheckSeal, "outside the data directory")
 	}
 	return atRisk(CheckSeal, p.SealBeside+" lies in the data directory, so a copy of that directory reveals all keys.",
-		Step{Purpose: `Change the seal, as "Change the seal" in docs/operations/seals.md shows. Then remove that file.`})
+		f.moveSeal(p)...)
 }
 
 func checkAlerts(p Process) Check {
@@ -133,16 +168,13 @@ func (f InstallationFacts) checkSpare() Check {
 		return unchecked(CheckSpare, "there are several seals, but it is not known which one keyward uses")
 	}
 	return atRisk(CheckSpare, "There is no seal besides the one that keyward starts with. If that is lost, so are all keys.", Step{
-		Purpose: "Write a passphrase into FILE and on paper, and add it as a seal.", Cost: asOwner,
+		Purpose: "Write a recovery passphrase on paper and into FILE (mode 0600, outside the data directory), and add it as a seal.", Cost: asOwner,
 		Command: f.command(slices.Concat([]string{"seal", "add", "--new-seal-passphrase-file", "FILE"}, f.sealFlag())...),
 	})
 }
 
 func (f InstallationFacts) checkNightly() []Check {
-	backUp := Step{
-		Purpose: "Make a checked backup, and repeat it every night. With the Debian package: systemctl enable --now keyward-backup.timer.", Cost: asOwner,
-		Command: f.command(slices.Concat([]string{"backup", "--check", "--to", "DIR"}, f.sealFlag())...),
-	}
+	backUp := f.backUpNightly()
 	switch b := f.Backup; {
 	case f.BackedUpElsewhere:
 		return []Check{unchecked(CheckNightly, "backups are made and tried in another way")}
@@ -165,14 +197,13 @@ func (f InstallationFacts) checkEvents() Check {
 		return well(CheckEvents, "a program reads the events")
 	}
 	return atRisk(CheckEvents, "No program has read the events lately, so only this installation has them.",
-		Step{Purpose: "Run keyward admin trail follow: docs/operations/siem-export.md. With the Debian package and keyward up: systemctl enable --now keyward-events."})
+		Step{Purpose: "Run keyward admin trail follow: docs/operations/siem-export.md."})
 }
 
-func (f InstallationFacts) checkPeople(firstKeys []string) Check {
-	if len(firstKeys) == 0 {
+func (p ProductionFacts) checkPeople() Check {
+	if len(p.SharedKeys) == 0 {
 		return well(CheckPeople, "the first access key and those of the root user are inactive")
 	}
-	return atRisk(CheckPeople, "Access keys that name no person are active: "+strings.Join(firstKeys, ", ")+".", Step{
-		Purpose: "With such a key, create your own user. This deactivates the key.", Command: "keyward admin hand-over NAME --to NAME.env",
-	})
+	return atRisk(CheckPeople, "The initial access key or a root user key is still active: "+strings.Join(p.SharedKeys, ", ")+".",
+		p.retireKeys()...)
 }

@@ -47,7 +47,13 @@ func (b backups) Note(ctx context.Context, event *audit.Event, last operator.Las
 		value = last.Time.UTC().Format(time.RFC3339Nano)
 	}
 	if last.Seals != nil { // first, because LastFile ignores a record with another time
-		text, err := json.Marshal(diagnosis.LastFile{Time: last.Time, Seals: last.Seals, OwnPassphrase: last.OwnPassphrase, Checked: last.Checked})
+		text, err := json.Marshal(diagnosis.LastFile{
+			Time:          last.Time,
+			Seals:         last.Seals,
+			OwnPassphrase: last.OwnPassphrase,
+			Checked:       last.Checked,
+			BesideData:    last.BesideData,
+		})
 		if err == nil {
 			err = b.DB.PutSetting(ctx, lastFileSetting, text)
 		}

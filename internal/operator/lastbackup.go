@@ -25,6 +25,7 @@ type LastBackup struct {
 	// These are as in diagnosis.LastFile. Only Backups.Note uses them.
 	Seals                  []string
 	OwnPassphrase, Checked bool
+	BesideData             *bool
 }
 
 // Backups remembers the backups of the whole installation.
@@ -67,6 +68,7 @@ func (s *InstallationService) forgetBackupFiles(ctx context.Context, _ *operatio
 // endBackup notes that the file of a backup is complete.
 func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, in *EndBackupInput) (*operation.Void, error) {
 	b := LastBackup{Time: s.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase), Checked: aws.ToBool(in.Checked)}
+	b.BesideData = in.BesideData
 	if in.Seals != nil {
 		b.Seals = strings.Fields(*in.Seals)
 	}

@@ -17,8 +17,8 @@ type SelfChecks interface {
 	// Last returns the results of the last self-checks, and Repeat those of new ones.
 	Last(ctx context.Context) (diagnosis.InstallationFacts, error)
 	Repeat(ctx context.Context) (diagnosis.InstallationFacts, error)
-	// FirstKeys returns the second argument of diagnosis.ExamineProduction.
-	FirstKeys(ctx context.Context) ([]string, error)
+	// Production returns the second argument of diagnosis.ExamineProduction.
+	Production(ctx context.Context) (diagnosis.ProductionFacts, error)
 	// NoteEventsRead is for diagnosis.Setup.
 	NoteEventsRead()
 }
@@ -40,7 +40,7 @@ func (o *CheckInstallationOutput) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(o))
 }
 
-func (s *DoctorService) checkInstallation(ctx context.Context, _ *operation.Call, in *CheckInstallationInput) (*CheckInstallationOutput, error) {
+func (s *DoctorService) checkInstallation(ctx context.Context, c *operation.Call, in *CheckInstallationInput) (*CheckInstallationOutput, error) {
 	facts, err := s.SelfChecks.Repeat(ctx)
 	if err != nil {
 		return nil, err
@@ -51,11 +51,12 @@ func (s *DoctorService) checkInstallation(ctx context.Context, _ *operation.Call
 	}
 	further := diagnosis.Remarks(facts)
 	if aws.ToBool(in.Production) {
-		firstKeys, err := s.SelfChecks.FirstKeys(ctx)
+		production, err := s.SelfChecks.Production(ctx)
 		if err != nil {
 			return nil, err
 		}
-		further = diagnosis.ExamineProduction(facts, firstKeys)
+		production.CallerKey = c.Caller.AccessKeyID
+		further = diagnosis.ExamineProduction(facts, production)
 	}
 	out := &CheckInstallationOutput{Checks: append(checks, further...)}
 	for _, seal := range facts.TriedSeals() {

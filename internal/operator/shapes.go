@@ -127,6 +127,7 @@ type EndBackupInput struct {
 	OwnPassphrase *bool   // a passphrase that is no seal of the installation opens the file, too
 	Proved        *bool   // the backup has opened all keys, and found no damage
 	Checked       *bool   // the file was restored as a test
+	BesideData    *bool   // the file is on the data directory's file system
 	// RemovedFiles has the FileId of each file that the backup has replaced or removed, separated by spaces.
 	RemovedFiles *string
 }

@@ -115,6 +115,7 @@ func (c *Checker) Run(ctx context.Context) {
 // publish stores the result of a check, and logs the beginning and the end of a failure.
 func (c *Checker) publish(ctx context.Context, round int64, check diagnosis.SealCheck) error {
 	r := &result{round, diagnosis.Process{SealCheck: check, NewSealFlag: c.Data.NewSealFlag(), LoginError: c.login.refusal}}
+	r.SealFlags = c.Data.SealFlags()
 	c.Describe(ctx, &r.Process)
 	r.BadRecords = c.Records.review(ctx)
 	c.addReaders(&r.Setup)
@@ -195,8 +196,10 @@ func (c *Checker) processes(ctx context.Context, round int64) (all []diagnosis.P
 	return all, nil
 }
 
-// FirstKeys implements operator.SelfChecks.
-func (c *Checker) FirstKeys(ctx context.Context) ([]string, error) { return c.Data.FirstKeys(ctx) }
+// Production implements operator.SelfChecks.
+func (c *Checker) Production(ctx context.Context) (diagnosis.ProductionFacts, error) {
+	return c.Data.ProductionFacts(ctx)
+}
 
 // Last implements operator.SelfChecks.
 func (c *Checker) Last(ctx context.Context) (diagnosis.InstallationFacts, error) {

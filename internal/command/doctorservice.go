@@ -1,0 +1,95 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/diagnosis"
+	"keyward/internal/installation"
+	"keyward/internal/systemd"
+)
+
+// Time limits of the doctor's checks on the service's host.
+const (
+	nextSealTimeout  = 20 * time.Second
+	backupDirTimeout = 10 * time.Second
+)
+
+// serviceExaminer adds what only the host of the installed service can observe to the checks.
+type serviceExaminer struct {
+	service *systemd.Service // nil if the doctor examines something else
+	// facts are gathered once, so that --watch and --fix never repeat a wrong PIN.
+	facts *diagnosis.ServiceFacts
+}
+
+func (e *serviceExaminer) refine(
+	ctx context.Context, account aws.Config, checks []diagnosis.Check, production bool,
+) []diagnosis.Check {
+	s := e.service
+	if s == nil {
+		return checks
+	}
+	if e.facts != nil {
+		return diagnosis.ExamineService(checks, *e.facts)
+	}
+
+	e.facts = &diagnosis.ServiceFacts{
+		Name:         s.ShortName(),
+		Node:         s.IsNode(),
+		Files:        s.Files,
+		TimerEnabled: s.Timer.Enabled && s.Timer.Active,
+		BackupError:  s.Backup.Err,
+		BackupFailed: s.Backup.Failed,
+		BackupChecks: s.Backup.Bool("check"),
+	}
+	if key, err := account.Credentials.Retrieve(ctx); err == nil {
+		e.facts.OwnerSession = key.SessionToken != ""
+	}
+
+	if !diagnosis.StartAtRisk(checks) { // the server may already have spent an attempt on the PIN
+		e.facts.SealError = tryNextSeal(ctx, s)
+	}
+
+	if dir := s.Backup.Flag("to"); production && !s.IsNode() && s.Backup.Err == nil && dir != "" {
+		if strings.HasSuffix(dir, ".kwb") {
+			dir = filepath.Dir(dir)
+		}
+		e.facts.BackupDir = dir
+		e.facts.BesideData, e.facts.BackupDirError = sharesFileSystem(installation.Dir(s.Data()), dir)
+	}
+	return diagnosis.ExamineService(checks, *e.facts)
+}
+
+// tryNextSeal unlocks the root key with the user, environment and flags of the next startup.
+func tryNextSeal(ctx context.Context, s *systemd.Service) error {
+	ctx, cancel := context.WithTimeout(ctx, nextSealTimeout)
+	defer cancel()
+
+	return s.Run(func() error {
+		_, err := installation.ReadSeals(ctx, s.Installation())
+		return err
+	})
+}
+
+// sharesFileSystem returns in time even if a file server hangs.
+func sharesFileSystem(data installation.Dir, path string) (bool, error) {
+	var shares bool
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		shares, err = data.SharesFileSystem(path)
+		done <- err
+	}()
+
+	select {
+	case err := <-done:
+		return shares, err
+	case <-time.After(backupDirTimeout):
+		return false, fmt.Errorf("%s did not respond within %v", path, backupDirTimeout)
+	}
+}

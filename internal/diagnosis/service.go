@@ -1,0 +1,157 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+
+	"keyward/internal/base/terminal"
+)
+
+// ServiceFacts describe the systemd service on the doctor's own host. The server cannot observe
+// them: it knows only the flags that it was started with.
+type ServiceFacts struct {
+	Name  string // "keyward" or "keyward-node"
+	Node  bool
+	Files []string // that configure the service
+	// SealError says why the seal of the next startup does not unlock the root key, or is nil.
+	SealError error
+
+	TimerEnabled bool  // and active
+	BackupError  error // why the backup unit's configuration cannot be read
+	BackupFailed bool  // in its last run
+	BackupChecks bool  // it has --check
+
+	// BackupDir is empty if it was not compared with the data directory.
+	BackupDir      string
+	BackupDirError error
+	BesideData     bool
+
+	OwnerSession bool // the doctor runs without personal credentials
+}
+
+// ExamineService refines the server's checks with what its host shows, and replaces their repairs
+// with those for the packaged service.
+func ExamineService(checks []Check, s ServiceFacts) []Check {
+	checks = slices.Clone(checks)
+	for i, c := range checks {
+		switch {
+		case c.Name == CheckTimer:
+			checks[i] = s.checkTimer()
+		case c.Name == CheckStorage && s.BackupDir != "":
+			checks[i] = s.checkStorage()
+		case c.State == StateAtRisk:
+			checks[i].Repair = s.repair(c)
+		}
+	}
+
+	alreadyReported := !s.Node && StartAtRisk(checks)
+	if s.SealError == nil || alreadyReported {
+		return checks
+	}
+	if !s.Node {
+		checks = slices.DeleteFunc(checks, func(c Check) bool { return c.Name == CheckStart })
+	}
+	return slices.Insert(checks, 0, s.failedStart())
+}
+
+// StartAtRisk reports whether a server has found that its own seal no longer works.
+func StartAtRisk(checks []Check) bool {
+	return slices.ContainsFunc(checks, func(c Check) bool { return c.Name == CheckStart && c.State == StateAtRisk })
+}
+
+func (s ServiceFacts) failedStart() Check {
+	return atRisk(CheckStart,
+		"Do not restart "+s.Name+": the seal configured for its next startup does not unlock the root key: "+
+			s.SealError.Error(),
+		Step{Purpose: "Configure the seal that the running service uses again, in one of: " + strings.Join(s.Files, ", ") +
+			". A new seal must be added before it is configured (docs/operations/seals.md)."})
+}
+
+func (s ServiceFacts) checkTimer() Check {
+	unit := s.Name + "-backup"
+	switch {
+	case !s.TimerEnabled && s.Node:
+		return unchecked(CheckTimer, unit+".timer is not enabled here; one of the nodes must run it")
+	case !s.TimerEnabled:
+		return atRisk(CheckTimer, unit+".timer is disabled or stopped, so no nightly backups are made.", runSetup)
+	case s.BackupFailed:
+		return atRisk(CheckTimer, "The last run of "+unit+" failed.", Step{
+			Purpose: "Find the cause of the failed backup, and fix it.",
+			Command: terminal.Command("journalctl", "--no-pager", "--lines=20", "--unit="+unit),
+		}, s.backUp())
+	case s.BackupError != nil:
+		return unchecked(CheckTimer, unit+".timer is enabled, but: "+s.BackupError.Error())
+	default:
+		return well(CheckTimer, unit+".timer is enabled and active")
+	}
+}
+
+func (s ServiceFacts) checkStorage() Check {
+	mount := Step{Purpose: "Mount another host's storage at " + s.BackupDir + ", writable by the service's user. " +
+		"Copy any existing backups there first, because the mount hides them."}
+
+	switch {
+	case s.BackupDirError != nil:
+		return atRisk(CheckStorage, "The backup directory is unavailable: "+s.BackupDirError.Error(), mount)
+	case s.BesideData:
+		return atRisk(CheckStorage, s.BackupDir+" is "+besideData, mount)
+	default:
+		return well(CheckStorage, s.BackupDir+" is on another file system than the data directory")
+	}
+}
+
+// runSetup repairs several checks at once. The doctor prints identical steps only once.
+var runSetup = Step{
+	Purpose: "Complete the setup: the seal, TLS, the recovery passphrase and nightly backups.",
+	Cost:    "This may restart keyward.",
+	Command: "keyward setup",
+}
+
+func (s ServiceFacts) backUp() Step {
+	return Step{Purpose: "Make a backup now.", Command: terminal.Command("systemctl", "start", s.Name+"-backup")}
+}
+
+// repair returns the steps for a root shell on the service's host.
+func (s ServiceFacts) repair(c Check) []Step {
+	needsBackup := c.Name == CheckNightly || c.Name == CheckRestore
+	sealInUse := c.Name == CheckSeal && len(c.Repair) > 1 // a leftover file only needs to be moved
+
+	switch {
+	case needsBackup && s.TimerEnabled && s.BackupChecks:
+		return []Step{s.backUp()}
+	case s.Node:
+		return withoutDatabase(c.Repair)
+	case needsBackup, sealInUse, c.Name == CheckSpare, c.Text == noTLS:
+		return []Step{runSetup}
+	case c.Name == CheckEvents:
+		return []Step{{
+			Purpose: "Export the audit events, and send them to your SIEM (docs/operations/siem-export.md).",
+			Command: "systemctl enable --now keyward-events",
+		}}
+	case c.Name == CheckPeople && (s.OwnerSession || slices.ContainsFunc(c.Repair, isHandOver)):
+		manual := slices.DeleteFunc(slices.Clone(c.Repair), func(step Step) bool { return step.Command != "" })
+		if len(manual) == len(c.Repair) {
+			return manual
+		}
+		return append(manual, Step{
+			Purpose: "Create your own user NAME. This deactivates the initial access key.",
+			Command: "keyward setup --admin NAME",
+		})
+	default:
+		return c.Repair
+	}
+}
+
+func isHandOver(step Step) bool { return strings.HasPrefix(step.Command, "keyward admin hand-over ") }
+
+// withoutDatabase lets commands find the node's database, whose URL a root shell does not have.
+func withoutDatabase(steps []Step) []Step {
+	steps = slices.Clone(steps)
+	for i := range steps {
+		steps[i].Command = strings.TrimSuffix(steps[i].Command, databaseFromShell)
+		if steps[i].Cost == asOwner {
+			steps[i].Cost = ""
+		}
+	}
+	return steps
+}
