@@ -1,0 +1,35 @@
+package cloudtrail
+
+import (
+	"context"
+	"fmt"
+
+	"keyward/internal/base/arn"
+)
+
+// FailuresInOtherRegions returns the latest failed cryptographic calls in each of the account's other
+// Regions, within a range of minutes. Call Minutes first, which brings the counts up to date.
+func (s *Service) FailuresInOtherRegions(
+	ctx context.Context, scope arn.Scope, first, last int64,
+) (map[string]*Failures, error) {
+	regions, err := s.config.Regions(ctx, scope)
+	if err != nil {
+		return nil, fmt.Errorf("cloudtrail: listing Regions: %w", err)
+	}
+
+	byRegion := make(map[string]*Failures)
+	for _, region := range regions {
+		if region == scope.Region {
+			continue
+		}
+
+		minutes, err := s.config.Store.Minutes(ctx, arn.Scope{Account: scope.Account, Region: region}, first, last)
+		if err != nil {
+			return nil, fmt.Errorf("cloudtrail: reading the call counts of %s: %w", region, err)
+		}
+		if failures := LatestFailures(minutes); failures != nil {
+			byRegion[region] = failures
+		}
+	}
+	return byRegion, nil
+}
