@@ -134,6 +134,28 @@ pkcs11-tool --module "$KEYWARD_PKCS11_MODULE" --login --pin "$(cat web/pin)" --t
 			t.Error(printed)
 		}
 	})
+	t.Run("password change", func(t *testing.T) {
+		i.Shell(r.Dir, "keyward admin ready --hsms --wait 3m", "")
+		followUnderLoad := func(section string) {
+			page := newPage(t, web, port)
+			page.load(func() {
+				r.Follow(t, "../../docs/hsms/pkcs11.md", section)
+				page.await(&page.succeeded, 50)
+			})
+			if failed := page.failed.Load(); failed != 0 {
+				t.Errorf("%s: %d handshakes failed", section, failed)
+			}
+		}
+
+		followUnderLoad("second-user")
+		signal(t, masterOf(t, web), syscall.SIGTERM)
+		i.Await("NGINX to stop", func() bool { return masterOf(t, web) == 0 })
+		i.Shell(r.Dir, `OPENSSL_CONF=$PWD/web/openssl.cnf nginx -p web -c nginx.conf -g "user $(id -un);" >> web/error.log 2>&1`, "")
+		followUnderLoad("revoke-password")
+
+		restartWorkers(t, masterOf(t, web))
+		awaitAllWorkers(t, i, web, port)
+	})
 }
 
 // signWithJava generates a key, gets it certified and signs a program, as docs/hsms/pkcs11.md says.
