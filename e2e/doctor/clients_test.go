@@ -91,7 +91,7 @@ func (c clinic) disabledKey(t *testing.T) {
 	}
 	c.expect(t, 1, nil, nil, report...)
 	endpoint, _ := likeAWS(t, c.Installation)
-	c.expect(t, 1, []string{endpoint}, nil, slices.Concat([]string{"DisabledException"}, report[2:], []string{"Not seen: failed calls that"})...)
+	c.expect(t, 1, []string{endpoint}, nil, slices.Concat([]string{"DisabledException"}, report[2:], []string{"Not checked: failed calls that"})...)
 	var served struct {
 		Clients struct{ Findings []struct{ Id string } }
 	}

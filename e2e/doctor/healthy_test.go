@@ -129,12 +129,12 @@ func missingPermission(t *testing.T, i *keywardtest.Installation) {
 		t.Errorf("status %d, %+v", status, k)
 	}
 	out, _ := run(t, i, variables, "doctor")
-	if !strings.Contains(out, "? cluster  unknown: no permission for cloudhsm:DescribeClusters") {
+	if !strings.Contains(out, "? cluster  not checked: no permission for cloudhsm:DescribeClusters") {
 		t.Error(out)
 	}
 	// Only a use of the HSMs shows that a connected key store has an old password.
 	_, variables = user(t, i, "idle", fmt.Sprintf(everythingBut, "kms:GenerateRandom"))
-	if out, status := run(t, i, variables, "doctor"); status != 0 || !strings.Contains(out, "Not seen: whether KMS can log in as kmsuser") {
+	if out, status := run(t, i, variables, "doctor"); status != 0 || !strings.Contains(out, "Not checked: whether KMS can log in as kmsuser") {
 		t.Errorf("status %d:\n%s", status, out)
 	}
 }

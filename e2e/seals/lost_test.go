@@ -113,7 +113,7 @@ func TestSealThroughAPipe(t *testing.T) {
 	}
 	go func() { _ = os.WriteFile(pipe, []byte("correct horse battery staple"), 0o600) }() // without it, the start fails
 	s := sealShell{keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seal-passphrase-file", pipe}}), t, t.TempDir()}
-	s.says("keyward doctor", "? start unknown: the seal was not tried", "status 0")
+	s.says("keyward doctor", "? start not checked: the seal was not tried", "status 0")
 	if strings.Contains(apitest.Scrape(t, s.Installation), "keyward_next_start_unlocks") {
 		t.Error("the metrics have a result without a check")
 	}

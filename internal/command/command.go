@@ -164,13 +164,13 @@ func Run(ctx context.Context, env Env) (status int) {
 		_ = report(env, misused(parser.Model, args, err))
 		return 2
 	}
+	command := parsed.Selected().Target.Addr().Interface()
 	if err := readDatabaseVariable(parsed, env); err != nil {
-		return report(env, err)
+		return reportEarly(command, env, err)
 	}
 	traceSettings(parsed, env)
 	ctx = withPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
-	command := parsed.Selected().Target.Addr().Interface()
 	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {
 		return report(env, runForJSON(parsed, env))
 	}

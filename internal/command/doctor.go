@@ -61,7 +61,7 @@ func (*doctorCommand) Help() string {
 func (c *doctorCommand) Run(ctx context.Context, env Env) error {
 	account, err := c.account(ctx, &env)
 	if err != nil {
-		_ = report(env, err)
+		_ = reportEarly(c, env, err)
 		return exitStatus(statusUnexamined)
 	}
 	c.host.service = env.installed()
@@ -128,9 +128,9 @@ func (c *doctorCommand) print(env Env, found diagnosis.Report) error {
 	return doctor.Print(env.Stdout, found, isTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "")
 }
 
-// printFailure prints why there is no diagnosis. With --json, it also prints the check that names the cause, if there is one.
+// printFailure prints why there is no diagnosis. With --json, it also prints the report, which contains the error.
 func (c *doctorCommand) printFailure(env Env, found diagnosis.Report, err error) {
-	if c.JSON && len(found.Installation) > 0 {
+	if c.JSON {
 		err = errors.Join(err, printJSON(env.Stdout, found))
 	}
 	_ = report(env, err)
@@ -176,23 +176,16 @@ const clearScreen = "\x1b[H\x1b[2J"
 
 // outcome returns the exit status for a report, or nil if everything is well.
 func outcome(found diagnosis.Report) error {
-	status := checksStatus(slices.Concat(found.Installation, found.Clusters))
-	for _, k := range found.Parts() {
-		for _, f := range k.Findings {
-			if f.Severity == diagnosis.SeverityBroken {
-				return exitStatus(statusBroken)
-			}
-			status = statusAtRisk
-		}
-		changing := slices.ContainsFunc(k.Links, func(l diagnosis.Link) bool { return l.Name == diagnosis.LinkStore && l.State == diagnosis.StateBusy })
-		if status == 0 && (changing || slices.ContainsFunc(k.Unknown, func(u diagnosis.Unknown) bool { return !u.Optional })) {
-			status = statusUnexamined
-		}
-	}
-	if status == 0 {
+	switch found.OverallStatus() {
+	case diagnosis.StateBroken:
+		return exitStatus(statusBroken)
+	case diagnosis.StateAtRisk:
+		return exitStatus(statusAtRisk)
+	case diagnosis.StateUnknown:
+		return exitStatus(statusUnexamined)
+	default:
 		return nil
 	}
-	return status
 }
 
 // hsms asks the HSMs with the login in the environment.
@@ -206,12 +199,23 @@ func (c *doctorCommand) hsms(env Env) *doctor.HSMs {
 func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *doctor.HSMs) (diagnosis.Report, error) {
 	found, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: c.KeyStore, Key: c.Key})
 	if err != nil {
-		return found, err
+		found.Region = account.Region
+		return found.WithError(err), err
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
 	checks = c.host.refine(ctx, account, checks, c.Production)
 	found.Installation, found.Warnings = checks, append(found.Warnings, warnings...)
+	if len(checks) == 0 && account.BaseEndpoint != nil {
+		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",
+			"this requires keyward:CheckInstallation in the management account"))
+	}
 	c.addEndings(ctx, account, &found)
+
+	if c.Key != "" || c.KeyStore != "" {
+		found.Unchecked = append(found.Unchecked, diagnosis.Skipped(diagnosis.LinkCalls,
+			"other keys, clusters and Regions", "omit --key and --key-store"))
+	}
+	found.Status = found.OverallStatus()
 	return found, nil
 }
 

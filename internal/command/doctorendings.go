@@ -31,6 +31,8 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 		}
 		if err != nil && required {
 			listed.Problem = new(err.Error())
+		} else if err != nil {
+			found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "expirations", "this requires keyward:ListEndings"))
 		}
 	}
 	all := clientEndings()

@@ -61,6 +61,11 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 	} else if gather.Throttled(unlisted) {
 		checked.Checks = append(checked.Checks, diagnosis.Check{Name: "warnings", State: diagnosis.StateUnknown, Text: unlisted.Error()})
 	}
+	if err == nil && unlisted != nil && !gather.Throttled(unlisted) {
+		checked.Checks = append(checked.Checks, diagnosis.Check{
+			Name: "warnings", State: diagnosis.StateUnknown, Optional: true, Label: diagnosis.LabelUnchecked, Text: unlisted.Error(),
+		})
+	}
 	if full, ok := checkDisk(ctx, account, err); ok {
 		checked.Checks = []diagnosis.Check{full}
 	}
@@ -119,17 +124,4 @@ func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosi
 func isUnavailable(err error) bool {
 	refused, ok := errors.AsType[smithy.APIError](err)
 	return ok && slices.Contains([]string{"AccessDeniedException", "UnknownOperationException"}, refused.ErrorCode())
-}
-
-// checksStatus returns the exit status for the checks of an installation.
-func checksStatus(checks []diagnosis.Check) (status exitStatus) {
-	for _, c := range checks {
-		if c.State == diagnosis.StateAtRisk {
-			return statusAtRisk
-		}
-		if c.State != diagnosis.StateWell && !c.Optional {
-			status = statusUnexamined
-		}
-	}
-	return status
 }

@@ -44,29 +44,15 @@ func (c *whereCommand) Validate() error {
 type whereabouts struct {
 	Notes  []string
 	Places []operator.KeyPlace
+	Error  string `json:"error,omitempty"` // spelled as for all other commands
 }
 
 // Run prints the places.
 func (c *whereCommand) Run(ctx context.Context, env Env) error {
-	i, err := c.open(ctx, env)
+	w, err := c.search(ctx, env)
 	if err != nil {
-		return err
+		return exitStatus(reportEarly(c, env, err))
 	}
-	if c.Purge {
-		if err := purgeDeletedKeys(ctx, env, i); err != nil {
-			return err
-		}
-	}
-	var out operator.LocateKeyOutput
-	in := operator.LocateKeyInput{KeyId: operation.Optional(c.Key), Label: operation.Optional(c.Label)}
-	if err := i.call(ctx, "searching for the key", "LocateKey", &in, &out); err != nil {
-		return err
-	}
-	files, err := c.searchFiles(ctx, env, i, out)
-	if err != nil {
-		return err
-	}
-	w := whereabouts{append([]string{}, out.Notes...), append(out.Places, files...)}
 	text := w.text()
 	if c.JSON {
 		encoded, err := json.MarshalIndent(w, "", "  ")
@@ -79,6 +65,31 @@ func (c *whereCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	return exitStatus(statusIncomplete)
+}
+
+func (c *whereCommand) search(ctx context.Context, env Env) (whereabouts, error) {
+	i, err := c.open(ctx, env)
+	if err != nil {
+		return whereabouts{}, err
+	}
+	if c.Purge {
+		if err := purgeDeletedKeys(ctx, env, i); err != nil {
+			return whereabouts{}, err
+		}
+	}
+	var out operator.LocateKeyOutput
+	in := operator.LocateKeyInput{KeyId: operation.Optional(c.Key), Label: operation.Optional(c.Label)}
+	if err := i.call(ctx, "searching for the key", "LocateKey", &in, &out); err != nil {
+		return whereabouts{}, err
+	}
+	files, err := c.searchFiles(ctx, env, i, out)
+	if err != nil {
+		return whereabouts{}, err
+	}
+	return whereabouts{
+		Notes:  append([]string{}, out.Notes...),
+		Places: append([]operator.KeyPlace{}, slices.Concat(out.Places, files)...),
+	}, nil
 }
 
 func (c *whereCommand) searchFiles(ctx context.Context, env Env, i *connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {

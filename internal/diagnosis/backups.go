@@ -23,6 +23,9 @@ func (c *chain) ownBackups(state hsmtypes.BackupState) []hsmtypes.Backup {
 }
 
 func noBackup(c *chain) []found {
+	if c.clusterGone() {
+		return endangeredLastBackup(c)
+	}
 	if !c.Backups.Known() || len(c.ownBackups(hsmtypes.BackupStateReady)) > 0 || len(c.ownBackups(hsmtypes.BackupStateCreateInProgress)) > 0 {
 		return nil
 	}
@@ -42,7 +45,7 @@ func noBackup(c *chain) []found {
 
 func oldBackup(c *chain) []found {
 	ready := c.ownBackups(hsmtypes.BackupStateReady)
-	if len(ready) == 0 || c.age(ready[0]) < maxBackupAge {
+	if len(ready) == 0 || c.age(ready[0]) < maxBackupAge || c.clusterGone() { // a deleted cluster gets no new keys
 		return nil
 	}
 	return []found{{

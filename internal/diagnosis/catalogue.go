@@ -19,15 +19,24 @@ type found struct {
 	sentence string
 	evidence []Evidence
 	needs    needs
+	key      *FailingKey // whose calls fail, or nil
 	// resources and changes select the events that can show its author.
 	resources, changes []string
 }
 
 func (f found) finding(c *chain) Finding {
-	return Finding{
+	finding := Finding{
 		Id: f.kind.ID, Severity: f.kind.Severity, Link: f.kind.Link, Sentence: f.sentence, Evidence: f.evidence,
 		Repair: f.needs.plan(c).planned, Guide: f.kind.Guide, Runbook: f.runbook(c), Manual: f.manual(c),
 	}
+	if len(finding.Repair) == 0 { // the schema requires a step
+		finding.Repair = []Step{{Purpose: "Complete any other repairs, then run the doctor again."}}
+	}
+	if f.key != nil {
+		finding.KeyId = keyID(f.key.ARN)
+		finding.KeyAlias = f.key.Alias
+	}
+	return finding
 }
 
 // runbook returns the value of Finding.Runbook.
@@ -66,7 +75,7 @@ var Catalogue = []Kind{
 	{"key-disabled", SeverityBroken, LinkKey, guideStates, "key-refused.md", keyIn(kmstypes.KeyStateDisabled), nil},
 	{"key-pending-deletion", SeverityBroken, LinkKey, guideStates, "key-refused.md", keyIn(kmstypes.KeyStatePendingDeletion, kmstypes.KeyStatePendingReplicaDeletion), nil},
 	{"key-pending-import", SeverityBroken, LinkKey, guideStates, "key-refused.md", keyIn(kmstypes.KeyStatePendingImport), nil},
-	{"cluster-deleted", SeverityBroken, LinkCluster, guideConnection, "cluster-deleted.md", clusterDeleted, []string{"reconnect", "keys-fail", "no-backup", "old-backup"}},
+	{"cluster-deleted", SeverityBroken, LinkCluster, guideConnection, "cluster-deleted.md", clusterDeleted, []string{"reconnect", "keys-fail"}},
 	{"subnet-not-found", SeverityBroken, LinkNetwork, guideConnection, "subnet-not-found.md", subnetNotFound, []string{"reconnect"}},
 	{"insufficient-addresses", SeverityBroken, LinkNetwork, guideConnection, "insufficient-addresses.md", insufficientAddresses, []string{"reconnect", "subnet-nearly-full"}},
 	{"machines-fail", SeverityBroken, LinkHsms, guideFailing, "early-warnings.md", machinesFail, []string{
@@ -91,6 +100,7 @@ var Catalogue = []Kind{
 	{"material-deleted", SeverityBroken, LinkKeys, guideMaterial, "recovery.md", materialDeleted, nil},
 	{keyFailsID, SeverityBroken, LinkKey, guideFailing, "key-refused.md", keyFails, nil},
 	{"calls-refused", SeverityBroken, LinkKeys, guideStates, "key-refused.md", callsRefused, nil},
+	{"calls-deleted-key", SeverityBroken, LinkCalls, guideStates, "key-refused.md", deletedKeys, nil},
 
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
 	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},

@@ -38,6 +38,10 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"key-fails":            aboutKey(diagnosis.Key{Use: diagnosis.Fact[*diagnosis.Failure]{Source: "kms:Decrypt", Value: &diagnosis.Failure{Message: "…"}}}),
 	"sessions-exhausted":   failedUse("KMSInternalException", "… PKCS #11 …"),
 	"keys-fail":            failedUse("KMSInvalidStateException", "…"),
+	"calls-deleted-key": func(_ *testing.T, f *diagnosis.Facts) {
+		call := diagnosis.Event{Name: "Encrypt", Time: f.Now, ErrorCode: "NotFoundException"}
+		f.DeletedKeys = []diagnosis.DeletedKey{{ARN: f.Scope.Key("3"), Deleted: f.Now, Calls: []diagnosis.Event{call}}}
+	},
 	"network-errors": func(_ *testing.T, f *diagnosis.Facts) {
 		failedConnection(kmstypes.ConnectionErrorCodeTypeNetworkErrors)(nil, f)
 		f.Stores[0].Users = diagnosis.Fact[[]diagnosis.User]{Missing: &diagnosis.Missing{Why: "no HSM answers"}}

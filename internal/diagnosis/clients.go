@@ -17,9 +17,10 @@ import (
 // examineClients reports the failed calls of clients, and the findings about keys in no key store. It returns nil if there is nothing to say.
 func examineClients(f *Facts, stores []KeyStore) *Clients {
 	c := &chain{Store: &Store{Key: f.OrdinaryKey}, Facts: f}
-	out := &Clients{Failures: []FailedCalls{}, Findings: []Finding{}, Unknown: append(c.keyUnknown(), f.UnseenCalls...)}
+	out := &Clients{Failures: []FailedCalls{}, Findings: []Finding{}, Unknown: []Unknown{}}
+	out.Unknown = append(out.Unknown, slices.Concat(c.keyUnknown(), f.UnseenCalls)...)
 	for n := range f.Failing {
-		k := &f.Failing[n]
+		k := f.withoutDeletedKeyCalls(f.Failing[n])
 		broken := slices.ContainsFunc(stores, func(s KeyStore) bool {
 			return s.Id == k.store() && slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Severity == SeverityBroken && !ownCause(f.Id) })
 		})
@@ -32,6 +33,9 @@ func examineClients(f *Facts, stores []KeyStore) *Clients {
 				"when and why %s of %s by %s failed on %s: the events that were read for %s do not show it",
 				count(int(n.Refused), "call"), n.Operation, caller(n.PrincipalArn), n.LastTime.UTC().Format(time.DateOnly), k.Name)})
 		}
+	}
+	for _, k := range f.DeletedKeys {
+		out.Failures = append(out.Failures, k.summarize(f.Now)...)
 	}
 	for _, o := range f.Cutoffs {
 		out.Failures = append(out.Failures, o.summarize(f.Now)...)
@@ -48,6 +52,8 @@ func examineClients(f *Facts, stores []KeyStore) *Clients {
 	out.Repair = append([]Step{}, all.plan(c).planned...)
 	if c.Key != nil {
 		out.Key = new(c.keyLink(found))
+	} else if f.OnlyDeletedKey {
+		out.Key = &Link{Name: LinkKey, State: StateBroken, Text: keyID(f.DeletedKeys[0].ARN) + " no longer exists"}
 	} else if len(out.Failures)+len(out.Unknown) == 0 {
 		return nil
 	}
@@ -174,6 +180,7 @@ func callsRefused(c *chain) (all []found) {
 	for k, streaks := range c.withCause(keyState) {
 		if !c.examines(k) {
 			f := k.withdrawal()
+			f.key = k
 			f.sentence += " Clients still call it."
 			f.evidence = append([]Evidence{streaks[0].evidence()}, f.evidence...)
 			all = append(all, f)
@@ -203,6 +210,7 @@ func callsDenied(c *chain) (all []found) {
 func (k *FailingKey) lostRights(s *streak, operations string) found {
 	r, who := k.rights(s.Principal, s.Name), caller(s.Principal)
 	f := found{sentence: fmt.Sprintf("%s is refused %s with %s, and was not before.", who, operations, k.Name), evidence: []Evidence{s.evidence()}}
+	f.key = k
 	if r.Now.Value.By != "" {
 		f.evidence = append(f.evidence, r.Now.evidence("still refused, by: "+r.Now.Value.By))
 	}
@@ -228,6 +236,7 @@ func callsFail(c *chain) (all []found) {
 	for k, streaks := range c.withCause(unexplained) {
 		if !c.examines(k) || !c.Key.Use.Known() {
 			all = append(all, found{
+				key:      k,
 				sentence: fmt.Sprintf("%s with %s has failed with %s, and has not succeeded since.", streaks[0].Name, k.Name, streaks[0].ErrorCode),
 				evidence: []Evidence{streaks[0].evidence()},
 				needs:    needs{advice: []string{"See whether the key still fails: " + terminal.Command("keyward", "doctor", "--key", k.ARN)}},

@@ -23,11 +23,18 @@ func Diagnose(f Facts) Report {
 		r.KeyStores = append(r.KeyStores, examine(&chain{Store: &f.Stores[n], Facts: &f}))
 	}
 	r.Clients = examineClients(&f, r.KeyStores)
+	r.examineClusters(&f)
 	for _, part := range r.Parts() {
 		for n, s := range part.Repair {
 			part.Repair[n].Fixable = len(s.Calls) > 0 && !s.Deletes
 		}
 	}
+
+	r.Account = f.Scope.Account
+	r.Region = f.Scope.Region
+	r.OtherRegions = f.OtherRegions
+	r.Unchecked = f.Skipped
+	r.Status = r.OverallStatus()
 	return r
 }
 
@@ -42,7 +49,8 @@ func examine(c *chain) KeyStore {
 		Id: c.id(), Name: c.name(), ConnectionState: string(c.Entry.ConnectionState), ConnectionErrorCode: string(c.Entry.ConnectionErrorCode),
 		Findings: []Finding{}, Repair: []Step{}, Environment: c.Environment,
 	}
-	found := c.look()
+	unfiltered := c.findAll()
+	found := rootCauses(unfiltered)
 	k.Unknown = c.unknown(found)
 	var all needs
 	for _, f := range found {
@@ -52,6 +60,7 @@ func examine(c *chain) KeyStore {
 		}
 	}
 	k.Links = c.links(found)
+	labelUnchecked(k.Links, unfiltered)
 	p := all.plan(c)
 	p.tidyClusters()
 	k.Repair, k.Reached = append(k.Repair, p.planned...), p.reached
@@ -59,7 +68,9 @@ func examine(c *chain) KeyStore {
 }
 
 // look returns what the rows of the catalogue find, without what others explain.
-func (c *chain) look() []found {
+func (c *chain) look() []found { return rootCauses(c.findAll()) }
+
+func (c *chain) findAll() []found {
 	var all []found
 	catalogue := Catalogue
 	if c.external() {
@@ -76,6 +87,11 @@ func (c *chain) look() []found {
 			all = append(all, f)
 		}
 	}
+	return all
+}
+
+// rootCauses omits the findings that follow from others.
+func rootCauses(all []found) []found {
 	return slices.DeleteFunc(slices.Clone(all), func(f found) bool {
 		return slices.ContainsFunc(all, func(other found) bool { return other.explains(f) })
 	})

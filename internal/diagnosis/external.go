@@ -276,16 +276,16 @@ func (c *chain) externalLinks(all []found) []Link {
 	switch {
 	case proxy.apply(all):
 	case !c.connected():
-		proxy.State, proxy.Text = StateCutOff, "not reached"
+		proxy.skip("the key store is not connected")
 	case c.proxyUnseen() != nil:
-		proxy.State, proxy.Text = StateUnknown, "not checked"
+		proxy.State, proxy.Text = StateUnknown, "its health is unknown"
 	default:
 		proxy.Text = endpoint + " answers"
 	}
 	switch {
 	case manager.apply(all):
 	case proxy.State == StateBroken || proxy.State == StateCutOff:
-		manager.State, manager.Text = StateCutOff, "not reached"
+		manager.skip("depends on the proxy")
 	case proxy.State == StateUnknown:
 		manager.State, manager.Text = StateUnknown, "depends on the proxy"
 	case c.Proxy.Known():

@@ -23,8 +23,16 @@ type Facts struct {
 	Cutoffs     []Cutoff // read only from keyward, and only if the diagnosis is about all key stores
 	// OrdinaryKey is the key that the diagnosis is about, if it is in no key store.
 	OrdinaryKey *Key
-	// Others are the clusters without a key store. They are read only from keyward, and only if the diagnosis is about all key stores.
-	Others []OtherCluster
+	// DeletedKeys are still called by clients. If OnlyDeletedKey is set, the diagnosis is about the only entry.
+	DeletedKeys    []DeletedKey
+	OnlyDeletedKey bool
+	// Standalone are the clusters without a key store, so each Entry contains only the cluster ID. Others
+	// has their users and rules. Both are read only if the diagnosis is about all key stores.
+	Standalone []Store
+	Others     []OtherCluster
+	// OtherRegions and Skipped become Report.OtherRegions and Report.Unchecked.
+	OtherRegions []FailingRegion
+	Skipped      []Unknown
 	// Quotas are unknown with AWS. Usage is zero if the clusters are unknown.
 	Quotas Fact[Quotas]
 	Usage  Usage
@@ -61,6 +69,7 @@ type Fact[T any] struct {
 type Missing struct {
 	Why    string // for example "User: … is not authorized to perform: cloudhsm:DescribeClusters"
 	Remedy string // what lets the next diagnosis see it; empty if nothing is known to help
+	Code   string // of the API error, if any
 	// Untrusted is set if CloudHSM CLI lacks the CA certificate of the cluster.
 	Untrusted bool
 	// Uncertified is set if CloudHSM CLI lacks a client certificate that the HSMs accept.
@@ -122,6 +131,7 @@ type Store struct {
 	Events  Fact[[]Event]    // that concern the store, newest first
 	Changes Fact[[]Event]    // the successful ones of WantedChanges, newest first
 	Log     Fact[[]LogEntry] // of the HSMs, about kmsuser; by HSM, and then oldest first
+	FullLog Fact[[]LogEntry] // like Log, but about all users
 	Key     *Key             // nil if the diagnosis is about the whole store
 	Unseen  []Unknown        // what else could not be read
 }
@@ -249,7 +259,7 @@ type Event struct {
 // before reports whether the event was certainly before a time. Events have whole seconds.
 func (e *Event) before(t time.Time) bool { return !e.Time.Add(time.Second).After(t) }
 
-// LogEntry is an entry of an HSM's audit log. Its time is that of the HSM's machine, so no decision may compare it with other dates.
+// LogEntry is an entry of an HSM's audit log. Its time is that of the HSM's machine, so it is not comparable with the dates of the APIs.
 type LogEntry struct {
 	HsmId   string
 	Time    time.Time // of the last attempt, if several failed

@@ -20,6 +20,7 @@ const FailureWindow = 10 * time.Minute
 type FailingKey struct {
 	Key
 	ARN    string   // empty for the calls whose events name no key
+	Alias  string   // one of its aliases, if any
 	Gone   bool     // the key does not exist, or is pending deletion and has lost its material for good
 	Uses   []Event  // the newest cryptographic calls, newest first
 	Whole  bool     // the trail has no other uses

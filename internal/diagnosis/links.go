@@ -57,7 +57,7 @@ func (c *chain) links(all []found) []Link {
 		case missing != nil:
 			l.State, l.Text = StateUnknown, missing.Why
 		case !row.fact(c).Known(), c.cluster() == nil && row.inCluster:
-			l.State, l.Text = StateCutOff, "not reached"
+			l.skip(c.skipReason())
 		default:
 			l.Text = row.text(c)
 		}
@@ -156,14 +156,24 @@ func hsmsText(c *chain) string {
 	return text
 }
 
-func userText(*chain) string { return "crypto user on all HSMs, not locked" }
+func userText(c *chain) string {
+	const text = "crypto user on all HSMs, not locked"
+	if !c.Use.Known() || c.Use.Value != nil {
+		return text + "; password not checked"
+	}
+	return text
+}
 
 func backupsText(c *chain) string {
 	ready := c.backups(hsmtypes.BackupStateReady)
-	if len(ready) == 0 {
-		return "the first one is being made"
+	if len(ready) == 0 { // without a backup in progress, noBackup has a finding
+		return "the first backup is being created"
 	}
-	return fmt.Sprintf("%d of the cluster alone, the newest %s old", len(ready), span(c.age(ready[0])))
+	return c.describeBackups(ready)
+}
+
+func (c *chain) describeBackups(ready []hsmtypes.Backup) string {
+	return fmt.Sprintf("%s, the newest %s old", count(len(ready), "cluster backup"), span(c.age(ready[0])))
 }
 
 func keysText(c *chain) string {

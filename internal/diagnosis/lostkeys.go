@@ -73,6 +73,7 @@ func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
 		program = "keyward"
 	}
 	s := Step{Purpose: purpose, Cost: c.askPassword(), Calls: []Call{newCall("", "keyward", "RestoreKeys", input)}}
+	s.PasswordFile = c.AdminPassword
 	if c.admin().MFA {
 		s = s.costs("This command cannot log in as " + c.admin().Name + ", who has MFA. Write the name of an administrator without MFA into CLOUDHSM_PIN, and type that user's password.")
 	}

@@ -34,6 +34,7 @@ func (n needs) plan(c *chain) *planner {
 	urgent := n.broken && n.restore == nil // first only what keys need, and the rest after they are back
 	p.freeAddresses(urgent)
 	if n.restore != nil && !p.restoreCluster() {
+		p.undeleteBackup()
 		p.respectQuotas()
 		return p
 	}

@@ -27,6 +27,10 @@ func (p *planner) chooseBackup() *hsmtypes.Backup {
 	if len(all) == 0 {
 		return nil
 	}
+	endangered := slices.IndexFunc(all, func(b hsmtypes.Backup) bool { return aws.ToString(b.BackupId) == p.undelete })
+	if endangered >= 0 && p.clusterGone() {
+		return &all[endangered] // it contains keys that the others lack
+	}
 	if better := slices.DeleteFunc(slices.Clone(all), p.unlikely); len(better) > 0 {
 		all = better
 	}

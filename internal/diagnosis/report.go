@@ -10,17 +10,38 @@ import (
 
 // Report is the result of a diagnosis.
 type Report struct {
+	// Status is StateWell, StateAtRisk, StateBroken or StateUnknown. See OverallStatus.
+	Status string `json:"status"`
+	// Error is set if the diagnosis failed. KeyStores is then empty.
+	Error string `json:"error,omitempty"`
+	// Account and Region were examined. They are empty if they could not be determined.
+	Account string `json:"account,omitempty"`
+	Region  string `json:"region,omitempty"`
+
 	KeyStores []KeyStore `json:"keyStores"`
 	// Clients is nil if no call is known to have failed, nothing about calls is unknown, and the diagnosis is about no key outside of a key store.
 	Clients *Clients `json:"clients,omitempty"`
 	// Installation has the checks of an installation of keyward. Only the doctor fills it in, and only for operators.
 	Installation []Check `json:"installation,omitempty"`
-	// Clusters names the last admins and approvers of the clusters, also of those without a key store.
+	// Clusters lists problems with HSM users and quorums, and with the HSMs of clusters without a key store.
 	Clusters []Check `json:"clusters,omitempty"`
+	// ClusterSummaries lists what else was checked in the clusters. It does not affect Status.
+	ClusterSummaries []Check `json:"clusterSummaries,omitempty"`
+	// OtherRegions were not examined, but have failing calls.
+	OtherRegions []FailingRegion `json:"otherRegions,omitempty"`
+	// Unchecked lists skipped optional checks, in addition to those of each key store.
+	Unchecked []Unknown `json:"unchecked,omitempty"`
 	// Endings has everything that ends on a date. Only `keyward doctor --endings` fills it in.
 	Endings []Ending `json:"endings,omitempty"`
 	// Warnings has a sentence for each danger of the whole installation.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// FailingRegion counts the cryptographic calls that failed in a Region during the FailureWindow.
+type FailingRegion struct {
+	Region string    `json:"region"`
+	Count  int64     `json:"count"`
+	Last   time.Time `json:"last"`
 }
 
 // Parts returns all that has findings and a repair, in the order of the printed report. The keys in no key store are like a store without an ID.
@@ -84,6 +105,8 @@ type Link struct {
 	Name  string `json:"name"`  // one of the Link constants
 	State string `json:"state"` // one of the State constants
 	Text  string `json:"text"`  // for example "2 active in 2 zones"
+	// Label is LabelUnchecked if the link was not checked. State is then StateUnknown or StateCutOff.
+	Label string `json:"label,omitempty"`
 	// Source and At say where the text's facts are from.
 	Source string     `json:"source,omitempty"`
 	At     *time.Time `json:"at,omitempty"`
@@ -116,6 +139,10 @@ const (
 
 // Finding is something that is wrong.
 type Finding struct {
+	// KeyId and KeyAlias identify the existing KMS key whose calls fail, if there is one.
+	KeyId    string `json:"keyId,omitempty"`
+	KeyAlias string `json:"keyAlias,omitempty"`
+
 	Id       string     `json:"id"` // of a row of the catalogue
 	Severity string     `json:"severity"`
 	Link     string     `json:"link"`
@@ -156,6 +183,8 @@ type Step struct {
 	// Cost says what the reader must know before: what the step costs, and which password Command asks for.
 	Cost    string `json:"cost,omitempty"`
 	Deletes bool   `json:"deletes,omitempty"`
+	// PasswordFile is where keyward stored the HSM administrator's password. Only steps that restore keys set it.
+	PasswordFile string `json:"passwordFile,omitempty"`
 	// Interrupts is set if the step ends the use of keys that work, until the store is connected again.
 	Interrupts bool `json:"interrupts,omitempty"`
 	// Waits is set if the steps after it cannot succeed before something has happened, which the next diagnosis sees: an HSM is active, or

@@ -7,11 +7,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/diagnosis"
 	"keyward/internal/services/cloudtrail"
 )
 
-// GetActivityInput is empty.
-type GetActivityInput struct{}
+// GetActivityInput selects optional parts of the output.
+type GetActivityInput struct{ IncludeOtherRegions *bool }
 
 // GetActivityOutput sums up the cryptographic calls with the KMS keys of the caller's account and Region.
 type GetActivityOutput struct {
@@ -24,6 +25,8 @@ type GetActivityOutput struct {
 	Failures *Failures          // the latest of the last 24 hours; nil if no call failed
 	// UncountedTime is set while the events of an earlier release are being counted. Minutes and Failures may lack calls up to it.
 	UncountedTime *time.Time
+
+	OtherRegions []diagnosis.FailingRegion // only with IncludeOtherRegions
 }
 
 // MinuteOfActivity counts the cryptographic calls in the trail of the account and Region, including those whose key was not found.
@@ -54,7 +57,7 @@ type DayOfActivity struct {
 }
 
 // getActivity needs no permission on the keys, because the events that the caller may look up reveal more.
-func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, _ *GetActivityInput) (*GetActivityOutput, error) {
+func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, in *GetActivityInput) (*GetActivityOutput, error) {
 	now := s.Clock.Now()
 	first := now.UTC().AddDate(0, 0, 1-usualDays)
 	totals, since, err := s.Trail.DayTotals(ctx, c.Scope, cloudtrail.DayOf(first), cloudtrail.DayOf(now))
@@ -65,7 +68,13 @@ func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, _ *Ge
 	for n, t := range totals {
 		out.Days = append(out.Days, DayOfActivity{aws.String(first.AddDate(0, 0, n).Format(time.DateOnly)), &t.Keys, &t.Succeeded, &t.Refused})
 	}
-	return out, s.addMinutes(ctx, c, out)
+	if err := s.addMinutes(ctx, c, out); err != nil {
+		return nil, err
+	}
+	if aws.ToBool(in.IncludeOtherRegions) {
+		out.OtherRegions, err = s.failingRegions(ctx, c, now)
+	}
+	return out, err
 }
 
 // addMinutes sets the members of out that are counted by minute.

@@ -206,6 +206,8 @@ type Trail interface {
 	Find(ctx context.Context, f cloudtrail.Filter) (cloudtrail.Found, error)
 	// Minutes returns the cryptographic calls by minute, and until when the counts may be too low.
 	Minutes(ctx context.Context, scope arn.Scope, last int64) (all []cloudtrail.Minute, uncounted time.Time, err error)
+	// FailuresInOtherRegions returns the latest failed calls in each of the account's other Regions.
+	FailuresInOtherRegions(ctx context.Context, scope arn.Scope, first, last int64) (map[string]*cloudtrail.Failures, error)
 	// KeyUses returns who used a key from one day to another, and since when uses are counted.
 	KeyUses(ctx context.Context, scope arn.Scope, keyID string, first, last int64) (all []cloudtrail.KeyUse, since time.Time, err error)
 	// DayTotals is like KeyUses, but returns the sum of all keys for each day, the oldest first.

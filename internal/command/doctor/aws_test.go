@@ -117,6 +117,8 @@ func (r *recorded) diagnose() diagnosis.KeyStore {
 			return []byte(`{"error_code": 0, "data": {"user": 1, "quorum": 1, "cluster": 1}}`), nil
 		case "cluster mtls list-trust-anchors --cluster-id cluster-1a23b4cdefg":
 			return []byte(`{"error_code": 0, "data": {"trust_anchors": []}}`), nil
+		case "user list --cluster-id cluster-another2222": // serves no key store
+			return []byte(`{"error_code": 1, "data": "the cluster is not configured"}`), nil
 		case "user list --cluster-id cluster-1a23b4cdefg":
 		default:
 			r.t.Errorf("cloudhsm-cli %s", got)

@@ -65,7 +65,11 @@ func Print(out io.Writer, r diagnosis.Report, colour bool) error {
 	if minor < 0 {
 		minor = len(clients.Failures)
 	}
+	p.scope(r)
 	p.failures(clients.Failures[:minor])
+	if minor == 0 && clients.Key != nil {
+		p.paragraph()
+	}
 	p.clients(clients)
 	if len(r.KeyStores) == 0 && clients.Key == nil {
 		p.paragraph()
@@ -80,10 +84,11 @@ func Print(out io.Writer, r diagnosis.Report, colour bool) error {
 		p.unseen(u)
 	}
 	p.checks("installation", r.Installation)
-	p.checks("clusters", r.Clusters)
+	p.checks("clusters", slices.Concat(r.Clusters, r.ClusterSummaries))
 	for _, warning := range r.Warnings {
 		p.warning(warning)
 	}
+	p.skipped(r.Unchecked)
 	return p.err
 }
 
@@ -102,7 +107,10 @@ func (p *printer) checks(title string, checks []diagnosis.Check) {
 	if len(checks) == 0 {
 		return
 	}
-	worst := diagnosis.StateWell
+	worst := diagnosis.LabelRemark // a check mark requires a check that passed
+	if slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.State == diagnosis.StateWell }) {
+		worst = diagnosis.StateWell
+	}
 	var repair []diagnosis.Step
 	for _, c := range checks {
 		if c.State != diagnosis.StateWell && c.Label == "" && worst != diagnosis.StateAtRisk {
@@ -123,7 +131,9 @@ func (p *printer) checks(title string, checks []diagnosis.Check) {
 
 // line prints a link or a check.
 func (p *printer) line(name, state, text string) {
-	if state != diagnosis.StateWell {
+	if state == diagnosis.StateUnknown || state == diagnosis.LabelUnchecked {
+		text = "not checked: " + text
+	} else if state != diagnosis.StateWell {
 		text = state + ": " + text
 	}
 	p.printf("  %s %-9s", p.symbol(state), name)
@@ -168,9 +178,9 @@ func (p *printer) heading(name, state, text string) {
 
 func (p *printer) unseen(u diagnosis.Unknown) {
 	p.printf("\n")
-	text := "Not seen: " + u.Why + "."
+	text := "Not checked: " + u.Why + "."
 	if u.Remedy != "" {
-		text += " To let the next diagnosis see it:"
+		text += " To check it:"
 	}
 	p.wrapped("  ", text)
 	p.commands("    ", u.Remedy)
@@ -188,6 +198,9 @@ func (p *printer) keyStore(k diagnosis.KeyStore) {
 				p.wrapped("             ", l.Text)
 			}
 			continue
+		}
+		if l.State == diagnosis.StateCutOff {
+			l.State = cmp.Or(l.Label, l.State)
 		}
 		p.line(l.Name, l.State, l.Text)
 	}

@@ -14,7 +14,7 @@ import (
 // newestRecords is how many records of each HSM are read.
 const newestRecords = 200
 
-// readLogs reads what the audit logs of a cluster's HSMs say about kmsuser. Only keyward has an API for them. With AWS, an earlier
+// readLogs reads the newest audit log entries of a cluster's HSMs. Only keyward has an API for them. With AWS, an earlier
 // keyward or without permission, the fact is not read, because every finding can do without it.
 func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.Fact[[]diagnosis.LogEntry] {
 	client := operatorclient.New(g.AWS)
@@ -38,7 +38,7 @@ func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.
 			slices.SortStableFunc(out.Entries, func(a, b diagnosis.LogEntry) int { return a.Time.Compare(b.Time) })
 			all = append(all, out.Entries...)
 		}
-		return slices.DeleteFunc(all, func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" }), nil
+		return all, nil
 	})
-	return ifOffered(f)
+	return optional(g, diagnosis.LinkHsms, "failed logins in the HSM audit logs", f)
 }

@@ -40,6 +40,15 @@ type search struct {
 	suspects   []diagnosis.FailingKey
 	unseen     []diagnosis.Unknown
 	failing    bool // a cryptographic call has failed in the FailureWindow
+	// otherRegions is nil if the endpoint does not report them.
+	otherRegions []failingRegion
+}
+
+// failingRegion is diagnosis.FailingRegion with the member names of GetActivity.
+type failingRegion struct {
+	Region string
+	Count  int64
+	Last   time.Time
 }
 
 // readCalls reads the failed calls of the last minutes.
@@ -56,6 +65,26 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 		}
 		s.miss("failed calls that are not among the newest 50 events of Decrypt, Encrypt, GenerateDataKey, Sign or a key that is out of use. On AWS, events can be 15 minutes late")
 	}
+
+	var failed diagnosis.Fact[[]record]
+	if s.wholeRegion() {
+		for _, region := range s.otherRegions {
+			f.OtherRegions = append(f.OtherRegions, diagnosis.FailingRegion(region))
+		}
+		if s.otherRegions == nil {
+			s.skipped.add(diagnosis.LinkCalls, "failing calls in other Regions", "the endpoint did not report them")
+		}
+
+		// The counts of keys do not include calls whose key was not found.
+		failed = read(ctx, "keyward:FindEvents", s.findFailures)
+		for _, r := range failed.Value {
+			if r.Key == "" || r.ErrorCode == "NotFoundException" {
+				s.sample = append(s.sample, r)
+			}
+		}
+		f.DeletedKeys = s.readDeletedKeys(ctx, f.Scope)
+	}
+
 	for _, r := range s.sample {
 		if isUse(&r.Event) && r.FailedLately(g.now) {
 			s.suspect(r.Key, nil)
@@ -65,11 +94,18 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 		s.suspect(g.withdrawn[n], nil)
 	}
 	f.Failing = s.examine(ctx, f.Stores, key)
-	if counts.Known() && store == "" && key == nil {
-		f.Cutoffs = s.readCutoffs(ctx, f.Scope)
+	if counts.Known() && s.wholeRegion() {
+		failed.Value = slices.DeleteFunc(failed.Value, func(r record) bool { return f.CallsDeletedKey(r.exact()) })
+		f.Cutoffs = s.readCutoffs(ctx, f.Scope, failed)
+		s.noteDeletedAccessKeys(ctx)
+	} else if s.wholeRegion() {
+		s.skipped.add(diagnosis.LinkCalls, "inactive access keys and changed aliases", "call counts are unavailable")
 	}
 	f.UnseenCalls = s.unseen
 }
+
+// wholeRegion reports whether the search is not limited to one key or key store.
+func (s *search) wholeRegion() bool { return s.store == "" && s.key == "" }
 
 func (s *search) miss(why string) {
 	s.unseen = append(s.unseen, diagnosis.Unknown{Link: diagnosis.LinkCalls, Optional: true, Why: why})
@@ -107,10 +143,13 @@ func (s *search) readCounts(ctx context.Context) error {
 		Days          []struct{ Refused int64 }
 		Failures      *struct{ LastTime time.Time } // earlier releases lack it
 		UncountedTime *time.Time
+		OtherRegions  []failingRegion
 	}
-	if err := operatorclient.New(s.AWS).Call(ctx, "GetActivity", &struct{}{}, &activity); err != nil || len(activity.Days) < 2 {
+	in := struct{ IncludeOtherRegions bool }{s.wholeRegion()}
+	if err := operatorclient.New(s.AWS).Call(ctx, "GetActivity", &in, &activity); err != nil || len(activity.Days) < 2 {
 		return errors.Join(err, errors.ErrUnsupported)
 	}
+	s.otherRegions = activity.OtherRegions
 	s.failing = activity.Failures != nil && s.now.Sub(activity.Failures.LastTime) < diagnosis.FailureWindow
 	began := s.now.Add(-diagnosis.FailureWindow).UTC().Truncate(24 * time.Hour) // the first day that matters
 	left := activity.Days[len(activity.Days)-1].Refused

@@ -19,13 +19,12 @@ import (
 // This file follows failed calls to changes of access keys and aliases. It needs keyward's events and counts.
 
 // readCutoffs reads the access keys and aliases with which calls fail.
-func (s *search) readCutoffs(ctx context.Context, scope arn.Scope) (all []diagnosis.Cutoff) {
+func (s *search) readCutoffs(ctx context.Context, scope arn.Scope, failed diagnosis.Fact[[]record]) (all []diagnosis.Cutoff) {
 	refused := read(ctx, "cloudtrail:LookupEvents", func(ctx context.Context) ([]record, error) {
 		return s.lookUp(ctx, types.LookupAttributeKeyResourceType, "Keyward::InactiveAccessKey")
 	})
-	failed := read(ctx, "keyward:FindEvents", s.findFailures)
 	if m := cmp.Or(refused.Missing, failed.Missing); m != nil {
-		s.miss("calls with an inactive access key or a changed alias: " + m.Why)
+		s.miss("calls with an inactive access key, a changed alias or a deleted KMS key: " + m.Why)
 	}
 	for id, calls := range s.group(refused.Value, accessKeyOf) {
 		all = append(all, diagnosis.Cutoff{AccessKey: id, Calls: calls, Changes: s.readAccessKeyChanges(ctx, id)})
@@ -52,7 +51,7 @@ func (s *search) group(all []record, nameOf func(*record) string) map[string][]d
 		groups[name] = append(groups[name], r.exact())
 	}
 	if leftOut {
-		s.miss("failed calls with further access keys or aliases")
+		s.miss("failed calls with further access keys, aliases or missing KMS keys")
 	}
 	return groups
 }
@@ -95,12 +94,18 @@ func (s *search) findFailures(ctx context.Context) (all []record, err error) {
 		OnlyRefused bool
 		StartTime   time.Time
 	}{true, s.now.Add(-diagnosis.FailureWindow)}
-	var page struct{ Events []types.Event }
+	var page struct {
+		Events    []types.Event
+		NextToken *string
+	}
 	for again := true; again; again = Throttled(err) && delay.Sleep(ctx, time.Second/2) {
 		err = operatorclient.New(s.AWS).Call(ctx, "FindEvents", &in, &page)
 	}
 	for _, e := range page.Events {
 		all = append(all, parseEvent(e))
+	}
+	if page.NextToken != nil {
+		s.skipped.add(diagnosis.LinkCalls, "deleted keys and changed aliases in older failed calls", "only the newest 50 were read")
 	}
 	return all, err
 }

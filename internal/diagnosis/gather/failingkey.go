@@ -94,7 +94,8 @@ func (s *search) describe(ctx context.Context, k *diagnosis.FailingKey) {
 	}
 	k.Metadata, k.Name = *out.KeyMetadata, aws.ToString(out.KeyMetadata.KeyId)
 	if named, err := s.kms.ListAliases(ctx, &kms.ListAliasesInput{KeyId: &k.ARN, Limit: aws.Int32(1)}); err == nil && len(named.Aliases) > 0 {
-		k.Name = arn.KeyWithAlias(k.Name, aws.ToString(named.Aliases[0].AliasName))
+		k.Alias = aws.ToString(named.Aliases[0].AliasName)
+		k.Name = arn.KeyWithAlias(k.Name, k.Alias)
 	}
 }
 

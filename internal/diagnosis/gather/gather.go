@@ -96,6 +96,7 @@ type gatherer struct {
 	// withdrawn has the ARNs of the keys that are out of use, if each key had to be described.
 	withdrawn []string
 	pages     sync.Map // from lookup to []record, so that none is repeated
+	skipped   skipList
 }
 
 // Subject is what a diagnosis is about. Without any, it is about all key stores of the account in the Region.
@@ -114,6 +115,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	if about.Key != "" {
 		var err error
 		if key, err = g.key(ctx, about.Key); err != nil {
+			err = g.explainMissingKey(ctx, &f, about.Key, err)
 			return f, err
 		}
 		about.Store = aws.ToString(key.Metadata.CustomKeyStoreId)
@@ -121,6 +123,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	if key != nil && about.Store == "" {
 		f.Now, f.OrdinaryKey = g.readClock(ctx), key
 		g.now = f.Now
+		f.Scope.Account = g.account(ctx)
 		g.readCalls(ctx, &f, "", key)
 		return f, nil
 	}
@@ -146,7 +149,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 		})
 	}
 	if about.Store == "" {
-		f.Others = g.readOthers(ctx, stores)
+		g.readStandalone(ctx, &f, stores)
 	}
 	reads.Wait()
 	if about.Store != "" && len(stores) > 0 {
@@ -154,6 +157,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	}
 	g.readStoreChanges(ctx, &f)
 	g.readCalls(ctx, &f, about.Store, key)
+	f.Skipped = g.skipped.sorted()
 	return f, nil
 }
 
@@ -232,7 +236,7 @@ func missing(source string, err error) *diagnosis.Missing {
 	case ok && isDenied(refused.ErrorCode()):
 		return &diagnosis.Missing{Why: fmt.Sprintf("no permission for %s", source), Remedy: "allow " + source + " in an IAM policy of the caller"}
 	case ok:
-		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %s: %s", source, refused.ErrorCode(), refused.ErrorMessage())}
+		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %s: %s", source, refused.ErrorCode(), refused.ErrorMessage()), Code: refused.ErrorCode()}
 	default:
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %v", source, err), Untrusted: errors.As(err, new(Untrusted)), Uncertified: errors.As(err, new(Uncertified))}
 	}
@@ -245,14 +249,6 @@ func Throttled(err error) bool {
 
 // ThrottledRemedy is the advice after a throttled call.
 const ThrottledRemedy = "run the doctor again when fewer calls arrive"
-
-// ifOffered returns a fact that only some servers and callers have. Of the reasons why it is unknown, it keeps only throttling.
-func ifOffered[T any](f diagnosis.Fact[T]) diagnosis.Fact[T] {
-	if f.Missing != nil && !f.Missing.Throttled {
-		f.Missing = nil
-	}
-	return f
-}
 
 func isDenied(code string) bool {
 	return slices.Contains([]string{"AccessDeniedException", "AccessDenied", "CloudHsmAccessDeniedException", "UnauthorizedOperation"}, code)

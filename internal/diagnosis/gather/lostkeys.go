@@ -26,6 +26,7 @@ func (g *gatherer) readLostKeys(ctx context.Context, s *diagnosis.Store) diagnos
 		return out, err
 	})
 	if !hasUnavailableKeys(s) || !hasFindLostKeys(err) {
+		f = optional(g, diagnosis.LinkBackups, "keys that exist only in cluster backups", f)
 		f.Missing = nil
 	}
 	return f

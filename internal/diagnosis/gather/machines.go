@@ -34,5 +34,8 @@ func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.
 		}
 		return all, err
 	})
-	return ifOffered(f)
+	if unsupported(f) {
+		return diagnosis.Fact[[]diagnosis.Machine]{} // AWS has no HSM hosts to check
+	}
+	return optional(g, diagnosis.LinkHsms, "HSM hosts", f)
 }

@@ -19,7 +19,7 @@ func (g *gatherer) readSessions(ctx context.Context, store *string) diagnosis.Fa
 		err := operatorclient.New(g.AWS).Call(ctx, "GetKeyStoreSessions", &in, &out)
 		return aws.ToTime(out.LastRefused), err
 	})
-	return ifOffered(f)
+	return optional(g, diagnosis.LinkStore, "HSM session usage", f)
 }
 
 // readLastError reads why a disconnected key store could not connect. Like readLogs, it only works with keyward.
@@ -32,5 +32,5 @@ func (g *gatherer) readLastError(ctx context.Context, store *string) diagnosis.F
 		err := operatorclient.New(g.AWS).Call(ctx, "GetLastConnectionError", &in, &out)
 		return out.ConnectionErrorCode, err
 	})
-	return ifOffered(f)
+	return optional(g, diagnosis.LinkStore, "the last connection error", f)
 }

@@ -190,6 +190,10 @@ func (g *gatherer) askHsms(ctx context.Context, s *diagnosis.Store) {
 	reads.Go(func() {
 		s.Material = read(ctx, "cloudhsm-cli key list", func(ctx context.Context) ([]string, error) { return g.HSMs.Labels(ctx, s.Cluster.Value) })
 	})
-	reads.Go(func() { s.Log = g.readLogs(ctx, s.Cluster.Value) })
+	reads.Go(func() {
+		s.FullLog = g.readLogs(ctx, s.Cluster.Value)
+		otherUser := func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" }
+		s.Log = derive(s.FullLog, slices.DeleteFunc(slices.Clone(s.FullLog.Value), otherUser))
+	})
 	reads.Wait()
 }

@@ -29,6 +29,8 @@ type record struct {
 	id, store string
 	accessKey string // the caller's
 	second    string // the ARN of the other key of a ReEncrypt
+	// ciphertextKey is the key ID in a rejected ciphertext, if the caller's account has no such key.
+	ciphertextKey string
 }
 
 // exact returns the event with its time in milliseconds, if its ID has that. Events have only whole seconds otherwise.
@@ -169,6 +171,7 @@ func parseEvent(e types.Event) record {
 			CustomKeyStoreID          string
 			ClusterID                 string
 			BackingKeysDeletionStatus string
+			CiphertextKeyID           string
 			PreviousKeyID             string
 		} `json:"additionalEventData"`
 		Resources []struct{ ARN string }
@@ -199,6 +202,7 @@ func parseEvent(e types.Event) record {
 		}
 	}
 	r.accessKey, r.FormerKey = who.AccessKeyID, body.AdditionalData.PreviousKeyID
+	r.ciphertextKey = body.AdditionalData.CiphertextKeyID
 	if r.Name == "DeleteAlias" {
 		r.FormerKey = r.Key
 	}

@@ -2,12 +2,8 @@ package gather
 
 import (
 	"context"
-	"slices"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
-	"golang.org/x/sync/errgroup"
 
 	"keyward/internal/diagnosis"
 )
@@ -28,28 +24,6 @@ func (g *gatherer) readUsers(ctx context.Context, s *diagnosis.Store) {
 		s.Rules = diagnosis.Fact[diagnosis.Rules]{Value: listed.Value.rules(), Source: listed.Source, At: listed.At}
 	}
 	s.Rules.Value.Enforced = true
-}
-
-// readOthers reads the users and rules of running clusters that have no key store. It skips unreadable clusters.
-func (g *gatherer) readOthers(ctx context.Context, stores []kmstypes.CustomKeyStoresListEntry) []diagnosis.OtherCluster {
-	others := slices.DeleteFunc(slices.Clone(g.clusters.Value), func(c hsmtypes.Cluster) bool {
-		return c.State != hsmtypes.ClusterStateActive || !slices.ContainsFunc(c.Hsms, isActive) ||
-			slices.ContainsFunc(stores, func(s kmstypes.CustomKeyStoresListEntry) bool {
-				return aws.ToString(s.CloudHsmClusterId) == aws.ToString(c.ClusterId)
-			})
-	})
-	all := make([]diagnosis.OtherCluster, len(others))
-	var reads errgroup.Group
-	reads.SetLimit(parallel)
-	for n, c := range others {
-		reads.Go(func() error {
-			listed := g.listHsmUsers(ctx, &c).Value
-			all[n] = diagnosis.OtherCluster{ClusterID: aws.ToString(c.ClusterId), Anchors: listed.TrustAnchors, Users: listed.users(), Rules: listed.rules()}
-			return nil
-		})
-	}
-	_ = reads.Wait() // there are no errors
-	return all
 }
 
 // hsmUsers is the output of the operation ListHsmUsers.

@@ -1,0 +1,124 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"keyward/internal/base/terminal"
+)
+
+// DeletedKey is a KMS key that clients still call, or that the operator asked about. Both
+// DescribeKey and the audit log confirm its deletion.
+type DeletedKey struct {
+	ARN       string
+	Deleted   time.Time
+	Created   time.Time // zero if the audit log no longer contains the event
+	Scheduled *Event    // the last ScheduleKeyDeletion, or nil
+	Calls     []Event   // that failed in the FailureWindow, newest first
+	Files     Fact[[]BackupFile]
+}
+
+// BackupFile is the installation's record of a file that `keyward admin backup` wrote.
+type BackupFile struct {
+	Place   string // the file or its directory
+	Begun   time.Time
+	Removed bool
+}
+
+func (k *DeletedKey) summarize(now time.Time) []FailedCalls {
+	failing := &FailingKey{Key: Key{Name: keyID(k.ARN)}, ARN: k.ARN, Uses: k.Calls}
+
+	streaks := failing.streaks(now)
+	for _, s := range streaks {
+		s.cause = keyState
+	}
+	return failing.summarize(streaks)
+}
+
+// CallsDeletedKey reports whether a failed call is explained by one of the DeletedKeys.
+func (f *Facts) CallsDeletedKey(call Event) bool {
+	return slices.ContainsFunc(f.DeletedKeys, func(k DeletedKey) bool { return slices.Contains(k.Calls, call) })
+}
+
+// withoutDeletedKeyCalls keeps the calls of deleted keys from being reported twice.
+func (f *Facts) withoutDeletedKeyCalls(k FailingKey) *FailingKey {
+	k.Uses = slices.DeleteFunc(slices.Clone(k.Uses), f.CallsDeletedKey)
+	return &k
+}
+
+// deletedKeys reports who deleted each key, and whether a backup can recover it.
+func deletedKeys(c *chain) (all []found) {
+	if !c.storeless() {
+		return nil
+	}
+
+	for _, k := range c.DeletedKeys {
+		f := found{sentence: fmt.Sprintf("KMS key %s was deleted on %s.", keyID(k.ARN), date(k.Deleted))}
+		if len(k.Calls) > 0 {
+			f.sentence += " Clients still call it."
+			f.evidence = append(f.evidence, (&streak{Event: k.Calls[0]}).evidence())
+		}
+
+		author := "The audit log does not show who scheduled the key's deletion."
+		if k.Scheduled != nil {
+			author = k.Scheduled.did("scheduled the key's deletion") + "."
+		}
+		f.evidence = append(f.evidence, Evidence{Source: "cloudtrail:LookupEvents", Text: author})
+
+		f.needs.steps = []Step{
+			{Purpose: author + " If that was intended, stop the clients or configure them with another key."},
+			k.recovery(),
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// recovery returns the step that explains whether the key's data can still be decrypted.
+func (k *DeletedKey) recovery() Step {
+	if !k.Files.Known() && k.Files.Missing == nil { // AWS
+		return Step{Purpose: "A deleted KMS key cannot be restored, not even from a cluster backup. " +
+			"Only a related multi-Region key can still decrypt its ciphertexts."}
+	}
+
+	text := "keyward has no record of a backup file from the key's lifetime. " +
+		"Without one, or a database backup or a related multi-Region key, the key's data is unrecoverable."
+	if file := k.bestFile(); file != nil {
+		text = fmt.Sprintf("The backup file of %s (%s) predates the deletion and may contain the key.",
+			date(file.Begun), file.Place)
+	} else if k.Files.Missing != nil {
+		text = "Only a backup from before the deletion can recover the key. " +
+			"Backup files were not checked: " + k.Files.Missing.Why + "."
+	}
+
+	return Step{
+		Purpose: text + " Search for remaining copies.",
+		Cost: "To decrypt the data, restore such a backup as a separate installation " +
+			"(docs/troubleshooting/disaster-recovery.md). Replacing this installation would lose all newer keys.",
+		Command: terminal.Command("keyward", "admin", "where", k.ARN),
+	}
+}
+
+// bestFile returns the newest backup file from the key's lifetime, or nil. It prefers one from
+// before the deletion was scheduled, because a restored installation would delete the key again.
+func (k *DeletedKey) bestFile() *BackupFile {
+	if k.Scheduled != nil {
+		if file := k.newestFileBefore(k.Scheduled.Time); file != nil {
+			return file
+		}
+	}
+	return k.newestFileBefore(k.Deleted)
+}
+
+func (k *DeletedKey) newestFileBefore(limit time.Time) (newest *BackupFile) {
+	created := k.Created.Truncate(time.Second) // the precision of Begun
+
+	for _, file := range k.Files.Value {
+		suitable := !file.Removed && !file.Begun.Before(created) && file.Begun.Before(limit)
+		if suitable && (newest == nil || file.Begun.After(newest.Begun)) {
+			newest = &file
+		}
+	}
+	return newest
+}

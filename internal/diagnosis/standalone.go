@@ -1,0 +1,107 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+)
+
+// examineClusters adds what matters to PKCS #11 applications: the crypto users of every cluster,
+// and the HSMs and backups of the clusters that serve no key store.
+func (r *Report) examineClusters(f *Facts) {
+	for i := range f.Stores {
+		c := &chain{Store: &f.Stores[i], Facts: f}
+		r.examineApplications(c)
+	}
+
+	for i := range f.Standalone {
+		c := &chain{Store: &f.Standalone[i], Facts: f}
+		if degraded := c.checkDegraded(); len(degraded) > 0 {
+			r.Clusters = append(r.Clusters, degraded...)
+		} else {
+			r.ClusterSummaries = append(r.ClusterSummaries, c.summarizeHsms())
+		}
+
+		r.examineApplications(c)
+		r.ClusterSummaries = append(r.ClusterSummaries, c.summarizeBackups())
+
+		if m := c.Users.Missing; m != nil {
+			r.ClusterSummaries = append(r.ClusterSummaries, unchecked(CheckUsers, c.clusterID()+": "+m.Why))
+		}
+	}
+}
+
+func (r *Report) examineApplications(c *chain) {
+	r.Clusters = append(r.Clusters, c.checkApplicationUsers()...)
+	r.ClusterSummaries = slices.Concat(r.ClusterSummaries, c.summarizeApplicationUsers(), c.noteKeyDeletion())
+}
+
+func (c *chain) checkDegraded() (all []Check) {
+	repair := Step{Purpose: "Fix the cause that the state message names. If a degraded HSM does not recover, " +
+		"create another HSM in " + c.clusterID() + ", and wait until it is ACTIVE before you delete the old one."}
+
+	for _, hsm := range c.hsms(hsmtypes.HsmStateDegraded) {
+		text := fmt.Sprintf("%s has %s. %s",
+			c.clusterID(), count(len(c.activeHsms()), "active HSM"), c.degradation(hsm).Text)
+		all = append(all, atRisk(LinkHsms, text, repair))
+	}
+
+	if cluster := c.cluster(); len(all) == 0 && cluster != nil && cluster.State == hsmtypes.ClusterStateDegraded {
+		text := c.clusterID() + " is DEGRADED. " + aws.ToString(cluster.StateMessage)
+		all = append(all, atRisk(LinkHsms, text, repair))
+	}
+	return all
+}
+
+// summarizeHsms reports an empty cluster only as a note, because operators delete the HSMs of
+// clusters that they do not currently need.
+func (c *chain) summarizeHsms() Check {
+	id := c.clusterID()
+	active := len(c.activeHsms())
+
+	switch {
+	case c.cluster() == nil:
+		return remark(LinkHsms, id+" was deleted."+c.lastAuthor("DeleteCluster", "deleted it"))
+	case c.cluster().State != hsmtypes.ClusterStateActive:
+		return remark(LinkHsms, fmt.Sprintf("%s is %s, so its users were not checked", id, c.cluster().State))
+	case active == 0:
+		return remark(LinkHsms, id+" has no active HSM, so applications cannot use it and its users were not checked."+
+			c.lastAuthor("DeleteHsm", "deleted the last HSM")+" A new HSM restores the cluster from its backup.")
+	case active == 1:
+		return remark(LinkHsms, id+" has only one active HSM; by default, PKCS #11 applications require two")
+	default:
+		return well(LinkHsms, id+": "+hsmsText(c))
+	}
+}
+
+// lastAuthor returns a space and a sentence about the cluster's last such event, or "".
+func (c *chain) lastAuthor(event, what string) string {
+	changes := c.changesOf(c.clusterID(), event)
+	if len(changes) == 0 {
+		return ""
+	}
+	return " " + changes[0].did(what) + "."
+}
+
+func (c *chain) summarizeBackups() Check {
+	id := c.clusterID()
+	ready := c.ownBackups(hsmtypes.BackupStateReady)
+	pending := c.ownBackups(hsmtypes.BackupStatePendingDeletion)
+
+	switch {
+	case c.Backups.Missing != nil:
+		return unchecked(LinkBackups, id+": "+c.Backups.Missing.Why)
+	case len(ready) == 0 && len(pending) > 0:
+		restore := AWSCall("cloudhsmv2", "RestoreBackup", "BackupId", aws.ToString(pending[0].BackupId))
+		return remark(LinkBackups, fmt.Sprintf("all backups of %s are pending deletion. "+
+			"To keep the newest, run this before %s: %s", id, date(aws.ToTime(pending[0].DeleteTimestamp)), restore.command))
+	case len(ready) == 0:
+		return remark(LinkBackups, id+" has no backup of its own")
+	case len(c.activeHsms()) > 0 && c.age(ready[0]) >= maxBackupAge:
+		return remark(LinkBackups, fmt.Sprintf("the newest backup of %s is %s old", id, span(c.age(ready[0]))))
+	default:
+		return well(LinkBackups, id+": "+c.describeBackups(ready))
+	}
+}
