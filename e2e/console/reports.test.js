@@ -46,7 +46,7 @@ async function draw([scripts, reports]) {
 test('each finding stands at its link, with its repair', async () => {
   const page = await signedIn()
   await page.evaluate(draw, /** @type {[string, AWS.Diagnosis[]]} */ ([scripts, [...reports, connecting]]))
-  const [wrong, sound] = [/Broken|At risk|Disconnected/, /Healthy|Cut off/]
+  const [wrong, sound] = [/Broken|At risk|Disconnected/, /Healthy|Cut off|Not checked/]
   for (const [n, { ConnectionState, Findings, Repair }] of reports.entries()) {
     const article = page.getByRole('article', { name: `Report ${n}`, exact: true })
     const links = await article.getByRole('region', { name: 'The way of a request' }).getByRole('listitem').allInnerTexts()
@@ -67,6 +67,18 @@ test('each finding stands at its link, with its repair', async () => {
     if (!Findings.length) assert.ok(text.includes('Everything is healthy'))
   }
   await look(page, 'key-store-reports')
+  await page.context().close()
+})
+
+test('skipped checks are shown as not checked', async () => {
+  const deleted = reports.find(({ Findings }) => Findings[0]?.Id === 'cluster-deleted')
+  const Unknown = [{ Link: 'keys', Why: 'no permission for kms:DescribeKey', Optional: true }]
+  const page = await signedIn()
+  await page.evaluate(draw, /** @type {[string, AWS.Diagnosis[]]} */ ([scripts, [{ ...deleted, Unknown }]]))
+  const article = page.getByRole('article')
+  assert.equal(await article.getByText('Not checked', { exact: true }).count(), 3)
+  await article.getByText('Not checked (1)').click()
+  await article.getByText(Unknown[0].Why).waitFor()
   await page.context().close()
 })
 

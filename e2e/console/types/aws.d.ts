@@ -71,7 +71,8 @@ declare global {
         ListSeals: [{}, { Seals: Seal[]; Risk?: string; Secret: number; Rotating: boolean; RotationTime?: Date; Problem?: string; HasNodes: boolean }]
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]
         ListKeyAccess: [{ KeyId: string; PrincipalArns?: string[]; MaxResults?: number; NextToken?: string }, { Principals: KeyAccess[]; NextToken?: string }]
-        DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[] }]
+        DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[]
+          ClusterSummaries?: Check[]; Unchecked?: Unknown[]; OtherRegions?: { Region: string; Count: number; Last: Date }[] }]
       }
       // AWS's SDKs for the following have types of tens of megabytes. These are the parts that the console uses.
       ec2: {
@@ -188,15 +189,15 @@ declare global {
       Links: Link[]; Findings: Finding[]; Repair: Step[]; Reached?: Evidence[]; Environment?: string; Unknown: Unknown[]
     }
     type Clients = { Failures: { State: 'broken' | 'at risk' | 'refused' | 'ended' }[]; Findings: Finding[]; Unknown?: Unknown[] }
-    type Link = { Name: string; State: 'well' | 'at risk' | 'broken' | 'cut off' | 'busy' | 'unknown'; Text: string; Source?: string; At?: Date }
+    type Link = { Name: string; State: 'well' | 'at risk' | 'broken' | 'cut off' | 'busy' | 'unknown'; Label?: string; Text: string; Source?: string; At?: Date }
     type Unknown = { Link: string; Why: string; Remedy?: string; Optional?: boolean }
     type Finding = {
-      Id: string; Severity: 'broken' | 'at risk'; Link: string; Sentence: string; Evidence: Evidence[]
+      Id: string; Severity: 'broken' | 'at risk'; Link: string; Sentence: string; KeyId?: string; KeyAlias?: string; Evidence: Evidence[]
       Repair: Step[]; Guide: string; Runbook?: string; Manual?: string
     }
-    type Check = { Name: string; State: string; Text: string; Repair?: Step[] }
+    type Check = { Name: string; Label?: string; State: string; Text: string; Repair?: Step[] }
     type Evidence = { Source: string; At?: Date; Text: string }
-    type Step = { Purpose: string; Command?: string; Cost?: string; Deletes?: boolean; Interrupts?: boolean; Waits?: boolean; Tidies?: boolean; Fixable?: boolean; Calls?: Call[]; Configure?: string; Approve?: string }
+    type Step = { Purpose: string; PasswordFile?: string; Command?: string; Cost?: string; Deletes?: boolean; Interrupts?: boolean; Waits?: boolean; Tidies?: boolean; Fixable?: boolean; Calls?: Call[]; Configure?: string; Approve?: string }
     type Call = { Service: string; Operation: string; Input: Record<string, unknown> }
     type Subnet = { SubnetId: string; VpcId: string; AvailabilityZone: string; CidrBlock: string; AvailableIpAddressCount: number; Tags: { Key: string; Value: string }[] }
     type Vpc = { VpcId: string; CidrBlock: string; IsDefault: boolean; State: string; Tags: { Key: string; Value: string }[] }

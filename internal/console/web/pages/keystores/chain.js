@@ -11,7 +11,8 @@ const states = { well: 'well', 'at risk': 'atRisk', broken: 'broken', 'cut off':
 export const isChosen = ({ Id }) => Id === 'disconnected'
 
 /** stateOf returns the sign and the word of a link. @param {AWS.Link} link @param {AWS.Diagnosis} diagnosis */
-function stateOf({ Name, State }, { Findings }) {
+function stateOf({ Name, State, Label }, { Findings }) {
+  if (Label === 'unchecked' || State === 'unknown') return { is: states[State], word: 'Not checked' }
   if (State === 'broken' && Findings.some(finding => finding.Link === Name && isChosen(finding))) return { is: states['cut off'], word: 'Disconnected' }
   return { is: states[State], word: State === 'well' ? 'Healthy' : State[0].toUpperCase() + State.slice(1) }
 }
@@ -24,6 +25,13 @@ export function LinkState({ link, diagnosis }) {
 
 /** Unseen says what the doctor could not examine, and how it can. @param {{ what: AWS.Unknown }} props */
 export const Unseen = ({ what: { Link, Why, Remedy } }) => html`${Link}: ${Why}.${Remedy && ` To see it, ${Remedy}.`}`
+
+/** NotChecked lists the optional checks that the doctor skipped. @param {{ reasons: string[] }} props */
+export const NotChecked = ({ reasons }) => reasons.length > 0 && html`
+  <details class="not-checked">
+    <summary>Not checked (${reasons.length})</summary>
+    ${reasons.map(reason => html`<p><small>${reason}</small></p>`)}
+  </details>`
 
 /**
  * Chain shows the way that a request takes from the key store to the key material. The doctor finds the states; the console has no rules

@@ -10,16 +10,16 @@ import { fromNow, Time } from '../../kit/time.js'
 import * as session from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { RestoreMaterial } from './calls.js'
-import { Unseen } from './chain.js'
+import { NotChecked, Unseen } from './chain.js'
 import { StepAction, WithLinks } from './step.js'
 
 /**
  * Repair shows what is wrong with a key store, by what evidence, what has been done, and what comes next. All of that is in the doctor's
  * report, so every reader sees the same, also after a reload.
  *
- * @param {{ diagnosis: AWS.Diagnosis, checks?: AWS.Check[], children?: any }} props checks are those of the key store's cluster
+ * @param {{ diagnosis: AWS.Diagnosis, checks?: AWS.Check[], skipped?: AWS.Unknown[], children?: any }} props checks are those of the key store's cluster
  */
-export function Repair({ diagnosis, checks = [], children }) {
+export function Repair({ diagnosis, checks = [], skipped = [], children }) {
   const { Findings: findings, Repair: steps, Reached: reached = [], Links: links } = diagnosis
   const [restoring, setRestoring] = useState(/** @type {AWS.Step | null} */ (null))
   const unseen = diagnosis.Unknown.filter(one => !one.Optional)
@@ -49,6 +49,7 @@ export function Repair({ diagnosis, checks = [], children }) {
           </div>`)}`}
       ${risks.map(({ Text, Repair: advice = [] }) => html`
         <${Notice} is="atRisk"><p><${WithLinks}>${Text}<//></p>${advice.map(({ Purpose }) => html`<p><small>${Purpose}</small></p>`)}<//>`)}
+      <${NotChecked} reasons=${[...diagnosis.Unknown.filter(one => one.Optional), ...skipped].map(({ Why }) => Why)} />
       ${children}
     </section>
     ${restoring && html`<${RestoreMaterial} step=${restoring} onClose=${() => setRestoring(null)} />`}`

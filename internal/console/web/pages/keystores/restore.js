@@ -36,7 +36,7 @@ export function RestoreDialog({ step, only, onClose }) {
   const { restore, running, error } = useRestore(onClose, () => refresh(find))
   const lost = found.output?.Material.filter(({ KeyId }) => !only || KeyId === only)
   const possible = lost?.filter(key => !key.Problem) ?? []
-  const file = /is in the file (.+?)\.(\s|$)/.exec(step.Cost ?? '')?.[1]
+  const file = step.PasswordFile
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault()
     restore({ ClusterId, Username, Password }, possible)

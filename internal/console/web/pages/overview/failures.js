@@ -51,7 +51,6 @@ export function Failures({ of: { FirstTime, LastTime, SurgeTime, MayBeOlder, Ref
 }
 
 /** Clients is the title of a finding about failed calls. It leads to the key that the finding names. @param {{ of: AWS.Finding }} props */
-export function Clients({ of: { Sentence } }) {
-  const [, id, alias] = /\b([0-9a-f]{8}-[0-9a-f-]{27}|mrk-[0-9a-f]{32})(?: \((alias\/[^)]+)\))?/.exec(Sentence) ?? []
-  return id ? html`<a href=${href('keys', id)}>Clients of ${alias ?? 'a KMS key'}</a>` : 'Clients'
+export function Clients({ of: { KeyId: id, KeyAlias: alias } }) {
+  return id ? html`<a href=${href('keys', id)}>Clients of ${alias || 'a KMS key'}</a>` : 'Clients'
 }

@@ -1,4 +1,4 @@
-import { href } from '../../address.js'
+import { href, hrefIn } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Status } from '../../kit/status.js'
 import { Time } from '../../kit/time.js'
@@ -8,7 +8,7 @@ import { Problem, missingAction } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
 import { useEndings } from '../endings/read.js'
 import { History } from '../events/history.js'
-import { isChosen, LinkState, Unseen } from '../keystores/chain.js'
+import { isChosen, LinkState, NotChecked, Unseen } from '../keystores/chain.js'
 import { ConnectionState, isExternal } from '../keystores/state.js'
 import { OwnKeys } from '../keys/own.js'
 import { EndingKey, FurtherKeys, useEndingKeys } from './endingkeys.js'
@@ -114,6 +114,13 @@ const dueEndings = (endings, sentences) => endings
   .filter(({ State, Kind }) => State === 'at risk' && Kind !== 'imported-material')
   .filter(({ End }) => !sentences.some(text => text.includes(End.toISOString().slice(0, 10))))
 
+/** skippedChecks describes the optional checks that a report lacks. @param {import('./failures.js').Report} report */
+const skippedChecks = ({ KeyStores, Clients, Clusters = [], ClusterSummaries = [], Unchecked = [] }) => [
+  ...KeyStores.flatMap(({ Name, Unknown }) => Unknown.filter(one => one.Optional).map(({ Why }) => `${Name}: ${Why}`)),
+  ...[...Clients?.Unknown ?? [], ...Unchecked].map(({ Why }) => Why),
+  ...[...Clusters, ...ClusterSummaries].filter(({ Label }) => Label === 'unchecked').map(({ Name, Text }) => `${Name}: ${Text}`),
+]
+
 /**
  * Attention lists what is wrong, and what ends soon. Callers who may not examine key stores see the keys.
  *
@@ -164,6 +171,9 @@ function Attention({ diagnosis }) {
         ${keys.slice(0, maxKeys).map(key => html`<${EndingKey} key=${key.KeyId} of=${key} />`)}
         ${keys.length > maxKeys && html`<${FurtherKeys} keys=${keys.slice(maxKeys)} />`}
       </ul>
+      ${diagnosis.output?.OtherRegions?.map(({ Region, Last }) => html`
+        <p>Calls failed in <a href=${hrefIn(Region)}>${Region}</a>, most recently at <${Time} at=${Last} />. This page does not check that Region.</p>`)}
+      ${diagnosis.output && html`<${NotChecked} reasons=${skippedChecks(diagnosis.output)} />`}
       ${!!endings.output?.Endings.length && html`<p><a href=${href('end-dates')}>All end dates</a></p>`}
     </section>`
 }
