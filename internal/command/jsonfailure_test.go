@@ -24,9 +24,9 @@ var requiredArguments = map[string]string{
 	"admin seed":      "missing.yaml --check",
 	"admin where":     "alias/app",
 	"device check":    "missing",
-	"serve":           "--check",
+	"serve":           "--check --database postgres:///keyward?host=/missing --seal-key missing",
 	"up":              "--check",
-	"xks-proxy run":   "--check",
+	"xks-proxy run":   "--check --tls-cert missing --tls-key missing",
 }
 
 // offlineCommands can succeed without a server.
@@ -81,7 +81,7 @@ func jsonCommandLines(command *kong.Node) []string {
 	if flagNamed(command.Flags, "data") != nil {
 		lines = append(lines, line+" --data missing")
 	}
-	if flagNamed(command.Flags, "database-from-env") != nil {
+	if flagNamed(command.Flags, "database-from-env") != nil && !strings.Contains(line, "--database ") {
 		lines = append(lines, line+" --database-from-env")
 	}
 	return lines
