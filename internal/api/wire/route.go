@@ -195,6 +195,9 @@ func (x *exchange) protocol() protocol {
 
 // fault converts any error to one that the client may see.
 func (x *exchange) fault(err error) *fault.Error {
+	if errors.Is(err, fault.ErrUnstorableText) {
+		return fault.New(validation.Code(x.serviceName()), "%s", fault.ErrUnstorableText.Message)
+	}
 	if f, ok := fault.As(err); ok {
 		return f
 	}

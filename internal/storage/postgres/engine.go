@@ -67,8 +67,8 @@ func (engine) Duplicate(err error) bool { return sqlState(err) == uniqueViolatio
 // Explain implements sqlstore.Engine.
 func (engine) Explain(err error) error {
 	switch sqlState(err) {
-	case invalidCharacter: // requests are valid UTF-8, so it is the one character that PostgreSQL cannot store
-		return fault.New("ValidationException", "The request contains the character U+0000, which the database cannot store.").Because(err)
+	case invalidCharacter:
+		return fmt.Errorf("%w: %w", fault.ErrUnstorableText, err)
 	case untranslatable:
 		return fault.New("ValidationException", "The request contains a character that the database cannot store, because its encoding is not UTF8.").Because(err)
 	case diskFull:

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -180,6 +181,10 @@ func (s storable) Values() ([]any, error) {
 			id := s.row[max(0, slices.Index(s.table.Columns, "id"))]
 			return nil, fmt.Errorf("PostgreSQL cannot store the character U+0000, which is in the %s of %v: change it in the original, and make another backup",
 				s.table.Columns[i], id)
+		}
+		if text, ok := value.(string); ok && !utf8.ValidString(text) {
+			return nil, fmt.Errorf("PostgreSQL cannot store the %s %.100q, which is not valid UTF-8: "+
+				"change or delete that resource in the original, and make another backup", s.table.Columns[i], text)
 		}
 	}
 	return s.row, nil

@@ -195,6 +195,9 @@ func (t networkTx) InsertInterface(i *network.Interface) error {
 
 // update updates a record and increments its version. It returns fault.ErrConflict if the stored version is not *version.
 func (t networkTx) update(table string, scope arn.Scope, id string, version *int64, columns string, values ...any) error {
+	if err := requireStorable(values...); err != nil {
+		return err
+	}
 	values = append(values, scope.Account, scope.Region, id, *version)
 	err := t.swap(`UPDATE `+table+` SET version = version + 1, `+columns+byID+` AND version = ?`, values...)
 	if err == nil {

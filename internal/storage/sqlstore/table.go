@@ -98,6 +98,9 @@ func (tb *table[T]) stored(t transaction, record *T) (values []any, err error) {
 		}
 		values = append(values, value)
 	}
+	if err := tb.requireStorableRow(t, values); err != nil {
+		return nil, err
+	}
 	r, err := t.protect(tb.layout, values)
 	return append(r.values, r.proof), err
 }

@@ -77,6 +77,9 @@ func (t *transaction) prepare(queries ...string) (err error) {
 // insert runs an INSERT of one row. It returns fault.ErrExists if a value that must be unique is taken. The transaction can
 // continue after that, which PostgreSQL allows only if the statement itself succeeds.
 func (t transaction) insert(query string, args ...any) error {
+	if err := requireStorable(args...); err != nil {
+		return err
+	}
 	return t.changeOne(fault.ErrExists, query+` ON CONFLICT DO NOTHING`, args...)
 }
 

@@ -7,6 +7,7 @@
 package validation
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -41,6 +42,14 @@ type table struct {
 // codes are the error codes for invalid requests, by operation.Service.Name.
 var codes = map[string]string{
 	"kms": "ValidationException", "keyward": "ValidationException", "cloudhsm": "CloudHsmInvalidRequestException", "iam": "ValidationError", "iam-toolbox": "ValidationException", "sts": "ValidationError", "tagging": "ValidationException",
+}
+
+// Code returns the error code with which a service rejects invalid input.
+func Code(service string) string {
+	if service == "ec2" { // has no table
+		return "InvalidParameterValue"
+	}
+	return cmp.Or(codes[service], "ValidationException")
 }
 
 // Validator checks the input of one operation. It may be used concurrently; the zero value accepts everything.

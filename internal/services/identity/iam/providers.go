@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
@@ -124,7 +125,28 @@ func providerByARN(ctx context.Context, r identity.Reader, account, name string)
 	if err != nil || !ok || a.Service != "iam" || a.Account != account {
 		return nil, fault.ErrNotFound
 	}
+	if strings.ContainsRune(address, utf8.RuneError) { // also matches invalid UTF-8
+		return providerWithInvalidURL(ctx, r, account, address)
+	}
 	return r.Provider(ctx, account, address)
+}
+
+// providerWithInvalidURL finds a provider whose URL is not valid UTF-8, which earlier releases stored
+// in SQLite. It accepts the original bytes, and the listed form with U+FFFD for each invalid byte.
+func providerWithInvalidURL(ctx context.Context, r identity.Reader, account, url string) (*identity.Provider, error) {
+	all, err := r.Providers(ctx, account)
+	if err != nil {
+		return nil, err
+	}
+
+	i := slices.IndexFunc(all, func(p *identity.Provider) bool { return p.URL == url })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(p *identity.Provider) bool { return string([]rune(p.URL)) == url })
+	}
+	if i < 0 {
+		return nil, fault.ErrNotFound
+	}
+	return all[i], nil
 }
 
 func provider(ctx context.Context, r identity.Reader, c *operation.Call, name string) (*identity.Provider, error) {
