@@ -71,16 +71,18 @@ type allowances struct {
 }
 
 // admit reports whether a call may run. It charges the call if it needs no permission, and has none.
-func (a *allowances) admit(c *operation.Call, action string) bool {
+func (a *allowances) admit(c *operation.Call, action string, parameters form) bool {
 	open, ok := openActions[action]
 	if !ok || permitted(c, action) || permitted(c, open.liftedBy) {
 		return true
 	}
 	a.limitRegion(c.Event)
-	if open.rate != (quota.Rate{}) && !a.take(c.Event, 1, open.rate) {
-		return false
+
+	withinRate := open.rate == (quota.Rate{}) || a.take(c.Event, 1, open.rate)
+	if !withinRate && open.rate == newSessions {
+		withinRate = a.takeSessionTime(c, parameters)
 	}
-	return a.charge(c.Event)
+	return withinRate && a.charge(c.Event)
 }
 
 // permitted reports whether the caller's policies allow an action on all resources.

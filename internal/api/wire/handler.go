@@ -89,7 +89,7 @@ type Handler struct {
 // New makes a Handler. It fails if a row does not fit its input type or the service's validation table.
 func New(c Config) (*Handler, error) {
 	h := &Handler{config: c, targets: map[string]*service{}, queries: map[string]*service{}, refusals: newRefusalLimiter()}
-	h.allowances = allowances{home: c.Region, now: c.Now, budgets: quota.NewBuckets[budget](4 * maxOwners)} // an owner has four rates
+	h.allowances = allowances{home: c.Region, now: c.Now, budgets: quota.NewBuckets[budget](5 * maxOwners)} // an owner has five rates
 	h.floods, h.overloads = newSummaries("throttledCalls"), newSummaries("throttledByOverload")
 	for _, s := range c.Services {
 		mounted, err := mount(s)
@@ -268,7 +268,7 @@ func (h *Handler) perform(r *http.Request, x *exchange, eventID string, principa
 		Scope: scope, Caller: principal.Caller, Principal: principal, RequestID: x.requestID, Time: x.event.Time, Event: x.event, Quotas: x.quotas,
 		CheckAddress: h.addressCheck(r, x), Flooding: h.floods.has(&principal.Caller),
 	}
-	x.flood = !h.allowances.admit(c, x.row.action)
+	x.flood = !h.allowances.admit(c, x.row.action, x.form)
 	if x.flood {
 		return nil, x.throttled()
 	}
