@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -16,12 +17,15 @@ import (
 type seedCommand struct {
 	File  string `arg:"" help:"The seed file, as for \"up --seed\"." placeholder:"FILE"`
 	Check bool   `help:"Only check the file for errors. Needs no installation."`
+	strictSeedFlags
 	jsonFlag
 	installationFlags
 }
 
 // Validate is called by the parser.
-func (c *seedCommand) Validate() error { return c.onlyWithCheck(c.Check) }
+func (c *seedCommand) Validate() error {
+	return errors.Join(c.onlyWithCheck(c.Check), c.validateStrict(c.Check))
+}
 
 // Run applies the file, or only checks it.
 func (c *seedCommand) Run(ctx context.Context, env Env) error {
@@ -32,10 +36,14 @@ func (c *seedCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if c.Check {
-		for _, w := range f.Foresee(installation.DefaultAccount) {
+		for _, w := range f.Foresee(cmp.Or(c.Account, installation.DefaultAccount)) {
 			log.Warn(w.Text, "file", c.File, "line", w.Line)
 		}
-		return nil
+		if c.Strict {
+			err = c.applyTemporarily(ctx, env, c.File, f)
+			env.record(object{"valid": err == nil})
+		}
+		return err
 	}
 	i, err := c.open(ctx, env)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/api/xks/xksnetwork"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
+	"keyward/internal/seed"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/oidc"
 	"keyward/internal/storage/postgres"
@@ -98,6 +99,8 @@ type Config struct {
 	Seed string
 	// MarkSeeded marks the data directory for installation.Dir.Seeded.
 	MarkSeeded bool
+	// ParsedSeed is the content of Seed if the caller has already read it. A pipe can be read only once.
+	ParsedSeed *seed.File
 	// SingleAddress makes all HSMs listen on 127.0.0.1 instead of the addresses of their network interfaces.
 	SingleAddress bool
 	// With TLSSelfSigned, the installation issues the endpoint's certificates itself, for the machine's names and addresses and those

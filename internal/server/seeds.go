@@ -12,8 +12,8 @@ const exampleHSMs = 2
 
 // readSeeds reads the seed file, or returns nil without one.
 func (c *Config) readSeeds() (*seed.File, error) {
-	if c.Seed == "" {
-		return nil, nil
+	if c.Seed == "" || c.ParsedSeed != nil {
+		return c.ParsedSeed, nil
 	}
 	return seed.Read(c.Seed, c.Log)
 }
