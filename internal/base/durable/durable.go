@@ -107,12 +107,15 @@ func SyncDir(dir string) error {
 	if err != nil {
 		return fmt.Errorf("syncing %s: %w", dir, err)
 	}
-	err = d.Sync()
+	err = syncDirectory(d)
 	if errors.Is(err, syscall.EINVAL) {
 		err = nil
 	}
 	return errors.Join(err, d.Close())
 }
+
+// syncDirectory is a variable so that tests can observe syncs, which only a power loss would reveal.
+var syncDirectory = (*os.File).Sync
 
 func ignoreMissing(err error) error {
 	if errors.Is(err, os.ErrNotExist) {

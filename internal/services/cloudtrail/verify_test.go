@@ -2,10 +2,12 @@ package cloudtrail_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"database/sql"
 	"encoding/hex"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
 
+	"keyward/internal/keywardtest/must"
 	trail "keyward/internal/services/cloudtrail"
 )
 
@@ -187,6 +190,49 @@ func TestVerifyReadsOnlyRegularFilesOfNormalSize(t *testing.T) {
 
 // TestVerifyFindsForgery replaces an event and corrects all hashes. Only the signature is wrong.
 func TestVerifyFindsForgery(t *testing.T) {
+	w := newWorld(t)
+	w.deliveries(1)
+
+	var log, digest string // the newest ones
+	for _, path := range w.files() {
+		if !strings.Contains(path, "Digest") {
+			log = filepath.Join(w.trailDir(), path)
+		} else if !strings.HasSuffix(path, ".sig") {
+			digest = filepath.Join(w.trailDir(), path)
+		}
+	}
+
+	logHashes := editGzip(t, log, strings.NewReplacer(`"eventName":"`, `"eventName":"Forged`))
+	digestHashes := editGzip(t, digest, logHashes)
+	sidecar := string(must.Get(os.ReadFile(digest + ".sig")))
+	replace(t, digest+".sig", []byte(digestHashes.Replace(sidecar)))
+
+	r := w.verify(false)
+	if len(r.Findings) != 1 || !strings.Contains(r.Findings[0].What, "the signature does not fit") {
+		t.Errorf("got %+v, want only an invalid signature", r.Findings)
+	}
+}
+
+// editGzip edits a compressed file. It returns the replacements that update the file's hashes.
+func editGzip(t *testing.T, path string, edit *strings.Replacer) *strings.Replacer {
+	t.Helper()
+	oldFile := must.Get(os.ReadFile(path))
+	oldText := must.Get(io.ReadAll(must.Get(gzip.NewReader(bytes.NewReader(oldFile)))))
+	newText := []byte(edit.Replace(string(oldText)))
+	if bytes.Equal(oldText, newText) {
+		t.Fatalf("the edit does not change %s", path)
+	}
+
+	var newFile bytes.Buffer
+	compressor := gzip.NewWriter(&newFile)
+	must.Get(compressor.Write(newText))
+	must.Do(t, compressor.Close())
+	replace(t, path, newFile.Bytes())
+
+	return strings.NewReplacer(sha256Hex(oldText), sha256Hex(newText), sha256Hex(oldFile), sha256Hex(newFile.Bytes()))
+}
+
+func TestVerifyFindsUnknownKey(t *testing.T) {
 	w := newWorld(t)
 	w.deliveries(1)
 	forger := newWorld(t)

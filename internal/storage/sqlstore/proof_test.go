@@ -292,6 +292,16 @@ func TestPagesGoOnAfterBadRows(t *testing.T) {
 func TestRotationsEndReplaysAndProveNoForgery(t *testing.T) {
 	t.Parallel()
 	p, ctx := startProving(t).rotate(), t.Context()
+
+	// A grant has no encrypted column, so only its tag can reveal a replay.
+	must.Get(p.KMS().Grant(ctx, scope, "k", "g"))
+	p.exec(`CREATE TABLE revoked AS SELECT * FROM kms_grant; DELETE FROM kms_grant`)
+	p.rotate().exec(`INSERT INTO kms_grant SELECT * FROM revoked`)
+	if _, err := p.KMS().Grant(ctx, scope, "k", "g"); !errors.Is(err, fault.ErrNoProof) {
+		t.Errorf("reading a replayed grant: got %v, want ErrNoProof", err)
+	}
+	p.exec(`DELETE FROM kms_grant`)
+
 	p.exec(`CREATE TABLE earlier AS SELECT * FROM access_key; UPDATE kms_key SET policy = 'forged', deletion_ms = 1, due_ms = 1`)
 	p.rotate().exec(`REPLACE INTO access_key SELECT * FROM earlier`)
 	bad := p.rotate().badRows()
