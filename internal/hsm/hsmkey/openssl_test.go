@@ -5,15 +5,20 @@ package hsmkey_test
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/asn1"
 	"encoding/hex"
 	"errors"
+	"math/big"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"testing/cryptotest"
 
+	"keyward/internal/base/crypto/ecc"
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/must"
 )
 
 // openssl runs a command, whose arguments may contain files as byte slices.
@@ -167,6 +172,29 @@ func TestRSADecryption(t *testing.T) {
 		sealed[100] ^= 1
 		if got, err := k.Decrypt(nil, c.mechanism, nil, sealed); !errors.Is(err, hsmkey.ErrCiphertext) {
 			t.Errorf("%v, changed: %q, %v", c.options, got, err)
+		}
+	}
+}
+
+func TestSignaturesWithRepeatingRandomness(t *testing.T) {
+	for _, curve := range []ecc.Curve{ecc.P224, ecc.P256, ecc.P384, ecc.P521, ecc.Secp256k1} {
+		material := must.Get(hsmkey.GenerateEC(curve))
+		key := newKey(t, material.Type, material.Secret.Expose())
+
+		nonce := func(message string) string {
+			cryptotest.SetGlobalRandom(t, 1)
+			digest := sha256.Sum256([]byte(message))
+			signature := must.Get(key.Sign(nil, hsmproto.MechanismECDSA, nil, digest[:]))
+
+			r := new(big.Int).SetBytes(signature[:len(signature)/2])
+			s := new(big.Int).SetBytes(signature[len(signature)/2:])
+			openssl(t, "pkeyutl", "-verify", "-pubin", "-keyform", "DER", "-inkey", material.Public,
+				"-in", digest[:], "-sigfile", must.Get(asn1.Marshal([]*big.Int{r, s})))
+			return r.String()
+		}
+
+		if first := nonce("first"); nonce("first") != first || nonce("second") == first {
+			t.Errorf("%s: the nonce must repeat for the same message, and only then", curve)
 		}
 	}
 }

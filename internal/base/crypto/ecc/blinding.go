@@ -56,12 +56,20 @@ func invert(scalar *secp256k1.ModNScalar) (*secp256k1.ModNScalar, error) {
 
 // signBlinded signs a 32-byte digest with ECDSA (FIPS 186-5, section 6.4.1). Serializing the signature replaces s with
 // the lower of its two valid values.
+//
+// The nonce depends on the key, the digest and random bytes (RFC 6979, section 3.6). Random bytes
+// alone can repeat, as in a VM snapshot that is resumed twice, and a reused nonce reveals the key.
 func signBlinded(private *secp256k1.ModNScalar, digest []byte) (*ecdsa.Signature, error) {
-	for {
-		nonce, err := randomScalar()
-		if err != nil {
-			return nil, err
-		}
+	var entropy [32]byte // the library ignores extra data of any other length
+	if _, err := rand.Read(entropy[:]); err != nil {
+		return nil, err
+	}
+
+	key := private.Bytes()
+	defer clear(key[:])
+
+	for attempt := uint32(0); ; attempt++ {
+		nonce := secp256k1.NonceRFC6979(key[:], digest, entropy[:], nil, attempt)
 		signature, err := signWith(nonce, private, digest)
 		nonce.Zero()
 		if signature != nil || err != nil {

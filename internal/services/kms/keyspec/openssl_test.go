@@ -4,6 +4,7 @@ package keyspec_test
 
 import (
 	"bytes"
+	"encoding/asn1"
 	"encoding/hex"
 	"errors"
 	"os"
@@ -11,9 +12,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/cryptotest"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms/keyspec"
 )
 
@@ -231,6 +234,41 @@ func TestOpenSSLReadsOurKeys(t *testing.T) {
 		public, err := exec.Command("openssl", "pkey", "-inform", "DER", "-in", file, "-pubout", "-outform", "DER").Output()
 		if want, _ := k.PublicKey(); err != nil || !bytes.Equal(public, want) {
 			t.Errorf("%s: openssl derives another public key, %v", name, err)
+		}
+	}
+}
+
+func TestSignaturesWithRepeatingRandomness(t *testing.T) {
+	for _, name := range opensslKeys {
+		if name == types.KeySpecRsa2048 {
+			continue
+		}
+		key := keyOf(t, name)
+		algorithm := key.Spec.SigningAlgorithms()[0]
+
+		nonce := func(message string) string {
+			cryptotest.SetGlobalRandom(t, 1)
+			signed := []byte(message)
+			signature := must.Get(key.Sign(algorithm, types.MessageTypeRaw, signed))
+
+			r := signature[:32]
+			if algorithm != types.SigningAlgorithmSpecEd25519Sha512 {
+				var parsed struct{ R, S asn1.RawValue }
+				must.Get(asn1.Unmarshal(signature, &parsed))
+				r = parsed.R.Bytes
+				signed = hashed(hashOf(string(algorithm)), signed)
+			}
+
+			verify := []string{
+				"pkeyutl", "-verify", "-pubin", "-keyform", "DER", "-inkey", publicFile(t, key),
+				"-in", file(t, signed), "-sigfile", file(t, signature),
+			}
+			openssl(t, append(verify, padding(algorithm)...)...)
+			return string(r)
+		}
+
+		if first := nonce("first"); nonce("first") != first || nonce("second") == first {
+			t.Errorf("%s: the nonce must repeat for the same message, and only then", name)
 		}
 	}
 }
