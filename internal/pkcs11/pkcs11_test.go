@@ -423,6 +423,17 @@ func testDerivation(t *testing.T, c *client, s uint64) {
 			t.Errorf("version %d, key derivation function %d: %x instead of %x", c.version, kdf, got, want)
 		}
 	}
+
+	p224 := []byte{6, 5, 0x2b, 0x81, 4, 0, 33}
+	secp256k1 := []byte{6, 5, 0x2b, 0x81, 4, 0, 10}
+	for _, curve := range [][]byte{p224, secp256k1} {
+		pair := c.must("C_GenerateKeyPair", s, mechanism{kind: ck.CKM_EC_KEY_PAIR_GEN},
+			template{{ck.CKA_EC_PARAMS, curve}}, template{{ck.CKA_DERIVE, true}})
+		point := c.value(s, pair[0].(uint64), ck.CKA_EC_POINT)
+		how := mechanism{ck.CKM_ECDH1_DERIVE, []any{ck.CKD_NULL, []byte{}, point}}
+		c.refused(ck.CKR_CURVE_NOT_SUPPORTED, "C_DeriveKey", s, how, pair[1],
+			template{{ck.CKA_CLASS, ck.CKO_SECRET_KEY}, {ck.CKA_KEY_TYPE, ck.CKK_AES}, {ck.CKA_VALUE_LEN, 16}})
+	}
 }
 
 // testOperations checks when operations begin and end.

@@ -72,6 +72,9 @@ func (k *ecKey) Sign(to []byte, m hsmproto.Mechanism, _, digest []byte) ([]byte,
 
 // Derive returns a secret from this key and a public one (SEC 1, sections 3.3.1 and 3.6.1).
 func (k *ecKey) Derive(public []byte, hash crypto.Hash, info []byte, length int) ([]byte, error) {
+	if err := k.key.Public().Curve().CheckECDH(); err != nil {
+		return nil, err
+	}
 	peer, err := ecc.ParsePublic(public)
 	if err != nil {
 		return nil, ErrData

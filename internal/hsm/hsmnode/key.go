@@ -270,6 +270,8 @@ func asRefusal(err error) error {
 		return errMaterial
 	case errors.Is(err, ecc.ErrCurve):
 		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "unknown curve"}
+	case errors.Is(err, ecc.ErrNoECDH):
+		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: err.Error()}
 	case errors.Is(err, hsmkey.ErrMechanism):
 		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "mechanism not possible with this key"}
 	case errors.Is(err, hsmkey.ErrData):

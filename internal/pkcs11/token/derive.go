@@ -67,6 +67,9 @@ func readECDH(q *hsmproto.DeriveKeyRequest, base *hsmproto.Key, m *ck.Mechanism)
 	if err != nil {
 		return ck.CKR_KEY_TYPE_INCONSISTENT
 	}
+	if err := own.Curve().CheckECDH(); err != nil {
+		return fmt.Errorf("%w: %w", ck.CKR_CURVE_NOT_SUPPORTED, err)
+	}
 	if q.Public, err = encodePublicEC(map[ck.AttributeType][]byte{ck.CKA_EC_PARAMS: curveParameters(base), ck.CKA_EC_POINT: m.Bytes[1]}); err != nil {
 		return ck.CKR_MECHANISM_PARAM_INVALID
 	}

@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
+	"fmt"
 
 	"keyward/internal/base/crypto/pkcs8"
 )
@@ -29,6 +30,17 @@ const (
 
 var standard = map[Curve]elliptic.Curve{
 	P224: elliptic.P224(), P256: elliptic.P256(), P384: elliptic.P384(), P521: elliptic.P521(),
+}
+
+// ErrNoECDH is returned by CheckECDH.
+var ErrNoECDH = errors.New("ECDH supports only the curves P-256, P-384 and P-521")
+
+// CheckECDH returns ErrNoECDH if keys on the curve can only sign.
+func (c Curve) CheckECDH() error {
+	if c != P256 && c != P384 && c != P521 {
+		return fmt.Errorf("%w, not %s", ErrNoECDH, c)
+	}
+	return nil
 }
 
 // PrivateKey is safe for concurrent use.
