@@ -92,6 +92,7 @@ nav:
       - docs/troubleshooting/key-compromise.md
   - Reference:
       - docs/reference/threat-model.md
+      - docs/reference/cryptography.md
       - docs/reference/cli.md
       - docs/reference/compatibility.md
       - docs/reference/key-operations.md
