@@ -77,8 +77,10 @@ keyward device check --create-key "pkcs11:token=hsm1;object=seal?module-path=$KE
 	prints(`keyward admin seal add --seal "$HSM" --new-seal "$CARD"
 mkdir backups
 keyward admin backup --to backups --seal "$HSM" >made
+keyward admin seal renew --seal "$HSM"
 keyward admin restore --check "$(cat made)" --seal "$HSM"
 keyward admin restore "$(cat made)" --data restored --seal "$CARD"`,
+		"replaced seal 2 with seal 6 (device key",
 		"--new-seal 'pkcs11:token=prod;object=keyward?module-path=LIBRARY&pin-source=FILE'", "keyward up --data restored --seal '"+uri("card")+"'")
 	i.Stop()
 	for data, label := range map[string]string{i.Data: "keyward", filepath.Join(dir, "restored"): "card"} {

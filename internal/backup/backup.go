@@ -180,6 +180,9 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 	added, isNew, err := seals.Add(by)
 	if isNew {
 		w.record.OwnSeal = added.ID
+		if weak := rootkey.CheckStrength(by); weak != nil && !slices.Contains(w.Warnings, weak) {
+			w.Warnings = append(w.Warnings, weak)
+		}
 	}
 	return seals, err
 }

@@ -237,6 +237,9 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err != nil {
 		return made, err
 	}
+	if weak := rootkey.CheckStrength(seal); weak != nil {
+		made.Warnings = append(made.Warnings, weak)
+	}
 	if err := from.sortSeals(seal, &made); err != nil {
 		return made, err
 	}

@@ -344,6 +344,8 @@ func (c *restoreCommand) replaceSeal() string {
 
 // reportSeals prints a seal that the restore has revived, and each seal that it has dropped, with the commands that undo that.
 func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
+	_, _ = fmt.Fprintln(env.Stderr, "This copy contains the original's root key. It can decrypt the original's earlier backups,\n"+
+		"and later ones until the original's root key is rotated. Protect it like the original, or delete it after a test.")
 	if made.Revived {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: the original has removed its seal %d, which unlocks this installation; to remove it again:\n%s", made.Kept, c.replaceSeal())
 	}
@@ -362,7 +364,7 @@ func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
 		} else if tpmseal.IsKind(s.Kind) {
 			flag = "--new-seal tpm # on its machine, unless the TPM is lost"
 		}
-		_, _ = fmt.Fprintf(env.Stderr, "the original's seal %s opens neither this installation nor its backups; to add it again%s:\n  %s %s\n",
+		_, _ = fmt.Fprintf(env.Stderr, "the original's seal %s is not a seal of this installation; to add it again%s:\n  %s %s\n",
 			terminal.Visible(s.String()), unless, c.command("admin", "seal", "add"), flag)
 	}
 }

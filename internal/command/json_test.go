@@ -21,7 +21,7 @@ var withoutJSON = []string{
 	"admin records accept", "admin records remove", "admin create-account", "admin recover", "admin hand-over",
 	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin sign-in readmit",
 	"admin backup", "admin restore-root-key", "admin reopen", "admin backup-elsewhere",
-	"admin seal add", "admin seal remove", "admin rotate-root-key", "admin replace-secrets",
+	"admin seal add", "admin seal remove", "admin seal renew", "admin rotate-root-key", "admin replace-secrets",
 	"admin trail deliver", "admin trail repair", "admin trail remove", "admin trail upload",
 }
 

@@ -25,7 +25,7 @@ type rotateRootKey struct {
 
 // Help implements kong.HelpProvider.
 func (*rotateRootKey) Help() string {
-	return "The installation must run, and keeps serving calls. If a seal was stolen, remove it first. " +
+	return "The installation must run, and keeps serving calls. If a seal was compromised, remove or renew it first. " +
 		"The command needs a seal only if it asks for one, and then --database for nodes. Earlier releases cannot open the installation afterwards."
 }
 
@@ -55,6 +55,7 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 	}
 	_, _ = fmt.Fprint(env.Stderr, "Make a new backup now: copies of root.key from before do not open this database.\n"+
 		"After a theft, give backups a new passphrase first: with the stolen one, a new backup reveals the new secret.\n"+
+		"So does a captured response of a TPM, device or KMS seal, unless keyward admin seal renew ran before this rotation.\n"+
 		"The old root key still opens older backups and copies, and the directories of HSMs. Keys, access keys and passwords have not changed.\n"+
 		"Nor have sessions, or the keys of the endpoint's CA, of ACME and of the audit trail. After a theft, run keyward admin replace-secrets last.\n")
 	if aws.ToBool(begun.Adopting) {

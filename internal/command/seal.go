@@ -43,6 +43,7 @@ type sealCommand struct {
 	Add    sealAdd    `cmd:"" help:"Add a key file, passphrase, TPM, device or KMS key that unlocks the root key."`
 	List   sealList   `cmd:"" help:"List the seals. Any one of them unlocks the root key."`
 	Remove sealRemove `cmd:"" help:"Remove a seal. Needs one of the other seals."`
+	Renew  sealRenew  `cmd:"" help:"Give a TPM, device or KMS seal a new seal key, for example after a compromise."`
 }
 
 type sealAdd struct {
@@ -116,6 +117,9 @@ func (c *sealAdd) Run(ctx context.Context, env Env) error {
 	}
 	if isMade {
 		_, _ = fmt.Fprintf(env.Stderr, "made %s: keep a copy of it, apart from the data\n", c.NewSealKey)
+	}
+	if weak := rootkey.CheckStrength(sealer); weak != nil {
+		reportWarnings(env, []error{weak})
 	}
 	result := "added seal %v\n"
 	if !isNew {
@@ -208,6 +212,7 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 		advice = "after the new backup, " + advice
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "copies of %s from before still open with this seal: %s\n"+
+		"destroying the seal does not erase those copies: this installation and its later backups can decrypt them too\n"+
 		"if it was stolen, also run: keyward admin rotate-root-key\n", copies, advice)
 	warnOfSeals(env, left.List())
 	_, err = fmt.Fprintf(env.Stdout, "removed seal %v\n", seal)

@@ -158,6 +158,7 @@ func (d directory) openOrCreateRoot(ctx context.Context) (*rootkey.Ring, error) 
 	case used != "":
 		err = fmt.Errorf("%w: without it, nothing in %s can be opened", ErrRootKeyLost, d.DatabasePath())
 	default:
+		d.warnIfWeak(sealer)
 		_, err = rootkey.Create(path, sealer)
 	}
 	if err != nil {

@@ -119,6 +119,13 @@ func (c Config) unsealAndWarn(content []byte, by rootkey.Sealer) (*rootkey.Ring,
 	return seals.Key(), nil
 }
 
+// warnIfWeak logs a warning if the seal of a new root key is a weak passphrase.
+func (c Config) warnIfWeak(sealer rootkey.Sealer) {
+	if weak := rootkey.CheckStrength(sealer); weak != nil {
+		c.Log.Warn(weak.Error())
+	}
+}
+
 // SealRisk returns a warning if no seal is a key file or a passphrase, of which people can keep copies. Otherwise it returns "".
 func SealRisk(seals []rootkey.Seal) string {
 	switch {

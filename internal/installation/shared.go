@@ -115,6 +115,7 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 		return nil, err
 	}
 	if isNew {
+		s.warnIfWeak(sealer)
 		sealed, err = rootkey.Generate(sealer)
 	}
 	if err == nil {

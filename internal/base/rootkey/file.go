@@ -102,6 +102,9 @@ func Generate(sealer Sealer) (sealed []byte, err error) {
 
 // generate returns a new root key, and the content of its file. See Sealer.NewKey for create.
 func generate(sealer Sealer, create bool) (*Ring, []byte, error) {
+	if err := checkFIPSMode(); err != nil {
+		return nil, nil, err
+	}
 	return newFile([]root{{secret.New(random(size))}}, proofRule{ProvenFrom: FirstSecret.Number}, sealer, create)
 }
 

@@ -54,6 +54,9 @@ func OpenSeals(data []byte, by Sealer) (*Seals, error) {
 	if p, ok := by.(prompting); ok {
 		return p.open(data)
 	}
+	if err := checkFIPSMode(); err != nil {
+		return nil, err
+	}
 	if u, ok := by.(unavailable); ok {
 		return nil, u.err
 	}
