@@ -168,7 +168,11 @@ func checkCommands(t testing.TB, path string) {
 		} else if err := command.CheckUsage(args); err != nil {
 			t.Errorf("a page shows: keyward %s: %v", strings.Join(args, " "), err)
 		}
-		if slices.ContainsFunc(args, placeholder.MatchString) {
+		words := slices.Clone(args)
+		if at := slices.Index(words, "--state"); at >= 0 && at+1 < len(words) {
+			words[at+1] = "" // states are upper case, and the parser has checked this one
+		}
+		if slices.ContainsFunc(words, placeholder.MatchString) {
 			t.Errorf("a page shows a placeholder: keyward %s", strings.Join(args, " "))
 		}
 	}

@@ -84,7 +84,7 @@ test('skipped checks are shown as not checked', async () => {
 
 test('a step that has a button shows the commands that the button cannot run', () => {
   for (const step of reports.flatMap(({ Repair }) => Repair).filter(step => operationsOf(step).length > 0)) {
-    const rest = (step.Command ?? '').replace(step.Configure ?? '', '').split(' &&\n').filter(line => line && !/^(\(SECONDS|BACKUP)=/.test(line))
+    const rest = (step.Command ?? '').replace(step.Configure ?? '', '').split(' &&\n').filter(line => line && !/^(BACKUP=\$\()?keyward wait /.test(line))
     assert.equal(rest.length, operationsOf(step).length, step.Command)
   }
 })
@@ -103,7 +103,7 @@ test('buttons of repairs do what their commands do', () => {
   const names = new Set(buttons.flatMap(({ operations }) => operations.map(({ name }) => name)))
   assert.ok(names.size > 8, [...names].join())
   for (const { lines, operations } of buttons) {
-    const commands = lines.map(line => line.replace(/^\w+=\$\((.+) --query .+\)$/, '$1'))
+    const commands = lines.map(line => line.replace(/^\w+=\$\((.+) --query .+\)$/, '$1').replace(/^\{ (.+) \|\|\n.+; \}$/, '$1'))
     for (const call of operations) assert.ok(commands.includes(shorter[call.name]?.(call.input) ?? commandOf(call, region)), `${call.name}\n${commands.join('\n')}`)
   }
 })

@@ -31,7 +31,7 @@ import (
 func TestFix(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	i := startBesideOlderStore(t, defaultHsmQuota)
 	t.Run("the cause is gone", func(t *testing.T) { reconnect(t, i) })
 	t.Run("by the doctor", func(t *testing.T) { fix(t, i) })
 	t.Run("before a lock-out", func(t *testing.T) { guess(t, i) })
@@ -44,12 +44,12 @@ func TestFix(t *testing.T) {
 // fixAsOtherAdmin repairs kmsuser in a cluster whose first administrator cannot log in.
 func fixAsOtherAdmin(t *testing.T, i *keywardtest.Installation) {
 	start(t, i, "invalid-credentials")
-	i.Shell(t.TempDir(), `export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
-keyward cloudhsm-cli user create --username alice --role admin --password alicesPassword
+	exampleShell(t, i, t.TempDir(), `export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
+hsm_cli user create --username alice --role admin --password alicesPassword
 for n in {1..100}; do
-  CLOUDHSM_PIN=admin:notThePassword keyward cloudhsm-cli key list || true
-  if keyward cloudhsm-cli user list | jq -e '.data.users[] | select(.username == "admin") | .locked != "false"'; then break; fi
-done`, "")
+  CLOUDHSM_PIN=admin:notThePassword hsm_cli key list || true
+  if hsm_cli user list | jq -e '.data.users[] | select(.username == "admin") | .locked != "false"'; then break; fi
+done`)
 	shown, err := talk(t, i, doctorCommand(t, i, "--fix"), func(shown string) (string, bool) {
 		if strings.HasSuffix(shown, "Password of alice: ") {
 			return "alicesPassword", true
@@ -67,7 +67,7 @@ done`, "")
 // TestFixAfterSkippedDeletion keeps a lost HSM. Its replacement then fills the quota, and no deletion will make room for another.
 func TestFixAfterSkippedDeletion(t *testing.T) {
 	t.Parallel()
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev", "--quota", "hsms=3"}})
+	i := startBesideOlderStore(t, 3)
 	if out, status := run(t, i, nil, "drill", "start", "hsm-lost"); status != 0 {
 		t.Fatal(out)
 	}
@@ -191,7 +191,7 @@ var allFixes = flag.Bool("all-fixes", false, "let doctor --fix repair all situat
 // TestFixWithoutShell repairs situations that together need each kind of call, with no other program and no variable.
 func TestFixWithoutShell(t *testing.T) {
 	t.Parallel()
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	i := startBesideOlderStore(t, defaultHsmQuota)
 	chosen := []string{"no-backup", "acl-answers", "user-mfa", "user-not-found", "cluster-deleted"}
 	needOperator := []string{"hsm-lost", "locked-with-quorum", "orphans", "sessions-exhausted", "insufficient-addresses", "subnet-nearly-full", "user-logged-in"}
 	for _, s := range ordered() {
@@ -331,14 +331,14 @@ func talk(t *testing.T, i *keywardtest.Installation, doctor *exec.Cmd, reply fun
 		t.Fatal(err)
 	}
 	defer func() { _ = terminal.Close() }()
-	if err := terminal.SetReadDeadline(time.Now().Add(3 * time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	// Reads from the terminal ignore deadlines.
+	timeout := time.AfterFunc(3*time.Minute, func() { _ = doctor.Process.Kill() })
+	defer timeout.Stop()
 	var shown strings.Builder
 	for buffer := make([]byte, 4096); ; {
 		n, err := terminal.Read(buffer)
 		shown.Write(buffer[:n])
-		if errors.Is(err, os.ErrDeadlineExceeded) {
+		if err != nil && !timeout.Stop() {
 			wait.Timeout(t, "waited for the doctor: %v:\n%s", err, &shown)
 		}
 		if err != nil { // the program has closed the terminal
@@ -363,7 +363,7 @@ func talk(t *testing.T, i *keywardtest.Installation, doctor *exec.Cmd, reply fun
 // echoes reports whether the terminal shows what is typed.
 func echoes(t *testing.T, terminal *os.File) bool {
 	t.Helper()
-	raw, err := terminal.SyscallConn() // Fd would end the deadlines
+	raw, err := terminal.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -378,7 +378,7 @@ func echoes(t *testing.T, terminal *os.File) bool {
 // watch starts `keyward doctor --watch`, which must end after the repair.
 func watch(t *testing.T, i *keywardtest.Installation) (ended func() error) {
 	t.Helper()
-	doctor := exec.CommandContext(t.Context(), i.Binary, "doctor", "--watch")
+	doctor := exec.CommandContext(t.Context(), i.Binary, "doctor", "--watch", "--key-store", provision.ExampleName)
 	doctor.Env = i.Env()
 	out, err := doctor.StdoutPipe()
 	if err != nil {

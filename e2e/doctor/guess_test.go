@@ -23,14 +23,13 @@ import (
 
 // guess tries wrong passwords of kmsuser on one HSM, which only its audit log shows, and then connects the key store.
 func guess(t *testing.T, i *keywardtest.Installation) {
-	i.Shell(t.TempDir(), `
-store=$(aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text)
-aws kms disconnect-custom-key-store --custom-key-store-id $store
-until aws kms describe-custom-key-stores | grep -q '"DISCONNECTED"'; do sleep 0.1; done
-address=$(aws cloudhsmv2 describe-clusters --query 'Clusters[0].Hsms[0].EniIp' --output text)
+	exampleShell(t, i, t.TempDir(), `
+aws kms disconnect-custom-key-store --custom-key-store-id $STORE
+keyward wait key-store $STORE --state DISCONNECTED
+address=$(aws cloudhsmv2 describe-clusters --filters clusterIds=$CLUSTER --query 'Clusters[0].Hsms[0].EniIp' --output text)
 for attempt in 1 2 3; do
-  CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:notThePassword keyward cloudhsm-cli --address $address:2223 key list || true
-done`, "")
+  CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:notThePassword hsm_cli --address $address:2223 key list || true
+done`)
 	const sentence = "3 logins as kmsuser have failed in a row. The HSM locks the user after 5."
 	warns := func(k diagnosis.KeyStore) bool {
 		return slices.ContainsFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Id == "near-lock-out" && f.Sentence == sentence })

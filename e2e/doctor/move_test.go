@@ -4,7 +4,6 @@ package doctor
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,37 +11,31 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/diagnosis"
-	"keyward/internal/keywardtest"
 )
 
 // TestMove loses a key's material after the clock was moved, as failure-scenarios.md does, and repairs that as on AWS. The backup has an
 // older password of kmsuser. The old cluster's HSMs then fill the quota when the new one needs an HSM.
 func TestMove(t *testing.T) {
 	t.Parallel()
-	keywardtest.NeedTools(t)
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev", "--quota", "hsms=4"}})
+	i := startBesideOlderStore(t, 4)
 	dir := t.TempDir()
-	shell := func(script string) string { return strings.TrimSpace(i.Shell(dir, script, "")) }
-	store := "--custom-key-store-id " + shell("aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text")
-	await := func(state string) {
-		i.Await(state, func() bool { return strings.Contains(shell("aws kms describe-custom-key-stores"), `"`+state+`"`) })
-	}
-	cluster := func() string {
-		return shell("aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CloudHsmClusterId' --output text")
-	}
+	shell := func(script string) string { return exampleShell(t, i, dir, script) }
+	const store = "--custom-key-store-id $STORE"
+	await := func(state string) { shell("keyward wait key-store $STORE --state " + state) }
+	cluster := func() string { return shell("echo $CLUSTER") }
 	old := cluster()
 	key := shell("aws kms create-key --origin AWS_CLOUDHSM " + store + " --query KeyMetadata.Arn --output text")
 	shell("keyward clock advance 25h")
 	i.Await("the daily backup", func() bool {
-		out, err := i.CloudHSM().DescribeBackups(t.Context(), &cloudhsmv2.DescribeBackupsInput{Filters: map[string][]string{"states": {"READY"}}})
+		out, err := i.CloudHSM().DescribeBackups(t.Context(), &cloudhsmv2.DescribeBackupsInput{Filters: map[string][]string{"states": {"READY"}, "clusterIds": {old}}})
 		return err == nil && slices.ContainsFunc(out.Backups, func(b types.Backup) bool { return time.Until(*b.CreateTimestamp) > time.Hour })
 	})
 
 	shell("aws kms disconnect-custom-key-store " + store)
 	await("DISCONNECTED")
 	shell(`CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") \
-  keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password tempPassword3
-CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:tempPassword3 keyward cloudhsm-cli key delete --filter attr.label=` + key + `
+  hsm_cli user change-password --username kmsuser --role crypto-user --password tempPassword3
+CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:tempPassword3 hsm_cli key delete --filter attr.label=` + key + `
 aws kms update-custom-key-store ` + store + ` --key-store-password tempPassword3
 aws kms connect-custom-key-store ` + store)
 	await("CONNECTED")
@@ -53,20 +46,20 @@ aws kms connect-custom-key-store ` + store)
 		k, _ = examine(t, i, endpoint)
 		return slices.Contains(ids(k), "material-deleted")
 	})
-	paste(t, i, k.Repair)
+	paste(t, i, k.Repair[:slices.IndexFunc(k.Repair, interrupts)])
+	k, _ = examine(t, i, endpoint) // now with the ID of the restored cluster
+	newWorkingStore(t, i).paste(t, "bash", k.Repair[slices.IndexFunc(k.Repair, interrupts)],
+		repairRun{name: "wrong password", mistyped: true},
+		repairRun{name: "first run", disconnects: true, succeeds: true},
+		repairRun{name: "second run", disconnects: true, succeeds: true})
 	shell("aws kms generate-data-key --number-of-bytes 32 --key-id " + key)
 
 	current := cluster()
-	hsms := func(states string) {
-		i.Await("HSMs that are "+states, func() bool {
-			return strings.Join(strings.Fields(shell("aws cloudhsmv2 describe-clusters --query 'Clusters[].Hsms[].State' --output text")), " ") == states
-		})
-	}
 	shell("aws cloudhsmv2 delete-hsm --cluster-id " + current + " --hsm-id $(aws cloudhsmv2 describe-clusters --filters clusterIds=" + current +
 		" --query 'Clusters[0].Hsms[0].HsmId' --output text)")
-	hsms("ACTIVE ACTIVE ACTIVE")
+	shell("keyward wait hsms")
 	shell("aws cloudhsmv2 create-hsm --availability-zone us-east-1a --cluster-id " + old)
-	hsms("ACTIVE ACTIVE ACTIVE ACTIVE")
+	shell("keyward wait hsms --active 3 " + old)
 	k, _ = examine(t, i)
 	paste(t, i, k.Repair)
 	if k, status := examine(t, i); status != 0 || len(k.Repair) > 0 {

@@ -43,12 +43,14 @@ func run(t *testing.T, i *keywardtest.Installation, variables []string, args ...
 	return string(out), 0
 }
 
-// examine returns the doctor's report on the only key store, and the exit status.
+// examine returns the doctor's report on the only key store besides olderStore, and the exit status.
 func examine(t *testing.T, i *keywardtest.Installation, variables ...string) (diagnosis.KeyStore, int) {
 	t.Helper()
 	out, status := run(t, i, variables, "doctor", "--json")
 	var report diagnosis.Report
-	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.KeyStores) != 1 {
+	err := json.Unmarshal([]byte(out), &report)
+	report.KeyStores = slices.DeleteFunc(report.KeyStores, func(k diagnosis.KeyStore) bool { return k.Name == olderStore })
+	if err != nil || len(report.KeyStores) != 1 {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return report.KeyStores[0], status

@@ -20,7 +20,7 @@ import (
 func TestRules(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	i := startBesideOlderStore(t, defaultHsmQuota)
 	t.Run("approvals", func(t *testing.T) { approvals(t, i) })
 	t.Run("approvals with --fix", func(t *testing.T) { fixWithApprovals(t, i) })
 	t.Run("client certificates", func(t *testing.T) { clientCertificates(t, i) })
@@ -55,7 +55,7 @@ operate | { ` + step.Command + `
 		t.Errorf("the approvers did not see what they signed: %s", shown)
 	}
 	end(t, i, "check", "locked-with-quorum")
-	if out, _ := run(t, i, nil, "cloudhsm-cli", "user", "list"); strings.Contains(out, "drill_") || !strings.Contains(out, "kmsuser") {
+	if out := exampleShell(t, i, t.TempDir(), "hsm_cli user list"); strings.Contains(out, "drill_") || !strings.Contains(out, "kmsuser") {
 		t.Errorf("the users after the drill: %s", out)
 	}
 }
@@ -74,7 +74,9 @@ func fixWithApprovals(t *testing.T, i *keywardtest.Installation) {
 	doctor := doctorCommand(t, i, "--fix")
 	doctor.Dir = t.TempDir()
 	printed := regexp.MustCompile(`(?m)^(login |quorum |user |quit)[^\r]*`)
+	loggedIn := regexp.MustCompile(`admin@cluster-\w+ > `) // the prompt if several clusters are configured
 	shown, err = talk(t, i, doctor, func(shown string) (string, bool) {
+		shown = loggedIn.ReplaceAllString(shown, prompt)
 		switch {
 		case strings.HasSuffix(shown, doIt):
 			return "y", true
@@ -129,6 +131,7 @@ func clientCertificates(t *testing.T, i *keywardtest.Installation) {
 	answer(k.Repair[0], "client30.crt", "client.key", administrator(t, i), "ca3000.crt")
 	i.Shell(dir, "cat client3000.crt > client30.crt", "") // the second step
 	answer(k.Repair[2], administrator(t, i))
+	answer(k.Repair[2], administrator(t, i)) // the anchor is already gone
 	if k, _ := examine(t, i); len(k.Findings) > 0 || k.Links[4].Source != "cloudhsm-cli user list" {
 		t.Errorf("after the repair: %+v", k)
 	}
@@ -140,7 +143,7 @@ func endingAnchor(t *testing.T, i *keywardtest.Installation) string { return anc
 // anchorOfAge is endingAnchor with CA certificates that were issued some days ago.
 func anchorOfAge(t *testing.T, i *keywardtest.Installation, days int) string {
 	dir := t.TempDir()
-	i.Shell(dir, `set -e
+	exampleShell(t, i, dir, `set -e
 export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
 for days in 30 3000; do
   age=`+strconv.Itoa(days)+`
@@ -151,21 +154,21 @@ openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=client 
 for days in 30 3000; do
   openssl x509 -req -in client.csr -CA ca$days.crt -CAkey ca$days.key -CAcreateserial -days $days -out client$days.crt
 done
-keyward cloudhsm-cli cluster mtls register-trust-anchor --path ca30.crt`, "")
+hsm_cli cluster mtls register-trust-anchor --path ca30.crt`)
 	return dir
 }
 
 // enforce lets the HSMs require a client certificate.
 func enforce(i *keywardtest.Installation, dir string) {
-	i.Shell(dir, `CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") \
-keyward cloudhsm-cli --client-cert-hsm-tls-file client30.crt --client-key-hsm-tls-file client.key cluster mtls set-enforcement --level cluster`, "")
+	exampleShell(i.T, i, dir, `CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") \
+hsm_cli --client-cert-hsm-tls-file client30.crt --client-key-hsm-tls-file client.key cluster mtls set-enforcement --level cluster`)
 }
 
 // TestFixOfTrustAnchor lets `doctor --fix` ask for a client certificate and register the new anchor. The operator removes the old one.
 func TestFixOfTrustAnchor(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := keywardtest.Start(t, keywardtest.Options{})
+	i := startBesideOlderStore(t, defaultHsmQuota)
 	dir := endingAnchor(t, i)
 	enforce(i, dir)
 	k, _ := examine(t, i)

@@ -4,6 +4,7 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -39,9 +40,12 @@ const (
 func congest(t *testing.T, i *keywardtest.Installation) (resume func()) {
 	t.Helper()
 	done, ended := make(chan struct{}), make(chan struct{})
+	ours := exampleShell(t, i, t.TempDir(), "aws cloudhsmv2 describe-clusters --filters clusterIds=$CLUSTER")
 	send := func(signal syscall.Signal) {
 		for _, h := range i.HSMs() {
-			_ = syscall.Kill(h.PID, signal)
+			if strings.Contains(ours, h.ID) {
+				_ = syscall.Kill(h.PID, signal)
+			}
 		}
 	}
 	go func() {

@@ -41,7 +41,7 @@ func TestSituations(t *testing.T) {
 	for _, half := range halves {
 		t.Run("half", func(t *testing.T) {
 			t.Parallel()
-			i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+			i := startBesideOlderStore(t, defaultHsmQuota)
 			for _, s := range half {
 				t.Run(s.Name, func(t *testing.T) {
 					start(t, i, s.Name)
@@ -88,7 +88,7 @@ var allPairs = flag.Bool("all-pairs", false, "combine all situations")
 func TestPairs(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	i := startBesideOlderStore(t, defaultHsmQuota)
 	named := []string{"one-zone user-locked-out", "one-hsm insufficient-addresses", "network-errors insufficient-hsms", "hsm-lost network-cut"}
 	found := 0
 	for n, a := range drill.Situations {
@@ -166,6 +166,11 @@ func heal(t *testing.T, i *keywardtest.Installation, s *drill.Situation) {
 		endProcesses(t, i) // the step is manual
 	}
 	paste(t, i, k.Repair)
+	for _, step := range k.Repair {
+		if step.Deletes { // a target that is already gone is a success
+			paste(t, i, []diagnosis.Step{step})
+		}
+	}
 	i.Await("a healthy key store", func() bool { // KMS needs a moment to log in to the HSMs again
 		_, status = examine(t, i, login...)
 		return status == 0
@@ -219,8 +224,8 @@ func endProcesses(t *testing.T, i *keywardtest.Installation) {
 func settle(t *testing.T, i *keywardtest.Installation) {
 	t.Helper()
 	i.Await("the doctor to miss the login", func() bool { // it looks at the audit trail, which refuses many lookups in a short time
-		_, status := examine(t, i)
-		return status == 3
+		k, status := examine(t, i)
+		return status == 0 && len(k.Repair) == 0 && slices.ContainsFunc(k.Unknown, diagnosis.Unknown.NeedsLogin)
 	})
 	shown, err := converse(t, i, map[string]string{"Password of admin (Enter to leave that out): ": administrator(t, i)})
 	if err != nil {

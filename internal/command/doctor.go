@@ -41,6 +41,8 @@ type doctorCommand struct {
 
 	adopted bool // the data directory has replaced the shell's AWS environment
 	host    serviceExaminer
+
+	promptedStore string // the ID of the key store whose admin password the operator has typed
 }
 
 // Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
@@ -98,10 +100,10 @@ func (c *doctorCommand) account(ctx context.Context, env *Env) (aws.Config, erro
 
 // once examines the key stores, and repairs them on demand.
 func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) error {
-	hsms := c.hsms(env)
+	hsms := c.hsms(env, account)
 	found, err := c.examine(ctx, account, hsms)
-	if err == nil && c.askLogin(&env, neededAdmin(found)) {
-		hsms = c.hsms(env)
+	if err == nil && c.askLogin(&env, found) {
+		hsms = c.hsms(env, account)
 		found, err = c.examine(ctx, account, hsms)
 	}
 	if err != nil {
@@ -141,7 +143,7 @@ const watchInterval = 3 * time.Second
 
 // watch examines the key stores again and again until all is well.
 func (c *doctorCommand) watch(ctx context.Context, env Env, account aws.Config) error {
-	hsms := c.hsms(env)
+	hsms := c.hsms(env, account)
 	for separator := ""; ; separator = "\n" {
 		found, err := c.examine(ctx, account, hsms)
 		if isTerminal(env.Stdout) {
@@ -189,9 +191,12 @@ func outcome(found diagnosis.Report) error {
 }
 
 // hsms asks the HSMs with the login in the environment.
-func (c *doctorCommand) hsms(env Env) *doctor.HSMs {
+func (c *doctorCommand) hsms(env Env, account aws.Config) *doctor.HSMs {
 	hsms := hsmCLI{env, c.CloudhsmCli}.with(env.Getenv(roleVariable), env.Getenv(pinVariable))
 	hsms.Administrator = !c.NoHsmLogin && hasAdminLogin(env)
+	hsms.CheckLoginScope = func(ctx context.Context, cluster string) error {
+		return c.checkLoginScope(ctx, env, account, cluster)
+	}
 	return hsms
 }
 
@@ -231,6 +236,7 @@ func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *
 		return diagnosis.Report{}, c.explain(err, account)
 	}
 	facts.KeepAll = c.Fix
+	facts.Program = ownCommand()
 	return diagnosis.Diagnose(facts), nil
 }
 
@@ -291,8 +297,13 @@ func (c *doctorCommand) tool() string {
 	if c.CloudhsmCli != "" {
 		return terminal.Command(c.CloudhsmCli)
 	}
+	return ownCommand() + " cloudhsm-cli"
+}
+
+// ownCommand returns the command that runs keyward in the shell that called it.
+func ownCommand() string {
 	if _, err := exec.LookPath("keyward"); err == nil {
-		return diagnosis.DefaultTool
+		return "keyward"
 	}
-	return terminal.Command(os.Args[0], "cloudhsm-cli")
+	return terminal.Command(os.Args[0])
 }

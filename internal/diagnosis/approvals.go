@@ -27,9 +27,10 @@ type change struct {
 type ceremony struct {
 	cluster any // its ID, or newCluster
 	service string
-	setup   string          // a command that sets variables for the changes
-	prepare func(Step) Step // adds what must precede the first change; may be nil
+	setup   string // a command that sets variables for the changes
 	changes []change
+	// fallback runs if the first change fails, because an earlier run may have made it. It may be empty.
+	fallback string
 }
 
 // approvals returns how many administrators must approve a command of a service, or 0.
@@ -46,10 +47,23 @@ func (c *chain) needsShell(service string) bool { return c.admin().MFA || c.appr
 
 // administer lets a step make the changes of a ceremony.
 func (c *chain) administer(s Step, y ceremony) Step {
-	if y.prepare == nil {
-		y.prepare = func(s Step) Step { return s }
-	}
+	return c.performCeremony(c.prepareCeremony(s, y), y)
+}
+
+// prepareCeremony lets a step ask for everything that the changes need.
+func (c *chain) prepareCeremony(s Step, y ceremony) Step {
 	s = c.certify(s, y.cluster)
+	if !c.needsShell(y.service) {
+		s = s.line(c.readAdminPassword())
+	}
+	if y.setup != "" {
+		s = s.line(y.setup)
+	}
+	return s
+}
+
+// performCeremony adds the changes to a prepared step.
+func (c *chain) performCeremony(s Step, y ceremony) Step {
 	if c.needsShell(y.service) {
 		s = c.inShell(s, y)
 	} else {
@@ -68,26 +82,30 @@ func (c *chain) administer(s Step, y ceremony) Step {
 	return s
 }
 
-// singly makes each change with a command of its own. The reader finds the password first, because keys may work until then.
+// singly makes each change with a command of its own.
 func (c *chain) singly(s Step, y ceremony) Step {
-	s = y.prepare(s.line(strings.TrimSuffix(c.readAdminPassword()+" && "+y.setup, " && ")))
-	for _, one := range y.changes {
-		s = s.with(one.call(c.asAdmin()+c.Tool, "ClusterId", y.cluster))
+	for n, one := range y.changes {
+		call := one.call(c.asAdmin()+c.Tool, "ClusterId", y.cluster)
+		if n == 0 && y.fallback != "" {
+			call = call.orElse(y.fallback)
+		}
+		s = s.with(call)
 	}
 	return s.costs(c.askPassword())
 }
 
-// inShell prints the lines that make the changes, and opens the interactive shell for them.
-func (c *chain) inShell(s Step, y ceremony) Step {
-	if y.setup != "" {
-		s = s.line(y.setup)
-	}
-	s = y.prepare(s)
+// shellLogin returns the line with which the administrator logs in to the interactive shell.
+func (c *chain) shellLogin() string {
 	login := "login --username " + c.admin().Name + " --role admin"
 	if c.admin().MFA {
 		login += " mfa-token-sign --token login.token"
 	}
-	s = s.types(login)
+	return login
+}
+
+// inShell prints the lines that make the changes, and opens the interactive shell for them.
+func (c *chain) inShell(s Step, y ceremony) Step {
+	s = s.types(c.shellLogin())
 	for _, one := range y.changes {
 		if c.approvals(y.service) > 0 { // a token is good for one change
 			s = s.types(terminal.Command("quorum", "token-sign", "generate", "--service", y.service, "--token", tokenFile(y.service)))

@@ -51,7 +51,7 @@ func examine(c *chain) KeyStore {
 	}
 	unfiltered := c.findAll()
 	found := rootCauses(unfiltered)
-	k.Unknown = c.unknown(found)
+	k.Unknown = c.unknown()
 	var all needs
 	for _, f := range found {
 		k.Findings = append(k.Findings, f.finding(c))

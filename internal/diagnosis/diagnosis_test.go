@@ -344,7 +344,7 @@ func TestRefusedPassword(t *testing.T) {
 	w.Cluster().Locked = "true"
 	w.Connect()
 	script := `aws() { printf '<%s>' "$@" >&2; case $2 in connect*) state=CONNECTED;; disconnect*) state=DISCONNECTED;; esac; echo $state; }
-openssl() { echo random; }; keyward() { return ` + "$REFUSED; }\n"
+openssl() { echo random; }; keyward() { test "$3" != change-password || return ` + "$REFUSED; }\n"
 	for _, s := range diagnose(w).Repair {
 		script += s.Command + "\n"
 	}

@@ -38,6 +38,8 @@ type Facts struct {
 	Usage  Usage
 	// Tool is the command that runs CloudHSM CLI, such as "keyward cloudhsm-cli", with quotes where a shell needs them. Repairs contain it.
 	Tool string
+	// Program is the command that runs keyward if Tool is another program. The default is "keyward".
+	Program string
 	// Environment is the command that sets up a shell for the steps. See KeyStore.Environment.
 	Environment string
 	// KeepAll leaves out repairs whose purpose is to delete something.

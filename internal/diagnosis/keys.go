@@ -202,15 +202,12 @@ func (c *chain) keyUnknown() (all []Unknown) {
 func orphans(c *chain) []found {
 	f := found{}
 	for _, key := range c.Deleted.Value {
-		held := slices.Contains(c.Material.Value, key)
-		if !held && c.Material.Missing == nil {
+		if !slices.Contains(c.Material.Value, key) {
 			continue
 		}
 		f.needs.orphans = append(f.needs.orphans, key)
 		f.evidence = append(f.evidence, c.Deleted.evidence("no KMS key "+key))
-		if held {
-			f.evidence = append(f.evidence, c.Material.evidence("label "+key))
-		}
+		f.evidence = append(f.evidence, c.Material.evidence("label "+key))
 		if at := slices.IndexFunc(c.Events.Value, func(e Event) bool { return e.Orphaned && e.Key == key }); at >= 0 {
 			f.evidence = append(f.evidence, c.eventEvidence(&c.Events.Value[at]))
 		}
@@ -219,8 +216,22 @@ func orphans(c *chain) []found {
 		return nil
 	}
 	f.sentence = fmt.Sprintf("The HSMs still have the material of %s.", count(len(f.needs.orphans), "deleted KMS key"))
-	if !c.Material.Known() {
-		f.sentence = fmt.Sprintf("KMS could not delete the material of %s from the HSMs. Only an administrator can see whether it is still there.", count(len(f.needs.orphans), "deleted KMS key"))
-	}
 	return []found{f}
+}
+
+// unverifiedOrphans begins the note about key material that KMS failed to delete and that the
+// doctor cannot look for. It is not a finding, because an operator may have deleted it since.
+const unverifiedOrphans = "whether the HSMs still contain orphaned key material"
+
+// materialWithNote returns Material. If it is missing, the reason mentions possible orphans.
+func (c *chain) materialWithNote() Fact[[]string] {
+	material := c.Material
+	if material.Missing == nil || len(c.Deleted.Value) == 0 {
+		return material
+	}
+
+	note := *material.Missing
+	note.Why = fmt.Sprintf("%s of %s: %s", unverifiedOrphans, count(len(c.Deleted.Value), "deleted KMS key"), note.Why)
+	material.Missing = &note
+	return material
 }

@@ -190,20 +190,19 @@ func keysText(c *chain) string {
 }
 
 // unknown lists what the diagnosis could not see.
-func (c *chain) unknown(findings []found) []Unknown {
+func (c *chain) unknown() []Unknown {
 	all := append([]Unknown{}, c.Unseen...)
 	if c.external() {
 		all = append(all, c.externalUnknown()...)
 	}
 	all = append(all, c.keyUnknown()...)
-	certain := !slices.ContainsFunc(findings, func(f found) bool { return len(f.needs.orphans) > 0 }) // Material settles orphans
 	for _, u := range []struct {
 		link     string
 		fact     reading
 		optional bool
 	}{
 		{LinkCluster, c.Cluster, false}, {LinkNetwork, c.Network, false}, {LinkUser, c.Users, false},
-		{LinkBackups, c.Backups, false}, {LinkKeys, c.Keys, false}, {LinkKeys, c.Material, certain}, {LinkStore, c.Events, true}, {LinkUser, c.Log, true},
+		{LinkBackups, c.Backups, false}, {LinkKeys, c.Keys, false}, {LinkKeys, c.materialWithNote(), true}, {LinkStore, c.Events, true}, {LinkUser, c.Log, true},
 		{LinkBackups, c.Lost, true}, {LinkStore, c.Use, c.Use.Missing == nil || !c.Use.Missing.Throttled}, {LinkCluster, c.Rules, true},
 		{LinkHsms, c.Machines, true}, {LinkStore, c.LastError, true}, {LinkStore, c.Refused, true},
 	} {
@@ -229,5 +228,7 @@ func (c *chain) unknown(findings []found) []Unknown {
 // ExportLogin begins each remedy that provides the login of the HSMs' administrator. The name, a colon and the password follow it.
 const ExportLogin = "export CLOUDHSM_ROLE=admin CLOUDHSM_PIN="
 
-// NeedsLogin reports whether a finding stays uncertain without the login of the HSMs' administrator.
-func (u Unknown) NeedsLogin() bool { return !u.Optional && strings.HasPrefix(u.Remedy, ExportLogin) }
+// NeedsLogin reports whether the login of the HSMs' administrator could confirm or rule out an orphan.
+func (u Unknown) NeedsLogin() bool {
+	return strings.HasPrefix(u.Why, unverifiedOrphans) && strings.HasPrefix(u.Remedy, ExportLogin)
+}

@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"keyward/internal/base/terminal"
 )
@@ -68,17 +67,13 @@ func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
 	if backup != "" {
 		input, options = append(input, "BackupId", backup), append(options, "--backup", backup)
 	}
-	program, own := strings.CutSuffix(c.Tool, " cloudhsm-cli")
-	if !own {
-		program = "keyward"
-	}
 	s := Step{Purpose: purpose, Cost: c.askPassword(), Calls: []Call{newCall("", "keyward", "RestoreKeys", input)}}
 	s.PasswordFile = c.AdminPassword
 	if c.admin().MFA {
 		s = s.costs("This command cannot log in as " + c.admin().Name + ", who has MFA. Write the name of an administrator without MFA into CLOUDHSM_PIN, and type that user's password.")
 	}
 	return s.line(c.readAdminPassword()).
-		line(c.asAdmin() + program + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
+		line(c.asAdmin() + c.program() + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
 }
 
 // forks finds keys of programs that only the backup of a former HSM has. They are lost when that backup expires.

@@ -101,5 +101,8 @@ func (c *chain) replaceAnchor(old Anchor) (steps []Step) {
 		c.administer(Step{Purpose: "Remove the trust anchor " + old.Reference + ".", Cost: "This ends the connections of clients that still use it.", Deletes: true}, ceremony{
 			cluster: c.clusterID(), service: clusterService,
 			changes: []change{{"cluster mtls deregister-trust-anchor", []any{"CertificateReference", old.Reference}}},
+			fallback: terminal.Commandf(
+				`{ ANCHORS=$(%s cluster mtls list-trust-anchors --cluster-id %s) && ! echo "$ANCHORS" | grep -qF %s; }`,
+				c.tool(), c.clusterID(), `"`+old.Reference+`"`),
 		}))
 }

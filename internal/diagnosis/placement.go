@@ -126,5 +126,5 @@ func (c *chain) move(h hsmtypes.Hsm) []Step {
 }
 
 func (c *chain) deleteHsm(purpose string, h hsmtypes.Hsm) Step {
-	return Step{Purpose: purpose, Deletes: true}.with(AWSCall("cloudhsmv2", "DeleteHsm", "ClusterId", c.clusterID(), "HsmId", aws.ToString(h.HsmId)))
+	return Step{Purpose: purpose, Deletes: true}.with(c.hsmDeletion(c.clusterID(), aws.ToString(h.HsmId)))
 }

@@ -50,12 +50,12 @@ func (p *planner) freeHsms(used Usage, quota int) Usage {
 			continue
 		}
 		id := aws.ToString(c.ClusterId)
-		p.add(emptyCluster(c, fmt.Sprintf("The account has reached its quota of %s. The key store does not use %s: if nothing else needs it, delete its HSMs.",
+		p.add(p.emptyCluster(c, fmt.Sprintf("The account has reached its quota of %s. The key store does not use %s: if nothing else needs it, delete its HSMs.",
 			count(quota, "HSM"), id)))
 		p.emptied, used.Deleting = append(p.emptied, id), used.Deleting+len(c.Hsms)
 	}
 	if used.Deleting > 0 {
-		p.add(Step{Purpose: "Wait until the deleted HSMs are gone. Until then they count for the account's quota.", Command: awaitDeletions(), Waits: true})
+		p.add(Step{Purpose: "Wait until the deleted HSMs are gone. Until then they count for the account's quota.", Command: p.wait("hsms"), Waits: true})
 		used.Hsms, used.Deleting = used.Hsms-used.Deleting, 0
 	}
 	return used

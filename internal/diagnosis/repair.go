@@ -7,7 +7,8 @@ import "slices"
 // still serve some of its keys. Steps that bring no keys back come last.
 //
 // The rules for each part of the chain are in repairnetwork.go, repaircluster.go, repairhsms.go, repairuser.go, repairbackups.go and
-// repairstore.go. quotas.go makes room for new clusters and HSMs. tidy.go has the steps that can be done at any time.
+// repairstore.go. quotas.go makes room for new clusters and HSMs. tidy.go and repairorphans.go have the steps
+// that can be done at any time. repairoutage.go protects a store that is in service.
 type planner struct {
 	*chain
 	needs
@@ -22,6 +23,7 @@ type planner struct {
 func (n needs) plan(c *chain) *planner {
 	p := &planner{chain: c, needs: n, target: c.clusterID(), freed: map[string]int{}}
 	defer p.nameAuthors()
+	defer p.requireUnlockedAdmin()
 	if c.external() {
 		p.planExternal()
 		return p

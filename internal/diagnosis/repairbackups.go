@@ -105,5 +105,5 @@ func (p *planner) freshBackup(newest string) {
 	} else {
 		s = s.with(AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", p.clusterID(), "AvailabilityZone", zones(p.activeHsms())[0]))
 	}
-	p.add(s.line(awaitBackup(p.clusterID(), newest)))
+	p.add(s.line(p.awaitBackup(newest)))
 }

@@ -64,7 +64,7 @@ func (p *planner) restored(best *hsmtypes.Backup) (*hsmtypes.Cluster, *hsmtypes.
 		p.reached = append(p.reached, newEvidence("cloudhsm:DescribeClusters", made,
 			fmt.Sprintf("%s was restored from the backup of %s.", p.target, date(aws.ToTime(source.CreateTimestamp)))))
 		if c.State == hsmtypes.ClusterStateCreateInProgress {
-			p.add(Step{Purpose: "Wait until the cluster is active.", Waits: true}.line(awaitCluster(p.target)))
+			p.add(Step{Purpose: "Wait until the cluster is active.", Waits: true}.line(p.awaitCluster(p.target)))
 		}
 		return &c, source
 	}
@@ -108,7 +108,7 @@ func (p *planner) createCluster(backup *hsmtypes.Backup) *hsmtypes.Cluster {
 			"SubnetIds", []string{subnets[0].ID, subnets[1].ID}),
 	)
 	create.Command = "CLUSTER=$(" + create.Command + " --query Cluster.ClusterId --output text)"
-	p.add(create.line(awaitCluster(newCluster)))
+	p.add(create.line(p.awaitCluster(newCluster)))
 	p.target = newCluster
 	return &hsmtypes.Cluster{SubnetMapping: map[string]string{subnets[0].Zone: subnets[0].ID, subnets[1].Zone: subnets[1].ID}}
 }

@@ -29,12 +29,12 @@ func (p *planner) createHsm(n int) {
 // addHsm adds a step that creates an HSM and waits until the cluster has a number of active ones.
 func (p *planner) addHsm(condition, zone string, active int) {
 	s := Step{Purpose: condition + "Create an HSM in " + zone + " and wait until it is active.", Cost: costOfHsm}
-	p.add(s.with(AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", p.target, "AvailabilityZone", zone)).line(awaitHsms(p.target, active)))
+	p.add(s.with(AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", p.target, "AvailabilityZone", zone)).line(p.awaitHsms(p.target, active)))
 }
 
 // awaitHsm adds a step that waits for an HSM that is being created.
 func (p *planner) awaitHsm(active int) {
-	p.add(Step{Purpose: "Wait until the new HSM is active.", Command: awaitHsms(p.target, active), Waits: true})
+	p.add(Step{Purpose: "Wait until the new HSM is active.", Command: p.awaitHsms(p.target, active), Waits: true})
 }
 
 const costOfHsm = "On AWS, an HSM needs some minutes, and costs money by the hour."
@@ -73,9 +73,15 @@ func (p *planner) replaceHsms() {
 		if strings.Contains(aws.ToString(h.StateMessage), cloudhsm.MessageStorageGone) {
 			purpose, condition = fmt.Sprintf("Delete %s, which cannot return without its storage. The active HSMs have all its keys.", id), ""
 		}
-		p.add(Step{Purpose: purpose, Deletes: true}.with(AWSCall("cloudhsmv2", "DeleteHsm", "ClusterId", p.target, "HsmId", id)))
+		p.add(Step{Purpose: purpose, Deletes: true}.with(p.hsmDeletion(p.target, id)))
 		p.addHsm(condition, aws.ToString(h.AvailabilityZone), len(p.activeHsms())+n+1)
 	}
+}
+
+// hsmDeletion returns a call whose command also succeeds if the HSM is already gone.
+func (c *chain) hsmDeletion(cluster any, id string) Call {
+	return AWSCall("cloudhsmv2", "DeleteHsm", "ClusterId", cluster, "HsmId", id).
+		orElse(c.wait("hsm %s --state DELETED --timeout 10s", id))
 }
 
 // equip gives a new cluster the HSMs that it lacks in two zones. A key store can only move to a cluster that has them.

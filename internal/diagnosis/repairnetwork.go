@@ -36,6 +36,13 @@ func (m missingEntry) coveredBy(o missingEntry) bool {
 	return o != m && o.number > 0 && o.acl == m.acl && o.egress == m.egress && o.ports.From <= m.ports.From && o.ports.To >= m.ports.To
 }
 
+// deleteInterface returns a call whose command also succeeds if the interface is already gone.
+func deleteInterface(id string) Call {
+	absent := terminal.Commandf("aws ec2 describe-network-interfaces --filters Name=network-interface-id,Values=%s "+
+		"--query 'length(NetworkInterfaces)' --output text | grep -qx 0", id)
+	return AWSCall("ec2", "DeleteNetworkInterface", "NetworkInterfaceId", id).orElse(absent)
+}
+
 // freeAddresses deletes network interfaces that are attached to nothing, until the full subnets have enough free addresses: for the store's
 // connection, for new HSMs and, unless the repair is urgent, for the reserve that AWS recommends.
 func (p *planner) freeAddresses(urgent bool) {
@@ -58,7 +65,7 @@ func (p *planner) freeAddresses(urgent bool) {
 		for _, i := range unused[:max(0, min(needed, len(unused)))] {
 			p.freed[subnet]++
 			p.add(Step{Purpose: fmt.Sprintf("Free an address in %s: the network interface %s is attached to nothing.", subnet, i.ID), Deletes: true}.with(
-				AWSCall("ec2", "DeleteNetworkInterface", "NetworkInterfaceId", i.ID),
+				deleteInterface(i.ID),
 			))
 		}
 		if needed > 0 && p.freed[subnet] == 0 {

@@ -12,28 +12,72 @@ func (p *planner) reconnectStore() {
 		return
 	}
 	if p.is(kmstypes.ConnectionStateTypeConnecting) {
-		p.add(Step{Purpose: "KMS is connecting the key store. Wait for the result.", Waits: true}.line(awaitConnected(p.id())))
+		p.add(Step{Purpose: "KMS is connecting the key store. Wait for the result.", Waits: true}.line(p.awaitConnected()))
 		return
 	}
-	if p.logout {
-		p.add(Step{Waits: p.openSession() != nil, Purpose: "Log kmsuser out: type logout in the CloudHSM CLI in which somebody is logged in. " +
+	if !p.moved && !p.user && p.passwordResetPending() {
+		p.password = true
+	}
+	// Only USER_LOGGED_IN proves a session: the audit log lacks the logout if an HSM has crashed.
+	if p.logout || !p.moved && p.operatorLoggedIn() {
+		p.add(Step{Waits: p.logout && p.openSession() != nil, Purpose: "Log kmsuser out: type logout in the CloudHSM CLI in which somebody is logged in. " +
 			"If nobody knows where that is, this lists those on a machine, and kill with the number ends one: pgrep -af 'cloudhsm-cli.*interactive'"})
 	}
+	p.requireFreeUserName()
+
 	switch {
 	case p.password || p.user:
-		p.add(p.setPassword(Step{Purpose: p.purposeOfPassword()}))
+		p.add(p.resetPassword(p.preparePasswordReset(Step{Purpose: p.purposeOfPassword()})))
 	case p.moved:
-		s := p.disconnect(Step{Purpose: fmt.Sprintf("Let the key store use %s.", p.targetName())})
-		p.add(p.configure(s.with(AWSCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))))
+		p.add(p.moveStore())
+	case p.inService():
+		s := p.warnOfOutage(Step{Purpose: "Disconnect and reconnect the key store."})
+		p.add(p.whileDisconnected(s, func(s Step) Step { return s }, nil))
 	case p.is(kmstypes.ConnectionStateTypeDisconnecting):
 		p.add(p.disconnect(Step{Purpose: "Wait until the key store is disconnected.", Waits: true}))
 	case !p.is(kmstypes.ConnectionStateTypeDisconnected):
 		p.add(p.disconnect(Step{Purpose: "Disconnect the key store."}))
 	}
+	if p.inService() {
+		return // the step has reconnected the store
+	}
+
 	if e := p.lastEvent("ConnectCustomKeyStore", "UpdateCustomKeyStore"); e != nil && e.Name == "UpdateCustomKeyStore" && p.is(kmstypes.ConnectionStateTypeDisconnected) {
 		p.reached = append(p.reached, newEvidence(p.Events.Source, e.Time, "The key store was changed by "+e.By+"."))
 	}
 	p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes seconds, on AWS up to 20 minutes. Then its keys can be used."}))
+}
+
+// moveStore returns the step that switches the store to the restored cluster.
+func (p *planner) moveStore() Step {
+	s := p.configure(p.warnOfOutage(Step{Purpose: fmt.Sprintf("Let the key store use %s.", p.targetName())}))
+	return p.whileDisconnected(p.verifyTarget(s), func(s Step) Step {
+		return s.with(AWSCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))
+	}, nil)
+}
+
+// verifyTarget lets a step check that KMS will accept the restored cluster before it disconnects.
+func (p *planner) verifyTarget(s Step) Step {
+	if p.moved && p.inService() {
+		return s.line(p.awaitHsms(p.target, 2))
+	}
+	return s
+}
+
+// warnOfOutage describes the cost of a step that disconnects the store, unless the step has a cost.
+func (p *planner) warnOfOutage(s Step) Step {
+	if p.is(kmstypes.ConnectionStateTypeDisconnected) {
+		return s
+	}
+	s.Interrupts = p.inService() && p.Use.Value == nil
+	switch {
+	case s.Cost != "":
+	case s.Interrupts:
+		s.Cost = "The keys of the key store cannot be used until it is connected again. On AWS, connecting takes up to 20 minutes."
+	default:
+		s.Cost = "The keys of the key store cannot be used now, so this causes no further downtime."
+	}
+	return s
 }
 
 // disconnect lets a step disconnect the store, unless it is disconnected.
@@ -41,22 +85,15 @@ func (p *planner) disconnect(s Step) Step {
 	if p.is(kmstypes.ConnectionStateTypeDisconnected) {
 		return s
 	}
-	s.Interrupts = p.connected() && p.Use.Value == nil
-	switch {
-	case s.Cost != "":
-	case s.Interrupts:
-		s.Cost = "The keys of the key store cannot be used until it is connected again. On AWS, connecting takes up to 20 minutes."
-	default:
-		s.Cost = "The keys of the key store cannot be used now, so this costs nothing."
-	}
+	s = p.warnOfOutage(s)
 	if !p.is(kmstypes.ConnectionStateTypeDisconnecting) {
 		s = s.with(AWSCall("kms", "DisconnectCustomKeyStore", "CustomKeyStoreId", p.id()))
 	}
-	return s.line(awaitDisconnected(p.id()))
+	return s.line(p.awaitDisconnected())
 }
 
 func (p *planner) connect(s Step) Step {
-	return s.with(AWSCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", p.id())).line(awaitConnected(p.id()))
+	return s.with(AWSCall("kms", "ConnectCustomKeyStore", "CustomKeyStoreId", p.id())).line(p.awaitConnected())
 }
 
 func (p *planner) targetName() string {

@@ -71,23 +71,59 @@ func (c *chain) asAdmin() string {
 
 const asUser terminal.Shell = `CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN="kmsuser:$NEW" `
 
-// setPassword lets a step give kmsuser a random password, which KMS replaces when it connects. This also unlocks the user. KMS gets the
-// password only if the HSMs have accepted it: otherwise it would lose the one that works. The store is disconnected after the reader has
-// found the password of admin, because keys may work until then.
-func (p *planner) setPassword(s Step) Step {
-	changed := []any{"CustomKeyStoreId", p.id()}
-	if p.moved {
-		changed = append(changed, "CloudHsmClusterId", p.target)
-	}
+// preparePasswordReset adds everything to a step that resetPassword needs and that can fail
+// without an outage: the configuration of CloudHSM CLI, and a tested admin login.
+func (p *planner) preparePasswordReset(s Step) Step {
+	s = p.warnOfOutage(s)
+
 	// The reader of a page may have restored the cluster without a shell.
 	if p.moved || p.unconfigured() || p.Environment != "" && p.cluster() != nil && p.cluster().SourceBackupId != nil {
 		s = p.configure(s)
 	}
-	s = p.administer(s, ceremony{cluster: p.target, service: userService, setup: `NEW=$(openssl rand -hex 16)`, prepare: p.disconnect, changes: p.kmsuserChanges()})
-	if p.needsShell(userService) { // its exit status does not show whether the changes succeeded
-		s = s.line(terminal.Commandf("%s key list --cluster-id %s --max-items 1", asUser+p.tool(), p.target))
+
+	s = p.prepareCeremony(p.verifyTarget(s), p.passwordCeremony())
+	return p.verifyAdmin(s)
+}
+
+// resetPassword lets a step give kmsuser a random password, which also unlocks the user, and then
+// make further calls as kmsuser. KMS replaces the password when it connects. It gets the password
+// only if the HSMs have accepted it: otherwise it would lose the one that works.
+func (p *planner) resetPassword(s Step, further ...Call) Step {
+	changed := []any{"CustomKeyStoreId", p.id()}
+	if p.moved {
+		changed = append(changed, "CloudHsmClusterId", p.target)
 	}
-	return s.with(AWSCall("kms", "UpdateCustomKeyStore", append(changed, "KeyStorePassword", newPassword)...))
+	update := AWSCall("kms", "UpdateCustomKeyStore", append(changed, "KeyStorePassword", newPassword)...)
+
+	work := func(s Step) Step {
+		s = p.performCeremony(s, p.passwordCeremony())
+		if p.needsShell(userService) { // its exit status does not show whether the changes succeeded
+			s = s.line(p.tryLogin(asUser))
+		}
+		return s.with(update).with(further...)
+	}
+
+	// The HSMs may have applied a change whose response was lost.
+	cleanup := func(s Step) Step { return s.line(p.tryLogin(asUser)).with(update) }
+
+	return p.whileDisconnected(s, work, cleanup)
+}
+
+var changePassword = change{
+	"user change-password", []any{"Username", "kmsuser", "Role", "crypto-user", "Password", newPassword},
+}
+
+func (p *planner) passwordCeremony() ceremony {
+	y := ceremony{
+		cluster: p.target,
+		service: userService,
+		setup:   `NEW=$(openssl rand -hex 16)`,
+		changes: p.kmsuserChanges(),
+	}
+	if p.user || p.mfa {
+		y.fallback = changePassword.call(p.asAdmin()+p.Tool, "ClusterId", p.target).command
+	}
+	return y
 }
 
 // kmsuserChanges returns the commands of CloudHSM CLI after which kmsuser can log in with the new password alone.
@@ -102,7 +138,7 @@ func (p *planner) kmsuserChanges() (all []change) {
 	case p.mfa:
 		add("change-mfa token-sign", "Deregister", true, "ChangeQuorum", true, "ChangePassword", newPassword)
 	case p.password || !p.user:
-		add("change-password", "Password", newPassword)
+		all = append(all, changePassword)
 	}
 	return all
 }

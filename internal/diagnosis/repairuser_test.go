@@ -27,7 +27,11 @@ func TestRepairsNameAnAdminWhoCanLogIn(t *testing.T) {
 		f := w.Facts()
 		store := &f.Stores[0]
 		store.Users.Value, store.AdminPassword = append(admins, store.Users.Value[1]), "admin-password"
-		step := diagnosis.Diagnose(f).KeyStores[0].Repair[0]
+		steps := diagnosis.Diagnose(f).KeyStores[0].Repair
+		if allLocked := want == `PIN="dave:`; steps[0].Fixable == allLocked {
+			t.Errorf("%s: the first step is: %s", want, steps[0].Purpose)
+		}
+		step := steps[len(steps)-2]
 		if !strings.Contains(step.Command, want) || strings.Contains(step.Cost, store.AdminPassword) != (want == `PIN="admin:`) {
 			t.Errorf("want %s:\n%s\n%s", want, step.Cost, step.Command)
 		}

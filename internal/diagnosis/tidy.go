@@ -6,9 +6,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
-
-	"keyward/internal/base/terminal"
 )
 
 // tidyClusters advises to delete the HSMs of clusters that no longer have a purpose. It needs the plan for all findings: until the store
@@ -21,7 +18,7 @@ func (p *planner) tidyClusters() {
 		s := Step{Purpose: fmt.Sprintf("The key store does not use %s, which has a copy of its keys. "+
 			"When all its KMS keys can be used, and nothing else needs this cluster, delete its HSMs.", aws.ToString(c.ClusterId))}
 		if p.mayEmpty(c) {
-			s = emptyCluster(c, s.Purpose)
+			s = p.emptyCluster(c, s.Purpose)
 		}
 		s.Tidies = true
 		p.add(s)
@@ -48,38 +45,10 @@ func (c *chain) mayEmpty(spare hsmtypes.Cluster) bool {
 }
 
 // emptyCluster returns a step that deletes the HSMs of a cluster.
-func emptyCluster(c hsmtypes.Cluster, purpose string) Step {
+func (p *planner) emptyCluster(c hsmtypes.Cluster, purpose string) Step {
 	s := Step{Purpose: purpose + " The last one leaves a backup.", Deletes: true}
 	for _, h := range c.Hsms {
-		s = s.with(AWSCall("cloudhsmv2", "DeleteHsm", "ClusterId", aws.ToString(c.ClusterId), "HsmId", aws.ToString(h.HsmId)))
+		s = s.with(p.hsmDeletion(aws.ToString(c.ClusterId), aws.ToString(h.HsmId)))
 	}
 	return s
-}
-
-// deleteOrphans deletes the material of deleted KMS keys. It is one step, so that the store is not left disconnected. When it begins, the
-// steps before it have connected the store.
-func (p *planner) deleteOrphans() {
-	after := *p.chain.Store
-	after.Entry.ConnectionState = kmstypes.ConnectionStateTypeConnected
-	then := &planner{chain: &chain{&after, p.Facts}, target: p.target}
-	outage := "for some seconds, on AWS for up to 20 minutes"
-	if p.needsShell(userService) {
-		outage = "until you leave the shell of CloudHSM CLI, and on AWS for up to 20 minutes more"
-	}
-	s := then.setPassword(Step{
-		Purpose: "Delete the material of deleted KMS keys, as kmsuser, who owns it. This is done only if KMS still says that these keys do not exist.",
-		Cost:    "The key store is disconnected " + outage + ". Data that was encrypted under the deleted keys is lost already. But keep the material if KMS's database was replaced by an older copy.",
-		Deletes: true, Tidies: true,
-	})
-	for _, label := range p.orphans {
-		s = s.with(p.deletion(label))
-	}
-	p.add(then.connect(s))
-}
-
-// deletion returns the call that deletes the material with a label. Its command first asks KMS.
-func (p *planner) deletion(label string) Call {
-	c := change{"key delete", []any{"Filter", "attr.label=" + label}}.call(string(asUser+p.tool()), "ClusterId", p.target)
-	c.command = terminal.Commandf("if aws kms describe-key --key-id %s 2>&1 | grep 'NotFoundException.*does not exist'; then %s; fi", label, terminal.Shell(c.command))
-	return c
 }

@@ -1,7 +1,7 @@
 package diagnosis
 
 import (
-	"fmt"
+	"cmp"
 	"strings"
 	"time"
 
@@ -11,55 +11,32 @@ import (
 // WaitLimit is how long a step waits. On AWS, a connection or a new HSM can take 20 minutes.
 const WaitLimit = 30 * time.Minute
 
-// Actions of the cases of await.
-const (
-	reached = ") exit 0;; "
-	pending = ") sleep 1;; "
-)
-
-// await returns a command for bash and zsh that repeats a query of the AWS CLI. Each of the cases is a pattern for the answer, followed by
-// reached or pending. Any other answer, an error and WaitLimit end the command with the message and status 1. It runs in a subshell, so that
-// exit does not close the reader's terminal.
-func await(query, cases, message string) string {
-	return fmt.Sprintf(`(SECONDS=0; while test $SECONDS -lt %d; do case $(%s --output text) in %s*) break;; esac; done; `+
-		`echo "%s after $SECONDS s." 'Run keyward doctor again.' >&2; exit 1)`, int(WaitLimit.Seconds()), query, cases, message)
+// program returns the command that runs keyward in the reader's shell.
+func (c *chain) program() string {
+	if program, own := strings.CutSuffix(c.Tool, " cloudhsm-cli"); own {
+		return program
+	}
+	return cmp.Or(c.Program, "keyward")
 }
 
-func storeQuery(id string) string {
-	return terminal.Commandf("aws kms describe-custom-key-stores --custom-key-store-id %s --query 'CustomKeyStores[0].ConnectionState'", id)
+// wait returns a `keyward wait` command. It quotes its arguments like terminal.Commandf.
+func (c *chain) wait(format string, args ...any) string {
+	return c.program() + " wait " + terminal.Commandf(format, args...)
 }
 
-func awaitConnected(store string) string {
-	return await(storeQuery(store), "CONNECTED"+reached+"CONNECTING"+pending, "The key store is not connected")
+func (c *chain) awaitConnected() string { return c.wait("key-store %s", c.id()) }
+
+func (c *chain) awaitDisconnected() string {
+	return c.wait("key-store %s --state DISCONNECTED", c.id())
 }
 
-func awaitDisconnected(store string) string {
-	return await(storeQuery(store), "DISCONNECTED"+reached+"DISCONNECTING"+pending, "The key store is not disconnected")
+func (c *chain) awaitCluster(cluster any) string { return c.wait("cluster %s", cluster) }
+
+func (c *chain) awaitHsms(cluster any, active int) string {
+	return c.wait("hsms %s --active %d", cluster, active)
 }
 
-func clusterQuery(cluster any, member string) string {
-	return terminal.Commandf("aws cloudhsmv2 describe-clusters --filters clusterIds=%s --query %s", cluster, "Clusters[0]."+member)
-}
-
-func awaitCluster(cluster any) string {
-	return await(clusterQuery(cluster, "State"), "ACTIVE"+reached+"CREATE_IN_PROGRESS"+pending, "The cluster is not active")
-}
-
-// awaitHsms returns a command that waits until a cluster has a number of active HSMs.
-func awaitHsms(cluster any, n int) string {
-	enough := "*" + strings.Repeat("ACTIVE*", n)
-	return await(clusterQuery(cluster, "Hsms[].State"), enough+reached+"*CREATE_IN_PROGRESS*"+pending, "An HSM is not active")
-}
-
-// awaitDeletions returns a command that waits until no HSM of the account is being deleted.
-func awaitDeletions() string {
-	const query = "aws cloudhsmv2 describe-clusters --query 'length(Clusters[].Hsms[?State==`DELETE_IN_PROGRESS`][])'"
-	return await(query, "*[1-9]*"+pending+"0*"+reached, "An HSM is not deleted")
-}
-
-// awaitBackup returns commands that wait until a cluster has a newer backup, and set newBackup to its ID.
-func awaitBackup(cluster, newest string) string {
-	query := terminal.Commandf("aws cloudhsmv2 describe-backups --filters clusterIds=%s,states=READY --no-paginate --query 'Backups[0].BackupId'", cluster)
-	unchanged := terminal.Command(newest) + "|None" // newest may be a backup of the cluster's source
-	return await(query, unchanged+pending+"backup-*"+reached, "There is no new backup") + " &&\nBACKUP=$(" + query + " --output text)"
+// awaitBackup waits until the store's cluster has a newer backup, and sets newBackup to its ID.
+func (c *chain) awaitBackup(newest string) string {
+	return "BACKUP=$(" + c.wait("backup %s --after %s", c.clusterID(), newest) + ")"
 }

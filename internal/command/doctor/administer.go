@@ -54,6 +54,10 @@ func (v *variables) wipe() {
 	v.kmsuser.Wipe()
 }
 
+func (v *variables) kmsuserLogin() Login {
+	return Login{Role: "crypto-user", User: "kmsuser", Password: v.kmsuser}
+}
+
 func (v *variables) byName() map[string]string {
 	return map[string]string{"$NEW": string(v.kmsuser.Expose()), "$ANCHOR": v.anchor}
 }
@@ -61,14 +65,14 @@ func (v *variables) byName() map[string]string {
 // prepare gets all that a step needs from the operator, and tries the login. The key store's keys may work until the first call.
 func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, error) {
 	v := &variables{kmsuser: secret.FromString(rand.Text())}
-	var admin string
+	var admin diagnosis.User
 	for _, c := range step.Calls {
 		var in struct{ ClusterId, CloudHsmClusterId, Username string }
 		if err := json.Unmarshal(c.Input, &in); err != nil {
 			return v, err
 		}
 		v.cluster = cmp.Or(in.ClusterId, in.CloudHsmClusterId, v.cluster)
-		admin = in.Username // of RestoreKeys; before other changes, the HSMs list their users
+		admin.Name = in.Username // of RestoreKeys; before other changes, the HSMs list their users
 	}
 	changesHSMs := slices.ContainsFunc(step.Calls, func(c diagnosis.Call) bool { return c.Service == diagnosis.CloudHsmCli })
 	if !changesHSMs && step.Configure == "" && !uses(step, "$ADMIN") {
@@ -85,8 +89,13 @@ func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, 
 	if err == nil && changesHSMs {
 		admin, err = r.reach(ctx, v.cluster)
 	}
-	if err == nil && len(step.Typed()) == 0 && (changesHSMs || uses(step, "$ADMIN")) {
-		v.admin, err = r.askAdmin(ctx, admin, anchor)
+	interactive := len(step.Typed()) > 0
+	switch {
+	case err != nil, interactive && !reconnects(step):
+	case interactive && admin.MFA:
+		err = r.confirmLogin(ctx, v.cluster, step.Typed()[0])
+	case changesHSMs || uses(step, "$ADMIN"):
+		v.admin, err = r.askAdmin(ctx, admin.Name, anchor)
 		if err == nil && changesHSMs {
 			err = r.tryLogin(ctx, v.cluster, v.admin)
 		}
@@ -119,10 +128,10 @@ func (r *Repair) trust(ctx context.Context, cluster, anchor string) (err error) 
 }
 
 // reach checks that CloudHSM CLI can use a cluster, and chooses one of its administrators. It asks for a client certificate if the HSMs require one.
-func (r *Repair) reach(ctx context.Context, cluster string) (admin string, err error) {
-	list := func() (string, error) {
+func (r *Repair) reach(ctx context.Context, cluster string) (admin diagnosis.User, err error) {
+	list := func() (diagnosis.User, error) {
 		users, err := r.CLI.As(Login{}).Users(ctx, &hsmtypes.Cluster{ClusterId: &cluster})
-		return diagnosis.ChooseAdmin(users).Name, err
+		return diagnosis.ChooseAdmin(users), err
 	}
 	admin, err = list()
 	if _, uncertified := errors.AsType[gather.Uncertified](err); !uncertified {
@@ -130,14 +139,14 @@ func (r *Repair) reach(ctx context.Context, cluster string) (admin string, err e
 	}
 	certificate, err := r.Operator.ask(ctx, "File of your client certificate: ")
 	if err != nil {
-		return "", err
+		return admin, err
 	}
 	key, err := r.Operator.ask(ctx, "File of its key: ")
 	if err != nil {
-		return "", err
+		return admin, err
 	}
 	if err := r.CLI.Configure(ctx, cluster, "--client-cert-hsm-tls-file", certificate, "--client-key-hsm-tls-file", key); err != nil {
-		return "", err
+		return admin, err
 	}
 	return list()
 }
@@ -195,7 +204,7 @@ func (r *Repair) openShell(ctx context.Context, step diagnosis.Step, values *var
 		return err
 	}
 	// KMS must get only a password that works, and the shell's exit status does not show whether the changes succeeded.
-	if err := r.tryLogin(ctx, values.cluster, Login{Role: "crypto-user", User: "kmsuser", Password: values.kmsuser}); err != nil {
+	if err := r.tryLogin(ctx, values.cluster, values.kmsuserLogin()); err != nil {
 		return fmt.Errorf("the new password does not work, so KMS keeps its own: %w", err)
 	}
 	return nil

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,13 +26,39 @@ type Tools struct {
 
 // perform makes the calls of a step, and waits for the effect of each.
 func (r *Repair) perform(ctx context.Context, step diagnosis.Step) error {
+	if reconnects(step) {
+		if err := r.checkPermissions(ctx, step); err != nil {
+			return err
+		}
+	}
+
 	values, err := r.prepare(ctx, step)
 	defer values.wipe()
 	if err != nil {
 		return err
 	}
+
+	failed, err := r.makeCalls(ctx, step, values)
+	if err == nil || !reconnects(step) || connectionFailed(err) {
+		return err
+	}
+
+	if cleanupErr := r.reconnect(ctx, step, failed, values); cleanupErr != nil {
+		return fmt.Errorf("%w; reconnecting the key store also failed: %w", err, cleanupErr)
+	}
+	return fmt.Errorf("%w; the key store is CONNECTED", err)
+}
+
+// connectionFailed reports whether KMS has tried to connect the key store, and failed.
+func connectionFailed(err error) bool {
+	result, ok := errors.AsType[performer.StateError](err)
+	return ok && result.Code != ""
+}
+
+// makeCalls stops at the first call that fails, and returns its index.
+func (r *Repair) makeCalls(ctx context.Context, step diagnosis.Step, values *variables) (failed int, err error) {
 	typed := false
-	for _, call := range step.Calls {
+	for n, call := range step.Calls {
 		switch {
 		case call.Operation == "RestoreKeys":
 			err = r.restoreKeys(ctx, call, values.admin)
@@ -43,10 +70,10 @@ func (r *Repair) perform(ctx context.Context, step diagnosis.Step) error {
 			typed, err = true, r.openShell(ctx, step, values)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", call.Operation, err)
+			return n, fmt.Errorf("%s: %w", call.Operation, err)
 		}
 	}
-	return nil
+	return 0, nil
 }
 
 // restoreKeys makes a call of RestoreKeys as the administrator.

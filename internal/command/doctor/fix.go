@@ -36,6 +36,8 @@ type Repair struct {
 
 	done   []diagnosis.Step // by the doctor
 	passed []diagnosis.Step // by the operator, although the diagnosis still has them
+
+	replanned bool // after the first step ended in a failed connection
 }
 
 // Run does the first of the steps after the operator agrees, diagnoses again, and goes on with the new plan. Steps that delete something, and
@@ -101,7 +103,14 @@ func (r *Repair) do(ctx context.Context, step diagnosis.Step, last bool) ([]diag
 	default:
 		return nil, ErrStopped
 	}
-	if err := r.perform(ctx, step); err != nil {
+	err = r.perform(ctx, step)
+	if connectionFailed(err) && len(r.done) == 0 && !r.replanned {
+		// Some faults, such as a wrong password in KMS, show only in a failed connection.
+		r.replanned = true
+		r.Operator.say("%v. Planning the repair again.", err)
+		return r.replan(ctx, 0, func([]diagnosis.Step) bool { return true })
+	}
+	if err != nil {
 		return nil, err
 	}
 	r.done = append(r.done, step)

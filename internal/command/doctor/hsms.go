@@ -25,6 +25,8 @@ type HSMs struct {
 	// Administrator reports whether the environment of Run has an administrator's login. Labels needs it.
 	Administrator bool
 	Own           bool // the CLI is keyward's, which also lists the approvers of keys
+	// CheckLoginScope returns an error if the login may be meant for another cluster. It may be nil.
+	CheckLoginScope func(ctx context.Context, cluster string) error
 
 	refused sync.Map // IDs of clusters that refused the login
 }
@@ -136,6 +138,11 @@ const pageSize = "1000"
 func (h *HSMs) Labels(ctx context.Context, c *types.Cluster) (labels []string, err error) {
 	if !h.Administrator {
 		return nil, gather.ErrNoLogin
+	}
+	if h.CheckLoginScope != nil {
+		if err := h.CheckLoginScope(ctx, aws.ToString(c.ClusterId)); err != nil {
+			return nil, err
+		}
 	}
 	if _, refused := h.refused.Load(aws.ToString(c.ClusterId)); refused {
 		return nil, errRefused

@@ -288,7 +288,9 @@ func (p *printer) stepCommands(indent string, s diagnosis.Step) {
 // commands prints lines of commands.
 func (p *printer) commands(indent, text string) {
 	for line := range strings.Lines(text) {
-		p.command(indent, strings.TrimSuffix(line, "\n"))
+		command := strings.TrimLeft(line, " ")
+		nesting := line[:len(line)-len(command)]
+		p.command(indent+nesting, strings.TrimSuffix(command, "\n"))
 	}
 }
 

@@ -137,6 +137,7 @@ func (w *World) event(name string) {
 func (w *World) Disconnect() {
 	w.State, w.Code = kmstypes.ConnectionStateTypeDisconnected, ""
 	w.event("DisconnectCustomKeyStore")
+	w.log = append(w.log, diagnosis.LogEntry{HsmId: "hsm-0", Time: w.Now, Opcode: "CN_LOGOUT", Session: "kms"})
 }
 
 // Connect tries to connect the store as KMS does.

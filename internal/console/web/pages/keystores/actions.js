@@ -69,7 +69,7 @@ function Disconnect({ store, onClose }) {
 }
 
 /** LostKeys says what a disconnection costs. @param {{ id: string }} props of the key store */
-export function LostKeys({ id }) {
+function LostKeys({ id }) {
   const { ids, lastUse: use } = useKeysOf(id)
   if (!ids) return html`<p>Its KMS keys become Unavailable.</p>`
   if (!ids.length) return html`<p>It has no KMS keys.</p>`

@@ -6,7 +6,6 @@ import { Command } from '../../kit/copy.js'
 import { refresh } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
-import { LostKeys } from './actions.js'
 import { operationsOf, restoresMaterial } from './calls.js'
 
 /** Buttons of steps, by their last operation. @type {Record<string, string>} */
@@ -60,12 +59,12 @@ export function StepAction({ step, store, onRestore }) {
   return html`
     ${step.Configure && inTerminal('CloudHSM CLI needs the CA certificate of the new cluster, which the button cannot give it. First run this in', step.Configure)}
     <div class="do">
-      <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes || step.Interrupts ? setAsking(true) : perform([...operations, examine]))}>${label}<//>
+      <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking(true) : perform([...operations, examine]))}>${label}<//>
       <${CommandsFor} operations=${operations} />
     </div>
     <${Problem} error=${error} />
     ${asking && html`
-      <${ActionDialog} title=${`${label}${name === 'DisconnectCustomKeyStore' ? ` ${store.Name}` : ''}?`} submit=${label} operations=${operations} onCancel=${() => setAsking(false)} onDone=${done}>
-        ${step.Interrupts ? html`<${LostKeys} id=${store.Id} />` : html`<p>${step.Purpose} This cannot be undone.</p>`}
+      <${ActionDialog} title=${`${label}?`} submit=${label} operations=${operations} onCancel=${() => setAsking(false)} onDone=${done}>
+        <p>${step.Purpose} This cannot be undone.</p>
       <//>`}`
 }

@@ -1,0 +1,70 @@
+//go:build long
+
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"keyward/internal/hsm/hsmproto"
+)
+
+// TestFixOfInterruptedRepair finishes a password reset that an operator has left half done.
+func TestFixOfInterruptedRepair(t *testing.T) {
+	t.Parallel()
+	i := startBesideOlderStore(t, defaultHsmQuota)
+
+	for _, test := range []struct {
+		name        string
+		script      string
+		connections int
+		resets      int
+	}{
+		{name: "nothing changed", connections: 1},
+		{
+			name: "only the cluster has the new password",
+			script: `CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") \
+  hsm_cli user change-password --username kmsuser --role crypto-user --password changedByHand1`,
+			connections: 1,
+			resets:      1,
+		},
+		{
+			name:        "only KMS has the new password", // which nothing but a connection reveals
+			script:      "aws kms update-custom-key-store --custom-key-store-id $STORE --key-store-password changedByHand2",
+			connections: 2,
+			resets:      1,
+		},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			exampleShell(t, i, t.TempDir(), `aws kms disconnect-custom-key-store --custom-key-store-id $STORE
+keyward wait key-store ExampleKeyStore --state DISCONNECTED
+`+test.script)
+
+			shown, err := converse(t, i, map[string]string{doIt: "y", "Password of admin: ": ""}, "--fix")
+
+			connections := strings.Count(shown, "kms ConnectCustomKeyStore")
+			resets := strings.Count(shown, "kms UpdateCustomKeyStore")
+			if err != nil || connections != test.connections || resets != test.resets {
+				t.Errorf("%v after %d connections and %d password resets:\n%s", err, connections, resets, shown)
+			}
+		})
+	}
+}
+
+// TestLoginStaysInItsCluster runs the doctor with one cluster's admin password, often enough to
+// lock the admin of any other cluster.
+func TestLoginStaysInItsCluster(t *testing.T) {
+	t.Parallel()
+	i := startBesideOlderStore(t, defaultHsmQuota)
+	login := []string{"CLOUDHSM_ROLE=admin", "CLOUDHSM_PIN=admin:" + administrator(t, i)}
+
+	for range hsmproto.MaxWrongPasswords {
+		examine(t, i, login...)
+	}
+
+	cluster := *storeNamed(t, i, olderStore).CloudHsmClusterId
+	locks := i.Shell("", "keyward cloudhsm-cli user list --cluster-id "+cluster+" | jq -r '.data.users[].locked' | uniq", "")
+	if locks != "false\n" {
+		t.Errorf("locked users in the older cluster:\n%s", locks)
+	}
+}
