@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 
 	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
+	"keyward/internal/services/kms/use"
 )
 
 // readDeletedKeys traces failed calls to deleted KMS keys.
@@ -27,7 +29,7 @@ func (s *search) readDeletedKeys(ctx context.Context, scope arn.Scope) (all []di
 			return ""
 		}
 		seen[r.id] = true
-		return missingKeyOf(r, scope)
+		return s.missingKeyOf(ctx, r, scope)
 	})
 
 	for _, name := range slices.Sorted(maps.Keys(callsByName)) {
@@ -48,17 +50,35 @@ func (s *search) readDeletedKeys(ctx context.Context, scope arn.Scope) (all []di
 }
 
 // missingKeyOf returns the key ARN or alias that a cryptographic call did not find, or "".
-func missingKeyOf(r *record, scope arn.Scope) string {
+func (g *gatherer) missingKeyOf(ctx context.Context, r *record, scope arn.Scope) string {
 	switch {
-	case !isUse(&r.Event):
+	case !isUse(&r.Event) || !r.FailedLately(g.now):
 		return ""
-	case r.ciphertextKey != "":
-		return scope.Key(r.ciphertextKey)
+	case r.keyIDHash != "":
+		return g.deletedKeyWithHash(ctx, r.keyIDHash)
 	case r.ErrorCode == "NotFoundException":
 		return cmp.Or(keyInMessage.FindString(r.ErrorMessage), aliasOf(r, scope))
 	default:
 		return ""
 	}
+}
+
+// deletedKeyWithHash returns the ARN of the recently deleted key whose ID has the hash, or "".
+func (g *gatherer) deletedKeyWithHash(ctx context.Context, hash string) string {
+	deletions, err := g.lookUp(ctx, types.LookupAttributeKeyEventName, "DeleteKey")
+	for _, deletion := range deletions {
+		if use.KeyIDHash(path.Base(deletion.Key)) == hash {
+			return deletion.Key
+		}
+	}
+
+	const what = "whether a denied ciphertext belongs to a deleted key"
+	if err != nil {
+		g.skipped.add(diagnosis.LinkCalls, what, missing("cloudtrail:LookupEvents", err).Why)
+	} else if len(deletions) == lookupPage {
+		g.skipped.add(diagnosis.LinkCalls, what, "only the newest 50 deletions were read")
+	}
+	return ""
 }
 
 // deletedKey returns the deleted key that an ID, ARN or alias referred to. It returns nil unless the

@@ -29,8 +29,7 @@ type record struct {
 	id, store string
 	accessKey string // the caller's
 	second    string // the ARN of the other key of a ReEncrypt
-	// ciphertextKey is the key ID in a rejected ciphertext, if the caller's account has no such key.
-	ciphertextKey string
+	keyIDHash string // see use.KeyIDHash
 }
 
 // exact returns the event with its time in milliseconds, if its ID has that. Events have only whole seconds otherwise.
@@ -171,7 +170,7 @@ func parseEvent(e types.Event) record {
 			CustomKeyStoreID          string
 			ClusterID                 string
 			BackingKeysDeletionStatus string
-			CiphertextKeyID           string
+			CiphertextKeyIDHash       string
 			PreviousKeyID             string
 		} `json:"additionalEventData"`
 		Resources []struct{ ARN string }
@@ -202,7 +201,7 @@ func parseEvent(e types.Event) record {
 		}
 	}
 	r.accessKey, r.FormerKey = who.AccessKeyID, body.AdditionalData.PreviousKeyID
-	r.ciphertextKey = body.AdditionalData.CiphertextKeyID
+	r.keyIDHash = body.AdditionalData.CiphertextKeyIDHash
 	if r.Name == "DeleteAlias" {
 		r.FormerKey = r.Key
 	}

@@ -205,9 +205,7 @@ func (s *Service) parse(ctx context.Context, call *operation.Call, u use, c ciph
 	}
 	if err := s.Access.Admit(ctx, call, &u.Request, &t); err != nil {
 		if t.Account != call.Scope.Account {
-			// The doctor uses this to find deleted keys. The ID comes from the caller's ciphertext, and
-			// is logged whether or not another account has the key, so it reveals nothing.
-			call.Event.Additional.Add("ciphertextKeyId", p.Header.KeyID())
+			call.Event.Additional.Add("ciphertextKeyIdHash", KeyIDHash(p.Header.KeyID()))
 		}
 		return p, err
 	}
