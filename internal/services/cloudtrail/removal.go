@@ -146,7 +146,7 @@ func (s *Service) examine(ctx context.Context, v *verifier, r *Removed, digest *
 		v.known[l.Path] = l
 	}
 	v.report = (Report{})
-	if v.intact(digest, logs) || v.forgiveEarly() {
+	if s.pastRetention(ctx, v, digest, logs) && (v.intact(digest, logs) || v.forgiveEarly()) {
 		r.remove(digest, logs)
 	} else if !r.keeps(digest.Seq) {
 		r.keep(digest.Seq)
@@ -158,6 +158,20 @@ func (s *Service) examine(ctx context.Context, v *verifier, r *Removed, digest *
 	return damaged, nil
 }
 
+// pastRetention reports whether all files of a unit are older than Config.Days. If not, v has a
+// finding. It reads the dates from the paths, which the digest signs: the database's dates and its
+// order of files are not authenticated.
+func (s *Service) pastRetention(ctx context.Context, v *verifier, digest *File, logs []*File) bool {
+	firstKept := DayOf(s.config.Horizon(ctx)) - int64(s.config.Days)
+	for _, f := range append([]*File{digest}, logs...) {
+		if _, _, delivered, ok := readPath(f.Path); !ok || DayOf(delivered) >= firstKept {
+			v.addFinding(f.Path, "its date is within the retention period, but the database lists it among older files")
+			return false
+		}
+	}
+	return true
+}
+
 // oldest returns the number of the newest file that is too old, or 0. Config.Days counts the days on which files were delivered, not those on
 // the calendar: if the machine has a wrong date for a while, that adds a day, not years. Days after the horizon do not count. after is the number
 // of a file that was too old before.
@@ -165,9 +179,17 @@ func (s *Service) oldest(ctx context.Context, after int64) (int64, error) {
 	newest := map[int64]int64{} // file of each day
 	today := DayOf(s.config.Horizon(ctx))
 	err := s.config.Store.Files(ctx, after, func(f *File) error {
-		if day := DayOf(f.End); day <= today {
-			newest[day] = f.Seq
+		_, _, delivered, ok := readPath(f.Path)
+		day := DayOf(delivered)
+		if !ok || day > today {
+			return nil
 		}
+		if newest[day] == 0 { // a row alone, which anyone may have inserted, does not add a day
+			if there, _ := s.has(f); !there {
+				return nil
+			}
+		}
+		newest[day] = f.Seq
 		return nil
 	})
 	days := slices.Sorted(maps.Values(newest))
