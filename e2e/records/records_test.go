@@ -190,7 +190,7 @@ func TestAllProofsErased(t *testing.T) {
 		}
 		keywardtest.WantTexts(t, s.Log(), "hint: keyward admin records check")
 		s.prints(`! keyward admin records check FLAGS; keyward admin recover FLAGS >/dev/null
-			keyward admin records accept --older FLAGS; keyward admin records accept --all FLAGS`, "accept --all if", "0 record(s) accepted", " 0 still refused")
+			keyward admin records accept --older FLAGS || echo status $?; keyward admin records accept --all FLAGS`, "accept --all if", "0 record(s) accepted", "status 1", " 0 still refused")
 		s.Up()
 		apitest.CheckDecrypts(t, s.Installation, box)
 

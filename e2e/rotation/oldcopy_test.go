@@ -146,7 +146,7 @@ func testOlderRows(t *testing.T, i *keywardtest.Installation, db *sql.DB) {
 			t.Errorf("%s under the old secret: %v, want %s", r.table, err, r.refusal)
 		}
 	}
-	if want := "has no valid proof"; !strings.Contains(i.Log(), want) {
+	if want := "failed its integrity check"; !strings.Contains(i.Log(), want) {
 		t.Errorf("the log lacks %q", want)
 	}
 

@@ -152,6 +152,9 @@ type storeCheck struct {
 
 func (c *checker) run(ctx context.Context, progress func(string, time.Duration)) error {
 	stores, err := c.DB.KeyStores().AllKeyStores(ctx)
+	if errors.Is(err, fault.ErrDamaged) { // checkProofs has reported the row that cannot be decoded
+		stores, err = fault.SkipCorrupted(c.DB.KeyStores().AllKeyStores(sqlstore.WithChecks(ctx)))
+	}
 	if err != nil {
 		return err
 	}
@@ -237,6 +240,13 @@ func (c *checker) openStores(stores []*keystore.Record) {
 // openClusters restores an HSM of each activated cluster, and logs in to it as the cluster's key store.
 func (c *checker) openClusters(ctx context.Context, stores []*keystore.Record) error {
 	clusters, err := c.DB.CloudHSM().AllClusters(ctx)
+	if err == nil {
+		_, err = c.DB.CloudHSM().AllBackups(ctx)
+	}
+	if errors.Is(err, fault.ErrDamaged) { // checkProofs has reported the row that cannot be decoded
+		ctx = sqlstore.WithChecks(ctx)
+		clusters, err = fault.SkipCorrupted(c.DB.CloudHSM().AllClusters(ctx))
+	}
 	if err != nil {
 		return err
 	}

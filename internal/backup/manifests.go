@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/services/cloudhsm"
 )
@@ -33,11 +34,11 @@ func (c *checker) countKeys(ctx context.Context, cluster *cloudhsm.Cluster, hsm 
 		return err
 	}
 	store := c.DB.CloudHSM()
-	kmsKeys, err := store.KmsKeys(ctx)
+	kmsKeys, err := fault.SkipCorrupted(store.KmsKeys(ctx))
 	if err != nil {
 		return err
 	}
-	backups, err := store.Backups(ctx, cluster.Scope)
+	backups, err := fault.SkipCorrupted(store.Backups(ctx, cluster.Scope))
 	if err != nil {
 		return err
 	}

@@ -48,6 +48,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	if unread == nil {
 		unchecked := sqlstore.WithoutChecks(ctx)
 		unread = errors.Join(c.checkProofs(ctx), c.proveKeys(unchecked), c.proveIdentities(unchecked))
+		unread = errors.Join(unread, w.warnOfMissingKeys(ctx, db.CloudHSM(), root))
 	}
 	if unread != nil { // the file is written all the same, because it may have the only copy of other keys
 		c.addFault("the installation", "not all records can be read: "+unread.Error())

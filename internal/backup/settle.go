@@ -86,7 +86,7 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time, mi
 
 // connectLateStores connects the key stores again that were connected while the backup ran. The copy lacks their network interfaces.
 func connectLateStores(ctx context.Context, i *installation.Installation) error {
-	stores, err := i.DB.KeyStores().AllKeyStores(ctx)
+	stores, err := fault.SkipCorrupted(i.DB.KeyStores().AllKeyStores(ctx))
 	for _, s := range stores {
 		if err != nil || s.Proxy != nil || s.State != connection.Connected {
 			continue
@@ -124,12 +124,12 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 	); err != nil {
 		return made, err
 	}
-	clusters, err := i.DB.CloudHSM().AllClusters(ctx)
+	clusters, err := fault.SkipCorrupted(i.DB.CloudHSM().AllClusters(ctx))
 	if err != nil {
 		return made, err
 	}
 	made.HasClusters = slices.ContainsFunc(clusters, (*cloudhsm.Cluster).Serving)
-	stores, err := i.DB.KeyStores().AllKeyStores(ctx)
+	stores, err := fault.SkipCorrupted(i.DB.KeyStores().AllKeyStores(ctx))
 	if err != nil {
 		return made, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/storage/sqlstore"
@@ -15,9 +16,10 @@ import (
 
 // recordsCommand is `keyward admin records …`.
 type recordsCommand struct {
-	Check  recordsCheck  `cmd:"" help:"List the records that keyward refuses, with their hashes. Exit with status 1 if there are any."`
-	Accept recordsAccept `cmd:"" help:"Prove refused records as they are, so that keyward obeys them."`
-	Remove recordsRemove `cmd:"" help:"Delete refused records on which no key depends."`
+	Check   recordsCheck   `cmd:"" help:"List the records that keyward refuses, with their hashes. Exit with status 1 if there are any."`
+	Accept  recordsAccept  `cmd:"" help:"Prove refused records as they are, so that keyward obeys them."`
+	Remove  recordsRemove  `cmd:"" help:"Delete refused records on which no key depends."`
+	Restore recordsRestore `cmd:"" help:"Replace corrupted settings with their values in a backup file."`
 }
 
 // recordsFlags select an installation, which need not run, and one of its seals.
@@ -37,6 +39,12 @@ type recordsAccept struct {
 
 type recordsRemove struct {
 	Hashes []string `arg:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
+	recordsFlags
+}
+
+type recordsRestore struct {
+	Hashes []string `arg:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
+	File   string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE"`
 	recordsFlags
 }
 
@@ -66,11 +74,7 @@ func (c *recordsCheck) Run(ctx context.Context, env Env) error {
 	env.record(object{"records": all, "hasProofs": demanded})
 	var text strings.Builder
 	for _, bad := range all {
-		cause := "damaged, or not written by keyward"
-		if bad.Older || !demanded {
-			cause = "from before the last rotation of the root key"
-		}
-		fmt.Fprintf(&text, "%s  %s: %s\n", bad.Hash, terminal.Visible(bad.String()), cause)
+		fmt.Fprintf(&text, "%s  %s: %s\n", bad.Hash, terminal.Visible(bad.String()), describeCause(bad, demanded))
 		for _, column := range slices.Sorted(maps.Keys(bad.Columns)) {
 			fmt.Fprintf(&text, "    %s: %s\n", column, terminal.Visible(strings.Join(strings.Fields(bad.Columns[column]), " ")))
 		}
@@ -86,8 +90,41 @@ func (c *recordsCheck) Run(ctx context.Context, env Env) error {
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil || len(all) == 0 {
 		return err
 	}
-	return hinted{fmt.Errorf("keyward refuses %d record(s)", len(all)), "correct each one with SQL if it is wrong, check again, and then, with the same flags: " +
-		"keyward admin records accept HASH, or remove HASH; accept --older after you have put back an older database; accept --all if you trust them all"}
+	return hinted{fmt.Errorf("keyward refuses %d record(s)", len(all)), repairHint(all)}
+}
+
+func describeCause(bad sqlstore.BadRow, demanded bool) string {
+	switch {
+	case bad.Undecryptable:
+		return "its secret value is corrupted"
+	case bad.Older || !demanded:
+		return "from before the last rotation of the root key"
+	case bad.Untagged:
+		return "no integrity tag: written before integrity protection was enabled, or not by keyward"
+	default:
+		return "damaged, or not written by keyward"
+	}
+}
+
+const restoreSettingHint = "to recover a setting's value without losing any key, with the same flags: " +
+	"keyward admin records restore HASH --file BACKUP"
+
+// repairHint returns the commands that can repair the records.
+func repairHint(all []sqlstore.BadRow) string {
+	if !slices.ContainsFunc(all, func(bad sqlstore.BadRow) bool { return !bad.Undecryptable }) {
+		return restoreSettingHint
+	}
+
+	hint := "correct each one with SQL if it is wrong, check again, and then, with the same flags: " +
+		"keyward admin records accept HASH, or remove HASH"
+	if slices.ContainsFunc(all, func(bad sqlstore.BadRow) bool { return bad.Older }) {
+		hint += "; accept --older after you have put back an older database"
+	}
+	hint += "; accept --all if you trust them all"
+	if slices.ContainsFunc(all, func(bad sqlstore.BadRow) bool { return bad.Setting() != "" }) {
+		hint += "; " + restoreSettingHint
+	}
+	return hint
 }
 
 // Run accepts the records.
@@ -95,46 +132,127 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
 		return hinted{errors.New("name the records either by their hashes, or with --older or --all"), "keyward admin records check"}
 	}
-	return c.change(ctx, env, c.Hashes, false, func(bad sqlstore.BadRow) bool {
+	s, err := c.choose(ctx, env, c.Hashes, func(bad sqlstore.BadRow) bool {
 		asOlder := c.Older && bad.Older
 		named := c.All || asOlder
-		return named && !bad.Erases()
+		return named && !bad.Erases() && !bad.Undecryptable
 	})
+	if err != nil {
+		return err
+	}
+	if err := requireDecryptable(s.chosen); err != nil {
+		return err
+	}
+
+	if err := c.change(ctx, env, s, false); err != nil {
+		return err
+	}
+
+	// Do not report success for a whole database if keyward still cannot start with it.
+	untaggedSetting := func(bad sqlstore.BadRow) bool { return bad.Untagged && bad.Setting() != "" }
+	switch {
+	case c.All:
+		return requireDecryptable(s.others)
+	case c.Older && slices.ContainsFunc(s.others, untaggedSetting):
+		return hinted{
+			errors.New("records from before integrity protection was enabled have no tags, " +
+				"so --older cannot distinguish them from forged records"),
+			"if you put this database back yourself and trust it, with the same flags: keyward admin records accept --all",
+		}
+	default:
+		return nil
+	}
+}
+
+func requireDecryptable(rows []sqlstore.BadRow) error {
+	for _, bad := range rows {
+		if bad.Undecryptable {
+			return hinted{
+				fmt.Errorf("cannot accept %q: its secret value is corrupted", bad.RowName),
+				strings.Replace(restoreSettingHint, "HASH", bad.Hash, 1),
+			}
+		}
+	}
+	return nil
 }
 
 // Run removes the records.
 func (c *recordsRemove) Run(ctx context.Context, env Env) error {
-	return c.change(ctx, env, c.Hashes, true, func(sqlstore.BadRow) bool { return false })
-}
-
-// change accepts or removes the refused records that have one of the hashes, or for which the function also returns true.
-func (f *recordsFlags) change(ctx context.Context, env Env, hashes []string, remove bool, also func(sqlstore.BadRow) bool) error {
-	selected, all, _, err := f.find(ctx, env)
+	s, err := c.choose(ctx, env, c.Hashes, nil)
 	if err != nil {
 		return err
 	}
-	var chosen []sqlstore.BadRow
+	return c.change(ctx, env, s, true)
+}
+
+// Run restores the settings.
+func (c *recordsRestore) Run(ctx context.Context, env Env) error {
+	s, err := c.choose(ctx, env, c.Hashes, nil)
+	if err != nil {
+		return err
+	}
+
+	err = backup.RestoreSettings(ctx, s.config, c.File, s.chosen)
+	if errors.Is(err, installation.ErrInUse) {
+		return hinted{err, "stop keyward, and repeat this command"}
+	}
+	if err != nil {
+		return c.explain(env, "restoring settings", err)
+	}
+	return s.report(env, "restored")
+}
+
+// recordSelection divides the corrupted records of an installation.
+type recordSelection struct {
+	config installation.Config
+	chosen []sqlstore.BadRow
+	others []sqlstore.BadRow
+}
+
+func (s recordSelection) report(env Env, done string) error {
+	_, err := fmt.Fprintf(env.Stdout, "%d record(s) %s, %d still refused\n", len(s.chosen), done, len(s.others))
+	return err
+}
+
+// choose selects the corrupted records that have one of the hashes or match also, which may be nil.
+func (f *recordsFlags) choose(
+	ctx context.Context, env Env, hashes []string, also func(sqlstore.BadRow) bool,
+) (recordSelection, error) {
+	config, all, _, err := f.find(ctx, env)
+	if err != nil {
+		return recordSelection{}, err
+	}
+
+	s := recordSelection{config: config}
 	for _, bad := range all {
 		bad.Columns = nil
-		if also(bad) || slices.Contains(hashes, bad.Hash) {
-			chosen = append(chosen, bad)
+		if slices.Contains(hashes, bad.Hash) || (also != nil && also(bad)) {
+			s.chosen = append(s.chosen, bad)
+		} else {
+			s.others = append(s.others, bad)
 		}
 	}
+
 	for _, hash := range hashes {
-		if !slices.ContainsFunc(chosen, func(bad sqlstore.BadRow) bool { return bad.Hash == hash }) {
-			return hinted{fmt.Errorf("no refused record has the hash %q: it may have changed since", hash), "keyward admin records check"}
+		if !slices.ContainsFunc(s.chosen, func(bad sqlstore.BadRow) bool { return bad.Hash == hash }) {
+			err := fmt.Errorf("no refused record has the hash %q: it may have changed since", hash)
+			return s, hinted{err, "keyward admin records check"}
 		}
 	}
+	return s, nil
+}
+
+// change accepts or removes the chosen records.
+func (f *recordsFlags) change(ctx context.Context, env Env, s recordSelection, remove bool) error {
 	done := "accepted"
 	if remove {
 		done = "removed"
 	}
-	err = installation.ChangeRecords(ctx, selected, chosen, remove, func(bad sqlstore.BadRow) {
+	err := installation.ChangeRecords(ctx, s.config, s.chosen, remove, func(bad sqlstore.BadRow) {
 		_, _ = fmt.Fprintln(env.Stdout, done, terminal.Visible(bad.String())) // the last line reports a failure
 	})
 	if err != nil {
 		return f.explain(env, "changing the records", err)
 	}
-	_, err = fmt.Fprintf(env.Stdout, "%d record(s) %s, %d still refused\n", len(chosen), done, len(all)-len(chosen))
-	return err
+	return s.report(env, done)
 }

@@ -24,6 +24,7 @@ func Diagnose(f Facts) Report {
 	}
 	r.Clients = examineClients(&f, r.KeyStores)
 	r.examineClusters(&f)
+	r.KeyStores = append(r.KeyStores, f.corruptedStores()...)
 	for _, part := range r.Parts() {
 		for n, s := range part.Repair {
 			part.Repair[n].Fixable = len(s.Calls) > 0 && !s.Deletes
@@ -62,9 +63,11 @@ func examine(c *chain) KeyStore {
 	k.Links = c.links(found)
 	labelUnchecked(k.Links, unfiltered)
 	p := all.plan(c)
-	p.tidyClusters()
+	if len(c.Records.CorruptedKeyStoreIds) == 0 { // a cluster that looks unused may serve a corrupted store
+		p.tidyClusters()
+	}
 	k.Repair, k.Reached = append(k.Repair, p.planned...), p.reached
-	return k
+	return k.withCorruptedRecords(c.Records.Of(k.Id))
 }
 
 // look returns what the rows of the catalogue find, without what others explain.

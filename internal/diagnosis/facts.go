@@ -33,6 +33,8 @@ type Facts struct {
 	// OtherRegions and Skipped become Report.OtherRegions and Report.Unchecked.
 	OtherRegions []FailingRegion
 	Skipped      []Unknown
+	// Records is empty with AWS.
+	Records RecordCheck
 	// Quotas are unknown with AWS. Usage is zero if the clusters are unknown.
 	Quotas Fact[Quotas]
 	Usage  Usage

@@ -147,7 +147,7 @@ func (d directory) openPostgres(ctx context.Context, i *Installation, url string
 
 // requireOwnDatabase fails if the database belongs to another installation. It runs before anything is written to the database or
 // to the directory.
-func requireOwnDatabase(ctx context.Context, url string, root rootkey.Key) error {
+func requireOwnDatabase(ctx context.Context, url string, root *rootkey.Ring) error {
 	return readDatabase(ctx, url, func(db *sqlstore.DB) error {
 		if err := requireUser(ctx, db, UsedByUp); err != nil {
 			return err
@@ -161,7 +161,7 @@ func requireOwnDatabase(ctx context.Context, url string, root rootkey.Key) error
 		}
 		plain, err := root.Open(sealedsetting.AdministratorKey, sealed)
 		clear(plain)
-		if err != nil {
+		if err != nil && !db.HasTagsOf(ctx, root) { // otherwise only this row is corrupted
 			return fmt.Errorf("%w: %w", ErrForeignDatabase, err)
 		}
 		return nil

@@ -56,8 +56,10 @@ func compareUser(user, command string) error {
 		return nil
 	case user == UsedByUp:
 		return ErrUsedByUp
-	default:
+	case user == UsedByServe:
 		return ErrUsedByServe
+	default:
+		return sqlstore.CorruptedSettingError(UserSetting, command)
 	}
 }
 

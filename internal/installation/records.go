@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
+	"keyward/internal/api/audit"
+	"keyward/internal/base/arn"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -66,16 +69,29 @@ func ChangeRecords(ctx context.Context, c Config, rows []sqlstore.BadRow, remove
 	return nil
 }
 
-func (i *Installation) changeRecords(ctx context.Context, r recordChange) error {
-	event := i.Event("AcceptRecords")
-	if home, err := i.storedHome(sqlstore.WithoutChecks(ctx)); err == nil { // otherwise the assumed one must do
+// recordsEvent returns the event of a repair.
+func (i *Installation) recordsEvent(ctx context.Context, name string, rows []sqlstore.BadRow) *audit.Event {
+	event := i.Event(name)
+	if home, err := i.storedHome(sqlstore.WithoutChecks(ctx)); err == nil && plausibleHome(home) { // otherwise the assumed one must do
 		event.Caller.Account, event.Region = home.Account, home.Region
 	}
 	var names []string
-	for _, row := range r.Rows {
+	for _, row := range rows {
 		names = append(names, row.Hash+" "+row.String())
 	}
 	event.Details.Add("records", names)
+	return event
+}
+
+var homeForm = regexp.MustCompile(`^\d{12} [a-z0-9-]+$`)
+
+// plausibleHome reports whether events can be filed under a scope that may be corrupted.
+func plausibleHome(home arn.Scope) bool {
+	return homeForm.MatchString(home.Account + " " + home.Region)
+}
+
+func (i *Installation) changeRecords(ctx context.Context, r recordChange) error {
+	event := i.recordsEvent(ctx, "AcceptRecords", r.Rows)
 	if r.Remove {
 		event.Name = "RemoveRecords"
 		return i.DB.RemoveRows(ctx, event, r.Rows)

@@ -58,8 +58,12 @@ func (s shared) change(ctx context.Context, i *Installation) error {
 	if err == nil {
 		err = s.start(ctx, i)
 	}
-	if err == nil {
-		i.Home, err = i.storedHome(ctx)
+	if err != nil {
+		return err
+	}
+	home, err := i.storedHome(ctx)
+	if plausibleHome(home) {
+		i.Home = home
 	}
 	return err
 }
@@ -127,7 +131,12 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 	if err != nil {
 		return nil, err
 	}
-	return s.unsealAndWarn(sealed, sealer)
+	root, err := s.unsealAndWarn(sealed, sealer)
+	if errors.Is(err, rootkey.ErrDamaged) {
+		err = fmt.Errorf(`the record "setting root key" is corrupted: %w; keep the other nodes running, `+
+			`and copy only this row from a PostgreSQL dump made since the last root key rotation`, err)
+	}
+	return root, err
 }
 
 func (s shared) sealer(ctx context.Context) (rootkey.Sealer, error) {

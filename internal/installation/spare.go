@@ -139,6 +139,9 @@ func (i *Installation) switchRootKey(ctx context.Context, seals *rootkey.Seals) 
 		}
 	}
 	if errors.Is(err, rootkey.ErrNotSealedHere) {
+		if i.DB.HasTagsOf(ctx, i.Root) {
+			return nil // only that row is corrupted
+		}
 		return ErrForeignRootKey
 	}
 	return err

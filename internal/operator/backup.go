@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
 	"keyward/internal/diagnosis"
 )
 
@@ -22,12 +23,15 @@ func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call
 	if in.FileId != nil {
 		if err := s.Backups.AddFile(ctx, BackupFile{
 			ID: *in.FileId, Place: aws.ToString(in.Place), Machine: aws.ToString(in.Machine), Begun: s.Clock.Now().UTC().Truncate(time.Second),
-		}); err != nil {
+		}); fault.UnlessNoProof(err) != nil { // the backup reports a corrupted file list
 			return nil, err
 		}
 	}
 	out := &BeginBackupOutput{FileId: in.FileId, Settings: s.Settings}
 	if aws.ToBool(in.Close) {
+		if _, err := s.Clusters.AllClusters(ctx); err != nil { // a move would lose a corrupted cluster's newest keys
+			return nil, err
+		}
 		if err := s.Closing.Close(ctx, c.Event); err != nil {
 			return nil, err
 		}

@@ -122,8 +122,8 @@ func (s *HSMService) getHsmAddresses(ctx context.Context, c *operation.Call, _ *
 	out := &GetHsmAddressesOutput{Hsms: []HsmAddress{}, Supervisor: aws.String(book.Supervisor())}
 	for _, e := range book.Entries() {
 		cluster, err := s.Clusters.ClusterOf(ctx, e.HsmID)
-		if errors.Is(err, fault.ErrNotFound) {
-			continue // deleted meanwhile
+		if errors.Is(err, fault.ErrNotFound) || errors.Is(err, fault.ErrNoProof) {
+			continue // deleted meanwhile, or its owner is unknown
 		}
 		if err != nil {
 			return nil, err

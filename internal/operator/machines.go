@@ -61,7 +61,7 @@ func (s *HSMService) listHsmMachines(ctx context.Context, c *operation.Call, in 
 		own := []string{}
 		for _, id := range m.HsmIds {
 			cluster, err := s.Clusters.ClusterOf(ctx, id)
-			if err != nil && !errors.Is(err, fault.ErrNotFound) {
+			if fault.UnlessNoProof(err) != nil && !errors.Is(err, fault.ErrNotFound) {
 				return nil, err
 			}
 			if err == nil && cluster.Scope.Account == c.Caller.Account {

@@ -85,6 +85,7 @@ type KeyService struct {
 // HSMService has the operations on HSMs, their machines and the connections of key stores.
 type HSMService struct {
 	*Common
+	Records  Records
 	Clusters *cloudhsm.Service
 	Stores   Stores
 	HSMs     HSMs
@@ -306,6 +307,7 @@ func (g *Groups) table() []operation.Row {
 			"AllowDuplicateLabels"))),
 		inAccount(g.HSMs.onCluster(operation.Read("FindLostKeys", g.HSMs.findLostKeys, "ClusterId"))),
 		inAccount(needing(operation.Read("GetClusterQuotas", g.HSMs.getClusterQuotas), "cloudhsm:DescribeClusters")),
+		inAccount(needing(operation.Read("CheckKeyStoreRecords", g.HSMs.checkKeyStoreRecords), "kms:DescribeCustomKeyStores")),
 		inAccount(g.HSMs.onHsm(operation.Write("AcceptHsmLoss", g.HSMs.acceptHsmLoss, "HsmId"))),
 		inAccount(operation.Read("GetKeyStoreSessions", g.HSMs.getKeyStoreSessions, "CustomKeyStoreId")),
 		inAccount(operation.Read("GetLastConnectionError", g.HSMs.getLastConnectionError, "CustomKeyStoreId")),

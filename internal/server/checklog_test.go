@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // TestFailingChecksDoNotFillTheLog repeats requests that need no credentials, and that log why they fail.
@@ -29,7 +31,7 @@ func TestFailingChecksDoNotFillTheLog(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	changeDatabase(t, config, `INSERT INTO setting (name, value) VALUES ('last backup', ?)`, []byte("damaged")) // fails each scrape
+	must.Do(t, i.data.DB.PutSetting(t.Context(), "last backup", []byte("damaged"))) // fails each scrape
 	hungUp, cancel := context.WithCancel(t.Context())
 	cancel() // fails each readiness check, although the database is healthy
 	routes := i.routes()

@@ -156,6 +156,7 @@ func (i *core) openData(ctx context.Context, c installation.Config, o installati
 	i.onClose(i.data.Close)
 	i.data.LogInUse(ctx)
 	i.badRecords = selfcheck.WatchRecords(i.data, i.common.Log, i.calls.IsClosed)
+	i.badRecords.ResetSettings(ctx)
 	i.kind.alone("records", i.badRecords.Search)
 	i.metrics.AddBadRecords(i.badRecords.Count)
 	return nil
@@ -320,7 +321,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 			Identity: i.identity, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Trail: i.trail, Horizon: i.horizon,
 			Secrets: secrets, Enclaves: i.enclaves, Backups: backups, Database: installation.DatabaseFiles{DB: i.data.DB},
 		},
-		HSMs: operator.HSMService{Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
+		HSMs: operator.HSMService{Records: i.data.DB, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
 		People: operator.PeopleService{
 			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets, EarlierNodes: i.kind.earlierNodes,
 		},

@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"keyward/internal/keywardtest/must"
 )
 
 // TestOnlyOurOwnPathsAreRedirected checks that unknown paths get AWS's errors, not redirects to a cleaned path.
@@ -128,7 +130,7 @@ func TestDamagedRecordFiresMetricsMissing(t *testing.T) {
 	if fires() {
 		t.Error("the alert fires for a healthy installation")
 	}
-	changeDatabase(t, config, `INSERT INTO setting (name, value) VALUES ('last backup', ?)`, []byte("damaged"))
+	must.Do(t, i.data.DB.PutSetting(t.Context(), "last backup", []byte("damaged")))
 	if !fires() {
 		t.Error("the alerts about backups are silent, and MetricsMissing is too")
 	}

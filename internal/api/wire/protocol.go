@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -173,7 +174,7 @@ func (p jsonProtocol) denied(message string) *fault.Error {
 }
 
 func (p jsonProtocol) internal(cause error) *fault.Error {
-	return fault.Internal(p.internalCode, cause, internalMsg)
+	return internalError(p.internalCode, cause)
 }
 
 // cborProtocol is Smithy's protocol RPC v2 CBOR. It has the errors of the service's JSON protocol, named by their absolute shape IDs.
@@ -308,5 +309,15 @@ func (q query) denied(message string) *fault.Error {
 }
 
 func (query) internal(cause error) *fault.Error {
-	return fault.Internal("InternalFailure", cause, internalMsg)
+	return internalError("InternalFailure", cause)
+}
+
+// internalError hides the cause of a failure from the client. It only points out a corrupted
+// record, which no retry can fix. The record's name stays in the log: it may be another account's.
+func internalError(code string, cause error) *fault.Error {
+	if errors.Is(cause, fault.ErrNoProof) {
+		return fault.Internal(code, cause, "A database record that the request needs failed its integrity check. "+
+			"An operator can find it with: keyward admin records check")
+	}
+	return fault.Internal(code, cause, internalMsg)
 }

@@ -41,3 +41,14 @@ func Fixed() []string { return slices.Clone(declared) }
 func Is(name string) bool {
 	return strings.HasPrefix(name, keyStorePrefix) || slices.Contains(declared, name)
 }
+
+// Purpose returns the purpose that a setting's value is sealed for.
+func Purpose(name string) string {
+	if name == HSMAuthority {
+		return "cloudhsm authority"
+	}
+	return name
+}
+
+// ProtectsKeys reports whether HSMs or cluster backups cannot be used without a setting.
+func ProtectsKeys(name string) bool { return name == HSMAuthority || name == ManufacturerShares }

@@ -127,7 +127,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 		g.readCalls(ctx, &f, "", key)
 		return f, nil
 	}
-	stores, err := g.stores(ctx, about.Store)
+	stores, err := g.checkedStores(ctx, &f, about.Store)
 	if err != nil {
 		return f, err
 	}
@@ -138,6 +138,7 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 	reads.Go(func() { g.readKeys(ctx) })
 	reads.Go(func() { g.readEvents(ctx, stores) })
 	reads.Wait()
+	g.distrustClusters(f.Records)
 	g.now = g.readClock(ctx)
 	f.Now, f.Usage = g.now, usage(g.clusters.Value)
 	f.Stores = make([]diagnosis.Store, len(stores))

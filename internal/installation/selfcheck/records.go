@@ -67,12 +67,25 @@ func (b *BadRecords) list() []badRecord {
 	return slices.Collect(maps.Values(b.known))
 }
 
+// ResetSettings deletes the corrupted settings that keyward rebuilds. A failure is not fatal,
+// because they already count as absent.
+func (b *BadRecords) ResetSettings(ctx context.Context) {
+	names, err := b.data.DB.ResetCorruptedSettings(ctx)
+	for _, name := range names {
+		b.log.Warn("a setting failed its integrity check and will be rebuilt", "setting", name)
+	}
+	if err != nil && ctx.Err() == nil {
+		b.log.Warn("resetting corrupted settings failed and will be retried", "error", err)
+	}
+}
+
 // Search finds the bad records that nobody uses.
 func (b *BadRecords) Search(ctx context.Context) {
 	for pause := firstRecordSearch; delay.Sleep(ctx, pause); pause = recordSearchInterval {
 		if !b.data.DB.DemandsProofs() {
 			continue
 		}
+		b.ResetSettings(ctx)
 		if err := b.data.DB.CheckRows(ctx, func(bad sqlstore.BadRow) { b.note(bad.RowName) }); err != nil && ctx.Err() == nil {
 			b.log.Warn("checking the proofs of all records failed; it is tried again in an hour", "error", err)
 		}

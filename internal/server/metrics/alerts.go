@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"keyward/internal/base/clock"
+	"keyward/internal/base/fault"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/keystore"
@@ -115,7 +116,7 @@ func (w warnings) collect(ctx context.Context, to chan<- prometheus.Metric) {
 
 // collectStores returns the IDs of the clusters that key stores use.
 func (w warnings) collectStores(ctx context.Context, to chan<- prometheus.Metric) (used map[string]bool, err error) {
-	stores, err := w.DB.KeyStores().AllKeyStores(ctx)
+	stores, err := fault.SkipCorrupted(w.DB.KeyStores().AllKeyStores(ctx))
 	used = make(map[string]bool)
 	for _, store := range stores {
 		used[store.ClusterID] = true

@@ -51,18 +51,21 @@ func (a *archivist) run(ctx context.Context, found func(scope arn.Scope, id stri
 
 // maintainBackups does all due work on backups. An error with one backup does not stop the others.
 func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Scope, id string)) error {
-	backups, err := a.store.AllBackups(ctx)
-	if err != nil {
+	backups, backupsErr := a.store.AllBackups(ctx)
+	if err := fault.UnlessNoProof(backupsErr); err != nil {
 		return err
 	}
-	clusters, err := a.store.EveryCluster(ctx)
+	clusters, err := a.store.AllClusters(ctx)
 	for _, c := range clusters { // another process may have created it, and ended
 		found(c.Scope, c.ID)
 	}
-	if fault.UnlessNoProof(err) != nil { // the backups of a missing cluster do not expire
+	if fault.UnlessNoProof(err) != nil {
 		return err
 	}
 	now, horizon := a.now(), a.horizon(ctx)
+	if backupsErr != nil || err != nil {
+		horizon = time.Time{} // nothing expires: the repair of a corrupted record may need any backup
+	}
 	var failed error
 	for _, b := range expired(backups, clusters, horizon) {
 		failed = errors.Join(failed, a.updateBackup(ctx, b, func(b *Backup) error {

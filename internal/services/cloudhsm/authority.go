@@ -30,7 +30,7 @@ type Settings interface {
 	InitSetting(ctx context.Context, name string, value []byte) ([]byte, error)
 }
 
-const authorityPurpose = "cloudhsm authority"
+var authorityPurpose = sealedsetting.Purpose(sealedsetting.HSMAuthority)
 
 // Validity of certificates. They are not rotated, so they must outlive the HSMs. Clocks of machines may differ a little.
 const (

@@ -146,7 +146,7 @@ func (c *Cluster) abandonBackup(tx Tx, now time.Time) error {
 // restoreHsm creates an HSM from the cluster's latest backup and records it as the only member. If the backup cannot be
 // restored, the HSM becomes DEGRADED with the reason, and there is no retry.
 func (k *keeper) restoreHsm(ctx context.Context, c *Cluster, h *Hsm) error {
-	all, err := c.backupsToRestore(ctx, k.store)
+	all, err := k.store.AllBackups(ctx)
 	if err != nil {
 		return err
 	}

@@ -28,13 +28,17 @@ type ClusterBackup struct {
 }
 
 // BackUpAll returns a backup of each activated cluster. All that a cluster has at the time of the call is in its backup. A cluster that has not
-// changed since its latest backup gets no new one.
+// changed since its latest backup gets no new one. It skips corrupted clusters, which the caller
+// finds when it verifies its copy of the database.
 func (s *Service) BackUpAll(ctx context.Context) ([]ClusterBackup, error) {
 	before, err := s.store.AllBackups(ctx)
-	if err != nil {
+	if fault.UnlessNoProof(err) != nil {
 		return nil, err
 	}
-	clusters, err := s.store.AllClusters(ctx)
+	for _, r := range fault.Corrupted(err) { // must not pass as new if it is repaired meanwhile
+		before = append(before, &Backup{ID: r.ID()})
+	}
+	clusters, err := fault.SkipCorrupted(s.store.AllClusters(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +62,8 @@ func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup)
 		if err != nil {
 			return ClusterBackup{}, err
 		}
-		all, err := s.store.AllBackups(ctx)
-		if err != nil {
+		all, incomplete := s.store.AllBackups(ctx)
+		if err := fault.UnlessNoProof(incomplete); err != nil {
 			return ClusterBackup{}, err
 		}
 		b := now.newestBackup(all, Ordinary) // a checkpoint may be deleted before the caller has copied it
@@ -67,8 +71,12 @@ func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup)
 			return ClusterBackup{now, b, true}, nil
 		}
 		hopeless := now.State == types.ClusterStateDegraded && len(now.ActiveHsms()) == 0
+		hopeless = hopeless || s.observe(now, nil).placeCorrupted()
 		if len(now.Hsms) == 0 || hopeless || !now.Serving() || time.Now().After(deadline) {
 			return ClusterBackup{now, now.latestBackup(all), len(now.Hsms) == 0}, nil // the last HSM has left a backup
+		}
+		if incomplete != nil {
+			all = nil // reuse none, because the corrupted backup may be the latest
 		}
 		switch reused, err := s.reuseOrOrder(ctx, now, all); {
 		case errors.Is(err, fault.ErrConflict): // the next round decides again

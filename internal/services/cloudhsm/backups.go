@@ -116,7 +116,7 @@ func (s *backups) describeBackups(ctx context.Context, call *operation.Call, in 
 		list = s.sharedBackups
 	}
 	all, err := list(ctx, call)
-	if err != nil {
+	if err := unlessAllFound(err, all, in.Filters["backupIds"], backupFilters["backupIds"]); err != nil {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(b *Backup) bool { return !matches(b, backupFilters, in.Filters) })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -160,7 +161,11 @@ func (u *curator) replaceCheckpoint(ctx context.Context, b, latest *Backup, list
 	}
 	var needed []KmsKey
 	if len(last) > 0 {
-		if needed, err = u.store.KmsKeys(ctx); err != nil {
+		needed, err = u.store.KmsKeys(ctx)
+		if errors.Is(err, fault.ErrNoProof) {
+			return u.list(ctx, b, Ordinary) // a corrupted key may need it
+		}
+		if err != nil {
 			return err
 		}
 	}

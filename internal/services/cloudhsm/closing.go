@@ -1,6 +1,7 @@
 package cloudhsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 // It waits for a member that does not answer until that is fenced. It does not wait for a cluster in which no member answers: that cannot be
 // backed up, and its HSMs follow when they start. ignored is true if an HSM has an earlier release, which never refuses changes.
 func (s *Service) FollowClosing(ctx context.Context) (ignored bool, err error) {
-	clusters, err := s.store.AllClusters(ctx)
-	if err != nil {
+	clusters, incomplete := s.store.AllClusters(ctx)
+	if err := fault.UnlessNoProof(incomplete); err != nil {
 		return false, err
 	}
 	var earlier atomic.Bool
@@ -38,7 +39,7 @@ func (s *Service) FollowClosing(ctx context.Context) (ignored bool, err error) {
 		}
 	}
 	err = all.Wait()
-	return earlier.Load(), err
+	return earlier.Load(), cmp.Or(err, incomplete)
 }
 
 func (s *Service) followClosing(ctx context.Context, c *Cluster, hsmID string) error {

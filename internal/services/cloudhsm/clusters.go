@@ -265,7 +265,10 @@ func (s *Service) describeClusters(ctx context.Context, call *operation.Call, in
 		}
 	}
 	all, err := s.store.Clusters(ctx, call.Scope)
-	if err != nil {
+	if err == nil && len(in.Filters["clusterIds"]) > 0 {
+		_, err = s.store.AllClusters(ctx) // the corrupted part of a row may be its scope
+	}
+	if err := unlessAllFound(err, all, in.Filters["clusterIds"], filters["clusterIds"]); err != nil {
 		return nil, err
 	}
 	now := s.now()

@@ -170,27 +170,24 @@ type Incarnation struct {
 }
 
 // Store stores clusters and backups. Reads see every acknowledged change. Missing records return fault.ErrNotFound.
+// If records are corrupted, lists return the intact ones together with a *fault.IntegrityError.
 type Store interface {
 	Cluster(ctx context.Context, scope arn.Scope, id string) (*Cluster, error)
 	// Clusters returns the clusters of a scope, oldest first.
 	Clusters(ctx context.Context, scope arn.Scope) ([]*Cluster, error)
 	// AllClusters returns the clusters of all scopes, for background work.
 	AllClusters(ctx context.Context) ([]*Cluster, error)
-	// EveryCluster is AllClusters for work that removes what no cluster needs. Other lists leave out records without a valid proof. This one
-	// also returns fault.ErrNoProof then.
-	EveryCluster(ctx context.Context) ([]*Cluster, error)
 	Backup(ctx context.Context, scope arn.Scope, id string) (*Backup, error)
 	// Backups returns the backups of a scope, oldest first.
 	Backups(ctx context.Context, scope arn.Scope) ([]*Backup, error)
-	// RequireBackups returns fault.ErrNoProof if Backups leaves out a record.
-	RequireBackups(ctx context.Context, scope arn.Scope) error
 	// AllBackups returns the backups of all scopes, for background work.
 	AllBackups(ctx context.Context) ([]*Backup, error)
 	// BackupPart returns a part of a backup's contents. The first one has number 0.
 	BackupPart(ctx context.Context, id string, number int) ([]byte, error)
 	// Manifest returns the sealed manifest of a backup.
 	Manifest(ctx context.Context, id string) ([]byte, error)
-	// KmsKeys returns the KMS keys of all custom key stores, oldest first.
+	// KmsKeys returns the KMS keys of all custom key stores, oldest first. With an integrity
+	// error, the list may contain wrong entries, and is only fit for messages.
 	KmsKeys(ctx context.Context) ([]KmsKey, error)
 	// Change runs fn in one transaction and keeps the call's event in it; background work has none and passes nil. When Change
 	// returns nil, all of it is durable, else nothing is. It may run fn several times: earlier runs are rolled back, and what
@@ -283,6 +280,9 @@ type Health struct {
 	Unread bool `json:",omitempty"`
 	// Forgotten is true if the HSM has no machine.
 	Forgotten bool `json:"-"`
+	// PlaceCorrupted is true if the HSM's host is unknown because of a corrupted record. The HSM
+	// may well be running.
+	PlaceCorrupted bool `json:"-"`
 	// Problem is the reason why the HSM is not live, for people.
 	Problem string
 	// StartError is the error of the last attempt to create or start the HSM, if several in a row have failed.

@@ -70,12 +70,12 @@ func (s *Service) wakeCurator() { delay.Wake(s.curating) }
 func (u *curator) review(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, makeTime)
 	defer cancel()
-	clusters, unproved := u.store.EveryCluster(ctx)
+	clusters, unproved := u.store.AllClusters(ctx)
 	if err := fault.UnlessNoProof(unproved); err != nil {
 		return err
 	}
-	all, err := u.store.AllBackups(ctx)
-	if err != nil {
+	all, incomplete := u.store.AllBackups(ctx)
+	if err := fault.UnlessNoProof(incomplete); err != nil {
 		return err
 	}
 	var failed error
@@ -83,6 +83,10 @@ func (u *curator) review(ctx context.Context) error {
 	for _, c := range clusters {
 		w := cmp.Or(u.watches[c.ID], new(watch))
 		watches[c.ID] = w
+		if incomplete != nil { // the corrupted backup may be any cluster's latest, so only add backups
+			failed = errors.Join(failed, u.orderCheckpoint(ctx, u.observe(c, nil), all, w))
+			continue
+		}
 		err := u.reviewCluster(ctx, c, all, w)
 		if unproved == nil { // the missing cluster may need any backup
 			err = errors.Join(err, u.thinOut(ctx, c.ownBackups(all), clusters, w))

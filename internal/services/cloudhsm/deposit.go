@@ -31,7 +31,7 @@ func (d Depositor) Deposit(ctx context.Context, found *hsmproto.Inspected, read 
 	if found.Manifest.Progress == (hsmproto.Progress{}) || !found.Initialized {
 		return true, nil // no write was acknowledged with it
 	}
-	all, err := d.Store.EveryCluster(ctx)
+	all, err := d.Store.AllClusters(ctx)
 	n := slices.IndexFunc(all, func(c *Cluster) bool {
 		emptied := len(c.Hsms) == 0 && c.ClusterCertificate != ""
 		takesKeys := c.Serving() || emptied

@@ -27,11 +27,11 @@ type Condition struct {
 
 // Conditions returns the conditions of all activated clusters.
 func (s *Service) Conditions(ctx context.Context) ([]Condition, error) {
-	clusters, err := s.store.AllClusters(ctx)
+	clusters, err := fault.SkipCorrupted(s.store.AllClusters(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("reading the clusters: %w", err)
 	}
-	backups, err := s.store.AllBackups(ctx)
+	backups, err := fault.SkipCorrupted(s.store.AllBackups(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("reading the backups: %w", err)
 	}

@@ -87,7 +87,7 @@ func (s *Service) admitRestore(ctx context.Context, c *Cluster) error {
 	if !c.Serving() || len(c.Hsms) > 0 {
 		return nil
 	}
-	all, err := c.backupsToRestore(ctx, s.store)
+	all, err := s.store.AllBackups(ctx)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *Service) addHsm(tx Tx, call *operation.Call, c *Cluster, h Hsm) error {
 }
 
 func (s *Service) checkHsmQuota(tx Tx, scope arn.Scope) error {
-	all, err := tx.Clusters(scope)
+	all, err := fault.SkipCorrupted(tx.Clusters(scope))
 	if err != nil {
 		return err
 	}

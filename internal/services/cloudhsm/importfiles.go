@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
+	"keyward/internal/base/fault"
 )
 
 // ImportBackups moves the contents of backups into the store from the directory in which earlier releases kept them, one file for each.
@@ -27,7 +29,7 @@ func ImportBackups(ctx context.Context, store Store, folder string, log *slog.Lo
 	if err != nil {
 		return fmt.Errorf("importing backups: %w", err)
 	}
-	all, err := store.AllBackups(ctx)
+	all, err := fault.SkipCorrupted(store.AllBackups(ctx))
 	if err != nil {
 		return fmt.Errorf("importing backups: %w", err)
 	}

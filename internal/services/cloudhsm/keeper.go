@@ -127,6 +127,7 @@ func (k *keeper) loop(ctx context.Context) {
 		case errors.Is(err, fault.ErrNotFound):
 			k.retire()
 			return
+		case errors.Is(err, fault.ErrNoProof): // already reported; the HSMs stay as they are
 		case err != nil && ctx.Err() == nil:
 			k.log.Error("updating the cluster failed", "error", err)
 		}

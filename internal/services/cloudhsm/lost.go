@@ -33,6 +33,9 @@ func (s *Service) Losses(ctx context.Context, remaining []string) (lost []Loss, 
 	defer cancel()
 	for _, c := range all {
 		seen := s.observe(c, nil)
+		if seen.placeCorrupted() {
+			return nil, fmt.Errorf("locating the HSMs of %s: %w", c.ID, fault.ErrNoProof)
+		}
 		gone := func(h Hsm) bool { return h.Member && !slices.Contains(remaining, h.ID) }
 		complete := func(h Hsm) bool {
 			return h.Member && h.InStep && !gone(h) && !seen.health[h.ID].Replaced && !seen.health[h.ID].FolderGone

@@ -2,12 +2,13 @@ package cloudhsm
 
 import (
 	"cmp"
-	"context"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
+	"keyward/internal/base/fault"
 )
 
 // ownBackups returns the cluster's backups of all kinds and states, in the order in which they were made. all is sorted by date.
@@ -34,8 +35,8 @@ func (c *Cluster) rank(b *Backup) int64 {
 
 // nextSerial returns the serial number for the cluster's next backup. It first numbers the backups that earlier releases have made.
 func (c *Cluster) nextSerial(tx Tx) (int64, error) {
-	all, err := tx.Backups(c.Scope)
-	if err != nil {
+	all, incomplete := tx.Backups(c.Scope)
+	if err := fault.UnlessNoProof(incomplete); err != nil {
 		return 0, err
 	}
 	var serial int64
@@ -48,6 +49,11 @@ func (c *Cluster) nextSerial(tx Tx) (int64, error) {
 		}
 		serial = b.Serial
 	}
+	if incomplete != nil {
+		// The new backup must still be the latest once the corrupted ones are repaired. Their numbers
+		// are unknown, but grow far more slowly than the clock.
+		serial = max(serial, time.Now().UnixMilli())
+	}
 	return serial + 1, nil
 }
 
@@ -59,14 +65,6 @@ func (c *Cluster) newestBackup(all []*Backup, kinds ...Kind) *Backup {
 		}
 	}
 	return nil
-}
-
-// backupsToRestore returns the list for latestBackup. It fails while a refused record may be the latest, because an older one would lack keys.
-func (c *Cluster) backupsToRestore(ctx context.Context, store Store) ([]*Backup, error) {
-	if err := store.RequireBackups(ctx, c.Scope); err != nil {
-		return nil, err
-	}
-	return store.AllBackups(ctx)
 }
 
 // latestBackup returns the backup that the cluster's next first HSM is restored from: the cluster's own newest one, or

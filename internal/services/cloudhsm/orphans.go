@@ -18,7 +18,7 @@ func (o orphans) release(ctx context.Context, a *archivist) error {
 	if err != nil {
 		return fmt.Errorf("listing network interfaces: %w", err)
 	}
-	all, err := a.store.EveryCluster(ctx)
+	all, err := a.store.AllClusters(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the clusters: %w", err)
 	}

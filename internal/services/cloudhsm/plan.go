@@ -65,6 +65,9 @@ func plan(s situation) []step {
 		}
 		return nil
 	}
+	if s.placeCorrupted() {
+		return slices.DeleteFunc(s.steps(), func(st step) bool { return st.action != actRun })
+	}
 	if next, why := s.decide(); next != nil {
 		return []step{{action: actRecord, cluster: next, why: why}}
 	}

@@ -1,6 +1,7 @@
 package cloudhsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,11 +28,11 @@ func (s *Service) AllClusters(ctx context.Context) ([]*Cluster, error) {
 
 // Tags returns the tags of each cluster and backup of a scope that has any, by ARN.
 func (s *Service) Tags(ctx context.Context, scope arn.Scope) (map[string][]types.Tag, error) {
-	clusters, err := s.store.Clusters(ctx, scope)
+	clusters, err := fault.SkipCorrupted(s.store.Clusters(ctx, scope))
 	if err != nil {
 		return nil, fmt.Errorf("listing clusters: %w", err)
 	}
-	backups, err := s.store.Backups(ctx, scope)
+	backups, err := fault.SkipCorrupted(s.store.Backups(ctx, scope))
 	if err != nil {
 		return nil, fmt.Errorf("listing backups: %w", err)
 	}
@@ -52,20 +53,17 @@ func (s *Service) Tags(ctx context.Context, scope arn.Scope) (map[string][]types
 // ClusterOf returns the cluster that has an HSM, of any account and Region.
 func (s *Service) ClusterOf(ctx context.Context, hsmID string) (*Cluster, error) {
 	all, err := s.store.AllClusters(ctx)
-	if err != nil {
-		return nil, err
-	}
 	for _, c := range all {
 		if c.hsm(hsmID) != nil {
 			return c, nil
 		}
 	}
-	return nil, fault.ErrNotFound
+	return nil, cmp.Or(err, fault.ErrNotFound)
 }
 
 // NotInStep returns the HSMs that lack acknowledged changes of their clusters, or do not serve clients.
 func (s *Service) NotInStep(ctx context.Context) (waiting []string, err error) {
-	all, err := s.store.AllClusters(ctx)
+	all, err := fault.SkipCorrupted(s.store.AllClusters(ctx)) // must not make other clusters' hosts unready
 	if err != nil {
 		return nil, err
 	}

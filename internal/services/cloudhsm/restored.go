@@ -28,7 +28,7 @@ func RemoveHSMs(ctx context.Context, store Store) error {
 
 // changeClusters changes each cluster in a transaction of its own.
 func changeClusters(ctx context.Context, store Store, change func(Tx, *Cluster) error) error {
-	all, err := store.AllClusters(ctx)
+	all, err := fault.SkipCorrupted(store.AllClusters(ctx))
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ var ErrNoBackup = errors.New("the cluster has no backup")
 // CopyLatestBackup writes the contents of the backup that the first HSM of a restored cluster is made from. It returns ErrNoBackup or
 // *BadBackup if the HSM could not be made.
 func CopyLatestBackup(ctx context.Context, store Store, c *Cluster, to io.Writer) error {
-	all, err := store.AllBackups(ctx)
+	all, err := fault.SkipCorrupted(store.AllBackups(ctx))
 	if err != nil {
 		return err
 	}

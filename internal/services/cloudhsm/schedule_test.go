@@ -218,10 +218,6 @@ func (m *memoryStore) Cluster(context.Context, arn.Scope, string) (*Cluster, err
 	return m.cluster.clone(), nil
 }
 
-func (m *memoryStore) EveryCluster(ctx context.Context) ([]*Cluster, error) {
-	return m.AllClusters(ctx)
-}
-
 func (m *memoryStore) AllClusters(ctx context.Context) ([]*Cluster, error) {
 	c, err := m.Cluster(ctx, arn.Scope{}, "")
 	return []*Cluster{c}, err

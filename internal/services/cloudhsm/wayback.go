@@ -7,13 +7,14 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmstate"
 )
 
 // WayBack returns the longest lasting backup of a cluster that has neither quorums nor mTLS, and the time of its deletion. The time is zero
 // if there is no such backup, or if one never expires.
 func (s *Service) WayBack(ctx context.Context, c *Cluster) (id string, end time.Time, _ error) {
-	all, err := s.store.Backups(ctx, c.Scope)
+	all, err := fault.SkipCorrupted(s.store.Backups(ctx, c.Scope))
 	if err != nil {
 		return "", end, err
 	}

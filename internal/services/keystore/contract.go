@@ -87,9 +87,11 @@ type Store interface {
 	KeyStore(ctx context.Context, scope arn.Scope, id string) (*Record, error)
 	// KeyStores returns the stores of a scope, sorted by creation time and ID.
 	KeyStores(ctx context.Context, scope arn.Scope) ([]*Record, error)
-	// AllKeyStores returns the stores of all scopes.
+	// AllKeyStores returns the stores of all scopes. If some are corrupted, both lists return the
+	// others together with a *fault.IntegrityError.
 	AllKeyStores(ctx context.Context) ([]*Record, error)
-	// UnclaimedKeys returns the unclaimed keys of a store, oldest first.
+	// UnclaimedKeys returns the unclaimed keys of a store, oldest first. It returns a
+	// *fault.IntegrityError instead of abandoned keys that a corrupted KMS key may be using.
 	UnclaimedKeys(ctx context.Context, storeID string) ([]UnclaimedKey, error)
 	// UsesExternalKey reports whether a KMS key of an external key store has the external key.
 	UsesExternalKey(ctx context.Context, storeID, xksKeyID string) (bool, error)

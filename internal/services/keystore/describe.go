@@ -31,11 +31,15 @@ func (m *Manager) describeCustomKeyStores(ctx context.Context, call *operation.C
 		return nil, err
 	}
 	stores, err := m.list(ctx, call.Scope)
+	if in.CustomKeyStoreId != nil || in.CustomKeyStoreName != nil {
+		out, notFound := findStore(stores, in)
+		if notFound != nil {
+			return nil, cmp.Or(err, notFound) // it may be a corrupted one
+		}
+		return out, nil
+	}
 	if err != nil {
 		return nil, err
-	}
-	if in.CustomKeyStoreId != nil || in.CustomKeyStoreName != nil {
-		return findStore(stores, in)
 	}
 	limit := defaultLimit
 	if in.Limit != nil {

@@ -148,6 +148,9 @@ type Manager struct {
 	mu sync.Mutex
 	// starting is true while Start runs. mu guards it.
 	starting bool
+	// incomplete is true if the last read missed a key store, and rechecking while recheck runs.
+	// mu guards both.
+	incomplete, rechecking bool
 	// leading is the context of the work that only one process may do: attempts to connect, and disconnects. It is nil while another
 	// process does it. mu guards it.
 	leading context.Context
@@ -219,7 +222,7 @@ func openPool(c hsmclient.Config) (Pool, error) {
 func (m *Manager) Start(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	records, err := m.store.AllKeyStores(ctx)
+	records, _, err := m.intactStores(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the custom key stores: %w", err)
 	}

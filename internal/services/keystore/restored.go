@@ -4,12 +4,13 @@ import (
 	"context"
 	"slices"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/services/keystore/connection"
 )
 
 // DisconnectAll disconnects the key stores of all clusters in a restored database, for an installation without HSMs, and returns them.
 func DisconnectAll(ctx context.Context, store Store) ([]*Record, error) {
-	all, err := store.AllKeyStores(ctx)
+	all, err := fault.SkipCorrupted(store.AllKeyStores(ctx))
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"keyward/internal/base/delay"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/keystore/connection"
 )
 
@@ -83,7 +84,7 @@ func (m *Manager) follow() {
 func (m *Manager) ReadRecords(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	records, err := m.store.AllKeyStores(ctx)
+	records, complete, err := m.intactStores(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (m *Manager) ReadRecords(ctx context.Context) error {
 		}
 	}
 	for id, e := range *m.view.Load() {
-		if !there[id] {
+		if complete && !there[id] { // a corrupted store keeps its last verified state
 			gone := *e.record
 			gone.State = connection.Gone
 			m.reconcile(&gone)
@@ -125,7 +126,7 @@ func (m *Manager) Lead(ctx context.Context) {
 func (m *Manager) takeOver(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	records, err := m.store.AllKeyStores(ctx)
+	records, _, err := m.intactStores(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the custom key stores: %w", err)
 	}
@@ -196,7 +197,8 @@ func (l *link) refresh() {
 		return
 	}
 	backoff := l.m.timing.backoff()
-	for l.pool != nil && l.pool.Refresh(l.m.life) != nil {
+	// The members of a corrupted cluster do not change, so the known addresses remain valid.
+	for l.pool != nil && fault.UnlessNoProof(l.pool.Refresh(l.m.life)) != nil {
 		select {
 		case <-l.ended:
 			return

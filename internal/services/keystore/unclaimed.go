@@ -83,7 +83,7 @@ func (l *link) removeAbandoned(ctx context.Context, v *inventory) error {
 	}
 	unclaimed, err := l.m.store.UnclaimedKeys(ctx, l.record.ID)
 	if err != nil {
-		return err
+		return fault.UnlessNoProof(err) // an inventory after the repair removes them
 	}
 	var failed error
 	for _, u := range unclaimed {

@@ -70,7 +70,8 @@ func (s hostStore) State(ctx context.Context) (*hosts.State, error) {
 		return state, err
 	}
 	state.Places, err = s.db.Places(ctx)
-	if err != nil {
+	state.CorruptedPlaces = fault.Corrupted(err)
+	if fault.UnlessNoProof(err) != nil {
 		return nil, err
 	}
 	return state, errors.Join(s.readClientKeys(ctx, state), s.readReports(ctx, state))
@@ -98,7 +99,8 @@ func (s hostStore) readReports(ctx context.Context, state *hosts.State) error {
 		if err := rows.Scan(&r.HsmID, &r.Host, &r.Node, &text, &proof); err != nil {
 			return err
 		}
-		isPlaced := slices.ContainsFunc(state.Places, func(p hosts.Place) bool { return p.HsmID == r.HsmID })
+		isPlaced := slices.ContainsFunc(state.Places, func(p hosts.Place) bool { return p.HsmID == r.HsmID }) ||
+			slices.ContainsFunc(state.CorruptedPlaces, func(p fault.Record) bool { return p.ID() == r.HsmID })
 		fromBeforeProofs := len(proof) == 0 && s.db.DemandsProofs() // of a machine that has been down since; no cause for an alarm
 		if !isPlaced || fromBeforeProofs || !s.db.HasProof("hsm_report", r.HsmID, proof, reportParts(r, text)...) {
 			return nil

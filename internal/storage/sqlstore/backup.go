@@ -47,7 +47,6 @@ var manifestTable = describe(layout{name: "cluster_copy", key: 1, sealed: []stri
 	return []field{{"id", &m.id}, {"manifest", &m.sealed}}
 })
 
-// Lists leave out backups without a valid proof, as if they were missing. Nothing is deleted because a backup is missing.
 var (
 	selectBackup = backupTable.by("account, region, id", "")
 	listBackups  = backupTable.by("account, region", ` ORDER BY created_ms, id`)
@@ -56,11 +55,10 @@ var (
 const (
 	deleteBackup = `DELETE FROM backup WHERE account = ? AND region = ? AND id = ? AND version = ?`
 
-	insertCopy  = `INSERT INTO cluster_copy (id, serial, kind, proof, manifest) VALUES (?, ?, ?, ?, ?) ON CONFLICT (id) DO UPDATE SET `
-	putCopy     = insertCopy + `serial = excluded.serial, kind = excluded.kind, proof = excluded.proof`
-	putManifest = insertCopy + `manifest = excluded.manifest`
-	deleteCopy  = `DELETE FROM cluster_copy WHERE id = ?`
-	// selectKmsKeys verifies nothing. Its keys only keep backups, so a forged row can do no more than a deleted one.
+	insertCopy    = `INSERT INTO cluster_copy (id, serial, kind, proof, manifest) VALUES (?, ?, ?, ?, ?) ON CONFLICT (id) DO UPDATE SET `
+	putCopy       = insertCopy + `serial = excluded.serial, kind = excluded.kind, proof = excluded.proof`
+	putManifest   = insertCopy + `manifest = excluded.manifest`
+	deleteCopy    = `DELETE FROM cluster_copy WHERE id = ?`
 	selectKmsKeys = `SELECT k.account, k.region, k.id, k.backing_key_id, s.cluster_id,
 		(SELECT coalesce(min(a.name), '') FROM kms_alias a WHERE a.account = k.account AND a.region = k.region AND a.key_id = k.id)
 		FROM key_store s JOIN kms_key k ON k.store_id = s.id
@@ -76,16 +74,11 @@ func (s clusters) Backup(ctx context.Context, scope arn.Scope, id string) (*clou
 }
 
 func (s clusters) Backups(ctx context.Context, scope arn.Scope) ([]*cloudhsm.Backup, error) {
-	return listBackups.proved(ctx, s.db.read, scope.Account, scope.Region)
-}
-
-func (s clusters) RequireBackups(ctx context.Context, scope arn.Scope) error {
-	_, err := listBackups.all(ctx, s.db.read, scope.Account, scope.Region)
-	return err
+	return listBackups.all(ctx, s.db.read, scope.Account, scope.Region)
 }
 
 func (s clusters) AllBackups(ctx context.Context) ([]*cloudhsm.Backup, error) {
-	return backupTable.by("", ` ORDER BY created_ms, id`).proved(ctx, s.db.read)
+	return backupTable.by("", ` ORDER BY created_ms, id`).all(ctx, s.db.read)
 }
 
 func (s clusters) BackupPart(ctx context.Context, id string, number int) (data []byte, err error) {
@@ -103,10 +96,16 @@ func (s clusters) Manifest(ctx context.Context, id string) ([]byte, error) {
 
 func (s clusters) KmsKeys(ctx context.Context) ([]cloudhsm.KmsKey, error) {
 	rows, err := s.db.read.QueryContext(ctx, selectKmsKeys)
-	return collect(rows, err, func(row scanner) (k cloudhsm.KmsKey, err error) {
+	all, err := collect(rows, err, func(row scanner) (k cloudhsm.KmsKey, err error) {
 		err = row.Scan(&k.Scope.Account, &k.Scope.Region, &k.ID, &k.BackingKeyID, &k.ClusterID, &k.Alias)
 		return k, err
 	})
+	if err != nil {
+		return nil, err
+	}
+
+	_, err = verifyReferences(ctx, s.db.read)
+	return all, err
 }
 
 func (t clusterTx) Backup(scope arn.Scope, id string) (*cloudhsm.Backup, error) {
@@ -114,7 +113,7 @@ func (t clusterTx) Backup(scope arn.Scope, id string) (*cloudhsm.Backup, error) 
 }
 
 func (t clusterTx) Backups(scope arn.Scope) ([]*cloudhsm.Backup, error) {
-	return listBackups.proved(t.ctx, t, scope.Account, scope.Region)
+	return listBackups.all(t.ctx, t, scope.Account, scope.Region)
 }
 
 func (t clusterTx) InsertBackup(b *cloudhsm.Backup) error {

@@ -15,6 +15,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/sealedsetting"
 )
 
 // RowName names a row.
@@ -25,7 +26,9 @@ type RowName struct {
 }
 
 // String returns a name such as "kms_alias 111122223333 us-east-1 alias/payments". Anybody may have chosen its text.
-func (n RowName) String() string { return fmt.Sprintf("%s %.300s", n.Table, strings.Join(n.Key, " ")) }
+func (n RowName) String() string { return n.record().String() }
+
+func (n RowName) record() fault.Record { return fault.Record{Table: n.Table, Key: n.Key} }
 
 func (l *layout) nameOf(r row) RowName {
 	n := RowName{Table: l.name}
@@ -42,6 +45,10 @@ type BadRow struct {
 	Hash string `json:"hash"`
 	// Older is set if keyward has written the row, but before the last rotation of the root key.
 	Older bool `json:"older"`
+	// Untagged is set if the row has no integrity tag at all, like the rows of releases up to 0.5.0.
+	Untagged bool `json:"untagged,omitempty"`
+	// Undecryptable is set for a secret setting whose value is corrupted. Accepting it cannot help.
+	Undecryptable bool `json:"undecryptable,omitempty"`
 	// Columns has the values that are not empty. Of secrets and other bytes, it has only the length.
 	Columns map[string]string `json:"columns,omitempty"`
 }
@@ -59,8 +66,21 @@ func (b BadRow) KeyARN() string {
 
 // CheckRows calls visit with each bad row. Other changes go on meanwhile.
 func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
+	applied, err := appliedMigration(ctx, db.read)
+	if err != nil {
+		return fmt.Errorf("reading the database's schema: %w", err)
+	}
+	reading := ctx
+	lacksTags := applied < int64(db.dialect.Proofs)
+	if lacksTags { // selects no tags, because the column does not exist yet
+		reading = WithoutChecks(ctx)
+	}
+
 	for _, l := range db.allTables() {
-		err := db.walk(ctx, l, false, func(v verifier, page []row) error {
+		err := db.walk(reading, l, false, func(v verifier, page []row) error {
+			if lacksTags {
+				v = db.newVerifier(ctx)
+			}
 			for _, r := range page {
 				if bad, err := v.examine(l, r); err != nil {
 					return err
@@ -70,6 +90,9 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 			}
 			return nil
 		})
+		if err != nil && lacksTags {
+			err = fmt.Errorf("%w; the database is from an earlier release, so start keyward once to migrate it", err)
+		}
 		if err != nil {
 			return fmt.Errorf("checking the table %s: %w", l.name, err)
 		}
@@ -77,7 +100,7 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 	return nil
 }
 
-// examine returns nil for a good row.
+// examine returns nil for a row that needs no repair.
 func (v verifier) examine(l *layout, r row) (*BadRow, error) {
 	valid, older, err := v.judge(l, r)
 	if err == nil && valid && r.oldest > rootkey.FirstSecret.Number {
@@ -86,11 +109,13 @@ func (v verifier) examine(l *layout, r row) (*BadRow, error) {
 			return sealed, nil
 		})
 	}
-	if valid || err != nil {
+	if valid || err != nil || l.isRebuildable(r) {
 		return nil, err
 	}
 	hash := v.db.ProveMessage("hash of a row", l.provedText(r.values))
 	bad := &BadRow{RowName: l.nameOf(r), Hash: hex.EncodeToString(hash[len(hash)-8:]), Older: older, Columns: make(map[string]string)}
+	bad.Untagged = v.demands() && len(r.proof) == 0
+	bad.Undecryptable = v.db.isUndecryptable(l, r)
 	for i, value := range r.values {
 		bytes, isBytes := value.([]byte)
 		switch {
@@ -168,8 +193,12 @@ func (db *DB) changeBad(ctx context.Context, event *audit.Event, rows []BadRow, 
 // RemoveRows deletes bad rows. It refuses a row if key material may be lost without that row.
 func (db *DB) RemoveRows(ctx context.Context, event *audit.Event, rows []BadRow) error {
 	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
-		sealedSetting := l == settingTable.layout && l.hasSealed(r.values)
-		if l.material || sealedSetting {
+		lost := db.isUndecryptable(l, r)
+		if lost && sealedsetting.ProtectsKeys(fmt.Sprint(r.values[0])) {
+			return errors.New("keys depend on it: use keyward admin records restore")
+		}
+		usableSecret := l == settingTable.layout && l.hasSealed(r.values) && !lost
+		if l.material || usableSecret {
 			return errors.New("keys may depend on it: correct and accept it, and then delete it through the API if you do not need it")
 		}
 		return t.exec(`DELETE FROM `+l.name+l.whereKey(), r.values[:l.key]...)

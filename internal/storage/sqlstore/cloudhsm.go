@@ -2,9 +2,11 @@ package sqlstore
 
 import (
 	"context"
+	"errors"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -26,19 +28,27 @@ var (
 	allClusters   = clusterTable.by("", ` ORDER BY created_ms, id`)
 )
 
+// findCluster reports a cluster as absent only if all clusters are intact, because the corrupted
+// part of a row may be its ID or scope.
+func findCluster(ctx context.Context, from source, scope arn.Scope, id string) (*cloudhsm.Cluster, error) {
+	c, err := selectCluster.one(ctx, from, scope.Account, scope.Region, id)
+	if errors.Is(err, fault.ErrNotFound) {
+		if _, err := allClusters.all(ctx, from); err != nil {
+			return nil, err
+		}
+	}
+	return c, err
+}
+
 func (s clusters) Cluster(ctx context.Context, scope arn.Scope, id string) (*cloudhsm.Cluster, error) {
-	return selectCluster.one(ctx, s.db.read, scope.Account, scope.Region, id)
+	return findCluster(ctx, s.db.read, scope, id)
 }
 
 func (s clusters) Clusters(ctx context.Context, scope arn.Scope) ([]*cloudhsm.Cluster, error) {
-	return listClusters.proved(ctx, s.db.read, scope.Account, scope.Region)
+	return listClusters.all(ctx, s.db.read, scope.Account, scope.Region)
 }
 
 func (s clusters) AllClusters(ctx context.Context) ([]*cloudhsm.Cluster, error) {
-	return allClusters.proved(ctx, s.db.read)
-}
-
-func (s clusters) EveryCluster(ctx context.Context) ([]*cloudhsm.Cluster, error) {
 	return allClusters.all(ctx, s.db.read)
 }
 
@@ -50,11 +60,11 @@ func (s clusters) Change(ctx context.Context, event *audit.Event, fn func(cloudh
 type clusterTx struct{ transaction }
 
 func (t clusterTx) Cluster(scope arn.Scope, id string) (*cloudhsm.Cluster, error) {
-	return selectCluster.one(t.ctx, t, scope.Account, scope.Region, id)
+	return findCluster(t.ctx, t, scope, id)
 }
 
 func (t clusterTx) Clusters(scope arn.Scope) ([]*cloudhsm.Cluster, error) {
-	return listClusters.proved(t.ctx, t, scope.Account, scope.Region)
+	return listClusters.all(t.ctx, t, scope.Account, scope.Region)
 }
 
 func (t clusterTx) Insert(c *cloudhsm.Cluster) error { return clusterTable.insert(t.transaction, c) }

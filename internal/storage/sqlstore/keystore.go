@@ -41,11 +41,11 @@ func (s keyStores) KeyStore(ctx context.Context, scope arn.Scope, id string) (*k
 }
 
 func (s keyStores) KeyStores(ctx context.Context, scope arn.Scope) ([]*keystore.Record, error) {
-	return listKeyStores.proved(ctx, s.db.read, scope.Account, scope.Region)
+	return listKeyStores.all(ctx, s.db.read, scope.Account, scope.Region)
 }
 
 func (s keyStores) AllKeyStores(ctx context.Context) ([]*keystore.Record, error) {
-	return keyStoreTable.by("", ` ORDER BY created_ms, id`).proved(ctx, s.db.read)
+	return keyStoreTable.by("", ` ORDER BY created_ms, id`).all(ctx, s.db.read)
 }
 
 func (s keyStores) UsesExternalKey(ctx context.Context, storeID, xksKeyID string) (used bool, err error) {
@@ -103,11 +103,18 @@ func (t keyStoreTx) Delete(r *keystore.Record) error {
 	return t.changed()
 }
 
+// withoutKeyStore selects the keys that need a key store, but whose rows match none.
+const withoutKeyStore = ` AND backing_key_id <> '' AND NOT EXISTS (SELECT 1 FROM key_store s
+	WHERE s.id = kms_key.store_id AND s.account = kms_key.account AND s.region = kms_key.region)`
+
 func (t keyStoreTx) HasKeys(scope arn.Scope, id string) (bool, error) {
 	var has bool
 	err := t.tx.QueryRowContext(t.ctx, keyStoreHasKeys, id, scope.Account, scope.Region).Scan(&has)
 	if err == nil && !has {
 		err = t.tx.QueryRowContext(t.ctx, `SELECT EXISTS (SELECT 1 FROM unclaimed_backing_key WHERE store_id = ? AND abandoned = 0)`, id).Scan(&has)
+	}
+	if err == nil && !has { // a key's store_id or scope may be corrupted
+		_, err = keyTable.by("", withoutKeyStore).all(t.ctx, t)
 	}
 	return has, err
 }

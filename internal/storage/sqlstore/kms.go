@@ -183,10 +183,6 @@ func (s *kmsStore) Ending(ctx context.Context, scope arn.Scope, after *keys.Endi
 	return all, err
 }
 
-func (s *kmsStore) Discards(ctx context.Context, limit int) ([]*keys.Key, error) {
-	return discardTable.by("", unused(discardTable.name)+` ORDER BY seq LIMIT ?`).page(ctx, s.db.read, limit)
-}
-
 func (s *kmsStore) Change(ctx context.Context, event *audit.Event, fn func(keys.Tx) error) error {
 	return s.db.change(ctx, event, func(t transaction) error { return fn(kmsTx{t}) })
 }

@@ -29,15 +29,33 @@ func RequireKnownSchema(ctx context.Context, db *sql.DB, files fs.FS) error {
 	if err != nil {
 		return fmt.Errorf("reading the oldest usable schema: %w", err)
 	}
-	number, err := strconv.ParseInt(string(oldest), 10, 64)
-	if err != nil {
-		return fmt.Errorf("reading the oldest usable schema: %w", err)
-	}
 	known, err := readMigrations(files)
-	if err == nil && known[len(known)-1].Version < number {
-		err = ErrNewSchema
+	if err != nil {
+		return err
 	}
-	return err
+	number, unparsed := strconv.ParseInt(string(oldest), 10, 64)
+	if unparsed == nil && number <= known[len(known)-1].Version {
+		return nil
+	}
+
+	applied, err := appliedMigration(ctx, db)
+	if err != nil {
+		return err
+	}
+	corrupted := CorruptedSettingError(schemaSetting, strconv.FormatInt(applied, 10))
+	switch {
+	case unparsed != nil:
+		return corrupted
+	case number > applied: // a newer release would have applied that migration
+		return fmt.Errorf("%w; if no newer version has run, %w", ErrNewSchema, corrupted)
+	default:
+		return ErrNewSchema
+	}
+}
+
+func appliedMigration(ctx context.Context, from queryer) (version int64, err error) {
+	err = from.QueryRowContext(ctx, `SELECT max(version_id) FROM `+goose.DefaultTablename).Scan(&version)
+	return version, err
 }
 
 // requireSchema keeps out the releases that lack a migration. See RequireKnownSchema.
@@ -82,8 +100,7 @@ func LacksMigrations(ctx context.Context, db *sql.DB, files fs.FS) (bool, error)
 	if err != nil {
 		return false, err
 	}
-	var version int64
-	err = db.QueryRowContext(ctx, `SELECT max(version_id) FROM `+goose.DefaultTablename).Scan(&version)
+	version, err := appliedMigration(ctx, db)
 	return version < known[len(known)-1].version, err
 }
 

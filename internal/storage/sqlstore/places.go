@@ -13,7 +13,10 @@ var placeTable = describe(layout{name: "hsm_place", key: 1}, func(p *hosts.Place
 
 // Places returns where the HSMs of nodes run, sorted by HSM.
 func (db *DB) Places(ctx context.Context) ([]hosts.Place, error) {
-	return byValue(placeTable.by("", ` ORDER BY hsm`).proved(ctx, db.read))
+	if !db.dialect.Machines {
+		return nil, nil
+	}
+	return byValue(placeTable.by("", ` ORDER BY hsm`).all(ctx, db.read))
 }
 
 // PutPlace implements hosts.Store.Put.

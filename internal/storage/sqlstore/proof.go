@@ -80,6 +80,11 @@ func WithoutChecks(ctx context.Context) context.Context {
 	return context.WithValue(ctx, withoutChecks{}, true)
 }
 
+// WithChecks reverses WithoutChecks.
+func WithChecks(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutChecks{}, nil)
+}
+
 // WithoutProofs returns a context in which changes write rows without proofs. It is for repairs of records that had none.
 func WithoutProofs(ctx context.Context) context.Context {
 	return context.WithValue(ctx, withoutProofs{}, true)
@@ -109,14 +114,18 @@ func (v verifier) judge(l *layout, r row) (valid, older bool, err error) {
 	return number >= v.from, 0 < number && number < v.from, err
 }
 
-// require returns fault.ErrNoProof for a row without a valid proof, and reports the row.
+// require returns a *fault.IntegrityError for a row without a valid proof, and reports the row.
+// A rebuildable setting counts as absent instead.
 func (v verifier) require(l *layout, r row) error {
 	if valid, _, err := v.judge(l, r); valid || err != nil {
 		return err
 	}
+	if l.isRebuildable(r) {
+		return fault.ErrNotFound
+	}
 	name := l.nameOf(r)
 	v.db.refused(name)
-	return fmt.Errorf("%v has no valid proof (see keyward admin records check): %w", name, fault.ErrNoProof)
+	return &fault.IntegrityError{Records: []fault.Record{name.record()}}
 }
 
 // OnRefusal makes reads call report for each row or message without a valid proof. Call it before the database is used.

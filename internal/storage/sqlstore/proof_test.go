@@ -363,7 +363,7 @@ func TestRefusedOrderOfBackups(t *testing.T) {
 	t.Parallel()
 	p, ctx := startProving(t).rotate(), t.Context()
 	p.exec(`UPDATE cluster_copy SET serial = 7`)
-	if err := p.CloudHSM().RequireBackups(ctx, scope); !errors.Is(err, fault.ErrNoProof) {
+	if _, err := p.CloudHSM().Backups(ctx, scope); !errors.Is(err, fault.ErrNoProof) {
 		t.Errorf("requiring all backups: %v", err)
 	}
 	if err := p.RemoveRows(ctx, nil, p.badRows()); err == nil {

@@ -118,31 +118,35 @@ func (q query[T]) requireAsked(r row, args []any) error {
 			got = lower(string(text))
 		}
 		if want, err := storedForm(args[i]); err != nil || !bytes.Equal(appendValue(nil, got), appendValue(nil, want)) {
-			return fmt.Errorf("the database returned %v for another %s: %w", q.nameOf(r), column, fault.ErrNoProof)
+			return &fault.IntegrityError{Records: []fault.Record{q.nameOf(r).record()}}
 		}
 	}
 	return nil
 }
 
 // run returns the records, and the number of rows. With fault.ErrNoProof, it still returns all other records.
-func (q query[T]) run(ctx context.Context, from source, args []any) (all []*T, count int, unproved error) {
+func (q query[T]) run(ctx context.Context, from source, args []any) (all []*T, count int, _ error) {
 	v := from.verifier(ctx)
 	rows, err := q.read(ctx, from, q.selectSQL(v.demands())+q.rest, args...)
 	if err != nil {
 		return nil, 0, err
 	}
+	var corrupted []fault.Record
 	for _, r := range rows {
 		record := new(T)
 		switch err := cmp.Or(q.open(v, r, record), q.requireAsked(r, args)); {
 		case errors.Is(err, fault.ErrNoProof):
-			unproved = err
+			corrupted = append(corrupted, fault.Corrupted(err)...)
 		case err != nil:
 			return nil, 0, err
 		default:
 			all = append(all, record)
 		}
 	}
-	return all, len(rows), unproved
+	if len(corrupted) > 0 {
+		return all, len(rows), &fault.IntegrityError{Records: corrupted}
+	}
+	return all, len(rows), nil
 }
 
 // one returns the only record, or fault.ErrNotFound.
@@ -154,13 +158,14 @@ func (q query[T]) one(ctx context.Context, from source, args ...any) (*T, error)
 	return all[0], nil
 }
 
-// all is for decisions that need every record. With fault.ErrNoProof, it still returns all others.
+// all returns the intact records, and a *fault.IntegrityError if there are others.
 func (q query[T]) all(ctx context.Context, from source, args ...any) ([]*T, error) {
 	all, _, err := q.run(ctx, from, args)
 	return all, err
 }
 
-// proved is for lists and background work. It leaves out rows without a valid proof.
+// proved omits corrupted rows without an error. Use it only where omitting a row is the safe
+// outcome: for display, for permissions such as grants, and for queues of work.
 func (q query[T]) proved(ctx context.Context, from source, args ...any) ([]*T, error) {
 	all, _, err := q.run(ctx, from, args)
 	return all, fault.UnlessNoProof(err)
@@ -187,14 +192,22 @@ func byValue[T any](records []*T, err error) (all []T, _ error) {
 // walk calls visit with all rows of a table, page by page. Other changes go on meanwhile. Without allProofs, rows have their proofs only if the
 // verifier demands them.
 func (db *DB) walk(ctx context.Context, l *layout, allProofs bool, visit func(verifier, []row) error) error {
+	return l.walk(ctx, db.read, "", allProofs, visit)
+}
+
+// walk is DB.walk for the rows that meet a condition, which is empty or begins with AND.
+func (l *layout) walk(
+	ctx context.Context, from source, condition string, allProofs bool, visit func(verifier, []row) error,
+) error {
 	size := 200 // reading a page has a time limit, and other changes may have to wait while it is written
 	if l == manifestTable.layout {
 		size = 1 // lists all keys of a cluster, in up to some megabytes
 	}
 	for order, after := ">=", slices.Repeat([]any{""}, l.key); ; order = ">" {
-		v := db.read.verifier(ctx)
-		rest := fmt.Sprintf(` WHERE (%s) %s (%s) ORDER BY %[1]s LIMIT %[4]d`, l.keyColumns(), order, parameters(l.key), size)
-		page, err := l.read(ctx, db.read, l.selectSQL(allProofs || v.demands())+rest, after...)
+		v := from.verifier(ctx)
+		rest := fmt.Sprintf(` WHERE (%s) %s (%s)%s ORDER BY %[1]s LIMIT %[5]d`,
+			l.keyColumns(), order, parameters(l.key), condition, size)
+		page, err := l.read(ctx, from, l.selectSQL(allProofs || v.demands())+rest, after...)
 		if err == nil && len(page) > 0 {
 			err = visit(v, page)
 		}

@@ -41,8 +41,14 @@ func (db *DB) UseRootKey(ctx context.Context, root *rootkey.Ring) error {
 		return err
 	}
 	db.root = root
-	if err := root.Require(r.Current); err != nil || db.write == nil || r.Current.Number >= root.ProvenFrom() {
+	err = root.Require(r.Current)
+	if errors.Is(err, rootkey.ErrLacksSecret) && db.isCorruptedRotation(ctx, r) {
+		r = Rotation{Finished: rootkey.FirstSecret.Number}
+	} else if err != nil || r.Current.Number >= root.ProvenFrom() {
 		return err
+	}
+	if db.write == nil {
+		return nil
 	}
 	r.Current = root.Newest() // the database is older than the root key, or has lost the setting
 	return db.change(ctx, nil, func(t transaction) error { return t.putRotation(r) })
@@ -56,16 +62,19 @@ func readRotation(ctx context.Context, from queryer) (Rotation, error) {
 	if err := from.QueryRowContext(ctx, selectSetting, RotationSetting).Scan(&text); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return Rotation{}, fmt.Errorf("reading the progress of the root key's rotation: %w", err)
 	}
-	return parseRotation(text)
+	return parseRotation(text), nil
 }
 
-func parseRotation(text []byte) (Rotation, error) {
-	r := Rotation{Current: rootkey.FirstSecret, Finished: rootkey.FirstSecret.Number}
-	if err := json.Unmarshal(text, &r); err != nil {
-		return r, fmt.Errorf("the setting %q is damaged; delete it with SQL, and start again: %w", RotationSetting, err)
+// parseRotation treats a corrupted value as a missing one. The last rotation is then repeated,
+// which rebuilds the setting.
+func parseRotation(text []byte) Rotation {
+	initial := Rotation{Current: rootkey.FirstSecret, Finished: rootkey.FirstSecret.Number}
+	r := initial
+	if json.Unmarshal(text, &r) != nil {
+		return initial
 	}
 	r.Finished = min(r.Finished, r.Current.Number) // the setting has no proof, and a higher number would refuse every value for good
-	return r, nil
+	return r
 }
 
 // currentSecret returns the secret that covers and proves the rows of the transaction.

@@ -49,6 +49,5 @@ func oldestSecret(column any) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	r, err := parseRotation(text)
-	return r.Finished, err
+	return parseRotation(text).Finished, nil
 }

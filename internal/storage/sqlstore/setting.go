@@ -134,6 +134,9 @@ func (db *DB) InitSetting(ctx context.Context, name string, value []byte) (store
 }
 
 func (t transaction) initSetting(name string, value []byte) error {
+	if err := t.resetIfCorrupted(name); err != nil {
+		return err
+	}
 	return settingTable.write(t, &setting{name, value}, nil, settingTable.insertSQL)
 }
 

@@ -43,7 +43,11 @@ func readPruned(row scanner) (int64, error) {
 	if err := row.Scan(&text); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return 0, err
 	}
-	return strconv.ParseInt(string(text), 10, 64)
+	pruned, err := strconv.ParseInt(string(text), 10, 64)
+	if err != nil {
+		return 0, nil // corrupted; the next pruning stores it again
+	}
+	return pruned, nil
 }
 
 // View implements cloudtrail.Store.

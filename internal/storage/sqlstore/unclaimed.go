@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"keyward/internal/base/fault"
@@ -14,7 +15,19 @@ var unclaimedTable = describe(layout{name: "unclaimed_backing_key", key: 1}, fun
 
 // UnclaimedKeys implements keystore.Store.
 func (s keyStores) UnclaimedKeys(ctx context.Context, storeID string) ([]keystore.UnclaimedKey, error) {
-	return byValue(unclaimedTable.by("store_id", unused(unclaimedTable.name)+` ORDER BY requested_ms, backing_key_id`).proved(ctx, s.db.read, storeID))
+	q := unclaimedTable.by("store_id", unused(unclaimedTable.name)+` ORDER BY requested_ms, backing_key_id`)
+	all, err := byValue(q.proved(ctx, s.db.read, storeID))
+	if err != nil || !slices.ContainsFunc(all, func(u keystore.UnclaimedKey) bool { return u.Abandoned }) {
+		return all, err
+	}
+
+	inUse, err := verifyReferences(ctx, s.db.read)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(u keystore.UnclaimedKey) bool {
+		return inUse[reference{u.StoreID, u.BackingKeyID}]
+	}), nil
 }
 
 func (t keyStoreTx) InsertUnclaimed(u keystore.UnclaimedKey) error {

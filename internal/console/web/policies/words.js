@@ -182,6 +182,7 @@ export const actions = [
   "keyward:CheckInstallation",
   "keyward:CheckIssuer",
   "keyward:CheckKeyMaterial",
+  "keyward:CheckKeyStoreRecords",
   "keyward:CheckPolicy",
   "keyward:ConfirmClock",
   "keyward:ConfirmLostChanges",

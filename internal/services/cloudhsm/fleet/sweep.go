@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"keyward/internal/base/delay"
+	"keyward/internal/base/fault"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
@@ -127,12 +128,17 @@ func (s *sweeper) idle() map[string]bool {
 	ctx, cancel := context.WithTimeout(s.ctx, sweepTime)
 	defer cancel()
 	clusters, err := s.config.Backups.AllClusters(ctx)
-	if err != nil {
+	if fault.UnlessNoProof(err) != nil {
 		return nil // others report an outage of the database
 	}
 	idle := make(map[string]bool)
 	for _, id := range ids {
-		idle[id] = true
+		inCluster := func(c *cloudhsm.Cluster) bool {
+			return slices.ContainsFunc(c.Hsms, func(h cloudhsm.Hsm) bool { return h.ID == id })
+		}
+		if err == nil || slices.ContainsFunc(clusters, inCluster) { // or it may be a corrupted cluster's member
+			idle[id] = true
+		}
 	}
 	stopped := make(map[string]int)
 	for _, c := range clusters {

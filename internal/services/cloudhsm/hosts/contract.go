@@ -10,6 +10,7 @@ package hosts
 import (
 	"context"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/services/cloudhsm"
 )
@@ -71,6 +72,8 @@ type State struct {
 	Places   []Place
 	Reports  []Report
 	Checks   []Checked
+	// CorruptedPlaces are missing from Places, because they failed their integrity check.
+	CorruptedPlaces []fault.Record
 	// OwnBeat is the beat of the node that has read the state, whether or not it is a machine.
 	OwnBeat int64
 	// ClientKeys are the fingerprints with which HSMs recognise the nodes (addressbook.Book.ClientKey or NoClientKey), sorted.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
@@ -135,6 +136,9 @@ func (f *Fleet) Halt(ctx context.Context, hsmID, incarnation string) error {
 func (f *Fleet) Discard(ctx context.Context, hsmID string) error {
 	v := f.view.Load()
 	p, known := v.place(hsmID)
+	if !known && len(v.state.CorruptedPlaces) > 0 {
+		return &fault.IntegrityError{Records: v.state.CorruptedPlaces}
+	}
 	if !known {
 		return nil
 	}
@@ -156,7 +160,11 @@ func (f *Fleet) HasFolder(hsmID string) bool { return !f.Health(hsmID).FolderGon
 
 // Health implements cloudhsm.Fleet. An HSM that was just made is not blamed for the time for which its predecessor was down.
 func (f *Fleet) Health(hsmID string) cloudhsm.Health {
-	h, known := f.view.Load().hsms[hsmID]
+	v := f.view.Load()
+	h, known := v.hsms[hsmID]
+	if !known && len(v.state.CorruptedPlaces) > 0 {
+		return cloudhsm.Health{Problem: "the record of an HSM's host failed its integrity check", PlaceCorrupted: true}
+	}
 	if !known {
 		return cloudhsm.Health{Problem: "no machine runs it", Forgotten: true}
 	}

@@ -60,11 +60,16 @@ func (v view) update(state *State, now time.Time) view {
 		}
 		next.beats[m.ID] = b
 	}
+	for _, r := range state.CorruptedPlaces {
+		if p, known := v.place(r.ID()); known && !p.Gone { // keep the last verified place
+			next.state.Places = append(next.state.Places, p)
+		}
+	}
 	next.faults = make(map[string]Fault)
 	for _, m := range state.Machines {
 		next.faults[m.ID] = next.fault(&m)
 	}
-	for _, p := range state.Places {
+	for _, p := range next.state.Places {
 		next.hsms[p.HsmID] = next.health(p, v.hsms[p.HsmID])
 	}
 	return next

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -59,7 +60,7 @@ func (f *Fleet) settle(ctx context.Context, spec cloudhsm.HsmSpec) (host string,
 
 // siblings returns the other HSMs of an HSM's cluster that will stay.
 func (f *Fleet) siblings(ctx context.Context, spec cloudhsm.HsmSpec) (ids []string, err error) {
-	all, err := f.clusters.AllClusters(ctx)
+	all, err := fault.SkipCorrupted(f.clusters.AllClusters(ctx))
 	for _, c := range all {
 		for _, h := range c.Hsms {
 			if c.ID == spec.ClusterID && h.ID != spec.HsmID && h.State != types.HsmStateDeleteInProgress {

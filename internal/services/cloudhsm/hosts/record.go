@@ -7,6 +7,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -69,10 +70,11 @@ func (h *Host) standIn(ctx context.Context) {
 	v := h.fleet.view.Load()
 	own := v.machine(h.machine.ID)
 	busy := slices.ContainsFunc(v.state.Places, func(p Place) bool { return p.Host == h.machine.ID && !p.Gone })
+	busy = busy || len(v.state.CorruptedPlaces) > 0
 	if !h.spare || busy || own == nil || own.Node != h.machine.Node || v.faults[own.ID].cutsOff() {
 		return
 	}
-	clusters, err := h.fleet.clusters.AllClusters(ctx)
+	clusters, err := fault.SkipCorrupted(h.fleet.clusters.AllClusters(ctx))
 	if err != nil {
 		return // the view says whether the database can be read
 	}

@@ -14,7 +14,7 @@ func (h *Host) tidy(ctx context.Context) {
 	there := h.folders()
 	v := h.fleet.view.Load() // at least as new as the view in which a directory was made
 	for _, id := range there {
-		if _, known := v.place(id); !known {
+		if _, known := v.place(id); !known && len(v.state.CorruptedPlaces) == 0 {
 			h.processes.Stop(id)
 		}
 	}

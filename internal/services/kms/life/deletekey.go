@@ -176,6 +176,9 @@ func deletionEvent(now time.Time, k *keys.Key) *audit.Event {
 func (s *Service) discardAll(ctx context.Context) error {
 	for {
 		left, err := s.Store.Discards(ctx, dueBatch)
+		if errors.Is(err, fault.ErrNoProof) {
+			return nil // a corrupted key may be using the key material, so wait for its repair
+		}
 		if err != nil {
 			return fmt.Errorf("kms: reading the material to discard: %w", err)
 		}
