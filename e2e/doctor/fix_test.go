@@ -3,6 +3,7 @@
 package doctor
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"flag"
@@ -23,6 +24,7 @@ import (
 	"keyward/internal/api/xks"
 	"keyward/internal/api/xks/xkstest"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/exampletest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
@@ -31,7 +33,7 @@ import (
 func TestFix(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	t.Run("the cause is gone", func(t *testing.T) { reconnect(t, i) })
 	t.Run("by the doctor", func(t *testing.T) { fix(t, i) })
 	t.Run("before a lock-out", func(t *testing.T) { guess(t, i) })
@@ -67,7 +69,7 @@ done`)
 // TestFixAfterSkippedDeletion keeps a lost HSM. Its replacement then fills the quota, and no deletion will make room for another.
 func TestFixAfterSkippedDeletion(t *testing.T) {
 	t.Parallel()
-	i := startBesideOlderStore(t, 3)
+	i := exampletest.StartBesideOlderStore(t, 3)
 	if out, status := run(t, i, nil, "drill", "start", "hsm-lost"); status != 0 {
 		t.Fatal(out)
 	}
@@ -191,7 +193,7 @@ var allFixes = flag.Bool("all-fixes", false, "let doctor --fix repair all situat
 // TestFixWithoutShell repairs situations that together need each kind of call, with no other program and no variable.
 func TestFixWithoutShell(t *testing.T) {
 	t.Parallel()
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	chosen := []string{"no-backup", "acl-answers", "user-mfa", "user-not-found", "cluster-deleted"}
 	needOperator := []string{"hsm-lost", "locked-with-quorum", "orphans", "sessions-exhausted", "insufficient-addresses", "subnet-nearly-full", "user-logged-in"}
 	for _, s := range ordered() {
@@ -387,12 +389,14 @@ func watch(t *testing.T, i *keywardtest.Installation) (ended func() error) {
 	if err := doctor.Start(); err != nil {
 		t.Fatal(err)
 	}
-	first := make([]byte, len("✗"))
-	if _, err := io.ReadFull(out, first); err != nil || string(first) != "✗" {
-		t.Errorf("the first report begins with %q, %v", first, err)
+	reports := bufio.NewReader(out)
+	for line := ""; !strings.HasPrefix(line, "✗ key store"); {
+		if line, err = reports.ReadString('\n'); err != nil {
+			t.Fatalf("no report shows the broken key store: %v", err)
+		}
 	}
 	return func() error {
-		rest, err := io.ReadAll(out)
+		rest, err := io.ReadAll(reports)
 		if !strings.Contains(string(rest), "\n✓ key store") {
 			t.Errorf("the last report does not say that the key store is well:\n%s", rest)
 		}

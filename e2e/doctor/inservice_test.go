@@ -23,6 +23,7 @@ import (
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/exampletest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/provision"
 )
@@ -45,7 +46,7 @@ func TestWorkingStoreEndsConnected(t *testing.T) {
 	if _, err := exec.LookPath("zsh"); err != nil {
 		t.Skip("zsh is not installed")
 	}
-	w := newWorkingStore(t, startBesideOlderStore(t, defaultHsmQuota))
+	w := newWorkingStore(t, exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota))
 	twice := []repairRun{
 		{name: "first run", disconnects: true, succeeds: true},
 		{name: "second run", disconnects: true, succeeds: true},
@@ -115,7 +116,7 @@ type workingStore struct {
 func newWorkingStore(t *testing.T, i *keywardtest.Installation) *workingStore {
 	w := &workingStore{
 		i:   i,
-		id:  aws.ToString(storeNamed(t, i, provision.ExampleName).CustomKeyStoreId),
+		id:  aws.ToString(exampletest.StoreNamed(t, i, provision.ExampleName).CustomKeyStoreId),
 		cli: filepath.Join(t.TempDir(), "faulty-cli"),
 	}
 	must.Do(t, os.Symlink(must.Value(filepath.Abs("testdata/faulty-cli.sh"))(t), w.cli))

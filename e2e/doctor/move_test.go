@@ -11,13 +11,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/diagnosis"
+	"keyward/internal/keywardtest/exampletest"
 )
 
 // TestMove loses a key's material after the clock was moved, as failure-scenarios.md does, and repairs that as on AWS. The backup has an
 // older password of kmsuser. The old cluster's HSMs then fill the quota when the new one needs an HSM.
 func TestMove(t *testing.T) {
 	t.Parallel()
-	i := startBesideOlderStore(t, 4)
+	i := exampletest.StartBesideOlderStore(t, 4)
 	dir := t.TempDir()
 	shell := func(script string) string { return exampleShell(t, i, dir, script) }
 	const store = "--custom-key-store-id $STORE"
@@ -58,8 +59,12 @@ aws kms connect-custom-key-store ` + store)
 	shell("aws cloudhsmv2 delete-hsm --cluster-id " + current + " --hsm-id $(aws cloudhsmv2 describe-clusters --filters clusterIds=" + current +
 		" --query 'Clusters[0].Hsms[0].HsmId' --output text)")
 	shell("keyward wait hsms")
+	backup := shell("keyward wait backup " + old)
 	shell("aws cloudhsmv2 create-hsm --availability-zone us-east-1a --cluster-id " + old)
 	shell("keyward wait hsms --active 3 " + old)
+	if next := shell("keyward wait backup " + old + " --after " + backup); next == backup || next == "" {
+		t.Errorf("the backup after %s is %q", backup, next)
+	}
 	k, _ = examine(t, i)
 	paste(t, i, k.Repair)
 	if k, status := examine(t, i); status != 0 || len(k.Repair) > 0 {

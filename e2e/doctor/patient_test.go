@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/exampletest"
 	"keyward/internal/provision"
 )
 
@@ -43,13 +44,13 @@ func run(t *testing.T, i *keywardtest.Installation, variables []string, args ...
 	return string(out), 0
 }
 
-// examine returns the doctor's report on the only key store besides olderStore, and the exit status.
+// examine returns the doctor's report on the only key store besides exampletest.OlderStore, and the exit status.
 func examine(t *testing.T, i *keywardtest.Installation, variables ...string) (diagnosis.KeyStore, int) {
 	t.Helper()
 	out, status := run(t, i, variables, "doctor", "--json")
 	var report diagnosis.Report
 	err := json.Unmarshal([]byte(out), &report)
-	report.KeyStores = slices.DeleteFunc(report.KeyStores, func(k diagnosis.KeyStore) bool { return k.Name == olderStore })
+	report.KeyStores = slices.DeleteFunc(report.KeyStores, func(k diagnosis.KeyStore) bool { return k.Name == exampletest.OlderStore })
 	if err != nil || len(report.KeyStores) != 1 {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest/exampletest"
 )
 
 // TestFixOfInterruptedRepair finishes a password reset that an operator has left half done.
 func TestFixOfInterruptedRepair(t *testing.T) {
 	t.Parallel()
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 
 	for _, test := range []struct {
 		name        string
@@ -55,14 +56,14 @@ keyward wait key-store ExampleKeyStore --state DISCONNECTED
 // lock the admin of any other cluster.
 func TestLoginStaysInItsCluster(t *testing.T) {
 	t.Parallel()
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	login := []string{"CLOUDHSM_ROLE=admin", "CLOUDHSM_PIN=admin:" + administrator(t, i)}
 
 	for range hsmproto.MaxWrongPasswords {
 		examine(t, i, login...)
 	}
 
-	cluster := *storeNamed(t, i, olderStore).CloudHsmClusterId
+	cluster := *exampletest.StoreNamed(t, i, exampletest.OlderStore).CloudHsmClusterId
 	locks := i.Shell("", "keyward cloudhsm-cli user list --cluster-id "+cluster+" | jq -r '.data.users[].locked' | uniq", "")
 	if locks != "false\n" {
 		t.Errorf("locked users in the older cluster:\n%s", locks)

@@ -14,13 +14,14 @@ import (
 	"keyward/internal/command/drill"
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/exampletest"
 )
 
 // TestRules follows the doctor in clusters that require more than a password.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	t.Run("approvals", func(t *testing.T) { approvals(t, i) })
 	t.Run("approvals with --fix", func(t *testing.T) { fixWithApprovals(t, i) })
 	t.Run("client certificates", func(t *testing.T) { clientCertificates(t, i) })
@@ -168,7 +169,7 @@ hsm_cli --client-cert-hsm-tls-file client30.crt --client-key-hsm-tls-file client
 func TestFixOfTrustAnchor(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	dir := endingAnchor(t, i)
 	enforce(i, dir)
 	k, _ := examine(t, i)

@@ -15,6 +15,7 @@ import (
 	"keyward/internal/command/drill"
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/exampletest"
 )
 
 // findings maps the situations of drills to the doctor's findings, where their names differ.
@@ -41,7 +42,7 @@ func TestSituations(t *testing.T) {
 	for _, half := range halves {
 		t.Run("half", func(t *testing.T) {
 			t.Parallel()
-			i := startBesideOlderStore(t, defaultHsmQuota)
+			i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 			for _, s := range half {
 				t.Run(s.Name, func(t *testing.T) {
 					start(t, i, s.Name)
@@ -88,7 +89,7 @@ var allPairs = flag.Bool("all-pairs", false, "combine all situations")
 func TestPairs(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
-	i := startBesideOlderStore(t, defaultHsmQuota)
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	named := []string{"one-zone user-locked-out", "one-hsm insufficient-addresses", "network-errors insufficient-hsms", "hsm-lost network-cut"}
 	found := 0
 	for n, a := range drill.Situations {

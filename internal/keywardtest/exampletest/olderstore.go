@@ -70,7 +70,7 @@ func StartBesideOlderStore(t *testing.T, hsmQuota int) *keywardtest.Installation
 }
 
 // StoreNamed describes the key store with the given name.
-func StoreNamed(t *testing.T, i *keywardtest.Installation, name string) types.CustomKeyStoresListEntry {
+func StoreNamed(t testing.TB, i *keywardtest.Installation, name string) types.CustomKeyStoresListEntry {
 	t.Helper()
 
 	in := &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: &name}
