@@ -167,6 +167,7 @@ func (p *printer) clients(c *diagnosis.Clients) {
 		}
 	}
 	p.evidence(c.Findings, nil)
+	p.manual(c.Findings)
 	p.steps("Do    ", c.Repair)
 }
 
@@ -211,6 +212,7 @@ func (p *printer) keyStore(k diagnosis.KeyStore) {
 		}
 	}
 	p.evidence(k.Findings, k.Links[0].At)
+	p.manual(k.Findings)
 	p.reached(k.Reached)
 	tidying := slices.IndexFunc(k.Repair, func(s diagnosis.Step) bool { return s.Tidies })
 	if tidying < 0 {
@@ -238,6 +240,20 @@ func (p *printer) evidence(findings []diagnosis.Finding, read *time.Time) {
 			p.hanging("      ", text)
 			title = "      "
 		}
+	}
+}
+
+// manual prints the sections of the manual that repair the findings, each one once.
+func (p *printer) manual(findings []diagnosis.Finding) {
+	var sections []string
+	for _, f := range findings {
+		if f.Manual != "" && !slices.Contains(sections, f.Manual) {
+			sections = append(sections, f.Manual)
+		}
+	}
+
+	if len(sections) > 0 {
+		p.printf("\nSee   %s\n", strings.Join(sections, "\n      "))
 	}
 }
 
