@@ -79,6 +79,10 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_endpoint_certificate_lifetime_seconds{instance="renewed in time"} 43200x9`},
 	{"ProxyCertificateEndsSoon", "firing 1m, ended 2m", `keyward_xks_certificate_expiry_timestamp_seconds{key_store="a"} 21600x1 7776000`},
 	{"TrailNotDelivered", "pending 1m, firing 6m, ended 7m", `keyward_trail_delivery_age_seconds 1200+60x6 0`},
+	{"AuditExportPaused", "pending 1m, firing 6m, ended 7m", `
+		keyward_audit_export_paused{instance="a"} 0 1 1 1 0 0 0 0
+		keyward_audit_export_paused{instance="b"} 0 0 0 0 1 1 1 0`},
+	{"AuditExportGap", "firing 1m, ended 3m", `keyward_audit_export_gap 0 1 1 0`},
 	{"DiskNearlyFull", "pending 1m, firing 6m, ended 7m", `
 		keyward_disk_bytes 100x7
 		keyward_disk_free_bytes 10 9 8 7 6 5 4 10`},

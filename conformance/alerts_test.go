@@ -57,7 +57,7 @@ var otherwise = []string{
 	"ExternalKeyReplaced", "ProxyKeyReplaced",
 	"IssuerUnreachable", "IssuerKeysExpire",
 	"EventsWaitInJournal", "Overloaded",
-	"KeysLeftOut",
+	"KeysLeftOut", "AuditExportPaused", "AuditExportGap",
 	"EndpointCertificateEndsSoon", "ProxyCertificateEndsSoon",
 	"EndingSoon", "KeyDeletionScheduled", "SignInClientRejected",
 }

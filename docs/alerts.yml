@@ -240,6 +240,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has not written files of the audit trail for {{ $value | humanizeDuration }}.'
           runbook: docs/troubleshooting/alerts.md#trailnotdelivered
+      - alert: AuditExportPaused
+        # Behind a load balancer, the exporter's reports reach varying nodes.
+        expr: max without (instance) (keyward_audit_export_paused) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The audit log exporter is paused for lack of disk space, so your SIEM receives no events.
+          runbook: docs/troubleshooting/alerts.md#auditexportpaused
+      - alert: AuditExportGap
+        expr: keyward_audit_export_gap == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: Audit events may have been removed from the database before they were exported.
+          runbook: docs/troubleshooting/alerts.md#auditexportgap
       - alert: DiskNearlyFull
         expr: keyward_disk_free_bytes < 0.1 * keyward_disk_bytes
         for: 5m

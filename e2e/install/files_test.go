@@ -29,6 +29,7 @@ var packaged = strings.Fields(`
 	usr/lib/systemd/system/keyward-events.service
 	usr/lib/systemd/system/keyward-node-backup.service
 	usr/lib/systemd/system/keyward-node-backup.timer
+	usr/lib/systemd/system/keyward-node-events.service
 	usr/lib/systemd/system/keyward-node.service
 	usr/lib/systemd/system/keyward-xks-proxy.service
 	usr/lib/systemd/system/keyward.service

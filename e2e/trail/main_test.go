@@ -7,9 +7,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/storage/postgrestest"
 )
 
-func TestMain(m *testing.M) {
-	defer keywardtest.Cleanup()
-	m.Run()
-}
+func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }

@@ -85,4 +85,5 @@ keyward admin trail verify
 keyward admin backup --to night.kwb --passphrase-file passphrase
 keyward admin restore night.kwb --data restored --passphrase-file passphrase
 keyward admin trail verify --data restored`, ""), "an operator removes them", `"eventName":"RemoveEvents"`, ": valid, but incomplete")
+	keywardtest.WantTexts(t, scrapeMetrics(t, i), "keyward_audit_export_gap 1")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -23,7 +24,12 @@ type trailFollow struct {
 	Position string `help:"Store the position in this file, and continue from there at the next start." absent:"store none" placeholder:"FILE"`
 	Start    string `help:"Where to start without a stored position: now, oldest, or a time such as 2026-01-02T15:04:05Z." default:"now" placeholder:"WHERE"`
 	Once     bool   `help:"Exit after the newest event, or at the first error."`
-	AsOwner  bool   `help:"Read with a seal of the data directory instead of an access key. Run it as the user that keyward runs as."`
+	AsOwner  bool   `help:"Read with a seal instead of an access key. Run it as the user that keyward runs as."`
+
+	Output     string  `help:"Append to this file, and reopen it after log rotation." absent:"standard output" placeholder:"FILE"`
+	KeepFreeMB *uint32 `name:"keep-free-mb" help:"Pause rather than leave less free space on the output file's disk." absent:"depends on the sizes of the disk and the database" placeholder:"MB"`
+	Database   string  `help:"The nodes' PostgreSQL database, for --as-owner." placeholder:"URL"`
+	databaseFromEnv
 	installationFlags
 	sealFlags
 }
@@ -53,6 +59,9 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 	if err != nil {
 		return err
 	}
+	if c.Database != "" && !c.AsOwner && env.service == nil {
+		return hinted{errors.New("--database is only used to read with a seal"), "add --as-owner"}
+	}
 	f := follower{trailFollow: c, env: env, patience: mostPatience}
 	if err := f.start(ctx); err != nil {
 		return err
@@ -65,14 +74,27 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 		return hinted{err, "name a file in a directory that you can write to, with --position FILE"}
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
+	if c.Output != "" {
+		if err := out.AppendTo(c.Output); err != nil {
+			return hinted{fmt.Errorf("opening the output: %w", err), "specify a writable file with --output FILE"}
+		}
+	}
 	return f.follow(ctx, out, since)
 }
 
 // start connects, with a new session for --as-owner.
 func (f *follower) start(ctx context.Context) error {
 	if f.AsOwner {
-		f.Data = f.dir(f.env) // the directory and the endpoint must belong to the same installation
-		session, err := installation.OwnerSession(ctx, installation.Config{Data: f.Data, SealConfig: f.config(), Progress: commandProgress(f.env.Stderr).begin})
+		if f.Database == "" {
+			f.Data = f.dir(f.env) // the directory and the endpoint must belong to the same installation
+		}
+		session, err := installation.OwnerSession(ctx, installation.Config{
+			Data:       f.Data,
+			Database:   f.Database,
+			SealConfig: f.config(),
+			Log:        slog.New(slog.DiscardHandler),
+			Progress:   commandProgress(f.env.Stderr).begin,
+		})
 		if err != nil {
 			return fmt.Errorf("opening a session with the seal: %w", err)
 		}
@@ -278,6 +300,9 @@ func (f *follower) print(ctx context.Context, out *checkpoint.Writer, page *oper
 	}
 	for i, record := range page.Records {
 		page.Records[i] = terminal.JSON(record)
+	}
+	if err := f.awaitSpace(ctx, out, page.Records); err != nil {
+		return err
 	}
 	return out.Write(ctx, page.Records, *page.Position)
 }

@@ -38,6 +38,8 @@ type Process struct {
 	Endings []Ending `json:"endings,omitempty"`
 	// LoginError is set while new connections to the database fail.
 	LoginError string `json:"loginError,omitempty"`
+	// ExportPaused is the reason that a paused audit log exporter has reported.
+	ExportPaused string `json:"exportPaused,omitempty"`
 	// LowSpace describes the process's disks that are nearly full, and Callers the callers who fill them.
 	LowSpace string `json:"lowSpace,omitempty"`
 	Callers  string `json:"callers,omitempty"`
@@ -129,6 +131,9 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 		}
 		if p.LoginError != "" {
 			all = append(all, checkLogin(p))
+		}
+		if p.ExportPaused != "" {
+			all = append(all, checkExport(p))
 		}
 		if p.LowSpace != "" {
 			all = append(all, FullDisk(p))

@@ -119,15 +119,15 @@ func (s ServiceFacts) repair(c Check) []Step {
 	switch {
 	case needsBackup && s.TimerEnabled && s.BackupChecks:
 		return []Step{s.backUp()}
+	case c.Name == CheckEvents:
+		return []Step{{
+			Purpose: "Export the audit events, and send them to your SIEM (docs/operations/siem-export.md).",
+			Command: "systemctl enable --now " + s.Name + "-events",
+		}}
 	case s.Node:
 		return withoutDatabase(c.Repair)
 	case needsBackup, sealInUse, c.Name == CheckSpare, c.Text == noTLS:
 		return []Step{runSetup}
-	case c.Name == CheckEvents:
-		return []Step{{
-			Purpose: "Export the audit events, and send them to your SIEM (docs/operations/siem-export.md).",
-			Command: "systemctl enable --now keyward-events",
-		}}
 	case c.Name == CheckPeople && (s.OwnerSession || slices.ContainsFunc(c.Repair, isHandOver)):
 		manual := slices.DeleteFunc(slices.Clone(c.Repair), func(step Step) bool { return step.Command != "" })
 		if len(manual) == len(c.Repair) {

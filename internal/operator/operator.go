@@ -270,7 +270,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(operation.Write("PutIssuerAuthorities", g.People.putIssuerAuthorities, "ProviderId").WithResources(g.People.onIssuer)),
 		inAccount(operation.Read("CheckIssuer", g.People.checkIssuer, "ProviderId").WithResources(g.People.onIssuer)),
 		operation.Write("DeliverTrail", g.Trail.deliverTrail),
-		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds"),
+		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds", "Paused"),
 		whileClosed(operation.Write("BeginBackup", g.Installation.beginBackup, "Close", "FileId", "DamagedKeys")),
 		whileClosed(operation.Write("BackUpClusters", g.Installation.backUpClusters)),
 		whileClosed(operation.Write("EndBackup", g.Installation.endBackup, "Elsewhere")),

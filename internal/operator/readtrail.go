@@ -20,7 +20,11 @@ type ReadTrailInput struct {
 	Position    *string    // from the previous answer
 	Since       *time.Time // where a stream begins; 1970 or earlier for the oldest record
 	WaitSeconds *int64     // how long a call with a position may wait for records
+	Paused      *string    // why the exporter has paused; empty when it resumes
 }
+
+// MaxPauseReason is the maximum length of ReadTrailInput.Paused.
+const MaxPauseReason = 512
 
 // ReadTrailOutput has about a megabyte of records at most.
 type ReadTrailOutput struct {
@@ -50,6 +54,11 @@ func (s *TrailService) readTrail(ctx context.Context, c *operation.Call, in *Rea
 		return nil, err
 	}
 	s.SelfChecks.NoteEventsRead()
+	if in.Paused != nil {
+		s.SelfChecks.NoteExportPaused(*in.Paused)
+	} else if in.Position != nil && len(page.Notices) > 0 {
+		s.SelfChecks.NoteExportGap()
+	}
 	c.Event.Additional.Add("records", len(page.Records))
 	return &ReadTrailOutput{append([]string{}, page.Records...), append([]string{}, page.Notices...), &page.Position, &page.More}, nil
 }

@@ -21,6 +21,10 @@ type SelfChecks interface {
 	Production(ctx context.Context) (diagnosis.ProductionFacts, error)
 	// NoteEventsRead is for diagnosis.Setup.
 	NoteEventsRead()
+	// NoteExportPaused records why an exporter has paused, or with "" that it has resumed.
+	NoteExportPaused(reason string)
+	// NoteExportGap records that an exporter may have missed events.
+	NoteExportGap()
 }
 
 // CheckInstallationInput selects further checks.

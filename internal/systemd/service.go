@@ -67,7 +67,7 @@ func Find(ctx context.Context, name string) (*Service, error) {
 	if s.Timer, err = LoadUnit(ctx, s.ShortName()+"-backup.timer"); err != nil {
 		return nil, err
 	}
-	if s.Events, err = LoadUnit(ctx, "keyward-events.service"); err != nil {
+	if s.Events, err = LoadUnit(ctx, s.ShortName()+"-events.service"); err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -60,6 +60,7 @@ func (r *release) debianContent(b binary) ([]file, error) {
 		{name: "usr/lib/systemd/system/keyward-backup.service", mode: 0o644, data: embedded("keyward-backup.service")},
 		{name: "usr/lib/systemd/system/keyward-backup.timer", mode: 0o644, data: embedded("keyward-backup.timer")},
 		{name: "usr/lib/systemd/system/keyward-events.service", mode: 0o644, data: embedded("keyward-events.service")},
+		{name: "usr/lib/systemd/system/keyward-node-events.service", mode: 0o644, data: embedded("keyward-node-events.service")},
 		{name: "usr/lib/systemd/system/keyward-node-backup.service", mode: 0o644, data: embedded("keyward-node-backup.service")},
 		{name: "usr/lib/systemd/system/keyward-node-backup.timer", mode: 0o644, data: embedded("keyward-node-backup.timer")},
 		{name: "usr/share/keyward/systemd/device.conf", mode: 0o644, data: embedded("device.conf")},
@@ -97,7 +98,7 @@ Version: %s
 Architecture: %s
 Maintainer: %s
 Installed-Size: %d
-Depends: adduser
+Depends: adduser, logrotate
 Recommends: ca-certificates, libc6 (>= 2.%d)
 Suggests: awscli
 Section: admin

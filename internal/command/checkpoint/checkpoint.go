@@ -1,4 +1,4 @@
-// Package checkpoint writes lines to standard output, and then stores in a file how far it came. After a crash, lines may be written again,
+// Package checkpoint writes lines to standard output or a log file, and then stores in a file how far it came. After a crash, lines may be written again,
 // but none is left out. A second file has earlier positions, for a source that has gone back in time.
 package checkpoint
 
@@ -33,6 +33,7 @@ const (
 type Writer struct {
 	out      io.Writer
 	file     *os.File // out, if that is a regular file
+	logPath  string   // set by AppendTo
 	path     string
 	lock     *os.File // nil without a path
 	position string
@@ -89,7 +90,7 @@ func (w *Writer) load() (err error) {
 	return durable.RemoveLeftovers(w.path)
 }
 
-// Position returns the position that Open has found, and whether it has found a file.
+// Position returns the current position, and whether Open has found a file.
 func (w *Writer) Position() (position string, stored bool) { return w.position, w.stored }
 
 // Back forgets the newest position, and returns an earlier one, if there is any left. The files change with the next Write.
@@ -101,8 +102,29 @@ func (w *Writer) Back() (position string, ok bool) {
 	return w.history[len(w.history)-1].position, true
 }
 
-// Write writes lines, and then stores their position. It waits while a pipe is full. After an error, only Close may be called.
+// Write writes lines, and then stores their position. It waits while a pipe is full. Once ctx has ended, only Close may be called.
 func (w *Writer) Write(ctx context.Context, lines []string, position string) error {
+	if err := w.emit(ctx, lines); err != nil {
+		return err
+	}
+	if position == w.position {
+		return nil
+	}
+	w.position, w.history = position, w.history.add(len(lines), position)
+	if w.path == "" {
+		return nil
+	}
+	if err := durable.WriteFile(w.path, []byte(position+"\n")); err != nil {
+		return err
+	}
+	return durable.WriteFile(w.path+historySuffix, w.history.text())
+}
+
+func (w *Writer) emit(ctx context.Context, lines []string) error {
+	if w.logPath != "" {
+		return w.writeLog(lines)
+	}
+
 	written := make(chan error, 1)
 	go func() { written <- w.writeLines(lines) }()
 	var err error
@@ -118,17 +140,7 @@ func (w *Writer) Write(ctx context.Context, lines []string, position string) err
 	if err != nil {
 		return fmt.Errorf("writing to standard output: %w", err)
 	}
-	if position == w.position {
-		return nil
-	}
-	w.position, w.history = position, w.history.add(len(lines), position)
-	if w.path == "" {
-		return nil
-	}
-	if err := durable.WriteFile(w.path, []byte(position+"\n")); err != nil {
-		return err
-	}
-	return durable.WriteFile(w.path+historySuffix, w.history.text())
+	return nil
 }
 
 // writeLines writes whole lines at a time, so that a process that is killed at a full pipe leaves no half of one.
@@ -147,6 +159,7 @@ func (w *Writer) writeLines(lines []string) error {
 			continue
 		}
 		if _, err := w.out.Write(chunk); err != nil {
+			w.begun = false // the last line may be incomplete
 			return err
 		}
 		chunk = chunk[:0]
@@ -179,7 +192,7 @@ func (w *Writer) mayBeTorn(lines []string) bool {
 // Close releases the file.
 func (w *Writer) Close() error {
 	if w.lock == nil {
-		return nil
+		return w.closeLog()
 	}
-	return w.lock.Close()
+	return errors.Join(w.closeLog(), w.lock.Close())
 }

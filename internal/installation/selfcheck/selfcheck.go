@@ -44,6 +44,7 @@ type Config struct {
 type Checker struct {
 	Config
 	Readers
+	ExportStatus
 	Changed chan struct{} // wakes Run; capacity 1
 
 	round       atomic.Int64 // of `keyward up`
@@ -89,7 +90,7 @@ func (c *Checker) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !slices.Equal(c.Records.review(ctx), c.Own().BadRecords) {
+		if !slices.Equal(c.Records.review(ctx), c.Own().BadRecords) || c.ExportPaused() != c.Own().ExportPaused {
 			_ = c.Refresh(ctx) // the next check repeats it
 		}
 		newRound, err := c.currentRound(ctx)
@@ -118,6 +119,7 @@ func (c *Checker) publish(ctx context.Context, round int64, check diagnosis.Seal
 	r.SealFlags = c.Data.SealFlags()
 	c.Describe(ctx, &r.Process)
 	r.BadRecords = c.Records.review(ctx)
+	r.ExportPaused = c.ExportPaused()
 	c.addReaders(&r.Setup)
 	for _, file := range c.sealsBeside {
 		if there, _ := installation.Exists(file); there {
