@@ -75,11 +75,13 @@ func TestSecondSite(t *testing.T) {
 		_, err := s.newKey(t.Context(), db1, inHSMs)
 		return err
 	})
+	s.maintainStandby(db3, db1)
 }
 
 // takeOver types the commands of the takeover, and logs their number and the time until a key in the HSMs decrypts.
 func (s *sites) takeOver(m *machine, saved, unsaved ciphertext) {
 	began := time.Now()
+	keywardtest.WantTexts(s.t, m.run(siteCommands(s.t, "replayed")), " 20") // a timestamp
 	s.follow(m, "promote")
 	s.t.Logf("the node was ready after %v", time.Since(began).Round(100*time.Millisecond))
 	forget := strings.Split(strings.TrimSpace(siteCommands(s.t, "forget")), "\n")
@@ -87,7 +89,7 @@ func (s *sites) takeOver(m *machine, saved, unsaved ciphertext) {
 		switch {
 		case strings.Contains(command, "# repeat until"):
 			s.awaitOutput(m, command, `(?s)away.*away`)
-		case strings.Contains(command, "# refuses"):
+		case strings.Contains(command, "# fails"):
 			if said := s.operate(m, "! "+command); !strings.Contains(said, unsaved.key) || strings.Contains(said, saved.key) {
 				s.t.Errorf("%s is lost and %s is not, but the refusal is: %s", unsaved.key, saved.key, said)
 			}
@@ -96,7 +98,7 @@ func (s *sites) takeOver(m *machine, saved, unsaved ciphertext) {
 		}
 	}
 	s.awaitDecrypts(m, saved)
-	count := len(forget) + strings.Count(siteCommands(s.t, "promote"), "sudo ")
+	count := len(forget) + strings.Count(siteCommands(s.t, "replayed")+siteCommands(s.t, "promote"), "sudo ")
 	s.t.Logf("the takeover took %d commands and %v", count, time.Since(began).Round(100*time.Millisecond))
 	if !bytes.Contains(must.Value(os.ReadFile(sitePage))(s.t), fmt.Appendf(nil, "these %d commands", count)) {
 		s.t.Errorf("the page does not state that the takeover has %d commands", count)
@@ -116,7 +118,7 @@ func (s *sites) returnAlone(old, successor *machine, revoked ciphertext) {
 	successor.run("ip route delete blackhole " + old.address())
 }
 
-// goBack follows the section "Go back". The first site's disks have survived, with the lost key.
+// goBack follows the section "Fail back". The first site's disks have survived, with the lost key.
 func (s *sites) goBack(lost ciphertext) {
 	db1, db2, db3 := s.machines[0], s.machines[1], s.machines[2]
 	s.createStandby(db1, db3)
@@ -138,6 +140,7 @@ func (s *sites) goBack(lost ciphertext) {
 
 // createStandby makes m the synchronous standby of the primary.
 func (s *sites) createStandby(m, primary *machine) {
+	s.follow(primary, "slot")
 	m.run(strings.Replace(siteCommands(s.t, "standby"), "primary=10.0.2.1", "primary="+primary.address(), 1))
 	s.follow(primary, "synchronous")
 	wait.Within(s.t, patience, "a synchronous standby", func() bool {

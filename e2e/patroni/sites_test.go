@@ -49,7 +49,9 @@ func setUpSites(t *testing.T) *sites {
 	db1, db2 := s.machines[0], s.machines[1]
 	for _, m := range s.machines {
 		run(t, "cp", binary, m.path("/usr/bin/keyward"))
-		run(t, "cp", "../../tools/release/files/keyward-node.service", m.path("/etc/systemd/system"))
+		for _, unit := range must.Value(filepath.Glob("../../tools/release/files/keyward-node*"))(t) {
+			run(t, "cp", unit, m.path("/etc/systemd/system"))
+		}
 		m.run("adduser --system --group --quiet --no-create-home keyward; install -d /etc/keyward; systemctl daemon-reload")
 	}
 	// One certificate serves for the database and the API.
