@@ -42,6 +42,8 @@ head -c 32 /dev/urandom > seal.key
 	sed s/VERSION/new/ %q/tools/release/files/$file | kubectl apply --validate=strict --warnings-as-errors -f -
 done`, root)
 	c.shell(apply)
+	cronJob := keywardtest.Blocks(t, manual, "kubernetes-backup", "yaml")[0].Text
+	c.shell("kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f - <<'END'\n" + cronJob + "END")
 	pods := c.settle("an HSM pod to wait for a worker of its own", func(pods []pod) bool { return slices.ContainsFunc(pods, unschedulable) })
 	if workers := workersOf(pods, "keyward-hsms"); len(workers) != 2 {
 		t.Errorf("while one HSM pod waits, the others run on %v", workers)

@@ -11,7 +11,14 @@ services:
     command: [up, --listen=0.0.0.0:4766, --tls-self-signed]
     hostname: keyward # clients use this name, and the certificate contains it
     ports: ["127.0.0.1:4766:4766"]
-    volumes: [keyward-data:/keyward-data]
+    volumes:
+      - keyward-data:/keyward-data
+      # Backup checks and database rewrites need a temporary copy that may not fit in memory.
+      - keyward-tmp:/var/tmp
+      # For backups. Both must exist, and belong to user 65532.
+      # - ./backups:/backups
+      # - ./passphrase:/passphrase:ro
+    tmpfs: [/tmp]
     healthcheck:
       test: [CMD, /usr/bin/keyward, admin, ready]
       interval: 5s
@@ -41,3 +48,4 @@ services:
 
 volumes:
   keyward-data:
+  keyward-tmp:

@@ -103,7 +103,12 @@ spec:
             - { name: hsms, mountPath: /var/lib/keyward }
             - { name: seal, mountPath: /etc/keyward, readOnly: true }
             - { name: tls, mountPath: /etc/keyward-tls, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+            - { name: tmp, mountPath: /var/tmp }
       volumes:
+        # For commands run with "kubectl exec", such as a backup check.
+        - name: tmp
+          emptyDir: {}
         - name: seal
           secret:
             secretName: keyward

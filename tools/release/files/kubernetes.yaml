@@ -81,7 +81,12 @@ spec:
             - { name: outage, mountPath: /var/lib/keyward }
             - { name: seal, mountPath: /etc/keyward, readOnly: true }
             - { name: tls, mountPath: /etc/keyward-tls, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+            - { name: tmp, mountPath: /var/tmp }
       volumes:
+        # For commands run with "kubectl exec", such as a backup check.
+        - name: tmp
+          emptyDir: {}
         # For the events of a grace. Those that the database does not have yet are lost with the pod.
         - name: outage
           emptyDir: {}
