@@ -43,6 +43,7 @@ nav:
       - docs/keys/key-lifecycle.md
       - docs/keys/deleted-keys.md
       - docs/keys/clients.md
+      - docs/keys/migrate-from-aws-kms.md
       - docs/keys/kubernetes-vault-s3.md
       - docs/keys/nitro-enclaves.md
   - Access control:
