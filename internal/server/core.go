@@ -87,6 +87,7 @@ type core struct {
 	draining     atomic.Bool       // the process is about to end, and still serves requests
 	joining      atomic.Bool       // the machine's HSMs are not in step with their clusters yet
 	unseeded     atomic.Bool       // the start has not applied its seed file yet
+	provisioning atomic.Bool       // startup may still be creating the example key store
 	readyLog     *slog.Logger      // for failures of readiness checks
 	writes       eventWrites
 	changes      *console.Changes

@@ -110,6 +110,8 @@ func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 		return "this node is loading keys and credentials"
 	case i.unseeded.Load():
 		return "the seed file is not applied yet"
+	case i.provisioning.Load():
+		return "startup has not finished"
 	case i.horizon.Outvoted():
 		return "this machine's clock is wrong"
 	case i.calls.IsClosed():

@@ -52,6 +52,7 @@ func Run(ctx context.Context, c Config, ready func(Endpoint)) (err error) {
 		}
 	}
 	i.unseeded.Store(seeds != nil)
+	i.provisioning.Store(true)
 	if err := i.listen(ctx); err != nil {
 		return err
 	}
@@ -59,6 +60,7 @@ func Run(ctx context.Context, c Config, ready func(Endpoint)) (err error) {
 		return err
 	}
 	i.unseeded.Store(false)
+	i.provisioning.Store(false)
 	i.startACME(ctx)
 	c.Progress("", 0)
 	ready(i.started(ctx))
