@@ -41,7 +41,6 @@ nav:
       - docs/testing/xks-scenarios.md
   - Keys and integrations:
       - docs/keys/key-lifecycle.md
-      - docs/keys/deleted-keys.md
       - docs/keys/clients.md
       - docs/keys/migrate-from-aws-kms.md
       - docs/keys/kubernetes-vault-s3.md
@@ -74,9 +73,9 @@ nav:
       - docs/hsms/cloudhsm-cli.md
       - docs/hsms/pkcs11.md
       - docs/hsms/quorum-mfa-mtls.md
-      - docs/hsms/mtls.md
       - docs/hsms/external-key-stores.md
   - Troubleshooting:
+      - docs/troubleshooting/error-messages.md
       - docs/troubleshooting/doctor.md
       - docs/troubleshooting/key-stores.md
       - docs/troubleshooting/connection.md
@@ -96,6 +95,7 @@ nav:
       - docs/reference/cryptography.md
       - docs/reference/cli.md
       - docs/reference/compatibility.md
+      - docs/reference/tested-integrations.md
       - docs/reference/key-operations.md
       - docs/reference/pkcs11-library.md
       - docs/reference/data-directory.md

@@ -57,7 +57,7 @@ func (r *run) checkExternal(client *kms.Client) error {
 	return nil
 }
 
-// loseProxy loses everything but the proxy's device and a backup file. The operator follows "What can be lost" in docs/hsms/external-key-stores.md.
+// loseProxy loses everything but the proxy's device and a backup file. The operator follows "Backup and recovery" in docs/hsms/external-key-stores.md.
 // The missing proxy must not hinder the repair of the other key store.
 func (r *run) loseProxy() {
 	r.proxy.Kill()

@@ -210,7 +210,7 @@ func (s *single) enforceMTLS() {
 	s.changeMTLS("set-enforcement --level cluster")
 }
 
-// replaceAnchor follows docs/hsms/mtls.md. After the end, only the same CA with a later date helps.
+// replaceAnchor follows docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls. After the end, only the same CA with a later date helps.
 func (s *single) replaceAnchor() {
 	if !s.heeding {
 		template := authorityTemplate(s.anchor.certificate.Subject.CommonName)

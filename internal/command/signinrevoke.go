@@ -112,7 +112,7 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 		add("ID tokens that are issued until %s are refused. Later ones work while the provider is registered.", until)
 		add("Only the provider can end its refresh tokens.")
 	}
-	add("Access keys, grants and policies that the sessions have created stay. See docs/access/sso.md#when-somebody-leaves")
+	add("Access keys, grants and policies that the sessions have created stay. See docs/access/sso.md#offboard-a-user")
 	return lines
 }
 

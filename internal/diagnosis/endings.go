@@ -52,7 +52,7 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"mtls-anchor": {
 		Notice: certificateWarning, Needs: "keyward:ListHsmUsers", Fails: "The HSMs refuse its client certificates.", said: "The mTLS trust anchor",
-		Advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister the old one (docs/hsms/mtls.md).",
+		Advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister the old one (docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls).",
 	},
 	"client-certificate": { // only clients have it
 		Notice: fortnight, Fails: "HSMs that enforce mTLS refuse CloudHSM CLI, PKCS #11 programs and xks-proxy.",

@@ -56,7 +56,7 @@ func (f Facts) anchorWarnings() (all []string) {
 	for _, other := range f.Others {
 		for _, a := range other.Anchors {
 			if a.endsSoon(f.Now) {
-				all = append(all, a.warning(other.ClusterID, f.Now)+" Replace it (docs/hsms/mtls.md).")
+				all = append(all, a.warning(other.ClusterID, f.Now)+" Replace it (docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls).")
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func expiringAnchor(c *chain) (all []found) {
 // replaces it.
 func (c *chain) replaceAnchor(old Anchor) (steps []Step) {
 	if expiry(old.Certificate).Before(c.Now) {
-		steps = append(steps, Step{Purpose: "If the HSMs refuse all your client certificates, first renew the certificate of your CA, as docs/hsms/mtls.md describes."})
+		steps = append(steps, Step{Purpose: "If the HSMs refuse all your client certificates, first renew the certificate of your CA, as docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls describes."})
 	}
 	if len(c.Rules.Value.Anchors) < maxAnchors {
 		steps = append(steps, c.administer(Step{Purpose: "Register the certificate of a new CA as a second trust anchor."}, ceremony{

@@ -90,7 +90,7 @@ func (s *keySearch) inDatabaseFiles(ctx context.Context) error {
 	default:
 		p.Finding, p.Until = Lacks, ""
 		if s.Database.LeavesPieces() && s.mayBeInClusters() {
-			p.Detail = "PostgreSQL's files can keep pieces of deleted backups of clusters after a purge (docs/keys/deleted-keys.md)"
+			p.Detail = "PostgreSQL's files can keep pieces of deleted backups of clusters after a purge (docs/keys/key-lifecycle.md#remaining-copies-of-a-deleted-key)"
 		}
 	}
 	s.Places = append(s.Places, p)
