@@ -97,6 +97,58 @@ func TestClientWithoutPin(t *testing.T) {
 	s.wantRemote(0, "✓ cluster", "pkcs11", "check", "--fail-on-expiry")
 }
 
+// TestPinAppliesWithClusterID follows the error's advice on a client that selects its cluster by ID.
+func TestPinAppliesWithClusterID(t *testing.T) {
+	t.Parallel()
+	s := startExample(t)
+	s.restartAt(lifespan)
+	s.awaitOldData()
+
+	id := *s.store.CloudHsmClusterId
+	ca := filepath.Join(s.i.Data, "ExampleKeyStore", "customerCA.crt")
+	s.wantRemote(0, "saved", "cloudhsm-cli", "configure", "--cluster-id", id, "-a", s.hsmAddress(), "--hsm-ca-cert", ca)
+	listUsers := []string{"cloudhsm-cli", "user", "list", "--cluster-id", id}
+
+	s.wantRemote(0, "", "cloudhsm-cli", "configure-cli", "--hsm-ca-cert", ca)
+	s.wantRemote(1, "run configure-cli --hsm-ca-cert FILE", listUsers...)
+
+	s.wantRemote(0, "", "cloudhsm-cli", "configure-cli", "--hsm-ca-cert", s.saveClusterCertificate())
+	s.wantRemote(0, "kmsuser", listUsers...)
+}
+
+func TestNewKeyStoreOnExpiredCluster(t *testing.T) {
+	t.Parallel()
+	s := &single{life: &life{t: t, dir: t.TempDir(), born: time.Now()}}
+	s.i = keywardtest.Start(t, keywardtest.Options{})
+	ctx := t.Context()
+
+	old := must.Value(s.kms().DescribeCustomKeyStores(ctx, nil))(t).CustomKeyStores[0]
+	id := old.CustomKeyStoreId
+	must.Value(s.kms().DisconnectCustomKeyStore(ctx, &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: id}))(t)
+	wait.Success(t, time.Minute, "the example key store to be deleted", func() error {
+		_, err := s.kms().DeleteCustomKeyStore(ctx, &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: id})
+		return err
+	})
+
+	s.restartAt(lifespan)
+	s.i.Shell(s.dir, `keyward admin ready --hsms --wait 1m
+		export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
+		keyward cloudhsm-cli user change-password --username kmsuser --role crypto-user --password password1`, "")
+
+	id = must.Value(s.kms().CreateCustomKeyStore(ctx, &kms.CreateCustomKeyStoreInput{
+		CustomKeyStoreName:     new("Later"),
+		CloudHsmClusterId:      old.CloudHsmClusterId,
+		TrustAnchorCertificate: old.TrustAnchorCertificate,
+		KeyStorePassword:       new("password1"),
+	}))(t).CustomKeyStoreId
+	must.Value(s.kms().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: id}))(t)
+
+	wait.Success(t, time.Minute, "the new key store to create a key", func() error {
+		_, err := s.kms().CreateKey(ctx, &kms.CreateKeyInput{Origin: "AWS_CLOUDHSM", CustomKeyStoreId: id})
+		return err
+	})
+}
+
 func TestExpiredHardwareCertificates(t *testing.T) {
 	t.Parallel()
 	s := startExample(t)

@@ -88,6 +88,7 @@ func configuration(ctx context.Context, where Places, ids []string, chosen Stand
 		}
 	}
 	if id != chosen.ClusterID && choice.ClusterID != "" && (chosen.ClusterID != "" || slices.Contains(ids, id)) {
+		c.ClusterCertificate = joinPEM(c.ClusterCertificate, chosen.pins())
 		return c, nil // configure-cli was for another cluster
 	}
 	return chosen.over(c)

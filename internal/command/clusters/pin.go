@@ -2,6 +2,7 @@ package clusters
 
 import (
 	"context"
+	"encoding/pem"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/usertext"
 	"keyward/internal/hsm/clusterconfig"
 )
 
@@ -28,6 +30,20 @@ func Pin(ctx context.Context, c *clusterconfig.Config, options ...func(*cloudhsm
 	if certificate := describeCertificate(ctx, *c, options...); certificate != "" {
 		c.ClusterCertificate = certificate
 	}
+}
+
+// pins returns the PEM certificates that configure-cli has pinned. They also apply to a cluster with
+// its own configuration, because a pin only waives the expiry of an otherwise trusted certificate.
+func (s Standard) pins() string {
+	// A missing or corrupted file pins nothing, and must not affect a cluster with its own CA file.
+	text, _ := clusterconfig.ReadTrustAnchor(s.HsmCaCert)
+	certificates, _ := usertext.Certificates([]byte(text))
+
+	all := s.ClusterCertificate
+	for _, c := range certificates {
+		all = joinPEM(all, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})))
+	}
+	return all
 }
 
 // pinLookup returns hsmclient.Config.LookUpPins for configurations that were saved without a pin.
