@@ -12,10 +12,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/exampletest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/operator"
 )
 
 func TestDeletedKey(t *testing.T) {
@@ -49,6 +51,18 @@ keyward clock advance 100d`, "")
 	explanation := []string{key + " was deleted on", "user/guard scheduled", "predates the deletion", "admin where"}
 	c.expect(t, 1, nil, []string{"--key", key}, explanation...)
 	c.expect(t, 1, nil, []string{"--key", newer}, "no record of a backup file")
+
+	// The doctor runs repeatedly, so it must not start a search of every HSM and cluster backup.
+	lookups := c.Shell(dir, `aws cloudtrail lookup-events --query 'Events[].CloudTrailEvent' --output text \
+		--lookup-attributes AttributeKey=EventName,AttributeValue=LocateKey`, "")
+	keywardtest.WantTexts(t, lookups, `"onlyFiles":true`)
+
+	var located operator.LocateKeyOutput
+	in := operator.LocateKeyInput{KeyId: &key, OnlyFiles: new(true)}
+	must.Do(t, operatorclient.New(c.Config()).Call(ctx, "LocateKey", &in, &located))
+	if len(located.Files) != 1 || len(located.Places) != 0 {
+		t.Errorf("got %+v, want one file and no searched places", located)
+	}
 
 	if _, err := c.KMS().Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob}); err == nil {
 		t.Fatal("a deleted key decrypts")

@@ -24,6 +24,8 @@ import (
 type LocateKeyInput struct {
 	KeyId *string // an ID, ARN or alias; the key may be deleted
 	Label *string
+	// OnlyFiles returns only Files, without searching the nodes, HSMs and cluster backups.
+	OnlyFiles *bool
 }
 
 // LocateKeyOutput has the places in the installation that were searched or could not be, and what the caller needs to search backup files.
@@ -49,6 +51,10 @@ func (s *KeyService) locateKey(ctx context.Context, c *operation.Call, in *Locat
 	search.Query.Label = aws.ToString(in.Label)
 	if (in.KeyId == nil) == (search.Query.Label == "") {
 		return nil, fault.New("ValidationException", "Give either KeyId or Label.")
+	}
+	if aws.ToBool(in.OnlyFiles) {
+		files, err := s.Backups.Files(ctx)
+		return &LocateKeyOutput{Files: files}, err
 	}
 	if in.KeyId != nil {
 		if err := search.inDatabase(ctx, c.Scope, *in.KeyId); err != nil {

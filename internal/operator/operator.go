@@ -297,7 +297,7 @@ func (g *Groups) table() []operation.Row {
 		operation.Read("ListMachines", g.HSMs.listMachines),
 		inAccount(g.HSMs.likeListMachines(operation.Read("ListHsmMachines", g.HSMs.listHsmMachines))),
 		operation.Read("ListCopies", g.HSMs.listCopies, "BackupId"),
-		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label")),
+		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label", "OnlyFiles")),
 		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),
 		operation.Write("PurgeDeletedKeys", g.Keys.purgeDeletedKeys),
 		operation.Write("ForgetMachine", g.HSMs.forgetMachine, "Machine", "AcceptLoss"),

@@ -117,7 +117,11 @@ func (g *gatherer) deletedKey(ctx context.Context, scope arn.Scope, name string)
 	}
 
 	type output struct{ Files []diagnosis.BackupFile }
-	located := callKeyward[output](ctx, g, "LocateKey", &struct{ KeyId string }{key.ARN})
+	in := struct {
+		KeyId     string
+		OnlyFiles bool
+	}{key.ARN, true}
+	located := callKeyward[output](ctx, g, "LocateKey", &in)
 	if !unsupported(located) {
 		key.Files = derive(located, located.Value.Files)
 	}
