@@ -84,7 +84,9 @@ func TestBackupAfterAChangeOfSeals(t *testing.T) {
 	if out := s.says("keyward admin seal add --seal-key new --new-seal-key third && keyward admin seal remove 3 --seal-key new", "status 0"); strings.Contains(out, "new backup") {
 		t.Errorf("the last backup opens, but: %s", out)
 	}
-	if out := s.says(`(eval "$(keyward admin create-account --account 444455556666)"; keyward doctor)`, "status 0"); strings.Contains(out, "installation") {
+	const skipped = "not checked · the installation: this requires"
+	out := s.says(`(eval "$(keyward admin create-account --account 444455556666)"; keyward doctor)`, skipped, "status 0")
+	if strings.Contains(strings.Replace(out, skipped, "", 1), "installation") {
 		t.Errorf("another account sees %s", out)
 	}
 	s.says("keyward admin seal add --seal-key new --new-seal-key fourth && keyward admin seal remove 2 --seal-key fourth && keyward doctor", "do not add it again", "status 3")

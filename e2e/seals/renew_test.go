@@ -93,6 +93,7 @@ func TestRenewalRevokesOldDecryptResponse(t *testing.T) {
 	must.Do(t, decryptBackup(filepath.Join(dir, "earlier.kwb"), response()))
 
 	run(step("renew-seal"))
+	sealShell{i, t, dir}.says("keyward doctor", "If you renewed the seal, that backup still restores", "status 3")
 	apitest.CheckDecrypts(t, i, ciphertext)
 	i.Stop()
 	i.Up()

@@ -227,6 +227,10 @@ func (f InstallationFacts) checkBackup() Check {
 		c.Text = "seal " + listed + " is a seal of " + last + ", but was not tried"
 	default:
 		c.State, c.Optional, c.Text = StateAtRisk, false, "No seal with which keyward starts is known to open "+last+"."
+		if slices.Contains(f.sealFlag(), "--seal") { // a renewed seal looks like a replaced one
+			c.Text += " If you renewed the seal, that backup still restores: " +
+				"restart keyward and rotate the root key before you make the new backup."
+		}
 		words := append([]string{"backup", "--to", "DIR"}, f.sealFlag()...)
 		if f.Data == "" && f.sealFlag() == nil { // nodes have no default seal
 			words = append(words, "--seal-key", "FILE")
