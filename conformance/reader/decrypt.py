@@ -323,9 +323,10 @@ def cluster_backups(root: list[bytes], database: sqlite3.Connection) -> Iterator
         if not data.startswith(b"KWHSMBK\x01") or len(data) < end:
             continue
 
-        metadata = cbor2.loads(data[12:end])
         for backup_key in backup_keys:
-            with suppress(InvalidTag):
+            # The metadata is parsed before it is authenticated, so it may have any shape.
+            with suppress(InvalidTag, cbor2.CBORError, AttributeError, LookupError, TypeError):
+                metadata = cbor2.loads(data[12:end])
                 content_key = open_box(backup_key, metadata[6], metadata[1].encode())
                 key = hkdf(content_key, b"", b"keyward hsm backup v1")
                 yield cbor2.loads(open_box(key, data[end:], data[:end]))
