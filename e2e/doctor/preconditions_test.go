@@ -3,11 +3,15 @@
 package doctor
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/must"
 )
 
 // TestFixOfInterruptedRepair finishes a password reset that an operator has left half done.
@@ -68,4 +72,35 @@ func TestLoginStaysInItsCluster(t *testing.T) {
 	if locks != "false\n" {
 		t.Errorf("locked users in the older cluster:\n%s", locks)
 	}
+}
+
+// TestAllHSMStorageLost pastes the repair of a cluster that only a backup can bring back.
+func TestAllHSMStorageLost(t *testing.T) {
+	t.Parallel()
+	i := keywardtest.Start(t, keywardtest.Options{})
+	dir := t.TempDir()
+	exampleShell(t, i, dir, `umask 077; echo correct horse battery staple > paper
+KEY=$(aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id $STORE --query KeyMetadata.KeyId --output text)
+aws kms encrypt --key-id $KEY --plaintext fileb://paper --query CiphertextBlob --output text | base64 -d > cipher.bin
+keyward admin backup --passphrase-file paper --to backup.kwb`)
+
+	i.Stop()
+	for _, storage := range must.Get(filepath.Glob(filepath.Join(i.Data, "hsms", "hsm-*"))) {
+		must.Do(t, os.RemoveAll(storage))
+	}
+	i.Up()
+	i.Await("both HSMs to be degraded", func() bool {
+		return strings.Count(i.Shell(dir, "aws cloudhsmv2 describe-clusters", ""), "storage is gone") == 2
+	})
+
+	repair := i.Shell(dir, `{ keyward doctor --json || true; } | jq -r '.keyStores[0].repair[].command // empty'`, "")
+	if first, _, _ := strings.Cut(repair, "\n"); !strings.Contains(first, "delete-hsm") {
+		t.Fatalf("a new HSM cannot start while the lost ones exist, but the repair is:\n%s", repair)
+	}
+	must.Value(i.Paste(dir, "", repair))(t)
+
+	i.Await("old data to decrypt", func() bool {
+		_, err := i.Paste(dir, "", "aws kms decrypt --ciphertext-blob fileb://cipher.bin")
+		return err == nil
+	})
 }

@@ -115,6 +115,13 @@ func TestKeyRepairs(t *testing.T) {
 		keywardtest.WantTexts(in.t, in.try("kmsuser.md", "log-in"), `"error_code": 1`, "\nCONNECTED")
 	})
 
+	s.run(t, "lost response", func(in *incident) {
+		// The HSMs apply the password change, but the command reports a failure.
+		in.operator.Prepare = `keyward() { command keyward "$@" && [[ "$*" != *change-password* ]]; }`
+		in.fill("HSM-COMMAND", "key list")
+		in.follow("kmsuser.md", "select", "log-in")
+	})
+
 	s.run(t, "key-disabled", func(in *incident) {
 		in.cause("key-disabled")
 		in.wantLink("request-errors.md#disabledexception")

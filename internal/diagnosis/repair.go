@@ -41,6 +41,7 @@ func (n needs) plan(c *chain) *planner {
 		return p
 	}
 	if n.restore == nil && n.hsm {
+		p.deleteLostHSMs()
 		p.createHsm(0)
 	}
 	if !n.broken {

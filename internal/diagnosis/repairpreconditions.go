@@ -5,9 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/services/cloudhsm"
 )
 
 // This file keeps a plan from starting with a step that is known to fail.
@@ -35,6 +38,30 @@ func (p *planner) requireUnlockedAdmin() {
 		Waits:  true,
 		Tidies: p.planned[first].Tidies,
 	})
+}
+
+// deleteLostHSMs precedes the first new HSM of a cluster whose HSMs have all lost their storage.
+// While they exist, a new HSM waits to join them instead of restoring a backup. It does not apply
+// to nodes, where another host may still have the data.
+func (p *planner) deleteLostHSMs() {
+	lost := p.hsms(hsmtypes.HsmStateDegraded)
+	mayRecover := slices.ContainsFunc(lost, func(h hsmtypes.Hsm) bool {
+		return !strings.Contains(aws.ToString(h.StateMessage), cloudhsm.MessageStorageGone)
+	})
+	if len(lost) == 0 || mayRecover || len(p.Machines.Value) > 0 {
+		return
+	}
+
+	s := Step{
+		Purpose: "The storage of every HSM is gone. If you can recover the directory hsms in the data directory, " +
+			"do that instead and restart keyward. Otherwise delete the HSMs, so that a new one can restore a backup.",
+		Cost:    "Keys and users that are newer than the latest cluster backup are lost.",
+		Deletes: true,
+	}
+	for _, h := range lost {
+		s = s.with(p.hsmDeletion(p.target, aws.ToString(h.HsmId)))
+	}
+	p.add(s.line(p.wait("hsms %s", p.target)))
 }
 
 // requireFreeUserName asks for the deletion of an admin named kmsuser. User names are unique
