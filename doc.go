@@ -6,6 +6,7 @@
 // one directory have one direction, too:
 //
 //	command       the commands, and the operator's shell of the HSMs
+//	setup         prepares or restores the installed service for production, `keyward setup`
 //	systemd       finds the installed service and reads its configuration
 //	backup        writes, restores and checks backup files
 //	xksproxy      the proxy of an external key store, `keyward xks-proxy`

@@ -13,7 +13,8 @@ var noUserText = []string{
 	"command/drill/", "command/login/cache.go", "command/login/profile.go", "command/pkcs11check.go", "hsm/addressbook/", "hsm/hsmnode/",
 	"installation/knownseals.go", "installation/socket_linux.go", "server/machines.go",
 	"services/cloudhsm/", "storage/", "xksproxy/audit.go", "xksproxy/stamp.go", "xksproxy/xkskeys/counts.go",
-	"base/runas/", "systemd/unit.go", // environment files must be read exactly as systemd reads them
+	"base/runas/", "command/servicefiles.go", "setup/",
+	"systemd/unit.go", // environment files must be read exactly as systemd reads them
 }
 
 // TestReadersUseUsertext finds source files that read a file, a password or PEM without package usertext. Flags need no such test:

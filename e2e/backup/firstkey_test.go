@@ -29,6 +29,7 @@ func TestWithoutTheFirstKey(t *testing.T) {
 	i.Shell(dir, `umask 077; echo 'a passphrase on paper' >paper
 		keyward admin hand-over alice --to alice.env
 		(. ./alice.env; ! keyward admin hand-over bob --to bob.env) # would deactivate her key
+		(. ./alice.env; . "$KEYWARD_DATA/env"; keyward admin list-accounts; keyward doctor --data "$KEYWARD_DATA")
 		`+work, "")
 	i.Stop()
 	must.Do(t, os.WriteFile(seed, []byte("keys: [{aliases: [alias/second]}]\nusers: [{name: app}]"), 0o600))

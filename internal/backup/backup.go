@@ -39,11 +39,19 @@ type Request struct {
 	Check bool
 	// EventsSince leaves out older events, unless it is zero.
 	EventsSince time.Time
+	// Export is set if To is only a temporary place.
+	Export *Export
 	// Release is stored in the backup, for example "keyward 0.1.0".
 	Release string
 	// Call calls an operation of the running installation, with the access key that has the ID AccessKeyID.
 	Call        func(ctx context.Context, operation string, in, out any) error
 	AccessKeyID string
+}
+
+// Export moves a finished backup to a place that the installation's user cannot write to.
+type Export struct {
+	Place string // the absolute path of the file or its directory
+	Move  func(file string) (moved string, err error)
 }
 
 // Written is the result of Write.
@@ -123,6 +131,9 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	err = w.writeFile(ctx, seals)
+	if err == nil && w.Export != nil {
+		w.Path, err = w.Export.Move(w.Path)
+	}
 	if w.Path != "" && w.record.complete() { // even if an old one could not be removed
 		if unnoted := w.Call(ctx, "EndBackup", w.ending(seals), nil); unnoted != nil {
 			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", w.Path, unnoted))
@@ -238,6 +249,9 @@ func (w *writer) begin(ctx context.Context) error {
 	place, err := filepath.Abs(w.To)
 	if err != nil {
 		return err
+	}
+	if w.Export != nil {
+		place = w.Export.Place
 	}
 	w.place = place
 	machine, _ := os.Hostname() // only for messages

@@ -25,13 +25,14 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string  `help:"The backup's file, or a directory. In a directory, the file's name contains the time." required:"" placeholder:"PATH"`
+	To             string  `help:"The backup's file, or a directory. In a directory, the file's name contains the time. Required, except for the installed service." absent:"the directory of the service's nightly backups" placeholder:"PATH"`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
 	Check          bool    `help:"Restore the finished file as a test, as \"admin restore --check\" does. If that fails, it does not count as a backup, and older files stay."`
 	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
 	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
 	rootKeyFlags
+	export *backup.Export
 
 	typed secret.Bytes // the passphrase from the prompt
 }
@@ -57,6 +58,10 @@ func (c *backupCommand) Validate() error {
 
 // Run prints the path of the backup.
 func (c *backupCommand) Run(ctx context.Context, env Env) error {
+	if c.To == "" {
+		_ = report(env, hinted{errors.New("missing flags: --to=PATH"), "keyward admin backup --help"})
+		return exitStatus(2)
+	}
 	given := c.installationFlags
 	if c.Database == "" {
 		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
@@ -75,7 +80,8 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	}
 	written, err := c.write(ctx, env, i)
 	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, backup.ErrOtherDatabase)
-	if written.Path == "" && lacksAccess {
+	personal := env.service != nil && !i.administrator && i.noKey == nil
+	if written.Path == "" && lacksAccess && !personal {
 		written, err = c.writeAsOwner(ctx, env, i)
 	}
 	if c.Close {
@@ -127,7 +133,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 
 func (c *backupCommand) installation(env Env) installation.Config {
 	return installation.Config{
-		Data: c.Data, Database: c.Database, SealConfig: c.config(),
+		Data: c.Data, Database: c.Database, SealConfig: c.config(), User: env.hostUser(),
 		Log: slog.New(slog.DiscardHandler), Progress: commandProgress(env.Stderr).begin,
 	}
 }
@@ -147,7 +153,7 @@ func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (back
 	}
 	request := backup.Request{
 		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
-		EventsSince: since, Release: "keyward " + Release, AccessKeyID: key.AccessKeyID,
+		EventsSince: since, Release: "keyward " + Release, AccessKeyID: key.AccessKeyID, Export: c.export,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return c.call(ctx, env, i, operation, in, out)
 		},

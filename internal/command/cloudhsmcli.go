@@ -16,7 +16,7 @@ func (c *cloudhsmCliCommand) Run(ctx context.Context, env Env) error {
 	status := cloudhsmcli.Run(ctx, cloudhsmcli.Env{
 		Args: c.Args, Stdin: env.Stdin, Stdout: env.Stdout, Stderr: env.Stderr, Getenv: env.Getenv,
 		FindInstallation: func() (func(string) string, bool) {
-			err := installationFlags{}.adopt(&env)
+			err := installationFlags{}.adopt(ctx, &env)
 			return env.Getenv, err == nil
 		},
 		Version: Release + " (keyward)",

@@ -69,7 +69,7 @@ type commands struct {
 	CloudhsmCli cloudhsmCliCommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage users and keys in the software HSMs; compatible with AWS CloudHSM CLI." passthrough:""`
 	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Let PKCS #11 applications, such as web servers, use keys in the software HSMs."`
 
-	Doctor doctorCommand `cmd:"" group:"repair" meant:"diagnose,check,status,fix" help:"Diagnose and repair custom key stores, on keyward or on AWS."`
+	Doctor doctorCommand `cmd:"" group:"repair" meant:"diagnose,check,fix" help:"Diagnose and repair custom key stores, on keyward or on AWS."`
 	Wait   waitCommand   `cmd:"" group:"repair" meant:"await,poll" help:"Wait for a key store, cluster, HSM or cluster backup, on keyward or on AWS."`
 	Login  loginCommand  `cmd:"" group:"accounts" meant:"signin,sign-in,sso,auth" help:"Sign in with your company's identity provider, for the AWS CLI and SDKs."`
 	Logout logoutCommand `cmd:"" group:"accounts" meant:"signout,sign-out" help:"End the sign-in of \"login\" on this machine."`
@@ -87,6 +87,7 @@ type commands struct {
 	Help       helpCommand       `cmd:"" group:"other" help:"Show the help of a command."`
 	Version    versionCommand    `cmd:"" group:"other" help:"Print the version."`
 
+	Status           doctorCommand    `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
 	Hsm              hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
 	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print the credentials of a sign-in. The AWS CLI and SDKs start this command."`
 	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
@@ -172,9 +173,9 @@ func Run(ctx context.Context, env Env) (status int) {
 	ctx = withPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {
-		return report(env, runForJSON(parsed, env))
+		return report(env, runForJSON(ctx, parsed, env))
 	}
-	err = parsed.Run(env)
+	err = runCommand(ctx, parsed, env)
 	if daemon, ok := command.(interface{ errorOutput(io.Writer) io.Writer }); ok {
 		env.Stderr = daemon.errorOutput(env.Stderr)
 	}

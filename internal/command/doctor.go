@@ -43,6 +43,7 @@ type doctorCommand struct {
 	host    serviceExaminer
 
 	promptedStore string // the ID of the key store whose admin password the operator has typed
+	serviceErr    error  // why the installed service cannot be examined
 }
 
 // Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
@@ -55,6 +56,7 @@ const (
 // Help implements kong.HelpProvider.
 func (*doctorCommand) Help() string {
 	return "The doctor finds the endpoint, Region and credentials as the AWS CLI does. Without them, or with --data, it uses those of the data directory. " +
+		"In a root shell it finds the installed service. \"keyward status\" is an alias. " +
 		"For operators of keyward, it also tries the seal, and checks the last backup's seals and the endpoint's certificate. " +
 		"The exit status is 0 if all is healthy, 1 if a key store is broken or a key's state stops clients, 3 if something is at risk, and 4 if something could not be examined."
 }
@@ -76,6 +78,12 @@ func (c *doctorCommand) Run(ctx context.Context, env Env) error {
 // account returns the endpoint, Region and credentials. A shell that is set up for AWS, even in part, uses a data directory only with --data:
 // a report on another installation could hide an outage.
 func (c *doctorCommand) account(ctx context.Context, env *Env) (aws.Config, error) {
+	if c.serviceErr != nil {
+		return aws.Config{}, c.serviceErr
+	}
+	if env.signsAsOwner() {
+		return adoptService(ctx, env)
+	}
 	if c.Data == "" {
 		account, err := awsEnvironment(ctx)
 		blank := account.Region == "" && account.BaseEndpoint == nil && env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") == ""
@@ -84,7 +92,7 @@ func (c *doctorCommand) account(ctx context.Context, env *Env) (aws.Config, erro
 		}
 	}
 	dir, region := c.dir(*env), env.Getenv("AWS_REGION")
-	if err := c.adopt(env); err != nil {
+	if err := c.adopt(ctx, env); err != nil {
 		return aws.Config{}, err
 	}
 	c.adopted = true
@@ -117,6 +125,8 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 	case !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 }):
 	case c.Fix:
 		return c.fix(ctx, env, account, hsms, found)
+	case env.signsAsOwner() && !c.JSON:
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint: run keyward doctor --fix, or load your credentials before you paste the commands")
 	case c.adopted && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint: the commands need:", terminal.Command("source", filepath.Join(c.dir(env), "env")))
 	}

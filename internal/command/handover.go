@@ -2,18 +2,14 @@ package command
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/service/iam"
-	"github.com/aws/aws-sdk-go-v2/service/iam/types"
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
-	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
+	"keyward/internal/setup/handover"
 )
 
 // handOver is `keyward admin hand-over`.
@@ -26,7 +22,7 @@ type handOver struct {
 // Help implements kong.HelpProvider.
 func (*handOver) Help() string {
 	return "The user gets the policy AdministratorAccess. When the new key is on disk and works, the command deactivates the access key that it was called with, " +
-		"which must belong to the user admin or the root user. Backups and seeds do not need that key. If you lose the new one, use \"admin recover\"."
+		"which must belong to the user admin or the root user, and removes it from the env file. Backups and seeds do not need that key. If you lose the new one, use \"admin recover\"."
 }
 
 // Run replaces the caller's access key by one of a named user.
@@ -38,62 +34,63 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	old, err := i.config.Credentials.Retrieve(ctx)
-	if err != nil {
-		return err
+
+	// An owner session has no access key of its own, so the one in the env file is retired, if any.
+	initial := i.config
+	if env.signsAsOwner() {
+		initial = handover.Signing(i.config, i.local)
 	}
-	caller, err := sts.NewFromConfig(i.config).GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{})
-	if err != nil {
-		return i.explain("identifying the caller", "", err)
+	var retired string
+	if !env.signsAsOwner() || i.local.AccessKeyID != "" {
+		if retired, err = i.requireInitialKey(ctx, initial); err != nil {
+			return err
+		}
 	}
-	if isFirst := strings.HasSuffix(*caller.Arn, ":root") || strings.HasSuffix(*caller.Arn, ":user/admin"); !isFirst || old.SessionToken != "" {
-		return hinted{
+
+	shell := installation.Environment{Endpoint: *i.config.BaseEndpoint, Region: i.config.Region, CABundle: i.caBundle(env)}
+	if shell.Endpoint == i.local.Endpoint {
+		shell.Data = i.local.Data
+	}
+	if err := handover.CreateAdministrator(ctx, i.config, c.User, shell, c.To); err != nil {
+		return i.explain("creating the user", "", err)
+	}
+	if err := handover.Verify(ctx, i.config, c.User, c.To); err != nil {
+		return i.explain("no access key was deactivated: verifying "+c.To, "", err)
+	}
+
+	result := "No access key was deactivated."
+	if retired != "" {
+		if err := handover.Deactivate(ctx, initial); err != nil {
+			return i.explain(c.To+" is written, but "+retired+" is still active", "", err)
+		}
+		result = "The access key " + retired + " is inactive."
+	}
+	if retired != "" && retired == i.local.AccessKeyID {
+		if err := handover.RemoveKey(installation.Dir(i.dir), retired); err != nil {
+			reportWarnings(env, []error{fmt.Errorf("the env file contains the inactive key until the next restart: %w", err)})
+		}
+	}
+
+	_, err = fmt.Fprintf(env.Stdout, "%s To call as %s:\n%s\n", result, terminal.Visible(c.User), terminal.Command("source", c.To))
+	return err
+}
+
+// requireInitialKey returns the ID of the access key that config signs with, unless it is a person's.
+func (i *connection) requireInitialKey(ctx context.Context, config aws.Config) (string, error) {
+	key, err := config.Credentials.Retrieve(ctx)
+	if err != nil {
+		return "", err
+	}
+	caller, err := sts.NewFromConfig(config).GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{})
+	if err != nil {
+		return "", i.explain("identifying the caller", "", err)
+	}
+
+	if !handover.IsShared(*caller.Arn) || key.SessionToken != "" {
+		return "", hinted{
 			fmt.Errorf("the credentials of %s are no access key of the user admin or of the root user", *caller.Arn),
 			"to add a colleague, invite them in the console: keyward console",
 		}
 	}
-	client := iam.NewFromConfig(i.config)
-	key, err := createAdministrator(ctx, client, c.User)
-	if err != nil {
-		return i.explain("creating the user", "", err)
-	}
-	shell := installation.Environment{
-		Endpoint: *i.config.BaseEndpoint, AccessKeyID: *key.AccessKeyId, SecretKey: secret.FromString(*key.SecretAccessKey),
-		Region: i.config.Region, CABundle: i.caBundle(env),
-	}
-	if shell.Endpoint == i.local.Endpoint {
-		shell.Data = i.local.Data
-	}
-	if err := shell.Write(c.To); err != nil {
-		_, kept := client.DeleteAccessKey(ctx, &iam.DeleteAccessKeyInput{UserName: &c.User, AccessKeyId: key.AccessKeyId}) // a user may have only two
-		return errors.Join(err, kept)
-	}
-	_, err = client.ListAccessKeys(ctx, &iam.ListAccessKeysInput{}, func(o *iam.Options) { // an existing user may have a Deny
-		o.Credentials = credentials.NewStaticCredentialsProvider(*key.AccessKeyId, *key.SecretAccessKey, "")
-	})
-	if err == nil {
-		_, err = client.UpdateAccessKey(ctx, &iam.UpdateAccessKeyInput{AccessKeyId: &old.AccessKeyID, Status: types.StatusTypeInactive})
-	}
-	if err != nil {
-		return i.explain(c.To+" is written, but "+old.AccessKeyID+" is still active", "", err)
-	}
-	_, err = fmt.Fprintf(env.Stdout, "The access key %s is inactive. To call as %s:\n%s\n", old.AccessKeyID, terminal.Visible(c.User), terminal.Command("source", c.To))
-	return err
-}
-
-// createAdministrator creates a user with all permissions, and returns a new access key for that user.
-func createAdministrator(ctx context.Context, client *iam.Client, name string) (*types.AccessKey, error) {
-	_, err := client.CreateUser(ctx, &iam.CreateUserInput{UserName: &name})
-	if _, existed := errors.AsType[*types.EntityAlreadyExistsException](err); err != nil && !existed {
-		return nil, err
-	}
-	_, err = client.AttachUserPolicy(ctx, &iam.AttachUserPolicyInput{UserName: &name, PolicyArn: new("arn:aws:iam::aws:policy/AdministratorAccess")})
-	if err != nil {
-		return nil, err
-	}
-	created, err := client.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: &name})
-	if err != nil {
-		return nil, err
-	}
-	return created.AccessKey, nil
+	return key.AccessKeyID, nil
 }

@@ -24,6 +24,7 @@ import (
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 	"keyward/internal/installation"
+	"keyward/internal/systemd"
 )
 
 // installationFlags choose the running installation that a command calls.
@@ -63,7 +64,7 @@ func (f installationFlags) asOwner(env Env) string {
 
 // adopt replaces the AWS environment of this process with that of DIR/env, for commands that read it like AWS's tools. Containers have no shell
 // that could do so.
-func (f installationFlags) adopt(env *Env) error {
+func (f installationFlags) adopt(ctx context.Context, env *Env) error {
 	dir, err := filepath.Abs(f.dir(*env))
 	if err != nil {
 		return err
@@ -78,10 +79,25 @@ func (f installationFlags) adopt(env *Env) error {
 	if local.Endpoint == "" { // the SDK would call AWS
 		return fmt.Errorf("%s has no AWS_ENDPOINT_URL", filepath.Join(dir, "env"))
 	}
-	if local.AccessKeyID == "" { // the SDK would ask the machine's metadata service
-		return retiredKey(dir)
-	}
 	local.Data = dir
+	if local.AccessKeyID != "" {
+		return exportEnvironment(env, local, "")
+	}
+
+	// After a hand-over the shell's credentials sign, if they are for this endpoint.
+	i, err := installationFlags{dir}.open(ctx, *env)
+	if err != nil {
+		return err
+	}
+	key, err := i.config.Credentials.Retrieve(ctx)
+	if err != nil {
+		return err
+	}
+	return exportEnvironment(env, withKey(local, key), key.SessionToken)
+}
+
+// exportEnvironment replaces all AWS variables of this process.
+func exportEnvironment(env *Env, local installation.Environment, sessionToken string) (err error) {
 	for _, variable := range os.Environ() { // such as a session token, or the endpoint of one service
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
 			err = errors.Join(err, os.Unsetenv(name))
@@ -91,7 +107,10 @@ func (f installationFlags) adopt(env *Env) error {
 		name, value, _ := strings.Cut(variable, "=")
 		err = errors.Join(err, os.Setenv(name, value))
 	}
-	*env = env.with(dataVariable, dir)
+	if sessionToken != "" {
+		err = errors.Join(err, os.Setenv("AWS_SESSION_TOKEN", sessionToken))
+	}
+	*env = env.with(dataVariable, local.Data)
 	return err
 }
 
@@ -114,6 +133,7 @@ type connection struct {
 	administrator bool                     // requests are signed with the key in DIR/env
 	shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
 	noKey         error                    // why there are no credentials, or nil
+	service       *systemd.Service         // nil unless the installation is the installed service
 }
 
 // open is connect for commands that need credentials.
@@ -139,7 +159,10 @@ func (f installationFlags) callOnce(ctx context.Context, env Env, doing, operati
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
 func (f installationFlags) connect(ctx context.Context, env Env) (*connection, error) {
-	i := &connection{dir: f.dir(env), administrator: true}
+	if env.service != nil && env.service.connect != nil {
+		return env.service.connect()
+	}
+	i := &connection{dir: f.dir(env), administrator: true, service: env.installed()}
 	var missing error
 	i.local, missing = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
 	if missing != nil && !errors.Is(missing, os.ErrNotExist) && !errors.Is(missing, os.ErrPermission) {
@@ -183,6 +206,9 @@ func (f installationFlags) connect(ctx context.Context, env Env) (*connection, e
 		if err != nil {
 			return nil, err
 		}
+	}
+	if endpoint == i.local.Endpoint {
+		i.dialLocally()
 	}
 	i.Client = operatorclient.New(i.config)
 	return i, nil
@@ -234,7 +260,15 @@ func (i *connection) caBundle(env Env) string {
 }
 
 func (i *connection) notRunning(cause error) error {
-	return hinted{fmt.Errorf("keyward is not running on this data folder (%s): %w", i.dir, cause), terminal.Command("keyward", "up", "--data", i.dir)}
+	if i.service != nil {
+		return serviceDown(i.service, cause)
+	}
+
+	start := terminal.Command("keyward", "up", "--data", i.dir)
+	if isPackagedData(i.dir) {
+		start = "systemctl start keyward"
+	}
+	return hinted{fmt.Errorf("keyward is not running on this data folder (%s): %w", i.dir, cause), start}
 }
 
 // call performs an operation. doing names it for people. An error has the next command to type where one is known.
@@ -290,7 +324,7 @@ func (i *connection) hint(operation, code string) string {
 		if operation == "ConfirmClock" { // the message says what to do
 			return ""
 		}
-		if *i.config.BaseEndpoint != i.local.Endpoint {
+		if *i.config.BaseEndpoint != i.local.Endpoint || i.service != nil {
 			return "if the installation is for tests, start it again with --dev"
 		}
 		return terminal.Command("keyward", "up", "--dev", "--data", i.dir)

@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -44,10 +45,10 @@ func (e Env) record(result any) {
 }
 
 // runForJSON runs a command, and prints its result instead of its text. The message of an error is the member "error".
-func runForJSON(parsed *kong.Context, env Env) error {
+func runForJSON(ctx context.Context, parsed *kong.Context, env Env) error {
 	stdout := env.Stdout
 	env.Stdout, env.result = io.Discard, object{}
-	err := parsed.Run(env)
+	err := runCommand(ctx, parsed, env)
 	if _, silent := errors.AsType[exitStatus](err); err != nil && !silent {
 		env.record(object{"error": err})
 	}

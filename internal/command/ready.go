@@ -47,9 +47,16 @@ func (c readyCommand) Run(ctx context.Context, env Env) error {
 // check requests /readyz, which needs no access key and leaves no event. The endpoint is that of --data, of
 // AWS_ENDPOINT_URL or of the default folder, in this order.
 func (c readyCommand) check(ctx context.Context, env Env) error {
-	i := &connection{dir: c.dir(env)}
+	i := &connection{dir: c.dir(env), service: env.installed()}
 	var endpoint string
-	if c.Data == "" {
+	if env.signsAsOwner() {
+		found, err := env.service.endpoint()
+		if err != nil {
+			return err
+		}
+		i.local = found.Environment
+		endpoint = found.LocalURL
+	} else if c.Data == "" {
 		var err error
 		if endpoint, err = usertext.Value(env.Getenv("AWS_ENDPOINT_URL")); err != nil {
 			return fmt.Errorf("AWS_ENDPOINT_URL: %w", err)

@@ -69,7 +69,7 @@ type sealRemove struct {
 func (f *rootKeyFlags) selected(env Env) (installation.Config, error) {
 	data, err := filepath.Abs(f.dir(env))
 	return installation.Config{
-		Data: data, Database: f.Database, SealConfig: f.config(),
+		Data: data, Database: f.Database, SealConfig: f.config(), User: env.hostUser(),
 		Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
 	}, err
 }

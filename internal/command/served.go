@@ -33,6 +33,7 @@ func (i *connection) trustServed(failed error) (warning error) {
 	i.config.HTTPClient = awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		t.TLSClientConfig = &tls.Config{RootCAs: roots, Time: func() time.Time { return leaf.NotAfter }, MinVersion: tls.VersionTLS12}
 	})
+	i.dialLocally()
 	i.Client = operatorclient.New(i.config)
 	return fmt.Errorf("the endpoint has the installation's own certificate, but other clients may reject it: %w", rejected.Err)
 }

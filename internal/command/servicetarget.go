@@ -1,10 +1,30 @@
 package command
 
-import "keyward/internal/systemd"
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/alecthomas/kong"
+
+	"keyward/internal/base/runas"
+	"keyward/internal/installation"
+	"keyward/internal/pkcs11/device"
+	"keyward/internal/systemd"
+)
 
 // serviceTarget is the installed service as the target of one command.
 type serviceTarget struct {
 	*systemd.Service
+	given   selection
+	user    installation.HostUser
+	ownSeal *sealFlags // set if the operator has chosen a seal in place of the service's
+	region  string     // the shell's AWS_REGION
+
+	asOwner bool // an owner session signs requests, because the operator has no credentials
+	// connect is nil if the command finds its endpoint and credentials as it would without a service.
+	connect func() (*connection, error)
 }
 
 // installed returns the installed service if the command runs against it, and otherwise nil.
@@ -13,4 +33,163 @@ func (e Env) installed() *systemd.Service {
 		return nil
 	}
 	return e.service.Service
+}
+
+// hostUser returns who runs a command against the installed service.
+func (e Env) hostUser() installation.HostUser {
+	if e.service == nil {
+		return installation.HostUser{}
+	}
+	return e.service.user
+}
+
+// signsAsOwner reports whether the command uses the service's seal in place of credentials.
+func (e Env) signsAsOwner() bool { return e.service != nil && e.service.asOwner }
+
+// runCommand runs the parsed command, against the installed service if that is its target.
+func runCommand(ctx context.Context, parsed *kong.Context, env Env) error {
+	if !systemd.Installed() && env.Getenv(serviceVariable) == "" {
+		return parsed.Run(env)
+	}
+
+	line := commandLine{parsed}
+	target, err := chooseService(ctx, line, env, systemd.Find)
+	if doctor, ok := line.command().(*doctorCommand); ok {
+		doctor.serviceErr = err // the doctor has its own exit status and JSON for failures
+	} else if err != nil {
+		return err
+	}
+	if target == nil {
+		return parsed.Run(env)
+	}
+
+	if err := target.announce(ctx, line, env); err != nil {
+		return err
+	}
+	return target.explain(target.run(ctx, line, env), env)
+}
+
+func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err error) {
+	t.user = installation.HostUser{Name: runas.LoginName(), Command: "keyward " + line.path()}
+	t.region = env.Getenv("AWS_REGION")
+	t.chooseCredentials(ctx, line, env)
+	if err := t.supplyFlags(line); err != nil {
+		return err
+	}
+	env.service = t
+
+	if !t.dropsRoot(line) {
+		return line.Run(env)
+	}
+
+	files := operatorFiles{account: t.Account, stderr: env.Stderr}
+	defer func() { err = files.close(err) }()
+	if err := files.prepare(line); errors.Is(err, errClosedDirectory) && t.given.data != "" {
+		return line.Run(env) // root has always been able to verify its own copy of the audit log
+	} else if err != nil {
+		return err
+	}
+
+	return t.asService(func() error {
+		if err := t.recordUser(ctx, line); err != nil {
+			return err
+		}
+		return line.Run(env)
+	})
+}
+
+// supplyFlags fills in the service's data directory or database, its seal and its backup options.
+func (t *serviceTarget) supplyFlags(line commandLine) error {
+	switch c := line.command().(type) {
+	case *restoreRootKey:
+		if t.IsNode() {
+			return fmt.Errorf("%s keeps its root key in the database, and has no root.key to restore", t.Name)
+		}
+	case *backupCommand:
+		// --keep is not inherited: manual backups must not displace the nightly ones.
+		if t.Backup.Err == nil {
+			c.Check = c.Check || c.To == "" && t.Backup.Bool("check")
+			line.supply("to", t.Backup.Flag("to"))
+			if file := t.Backup.Flag("passphrase-file"); exists(file) {
+				line.supply("passphrase-file", file)
+			}
+		}
+	case *trailFollow:
+		c.AsOwner = false // chooseCredentials has taken care of it
+	}
+
+	if t.connect != nil {
+		line.supply("data", t.Data())
+	}
+	if t.IsNode() {
+		line.supply("database", t.Flag("database"))
+		line.supply("trail", t.Flag("trail"))
+	}
+
+	if c, ok := line.command().(interface{ seal() *sealFlags }); ok {
+		if c.seal().config().NamesSeal() {
+			t.ownSeal = c.seal()
+		} else {
+			*c.seal() = sealFlags(t.Seal())
+		}
+	}
+	return nil
+}
+
+func (f *sealFlags) seal() *sealFlags { return f }
+
+// dropsRoot reports whether the whole command runs as the service's user.
+func (t *serviceTarget) dropsRoot(line commandLine) bool {
+	switch c := line.command().(type) {
+	case *createAccount:
+		return c.EnvFile == "" && !t.IsNode() // the default file is in the data directory
+	case *doctorCommand:
+		return t.asOwner && c.CloudhsmCli == "" && !c.Fix // these may need root's files
+	default:
+		return line.rule().opensData
+	}
+}
+
+func (t *serviceTarget) asService(f func() error) error {
+	if t.ownSeal != nil {
+		return t.RunWithShellSeal(f)
+	}
+	return t.Run(f)
+}
+
+// recordUser opens an owner session for the sake of its audit event. Repairs must also work while
+// the service is down or its seal is broken, so only a rejected PIN, which must not be repeated,
+// stops the command.
+func (t *serviceTarget) recordUser(ctx context.Context, line commandLine) error {
+	add, adding := line.command().(*sealAdd)
+	sealsLost := adding && add.Backup != ""
+	if !line.rule().changesData || sealsLost {
+		return nil
+	}
+
+	if _, err := t.ownerSession(ctx); device.CauseOf(err) == device.LoginRefused {
+		return err
+	}
+	return nil
+}
+
+// explain replaces hints that assume a server in the foreground.
+func (t *serviceTarget) explain(err error, env Env) error {
+	switch {
+	case errors.Is(err, installation.ErrInUse):
+		return hinted{err, fmt.Sprintf("systemctl stop %s; %s; systemctl start %[1]s", t.ShortName(), repeatCommand(env))}
+	case errors.Is(err, os.ErrPermission), errors.Is(err, installation.ErrNotOwner):
+		return hinted{err, fmt.Sprintf("user %s (UID %d) needs access to that file and its directory",
+			t.Account.Name, t.Account.UID)}
+	default:
+		return err
+	}
+}
+
+// asDiscoveredService runs f as the user of a service whose directory the operator did not specify.
+func (e Env) asDiscoveredService(f func() error) error {
+	if e.service == nil || e.service.given.data != "" {
+		return f()
+	}
+	return e.service.Account.Run(f)
 }

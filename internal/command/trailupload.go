@@ -45,7 +45,11 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	files, err := cloudtrail.Upload(ctx, folder, server)
+	var files int
+	err = env.asDiscoveredService(func() (err error) {
+		files, err = cloudtrail.Upload(ctx, folder, server)
+		return err
+	})
 	if errors.Is(err, cloudtrail.ErrNoFiles) { // no failure: a timer may run before the first delivery
 		_, err = fmt.Fprintf(env.Stderr, "warning: %s has no file of an audit trail; unless the installation is new, check --data or --trail\n", terminal.Visible(folder))
 	}

@@ -88,6 +88,9 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 	if c.Check {
 		return c.settings.report(env, config.Check(ctx))
 	}
+	if err := guardData(log, data); err != nil {
+		return err
+	}
 	return runService(ctx, env, log, func(ready func()) error {
 		return server.Run(ctx, config, func(at server.Endpoint) {
 			announce(env.Stdout, at)

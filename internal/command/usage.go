@@ -127,16 +127,20 @@ func hintFor(err error, args []string) string {
 	}
 	if denied, ok := errors.AsType[*os.PathError](err); ok && errors.Is(err, os.ErrPermission) {
 		if owner := otherOwner(denied.Path); owner != "" {
-			command := append([]string{"sudo", "-u", owner, "keyward"}, args...)
-			for i, arg := range command {
-				if strings.Contains(arg, "@") || strings.Contains(arg, "password=") || strings.Contains(arg, "pin-value=") {
-					command[i] = mayBeSecret.ReplaceAllString(arg, "$1…")
-				}
-			}
-			return terminal.Command(command...)
+			return terminal.Command(redactArguments(append([]string{"sudo", "-u", owner, "keyward"}, args...))...)
 		}
 	}
 	return ""
+}
+
+// redactArguments removes passwords and PINs from a command line, in place.
+func redactArguments(command []string) []string {
+	for i, arg := range command {
+		if strings.Contains(arg, "@") || strings.Contains(arg, "password=") || strings.Contains(arg, "pin-value=") {
+			command[i] = mayBeSecret.ReplaceAllString(arg, "$1…")
+		}
+	}
+	return command
 }
 
 // otherOwner returns the name of the user who owns a file, or the folder that makes it inaccessible. It returns "" if this process

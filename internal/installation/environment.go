@@ -21,6 +21,8 @@ type Environment struct {
 	Region      string
 	Data        string // the installation's directory; empty if it is on another machine
 	CABundle    string // a file; empty unless the endpoint's certificate is self-signed, or by ACME from a private CA
+
+	LocalAddress string // where the server listens, if Endpoint contains a host name instead
 }
 
 // Variables lists NAME=VALUE texts, as a process gets them.
@@ -38,6 +40,9 @@ func (e Environment) Variables() []string {
 	}
 	if e.CABundle != "" {
 		all = append(all, "AWS_CA_BUNDLE="+e.CABundle)
+	}
+	if e.LocalAddress != "" {
+		all = append(all, "KEYWARD_LOCAL_ADDRESS="+e.LocalAddress)
 	}
 	return all
 }
@@ -90,6 +95,6 @@ func ReadEnvironment(path string) (Environment, error) {
 	return Environment{
 		Endpoint: vars["AWS_ENDPOINT_URL"], AccessKeyID: vars["AWS_ACCESS_KEY_ID"],
 		SecretKey: secret.FromString(vars["AWS_SECRET_ACCESS_KEY"]), Region: vars["AWS_REGION"],
-		Data: vars["KEYWARD_DATA"], CABundle: vars["AWS_CA_BUNDLE"],
+		Data: vars["KEYWARD_DATA"], CABundle: vars["AWS_CA_BUNDLE"], LocalAddress: vars["KEYWARD_LOCAL_ADDRESS"],
 	}, nil
 }

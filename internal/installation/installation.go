@@ -41,7 +41,8 @@ type Config struct {
 	Data     string // the data directory of `keyward up`; not used with Database
 	Database string // the URL of the database of `keyward serve`
 	SealConfig
-	Log *slog.Logger
+	Log  *slog.Logger
+	User HostUser // optional
 	// Progress is called before each slow step with a short description and the time that the step usually takes.
 	Progress func(step string, usual time.Duration)
 
@@ -215,6 +216,8 @@ func (i *Installation) Event(name string) *audit.Event {
 		UserAgent: "AWS Internal",
 		Source:    operator.EventSource,
 		Name:      name,
+
+		Additional: i.config.User.members(),
 	}
 }
 

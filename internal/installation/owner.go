@@ -27,7 +27,7 @@ func OwnerSession(ctx context.Context, c Config) (session aws.Credentials, err e
 	if err != nil {
 		return session, err
 	}
-	request, err := seals.Key().Seal(forOwner, nil)
+	request, err := sealJSON(seals.Key(), forOwner, c.User)
 	if err != nil {
 		return session, err
 	}
@@ -48,17 +48,21 @@ func ownerSessionOfNodes(ctx context.Context, c Config) (session aws.Credentials
 	if err != nil {
 		return session, err
 	}
-	return i.OwnerSession(ctx, accounts)
+	return i.OwnerSession(ctx, accounts, c.User)
 }
 
 // OwnerSession is the function OwnerSession for a process that has the installation open.
-func (i *Installation) OwnerSession(ctx context.Context, accounts *identity.Service) (aws.Credentials, error) {
+func (i *Installation) OwnerSession(ctx context.Context, accounts *identity.Service, user HostUser) (aws.Credentials, error) {
 	now := accounts.Now()
 	s := &identity.Session{
 		AccessKeyID: identity.NewID(identity.SessionPrefix), Account: i.Home.Account, PrincipalID: i.Home.Account,
 		Created: now, Expires: now.Add(OwnerSessionLength), SessionFacts: identity.SessionFacts{Kind: identity.OwnerSession},
 	}
-	plain, token, err := accounts.InsertSession(ctx, i.Event("CreateOwnerSession"), s, func(identity.Tx) error { return nil })
+	s.Name = user.sessionName()
+
+	event := i.Event("CreateOwnerSession")
+	event.Additional = user.members()
+	plain, token, err := accounts.InsertSession(ctx, event, s, func(identity.Tx) error { return nil })
 	return aws.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: string(plain.Expose()), SessionToken: string(token.Expose())}, err
 }
 

@@ -104,8 +104,10 @@ func (i *Installation) Answer(ctx context.Context, c *net.UnixConn, s Server) er
 		}
 		return sendReply(c, nil, refused)
 	}
-	if _, err := i.Root.Open(forOwner, sealed); err == nil {
-		session, refused := i.OwnerSession(ctx, s.Accounts)
+	if request, err := i.Root.Open(forOwner, sealed); err == nil {
+		var user HostUser
+		_ = json.Unmarshal(request, &user) // 0.6.0 sends an empty request
+		session, refused := i.OwnerSession(ctx, s.Accounts, user)
 		reply, err := sealJSON(i.Root, forSession, session)
 		return sendReply(c, reply, errors.Join(refused, err))
 	}

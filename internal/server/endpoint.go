@@ -248,6 +248,9 @@ func (i *standalone) environment(ctx context.Context) installation.Environment {
 		Endpoint: i.endpoint.URL, AccessKeyID: i.accessKeyID, SecretKey: i.secretKey, Region: i.data.Home.Region,
 		Data: i.config.Data, CABundle: i.endpoint.CABundle,
 	}
+	if !strings.HasSuffix(e.Endpoint, "//"+i.dial) {
+		e.LocalAddress = i.dial
+	}
 	old, _ := installation.ReadEnvironment(i.config.path(installation.EnvFile)) // a missing or damaged file has no key
 	if valid, _ := i.identity.IsValid(ctx, old.AccessKeyID, old.SecretKey); valid {
 		e.AccessKeyID, e.SecretKey = old.AccessKeyID, old.SecretKey
@@ -260,7 +263,7 @@ func (i *standalone) asAdministrator() aws.Config {
 	var signer aws.CredentialsProvider = credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), "")
 	if i.accessKeyID == "" {
 		signer = aws.NewCredentialsCache(aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
-			return i.data.OwnerSession(ctx, i.identity)
+			return i.data.OwnerSession(ctx, i.identity, installation.HostUser{})
 		}))
 	}
 	return aws.Config{

@@ -130,7 +130,9 @@ func (s principals) sessionPrincipal(ctx context.Context, t *Session) (p *policy
 	if t.Kind == FederatedSession {
 		federate(p, t)
 	}
-	if p.Temporary == nil && t.Kind != OwnerSession {
+	if t.Kind == OwnerSession {
+		p.UserName = t.Name // only for the audit log
+	} else if p.Temporary == nil {
 		p.Temporary = &policy.Credentials{Created: t.Created}
 	}
 	p.AccessKeyID = t.AccessKeyID

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/services/identity"
 )
@@ -22,7 +23,9 @@ func (s service) onEntity(kind identity.Kind, row operation.Row) operation.Row {
 		keys := requestKeys(in)
 		name := member(in, word(kind)+"Name")
 		if name == "" && kind == identity.User {
-			name = c.Caller.UserName
+			if c.Caller.Type != policy.TypeRoot {
+				name = c.Caller.UserName
+			}
 			if !c.Event.ReadOnly && c.Caller.Temporary == nil {
 				c.Event.Additional.AddOnce("userArn", c.Caller.ARN) // the target of the change, which the request does not name
 			}

@@ -1,0 +1,65 @@
+package command
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+
+	"keyward/internal/base/runas"
+	"keyward/internal/installation"
+	"keyward/internal/setup"
+	"keyward/internal/systemd"
+)
+
+// isPackagedData reports whether dir is the data directory of the installed keyward.service.
+func isPackagedData(dir string) bool {
+	return systemd.Installed() && sameFile(dir, "/var/lib/keyward")
+}
+
+// guardData runs before "keyward up" opens a data directory. It rejects one that has lost its
+// installation, and makes root the directory's owner, who could not open root's files.
+func guardData(log *slog.Logger, data string) error {
+	if err := setup.RequireData(data); err != nil {
+		return hinted{err, setup.DataLostHint}
+	}
+
+	owner, ok := foreignOwner(installation.Dir(data))
+	if !ok {
+		return nil
+	}
+
+	// If the directory is in use, the command may go on as root with ./keyward-data.
+	err := owner.Run(func() error {
+		lock, err := installation.Dir(data).Lock()
+		if err != nil {
+			return err
+		}
+		return lock.Close()
+	})
+	if errors.Is(err, installation.ErrInUse) {
+		return err
+	}
+
+	log.Warn("dropping root, because the data belongs to another user", "user", owner.Name)
+	if isPackagedData(data) {
+		log.Warn("this process ignores the service's settings; to start the service: systemctl start keyward")
+	}
+	return owner.Become()
+}
+
+// foreignOwner returns the user who last ran the installation, if this process is root and that user
+// is not. The directory's owner proves nothing: containers run as root on their users' directories.
+func foreignOwner(dir installation.Dir) (runas.Account, bool) {
+	evidence := []string{dir.Path(installation.EnvFile), dir.Path(installation.RootKeyFile)}
+	if isPackagedData(string(dir)) {
+		evidence = []string{string(dir) + "/"}
+	}
+
+	for _, path := range evidence {
+		if info, err := os.Lstat(path); err == nil && os.Geteuid() == 0 {
+			owner := runas.Owner(info)
+			return owner, owner.UID != 0
+		}
+	}
+	return runas.Account{}, false
+}

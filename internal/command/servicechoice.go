@@ -1,0 +1,146 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+
+	"keyward/internal/api/loginsession"
+	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
+	"keyward/internal/systemd"
+)
+
+// serviceVariable selects a service explicitly, or turns discovery off with the value "none".
+const serviceVariable = "KEYWARD_SERVICE"
+
+// findService has the signature of systemd.Find.
+type findService func(ctx context.Context, unit string) (*systemd.Service, error)
+
+// selection is what the operator has specified about the installation.
+type selection struct {
+	unit     string // from KEYWARD_SERVICE
+	data     string // from --data or KEYWARD_DATA
+	endpoint string // the shell's, unless --data overrides it
+}
+
+// chooseService returns the installed service if the command should run against it, and otherwise
+// nil. Everything that selects another installation takes precedence.
+func chooseService(ctx context.Context, line commandLine, env Env, find findService) (*serviceTarget, error) {
+	given, other := readSelection(ctx, line, env)
+	if other {
+		return nil, nil
+	}
+	if given.unit != "" && given.unit != systemd.SingleHost && given.unit != systemd.Node {
+		return nil, errors.New(serviceVariable + " must be keyward, keyward-node or none")
+	}
+	if given.data != "" || given.endpoint != "" && given.unit == "" {
+		return matchService(ctx, line, given, find), nil
+	}
+
+	service, err := find(ctx, given.unit)
+	switch {
+	case errors.Is(err, systemd.ErrNotFound) && given.unit == "":
+		return nil, nil
+	case errors.Is(err, systemd.ErrNotFound):
+		return nil, hinted{err, "unset " + serviceVariable}
+	case os.Geteuid() != 0 && (err != nil || os.Geteuid() != service.Account.UID):
+		return nil, hinted{
+			errors.New("no installation is specified, and only root can use this host's keyward service"),
+			"sudo " + repeatCommand(env),
+		}
+	case errors.Is(err, systemd.ErrAmbiguous):
+		return nil, hinted{err, "choose one with " + serviceVariable + "=keyward or " + serviceVariable + "=keyward-node"}
+	case err != nil:
+		return nil, hinted{err, "specify the installation with --data DIR or AWS_ENDPOINT_URL"}
+	}
+	return &serviceTarget{Service: service, given: given}, nil
+}
+
+// readSelection sets other if the operator certainly means another installation.
+func readSelection(ctx context.Context, line commandLine, env Env) (given selection, other bool) {
+	name := strings.TrimSpace(env.Getenv(serviceVariable))
+	_, typedDatabase := line.typed("database")
+	if !line.mayUseService() || name == "none" || typedDatabase || line.isSet("database") {
+		return given, true
+	}
+	if name != "" {
+		given.unit = strings.TrimSuffix(name, ".service") + ".service"
+	}
+
+	// An empty --data comes from an unset variable in a script that was meant for another installation.
+	if data, typed := line.typed("data"); typed {
+		given.data = data
+		return given, data == ""
+	}
+
+	shell, err := loginsession.LoadConfig(ctx, config.WithEC2IMDSClientEnableState(imds.ClientDisabled))
+	if err != nil {
+		return given, true // the command reports it
+	}
+	given.data = env.Getenv(dataVariable)
+	given.endpoint = aws.ToString(shell.BaseEndpoint)
+	if given.unit != "" {
+		return given, false
+	}
+
+	_, isDoctor := line.command().(*doctorCommand)
+	forAWS := given.endpoint == "" && shell.Region+env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") != ""
+	hasDefault := given.data == "" && exists(installation.DefaultData)
+	return given, isDoctor && forAWS || hasDefault
+}
+
+// matchService returns the service if root has specified its data directory or its endpoint. Such
+// commands also work without the service's configuration, so errors are ignored.
+func matchService(ctx context.Context, line commandLine, given selection, find findService) *serviceTarget {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+
+	unit := given.unit
+	if given.data != "" {
+		unit = systemd.SingleHost
+	}
+	service, err := find(ctx, unit)
+	if err != nil {
+		return nil
+	}
+
+	ownData := sameFile(given.data, service.Data())
+	otherData := given.data != "" && !ownData
+	otherEndpoint := given.endpoint != "" && !service.Serves(given.endpoint)
+	needsData := ownData && line.rule().opensData
+	if otherData || otherEndpoint && !needsData {
+		return nil
+	}
+	return &serviceTarget{Service: service, given: given}
+}
+
+// announce names a service that the operator has not specified, and confirms destructive commands.
+func (t *serviceTarget) announce(ctx context.Context, line commandLine, env Env) error {
+	if t.given.data != "" || t.given.endpoint != "" && !line.rule().opensData {
+		return nil
+	}
+	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", t.Name, terminal.Visible(cmp.Or(t.Data(), "PostgreSQL")))
+
+	const question = "Type yes to run \"keyward %s\" on this service: "
+	if t.given != (selection{}) || !line.isDestructive() || confirms(ctx, env, question, line.path()) {
+		return nil
+	}
+	return hinted{
+		fmt.Errorf("%q requires confirmation, because no installation was specified; nothing was changed", line.path()),
+		serviceVariable + "=" + t.ShortName() + " " + repeatCommand(env),
+	}
+}
+
+// repeatCommand returns the command line for a hint, without passwords and PINs.
+func repeatCommand(env Env) string {
+	return terminal.Command(redactArguments(append([]string{"keyward"}, env.Args...))...)
+}

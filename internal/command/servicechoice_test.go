@@ -1,0 +1,138 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+
+	"keyward/internal/base/runas"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/systemd"
+)
+
+// newShell returns an empty shell on a host whose service runs as the current user.
+func newShell(t *testing.T) (Env, findService) {
+	t.Chdir(t.TempDir())
+	for _, variable := range os.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		if strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "KEYWARD_") {
+			t.Setenv(name, "")
+			must.Do(t, os.Unsetenv(name))
+		}
+	}
+	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+
+	service := &systemd.Service{
+		Unit:    &systemd.Unit{Name: systemd.SingleHost, Args: []string{"--data=/service", "--seal-key=/service.key"}},
+		Backup:  &systemd.Unit{},
+		Account: runas.Account{UID: os.Geteuid()},
+	}
+	find := func(context.Context, string) (*systemd.Service, error) { return service, nil }
+	return Env{Getenv: os.Getenv, Stderr: io.Discard}, find
+}
+
+// TestEveryAdminCommandFindsTheService walks the command tree. TestCommandsFindTheService in
+// e2e/install runs commands against a real service.
+func TestEveryAdminCommandFindsTheService(t *testing.T) {
+	env, find := newShell(t)
+	parser := newParser(env)
+
+	seen := 0
+	for _, leaf := range parser.Model.Leaves(false) {
+		words := strings.Fields(leaf.Path())
+		rule, listed := serviceRules[leaf.Path()]
+		if listed != slices.Contains([]string{"admin", "doctor", "status", "console", "clock"}, words[0]) {
+			t.Errorf("%s: serviceRules must list exactly the commands of admin, doctor, console and clock", leaf.Path())
+		}
+		if !listed {
+			continue
+		}
+		seen++
+
+		for _, name := range []string{rule.exemptWith, rule.destructiveWith} {
+			if name != "" && flagNamed(leaf.Flags, name) == nil {
+				t.Errorf("%s has no flag --%s", leaf.Path(), name)
+			}
+		}
+
+		line := commandLine{must.Get(kong.Trace(parser, words))}
+		target := must.Get(chooseService(t.Context(), line, env, find))
+		if (target == nil) != (rule.exempt != "") {
+			t.Errorf("%s must either find the service or state why it is exempt", leaf.Path())
+		}
+		if target == nil {
+			continue
+		}
+
+		target.chooseCredentials(t.Context(), line, env)
+		must.Do(t, target.supplyFlags(line))
+		if data := flagNamed(leaf.Flags, "data"); data == nil || data.Target.String() != "/service" {
+			t.Errorf("%s does not use the service's data directory", leaf.Path())
+		}
+		if seal := flagNamed(leaf.Flags, "seal-key"); seal != nil && seal.Target.String() != "/service.key" {
+			t.Errorf("%s does not use the service's seal", leaf.Path())
+		}
+		if flagNamed(leaf.Flags, "database") != nil && !target.dropsRoot(line) {
+			t.Errorf("%s would open the service's database as root", leaf.Path())
+		}
+	}
+
+	if seen != len(serviceRules) {
+		t.Error("serviceRules lists a command that does not exist")
+	}
+}
+
+func TestOtherInstallationsTakePrecedence(t *testing.T) {
+	for _, test := range []struct{ variable, directory, command string }{
+		{command: "admin seal list --data other"},
+		{command: "admin seal list --data="},
+		{command: "admin recover --database="},
+		{command: "admin seal list --database postgres://other"},
+		{command: "admin seal list", variable: "KEYWARD_DATA=other"},
+		{command: "admin seal list", variable: "KEYWARD_SERVICE=none"},
+		{command: "admin trail verify", directory: "keyward-data"},
+		{command: "admin rotate-root-key", variable: "AWS_ENDPOINT_URL=http://127.0.0.1:1"},
+		{command: "admin seed file --check"},
+		{command: "doctor", variable: "AWS_REGION=eu-west-1"},
+		{command: "status", variable: "AWS_ACCESS_KEY_ID=AKIAEXAMPLE"},
+		{command: "up"},
+	} {
+		t.Run(test.command, func(t *testing.T) {
+			env, find := newShell(t)
+			if name, value, ok := strings.Cut(test.variable, "="); ok {
+				t.Setenv(name, value)
+			}
+			if test.directory != "" {
+				must.Do(t, os.Mkdir(test.directory, 0o700))
+			}
+
+			line := commandLine{must.Get(newParser(env).Parse(strings.Fields(test.command)))}
+			if must.Get(chooseService(t.Context(), line, env, find)) != nil {
+				t.Errorf("%+v selected the service", test)
+			}
+		})
+	}
+}
+
+func TestDestructiveCommandsRequireConfirmation(t *testing.T) {
+	env, find := newShell(t)
+	env.Args = []string{"admin", "recover", "--replace"}
+	announce := func() error {
+		line := commandLine{must.Get(newParser(env).Parse(env.Args))}
+		return must.Get(chooseService(t.Context(), line, env, find)).announce(t.Context(), line, env)
+	}
+
+	if got, _ := errors.AsType[hinted](announce()); got.hint != "KEYWARD_SERVICE=keyward keyward admin recover --replace" {
+		t.Errorf("got the hint %q", got.hint)
+	}
+
+	t.Setenv(serviceVariable, "keyward")
+	must.Do(t, announce())
+}

@@ -1,0 +1,176 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
+	"keyward/internal/installation"
+	"keyward/internal/pkcs11/device"
+	"keyward/internal/setup"
+	"keyward/internal/systemd"
+)
+
+// chooseCredentials decides who signs requests. It runs as root, who can read ~/.aws. The choice is
+// final: if the operator's credentials are rejected, the owner's do not replace them.
+func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine, env Env) {
+	var flags installationFlags
+	flags.Data, _ = line.typed("data")
+	if _, ok := line.command().(*backupCommand); ok {
+		flags.Data = t.Data() // the directory and the endpoint must belong to the same installation
+	}
+
+	t.asOwner = t.given.data+t.given.endpoint == "" || line.isSet("as-owner")
+	if !t.asOwner {
+		i, err := flags.connect(ctx, env.with(dataVariable, t.Data()))
+		keyless := err == nil && i.noKey != nil && env.Getenv("AWS_PROFILE") == ""
+		t.asOwner = keyless && t.Serves(*i.config.BaseEndpoint)
+
+		if t.dropsRoot(line) {
+			t.connect = func() (*connection, error) { return i, err }
+		}
+	}
+
+	if t.asOwner {
+		sessions := aws.NewCredentialsCache(aws.CredentialsProviderFunc(t.ownerSession))
+		t.connect = func() (*connection, error) { return t.connectAsOwner(ctx, env, sessions) }
+	}
+}
+
+func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentials, err error) {
+	config := t.Installation()
+	config.User = t.user
+	if t.ownSeal != nil {
+		config.SealConfig = t.ownSeal.config()
+	}
+
+	err = t.asService(func() error {
+		session, err = installation.OwnerSession(ctx, config)
+		return err
+	})
+	session.CanExpire = true
+	session.Expires = time.Now().Add(installation.OwnerSessionLength - time.Minute)
+	return session, err
+}
+
+func (t *serviceTarget) connectAsOwner(ctx context.Context, env Env, sessions aws.CredentialsProvider,
+) (*connection, error) {
+	endpoint, err := t.endpoint()
+	if err != nil {
+		return nil, err
+	}
+
+	i := &connection{dir: t.Data(), local: endpoint.Environment, shell: sessions, service: t.Service}
+	i.config = aws.Config{BaseEndpoint: &endpoint.Endpoint, Credentials: sessions, HTTPClient: endpoint.Client}
+
+	_, err = sessions.Retrieve(ctx)
+	switch {
+	case errors.Is(err, installation.ErrNoListener):
+		return nil, serviceDown(t.Service, errors.New("its socket is closed"))
+	case err != nil && endpoint.AccessKeyID != "" && t.ownSeal == nil && device.CauseOf(err) != device.LoginRefused:
+		reportWarnings(env, []error{fmt.Errorf("using the initial access key, because the seal failed: %w", err)})
+		i.shell = nil
+		i.administrator = true
+		i.signAsAdministrator(ctx)
+	case err != nil:
+		return nil, t.explainSession(err)
+	}
+
+	if t.IsNode() {
+		err := t.Run(func() (err error) {
+			i.local.Region, err = installation.HomeRegion(ctx, t.Installation())
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("reading the installation's Region: %w", err)
+		}
+	}
+	i.config.Region = cmp.Or(t.region, i.local.Region)
+	i.Client = operatorclient.New(i.config)
+	return i, nil
+}
+
+func (t *serviceTarget) explainSession(err error) error {
+	err = fmt.Errorf("opening a session with the seal of %s: %w", t.Name, err)
+	if t.ownSeal == nil && (errors.Is(err, rootkey.ErrWrongSeal) || errors.Is(err, os.ErrNotExist)) {
+		return hinted{err, "do not restart the service, because its next startup would fail too; " +
+			"put the seal back, or load your own credentials and run keyward doctor"}
+	}
+	return hinted{err, "journalctl --unit " + t.ShortName()}
+}
+
+func (t *serviceTarget) endpoint() (systemd.Endpoint, error) {
+	endpoint, err := t.Endpoint()
+	if errors.Is(err, os.ErrNotExist) && !t.Active {
+		err = serviceDown(t.Service, err)
+	}
+	return endpoint, err
+}
+
+// serviceDown is the error for a service that does not respond.
+func serviceDown(service *systemd.Service, cause error) error {
+	if err := setup.RequireData(service.Data()); err != nil {
+		return hinted{err, setup.DataLostHint}
+	}
+	return hinted{
+		fmt.Errorf("%s is not running: %w", service.Name, cause),
+		fmt.Sprintf("systemctl start %s || journalctl --unit %[1]s", service.ShortName()),
+	}
+}
+
+// adoptService is installationFlags.adopt for an owner session. It returns the configuration of
+// clients in this process, which does not depend on DNS.
+func adoptService(ctx context.Context, env *Env) (aws.Config, error) {
+	i, err := env.service.connect()
+	if err != nil {
+		return aws.Config{}, err
+	}
+	endpoint, err := env.service.endpoint()
+	if err != nil {
+		return aws.Config{}, err
+	}
+	key, err := i.config.Credentials.Retrieve(ctx)
+	if err != nil {
+		return aws.Config{}, err
+	}
+
+	i.local.Region = i.config.Region
+	i.config.BaseEndpoint = &endpoint.LocalURL
+	return i.config, exportEnvironment(env, withKey(i.local, key), key.SessionToken)
+}
+
+func withKey(e installation.Environment, key aws.Credentials) installation.Environment {
+	e.AccessKeyID = key.AccessKeyID
+	e.SecretKey = secret.FromString(key.SecretAccessKey)
+	return e
+}
+
+// dialLocally bypasses DNS for the server that runs on the data directory. After a restore, the
+// certificate's name may still lead to the lost host.
+func (i *connection) dialLocally() {
+	endpoint, err := url.Parse(*i.config.BaseEndpoint)
+	_, port, invalid := net.SplitHostPort(i.local.LocalAddress)
+	if err != nil || invalid != nil || endpoint.Port() != port {
+		return
+	}
+	if !exists(installation.Dir(i.dir).Path(installation.LockFile)) { // a copy of env on another host
+		return
+	}
+
+	client, ok := i.config.HTTPClient.(*awshttp.BuildableClient)
+	if !ok {
+		client = awshttp.NewBuildableClient()
+	}
+	i.config.HTTPClient = client.WithTransportOptions(systemd.DialOnly(i.local.LocalAddress))
+}
