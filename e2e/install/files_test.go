@@ -74,6 +74,9 @@ func TestPackageFiles(t *testing.T) {
 			t.Errorf("docs/%s differs in the package", name)
 		}
 	}
+	if text(t, filepath.Join(dir, "usr/share/doc/keyward/docs/backup.md")) != text(t, "../../docs/operations/backup.md") {
+		t.Error("the page that /etc/default/keyward-backup refers to is not the backup guide")
+	}
 
 	manual := run(t, exec.Command("gunzip", "--stdout", filepath.Join(dir, "usr/share/man/man1/keyward.1.gz")))
 	commands := regexp.MustCompile(`(?m)^  (\w[\w -]*?)  `).FindAllStringSubmatch(run(t, exec.Command(filepath.Join(dir, "usr/bin/keyward"), "--help")), -1)

@@ -5,6 +5,7 @@
 package install
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,7 +17,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// release is the folder with the artefacts.
+// release is the folder with the artefacts. Set KEYWARD_TEST_RELEASE to reuse one between runs.
 var release string
 
 func TestMain(m *testing.M) {
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	release = filepath.Join(dir, "release")
+	release = cmp.Or(os.Getenv("KEYWARD_TEST_RELEASE"), filepath.Join(dir, "release"))
 	code := m.Run()
 	_ = os.RemoveAll(dir) // leftovers in the temporary folder are harmless
 	os.Exit(code)

@@ -215,5 +215,10 @@ func bootMachine(t *testing.T, m machines, dir, deb string, texts ...string) mac
 // run runs a script in the container and returns its output.
 func (m machine) run(script string) string {
 	m.t.Helper()
-	return run(m.t, exec.Command("nsenter", "--target="+m.leader, "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "bash", "-euo", "pipefail", "-c", script))
+	return run(m.t, m.command(script))
+}
+
+// command returns the command that runs a script in the container.
+func (m machine) command(script string) *exec.Cmd {
+	return exec.Command("nsenter", "--target="+m.leader, "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "bash", "-euo", "pipefail", "-c", script)
 }

@@ -3,78 +3,124 @@
 package install
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 
 	"keyward/internal/keywardtest"
 )
 
-// TestProduction types docs/operations/production.md into a machine with systemd. curl stands in for Prometheus, whose configuration the package
-// conformance tries.
+const (
+	asAlice = "source /root/alice.env\n"
+
+	// readers stands in for Prometheus, and waits for the exporter. Its own call is an event, so that
+	// line proves that it has read from the current process.
+	readers = `
+		curl --silent --fail --cacert /var/lib/keyward/endpoint.crt https://localhost:4766/metrics >/dev/null
+		systemctl reset-failed keyward-events; systemctl stop keyward-events
+		rm --force /var/log/keyward/events.json; systemctl start keyward-events
+		timeout 60 sh -c 'until grep --quiet --no-messages ReadTrail /var/log/keyward/events.json; do sleep 0.1; done' ||
+			{ journalctl --unit=keyward-events; exit 1; }`
+)
+
+// TestProduction types the production guide on a terminal, loses the host, and restores it on a host
+// with another name and UID.
 func TestProduction(t *testing.T) {
-	needRoot(t, "apt", "dpkg", "systemd-nspawn", "adduser")
-	needOverlay(t)
-	server := bootMachine(t, connectMachines(t), t.TempDir(), artefact(t, "*.deb"), "the machine is running")
-	page := func(name string) string {
-		return "cd /root; unset TMPDIR\n" + keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/production.md", name, "sh"))
-	}
-	const (
-		asAlice = "source /root/alice.env; export AWS_PAGER=\n"
-		admin   = "runuser -u keyward -- keyward admin "
-		sealed  = " --data /var/lib/keyward --seal-key /etc/keyward/seal.key"
-		scrape  = "curl --silent --fail --cacert /var/lib/keyward/endpoint.crt https://localhost:4766/metrics >/dev/null\n"
-		// A reader's own call is an event, so that line proves that this start of keyward was read.
-		readers = scrape + `systemctl stop keyward-events; rm --force /var/log/keyward/events.json; systemctl start keyward-events
-			timeout 60 sh -c 'until grep --quiet --no-messages ReadTrail /var/log/keyward/events.json; do sleep 0.1; done' ||
-				{ journalctl --unit=keyward-events; exit 1; }` + "\n"
-	)
-	// doctor requires exactly these lines at risk.
-	doctor := func(after, script string, atRisk ...string) {
-		t.Helper()
-		said := server.run(script + "\n" + page("check") + "echo $?")
-		want := "\n0\n"
-		if len(atRisk) > 0 {
-			want = "\n3\n"
-		}
-		for _, line := range atRisk {
-			keywardtest.WantTexts(t, said, "\n  ! "+line)
-		}
-		if !strings.HasSuffix(said, want) || strings.Count(said, "\n  ! ") != len(atRisk) {
-			t.Fatalf("after %s, %v should be at risk:\n%s", after, atRisk, said)
-		}
-		t.Logf("after %s:\n%s", after, said)
-	}
-	green := func(after, script string) { t.Helper(); doctor(after, asAlice+script+"\nset +e") }
-	undone := func(what, script string, atRisk ...string) {
-		t.Helper()
-		doctor(what, asAlice+script+"\nset +e", atRisk...)
+	network := newNetwork(t)
+	first := newHost(t, network, "hostname first")
+
+	setup := first.onTerminal(guide(t, "setup"))
+	t.Log(setup.answer("Continue?", "yes"))
+	setup.writeDownPassphrase()
+	setup.answer("from your paper", "a slip of the pen")
+	paper := setup.writeDownPassphrase()
+	setup.answer("from your paper", paper)
+	out := setup.finish()
+	t.Log(out)
+	keywardtest.WantTexts(t, out, "verified it with the recovery passphrase", "['kms.example.com:4766']")
+	if strings.Contains(out+first.sh("journalctl"), paper) {
+		t.Error("the passphrase was printed or logged")
 	}
 
-	server.run(page("start"))
-	doctor("the start", "systemctl stop keyward-events; systemctl restart keyward; source /var/lib/keyward/env; set +e", "alerts", "spare", "nightly", "events", "people")
-	server.run(page("backups"))
-	keywardtest.WantTexts(t, server.run("exec </etc/keyward/backup-passphrase\n"+page("paper")), "all open")
-	server.run(page("people"))
-	green("the page", readers)
+	first.wantRisks("", "alerts")
+	first.wantRisks(readers)
+	first.unchanged(func() {
+		again := first.onTerminal(guide(t, "setup"))
+		again.answer("Continue?", "yes")
+		again.finish()
+	})
 
-	undone("a backup without a check", admin+"backup --to /var/backups/keyward"+sealed, "restore")
-	undone("the removal of the spare seal", "systemctl start keyward-backup; "+admin+"seal remove 2"+sealed, "spare")
-	server.run(admin + "seal add --new-seal-passphrase-file /etc/keyward/backup-passphrase" + sealed)
-	undone("a copy of the seal", "cp -p /etc/keyward/seal.key /var/lib/keyward", "seal")
-	const firstKey = `aws iam update-access-key --user-name admin --access-key-id "$(aws iam list-access-keys --user-name admin --query 'AccessKeyMetadata[0].AccessKeyId' --output text)" --status `
-	undone("the return of the first key", "rm /var/lib/keyward/seal.key; "+firstKey+"Active", "people")
-	server.run(asAlice + firstKey + "Inactive; cp /etc/default/keyward /root/options; echo KEYWARD_OPTIONS=--dev >/etc/default/keyward")
-	undone("a start for tests", "systemctl stop keyward-events; systemctl restart keyward; source /var/lib/keyward/env", "mode", "TLS", "alerts", "events")
-	green("all repairs", "cp /root/options /etc/default/keyward; systemctl restart keyward; ! grep -q ACCESS_KEY /var/lib/keyward/env\n"+readers)
+	client := newClient(first, network)
+	client(encryptBoth)
+	first.sh(guide(t, "commands") + "cp --archive /var/backups/keyward /root/backups")
 
-	const files = "FILE=/root/hsm.bin\n"
-	server.run(asAlice + files + encrypt + `aws kms encrypt --key-id "$(aws kms create-key --query KeyMetadata.KeyId --output text)" --plaintext fileb://<(printf secret) \
-		--query CiphertextBlob --output text | base64 -d >/root/ordinary.bin
-		systemctl start keyward-backup; systemctl kill --signal=KILL keyward; systemctl stop keyward; rm -r /var/lib/keyward
-		head -c 32 /dev/urandom >/etc/keyward/seal.key # as on a new machine`)
-	server.run(page("restore") + "test ! -e /var/lib/keyward/seal.key")
-	if got := server.run(asAlice + files + decrypt + "FILE=/root/ordinary.bin" + decrypt); got != "secretsecret" {
-		t.Errorf("decrypted %q after the restore", got)
-	}
-	green("the restore", readers)
+	first.fails(1, "systemctl stop keyward; rm -r /var/lib/keyward; systemctl start keyward")
+	first.fails(4, "test ! -e /var/lib/keyward/root.key; keyward status", "keyward setup --restore")
+	first.fails(1, "keyward setup --yes", "keyward setup --restore")
+	first.stop()
+
+	second := newHost(t, network, "hostname second; adduser --system --group --uid 777 --no-create-home keyward")
+	run(t, exec.Command("cp", "--archive", first.files+"/root/backups", "/proc/"+second.leader+"/root/root/"))
+	second.sh("cp --archive backups/* /var/backups/keyward; umask 077; echo " + paper + " >paper")
+	second.unchanged(func() {
+		second.fails(1, "keyward setup --yes --restore /var/backups/keyward --passphrase-file paper", "has UID 777")
+	})
+	second.sh("chown -R keyward /var/backups/keyward")
+	second.rejectBadRestores()
+
+	restore := second.onTerminal(guide(t, "restore"))
+	restore.answer("Recovery passphrase", paper)
+	t.Log(restore.answer("Continue?", "yes"), restore.finish())
+	keywardtest.WantTexts(t, client(decryptBoth), "secretsecret")
+	second.wantRisks(readers)
+	second.unchanged(func() {
+		second.sh("keyward setup --yes --restore /var/backups/keyward --passphrase-file paper --admin alice")
+	})
+}
+
+// rejectBadRestores needs a backup, and its passphrase in /root/paper.
+func (h host) rejectBadRestores() {
+	h.t.Helper()
+	h.sh(`install -m 0644 "$(ls /var/backups/keyward/*.kwb | tail -1)" /srv/corrupted.kwb
+		echo garbage | dd of=/srv/corrupted.kwb bs=1 seek=$(($(stat -c %s /srv/corrupted.kwb) / 2)) conv=notrunc`)
+
+	h.unchanged(func() {
+		h.t.Log(h.fails(1, "keyward setup --yes --restore /var/backups/keyward --passphrase-file <(echo another passphrase)",
+			"wrong recovery passphrase", "Nothing was changed"))
+		h.t.Log(h.fails(1, "keyward setup --yes --restore /srv/corrupted.kwb --passphrase-file paper",
+			"verifying the backup", "corrupted.kwb", "Nothing was changed"))
+	})
+}
+
+// TestProductionRisks undoes each point of the guide. The doctor must notice it.
+func TestProductionRisks(t *testing.T) {
+	h := newHost(t, newNetwork(t), "")
+	h.sh(guide(t, "script") + readers)
+
+	h.wantRisks("keyward admin backup --to /var/backups/keyward", "restore")
+	h.wantRisks(asAlice+"keyward admin backup; keyward admin seal remove 2", "spare")
+	h.sh("keyward setup --yes", "added the recovery passphrase")
+	h.wantRisks("cp -p /etc/keyward/seal.key /var/lib/keyward", "seal")
+	h.sh("keyward setup --yes", "✓ old seal")
+
+	const initialKey = asAlice + `aws iam update-access-key --user-name admin --access-key-id \
+		"$(aws iam list-access-keys --user-name admin --query 'AccessKeyMetadata[0].AccessKeyId' --output text)" --status `
+	h.wantRisks(initialKey+"Active", "people")
+	h.sh(initialKey + "Inactive; echo KEYWARD_OPTIONS=--dev >/etc/default/keyward")
+	h.wantRisks("systemctl stop keyward-events; systemctl restart keyward", "mode", "TLS", "alerts", "events")
+
+	// A purge removes the options files and disables the units.
+	h.sh("dpkg --purge keyward; dpkg --install keyward_*.deb; keyward setup --yes")
+	h.wantRisks(readers)
+}
+
+func TestProductionWithoutSystemd(t *testing.T) {
+	h := newHost(t, newNetwork(t), "")
+	h.sh(`runuser -u keyward -- bash -e <<'END'
+cd ~; mkdir secrets; DATA=$PWD/data SECRETS=$PWD/secrets BACKUPS=/var/backups/keyward
+coproc { exec `+guide(t, "manual-server")+` }
+trap 'kill $!; wait' EXIT
+read -r ready <&"${COPROC[0]}"
+`+guide(t, "manual")+`keyward admin restore --check "$BACKUPS" --passphrase-file secrets/passphrase
+END`, "all open")
 }

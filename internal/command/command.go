@@ -63,6 +63,7 @@ func Process() Env {
 type commands struct {
 	Up      upCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on this machine."`
 	Serve   serveCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one of several nodes that share a PostgreSQL database, for high availability."`
+	Setup   setupCommand   `cmd:"" group:"run" meant:"init,install,configure" help:"Prepare the installed service for production, or restore it from a backup."`
 	Demo    demoCommand    `cmd:"" group:"run" help:"Watch a custom key store work, break and get repaired."`
 	Console consoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a link that signs in to the web console."`
 

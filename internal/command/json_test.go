@@ -12,7 +12,7 @@ var withoutJSON = []string{
 	"admin seed-schema", "admin trail follow", "admin trail keys", // always JSON
 	"cloudhsm-cli", // JSON as in AWS's tool
 
-	"demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
+	"setup", "demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
 	"clock advance", "clock confirm", "drill start", "drill hint",
 	"wait key-store", "wait cluster", "wait hsm", "wait hsms", "wait backup",
 	"xks-proxy init", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",

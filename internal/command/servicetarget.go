@@ -90,6 +90,12 @@ func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err
 		return err
 	}
 
+	if !t.Account.CanRead(".") { // otherwise even os.Getwd fails
+		if err := os.Chdir("/"); err != nil {
+			return err
+		}
+	}
+
 	return t.asService(func() error {
 		if err := t.recordUser(ctx, line); err != nil {
 			return err

@@ -43,3 +43,11 @@ func hasInstallation(data string) bool {
 	}
 	return info.Size() > 0
 }
+
+// mark makes the service reject an empty data directory from now on.
+func (h *host) mark() error {
+	if isMarked(string(h.data)) {
+		return nil
+	}
+	return h.writeConfig(markerFile, 0o644, []byte(h.data+"\n"))
+}

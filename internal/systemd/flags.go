@@ -39,8 +39,16 @@ func (u *Unit) Flag(name string) string {
 }
 
 // Bool reports whether a boolean flag is on.
-func (u *Unit) Bool(name string) bool {
-	return slices.Contains([]string{"true", "yes", "1"}, strings.ToLower(u.Flag(name)))
+func (u *Unit) Bool(name string) bool { return IsTrue(u.Flag(name)) }
+
+// IsTrue reports whether a value turns a boolean flag on.
+func IsTrue(value string) bool {
+	return slices.Contains([]string{"true", "yes", "1"}, strings.ToLower(value))
+}
+
+// Overrides reports whether a flag is set with precedence over the configuration file.
+func (u *Unit) Overrides(name string) bool {
+	return FlagValues(u.Args, name) != nil || u.Environment[flagVariables[name]] != ""
 }
 
 // FlagValues returns the values of a flag in a command line that has no positional arguments after

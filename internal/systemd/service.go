@@ -53,6 +53,9 @@ func Find(ctx context.Context, name string) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(unit.Args) == 0 {
+		return nil, fmt.Errorf("%s is masked or cannot be loaded", unit.Name)
+	}
 	if unit.Err != nil {
 		return nil, fmt.Errorf("reading the configuration of %s: %w", unit.Name, unit.Err)
 	}

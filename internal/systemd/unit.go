@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // queryTimeout limits the wait for an unresponsive systemd.
@@ -19,6 +21,9 @@ const queryTimeout = 30 * time.Second
 type Unit struct {
 	Name                    string
 	Enabled, Active, Failed bool
+	Masked                  bool
+	Running                 bool      // it has a process, which may still be starting
+	Started                 time.Time // of that process
 
 	Args        []string // the command line, with variables expanded
 	Environment map[string]string
@@ -71,6 +76,9 @@ func ParseUnit(shown string) *Unit {
 		Enabled:     properties["UnitFileState"] == "enabled",
 		Active:      properties["ActiveState"] == "active",
 		Failed:      properties["ActiveState"] == "failed",
+		Masked:      properties["LoadState"] == "masked",
+		Running:     properties["MainPID"] != "" && properties["MainPID"] != "0",
+		Started:     wallTime(properties["ExecMainStartTimestampMonotonic"]),
 		Environment: map[string]string{},
 		user:        properties["User"],
 		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
@@ -79,6 +87,16 @@ func ParseUnit(shown string) *Unit {
 	u.expand(properties["ExecStart"])
 	u.Err = errors.Join(u.Err, requirePackagedCommand(properties), u.readConfig())
 	return u
+}
+
+// wallTime converts microseconds of the monotonic clock. systemctl's own dates lack the fraction.
+func wallTime(monotonic string) time.Time {
+	var now unix.Timespec
+	then, err := time.ParseDuration(monotonic + "us")
+	if err != nil || unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) != nil {
+		return time.Time{}
+	}
+	return time.Now().Add(then - time.Duration(now.Nano()))
 }
 
 func (u *Unit) readEnvironment(assignments string, files []string) error {

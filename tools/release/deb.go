@@ -73,6 +73,8 @@ func (r *release) debianContent(b binary) ([]file, error) {
 		{name: "usr/share/zsh/vendor-completions/_keyward", mode: 0o644, data: r.completions["zsh"]},
 		{name: "usr/share/fish/vendor_completions.d/keyward.fish", mode: 0o644, data: r.completions["fish"]},
 		{name: "usr/share/lintian/overrides/keyward", mode: 0o644, data: embedded("lintian-overrides")},
+		// /etc/default/keyward-backup refers to this path. Changing a conffile would make upgrades prompt.
+		{name: doc + "docs/backup.md", mode: 0o777, link: "operations/backup.md"},
 		{name: doc + "changelog.gz", mode: 0o644, data: changes},
 		{name: doc + "copyright", mode: 0o644, data: bytes.Join([][]byte{embedded("copyright"), licenses(b.components...)}, nil)},
 	}

@@ -55,15 +55,21 @@ func Lookup(name string, extraGroups ...string) (Account, error) {
 
 // Owner returns the owner of a file. The owner does not need an entry in the user database.
 func Owner(file fs.FileInfo) Account {
-	stat := file.Sys().(*syscall.Stat_t)
-	id := strconv.Itoa(int(stat.Uid))
+	uid, gid := IDs(file)
+	id := strconv.Itoa(uid)
 
 	if found, err := user.LookupId(id); err == nil {
 		if account, err := Lookup(found.Username); err == nil {
 			return account
 		}
 	}
-	return Account{Name: "#" + id, UID: int(stat.Uid), GID: int(stat.Gid)}
+	return Account{Name: "#" + id, UID: uid, GID: gid}
+}
+
+// IDs returns the user and the group of a file.
+func IDs(file fs.FileInfo) (uid, gid int) {
+	stat := file.Sys().(*syscall.Stat_t)
+	return int(stat.Uid), int(stat.Gid)
 }
 
 // Run calls f as the account, and then switches back. Calls can be nested.

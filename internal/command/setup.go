@@ -1,0 +1,92 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/alecthomas/kong"
+
+	"keyward/internal/backup"
+	"keyward/internal/command/completion"
+	"keyward/internal/command/prompt"
+	"keyward/internal/installation"
+	"keyward/internal/setup"
+)
+
+// setupCommand is `keyward setup`.
+type setupCommand struct {
+	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
+	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
+	Config         string   `help:"Merge the settings of \"keyward up\" in this YAML file into the service's configuration." placeholder:"FILE"`
+	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
+	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
+	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
+	Yes            bool     `help:"Do not ask for confirmation."`
+}
+
+// Help implements kong.HelpProvider.
+func (*setupCommand) Help() string {
+	return "Configures the seal, TLS, a recovery passphrase, nightly backups and the audit log exporter. " +
+		"Requires root, systemd and the Debian package. " +
+		"An existing installation keeps its keys, and it is safe to repeat the command."
+}
+
+// Validate is called by the parser. An unset variable must not turn a restore into a new installation.
+func (c *setupCommand) Validate() error {
+	if c.Restore != nil && *c.Restore == "" {
+		return errors.New("--restore requires a backup file or directory")
+	}
+	return nil
+}
+
+// Run sets up the service, and then lists what is still open.
+func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (err error) {
+	options := setup.Options{
+		Names:          c.Name,
+		Admin:          c.Admin,
+		Config:         c.Config,
+		PassphraseFile: c.PassphraseFile,
+		LocalBackups:   c.LocalBackups,
+		Yes:            c.Yes,
+		Out:            env.Stdout,
+		Progress:       commandProgress(env.Stderr).begin,
+		ChooseBackup:   func(from *backup.Restoration) error { return chooseBackup(ctx, env, from) },
+	}
+	if c.Restore != nil {
+		if options.Restore, err = readPath(*c.Restore); err != nil {
+			return err
+		}
+	}
+	if operator := prompt.New(env.Stdin, env.Stderr); operator != nil {
+		options.Terminal = operator
+	}
+	up, _ := completion.Descend(parsed.Model.Node, []string{"up"})
+	for _, flag := range up.Flags {
+		options.ServerFlags = append(options.ServerFlags, flag.Name)
+	}
+
+	err = setup.Run(ctx, options)
+	if problem, ok := errors.AsType[*setup.Error](err); ok {
+		return hinted{err, problem.Hint}
+	}
+	if err != nil {
+		return err
+	}
+	return examineService(ctx, env)
+}
+
+// examineService runs the doctor without the shell's credentials, which setup may just have retired.
+// Risks are no failure, because Prometheus cannot have scraped a new installation.
+func examineService(ctx context.Context, env Env) error {
+	err := errors.Join(exportEnvironment(&env, installation.Environment{}, ""), os.Unsetenv("KEYWARD_SEAL_PASSPHRASE"))
+	if err != nil {
+		return err
+	}
+
+	env.Args = []string{"doctor", "--production", "--no-hsm-login"}
+	if Run(ctx, env.with(serviceVariable, "keyward")) == statusBroken {
+		return hinted{errors.New("setup is complete, but the doctor found a failure"), "keyward doctor --fix"}
+	}
+	return nil
+}

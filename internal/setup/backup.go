@@ -1,0 +1,142 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"keyward/internal/backup"
+	"keyward/internal/diagnosis"
+	"keyward/internal/installation"
+)
+
+// backupOptions returns the planned flags of the nightly backup.
+func (h *host) backupOptions() []string {
+	flags := options(h.service.Backup)
+	if h.passphrase.file == "" {
+		flags = withoutFlag(flags, "passphrase-file")
+	}
+	if h.service.Backup.Flag("check") == "" {
+		flags = append(flags, "--check")
+	}
+	return flags
+}
+
+func (h *host) listBackups() (paths []string, err error) {
+	err = h.service.Account.Run(func() (err error) {
+		paths, err = backupsIn(h.backupDirectory())
+		return err
+	})
+	return paths, err
+}
+
+func backupsIn(dir string) (paths []string, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) == ".kwb" {
+			paths = append(paths, filepath.Join(dir, entry.Name()))
+		}
+	}
+	return paths, err
+}
+
+func (h *host) lastBackup(ctx context.Context) (last *diagnosis.LastFile, err error) {
+	err = h.service.Run(func() error {
+		last, err = installation.ReadLastFile(ctx, h.service.Installation())
+		return err
+	})
+	return last, err
+}
+
+// backUp runs the nightly job itself, which proves that its sandbox and its flags work.
+func (h *host) backUp(ctx context.Context) (string, error) {
+	h.Progress("backing up", 0)
+	if h.service.Backup.Running { // wait for a job that began before this run's changes
+		_ = control(ctx, h.service.Backup, "start") // the next job reports a lasting failure
+	}
+
+	before, err := h.listBackups()
+	if err != nil {
+		return "", err
+	}
+	if len(before) > 0 && h.seal.exposed == "" && h.repeated && !h.service.Backup.Running {
+		if current, err := h.hasCurrentBackup(ctx); current || err != nil {
+			return "", err
+		}
+	}
+
+	if err := control(ctx, h.service.Backup, "start"); err != nil {
+		return "", err
+	}
+	after, err := h.listBackups()
+	if err != nil {
+		return "", err
+	}
+	written := slices.DeleteFunc(after, func(path string) bool { return slices.Contains(before, path) })
+	if len(written) == 0 {
+		return "", fmt.Errorf("%s wrote no file to %s", h.service.Backup.Name, h.backupDirectory())
+	}
+
+	from := h.restoration(written[0])
+	opener := "the recovery passphrase"
+	if from.Passphrase.Empty() {
+		from.SealConfig = h.seal.target
+		opener = "the seal"
+	}
+	_, err = h.verifyBackup(ctx, from)
+	return fmt.Sprintf("wrote %s, and verified it with %s", from.File, opener), err
+}
+
+// hasCurrentBackup reports whether a recent backup has the current settings, credentials and seals.
+func (h *host) hasCurrentBackup(ctx context.Context) (bool, error) {
+	last, err := h.lastBackup(ctx)
+	if err != nil || last == nil {
+		return false, err
+	}
+
+	changed := lastModified(slices.Concat(h.service.Files, h.service.Backup.Files,
+		[]string{h.passphrase.file, h.credentialsFile(), h.data.Path(installation.EnvFile)})...)
+	unchecked := h.service.Backup.Bool("check") && !last.Checked
+	if unchecked || last.Time.Before(changed) || time.Since(last.Time) > diagnosis.MaxBackupAge {
+		return false, nil
+	}
+
+	seals, err := h.readSeals(ctx, h.seal.target)
+	if err != nil {
+		return false, err
+	}
+	for _, seal := range seals.List() {
+		if !slices.Contains(last.Seals, seals.Fingerprint(seal.ID)) {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// restoration opens a backup with the recovery passphrase alone.
+func (h *host) restoration(path string) backup.Restoration {
+	return backup.Restoration{File: path, Data: string(h.data), Passphrase: h.passphrase.text, Progress: h.Progress}
+}
+
+// verifyBackup restores a backup to a temporary directory and opens every key.
+func (h *host) verifyBackup(ctx context.Context, from backup.Restoration) (report *backup.Report, err error) {
+	err = h.service.Run(func() error {
+		report, err = backup.Check(ctx, from)
+		return err
+	})
+
+	if err == nil {
+		err = report.Damaged
+		if len(report.Faults) > 0 {
+			err = errors.New(report.Faults[0].Name + ": " + report.Faults[0].What)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("verifying the backup %s: %w", from.File, err)
+	}
+	return report, nil
+}

@@ -1,0 +1,209 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"keyward/internal/base/rootkey"
+	"keyward/internal/base/secret"
+	"keyward/internal/base/usertext"
+	"keyward/internal/installation"
+)
+
+const maxAttempts = 3
+
+type passphrasePlan struct {
+	// file is where the nightly backup reads the passphrase, or "" if it must not be on this host.
+	file   string
+	stored secret.Bytes // the content of that file
+	text   secret.Bytes // what the operator has typed or supplied
+	isNew  bool
+}
+
+func samePassphrase(a, b secret.Bytes) bool {
+	return secret.New(usertext.Secret(a.Expose())).Equal(secret.New(usertext.Secret(b.Expose())))
+}
+
+// hasExternalSeal reports whether a TPM, device or KMS protects the root key. A seal whose
+// passphrase is on the disk would defeat it.
+func (h *host) hasExternalSeal() bool { return h.seal.target.Seal != "" }
+
+func (h *host) planPassphrase(context.Context) (err error) {
+	p := &h.passphrase
+	p.file = h.service.Backup.Flag("passphrase-file")
+	if exists(p.file) {
+		if p.stored, err = h.readSecret(p.file); err != nil {
+			return fmt.Errorf("reading the backup passphrase: %w", err)
+		}
+	} else if h.hasExternalSeal() {
+		p.file = ""
+	}
+
+	if h.hasExternalSeal() && p.file != "" {
+		h.warn("%s opens backups without the seal. Write it down, delete the file, and repeat setup.", p.file)
+	}
+	if h.Restore != "" {
+		return nil // the passphrase has opened the backup
+	}
+
+	// A passphrase that the service starts with is no spare.
+	isSpare := func(s rootkey.Seal) bool { return s.IsPassphrase() && !s.Opener }
+	onPaperOnly := p.file == "" && slices.ContainsFunc(h.seal.listed, isSpare)
+	p.isNew = p.stored.Empty() && !onPaperOnly
+
+	if h.PassphraseFile != "" {
+		if err := h.readPassphraseFile(); err != nil {
+			return err
+		}
+		return h.checkPassphrase(p.text)
+	}
+	if p.isNew && h.Terminal == nil {
+		return &Error{
+			errors.New("setup has no terminal on which to show a new recovery passphrase"),
+			"add --passphrase-file FILE; to create one: (umask 077; openssl rand -hex 16 >FILE)",
+		}
+	}
+	return nil
+}
+
+func (h *host) readPassphraseFile() (err error) {
+	h.passphrase.text, err = rootkey.ReadPrivate(h.PassphraseFile)
+	if errors.Is(err, os.ErrNotExist) { // its name may be the passphrase
+		return errors.New("the file of --passphrase-file does not exist")
+	}
+	if err == nil && h.passphrase.text.Empty() {
+		return errors.New("the file of --passphrase-file is empty")
+	}
+	return err
+}
+
+// checkPassphrase verifies that the operator's text is the passphrase that will open backups.
+func (h *host) checkPassphrase(text secret.Bytes) error {
+	p := h.passphrase
+
+	switch {
+	case p.isNew:
+		_, err := rootkey.Passphrase(secret.New(usertext.Secret(text.Expose())))
+		return err
+	case p.stored.Empty():
+		sealer, err := rootkey.Passphrase(text)
+		if err != nil {
+			return err
+		}
+		return h.service.Account.Run(func() error {
+			_, err := rootkey.Open(h.data.Path(installation.RootKeyFile), sealer)
+			return err
+		})
+	case !samePassphrase(text, p.stored):
+		return &Error{
+			errors.New("the passphrase differs from the existing backup passphrase, which setup keeps"),
+			"correct your copy from " + p.file,
+		}
+	default:
+		return nil
+	}
+}
+
+// askPassphrase runs before anything depends on a new passphrase, so an interrupted setup never
+// leaves one that nobody has written down.
+func (h *host) askPassphrase(ctx context.Context) error {
+	p := &h.passphrase
+	unattended := h.Terminal == nil || h.Yes || h.repeated
+	if !p.text.Empty() || !p.isNew && unattended {
+		return nil
+	}
+
+	generated := generatePassphrase()
+	defer generated.Wipe()
+
+	for attempt := 1; ; attempt++ {
+		if p.isNew {
+			const instructions = "Write this recovery passphrase on paper, and store it in another building.\n" +
+				"If this host is lost, nothing else opens your backups."
+			if err := h.Terminal.Reveal(ctx, instructions, generated); err != nil {
+				return err
+			}
+		}
+
+		typed, err := h.Terminal.Passphrase(ctx, "Type the recovery passphrase from your paper: ")
+		if err != nil {
+			return err
+		}
+		err = h.checkPassphrase(typed)
+		if p.isNew && !samePassphrase(typed, generated) {
+			err = errors.New("the passphrase was not typed back correctly")
+		}
+
+		if err == nil || attempt == maxAttempts {
+			p.text = typed
+			return err
+		}
+		h.printf("That does not match. Check your paper, including hyphens and spaces.\n")
+	}
+}
+
+// generatePassphrase returns 128 random bits as hexadecimal digits, which are hard to misread.
+func generatePassphrase() secret.Bytes {
+	random := make([]byte, 16)
+	_, _ = rand.Read(random) // never fails
+	defer clear(random)
+
+	var text []byte
+	for group := range slices.Chunk(random, 2) {
+		text = fmt.Appendf(text, "%x-", group)
+	}
+	return secret.New(text[:len(text)-1])
+}
+
+func (h *host) addPassphrase(ctx context.Context) (string, error) {
+	p := &h.passphrase
+	changes, err := h.storePassphrase()
+	if err != nil {
+		return "", err
+	}
+
+	if p.text.Empty() {
+		p.text = p.stored
+	}
+	if p.text.Empty() || h.hasExternalSeal() && p.file != "" {
+		return strings.Join(changes, ", "), nil
+	}
+
+	sealer, err := rootkey.Passphrase(p.text)
+	if err != nil {
+		return "", err
+	}
+	var added bool
+	err = h.changeSeals(ctx, h.seal.target, func(seals *rootkey.Seals) (err error) {
+		_, added, err = seals.Add(sealer)
+		return err
+	})
+	if added {
+		changes = append(changes, "added the recovery passphrase as a seal")
+	}
+	return strings.Join(changes, ", "), err
+}
+
+func (h *host) storePassphrase() (changes []string, err error) {
+	p := h.passphrase
+	if p.file == "" || p.text.Empty() || samePassphrase(p.text, p.stored) {
+		return nil, nil
+	}
+
+	if exists(p.file) { // it opens the backups of the installation that a restore has replaced
+		kept := p.file + "." + replacedName()
+		if err := os.Rename(p.file, kept); err != nil {
+			return nil, err
+		}
+		changes = append(changes, "kept the previous passphrase in "+kept)
+	}
+
+	err = h.service.Account.CreateFile(p.file, 0o400, bytes.NewReader(p.text.Expose()))
+	return append(changes, "wrote "+p.file), err
+}

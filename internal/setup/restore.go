@@ -1,0 +1,191 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"keyward/internal/backup"
+	"keyward/internal/base/durable"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/installation"
+	"keyward/internal/storage/postgres"
+)
+
+// originFile, in the data directory, contains the path of the backup that setup restored.
+const originFile = "restored-from"
+
+type restorePlan struct {
+	file     string
+	report   *backup.Report
+	settings *backup.Settings
+	done     bool // an earlier run has restored this file
+}
+
+// planRestore chooses and verifies the backup while the service is still running.
+func (h *host) planRestore(ctx context.Context) (err error) {
+	if h.Restore == "" {
+		return nil
+	}
+	if h.restore.file, err = filepath.Abs(h.Restore); err != nil {
+		return err
+	}
+
+	if origin := h.restoredFrom(ctx); origin == h.restore.file || filepath.Dir(origin) == h.restore.file {
+		h.restore.file = origin
+		h.restore.done = true
+		h.warn("This installation was already restored from that backup, and is NOT restored again. " +
+			"To repeat the restore, first run: systemctl stop keyward")
+	}
+	h.existing = h.restore.done
+
+	if err := h.checkReadable(h.restore.file); err != nil {
+		return err
+	}
+	if err := h.askRecoveryPassphrase(ctx); err != nil {
+		return err
+	}
+
+	from := h.restoration(h.restore.file)
+	if err := h.service.Run(func() error { return h.ChooseBackup(&from) }); err != nil {
+		return explainPassphrase(err)
+	}
+	report, err := h.verifyBackup(ctx, from)
+	if err != nil {
+		return explainPassphrase(&Error{err, "specify another backup; to examine this one: keyward admin restore --check FILE"})
+	}
+
+	h.restore.file = from.File
+	h.restore.report = report
+	h.restore.settings = report.Settings.Portable()
+
+	if report.Settings == nil {
+		h.warn("The backup contains no settings. Supply the original's with --name and --config.")
+	}
+	for _, gap := range report.Gaps {
+		h.warn("The backup may lack the newest keys of %s. Keep the disks of its HSMs.", gap.ClusterID)
+	}
+	return nil
+}
+
+func explainPassphrase(err error) error {
+	if !errors.Is(err, rootkey.ErrWrongSeal) {
+		return err
+	}
+	return &Error{
+		fmt.Errorf("wrong recovery passphrase: %w", err),
+		"type it exactly as it was shown, including hyphens and spaces",
+	}
+}
+
+// restoredFrom returns the backup of an earlier restore whose result is serving, or has not reached
+// its first backup yet. Repeating the command must not roll that installation back.
+func (h *host) restoredFrom(ctx context.Context) string {
+	origin, err := h.readSecret(h.data.Path(originFile))
+	if err != nil || !h.existing || exists(h.data.Path(installation.RestoringFile)) {
+		return ""
+	}
+
+	if !h.service.Active {
+		if last, err := h.lastBackup(ctx); err != nil || last != nil && last.Seals != nil {
+			return ""
+		}
+	}
+	return string(origin.Expose())
+}
+
+// checkReadable covers all files of a directory, because an unreadable one may be the newest.
+func (h *host) checkReadable(source string) error {
+	path := source
+	err := h.service.Account.Run(func() error {
+		files, _ := backupsIn(source) // opening source reports any error
+		for _, path = range append([]string{source}, files...) {
+			file, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			if err := file.Close(); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return h.explainAccess(path, fmt.Errorf("reading the backup: %w", err))
+	}
+	return nil
+}
+
+func (h *host) askRecoveryPassphrase(ctx context.Context) (err error) {
+	if h.PassphraseFile != "" {
+		return h.readPassphraseFile()
+	}
+
+	if h.Terminal != nil {
+		h.passphrase.text, err = h.Terminal.Passphrase(ctx, "Recovery passphrase: ")
+	}
+	if err == nil && h.passphrase.text.Empty() {
+		return &Error{errors.New("a restore requires the recovery passphrase"), "type it, or add --passphrase-file FILE"}
+	}
+	return err
+}
+
+// checkDatabase keeps a restore away from the original's PostgreSQL database.
+func (h *host) checkDatabase(ctx context.Context) error {
+	if h.Restore == "" || h.restore.done || h.database() == "" {
+		return nil
+	}
+
+	err := h.service.Run(func() error {
+		mark, _ := os.ReadFile(h.data.Path(installation.RestoringFile)) // only an interrupted restore has one
+		return postgres.Target{URL: h.database(), Mark: installation.RestoreSetting}.RequireEmpty(ctx, mark)
+	})
+	if err != nil {
+		return &Error{
+			fmt.Errorf("checking the configured database: %w", err),
+			"configure a new, empty database in " + optionsFile + " or with --config FILE",
+		}
+	}
+	return nil
+}
+
+func (h *host) restoreData(ctx context.Context) (string, error) {
+	if h.restore.done {
+		return "", nil
+	}
+
+	from := h.restoration(h.restore.file)
+	from.SealConfig = h.seal.target
+	from.Database = h.database()
+
+	var restored backup.Restored
+	err := h.service.Run(func() (err error) {
+		// With this file, the restore tolerates originFile and the old data in a mount point.
+		if restoring := h.data.Path(installation.RestoringFile); !exists(restoring) {
+			if err := durable.WriteFile(restoring, nil); err != nil {
+				return err
+			}
+		}
+		if err := durable.WriteFile(h.data.Path(originFile), []byte(from.File)); err != nil {
+			return err
+		}
+
+		restored, err = backup.Restore(ctx, from)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+
+	for _, warning := range restored.Warnings {
+		h.printf("warning: %v\n", warning)
+	}
+	for _, seal := range restored.DroppedSeals {
+		if !seal.Opener {
+			h.printf("note: the original's seal %v does not unlock the restored installation\n", seal)
+		}
+	}
+	return "restored " + from.File, nil
+}

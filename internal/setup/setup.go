@@ -1,0 +1,181 @@
+// Package setup prepares the packaged keyward.service for production, or restores it from a backup.
+//
+// Planning examines the host, asks the operator and changes nothing. Each step then compares the
+// host with the plan before it acts, so an interrupted run can simply be repeated.
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"keyward/internal/backup"
+	"keyward/internal/base/hardening"
+	"keyward/internal/base/secret"
+	"keyward/internal/base/terminal"
+	"keyward/internal/installation"
+	"keyward/internal/systemd"
+)
+
+// Options are the input of Run.
+type Options struct {
+	Names          []string // by which clients reach the host
+	Admin          string   // the IAM user who replaces the initial access key
+	Config         string   // a file with further settings of "keyward up"
+	PassphraseFile string
+	Restore        string // a backup file or a directory of backups
+	LocalBackups   bool   // accept backups on the data's file system
+	Yes            bool   // do not ask for confirmation
+
+	Out      io.Writer
+	Terminal Terminal // nil in scripts
+	Progress func(step string, usual time.Duration)
+
+	ServerFlags []string // the names of the flags of "keyward up"
+	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
+	ChooseBackup func(*backup.Restoration) error
+}
+
+// Terminal asks the operator questions.
+type Terminal interface {
+	Line(ctx context.Context, question string) (string, error)
+	Passphrase(ctx context.Context, question string) (secret.Bytes, error)
+	// Reveal shows a secret until the operator presses Enter.
+	Reveal(ctx context.Context, instructions string, value secret.Bytes) error
+}
+
+// Error is a problem that the operator can fix.
+type Error struct {
+	Err  error
+	Hint string
+}
+
+func (e *Error) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *Error) Unwrap() error { return e.Err }
+
+// host is one run of setup.
+type host struct {
+	Options
+	service *systemd.Service
+	data    installation.Dir
+
+	existing bool // the installation in the data directory stays
+	repeated bool // an earlier run has marked the data directory
+	warnings []string
+
+	restore    restorePlan
+	settings   settingsPlan
+	seal       sealPlan
+	passphrase passphrasePlan
+}
+
+// step returns a description of what it changed, or "" if there was nothing to do.
+type step struct {
+	name string
+	run  func(context.Context) (string, error)
+}
+
+// Run sets up the service.
+func Run(ctx context.Context, options Options) (err error) {
+	lock, err := lockHost()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+
+	if err := hardening.Process(); err != nil {
+		return err
+	}
+
+	h := &host{Options: options}
+	defer func() { h.passphrase.text.Wipe() }()
+	if err := h.plan(ctx); err != nil {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
+
+	for _, step := range h.steps() {
+		if err := h.apply(ctx, step); err != nil {
+			return err
+		}
+	}
+	return h.printNextSteps()
+}
+
+func (h *host) plan(ctx context.Context) error {
+	for _, stage := range []func(context.Context) error{
+		h.checkHost, h.checkBackupDirectory, h.planRestore, h.askNames, h.planSettings, h.planSeal,
+		h.checkSettings, h.checkPort, h.checkDatabase, h.planPassphrase, h.confirm, h.askPassphrase,
+	} {
+		if err := stage(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// steps returns the steps in a safe order: the backup contains the administrator's new access key,
+// and no seal is removed before that backup is verified.
+func (h *host) steps() []step {
+	var steps []step
+	if h.Restore != "" {
+		steps = append(steps, step{"old data", h.setDataAside})
+	}
+
+	steps = append(steps, step{"seal", h.configureSeal}, step{"settings", h.writeSettings})
+	if h.Restore != "" {
+		steps = append(steps, step{"restore", h.restoreData})
+	}
+
+	steps = append(steps, step{"service", h.startService}, step{"passphrase", h.addPassphrase})
+	if h.Admin != "" {
+		steps = append(steps, step{"administrator", h.handOver})
+	}
+
+	steps = append(steps, step{"backup", h.backUp}, step{"backup timer", h.startTimer})
+	if h.seal.exposed != "" {
+		steps = append(steps, step{"old seal", h.retireSeal})
+	}
+	return steps
+}
+
+func (h *host) apply(ctx context.Context, s step) error {
+	if err := h.reload(ctx); err != nil {
+		return err
+	}
+
+	change, err := s.run(ctx)
+	h.Progress("", 0)
+	if err != nil {
+		if _, ok := errors.AsType[*Error](err); !ok {
+			err = &Error{err, "fix the cause and repeat the command; it continues at this step"}
+		}
+		return fmt.Errorf("setup step %q: %w", s.name, err)
+	}
+
+	if change == "" {
+		h.printf("· %-14s done already\n", s.name)
+	} else {
+		h.printf("✓ %-14s %s\n", s.name, change)
+	}
+	return nil
+}
+
+// reload reads the service's current state and configuration.
+func (h *host) reload(ctx context.Context) (err error) {
+	h.service, err = systemd.Find(ctx, systemd.SingleHost)
+	return err
+}
+
+// printf ignores errors, because a closed terminal is no reason to leave the host half configured.
+func (h *host) printf(format string, args ...any) {
+	_, _ = io.WriteString(h.Out, terminal.VisibleLines(fmt.Sprintf(format, args...)))
+}
+
+// warn adds a warning to the plan.
+func (h *host) warn(format string, args ...any) {
+	h.warnings = append(h.warnings, fmt.Sprintf(format, args...))
+}
