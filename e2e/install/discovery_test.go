@@ -46,6 +46,7 @@ func TestCommandsFindTheService(t *testing.T) {
 
 	h.runEverydayCommands("keyward.service")
 	h.sh("keyward doctor --data /var/lib/keyward; source /var/lib/keyward/env; keyward admin list-accounts")
+	h.sh(asAlice + "keyward admin create-key-store Second --to second")
 	h.fails(1, "cd /; runuser -u nobody -- keyward admin list-accounts", "hint: sudo keyward admin list-accounts")
 	for _, command := range []string{"list-accounts", "rotate-root-key", "backup"} {
 		h.fails(1, asAlice+"AWS_ACCESS_KEY_ID=AKIAAAAAAAAAAAAAAAAA keyward admin "+command, "UnrecognizedClient")

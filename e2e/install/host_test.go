@@ -105,17 +105,24 @@ func (h host) unchanged(f func()) {
 	}
 }
 
-// killAfterEachStep repeats a setup command, and kills each run as soon as it has changed something.
-// It returns the steps after which it did so.
+// killAfterEachStep repeats a setup command until it finishes, and kills it once after each step that
+// changes something. It returns the output of those steps.
 func (h host) killAfterEachStep(command string) string {
 	h.t.Helper()
-	return h.sh(`for run in {1..12}; do
-		exec 3< <(exec ` + command + ` 2>&1); setup=$!
-		if tee -p setup.log <&3 | { grep --max-count=1 '^✓ [a-z ]\{14\} [a-z]' && kill -KILL $setup; }; then continue; fi
-		wait $setup && exit
+	return h.sh(`killed=
+	while true; do
+		exec 3< <(exec ` + command + ` 2>&1); setup=$! log=
+		while IFS= read -r line <&3; do
+			log+=$line$'\n'
+			if [[ $line =~ ^✓\ [a-z\ ]{14}\ [a-z] && $killed != *"$BASH_REMATCH"* ]]; then
+				kill -KILL $setup; wait $setup || true
+				killed+=$line; echo "$line"
+				continue 2
+			fi
+		done
+		wait $setup || { echo "$log"; exit 1; }
 		break
-	done
-	cat setup.log; exit 1`)
+	done`)
 }
 
 // dialog is a command on a terminal.
@@ -174,7 +181,8 @@ func (d *dialog) finish() string {
 // These scripts use a key in the standard key store and one in HSMs. decryptBoth prints "secretsecret".
 const (
 	encryptBoth = "\nFILE=hsm.bin" + encrypt + `KEY=$(aws kms create-key --query KeyMetadata.KeyId --output text)
-aws kms encrypt --key-id "$KEY" --plaintext c2VjcmV0 --query CiphertextBlob --output text | base64 -d >standard.bin
+aws kms encrypt --key-id "$KEY" --plaintext fileb://<(printf secret) --query CiphertextBlob --output text |
+	base64 -d >standard.bin
 `
 	decryptBoth = "\nFILE=hsm.bin" + decrypt + "FILE=standard.bin" + decrypt
 )

@@ -76,7 +76,7 @@ func TestSetupAdopts(t *testing.T) {
 		h := upgraded(t, started)
 		h.sh("cp /var/lib/keyward/seal.key old.key")
 
-		keywardtest.WantTexts(t, h.killAfterEachStep(scriptedSetup), "✓ seal", "restarted keyward", "✓ backup")
+		keywardtest.WantTexts(t, h.killAfterEachStep(scriptedSetup), "✓ seal", "restarted keyward", "✓ old seal")
 		h.wantRisks("cmp old.key /etc/keyward/retired-seal-*.key; test ! -e /var/lib/keyward/seal.key", "alerts")
 		h.fails(1, "keyward admin seal list --seal-key old.key")
 		h.sh(asAlice+decryptBoth, "secretsecret")

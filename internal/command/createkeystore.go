@@ -20,6 +20,7 @@ import (
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/addressbook"
+	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/provision"
 	"keyward/internal/services/network/ec2client"
 )
@@ -48,13 +49,19 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	if err := errors.Join(durable.Mkdir(c.To), durable.Adopt(c.To)); err != nil {
 		return fmt.Errorf("making the folder of --to: %w", err)
 	}
+	configure := where.SaveOwn
+	if service := env.installed(); service != nil && sameFile(env.Getenv(dataVariable), service.Data()) {
+		configure = func(cluster clusterconfig.Config) error { // it goes into the data directory
+			return service.Account.Run(func() error { return where.SaveOwn(cluster) })
+		}
+	}
 	log, progress := logFlags{}.reporting(env.Stderr)
 	state := progressFile(filepath.Join(c.To, "progress.json"))
 	err = provision.Build(ctx, provision.Config{
 		Name: c.Name, Count: c.Hsms, Dir: c.To,
 		KMS: kms.NewFromConfig(i.config), CloudHSM: cloudhsmv2.NewFromConfig(i.config), Endpoint: *i.config.BaseEndpoint,
 		Subnets: func(ctx context.Context) ([]string, error) { return defaultSubnets(ctx, i.config) },
-		HSMs:    &remoteHSMs{config: i.config}, Configure: where.SaveOwn, Settings: state, Sealer: state, Progress: progress.begin, Log: log,
+		HSMs:    &remoteHSMs{config: i.config}, Configure: configure, Settings: state, Sealer: state, Progress: progress.begin, Log: log,
 	})
 	if err != nil {
 		return hinted{fmt.Errorf("creating key store %s: %w", c.Name, err), "the same command goes on from here"}

@@ -265,6 +265,9 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 		}
 		// A new connection may lead to another node, and after a restart DIR/env may name another port.
 		_ = f.reconnect(ctx)
+		if f.AsOwner { // this host may not know the private CA of its own server
+			_ = f.connection.trustServed(err) // the warning would repeat the note above
+		}
 	}
 }
 

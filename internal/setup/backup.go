@@ -63,7 +63,10 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if len(before) > 0 && h.seal.exposed == "" && h.repeated && !h.service.Backup.Running {
+
+	// A seal is only removed on the strength of a backup that this very run has verified.
+	required := len(before) == 0 || h.seal.exposed != "" || !h.repeated || h.service.Backup.Running
+	if !required {
 		if current, err := h.hasCurrentBackup(ctx); current || err != nil {
 			return "", err
 		}
