@@ -67,4 +67,8 @@ func TestCommandsFindTheService(t *testing.T) {
 	h.fails(1, "keyward admin seal list", "KEYWARD_SERVICE=keyward-node")
 	h.sh("systemctl disable keyward; rm here.kwb position*")
 	h.runEverydayCommands("keyward-node.service")
+
+	h.fails(1, `printf '[Service]\nExecStart=\nExecStart=/bin/true\n' |
+		install -D -m 0644 /dev/stdin /etc/systemd/system/keyward-node.service.d/custom.conf
+		systemctl daemon-reload; keyward admin seal list`, "custom.conf replaces ExecStart")
 }

@@ -96,7 +96,8 @@ func TestSetupAdopts(t *testing.T) {
 
 	t.Run("configured seal was never added", func(t *testing.T) {
 		h := upgraded(t, started)
-		h.sh(oldGuideSeal + "sha256sum /etc/keyward/seal.key >sums; " + scriptedSetup + "; sha256sum --check sums")
+		h.fails(3, oldGuideSeal+"keyward doctor", "! start")
+		h.sh("sha256sum /etc/keyward/seal.key >sums; " + scriptedSetup + "; sha256sum --check sums")
 		h.sh(asAlice+decryptBoth, "secretsecret")
 	})
 }
