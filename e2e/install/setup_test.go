@@ -128,6 +128,7 @@ printf '%s\r\n' 'seal: ` + deviceURI + `' "database: $KEYWARD_DATABASE" 'empty: 
 		setup + " --restore /var/backups/keyward")
 	h.sh("grep restored /var/lib/keyward/database; test -s /var/lib/keyward.replaced-*/root.key")
 	h.wantRisks("", "alerts")
+	h.sh("rm /var/lib/keyward/database; systemctl restart keyward") // the settings still contain the URL
 	h.fails(77, "echo wrong-pin >/etc/keyward/pin; keyward admin list-accounts")
 }
 

@@ -37,7 +37,12 @@ func isMarked(data string) bool {
 // hasInstallation also counts a database that cannot be examined. A root key alone does not count:
 // startup would create an empty database beside it.
 func hasInstallation(data string) bool {
-	info, err := os.Stat(installation.Dir(data).DatabasePath())
+	dir := installation.Dir(data)
+	if exists(dir.Path(installation.RootKeyFile)) && exists(dir.Path(installation.EnvFile)) {
+		return true // startup explains a lost database, and accepts a lost URL again
+	}
+
+	info, err := os.Stat(dir.DatabasePath())
 	if err != nil {
 		return !errors.Is(err, os.ErrNotExist)
 	}

@@ -159,7 +159,7 @@ func (h *host) checkPort(ctx context.Context) error {
 
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
-		return &Error{err, "stop the program that uses the port, or add --config FILE with a line such as listen: 0.0.0.0:8443"}
+		return &Error{err, "stop the program that uses the port, or set listen in a file for --config"}
 	}
 	return listener.Close()
 }

@@ -54,7 +54,8 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	}
 	report, err := h.verifyBackup(ctx, from)
 	if err != nil {
-		return explainPassphrase(&Error{err, "specify another backup; to examine this one: keyward admin restore --check FILE"})
+		const hint = "specify another backup; to examine this one: keyward admin restore --check FILE"
+		return explainPassphrase(&Error{err, hint})
 	}
 
 	h.restore.file = from.File
