@@ -39,6 +39,7 @@ var serviceRules = map[string]serviceRule{
 	"admin records check":       {opensData: true},
 	"admin records accept":      {opensData: true, changesData: true, destructive: true},
 	"admin records remove":      {opensData: true, changesData: true, destructive: true},
+	"admin records restore":     {opensData: true, changesData: true, destructive: true},
 
 	"admin create-account":  {},
 	"admin list-accounts":   {},
@@ -64,6 +65,7 @@ var serviceRules = map[string]serviceRule{
 
 	"admin seal add":        {opensData: true, changesData: true},
 	"admin seal list":       {opensData: true},
+	"admin seal renew":      {opensData: true, changesData: true},
 	"admin seal remove":     {opensData: true, changesData: true, destructive: true},
 	"admin rotate-root-key": {opensData: true, destructiveWith: "adopt"},
 	"admin replace-secrets": {destructive: true},
