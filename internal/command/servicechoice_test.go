@@ -71,6 +71,12 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 			continue
 		}
 
+		// trail follow stays root for its output files, and opens the data only with --as-owner.
+		follow, follows := line.command().(*trailFollow)
+		if follows {
+			follow.AsOwner = true
+		}
+
 		target.chooseCredentials(t.Context(), line, env)
 		must.Do(t, target.supplyFlags(line))
 		if data := flagNamed(leaf.Flags, "data"); data == nil || data.Target.String() != "/service" {
@@ -79,7 +85,8 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 		if seal := flagNamed(leaf.Flags, "seal-key"); seal != nil && seal.Target.String() != "/service.key" {
 			t.Errorf("%s does not use the service's seal", leaf.Path())
 		}
-		if flagNamed(leaf.Flags, "database") != nil && !target.dropsRoot(line) {
+		opensData := flagNamed(leaf.Flags, "database") != nil && (!follows || follow.AsOwner)
+		if opensData && !target.dropsRoot(line) {
 			t.Errorf("%s would open the service's database as root", leaf.Path())
 		}
 	}
