@@ -14,7 +14,7 @@ import (
 )
 
 // The tests of a theft copy an installation, type "After a theft", and try everything with the copy. Each try belongs to a row of the page's
-// tables. It must work before the steps, which shows that it is a real one. Afterwards it must work only if its row is in "What remains".
+// tables. It must work before the steps, which shows that it is a real one. Afterwards it must work only if its row is in "Residual risks".
 
 const theftPage = "../../docs/troubleshooting/key-compromise.md"
 
@@ -38,8 +38,8 @@ func theftRows(heading string) map[string]string {
 	return rows
 }
 
-func lostRows() map[string]string      { return theftRows("What the thief has lost") }
-func remainingRows() map[string]string { return theftRows("What remains") }
+func lostRows() map[string]string      { return theftRows("Revoked capabilities") }
+func remainingRows() map[string]string { return theftRows("Residual risks") }
 
 // tryAll compares the outcome of each try with the page.
 func tryAll[Scene any](t *testing.T, scene Scene, tries []try[Scene], afterSteps bool) {

@@ -45,7 +45,7 @@ var nodeTries = []try[*nodeTheft]{
 		}
 		return nil
 	}},
-	{"use certificates by ACME until they expire, with clients that check no revocations", func(s *nodeTheft) error {
+	{"use unexpired ACME certificates with clients that do not check revocation", func(s *nodeTheft) error {
 		server := httptest.NewUnstartedServer(nil)
 		server.TLS = &tls.Config{Certificates: []tls.Certificate{s.certificate}}
 		server.StartTLS()

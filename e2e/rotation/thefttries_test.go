@@ -48,17 +48,17 @@ import (
 
 // Rows with several tries.
 const (
-	rowLaterCopies = "open later copies of the database, later backup files and later backups of clusters"
-	rowPlanted     = "make up access keys, sessions or policies by writing rows under the old root key"
-	rowAccessKeys  = "call with the stolen access keys"
+	rowLaterCopies = "decrypt later database copies, backup files and cluster backups"
+	rowPlanted     = "forge access keys, sessions or policies by writing rows under the old root key"
+	rowAccessKeys  = "use the stolen access keys"
 	rowLogin       = "log in to the running HSMs"
-	rowSessions    = "call with sessions, also with those opened after the theft"
+	rowSessions    = "use sessions, including those created after the compromise"
 	rowImport      = "use or forge import tokens"
 )
 
 var directoryTries = []try[*theft]{
-	{"command running HSMs as their control plane", (*theft).commandHSM},
-	{"open the present `root.key`", func(s *theft) error {
+	{"send control plane commands to running HSMs", (*theft).commandHSM},
+	{"decrypt the current `root.key`", func(s *theft) error {
 		_, err := rootkey.Open(filepath.Join(s.owner.Data, "root.key"), rootkey.KeyFile(s.path("stolen/seal.key")))
 		return err
 	}},
@@ -74,19 +74,19 @@ var directoryTries = []try[*theft]{
 	{rowSessions, func(s *theft) error { return whoAmI(s.T, s.as(s.session)) }},
 	{rowImport, func(s *theft) error { return s.importWith(s.token) }},
 	{rowImport, func(s *theft) error { return s.importWith(s.importToken(s.thief)) }},
-	{"sign later digests of the trail", (*theft).signLaterDigest},
-	{"pose as the endpoint to clients with the new `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.owner.Data) }},
+	{"sign later audit log digests", (*theft).signLaterDigest},
+	{"impersonate the endpoint to clients with the new `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.owner.Data) }},
 
-	{"read the stolen copy, and use the material of its KMS keys, also on later ciphertexts", (*theft).decrypt},
-	{"open earlier backups of clusters in a later copy of the database", func(s *theft) error { return s.openClusterBackup(slices.MinFunc) }},
-	{"open later directories of HSMs, also of new clusters", (*theft).openHSMDirectory},
-	{"copy any key out of a cluster, after getting a present password of an admin or of the key's owner", (*theft).replicate},
-	{"pose as a cluster to its clients", func(s *theft) error { return s.cluster(s.thief).Close() }},
+	{"read the stolen copy, and use its KMS key material, even on later ciphertexts", (*theft).decrypt},
+	{"decrypt earlier cluster backups in a later copy of the database", func(s *theft) error { return s.openClusterBackup(slices.MinFunc) }},
+	{"decrypt later HSM directories, even those of new clusters", (*theft).openHSMDirectory},
+	{"copy any key out of a cluster, given the current password of an admin or the key's owner", (*theft).replicate},
+	{"impersonate a cluster to its clients", func(s *theft) error { return s.cluster(s.thief).Close() }},
 	{"forge the hardware certificates of HSMs", (*theft).certifyHardware},
 	{"sign digests with dates before step 6", func(s *theft) error { return s.verifyForged("forged-earlier") }},
-	{"pose as the endpoint to clients with the old `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.path("stolen")) }},
+	{"impersonate the endpoint to clients with the old `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.path("stolen")) }},
 	{"forge grant tokens", (*theft).forgeGrantToken},
-	{"forge messages to machines or roll back all data, after getting write access to the database", (*theft).proveMessage},
+	{"forge messages to HSM hosts or roll back all data, given write access to the database", (*theft).proveMessage},
 }
 
 // disconnectedTries need a disconnected key store, which otherwise keeps everybody from logging in as kmsuser.

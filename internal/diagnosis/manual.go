@@ -71,9 +71,9 @@ var manualSections = map[string]string{
 	"shared-machine":     troubleshooting + "hsms.md#hsms-share-a-host",
 	"machines-fail":      "docs/high-availability/hsm-hosts.md#when-an-hsm-cannot-start-or-join",
 	"machine-fault":      "docs/high-availability/hsm-hosts.md#when-an-hsm-cannot-start-or-join",
-	"machine-away":       "docs/high-availability/hsm-hosts.md#when-a-machine-fails",
-	"no-machine":         "docs/high-availability/hsm-hosts.md#set-up-the-machines",
-	"wrong-zone":         "docs/high-availability/hsm-hosts.md#set-up-the-machines",
+	"machine-away":       "docs/high-availability/hsm-hosts.md#when-a-host-fails",
+	"no-machine":         "docs/high-availability/hsm-hosts.md#set-up-the-hosts",
+	"wrong-zone":         "docs/high-availability/hsm-hosts.md#set-up-the-hosts",
 
 	"invalid-credentials":    ManualPassword,
 	"user-locked-out":        ManualPassword,
