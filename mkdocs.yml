@@ -60,7 +60,6 @@ nav:
       - docs/operations/upgrading.md
       - docs/operations/audit-log.md
       - docs/operations/siem-export.md
-      - docs/operations/disk-space.md
   - High availability:
       - docs/high-availability/multi-node.md
       - docs/high-availability/company.md
