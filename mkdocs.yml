@@ -87,7 +87,6 @@ nav:
       - docs/troubleshooting/request-errors.md
       - docs/troubleshooting/alerts.md
       - docs/troubleshooting/disaster-recovery.md
-      - docs/troubleshooting/records.md
       - docs/troubleshooting/key-compromise.md
   - Reference:
       - docs/reference/threat-model.md

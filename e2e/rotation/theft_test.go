@@ -13,7 +13,7 @@ import (
 	"keyward/internal/keywardtest/must"
 )
 
-// The tests of a theft copy an installation, type "After a theft", and try everything with the copy. Each try belongs to a row of the page's
+// The tests of a theft copy an installation, type key-compromise.md, and try everything with the copy. Each try belongs to a row of the page's
 // tables. It must work before the steps, which shows that it is a real one. Afterwards it must work only if its row is in "Residual risks".
 
 const theftPage = "../../docs/troubleshooting/key-compromise.md"

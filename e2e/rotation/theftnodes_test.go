@@ -63,7 +63,7 @@ func (s *nodeTheft) config() aws.Config {
 	return config
 }
 
-// TestStolenDatabase types the steps of "After a theft" that differ for nodes and ACME; see theft_test.go.
+// TestStolenDatabase types the steps of key-compromise.md that differ for nodes and ACME; see theft_test.go.
 func TestStolenDatabase(t *testing.T) {
 	t.Parallel()
 	dir, url, ca := t.TempDir(), postgrestest.Database(t, ""), acmetest.Start(t, acmetest.Options{})

@@ -49,7 +49,7 @@ type theft struct {
 	token   *kms.GetParametersForImportOutput
 }
 
-// TestStolenDirectory types all steps of "After a theft"; see theft_test.go.
+// TestStolenDirectory types all steps of key-compromise.md; see theft_test.go.
 func TestStolenDirectory(t *testing.T) {
 	t.Parallel()
 	s := &theft{T: t, dir: t.TempDir()}

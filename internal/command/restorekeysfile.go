@@ -64,7 +64,7 @@ func reportRepair(env Env, r installation.RepairedKey) (hint string) {
 	say := func(text string) { _, _ = fmt.Fprintln(env.Stdout, terminal.Visible(r.Scope.Key(r.ID)+": "+text)) }
 	if len(r.Damaged) > 0 {
 		say("the file cannot replace its " + strings.Join(r.Damaged, ", "))
-		hint = `try another file; if none helps, replace the key as "A damaged key" in docs/troubleshooting/disaster-recovery.md says`
+		hint = `try another file; if none helps, replace the key as "Repair a corrupted key" in docs/troubleshooting/disaster-recovery.md says`
 	}
 	switch {
 	case r.Stored:
