@@ -120,6 +120,11 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err := requireFree(w.work, size); err != nil { // the installation may need the space for its changes
 		return Written{}, err
 	}
+	if w.Close {
+		if err := w.checkBeforeClosing(size); err != nil {
+			return Written{}, err
+		}
+	}
 	defer r.Progress("", 0)
 	if err := w.begin(ctx); err != nil {
 		return Written{}, err
