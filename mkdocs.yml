@@ -61,6 +61,7 @@ nav:
       - docs/operations/audit-log.md
       - docs/operations/siem-export.md
   - High availability:
+      - docs/high-availability/scale-out.md
       - docs/high-availability/multi-node.md
       - docs/high-availability/company.md
       - docs/high-availability/kubernetes.md

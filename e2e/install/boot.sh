@@ -35,5 +35,11 @@ if [[ $new ]]; then prepare; fi
 if [[ $(stat --file-system --format=%T /sys/fs/cgroup) != cgroup2fs ]]; then
 	mount -t cgroup2 cgroup2 /sys/fs/cgroup
 fi
+
+# Machines that shared a cgroup would confuse each other's units. It is removed after the shutdown.
+cgroup=$(mktemp --directory "/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/keyward.XXXXXX")
+({ tail --pid=$$ --sleep-interval=0.2 --follow /dev/null; find "$cgroup" -depth -type d -delete; } &)
+echo $$ >"$cgroup/cgroup.procs"
+
 exec systemd-nspawn --directory="$root" --network-namespace-path="$network" --keep-unit --register=no --link-journal=no \
 	--boot -- --show-status=no --unit=multi-user.target

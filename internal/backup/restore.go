@@ -34,6 +34,11 @@ type Restoration struct {
 	WithoutEvents bool
 	// Original is optional: the data directory, the directory of the trail or the URL of the database that the backup is compared with.
 	Original string
+	// Move keeps all seals, HSMs and key store connections. The file must be the final backup of its
+	// installation, without a passphrase of its own, and the nodes must run HSMs.
+	Move bool
+	// DryRun rolls back the copy to the nodes' database.
+	DryRun bool
 	// Progress is as in installation.Config.
 	Progress func(step string, usual time.Duration)
 }
@@ -233,15 +238,12 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err := errors.Join(err, i.Close()); err != nil {
 		return made, err
 	}
-	sealed, err := from.seals.Replace(seal)
+	sealed, err := t.sealRootKey(from, seal, &made)
 	if err != nil {
 		return made, err
 	}
 	if weak := rootkey.CheckStrength(seal); weak != nil {
 		made.Warnings = append(made.Warnings, weak)
-	}
-	if err := from.sortSeals(seal, &made); err != nil {
-		return made, err
 	}
 	if t.nodes {
 		return made, t.fillPostgres(ctx, map[string][]byte{installation.UserSetting: []byte(installation.UsedByServe), installation.RootKeySetting: sealed})
@@ -261,6 +263,19 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	return made, t.remove(sqliteFiles...)
 }
 
+// sealRootKey returns the root key as the restored installation stores it.
+func (t target) sealRootKey(from *archive, seal rootkey.Sealer, made *Restored) ([]byte, error) {
+	if t.Move {
+		return from.seals.Content()
+	}
+
+	sealed, err := from.seals.Replace(seal)
+	if err != nil {
+		return nil, err
+	}
+	return sealed, from.sortSeals(seal, made)
+}
+
 // sortSeals sets DroppedSeals, Kept and Revived for an installation that only sealer opens.
 func (a *archive) sortSeals(sealer rootkey.Sealer, made *Restored) error {
 	all := a.seals.List()
@@ -277,6 +292,6 @@ func (a *archive) sortSeals(sealer rootkey.Sealer, made *Restored) error {
 
 // fillPostgres copies the restored SQLite database into the PostgreSQL database, and adds settings.
 func (t target) fillPostgres(ctx context.Context, settings map[string][]byte) error {
-	to := postgres.Target{URL: t.Database, Settings: settings, Mark: installation.RestoreSetting}
+	to := postgres.Target{URL: t.Database, Settings: settings, Mark: installation.RestoreSetting, DryRun: t.DryRun}
 	return to.Fill(ctx, t.dir.Path(installation.SQLiteFile))
 }

@@ -19,7 +19,9 @@ type Settings struct {
 
 // unportable are the flags that a restored installation must not inherit. The restore chooses the
 // data directory and the seal, and a seed file could undo changes that the backup contains.
-var unportable = []string{"data", "seal", "seal-key", "seal-passphrase-file", "seed", "hsm-address", "hsm-zone"}
+var unportable = []string{
+	"data", "seal", "seal-key", "seal-passphrase-file", "seed", "hsm-address", "hsm-zone", "endpoint-dir",
+}
 
 // Portable returns the settings that also apply to a restored installation. s may be nil.
 func (s *Settings) Portable() *Settings {

@@ -134,6 +134,9 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		return made, err
 	}
 	made.External = slices.DeleteFunc(stores, func(s *keystore.Record) bool { return s.Proxy == nil })
+	if t.nodes && t.Move {
+		return made, packEvents(ctx, i)
+	}
 	if t.nodes {
 		made.Unusable, err = settleForNodes(ctx, i)
 		return made, err
@@ -171,7 +174,11 @@ func settleForNodes(ctx context.Context, i *installation.Installation) (stranded
 			stranded = append(stranded, StrandedKeys{s.ID, s.Name, s.ClusterID, keys})
 		}
 	}
-	// Nodes store waiting events in another form.
+	return stranded, packEvents(ctx, i)
+}
+
+// packEvents leaves no waiting events, which nodes store in another form.
+func packEvents(ctx context.Context, i *installation.Installation) error {
 	trail := cloudtrail.New(cloudtrail.Config{Store: i.DB.Trail(), Sealer: i.Root, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
-	return stranded, trail.CatchUp(ctx)
+	return trail.CatchUp(ctx)
 }

@@ -19,6 +19,12 @@ func isPackagedData(dir string) bool {
 // guardData runs before "keyward up" opens a data directory. It rejects one that has lost its
 // installation, and makes root the directory's owner, who could not open root's files.
 func guardData(log *slog.Logger, data string) error {
+	if isPackagedData(data) && setup.HasMoved(data) && setup.RequireData(data) != nil {
+		return hinted{
+			errors.New("this host's installation has moved to PostgreSQL"),
+			"systemctl start keyward-node; to go back, see docs/high-availability/scale-out.md",
+		}
+	}
 	if err := setup.RequireData(data); err != nil {
 		return hinted{err, setup.DataLostHint}
 	}

@@ -56,6 +56,9 @@ type endpointFlags struct {
 	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
 	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE"`
 
+	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients trust endpoint.crt in the data directory, or in a node's endpoint directory."`
+	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST"`
+
 	ACMEDirectory  string   `group:"tls" name:"acme-directory" help:"Get and renew the certificate by ACME from the CA with this directory, and accept its terms of service. The CA must reach the API at port 443." placeholder:"URL"`
 	ACMENames      []string `group:"tls" name:"acme-name" help:"A host name for the certificate by ACME. Can be repeated." placeholder:"HOST"`
 	ACMECA         string   `group:"tls" name:"acme-ca" help:"The PEM file with the root certificate of a private ACME CA." placeholder:"FILE"`
@@ -68,6 +71,8 @@ type endpointFlags struct {
 func (c *endpointFlags) common(log *slog.Logger, progress *progress, settings *configuration) server.Common {
 	return server.Common{
 		Listen: c.Listen, Dev: c.Dev, Region: c.Region, Account: c.Account, TLSCert: c.TLSCert, TLSKey: c.TLSKey, ConsoleHost: c.ConsoleHost,
+		TLSSelfSigned:    c.TLSSelfSigned,
+		TLSNames:         c.TLSNames,
 		Organization:     c.Organization,
 		TrailBucket:      c.TrailBucket,
 		TrailDays:        int(c.TrailDays),

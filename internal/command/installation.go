@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -174,6 +175,9 @@ func (f installationFlags) connect(ctx context.Context, env Env) (*connection, e
 		return nil, hinted{fmt.Errorf("reading the AWS configuration: %w", err), "to call an installation on this machine without it, add --data DIR"}
 	}
 	named := aws.ToString(shell.BaseEndpoint)
+	if dir := env.Getenv(endpointDirVariable); dir != "" && named == "" && !f.isNamed(env) {
+		return connectLocalNode(installation.Dir(dir))
+	}
 	endpoint := cmp.Or(named, i.local.Endpoint)
 	if f.Data != "" {
 		endpoint = i.local.Endpoint
@@ -202,7 +206,11 @@ func (f installationFlags) connect(ctx context.Context, env Env) (*connection, e
 		i.signAsAdministrator(ctx)
 	}
 	if endpoint == i.local.Endpoint && i.local.CABundle != "" {
-		i.config.HTTPClient, err = trusting(i.local.CABundle)
+		bundles := []string{i.local.CABundle}
+		if own := env.Getenv("AWS_CA_BUNDLE"); own != "" && f.Data == "" && named != "" {
+			bundles = append(bundles, own) // after a move, another server has the directory's address
+		}
+		i.config.HTTPClient, err = trusting(bundles...)
 		if err != nil {
 			return nil, err
 		}
@@ -236,15 +244,26 @@ func (i *connection) signWith(session aws.Credentials) {
 	i.Client = operatorclient.New(i.config)
 }
 
-// trusting makes an HTTP client that trusts only the certificates in a file.
-func trusting(path string) (aws.HTTPClient, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("reading the endpoint's certificate: %w", err)
+// trusting makes an HTTP client that trusts only the certificates in the files.
+func trusting(paths ...string) (aws.HTTPClient, error) {
+	var all []byte
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, fmt.Errorf("reading the endpoint's certificate: %w", err)
+		}
+		blocks, err := usertext.PEM(text)
+		if err != nil {
+			return nil, fmt.Errorf("the endpoint's certificate %s: %w", path, err)
+		}
+		for _, block := range blocks {
+			all = append(all, pem.EncodeToMemory(block)...)
+		}
 	}
-	roots, err := usertext.Roots(text)
+
+	roots, err := usertext.Roots(all)
 	if err != nil {
-		return nil, fmt.Errorf("the endpoint's certificate %s: %w", path, err)
+		return nil, fmt.Errorf("the endpoint's certificate %s: %w", paths[0], err)
 	}
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}

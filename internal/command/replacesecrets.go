@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -86,7 +87,8 @@ func afterReplacement(done *operator.ReplaceSecretsOutput) string {
 	switch aws.ToString(done.Endpoint) {
 	case operator.EndpointSelfSigned:
 		say("Copy %s to every client, in place of the old one: in AWS_CA_BUNDLE, ca_bundle and trust stores. Restart programs that have read it.\n"+
-			"Until then a client cannot connect, and trusts whoever has the old CA's key. Do not fetch the file through the endpoint.", visible(done.AuthorityFile))
+			"Until then a client cannot connect, and trusts whoever has the old CA's key. Do not fetch the file through the endpoint.",
+			cmp.Or(visible(done.AuthorityFile), "endpoint.crt from the --endpoint-dir of a node"))
 	case operator.EndpointACME:
 		say("Clients need no change. Those that do not check revocations accept the old certificate until it expires.")
 	case operator.EndpointFiles:

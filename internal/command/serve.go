@@ -25,6 +25,8 @@ type serveCommand struct {
 	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
 	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines, or one in which an HSM waits" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
 	endpointFlags
+	EndpointDir string `group:"tls" help:"Write the node's local address and certificate to this directory, and endpoint.crt with --tls-self-signed." env:"KEYWARD_ENDPOINT_DIR" placeholder:"DIR"`
+
 	Seed  string        `hidden:"" help:"Rejected: use \"admin seed\"."`
 	Drain time.Duration `group:"network" help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
 
@@ -48,7 +50,7 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	config := server.NodeConfig{
 		Common: c.common(log, progress, &c.settings), Database: c.Database, Trail: c.Trail, Drain: c.Drain,
 		HSMs: c.HSMs, HSMAddress: c.HSMAddress, HSMZone: c.HSMZone, Executable: executable,
-		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir,
+		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir, EndpointDir: c.EndpointDir,
 	}
 	if c.Check {
 		return c.settings.report(env, config.Check(ctx))

@@ -25,7 +25,7 @@ func (i *connection) trustServed(failed error) (warning error) {
 		return nil
 	}
 	leaf := rejected.UnverifiedCertificates[0]
-	if served, err := readServed(installation.Dir(i.dir)); err != nil || !served.Equal(leaf) {
+	if served, err := readServed(installation.Dir(i.dir).Path(installation.ServedFile)); err != nil || !served.Equal(leaf) {
 		return nil
 	}
 	roots := x509.NewCertPool()
@@ -38,8 +38,8 @@ func (i *connection) trustServed(failed error) (warning error) {
 	return fmt.Errorf("the endpoint has the installation's own certificate, but other clients may reject it: %w", rejected.Err)
 }
 
-func readServed(dir installation.Dir) (*x509.Certificate, error) {
-	text, err := os.ReadFile(dir.Path(installation.ServedFile))
+func readServed(path string) (*x509.Certificate, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}

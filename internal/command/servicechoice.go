@@ -15,6 +15,7 @@ import (
 	"keyward/internal/api/loginsession"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
+	"keyward/internal/setup"
 	"keyward/internal/systemd"
 )
 
@@ -102,6 +103,12 @@ func readSelection(ctx context.Context, line commandLine, env Env) (given select
 func matchService(ctx context.Context, line commandLine, given selection, find findService) *serviceTarget {
 	if os.Geteuid() != 0 {
 		return nil
+	}
+
+	// Credential files from before a move to nodes still contain the data directory.
+	if isPackagedData(given.data) && setup.HasMoved(given.data) {
+		given.data = ""
+		given.unit = systemd.Node
 	}
 
 	unit := given.unit

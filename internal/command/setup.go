@@ -18,10 +18,12 @@ import (
 type setupCommand struct {
 	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
-	Config         string   `help:"Merge the settings of \"keyward up\" in this YAML file into the service's configuration." placeholder:"FILE"`
+	Config         string   `help:"Merge the settings of \"keyward up\" (with --node: \"keyward serve\") in this YAML file into the service's configuration." placeholder:"FILE"`
 	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
 	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
+	Node           bool     `help:"Make this host a node: move its installation to the PostgreSQL database in --config, or join the nodes whose /etc/keyward was copied here."`
+	Check          bool     `help:"With --node, only run the checks and rehearse the move. The rehearsal writes a backup."`
 	Yes            bool     `help:"Do not ask for confirmation."`
 }
 
@@ -34,6 +36,12 @@ func (*setupCommand) Help() string {
 
 // Validate is called by the parser. An unset variable must not turn a restore into a new installation.
 func (c *setupCommand) Validate() error {
+	if c.Check && !c.Node {
+		return errors.New("--check requires --node")
+	}
+	if c.Node && (c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.PassphraseFile != "") {
+		return errors.New("--node cannot be combined with --name, --admin, --restore or --passphrase-file")
+	}
 	if c.Restore != nil && *c.Restore == "" {
 		return errors.New("--restore requires a backup file or directory")
 	}
@@ -49,6 +57,9 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		PassphraseFile: c.PassphraseFile,
 		LocalBackups:   c.LocalBackups,
 		Yes:            c.Yes,
+		Node:           c.Node,
+		Check:          c.Check,
+		Release:        "keyward " + Release,
 		Out:            env.Stdout,
 		Progress:       commandProgress(env.Stderr).begin,
 		ChooseBackup:   func(from *backup.Restoration) error { return chooseBackup(ctx, env, from) },
@@ -61,8 +72,13 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 	if operator := prompt.New(env.Stdin, env.Stderr); operator != nil {
 		options.Terminal = operator
 	}
-	up, _ := completion.Descend(parsed.Model.Node, []string{"up"})
-	for _, flag := range up.Flags {
+
+	name := "up"
+	if c.Node {
+		name = "serve"
+	}
+	server, _ := completion.Descend(parsed.Model.Node, []string{name})
+	for _, flag := range server.Flags {
 		options.ServerFlags = append(options.ServerFlags, flag.Name)
 	}
 
@@ -70,7 +86,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 	if problem, ok := errors.AsType[*setup.Error](err); ok {
 		return hinted{err, problem.Hint}
 	}
-	if err != nil {
+	if err != nil || c.Node { // the first node is at risk until the second one has joined
 		return err
 	}
 	return examineService(ctx, env)

@@ -33,9 +33,7 @@ type upCommand struct {
 	SingleAddress bool   `group:"hsms" help:"Let all HSMs listen on 127.0.0.1, each on its own port. Always on, except on Linux."`
 	AcceptLoss    string `help:"Start without the database changes that an earlier start reported as lost. Copy the value from that error." placeholder:"FOUND/NEWEST"`
 	endpointFlags
-	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with a self-signed certificate, endpoint.crt in the data directory. The env file then sets AWS_CA_BUNDLE."`
-	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a NAT gateway. Can be repeated." placeholder:"HOST"`
-	PlainHTTP     bool     `group:"test" name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
+	PlainHTTP bool `group:"test" name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
 	logFlags
 
 	forTests bool // dropTestSettings has accepted the file's seed or dev
@@ -81,8 +79,8 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 	}
 	config := server.Config{
 		Common: c.common(log, progress, &c.settings), Data: data, Empty: c.Empty, Seed: c.Seed, SingleAddress: c.SingleAddress,
-		TLSSelfSigned: c.TLSSelfSigned, TLSNames: c.TLSNames, PlainHTTP: c.PlainHTTP,
-		Database: c.Database, AcceptLoss: c.AcceptLoss, Executable: executable,
+		PlainHTTP: c.PlainHTTP,
+		Database:  c.Database, AcceptLoss: c.AcceptLoss, Executable: executable,
 		MarkSeeded: c.Seed != "" || c.forTests,
 	}
 	if c.Check {

@@ -39,6 +39,13 @@ type Settings interface {
 	PutSetting(ctx context.Context, name string, value []byte) error
 }
 
+// SharedSettings are Settings that several nodes write concurrently.
+type SharedSettings interface {
+	Settings
+	// CompareAndPutSetting returns fault.ErrConflict unless the stored value is old.
+	CompareAndPutSetting(ctx context.Context, name string, old, value []byte) error
+}
+
 // Sealer encrypts values. Open fails unless purpose is the one given to Seal.
 type Sealer interface {
 	Seal(purpose string, plaintext []byte) ([]byte, error)
@@ -57,6 +64,7 @@ type Authority struct {
 	common      []string     // the first host names, which every copy of the certificate permits
 	names       []string     // the current host names
 	addresses   []netip.Addr // in all certificates, besides the address that the client connected to
+	loaded      []byte       // the setting that save replaces; nil for a new authority
 	now         func() time.Time
 
 	mu     sync.Mutex // guards the following field
@@ -76,7 +84,20 @@ type record struct {
 //
 // It replaces the authority's certificate if that lacks one of the names, or if half of its life is over. The key and the
 // subject stay the same, so clients with an older copy accept the endpoint until their copy expires.
-func OpenAuthority(ctx context.Context, settings Settings, sealer Sealer, names []string, addresses []netip.Addr) (*Authority, error) {
+func OpenAuthority(ctx context.Context, settings SharedSettings, sealer Sealer, names []string, addresses []netip.Addr,
+) (*Authority, error) {
+	const maxAttempts = 10 // each conflict means that another node has written first
+
+	for attempt := 1; ; attempt++ {
+		a, err := openAuthority(ctx, settings, sealer, names, addresses)
+		if !errors.Is(err, fault.ErrConflict) || attempt == maxAttempts {
+			return a, err
+		}
+	}
+}
+
+func openAuthority(ctx context.Context, settings SharedSettings, sealer Sealer, names []string, addresses []netip.Addr,
+) (*Authority, error) {
 	a := &Authority{names: names, addresses: slices.Concat(loopback, addresses), now: time.Now, issued: map[subject]*tls.Certificate{}}
 	err := a.load(ctx, settings, sealer)
 	if errors.Is(err, fault.ErrNotFound) {
@@ -115,6 +136,7 @@ func (a *Authority) load(ctx context.Context, settings Settings, sealer Sealer) 
 	if err != nil {
 		return err
 	}
+	a.loaded = sealed
 	plain, err := sealer.Open(sealedsetting.EndpointAuthority, sealed)
 	if err != nil {
 		return err
@@ -139,7 +161,7 @@ func (a *Authority) load(ctx context.Context, settings Settings, sealer Sealer) 
 	return err
 }
 
-func (a *Authority) save(ctx context.Context, settings Settings, sealer Sealer) error {
+func (a *Authority) save(ctx context.Context, settings SharedSettings, sealer Sealer) error {
 	key, err := x509.MarshalPKCS8PrivateKey(a.key)
 	if err != nil {
 		return err
@@ -154,7 +176,7 @@ func (a *Authority) save(ctx context.Context, settings Settings, sealer Sealer) 
 	if err != nil {
 		return err
 	}
-	return settings.PutSetting(ctx, sealedsetting.EndpointAuthority, sealed)
+	return settings.CompareAndPutSetting(ctx, sealedsetting.EndpointAuthority, a.loaded, sealed)
 }
 
 // current reports whether the authority's certificate permits all names and will be valid for a long time.

@@ -74,7 +74,7 @@ func storedAuthority(t *testing.T) func(addresses []netip.Addr, names ...string)
 }
 
 // newDatabase returns an empty database and a root key.
-func newDatabase(t *testing.T) (Settings, Sealer) {
+func newDatabase(t *testing.T) (SharedSettings, Sealer) {
 	t.Helper()
 	dir := t.TempDir()
 	seal, err := rootkey.ChooseSealer(filepath.Join(dir, "seal.key"), "")

@@ -19,11 +19,17 @@ func IsHostName(name string) bool {
 
 // HostNames returns localhost, the machine's host name, its short and its full name, and further names, all in lower case.
 func HostNames(ctx context.Context, further ...string) []string {
-	names := append([]string{"localhost"}, further...)
+	names := slices.Clone(further)
 	if name, err := os.Hostname(); err == nil {
 		short, _, _ := strings.Cut(name, ".")
 		names = append(names, name, short, fullName(ctx, name))
 	}
+	return SharedNames(names...)
+}
+
+// SharedNames is HostNames without the names of this host.
+func SharedNames(further ...string) []string {
+	names := append([]string{"localhost"}, further...)
 	for i := range names {
 		names[i] = strings.ToLower(strings.TrimSuffix(names[i], "."))
 	}

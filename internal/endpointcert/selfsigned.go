@@ -11,18 +11,18 @@ import (
 
 // SelfSigned issues the certificates of --tls-self-signed with an authority that can be replaced.
 type SelfSigned struct {
-	Settings  Settings
+	Settings  SharedSettings
 	Sealer    Sealer
 	Names     []string
 	Addresses []netip.Addr
-	File      string // with the authority's certificate
+	File      string // with the authority's certificate; may be empty
 	authority atomic.Pointer[Authority]
 }
 
 // Open uses the stored authority, or a new one. The file has its certificate before any client needs it.
 func (s *SelfSigned) Open(ctx context.Context) error {
 	authority, err := OpenAuthority(ctx, s.Settings, s.Sealer, s.Names, s.Addresses)
-	if err == nil {
+	if err == nil && s.File != "" {
 		err = durable.Update(s.File, authority.PEM())
 	}
 	if err == nil {

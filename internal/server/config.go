@@ -62,6 +62,10 @@ type Common struct {
 	SettleTime time.Duration
 	// TLSCert and TLSKey are PEM files.
 	TLSCert, TLSKey string
+	// With TLSSelfSigned, the installation's own CA issues the endpoint's certificates. TLSNames are
+	// additional names and addresses for them.
+	TLSSelfSigned bool
+	TLSNames      []string
 	// TrustedProxies are the addresses and networks of proxies that report their clients' addresses in ProxyHeaders (forwarded.New).
 	TrustedProxies, ProxyHeaders []string
 	// ACME names a CA that issues the certificate. TLSCert is then used only while there is no valid one from that CA.
@@ -103,10 +107,6 @@ type Config struct {
 	ParsedSeed *seed.File
 	// SingleAddress makes all HSMs listen on 127.0.0.1 instead of the addresses of their network interfaces.
 	SingleAddress bool
-	// With TLSSelfSigned, the installation issues the endpoint's certificates itself, for the machine's names and addresses and those
-	// in TLSNames.
-	TLSSelfSigned bool
-	TLSNames      []string
 	// PlainHTTP allows addresses other than loopback without TLS. It needs Dev.
 	PlainHTTP bool
 	// Database is the URL of a PostgreSQL database. The first start stores it in Data. Without it, the first start creates an SQLite
@@ -123,14 +123,8 @@ func (c *Config) validate() error {
 	switch {
 	case c.Data == "":
 		return errors.New("no data folder is given: use --data DIR")
-	case c.TLSCert != "" && c.TLSSelfSigned:
-		return errors.New("--tls-self-signed makes a certificate of its own: leave out --tls-cert and --tls-key")
-	case c.ACME.Directory != "" && (c.TLSSelfSigned || c.PlainHTTP):
-		return errors.New("--acme-directory serves TLS with a certificate from that CA: leave out --tls-self-signed and --plain-http")
-	case len(c.TLSNames) > 0 && c.ACME.Directory != "":
-		return errors.New("--tls-name is for --tls-self-signed: give the names for ACME with --acme-name")
-	case len(c.TLSNames) > 0 && !c.TLSSelfSigned:
-		return errors.New("--tls-name adds to the certificate of --tls-self-signed: add that flag")
+	case c.ACME.Directory != "" && c.PlainHTTP:
+		return errOnlyACME
 	case c.PlainHTTP && !c.Dev:
 		return errors.New("--plain-http sends keys and plaintexts unencrypted, so it is only for tests: add --dev, or use --tls-self-signed")
 	case c.PlainHTTP && c.tls():
@@ -149,6 +143,27 @@ func (c *Config) validate() error {
 	if !c.tls() && !c.PlainHTTP && !loopback(c.Listen) {
 		return fmt.Errorf("%s is not a loopback address, so requests need TLS: add --tls-self-signed, or --tls-cert and --tls-key; for tests, --dev --plain-http", c.Listen)
 	}
+	return c.validateNames()
+}
+
+var errOnlyACME = errors.New("--acme-directory serves TLS with a certificate from that CA: leave out --tls-self-signed and --plain-http")
+
+// validateTLS rejects contradictory sources of the certificate.
+func (c *Common) validateTLS() error {
+	switch {
+	case c.TLSCert != "" && c.TLSSelfSigned:
+		return errors.New("--tls-self-signed makes a certificate of its own: leave out --tls-cert and --tls-key")
+	case c.ACME.Directory != "" && c.TLSSelfSigned:
+		return errOnlyACME
+	case len(c.TLSNames) > 0 && c.ACME.Directory != "":
+		return errors.New("--tls-name is for --tls-self-signed: give the names for ACME with --acme-name")
+	case len(c.TLSNames) > 0 && !c.TLSSelfSigned:
+		return errors.New("--tls-name adds to the certificate of --tls-self-signed: add that flag")
+	}
+	return nil
+}
+
+func (c *Common) validateNames() error {
 	names, _ := c.names()
 	for _, name := range names {
 		if err := checkCertificateName(name); err != nil {
@@ -159,6 +174,9 @@ func (c *Config) validate() error {
 }
 
 func (c *Common) validate() error {
+	if err := c.validateTLS(); err != nil {
+		return err
+	}
 	for _, setting := range []struct {
 		value string
 		check func(string) error
@@ -211,7 +229,7 @@ func (c *Common) validate() error {
 	return err
 }
 
-func (c *Config) tls() bool { return c.TLSSelfSigned || c.hasCertificate() }
+func (c *Common) tls() bool { return c.TLSSelfSigned || c.hasCertificate() }
 
 // hasCertificate reports whether the endpoint's certificate comes from files or by ACME.
 func (c *Common) hasCertificate() bool { return c.TLSCert != "" || c.ACME.Directory != "" }

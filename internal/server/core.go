@@ -104,7 +104,7 @@ type core struct {
 	files operator.Files
 
 	endpoint   Endpoint
-	servedFile string             // the path of installation.ServedFile; empty on a node
+	servedFile string             // the path of installation.ServedFile or NodeServedFile; may be empty
 	acme       *endpointcert.ACME // replaces Common.tlsFiles; nil unless the operator uses ACME
 	address    netip.AddrPort     // of the endpoint's listener
 	dial       string             // the address at which this process reaches its endpoint
@@ -137,7 +137,7 @@ func newCore(c *Common, k kind) (*core, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := &core{common: c, kind: k, quotas: limited, metrics: metrics.New(), secure: c.hasCertificate(), failed: make(chan error, 1)}
+	i := &core{common: c, kind: k, quotas: limited, metrics: metrics.New(), secure: c.tls(), failed: make(chan error, 1)}
 	i.calls, i.work = door.New(), door.New()
 	i.readyLog = loglimit.New(c.Log)
 	i.changes = console.NewChanges(func() time.Time { return i.clock.Now() }) // the clock opens later

@@ -68,10 +68,12 @@ func (i *standalone) listen(ctx context.Context) error {
 	}
 	l = i.usePort(l)
 	if i.config.TLSSelfSigned {
-		var config *tls.Config
-		if config, err = i.selfSign(ctx, i.address); err != nil {
+		names, _ := i.config.names()
+		config, err := i.selfSign(ctx, endpointcert.HostNames(ctx, names...), i.config.path(endpointRoots))
+		if err != nil {
 			return errors.Join(err, l.Close())
 		}
+		i.ownTLS = trusting(i.selfSigned.Load().Authority().Roots())
 		l = tls.NewListener(l, config)
 	} else if i.acme != nil {
 		if err := i.trustACME(); err != nil {
@@ -175,26 +177,33 @@ func local(listener netip.AddrPort) netip.AddrPort {
 }
 
 // selfSign issues the endpoint's certificates and chooses URLs that they are valid for.
-func (i *standalone) selfSign(ctx context.Context, listener netip.AddrPort) (*tls.Config, error) {
-	names, addresses := i.config.names()
+func (i *core) selfSign(ctx context.Context, names []string, caFile string) (*tls.Config, error) {
+	// Otherwise this process could miss that another node replaces the CA right now.
+	i.replacer.mu.Lock()
+	defer i.replacer.mu.Unlock()
+
+	_, addresses := i.common.names()
 	s := &endpointcert.SelfSigned{
-		Settings: i.data.DB, Sealer: i.data.Root, Names: endpointcert.HostNames(ctx, names...), Addresses: addresses, File: i.config.path(endpointRoots),
+		Settings:  i.data.DB,
+		Sealer:    i.data.Root,
+		Names:     names,
+		Addresses: addresses,
+		File:      caFile,
 	}
 	if err := s.Open(ctx); err != nil {
 		return nil, err
 	}
 	i.selfSigned.Store(s)
-	i.ownTLS = trusting(s.Authority().Roots())
 	i.endpoint.URL = "https://" + i.dial
 	i.endpoint.CABundle = s.File
-	if listener.Addr().IsUnspecified() {
-		i.endpoint.Remote = "https://" + net.JoinHostPort(i.remoteHost(), fmt.Sprint(listener.Port()))
+	if i.address.Addr().IsUnspecified() && caFile != "" {
+		i.endpoint.Remote = "https://" + net.JoinHostPort(i.remoteHost(), fmt.Sprint(i.address.Port()))
 	}
 	return tlsConfig(s.Certificate), nil
 }
 
 // names returns the host names and addresses that operators gave the endpoint.
-func (c *Config) names() (names []string, addresses []netip.Addr) {
+func (c *Common) names() (names []string, addresses []netip.Addr) {
 	all := c.TLSNames
 	if host, _, err := net.SplitHostPort(c.Listen); err == nil && host != "" {
 		all = append([]string{host}, all...)
@@ -211,9 +220,9 @@ func (c *Config) names() (names []string, addresses []netip.Addr) {
 
 // remoteHost returns a name or address at which other machines reach this one: one that the operator gave, else the address of
 // the interface with the default route, else the host name.
-func (i *standalone) remoteHost() string {
-	if len(i.config.TLSNames) > 0 {
-		return i.config.TLSNames[0]
+func (i *core) remoteHost() string {
+	if len(i.common.TLSNames) > 0 {
+		return i.common.TLSNames[0]
 	}
 	for _, documentation := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} { // RFC 5737 and RFC 3849
 		if c, err := net.Dial("udp", documentation); err == nil { // sends nothing

@@ -24,6 +24,8 @@ type NodeConfig struct {
 	Database string
 	// Trail is the directory for the audit trail's files. If it is empty, this node delivers none.
 	Trail string
+	// EndpointDir receives the node's local address and its certificates. It may be empty.
+	EndpointDir string
 	// HSMs is the directory for HSMs on this machine. If it is empty, this node uses only the HSMs of other machines.
 	HSMs string
 	// HSMAddress is this machine's address for the other machines. If it is empty, it is that of the connection to the database.
@@ -96,8 +98,13 @@ func (c *NodeConfig) validate() error {
 	if c.TrailDays > 0 && c.Trail == "" {
 		return errors.New("--trail-days needs --trail DIR: without it, this node delivers no files")
 	}
-	if !c.hasCertificate() && !loopback(c.Listen) {
-		return fmt.Errorf("%s is not a loopback address, so requests need TLS: add --tls-cert and --tls-key, or --acme-directory", c.Listen)
+	if c.TLSSelfSigned {
+		if err := c.validateNames(); err != nil {
+			return err
+		}
+	}
+	if !c.tls() && !loopback(c.Listen) {
+		return fmt.Errorf("%s is not a loopback address, so requests need TLS: add --tls-cert and --tls-key, --acme-directory, or --tls-self-signed", c.Listen)
 	}
 	if c.HSMs == "" && (c.HSMAddress != "" || c.HSMZone != "") {
 		return errors.New("--hsm-address and --hsm-zone are for HSMs on this machine: add --hsms DIR")
@@ -224,7 +231,9 @@ func (n *node) listen(ctx context.Context, room *waitingRoom) error {
 	if err != nil {
 		return err
 	}
-	l = n.usePort(l)
+	if l, err = n.openEndpoint(ctx, l); err != nil {
+		return err
+	}
 	if err := n.startSelfCheck(ctx); err != nil {
 		return err
 	}

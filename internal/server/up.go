@@ -101,7 +101,7 @@ func open(ctx context.Context, c Config) (_ *standalone, err error) {
 	if i.core, err = newCore(&i.config.Common, i); err != nil {
 		return nil, err
 	}
-	i.secure, i.servedFile = c.tls(), c.path(installation.ServedFile)
+	i.servedFile = c.path(installation.ServedFile)
 	i.files = operator.Files{
 		Tool: terminal.Command(c.Executable[0], "cloudhsm-cli"),
 		Environment: func(region string) string {

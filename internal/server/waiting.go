@@ -122,12 +122,13 @@ func (r *waitingRoom) open(ctx context.Context) error {
 	return nil
 }
 
-// tlsConfig returns nil for plain HTTP. A certificate by ACME is in the database, so the room has only that of --tls-cert, or a placeholder.
+// tlsConfig returns nil for plain HTTP. The ACME certificate and the installation's CA are in the database,
+// so the room has only that of --tls-cert, or a placeholder.
 func (r *waitingRoom) tlsConfig() (*tls.Config, error) {
 	switch {
 	case r.common.tlsFiles != nil:
 		return tlsConfig(r.common.tlsFiles.Certificate), nil
-	case r.common.acme == nil:
+	case !r.common.tls():
 		return nil, nil
 	}
 	placeholder, err := endpointcert.Placeholder()

@@ -58,6 +58,11 @@ func (h *host) hasInitialKey() bool {
 // confirm shows the plan and asks once.
 func (h *host) confirm(ctx context.Context) error {
 	h.printPlan()
+	h.printWarnings()
+	return h.askToContinue(ctx)
+}
+
+func (h *host) askToContinue(ctx context.Context) error {
 	if h.Yes {
 		return nil
 	}
@@ -116,7 +121,9 @@ func (h *host) printPlan() {
 			h.warn("The initial access key will be deactivated. Applications that use it need their own credentials.")
 		}
 	}
+}
 
+func (h *host) printWarnings() {
 	for _, warning := range h.warnings {
 		h.printf("warning: %s\n", warning)
 	}

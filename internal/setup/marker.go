@@ -29,6 +29,11 @@ func RequireData(data string) error {
 	return nil
 }
 
+// HasMoved reports whether a node has taken over the data directory.
+func HasMoved(data string) bool {
+	return !hasInstallation(data) && exists(installation.Dir(data).Path(installation.NodeEnvFile))
+}
+
 func isMarked(data string) bool {
 	marked, err := os.ReadFile(markerFile)
 	return err == nil && filepath.Clean(strings.TrimSpace(string(marked))) == filepath.Clean(data)

@@ -49,8 +49,8 @@ func (h *host) checkHost(ctx context.Context) error {
 	}
 	if node.Enabled || node.Active {
 		return &Error{
-			errors.New("this host runs " + systemd.Node + ", and setup only configures a single host"),
-			"see docs/high-availability/multi-node.md",
+			errors.New("this host runs " + systemd.Node + ", so it is not a single host"),
+			"keyward setup --node; to go back to a single host, see " + nodeGuide,
 		}
 	}
 
@@ -112,7 +112,7 @@ func (h *host) checkBackupDirectory(context.Context) error {
 	}
 
 	files, err := h.listBackups()
-	if len(files) > 0 && !h.existing && h.Restore == "" {
+	if len(files) > 0 && !h.existing && h.Restore == "" && !h.Node {
 		h.warn("%s contains backups, but this creates a NEW installation. To recover their keys, use --restore.", dir)
 	}
 	return err
@@ -149,11 +149,14 @@ func (h *host) explainAccess(path string, cause error) error {
 	}
 }
 
-func (h *host) checkPort(ctx context.Context) error {
+func (h *host) checkPort(ctx context.Context) error { return h.checkPortOf(ctx, h.service) }
+
+// checkPortOf accepts a port that is free, or that the service will release.
+func (h *host) checkPortOf(ctx context.Context, service *systemd.Service) error {
 	address := cmp.Or(h.setting("listen"), installation.DefaultListen)
 	_, port, _ := net.SplitHostPort(address)
-	_, current, _ := net.SplitHostPort(cmp.Or(h.service.Flag("listen"), installation.DefaultListen))
-	if h.service.Running && port == current {
+	_, current, _ := net.SplitHostPort(cmp.Or(service.Flag("listen"), installation.DefaultListen))
+	if service.Running && port == current {
 		return nil
 	}
 

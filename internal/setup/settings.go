@@ -240,8 +240,10 @@ func (h *host) mergeNames() {
 	}
 }
 
-// checkSettings lets "keyward up --check" validate the planned configuration as the service's user.
-func (h *host) checkSettings(ctx context.Context) (err error) {
+func (h *host) checkSettings(ctx context.Context) error { return h.checkSettingsOf(ctx, h.service) }
+
+// checkSettingsOf lets the server's --check validate the planned configuration as the service's user.
+func (h *host) checkSettingsOf(ctx context.Context, service *systemd.Service) (err error) {
 	content, err := yaml.Marshal(h.settings.config)
 	if err != nil {
 		return err
@@ -259,14 +261,18 @@ func (h *host) checkSettings(ctx context.Context) (err error) {
 	}
 
 	// The data directory is left out, because the planned seal may not unlock it yet.
-	args := slices.Concat([]string{"up"}, sealFlags(h.seal.target), withoutFlag(h.settings.options, "config"),
-		[]string{"--check", "--config", draft, "--data", filepath.Join(dir, "data")})
+	server := []string{"up", "--data", filepath.Join(dir, "data")}
+	if service.IsNode() {
+		server = []string{"serve"}
+	}
+	args := slices.Concat(server, sealFlags(h.seal.target), withoutFlag(withoutFlag(h.settings.options, "config"), "data"),
+		[]string{"--check", "--config", draft})
 	check := exec.CommandContext(ctx, h.service.Args[0], args...)
 	check.Dir = "/"
 	var problems strings.Builder
 	check.Stderr = &problems
 
-	if err := h.service.Run(check.Run); err != nil {
+	if err := service.Run(check.Run); err != nil {
 		problem, _, _ := strings.Cut(strings.TrimSpace(problems.String()), "\nhint: ")
 		return &Error{
 			fmt.Errorf("the planned settings are invalid: %s", cmp.Or(strings.TrimPrefix(problem, "keyward: "), err.Error())),

@@ -28,12 +28,15 @@ type Options struct {
 	Restore        string // a backup file or a directory of backups
 	LocalBackups   bool   // accept backups on the data's file system
 	Yes            bool   // do not ask for confirmation
+	Node           bool   // set up keyward-node.service
+	Check          bool   // with Node: stop after the checks
+	Release        string // as in backup.Request
 
 	Out      io.Writer
 	Terminal Terminal // nil in scripts
 	Progress func(step string, usual time.Duration)
 
-	ServerFlags []string // the names of the flags of "keyward up"
+	ServerFlags []string // the names of the flags of "keyward up", or with Node of "keyward serve"
 	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
 	ChooseBackup func(*backup.Restoration) error
 }
@@ -93,6 +96,10 @@ func Run(ctx context.Context, options Options) (err error) {
 
 	h := &host{Options: options}
 	defer func() { h.passphrase.text.Wipe() }()
+	if h.Node {
+		return h.runNode(ctx)
+	}
+
 	if err := h.plan(ctx); err != nil {
 		return fmt.Errorf("%w\nNothing was changed", err)
 	}
@@ -166,7 +173,12 @@ func (h *host) apply(ctx context.Context, s step) error {
 
 // reload reads the service's current state and configuration.
 func (h *host) reload(ctx context.Context) (err error) {
-	h.service, err = systemd.Find(ctx, systemd.SingleHost)
+	unit := systemd.SingleHost
+	if h.Node {
+		unit = systemd.Node
+	}
+
+	h.service, err = systemd.Find(ctx, unit)
 	return err
 }
 

@@ -15,7 +15,7 @@ func (h *host) startService(ctx context.Context) (string, error) {
 	if h.service.Seal() != h.seal.target || !slices.Equal(options(h.service.Unit), h.settings.options) {
 		return "", &Error{
 			errors.New("another environment file overrides the settings that setup has written"),
-			"find it with systemctl cat keyward",
+			"find it with systemctl cat " + h.service.ShortName(),
 		}
 	}
 
@@ -36,7 +36,11 @@ func (h *host) startService(ctx context.Context) (string, error) {
 		changes = append(changes, "restarted keyward")
 	}
 
-	for _, unit := range []*systemd.Unit{h.service.Unit, h.service.Events} {
+	units := []*systemd.Unit{h.service.Unit}
+	if !h.Node || h.service.Events.Enabled { // one node exports the events of all
+		units = append(units, h.service.Events)
+	}
+	for _, unit := range units {
 		change, err := enable(ctx, unit)
 		if err != nil {
 			return "", err

@@ -100,6 +100,10 @@ func readCertificates(path string) ([]*x509.Certificate, error) {
 
 // nodeEnvironment derives from a node's flags what "keyward up" writes to its env file.
 func (s *Service) nodeEnvironment() (installation.Environment, error) {
+	if s.Bool("tls-self-signed") {
+		return installation.ReadEnvironment(installation.Dir(s.Flag("endpoint-dir")).Path(installation.NodeEnvFile))
+	}
+
 	host, port := s.listener()
 	e := installation.Environment{LocalAddress: net.JoinHostPort(host, port), CABundle: s.Flag("acme-ca")}
 

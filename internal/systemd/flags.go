@@ -15,7 +15,12 @@ import (
 )
 
 // flagVariables are the environment variables of the flags that locate an installation.
-var flagVariables = map[string]string{"data": "KEYWARD_DATA", "database": "KEYWARD_DATABASE", "hsms": "KEYWARD_HSMS"}
+var flagVariables = map[string]string{
+	"data":         "KEYWARD_DATA",
+	"database":     "KEYWARD_DATABASE",
+	"endpoint-dir": "KEYWARD_ENDPOINT_DIR",
+	"hsms":         "KEYWARD_HSMS",
+}
 
 // Values returns the values of a flag from the first source that sets it: the command line, the
 // environment or the configuration file.

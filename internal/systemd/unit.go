@@ -28,7 +28,8 @@ type Unit struct {
 	Args        []string // the command line, with variables expanded
 	Environment map[string]string
 	Files       []string // the environment files and the file of --config
-	Err         error    // why the configuration is unknown, or nil
+	DropIns     []string
+	Err         error // why the configuration is unknown, or nil
 
 	user     string
 	groups   []string
@@ -80,6 +81,7 @@ func ParseUnit(shown string) *Unit {
 		Running:     properties["MainPID"] != "" && properties["MainPID"] != "0",
 		Started:     wallTime(properties["ExecMainStartTimestampMonotonic"]),
 		Environment: map[string]string{},
+		DropIns:     SplitWords(properties["DropInPaths"]),
 		user:        properties["User"],
 		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
 	}

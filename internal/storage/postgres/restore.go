@@ -26,6 +26,8 @@ type Target struct {
 	// Mark is the name of a setting in the copy, which has a random value. A database with the same value was filled by an interrupted restore,
 	// and is emptied first.
 	Mark string
+	// DryRun rolls the copy back.
+	DryRun bool
 }
 
 // ErrNotEmpty is returned for a database with an installation, or with what a start without a seal has left.
@@ -102,7 +104,7 @@ func (t Target) change(ctx context.Context, do func(tx *sql.Tx, conn *sql.Conn) 
 	if !free {
 		return ErrInUse
 	}
-	if err := do(tx, conn); err != nil {
+	if err := do(tx, conn); err != nil || t.DryRun {
 		return err
 	}
 	if err := tx.Commit(); err != nil {

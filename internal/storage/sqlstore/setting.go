@@ -95,6 +95,22 @@ func (db *DB) ReplaceSetting(ctx context.Context, name string, old, value []byte
 	return db.SwapSetting(ctx, nil, name, old, value)
 }
 
+// CompareAndPutSetting returns fault.ErrConflict unless Setting would return old, which is nil for a
+// missing setting. Unlike SwapSetting, it also works for sealed settings, whose stored form changes
+// with each root key rotation.
+func (db *DB) CompareAndPutSetting(ctx context.Context, name string, old, value []byte) error {
+	return db.change(ctx, nil, func(t transaction) error {
+		stored, err := db.readSetting(t.ctx, t, name)
+		if err != nil && !errors.Is(err, fault.ErrNotFound) {
+			return err
+		}
+		if string(stored) != string(old) {
+			return fault.ErrConflict
+		}
+		return t.putSetting(name, value)
+	})
+}
+
 // SwapSetting is ReplaceSetting with an event, which it stores in the same transaction.
 func (db *DB) SwapSetting(ctx context.Context, event *audit.Event, name string, old, value []byte) error {
 	return db.change(ctx, event, func(t transaction) error { return t.swapSetting(name, old, value) })

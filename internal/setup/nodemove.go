@@ -1,0 +1,224 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/backup"
+	"keyward/internal/base/durable"
+	"keyward/internal/installation"
+	"keyward/internal/storage/postgres"
+	"keyward/internal/systemd"
+)
+
+const (
+	// movedFile, in the data directory, contains the time of the closing whose data is in PostgreSQL.
+	// If the installation is reopened, the time no longer matches, and that copy counts as outdated.
+	movedFile = "moved-to-nodes"
+	hsmsDir   = "hsms"
+
+	reopenHint    = "keyward admin reopen && systemctl start keyward"
+	reopenTimeout = time.Minute
+)
+
+// singleHostFiles are set aside after the move. The audit log files, the clusters' passwords and
+// the operator's own files stay. The database is first, so that nothing starts with the remainder.
+var singleHostFiles = []string{
+	installation.URLFile, installation.SQLiteFile, installation.SQLiteFile + "-wal", installation.SQLiteFile + "-shm",
+	installation.RootKeyFile, installation.EnvFile, installation.ServedFile, installation.EventsDir,
+	installation.BackupDir, hsmsDir, originFile, movedFile,
+}
+
+// closedSince returns "" if the single host's installation is open.
+func (n *nodeSetup) closedSince(ctx context.Context) (since string, err error) {
+	err = n.single.Run(func() error {
+		i, err := installation.Open(ctx, n.single.Installation(), installation.Options{Mode: installation.Read})
+		if err != nil {
+			return err
+		}
+		since, err = i.ClosedSince(ctx)
+		return errors.Join(err, i.Close())
+	})
+	return since, err
+}
+
+// planMove distinguishes a new move from an interrupted one.
+func (n *nodeSetup) planMove(ctx context.Context, emptyDatabase bool) error {
+	closed, err := n.closedSince(ctx)
+	if err != nil {
+		return err
+	}
+	moved, err := readOptional(n.data.Path(movedFile))
+	if err != nil {
+		return err
+	}
+	sameDatabase := n.nodes().Database == n.service.Environment[databaseVariable]
+
+	switch {
+	case closed != "" && closed == moved && sameDatabase && !emptyDatabase:
+		return nil
+	case closed != "":
+		return &Error{
+			fmt.Errorf("the installation was closed at %s, but not moved to this database", closed),
+			"unless it now runs elsewhere, serve requests again with " + reopenHint + ", and repeat the command",
+		}
+	case !emptyDatabase:
+		return &Error{
+			errors.New("the database is not empty, and may lack this host's newest keys"),
+			"specify a new, empty database with --config FILE",
+		}
+	case !n.single.Active:
+		return &Error{errors.New("the move requires a running installation"), "systemctl start keyward"}
+	}
+
+	n.moving = true
+	return nil
+}
+
+// rehearse performs the whole copy while requests are still served, and rolls it back.
+func (n *nodeSetup) rehearse(ctx context.Context) error {
+	if !n.moving {
+		return nil
+	}
+
+	if err := n.planned.Run(func() error { return postgres.ProbeCommit(ctx, n.nodes().Database) }); err != nil {
+		return &Error{
+			fmt.Errorf("writing to the nodes' database: %w", err),
+			"make the URL's user the owner of the database, and check that the synchronous standby is running",
+		}
+	}
+
+	began := time.Now()
+	file, err := n.writeBackup(ctx, backup.Request{Check: true})
+	if err == nil {
+		err = n.copyToDatabase(ctx, backup.Restoration{File: file, DryRun: true})
+	}
+	if err != nil {
+		return fmt.Errorf("rehearsing the move: %w", err)
+	}
+	n.printf("Rehearsed the copy to PostgreSQL in %.1f seconds, with the verified backup %s.\n",
+		time.Since(began).Seconds(), file)
+
+	return n.warnAboutZones(ctx)
+}
+
+// writeBackup backs up the single host, and fails unless the file contains everything.
+func (n *nodeSetup) writeBackup(ctx context.Context, request backup.Request) (string, error) {
+	source := host{service: n.single, seal: sealPlan{target: n.single.Seal()}}
+	owner, _, err := source.connect(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	request.Config = source.withSeal(source.seal.target)
+	request.Progress = n.Progress
+	request.To = n.backupDirectory()
+	request.Release = n.Release
+	request.Call = operatorclient.New(owner).Call
+
+	var written backup.Written
+	err = n.single.Run(func() (err error) {
+		written, err = backup.Write(ctx, request)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+
+	for _, warning := range written.Warnings {
+		n.printf("warning: %v\n", warning)
+	}
+	if len(written.Gaps) > 0 || len(written.Faults) > 0 || written.Unpacked {
+		return "", &Error{
+			fmt.Errorf("the backup %s is incomplete, so a move could lose keys or events", written.Path),
+			"keyward admin backup prints the cause",
+		}
+	}
+	return written.Path, nil
+}
+
+func (n *nodeSetup) copyToDatabase(ctx context.Context, from backup.Restoration) error {
+	from.Database = n.nodes().Database
+	from.SealConfig = n.single.Seal()
+	from.Progress = n.Progress
+	from.Move = true
+
+	return n.planned.Run(func() error {
+		_, err := backup.Restore(ctx, from)
+		return err
+	})
+}
+
+// move closes the installation and copies it. No node has served the copy yet, so reopening after
+// a failure loses nothing.
+func (n *nodeSetup) move(ctx context.Context) (string, error) {
+	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a lost SSH session must not prolong the outage
+	if !n.moving {
+		return "", nil
+	}
+
+	file, failed := n.closeAndCopy(ctx)
+	if failed == nil {
+		return "copied the final backup " + file + " to PostgreSQL", nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenTimeout)
+	defer cancel()
+
+	err := n.single.Run(func() error {
+		_, err := installation.Reopen(ctx, n.single.Installation())
+		return err
+	})
+	if err != nil {
+		return "", &Error{fmt.Errorf("%w\nReopening the single host failed too: %w", failed, err), reopenHint}
+	}
+	return "", fmt.Errorf("%w\nThe single host's installation is open again", failed)
+}
+
+func (n *nodeSetup) closeAndCopy(ctx context.Context) (string, error) {
+	file, err := n.writeBackup(ctx, backup.Request{Close: true})
+	if err != nil {
+		return "", err
+	}
+
+	closed, err := n.closedSince(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := n.copyToDatabase(ctx, backup.Restoration{File: file}); err != nil {
+		return "", err
+	}
+
+	still, err := n.closedSince(ctx)
+	if err != nil {
+		return "", err
+	}
+	if closed == "" || still != closed {
+		return "", errors.New("the installation was reopened during the move")
+	}
+	return file, n.single.Run(func() error { return durable.WriteFile(n.data.Path(movedFile), []byte(closed)) })
+}
+
+// retireSingleHost frees the port, and keeps local commands from opening the outdated data.
+func (n *nodeSetup) retireSingleHost(ctx context.Context) (string, error) {
+	if n.single.Events.Enabled && !n.service.Events.Masked {
+		if _, err := systemd.Systemctl(ctx, "enable", n.service.Events.Name); err != nil {
+			return "", err
+		}
+	}
+	if err := n.disableSingleHost(ctx); err != nil {
+		return "", err
+	}
+
+	names := slices.DeleteFunc(slices.Clone(singleHostFiles), func(name string) bool {
+		return !exists(n.data.Path(name))
+	})
+	kept, err := moveInside(string(n.data), names)
+	return "disabled keyward, and moved its data to " + kept, err
+}
