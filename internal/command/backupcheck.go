@@ -44,7 +44,7 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	}
 	status := reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE")
 	if len(found.Faults) > 0 {
-		return hinted{errors.New("the backup is not complete"), `"Check a backup" in docs/operations/backup.md explains each line; until then, do not restart ` +
+		return hinted{errors.New("the backup is not complete"), `"Verify a backup" in docs/operations/backup.md explains each line; until then, do not restart ` +
 			"the installation, which may still be able to use these keys"}
 	}
 	return cmp.Or(found.Damaged, status)

@@ -29,7 +29,7 @@ func (f InstallationFacts) checkDamage() Check {
 		}}
 	}
 	c.Repair = append(c.Repair, Step{
-		Purpose: `Repair other records as "Damaged records" in docs/operations/backup.md says. Then make a new backup, which ends this finding.`,
+		Purpose: `Repair other records as "Corrupted records" in docs/operations/backup.md says. Then make a new backup, which ends this finding.`,
 		Cost:    "Until then, remove no backup file.",
 		Command: f.command(append([]string{"records", "check"}, f.sealFlag()...)...),
 	})
