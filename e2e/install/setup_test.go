@@ -130,6 +130,10 @@ printf '%s\r\n' 'seal: ` + deviceURI + `' "database: $KEYWARD_DATABASE" 'empty: 
 	h.wantRisks("", "alerts")
 	h.sh("rm /var/lib/keyward/database; systemctl restart keyward") // the settings still contain the URL
 	h.fails(77, "echo wrong-pin >/etc/keyward/pin; keyward admin list-accounts")
+
+	// A replacement host does not have the device, unless the operator configures it.
+	h.sh("rm /etc/keyward/seal-options; sed -i /^database/d /etc/keyward/keyward.yaml")
+	h.sh(scriptedSetup+` --restore "$(ls -t /var/backups/keyward/*.kwb | head -1)"`, "sealed by a TPM, HSM or KMS")
 }
 
 const wildcardCertificate = `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 \

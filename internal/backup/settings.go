@@ -3,6 +3,7 @@ package backup
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,12 @@ type Settings struct {
 	// Flags maps the name of each flag that was set to its values. Paths are absolute.
 	Flags map[string][]string `json:"flags"`
 }
+
+// Unsaved are the flags that backups omit: the URL may contain a password, and the others apply to
+// a single startup.
+var Unsaved = []string{"database", "database-from-env", "config", "accept-loss", "temporary"}
+
+var flagName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 
 // unportable are the flags that a restored installation must not inherit. The restore chooses the
 // data directory and the seal, and a seed file could undo changes that the backup contains.
@@ -31,7 +38,8 @@ func (s *Settings) Portable() *Settings {
 
 	flags := make(map[string][]string)
 	for name, values := range s.Flags {
-		if !slices.Contains(unportable, name) {
+		// A compromised server may have saved anything, including names that are YAML syntax.
+		if flagName.MatchString(name) && !slices.Contains(Unsaved, name) && !slices.Contains(unportable, name) {
 			flags[name] = slices.Clone(values)
 		}
 	}

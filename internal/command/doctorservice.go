@@ -46,6 +46,10 @@ func (e *serviceExaminer) refine(
 		BackupError:  s.Backup.Err,
 		BackupFailed: s.Backup.Failed,
 		BackupChecks: s.Backup.Bool("check"),
+		HasConfig:    s.Flag("config") != "",
+	}
+	if endpoint, err := s.Endpoint(); err == nil {
+		e.facts.HandedOver = endpoint.AccessKeyID == ""
 	}
 	if key, err := account.Credentials.Retrieve(ctx); err == nil {
 		e.facts.OwnerSession = key.SessionToken != ""

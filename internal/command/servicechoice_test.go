@@ -56,7 +56,7 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 		}
 		seen++
 
-		for _, name := range []string{rule.exemptWith, rule.destructiveWith} {
+		for _, name := range append([]string{rule.exemptWith}, rule.destructiveWith...) {
 			if name != "" && flagNamed(leaf.Flags, name) == nil {
 				t.Errorf("%s has no flag --%s", leaf.Path(), name)
 			}
@@ -138,6 +138,17 @@ func TestDestructiveCommandsRequireConfirmation(t *testing.T) {
 
 	if got, _ := errors.AsType[hinted](announce()); got.hint != "KEYWARD_SERVICE=keyward keyward admin recover --replace" {
 		t.Errorf("got the hint %q", got.hint)
+	}
+
+	for _, command := range []string{
+		"admin enclave-roots --file test.pem",
+		"admin issuer-ca --issuer https://idp.example.com --file test.pem",
+		"admin lost-changes --confirm 1",
+	} {
+		env.Args = strings.Fields(command)
+		if announce() == nil {
+			t.Errorf("%s ran without confirmation", command)
+		}
 	}
 
 	t.Setenv(serviceVariable, "keyward")

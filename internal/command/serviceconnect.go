@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"time"
@@ -172,5 +173,24 @@ func (i *connection) dialLocally() {
 	if !ok {
 		client = awshttp.NewBuildableClient()
 	}
-	i.config.HTTPClient = client.WithTransportOptions(systemd.DialOnly(i.local.LocalAddress))
+	dial := dialFirst(i.local.LocalAddress)
+	if isPackagedData(i.dir) {
+		dial = systemd.DialOnly(i.local.LocalAddress)
+	}
+	i.config.HTTPClient = client.WithTransportOptions(dial)
+}
+
+// dialFirst makes a transport try an address before the URL's host. A container that shares only the
+// server's data volume has its own loopback interface, and must use the host name.
+func dialFirst(address string) func(*http.Transport) {
+	return func(t *http.Transport) {
+		dial := t.DialContext
+		t.Proxy = nil
+		t.DialContext = func(ctx context.Context, network, host string) (net.Conn, error) {
+			if conn, err := dial(ctx, network, address); err == nil {
+				return conn, nil
+			}
+			return dial(ctx, network, host)
+		}
+	}
 }

@@ -1,6 +1,10 @@
 package command
 
-import "github.com/alecthomas/kong"
+import (
+	"slices"
+
+	"github.com/alecthomas/kong"
+)
 
 // serviceRule describes how a command uses the installed service. Every admin command needs one.
 type serviceRule struct {
@@ -16,7 +20,7 @@ type serviceRule struct {
 	// A script that runs in the wrong directory must not harm production, so destructive commands
 	// ask first if the service was only discovered.
 	destructive     bool
-	destructiveWith string // a flag that makes the command destructive
+	destructiveWith []string // flags that make the command destructive
 }
 
 var serviceRules = map[string]serviceRule{
@@ -34,8 +38,8 @@ var serviceRules = map[string]serviceRule{
 	"admin forget-machine":      {destructive: true},
 	"admin accept-loss":         {destructive: true},
 	"admin accept-external-key": {destructive: true},
-	"admin lost-changes":        {},
-	"admin restore-keys":        {opensData: true, changesData: true, destructiveWith: "force"},
+	"admin lost-changes":        {destructiveWith: []string{"confirm"}},
+	"admin restore-keys":        {opensData: true, changesData: true, destructiveWith: []string{"force"}},
 	"admin records check":       {opensData: true},
 	"admin records accept":      {opensData: true, changesData: true, destructive: true},
 	"admin records remove":      {opensData: true, changesData: true, destructive: true},
@@ -48,33 +52,33 @@ var serviceRules = map[string]serviceRule{
 	"admin sign-in remove":  {destructive: true},
 	"admin sign-in revoke":  {destructive: true},
 	"admin sign-in readmit": {},
-	"admin issuer-ca":       {destructiveWith: "remove"},
-	"admin enclave-roots":   {destructiveWith: "remove"},
+	"admin issuer-ca":       {destructiveWith: []string{"file", "remove"}},
+	"admin enclave-roots":   {destructiveWith: []string{"file", "remove"}},
 	"admin seed":            {destructive: true, exemptWith: "check"},
 	"admin seed-schema":     {exempt: "it needs no installation"},
 	"admin explain":         {},
 	"admin hand-over":       {destructive: true},
-	"admin recover":         {opensData: true, changesData: true, destructiveWith: "replace"},
+	"admin recover":         {opensData: true, changesData: true, destructiveWith: []string{"replace"}},
 
-	"admin backup":           {opensData: true, destructiveWith: "close"},
+	"admin backup":           {opensData: true, destructiveWith: []string{"close"}},
 	"admin restore":          {exempt: "its target must never be guessed; setup --restore restores the service"},
 	"admin restore-root-key": {opensData: true, changesData: true},
 	"admin reopen":           {opensData: true, changesData: true},
-	"admin where":            {opensData: true, destructiveWith: "forget-missing-files"},
+	"admin where":            {opensData: true, destructiveWith: []string{"forget-missing-files"}},
 	"admin backup-elsewhere": {destructive: true},
 
 	"admin seal add":        {opensData: true, changesData: true},
 	"admin seal list":       {opensData: true},
 	"admin seal renew":      {opensData: true, changesData: true},
 	"admin seal remove":     {opensData: true, changesData: true, destructive: true},
-	"admin rotate-root-key": {opensData: true, destructiveWith: "adopt"},
+	"admin rotate-root-key": {opensData: true, destructiveWith: []string{"adopt"}},
 	"admin replace-secrets": {destructive: true},
 
 	"admin trail follow":  {},
 	"admin trail verify":  {opensData: true},
 	"admin trail deliver": {},
-	"admin trail repair":  {opensData: true, changesData: true, destructiveWith: "confirm"},
-	"admin trail remove":  {opensData: true, changesData: true, destructiveWith: "confirm"},
+	"admin trail repair":  {opensData: true, changesData: true, destructiveWith: []string{"confirm"}},
+	"admin trail remove":  {opensData: true, changesData: true, destructiveWith: []string{"confirm"}},
 	"admin trail keys":    {opensData: true},
 	"admin trail upload":  {exemptWith: "trail"},
 	"admin hsm-audit":     {},
@@ -96,7 +100,7 @@ func (c commandLine) mayUseService() bool {
 }
 
 func (c commandLine) isDestructive() bool {
-	return c.rule().destructive || c.isSet(c.rule().destructiveWith)
+	return c.rule().destructive || slices.ContainsFunc(c.rule().destructiveWith, c.isSet)
 }
 
 func (c commandLine) isSet(name string) bool {

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/alecthomas/kong"
+
+	"keyward/internal/backup"
 )
 
 // source is where the value of a setting comes from. The values are part of the JSON output.
@@ -129,15 +131,11 @@ func flagValues(v reflect.Value) (values []string) {
 	return values
 }
 
-// unsaved are the flags that backups omit: the URL may contain a password, and the others apply to
-// a single startup.
-var unsaved = []string{"database", "database-from-env", "config", "accept-loss", "temporary"}
-
 // forBackups returns the value of backup.Settings.Flags.
 func (c *configuration) forBackups() map[string][]string {
 	saved := make(map[string][]string)
 	for name, s := range c.effective {
-		if s.source == fromDefault || slices.Contains(unsaved, name) {
+		if s.source == fromDefault || slices.Contains(backup.Unsaved, name) {
 			continue
 		}
 

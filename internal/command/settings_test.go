@@ -121,3 +121,15 @@ func TestSavedSettingsAreAConfigFile(t *testing.T) {
 		t.Errorf("%s\ngives %+v", saved.YAML(), got)
 	}
 }
+
+func TestSavedSettingsCannotRedirectARestore(t *testing.T) {
+	saved := backup.Settings{Flags: map[string][]string{
+		"database":          {"postgres://other/keys"},
+		`"seal"`:            {"tpm"},
+		"empty: true\nseed": {"/seed.yaml"},
+		"tls-name":          {"kms"},
+	}}
+	if got := saved.Portable().YAML(); got != "tls-name: \"kms\"\n" {
+		t.Errorf("a restore would apply:\n%s", got)
+	}
+}

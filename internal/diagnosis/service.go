@@ -27,6 +27,8 @@ type ServiceFacts struct {
 	BesideData     bool
 
 	OwnerSession bool // the doctor runs without personal credentials
+	HandedOver   bool // the env file contains no access key that setup could retire
+	HasConfig    bool // the service has a --config file, to which setup may add no defaults
 }
 
 // ExamineService refines the server's checks with what its host shows, and replaces their repairs
@@ -117,6 +119,17 @@ func (s ServiceFacts) repair(c Check) []Step {
 	sealInUse := c.Name == CheckSeal && len(c.Repair) > 1 // a leftover file only needs to be moved
 
 	switch {
+	case c.Text == noTLS && s.HasConfig && !s.Node:
+		return []Step{{
+			Purpose: "Enable TLS with the installation's own CA.",
+			Cost:    "This restarts keyward, and clients need its new URL and certificate.",
+			Command: "keyward setup --config <(echo 'tls-self-signed: true')",
+		}}
+	case c.Name == CheckPeople && s.HandedOver:
+		if !s.OwnerSession {
+			return c.Repair
+		}
+		return append([]Step{{Purpose: "Load your own credentials and keyward's endpoint into this shell."}}, c.Repair...)
 	case needsBackup && s.TimerEnabled && s.BackupChecks:
 		return []Step{s.backUp()}
 	case c.Name == CheckEvents:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -37,6 +38,13 @@ func (h *host) hasExternalSeal() bool { return h.seal.target.Seal != "" }
 func (h *host) planPassphrase(context.Context) (err error) {
 	p := &h.passphrase
 	p.file = h.service.Backup.Flag("passphrase-file")
+	if p.file != "" && (h.inData(p.file) || h.inData(filepath.Dir(p.file))) {
+		return &Error{
+			fmt.Errorf("%s is in the data directory; as a seal, it would unlock every copy of the data", p.file),
+			"move it to " + configDir + ", and change --passphrase-file in " + backupOptionsFile,
+		}
+	}
+
 	if exists(p.file) {
 		if p.stored, err = h.readSecret(p.file); err != nil {
 			return fmt.Errorf("reading the backup passphrase: %w", err)
@@ -49,6 +57,9 @@ func (h *host) planPassphrase(context.Context) (err error) {
 		h.warn("%s opens backups without the seal. Write it down, delete the file, and repeat setup.", p.file)
 	}
 	if h.Restore != "" {
+		if !p.stored.Empty() && !samePassphrase(p.text, p.stored) {
+			h.warn("This backup's passphrase replaces the different one in %s for all future backups.", p.file)
+		}
 		return nil // the passphrase has opened the backup
 	}
 

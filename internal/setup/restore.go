@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"keyward/internal/backup"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/storage/postgres"
 )
@@ -22,6 +24,23 @@ type restorePlan struct {
 	report   *backup.Report
 	settings *backup.Settings
 	done     bool // an earlier run has restored this file
+
+	shared       string // a temporary copy of a file that only root can read, or ""
+	removeShared func() error
+}
+
+// source returns the path at which the service's user reads the backup.
+func (p *restorePlan) source() string { return cmp.Or(p.shared, p.file) }
+
+func (p *restorePlan) close() error {
+	if p.removeShared == nil {
+		return nil
+	}
+	return p.removeShared()
+}
+
+func (p *restorePlan) hadExternalSeal() bool {
+	return p.report != nil && p.report.Settings != nil && len(p.report.Settings.Flags["seal"]) > 0
 }
 
 // planRestore chooses and verifies the backup while the service is still running.
@@ -41,14 +60,21 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	}
 	h.existing = h.restore.done
 
-	if err := h.checkReadable(h.restore.file); err != nil {
+	err = h.makeReadable()
+	if h.restore.done && errors.Is(err, os.ErrNotExist) {
+		return &Error{
+			fmt.Errorf("this installation was already restored from %s, which no longer exists", h.restore.file),
+			"to replace the installation with another backup, specify that file; otherwise omit --restore",
+		}
+	}
+	if err != nil {
 		return err
 	}
 	if err := h.askRecoveryPassphrase(ctx); err != nil {
 		return err
 	}
 
-	from := h.restoration(h.restore.file)
+	from := h.restoration(h.restore.source())
 	if err := h.service.Run(func() error { return h.ChooseBackup(&from) }); err != nil {
 		return explainPassphrase(err)
 	}
@@ -58,7 +84,9 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		return explainPassphrase(&Error{err, hint})
 	}
 
-	h.restore.file = from.File
+	if h.restore.shared == "" {
+		h.restore.file = from.File
+	}
 	h.restore.report = report
 	h.restore.settings = report.Settings.Portable()
 
@@ -95,6 +123,34 @@ func (h *host) restoredFrom(ctx context.Context) string {
 		}
 	}
 	return string(origin.Expose())
+}
+
+// makeReadable copies a backup file that the service's user cannot read, such as one in /root.
+func (h *host) makeReadable() error {
+	p := &h.restore
+	account := h.service.Account
+
+	denied := h.checkReadable(p.file)
+	if !errors.Is(denied, os.ErrPermission) || p.file == filepath.Clean(h.backupDirectory()) {
+		return denied
+	}
+	info, err := os.Stat(p.file)
+	if errors.Is(err, os.ErrNotExist) { // the service's user could not tell
+		return fmt.Errorf("reading the backup: %w", err)
+	}
+	if err != nil || account.Controls(p.file) { // root must not follow the service's links
+		return denied
+	}
+	if info.IsDir() {
+		return &Error{denied, "specify one of its files; to find the newest: " +
+			terminal.Command("keyward", "admin", "restore", "--check", p.file)}
+	}
+
+	p.shared, p.removeShared, err = account.Share(p.file)
+	if errors.Is(err, os.ErrPermission) { // NFS squashes root
+		return denied
+	}
+	return err
 }
 
 // checkReadable covers all files of a directory, because an unreadable one may be the newest.
@@ -157,7 +213,7 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 		return "", nil
 	}
 
-	from := h.restoration(h.restore.file)
+	from := h.restoration(h.restore.source())
 	from.SealConfig = h.seal.target
 	from.Database = h.database()
 
@@ -169,7 +225,7 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 				return err
 			}
 		}
-		if err := durable.WriteFile(h.data.Path(originFile), []byte(from.File)); err != nil {
+		if err := durable.WriteFile(h.data.Path(originFile), []byte(h.restore.file)); err != nil {
 			return err
 		}
 
@@ -188,5 +244,5 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 			h.printf("note: the original's seal %v does not unlock the restored installation\n", seal)
 		}
 	}
-	return "restored " + from.File, nil
+	return "restored " + h.restore.file, nil
 }

@@ -44,14 +44,16 @@ func (h *host) planSeal(ctx context.Context) error {
 		}
 	}
 
+	// Such a job would pass setup's own backup, and then fail every night without the retired key.
+	if slices.ContainsFunc(systemd.FlagValues(options(h.service.Backup), "seal-key"), h.inData) {
+		return overriddenSeal(backupOptionsFile)
+	}
+
 	keyFileOnly := variable == "" && configured == installation.SealConfig{SealKey: configured.SealKey}
 	replaceable := keyFileOnly && (configured.SealKey == "" || h.inData(configured.SealKey))
 	if replaceable {
 		if systemd.FlagValues(h.settings.options, "seal-key") != nil {
-			return &Error{
-				errors.New("--seal-key in " + optionsFile + " would override the new seal"),
-				"move that flag to " + sealOptionsVariable + " in " + sealOptionsFile,
-			}
+			return overriddenSeal(optionsFile)
 		}
 		h.seal.target = installation.SealConfig{SealKey: sealKeyFile}
 	}
@@ -71,10 +73,22 @@ func (h *host) planSeal(ctx context.Context) error {
 		h.seal.target = requested
 	}
 
+	if h.restore.hadExternalSeal() && !h.hasExternalSeal() {
+		h.warn("The original was sealed by a TPM, HSM or KMS, but files on this host will unlock the restored keys. " +
+			"To keep that protection, specify seal with --config FILE.")
+	}
+
 	if !h.keepsRootKey() {
 		return nil
 	}
 	return h.examineSeals(ctx, keyFileOnly)
+}
+
+func overriddenSeal(file string) error {
+	return &Error{
+		errors.New("--seal-key in " + file + " would override the new seal"),
+		"remove that flag; the seal belongs in " + sealOptionsVariable + " in " + sealOptionsFile,
+	}
 }
 
 // keepsRootKey is also true after a first startup that was interrupted before it made the database.

@@ -219,6 +219,9 @@ func (h *host) mergeNames() {
 	if h.setting("acme-directory") != "" {
 		flag = "acme-name"
 	} else if !systemd.IsTrue(h.setting("tls-self-signed")) {
+		if len(h.Names) > 0 && h.setting("tls-cert") == "" {
+			h.warn("--name has no effect without TLS. To enable TLS, add \"tls-self-signed: true\" to %s.", h.settings.path)
+		}
 		return
 	}
 

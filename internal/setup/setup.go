@@ -95,6 +95,7 @@ func Run(ctx context.Context, options Options) (err error) {
 	}
 
 	h := &host{Options: options}
+	defer func() { err = errors.Join(err, h.restore.close()) }()
 	defer func() { h.passphrase.text.Wipe() }()
 	if h.Node {
 		return h.runNode(ctx)
