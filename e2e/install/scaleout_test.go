@@ -71,6 +71,13 @@ func TestScaleOutFailures(t *testing.T) {
 	h.sh(asPostgres + "createdb --host=/tmp second; sed -i s,/keyward,/second, nodes.yaml")
 
 	h.killAfter("move")
+
+	// A mount point cannot be renamed, which interrupts setup while it sets the files aside.
+	for _, file := range []string{"/var/lib/keyward/keyward.db", "/var/lib/keyward/root.key"} {
+		h.fails(1, "mount --bind "+file+" "+file+"; "+setUpNode, "busy")
+		h.sh("umount " + file)
+	}
+
 	h.killAfter("single host")
 	h.sh(setUpNode, "verified it with the recovery passphrase")
 	app.decryptsAfter("an interrupted move")

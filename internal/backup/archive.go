@@ -113,6 +113,8 @@ type archive struct {
 	release    string
 	record     record
 	hasHsmLogs bool
+
+	closedSince string // set by openDatabase
 }
 
 // openArchive opens a file with one of its seals.

@@ -45,6 +45,8 @@ type Report struct {
 	Undone   Undone
 	Settings *Settings // nil if the server ran a release up to 0.6.0
 	Damaged  error     // wraps ErrEventsDamaged, or is nil
+
+	ClosedAt string // the time of the closing in a final backup, and otherwise ""
 }
 
 // CheckedStore is a key store in a backup.
@@ -120,6 +122,7 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
 	c.Settings = from.record.Settings
+	c.ClosedAt = from.closedSince
 	c.addDamagedTables(from.record.Tables)
 	c.Undone, err = original.compare(ctx, from, i)
 	if err != nil {

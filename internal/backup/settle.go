@@ -35,6 +35,9 @@ func (a *archive) openDatabase(ctx context.Context, dir installation.Dir) (*inst
 	if err != nil {
 		return nil, err
 	}
+	if a.closedSince, err = i.ClosedSince(ctx); fault.UnlessNoProof(err) != nil {
+		return nil, errors.Join(err, i.Close())
+	}
 	if err := adapt(ctx, i, a.made, a.record.Missing); err != nil {
 		return nil, errors.Join(err, i.Close())
 	}

@@ -50,7 +50,8 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 		return fmt.Errorf("making the folder of --to: %w", err)
 	}
 	configure := where.SaveOwn
-	if service := env.installed(); service != nil && sameFile(env.Getenv(dataVariable), service.Data()) {
+	data := env.Getenv(dataVariable) // on a node, credential files from before the move still set it
+	if service := env.installed(); service != nil && (sameFile(data, service.Data()) || isPackagedData(data)) {
 		configure = func(cluster clusterconfig.Config) error { // it goes into the data directory
 			return service.Account.Run(func() error { return where.SaveOwn(cluster) })
 		}

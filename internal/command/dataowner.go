@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"path/filepath"
 
 	"keyward/internal/base/runas"
 	"keyward/internal/installation"
@@ -60,8 +61,34 @@ func foreignOwner(dir installation.Dir) (runas.Account, bool) {
 	if isPackagedData(string(dir)) {
 		evidence = []string{string(dir) + "/"}
 	}
+	return firstOwner(evidence...)
+}
 
-	for _, path := range evidence {
+// guardDirectories makes root the user who last ran the node, and who could not open root's files.
+func (c *serveCommand) guardDirectories(log *slog.Logger) error {
+	var evidence []string
+	if c.HSMs != "" {
+		evidence = append(evidence, filepath.Join(c.HSMs, "host"))
+	}
+	for _, dir := range []string{c.HSMs, c.Trail, c.OutageDir, c.EndpointDir} {
+		parent := filepath.Dir(filepath.Clean(dir))
+		if dir != "" && (isPackagedData(dir) || isPackagedData(parent)) {
+			evidence = append(evidence, dir+"/", parent+"/")
+		}
+	}
+
+	owner, ok := firstOwner(evidence...)
+	if !ok {
+		return nil
+	}
+	log.Warn("dropping root, because the node's data belongs to another user", "user", owner.Name)
+	return owner.Become()
+}
+
+// firstOwner returns the owner of the first file that exists, if this process is root and that user
+// is not.
+func firstOwner(paths ...string) (runas.Account, bool) {
+	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && os.Geteuid() == 0 {
 			owner := runas.Owner(info)
 			return owner, owner.UID != 0

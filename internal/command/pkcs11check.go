@@ -22,6 +22,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/rpc"
+	"keyward/internal/setup"
 )
 
 // pkcs11Check is `keyward pkcs11 check`.
@@ -140,7 +141,7 @@ func checkVariable(env Env) finding {
 	if self, err := os.Executable(); err == nil {
 		next = terminal.Command("export", installation.ServerVariable+"=|"+self+" pkcs11")
 	}
-	if data := env.Getenv(dataVariable); data != "" {
+	if data := env.Getenv(dataVariable); data != "" && !setup.HasMoved(data) {
 		next = terminal.Command("source", data+"/env")
 	}
 	command, starts := strings.CutPrefix(value, "|")

@@ -55,6 +55,9 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	if c.Check {
 		return c.settings.report(env, config.Check(ctx))
 	}
+	if err := c.guardDirectories(log); err != nil {
+		return err
+	}
 	err = runService(ctx, env, log, func(ready func()) error {
 		return server.Serve(ctx, config, func(at server.Endpoint) {
 			announce(env.Stdout, at)

@@ -28,17 +28,20 @@ const (
 )
 
 // singleHostFiles are set aside after the move. The audit log files, the clusters' passwords and
-// the operator's own files stay. The database is first, so that nothing starts with the remainder.
+// the operator's own files stay. The order makes an interruption safe: the database goes early, so
+// that nothing starts with the remainder, but after the env file, without which hasInstallation
+// does not mistake the remainder for an installation that has lost its database.
 var singleHostFiles = []string{
+	installation.EnvFile,
 	installation.URLFile, installation.SQLiteFile, installation.SQLiteFile + "-wal", installation.SQLiteFile + "-shm",
-	installation.RootKeyFile, installation.EnvFile, installation.ServedFile, installation.EventsDir,
+	installation.RootKeyFile, installation.ServedFile, installation.EventsDir,
 	installation.BackupDir, hsmsDir, originFile, movedFile,
 }
 
-// closedSince returns "" if the single host's installation is open.
-func (n *nodeSetup) closedSince(ctx context.Context) (since string, err error) {
-	err = n.single.Run(func() error {
-		i, err := installation.Open(ctx, n.single.Installation(), installation.Options{Mode: installation.Read})
+// closedSince returns "" if the service's installation is open.
+func closedSince(ctx context.Context, service *systemd.Service) (since string, err error) {
+	err = service.Run(func() error {
+		i, err := installation.Open(ctx, service.Installation(), installation.Options{Mode: installation.Read})
 		if err != nil {
 			return err
 		}
@@ -50,7 +53,7 @@ func (n *nodeSetup) closedSince(ctx context.Context) (since string, err error) {
 
 // planMove distinguishes a new move from an interrupted one.
 func (n *nodeSetup) planMove(ctx context.Context, emptyDatabase bool) error {
-	closed, err := n.closedSince(ctx)
+	closed, err := closedSince(ctx, n.single)
 	if err != nil {
 		return err
 	}
@@ -187,7 +190,7 @@ func (n *nodeSetup) closeAndCopy(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	closed, err := n.closedSince(ctx)
+	closed, err := closedSince(ctx, n.single)
 	if err != nil {
 		return "", err
 	}
@@ -195,7 +198,7 @@ func (n *nodeSetup) closeAndCopy(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	still, err := n.closedSince(ctx)
+	still, err := closedSince(ctx, n.single)
 	if err != nil {
 		return "", err
 	}

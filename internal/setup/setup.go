@@ -115,7 +115,7 @@ func Run(ctx context.Context, options Options) (err error) {
 
 func (h *host) plan(ctx context.Context) error {
 	for _, stage := range []func(context.Context) error{
-		h.checkHost, h.checkBackupDirectory, h.planRestore, h.askNames, h.planSettings, h.planSeal,
+		h.checkHost, h.checkBackupDirectory, h.planRestore, h.checkFormerNodes, h.askNames, h.planSettings, h.planSeal,
 		h.checkSettings, h.checkPort, h.checkDatabase, h.planPassphrase, h.confirm, h.askPassphrase,
 	} {
 		if err := stage(ctx); err != nil {
