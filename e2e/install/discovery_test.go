@@ -21,7 +21,12 @@ func (h host) runEverydayCommands(unit string) {
 		"admin trail follow --once --position position", "admin backup --passphrase-file paper",
 		"admin backup --to here.kwb --check --passphrase-file paper",
 	} {
-		out, err := h.command(newShell + "keyward " + command).CombinedOutput()
+		shell := newShell
+		if strings.HasPrefix(command, "admin seal add") { // otherwise it asks for confirmation
+			shell += "KEYWARD_SERVICE=" + unit + " "
+		}
+
+		out, err := h.command(shell + "keyward " + command).CombinedOutput()
 		if err != nil || strings.Count(string(out), "Using "+unit) != 1 {
 			h.t.Errorf("keyward %s: %v\n%s", command, err, out)
 		}

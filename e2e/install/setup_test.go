@@ -124,8 +124,10 @@ printf '%s\r\n' 'seal: ` + deviceURI + `' "database: $KEYWARD_DATABASE" 'empty: 
 		h.fails(1, setup+" --restore /var/backups/keyward", "new, empty database")
 	})
 
+	h.sh("chmod 0644 /etc/keyward/keyward.yaml")
 	h.sh(asPostgres + "createdb --host=/tmp restored; sed -i s,1/keyward,1/restored, settings.yaml\n" +
 		setup + " --restore /var/backups/keyward")
+	h.sh("stat --format=%a /etc/keyward/keyward.yaml", "640") // setup has written a database URL to it
 	h.sh("grep restored /var/lib/keyward/database; test -s /var/lib/keyward.replaced-*/root.key")
 	h.wantRisks("", "alerts")
 	h.sh("rm /var/lib/keyward/database; systemctl restart keyward") // the settings still contain the URL

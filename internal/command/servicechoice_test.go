@@ -144,6 +144,7 @@ func TestDestructiveCommandsRequireConfirmation(t *testing.T) {
 		"admin enclave-roots --file test.pem",
 		"admin issuer-ca --issuer https://idp.example.com --file test.pem",
 		"admin lost-changes --confirm 1",
+		"admin seal add --new-seal-passphrase-file test.txt",
 	} {
 		env.Args = strings.Fields(command)
 		if announce() == nil {

@@ -18,7 +18,8 @@ type serviceRule struct {
 	changesData bool
 
 	// A script that runs in the wrong directory must not harm production, so destructive commands
-	// ask first if the service was only discovered.
+	// ask first if the service was only discovered. Adding a seal or an identity provider counts too:
+	// a test passphrase would unlock every key.
 	destructive     bool
 	destructiveWith []string // flags that make the command destructive
 }
@@ -47,7 +48,7 @@ var serviceRules = map[string]serviceRule{
 
 	"admin create-account":  {},
 	"admin list-accounts":   {},
-	"admin sign-in add":     {},
+	"admin sign-in add":     {destructive: true},
 	"admin sign-in list":    {},
 	"admin sign-in remove":  {destructive: true},
 	"admin sign-in revoke":  {destructive: true},
@@ -67,7 +68,7 @@ var serviceRules = map[string]serviceRule{
 	"admin where":            {opensData: true, destructiveWith: []string{"forget-missing-files"}},
 	"admin backup-elsewhere": {destructive: true},
 
-	"admin seal add":        {opensData: true, changesData: true},
+	"admin seal add":        {opensData: true, changesData: true, destructive: true},
 	"admin seal list":       {opensData: true},
 	"admin seal renew":      {opensData: true, changesData: true},
 	"admin seal remove":     {opensData: true, changesData: true, destructive: true},

@@ -53,6 +53,22 @@ func (h *host) writeConfig(path string, mode fs.FileMode, content []byte) error 
 	return owner.ReplaceFile(path, mode, bytes.NewReader(content))
 }
 
+// hideFromOthers restricts a world-readable file to its owner and the service's group.
+func (h *host) hideFromOthers(path string) error {
+	info, err := os.Stat(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil || info.Mode().Perm()&0o004 == 0 {
+		return err
+	}
+
+	if err := os.Chown(path, -1, h.service.Account.GID); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o640)
+}
+
 // setOptions sets the flags in one variable of an environment file.
 func (h *host) setOptions(path, variable string, flags []string) error {
 	text, err := os.ReadFile(path)

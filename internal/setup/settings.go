@@ -309,6 +309,11 @@ func (h *host) writeSettings(context.Context) (string, error) {
 		if len(h.settings.config.Content) == 0 { // "{}" would make appended lines invalid
 			content = []byte("# " + h.settings.config.HeadComment + "\n")
 		}
+		if h.setting("database") != "" { // the URL may contain a password
+			if err := h.hideFromOthers(h.settings.path); err != nil {
+				return "", err
+			}
+		}
 		if err := h.writeConfig(h.settings.path, 0o640, content); err != nil {
 			return "", err
 		}
