@@ -21,6 +21,12 @@ func newAnnouncer(t *raft.NetworkTransport) *announcer {
 	return &announcer{NetworkTransport: t, followers: make(map[*follower]struct{})}
 }
 
+// EncodePeer implements raft.Transport. Messages, votes and snapshots contain the peer's real
+// address; the embedded transport would substitute the result of stream.ServerAddr.
+func (a *announcer) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
+	return []byte(address)
+}
+
 // SetHeartbeatHandler implements raft.Transport.
 func (a *announcer) SetHeartbeatHandler(handle func(raft.RPC)) {
 	a.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {

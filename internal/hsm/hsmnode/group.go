@@ -131,7 +131,7 @@ func (n *node) startGroup() (*group, error) {
 	}
 	g.stream = newStream(g.ctx, n, d.Group)
 	g.transport = newAnnouncer(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: g.stream, MaxPool: transportPool, Timeout: transportLimit, Logger: logger,
+		Stream: g.stream, ServerAddressProvider: g.stream, MaxPool: transportPool, Timeout: transportLimit, Logger: logger,
 	}))
 	if err := g.start(d, logger); err != nil {
 		return nil, errors.Join(err, g.close())

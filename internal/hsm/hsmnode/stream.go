@@ -85,16 +85,24 @@ func (s *stream) Addr() net.Addr {
 	return &net.TCPAddr{IP: net.ParseIP(s.node.config.Address), Port: hsmproto.PeerPort}
 }
 
-// Dial implements raft.StreamLayer.
-func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	for _, m := range s.node.vault.get().Members {
-		if peerAddress(m.Address) == string(address) {
-			ctx, cancel := context.WithTimeout(s.ctx, timeout)
-			defer cancel()
-			return s.node.dialPeer(ctx, s.ctx, m, s.protocol)
-		}
+// ServerAddr implements raft.ServerAddressProvider. It makes the transport dial and pool its
+// connections by incarnation, because a recreated HSM keeps its IP address. Raft retries a removed
+// server for some seconds, and a snapshot meant for that server would roll back its replacement.
+func (s *stream) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	return raft.ServerAddress(id), nil
+}
+
+// Dial implements raft.StreamLayer. Its target comes from ServerAddr.
+func (s *stream) Dial(incarnation raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	m, ok := s.node.vault.get().member(string(incarnation))
+	if !ok {
+		return nil, fmt.Errorf("hsmnode: %s is not a member", incarnation)
 	}
-	return nil, fmt.Errorf("hsmnode: no member has address %s", address)
+
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+
+	return s.node.dialPeer(ctx, s.ctx, m, s.protocol)
 }
 
 func peerAddress(ip string) string { return net.JoinHostPort(ip, strconv.Itoa(hsmproto.PeerPort)) }
