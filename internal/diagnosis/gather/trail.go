@@ -91,8 +91,9 @@ func isDisconnected(s kmstypes.CustomKeyStoresListEntry) bool {
 	return s.ConnectionState == kmstypes.ConnectionStateTypeDisconnected
 }
 
+// sortEvents puts the newest event first. Several steps of a repair can fall within one second.
 func sortEvents(all []record) {
-	slices.SortStableFunc(all, func(a, b record) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(all, func(a, b record) int { return b.exact().Time.Compare(a.exact().Time) })
 }
 
 // lookupPage is the number of events that a lookup returns at most.
