@@ -97,6 +97,7 @@ func TestOperatorsCalls(t *testing.T) {
 		{"ListSeals", &api.ListSealsInput{}, "AccessDeniedException"},
 		{"DescribeInstallation", &api.DescribeInstallationInput{}, "AccessDeniedException"},
 		{"GetActivity", &api.GetActivityInput{}, ""},
+		{"GetOverload", &api.GetOverloadInput{}, ""},
 		{"FindEvents", &api.FindEventsInput{}, ""},
 		{"ExplainRefusal", &api.ExplainRefusalInput{AuthorizationId: aws.String("none")}, "ResourceNotFoundException"},
 		{"GetHistory", &api.GetHistoryInput{}, ""},

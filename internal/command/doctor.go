@@ -219,7 +219,8 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
 	checks = c.host.refine(ctx, account, checks, c.Production)
-	found.Installation, found.Warnings = checks, append(found.Warnings, warnings...)
+	found.Installation = append(found.Installation, checks...)
+	found.Warnings = append(found.Warnings, warnings...)
 	if len(checks) == 0 && account.BaseEndpoint != nil {
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",
 			"this requires keyward:CheckInstallation in the management account"))
@@ -242,12 +243,15 @@ func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *
 	if full, ok := checkDisk(ctx, account, err); ok {
 		return diagnosis.Report{}, hinted{fmt.Errorf("%w\n%s", err, full.Text), full.Repair[0].Purpose}
 	}
+	overload := diagnosis.OverloadChecks(facts.Overloads)
 	if err != nil {
-		return diagnosis.Report{}, c.explain(err, account)
+		return diagnosis.Report{Installation: overload}, c.explain(withOverload(err, overload), account)
 	}
 	facts.KeepAll = c.Fix
 	facts.Program = ownCommand()
-	return diagnosis.Diagnose(facts), nil
+	found := diagnosis.Diagnose(facts)
+	found.Installation = overload
+	return found, nil
 }
 
 // adminPassword returns the file with the password of a cluster's administrator if keyward created that user and runs on this machine.

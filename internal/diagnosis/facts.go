@@ -7,6 +7,7 @@ import (
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/api/traffic"
 	"keyward/internal/base/arn"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/network"
@@ -33,6 +34,8 @@ type Facts struct {
 	// OtherRegions and Skipped become Report.OtherRegions and Report.Unchecked.
 	OtherRegions []FailingRegion
 	Skipped      []Unknown
+	// Overloads has an entry for each overloaded keyward server.
+	Overloads []traffic.Overload
 	// Records is empty with AWS.
 	Records RecordCheck
 	// Quotas are unknown with AWS. Usage is zero if the clusters are unknown.

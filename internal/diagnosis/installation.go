@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/api/traffic"
 	"keyward/internal/base/terminal"
 )
 
@@ -40,6 +41,8 @@ type Process struct {
 	LoginError string `json:"loginError,omitempty"`
 	// ExportPaused is the reason that a paused audit log exporter has reported.
 	ExportPaused string `json:"exportPaused,omitempty"`
+	// Overload is set during a sustained overload. It names principals of all accounts.
+	Overload *traffic.Overload `json:"overload,omitempty"`
 	// LowSpace describes the process's disks that are nearly full, and Callers the callers who fill them.
 	LowSpace string `json:"lowSpace,omitempty"`
 	Callers  string `json:"callers,omitempty"`

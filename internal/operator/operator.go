@@ -331,6 +331,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(setCurrent(operation.Read("FindKeys", g.Keys.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",
 			"SortBy", "MaxResults", "NextToken")).WithOwnAuthorization()),
 		inAccount(needing(operation.Read("GetActivity", g.Trail.getActivity), "cloudtrail:LookupEvents")),
+		inAccount(needing(operation.Read("GetOverload", g.Doctor.getOverload), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("FindEvents", g.Trail.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime",
 			"MaxResults", "NextToken"), "cloudtrail:LookupEvents")),

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/traffic"
 	"keyward/internal/api/wire"
 	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/base/arn"
@@ -79,6 +80,7 @@ type core struct {
 	enclaves     *installation.EnclaveRoots
 	operators    *operator.Groups
 	handler      *wire.Handler
+	traffic      traffic.Counter
 	server       *httpserver.Server // nil before the endpoint is open
 	metrics      *metrics.Metrics
 	machines     operator.Machines // nil if the HSMs run on this machine
@@ -368,6 +370,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		Door:          i.calls,
 		Behind:        i.trail.Behind,
 		Overloaded:    i.metrics.ObserveOverload,
+		Traffic:       &i.traffic,
 	})
 	if err == nil {
 		i.metrics.AddEndings(i.operators.Doctor.AllEndings, loglimit.New(i.common.Log))

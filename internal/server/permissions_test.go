@@ -29,6 +29,7 @@ var handlerChecks = map[string]string{
 	"FindKeys":          "Needs `kms:ListKeys`, or the permission to describe a key if no policy denies `kms:ListKeys`. Lists only keys that the caller may describe.",
 	"GetHsmAuditLog":    "As a power, it reaches the HSMs of all accounts.",
 	"GetKeyUse":         "Also needs `kms:GetKeyLastUsage` on the key.",
+	"GetOverload":       "With the installation-wide permission, it lists the callers of all accounts.",
 	"ListEndingKeys":    "Lists only keys that the caller may describe.",
 	"ListEndings":       "Lists only what the caller may read with other operations. As a power, it adds the other accounts and Regions.",
 	"ListKeyAccess":     "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",

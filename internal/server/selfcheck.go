@@ -13,7 +13,10 @@ import (
 )
 
 func (i *core) openSelfCheck(ctx context.Context) (err error) {
-	config := selfcheck.Config{Data: i.data, Records: i.badRecords, Describe: i.describe, Stopping: i.stopping.Load, Log: i.common.Log}
+	config := selfcheck.Config{
+		Data: i.data, Records: i.badRecords, Traffic: &i.traffic,
+		Describe: i.describe, Stopping: i.stopping.Load, Log: i.common.Log,
+	}
 	if i.selfCheck, err = selfcheck.Open(ctx, config); err != nil {
 		return err
 	}

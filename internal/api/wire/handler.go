@@ -30,6 +30,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/api/sigv4"
+	"keyward/internal/api/traffic"
 	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/api/wire/validation"
 	"keyward/internal/base/arn"
@@ -42,7 +43,7 @@ type Authenticator interface {
 	Authenticate(ctx context.Context, r *sigv4.Request, service string) (*policy.Principal, arn.Scope, error)
 }
 
-// Config configures a Handler. Every field but Observe, Caches, Reasons, Door, Behind and Overloaded is required.
+// Config configures a Handler. Every field but Observe, Caches, Reasons, Door, Behind, Overloaded and Traffic is required.
 type Config struct {
 	Services      []operation.Service
 	Authenticator Authenticator
@@ -64,6 +65,8 @@ type Config struct {
 	Behind func() bool
 	// Overloaded is called for each call that is throttled because of overload.
 	Overloaded func(operation.Overload)
+	// Traffic counts the calls of authenticated callers.
+	Traffic *traffic.Counter
 }
 
 // Handler serves the AWS APIs. It is an http.Handler for the path "/".
@@ -141,6 +144,9 @@ type exchange struct {
 	refused   bool     // the call failed by its sender's fault, before policies allowed anything
 	flood     bool     // the call is over its owner's allowance
 
+	queued time.Duration // the wait for admission
+	shed   bool          // the call was throttled because of overload
+
 	// For web only.
 	response *operation.Response
 	failure  error
@@ -166,8 +172,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if *out = x.answer; r.ProtoMajor == 1 { // an HTTP/2 stream that was cut off may still be sending
 		release(out)
 	}
+	took := time.Since(began)
+	if h.config.Traffic != nil && x.authenticated() {
+		h.config.Traffic.Add(began.Add(took), traffic.Call{Caller: &x.event.Caller, Queued: x.queued, Throttled: x.shed})
+	}
 	if h.config.Observe != nil {
-		h.config.Observe(x.serviceName(), x.operationName(), status.code, time.Since(began))
+		h.config.Observe(x.serviceName(), x.operationName(), status.code, took)
 	}
 }
 
@@ -219,7 +229,10 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, x *exchange, even
 	if err := h.enter(x); err != nil {
 		return nil, err
 	}
-	if err := h.awaitTurn(x.context(r), x); err != nil {
+	joined := time.Now()
+	err = h.awaitTurn(x.context(r), x)
+	x.queued = time.Since(joined)
+	if err != nil {
 		h.beginEvent(r, x, eventID, principal, scope)
 		return nil, err
 	}
@@ -359,6 +372,7 @@ func (h *Handler) recordEvent(ctx context.Context, x *exchange) error {
 // refuse completes the event with err, logs internal errors, and returns the client's answer.
 func (h *Handler) refuse(ctx context.Context, x *exchange, err error) ([]byte, answer) {
 	f := h.withReason(x.fault(err), err)
+	_, x.shed = errors.AsType[operation.Overload](err)
 	if h.shed(x, err) {
 		return x.protocol().refuse(x, f), answer{status: f.HTTPStatus(), code: f.Code}
 	}

@@ -43,6 +43,8 @@ type Config struct {
 	AdminPassword func(trustAnchor string) string
 	// Now is the time of the services, if it is known. The clock of an installation for rehearsals can be ahead.
 	Now time.Time
+
+	overloaded bool // set by Facts
 }
 
 // HSMs answers what only the HSMs of a cluster know. Errors become the reasons why facts are unknown; a *diagnosis.Missing is one already.
@@ -105,8 +107,8 @@ type Subject struct {
 	Key   string // an ID, an ARN or an alias of a key
 }
 
-// Facts reads the facts. It returns an error if it cannot find the subject.
-func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error) {
+// readFacts implements Facts, once the clients are configured for the load of the server.
+func readFacts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error) {
 	g := &gatherer{
 		Config: c, kms: kms.NewFromConfig(c.AWS), hsm: cloudhsmv2.NewFromConfig(c.AWS), trail: NewTrail(c.AWS), ec2: ec2client.New(c.AWS),
 	}

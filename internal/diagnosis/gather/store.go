@@ -177,6 +177,8 @@ func (g *gatherer) tryHsms(ctx context.Context, store *string) diagnosis.Fact[*d
 		return diagnosis.Fact[*diagnosis.Failure]{} // the other facts are enough
 	case ok:
 		f.Value = &diagnosis.Failure{Code: refused.ErrorCode(), Message: refused.ErrorMessage()}
+	case err != nil && g.overloaded:
+		return inconclusiveProbe(f.Source)
 	case err != nil:
 		f.Value = &diagnosis.Failure{Message: fmt.Sprintf("no answer within %v", useTime)}
 	}

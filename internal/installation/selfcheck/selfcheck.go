@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/api/traffic"
 	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/diagnosis"
@@ -31,6 +32,7 @@ const (
 type Config struct {
 	Data    *installation.Installation
 	Records *BadRecords
+	Traffic *traffic.Counter
 	// Describe adds the facts that only the server has.
 	Describe func(context.Context, *diagnosis.Process)
 	Stopping func() bool // reports whether the process is about to end
@@ -90,7 +92,8 @@ func (c *Checker) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !slices.Equal(c.Records.review(ctx), c.Own().BadRecords) || c.ExportPaused() != c.Own().ExportPaused {
+		overloaded := c.Own().Overload != nil || c.Traffic.Overload(time.Now()) != nil // or just recovered
+		if !slices.Equal(c.Records.review(ctx), c.Own().BadRecords) || c.ExportPaused() != c.Own().ExportPaused || overloaded {
 			_ = c.Refresh(ctx) // the next check repeats it
 		}
 		newRound, err := c.currentRound(ctx)
@@ -120,6 +123,7 @@ func (c *Checker) publish(ctx context.Context, round int64, check diagnosis.Seal
 	c.Describe(ctx, &r.Process)
 	r.BadRecords = c.Records.review(ctx)
 	r.ExportPaused = c.ExportPaused()
+	r.Overload = c.Traffic.Overload(time.Now())
 	c.addReaders(&r.Setup)
 	for _, file := range c.sealsBeside {
 		if there, _ := installation.Exists(file); there {

@@ -212,6 +212,7 @@ export const actions = [
   "keyward:GetKeyUse",
   "keyward:GetLastConnectionError",
   "keyward:GetOutageGrace",
+  "keyward:GetOverload",
   "keyward:GetProxyHealth",
   "keyward:GetRootKeyRotation",
   "keyward:InspectHsmKeys",
