@@ -21,9 +21,9 @@ import (
 
 // drillCommand is `keyward drill …`.
 type drillCommand struct {
-	List  drillList  `cmd:"" help:"List the failure situations and their runbooks."`
-	Start drillStart `cmd:"" help:"Break the key store and print only the alert. Needs \"keyward up --dev\"."`
-	Hint  drillHint  `cmd:"" help:"Reveal one fact about the cause."`
+	List  drillList  `cmd:"" help:"List the failure scenarios and their runbooks."`
+	Start drillStart `cmd:"" help:"Break the key store and print only the alert. Requires \"keyward up --dev\"."`
+	Hint  drillHint  `cmd:"" help:"Show the next hint about the cause."`
 	Check drillCheck `cmd:"" help:"Check your repair and print how long it took."`
 	Stop  drillStop  `cmd:"" help:"End the drill: repair the key store and print the commands."`
 }
@@ -31,9 +31,9 @@ type drillCommand struct {
 type drillList struct{ jsonFlag }
 
 type drillStart struct {
-	Situation string  `arg:"" optional:"" help:"A situation from \"drill list\"."`
-	Surprise  bool    `help:"Choose one or two situations at random."`
-	Seed      *uint64 `help:"The random seed for --surprise. The same seed chooses the same situations." placeholder:"N"`
+	Situation string  `arg:"" optional:"" help:"A scenario from \"drill list\"."`
+	Surprise  bool    `help:"Choose one or two scenarios at random."`
+	Seed      *uint64 `help:"The random seed for --surprise. The same seed chooses the same scenarios." placeholder:"N"`
 	Load      bool    `help:"Keep the key store under load until the drill ends."`
 	installationFlags
 }
@@ -101,9 +101,9 @@ func (c *drillStart) Run(ctx context.Context, env Env) error {
 func (c *drillStart) choose() ([]*drill.Situation, error) {
 	switch {
 	case c.Surprise == (c.Situation != ""):
-		return nil, hinted{errors.New("name a situation, or let --surprise choose"), "keyward drill list"}
+		return nil, hinted{errors.New("specify a scenario, or use --surprise to choose one at random"), "keyward drill list"}
 	case !c.Surprise && c.Seed != nil:
-		return nil, hinted{errors.New("--seed needs --surprise"), "keyward drill start --surprise --seed " + fmt.Sprint(*c.Seed)}
+		return nil, hinted{errors.New("--seed requires --surprise"), "keyward drill start --surprise --seed " + fmt.Sprint(*c.Seed)}
 	case !c.Surprise:
 		s, err := drill.Find(c.Situation)
 		if err != nil {
@@ -124,7 +124,7 @@ type drillSession struct {
 	unlock   func() error
 }
 
-const newRehearsal = "practise on a new installation: keyward up --dev --data rehearsal --listen 127.0.0.1:0"
+const newRehearsal = "practice on a new installation: keyward up --dev --data rehearsal --listen 127.0.0.1:0"
 
 // openDrill opens the installation with its administrator's key, whatever the shell has. report receives commands; see drill.Config.
 func (f installationFlags) openDrill(ctx context.Context, env Env, report func(command string)) (_ *drillSession, err error) {
@@ -134,7 +134,8 @@ func (f installationFlags) openDrill(ctx context.Context, env Env, report func(c
 	}
 	i, err := installationFlags{Data: dir}.open(ctx, env)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, hinted{fmt.Errorf("drills need the data directory of an installation, and %s is none; they do not work against nodes of keyward serve", dir), newRehearsal}
+		return nil, hinted{fmt.Errorf("%s is not a keyward data directory; drills require keyward up and do not "+
+			"support keyward serve nodes", dir), newRehearsal}
 	}
 	if err != nil {
 		return nil, err
@@ -180,7 +181,7 @@ func (d *drillSession) requireRehearsal(ctx context.Context) error {
 		return err
 	}
 	if !aws.ToBool(clock.Movable) {
-		return hinted{errors.New("a drill breaks the installation, and this one was not started for that"), terminal.Command("keyward", "up", "--dev", "--data", d.dir)}
+		return hinted{errors.New("drills cause real failures, so they require a server started with --dev"), terminal.Command("keyward", "up", "--dev", "--data", d.dir)}
 	}
 	return nil
 }
@@ -222,7 +223,7 @@ func (d *drillSession) explain(err error) error {
 	case errors.Is(err, drill.ErrHasKeys), errors.Is(err, drill.ErrNoCluster):
 		return hinted{err, newRehearsal}
 	case errors.Is(err, drill.ErrNoExternalKey):
-		return hinted{err, "see what is wrong with keyward doctor, or create one: docs/testing/xks-scenarios.md"}
+		return hinted{err, "run keyward doctor to check an existing key store, or create one: docs/testing/xks-scenarios.md"}
 	case errors.Is(err, drill.ErrNotHealthy):
 		return hinted{err, "repair it first: docs/troubleshooting/key-stores.md"}
 	default:
@@ -233,7 +234,7 @@ func (d *drillSession) explain(err error) error {
 // abandon repairs what a failed start has broken, unless the operator interrupted it.
 func (d *drillSession) abandon(ctx context.Context, situations []*drill.Situation, cause error) error {
 	if ctx.Err() != nil {
-		return hinted{errors.New("the start of the drill was interrupted"), d.command("stop")}
+		return hinted{errors.New("drill setup was interrupted"), d.command("stop")}
 	}
 	if err := d.site.Repair(ctx, situations...); err != nil {
 		return hinted{errors.Join(cause, fmt.Errorf("repairing the installation: %w", err)), d.command("stop")}
@@ -253,12 +254,14 @@ func (d *drillSession) page(env Env, situations []*drill.Situation, load bool) e
 		return err
 	}
 	if load {
-		_, _ = fmt.Fprintf(env.Stderr, "The clients report what they get: %s\n", terminal.Command("tail", "-f", drill.LoadLog(d.dir)))
+		_, _ = fmt.Fprintf(env.Stderr, "To watch the clients' results: %s\n",
+			terminal.Command("tail", "-f", drill.LoadLog(d.dir)))
 	}
 	if seed := d.exercise.Seed; seed != nil {
-		_, _ = fmt.Fprintf(env.Stderr, "For the same drill elsewhere: keyward drill start --surprise --seed %d\n", *seed)
+		_, _ = fmt.Fprintf(env.Stderr, "To repeat this drill: keyward drill start --surprise --seed %d\n", *seed)
 	}
-	_, _ = fmt.Fprintln(env.Stderr, "When you have repaired it: keyward drill check. To learn more: keyward drill hint. To give up: keyward drill stop.")
+	_, _ = fmt.Fprintln(env.Stderr, "To verify your repair: keyward drill check. For a hint: keyward drill hint. "+
+		"To give up: keyward drill stop.")
 	return nil
 }
 

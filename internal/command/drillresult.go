@@ -35,7 +35,7 @@ func (c *drillCheck) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if d.exercise.Began.IsZero() {
-		return hinted{errors.New("the start of the drill was interrupted"), d.command("stop")}
+		return hinted{errors.New("drill setup was interrupted"), d.command("stop")}
 	}
 	situations, err := d.exercise.All()
 	if err != nil {
@@ -117,14 +117,14 @@ func (d *drillSession) finish(out io.Writer, file string, r *drillResult, situat
 		lines = "The key store works again, but " + lost + ".\n"
 	}
 	if r.NoticedAfter != nil {
-		lines += "first look:  after " + seconds(*r.NoticedAfter) + "\n"
+		lines += "noticed:     after " + seconds(*r.NoticedAfter) + "\n"
 	}
 	if r.RepairedAfter != nil {
 		lines += "repaired:    after " + seconds(*r.RepairedAfter) + "\n"
 	}
 	lines += fmt.Sprintf("hints:       %d\n", r.Hints)
 	for _, s := range situations {
-		lines += fmt.Sprintf("it was:      %s, %s\n", s.Name, s.Page)
+		lines += fmt.Sprintf("scenario:    %s, %s\n", s.Name, s.Page)
 	}
 	if _, err := io.WriteString(out, lines); err != nil {
 		return err
@@ -149,7 +149,7 @@ func (r *drillResult) appendTo(file string) (err error) {
 	}
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
-		return fmt.Errorf("writing the training record: %w", err)
+		return fmt.Errorf("writing the drill result: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	_, err = f.Write(append(line, '\n'))

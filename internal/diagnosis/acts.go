@@ -17,7 +17,7 @@ type act struct {
 	undo, resource string
 }
 
-const askFirst = " Ask why before you undo that."
+const askFirst = " Find out why before you revert this change."
 
 // did returns a sentence without its full stop, such as "user/ops disabled the key on 2026-12-17 09:12 UTC".
 func (e *Event) did(what string) string {
@@ -27,9 +27,9 @@ func (e *Event) did(what string) string {
 // unknownAuthor returns the text for a change without an event.
 func unknownAuthor(what string, changes Fact[[]Event]) string {
 	if changes.Missing != nil {
-		return fmt.Sprintf("It is unknown who %s (%s). Find that out first.", what, changes.Missing.Why)
+		return fmt.Sprintf("Could not determine who %s (%s). Find that out first.", what, changes.Missing.Why)
 	}
-	return fmt.Sprintf("The audit trail does not show who %s. Find that out first.", what)
+	return fmt.Sprintf("The audit log does not show who %s. Find that out first.", what)
 }
 
 // blame records who caused a finding: as evidence, and for the step with the call that undoes it.
@@ -86,7 +86,7 @@ func (c *chain) blameRule(f *found, r missingGroupRule) {
 	if r.egress {
 		suffix = "SecurityGroupEgress"
 	}
-	what := fmt.Sprintf("revoked an %s rule of %s", direction(r.egress), r.group)
+	what := fmt.Sprintf("revoked an %s rule in %s", direction(r.egress), r.group)
 	a := act{unknownAuthor(what, c.Changes), "Authorize" + suffix, r.group}
 	all := slices.DeleteFunc(c.changesOf(r.group, "Revoke"+suffix), func(e Event) bool {
 		var changed struct{ GroupID string } // the request may name r.group only as the peer of another group's rule
@@ -96,7 +96,8 @@ func (c *chain) blameRule(f *found, r missingGroupRule) {
 	case len(all) == 1:
 		a.text = all[0].did(what) + "." + askFirst
 	case len(all) > 1:
-		a.text = fmt.Sprintf("It is unknown which of several revocations removed the rule. The last two: %s, and %s. Ask why first.", all[1].did("revoked one"), all[0].did("revoked one"))
+		a.text = fmt.Sprintf("Any of several revocations could have removed the rule. Most recently, %s, and %s. "+
+			"Find out why before you restore it.", all[1].did("revoked a rule"), all[0].did("revoked a rule"))
 	}
 	f.blame(a, c.Changes)
 	f.needEvents(r.group, "Revoke"+suffix)
@@ -115,12 +116,13 @@ func (c *chain) blameEntry(f *found, m missingEntry) {
 		}
 		// An earlier entry that is gone or changed may have allowed the traffic, and another ACL may have been in force.
 		if m.denier == 0 || entry.RuleNumber < m.denier && e.Name != "CreateNetworkAclEntry" {
-			a.text = fmt.Sprintf("It is unknown which change of %s is the cause. The last one: %s. Ask why first.", m.acl, e.did("called "+e.Name))
+			a.text = fmt.Sprintf("Could not determine which change to %s is the cause. Most recently, %s. "+
+				"Find out why before you change the ACL.", m.acl, e.did("called "+e.Name))
 			break
 		}
 		if entry.RuleNumber == m.denier {
 			if e.Name != "DeleteNetworkAclEntry" { // otherwise the trail is late
-				a.text = e.did(fmt.Sprintf("wrote the %s entry %d of %s", direction(m.egress), m.denier, m.acl)) + "." + askFirst
+				a.text = e.did(fmt.Sprintf("set %s rule %d in %s", direction(m.egress), m.denier, m.acl)) + "." + askFirst
 			}
 			break
 		}
@@ -142,8 +144,8 @@ var keyActs = map[string]struct {
 	"DisableKey":                {"disabled the key", []kmstypes.KeyState{kmstypes.KeyStateDisabled}},
 	"ScheduleKeyDeletion":       {"scheduled the key's deletion", []kmstypes.KeyState{kmstypes.KeyStatePendingDeletion, kmstypes.KeyStatePendingReplicaDeletion}},
 	"CancelKeyDeletion":         {"cancelled the deletion", []kmstypes.KeyState{kmstypes.KeyStateDisabled, kmstypes.KeyStatePendingImport}},
-	"DeleteImportedKeyMaterial": {"deleted the key's material", []kmstypes.KeyState{kmstypes.KeyStatePendingImport}},
-	"DeleteExpiredKeyMaterial":  {"deleted the key's expired material", []kmstypes.KeyState{kmstypes.KeyStatePendingImport}},
+	"DeleteImportedKeyMaterial": {"deleted the key material", []kmstypes.KeyState{kmstypes.KeyStatePendingImport}},
+	"DeleteExpiredKeyMaterial":  {"deleted the expired key material", []kmstypes.KeyState{kmstypes.KeyStatePendingImport}},
 }
 
 // authors names the authors of all changes since the key was last enabled, because a repair undoes them all.
@@ -171,5 +173,5 @@ func (k *Key) authors(unknown string) string {
 	if len(acts) == 1 && acts[0].Name == "DeleteExpiredKeyMaterial" {
 		return strings.TrimSpace(text)
 	}
-	return text + "That may be the answer to a leak: ask before you undo it."
+	return text + "This may have been a response to a security incident, so ask before you revert it."
 }

@@ -70,11 +70,12 @@ func (c *chain) performCeremony(s Step, y ceremony) Step {
 		s = c.singly(s, y)
 	}
 	if c.mayNeedCertificate(y.cluster) {
-		s = s.costs("If the HSMs refuse CloudHSM CLI without a client certificate, the commands first ask for its files.")
+		s = s.costs("If the HSMs require a client certificate, you are first prompted for the certificate and key files.")
 	}
 	if n := c.approvals(y.service); n > 0 {
 		s.Approve = signToken(tokenFile(y.service))
-		s = s.costs(fmt.Sprintf("Each change needs the approval of %d administrators%s. Generate the file %s, and stay logged in while they sign it.", n, c.approvers(), tokenFile(y.service)))
+		s = s.costs(fmt.Sprintf("Each change requires approval from %d HSM admins%s. "+
+			"Generate the token file %s, and stay logged in while they sign it.", n, c.approvers(), tokenFile(y.service)))
 		if s.Interrupts {
 			s = s.costs("The key store is disconnected first, so begin only when the approvers are ready.")
 		}
@@ -115,9 +116,10 @@ func (c *chain) inShell(s Step, y ceremony) Step {
 		s = s.types(strings.TrimSpace(one.call("").command)) // the shell is already connected to the cluster
 	}
 	s = s.types("quit").line(terminal.Commandf("%s interactive --cluster-id %s", c.tool(), y.cluster))
-	s = s.costs("The commands print some lines and open the shell of CloudHSM CLI. Type the lines there, one by one." + c.passwordFile("the password of admin"))
+	s = s.costs("These commands print a list of CloudHSM CLI commands, then open the CloudHSM CLI shell. " +
+		"Enter the listed commands there one at a time." + c.passwordFile("the admin password"))
 	if c.admin().MFA {
-		s = s.costs("The login of " + c.admin().Name + " waits until you have signed the tokens in login.token with the private key of that user.")
+		s = s.costs("To complete the login as " + c.admin().Name + ", sign the tokens in login.token with that user's private key.")
 	}
 	return s
 }
@@ -146,7 +148,7 @@ func (c *chain) approvers() string {
 	if len(names) == 0 {
 		return ""
 	}
-	return " (of " + strings.Join(names, ", ") + ")"
+	return " (eligible: " + strings.Join(names, ", ") + ")"
 }
 
 // signToken returns the commands with which an administrator reads a token file and adds a signature. They do not sign the digest in the
@@ -154,7 +156,7 @@ func (c *chain) approvers() string {
 func signToken(file string) string {
 	return Step{}.
 		line(`jq -r .approval_data ` + file + ` | base64 -d > request.txt && cat -v request.txt && echo`).
-		line(`printf 'To approve this, type your user name: ' && read -r APPROVER && printf 'File of your private key: ' && read -r PRIVATE`).
+		line(`printf 'To approve this, type your user name: ' && read -r APPROVER && printf 'Private key file: ' && read -r PRIVATE`).
 		line(`openssl dgst -sha256 -sign "$PRIVATE" -out token.sig request.txt`).
 		line(`jq --arg username "$APPROVER" --arg signature "$(openssl base64 -A -in token.sig)" '.signatures += [{$username, role: "admin", $signature}]' ` + file + ` > token.new`).
 		line(`mv token.new ` + file).Command

@@ -30,12 +30,14 @@ func noBackup(c *chain) []found {
 		return nil
 	}
 	f := found{
-		sentence: "There is no backup of the cluster. If it is lost, so are its keys.",
+		sentence: "The cluster has no backup. If the cluster is lost, its keys cannot be recovered.",
 		evidence: []Evidence{c.Backups.evidence("no READY backup")},
-		needs:    needs{advice: []string{"A cluster with an HSM makes a backup each day, and when an HSM is added."}},
+		needs: needs{advice: []string{"Wait for the daily backup, which requires an active HSM, " +
+			"or add an HSM to trigger a backup now."}},
 	}
 	if doomed := c.ownBackups(hsmtypes.BackupStatePendingDeletion); len(doomed) > 0 {
-		f.sentence = fmt.Sprintf("All backups of the cluster are being deleted. The newest can be restored until %s.", date(aws.ToTime(doomed[0].DeleteTimestamp)))
+		f.sentence = fmt.Sprintf("All cluster backups are pending deletion. The latest one can be restored until %s.",
+			date(aws.ToTime(doomed[0].DeleteTimestamp)))
 		f.evidence = []Evidence{c.Backups.evidence(aws.ToString(doomed[0].BackupId) + " is PENDING_DELETION")}
 		f.needs = needs{undelete: aws.ToString(doomed[0].BackupId)}
 		c.blameDeletion(&f, "deleted the backup", f.needs.undelete, "RestoreBackup", "DeleteBackup", "RestoreBackup")
@@ -49,9 +51,12 @@ func oldBackup(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: fmt.Sprintf("The newest backup of the cluster is %s old. Keys that were created since would be lost with the cluster.", span(c.age(ready[0]))),
-		evidence: []Evidence{c.Backups.evidence(fmt.Sprintf("%s of %s", aws.ToString(ready[0].BackupId), date(aws.ToTime(ready[0].CreateTimestamp))))},
-		needs:    needs{advice: []string{"A cluster makes a backup each day while one of its HSMs is active, and when an HSM is added."}},
+		sentence: fmt.Sprintf("The latest cluster backup is %s old. If the cluster is lost, newer keys cannot be recovered.",
+			span(c.age(ready[0]))),
+		evidence: []Evidence{c.Backups.evidence(fmt.Sprintf("%s, created on %s",
+			aws.ToString(ready[0].BackupId), date(aws.ToTime(ready[0].CreateTimestamp))))},
+		needs: needs{advice: []string{"Check that the cluster has an active HSM, which daily backups require. " +
+			"To trigger a backup now, add an HSM."}},
 	}}
 }
 

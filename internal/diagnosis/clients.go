@@ -30,7 +30,7 @@ func examineClients(f *Facts, stores []KeyStore) *Clients {
 		out.Failures = append(out.Failures, k.summarize(streaks)...)
 		for _, n := range k.Hidden(f.Now) {
 			out.Unknown = append(out.Unknown, Unknown{Link: LinkCalls, Optional: true, Why: fmt.Sprintf(
-				"when and why %s of %s by %s failed on %s: the events that were read for %s do not show it",
+				"when and why %s to %s by %s failed on %s: no details in the audit events retrieved for %s",
 				count(int(n.Refused), "call"), n.Operation, caller(n.PrincipalArn), n.LastTime.UTC().Format(time.DateOnly), k.Name)})
 		}
 	}
@@ -83,12 +83,12 @@ var failureStates = []string{StateBroken, StateAtRisk, StateRefused, StateEnded}
 
 // outcomes has the state of failures with each cause, and the sentence that explains it.
 var outcomes = map[cause]struct{ state, text string }{
-	ended:       {StateEnded, "Later calls have succeeded, or the doctor no longer finds the cause."},
-	ownFault:    {StateRefused, "The doctor finds nothing to repair for them."},
+	ended:       {StateEnded, "Later calls succeeded, or the cause is no longer present."},
+	ownFault:    {StateRefused, "No server-side problem was found."},
 	keyState:    {StateBroken, ""},
 	lostRights:  {StateAtRisk, ""},
-	storeFault:  {StateBroken, "The cause is in the key store."},
-	noSessions:  {StateAtRisk, "All sessions on the HSMs were busy."},
+	storeFault:  {StateBroken, "The cause is a key store problem."},
+	noSessions:  {StateAtRisk, "All HSM sessions were in use."},
 	cutOff:      {StateAtRisk, ""},
 	unexplained: {StateAtRisk, ""},
 }
@@ -124,9 +124,9 @@ func (k *FailingKey) sentence(f FailedCalls) string {
 		number, since = "At least "+number, since+" or earlier"
 	}
 	if k.ARN != "" {
-		number += " with " + k.Name
+		number += " using " + k.Name
 	}
-	when := fmt.Sprintf("since %s, the last at %s", since, f.Last.UTC().Format(time.TimeOnly))
+	when := fmt.Sprintf("since %s, most recently at %s", since, f.Last.UTC().Format(time.TimeOnly))
 	if f.Count == 1 && !f.AtLeast {
 		when = "on " + since
 	}
@@ -137,7 +137,7 @@ func (k *FailingKey) sentence(f FailedCalls) string {
 		}
 	}
 	if f.AtLeast && counted > f.Count {
-		text += fmt.Sprintf(" Yesterday and today, %d of these callers' calls have failed in all.", counted)
+		text += fmt.Sprintf(" In total, %d calls from these callers failed yesterday and today.", counted)
 	}
 	return text
 }
@@ -181,7 +181,7 @@ func callsRefused(c *chain) (all []found) {
 		if !c.examines(k) {
 			f := k.withdrawal()
 			f.key = k
-			f.sentence += " Clients still call it."
+			f.sentence += " Clients are still trying to use it."
 			f.evidence = append([]Evidence{streaks[0].evidence()}, f.evidence...)
 			all = append(all, f)
 		}
@@ -209,25 +209,29 @@ func callsDenied(c *chain) (all []found) {
 
 func (k *FailingKey) lostRights(s *streak, operations string) found {
 	r, who := k.rights(s.Principal, s.Name), caller(s.Principal)
-	f := found{sentence: fmt.Sprintf("%s is refused %s with %s, and was not before.", who, operations, k.Name), evidence: []Evidence{s.evidence()}}
+	f := found{sentence: fmt.Sprintf("%s is now denied %s on %s, which previously succeeded.",
+		who, operations, k.Name), evidence: []Evidence{s.evidence()}}
 	f.key = k
 	if r.Now.Value.By != "" {
-		f.evidence = append(f.evidence, r.Now.evidence("still refused, by: "+r.Now.Value.By))
+		f.evidence = append(f.evidence, r.Now.evidence("still denied by: "+r.Now.Value.By))
 	}
-	const doubt = " The client's requests may also have changed, such as their encryption context."
-	text := unknownAuthor("changed the permission", r.Changes) + doubt
+	const doubt = " The client may also have changed its requests, for example the encryption context."
+	text := unknownAuthor("changed the permissions", r.Changes) + doubt
 	if changes := k.suspectChanges(s); len(changes) > 0 && s.success == nil {
-		text = "It is unknown whether a change is the cause. The last one: " + changes[0].did("called "+changes[0].Name) + ". Ask why first." + doubt
+		text = "A permission change may or may not be the cause. Most recently, " + changes[0].did("called "+changes[0].Name) +
+			". Find out why before you revert this change." + doubt
 	} else if len(changes) > 0 {
 		var acts []string
 		for _, e := range slices.Backward(changes) {
 			acts = append(acts, e.did("called "+e.Name))
 		}
-		f.sentence = fmt.Sprintf("%s may no longer call %s with %s.", who, operations, k.Name)
-		text = "Between the last success and the first refusal, " + list(acts) + ". That may be the answer to a leak: ask before you undo it."
+		f.sentence = fmt.Sprintf("%s is no longer allowed to call %s on %s.", who, operations, k.Name)
+		text = "Between the last successful call and the first denial, " + list(acts) +
+			". This may have been a response to a security incident, so ask before you revert it."
 	}
 	f.blame(act{text: text}, r.Changes)
-	f.needs.advice = []string{fmt.Sprintf("Allow %s to call %s with %s again, or stop that client. %s", who, operations, k.Name, text)}
+	f.needs.advice = []string{fmt.Sprintf("Allow %s to call %s on %s again, or stop that client. %s",
+		who, operations, k.Name, text)}
 	return f
 }
 
@@ -236,10 +240,11 @@ func callsFail(c *chain) (all []found) {
 	for k, streaks := range c.withCause(unexplained) {
 		if !c.examines(k) || !c.Key.Use.Known() {
 			all = append(all, found{
-				key:      k,
-				sentence: fmt.Sprintf("%s with %s has failed with %s, and has not succeeded since.", streaks[0].Name, k.Name, streaks[0].ErrorCode),
+				key: k,
+				sentence: fmt.Sprintf("%s using %s failed with %s and has not succeeded since.",
+					streaks[0].Name, k.Name, streaks[0].ErrorCode),
 				evidence: []Evidence{streaks[0].evidence()},
-				needs:    needs{advice: []string{"See whether the key still fails: " + terminal.Command("keyward", "doctor", "--key", k.ARN)}},
+				needs:    needs{advice: []string{"Check whether the key still fails: " + terminal.Command("keyward", "doctor", "--key", k.ARN)}},
 			})
 		}
 	}

@@ -48,7 +48,7 @@ func clusterDeleted(c *chain) []found {
 		f.sentence = fmt.Sprintf("The cluster %s does not exist.", c.clusterID())
 		f.evidence = []Evidence{c.Cluster.evidence("no cluster " + c.clusterID())}
 	case !c.Cluster.Known() && c.failed(kmstypes.ConnectionErrorCodeTypeClusterNotFound):
-		f.sentence = fmt.Sprintf("KMS did not find the cluster %s.", c.clusterID())
+		f.sentence = fmt.Sprintf("KMS could not find the cluster %s.", c.clusterID())
 	default:
 		return nil
 	}
@@ -123,7 +123,8 @@ func hsmDegraded(c *chain) []found {
 		all = append(all, found{
 			sentence: fmt.Sprintf("The cluster %s is degraded.", c.clusterID()),
 			evidence: []Evidence{c.Cluster.evidence(aws.ToString(cluster.StateMessage))},
-			needs:    needs{advice: []string{"The cluster recovers by itself once the reason in its StateMessage is gone."}},
+			needs: needs{advice: []string{"Fix the problem described in the cluster's StateMessage. " +
+				"The cluster then recovers automatically."}},
 		})
 	}
 	return all
@@ -135,7 +136,8 @@ func oneHsm(c *chain) []found {
 		return nil
 	}
 	f := found{
-		sentence: "The cluster has only one active HSM: keys can be used, but not created, and nothing replaces it if it fails.",
+		sentence: "The cluster has only one active HSM, so it has no redundancy. " +
+			"Existing keys work, but you cannot create new keys.",
 		evidence: []Evidence{c.Cluster.evidence("ACTIVE: " + aws.ToString(active[0].HsmId))}, needs: needs{secondHsm: true},
 	}
 	c.blameHsm(&f)
@@ -148,7 +150,8 @@ func oneZone(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: fmt.Sprintf("All %d active HSMs are in %s: keys can be used, but not created, and a failure of the zone stops all.", len(active), zones(active)[0]),
+		sentence: fmt.Sprintf("All %d active HSMs are in %s, so a zone outage would stop them all. "+
+			"Existing keys work, but you cannot create new keys.", len(active), zones(active)[0]),
 		evidence: []Evidence{c.Cluster.evidence("AvailabilityZone " + zones(active)[0])}, needs: needs{secondHsm: true},
 	}}
 }
@@ -165,7 +168,7 @@ func expiringCertificate(c *chain) []found {
 
 	var all []found
 	for _, given := range []struct{ what, text string }{
-		{"The certificate of the cluster", c.certificate()},
+		{"The cluster certificate", c.certificate()},
 		{"The key store's trust anchor", aws.ToString(c.Entry.TrustAnchorCertificate)},
 	} {
 		ends := expiry(given.text)
@@ -176,7 +179,10 @@ func expiringCertificate(c *chain) []found {
 			sentence: fmt.Sprintf("%s is valid only until %s. On AWS, connections to the HSMs may fail after that.", given.what, ends.Format(time.DateOnly)),
 			evidence: []Evidence{c.Cluster.evidence("notAfter " + date(ends))},
 			needs: needs{advice: []string{
-				"A cluster keeps its certificate, and so do clusters from its backups. keyward's key stores keep working. On AWS, before that day, create a key store on a new cluster, and re-encrypt your data under its keys (aws kms re-encrypt).",
+				"A cluster certificate cannot be replaced, even by restoring a backup. " +
+					"keyward key stores keep working after it expires. " +
+					"On AWS, create a key store on a new cluster before that date, " +
+					"and re-encrypt your data with keys in the new key store (aws kms re-encrypt).",
 			}},
 		})
 	}

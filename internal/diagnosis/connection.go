@@ -35,7 +35,7 @@ func (c *chain) status() []Evidence {
 	}
 	all := []Evidence{newEvidence("kms:DescribeCustomKeyStores", c.Read, text)}
 	if c.is(kmstypes.ConnectionStateTypeDisconnected) && c.LastError.Value != "" {
-		all = append(all, c.LastError.evidence("the last attempt to connect ended with "+string(c.LastError.Value)))
+		all = append(all, c.LastError.evidence("the last connection attempt failed with "+string(c.LastError.Value)))
 	}
 	if e := c.lastEvent("ConnectCustomKeyStore", "DisconnectCustomKeyStore"); e != nil {
 		all = append(all, c.eventEvidence(e))
@@ -91,7 +91,7 @@ func disconnected(c *chain) []found {
 	switch {
 	case last != nil && last.Name == "DisconnectCustomKeyStore":
 		f.sentence = fmt.Sprintf("The key store was disconnected on %s by %s.", date(last.Time), last.By)
-		a.text = last.did("disconnected it") + ". Unless that was part of this repair, ask why first."
+		a.text = last.did("disconnected it") + ". Unless that was part of this repair, find out why before you reconnect it."
 	case last == nil && c.Events.Known() && c.Keys.Known() && len(c.Keys.Value) == 0:
 		f.sentence = "The key store has never been connected."
 		return []found{f}
@@ -114,7 +114,8 @@ func causeGone(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: fmt.Sprintf("The cause of %s is gone. Only a reconnection is missing.", c.Entry.ConnectionErrorCode),
+		sentence: fmt.Sprintf("The cause of %s has been resolved, but the key store still needs to be reconnected.",
+			c.Entry.ConnectionErrorCode),
 		evidence: c.status(), needs: needs{reconnect: true},
 	}}
 }
@@ -124,7 +125,7 @@ func internalError(c *chain) []found {
 		return nil
 	}
 	f := found{
-		sentence: "KMS could not connect because of an internal error. A new password for kmsuser repairs most causes.",
+		sentence: "KMS could not connect because of an internal error. Resetting the kmsuser password usually fixes this.",
 		evidence: c.status(), needs: needs{reconnect: true, password: true},
 	}
 	if cluster := c.cluster(); cluster != nil && aws.ToString(cluster.StateMessage) != "" {
@@ -163,8 +164,9 @@ func sessionsExhausted(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: "All sessions on the HSMs were busy in the last ten minutes, so that KMS rejected some uses of keys.", evidence: proof,
-		needs: needs{advice: []string{"Let clients retry with increasing pauses, or send fewer requests at a time. A key store has 1,024 sessions."}},
+		sentence: "KMS rejected some requests in the last ten minutes because all HSM sessions were in use.", evidence: proof,
+		needs: needs{advice: []string{"Configure clients to retry with exponential backoff, " +
+			"or reduce concurrent requests. A key store is limited to 1,024 sessions."}},
 	}}
 }
 
@@ -184,8 +186,9 @@ func keysFail(c *chain) []found {
 	return []found{{
 		sentence: "The key store is CONNECTED, but KMS cannot use its HSMs.", evidence: c.failedUse(),
 		needs: needs{advice: []string{
-			"Run the diagnosis again in a minute: HSMs may be starting, or KMS may be connecting to them again.",
-			"If that does not help, disconnect the key store and connect it. Either it works then, or KMS names the cause, such as another password of kmsuser. " +
+			"Run the doctor again in a minute: the HSMs may be starting, or KMS may be reconnecting to them.",
+			"If the problem persists, disconnect and reconnect the key store. " +
+				"If the connection fails, KMS reports the cause, such as a changed kmsuser password. " +
 				"On AWS, connecting takes up to 20 minutes.",
 		}},
 	}}

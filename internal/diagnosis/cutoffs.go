@@ -63,16 +63,18 @@ func inactiveAccessKeys(c *chain) (all []found) {
 		}
 		owner, author := caller(o.Calls[0].Principal), unknownAuthor("deactivated "+o.AccessKey, o.Changes)
 		if e := o.deactivation(); e != nil {
-			author = e.did("deactivated "+o.AccessKey) + ". Ask why."
+			author = e.did("deactivated "+o.AccessKey) + ". Find out why."
 		}
 		input := []any{"AccessKeyId", o.AccessKey, "Status", "Active"}
 		if strings.HasPrefix(owner, "user/") {
 			input = append(input, "UserName", owner[strings.LastIndexByte(owner, '/')+1:])
 		}
 		all = append(all, o.finding(
-			fmt.Sprintf("A client at %s still signs with the inactive access key %s of %s.", o.Calls[0].Address, o.AccessKey, owner), author,
-			"If the key may have leaked, these calls can be a thief's: leave it inactive, and give your client a new access key. "+
-				"Activate it only if its deactivation was a mistake.", AWSCall("iam", "UpdateAccessKey", input...)))
+			fmt.Sprintf("A client at %s is still using the inactive access key %s, which belongs to %s.",
+				o.Calls[0].Address, o.AccessKey, owner), author,
+			"If the access key may have leaked, these calls could be from an attacker: "+
+				"leave it inactive and issue your client a new one. Reactivate it only if it was deactivated by mistake.",
+			AWSCall("iam", "UpdateAccessKey", input...)))
 	}
 	return all
 }
@@ -92,8 +94,11 @@ func changedAliases(c *chain) (all []found) {
 			undo = "CreateAlias"
 		}
 		all = append(all, o.finding(
-			fmt.Sprintf("Calls with %s fail since it no longer points to %s.", o.Alias, removal.FormerKey), removal.did(what+o.Alias)+"."+askFirst,
-			"If that was intended, change the clients or their permissions. Otherwise point the alias to its former key, which cannot decrypt another key's ciphertexts.",
+			fmt.Sprintf("Calls using %s have been failing since the alias stopped pointing to %s.",
+				o.Alias, removal.FormerKey), removal.did(what+o.Alias)+"."+askFirst,
+			"If the change was intended, update the clients or their permissions. "+
+				"Otherwise, point the alias back to the previous key. "+
+				"The previous key cannot decrypt data that was encrypted with a different key in the meantime.",
 			AWSCall("kms", undo, "AliasName", o.Alias, "TargetKeyId", removal.FormerKey)))
 	}
 	return all

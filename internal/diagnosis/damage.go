@@ -16,7 +16,8 @@ type Damage struct {
 func (f InstallationFacts) checkDamage() Check {
 	c := Check{
 		Name: CheckRecords, State: StateAtRisk,
-		Text: "A backup has found damage in the database: " + terminal.Visible(f.Damage.Text) + ". Older backups may have the last good copies.",
+		Text: "A backup detected database corruption: " + terminal.Visible(f.Damage.Text) +
+			". Older backups may contain the only intact copies.",
 	}
 	if len(f.Damage.Keys) > 0 {
 		words := []string{"restore-keys", "--file", f.Damage.Place}
@@ -24,13 +25,15 @@ func (f InstallationFacts) checkDamage() Check {
 			words = append(words, "--key", key)
 		}
 		c.Repair = []Step{{
-			Purpose: "Put back the damaged parts of the keys from the newest complete backup. Newer changes stay: a policy that may be outdated is only printed.", Cost: asOwner,
+			Purpose: "Restore the corrupted key records from the latest complete backup. Later changes are preserved: " +
+				"if a backed-up policy may be outdated, it is printed instead of restored.", Cost: asOwner,
 			Command: f.command(append(words, f.sealFlag()...)...),
 		}}
 	}
 	c.Repair = append(c.Repair, Step{
-		Purpose: `Repair other records as "Corrupted records" in docs/operations/backup.md says. Then make a new backup, which ends this finding.`,
-		Cost:    "Until then, remove no backup file.",
+		Purpose: `To repair other records, see "Corrupted records" in docs/operations/backup.md. ` +
+			"Then create a new backup to clear this finding.",
+		Cost:    "Do not delete any backup files until then.",
 		Command: f.command(append([]string{"records", "check"}, f.sealFlag()...)...),
 	})
 	return c

@@ -68,7 +68,8 @@ func (c *chain) sightings() (all []sighting) {
 	if failure := c.Proxy.Value.Failure; failure != nil {
 		s := sighting{proxyFault: faultOf(*failure), severity: SeverityBroken, evidence: []Evidence{c.Proxy.evidence(failure.Message)}}
 		if c.keyWorks() {
-			s.severity, s.remark = SeverityAtRisk, " The health check says so, but the key works. Do not disconnect the key store: it might not connect again."
+			s.severity, s.remark = SeverityAtRisk, " This was reported by the health check, but the key still works. "+
+				"Do not disconnect the key store: it might fail to reconnect."
 		}
 		all = append(all, s)
 	} else if c.Key != nil && c.Key.Use.Value != nil {
@@ -114,7 +115,8 @@ func (c *chain) externalID(id string) string {
 
 // acceptAdvice names both commands that give up the original of a replaced key. It is no Step with a command, which scripts would run.
 func (c *chain) acceptAdvice(keyID string) string {
-	return fmt.Sprintf("Only if the original is lost for good, accept the new key: first on each proxy that is keyward's (%s), then in KMS (%s).",
+	return fmt.Sprintf("Accept the new key only if the original is permanently lost: "+
+		"first on each keyward proxy (%s), then in KMS (%s).",
 		terminal.Command("keyward", "xks-proxy", "accept-key", c.externalID(keyID)), terminal.Command("keyward", "admin", "accept-external-key", "--key", keyID))
 }
 
@@ -136,7 +138,7 @@ func (c *chain) unprovenKeys() (all []Unknown) {
 	}
 	for _, r := range reasons {
 		remedy, intended := withheld[faultOf(r).id]
-		cause := cmp.Or(strings.TrimSuffix(r.Message, "."), "there was no time to try it")
+		cause := cmp.Or(strings.TrimSuffix(r.Message, "."), "the check timed out")
 		why := fmt.Sprintf("whether the external key of %s was replaced: %s", list(c.keyNames(keys[r])), cause)
 		all = append(all, Unknown{Link: LinkKeys, Why: why, Remedy: cmp.Or(remedy, "keyward doctor"), Optional: intended})
 	}
@@ -172,7 +174,7 @@ func (c *chain) recentSightings() (all []sighting) {
 			works[key] = true
 		case s.proxyFault == unknownFault: // such as a dry run, or a refusal by a policy
 		case s.shows == inSomeCalls:
-			s.severity, s.remark = SeverityAtRisk, " That was in the last ten minutes."
+			s.severity, s.remark = SeverityAtRisk, " This occurred in the last ten minutes."
 			all = append(all, s)
 		case s.shows == inAllCalls:
 			if len(encrypts)+len(decrypts) == 0 && !c.Proxy.Known() {
@@ -205,12 +207,12 @@ func (c *chain) proxyFindings() (findings []found) {
 			}
 		}
 		if len(keys) > 0 && (first.link == LinkKeys || first.shows == inOneKey || first.shows == inOneDirection) {
-			f.sentence += fmt.Sprintf(" This affects %s: %s.", count(len(keys), "KMS key"), list(keys))
+			f.sentence += fmt.Sprintf(" This affects %s: %s.", count(len(keys), "KMS key"), list(c.keyNames(keys)))
 			f.needs.advice[0] = strings.Replace(f.needs.advice[0], unknownLabel, terminal.Command(c.externalID(keys[0])), 1)
 			if first.id == replacedKey {
 				f.needs.advice = append(f.needs.advice, c.acceptAdvice(keys[0]))
 			}
-			f.needs.advice = append(f.needs.advice, "Then try the key: "+terminal.Command("keyward", "doctor", "--key", keys[0]))
+			f.needs.advice = append(f.needs.advice, "Then test the key: "+terminal.Command("keyward", "doctor", "--key", keys[0]))
 		}
 		f.sentence += first.remark
 		findings = append(findings, f)
@@ -229,7 +231,7 @@ func proxyCertificate(c *chain) []found {
 		return nil
 	}
 
-	format := "The proxy's certificate expires on %s. Then no key can be used."
+	format := "The proxy's certificate expires on %s. After that, all keys in the key store stop working."
 	if c.Proxy.At.After(ends) {
 		format = "The proxy's certificate expired on %s, so new connections to the proxy fail."
 	}
@@ -246,7 +248,7 @@ func managerDegraded(c *chain) []found {
 	}
 	return []found{{
 		sentence: "A key manager is degraded or unavailable.", evidence: []Evidence{c.Proxy.evidence("KeyManagers " + strings.Join(states, ", "))},
-		needs: needs{advice: []string{"See in the proxy's log which key manager fails, and why."}},
+		needs: needs{advice: []string{"Check the proxy's log to see which key manager is failing and why."}},
 	}}
 }
 
@@ -260,7 +262,8 @@ func (p *planner) planExternal() {
 		p.add(Step{Purpose: text})
 	}
 	if p.reconnect {
-		p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes seconds, on AWS about five minutes. Then its keys can be used."}))
+		p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes a few seconds (about five minutes on " +
+			"AWS). The keys are then usable."}))
 	}
 	p.addOnce(p.steps...)
 }
@@ -278,9 +281,9 @@ func (c *chain) externalLinks(all []found) []Link {
 	case !c.connected():
 		proxy.skip("the key store is not connected")
 	case c.proxyUnseen() != nil:
-		proxy.State, proxy.Text = StateUnknown, "its health is unknown"
+		proxy.State, proxy.Text = StateUnknown, "health unknown"
 	default:
-		proxy.Text = endpoint + " answers"
+		proxy.Text = endpoint + " is responding"
 	}
 	switch {
 	case manager.apply(all):
@@ -291,7 +294,7 @@ func (c *chain) externalLinks(all []found) []Link {
 	case c.Proxy.Known():
 		manager.Text = count(len(c.Proxy.Value.Managers), "active key manager")
 	default:
-		manager.Text = "answers the proxy"
+		manager.Text = "responding to the proxy"
 	}
 	keys := Link{Name: LinkKeys, State: StateWell, Source: c.Keys.Source}
 	switch {
@@ -324,9 +327,9 @@ func (c *chain) proxyUnseen() *Unknown {
 		return nil
 	}
 	if m := c.Proxy.Missing; m != nil {
-		return &Unknown{Link: LinkProxy, Why: "whether the proxy answers: " + m.Why, Remedy: m.Remedy}
+		return &Unknown{Link: LinkProxy, Why: "whether the proxy is responding: " + m.Why, Remedy: m.Remedy}
 	}
-	u := &Unknown{Link: LinkProxy, Why: "whether the proxy answers: no key was used in the last ten minutes"}
+	u := &Unknown{Link: LinkProxy, Why: "whether the proxy is responding: no key was used in the last ten minutes"}
 	if enabled := c.keysIn(kmstypes.KeyStateEnabled); len(enabled) > 0 {
 		u.Remedy = terminal.Command("keyward", "doctor", "--key", keyID(enabled[0]))
 	}

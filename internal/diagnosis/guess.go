@@ -14,10 +14,12 @@ import (
 // AWS does not list the keys of a backup. This file guesses them from dates, from the audit trail, and from earlier repairs.
 
 const (
-	guessed = "That it has the lost material is a guess from dates and the audit trail. If it does not, the next diagnosis skips it."
+	guessed = "This backup is a best guess, based on dates and the audit log. " +
+		"If it does not contain the lost key material, the doctor skips it on the next run."
 
 	// AWS CloudHSM User Guide, "Replicate a key with CloudHSM CLI".
-	replicateAdvice = "\"key replicate\" of CloudHSM CLI copies a key between the two clusters; whether AWS KMS accepts the copy is untested."
+	replicateAdvice = "You can copy a key between the two clusters with \"key replicate\" in CloudHSM CLI, " +
+		"but this has not been tested with AWS KMS."
 )
 
 // usesMaterial lists the operations that succeed only if the HSMs have the key's material.
@@ -128,7 +130,9 @@ func (p *planner) nameOldCluster() {
 		}
 	}
 	if len(ids) > 0 {
-		p.add(Step{Purpose: fmt.Sprintf("The last move left the material of %s in %s. Keep that cluster and its backups. %s "+
-			"Another move gives up the keys that the last one brought back.", strings.Join(p.keyNames(ids), ", "), aws.ToString(p.source(p.cluster()).ClusterId), replicateAdvice)})
+		p.add(Step{Purpose: fmt.Sprintf("When the key store last switched clusters, "+
+			"the key material for %s remained in %s. Keep that cluster and its backups. "+
+			"%s Switching clusters again would make the recovered keys unavailable.",
+			strings.Join(p.keyNames(ids), ", "), aws.ToString(p.source(p.cluster()).ClusterId), replicateAdvice)})
 	}
 }

@@ -20,7 +20,7 @@ var invalidCredentials = Trouble{
 				return nil
 			}
 			f := found{
-				sentence: "The password that KMS has is not kmsuser's.",
+				sentence: "The kmsuser password stored in KMS does not match the one in the cluster.",
 				evidence: append(c.failedUse(), c.status()...), needs: needs{reconnect: true, password: true},
 			}
 			if e := c.lastEntry(hsmproto.AuditChangePswd); e != nil {
@@ -32,7 +32,7 @@ var invalidCredentials = Trouble{
 	Code:  kmstypes.ConnectionErrorCodeTypeInvalidCredentials,
 	Cause: []Call{cliCause("user change-password", "Password", newPassword)},
 	Hints: []string{
-		"The HSMs are fine, and KMS reaches them.",
-		"Somebody has changed the password of kmsuser in the cluster.",
+		"The HSMs are healthy, and KMS can reach them.",
+		"Someone changed the kmsuser password in the cluster.",
 	},
 }

@@ -65,7 +65,8 @@ func materialDeleted(c *chain) []found {
 	if !c.connected() || len(ids) == 0 {
 		return nil
 	}
-	f := found{sentence: fmt.Sprintf("The HSMs have no material for %s: %s.", count(len(ids), "KMS key"), list(c.keyNames(ids)))}
+	f := found{sentence: fmt.Sprintf("The HSMs are missing the key material for %s: %s.",
+		count(len(ids), "KMS key"), list(c.keyNames(ids)))}
 	if len(c.keysIn(kmstypes.KeyStateUnavailable)) > 0 {
 		f.evidence = []Evidence{c.Keys.evidence("KeyState Unavailable, although the key store is CONNECTED")}
 	}
@@ -99,8 +100,9 @@ func (k *Key) withdrawal() found {
 		f.sentence, what = k.Name+" is disabled.", "disabled the key"
 		step = Step{Purpose: "Enable " + k.Name + "."}.with(enable)
 	case kmstypes.KeyStatePendingImport:
-		f.sentence, what = k.Name+" has no key material.", "deleted the key's material, if it had any"
-		step = Step{Waits: true, Purpose: "Import the key material of " + k.Name + ". Only the same material as before decrypts its ciphertexts."}
+		f.sentence, what = k.Name+" has no key material.", "deleted the key material, if any was imported"
+		step = Step{Waits: true, Purpose: "Import the key material for " + k.Name +
+			". Existing ciphertexts can be decrypted only with the original key material."}
 	default:
 		f.sentence, what = k.Name+" will be deleted after its replicas.", "scheduled the key's deletion"
 		if when := k.Metadata.DeletionDate; when != nil {
@@ -120,8 +122,10 @@ func keyDenied(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: fmt.Sprintf("You may not encrypt with %s.", c.Key.Name), evidence: []Evidence{newEvidence("kms:Encrypt, dry run", c.Key.Read, c.Key.Denied)},
-		needs: needs{advice: []string{"If you need the key, ask its owner to allow you kms:Encrypt: in the key policy, in an IAM policy or with a grant."}},
+		sentence: fmt.Sprintf("You are not allowed to encrypt with %s.",
+			c.Key.Name), evidence: []Evidence{newEvidence("kms:Encrypt, dry run", c.Key.Read, c.Key.Denied)},
+		needs: needs{advice: []string{"If you need the key, ask its owner for kms:Encrypt permission through the key " +
+			"policy, an IAM policy or a grant."}},
 	}}
 }
 
@@ -140,13 +144,15 @@ func keyFails(c *chain) []found {
 		sentence: fmt.Sprintf("%s is Enabled, but %s fails.", c.Key.Name, strings.TrimPrefix(c.Key.Use.Source, "kms:")),
 		evidence: []Evidence{c.Key.Use.evidence(c.Key.Use.Value.Message)},
 		needs: needs{advice: []string{
-			"Run the diagnosis again in a minute: HSMs may be starting.",
-			"If the key still fails, examine the key in the HSMs whose label is its ARN. It must exist, and its attributes encrypt and decrypt must be true. " +
-				"Only kmsuser can set them, while the key store is disconnected.",
+			"Run the doctor again in a minute: the HSMs may be starting.",
+			"If the KMS key still fails, inspect the HSM key labeled with its ARN. " +
+				"The HSM key must exist, and its encrypt and decrypt attributes must be true. " +
+				"Only kmsuser can set these attributes, and only while the key store is disconnected.",
 		}},
 	}
 	if c.storeless() {
-		f.needs.advice = []string{"Run the diagnosis again in a minute. If the key still fails, keyward's log names the cause; on AWS, ask its support."}
+		f.needs.advice = []string{"Run the doctor again in a minute. " +
+			"If the key still fails, check the keyward server log for the cause. On AWS, contact AWS Support."}
 	}
 	return []found{f}
 }
@@ -168,9 +174,9 @@ func (c *chain) keyLink(all []found) Link {
 	case c.Key.Metadata.KeyState != kmstypes.KeyStateEnabled:
 		l.State = StateCutOff
 	case c.Key.Use.Value != nil:
-		l.State, l.Text = StateCutOff, l.Text+", but fails"
+		l.State, l.Text = StateCutOff, l.Text+", but a test request failed"
 	case !c.keyWorks():
-		l.State, l.Text = StateUnknown, l.Text+", but could not be tried"
+		l.State, l.Text = StateUnknown, l.Text+", but could not be tested"
 	}
 	return l
 }
@@ -215,7 +221,7 @@ func orphans(c *chain) []found {
 	if len(f.needs.orphans) == 0 {
 		return nil
 	}
-	f.sentence = fmt.Sprintf("The HSMs still have the material of %s.", count(len(f.needs.orphans), "deleted KMS key"))
+	f.sentence = fmt.Sprintf("The HSMs still contain key material for %s.", count(len(f.needs.orphans), "deleted KMS key"))
 	return []found{f}
 }
 
@@ -231,7 +237,7 @@ func (c *chain) materialWithNote() Fact[[]string] {
 	}
 
 	note := *material.Missing
-	note.Why = fmt.Sprintf("%s of %s: %s", unverifiedOrphans, count(len(c.Deleted.Value), "deleted KMS key"), note.Why)
+	note.Why = fmt.Sprintf("%s for %s: %s", unverifiedOrphans, count(len(c.Deleted.Value), "deleted KMS key"), note.Why)
 	material.Missing = &note
 	return material
 }

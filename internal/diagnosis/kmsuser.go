@@ -87,7 +87,8 @@ func nearLockOut(c *chain) []found {
 	if worst.Failed < warnFailures {
 		return nil
 	}
-	f.sentence = fmt.Sprintf("%d logins as kmsuser have failed in a row. The HSM locks the user after %d.", worst.Failed, hsmproto.MaxWrongPasswords)
+	f.sentence = fmt.Sprintf("%d consecutive kmsuser logins have failed. The HSM locks the user after %d.",
+		worst.Failed, hsmproto.MaxWrongPasswords)
 	f.evidence = []Evidence{c.logEvidence(&worst, "the login failed")}
 	return []found{f}
 }

@@ -43,10 +43,13 @@ func (c OtherCluster) checkAdmins() []Check {
 	switch {
 	case len(free) == 0 && locked != "":
 		return []Check{atRisk(CheckAdmins,
-			fmt.Sprintf("Wrong passwords have locked every admin of %s (%s), so nobody can repair kmsuser or another user.", c.ClusterID, locked),
-			Step{Purpose: "Stop the client that sends the wrong passwords. The audit logs of the HSMs have its logins."},
-			Step{Purpose: "A lock holds only on the HSM that received them. Replace the HSMs of " + c.ClusterID + " one by one, until user list of CloudHSM CLI " +
-				"shows no lock: create an HSM in the same zone, wait until it is ACTIVE, and only then delete the old one."})}
+			fmt.Sprintf("Every admin of %s (%s) is locked out after too many incorrect passwords, "+
+				"so HSM users such as kmsuser cannot be managed.", c.ClusterID, locked),
+			Step{Purpose: "Stop the client that is sending incorrect passwords. " +
+				"Its login attempts appear in the HSM audit logs."},
+			Step{Purpose: "A lockout applies only to the HSM that received the incorrect passwords. Replace the HSMs in " + c.ClusterID +
+				" one at a time until \"user list\" in CloudHSM CLI shows no lockout: " +
+				"create an HSM in the same zone, wait until it is ACTIVE, and only then delete the old one."})}
 	case len(free) == 1:
 		return []Check{remark(CheckAdmins, free[0]+" is the only admin who can log in to "+c.ClusterID+"; create or unlock a second one with CloudHSM CLI")}
 	}
@@ -60,8 +63,9 @@ func (c OtherCluster) checkAdminQuorum() []Check {
 	if highest < 2 || len(approvers) > highest {
 		return nil
 	}
-	return []Check{noSpare("The admins' quorum of "+c.ClusterID, highest, approvers,
-		"Let another admin of "+c.ClusterID+" register a public key, as docs/hsms/quorum-mfa-mtls.md shows. If there is none, first create one, with approvals.")}
+	return []Check{noSpare("The admin quorum of "+c.ClusterID, highest, approvers,
+		"Have another admin of "+c.ClusterID+" register a public key (see docs/hsms/quorum-mfa-mtls.md). "+
+			"If there is no other admin, create one first, which requires quorum approval.")}
 }
 
 // checkKeyQuorums names only the first key without a spare approver, because there may be thousands.
@@ -74,16 +78,20 @@ func (c OtherCluster) checkKeyQuorums() []Check {
 		return nil
 	}
 	k := keys[0]
-	check := noSpare("The quorum of key "+k.Key+" in "+c.ClusterID, k.Value, k.Approvers, fmt.Sprintf(
-		"Let another crypto user of %s register a public key, as docs/hsms/quorum-mfa-mtls.md shows. Then %s runs key share for that user and key-reference=%s, "+
-			"with approvals for key-management. That also brings back a user who has a new public key.", c.ClusterID, k.Owner, k.Key))
+	check := noSpare("The quorum for key "+k.Key+" in "+c.ClusterID, k.Value, k.Approvers, fmt.Sprintf(
+		"Have another crypto user of %s register a public key (see docs/hsms/quorum-mfa-mtls.md). "+
+			"Then, as %s, run \"key share\" for that user and key-reference=%s, with key-management quorum approval. "+
+			"Sharing also reinstates an approver whose public key has changed.", c.ClusterID, k.Owner, k.Key))
 	if len(keys) > 1 {
-		check.Text += fmt.Sprintf(" This affects %d keys, which keyward cloudhsm-cli quorum token-sign list-approvers shows.", len(keys))
+		check.Text += fmt.Sprintf(" This affects %d keys. To list them, "+
+			"run keyward cloudhsm-cli quorum token-sign list-approvers.", len(keys))
 	}
 	return []Check{check}
 }
 
 func noSpare(quorum string, value int, approvers []string, advice string) Check {
-	return atRisk(CheckQuorum, fmt.Sprintf("%s has no spare approver: it needs %d, and only %s count. If one private key is lost, it cannot be reached again.",
+	return atRisk(CheckQuorum, fmt.Sprintf("%s has no spare approver: "+
+		"it requires %d approvals, and only %s can approve. "+
+		"If one of them loses their private key, the quorum can never be met again.",
 		quorum, value, strings.Join(approvers, ", ")), Step{Purpose: advice})
 }

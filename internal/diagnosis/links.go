@@ -109,7 +109,7 @@ func (c *chain) progress() string {
 	}
 	text += " since " + date(e.Time)
 	if c.is(kmstypes.ConnectionStateTypeConnecting) {
-		text += "; KMS gives up after 20 minutes"
+		text += "; the attempt times out after 20 minutes"
 	}
 	return text
 }
@@ -132,7 +132,7 @@ func (c *chain) cutOffKeys(l *Link, all []found) {
 func clusterText(c *chain) string {
 	text := fmt.Sprintf("%s is %s", c.clusterID(), c.cluster().State)
 	if ends := expiry(c.certificate()); !ends.IsZero() {
-		label := ", certificate until "
+		label := ", certificate valid until "
 		if ends.Before(c.Now) {
 			label = ", certificate expired on "
 		}

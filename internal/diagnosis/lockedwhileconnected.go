@@ -37,7 +37,7 @@ var lockedWhileConnected = Trouble{
 		AWSCall("ec2", "AuthorizeSecurityGroupIngress"),
 	},
 	Hints: []string{
-		"The network was cut for a while, and is in order again.",
-		"Meanwhile somebody tried wrong passwords of kmsuser.",
+		"The network was down for a while and has recovered.",
+		"During the outage, someone tried to log in as kmsuser with incorrect passwords.",
 	},
 }

@@ -40,7 +40,7 @@ func (c *chain) insertMaterial(f *found, ids []string) {
 			hopeless = append(hopeless, m.KeyId)
 			f.evidence = append(f.evidence, c.Lost.evidence(c.keyName(m.KeyId)+": "+m.Problem))
 		default:
-			f.evidence = append(f.evidence, c.Lost.evidence(m.BackupId+" has the material of "+c.keyName(m.KeyId)))
+			f.evidence = append(f.evidence, c.Lost.evidence(m.BackupId+" contains the key material for "+c.keyName(m.KeyId)))
 		}
 	}
 	f.evidence = f.evidence[:min(len(f.evidence), 1+listed)]
@@ -52,11 +52,14 @@ func (c *chain) insertMaterial(f *found, ids []string) {
 		}
 	}
 	if len(hopeless) > 0 {
-		f.needs.advice = []string{fmt.Sprintf("No backup of this installation can bring back the material of %s. If a machine that had it still exists, "+
-			"start its node. An older file of \"keyward admin backup\" may have it, too. Otherwise schedule the deletion of these KMS keys.", list(c.keyNames(hopeless)))}
+		f.needs.advice = []string{fmt.Sprintf("The key material for %s cannot be restored from any cluster backup. "+
+			"If an HSM host that stored it still exists, start the node on that host. "+
+			"An older backup file from \"keyward admin backup\" may also contain it. "+
+			"Otherwise, schedule these KMS keys for deletion.", list(c.keyNames(hopeless)))}
 	}
 	if len(ids) > 0 {
-		purpose := fmt.Sprintf("Copy the material of %s from backups into the cluster. The key store stays connected, and its other keys go on working.", count(len(ids), "KMS key"))
+		purpose := fmt.Sprintf("Restore the key material for %s from cluster backups. "+
+			"The key store stays connected, and its other keys keep working.", count(len(ids), "KMS key"))
 		f.needs.steps = []Step{c.restoreKeys(purpose, "", options...)}
 	}
 }
@@ -70,7 +73,8 @@ func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
 	s := Step{Purpose: purpose, Cost: c.askPassword(), Calls: []Call{newCall("", "keyward", "RestoreKeys", input)}}
 	s.PasswordFile = c.AdminPassword
 	if c.admin().MFA {
-		s = s.costs("This command cannot log in as " + c.admin().Name + ", who has MFA. Write the name of an administrator without MFA into CLOUDHSM_PIN, and type that user's password.")
+		s = s.costs("This command cannot log in as " + c.admin().Name +
+			", who has MFA enabled. In CLOUDHSM_PIN, specify an admin without MFA, and enter that user's password.")
 	}
 	return s.line(c.readAdminPassword()).
 		line(c.asAdmin() + c.program() + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
@@ -84,10 +88,12 @@ func forks(c *chain) (all []found) {
 			labels = append(labels, fmt.Sprintf("%q", label))
 		}
 		all = append(all, found{
-			sentence: fmt.Sprintf("A former HSM had %s that the cluster lacks: %s.", count(len(fork.Labels), "key"), list(labels)),
-			evidence: []Evidence{c.Lost.evidence(fork.BackupId + " is a fork")},
-			needs: needs{steps: []Step{c.restoreKeys(fmt.Sprintf("Copy the keys of the fork %s into the cluster; --dry-run lists them. "+
-				"If they were deleted on purpose, delete this backup instead.", fork.BackupId), fork.BackupId)}},
+			sentence: fmt.Sprintf("The cluster is missing %s that existed on a former HSM: %s.",
+				count(len(fork.Labels), "key"), list(labels)),
+			evidence: []Evidence{c.Lost.evidence(fork.BackupId + " is a fork (a backup of the former HSM)")},
+			needs: needs{steps: []Step{c.restoreKeys(fmt.Sprintf(
+				"Restore the missing keys from %s, the former HSM's backup. Use --dry-run to list them. "+
+					"If the keys were deleted intentionally, delete this backup instead.", fork.BackupId), fork.BackupId)}},
 		})
 	}
 	return all

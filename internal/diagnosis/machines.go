@@ -45,14 +45,15 @@ func machineAway(c *chain) (all []found) {
 		}
 		id, zone := aws.ToString(h.HsmId), aws.ToString(h.AvailabilityZone)
 		f := found{
-			sentence: fmt.Sprintf("No machine runs the HSM %s in %s.", id, zone),
-			evidence: []Evidence{c.Machines.evidence("no machine is ready in " + zone)},
-			needs:    needs{machines: []Step{newMachine("Start a node with HSMs on a machine", zone)}},
+			sentence: fmt.Sprintf("No host is available to run HSM %s in %s.", id, zone),
+			evidence: []Evidence{c.Machines.evidence("no HSM host is ready in " + zone)},
+			needs:    needs{machines: []Step{newMachine("Start a node on an HSM host", zone)}},
 		}
 		if m := c.machineOf(h); m != nil {
-			f.sentence = fmt.Sprintf("The machine %s, which runs the HSM %s in %s, does not reach the database.", m.Name, id, zone)
-			f.evidence[0] = c.Machines.evidence(m.Name + " is away")
-			f.needs.machines[0] = newMachine(fmt.Sprintf("Start %s and its node again. If it will not return, start a node on another machine", m.Name), zone)
+			f.sentence = fmt.Sprintf("Host %s, which runs HSM %s in %s, is down or cannot reach the database.", m.Name, id, zone)
+			f.evidence[0] = c.Machines.evidence(m.Name + " is offline")
+			f.needs.machines[0] = newMachine(fmt.Sprintf("Restart %s and its keyward node. "+
+				"If the host is permanently lost, start a node on another host", m.Name), zone)
 		}
 		all = append(all, f)
 	}
@@ -62,7 +63,7 @@ func machineAway(c *chain) (all []found) {
 // newMachine returns a step that a person does, on a machine that the doctor cannot reach.
 func newMachine(what, zone string) Step {
 	flags := "--hsms DIR --hsm-zone " + zone[max(len(zone)-1, 0):]
-	return Step{Purpose: fmt.Sprintf("%s (keyward serve %s). The HSM then returns by itself.", what, flags), Waits: true}
+	return Step{Purpose: fmt.Sprintf("%s (keyward serve %s). The HSM then recovers automatically.", what, flags), Waits: true}
 }
 
 // noMachine finds clusters whose users and keys are only on machines that are away.
@@ -78,20 +79,24 @@ func noMachine(c *chain) []found {
 		if m := c.machineOf(h); m != nil && !m.Ready {
 			names = append(names, m.Name)
 			forget = append(forget, terminal.Command("keyward", "admin", "forget-machine", m.ID))
-			evidence = append(evidence, c.Machines.evidence(fmt.Sprintf("%s (ID %s), which runs %s, is away", m.Name, m.ID, aws.ToString(h.HsmId))))
+			evidence = append(evidence, c.Machines.evidence(fmt.Sprintf(
+				"%s (ID %s), which runs %s, is offline", m.Name, m.ID, aws.ToString(h.HsmId))))
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
 	return []found{{
-		sentence: fmt.Sprintf("The cluster %s has no active HSM, because machines do not reach the database: %s.", c.clusterID(), strings.Join(names, ", ")),
+		sentence: fmt.Sprintf("The cluster %s has no active HSM, "+
+			"because these hosts are down or cannot reach the database: %s.", c.clusterID(), strings.Join(names, ", ")),
 		evidence: evidence,
 		needs: needs{reconnect: !c.connected(), machines: []Step{
-			{Purpose: "Start these machines and their nodes again. The HSMs then return by themselves, with all keys.", Waits: true},
+			{Purpose: "Restart these hosts and their keyward nodes. " +
+				"The HSMs then recover automatically with all their keys.", Waits: true},
 			{
-				Purpose: "Only if they will never return: start nodes with HSMs on new machines, and forget the old ones. " +
-					"The command asks for --accept-loss before it gives up keys that no backup has.",
+				Purpose: "Only if the hosts are permanently lost: " +
+					"start nodes with --hsms on new hosts, then deregister the old hosts. " +
+					"If that would lose keys that are not backed up, the command requires --accept-loss.",
 				Command: strings.Join(forget, "\n"), Deletes: true,
 			},
 		}},

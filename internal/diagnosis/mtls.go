@@ -28,7 +28,7 @@ func (c *chain) certify(s Step, cluster any) Step {
 
 // giveCertificate returns the command that asks for a client certificate and gives it to CloudHSM CLI.
 func (c *chain) giveCertificate(cluster any) string {
-	return `printf 'File of your client certificate: ' && read -r CLIENT_CERT && printf 'File of its key: ' && read -r CLIENT_KEY && ` + terminal.Commandf(
+	return `printf 'Client certificate file: ' && read -r CLIENT_CERT && printf 'Client key file: ' && read -r CLIENT_KEY && ` + terminal.Commandf(
 		`%s --cluster-id %s --client-cert-hsm-tls-file "$CLIENT_CERT" --client-key-hsm-tls-file "$CLIENT_KEY"`, c.configureTool(), cluster)
 }
 
@@ -44,9 +44,9 @@ func (a Anchor) endsSoon(now time.Time) bool {
 // warning says when an anchor of a cluster ends.
 func (a Anchor) warning(cluster string, now time.Time) string {
 	ends := expiry(a.Certificate)
-	text := "The mTLS trust anchor %s of %s is valid only until %s. Its client certificates end with it."
+	text := "The mTLS trust anchor %s of %s expires on %s. Client certificates that it issued will then stop working."
 	if ends.Before(now) {
-		text = "The mTLS trust anchor %s of %s ended on %s, and so did its client certificates."
+		text = "The mTLS trust anchor %s of %s expired on %s. Client certificates that it issued no longer work."
 	}
 	return fmt.Sprintf(text, a.Reference, cluster, ends.Format(time.DateOnly))
 }
@@ -88,17 +88,20 @@ func expiringAnchor(c *chain) (all []found) {
 // replaces it.
 func (c *chain) replaceAnchor(old Anchor) (steps []Step) {
 	if expiry(old.Certificate).Before(c.Now) {
-		steps = append(steps, Step{Purpose: "If the HSMs refuse all your client certificates, first renew the certificate of your CA, as docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls describes."})
+		steps = append(steps, Step{Purpose: "If the HSMs reject all your client certificates, " +
+			"renew your CA certificate first (see docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls)."})
 	}
 	if len(c.Rules.Value.Anchors) < maxAnchors {
-		steps = append(steps, c.administer(Step{Purpose: "Register the certificate of a new CA as a second trust anchor."}, ceremony{
-			cluster: c.clusterID(), service: clusterService, setup: `printf 'File of the new trust anchor: ' && read -r ANCHOR`,
+		steps = append(steps, c.administer(Step{Purpose: "Register a new CA certificate as a second trust anchor."}, ceremony{
+			cluster: c.clusterID(), service: clusterService, setup: `printf 'New trust anchor file: ' && read -r ANCHOR`,
 			changes: []change{{"cluster mtls register-trust-anchor", []any{"Path", newAnchor}}},
 		}))
 	}
 	return append(steps,
-		Step{Purpose: "Give every client of the HSMs a certificate of the other trust anchor, with configure-cli or configure-pkcs11. Key stores need none."},
-		c.administer(Step{Purpose: "Remove the trust anchor " + old.Reference + ".", Cost: "This ends the connections of clients that still use it.", Deletes: true}, ceremony{
+		Step{Purpose: "Issue every HSM client a certificate from the other trust anchor, " +
+			"and install it with configure-cli or configure-pkcs11. Key stores do not need a client certificate."},
+		c.administer(Step{Purpose: "Remove the trust anchor " + old.Reference + ".", Cost: "This disconnects clients that " +
+			"still use that trust anchor.", Deletes: true}, ceremony{
 			cluster: c.clusterID(), service: clusterService,
 			changes: []change{{"cluster mtls deregister-trust-anchor", []any{"CertificateReference", old.Reference}}},
 			fallback: terminal.Commandf(

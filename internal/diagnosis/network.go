@@ -66,7 +66,7 @@ func (c *chain) groupCuts() []cut {
 		}
 		all = append(all, cut{
 			sentence: fmt.Sprintf("The security group %s has no %s rule that allows TCP 2223-2225 %s itself.", c.groupID(), direction(egress), preposition),
-			proof:    fmt.Sprintf("none of the %s rules of %s allows it", direction(egress), c.groupID()),
+			proof:    fmt.Sprintf("no matching %s rule in %s", direction(egress), c.groupID()),
 			rule:     &missingGroupRule{c.groupID(), egress},
 		})
 	}
@@ -214,7 +214,7 @@ func networkErrors(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: "No HSM answered KMS. No rule of the network is known to block the way, so this may be transient.",
+		sentence: "None of the HSMs responded to KMS. No blocking network rule was found, so this may be transient.",
 		evidence: c.status(), needs: needs{reconnect: true},
 	}}
 }
@@ -229,7 +229,7 @@ func missingRule(c *chain) []found {
 	}
 	all := c.foundCuts(c.groupCuts())
 	for n := range all {
-		all[n].sentence += " KMS will refuse to connect the key store again."
+		all[n].sentence += " If the key store is disconnected, it will fail to reconnect."
 	}
 	return all
 }

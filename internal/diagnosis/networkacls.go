@@ -62,7 +62,8 @@ func (c *chain) aclCuts(hsms []hsmtypes.Hsm) []cut {
 	for _, h := range hsms {
 		for b := c.blocked(trial, h); b != nil && b.ACL; b = c.blocked(trial, h) {
 			missing := c.missingEntry(b)
-			all = append(all, cut{entrySentence(b), fmt.Sprintf("%s entry %d of %s", direction(b.Egress), cmp.Or(missing.denier, lastEntry), missing.acl), nil, &missing})
+			all = append(all, cut{entrySentence(b), fmt.Sprintf("%s rule %d in %s",
+				direction(b.Egress), cmp.Or(missing.denier, lastEntry), missing.acl), nil, &missing})
 			if missing.number == 0 {
 				break
 			}
@@ -73,9 +74,9 @@ func (c *chain) aclCuts(hsms []hsmtypes.Hsm) []cut {
 }
 
 func entrySentence(b *network.Blocked) string {
-	traffic := "KMS's connections to the HSMs"
+	traffic := "connections from KMS to the HSMs"
 	if b.Answers() {
-		traffic = "the HSMs' answers to KMS"
+		traffic = "return traffic from the HSMs to KMS"
 	}
 	return fmt.Sprintf("The network ACL %s denies %s (%s, TCP %s).", b.At.ACL.ID, traffic, direction(b.Egress), portRange(b.Ports))
 }

@@ -8,8 +8,8 @@ var cutNetwork = Trouble{
 	},
 	Cause: []Call{AWSCall("ec2", "RevokeSecurityGroupIngress")},
 	Hints: []string{
-		"The HSMs are active, but KMS does not reach them.",
-		"The security group of the cluster lacks a rule.",
+		"The HSMs are active, but KMS cannot reach them.",
+		"The cluster's security group is missing a rule.",
 	},
 }
 

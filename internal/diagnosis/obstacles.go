@@ -29,7 +29,7 @@ func (c *chain) obstacles() (all []found) {
 	if c.cluster() == nil {
 		return nil
 	}
-	const returns = " The HSMs then return by themselves."
+	const returns = " The HSMs then recover automatically."
 	for i := range c.Machines.Value {
 		m := &c.Machines.Value[i]
 		hsms := slices.DeleteFunc(slices.Clone(c.cluster().Hsms), func(h hsmtypes.Hsm) bool { return c.machineOf(h) != m })
@@ -38,7 +38,7 @@ func (c *chain) obstacles() (all []found) {
 		}
 		effect, relief := c.whileBlocked(m)
 		f := found{sentence: m.Fault.Message + effect, needs: needs{machines: []Step{{Purpose: m.Fault.Remedy + returns + relief, Waits: true}}}}
-		f.evidence = append(f.evidence, c.Machines.evidence(fmt.Sprintf("%s has the state %s", m.Name, m.Fault.Code)))
+		f.evidence = append(f.evidence, c.Machines.evidence(fmt.Sprintf("%s is in state %s", m.Name, m.Fault.Code)))
 		for _, h := range hsms {
 			f.evidence = append(f.evidence, c.Cluster.evidence(fmt.Sprintf("its HSM %s is %s", aws.ToString(h.HsmId), h.State)))
 		}
@@ -50,13 +50,13 @@ func (c *chain) obstacles() (all []found) {
 		if !namesObstacle(h) || m.cutOff() || m != nil && (!m.Ready && h.State == hsmtypes.HsmStateDegraded || m.Fault == nil && anyCutOff) {
 			continue // another finding has the cause
 		}
-		where := "the machine that runs " + id
+		where := "the host that runs " + id
 		if m != nil {
 			where = m.Name
 		}
-		remedy := "Remove this cause on " + where + ". keyward keeps trying, so the HSM then returns by itself."
+		remedy := "Fix this problem on " + where + ". keyward keeps retrying, so the HSM then recovers automatically."
 		if len(c.activeHsms()) == 0 {
-			remedy += " If the HSM's own files are damaged, see docs/troubleshooting/disaster-recovery.md."
+			remedy += " If the HSM's own files are corrupted, see docs/troubleshooting/disaster-recovery.md."
 		}
 		all = append(all, found{
 			sentence: strings.Replace(*h.StateMessage, "The HSM", fmt.Sprintf("The HSM %s in %s", id, aws.ToString(h.AvailabilityZone)), 1),
@@ -75,9 +75,10 @@ func (c *chain) whileBlocked(m *Machine) (effect, relief string) {
 		return "", ""
 	}
 	if slices.ContainsFunc(active, func(h hsmtypes.Hsm) bool { o := c.machineOf(h); return o != nil && o.Ready && o.Fault == nil }) {
-		relief = " If logins fail and this takes time, stop the node on " + m.Name + " until then: the other HSMs go on without it."
+		relief = " If logins are failing and the fix will take a while, stop the node on " + m.Name +
+			" in the meantime. The other HSMs continue without it."
 	}
-	return " If its HSM leads the cluster, CreateKey and new logins may fail for as long as that HSM is ACTIVE.", relief
+	return " If this host's HSM is the cluster leader, CreateKey and new logins may fail while that HSM is ACTIVE.", relief
 }
 
 // lacksHsms reports whether KMS cannot use keys for lack of an HSM that it reaches.

@@ -39,7 +39,7 @@ func (c *chain) groupHsms(alike func(a, b *Machine) bool) (groups [][]hsmtypes.H
 // spread says over how many zones the active HSMs are spread. Zones mean nothing if HSMs run on one computer.
 func (c *chain) spread() string {
 	if computers := len(c.groupHsms((*Machine).sharesComputer)); computers < len(c.activeHsms()) {
-		return "on " + count(computers, "computer")
+		return "on " + count(computers, "host")
 	}
 	return "in " + count(len(zones(c.activeHsms())), "zone")
 }
@@ -57,7 +57,7 @@ func sharedMachine(c *chain) []found {
 			ids = append(ids, aws.ToString(h.HsmId))
 			f.evidence = append(f.evidence, c.Machines.evidence(fmt.Sprintf("%s at %s runs %s", m.Name, m.Address, aws.ToString(h.HsmId))))
 		}
-		f.sentence = fmt.Sprintf("The HSMs %s run on one machine, %s: if it or its disk fails, they are lost together.",
+		f.sentence = fmt.Sprintf("The HSMs %s run on the same host, %s. A host or disk failure would take out all of them.",
 			strings.Join(ids, ", "), c.machineOf(group[0]).Name)
 		f.needs.steps = c.separate(group)
 		return []found{f}
@@ -71,9 +71,10 @@ func (c *chain) separate(group []hsmtypes.Hsm) []Step {
 		return c.move(group[at])
 	}
 	h := group[len(group)-1]
-	steps := []Step{offerMachine("Start a node on another machine", h)}
+	steps := []Step{offerMachine("Start a node on another host", h)}
 	if slices.ContainsFunc(group[:len(group)-1], func(o hsmtypes.Hsm) bool { return zoneOf(o) == zoneOf(h) }) {
-		steps = append(steps, c.deleteHsm(fmt.Sprintf("Or delete %s. Its machine has another HSM of the zone, with the same keys.", aws.ToString(h.HsmId)), h))
+		steps = append(steps, c.deleteHsm(fmt.Sprintf("Alternatively, delete %s. "+
+			"Its host runs another HSM in the same zone with the same keys.", aws.ToString(h.HsmId)), h))
 	}
 	return steps
 }
@@ -86,9 +87,11 @@ func wrongZone(c *chain) (all []found) {
 			continue
 		}
 		f := found{
-			sentence: fmt.Sprintf("The HSM %s belongs in %s, but its machine %s is now in the zone %s.", aws.ToString(h.HsmId), zoneOf(h), m.Name, m.Zone),
-			evidence: []Evidence{c.Machines.evidence(m.Name + " has the zone " + m.Zone)},
-			needs:    needs{machines: []Step{offerMachine("Start the node of "+m.Name+" in its former zone, or a node on another machine", h)}},
+			sentence: fmt.Sprintf("The HSM %s belongs in %s, but its host %s is now in zone %s.",
+				aws.ToString(h.HsmId), zoneOf(h), m.Name, m.Zone),
+			evidence: []Evidence{c.Machines.evidence(m.Name + " is in zone " + m.Zone)},
+			needs: needs{machines: []Step{offerMachine("Restart the node on "+m.Name+
+				" in its previous zone, or start a node on another host", h)}},
 		}
 		if active && c.hasFreeMachine(h) {
 			f.needs = needs{steps: c.move(h)}
@@ -115,13 +118,14 @@ func (c *chain) hasFreeMachine(h hsmtypes.Hsm) bool {
 // offerMachine returns a step that a person does, so that the zone of an HSM has a machine for it.
 func offerMachine(what string, h hsmtypes.Hsm) Step {
 	zone := zoneOf(h)
-	return Step{Purpose: fmt.Sprintf("%s (keyward serve --hsms DIR --hsm-zone %s), and run the diagnosis again.", what, zone[max(len(zone)-1, 0):])}
+	return Step{Purpose: fmt.Sprintf("%s (keyward serve --hsms DIR --hsm-zone %s), then run the doctor again.",
+		what, zone[max(len(zone)-1, 0):])}
 }
 
 // move returns the steps that replace an active HSM by one on a free machine.
 func (c *chain) move(h hsmtypes.Hsm) []Step {
 	p := &planner{chain: c, target: c.clusterID()}
-	p.addHsm("Another machine is free. ", zoneOf(h), len(c.activeHsms())+1)
+	p.addHsm("Another HSM host is available. ", zoneOf(h), len(c.activeHsms())+1)
 	return append(p.planned, c.deleteHsm(fmt.Sprintf("Delete %s, which the new HSM replaces.", aws.ToString(h.HsmId)), h))
 }
 

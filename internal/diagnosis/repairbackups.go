@@ -82,12 +82,13 @@ func (p *planner) warnOfNewerKeys(b *hsmtypes.Backup) {
 	if p.newerKeys(b) == 0 {
 		return
 	}
-	text := "Consider that KMS keys that were created after this backup will be Unavailable."
+	text := "Note that KMS keys created after this backup will become Unavailable."
 	if ids := p.createdAfter(b); len(ids) > 0 {
-		text = fmt.Sprintf("Consider that the move makes %s Unavailable that this backup is too old for: %s.", count(len(ids), "KMS key"), strings.Join(p.keyNames(ids), ", "))
+		text = fmt.Sprintf("Note that %s created after this backup will become Unavailable when you switch clusters: %s.",
+			count(len(ids), "KMS key"), strings.Join(p.keyNames(ids), ", "))
 	}
 	if len(p.activeHsms()) > 0 {
-		text += fmt.Sprintf(" Keep %s, which has their material. %s", p.clusterID(), replicateAdvice)
+		text += fmt.Sprintf(" Keep %s, which contains their key material. %s", p.clusterID(), replicateAdvice)
 	}
 	p.add(Step{Purpose: text})
 }
@@ -99,9 +100,11 @@ func (p *planner) needsFresh(b *hsmtypes.Backup) bool {
 
 // freshBackup adds an HSM to the old cluster, which makes a backup (AWS CloudHSM User Guide, "AWS CloudHSM cluster backups").
 func (p *planner) freshBackup(newest string) {
-	s := Step{Purpose: "Some keys are newer than the newest backup. Add an HSM to the old cluster, which makes another, and wait for it."}
+	s := Step{Purpose: "Some keys were created after the latest backup. " +
+		"Add an HSM to the old cluster to trigger a new backup, and wait for the backup to complete."}
 	if len(p.hsms(hsmtypes.HsmStateCreateInProgress))+len(p.ownBackups(hsmtypes.BackupStateCreateInProgress)) > 0 {
-		s = Step{Purpose: "Some keys are newer than the newest backup. Wait for the next one, which the old cluster is making.", Waits: true}
+		s = Step{Purpose: "Some keys were created after the latest backup. " +
+			"Wait for the old cluster to finish its next backup.", Waits: true}
 	} else {
 		s = s.with(AWSCall("cloudhsmv2", "CreateHsm", "ClusterId", p.clusterID(), "AvailabilityZone", zones(p.activeHsms())[0]))
 	}

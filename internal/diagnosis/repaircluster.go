@@ -9,7 +9,7 @@ import (
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 )
 
-const otherRegions = "Look for copies in other Regions: aws cloudhsmv2 describe-backups --region REGION"
+const otherRegions = "Look for backup copies in other Regions: aws cloudhsmv2 describe-backups --region REGION"
 
 // restoreCluster gives the store another cluster, which is made from a backup. If such a cluster exists already, the repair uses it. It
 // reports whether that is possible.
@@ -19,18 +19,19 @@ func (p *planner) restoreCluster() bool {
 	}
 	backup := p.chooseBackup()
 	if backup == nil && p.restore.lost {
-		p.add(Step{Purpose: "Judging by dates, the audit trail and earlier repairs, no backup has the material of all these keys. " +
-			"To be sure, restore a backup to a cluster and look for their ARNs with \"key list\" of CloudHSM CLI. " + otherRegions})
+		p.add(Step{Purpose: "Based on dates, the audit log and earlier repairs, " +
+			"no backup contains the key material for all of these keys. " +
+			"To confirm, restore a backup to a new cluster and search for the key ARNs with \"key list\" in CloudHSM CLI. " + otherRegions})
 		return false
 	}
 	if backup == nil {
-		p.add(Step{Purpose: "No backup is known that could replace the cluster. " + otherRegions})
+		p.add(Step{Purpose: "No backup was found to restore the cluster from. " + otherRegions})
 		return false
 	}
 	cluster, source := p.restored(backup)
 	if cluster == nil {
 		if cluster = p.createCluster(backup); cluster == nil {
-			p.add(Step{Purpose: "Create subnets in two Availability Zones of one VPC, and run the diagnosis again."})
+			p.add(Step{Purpose: "Create subnets in two Availability Zones of one VPC, then run the doctor again."})
 			return false
 		}
 		source = backup
@@ -62,7 +63,7 @@ func (p *planner) restored(best *hsmtypes.Backup) (*hsmtypes.Cluster, *hsmtypes.
 		made := aws.ToTime(c.CreateTimestamp)
 		p.target = aws.ToString(c.ClusterId)
 		p.reached = append(p.reached, newEvidence("cloudhsm:DescribeClusters", made,
-			fmt.Sprintf("%s was restored from the backup of %s.", p.target, date(aws.ToTime(source.CreateTimestamp)))))
+			fmt.Sprintf("%s was restored from the backup taken on %s.", p.target, date(aws.ToTime(source.CreateTimestamp)))))
 		if c.State == hsmtypes.ClusterStateCreateInProgress {
 			p.add(Step{Purpose: "Wait until the cluster is active.", Waits: true}.line(p.awaitCluster(p.target)))
 		}
@@ -88,7 +89,7 @@ func (p *planner) createCluster(backup *hsmtypes.Backup) *hsmtypes.Cluster {
 		return nil
 	}
 	var source any = aws.ToString(backup.BackupId)
-	of := "the backup of " + date(aws.ToTime(backup.CreateTimestamp))
+	of := "the backup taken on " + date(aws.ToTime(backup.CreateTimestamp))
 	if backup.BackupState == hsmtypes.BackupStatePendingDeletion {
 		p.undelete = *backup.BackupId
 		p.undeleteBackup()
@@ -99,7 +100,7 @@ func (p *planner) createCluster(backup *hsmtypes.Backup) *hsmtypes.Cluster {
 	} else {
 		p.warnOfNewerKeys(backup)
 	}
-	purpose := fmt.Sprintf("Create a cluster from %s. It has the users and keys of that time.", of)
+	purpose := fmt.Sprintf("Create a cluster from %s. It will contain the users and keys that existed at that time.", of)
 	if p.restore.lost {
 		purpose += " " + guessed
 	}

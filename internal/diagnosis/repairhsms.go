@@ -37,7 +37,7 @@ func (p *planner) awaitHsm(active int) {
 	p.add(Step{Purpose: "Wait until the new HSM is active.", Command: p.awaitHsms(p.target, active), Waits: true})
 }
 
-const costOfHsm = "On AWS, an HSM needs some minutes, and costs money by the hour."
+const costOfHsm = "On AWS, an HSM takes several minutes to create and is billed hourly."
 
 // zonesForHsms returns the zones in which the cluster has a subnet. Those without an HSM are first, those without a machine last.
 func (p *planner) zonesForHsms() []string {
@@ -69,9 +69,11 @@ func (p *planner) addHsms() {
 func (p *planner) replaceHsms() {
 	for n, h := range p.replace {
 		id := aws.ToString(h.HsmId)
-		purpose, condition := fmt.Sprintf("Wait some minutes: %s is usually repaired by itself. If it remains DEGRADED, delete it.", id), "If you deleted it: "
+		purpose, condition := fmt.Sprintf("Wait a few minutes: %s usually recovers automatically. "+
+			"If it remains DEGRADED, delete it.", id), "If you deleted it: "
 		if strings.Contains(aws.ToString(h.StateMessage), cloudhsm.MessageStorageGone) {
-			purpose, condition = fmt.Sprintf("Delete %s, which cannot return without its storage. The active HSMs have all its keys.", id), ""
+			purpose, condition = fmt.Sprintf("Delete %s, which cannot recover because its storage is lost. "+
+				"The active HSMs have all its keys.", id), ""
 		}
 		p.add(Step{Purpose: purpose, Deletes: true}.with(p.hsmDeletion(p.target, id)))
 		p.addHsm(condition, aws.ToString(h.AvailabilityZone), len(p.activeHsms())+n+1)

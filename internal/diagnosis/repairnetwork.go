@@ -21,10 +21,12 @@ func (p *planner) openNetwork() {
 			continue
 		}
 		if e.number == 0 {
-			p.add(Step{Waits: true, Purpose: fmt.Sprintf("In the %s entries of %s, allow TCP %d-%d for %s before entry %d.", direction(e.egress), e.acl, e.ports.From, e.ports.To, e.block, e.denied)})
+			p.add(Step{Waits: true, Purpose: fmt.Sprintf("Add an %s rule to %s that allows TCP %d-%d for %s, "+
+				"ahead of rule %d.", direction(e.egress), e.acl, e.ports.From, e.ports.To, e.block, e.denied)})
 			continue
 		}
-		p.add(Step{Purpose: fmt.Sprintf("Allow %s TCP %s between the cluster's subnets in %s, before the entry that denies it.", direction(e.egress), portRange(e.ports), e.acl)}.with(
+		p.add(Step{Purpose: fmt.Sprintf("Allow %s TCP %s between the cluster's subnets in %s, "+
+			"ahead of the rule that denies it.", direction(e.egress), portRange(e.ports), e.acl)}.with(
 			AWSCall("ec2", "CreateNetworkAclEntry", "NetworkAclId", e.acl, "RuleNumber", e.number, "Egress", e.egress, "Protocol", tcp, "PortRange", e.ports,
 				"CidrBlock", e.block.String(), "RuleAction", "allow"),
 		))
@@ -64,13 +66,15 @@ func (p *planner) freeAddresses(urgent bool) {
 		unused = unused[min(p.freed[subnet], len(unused)):]
 		for _, i := range unused[:max(0, min(needed, len(unused)))] {
 			p.freed[subnet]++
-			p.add(Step{Purpose: fmt.Sprintf("Free an address in %s: the network interface %s is attached to nothing.", subnet, i.ID), Deletes: true}.with(
+			p.add(Step{Purpose: fmt.Sprintf("Free an IP address in %s by deleting the unattached network interface %s.",
+				subnet, i.ID), Deletes: true}.with(
 				deleteInterface(i.ID),
 			))
 		}
 		if needed > 0 && p.freed[subnet] == 0 {
 			p.add(Step{
-				Purpose: fmt.Sprintf("Free addresses in %s. This lists what uses them.", subnet),
+				Purpose: fmt.Sprintf("Free some IP addresses in %s. "+
+					"This command lists the network interfaces that use them.", subnet),
 				Command: terminal.Commandf("aws ec2 describe-network-interfaces --filters Name=subnet-id,Values=%s --output text --query 'NetworkInterfaces[].[NetworkInterfaceId,Status,Description]'", subnet),
 			})
 			p.full = slices.DeleteFunc(slices.Clone(p.full), func(id string) bool { return id == subnet })

@@ -19,16 +19,16 @@ func (p *planner) deleteOrphans() {
 }
 
 func (p *planner) orphanDeletion(labels []string) Step {
-	outage := "for a few seconds, on AWS for up to 20 minutes"
+	outage := "for a few seconds (up to 20 minutes on AWS)"
 	if p.needsShell(userService) {
 		outage = "until you leave the CloudHSM CLI shell, and on AWS for up to 20 minutes more"
 	}
 
 	s := p.preparePasswordReset(Step{
-		Purpose: "Delete the key material of deleted KMS keys, as kmsuser, who owns it. " +
-			"This is done only if KMS still reports that these keys do not exist.",
-		Cost: "The key store is disconnected " + outage + ". Data encrypted under the deleted keys is " +
-			"already lost. But keep the key material if the KMS database was replaced by an older copy.",
+		Purpose: "Delete the orphaned key material as its owner, kmsuser. " +
+			"The commands first confirm that each KMS key no longer exists.",
+		Cost: "This disconnects the key store " + outage + ". Data encrypted under the deleted keys is already lost. " +
+			"However, keep the key material if the KMS database was restored from an older copy.",
 		Deletes: true,
 		Tidies:  true,
 	})

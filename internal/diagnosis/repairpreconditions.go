@@ -53,8 +53,9 @@ func (p *planner) deleteLostHSMs() {
 	}
 
 	s := Step{
-		Purpose: "The storage of every HSM is gone. If you can recover the directory hsms in the data directory, " +
-			"do that instead and restart keyward. Otherwise delete the HSMs, so that a new one can restore a backup.",
+		Purpose: "Every HSM has lost its storage. " +
+			"If you can recover the hsms subdirectory of the data directory, do that and restart keyward. " +
+			"Otherwise, delete the HSMs so that a new HSM can be restored from a backup.",
 		Cost:    "Keys and users that are newer than the latest cluster backup are lost.",
 		Deletes: true,
 	}

@@ -20,8 +20,10 @@ func (p *planner) reconnectStore() {
 	}
 	// Only USER_LOGGED_IN proves a session: the audit log lacks the logout if an HSM has crashed.
 	if p.logout || !p.moved && p.operatorLoggedIn() {
-		p.add(Step{Waits: p.logout && p.openSession() != nil, Purpose: "Log kmsuser out: type logout in the CloudHSM CLI in which somebody is logged in. " +
-			"If nobody knows where that is, this lists those on a machine, and kill with the number ends one: pgrep -af 'cloudhsm-cli.*interactive'"})
+		p.add(Step{Waits: p.logout && p.openSession() != nil, Purpose: "Log kmsuser out: type logout in the open " +
+			"CloudHSM CLI session. If you cannot find the session, " +
+			"list the CloudHSM CLI processes on each host and kill the one that is logged in: " +
+			"pgrep -af 'cloudhsm-cli.*interactive'"})
 	}
 	p.requireFreeUserName()
 
@@ -45,12 +47,13 @@ func (p *planner) reconnectStore() {
 	if e := p.lastEvent("ConnectCustomKeyStore", "UpdateCustomKeyStore"); e != nil && e.Name == "UpdateCustomKeyStore" && p.is(kmstypes.ConnectionStateTypeDisconnected) {
 		p.reached = append(p.reached, newEvidence(p.Events.Source, e.Time, "The key store was changed by "+e.By+"."))
 	}
-	p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes seconds, on AWS up to 20 minutes. Then its keys can be used."}))
+	p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes a few seconds (up to 20 minutes on AWS). " +
+		"The keys are then usable."}))
 }
 
 // moveStore returns the step that switches the store to the restored cluster.
 func (p *planner) moveStore() Step {
-	s := p.configure(p.warnOfOutage(Step{Purpose: fmt.Sprintf("Let the key store use %s.", p.targetName())}))
+	s := p.configure(p.warnOfOutage(Step{Purpose: fmt.Sprintf("Switch the key store to %s.", p.targetName())}))
 	return p.whileDisconnected(p.verifyTarget(s), func(s Step) Step {
 		return s.with(AWSCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))
 	}, nil)
@@ -73,9 +76,9 @@ func (p *planner) warnOfOutage(s Step) Step {
 	switch {
 	case s.Cost != "":
 	case s.Interrupts:
-		s.Cost = "The keys of the key store cannot be used until it is connected again. On AWS, connecting takes up to 20 minutes."
+		s.Cost = "The key store's keys are unavailable until it reconnects. On AWS, connecting takes up to 20 minutes."
 	default:
-		s.Cost = "The keys of the key store cannot be used now, so this causes no further downtime."
+		s.Cost = "The key store's keys are already unavailable, so this causes no further downtime."
 	}
 	return s
 }

@@ -16,13 +16,14 @@ import (
 func (p *planner) purposeOfPassword() string {
 	switch {
 	case p.moved:
-		return fmt.Sprintf("Let the key store use %s, and give kmsuser a new password there and in KMS.", p.targetName())
+		return fmt.Sprintf("Switch the key store to %s, and reset the kmsuser password in that cluster and in KMS.",
+			p.targetName())
 	case p.user:
-		return "Create the crypto user kmsuser, and give KMS its password."
+		return "Create the crypto user kmsuser, and store its password in KMS."
 	case p.mfa:
-		return "End the multi-factor authentication of kmsuser, and give the user a new password, in the cluster and in KMS."
+		return "Disable multi-factor authentication for kmsuser, and reset its password in the cluster and in KMS."
 	default:
-		return "Give kmsuser a new password, in the cluster and in KMS."
+		return "Reset the kmsuser password in the cluster and in KMS."
 	}
 }
 
@@ -49,7 +50,7 @@ func (c *chain) admin() User { return ChooseAdmin(c.Users.Value) }
 
 // askPassword says which password the commands of a step ask for, and where it is.
 func (c *chain) askPassword() string {
-	return "The commands ask for the password of " + c.admin().Name + ", the administrator of the HSMs." + c.passwordFile("it") + " What you type stays invisible."
+	return "You are prompted for the password of " + c.admin().Name + ", the HSM administrator." + c.passwordFile("it") + " Your input is hidden."
 }
 
 // passwordFile returns a space and a sentence that names the file with the administrator's password, or "". subject stands for the password.
@@ -57,7 +58,7 @@ func (c *chain) passwordFile(subject string) string {
 	if c.AdminPassword == "" || c.admin().Name != "admin" {
 		return ""
 	}
-	return " Unless somebody has changed it, " + subject + " is in the file " + c.AdminPassword + "."
+	return " Unless it has been changed, " + subject + " is in the file " + c.AdminPassword + "."
 }
 
 func (c *chain) readAdminPassword() string {

@@ -39,8 +39,8 @@ func (r *Report) examineApplications(c *chain) {
 }
 
 func (c *chain) checkDegraded() (all []Check) {
-	repair := Step{Purpose: "Fix the cause that the state message names. If a degraded HSM does not recover, " +
-		"create another HSM in " + c.clusterID() + ", and wait until it is ACTIVE before you delete the old one."}
+	repair := Step{Purpose: "Fix the problem described in the state message. " +
+		"If a degraded HSM does not recover, create another HSM in " + c.clusterID() + ", and wait until it is ACTIVE before you delete the old one."}
 
 	for _, hsm := range c.hsms(hsmtypes.HsmStateDegraded) {
 		text := fmt.Sprintf("%s has %s. %s",
@@ -68,7 +68,7 @@ func (c *chain) summarizeHsms() Check {
 		return remark(LinkHsms, fmt.Sprintf("%s is %s, so its users were not checked", id, c.cluster().State))
 	case active == 0:
 		return remark(LinkHsms, id+" has no active HSM, so applications cannot use it and its users were not checked."+
-			c.lastAuthor("DeleteHsm", "deleted the last HSM")+" A new HSM restores the cluster from its backup.")
+			c.lastAuthor("DeleteHsm", "deleted the last HSM")+" Creating an HSM restores the cluster from its backup.")
 	case active == 1:
 		return remark(LinkHsms, id+" has only one active HSM; by default, PKCS #11 applications require two")
 	default:

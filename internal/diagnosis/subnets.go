@@ -55,11 +55,12 @@ func subnetNotFound(c *chain) []found {
 	f := found{evidence: c.status(), needs: needs{reconnect: true, restore: &restoration{current: true}}}
 	switch missing := c.missingSubnets(); {
 	case len(missing) > 0:
-		f.sentence = fmt.Sprintf("The subnet %s of the cluster does not exist. The key store needs all of them.", strings.Join(missing, ", "))
+		f.sentence = fmt.Sprintf("The cluster's subnet %s does not exist. "+
+			"The key store requires every subnet that the cluster was created with.", strings.Join(missing, ", "))
 		f.evidence = append([]Evidence{c.Network.evidence("no subnet " + strings.Join(missing, ", "))}, f.evidence...)
 		c.blameDeletion(&f, "deleted "+missing[0], missing[0], "CreateCluster", "DeleteSubnet")
 	case !c.Network.Known() && c.failed(kmstypes.ConnectionErrorCodeTypeSubnetNotFound):
-		f.sentence = "KMS did not find a subnet of the cluster."
+		f.sentence = "KMS could not find one of the cluster's subnets."
 	default:
 		return nil
 	}
@@ -88,10 +89,11 @@ func insufficientAddresses(c *chain) []found {
 		for _, s := range full {
 			f.needs.full = append(f.needs.full, s.ID)
 		}
-		f.sentence = fmt.Sprintf("The subnet %s has no free address. The key store needs one in each subnet of the cluster.", strings.Join(f.needs.full, ", "))
+		f.sentence = fmt.Sprintf("The subnet %s has no free IP addresses. "+
+			"The key store needs one in each of the cluster's subnets.", strings.Join(f.needs.full, ", "))
 		f.evidence = append([]Evidence{c.Network.evidence("AvailableIpAddressCount 0")}, f.evidence...)
 	case !c.Network.Known() && c.failed(kmstypes.ConnectionErrorCodeTypeInsufficientFreeAddressesInSubnet):
-		f.sentence = "KMS found no free address in a subnet of the cluster."
+		f.sentence = "One of the cluster's subnets had no free IP address for KMS."
 	default:
 		return nil
 	}
@@ -106,7 +108,8 @@ func subnetNearlyFull(c *chain) []found {
 	for _, s := range c.subnets() {
 		if s.Free < enoughAddresses {
 			all = append(all, found{
-				sentence: fmt.Sprintf("The subnet %s has %s. Two are recommended, for the key store and for HSMs.", s.ID, count(s.Free, "free address")),
+				sentence: fmt.Sprintf("The subnet %s has %s. Keep at least two free for the key store and new HSMs.",
+					s.ID, count(s.Free, "free address")),
 				evidence: []Evidence{c.Network.evidence(fmt.Sprintf("AvailableIpAddressCount %d", s.Free))},
 				needs:    needs{full: []string{s.ID}},
 			})

@@ -15,8 +15,8 @@ func (p *planner) tidyClusters() {
 		return
 	}
 	for _, c := range p.spareClusters() {
-		s := Step{Purpose: fmt.Sprintf("The key store does not use %s, which has a copy of its keys. "+
-			"When all its KMS keys can be used, and nothing else needs this cluster, delete its HSMs.", aws.ToString(c.ClusterId))}
+		s := Step{Purpose: fmt.Sprintf("%s contains a copy of the key store's keys, but the key store does not use it. "+
+			"Once all the KMS keys work and nothing else needs this cluster, delete its HSMs.", aws.ToString(c.ClusterId))}
 		if p.mayEmpty(c) {
 			s = p.emptyCluster(c, s.Purpose)
 		}
@@ -46,7 +46,7 @@ func (c *chain) mayEmpty(spare hsmtypes.Cluster) bool {
 
 // emptyCluster returns a step that deletes the HSMs of a cluster.
 func (p *planner) emptyCluster(c hsmtypes.Cluster, purpose string) Step {
-	s := Step{Purpose: purpose + " The last one leaves a backup.", Deletes: true}
+	s := Step{Purpose: purpose + " Deleting the last HSM creates a backup.", Deletes: true}
 	for _, h := range c.Hsms {
 		s = s.with(p.hsmDeletion(aws.ToString(c.ClusterId), aws.ToString(h.HsmId)))
 	}

@@ -14,12 +14,12 @@ var userLockedOut = Trouble{
 			case c.connected():
 				return nil
 			case user != nil && user.Locked != lockedNowhere:
-				f.sentence = "kmsuser is locked out. Even the right password is refused until an administrator sets a new one."
+				f.sentence = "kmsuser is locked out. Even the correct password is rejected until an HSM admin resets it."
 				f.evidence = append([]Evidence{c.Users.evidence("kmsuser is locked: " + user.Locked)}, f.evidence...)
 			case reported && user != nil:
-				f.sentence = "kmsuser was locked out. Somebody has set a new password since, which KMS does not have."
+				f.sentence = "kmsuser was locked out. Its password has since been reset, but KMS does not have the new password."
 			case reported:
-				f.sentence = "kmsuser was locked out when KMS connected."
+				f.sentence = "kmsuser was locked out when KMS tried to connect."
 			default:
 				return nil
 			}
@@ -29,7 +29,7 @@ var userLockedOut = Trouble{
 	Code:  kmstypes.ConnectionErrorCodeTypeUserLockedOut,
 	Cause: []Call{cliCause("login", "Password", "wrong")},
 	Hints: []string{
-		"KMS has the right password of kmsuser.",
-		"Somebody has tried wrong passwords. In the operator's shell, `user list` shows the result.",
+		"KMS has the correct kmsuser password.",
+		"Someone tried to log in with incorrect passwords. Run `user list` in CloudHSM CLI to see the result.",
 	},
 }

@@ -11,7 +11,7 @@ var userLoggedIn = Trouble{
 				return nil
 			}
 			f := found{
-				sentence: "Somebody is logged in as kmsuser, so KMS cannot change the password.",
+				sentence: "Someone is logged in as kmsuser, so KMS cannot rotate the password.",
 				evidence: c.status(), needs: needs{reconnect: true, logout: true},
 			}
 			if e := c.openSession(); e != nil {
@@ -27,7 +27,7 @@ var userLoggedIn = Trouble{
 		AWSCall("kms", "UpdateCustomKeyStore", "KeyStorePassword", newPassword),
 	},
 	Hints: []string{
-		"KMS has the right password of kmsuser, but it must be the only one who uses it.",
-		"Somebody has left an operator's shell open on this machine: `pgrep -af cloudhsm-cli`.",
+		"KMS has the correct kmsuser password, but it needs exclusive use of that user.",
+		"Someone left a CloudHSM CLI session open on this host: `pgrep -af cloudhsm-cli`.",
 	},
 }

@@ -13,8 +13,8 @@ var userMfa = Trouble{
 				return nil
 			}
 			return []found{{
-				sentence: "kmsuser has multi-factor authentication, so KMS cannot log in.",
-				evidence: append([]Evidence{c.Users.evidence("kmsuser has an entry in mfa")}, c.status()...),
+				sentence: "kmsuser has multi-factor authentication enabled, so KMS cannot log in.",
+				evidence: append([]Evidence{c.Users.evidence("kmsuser has MFA enabled")}, c.status()...),
 				needs:    needs{reconnect: true, password: true, mfa: true},
 			}}
 		},
@@ -25,7 +25,7 @@ var userMfa = Trouble{
 		AWSCall("kms", "UpdateCustomKeyStore", "KeyStorePassword", newPassword),
 	},
 	Hints: []string{
-		"KMS has the right password of kmsuser, but that is not enough.",
-		"Somebody has made the cluster safer. In the operator's shell, `user list` shows how.",
+		"KMS has the correct kmsuser password, but a password is no longer enough.",
+		"Someone tightened the cluster's security. Run `user list` in CloudHSM CLI to see how.",
 	},
 }

@@ -12,18 +12,19 @@ var userNotFound = Trouble{
 			f := found{evidence: c.status(), needs: needs{reconnect: true}}
 			switch {
 			case c.Users.Known() && user == nil:
-				f.sentence = "The cluster has no crypto user kmsuser."
+				f.sentence = "The crypto user kmsuser does not exist in the cluster."
 				f.evidence = append([]Evidence{c.Users.evidence("no crypto user kmsuser")}, f.evidence...)
 				f.needs.user = true
 			case user != nil && user.Coverage != fullCoverage:
-				f.sentence = "Some HSMs of the cluster do not have the crypto user kmsuser."
+				f.sentence = "The crypto user kmsuser is missing from some of the cluster's HSMs."
 				f.evidence = append([]Evidence{c.Users.evidence("cluster-coverage " + user.Coverage)}, f.evidence...)
 				f.needs.user, f.needs.password = true, true
 			case reported && user != nil:
-				f.sentence = "When KMS connected, the cluster had no crypto user kmsuser. It has one now, and KMS needs its password."
+				f.sentence = "The crypto user kmsuser did not exist when KMS tried to connect. " +
+					"It exists now, but KMS needs its password."
 				f.needs.password = true
 			case reported:
-				f.sentence = "KMS found no crypto user kmsuser in the cluster."
+				f.sentence = "KMS could not find the crypto user kmsuser in the cluster."
 				f.needs.user = true
 			default:
 				return nil
@@ -34,6 +35,6 @@ var userNotFound = Trouble{
 	Code: kmstypes.ConnectionErrorCodeTypeUserNotFound, Keyless: true,
 	Cause: []Call{cliCause("user delete")},
 	Hints: []string{
-		"In the operator's shell, `user list` shows who is missing.",
+		"Run `user list` in CloudHSM CLI to see which user is missing.",
 	},
 }

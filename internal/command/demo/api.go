@@ -25,7 +25,7 @@ type answer []byte
 
 func (a answer) into(v any) error {
 	if err := json.Unmarshal(a, v); err != nil {
-		return fmt.Errorf("reading an answer: %w", err)
+		return fmt.Errorf("reading the response: %w", err)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func readRefusal(target string, text []byte) error {
 		Message string `json:"message"`
 	}
 	if err := json.Unmarshal(text, &body); err != nil {
-		return fmt.Errorf("reading the error of %s: %w", target, err)
+		return fmt.Errorf("reading the %s error response: %w", target, err)
 	}
 	_, operation, _ := strings.Cut(target, ".")
 	return &refusal{body.Type, operation, body.Message}

@@ -80,11 +80,11 @@ func (s *stage) useTheStore(ctx context.Context) error {
 		return err
 	}
 	if store.ConnectionState != "CONNECTED" {
-		return fmt.Errorf("%s is %s: connect it, then play again", s.StoreName, store.ConnectionState)
+		return fmt.Errorf("%s is %s: connect it, then run the demo again", s.StoreName, store.ConnectionState)
 	}
 	s.storeID, s.clusterID = store.CustomKeyStoreId, store.CloudHsmClusterId
 
-	s.title("A KMS key whose material never leaves the HSMs")
+	s.title("A KMS key whose key material never leaves the HSMs")
 	answer, err = s.call(ctx, "aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id "+s.storeID,
 		"TrentService.CreateKey", members{"Origin": "AWS_CLOUDHSM", "CustomKeyStoreId": s.storeID})
 	if err != nil {
@@ -121,14 +121,14 @@ func (s *stage) decrypt(ctx context.Context) error {
 		return err
 	}
 	if string(opened.Plaintext) != plaintext {
-		return errors.New("the ciphertext did not decrypt to what was encrypted")
+		return errors.New("the decrypted data does not match the original plaintext")
 	}
 	s.say("$ base64 -d <<< $PLAINTEXT\n%s", opened.Plaintext)
 	return nil
 }
 
 func (s *stage) changeThePassword(ctx context.Context) error {
-	s.title("Break it: change kmsuser's password behind the service's back")
+	s.title("Break it: change the kmsuser password without updating KMS")
 	if err := s.disconnect(ctx); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (s *stage) refusedUse(ctx context.Context) error {
 }
 
 func (s *stage) lockTheUser(ctx context.Context) error {
-	s.title("Break it further: five wrong logins lock the user")
+	s.title("Break it further: five failed logins lock the user")
 	var lines []line
 	for range 5 {
 		lines = append(lines, line{text: "login --username kmsuser --role crypto-user", typed: []string{wrongPassword}, fails: true})
@@ -157,7 +157,7 @@ func (s *stage) lockTheUser(ctx context.Context) error {
 	if err := s.shell(ctx, append(lines, line{text: "user list"})...); err != nil {
 		return err
 	}
-	s.say("Even the right password is refused now:")
+	s.say("Now even the correct password is rejected:")
 	if err := s.disconnect(ctx); err != nil {
 		return err
 	}
@@ -169,19 +169,19 @@ func (s *stage) lockTheUser(ctx context.Context) error {
 
 // diagnose shows how the doctor finds the cause, and which repair it prints.
 func (s *stage) diagnose(ctx context.Context) error {
-	s.title("What the doctor says about the broken key store")
+	s.title("Diagnose the broken key store")
 	err := s.doctor(ctx)
 	if ended, ok := errors.AsType[*exec.ExitError](err); ok && ended.ExitCode() == statusBroken {
 		return nil
 	}
-	return cmp.Or(err, errors.New("keyward doctor does not find that the key store is broken"))
+	return cmp.Or(err, errors.New("keyward doctor did not detect the broken key store"))
 }
 
 // statusBroken is the doctor's exit status for a broken key store.
 const statusBroken = 1
 
 func (s *stage) repair(ctx context.Context) error {
-	s.title("Repair it by the guide's steps: disconnect, new password, update, connect")
+	s.title("Repair it as the AWS guide describes: disconnect, reset the password, update, connect")
 	if err := s.disconnect(ctx); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (s *stage) repair(ctx context.Context) error {
 // examine shows that everything on which the key store depends is well.
 func (s *stage) examine(ctx context.Context) error {
 	s.say("The first ciphertext decrypts again. Nothing was lost.")
-	s.title("What the doctor says now")
+	s.title("Verify the repair")
 	return s.doctor(ctx)
 }
 
@@ -249,7 +249,7 @@ func (s *stage) connect(ctx context.Context, state, code string) error {
 		return err
 	}
 	if store.ConnectionState != state || store.ConnectionErrorCode != code {
-		return fmt.Errorf("the store is %s %s, expected %s %s", store.ConnectionState, store.ConnectionErrorCode, state, code)
+		return fmt.Errorf("the key store is %s %s, expected %s %s", store.ConnectionState, store.ConnectionErrorCode, state, code)
 	}
 	return nil
 }
@@ -270,7 +270,7 @@ func (s *stage) settle(ctx context.Context, state string) (answer, error) {
 			return a, err
 		}
 		if !delay.Sleep(ctx, 100*time.Millisecond) {
-			return nil, fmt.Errorf("the store stays %s: %w", state, ctx.Err())
+			return nil, fmt.Errorf("the key store is still %s: %w", state, ctx.Err())
 		}
 	}
 }
@@ -285,7 +285,7 @@ func firstStore(a answer) (storeEntry, error) {
 		return storeEntry{}, err
 	}
 	if len(page.CustomKeyStores) == 0 {
-		return storeEntry{}, errors.New("there is no such key store: was keyward started with --empty?")
+		return storeEntry{}, errors.New("key store not found: was keyward started with --empty?")
 	}
 	return page.CustomKeyStores[0], nil
 }

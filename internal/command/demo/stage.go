@@ -37,7 +37,7 @@ func (s *stage) show(a answer) {
 // call prints the command, sends the request that it would send, and prints the answer.
 func (s *stage) call(ctx context.Context, command, target string, in members) (answer, error) {
 	s.say("$ %s", command)
-	s.Progress("waiting for the answer", 0)
+	s.Progress("waiting for the response", 0)
 	a, err := s.send(ctx, target, in)
 	s.Progress("", 0)
 	var r *refusal
@@ -69,7 +69,7 @@ func (s *stage) shell(ctx context.Context, lines ...line) error {
 	}
 	input.WriteString("quit\n")
 	s.say("$ keyward cloudhsm-cli --cluster-id %s interactive", s.clusterID)
-	s.Progress("the shell is executing the commands", 0)
+	s.Progress("running CloudHSM CLI commands", 0)
 	out, ended := s.HSM(ctx, []string{"--cluster-id", s.clusterID, "interactive"}, input.String())
 	s.Progress("", 0)
 	answers := json.NewDecoder(bytes.NewReader(out))
@@ -81,7 +81,7 @@ func (s *stage) shell(ctx context.Context, lines ...line) error {
 	}
 	s.say("aws-cloudhsm > quit\n")
 	if ended != nil {
-		return fmt.Errorf("the operator's shell: %w", ended)
+		return fmt.Errorf("running CloudHSM CLI: %w", ended)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (s *stage) shell(ctx context.Context, lines ...line) error {
 func (s *stage) showAnswer(answers *json.Decoder, fails bool) error {
 	var text json.RawMessage
 	if err := answers.Decode(&text); errors.Is(err, io.EOF) {
-		return errors.New("the shell printed no answer")
+		return errors.New("no output from CloudHSM CLI")
 	} else if err != nil {
 		return err
 	}

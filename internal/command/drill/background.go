@@ -43,7 +43,7 @@ func (s Config) startBackground(name string, command *exec.Cmd, files ...*os.Fil
 	}
 	defer func() { _ = lock.Close() }() // the process keeps the lock
 	if err := filelock.TryLock(lock); err != nil {
-		return fmt.Errorf("the %s of an earlier drill is still running: %w", name, err)
+		return fmt.Errorf("the %s process from an earlier drill is still running: %w", name, err)
 	}
 	if err := lock.Truncate(0); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s Config) startBackground(name string, command *exec.Cmd, files ...*os.Fil
 	command.ExtraFiles = append([]*os.File{lock}, files...)
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it survives the terminal
 	if err := command.Start(); err != nil {
-		return fmt.Errorf("starting the %s: %w", name, err)
+		return fmt.Errorf("starting the %s process: %w", name, err)
 	}
 	go func() { _ = command.Wait() }() // reaps the process if it ends before this one
 	return nil
@@ -83,7 +83,7 @@ func (s Config) inBackground(name string) (pid int, running bool, err error) {
 // endBackground kills a background process and waits for its end.
 func (s Config) endBackground(name string) error {
 	killed := false
-	return await(context.Background(), "the "+name+" to end", stateTimeout, func() (bool, error) {
+	return await(context.Background(), "the "+name+" process to exit", stateTimeout, func() (bool, error) {
 		pid, running, err := s.inBackground(name)
 		if err != nil || !running || pid == 0 || killed {
 			return !running, err
@@ -91,7 +91,7 @@ func (s Config) endBackground(name string) error {
 		s.report("kill -9 %d # the %s", pid, terminal.Shell(name))
 		killed = true
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return false, fmt.Errorf("ending the %s: %w", name, err)
+			return false, fmt.Errorf("stopping the %s process: %w", name, err)
 		}
 		return false, nil
 	})

@@ -32,7 +32,7 @@ type Before struct {
 }
 
 // ErrNotHealthy is returned by Record if the key store does not work.
-var ErrNotHealthy = errors.New("the key store does not work")
+var ErrNotHealthy = errors.New("the key store is not healthy")
 
 // Record records the state of the installation, whose key store must work. It creates or chooses a key for the drill.
 func (s *Site) Record(ctx context.Context, situations ...*Situation) (err error) {
@@ -52,7 +52,8 @@ func (s *Site) Record(ctx context.Context, situations ...*Situation) (err error)
 }
 
 // ErrNoCluster is returned by Record if a situation needs the example key store, and the installation lacks it.
-var ErrNoCluster = errors.New("this situation needs the example key store and its cluster; those for external key stores begin with external-")
+var ErrNoCluster = errors.New("this scenario requires the example key store and its cluster; for an external key " +
+	"store, use an external-* scenario")
 
 func (s *Site) recordWithCluster(ctx context.Context, situations []*Situation) error {
 	if s.noAdmin != nil {
@@ -162,7 +163,8 @@ func (s *Site) usable(k *types.KeyMetadata) bool {
 func (s *Site) allKeys(ctx context.Context, origins ...types.OriginType) (all []*types.KeyMetadata, err error) {
 	found, hidden, err := gather.FindKeys(ctx, s.AWS, origins...)
 	if hidden > 0 {
-		return nil, fmt.Errorf("the policies of %d of the KMS keys do not allow the administrator kms:DescribeKey, which a drill needs", hidden)
+		return nil, fmt.Errorf("drills require kms:DescribeKey on every KMS key, "+
+			"but the administrator is denied access to %d of them", hidden)
 	}
 	for n := range found {
 		all = append(all, &found[n])
@@ -177,7 +179,7 @@ func (s *Site) storeKeys(ctx context.Context) ([]*types.KeyMetadata, error) {
 }
 
 // ErrHasKeys is returned by Record if a situation needs a key store without keys.
-var ErrHasKeys = errors.New("the key store has keys, and HSMs do not delete users who own keys")
+var ErrHasKeys = errors.New("the key store has keys, and an HSM user who owns keys cannot be deleted")
 
 func (s *Site) requireNoKeys(ctx context.Context) error {
 	all, err := s.storeKeys(ctx)

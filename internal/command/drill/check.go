@@ -51,7 +51,7 @@ func (s *Site) fails(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	if s.Before.KeyARN == "" {
-		return "The key store generates no random numbers", ctx.Err()
+		return "GenerateRandom fails in the key store", ctx.Err()
 	}
 	return "Decrypt fails for " + Alias, ctx.Err()
 }
@@ -69,7 +69,7 @@ func (s *Site) LostKeys(ctx context.Context) (string, error) {
 		}
 	}
 	if lost > 0 {
-		return fmt.Sprintf("%d of %d keys that could be used before cannot be used", lost, len(s.Before.Keys)), nil
+		return fmt.Sprintf("%d of %d previously working keys cannot be used", lost, len(s.Before.Keys)), nil
 	}
 	return "", nil
 }

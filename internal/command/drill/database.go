@@ -18,7 +18,7 @@ func damagePassword(ctx context.Context, s *Site) (err error) {
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	if _, err := db.ExecContext(ctx, `UPDATE key_store SET password = zeroblob(length(password)) WHERE id = ?`, s.Before.Store); err != nil {
-		return fmt.Errorf("damaging the database: %w", err)
+		return fmt.Errorf("corrupting the stored password: %w", err)
 	}
 	return nil
 }

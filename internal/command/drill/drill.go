@@ -85,7 +85,7 @@ func Find(name string) (*Situation, error) {
 	all := slices.Concat(Situations, External)
 	at := slices.IndexFunc(all, func(s *Situation) bool { return s.Name == name })
 	if at < 0 {
-		return nil, fmt.Errorf("there is no situation %q", name)
+		return nil, fmt.Errorf("unknown scenario %q", name)
 	}
 	return all[at], nil
 }

@@ -41,7 +41,7 @@ func (e *Exercise) All() (all []*Situation, err error) {
 	for _, name := range e.Situations {
 		one, err := Find(name)
 		if err != nil {
-			return nil, fmt.Errorf("an older or newer keyward started this drill: %w", err)
+			return nil, fmt.Errorf("this drill was started by a different keyward version: %w", err)
 		}
 		all = append(all, one)
 	}

@@ -20,23 +20,23 @@ var External = []*Situation{
 		Name: "external-disconnected", Page: diagnosis.ManualNotConnected, Pager: pagerDecrypt,
 		effect: closes, part: connection, alone: true, cause: func(ctx context.Context, s *Site) error { return s.disconnect(ctx) },
 		Hints: []string{
-			"The proxy works, but gets no requests. The KeyState of the key says more.",
-			"Somebody has disconnected the key store.",
+			"The proxy is healthy, but it is not receiving requests. Check the key's KeyState.",
+			"Someone disconnected the key store.",
 		},
 	},
 	{
 		Name: "external-kms-key-disabled", Page: diagnosis.ManualDisabledKey, Pager: pagerDecrypt,
 		effect: cuts, part: keys, alone: true, cause: disableKey,
 		Hints: []string{
-			"The key store is CONNECTED, and the proxy works. The exception of the failing call says more.",
-			"A disabled external key causes KMSInvalidStateException. This is another exception.",
-			"Somebody has disabled the KMS key.",
+			"The key store is CONNECTED, and the proxy is healthy. Check which exception the failing call returns.",
+			"A disabled external key causes KMSInvalidStateException, but this call returns a different exception.",
+			"Someone disabled the KMS key.",
 		},
 	},
 }
 
 // ErrNoExternalKey is returned by Record if a situation needs an external key store, and none can be used.
-var ErrNoExternalKey = errors.New("this situation needs a connected external key store with an enabled key, and the installation has none")
+var ErrNoExternalKey = errors.New("this scenario requires a connected external key store with an enabled key, but none was found")
 
 // recordExternal is Record for an external key store. It borrows a key, because only the key manager can create an external key.
 func (s *Site) recordExternal(ctx context.Context) error {
@@ -91,5 +91,6 @@ func (s *Site) repairExternal(ctx context.Context) error {
 }
 
 func (s *Site) proxyFails(err error) error {
-	return fmt.Errorf("a drill cannot repair the proxy or its key manager, but `keyward doctor --key %s` names the cause: %w", Alias, err)
+	return fmt.Errorf("a drill cannot repair the proxy or its key manager; run `keyward doctor --key %s` "+
+		"to find the cause: %w", Alias, err)
 }

@@ -17,7 +17,7 @@ const plaintext = "attack at dawn"
 func (s *Site) decrypt(ctx context.Context) error {
 	out, err := s.kms.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: s.Before.Ciphertext}, func(o *kms.Options) { o.Retryer = aws.NopRetryer{} })
 	if err == nil && string(out.Plaintext) != plaintext {
-		return errors.New("the ciphertext from before the drill decrypts to something else")
+		return errors.New("the ciphertext created before the drill decrypts to the wrong plaintext")
 	}
 	return err
 }

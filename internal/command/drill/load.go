@@ -17,7 +17,7 @@ func LoadLog(data string) string { return filepath.Join(Dir(data), "load.log") }
 // StartLoad lets clients use the drill's key in the background until the drill ends.
 func (s *Site) StartLoad(ctx context.Context, clients int) error {
 	if s.Before.KeyARN == "" {
-		return errors.New("the key store has no key that clients could use")
+		return errors.New("cannot generate load: the key store has no usable key")
 	}
 	environment, err := installation.ReadEnvironment(filepath.Join(s.Data, "env"))
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Site) StartLoad(ctx context.Context, clients int) error {
 	command.Env = append(command.Environ(), environment.Variables()...)
 	out, err := os.OpenFile(LoadLog(s.Data), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return fmt.Errorf("opening the log of the load: %w", err)
+		return fmt.Errorf("opening the load generator's log: %w", err)
 	}
 	defer func() { _ = out.Close() }() // nothing was written here
 	command.Stdout = out

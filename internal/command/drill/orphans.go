@@ -30,10 +30,12 @@ func requireNoDeletions(ctx context.Context, s *Site) error {
 	for _, k := range all {
 		switch {
 		case k.DeletionDate != nil && k.DeletionDate.Before(end):
-			return fmt.Errorf("the clock would be moved by %d days, and KMS would delete key %s; to keep it: aws kms cancel-key-deletion --key-id %[2]s",
+			return fmt.Errorf("this drill advances the clock by %d days, so KMS would delete key %s; to keep it: "+
+				"aws kms cancel-key-deletion --key-id %[2]s",
 				waitingPeriod+1, *k.KeyId)
 		case k.ValidTo != nil && k.ValidTo.Before(end) && k.KeyState != types.KeyStatePendingImport:
-			return fmt.Errorf("the clock would be moved by %d days, and the imported material of key %s would expire; import it again with a later date",
+			return fmt.Errorf("this drill advances the clock by %d days, "+
+				"so the imported key material for key %s would expire; reimport it with a later expiration date",
 				waitingPeriod+1, *k.KeyId)
 		}
 	}

@@ -132,7 +132,7 @@ func (s *Site) follow(ctx context.Context, plan ...call) (err error) {
 		}
 		perform := performs[one.Operation]
 		if perform == nil {
-			return fmt.Errorf("a drill needs no %s", one.Operation)
+			return fmt.Errorf("drills do not support the operation %s", one.Operation)
 		}
 		if err := perform(ctx, r, one.Input); err != nil {
 			return err

@@ -58,9 +58,9 @@ func (s *Site) requireSoleAdmin(ctx context.Context) error {
 	case err != nil:
 		return err
 	case slices.ContainsFunc(slices.Collect(maps.Values(r.quorums)), func(value int) bool { return value > 1 }):
-		return errors.New("a drill could not repair the cluster without your approvers: set its quorum values to 1 first")
+		return errors.New("drills cannot repair a cluster that requires quorum approval: set its quorum values to 1 first")
 	case slices.ContainsFunc(r.Users, func(u hsmUser) bool { return u.Username == "admin" && len(u.Mfa) > 0 }):
-		return errors.New("a drill could not log in to repair the cluster: remove the MFA of admin first")
+		return errors.New("drills cannot log in with MFA to repair the cluster: disable MFA for admin first")
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *Site) onePerZone(ctx context.Context) ([]ec2client.Subnet, error) {
 
 // settleCluster waits until the key store's cluster is not changing.
 func (s *Site) settleCluster(ctx context.Context) error {
-	return await(ctx, "changes of the cluster", stateTimeout, func() (bool, error) {
+	return await(ctx, "cluster changes to complete", stateTimeout, func() (bool, error) {
 		c, err := s.storeCluster(ctx)
 		return !strings.HasSuffix(string(c.State), "_IN_PROGRESS"), err
 	})
@@ -148,7 +148,7 @@ func (s *Site) deleteSpareClusters(ctx context.Context) error {
 			continue
 		}
 		if err := s.clusters.deleteCluster(ctx, *spare.ClusterId); err != nil {
-			return fmt.Errorf("deleting the spare cluster %s: %w", aws.ToString(spare.ClusterId), err)
+			return fmt.Errorf("deleting the unused cluster %s: %w", aws.ToString(spare.ClusterId), err)
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ func (s *cli) asAdmin(ctx context.Context, clusterID string, use func(*session) 
 	}
 	open.screen = json.NewDecoder(screen)
 	if err := open.process.Start(); err != nil {
-		return fmt.Errorf("starting the operator's shell: %w", err)
+		return fmt.Errorf("starting CloudHSM CLI: %w", err)
 	}
 	if err = open.do(s.loginAdmin()); err == nil {
 		err = use(open)

@@ -97,5 +97,5 @@ func crowdRemains(_ context.Context, s *Site) (string, error) {
 	if err != nil || !running {
 		return "", err
 	}
-	return "More clients use the key than the key store has sessions", nil
+	return "The number of clients exceeds the key store's session limit", nil
 }

@@ -81,13 +81,13 @@ func (s *cli) shell(ctx context.Context, clusterID string, options []string, lin
 	command.Stdin = bytes.NewReader(input)
 	out, err := command.Output()
 	if err != nil {
-		return nil, fmt.Errorf("running the operator's shell: %w", err)
+		return nil, fmt.Errorf("running CloudHSM CLI: %w", err)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(out))
 	for range lines {
 		var a answer
 		if err := decoder.Decode(&a); err != nil {
-			return nil, fmt.Errorf("reading the answers of the operator's shell: %w", err)
+			return nil, fmt.Errorf("reading CloudHSM CLI output: %w", err)
 		}
 		answers = append(answers, a)
 	}
@@ -133,7 +133,7 @@ func (s *cli) configureShell(ctx context.Context, clusterID string) error {
 	command := exec.CommandContext(ctx, s.Program, "cloudhsm-cli", "configure", "--cluster-id", clusterID, "--hsm-ca-cert", s.anchorFile())
 	command.Env = append(os.Environ(), "KEYWARD_DATA="+s.Data)
 	if out, err := command.Output(); err != nil {
-		return fmt.Errorf("configuring the operator's shell: %w: %s", err, out)
+		return fmt.Errorf("configuring CloudHSM CLI: %w: %s", err, out)
 	}
 	return nil
 }

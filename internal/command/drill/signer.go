@@ -50,7 +50,7 @@ func (s signer) sign(digest []byte) ([]byte, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("%s has no key", s.file("key"))
+		return nil, fmt.Errorf("%s does not contain a private key", s.file("key"))
 	}
 	key, err := x509.ParsePKCS1PrivateKey(block.Bytes)
 	if err != nil {

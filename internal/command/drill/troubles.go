@@ -15,11 +15,11 @@ func troubles() (all []*Situation) {
 	for _, t := range diagnosis.Troubles {
 		one := &Situation{
 			Name: t.ID, Page: t.Manual(), Pager: pagerDecrypt, Code: t.Code, effect: closes, part: users,
-			Hints: append([]string{"The key store is FAILED. Its ConnectionErrorCode says more."}, t.Hints...),
+			Hints: append([]string{"The key store is FAILED. Check its ConnectionErrorCode."}, t.Hints...),
 			cause: func(ctx context.Context, s *Site) error { return s.bring(ctx, t) },
 		}
 		if t.Code == "" {
-			one.effect, one.Hints[0] = cuts, "The key store is CONNECTED. The message of the failing call says more."
+			one.effect, one.Hints[0] = cuts, "The key store is CONNECTED. Check the failing call's error message."
 		}
 		if t.Link == diagnosis.LinkNetwork {
 			one.part = network
@@ -48,7 +48,7 @@ func (s *Site) bring(ctx context.Context, t diagnosis.Trouble) error {
 	if err := s.follow(ctx, calls...); err != nil || t.Message == "" {
 		return err
 	}
-	return await(ctx, "KMS to notice", stateTimeout, func() (bool, error) {
+	return await(ctx, "KMS to detect the failure", stateTimeout, func() (bool, error) {
 		err := s.use(ctx)
 		return err != nil && strings.Contains(err.Error(), t.Message), ctx.Err()
 	})

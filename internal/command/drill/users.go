@@ -67,7 +67,7 @@ func readAnswers(decoder *json.Decoder, lines ...line) error {
 	for _, l := range lines {
 		var a answer
 		if err := decoder.Decode(&a); err != nil {
-			return fmt.Errorf("reading the answer to %s: %w", l.text, err)
+			return fmt.Errorf("reading the response to %s: %w", l.text, err)
 		}
 		if err := a.err(l.text); err != nil {
 			return err

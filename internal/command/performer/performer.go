@@ -88,7 +88,7 @@ func Fill(c diagnosis.Call, variables map[string]string) (input map[string]any, 
 	for name, member := range input {
 		text, _ := member.(string)
 		if text == "$CLUSTER" || text == "$BACKUP" { // the diagnosis after that step has the ID
-			return nil, errors.New("this needs the result of an earlier step")
+			return nil, errors.New("this step requires the result of an earlier step")
 		}
 		if value, ok := variables[text]; ok {
 			input[name] = value
