@@ -83,6 +83,10 @@ func (c *drillStart) Run(ctx context.Context, env Env) error {
 	if err := d.requireRehearsal(ctx); err != nil {
 		return err
 	}
+	if err := d.warnOfSharedACL(ctx, env, situations); err != nil {
+		return err
+	}
+
 	d.exercise = &drill.Exercise{Seed: c.Seed}
 	for _, s := range situations {
 		d.exercise.Situations = append(d.exercise.Situations, s.Name)
@@ -95,6 +99,20 @@ func (c *drillStart) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	return d.page(env, situations, c.Load)
+}
+
+// warnOfSharedACL lists the other key stores that the drill is about to disrupt.
+func (d *drillSession) warnOfSharedACL(ctx context.Context, env Env, situations []*drill.Situation) error {
+	names, err := d.site.AffectedStores(ctx, situations...)
+	if err != nil {
+		return d.explain(err)
+	}
+
+	if len(names) > 0 {
+		_, _ = fmt.Fprintf(env.Stderr, "warning: this drill also disrupts key stores that share the network ACL: %s\n",
+			terminal.Visible(strings.Join(names, ", ")))
+	}
+	return nil
 }
 
 // choose returns the situations to cause.

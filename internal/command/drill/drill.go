@@ -30,6 +30,8 @@ type Situation struct {
 	alone  bool // cannot be combined with any other situation
 	// chosenOnly excludes the situation from surprises, because it does not suit every installation or machine, or is newer than 0.4.0.
 	chosenOnly bool
+	// changesACL is set if cause changes a network ACL, which other key stores may share.
+	changesACL bool
 
 	// prepare runs before cause, while the key store is connected.
 	prepare func(context.Context, *Site) error

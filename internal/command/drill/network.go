@@ -43,11 +43,7 @@ func denyAnswers(ctx context.Context, s *Site, c types.Cluster) error {
 	if err != nil {
 		return err
 	}
-	subnets := slices.Collect(maps.Values(c.SubnetMapping))
-	for _, a := range all {
-		if !slices.ContainsFunc(a.Associations, func(n ec2client.ACLAssociation) bool { return slices.Contains(subnets, n.SubnetID) }) {
-			continue
-		}
+	for _, a := range clusterACLs(all, c) {
 		err := s.vpc.createEntry(ctx, a.ID, ec2client.ACLEntry{
 			Number: unusedNumber(a), Protocol: "6", Action: "deny", Egress: true, CIDR: "0.0.0.0/0", FromPort: 1024, ToPort: 65535,
 		})

@@ -77,8 +77,8 @@ var others = []*Situation{
 		},
 	},
 	{
-		Name: "orphans", Page: diagnosis.ManualOrphans, Pager: "An auditor has been waiting for confirmation that " +
-			"deleted keys are gone from the HSMs",
+		Name: "orphans", Page: diagnosis.ManualOrphans,
+		Pager:  "An auditor has been waiting for confirmation that deleted keys are gone from the HSMs",
 		effect: warns, part: keys, alone: true, chosenOnly: true, prepare: requireNoDeletions, cause: leaveMaterial, remains: finds("orphans",
 			"The HSMs still contain key material for deleted keys"),
 		Hints: []string{
@@ -99,6 +99,7 @@ var others = []*Situation{
 	{
 		Name: "acl-answers", Page: diagnosis.ManualNetworkACL, Pager: pagerDecrypt,
 		effect: cuts, part: network, cause: onCluster(denyAnswers),
+		changesACL: true,
 		Hints: []string{
 			"The key store is CONNECTED. Check the failing call's error message.",
 			"The HSMs are active, and the security groups are configured correctly.",
@@ -108,6 +109,7 @@ var others = []*Situation{
 	{
 		Name: "network-errors", Page: diagnosis.ManualNetworkACL, Pager: pagerDecrypt,
 		Code: types.ConnectionErrorCodeTypeNetworkErrors, effect: closes, part: network, cause: onCluster(denyAnswers),
+		changesACL: true,
 		Hints: []string{
 			"The key store is FAILED. Check its ConnectionErrorCode.",
 			"The HSMs are active, and the security groups are configured correctly.",
