@@ -50,7 +50,7 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	}
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
 	l.Expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "has no admin web", "status 1")
-	l.Expect("keyward doctor --json", "no material for 1 KMS key: "+name, "status 1")
+	l.Expect("keyward doctor --json", "missing the key material for 1 KMS key: "+name, "status 1")
 	l.Expect(restore+" --dry-run", "would restore the material of KMS key "+name, "status 0")
 	if state := l.Describe(lost.KeyId).KeyState; state != types.KeyStateUnavailable {
 		t.Fatalf("after a refusal and a dry run, the key is %s", state)

@@ -242,7 +242,7 @@ describe('clusters and backups', () => {
     await page.getByLabel('Allow/Deny').selectOption('deny')
     const commands = await page.getByRole('dialog').locator('pre').textContent() ?? ''
     await inDialog('Add rule')
-    const denied = page.getByRole('alert').filter({ hasText: "denies the HSMs' answers to KMS" })
+    const denied = page.getByRole('alert').filter({ hasText: "denies return traffic from the HSMs to KMS" })
     await denied.waitFor()
     await look(page, 'network-acl-cut')
     await part('Outbound rules').getByRole('checkbox', { name: 'Select 90' }).press('Space')

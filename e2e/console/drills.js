@@ -19,7 +19,7 @@ const endProcess = name => process.kill(parseInt(readFileSync(`${data}/drill/${n
 /** Steps that have no command, by drill: the page's advice, and what a reader then does. @type {Record<string, [string, () => void]>} */
 const byHand = {
   'user-logged-in': ['Log kmsuser out', () => endProcess('shell')],
-  'sessions-exhausted': ['send fewer requests at a time', () => {
+  'sessions-exhausted': ['reduce concurrent requests', () => {
     endProcess('load')
     keyward('clock', 'advance', '15m') // the doctor reports failures of the last ten minutes
   }],

@@ -45,7 +45,7 @@ test('create a store from the proxy\'s file, and connect it', async () => {
   await see('Payroll was created.')
   store = (await aws('kms', 'DescribeCustomKeyStores', { CustomKeyStoreName: 'Payroll' })).CustomKeyStores[0].CustomKeyStoreId
   await press('Connect')
-  await see('https://xks.test answers')
+  await see('https://xks.test is responding')
   await open(`key-stores/${store}/settings`)
   await see(credential().AccessKeyId)
   await hidesSecret()
@@ -101,7 +101,7 @@ test('a failed connection leads to its repair', async () => {
   await look(page, 'external-disconnect')
   await confirm('Disconnect')
   await press('Connect')
-  await see('The proxy cannot be reached')
+  await see('The proxy is unreachable')
   await see('XKS_PROXY_NOT_REACHABLE')
   await look(page, 'external-failed')
   await press('Disconnect')

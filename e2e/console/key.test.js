@@ -231,7 +231,7 @@ test('a key without material in a connected key store', async () => {
   /** What the answers of operations would have. @type {Record<string, (answer: any) => void>} */
   const changes = {
     DescribeKey: ({ KeyMetadata }) => { KeyMetadata.KeyState = 'Unavailable' },
-    DiagnoseKeyStore: ({ KeyStores: [{ Findings }] }) => { Findings.push({ Severity: 'broken', Sentence: 'The HSMs have no material for 1 KMS key.' }) },
+    DiagnoseKeyStore: ({ KeyStores: [{ Findings }] }) => { Findings.push({ Severity: 'broken', Sentence: 'The HSMs are missing the key material for 1 KMS key.' }) },
   }
   await page.route(`${endpoint}/`, async route => {
     const change = changes[route.request().headers()['x-amz-target']?.split('.')[1]]
@@ -243,7 +243,7 @@ test('a key without material in a connected key store', async () => {
   })
   await openNewKey({ Origin: 'AWS_CLOUDHSM', CustomKeyStoreId })
   await page.getByText('Its key store is connected, but the key cannot be used').waitFor()
-  await page.getByText('The HSMs have no material for 1 KMS key.').waitFor()
+  await page.getByText('The HSMs are missing the key material for 1 KMS key.').waitFor()
   await page.unrouteAll({ behavior: 'wait' })
 })
 

@@ -99,7 +99,7 @@ describe('custom key stores', () => {
     keyward('drill', 'start', 'sessions-exhausted')
     try {
       await link('kmsuser').getByText('At risk', { exact: true }).waitFor()
-      await page.getByRole('listitem').getByText('send fewer requests at a time').waitFor()
+      await page.getByRole('listitem').getByText('reduce concurrent requests').waitFor()
       await look(page, 'key-store-sessions')
     } finally {
       keyward('drill', 'stop') // its clients would outlive the test

@@ -194,7 +194,7 @@ describe('on call', () => {
     await aws('kms', 'DisableKey', { KeyId })
     keyward('clock', 'advance', '20m')
     await assert.rejects(aws('kms', 'Encrypt', { KeyId, Plaintext }))
-    const finding = section('Health').getByRole('listitem').filter({ hasText: 'Clients still call it.' })
+    const finding = section('Health').getByRole('listitem').filter({ hasText: 'Clients are still trying to use it.' })
     await finding.getByText('admin disabled the key on').waitFor({ timeout: 90_000 }) // calls are no changes: the open page asks every 30 seconds
     await section('Health').getByRole('heading', { name: 'Needs attention' }).waitFor()
     await section('Health').getByText('A cryptographic call failed at').waitFor()

@@ -17,7 +17,7 @@ const reports = JSON.parse(readFileSync(process.env.KEYWARD_REPORTS ?? '', 'utf8
 })
 
 // No situation lasts while a key store connects, and this heading is the longest.
-const busy = { Name: 'key store', State: /** @type {const} */ ('busy'), Text: 'connecting since 2026-12-25 18:28 UTC; KMS gives up after 20 minutes' }
+const busy = { Name: 'key store', State: /** @type {const} */ ('busy'), Text: 'connecting since 2026-12-25 18:28 UTC; the attempt times out after 20 minutes' }
 const connecting = { ...reports[0], Links: [busy], Findings: [], Repair: [] }
 
 /** The link at which each finding stands. */

@@ -55,7 +55,7 @@ func (r *run) cannotStart() {
 	}
 	resume()
 	const cause = "address already in use"
-	r.awaitCause(n, "Remove this cause", "cannot start", cause)
+	r.awaitCause(n, "Fix this problem", "cannot start", cause)
 	r.Await("a StateMessage with the cause", func() bool {
 		return slices.ContainsFunc(r.Cluster().Hsms, func(h hsmtypes.Hsm) bool { return strings.Contains(aws.ToString(h.StateMessage), cause) })
 	})

@@ -71,7 +71,7 @@ keyward clock advance 100d`, "")
 
 	encrypt(t, c.Config(), alias, "a", 1, "NotFoundException")
 	encrypt(t, c.Config(), key, "a", 1, "NotFoundException")
-	c.expect(t, 1, nil, nil, "2 calls with "+key+" failed with NotFoundException")
+	c.expect(t, 1, nil, nil, "2 calls using "+key+" failed with NotFoundException")
 
 	endpoint, _ := likeAWS(t, c.Installation)
 	c.expect(t, 1, []string{endpoint}, nil, "user/guard scheduled", "cannot be restored", "not checked", "other Regions")

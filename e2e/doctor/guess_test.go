@@ -30,7 +30,7 @@ address=$(aws cloudhsmv2 describe-clusters --filters clusterIds=$CLUSTER --query
 for attempt in 1 2 3; do
   CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:notThePassword hsm_cli --address $address:2223 key list || true
 done`)
-	const sentence = "3 logins as kmsuser have failed in a row. The HSM locks the user after 5."
+	const sentence = "3 consecutive kmsuser logins have failed. The HSM locks the user after 5."
 	warns := func(k diagnosis.KeyStore) bool {
 		return slices.ContainsFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Id == "near-lock-out" && f.Sentence == sentence })
 	}

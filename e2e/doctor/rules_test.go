@@ -32,7 +32,7 @@ func approvals(t *testing.T, i *keywardtest.Installation) {
 	start(t, i, "locked-with-quorum")
 	k, _ := examine(t, i)
 	step := k.Repair[0]
-	if !strings.Contains(step.Cost, "2 administrators (of drill_alice, drill_bob, drill_carol)") {
+	if !strings.Contains(step.Cost, "2 HSM admins (eligible: drill_alice, drill_bob, drill_carol)") {
 		t.Errorf("the step says: %s", step.Cost)
 	}
 	script := `approve() {

@@ -26,7 +26,7 @@ var findings = map[string]string{
 
 // authors has what a step says about the deliberate act that caused a situation.
 var authors = map[string]string{
-	"network-cut": "user/admin revoked", "acl-answers": "user/admin wrote the", "disconnected": "user/admin disconnected it",
+	"network-cut": "user/admin revoked", "acl-answers": "user/admin set outbound rule", "disconnected": "user/admin disconnected it",
 	"no-active-hsm": "user/admin deleted an HSM", "cluster-deleted": "user/admin deleted the cluster", "subnet-not-found": "user/admin deleted subnet-",
 }
 
@@ -207,7 +207,7 @@ func start(t *testing.T, i *keywardtest.Installation, situation string) {
 func end(t *testing.T, i *keywardtest.Installation, command, situation string) {
 	t.Helper()
 	out, status := run(t, i, nil, "drill", command)
-	if status != 0 || !strings.Contains(out, "Everything works again.") || !strings.Contains(out, "it was:      "+situation+",") {
+	if status != 0 || !strings.Contains(out, "Everything works again.") || !strings.Contains(out, "scenario:    "+situation+",") {
 		t.Errorf("drill %s ends with status %d and says %q", command, status, out)
 	}
 }

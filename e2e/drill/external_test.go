@@ -53,13 +53,13 @@ func TestExternalKeyStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	obey("disconnected", "")
-	fails("needs a connected external key store with an enabled key", "start", "external-disconnected")
+	fails("requires a connected external key store with an enabled key", "start", "external-disconnected")
 	if _, err := s.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{
 		Origin: types.OriginTypeExternalKeyStore, CustomKeyStoreId: store.CustomKeyStoreId, XksKeyId: aws.String("payroll"),
 	}); err != nil {
 		t.Fatal(err)
 	}
-	fails("needs the example key store", "start", "disconnected")
+	fails("requires the example key store", "start", "disconnected")
 
 	for _, c := range []struct{ situation, finding, repair string }{
 		{"external-disconnected", "disconnected", "aws kms connect-custom-key-store"},
@@ -88,5 +88,5 @@ func TestExternalKeyStore(t *testing.T) {
 	p.Misbehave(nil)
 	stops("Everything works again.")
 	p.Misbehave(refuse)
-	fails("the key store does not work", "start", "external-disconnected")
+	fails("the key store is not healthy", "start", "external-disconnected")
 }

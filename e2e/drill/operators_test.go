@@ -35,7 +35,7 @@ aws kms update-custom-key-store --custom-key-store-id $STORE --key-store-passwor
 aws kms connect-custom-key-store --custom-key-store-id $STORE
 settled`)
 	out := s.must("check", "--json", record)
-	for _, want := range []string{"Everything works again.", "first look:  after ", "repaired:    after ", "hints:       1"} {
+	for _, want := range []string{"Everything works again.", "noticed:     after ", "repaired:    after ", "hints:       1"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the check does not say %q:\n%s", want, out)
 		}
@@ -215,7 +215,7 @@ openssl rand 32 | openssl pkeyutl -encrypt -pubin -keyform DER -inkey public -pk
 aws kms import-key-material --key-id $KEY --import-token fileb://token --encrypted-key-material fileb://wrapped \
   --valid-to $(($(date +%s) + (25 + 8 + 7) * 86400)) > /dev/null
 echo $KEY`, ""))
-	if _, stderr, status := s.drill("start", "orphans"); status != 1 || !strings.Contains(stderr, "material of key "+imported+" would expire") {
+	if _, stderr, status := s.drill("start", "orphans"); status != 1 || !strings.Contains(stderr, "material for key "+imported+" would expire") {
 		t.Errorf("seven days before imported material expires, the start ends with status %d and says %q", status, stderr)
 	}
 }
@@ -241,9 +241,9 @@ func TestRefusals(t *testing.T) {
 	folder := t.TempDir()
 	s := site{t, keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(folder, "odd; name")})}
 	for _, c := range []struct{ args, message, hint string }{
-		{"start disconnected", "was not started for that", "keyward up --dev --data '" + folder + "/odd; name'"},
-		{"start", "name a situation", "keyward drill list"},
-		{"start nonsense", `no situation "nonsense"`, "keyward drill list"},
+		{"start disconnected", "require a server started with --dev", "keyward up --dev --data '" + folder + "/odd; name'"},
+		{"start", "specify a scenario", "keyward drill list"},
+		{"start nonsense", `unknown scenario "nonsense"`, "keyward drill list"},
 		{"check", "no drill is in progress", "keyward drill start --surprise"},
 	} {
 		if _, stderr, status := s.drill(strings.Fields(c.args)...); status != 1 || !strings.Contains(stderr, c.message) || !strings.Contains(stderr, "hint: "+c.hint) {

@@ -75,7 +75,7 @@ func (s *single) things() []*thing {
 	}, {
 		kind: "mtls-anchor", ends: ages{7 * year}, probe: s.listHsmUsers, refusal: "certificate has expired",
 		named: "The mTLS trust anchor", advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister", renew: s.replaceAnchor,
-		cause: `The mTLS trust anchor .* ended on`,
+		cause: `The mTLS trust anchor .* expired on`,
 	}, {
 		kind: "client-certificate", ends: ages{day, 3 * year}, probe: s.listHsmUsers, refusal: "certificate has expired",
 		named: `The client certificate \S+client.crt`, advice: "Write a renewed certificate into the same file", renew: s.certifyClient,
@@ -100,7 +100,7 @@ func (s *single) things() []*thing {
 	}, {
 		kind: "imported-material", ends: ages{60 * day}, probe: s.decrypts(&s.importedData), refusal: "is pending import",
 		named: "The imported material of", alert: "KeyMaterialExpires", advice: "Import the same material again", renew: s.importMaterial,
-		cause: `deleted the key's expired material`,
+		cause: `deleted the expired key material`,
 	}, {
 		kind: "key-deletion", ends: ages{30 * day}, probe: s.describeDoomedKey, refusal: "NotFoundException",
 		named: "the deletion of the KMS key|will be deleted", alert: "KeyDeletionScheduled",

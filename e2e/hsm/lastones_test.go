@@ -59,10 +59,10 @@ cli key generate-symmetric aes --label ca --key-length-bytes 32 --share-crypto-u
 		carol = " --filter attr.label=ca --username carol --role crypto-user --approval token"
 	)
 	expect("login crypto-user carol; register new; cli quorum token-sign list-approvers; doctor",
-		gone, `"owner":"alice","value":2,"approvers":["alice","bob"]`, "doctor: 3", "only alice, bob count", "alice runs key share")
+		gone, `"owner":"alice","value":2,"approvers":["alice","bob"]`, "doctor: 3", "only alice, bob can approve", "as alice, run")
 	var report struct{ Warnings []string }
 	must.Do(t, operatorclient.New(l.Config()).Call(t.Context(), "DiagnoseKeyStore", &operator.DiagnoseKeyStoreInput{}, &report))
-	keywardtest.WantTexts(t, strings.Join(report.Warnings, " "), "only alice, bob count")
+	keywardtest.WantTexts(t, strings.Join(report.Warnings, " "), "only alice, bob can approve")
 	expect(owner+"share"+carol+"; doctor", back, "doctor: 0")
 	expect("admin cloudhsm-cli user change-password --username carol --role crypto-user --password password1 --deregister-quorum", gone)
 	expect("login crypto-user carol; register new", back)
@@ -70,7 +70,7 @@ cli key generate-symmetric aes --label ca --key-length-bytes 32 --share-crypto-u
 	expect(owner+"share"+carol, back)
 
 	expect("for name in ann ben; do login admin $name; register $name; done; cli quorum token-sign set-quorum-value --service quorum --value 2; doctor",
-		"the admins' quorum needs 2 approvers, and has ann, ben. None is spare", "doctor: 3", "only ann, ben count")
+		"the admins' quorum needs 2 approvers, and has ann, ben. None is spare", "doctor: 3", "only ann, ben can approve")
 	expect("login admin cy; register cy; doctor", "has ann, ben, cy (before this command: ann, ben).", "doctor: 0")
 	expect("admin cloudhsm-cli user delete --username carol --role crypto-user", gone)
 	l.Clone(l.BackUp()) // it has no key store
@@ -83,7 +83,7 @@ func TestLockedLastAdmin(t *testing.T) {
 	i := keywardtest.Start(t, keywardtest.Options{})
 	l := exampletest.NewTerminal(t, i, t.TempDir())
 	l.Run("for n in 1 2 3 4 5; do CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:notThePassword keyward cloudhsm-cli key list || true; done")
-	l.Expect("keyward doctor", "locked every admin", "Replace", "status 3")
+	l.Expect("keyward doctor", "Every admin of", "Replace", "status 3")
 	for _, old := range exampletest.Cluster(t, i).Hsms {
 		must.Get(i.CloudHSM().CreateHsm(t.Context(), &cloudhsmv2.CreateHsmInput{ClusterId: old.ClusterId, AvailabilityZone: old.AvailabilityZone}))
 		awaitActive(t, i, 3)

@@ -29,7 +29,7 @@ func TestMessages(t *testing.T) {
 			t.Errorf("%s:\n%s", script, said)
 		}
 	}
-	if said := refusal("! keyward drill start --surprise"); !strings.Contains(said, "do not work against nodes") {
+	if said := refusal("! keyward drill start --surprise"); !strings.Contains(said, "do not support keyward serve nodes") {
 		t.Errorf("a drill: %s", said)
 	}
 	node.Stop()

@@ -47,7 +47,7 @@ func TestNoStepIsRepeated(t *testing.T) {
 
 // An entry that denies is no fault of its author if another one allowed the traffic until later.
 func TestWhoBlocked(t *testing.T) {
-	for later, want := range map[string]string{"CreateNetworkAclEntry": "user/a wrote the outbound entry 20", "DeleteNetworkAclEntry": "unknown which change"} {
+	for later, want := range map[string]string{"CreateNetworkAclEntry": "user/a set outbound rule 20", "DeleteNetworkAclEntry": "not determine which change"} {
 		w := diagnosistest.Healthy(t)
 		w.Entries = append(w.Entries, diagnosistest.Deny(20, true, 1024, 65535))
 		f := w.Facts()

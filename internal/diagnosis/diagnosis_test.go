@@ -149,7 +149,7 @@ func TestOnlyReconnectionMissing(t *testing.T) {
 	w.Connect()
 	w.Entries = w.Entries[:len(w.Entries)-1]
 	f := finding(t, diagnose(w), "reconnect")
-	if !strings.HasPrefix(f.Repair[0].Command, "aws kms disconnect-custom-key-store") || !strings.Contains(f.Sentence, "Only a reconnection is missing") {
+	if !strings.HasPrefix(f.Repair[0].Command, "aws kms disconnect-custom-key-store") || !strings.Contains(f.Sentence, "still needs to be reconnected") {
 		t.Errorf("%+v", f)
 	}
 	checkRepair(w, "reconnect")
@@ -248,7 +248,7 @@ func TestDeniedAnswersAreNamed(t *testing.T) {
 	w := diagnosistest.Healthy(t)
 	w.Entries = append(w.Entries, diagnosistest.Deny(20, true, 32768, 65535))
 	k := diagnose(w)
-	if len(k.Findings) != 1 || !strings.Contains(k.Findings[0].Sentence, "denies the HSMs' answers to KMS (outbound, TCP 1024-65535)") {
+	if len(k.Findings) != 1 || !strings.Contains(k.Findings[0].Sentence, "denies return traffic from the HSMs to KMS (outbound, TCP 1024-65535)") {
 		t.Errorf("%+v", k.Findings)
 	}
 	checkRepair(w, "network-acl")
@@ -373,7 +373,7 @@ func TestNoWaitForLostStorage(t *testing.T) {
 	w := diagnosistest.Healthy(t)
 	w.Arise(diagnosistest.WhileConnected, situation("hsm-degraded"))
 	for message, want := range map[string]string{
-		"The HSM does not answer.":                                 "Wait some minutes: hsm-1 ",
+		"The HSM does not answer.":                                 "Wait a few minutes: hsm-1 ",
 		"The HSM's storage is gone: delete it and create another.": "Delete hsm-1,",
 	} {
 		f := w.Facts()

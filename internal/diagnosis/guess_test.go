@@ -39,7 +39,7 @@ func TestNoBackupTwice(t *testing.T) {
 	w.DeleteMaterial()
 	w.NextDay()
 	w.NextDay()
-	if all := show(diagnose(w).Repair); !strings.Contains(all, "is a guess") {
+	if all := show(diagnose(w).Repair); !strings.Contains(all, "is a best guess") {
 		t.Error(all)
 	}
 	if got, want := follow(w), []string{"backup-3", "backup-2", "backup-1"}; !slices.Equal(got, want) || len(diagnose(w).Findings) > 0 {
@@ -64,7 +64,7 @@ func TestMoveLosesNewerKeys(t *testing.T) {
 		w.Now = w.Now.Add(time.Minute)
 		w.Do(s)
 	}
-	if first := diagnose(w).Repair[0].Purpose; !strings.Contains(first, "newer in cluster-aaaaaaaaaaa") || !strings.Contains(first, "untested") {
+	if first := diagnose(w).Repair[0].Purpose; !strings.Contains(first, "newer remained in cluster-aaaaaaaaaaa") || !strings.Contains(first, "not been tested") {
 		t.Error(first)
 	}
 	if later := follow(w); slices.Contains(later, "backup-1") || len(later) > 2 {

@@ -29,10 +29,10 @@ func TestLastOnes(t *testing.T) {
 		"two admins":     {users: admins("false", "false")},
 		"only admin":     {users: admins("false"), want: "unknown: a is the only admin"},
 		"one is locked":  {users: admins("true", "false"), want: "unknown: b is the only admin"},
-		"all are locked": {users: admins("true", "inconsistent"), want: "at risk: Wrong passwords"},
-		"two of two":     {admins("false", "false"), two, "at risk: The admins' quorum"},
+		"all are locked": {users: admins("true", "inconsistent"), want: "at risk: Every admin"},
+		"two of two":     {admins("false", "false"), two, "at risk: The admin quorum"},
 		"a locked spare": {users: admins("false", "false", "true"), rules: two},
-		"keys":           {admins("false", "false"), keys, "at risk: The quorum of key 0x2"},
+		"keys":           {admins("false", "false"), keys, "at risk: The quorum for key 0x2"},
 	} {
 		f := diagnosistest.Healthy(t).Facts()
 		f.Stores[0].Users.Value, f.Stores[0].Rules.Value = c.users, c.rules

@@ -24,8 +24,8 @@ func TestRestoreKeysInsteadOfMove(t *testing.T) {
 		want  string
 	}{
 		"both in a backup": {known(kept("1"), kept("2")), 1, command + "\n"},
-		"one in a backup":  {known(gone("1"), kept("2")), 2, command + " --key 2\nNo backup of this installation can bring back the material of 1."},
-		"none in a backup": {known(gone("1"), gone("2")), 1, "the material of 1, 2."},
+		"one in a backup":  {known(gone("1"), kept("2")), 2, command + " --key 2\nThe key material for 1 cannot be restored"},
+		"none in a backup": {known(gone("1"), gone("2")), 1, "key material for 1, 2 cannot be restored"},
 		"no permission":    {diagnosis.Fact[diagnosis.LostKeys]{Missing: &diagnosis.Missing{Why: "no permission"}}, 1, command + "\n"},
 	} {
 		w := diagnosistest.Healthy(t)

@@ -15,7 +15,7 @@ func TestAnchorsOfClustersWithoutKeyStore(t *testing.T) {
 	}
 	f.Others = []diagnosis.OtherCluster{endsIn("cluster-past", -1), endsIn("cluster-soon", 89), endsIn("cluster-later", 91)}
 	got := diagnosis.Diagnose(f).Warnings
-	if len(got) != 2 || !strings.Contains(got[0], "cluster-past ended on") || !strings.Contains(got[1], "cluster-soon is valid only until") {
+	if len(got) != 2 || !strings.Contains(got[0], "cluster-past expired on") || !strings.Contains(got[1], "cluster-soon expires on") {
 		t.Errorf("the warnings are %q", got)
 	}
 }

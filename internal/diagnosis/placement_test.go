@@ -46,16 +46,16 @@ func TestPlacement(t *testing.T) {
 		steps    []string // a part of each
 	}{
 		{"apart", func(*diagnosis.Store, *diagnosis.Machine, *diagnosis.Machine) {}, "2 active in 2 zones", nil, nil},
-		{"containers", func(_ *diagnosis.Store, a, b *diagnosis.Machine) { b.BootID = a.BootID }, "2 active on 1 computer", nil, nil},
-		{"a trial", func(_ *diagnosis.Store, a, b *diagnosis.Machine) { a.Address, b.Address = "::1", "::1" }, "2 active on 1 computer", nil, nil},
-		{"two nodes on one machine", oneAddress, "run on one machine", []string{"shared-machine"}, []string{"--hsm-zone b"}},
-		{"and a free one", withSpare(oneAddress), "run on one machine", []string{"shared-machine"}, []string{"create-hsm", "delete-hsm"}},
-		{"another zone", otherZone, "now in the zone c", []string{"wrong-zone"}, []string{"--hsm-zone b"}},
-		{"and a free machine", withSpare(otherZone), "now in the zone c", []string{"wrong-zone"}, []string{"create-hsm", "delete-hsm"}},
+		{"containers", func(_ *diagnosis.Store, a, b *diagnosis.Machine) { b.BootID = a.BootID }, "2 active on 1 host", nil, nil},
+		{"a trial", func(_ *diagnosis.Store, a, b *diagnosis.Machine) { a.Address, b.Address = "::1", "::1" }, "2 active on 1 host", nil, nil},
+		{"two nodes on one machine", oneAddress, "run on the same host", []string{"shared-machine"}, []string{"--hsm-zone b"}},
+		{"and a free one", withSpare(oneAddress), "run on the same host", []string{"shared-machine"}, []string{"create-hsm", "delete-hsm"}},
+		{"another zone", otherZone, "now in zone c", []string{"wrong-zone"}, []string{"--hsm-zone b"}},
+		{"and a free machine", withSpare(otherZone), "now in zone c", []string{"wrong-zone"}, []string{"create-hsm", "delete-hsm"}},
 		{"and fenced", func(s *diagnosis.Store, a, b *diagnosis.Machine) {
 			otherZone(s, a, b)
 			s.Cluster.Value.Hsms[1].State = hsmtypes.HsmStateDegraded
-		}, "now in the zone c", []string{"wrong-zone"}, []string{"--hsm-zone b"}},
+		}, "now in zone c", []string{"wrong-zone"}, []string{"--hsm-zone b"}},
 	} {
 		f := diagnosistest.Healthy(t).Facts()
 		onMachines(c.edit)(t, &f)
