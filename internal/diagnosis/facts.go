@@ -123,7 +123,7 @@ type Store struct {
 	Users   Fact[[]User]                 // of the HSMs
 	Rules   Fact[Rules]                  // of the HSMs
 	Keys    Fact[[]kmstypes.KeyMetadata] // the store's KMS keys
-	// Aliases has an alias for IDs of KMS keys. It is read only if keys lack their material.
+	// Aliases has an alias for IDs of KMS keys. It is read only if a finding may list keys.
 	Aliases map[string]string
 	// Material lists the labels of all keys in the HSMs. An administrator of the HSMs can see them, and KMS while the store is connected.
 	Material Fact[[]string]

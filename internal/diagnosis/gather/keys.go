@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
 )
 
@@ -137,6 +138,9 @@ func (g *gatherer) key(ctx context.Context, name string) (*diagnosis.Key, error)
 	}
 	k := &diagnosis.Key{Name: name, Metadata: *out.KeyMetadata, Read: time.Now()}
 	if k.Withdrawn() {
+		if id := aws.ToString(k.Metadata.KeyId); name == id || name == aws.ToString(k.Metadata.Arn) {
+			k.Name = arn.KeyWithAlias(name, g.listAliases(ctx, &id)[id])
+		}
 		k.Changes = g.readKeyChanges(ctx, aws.ToString(k.Metadata.Arn), diagnosis.StateChanges)
 	}
 	if k.Metadata.KeyUsage != kmstypes.KeyUsageTypeEncryptDecrypt || k.Metadata.KeySpec != kmstypes.KeySpecSymmetricDefault {

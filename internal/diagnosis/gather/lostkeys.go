@@ -46,9 +46,16 @@ func (g *gatherer) readAliases(ctx context.Context, s *diagnosis.Store) map[stri
 	if s.Lost.Known() || !hasUnavailableKeys(s) {
 		return aliases
 	}
+	return g.listAliases(ctx, nil)
+}
+
+// listAliases returns one alias per key ID, for the given key or, if key is nil, for all keys. Errors are ignored, because
+// findings fall back to key IDs.
+func (g *gatherer) listAliases(ctx context.Context, key *string) map[string]string {
+	aliases := make(map[string]string)
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
-	for pages := kms.NewListAliasesPaginator(g.kms, &kms.ListAliasesInput{Limit: aws.Int32(100)}); pages.HasMorePages(); {
+	for pages := kms.NewListAliasesPaginator(g.kms, &kms.ListAliasesInput{KeyId: key, Limit: aws.Int32(100)}); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
 			break

@@ -63,6 +63,9 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 		if entry.ConnectionState == kmstypes.ConnectionStateTypeConnected {
 			s.Proxy = g.readProxy(ctx, entry.CustomKeyStoreId)
 		}
+		if len(s.Proxy.Value.Unproven) > 0 {
+			s.Aliases = g.listAliases(ctx, nil)
+		}
 		return s
 	}
 	s.Cluster = diagnosis.Fact[*hsmtypes.Cluster]{Source: g.clusters.Source, At: g.clusters.At, Missing: g.clusters.Missing}
@@ -93,6 +96,10 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 		reads.Go(func() { s.Machines = g.readMachines(ctx) })
 	}
 	reads.Wait()
+
+	if s.Cluster.Known() && s.Cluster.Value == nil && len(s.Keys.Value) > 0 { // the repair lists keys that its backup lacks
+		s.Aliases = g.listAliases(ctx, nil)
+	}
 	return s
 }
 
