@@ -8,13 +8,13 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} does not answer.'
+          summary: '{{ $labels.instance }} is not responding.'
           runbook: docs/troubleshooting/alerts.md#keywarddown
       - alert: EventsNotWritten
         expr: increase(keyward_events_write_errors_total[5m]) > 0
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} cannot write audit events, so it refuses calls.'
+          summary: '{{ $labels.instance }} cannot write audit events, so requests fail.'
           runbook: docs/troubleshooting/alerts.md#eventsnotwritten
       - alert: CallsFail
         expr: |
@@ -23,13 +23,13 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: More than 5 % of the calls to {{ $labels.instance }} end with an internal error.
+          summary: More than 5% of requests to {{ $labels.instance }} fail with an internal error.
           runbook: docs/troubleshooting/alerts.md#callsfail
       - alert: Overloaded
         expr: sum by (instance, reason) (increase(keyward_overload_throttled_total{reason!="client-left"}[5m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} throttles calls, because it gets more than it can serve, or a flood of refused calls.'
+          summary: '{{ $labels.instance }} is throttling requests because it is overloaded or is receiving a burst of denied requests.'
           runbook: docs/troubleshooting/alerts.md#overloaded
       - alert: MetricsMissing
         expr: keyward_closed unless keyward_keys
@@ -56,7 +56,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: Custom key store {{ $labels.key_store }} is CONNECTED, but KMS can use none of its HSMs. Its keys cannot be used.
+          summary: Custom key store {{ $labels.key_store }} is CONNECTED, but KMS cannot use any of its HSMs. Its keys cannot be used.
           runbook: docs/troubleshooting/alerts.md#keystorecutoff
       - alert: NoHsm
         expr: keyward_cluster_zones == 0
@@ -70,7 +70,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value }} HSMs of {{ $labels.cluster }} do not work.'
+          summary: '{{ $value }} HSMs in {{ $labels.cluster }} are not active.'
           runbook: docs/troubleshooting/alerts.md#hsmnotactive
 
   - name: keyward-early-warnings
@@ -80,7 +80,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: Cluster {{ $labels.cluster }} has active HSMs in only one Availability Zone. Keys cannot be created, and one failure is enough.
+          summary: Cluster {{ $labels.cluster }} has active HSMs in only one Availability Zone. Keys cannot be created, and a single zone failure would cause an outage.
           runbook: docs/troubleshooting/alerts.md#hsmsinonezone
       - alert: SessionsExhausted
         expr: increase(keyward_key_store_refused_operations_total[5m]) > 0
@@ -107,51 +107,51 @@ groups:
         for: 3m
         labels: {severity: page}
         annotations:
-          summary: 'Do not stop {{ $labels.instance }}: its next start would not unlock the root key. keyward doctor prints the repair.'
+          summary: 'Do not stop {{ $labels.instance }}: it could not unlock the root key after a restart. Run keyward doctor for the repair steps.'
           runbook: docs/troubleshooting/alerts.md#nextstartwouldfail
       - alert: LastBackupDoesNotOpen
         expr: keyward_last_backup_opens == 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: No seal that works on {{ $labels.instance }} is known to open the last backup. Make a new backup, and destroy no old seal before.
+          summary: The last backup may not be restorable with any working seal on {{ $labels.instance }}. Create a new backup before you destroy any old seal.
           runbook: docs/troubleshooting/alerts.md#lastbackupdoesnotopen
       - alert: BackupFoundDamage
         expr: keyward_backup_found_damage == 1
         labels: {severity: ticket}
         annotations:
-          summary: A backup of {{ $labels.instance }} has found a damaged key or record. Remove no backup file. keyward doctor prints the repair.
+          summary: A backup of {{ $labels.instance }} found a corrupted key or record. Do not delete any backup files. Run keyward doctor for the repair steps.
           runbook: docs/troubleshooting/alerts.md#backupfounddamage
       - alert: RecordRefused
         expr: keyward_bad_records > 0
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} refuses records that are damaged, or that another program has written. keyward doctor names them.'
+          summary: '{{ $labels.instance }} found database records that failed their integrity check because of corruption or tampering. Run keyward doctor to list them.'
           runbook: docs/troubleshooting/alerts.md#recordrefused
       - alert: SubnetNearlyFull
         expr: keyward_cluster_free_addresses < 2
         labels: {severity: ticket}
         annotations:
-          summary: A subnet of {{ $labels.cluster }} has {{ $value }} free addresses. The key store may be unable to connect again.
+          summary: A subnet of {{ $labels.cluster }} has {{ $value }} free IP addresses. The key store may be unable to reconnect.
           runbook: docs/troubleshooting/alerts.md#subnetnearlyfull
       - alert: KmsuserNearLockOut
         expr: keyward_kmsuser_wrong_passwords >= 3
         labels: {severity: ticket}
         annotations:
-          summary: Somebody tried {{ $value }} wrong passwords of kmsuser in {{ $labels.cluster }}. The fifth locks the user.
+          summary: kmsuser has had {{ $value }} consecutive failed logins in {{ $labels.cluster }}. The fifth failure locks the user.
           runbook: docs/troubleshooting/alerts.md#kmsusernearlockout
       - alert: HsmUserNearLockOut
         expr: keyward_hsm_user_wrong_passwords >= 3
         labels: {severity: ticket}
         annotations:
-          summary: Somebody tried {{ $value }} wrong passwords of an HSM user in {{ $labels.cluster }}. The fifth locks the user.
+          summary: An HSM user has had {{ $value }} consecutive failed logins in {{ $labels.cluster }}. The fifth failure locks the user.
           runbook: docs/troubleshooting/alerts.md#hsmusernearlockout
       - alert: ConnectionsNearlyExhausted
         expr: keyward_connections > 0.8 * keyward_max_connections
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value }} open connections, more than 80 % of its limit. Clients will lose idle ones.'
+          summary: '{{ $labels.instance }} has {{ $value }} open connections, more than 80% of its limit. At the limit, idle connections are closed.'
           runbook: docs/troubleshooting/alerts.md#connectionsnearlyexhausted
       - alert: ManyBadSignatures
         expr: |
@@ -165,7 +165,7 @@ groups:
         expr: increase(keyward_unusable_key_calls_total[5m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: 'Calls to {{ $labels.instance }} failed, because their key is pending deletion, or its key store or material cannot be used.'
+          summary: 'Requests to {{ $labels.instance }} failed, because their key is pending deletion, or its key store or key material cannot be used.'
           runbook: docs/troubleshooting/alerts.md#unusablekeyrequested
       - alert: EndingSoon
         # The kinds that are left out have alerts of their own. So has imported material, in its last week.
@@ -174,13 +174,13 @@ groups:
             unless keyward_ending_remaining_seconds{kind="imported-material"} < 7 * 86400 - 600
         labels: {severity: ticket}
         annotations:
-          summary: 'Something of the kind {{ $labels.kind }} ends in {{ $value | humanizeDuration }}. keyward doctor names it, and says how to avoid the failure.'
+          summary: 'An item of type {{ $labels.kind }} expires in {{ $value | humanizeDuration }}. Run keyward doctor to identify it and see what to do.'
           runbook: docs/troubleshooting/alerts.md#endingsoon
       - alert: KeyDeletionScheduled
         expr: min(keyward_ending_remaining_seconds{kind="key-deletion"})
         labels: {severity: ticket}
         annotations:
-          summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. keyward doctor names it in its account and Region.
+          summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. To identify it, run keyward doctor in its account and Region.
           runbook: docs/troubleshooting/alerts.md#keydeletionscheduled
       - alert: KeyMaterialExpires
         # Short-lived key material is reported only in the last quarter of its lifetime.
@@ -190,21 +190,21 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The imported material of a KMS key expires in {{ $value | humanizeDuration }}. The key cannot be used after that.
+          summary: The imported key material of a KMS key expires in {{ $value | humanizeDuration }}. The key cannot be used after that.
           runbook: docs/troubleshooting/alerts.md#keymaterialexpires
       - alert: KeyHeldBack
         expr: max by (key, region) (keyward_key_held_back) == 1
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: 'The clock may be wrong, so the KMS key {{ $labels.key }} in {{ $labels.region }}, or its expired material, is not destroyed yet. Run: keyward clock show'
+          summary: 'The clock may be wrong, so the deletion of KMS key {{ $labels.key }} in {{ $labels.region }}, or of its expired key material, is postponed. Run: keyward clock show'
           runbook: docs/troubleshooting/alerts.md#keyheldback
       - alert: ClockJumped
         expr: max(keyward_clock_gap_seconds) > 7 * 86400 or (max(keyward_clock_gap_seconds) > 86400 and count(keyward_key_held_back))
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: 'The clock has skipped {{ $value | humanizeDuration }}. Within a day, keys, backups and events are destroyed by the new date. Run: keyward clock show'
+          summary: 'The clock has jumped forward by {{ $value | humanizeDuration }}. Within a day, keys, backups and events that are due by the new date will be deleted. Run: keyward clock show'
           runbook: docs/troubleshooting/alerts.md#clockjumped
       - alert: ClusterCertificateExpires
         # The certificate cannot be renewed, so the alert resolves a week after the expiry.
@@ -220,7 +220,7 @@ groups:
           unless keyward_endpoint_certificate_remaining_seconds > keyward_endpoint_certificate_lifetime_seconds / 4
         labels: {severity: ticket}
         annotations:
-          summary: The certificate of the API expires in {{ $value | humanizeDuration }}.
+          summary: The API endpoint certificate expires in {{ $value | humanizeDuration }}.
           runbook: docs/troubleshooting/alerts.md#endpointcertificateexpires
       - alert: EndpointCertificateEndsSoon
         # The wait lets a new installation get its first certificate by ACME. A process that reports no lifetime may have a certificate for one day.
@@ -231,14 +231,14 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. All calls fail after that.
+          summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. All requests fail after that.
           runbook: docs/troubleshooting/alerts.md#endpointcertificateendssoon
       - alert: TrailNotDelivered
         expr: keyward_trail_delivery_age_seconds > 20 * 60
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} has not written files of the audit trail for {{ $value | humanizeDuration }}.'
+          summary: '{{ $labels.instance }} has not written audit log files for {{ $value | humanizeDuration }}.'
           runbook: docs/troubleshooting/alerts.md#trailnotdelivered
       - alert: AuditExportPaused
         # Behind a load balancer, the exporter's reports reach varying nodes.
@@ -259,14 +259,14 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. Without space, all calls fail, or a node's HSMs and trail do.
+          summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left. A full disk stops all requests on a single host, or the HSMs and audit log delivery on a node.
           runbook: docs/troubleshooting/alerts.md#disknearlyfull
       - alert: DiskFullSoon
         expr: keyward_disk_remaining_seconds < 8 * 86400
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} if it goes on filling. Without space, all calls fail, or a node's HSMs and trail do.
+          summary: The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} at the current rate. A full disk stops all requests on a single host, or the HSMs and audit log delivery on a node.
           runbook: docs/troubleshooting/alerts.md#diskfullsoon
 
   - name: keyward-issuers # identity providers
@@ -276,19 +276,19 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} cannot fetch the keys of {{ $labels.issuer }} for the account {{ $labels.account }}. It keeps earlier ones for 12 hours, unless it restarts.'
+          summary: '{{ $labels.instance }} cannot fetch the signing keys of {{ $labels.issuer }} for the account {{ $labels.account }}. It uses cached keys for 12 hours, unless it restarts.'
           runbook: docs/troubleshooting/alerts.md#issuerunreachable
       - alert: SignInClientRejected
         expr: min(keyward_ending_remaining_seconds{kind="client-secret"})
         labels: {severity: page}
         annotations:
-          summary: An identity provider rejects keyward's client secret, so nobody can sign in with it. keyward doctor names the provider.
+          summary: An identity provider rejects keyward's client secret, so nobody can sign in with it. Run keyward doctor to identify the provider.
           runbook: docs/troubleshooting/alerts.md#signinclientrejected
       - alert: IssuerKeysExpire
         expr: 0 < keyward_issuer_keys_remaining_seconds < 4 * 3600
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} will refuse all tokens of {{ $labels.issuer }} in {{ $value | humanizeDuration }}, because it cannot fetch the keys.'
+          summary: '{{ $labels.instance }} will reject all tokens from {{ $labels.issuer }} in {{ $value | humanizeDuration }}, because it cannot fetch the signing keys.'
           runbook: docs/troubleshooting/alerts.md#issuerkeysexpire
 
   - name: keyward-external-key-stores # as KMS sees their proxies
@@ -311,13 +311,13 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: More than 5 % of the calls to the proxy of external key store {{ $labels.key_store }} fail.
+          summary: More than 5% of requests to the proxy of external key store {{ $labels.key_store }} fail.
           runbook: docs/troubleshooting/alerts.md#externalcallsfail
       - alert: ExternalKeyReplaced
         expr: max by (key_store) (keyward_xks_replaced_keys) > 0
         labels: {severity: page}
         annotations:
-          summary: '{{ $value }} external keys of key store {{ $labels.key_store }} were replaced, and do not decrypt existing data. keyward doctor names them.'
+          summary: '{{ $value }} external keys of key store {{ $labels.key_store }} were replaced and cannot decrypt existing data. Run keyward doctor to list them.'
           runbook: docs/troubleshooting/alerts.md#externalkeyreplaced
       - alert: KeyManagerNotActive
         expr: max by (key_store, state) (keyward_xks_key_managers{state!="ACTIVE"}) > 0
@@ -334,14 +334,14 @@ groups:
               unless on (kind) keyward_ending_remaining_seconds{state="due"})
         labels: {severity: ticket}
         annotations:
-          summary: The certificate of the proxy of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.
+          summary: The proxy certificate of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.
           runbook: docs/troubleshooting/alerts.md#proxycertificateexpires
       - alert: ProxyCertificateEndsSoon
         # The lifetime is unknown here. A certificate for one day has eight hours left when ACME clients renew it.
         expr: min by (key_store) (keyward_xks_certificate_expiry_timestamp_seconds) - time() < 6 * 3600
         labels: {severity: page}
         annotations:
-          summary: The certificate of the proxy of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.
+          summary: The proxy certificate of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.
           runbook: docs/troubleshooting/alerts.md#proxycertificateendssoon
 
   - name: keyward-proxies # of keyward xks-proxy
@@ -351,20 +351,20 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: The proxy {{ $labels.instance }} can use none of its HSMs.
+          summary: The proxy {{ $labels.instance }} cannot use any of its HSMs.
           runbook: docs/troubleshooting/alerts.md#proxyhasnohsm
       - alert: ProxyKeyReplaced
         expr: keyward_xks_proxy_replaced_keys > 0
         labels: {severity: page}
         annotations:
-          summary: '{{ $value }} keys of the proxy {{ $labels.instance }} were replaced, and do not decrypt existing data. keyward xks-proxy list-keys marks them.'
+          summary: '{{ $value }} keys of the proxy {{ $labels.instance }} were replaced and cannot decrypt existing data. keyward xks-proxy list-keys marks them.'
           runbook: docs/troubleshooting/alerts.md#proxykeyreplaced
       - alert: ProxyDiskNearlyFull
         expr: keyward_xks_proxy_disk_free_bytes < 2 ^ 30
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The proxy {{ $labels.instance }} has {{ $value | humanize1024 }}B left for audit lines. Without space, all calls fail.
+          summary: The proxy {{ $labels.instance }} has {{ $value | humanize1024 }}B left for its audit log. All requests fail when the disk is full.
           runbook: docs/troubleshooting/alerts.md#proxydisknearlyfull
 
   - name: keyward-nodes # of keyward serve
@@ -374,35 +374,35 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} does not reach the database, so it refuses calls, or will when its grace ends.'
+          summary: '{{ $labels.instance }} cannot reach the database. Requests are failing, or will fail when its grace period ends.'
           runbook: docs/troubleshooting/alerts.md#nodecutoff
       - alert: EventsWaitInJournal
         expr: keyward_outage_journal_bytes > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of audit events that the database lacks. Keep its outage directory.'
+          summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of audit events that are not yet in the database. Do not delete its outage directory.'
           runbook: docs/troubleshooting/alerts.md#eventswaitinjournal
       - alert: KeysLeftOut
         expr: keyward_outage_keys_left_out == 1 or keyward_outage_credentials_left_out == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} has too little memory for all keys and credentials, so some would not work during an outage of the database.'
+          summary: '{{ $labels.instance }} has too little memory to cache all keys and credentials, so some would not work during a database outage.'
           runbook: docs/troubleshooting/alerts.md#keysleftout
       - alert: MachineAway
         expr: max by (machine, id) (keyward_machine_ready) == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The machine {{ $labels.machine }} does not reach the database, so its HSMs are not used.
+          summary: HSM host {{ $labels.machine }} cannot reach the database, so its HSMs are not used.
           runbook: docs/troubleshooting/alerts.md#machineaway
       - alert: WorkNotDone
         expr: sum by (lease) (keyward_lease_held) == 0
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'No node does the background work "{{ $labels.lease }}".'
+          summary: 'No node is running the background task "{{ $labels.lease }}".'
           runbook: docs/troubleshooting/alerts.md#worknotdone
       - alert: ClocksDiffer
         expr: keyward_clock_difference_seconds != 0
@@ -422,12 +422,12 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.instance }} cannot open new connections to the database, so calls will fail when the open ones end. Run keyward doctor.'
+          summary: '{{ $labels.instance }} cannot open new connections to the database, so requests will fail when the existing connections close. Run keyward doctor.'
           runbook: docs/troubleshooting/alerts.md#databaserefuseslogins
       - alert: DatabaseSettingUnsafe
         expr: max by (setting) (keyward_database_setting_unsafe) == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The setting {{ $labels.setting }} of the database endangers data or calls. The log of each node has the repair.
+          summary: The database setting {{ $labels.setting }} puts data or availability at risk. See any node's log for the fix.
           runbook: docs/troubleshooting/alerts.md#databasesettingunsafe
