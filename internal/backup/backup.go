@@ -23,7 +23,7 @@ import (
 )
 
 // ErrUnpacked is returned by Write instead of closing an installation whose newest events cannot be packed. A move would lose them.
-var ErrUnpacked = errors.New("the newest events cannot be added to the audit trail, and the log of keyward says why")
+var ErrUnpacked = errors.New("the newest events cannot be added to the audit log; see the server log for the cause")
 
 // Request is the input of Write.
 type Request struct {
@@ -141,7 +141,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	}
 	if w.Path != "" && w.record.complete() { // even if an old one could not be removed
 		if unnoted := w.Call(ctx, "EndBackup", w.ending(seals), nil); unnoted != nil {
-			err = errors.Join(err, fmt.Errorf("%s is complete, but the installation does not know that: %w", w.Path, unnoted))
+			err = errors.Join(err, fmt.Errorf("%s is complete, but could not be recorded as the installation's latest backup: %w", w.Path, unnoted))
 		}
 	}
 	return w.Written, err
@@ -228,7 +228,7 @@ type FailedCheck struct {
 }
 
 func (f *FailedCheck) Error() string {
-	return fmt.Sprintf("%s fails its check, and does not count as a backup: %v", f.Path, f.Cause)
+	return fmt.Sprintf("%s failed verification and does not count as a backup: %v", f.Path, f.Cause)
 }
 
 // Unwrap returns the cause.
@@ -285,12 +285,14 @@ func (w *writer) begin(ctx context.Context) error {
 			return err
 		}
 		if !aws.ToBool(begun.HsmsClosed) {
-			w.Warnings = append(w.Warnings, errors.New("HSMs of an earlier release still accept new users and keys, which this file would lack: "+
-				"before a move, stop the programs that use HSMs directly or upgrade all machines, and repeat this command"))
+			w.Warnings = append(w.Warnings, errors.New("HSMs running an earlier release still accept new users and "+
+				"keys, which would be missing from this backup: before a move, "+
+				"stop the applications that use HSMs directly or upgrade all hosts, and repeat this command"))
 		}
 		for _, place := range begun.Journals {
-			w.Warnings = append(w.Warnings, fmt.Errorf("a node has ended and may have left audit events in %q, which this file would lack: "+
-				"give that directory to a node of the new installation as its --outage-dir", place))
+			w.Warnings = append(w.Warnings, fmt.Errorf("a node has exited and may have left audit events in %q, "+
+				"which would be missing from this backup: pass that directory to a node of the new installation as "+
+				"its --outage-dir", place))
 		}
 	}
 	return nil
@@ -335,7 +337,7 @@ func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 		return err
 	}
 	if w.Close && len(w.Damage.Missing) > 0 {
-		return fmt.Errorf("a move would lose events, so run keyward admin trail repair before it: %q", w.Damage.Describe())
+		return fmt.Errorf("a move would lose events, so run keyward admin trail repair first: %q", w.Damage.Describe())
 	}
 	for stale := true; stale; {
 		w.Progress("backing up the clusters", 0)

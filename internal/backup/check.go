@@ -165,14 +165,14 @@ func (c *checker) run(ctx context.Context, progress func(string, time.Duration))
 		return err
 	}
 	if err := c.proveIdentities(ctx); err != nil {
-		c.addFault("the installation", "not all records can be read: "+err.Error())
+		c.addFault("the installation", "some records cannot be read: "+err.Error())
 	}
 	c.openStores(stores)
 	progress("restoring an HSM of each cluster", 0)
 	if err := c.openClusters(ctx, stores); err != nil {
 		return err
 	}
-	progress("opening the keys", 0)
+	progress("decrypting the keys", 0)
 	if err := c.openKeys(ctx); err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (c *checker) openSecrets(ctx context.Context, stores []*keystore.Record) er
 		plain, err := c.Root.Open(name, sealed)
 		clear(plain)
 		if err != nil {
-			c.addFault("the installation", "its secret "+name+" does not open")
+			c.addFault("the installation", "its secret "+name+" cannot be decrypted")
 		}
 	}
 	_, err := cloudhsm.OpenAuthority(ctx, c.DB, c.Root, time.Now)
@@ -218,7 +218,7 @@ func (c *checker) openSecrets(ctx context.Context, stores []*keystore.Record) er
 	accessKeys, err := c.DB.AllAccessKeys(ctx)
 	for _, k := range accessKeys {
 		if k.Check(c.Root) != nil {
-			c.addFault("access key "+k.AccessKeyID, "its secret does not open")
+			c.addFault("access key "+k.AccessKeyID, "its secret cannot be decrypted")
 		}
 	}
 	return err
@@ -235,7 +235,7 @@ func (c *checker) openStores(stores []*keystore.Record) {
 		credential, err := keystore.OpenCredential(c.Root, s)
 		credential.Wipe()
 		if err != nil {
-			c.addFault(s.Name, "the key store cannot call its proxy, because its credential does not open")
+			c.addFault(s.Name, "the key store cannot call its proxy, because its credential cannot be decrypted")
 		}
 	}
 }
@@ -292,15 +292,15 @@ func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ 
 	bad, isBad := errors.AsType[*cloudhsm.BadBackup](err)
 	switch {
 	case errors.Is(err, cloudhsm.ErrNoBackup):
-		return nil, "no backup of its HSMs is in the file", nil
+		return nil, "the file does not contain a backup of this cluster", nil
 	case isBad:
-		return nil, "the backup of its HSMs cannot be restored: " + bad.Reason, nil
+		return nil, "the cluster backup cannot be restored: " + bad.Reason, nil
 	case err != nil:
 		return nil, "", err
 	}
 	hsm, err := fleet.OpenBackup(ctx, fleet.Config{Settings: c.DB, PlatformSecret: c.PlatformSecret}, cluster.Mode, path)
 	if err != nil {
-		return nil, "the backup of its HSMs cannot be restored: " + err.Error(), nil
+		return nil, "the cluster backup cannot be restored: " + err.Error(), nil
 	}
 	return hsm, "", nil
 }
@@ -309,9 +309,9 @@ func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ 
 func (c *checker) logIn(ctx context.Context, hsm *hsmnode.OpenedBackup, s *keystore.Record) error {
 	logins, closed := keystore.Logins(c.Root, s)
 	if closed != nil {
-		c.addFault(s.Name, "the key store will not connect, because its secrets do not open")
+		c.addFault(s.Name, "the key store will not connect, because its secrets cannot be decrypted")
 	}
-	cause := "KMS has another password than kmsuser"
+	cause := "the kmsuser password stored in KMS does not match the one"
 	for _, l := range logins {
 		err := hsm.Login(ctx, l.User, l.Password)
 		l.Password.Wipe()
@@ -399,7 +399,7 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 	case !k.Material.Present() && k.Imported():
 		r.waits = true
 	case c.material.Check(k, &k.Material) != nil:
-		r.fault = "its material is missing or damaged"
+		r.fault = "its key material is missing or corrupted"
 	}
 	if r.fault != "" {
 		return r
@@ -408,11 +408,11 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 		m := &k.Others[i]
 		expected := m.Present() || !k.Imported()
 		if expected && c.material.Check(k, m) != nil {
-			r.fault = "its material " + m.ID + " is missing or damaged"
+			r.fault = "its key material " + m.ID + " is missing or corrupted"
 		}
 	}
 	if r.fault == "" && !parses(policy.Resource, k.Policy) {
-		r.fault = "its policy is damaged"
+		r.fault = "its policy is corrupted"
 	}
 	if r.fault == "" && c.unproved[k.ARN()] {
 		r.fault = noProof
@@ -423,7 +423,7 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 // openKey returns the fault of a key of the store, or "".
 func (s *storeCheck) openKey(k *keys.Key) string {
 	if s.hsm == nil {
-		return "no HSM of " + s.cluster + ", which had its material, can be restored"
+		return "no HSM of " + s.cluster + ", which held its key material, can be restored"
 	}
 	id, err := hex.DecodeString(k.Material.BackingKeyID)
 	if err == nil {

@@ -17,14 +17,15 @@ import (
 
 var (
 	// ErrSealWithin is returned by Write if only a seal in the data directory could open the file.
-	ErrSealWithin = errors.New("what unlocks the root key is in the data folder, and the backup could not be opened without it")
+	ErrSealWithin = errors.New("the seal that unlocks the root key is in the data directory, " +
+		"so losing that directory would make the backup unusable")
 	// ErrNeedsTPM is returned by Write if no seal other than a TPM is known to open the file.
-	ErrNeedsTPM = errors.New("a TPM unlocks the root key, and the backup could not be opened after the loss of its machine")
+	ErrNeedsTPM = errors.New("a TPM unlocks the root key, so losing its host would make the backup unusable")
 	// ErrRunsElsewhere is returned by Write for a copy of an installation, or one that was restored into another directory. The backup would
 	// have old data, and lack keys in HSMs.
-	ErrRunsElsewhere = errors.New("no installation runs in this folder, and another one answers at its address")
+	ErrRunsElsewhere = errors.New("no installation is running in this directory, and a different installation responds at its address")
 	// ErrOtherDatabase is returned by Write if the nodes that were called have another database. They cannot prepare a backup of this one.
-	ErrOtherDatabase = errors.New("the called installation has another database")
+	ErrOtherDatabase = errors.New("the installation at the endpoint uses a different database")
 )
 
 // origin is the installation that is backed up.

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrNotReplaced is returned by Write if Request.To is a file that the installation did not write under this name.
-var ErrNotReplaced = errors.New("exists and is not replaced")
+var ErrNotReplaced = errors.New("already exists and will not be overwritten")
 
 // ownFiles identifies the files that a backup may replace or remove. Any other file may have the last copy of a key. The root key alone does
 // not identify them, because copies of the installation and older states of its database have the same one.
@@ -48,7 +48,7 @@ func (o ownFiles) identify(path string) (ownFile, error) {
 	f := ownFile{path, r.ID, slices.Index(o.ids, r.ID), r.complete()}
 	switch {
 	case errors.Is(err, backupfile.ErrDamaged):
-		err = errors.New("it is a backup of another installation, or damaged")
+		err = errors.New("it is a backup of another installation, or is corrupted")
 	case err != nil:
 	case r.ID != "" && f.position < 0:
 		err = errors.New("it is a backup of a copy of this installation, or of a later state of its database")

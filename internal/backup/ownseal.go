@@ -49,7 +49,7 @@ func (w *writer) requireLastingSeal(ctx context.Context, seals []rootkey.Seal) e
 }
 
 // ErrOwnSeal is returned by Write and Check if only a key in the installation's own HSMs or KMS is known to open the file.
-var ErrOwnSeal = errors.New("no seal is known to open the backup after the loss of the installation")
+var ErrOwnSeal = errors.New("no seal is known to unlock the backup if the installation is lost")
 
 // requireNotInHsms examines a device's seal that this command has not used, so that its token is unknown. Earlier releases accepted seals in the
 // installation's own HSMs. The seal is in doubt if these have a key with its label, until the command names it.
@@ -58,7 +58,7 @@ func (w *writer) requireNotInHsms(ctx context.Context, s rootkey.Seal, label str
 	for _, id := range clusters {
 		var held operator.InspectHsmKeysOutput
 		if err := w.Call(ctx, "InspectHsmKeys", &operator.InspectHsmKeysInput{ClusterId: &id, Text: &label}, &held); err != nil {
-			w.Warnings = append(w.Warnings, fmt.Errorf("the file depends on seal %v, which was not tried: name it with --seal URI", s))
+			w.Warnings = append(w.Warnings, fmt.Errorf("the file depends on seal %v, which was not tested: specify it with --seal URI", s))
 			return nil
 		}
 		if slices.ContainsFunc(held.Keys, func(k operator.HsmKey) bool { return aws.ToString(k.Label) == label }) {

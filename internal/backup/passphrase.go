@@ -14,7 +14,7 @@ import (
 // first, because it may be a pipe.
 func ReadPassphrase(file string) (secret.Bytes, error) {
 	if exists, err := installation.Exists(file); !exists || err != nil { // its name may be the passphrase
-		const missing = "--passphrase-file needs the name of a file that has the passphrase, and there is no such file"
+		const missing = "the file specified with --passphrase-file does not exist; specify a file path, not the passphrase itself"
 		return secret.Bytes{}, errors.Join(err, errors.New(missing))
 	}
 

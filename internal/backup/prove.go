@@ -34,7 +34,7 @@ const maxNamedFaults = 10
 // prove opens the key material and parses the policies in the copy of the database. It sets w.Faults, and reports them to the installation.
 // Only Check tries clusters and the installation's secrets.
 func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
-	w.Progress("opening the keys", 0)
+	w.Progress("decrypting the keys", 0)
 	if err := hardening.Process(); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 		unread = errors.Join(unread, w.warnOfMissingKeys(ctx, db.CloudHSM(), root))
 	}
 	if unread != nil { // the file is written all the same, because it may have the only copy of other keys
-		c.addFault("the installation", "not all records can be read: "+unread.Error())
+		c.addFault("the installation", "some records cannot be read: "+unread.Error())
 	}
 	w.record.Missing, w.record.Tables = w.Damage.Missing, w.Damage.Others
 	c.addDamagedTables(w.record.Tables)
@@ -63,13 +63,13 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	w.Faults = c.Faults
 	if len(w.Faults) > 0 && ctx.Err() == nil {
 		if err := w.Call(ctx, "BeginBackup", w.describeFaults(), nil); err != nil {
-			w.Warnings = append(w.Warnings, fmt.Errorf("reporting the damage for the doctor and the alerts: %w", err))
+			w.Warnings = append(w.Warnings, fmt.Errorf("reporting the corruption to the doctor and the alerts: %w", err))
 		}
 	}
 	return ctx.Err()
 }
 
-const noProof = "its record has no valid proof"
+const noProof = "its record failed the integrity check"
 
 // checkProofs adds a fault for each bad row. A bad row of a key is only noted, because the key's other faults say more.
 func (c *checker) checkProofs(ctx context.Context) error {
@@ -88,7 +88,8 @@ func (c *checker) checkProofs(ctx context.Context) error {
 
 func (c *checker) addDamagedTables(tables []string) {
 	for _, table := range tables {
-		c.addFault("the table "+table, "it is damaged or differs from its indexes, so the file may lack some of its records")
+		c.addFault("the table "+table, "it is corrupted or inconsistent with its indexes, "+
+			"so some of its records may be missing from the backup")
 	}
 }
 
@@ -175,11 +176,11 @@ func (c *checker) keyFault(k *keys.Key, policies soundPolicies) string {
 	spec, known := keyspec.Of(k.Spec)
 	switch {
 	case len(c.material.Damaged(k)) > 0:
-		return "its material is missing or damaged"
+		return "its key material is missing or corrupted"
 	case !policies.parses(k.Policy):
-		return "its policy is damaged"
+		return "its policy is corrupted"
 	case !known || !spec.Has(k.Usage):
-		return "its key spec or key usage is damaged"
+		return "its key spec or key usage is corrupted"
 	case c.unproved[k.ARN()]:
 		return noProof
 	default:
@@ -224,7 +225,7 @@ func (c *checker) proveIdentities(ctx context.Context) error {
 		for _, p := range policies {
 			for _, v := range p.Versions {
 				if !parses(policy.Identity, v.Document) {
-					c.addFault(p.ARN(), "its version "+v.ID+" is damaged")
+					c.addFault(p.ARN(), "its version "+v.ID+" is corrupted")
 				}
 			}
 		}
@@ -233,7 +234,7 @@ func (c *checker) proveIdentities(ctx context.Context) error {
 		for _, p := range providers {
 			plain, closed := service.ClientSecret(p)
 			if plain.Wipe(); closed != nil {
-				c.addFault("identity provider "+p.URL, "its client secret does not open")
+				c.addFault("identity provider "+p.URL, "its client secret cannot be decrypted")
 			}
 		}
 	}
@@ -243,10 +244,10 @@ func (c *checker) proveIdentities(ctx context.Context) error {
 func (c *checker) proveEntity(e *identity.Entity) {
 	for _, p := range e.Inline {
 		if !parses(policy.Identity, p.Document) {
-			c.addFault(e.ARN(), "its policy "+p.Name+" is damaged")
+			c.addFault(e.ARN(), "its policy "+p.Name+" is corrupted")
 		}
 	}
 	if e.Kind == identity.Role && !parses(policy.Trust, e.Role.Trust) {
-		c.addFault(e.ARN(), "its trust policy is damaged")
+		c.addFault(e.ARN(), "its trust policy is corrupted")
 	}
 }

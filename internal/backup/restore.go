@@ -18,7 +18,7 @@ import (
 )
 
 // ErrNotEmpty is returned by Restore for a directory that has other files.
-var ErrNotEmpty = errors.New("a backup is restored only into a new or empty folder")
+var ErrNotEmpty = errors.New("a backup can be restored only into a new or empty directory")
 
 // Restoration is the input of Restore and Check.
 type Restoration struct {
@@ -194,7 +194,7 @@ func (t target) requireEmpty() error {
 	allowed := []string{t.dir.Path(installation.LockFile), t.dir.Path("lost+found"), t.dir.Path(installation.SealKeyFile), t.SealKey, t.SealPassphraseFile}
 	for _, e := range entries {
 		if path := t.dir.Path(e.Name()); !slices.Contains(allowed, path) {
-			return fmt.Errorf("%w, and there is %s", ErrNotEmpty, path)
+			return fmt.Errorf("%w, but found %s", ErrNotEmpty, path)
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNoRoom is returned if a backup or its check could fill a disk, or if there is no place for temporary files.
-var ErrNoRoom = errors.New("there is no room for temporary files")
+var ErrNoRoom = errors.New("not enough disk space for temporary files")
 
 // scratch is a directory that only this user can read, for one run of a command. The kernel releases its lock when the process ends, so the next
 // run recognises and removes the directory of a process that was killed.
@@ -91,7 +91,7 @@ func removeScratches(parent string) error {
 			err = s.remove()
 		}
 		if err != nil {
-			return fmt.Errorf("removing what an interrupted command has left: %w", err)
+			return fmt.Errorf("cleaning up after an interrupted command: %w", err)
 		}
 	}
 	return nil
@@ -102,7 +102,7 @@ func requireFree(dir installation.Dir, size int64) error {
 	const mb = 1 << 20
 	needed := float64(2*size + 64*mb)
 	if _, free := dir.Space(); free < needed {
-		return fmt.Errorf("%w: the disk with %s has %.0f MB of free space, and %.0f MB are needed there for a while", ErrNoRoom, dir, free/mb, needed/mb)
+		return fmt.Errorf("%w: the disk with %s has %.0f MB of free space, and %.0f MB are needed temporarily", ErrNoRoom, dir, free/mb, needed/mb)
 	}
 	return nil
 }

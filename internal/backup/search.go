@@ -56,7 +56,8 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 	if err != nil {
 		return append(places, operator.KeyPlace{
 			Kind: operator.PlaceBackupFile, Name: "all backup files", Finding: operator.NotSearched,
-			Detail: fmt.Sprintf("they need the root key: %v. Name the installation and its seal as for \"keyward admin backup\"", err),
+			Detail: fmt.Sprintf("searching them requires the root key: %v. Specify the installation and its seal as "+
+				"for \"keyward admin backup\"", err),
 		}), ctx.Err()
 	}
 	found := make(map[string]bool) // IDs
@@ -151,7 +152,7 @@ func (s Search) workCopy() []operator.KeyPlace {
 	}
 	return []operator.KeyPlace{{
 		Kind: operator.PlaceBackupFile, ID: path, Name: path, Finding: operator.NotSearched,
-		Detail: "a backup keeps a copy of the database there", Until: "the backup ends, or a minute after it was killed",
+		Detail: "a running backup keeps a copy of the database there", Until: "the backup finishes, or a minute after it was killed",
 	}}
 }
 
@@ -168,14 +169,14 @@ func missing(files []operator.BackupFile) (places []operator.KeyPlace) {
 	for _, name := range slices.Sorted(maps.Keys(byPlace)) {
 		times := byPlace[name]
 		p := operator.KeyPlace{
-			Kind: operator.PlaceBackupFile, Name: fmt.Sprintf("%d backup file(s) of an earlier release", len(times)), Finding: operator.NotSearched,
-			Detail: "that release did not record their place. If they still exist, name them with --files PATH",
-			Until:  "you remove them. Once all missing files are gone from all machines and disks, add --forget-missing-files",
+			Kind: operator.PlaceBackupFile, Name: fmt.Sprintf("%d backup file(s) from an earlier release", len(times)), Finding: operator.NotSearched,
+			Detail: "that release did not record their location. If they still exist, specify them with --files PATH",
+			Until:  "you remove them. Once all missing files are gone from all hosts and disks, add --forget-missing-files",
 		}
 		if name != "" {
 			p.Name = fmt.Sprintf("%d backup file(s) for %s, begun from %s to %s", len(times), name,
 				slices.MinFunc(times, time.Time.Compare).UTC().Format(minuteLayout), slices.MaxFunc(times, time.Time.Compare).UTC().Format(minuteLayout))
-			p.Detail = "this machine finds no readable file there. If they exist elsewhere, name them with --files PATH"
+			p.Detail = "this host cannot read any file at that location. If the files exist elsewhere, specify them with --files PATH"
 		}
 		places = append(places, p)
 	}
@@ -258,14 +259,15 @@ func (f *searchedFile) place(err error) operator.KeyPlace {
 	switch {
 	case len(f.material)+len(f.held) > 0:
 		p.Finding, p.Detail = operator.Has, strings.Join(f.material, "; ")+operator.DescribeHsmKeys(f.held)
-		p.Until = "you remove it, or \"keyward admin backup\" does with --keep or --to. It may have the last copies of other keys"
+		p.Until = "you remove it, or \"keyward admin backup\" removes it with --keep or --to. " +
+			"It may contain the last copies of other keys"
 		p.Command = terminal.Command("rm", f.path)
 	case errors.Is(err, backupfile.ErrDamaged):
-		p.Detail = "it is incomplete, damaged, or a backup of another installation"
+		p.Detail = "it is incomplete, corrupted, or a backup of another installation"
 	case err != nil:
 		p.Detail = err.Error()
 	case len(f.unlisted) > 0:
-		p.Detail = "it has no list of the keys in " + strings.Join(f.unlisted, ", ") + ". Restore it beside the installation, and search there"
+		p.Detail = "it has no list of the keys in " + strings.Join(f.unlisted, ", ") + ". Restore it as a separate installation, and search there"
 	default:
 		p.Finding = operator.Lacks
 	}

@@ -28,16 +28,16 @@ func (w *writer) checkTarget() error {
 	dir := w.To
 	if !isDir(w.To) {
 		if w.Keep > 0 {
-			return fmt.Errorf("--keep needs --to with an existing folder, and %s is none", w.To)
+			return fmt.Errorf("--keep requires --to to be an existing directory, and %s is not", w.To)
 		}
 		dir = filepath.Dir(w.To)
 	}
 	in, err := w.origin.contains(dir)
 	switch {
 	case err != nil:
-		return fmt.Errorf("finding the folder for the backup: %w", err)
+		return fmt.Errorf("finding the backup directory: %w", err)
 	case in:
-		return fmt.Errorf("%s is in the data folder, and the backup would be lost with it", dir)
+		return fmt.Errorf("%s is in the data directory, and the backup would be lost with it", dir)
 	default:
 		return nil
 	}

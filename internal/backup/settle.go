@@ -102,8 +102,8 @@ func connectLateStores(ctx context.Context, i *installation.Installation) error 
 	return err
 }
 
-var errDamagedFile = errors.New("the backup found damaged records when it wrote this file: keep all older files, " +
-	"and run keyward admin restore --check to see what is damaged")
+var errDamagedFile = errors.New("corrupted records were found when this backup was written: keep all older backups, " +
+	"and run keyward admin restore --check to list the records")
 
 // settle prepares the restored database for the command that will use it, which may not be the one that the backup was made of.
 func (t target) settle(ctx context.Context, i *installation.Installation, from *archive) (Restored, error) {

@@ -18,7 +18,7 @@ const newTrailDir = "trail.restoring"
 
 // writeTrail writes the files of the audit trail again, from the events in the database. Its error is only a warning: no key depends on them.
 func (t target) writeTrail(ctx context.Context, i *installation.Installation) error {
-	t.Progress("writing the files of the audit trail", 0)
+	t.Progress("writing the audit log files", 0)
 	offset, err := i.ClockOffset(ctx)
 	if err != nil {
 		return err
@@ -33,9 +33,10 @@ func (t target) writeTrail(ctx context.Context, i *installation.Installation) er
 	}).Rewrite(ctx)
 	switch {
 	case err != nil: // the installation needs the space if the disk is full
-		return errors.Join(fmt.Errorf("the files of the audit trail are not restored: %w", err), t.remove(newTrailDir))
+		return errors.Join(fmt.Errorf("the audit log files were not restored: %w", err), t.remove(newTrailDir))
 	case missing > 0:
-		return fmt.Errorf("%d files of the audit trail cannot be written again: keyward admin trail verify lists them; copy them from the original", missing)
+		return fmt.Errorf("%d audit log files cannot be regenerated: keyward admin trail verify lists them; "+
+			"copy them from the original", missing)
 	default:
 		return nil
 	}

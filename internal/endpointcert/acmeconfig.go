@@ -47,7 +47,7 @@ type ACMEConfig struct {
 func (f ACMEFlags) Read() (*ACMEConfig, error) {
 	if f.Directory == "" {
 		if len(f.Names) > 0 || f.CA+f.Email+f.BindingID+f.BindingKey != "" {
-			return nil, errors.New("the flags for ACME need a CA, and there is no default: add --acme-directory URL")
+			return nil, errors.New("the ACME flags require a CA, and there is no default: add --acme-directory URL")
 		}
 		return nil, nil
 	}
@@ -61,7 +61,7 @@ func (f ACMEFlags) Read() (*ACMEConfig, error) {
 	if f.Email != "" {
 		address, err := mail.ParseAddress(f.Email)
 		if err != nil {
-			return nil, fmt.Errorf("--acme-email is %q: give one e-mail address, such as ops@example.com", f.Email)
+			return nil, fmt.Errorf("--acme-email is %q: specify one e-mail address, such as ops@example.com", f.Email)
 		}
 		c.contact = []string{"mailto:" + address.Address}
 	}
@@ -76,7 +76,7 @@ func (f ACMEFlags) Read() (*ACMEConfig, error) {
 	}
 	c.certificateID = fmt.Sprintf("%s %s %x", c.directory, c.names, sha256.Sum256(c.RootsPEM()))
 	if (f.BindingID == "") != (f.BindingKey == "") {
-		return nil, errors.New("--acme-eab-id and --acme-eab-key-file go together: the CA issues both")
+		return nil, errors.New("--acme-eab-id and --acme-eab-key-file must be used together: the CA issues both")
 	}
 	if f.BindingKey != "" {
 		if err := c.readBindingKey(f.BindingKey); err != nil {
@@ -93,7 +93,7 @@ func (c *ACMEConfig) setNames(names []string) error {
 	for _, given := range names {
 		name := strings.ToLower(strings.TrimSuffix(given, "."))
 		if _, err := netip.ParseAddr(name); err == nil || !IsHostName(name) {
-			return fmt.Errorf("--acme-name is %q: give a host name such as kms.example.com, not an address, a URL or a wildcard", given)
+			return fmt.Errorf("--acme-name is %q: specify a host name such as kms.example.com, not an address, a URL or a wildcard", given)
 		}
 		c.names = append(c.names, name)
 	}
@@ -105,7 +105,7 @@ func (c *ACMEConfig) setNames(names []string) error {
 func (c *ACMEConfig) readBindingKey(path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("give the path of a file with the key: %w", errors.Unwrap(err)) // without the path, which may be the key
+		return fmt.Errorf("specify the path of a file that contains the key: %w", errors.Unwrap(err)) // without the path, which may be the key
 	}
 	defer clear(text)
 	key, err := base64.RawURLEncoding.DecodeString(strings.Trim(string(usertext.Secret(text)), "= \t"))

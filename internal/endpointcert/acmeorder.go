@@ -25,7 +25,7 @@ const (
 )
 
 // errAccountRejected marks a failure that only another account can end. The account was deactivated, or step-ca has a new provisioner.
-var errAccountRejected = errors.New("the CA rejects the account, so the next attempt opens a new one")
+var errAccountRejected = errors.New("the CA rejected the account, so the next attempt registers a new one")
 
 // caClient speaks ACME with the CA. Its errors name the cause and the remedy.
 type caClient struct {
@@ -54,21 +54,23 @@ func connectCA(ctx context.Context, c *ACMEConfig) (*caClient, error) {
 	_, silent := errors.AsType[*url.Error](err)
 	switch {
 	case untrusted:
-		return nil, fmt.Errorf("the CA is not trusted: give its root certificate with --acme-ca FILE: %w", err)
+		return nil, fmt.Errorf("the CA is not trusted: specify its root certificate with --acme-ca FILE: %w", err)
 	case invalid:
-		return nil, fmt.Errorf("the CA's own certificate is not valid: check the host name in --acme-directory, and this machine's clock: %w", err)
+		return nil, fmt.Errorf("the CA's own certificate is not valid: check the host name in --acme-directory, "+
+			"and this host's clock: %w", err)
 	case silent:
-		return nil, fmt.Errorf("the CA cannot be reached: check that it runs, the URL in --acme-directory, and firewalls: %w", err)
+		return nil, fmt.Errorf("the CA cannot be reached: check that it is running, the URL in --acme-directory, and firewalls: %w", err)
 	case isOutage(err):
 		return nil, fmt.Errorf("reading the CA's directory failed: %s: %.300s", outage, err)
 	case err != nil: // may contain a whole web page
-		return nil, fmt.Errorf("the URL does not answer with an ACME directory: check --acme-directory, which usually ends in /directory: %.300s", err)
+		return nil, fmt.Errorf("the URL does not return an ACME directory: check --acme-directory, "+
+			"which usually ends in /directory: %.300s", err)
 	}
 	return &caClient{c, client}, nil
 }
 
 // outage replaces the remedy of a step if the operator's flags are not the cause.
-const outage = "the CA, or a proxy before it, fails or limits requests"
+const outage = "the CA, or a proxy in front of it, is failing or throttling requests"
 
 // isOutage reports whether a request got no answer, or the status of a server's error or a rate limit.
 func isOutage(err error) bool {
@@ -105,7 +107,7 @@ func newPrivateKey() (privateKey, error) {
 func (c *caClient) order(ctx context.Context, account privateKey, publish func(name string, answer keyPair) error) (keyPair, error) {
 	c.acme.Key = account.PrivateKey
 	if err := c.register(ctx); err != nil {
-		return keyPair{}, failed("opening the account at the CA failed", "check --acme-email, and whether the CA needs --acme-eab-id and --acme-eab-key-file", err)
+		return keyPair{}, failed("registering the ACME account failed", "check --acme-email, and whether the CA needs --acme-eab-id and --acme-eab-key-file", err)
 	}
 	order, err := c.acme.AuthorizeOrder(ctx, acme.DomainIDs(c.config.names...))
 	if err != nil {
@@ -121,11 +123,11 @@ func (c *caClient) order(ctx context.Context, account privateKey, publish func(n
 		return keyPair{}, failed("the CA accepted all names, but issued no usable certificate", "see the CA's log", err)
 	}
 	if !time.Now().Before(pair.Leaf.NotAfter) {
-		return keyPair{}, fmt.Errorf("the new certificate expired at %v: check the clocks of this machine and of the CA", pair.Leaf.NotAfter)
+		return keyPair{}, fmt.Errorf("the new certificate expired at %v: check the clocks on this host and the CA", pair.Leaf.NotAfter)
 	}
 	for _, name := range c.config.names {
 		if err := pair.Leaf.VerifyHostname(name); err != nil {
-			return keyPair{}, fmt.Errorf("the new certificate lacks a name: check the CA's template for certificates: %w", err)
+			return keyPair{}, fmt.Errorf("the new certificate is missing a host name: check the CA's certificate template: %w", err)
 		}
 	}
 	return pair, nil
@@ -169,7 +171,8 @@ func (c *caClient) prove(ctx context.Context, authorizationURL string, publish f
 	name := authorization.Identifier.Value
 	at := slices.IndexFunc(authorization.Challenges, func(c *acme.Challenge) bool { return c.Type == "tls-alpn-01" })
 	if at < 0 {
-		return fmt.Errorf("the CA does not offer the challenge tls-alpn-01 for %q: enable it there, or use --tls-cert with another ACME client", name)
+		return fmt.Errorf("the CA does not offer the tls-alpn-01 challenge for %q: enable it there, "+
+			"or use --tls-cert with another ACME client", name)
 	}
 	challenge := authorization.Challenges[at]
 	answer, err := c.acme.TLSALPN01ChallengeCert(challenge.Token, name) // with an ECDSA key
@@ -186,8 +189,8 @@ func (c *caClient) prove(ctx context.Context, authorizationURL string, publish f
 		_, err = c.acme.WaitAuthorization(ctx, authorizationURL)
 	}
 	if err != nil {
-		return failed("the CA's check of "+name+" failed",
-			"port 443 of that name must lead to keyward with --acme-directory, and a load balancer must pass TLS through", err)
+		return failed("the CA's validation of "+name+" failed",
+			"port 443 of that host name must reach a keyward process with --acme-directory, and a load balancer must pass TLS through", err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ type Files struct {
 // OpenFiles reads the certificate and its key.
 func OpenFiles(certificate, key string, log *slog.Logger) (*Files, error) {
 	if strings.Contains(certificate+key, "-----BEGIN ") { // errors name paths, and this may be the key
-		return nil, errors.New("--tls-cert and --tls-key need the paths of files, not their text: save the text in a file")
+		return nil, errors.New("--tls-cert and --tls-key take file paths, not PEM text: save the text in a file")
 	}
 	f := &Files{certificate: certificate, key: key, piped: isPipe(certificate) || isPipe(key), log: log, next: time.Now().Add(checkInterval)}
 	if err := f.load(); err != nil {

@@ -38,14 +38,15 @@ func pair(certificate, key file) (*tls.Certificate, error) {
 		return ok && public.Equal(private.Public())
 	})
 	if own < 0 {
-		return nil, fmt.Errorf("the key %s does not belong to the endpoint's certificate %s: give --tls-key the key with which that certificate was requested",
+		return nil, fmt.Errorf("the key %s does not belong to the endpoint's certificate %s: "+
+			"set --tls-key to the key with which that certificate was requested",
 			key.path, certificate.path)
 	}
 	leaf := all[own]
 	chain := &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: private, Leaf: leaf}
 	for _, c := range usertext.Chain(slices.Delete(all, own, own+1)) {
 		if !c.IsCA && c.CheckSignatureFrom(leaf) == nil {
-			return nil, fmt.Errorf("the key %s is that of a CA in %s: give --tls-key the key of the certificate for %s", key.path, certificate.path, c.Subject)
+			return nil, fmt.Errorf("the key %s belongs to a CA in %s: set --tls-key to the key of the certificate for %s", key.path, certificate.path, c.Subject)
 		}
 		chain.Certificate = append(chain.Certificate, c.Raw)
 	}
@@ -90,14 +91,15 @@ func (f file) certificates() (all []*x509.Certificate, err error) {
 func (f file) privateKey() (crypto.Signer, error) {
 	block := f.block(pemKey)
 	if block == nil {
-		return nil, fmt.Errorf("it has no private key, only a block %s; give --tls-key the file with the line -----BEGIN PRIVATE KEY-----", f.blocks[0].Type)
+		return nil, fmt.Errorf("it contains no private key, only a PEM block of type %s; "+
+			"set --tls-key to the file with the line -----BEGIN PRIVATE KEY-----", f.blocks[0].Type)
 	}
 	if strings.HasPrefix(block.Type, "ENCRYPTED") || block.Headers["DEK-Info"] != "" {
-		return nil, fmt.Errorf("it is encrypted; decrypt it, and give --tls-key the new file: %s",
+		return nil, fmt.Errorf("it is encrypted; decrypt it, and set --tls-key to the new file: %s",
 			terminal.Command("openssl", "pkey", "-in", f.path, "-out", f.path+".decrypted"))
 	}
 	if block.Type == "OPENSSH PRIVATE KEY" {
-		return nil, fmt.Errorf("it is in OpenSSH's format; copy it, convert the copy, and give --tls-key that: %s",
+		return nil, fmt.Errorf("it is in OpenSSH's format; copy it, convert the copy, and set --tls-key to the copy: %s",
 			terminal.Command("ssh-keygen", "-p", "-N", "", "-m", "pkcs8", "-f", f.path+".copy"))
 	}
 	if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
@@ -110,5 +112,5 @@ func (f file) privateKey() (crypto.Signer, error) {
 	if signer, ok := key.(crypto.Signer); ok {
 		return signer, nil
 	}
-	return nil, fmt.Errorf("its block %s is damaged, or not an RSA, ECDSA or Ed25519 key", block.Type)
+	return nil, fmt.Errorf("its %s block is corrupted, or is not an RSA, ECDSA or Ed25519 key", block.Type)
 }

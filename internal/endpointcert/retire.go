@@ -196,7 +196,7 @@ func (a *ACME) AwaitReplacement(ctx context.Context) (left []string, err error) 
 func (s *acmeState) otherCAs() []string {
 	all := map[string]bool{}
 	for _, k := range s.Retired {
-		all["only a process with --acme-directory "+k.Directory+" ends the old keys of that CA"] = true
+		all["only a process with --acme-directory "+k.Directory+" can revoke the old keys at that CA"] = true
 	}
 	return slices.Sorted(maps.Keys(all))
 }

@@ -24,7 +24,7 @@ var (
 	// ErrRootKeyLost is returned if a data directory has a database, but no root key.
 	ErrRootKeyLost = errors.New(RootKeyFile + " is missing")
 	// ErrHalfRestored is returned if a restore into the data directory was interrupted.
-	ErrHalfRestored = errors.New("the restore of a backup into this folder was interrupted")
+	ErrHalfRestored = errors.New("a restore into this directory was interrupted")
 )
 
 // directory is the place of `keyward up`: a data directory that one process locks. It has the root key, and an SQLite database or the URL of a
@@ -121,7 +121,7 @@ func (d directory) requireDatabase() error {
 }
 
 func (d directory) lostDatabase(later string, cause error) error {
-	return fmt.Errorf("%w: %s: %w, but %s is there, which is never made before it", ErrDatabaseLost, d.DatabasePath(), cause, later)
+	return fmt.Errorf("%w: %s: %w, but %s exists, so this is not a new installation", ErrDatabaseLost, d.DatabasePath(), cause, later)
 }
 
 // madeAfterDatabase returns the path of a file or directory that the first start creates only after the database, or "" if none exists.
@@ -156,7 +156,7 @@ func (d directory) openOrCreateRoot(ctx context.Context) (*rootkey.Ring, error) 
 	switch {
 	case err != nil || key:
 	case used != "":
-		err = fmt.Errorf("%w: without it, nothing in %s can be opened", ErrRootKeyLost, d.DatabasePath())
+		err = fmt.Errorf("%w: without it, nothing in %s can be decrypted", ErrRootKeyLost, d.DatabasePath())
 	default:
 		d.warnIfWeak(sealer)
 		_, err = rootkey.Create(path, sealer)

@@ -36,9 +36,9 @@ const (
 
 var (
 	// ErrInUse is returned if another process has locked the directory.
-	ErrInUse = errors.New("another keyward is running on this data folder")
+	ErrInUse = errors.New("another keyward is running on this data directory")
 	// ErrNotOwner is returned if the data directory belongs to another user.
-	ErrNotOwner = errors.New("only the owner of the data folder can do this")
+	ErrNotOwner = errors.New("only the owner of the data directory can do this")
 )
 
 // Path returns the path of a file or directory in d.
@@ -125,7 +125,7 @@ func RequireOwner(path string) error {
 		return err
 	}
 	if owner := info.Sys().(*syscall.Stat_t).Uid; int(owner) != os.Geteuid() {
-		return fmt.Errorf("%w: it belongs to the user with the id %d", ErrNotOwner, owner)
+		return fmt.Errorf("%w: it belongs to UID %d", ErrNotOwner, owner)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func ChangeLostSeals(ctx context.Context, c Config, earlier *rootkey.Seals, chan
 	defer func() { err = errors.Join(err, i.Close()) }()
 	_, unusable := earlier.Key().Reopen(stored)
 	if err = i.switchRootKey(ctx, earlier); errors.Is(err, rootkey.ErrLacksSecret) {
-		err = errors.New("the backup is from before the last rotation of the root key, or of another installation")
+		err = errors.New("the backup predates the last root key rotation, or belongs to another installation")
 	}
 	if d, ok := i.place.(directory); ok && unusable != nil && err == nil {
 		setAside, err = i.writeSpare(ctx, d, stored)
@@ -47,7 +47,7 @@ func (i *Installation) writeSpare(ctx context.Context, d directory, old []byte) 
 			return "", nil
 		}
 		return "", fmt.Errorf("%s is unusable, and the database has no copy of it: "+
-			"write it with keyward admin restore-root-key, and name the new seal there", RootKeyFile)
+			"recreate it with keyward admin restore-root-key, and pass the new seal to that command", RootKeyFile)
 	}
 	if err != nil {
 		return "", fmt.Errorf("opening the database's copy of %s: %w", RootKeyFile, err)
@@ -70,7 +70,7 @@ func (i *Installation) reopenSeals(ctx context.Context) (err error) {
 	}
 	i.Root = i.config.earlier
 	if i.Seals, err = i.Root.ReopenOwn(i.sealed); err != nil {
-		return fmt.Errorf("the backup does not open the stored root key: %w", err)
+		return fmt.Errorf("the backup cannot unlock the stored root key: %w", err)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ var (
 	// ErrOwnKey is returned for a seal whose key is in the installation that it should unlock.
 	ErrOwnKey = kmsseal.ErrItself
 	// ErrOwnHSMs is ErrOwnKey for a key in its HSMs.
-	ErrOwnHSMs = fmt.Errorf("%w, because its HSMs start only after that is open", ErrOwnKey)
+	ErrOwnHSMs = fmt.Errorf("%w, because its HSMs start only after the root key is unlocked", ErrOwnKey)
 )
 
 // RequireOutside returns ErrOwnKey if a seal's URI names a key of this installation. It does not log in to a device.

@@ -17,7 +17,8 @@ import (
 const RescueWindow = 7 * 24 * time.Hour
 
 // ErrNotAdopted is returned for Options.RequireProofs.
-var ErrNotAdopted = errors.New("the root key demands no proofs of records: either they were never adopted, or somebody has put back older data")
+var ErrNotAdopted = errors.New("integrity protection is not enabled: either it was never enabled, " +
+	"or the data was rolled back to an older copy")
 
 // CheckRecords calls visit with each record that keyward refuses. It changes nothing, and the installation may be running. demanded is false if
 // records need no proofs, so that only those with secrets from before a rotation are refused.

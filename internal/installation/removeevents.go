@@ -37,12 +37,13 @@ func RemoveEvents(ctx context.Context, c Config, before time.Time, confirmed boo
 	text, _ := i.DB.Setting(ctx, HorizonSetting)
 	_ = json.Unmarshal(text, &horizon) // without a horizon, the clock decides
 	if latest := horizon.Follow(now, 0).At; before.After(latest) {
-		return "", nil, fmt.Errorf("the time is in the future, or after keyward's last run: the latest is %s", latest.UTC().Format(time.RFC3339))
+		return "", nil, fmt.Errorf("the time is in the future, or after keyward's last run: the latest valid time is %s", latest.UTC().Format(time.RFC3339))
 	}
 	if applied = early.Before.Format(time.RFC3339); !confirmed {
 		all, undelivered, err := i.DB.Trail().CountRemovable(ctx, early)
-		return "", nil, cmp.Or(err, fmt.Errorf("this would remove the files and events before %s: %d events of the database, of which %d are in no file, "+
-			"and any that wait to be indexed\nnothing was removed: to remove them for good, repeat this command with --confirm", applied, all, undelivered))
+		return "", nil, cmp.Or(err, fmt.Errorf("this would remove the files and events before %s: "+
+			"%d events in the database, of which %d are not in any audit log file, "+
+			"and any waiting to be indexed\nnothing was removed: to remove them permanently, repeat this command with --confirm", applied, all, undelivered))
 	}
 	event := i.Event("RemoveEvents")
 	event.Details.Add("before", applied)

@@ -25,7 +25,7 @@ import (
 // the command reads in the database, and which the socket's name does not reveal.
 
 // ErrNoRescue is returned by Rescue if no server runs on this machine whose seal fails.
-var ErrNoRescue = errors.New("no keyward runs here whose seal fails")
+var ErrNoRescue = errors.New("no keyward process with a failing seal is running here")
 
 // rescuePrefix begins a request. Encrypted requests begin with another byte.
 const rescuePrefix = "rescue\n"

@@ -22,9 +22,10 @@ import (
 
 // Errors of RotateRootKey.
 var (
-	ErrEarlierNodes   = errors.New("a node of an earlier release runs, or did in the last 20 seconds")
-	ErrUnprovingNodes = errors.New("a node of 0.5.0 or earlier runs, or did in the last minute, or may still answer in its grace")
-	ErrUnsealedNodes  = errors.New("a node runs that started with a seal that was removed")
+	ErrEarlierNodes   = errors.New("a node running an earlier release was active in the last 20 seconds")
+	ErrUnprovingNodes = errors.New("a node with version 0.5.0 or earlier is running, was running in the last minute, " +
+		"or may still be in its grace period")
+	ErrUnsealedNodes = errors.New("a running node was started with a seal that was removed")
 )
 
 // useRootKey connects the open database and the root key.

@@ -49,7 +49,7 @@ func (i *Installation) TryStart(ctx context.Context) diagnosis.SealCheck {
 	case t := <-done:
 		return t
 	case <-ctx.Done():
-		return diagnosis.SealCheck{SealError: fmt.Sprintf("no answer within %v", sealCheckTimeout)}
+		return diagnosis.SealCheck{SealError: fmt.Sprintf("no response within %v", sealCheckTimeout)}
 	}
 }
 

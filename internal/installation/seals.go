@@ -19,7 +19,7 @@ import (
 )
 
 // ErrSealed is returned if the configured seal cannot be used.
-var ErrSealed = errors.New("the root key does not open")
+var ErrSealed = errors.New("the root key cannot be unlocked")
 
 // SealConfig names one of the seals of a root key.
 type SealConfig struct {
@@ -45,7 +45,7 @@ func (c SealConfig) Adopt() error {
 		err = errors.Join(err, durable.AdoptSecret(uri.PINFile))
 	}
 	if err != nil {
-		return fmt.Errorf("the seal may not be on the disk, so copy its file to a disk that works: %w", err)
+		return fmt.Errorf("the seal may not have been written to disk, so copy its file to a healthy disk: %w", err)
 	}
 	return nil
 }
@@ -104,8 +104,8 @@ func (c Config) externalSealer(ctx context.Context, own []string) (rootkey.Seale
 }
 
 // errSealURI omits the value, which may be a passphrase.
-var errSealURI = errors.New("a seal's URI must be tpm, tpm:PATH, pkcs11:… or aws-kms:ARN, with the first word in lower case; " +
-	"key files and passphrases have flags of their own")
+var errSealURI = errors.New("a seal URI must be tpm, tpm:PATH, pkcs11:… or aws-kms:ARN, with the scheme in lower case; " +
+	"key files and passphrases have their own flags")
 
 // unsealAndWarn opens the root key, and logs a warning if it depends on hardware or another KMS.
 func (c Config) unsealAndWarn(content []byte, by rootkey.Sealer) (*rootkey.Ring, error) {
@@ -134,7 +134,7 @@ func SealRisk(seals []rootkey.Seal) string {
 	case allOfKind(seals, kmsseal.IsKind):
 		return "if the key in the other KMS is lost, so are all keys here"
 	case OnlyTPMs(seals):
-		return "only TPMs unlock the root key; if they are cleared or lost with their machines, so are all keys here"
+		return "only TPMs unlock the root key; if they are cleared or lost with their hosts, so are all keys here"
 	default:
 		return "no passphrase or key file unlocks the root key; if the keys of its seals are lost, so are all keys here"
 	}

@@ -16,7 +16,8 @@ import (
 
 var (
 	// ErrNoSeal is returned if no seal is configured for a shared database. There is no directory with a default one.
-	ErrNoSeal = errors.New("nothing unlocks the root key: --seal-key FILE, --seal-passphrase-file FILE or --seal URI is missing")
+	ErrNoSeal = errors.New("a seal is required to unlock the root key: specify --seal-key FILE, " +
+		"--seal-passphrase-file FILE or --seal URI")
 	// ErrNeverServed is returned for a database that no node has used.
 	ErrNeverServed = errors.New("no node has used the database yet")
 

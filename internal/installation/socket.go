@@ -22,13 +22,13 @@ import (
 // through a Unix socket in the data directory. Nodes have a socket only for Rescue.
 
 // ErrNoListener is returned if the data directory is locked, but no process listens on its socket.
-var ErrNoListener = errors.New("keyward up is starting or ending")
+var ErrNoListener = errors.New("keyward up is starting or shutting down")
 
 // ErrOtherUser is returned if the process at the other end of a socket runs as another user.
 var ErrOtherUser = errors.New("the other process runs as another user")
 
 // errUnanswered is returned if a server closes the connection without a reply, as it does for requests that it does not know.
-var errUnanswered = errors.New("keyward refused the request; its log says why")
+var errUnanswered = errors.New("keyward rejected the request; see the server log for the cause")
 
 // Purposes of the encrypted messages: a reply cannot be sent back as a request.
 const (
@@ -164,7 +164,7 @@ func requirePeer(c *net.UnixConn) error {
 		return fmt.Errorf("identifying the process at the other end: %w", err)
 	}
 	if int(uid) != os.Geteuid() {
-		return fmt.Errorf("%w, with the id %d", ErrOtherUser, uid)
+		return fmt.Errorf("%w (UID %d)", ErrOtherUser, uid)
 	}
 	return nil
 }

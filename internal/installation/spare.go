@@ -18,7 +18,7 @@ import (
 // The database of a data directory has a spare of RootKeyFile (rootkey.Seals.Spare), from which RestoreRootKey writes the file again.
 
 // ErrForeignRootKey is returned by RestoreRootKey for the root key of another installation.
-var ErrForeignRootKey = errors.New("the root key does not open the database: it is that of another installation")
+var ErrForeignRootKey = errors.New("the root key cannot decrypt the database: it belongs to another installation")
 
 // KeepSpare stores a spare of the seals if they are in a data directory. Call it before the database needs their newest secret.
 func (i *Installation) KeepSpare(ctx context.Context, seals *rootkey.Seals) error {

@@ -31,7 +31,7 @@ type TrailReport struct {
 }
 
 // ErrUnproven is returned if nothing proves the public keys.
-var ErrUnproven = errors.New("the trail's public keys are unproven: anyone who can write to the data folder can replace them")
+var ErrUnproven = errors.New("the audit log's public keys are unverified: anyone who can write to the data directory can replace them")
 
 // Dir returns the directory with the files.
 func (t *TrailFiles) Dir() string { return cmp.Or(t.Trail, Dir(t.Data).Path(TrailDir)) }

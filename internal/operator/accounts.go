@@ -18,7 +18,7 @@ func (s *PeopleService) createAccount(ctx context.Context, c *operation.Call, in
 	a := &identity.Account{ID: *in.AccountId, Name: aws.ToString(in.AccountName)}
 	k, secretKey, err := s.Identity.CreateAccount(ctx, c.Event, a, aws.ToBool(in.RootAccessKey))
 	if errors.Is(err, identity.ErrAccountExists) {
-		return nil, fault.New("AccountAlreadyExistsException", "Account %s exists already.", a.ID)
+		return nil, fault.New("AccountAlreadyExistsException", "Account %s already exists.", a.ID)
 	}
 	if err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ func (v *visitor) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.
 func (v *visitor) Labels(ctx context.Context, c *types.Cluster) ([]string, error) {
 	labels, connected, err := v.service.Stores.Labels(ctx, v.call.Scope, aws.ToString(c.ClusterId))
 	if err == nil && !connected {
-		err = &diagnosis.Missing{Why: "KMS sees its keys in the HSMs only while the key store is connected", Remedy: "connect the key store"}
+		err = &diagnosis.Missing{Why: "KMS can list its keys in the HSMs only while the key store is connected", Remedy: "connect the key store"}
 	}
 	return labels, err
 }

@@ -30,12 +30,12 @@ func (s *DoctorService) diskWarnings(ctx context.Context) (all []string, err err
 		if f.Full.IsZero() || f.Full.Sub(s.Clock.Now()) > diskFullHorizon {
 			continue
 		}
-		outcome := "all calls are refused"
+		outcome := "all requests will fail"
 		if f.OfNode {
-			outcome = "HSMs on it fail, and it gets no more events or files of the audit trail"
+			outcome = "the HSMs on this disk will fail, and no more audit events or audit log files can be written to it"
 		}
-		all = append(all, fmt.Sprintf("The disk with %s fills by %.1f MB a day and will be full on %s. Then %s. Free some space, enlarge the disk, "+
-			"or let keyward remove old files of the audit trail with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly), outcome))
+		all = append(all, fmt.Sprintf("The disk with %s is filling by %.1f MB a day and will be full on %s. Then %s. "+
+			"Free some space, enlarge the disk, or let keyward remove old audit log files with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly), outcome))
 	}
 	return all, err
 }

@@ -64,7 +64,7 @@ func (s *KeyService) putEnclaveRoots(ctx context.Context, c *operation.Call, in 
 	var roots []*x509.Certificate
 	if in.Roots != nil {
 		if roots, err = usertext.Certificates([]byte(*in.Roots)); err != nil {
-			return nil, fault.New("ValidationException", "Roots must be certificates in PEM: %s.", err)
+			return nil, fault.New("ValidationException", "Roots must be PEM-encoded certificates: %s.", err)
 		}
 	}
 	fingerprints := []string{}
@@ -100,7 +100,8 @@ func (s *KeyService) attestTestEnclave(_ context.Context, c *operation.Call, in 
 		return nil, err
 	}
 	if ca == nil {
-		return nil, fault.New("UnsupportedOperationException", "Test documents can be made only while keyward runs with --dev.")
+		return nil, fault.New("UnsupportedOperationException", "Test attestation documents can be created only while "+
+			"keyward runs with --dev.")
 	}
 	pcrs, err := parsePCRs(in.Pcrs)
 	if err == nil {

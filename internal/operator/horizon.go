@@ -38,7 +38,8 @@ type ConfirmClockInput struct{}
 func (s *InstallationService) confirmClock(ctx context.Context, c *operation.Call, _ *ConfirmClockInput) (*ClockOutput, error) {
 	err := s.Horizon.Confirm(ctx, c.Event)
 	if errors.Is(err, ErrClocksDiffer) {
-		return nil, fault.New("UnsupportedOperationException", "The clocks of this node and of the database differ. Correct the wrong one first.")
+		return nil, fault.New("UnsupportedOperationException", "The node clock and the database clock differ. "+
+			"Correct the wrong clock first.")
 	}
 	return s.clock(), err
 }
@@ -59,21 +60,23 @@ func (s *InstallationService) heldBack(ctx context.Context, c *operation.Call) (
 	}
 	switch {
 	case doubt.Difference != 0:
-		warning = fmt.Sprintf("The clocks of this node and of the database differ by %s. The node destroys nothing until the wrong one is corrected.",
+		warning = fmt.Sprintf("The node clock and the database clock differ by %s. "+
+			"The node suspends scheduled deletions until the wrong clock is corrected.",
 			doubt.Difference.Abs())
 		if len(arns) > 0 {
-			warning += " These keys are due for deletion, or their material has expired: " + someOf(arns)
+			warning += " These keys are due for deletion, or their key material has expired: " + someOf(arns)
 		}
 	case len(arns) > 0 || doubt.Gap > clock.LongGap:
-		warning = fmt.Sprintf("The clock has skipped %s: it is wrong, keyward was off, or the database is an older copy. So keyward waits for up to %s "+
-			"of running time before it removes the events, trail files and backups of clusters that are too old by this date. ",
+		warning = fmt.Sprintf("The clock has jumped forward by %s: the clock is wrong, keyward was stopped, "+
+			"or the database is an older copy. As a precaution, keyward waits for up to %s of uptime before it "+
+			"deletes the audit events, audit log files and cluster backups that have expired according to the new date. ",
 			doubt.Gap.Round(time.Minute), doubt.Wait.Round(time.Minute))
 		if len(arns) > 0 {
-			warning += "It also destroys these keys or their expired material: " + someOf(arns) + ". To keep a key, run: aws kms cancel-key-deletion --key-id KEY. "
+			warning += "It then also destroys these keys or their expired key material: " + someOf(arns) + ". To keep a key, run: aws kms cancel-key-deletion --key-id KEY. "
 		}
 		warning += "If the date is wrong, correct it. If it is right, end the wait with: keyward clock confirm"
 	case doubt.Behind != 0:
-		warning = fmt.Sprintf("The clock has gone back by %s, so the waiting periods of new deletions end that much later. "+
+		warning = fmt.Sprintf("The clock has gone back by %s, so newly scheduled deletions are delayed by that amount. "+
 			"If the date is wrong, correct it. If it is right, run: keyward clock confirm", doubt.Behind.Round(time.Minute))
 	}
 	return warning, arns, err

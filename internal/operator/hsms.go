@@ -90,7 +90,7 @@ func (s *HSMService) getHsmAuditLog(ctx context.Context, c *operation.Call, in *
 		page, err = s.HSMs.AuditLog(ctx, *in.HsmId, page.Next-newest)
 	}
 	if err != nil {
-		return nil, hsmFault(err, "HSM %s does not answer. The StateMessage of its cluster says why.", *in.HsmId)
+		return nil, hsmFault(err, "HSM %s is not responding. See the cluster's StateMessage for the cause.", *in.HsmId)
 	}
 	out := &GetHsmAuditLogOutput{Records: make([]string, len(page.Records)), Entries: make([]diagnosis.LogEntry, len(page.Records))}
 	for n := range page.Records {

@@ -80,7 +80,7 @@ func (s *HSMService) runningCluster(ctx context.Context, c *operation.Call, id, 
 	}
 	c.AddResource("AWS::CloudHSM::Cluster", cluster.ARN())
 	if len(cluster.ActiveHsms()) == 0 {
-		return nil, fault.New("ConflictException", "Cluster %s has no active HSM, which could %s.", cluster.ID, need)
+		return nil, fault.New("ConflictException", "Cluster %s has no active HSM to %s.", cluster.ID, need)
 	}
 	return cluster, nil
 }
@@ -95,7 +95,7 @@ func (s *HSMService) listHsmUsers(ctx context.Context, c *operation.Call, in *Li
 	defer cancel()
 	out, err := s.usersOf(ctx, cluster)
 	if err != nil {
-		return nil, hsmFault(err, "No HSM of cluster %s answers. Its StateMessage says why.", cluster.ID)
+		return nil, hsmFault(err, "The HSMs in cluster %s are not responding. See the cluster's StateMessage for the cause.", cluster.ID)
 	}
 	return out, nil
 }

@@ -59,7 +59,7 @@ func (s *PeopleService) putIssuerAuthorities(ctx context.Context, c *operation.C
 	var all []*x509.Certificate
 	if in.Authorities != nil {
 		if all, err = usertext.Certificates([]byte(*in.Authorities)); err != nil {
-			return nil, fault.New("ValidationException", "Authorities must be certificates in PEM: %s.", err)
+			return nil, fault.New("ValidationException", "Authorities must be PEM-encoded certificates: %s.", err)
 		}
 	}
 	thumbprints := []string{}
@@ -70,8 +70,8 @@ func (s *PeopleService) putIssuerAuthorities(ctx context.Context, c *operation.C
 	if earlier, err := s.EarlierNodes(ctx); err != nil {
 		return nil, err
 	} else if earlier && all != nil {
-		return nil, fault.New("ConflictException", "A node of an earlier release runs, or did in the last 20 seconds, "+
-			"and would ignore the CA. Upgrade or stop it, and try again.")
+		return nil, fault.New("ConflictException", "A node running an earlier release was active in the last 20 "+
+			"seconds, and would ignore the CA. Upgrade or stop it, and try again.")
 	}
 	return nil, s.Identity.Change(ctx, c.Event, func(tx identity.Tx) error {
 		p, err := findProvider(ctx, tx, c.Scope.Account, *in.ProviderId)
@@ -94,7 +94,8 @@ func (s *PeopleService) checkIssuer(ctx context.Context, c *operation.Call, in *
 	case s.inFirstAccount(c):
 		out.Problem = aws.String(fmt.Sprintf("%.500s", err))
 	default: // the cause would describe the operators' network
-		out.Problem = aws.String("the installation's operators find the cause in its log; an internal address needs their --issuer-hosts")
+		out.Problem = aws.String("see the keyward server log for the cause; an operator must allow internal addresses " +
+			"with --issuer-hosts")
 	}
 	return out, nil
 }

@@ -41,7 +41,7 @@ func (s *KeyService) keyWarnings(ctx context.Context, c *operation.Call) []strin
 	all := append(policies, grants...)
 	if err := errors.Join(policiesErr, grantsErr); err != nil { // this must not hide the other warnings
 		s.Log.Warn("key policies and grants cannot be compared with AWS's rules", "error", err)
-		all = append(all, "Not all key policies and grants were compared with AWS's rules. The log says why.")
+		all = append(all, "Some key policies and grants could not be checked against AWS's rules. See the server log for the cause.")
 	}
 	return all
 }
@@ -60,7 +60,7 @@ func advise[T any](ctx context.Context, plural, account string, search func(cont
 		case err != nil && !errors.Is(err, fault.ErrNotFound):
 			failed = err
 		case warning != "" && len(all) == maxAdvice:
-			return append(all, "AWS would refuse more "+plural+". The doctor names them after you have corrected these."), failed
+			return append(all, "AWS would reject more "+plural+". The doctor lists them after you have corrected these."), failed
 		case warning != "":
 			all = append(all, warning)
 		}
@@ -85,7 +85,7 @@ func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error
 	}
 	texts = slices.Compact(texts)
 	texts = texts[:min(len(texts), maxFindings)]
-	return fmt.Sprintf("AWS would refuse the policy of the key %s. In %s (docs/operations/upgrading.md, \"To 0.6.0\").", k.ARN, strings.Join(texts, ". In ")), nil
+	return fmt.Sprintf("AWS would reject the policy of key %s. In %s (docs/operations/upgrading.md, \"To 0.6.0\").", k.ARN, strings.Join(texts, ". In ")), nil
 }
 
 // onGrant returns the warning about a grant. It returns "" if the grant is sound, or if the caller may not read it. The grantee's IAM
@@ -119,9 +119,10 @@ func (a keyAdvice) onGrant(ctx context.Context, g keys.Grant) (string, error) {
 	if len(actions) == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("The grant %s lets %q use another account's key, %s. AWS would refuse that unless the grantee's IAM policies and any "+
-		"permissions boundary allow %s on the key (docs/operations/upgrading.md, \"To 0.6.0\"). If the grant is unwanted, deny these actions in IAM, or have "+
-		"the key's owner revoke it.%s", g.ID, name, k.ARN, strings.Join(actions, ", "), ending), nil
+	return fmt.Sprintf("The grant %s lets %q use another account's key, %s. "+
+		"AWS would deny this access unless the grantee's IAM policies and any permissions boundary allow %s on the "+
+		"key (docs/operations/upgrading.md, \"To 0.6.0\"). If the grant is unwanted, deny these actions in IAM, "+
+		"or have the key's owner revoke it.%s", g.ID, name, k.ARN, strings.Join(actions, ", "), ending), nil
 }
 
 // mayRead reports whether the caller may learn what an operation on a key returns.

@@ -21,7 +21,7 @@ func admitSecret(secrets KnownSecrets) error {
 		return nil
 	}
 	return fault.New("UnsupportedOperationException",
-		"Key material and access keys that people know are accepted only while keyward runs with --dev, or from a seed file at its start.")
+		"Predefined key material and access keys are accepted only while keyward runs with --dev, or from a seed file at startup.")
 }
 
 func (s *KeyService) createKey(ctx context.Context, c *operation.Call, in *CreateKeyInput) (*awskms.CreateKeyOutput, error) {
@@ -60,8 +60,8 @@ func (s *PeopleService) createAccessKey(ctx context.Context, c *operation.Call, 
 
 // SecretsWarning is the warning of an installation that got a secret from a file or a tag, whether or not it still has it.
 func SecretsWarning(since time.Time) string {
-	return "This installation got key material or access keys from a file or a tag on " + since.UTC().Format(time.DateOnly) +
-		". Everybody who knows them can decrypt data or sign requests, so use the installation for tests only."
+	return "This installation loaded key material or access keys from a file or a tag on " + since.UTC().Format(time.DateOnly) +
+		". Anyone who knows them can decrypt data or sign requests, so use the installation for tests only."
 }
 
 func (s *DoctorService) listWarnings(ctx context.Context, c *operation.Call, _ *ListWarningsInput) (*ListWarningsOutput, error) {
@@ -106,9 +106,9 @@ func (s *DoctorService) warnings(ctx context.Context, c *operation.Call) ([]stri
 	}
 	// Seals that cannot be read must not keep the doctor from examining key stores.
 	if risk, err := s.HardwareRisk(ctx); err != nil {
-		all = append(all, "The seals cannot be read, so keyward may not start again. See why with: keyward admin seal list")
+		all = append(all, "The seals cannot be read, so the next startup may fail. To see the cause, run: keyward admin seal list")
 	} else if risk != "" {
-		all = append(all, "This installation has no second way in: "+risk+". Add a passphrase: keyward admin seal add --new-seal-passphrase-file FILE --seal URI")
+		all = append(all, "This installation has no recovery passphrase: "+risk+". Add a passphrase: keyward admin seal add --new-seal-passphrase-file FILE --seal URI")
 	}
 	backup, err := s.groups.Installation.backupWarning(ctx)
 	if err != nil {

@@ -116,6 +116,6 @@ func (s *InstallationService) backupWarning(ctx context.Context) (string, error)
 	if !last.New {
 		since = "has not been backed up since " + last.Time.UTC().Format(time.DateOnly)
 	}
-	return fmt.Sprintf("This installation %s. Run keyward admin backup every day. If it needs no backups, or has others, "+
-		"such as those of its PostgreSQL server, end this warning with: keyward admin backup-elsewhere", since), nil
+	return fmt.Sprintf("This installation %s. Run keyward admin backup every day. If you do not need backups, "+
+		"or use another method such as PostgreSQL backups, silence this warning with: keyward admin backup-elsewhere", since), nil
 }

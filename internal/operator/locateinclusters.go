@@ -82,7 +82,7 @@ func (s *keySearch) inHsm(ctx context.Context, h cloudhsm.HsmHolding, directorie
 	p := found(PlaceHsm, h.HsmID, fmt.Sprintf("HSM %s of %s", h.HsmID, c.ARN()), h.Holding)
 	switch p.Finding {
 	case NotSearched:
-		p.Until = "it runs again and catches up, or is replaced. Its disk has the keys of the time when it stopped"
+		p.Until = "the HSM restarts and catches up, or is replaced. Its disk contains the keys that it held when it stopped"
 		p.Command = terminal.Command("aws", "cloudhsmv2", "describe-clusters", "--region", c.Scope.Region, "--filters", "clusterIds="+c.ID)
 		s.Places = append(s.Places, p)
 		return nil
@@ -116,7 +116,7 @@ func (s *keySearch) untilDeletedInCluster(ctx context.Context, p *KeyPlace, c *c
 		}
 		if err == nil {
 			p.untilDeletion(record)
-			p.Until += ". Its key store must be connected then"
+			p.Until += ". Its key store must be connected at that time"
 		}
 		return err
 	}
@@ -133,21 +133,21 @@ func (s *keySearch) untilDeletedInCluster(ctx context.Context, p *KeyPlace, c *c
 func directoryPlace(d cloudhsm.HsmDirectory) KeyPlace {
 	if d.Path == "" {
 		return KeyPlace{
-			Kind: PlaceDirectory, Name: "the directories of HSMs on " + d.Machine, Finding: NotSearched, Detail: d.Problem,
-			Until: "it answers with this release, or you erase its disk", Command: "keyward admin machines",
+			Kind: PlaceDirectory, Name: "the HSM directories on " + d.Machine, Finding: NotSearched, Detail: d.Problem,
+			Until: "the host is reachable and runs this release, or you erase its disk", Command: "keyward admin machines",
 		}
 	}
 	p := found(PlaceDirectory, d.Path, "the former HSM's directory "+d.Path+onMachine(d), cloudhsm.Holding{Keys: d.Keys})
 	switch {
 	case p.Finding == Has:
 	case d.ClusterID == "":
-		p.Finding, p.Detail = NotSearched, "its machine has not read it"
+		p.Finding, p.Detail = NotSearched, "its host has not read the directory"
 	default:
-		p.Finding, p.Detail = MayHave, "its log keeps keys that were deleted shortly before the HSM stopped"
+		p.Finding, p.Detail = MayHave, "its log retains keys that were deleted shortly before the HSM stopped"
 	}
-	p.Until = "its cluster runs without it, and other copies have its keys; last copies go into a fork"
+	p.Until = "its cluster runs without it and its keys exist elsewhere; keys with no other copy are saved in a fork"
 	if d.Problem != "" {
-		p.Until = "you remove it. It may have the last copies of other keys, and keyward keeps it: " + d.Problem
+		p.Until = "you remove it. It may contain the last copies of other keys, and keyward does not remove it: " + d.Problem
 		p.Command = terminal.Command("rm", "-r", d.Path)
 	}
 	return p
@@ -165,9 +165,10 @@ func backupPlace(h cloudhsm.BackupHolding) KeyPlace {
 	case b.State == types.BackupStatePendingDeletion:
 		p.Date, p.Until = &h.Ends, minute(h.Ends)+", when its pending deletion ends"
 	case b.Kind == cloudhsm.Checkpoint:
-		p.Until = "the next checkpoint, within three minutes after a change of the running cluster. With the last copy of a KMS key's material, it becomes a backup"
+		p.Until = "the next checkpoint, within three minutes of a change to the running cluster. " +
+			"A checkpoint that contains the last copy of a KMS key's material becomes a backup"
 	case b.Kind == cloudhsm.Directory:
-		p.Until = "its cluster runs, and other copies have its keys. Otherwise it becomes a fork or a backup"
+		p.Until = "its cluster is running and its keys exist elsewhere. Otherwise it becomes a fork or a backup"
 	case b.State == types.BackupStateReady:
 		p.Until = "seven days after you delete it"
 		p.Command = terminal.Command("aws", "cloudhsmv2", "delete-backup", "--region", b.Scope.Region, "--backup-id", b.ID)
@@ -178,7 +179,7 @@ func backupPlace(h cloudhsm.BackupHolding) KeyPlace {
 			}
 			p.Date, p.Until = &h.Ends, minute(h.Ends)+by+", or "+p.Until
 		}
-		p.Until += ". It may have the last copies of other keys"
+		p.Until += ". It may contain the last copies of other keys"
 	}
 	return p
 }

@@ -50,7 +50,7 @@ func (s *KeyService) locateKey(ctx context.Context, c *operation.Call, in *Locat
 	search := keySearch{KeyService: s}
 	search.Query.Label = aws.ToString(in.Label)
 	if (in.KeyId == nil) == (search.Query.Label == "") {
-		return nil, fault.New("ValidationException", "Give either KeyId or Label.")
+		return nil, fault.New("ValidationException", "Specify either KeyId or Label.")
 	}
 	if aws.ToBool(in.OnlyFiles) {
 		files, err := s.Backups.Files(ctx)
@@ -125,7 +125,8 @@ func (s *keySearch) inDatabase(ctx context.Context, scope arn.Scope, name string
 	}
 	s.Query.BackingKeyID = s.past.backingKeyID
 	if s.past.deleted.IsZero() {
-		s.note("No KMS key has the ID %s, and the last 90 days have no event of its deletion in %s of account %s. Check the ID.",
+		s.note("No KMS key has the ID %s, and no deletion event was recorded for it in %s of account %s in the last 90 "+
+			"days. Check the ID.",
 			s.Query.KmsKeyID, scope.Region, scope.Account)
 	} else {
 		s.note("KMS key %s was deleted on %s.", scope.Key(s.Query.KmsKeyID), minute(s.past.deleted))
@@ -144,13 +145,14 @@ func (s *keySearch) resolve(ctx context.Context, scope arn.Scope, name string) (
 	}
 	if !strings.HasPrefix(id, keys.AliasPrefix) {
 		if !keys.WellFormed(id) {
-			return scope, "", fault.New("ValidationException", "%s is no ID, ARN or alias of a KMS key. Keys in HSMs are found by their label.", name)
+			return scope, "", fault.New("ValidationException", "%s is not a KMS key ID, ARN or alias. "+
+				"To find a key in an HSM, specify its label.", name)
 		}
 		return scope, strings.ToLower(id), nil
 	}
 	alias, err := s.Keys.Life.Store.Alias(ctx, scope, id)
 	if errors.Is(err, fault.ErrNotFound) {
-		return scope, "", fault.New("NotFoundException", "%s does not exist. A deleted key has no aliases: give its ID or ARN.", scope.Alias(id))
+		return scope, "", fault.New("NotFoundException", "%s does not exist. A deleted key has no aliases: specify its ID or ARN.", scope.Alias(id))
 	}
 	if err != nil {
 		return scope, "", err
@@ -177,7 +179,7 @@ func recordPlace(k *keys.Key) KeyPlace {
 		}
 	}
 	if p.Date == nil || expiry.Before(*p.Date) {
-		p.Date, p.Until = &expiry, minute(expiry)+", when the imported material expires"
+		p.Date, p.Until = &expiry, minute(expiry)+", when the imported key material expires"
 	}
 	return p
 }
@@ -190,7 +192,7 @@ func (p *KeyPlace) untilDeletion(k *keys.Key) {
 	case k.PendingWindow > 0:
 		p.Until = fmt.Sprintf("%d days after the deletion of its last replica", k.PendingWindow)
 	case k.Managed:
-		p.Until = "the installation ends, because AWS managed keys cannot be deleted"
+		p.Until = "the installation is decommissioned, because AWS managed keys cannot be deleted"
 	default:
 		p.Until = "you delete the KMS key, which takes at least seven days"
 		p.Command = terminal.Command("aws", "kms", "schedule-key-deletion", "--region", k.Scope.Region, "--key-id", k.ARN(), "--pending-window-in-days", "7")

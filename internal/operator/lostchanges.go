@@ -36,7 +36,8 @@ func (s *DoctorService) listLostChanges(ctx context.Context, _ *operation.Call, 
 func (s *DoctorService) confirmLostChanges(ctx context.Context, c *operation.Call, in *ConfirmLostChangesInput) (*operation.Void, error) {
 	err := s.LostChanges.Confirm(ctx, c.Event, *in.LossId)
 	if errors.Is(err, fault.ErrConflict) {
-		return nil, fault.New("NotFoundException", "No unconfirmed loss has the ID %s. The ID changes when a node reports more.", *in.LossId)
+		return nil, fault.New("NotFoundException", "No unconfirmed loss has the ID %s. "+
+			"The ID changes when a node reports more lost changes.", *in.LossId)
 	}
 	return nil, err
 }

@@ -70,7 +70,7 @@ func (s *HSMService) listHsmMachines(ctx context.Context, c *operation.Call, in 
 		}
 		out.Machines[n].HsmIds = own
 		if m.Fault != nil && *m.Fault.Code == hosts.FaultStart { // the HSM may be another account's; its owner has the error in its StateMessage
-			m.Fault.Message = new("The machine " + *m.Label + " cannot start an HSM.")
+			m.Fault.Message = new("Host " + *m.Label + " cannot start an HSM.")
 		}
 	}
 	return out, nil
@@ -86,14 +86,14 @@ func machineFault(f hosts.Fault) *MachineFault {
 // forgetMachine lets the HSMs of a machine be made anew on others.
 func (s *HSMService) forgetMachine(ctx context.Context, _ *operation.Call, in *ForgetMachineInput) (*operation.Void, error) {
 	if s.Machines == nil {
-		return nil, fault.New("ConflictException", "The HSMs of this installation run on its own machine.")
+		return nil, fault.New("ConflictException", "This installation runs its HSMs locally and has no separate HSM hosts.")
 	}
 	m, known := s.Machines.Find(*in.Machine)
 	if !known {
-		return nil, fault.New("NotFoundException", "No machine is named %s.", *in.Machine)
+		return nil, fault.New("NotFoundException", "No HSM host is named %s.", *in.Machine)
 	}
 	if m.Ready {
-		return nil, fault.New("ConflictException", "%s runs. To take it out of service, stop its node first.", m.Label)
+		return nil, fault.New("ConflictException", "%s is still running. To take it out of service, stop its node first.", m.Label)
 	}
 	var remaining []string // other machines may have been forgotten before
 	for _, other := range s.Machines.Machines() {
@@ -110,7 +110,8 @@ func (s *HSMService) forgetMachine(ctx context.Context, _ *operation.Call, in *F
 		for n, c := range lost {
 			backups[n] = c.Describe()
 		}
-		return nil, fault.New("DataLossException", "Only %s has the newest users and keys of %d cluster(s). What is not in their newest backups would be lost: %s.",
+		return nil, fault.New("DataLossException", "Only %s has the newest users and keys of %d cluster(s). "+
+			"Changes since their latest backups would be lost: %s.",
 			m.Label, len(lost), strings.Join(backups, "; "))
 	}
 	for _, c := range lost {

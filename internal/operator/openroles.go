@@ -30,16 +30,16 @@ func (s *PeopleService) openRoleWarnings(ctx context.Context, c *operation.Call)
 		roles, issuers, err := s.openRoles(ctx, account)
 		if err != nil { // one damaged record must not hide the other warnings
 			s.Log.Warn("the trust policies of an account cannot be read", "account", account, "error", err)
-			all = append(all, "The roles or identity providers of the account "+account+" cannot be read, so it is unknown whether strangers may "+
-				"assume a role. The log says why.")
+			all = append(all, "The roles or identity providers of the account "+account+" cannot be read, so keyward cannot "+
+				"check whether outsiders can assume a role. See the server log for the cause.")
 			continue
 		}
 		if len(roles) == 0 {
 			continue
 		}
-		which := "The doctor names them to that account's users with the permission " + listRoles
+		which := "The doctor lists the roles for users in that account who have the permission " + listRoles
 		if account == c.Scope.Account && slices.Contains(allowed, listRoles) {
-			which = "Name your organization in the trust policy of " + strings.Join(roles[:min(len(roles), maxOpenRoles)], ", ")
+			which = "Specify your organization in the trust policy of " + strings.Join(roles[:min(len(roles), maxOpenRoles)], ", ")
 			if len(roles) > maxOpenRoles {
 				which += " and the others"
 			}

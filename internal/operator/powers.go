@@ -10,7 +10,7 @@ import (
 	"keyward/internal/base/fault"
 )
 
-const onlyFirstAccount = "it concerns the whole installation, and only principals of its first account may do that"
+const onlyFirstAccount = "it is an installation-wide operation, which is restricted to principals in the management account"
 
 // inAccount marks a row that shows and changes nothing of other accounts, unless its handler has checked mayUse. Policies allow it like an
 // operation of AWS, in every account.

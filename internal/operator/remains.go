@@ -37,11 +37,11 @@ func (s *keySearch) inHsmFiles(ctx context.Context, dir cloudhsm.HsmDirectory, h
 	p := KeyPlace{Kind: PlaceHsmLog, ID: dir.HsmID, Name: "the log and snapshots of HSM " + dir.HsmID, Finding: MayHave}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		p.Finding, p.Detail, p.Until = NotSearched, "its release keeps deleted keys there", "you upgrade its machine"
+		p.Finding, p.Detail, p.Until = NotSearched, "the HSM runs an earlier release, which retains deleted keys in these files", "you upgrade its host"
 	case err != nil:
 		p.Finding, p.Detail = NotSearched, err.Error()
 	case remains.Pending && remains.Failure != "":
-		p.Detail, p.Until = "removing deleted keys from them has failed: "+remains.Failure, "a retry succeeds; there is one each minute"
+		p.Detail, p.Until = "removing deleted keys from them has failed: "+remains.Failure, "a retry succeeds; keyward retries every minute"
 	case remains.Pending:
 		p.Detail, p.Until = "keys were deleted since their last purge", "ten minutes after the deletion at the latest, or until you add --purge"
 	case !held:
@@ -54,7 +54,7 @@ func (s *keySearch) inHsmFiles(ctx context.Context, dir cloudhsm.HsmDirectory, h
 		path := filepath.Join(dir.Path, kept)
 		s.Places = append(s.Places, KeyPlace{
 			Kind: PlaceHsmLog, ID: path, Name: path + onMachine(dir), Finding: NotSearched, Detail: `"keyward admin accept-loss" has set this damaged log aside`,
-			Until: "you remove it. It may have the last copies of other keys", Command: terminal.Command("rm", "-r", path),
+			Until: "you remove it. It may contain the last copies of other keys", Command: terminal.Command("rm", "-r", path),
 		})
 	}
 }
@@ -73,7 +73,7 @@ func (s *keySearch) inDatabaseFiles(ctx context.Context) error {
 		return err
 	}
 	p := KeyPlace{
-		Kind: PlaceDatabaseFiles, Name: "the files of the database", Finding: MayHave,
+		Kind: PlaceDatabaseFiles, Name: "the database files", Finding: MayHave,
 		Until: "21 minutes after the deletion unless a long transaction delays that, or until you add --purge",
 	}
 	hasRow := func(p KeyPlace) bool {
@@ -82,15 +82,16 @@ func (s *keySearch) inDatabaseFiles(ctx context.Context) error {
 	}
 	switch {
 	case material && s.mayHaveDeletedMaterial():
-		p.Detail = "material was deleted since their last purge"
+		p.Detail = "key material was deleted since their last purge"
 	case backups && s.mayBeInClusters():
-		p.Detail = "backups or checkpoints of clusters were deleted since their last purge"
+		p.Detail = "cluster backups or checkpoints were deleted since their last purge"
 	case slices.ContainsFunc(s.Places, hasRow):
 		return nil // they have the rows that were found
 	default:
 		p.Finding, p.Until = Lacks, ""
 		if s.Database.LeavesPieces() && s.mayBeInClusters() {
-			p.Detail = "PostgreSQL's files can keep pieces of deleted backups of clusters after a purge (docs/keys/key-lifecycle.md#remaining-copies-of-a-deleted-key)"
+			p.Detail = "PostgreSQL's files can retain fragments of deleted cluster backups after a purge " +
+				"(docs/keys/key-lifecycle.md#remaining-copies-of-a-deleted-key)"
 		}
 	}
 	s.Places = append(s.Places, p)
@@ -130,7 +131,7 @@ func (s *KeyService) purgeDeletedKeys(ctx context.Context, _ *operation.Call, _ 
 		}
 	}
 	if err := s.Database.Purge(ctx); err != nil {
-		out.Problems = append(out.Problems, fmt.Sprintf("purging the files of the database: %v", err))
+		out.Problems = append(out.Problems, fmt.Sprintf("purging the database files: %v", err))
 	}
 	return out, ctx.Err()
 }

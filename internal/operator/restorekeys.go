@@ -94,10 +94,10 @@ func (s *HSMService) restoreKeys(ctx context.Context, c *operation.Call, in *Res
 		err := s.Clusters.InsertKeys(ctx, cluster, client, batch, func(k *cloudhsm.LostKey) { restored = append(restored, cmp.Or(k.KmsKey, k.Label)) })
 		c.Event.Additional.Add("restoredKeys", restored)
 		if hsmproto.IsUnknownOp(err) {
-			return nil, fault.New("ConflictException", "An HSM of cluster %s has an earlier release: upgrade its machine first.", cluster.ID)
+			return nil, fault.New("ConflictException", "An HSM in cluster %s runs an earlier release: upgrade its host first.", cluster.ID)
 		}
 		if err := errors.Join(err, s.Restored(ctx, cluster.ID)); err != nil {
-			return nil, hsmFault(err, "Restoring keys in cluster %s was interrupted after %d keys. Repeat it.", cluster.ID, len(restored))
+			return nil, hsmFault(err, "Restoring keys in cluster %s was interrupted after %d keys. Run the command again.", cluster.ID, len(restored))
 		}
 	}
 	out := &RestoreKeysOutput{Keys: []RestoredKey{}, Forks: found.Forks, DamagedBackups: found.Damaged}
@@ -149,13 +149,15 @@ func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster
 	}
 	switch {
 	case hsmproto.IsMFARequired(err):
-		return nil, fault.New("HsmLoginException", "The admin %s of cluster %s has MFA, and this command cannot sign. Create an admin without MFA for it.",
+		return nil, fault.New("HsmLoginException", "Admin %s in cluster %s uses MFA, which this command does not "+
+			"support. Create an admin without MFA and use it instead.",
 			*in.Username, cluster.ID)
 	case hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials):
-		return nil, fault.New("HsmLoginException", "Cluster %s has no admin %s with this password. %d wrong passwords in a row lock a user.",
+		return nil, fault.New("HsmLoginException", "Cannot log in to cluster %s as %s: "+
+			"incorrect admin user name or password. A user is locked out after %d consecutive failed logins.",
 			cluster.ID, *in.Username, hsmproto.MaxWrongPasswords)
 	case hsmproto.IsCode(err, hsmproto.CodeLocked):
 		return nil, fault.New("HsmLoginException", "The admin %s of cluster %s is locked. Another admin can set a new password.", *in.Username, cluster.ID)
 	}
-	return nil, hsmFault(err, "The HSMs of cluster %s do not answer. Its StateMessage says why.", cluster.ID)
+	return nil, hsmFault(err, "The HSMs in cluster %s are not responding. See the cluster's StateMessage for the cause.", cluster.ID)
 }

@@ -70,7 +70,7 @@ type RevokedPerson struct {
 func (s *PeopleService) onRevoked(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
 	in, keys := input.(*RevokeSessionsInput), operation.Keys{}
 	if (in.RoleName == nil) == (in.ProviderId == nil && in.Person == nil) {
-		return nil, fault.New("ValidationException", "Give either RoleName, or ProviderId, Person or both.")
+		return nil, fault.New("ValidationException", "Specify either RoleName, or one or both of ProviderId and Person.")
 	}
 	if in.RoleName == nil {
 		return s.onRevokedProviders(ctx, c.Scope.Account, in.ProviderId)
@@ -143,8 +143,8 @@ func (s *PeopleService) revokeSessions(ctx context.Context, c *operation.Call, i
 func (s *PeopleService) requireRevocations(ctx context.Context) error {
 	earlier, err := s.EarlierNodes(ctx)
 	if err == nil && earlier {
-		return fault.New("ConflictException", "Nothing was revoked: a node of an earlier release runs, or did in the last 20 seconds, "+
-			"and would accept revoked tokens. Upgrade or stop it, and try again.")
+		return fault.New("ConflictException", "Nothing was revoked: a node running an earlier release was active in "+
+			"the last 20 seconds, and would accept revoked tokens. Upgrade or stop it, and try again.")
 	}
 	return err
 }

@@ -49,7 +49,7 @@ func (s *HSMService) getProxyHealth(ctx context.Context, c *operation.Call, in *
 		if refused, ok := errors.AsType[*fault.Error](k.Err); ok {
 			key.ErrorCode, key.ErrorMessage = &refused.Code, &refused.Message
 		} else if k.Err != nil {
-			key.ErrorCode, key.ErrorMessage = new("KMSInternalException"), new("The trial failed. keyward's log has the cause.")
+			key.ErrorCode, key.ErrorMessage = new("KMSInternalException"), new("The key test failed. See the server log for the cause.")
 		}
 		out.UnprovenKeys = append(out.UnprovenKeys, key)
 	}

@@ -50,7 +50,8 @@ type SignInClient struct {
 // onSignInClient makes a change of a provider's client need the permissions to delete the provider and to create it again.
 func (s *PeopleService) onSignInClient(ctx context.Context, c *operation.Call, input any) ([]operation.Resource, error) {
 	if !s.inFirstAccount(c) {
-		return nil, denied(c, c.Event.Name, "people sign in through the installation only with the providers of its first account")
+		return nil, denied(c, c.Event.Name, "only identity providers in the management account can be used to sign in "+
+			"through the installation")
 	}
 	var id string
 	switch in := input.(type) {
@@ -73,8 +74,8 @@ func (s *PeopleService) putSignInClient(ctx context.Context, c *operation.Call, 
 	if earlier, err := s.EarlierNodes(ctx); err != nil {
 		return nil, err
 	} else if earlier {
-		return nil, fault.New("ConflictException", "A node of an earlier release runs, or did in the last 20 seconds, "+
-			"and would accept the provider's tokens from callers. Upgrade or stop it, and try again.")
+		return nil, fault.New("ConflictException", "A node running an earlier release was active in the last 20 "+
+			"seconds, and would accept the provider's tokens from callers. Upgrade or stop it, and try again.")
 	}
 	r, err := s.SignIn.Register(ctx, c.Event, sts.Registration{
 		Issuer: *in.Issuer, URL: *in.Url, Client: *in.ClientId, Secret: secret.FromString(aws.ToString(in.ClientSecret)),
@@ -114,8 +115,9 @@ func (s *PeopleService) signInWarnings(ctx context.Context) (all []string) {
 	}
 	for _, p := range providers {
 		if p.URL == "" {
-			all = append(all, fmt.Sprintf("People who sign in with %s hand its token to the server that they name, so a false server can use it here. "+
-				"At the provider, add the redirect URI %s to the client %s. Run this command with the address that people type, "+
+			all = append(all, fmt.Sprintf("Users who sign in with %s send their token to whichever server they "+
+				"specify, so a rogue server could replay it here. At the provider, "+
+				"add the redirect URI %s to the client %s. Run this command with the address that users enter, "+
 				"and then remove the client's other redirect URIs:%s%s", p.Issuer, signin.RedirectURI(address, p.ID), p.Client,
 				diagnosis.BeforeCommand, terminal.Command("keyward", "admin", "sign-in", "add", "--issuer", p.Issuer, "--url", address)))
 		}

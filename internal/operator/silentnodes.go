@@ -85,7 +85,7 @@ func (s *keySearch) inNodes(ctx context.Context) error {
 	for _, n := range silent {
 		s.Places = append(s.Places, KeyPlace{
 			Kind: PlaceNode, ID: n.Name, Name: "the memory of node " + n.Name, Finding: NotSearched,
-			Detail: "it does not reach the database, and may use the key until " + n.End(), Until: "the node is stopped, or reaches the database",
+			Detail: "the node cannot reach the database, and may use the key until " + n.End(), Until: "the node is stopped or reconnects to the database",
 		})
 	}
 	return err

@@ -26,7 +26,8 @@ func (f *File) check() (found []Mistake) {
 			found = append(found, seen.once(u.AccessKey.line("id"), "access key", u.AccessKey.ID)...)
 		}
 		if strings.HasPrefix(u.AccessKey.ID, "ASIA") {
-			found = append(found, mistake(u.AccessKey.line("id"), "id: access keys that begin with ASIA are temporary; write another, such as AKIAEXAMPLEAPP000001"))
+			found = append(found, mistake(u.AccessKey.line("id"), "id: access key IDs that begin with ASIA are "+
+				"temporary; write a different ID, such as AKIAEXAMPLEAPP000001"))
 		}
 		found = append(found, f.checkPolicy(u.line("policy"), u.Policy, maxUserPolicy, policy.Identity)...)
 	}
@@ -56,12 +57,14 @@ func (f *File) check() (found []Mistake) {
 		found = append(found, f.checkPolicy(k.line("policy"), k.Policy, maxKeyPolicy, policy.Resource)...)
 		for _, name := range slices.Sorted(maps.Keys(k.Tags)) {
 			if err := catalog.CheckTagCharacters(name, k.Tags[name]); err != nil {
-				f.warnings = append(f.warnings, mistake(k.line("tags"), "tags: %v; KMS refuses the tag, so only a key that has it already keeps it", err))
+				f.warnings = append(f.warnings, mistake(k.line("tags"), "tags: %v; KMS rejects this tag, "+
+					"so it is kept only on keys that already have it", err))
 			}
 		}
 		if k.dropIneffective() {
 			f.warnings = append(f.warnings, mistake(k.line("policy"),
-				"a key policy has a statement without Action or Resource; it has no effect and is left out, because KMS refuses it since August 2025"))
+				"a key policy has a statement without Action or Resource; it has no effect and is left out, "+
+					"because KMS has rejected such statements since August 2025"))
 		}
 	}
 	return found
@@ -87,7 +90,7 @@ type uses map[string]int
 
 func (u uses) once(line int, kind, name string) []Mistake {
 	if first := u[kind+name]; first > 0 {
-		return []Mistake{mistake(line, "%s %s is in line %d already; write another, or remove one of them", kind, name, first)}
+		return []Mistake{mistake(line, "%s %s is already defined on line %d; write a different value, or remove one of them", kind, name, first)}
 	}
 	u[kind+name] = line
 	return nil
@@ -117,7 +120,8 @@ func (k *Key) check() (found []Mistake) {
 	}
 	for name := range k.Tags {
 		if name == "" || utf8.RuneCountInString(name) > 128 || strings.HasPrefix(strings.ToLower(name), "aws:") {
-			found = append(found, mistake(k.line("tags"), "tags: %q cannot be the key of a tag; write 1 to 128 characters that do not begin with aws:", name))
+			found = append(found, mistake(k.line("tags"), "tags: %q is not a valid tag key; "+
+				"write 1 to 128 characters that do not begin with aws:", name))
 		}
 	}
 	for _, alias := range k.Aliases {
@@ -136,9 +140,9 @@ func (k *Key) checkUsage() []Mistake {
 	case k.Usage == "" && len(usages) == 1:
 		k.Usage = types.KeyUsageType(usages[0])
 	case k.Usage == "":
-		return []Mistake{mistake(k.line("spec"), "usage is missing: keys of the spec %s have several; write usage: and %s", k.Spec, oneOf(usages))}
+		return []Mistake{mistake(k.line("spec"), "usage is missing: key spec %s supports several usages; write usage: and %s", k.Spec, oneOf(usages))}
 	case !spec.Has(k.Usage):
-		return []Mistake{mistake(k.line("usage"), "usage: keys of the spec %s cannot have the usage %s; write %s", k.Spec, k.Usage, oneOf(usages))}
+		return []Mistake{mistake(k.line("usage"), "usage: key spec %s does not support usage %s; write %s", k.Spec, k.Usage, oneOf(usages))}
 	}
 	return nil
 }
@@ -159,16 +163,20 @@ func (k *Key) brokenRule() Mistake {
 		field  string
 		text   string
 	}{
-		{k.KeyStore != "" && !symmetric, "spec", "key stores have only symmetric keys; remove spec, or keyStore"},
-		{k.KeyStore != "" && k.ID == "" && k.multiRegion(), "replicas", "key stores have no multi-Region keys; remove replicas, or keyStore"},
-		{k.KeyStore != "" && k.multiRegion(), "id", "key stores have no multi-Region keys; write a UUID, or remove keyStore"},
+		{k.KeyStore != "" && !symmetric, "spec", "key stores support only symmetric keys; remove spec, or keyStore"},
+		{k.KeyStore != "" && k.ID == "" && k.multiRegion(), "replicas", "key stores do not support multi-Region keys; " +
+			"remove replicas, or keyStore"},
+		{k.KeyStore != "" && k.multiRegion(), "id", "key stores do not support multi-Region keys; write a UUID, or remove keyStore"},
 		{k.KeyStore != "" && k.Region != "", "region", "key stores are in the installation's Region; remove region"},
-		{k.KeyStore != "" && k.Origin != "", "origin", "the HSMs of the key store make the material; remove origin"},
-		{k.KeyStore != "" && !k.Material.Empty(), "material", "the HSMs of the key store make the material; remove material, or keyStore"},
+		{k.KeyStore != "" && k.Origin != "", "origin", "the key store's HSMs generate the key material; remove origin"},
+		{k.KeyStore != "" && !k.Material.Empty(), "material", "the key store's HSMs generate the key material; " +
+			"remove material, or keyStore"},
 		{len(k.Replicas) > 0 && !k.multiRegion(), "replicas", "only multi-Region keys have replicas; write an id of mrk- and 32 hex digits, or remove replicas"},
-		{rotates && *k.RotationDays < 90, "rotationDays", "keys rotate every 90 to 2560 days; write such a number, or 0 to turn rotation off"},
+		{rotates && *k.RotationDays < 90, "rotationDays", "the rotation period must be 90 to 2560 days; " +
+			"write a number in that range, or 0 to turn rotation off"},
 		{rotates && (!symmetric || k.KeyStore != "" || k.Origin == types.OriginTypeExternal), "rotationDays",
-			"only symmetric encryption keys rotate, and none with imported material or in a key store; remove rotationDays"},
+			"automatic rotation requires a symmetric encryption key that is not imported or in a custom key store; " +
+				"remove rotationDays"},
 	} {
 		if rule.broken {
 			return mistake(k.line(rule.field), "%s: %s", rule.field, rule.text)
@@ -197,7 +205,7 @@ func (f *File) checkPolicy(line int, document Document, limit int, kind policy.K
 		err = d.CheckSharedIssuers()
 	}
 	if err != nil {
-		return []Mistake{mistake(line, "%s; write a policy like those of AWS's guides", strings.TrimSuffix(err.Error(), "."))}
+		return []Mistake{mistake(line, "%s; write a policy in the AWS policy language", strings.TrimSuffix(err.Error(), "."))}
 	}
 	for _, one := range d.Findings(kind) {
 		f.warnings = append(f.warnings, mistake(line, "policy: %s", one))

@@ -121,7 +121,7 @@ func syntaxMistake(text string, err error) Mistake {
 	if at, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), new(any))); ok && beginsAsJSON.MatchString(text) {
 		return mistake(1+strings.Count(text[:at.Offset-1], "\n"), "this is not JSON: %v", at)
 	}
-	return mistake(line, "this is not YAML: %s; indent with spaces, and put texts with special characters into quotes", why)
+	return mistake(line, "this is not YAML: %s; indent with spaces, and quote strings that contain special characters", why)
 }
 
 const (
@@ -288,7 +288,8 @@ var betweenCurly = regexp.MustCompile(`^([“”„‘’‚])[^“”„]*([“
 func (d *decoder) warnOfQuotes(n *yaml.Node, name string) {
 	marks := betweenCurly.FindStringSubmatch(n.Value)
 	if n.Kind == yaml.ScalarNode && n.Style == 0 && marks != nil {
-		d.warnings = append(d.warnings, mistake(n.Line, "%s: the quotation marks %s and %s are a part of this text; replace them by straight ones: \", or write '%s…%s' if you mean them",
+		d.warnings = append(d.warnings, mistake(n.Line, "%s: the quotation marks %s and %s are part of the value; "+
+			"replace them with straight ones: \", or write '%s…%s' if they are intentional",
 			name, marks[1], marks[2], marks[1], marks[2]))
 	}
 }
@@ -337,7 +338,7 @@ func (d *decoder) object(n *yaml.Node, to reflect.Value, f field) {
 		switch {
 		case d.lenient && p.value.Tag == "!!null":
 		case d.lenient && i < 0:
-			d.warnings = append(d.warnings, mistake(p.key.Line, "%s: keyward ignores the field %q in files of local-kms", f.name, p.key.Value))
+			d.warnings = append(d.warnings, mistake(p.key.Line, "%s: keyward ignores the field %q in local-kms files", f.name, p.key.Value))
 		case i < 0:
 			d.note(mistake(p.key.Line, "%s has no field %q; write %s", f.name, p.key.Value, nearest(p.key.Value, known)))
 		default:
@@ -369,7 +370,7 @@ func (d *decoder) pairs(n *yaml.Node, f field) (all []pair) {
 			return nil
 		}
 		if first := seen[key.Value]; first > 0 {
-			d.note(mistake(key.Line, "%s has %q twice; remove this one or that in line %d", f.name, key.Value, first))
+			d.note(mistake(key.Line, "%s has %q twice; remove this one or the one on line %d", f.name, key.Value, first))
 			continue
 		}
 		seen[key.Value] = key.Line
@@ -398,7 +399,7 @@ func (d *decoder) document(n *yaml.Node, to reflect.Value, f field) {
 	case n.Kind == yaml.MappingNode:
 		d.json(&text, n, f)
 	case n.Kind != yaml.ScalarNode || !strings.HasPrefix(strings.TrimSpace(n.Value), "{"):
-		d.note(mistake(n.Line, "%s: write an object with Version and Statement, or its JSON as a text", f.name))
+		d.note(mistake(n.Line, "%s: write an object with Version and Statement, or its JSON as a string", f.name))
 	default:
 		text.WriteString(usertext.Plain(n.Value))
 		if why, _ := policy.WhyNotJSON(text.Bytes()); why != "" {

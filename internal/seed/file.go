@@ -140,7 +140,7 @@ func (m *Mistakes) Error() string {
 		lines = append(lines, fmt.Sprintf("%s:%d: %s", m.Path, one.Line, strings.Map(visible, one.Text)))
 	}
 	if more := len(m.All) - maxShown; more > 0 {
-		lines = append(lines, fmt.Sprintf("%s has %d more mistakes", m.Path, more))
+		lines = append(lines, fmt.Sprintf("%s has %d more errors", m.Path, more))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -163,6 +163,6 @@ func (m *Mistakes) or() error {
 }
 
 // errTooLong is returned for files of more than maxFile bytes.
-var errTooLong = errors.New("a seed file has at most 4 MiB")
+var errTooLong = errors.New("a seed file must not exceed 4 MiB")
 
 const maxFile = 4 << 20

@@ -28,7 +28,8 @@ func (f *File) Foresee(usualAccount string) (found []Mistake) {
 				if a, err := arn.Parse(name); err == nil && a.Partition != arn.Partition {
 					found = append(found, mistake(k.line("policy"), "policy: %s", p.Document.AbsentPrincipal(n, name)))
 				} else if !slices.Contains(known, name) {
-					found = append(found, mistake(k.line("policy"), "policy: the file does not create the principal %s, so the installation must have it", name))
+					found = append(found, mistake(k.line("policy"), "policy: the file does not create the principal "+
+						"%s, so it must already exist in the installation", name))
 				}
 			}
 		}

@@ -63,7 +63,8 @@ func (s *Seeder) followAliases(k *Key, targets map[string]string, inFile map[str
 			continue
 		}
 		if k.ID != "" {
-			s.note(k.line("aliases"), "aliases: %s names the key %s, but another of them names %s; remove one, or write id: and the key that gets them all", alias, id, k.ID)
+			s.note(k.line("aliases"), "aliases: %s points to key %s, but another listed alias points to %s; "+
+				"remove one, or write id: and the ID of the key that all of them should point to", alias, id, k.ID)
 			return
 		}
 		if k.ID, inFile[id] = id, true; len(k.Replicas) > 0 && !k.multiRegion() {

@@ -22,7 +22,8 @@ import (
 
 func (s *Seeder) checkKey(ctx context.Context, k *Key) error {
 	if k.KeyStore != "" && !s.willExist(k.KeyStore) {
-		s.note(k.line("keyStore"), "keyStore: there is no key store %s; add it to keyStores, or write the name of another", k.KeyStore)
+		s.note(k.line("keyStore"), "keyStore: there is no key store %s; add it to keyStores, "+
+			"or write the name of an existing key store", k.KeyStore)
 		return nil
 	}
 	if slices.Contains(s.external, k.KeyStore) {
@@ -85,7 +86,8 @@ func (s *Seeder) checkSame(ctx context.Context, k *Key, there *types.KeyMetadata
 		{"keyStore", s.storeName(there.CustomKeyStoreId), k.KeyStore},
 	} {
 		if fixed.is != fixed.wanted {
-			s.note(k.line(fixed.field), "%s: key %s exists with %s, which cannot change; write that, or another id for a new key", fixed.field, k.ID, cmp.Or(fixed.is, "none"))
+			s.note(k.line(fixed.field), "%s: key %s exists with %s, which cannot change; write the existing value, "+
+				"or another id for a new key", fixed.field, k.ID, cmp.Or(fixed.is, "none"))
 			return nil
 		}
 	}
@@ -99,7 +101,8 @@ func (s *Seeder) checkSame(ctx context.Context, k *Key, there *types.KeyMetadata
 	var answer operator.CheckKeyMaterialOutput
 	err = s.operator(k.Region).Call(ctx, "CheckKeyMaterial", &operator.CheckKeyMaterialInput{KeyId: &k.ID, KeyMaterial: material}, &answer)
 	if err == nil && !aws.ToBool(answer.Matches) {
-		s.note(k.line("material"), "material: key %s exists with other material, which cannot change; write that, or another id for a new key", k.ID)
+		s.note(k.line("material"), "material: key %s exists with different key material, which cannot change; "+
+			"write the existing value, or another id for a new key", k.ID)
 	}
 	return err
 }
@@ -127,7 +130,7 @@ func (s *Seeder) checkKeyPolicy(ctx context.Context, k *Key) error {
 			if repair, err := s.principalRepair(ctx, name); err != nil {
 				return err
 			} else if repair != "" {
-				s.note(k.line("policy"), "policy: the principal %s does not exist; %s, or name another", name, repair)
+				s.note(k.line("policy"), "policy: the principal %s does not exist; %s, or specify another principal", name, repair)
 				return nil
 			}
 		}
@@ -144,7 +147,8 @@ func (s *Seeder) checkKeyPolicy(ctx context.Context, k *Key) error {
 			Principal: &caller, Action: "kms:" + action, Resource: "*", ResourcePolicy: compiled, Context: operation.Keys{},
 		})
 		if !decision.Allowed {
-			s.note(k.line("policy"), "policy: later starts could not read or change the key, because %s may not call kms:%s; "+
+			s.note(k.line("policy"), "policy: keyward could not read or update the key on later startups, "+
+				"because %s is not allowed to call kms:%s; "+
 				`add {"Effect": "Allow", "Principal": {"AWS": "%s"}, "Action": "kms:*", "Resource": "*"}`,
 				aws.ToString(s.caller.Arn), action, aws.ToString(s.caller.Account))
 			return nil
@@ -450,7 +454,7 @@ func (s *Seeder) applyRotation(ctx context.Context, c *kms.Client, k *Key, disab
 			return err
 		}
 	}
-	s.warnDisabled(k, "the rotation of a disabled key stays as it is")
+	s.warnDisabled(k, "the rotation setting of a disabled key is not changed")
 	return nil
 }
 

@@ -26,7 +26,7 @@ func (k *Key) material() ([]byte, error) {
 	// openssl ecparam writes the curve before the key.
 	blocks = slices.DeleteFunc(blocks, func(b *pem.Block) bool { return b.Type == "EC PARAMETERS" })
 	if len(blocks) != 1 {
-		return nil, fmt.Errorf("it has %d blocks in PEM; write only the private key", len(blocks))
+		return nil, fmt.Errorf("it contains %d PEM blocks; write only the private key", len(blocks))
 	}
 	key := blocks[0]
 	const convert = "write the output of: openssl pkcs8 -topk8 -nocrypt -in key.pem"
@@ -36,7 +36,7 @@ func (k *Key) material() ([]byte, error) {
 	case !strings.HasSuffix(key.Type, "PRIVATE KEY"):
 		return nil, fmt.Errorf("this is a %s, not a private key; write the private key", key.Type)
 	case key.Type != "PRIVATE KEY":
-		return nil, fmt.Errorf("its form is %s; %s", key.Type, convert)
+		return nil, fmt.Errorf("its format is %s; %s", key.Type, convert)
 	}
 	if _, err := spec.Parse(key.Bytes); err != nil {
 		return nil, otherSpec(key.Bytes, spec)
@@ -49,7 +49,7 @@ func otherSpec(key []byte, wanted *keyspec.Spec) error {
 	if s := specOf(key); s != nil {
 		return fmt.Errorf("this private key has the spec %s, not %s; write spec: %s, or another key", s.Name, wanted.Name, s.Name)
 	}
-	return fmt.Errorf("this private key has no spec that KMS supports; write one of the spec %s", wanted.Name)
+	return fmt.Errorf("KMS does not support this type of private key; write a key with key spec %s", wanted.Name)
 }
 
 // specOf returns the spec of a private key in PKCS #8, or nil.
@@ -71,7 +71,7 @@ func (k *Key) rawMaterial(spec *keyspec.Spec) ([]byte, error) {
 		_, err = spec.Parse(raw)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keys of the spec %s have %d hex digits, and this text %s; write the output of: openssl rand -hex %d",
+		return nil, fmt.Errorf("key spec %s requires %d hex digits, but this value %s; write the output of: openssl rand -hex %d",
 			k.Spec, 2*spec.RawSize(), found(digits), spec.RawSize())
 	}
 	return raw, nil

@@ -24,7 +24,7 @@ func (s *Seeder) checkRole(ctx context.Context, r *Role) error {
 			if repair, err := s.principalRepair(ctx, name); err != nil {
 				return err
 			} else if repair != "" {
-				s.note(r.line("trust"), "trust: the principal %s does not exist; %s, or name another", name, repair)
+				s.note(r.line("trust"), "trust: the principal %s does not exist; %s, or specify another principal", name, repair)
 			}
 		}
 		for _, name := range statement.Principals.Federated {

@@ -103,7 +103,8 @@ func (s *Seeder) check(ctx context.Context, starting bool) (err error) {
 	s.takesSecrets = starting || s.dev
 	for _, store := range s.file.KeyStores {
 		if s.stores[store.Name] == "" && !starting {
-			s.note(store.line("name"), "key store %s does not exist, and a seed file creates key stores only at the start; create it with keyward admin create-key-store, or remove it", store.Name)
+			s.note(store.line("name"), "key store %s does not exist, and a seed file creates key stores only at "+
+				"startup; create it with keyward admin create-key-store, or remove it", store.Name)
 		}
 	}
 	for i := range s.file.Users {
@@ -142,7 +143,8 @@ func (s *Seeder) eachKey(ctx context.Context, do func(context.Context, *Key) err
 // checkNewSecret notes a known secret that the installation lacks and would refuse.
 func (s *Seeder) checkNewSecret(line int, field string) {
 	if !s.takesSecrets {
-		s.note(line, "%s: after its start, keyward accepts new secrets from a file only with --dev; start it so, or remove this field", field)
+		s.note(line, "%s: after startup, keyward accepts new secrets from a file only with --dev; "+
+			"restart it with --dev, or remove this field", field)
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *Seeder) checkManaged(ctx context.Context, line int, names []string) err
 	for _, name := range names {
 		_, err := s.iam.GetPolicy(ctx, &iam.GetPolicyInput{PolicyArn: aws.String(policyARN(name))})
 		if isCode(err, "NoSuchEntity") {
-			s.note(line, "policies: there is no policy %s; write the name of another, or put its statements into policy:", name)
+			s.note(line, "policies: there is no policy %s; write the name of an existing policy, or put its statements into policy:", name)
 		} else if err != nil {
 			return err
 		}
@@ -72,7 +72,8 @@ func (s *Seeder) checkUser(ctx context.Context, u *User) error {
 	case err != nil:
 		return err
 	case wrongSecret:
-		s.note(u.AccessKey.line("secret"), "secret: access key %s exists with another secret, which cannot change; write that secret or another id", u.AccessKey.ID)
+		s.note(u.AccessKey.line("secret"), "secret: access key %s exists with a different secret, which cannot change; "+
+			"write the existing secret or another id", u.AccessKey.ID)
 	case owner == "": // it does not exist or is inactive
 		there, err := s.hasAccessKey(ctx, u)
 		if err != nil && !isCode(err, "NoSuchEntity") {

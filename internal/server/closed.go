@@ -22,7 +22,7 @@ import (
 const closedFormat = "2006-01-02T15:04:05.000Z"
 
 // ErrClosed is returned by Run and Serve for a closed installation. Its text is also the answer to health checks while one runs.
-var ErrClosed = errors.New("the installation is closed, because it moves to another machine or database")
+var ErrClosed = errors.New("the installation is closed, because it is being moved to another host or database")
 
 // requireOpen returns ErrClosed if the installation is closed.
 func (i *core) requireOpen(ctx context.Context) error {
@@ -64,11 +64,12 @@ func (c closing) Close(ctx context.Context, event *audit.Event) error {
 	defer cancel()
 	err = c.kind.awaitClosed(limited, since)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		if err := c.kind.requireNoSilentNode(ctx, "The installation is closed, but not at all nodes"); err != nil {
+		if err := c.kind.requireNoSilentNode(ctx, "The installation is closed, but not on all nodes"); err != nil {
 			return err
 		}
-		return fault.New("InvalidStateException", "The installation is closed, but calls that began before have not ended, a node has not sent "+
-			"the events in its --outage-dir, or a node is of an earlier release: stop such nodes, and try again.")
+		return fault.New("InvalidStateException", "The installation is closed, but earlier requests are still in "+
+			"progress, a node has not sent the events in its --outage-dir, or a node runs an earlier release: "+
+			"stop those nodes, and try again.")
 	}
 	return err
 }
@@ -85,8 +86,9 @@ func (n *node) requireNoSilentNode(ctx context.Context, outcome string) error {
 		return err
 	}
 	last := slices.MaxFunc(silent, func(a, b follow.SilentNode) int { return a.Until.Compare(b.Until) })
-	return fault.New("InvalidStateException", "%s: node %s does not reach the database, and may answer calls until %s. Reconnect it, or try again "+
-		"after that time. Unless it is reconnected, the backup lacks the events in its --outage-dir.", outcome, last.Name, last.End())
+	return fault.New("InvalidStateException", "%s: node %s cannot reach the database, and may serve requests until %s. "+
+		"Reconnect it, or try again after that time. Unless it is reconnected, "+
+		"the backup will not contain the events in its --outage-dir.", outcome, last.Name, last.End())
 }
 
 // closeHere refuses calls to this process, and waits until those in progress have ended. Then it ends the work that would change keys or the

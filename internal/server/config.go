@@ -122,13 +122,13 @@ type Config struct {
 func (c *Config) validate() error {
 	switch {
 	case c.Data == "":
-		return errors.New("no data folder is given: use --data DIR")
+		return errors.New("no data directory is specified: use --data DIR")
 	case c.ACME.Directory != "" && c.PlainHTTP:
 		return errOnlyACME
 	case c.PlainHTTP && !c.Dev:
 		return errors.New("--plain-http sends keys and plaintexts unencrypted, so it is only for tests: add --dev, or use --tls-self-signed")
 	case c.PlainHTTP && c.tls():
-		return errors.New("--plain-http serves without TLS: leave out either it, or --tls-self-signed, --tls-cert and --tls-key")
+		return errors.New("--plain-http cannot be combined with --tls-self-signed, --tls-cert or --tls-key")
 	case len(c.Executable) == 0:
 		return errors.New("no command to run HSMs with")
 	}
@@ -146,19 +146,19 @@ func (c *Config) validate() error {
 	return c.validateNames()
 }
 
-var errOnlyACME = errors.New("--acme-directory serves TLS with a certificate from that CA: leave out --tls-self-signed and --plain-http")
+var errOnlyACME = errors.New("--acme-directory serves TLS with a certificate from that CA: omit --tls-self-signed and --plain-http")
 
 // validateTLS rejects contradictory sources of the certificate.
 func (c *Common) validateTLS() error {
 	switch {
 	case c.TLSCert != "" && c.TLSSelfSigned:
-		return errors.New("--tls-self-signed makes a certificate of its own: leave out --tls-cert and --tls-key")
+		return errors.New("--tls-self-signed generates its own certificate: omit --tls-cert and --tls-key")
 	case c.ACME.Directory != "" && c.TLSSelfSigned:
 		return errOnlyACME
 	case len(c.TLSNames) > 0 && c.ACME.Directory != "":
-		return errors.New("--tls-name is for --tls-self-signed: give the names for ACME with --acme-name")
+		return errors.New("--tls-name applies only to --tls-self-signed: specify ACME host names with --acme-name")
 	case len(c.TLSNames) > 0 && !c.TLSSelfSigned:
-		return errors.New("--tls-name adds to the certificate of --tls-self-signed: add that flag")
+		return errors.New("--tls-name requires --tls-self-signed")
 	}
 	return nil
 }
@@ -194,9 +194,10 @@ func (c *Common) validate() error {
 	}
 	switch {
 	case c.SettleTime < 0:
-		return fmt.Errorf("a settle time of %v is over before it begins", c.SettleTime)
+		return fmt.Errorf("the settle time must not be negative: %v", c.SettleTime)
 	case (c.TLSCert == "") != (c.TLSKey == ""):
-		return errors.New("--tls-cert and --tls-key go together; if one file has the certificate and the key, name it in both")
+		return errors.New("--tls-cert and --tls-key must be used together; " +
+			"if one file contains the certificate and the key, pass it to both")
 	}
 	if c.TLSCert != "" {
 		var err error

@@ -28,7 +28,8 @@ func (c *Common) maxConnections() (int, error) {
 	case c.MaxConnections < 0:
 		return 0, fmt.Errorf("--max-connections is %d; the minimum is 1", c.MaxConnections)
 	case c.MaxConnections > connectionsWith(files):
-		return 0, fmt.Errorf("--max-connections %d needs %d open files, but this process may have only %d: raise its limit (ulimit -n, or LimitNOFILE of systemd)",
+		return 0, fmt.Errorf("--max-connections %d needs %d open files, but this process is limited to %d: "+
+			"raise its limit (ulimit -n, or LimitNOFILE in systemd)",
 			c.MaxConnections, c.MaxConnections+otherFiles, files)
 	case c.MaxConnections > 0:
 		return c.MaxConnections, nil

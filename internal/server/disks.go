@@ -43,7 +43,8 @@ func (i *core) lowSpace(ctx context.Context) (low, callers string) {
 	for _, dir := range i.dirs {
 		text := dir.LowSpace()
 		if text != "" && string(dir) == i.outageDir {
-			text += " That is --outage-dir: without space, calls fail in an outage of the database. Delete none of keyward's files in it."
+			text += " This is the --outage-dir: if it fills up, requests fail during a database outage. " +
+				"Do not delete keyward's files from it."
 		}
 		low = strings.TrimSpace(low + " " + text)
 	}

@@ -161,8 +161,9 @@ func (i *core) proxyWarnings() []string {
 	if last == nil || time.Since(last.Time) > time.Hour {
 		return nil
 	}
-	return []string{fmt.Sprintf("At %s, a call came from the trusted proxy %s without a client's address, so it could not pass a condition on "+
-		"aws:SourceIp. Let the proxy send what --proxy-headers names, and let clients at a trusted address call through the proxy.",
+	return []string{fmt.Sprintf("At %s, the trusted proxy %s forwarded a request without a client address, "+
+		"so the request could not satisfy an aws:SourceIp condition. "+
+		"Configure the proxy to send the headers in --proxy-headers, and route clients at trusted addresses through the proxy.",
 		last.Time.UTC().Format("15:04 UTC"), last.Proxy)}
 }
 

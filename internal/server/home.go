@@ -18,7 +18,7 @@ func (i *core) openHome(ctx context.Context) error {
 	i.data.Home.Region = string(region)
 	for _, flag := range []struct{ name, given, used, instead string }{
 		{"--region", i.common.Region, i.data.Home.Region, "clients choose any Region with AWS_REGION"},
-		{"--account", i.common.Account, i.data.Home.Account, "keyward admin create-account creates a further one"},
+		{"--account", i.common.Account, i.data.Home.Account, "keyward admin create-account creates an additional account"},
 	} {
 		if flag.given != "" && flag.given != flag.used {
 			i.common.Log.Warn("only the first start chooses "+flag.name, "ignored", flag.given, "used", flag.used, "instead", flag.instead)

@@ -27,7 +27,7 @@ func (n *node) awaitJournal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, journalTimeout)
 	defer cancel()
 	if err := n.data.Node.AwaitJournal(ctx); err != nil {
-		return fmt.Errorf("waiting until the database has the audit events of the outage directory: %w", err)
+		return fmt.Errorf("waiting for the audit events in the outage directory to reach the database: %w", err)
 	}
 	return nil
 }

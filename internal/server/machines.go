@@ -118,7 +118,7 @@ func (n *node) awaitHSMs(ctx context.Context) {
 	if n.host == "" {
 		return
 	}
-	n.config.Progress("waiting for this machine's HSMs", inStepTimeout)
+	n.config.Progress("waiting for this host's HSMs", inStepTimeout)
 	ctx, cancel := context.WithTimeout(ctx, inStepTimeout)
 	defer cancel()
 	for {
@@ -142,7 +142,7 @@ func (i *core) ownHSMs(ctx context.Context) (mine hosts.Status, waiting []string
 		return mine, nil, nil
 	}
 	if mine, _ = i.machines.Find(i.host); !mine.Ready {
-		return mine, nil, errors.New("the machine is not recorded as running yet")
+		return mine, nil, errors.New("the host is not recorded as running yet")
 	}
 	waiting, err = i.clusters.NotInStep(ctx)
 	return mine, slices.DeleteFunc(waiting, func(id string) bool { return !slices.Contains(mine.Hsms, id) }), err

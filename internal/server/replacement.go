@@ -88,7 +88,8 @@ func (r *replacer) Replace(ctx context.Context, event *audit.Event, withoutRotat
 	case err != nil:
 		return nil, err
 	case earlier: // it would go on signing digests with the old key
-		return nil, notReplaced("a node of an earlier release runs, or did in the last 20 seconds. Upgrade all nodes, and try again.")
+		return nil, notReplaced("a node running an earlier release was active in the last 20 seconds. " +
+			"Upgrade all nodes, and try again.")
 	}
 	defer delay.Wake(r.changed) // after an error, the outcome may be unknown
 	out, err := r.store(ctx, event, withoutRotation)
@@ -119,7 +120,7 @@ func (r *replacer) store(ctx context.Context, event *audit.Event, withoutRotatio
 		out = &operator.ReplaceSecretsOutput{}
 		switch {
 		case tx.Rotation.Finished < max(seals.Goal(), tx.Rotation.Current.Number):
-			return notReplaced("a rotation of the root key is in progress. Try again when it has finished.")
+			return notReplaced("a root key rotation is in progress. Try again when it has finished.")
 		case tx.Rotation.Finished <= max(tx.Last.Secret, rootkey.FirstSecret.Number) && !withoutRotation:
 			return notRotated(tx.Last)
 		case tx.Rotation.Finished > rootkey.FirstSecret.Number:
@@ -164,7 +165,7 @@ func notRotated(last sqlstore.Replacement) error {
 	if last.Number > 0 {
 		state = "the secrets were replaced at " + last.Time.Format(time.RFC3339) + ", and the root key was not rotated since"
 	}
-	return notReplaced("%s, so a thief who has it could read the new secrets in a later copy of the database. "+
+	return notReplaced("%s, so an attacker who has it could read the new secrets in a later copy of the database. "+
 		"Run keyward admin rotate-root-key first, or add --without-rotation.", state)
 }
 
@@ -191,7 +192,8 @@ func (r *replacer) awaitEndpoint(ctx context.Context, out *operator.ReplaceSecre
 	}
 	_, stored := r.data.DB.Setting(ctx, sealedsetting.EndpointACME)
 	if !errors.Is(stored, fault.ErrNotFound) {
-		out.LeftAtCA = []string{"only a process with --acme-directory ends the stored account and certificate, and the one that answered has none"}
+		out.LeftAtCA = []string{"revoking the stored ACME account and certificate requires a process with " +
+			"--acme-directory, but the request reached one without it"}
 	}
 	return err
 }

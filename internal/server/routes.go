@@ -50,7 +50,8 @@ func (i *core) knownHost(h http.Handler) http.Handler {
 		ip, _ := netip.ParseAddr(name) // the zero Addr is no loopback address
 		if !i.secure && !ip.IsLoopback() && !strings.EqualFold(name, "localhost") &&
 			(name == "" || !strings.EqualFold(name, console)) {
-			answerText(w, http.StatusMisdirectedRequest, "This host name is not served here: use localhost, or name it with --console-host.\n")
+			answerText(w, http.StatusMisdirectedRequest, "This host name is not served here: use localhost, "+
+				"or allow it with --console-host.\n")
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -103,9 +104,9 @@ func inTurn(whyNot func(context.Context) string) func(context.Context) string {
 func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 	switch {
 	case i.draining.Load():
-		return "this process is about to end"
+		return "this process is shutting down"
 	case i.joining.Load():
-		return "this machine's HSMs are starting"
+		return "this host's HSMs are starting"
 	case i.loading():
 		return "this node is loading keys and credentials"
 	case i.unseeded.Load():
@@ -113,7 +114,7 @@ func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 	case i.provisioning.Load():
 		return "startup has not finished"
 	case i.horizon.Outvoted():
-		return "this machine's clock is wrong"
+		return "this host's clock is wrong"
 	case i.calls.IsClosed():
 		return ErrClosed.Error()
 	}
@@ -125,7 +126,7 @@ func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 		if i.writes.diskFull.Load() {
 			return DiskFull
 		}
-		return "audit events cannot be stored, so calls are refused; the log has the cause"
+		return "audit events cannot be stored, so requests fail; see the server log for the cause"
 	}
 	return ""
 }
@@ -149,11 +150,11 @@ func (i *core) whyHSMsNotReady(ctx context.Context) string {
 	mine, waiting, err := i.ownHSMs(ctx)
 	switch {
 	case mine.Fault.Code != "":
-		return "this machine has the state " + mine.Fault.Code
+		return "this host is in state " + mine.Fault.Code
 	case err != nil:
-		return "the state of this machine's HSMs is not known yet"
+		return "the state of this host's HSMs is not known yet"
 	case len(waiting) > 0:
-		return fmt.Sprintf("%d HSM(s) of this machine have not joined their clusters", len(waiting))
+		return fmt.Sprintf("%d HSM(s) on this host have not joined their clusters", len(waiting))
 	}
 	return i.whyNotReady(ctx, true)
 }

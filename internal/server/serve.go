@@ -96,7 +96,7 @@ func (c *NodeConfig) validate() error {
 		return err
 	}
 	if c.TrailDays > 0 && c.Trail == "" {
-		return errors.New("--trail-days needs --trail DIR: without it, this node delivers no files")
+		return errors.New("--trail-days needs --trail DIR: without it, this node does not write audit log files")
 	}
 	if c.TLSSelfSigned {
 		if err := c.validateNames(); err != nil {
@@ -107,10 +107,10 @@ func (c *NodeConfig) validate() error {
 		return fmt.Errorf("%s is not a loopback address, so requests need TLS: add --tls-cert and --tls-key, --acme-directory, or --tls-self-signed", c.Listen)
 	}
 	if c.HSMs == "" && (c.HSMAddress != "" || c.HSMZone != "") {
-		return errors.New("--hsm-address and --hsm-zone are for HSMs on this machine: add --hsms DIR")
+		return errors.New("--hsm-address and --hsm-zone are for HSMs on this host: add --hsms DIR")
 	}
 	if _, err := netip.ParseAddr(c.HSMAddress); c.HSMAddress != "" && err != nil {
-		return fmt.Errorf("--hsm-address is %q: give the machine's IP address", c.HSMAddress)
+		return fmt.Errorf("--hsm-address is %q: specify the host's IP address", c.HSMAddress)
 	}
 	if c.HSMZone != "" && (len(c.HSMZone) != 1 || !strings.Contains("abc", c.HSMZone)) {
 		return fmt.Errorf("--hsm-zone is %q: each Region has the Availability Zones a, b and c", c.HSMZone)
@@ -129,9 +129,9 @@ func (c *NodeConfig) validateGrace() error {
 	case c.OutageGrace == 0:
 		return nil
 	case c.OutageGrace < time.Second || c.OutageGrace > follow.MaxGrace:
-		return fmt.Errorf("--outage-grace is %v: give a time from 1s to 10m, such as 2m, or 0 for no grace", c.OutageGrace)
+		return fmt.Errorf("--outage-grace is %v: specify a duration from 1s to 10m, such as 2m, or 0 to disable the grace period", c.OutageGrace)
 	case c.OutageDir == "":
-		return errors.New("--outage-grace needs a directory for the audit events of calls during an outage: add --outage-dir DIR")
+		return errors.New("--outage-grace needs a directory to store audit events during an outage: add --outage-dir DIR")
 	}
 	return nil
 }

@@ -231,6 +231,6 @@ func (i *standalone) importBackups(ctx context.Context) error {
 	if there, err := installation.Exists(dir); !there || err != nil {
 		return err
 	}
-	i.config.Progress("moving backups of clusters into the database", 0)
+	i.config.Progress("moving cluster backups into the database", 0)
 	return cloudhsm.ImportBackups(ctx, i.data.DB.CloudHSM(), dir, i.config.Log)
 }

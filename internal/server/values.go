@@ -33,7 +33,7 @@ func checkBucket(name string) error {
 	if bucketForm.MatchString(name) {
 		return nil
 	}
-	err := fmt.Errorf("%q cannot be the name of an S3 bucket: it needs 3 to 63 lower-case letters, digits, dots and hyphens", name)
+	err := fmt.Errorf("%q is not a valid S3 bucket name: it needs 3 to 63 lower-case letters, digits, dots and hyphens", name)
 	return instead(err, bucketAddress.ReplaceAllString(name, "$2"), bucketForm.MatchString)
 }
 
@@ -68,7 +68,7 @@ func instead(err error, value string, valid func(string) bool) error {
 }
 
 // ErrNoPort is returned if Config.Listen is not of the form HOST:PORT.
-var ErrNoPort = errors.New("the endpoint's address needs a host and a port up to 65535, and nothing else")
+var ErrNoPort = errors.New("the endpoint address must be HOST:PORT, with a port up to 65535")
 
 func checkListen(address string) error {
 	_, port, err := net.SplitHostPort(address)

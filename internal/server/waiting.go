@@ -109,7 +109,7 @@ func (r *waitingRoom) open(ctx context.Context) error {
 	if config != nil {
 		l = tls.NewListener(l, config)
 	}
-	refuse := wire.Unavailable("This keyward node is starting, and waits for its database. You can retry the request.")
+	refuse := wire.Unavailable("This keyward node is starting and is waiting for its database. You can retry the request.")
 	r.server = r.common.newServer(waitingRoutes(refuse))
 	limit, _ := r.common.maxConnections() // validate has checked it
 	r.server.LimitConns(limit)
@@ -136,7 +136,7 @@ func (r *waitingRoom) tlsConfig() (*tls.Config, error) {
 }
 
 func waitingRoutes(refuse http.Handler) http.Handler {
-	notReady := readiness(func(context.Context) string { return "this node is starting, and waits for the database" })
+	notReady := readiness(func(context.Context) string { return "this node is starting and is waiting for the database" })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		httpserver.MarkAnonymous(w)
 		switch r.URL.Path {

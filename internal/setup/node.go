@@ -153,7 +153,7 @@ func (n *nodeSetup) checkNodeDatabase(ctx context.Context) error {
 	if server.Loopback && n.setting("hsm-address")+n.planned.Environment["KEYWARD_HSM_ADDRESS"] == "" {
 		return &Error{
 			errors.New("the database connection is local, so this host's address for other nodes is unknown"),
-			"add hsm-address: IP to the file of --config",
+			"add hsm-address: IP to the --config file",
 		}
 	}
 	if n.existing {

@@ -86,10 +86,10 @@ func (h *host) planPassphrase(context.Context) (err error) {
 func (h *host) readPassphraseFile() (err error) {
 	h.passphrase.text, err = rootkey.ReadPrivate(h.PassphraseFile)
 	if errors.Is(err, os.ErrNotExist) { // its name may be the passphrase
-		return errors.New("the file of --passphrase-file does not exist")
+		return errors.New("the file specified with --passphrase-file does not exist")
 	}
 	if err == nil && h.passphrase.text.Empty() {
-		return errors.New("the file of --passphrase-file is empty")
+		return errors.New("the file specified with --passphrase-file is empty")
 	}
 	return err
 }

@@ -160,7 +160,7 @@ func (h *host) mergeRequested() error {
 		case h.service.Overrides(name):
 			return &Error{fmt.Errorf("%s overrides the setting %s of %s", optionsFile, name, h.Config), "remove one of them"}
 		case h.existing && slices.Contains(fixedSettings, name):
-			h.warn("The setting %s is ignored, because the first startup has fixed it.", name)
+			h.warn("The setting %s is ignored, because it cannot be changed after the first startup.", name)
 		case name == "tls-name":
 			h.Names = append(h.Names, values...)
 		default:

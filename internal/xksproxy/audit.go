@@ -70,7 +70,7 @@ func openAuditLog(path string, written func(time.Duration, error)) (*auditLog, e
 	}
 	a := &auditLog{dir: dir, written: written}
 	if err = filelock.TryLock(dir); errors.Is(err, filelock.ErrLocked) {
-		err = fmt.Errorf("another proxy writes to %s: give each proxy a copy of the folder", path)
+		err = fmt.Errorf("another proxy is writing to %s: give each proxy its own copy of the directory", path)
 	}
 	if err == nil {
 		err = a.openToday()
@@ -150,7 +150,7 @@ func (a *auditLog) record(line *AuditLine) error {
 	b := a.next
 	if len(b.text) > maxWaiting {
 		a.mu.Unlock()
-		return errors.New("too many lines wait for the disk")
+		return errors.New("too many audit log entries are waiting to be written")
 	}
 	b.text = append(append(b.text, text...), '\n')
 	a.mu.Unlock()

@@ -79,7 +79,7 @@ func (p *Proxy) encrypt(ctx context.Context, r *request) (response xks.EncryptRe
 	response.Integrity = response.IntegrityValue(r.aad)
 	decrypted, err := p.Keys.Decrypt(ctx, r.keyID, response.Ciphertext, r.aad)
 	if xks.NameOf(err) == xks.InvalidCiphertext || err == nil && !bytes.Equal(decrypted, r.plaintext) {
-		err = errors.New("the HSM does not decrypt what it has just encrypted")
+		err = errors.New("the HSM cannot decrypt what it has just encrypted")
 	}
 	return response, err
 }

@@ -40,8 +40,8 @@ const (
 
 // Errors of a Folder.
 var (
-	ErrNoProxy = errors.New("is not the folder of a proxy")
-	ErrExists  = errors.New("is the folder of a proxy already")
+	ErrNoProxy = errors.New("is not a proxy directory")
+	ErrExists  = errors.New("is already a proxy directory")
 )
 
 // Settings are the contents of SettingsFile.
@@ -269,7 +269,7 @@ func readSettings(r io.Reader) (*Settings, error) {
 	case !strings.HasSuffix(s.Path, xks.PathSuffix):
 		return nil, errors.New("the path does not end with " + xks.PathSuffix)
 	case (s.Device == "") == (s.Cluster == nil):
-		return nil, errors.New("it must name either a device or a cluster")
+		return nil, errors.New("it must specify either a device or a cluster")
 	case len(s.Credentials) == 0 || slices.ContainsFunc(s.Credentials, func(c Credential) bool { return c.Secret.Empty() }):
 		return nil, errors.New("a credential is missing")
 	}

@@ -61,7 +61,7 @@ func (p *Proxy) serveOther(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		http.Error(w, "the settings cannot be read", http.StatusServiceUnavailable)
 	case !p.audit.works():
-		http.Error(w, "audit lines cannot be written", http.StatusServiceUnavailable)
+		http.Error(w, "the audit log cannot be written", http.StatusServiceUnavailable)
 	case !p.health.Load().Usable():
 		http.Error(w, "no HSM is available", http.StatusServiceUnavailable)
 	default:
@@ -162,9 +162,9 @@ func (p *Proxy) refusal(req *request, err error) error {
 	}
 	p.logFailure(req, err)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return xks.Errorf(xks.DependencyTimeout, "No HSM answered in time.")
+		return xks.Errorf(xks.DependencyTimeout, "No HSM responded in time.")
 	}
-	return xks.Errorf(xks.Internal, "The request failed. The proxy's log has the reason.")
+	return xks.Errorf(xks.Internal, "The request failed. See the proxy log for the cause.")
 }
 
 func (p *Proxy) logFailure(req *request, err error) {

@@ -26,7 +26,7 @@ type request struct {
 // parse reads a request to the store with the path prefix. With an error, it still returns the fields that it has read, for the audit line.
 func parse(prefix, path string, body []byte) (r request, err error) {
 	if r.call, r.keyID = route(prefix, path); r.call == "" {
-		return r, xks.Errorf(xks.InvalidURIPath, "The path names no operation of this key store.")
+		return r, xks.Errorf(xks.InvalidURIPath, "The path does not match any operation of this key store.")
 	}
 	var common xks.Request
 	var encrypt xks.EncryptRequest
@@ -44,7 +44,7 @@ func parse(prefix, path string, body []byte) (r request, err error) {
 	}
 	tooLong := cutValues(&r.metadata)
 	if err != nil { // its text may quote the body
-		return r, xks.Errorf(xks.Validation, "The body is not the JSON of %s.", r.call)
+		return r, xks.Errorf(xks.Validation, "The body is not valid JSON for %s.", r.call)
 	}
 	if tooLong {
 		return r, xks.Errorf(xks.Validation, "A value in requestMetadata has more than %d characters.", maxMetadataValue)
@@ -109,7 +109,7 @@ func checkData(algorithm, member string, data, aad []byte) error {
 	case len(data) == 0:
 		return xks.Errorf(xks.Validation, "%s is missing.", member)
 	case len(data) > xks.MaxData || len(aad) > xks.MaxAAD:
-		return xks.Errorf(xks.UnsupportedOperation, "%s may have %d bytes, and additionalAuthenticatedData %d.", member, xks.MaxData, xks.MaxAAD)
+		return xks.Errorf(xks.UnsupportedOperation, "%s must not exceed %d bytes, and additionalAuthenticatedData must not exceed %d.", member, xks.MaxData, xks.MaxAAD)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func (c *Client) Call(ctx context.Context, operation string, in, out any) error 
 		return nil
 	}
 	if err := awsjson.Decode(text, out); err != nil {
-		return fmt.Errorf("%s: reading the answer: %w", operation, err)
+		return fmt.Errorf("%s: reading the response: %w", operation, err)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (c *Client) send(ctx context.Context, operation string, in any) (text []byt
 	defer func() { err = errors.Join(err, response.Body.Close()) }()
 	text, err = io.ReadAll(io.LimitReader(response.Body, maxReply+1))
 	if err == nil && len(text) > maxReply {
-		err = fmt.Errorf("the answer is longer than %d bytes", maxReply)
+		err = fmt.Errorf("the response is longer than %d bytes", maxReply)
 	}
 	return text, response.StatusCode, err
 }
@@ -111,12 +111,12 @@ func refusal(status int, text []byte) error {
 	}
 	if err := json.Unmarshal(text, &exception); err != nil || exception.Type == "" {
 		if status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout {
-			return fmt.Errorf("a load balancer or proxy cannot reach keyward: it answers with status %d", status)
+			return fmt.Errorf("a load balancer or proxy cannot reach keyward: it returned status %d", status)
 		}
 		if status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
-			return fmt.Errorf("a load balancer or proxy fails or limits requests: it answers with status %d", status)
+			return fmt.Errorf("a load balancer or proxy is failing or throttling requests: it returned status %d", status)
 		}
-		return fmt.Errorf("the endpoint is not keyward's, or a proxy before it refuses the request: it answers with status %d", status)
+		return fmt.Errorf("the endpoint is not keyward's, or a proxy in front of it rejected the request: it returned status %d", status)
 	}
 	return &smithy.GenericAPIError{Code: exception.Type, Message: exception.Message}
 }

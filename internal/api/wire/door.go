@@ -17,7 +17,7 @@ type Door interface {
 // retry it, and do not take it for the state of a key.
 var errClosed = &fault.Error{
 	Code: "ServiceUnavailable", Status: http.StatusServiceUnavailable,
-	Message: "This keyward installation is closed, because it moves to another machine or database. Use the new installation.",
+	Message: "This keyward installation is closed, because it is being moved to another host or database. Use the new installation.",
 }
 
 // enter lets a routed and authenticated call in, or returns errClosed.

@@ -57,7 +57,7 @@ func mount(s operation.Service) (*service, error) {
 }
 
 // errUnknownOperation answers requests that cannot be dispatched.
-var errUnknownOperation = fault.New("UnknownOperationException", "No operation of keyward has this method, path and content type.")
+var errUnknownOperation = fault.New("UnknownOperationException", "No keyward operation matches this method, path and content type.")
 
 // route finds the service from the request's head alone.
 func (h *Handler) route(r *http.Request, x *exchange) error {

@@ -50,7 +50,7 @@ func checkAddress(a netip.Addr, routed bool) error {
 	case !a.Is4():
 		return fmt.Errorf("%s is not an IPv4 address", a)
 	case internet.Contains(forbidden, a):
-		return fmt.Errorf("%s is a link-local or reserved address, where no proxy may be", a)
+		return fmt.Errorf("%s is a link-local or reserved address, which is not allowed for a proxy", a)
 	case !routed && !internet.IsPublic(a):
 		return fmt.Errorf("%s is not a public address: allow it with --xks-route HOST=%[1]s:443", a)
 	}
@@ -75,7 +75,7 @@ func ParseRoutes(texts []string) (map[string]string, error) {
 			}
 		}
 		if routes[host] != "" {
-			return nil, fmt.Errorf("%s has two routes: for several proxies, use a name that has all their addresses", host)
+			return nil, fmt.Errorf("%s has two routes: for several proxies, use a name that resolves to all their addresses", host)
 		}
 		routes[host] = place
 	}

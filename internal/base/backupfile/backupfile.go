@@ -34,7 +34,7 @@ var (
 	// ErrForeign is returned for a file that is no backup.
 	ErrForeign = errors.New("it is not a backup of keyward")
 	// ErrDamaged is returned for a file that was cut or changed.
-	ErrDamaged = errors.New("the backup is incomplete or damaged")
+	ErrDamaged = errors.New("the backup is incomplete or corrupted")
 )
 
 const (

@@ -86,7 +86,7 @@ func Mkdir(path string) error {
 	case err == nil && info.IsDir():
 		return nil
 	case err == nil:
-		return fmt.Errorf("%s is not a folder", path)
+		return fmt.Errorf("%s is not a directory", path)
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}

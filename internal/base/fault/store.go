@@ -15,7 +15,7 @@ var (
 	// to read the record again and repeat its checks.
 	ErrConflict = errors.New("store: record was changed meanwhile")
 	// ErrDamaged is returned if a list has a record that cannot be decoded. Repeating the read does not help.
-	ErrDamaged = errors.New("store: record is damaged")
+	ErrDamaged = errors.New("store: record is corrupted")
 	// ErrNoProof is returned for a record that keyward has not written in this form. It is neither a missing record nor an outage.
 	ErrNoProof = fmt.Errorf("%w, or was changed by another program", ErrDamaged)
 )

@@ -16,13 +16,13 @@ import (
 // Errors of Create and Open.
 var (
 	// ErrExists is returned by Create if a root key file exists. Overwriting it would lose all sealed data.
-	ErrExists = errors.New("there is a root key file already")
+	ErrExists = errors.New("a root key file already exists")
 	// ErrMissing is returned by Open if there is no root key file. A new root key could not open existing data.
 	ErrMissing = errors.New("there is no root key file")
 	// ErrWrongSeal is returned by Open if the sealer does not open the file, or the file was modified.
 	ErrWrongSeal = errors.New("this seal does not open the root key")
 	// ErrDamaged is returned by Open if the file cannot be parsed, or its list of seals is not authentic.
-	ErrDamaged = errors.New("the root key file is damaged")
+	ErrDamaged = errors.New("the root key file is corrupted")
 )
 
 const (
@@ -240,7 +240,7 @@ func parse(data []byte) (*file, error) {
 		f.Seals, f.Last, f.entry = []entry{f.entry}, 1, entry{}
 	case manySeals, rotated, proving:
 	default:
-		return nil, fmt.Errorf("version %d of the root key file is unknown, this program reads versions up to %d", f.Version, proving)
+		return nil, fmt.Errorf("root key file version %d is not supported; this binary reads versions up to %d", f.Version, proving)
 	}
 	neverRotated := f.Secrets == 0 && f.Version != rotated
 	validRotation := f.Secrets >= 2 && f.Secrets <= maxFileSize && slices.Contains([]int{rotated, proving}, f.Version)
@@ -249,7 +249,7 @@ func parse(data []byte) (*file, error) {
 	}
 	needsProofs := f.isSet() || slices.ContainsFunc(f.Seals, func(e entry) bool { return e.Strict })
 	if needsProofs && f.Version != proving {
-		return nil, fmt.Errorf("%w: it demands proofs, but has version %d", ErrDamaged, f.Version)
+		return nil, fmt.Errorf("%w: it requires integrity tags, but has version %d", ErrDamaged, f.Version)
 	}
 	if len(f.Seals) == 0 {
 		return nil, fmt.Errorf("%w: it has no seal", ErrDamaged)

@@ -47,7 +47,7 @@ func kindName(kind string) string {
 }
 
 // errChanged is returned by OpenSeals if the list was written without the root key.
-var errChanged = fmt.Errorf("%w: the list of seals is damaged, or was changed by another program", ErrDamaged)
+var errChanged = fmt.Errorf("%w: the list of seals is corrupted, or was changed by another program", ErrDamaged)
 
 // OpenSeals opens the content of a root key file. It returns ErrWrongSeal if the sealer does not open it.
 func OpenSeals(data []byte, by Sealer) (*Seals, error) {

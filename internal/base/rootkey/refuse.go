@@ -12,7 +12,7 @@ import (
 const refusedMark = "\x03refused"
 
 // ErrOlderSecret is returned by Open and Uncover for data that Refuse has marked.
-var ErrOlderSecret = fmt.Errorf("%w: it was stored under an older secret after a rotation of the root key", ErrNotSealedHere)
+var ErrOlderSecret = fmt.Errorf("%w: it was stored under an older secret after a root key rotation", ErrNotSealedHere)
 
 // IsOlder reports whether the secret of data has a lower number than oldest.
 func IsOlder(data []byte, oldest int) bool { return len(data) > 0 && coveredBy(data) < oldest }

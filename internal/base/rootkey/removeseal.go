@@ -9,9 +9,9 @@ import (
 // Errors of Remove.
 var (
 	// ErrOnlySeal is returned for the last seal.
-	ErrOnlySeal = errors.New("it is the only one")
+	ErrOnlySeal = errors.New("it is the only seal")
 	// ErrOpener is returned for the seal that OpenSeals used: only a seal that works may replace it.
-	ErrOpener = errors.New("it is the one that opens the root key for this command")
+	ErrOpener = errors.New("this command is using it to unlock the root key")
 	// ErrNoSuchSeal is returned for an unknown ID.
 	ErrNoSuchSeal = errors.New("there is no such seal")
 )

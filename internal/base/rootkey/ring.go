@@ -86,7 +86,7 @@ func (r *Ring) upTo(number int) ([]root, error) {
 func (r *Ring) Require(id SecretID) error {
 	secrets, err := r.upTo(id.Number)
 	if err == nil && newestOf(secrets) != id {
-		err = fmt.Errorf("%w: its secret %d is another one", ErrLacksSecret, id.Number)
+		err = fmt.Errorf("%w: its secret %d does not match", ErrLacksSecret, id.Number)
 	}
 	return err
 }

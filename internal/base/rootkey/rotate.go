@@ -18,7 +18,7 @@ import (
 // Errors of rotations.
 var (
 	// ErrNoPublicKey is returned by Rotate for seals that an earlier release has written. Publish repairs a seal.
-	ErrNoPublicKey = errors.New("a seal of an earlier release must be used once before the first rotation")
+	ErrNoPublicKey = errors.New("a seal created by an earlier release must be used once before the first rotation")
 	// ErrSealRemoved is returned if a new secret is needed, but the seal that opened the ring was removed.
 	ErrSealRemoved = errors.New("the seal with which this process started was removed")
 )

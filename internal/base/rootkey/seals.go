@@ -76,7 +76,7 @@ func (k keyFile) NewKey(_ Key, _ []byte, create bool) (key secret.Bytes, stored 
 func (k keyFile) ExistingKey(_, _ []byte) (secret.Bytes, error) {
 	content, err := ReadPrivate(string(k))
 	if errors.Is(err, fs.ErrNotExist) && keyText.MatchString(string(k)) {
-		return secret.Bytes{}, errors.New("keyward needs the name of a file that has the key, not the key")
+		return secret.Bytes{}, errors.New("specify the path of a key file, not the key itself")
 	}
 	if err != nil {
 		return secret.Bytes{}, fmt.Errorf("reading the key file: %w", err)
@@ -91,7 +91,7 @@ func (k keyFile) ExistingKey(_, _ []byte) (secret.Bytes, error) {
 // KeyOfFile returns the sealer of a key file that another process has read.
 func KeyOfFile(key secret.Bytes) (Sealer, error) {
 	if key.Len() != size {
-		return nil, fmt.Errorf("the key of a key file has %d bytes, not %d", size, key.Len())
+		return nil, fmt.Errorf("the key in the key file is %d bytes long, not %d", size, key.Len())
 	}
 	return readKey{key: key}, nil
 }
@@ -124,7 +124,7 @@ func parseKey(content []byte) ([]byte, error) {
 	if len(content) == size {
 		return content, nil
 	}
-	wrong := fmt.Errorf("holds %d bytes: it needs 32 random bytes, or their text from openssl rand -hex 32", len(content))
+	wrong := fmt.Errorf("holds %d bytes: it needs 32 random bytes, or the output of openssl rand -hex 32", len(content))
 	text, err := usertext.Decode(content)
 	if err != nil {
 		return nil, wrong
@@ -132,7 +132,7 @@ func parseKey(content []byte) ([]byte, error) {
 	digits := strings.Join(strings.Fields(string(text)), "")
 	if key, err := hex.DecodeString(digits); err == nil && len(key) > 0 {
 		if len(key) != size {
-			return nil, fmt.Errorf("holds the hex digits of %d bytes, not of 32: make it with openssl rand -hex 32", len(key))
+			return nil, fmt.Errorf("holds the hex digits of %d bytes, not 32: generate it with openssl rand -hex 32", len(key))
 		}
 		return key, nil
 	}
@@ -159,16 +159,16 @@ func ReadPrivate(path string) (secret.Bytes, error) {
 	}
 	info, err := in.Stat()
 	if err == nil && info.IsDir() {
-		err = fmt.Errorf("%s is a folder, not a file", path)
+		err = fmt.Errorf("%s is a directory, not a file", path)
 	} else if err == nil && !isPrivate(info) {
-		err = fmt.Errorf("%s can be read by others (mode %04o): make it 0600", path, info.Mode().Perm())
+		err = fmt.Errorf("%s can be read by others (mode %04o): change its mode to 0600", path, info.Mode().Perm())
 	}
 	var data []byte
 	if err == nil {
 		data, err = io.ReadAll(io.LimitReader(in, maxInput+1))
 	}
 	if err == nil && len(data) > maxInput {
-		err = fmt.Errorf("%s is larger than %d bytes: it is another file", path, maxInput)
+		err = fmt.Errorf("%s is larger than %d bytes: check that it is the correct file", path, maxInput)
 	}
 	if err == nil {
 		_ = durable.Adopt(path) // people must be able to leave a dying disk
@@ -250,7 +250,7 @@ func ChooseSealer(keyFile, passphraseFile string) (Sealer, error) {
 		var err error
 		saved, err = ReadPrivate(passphraseFile)
 		if errors.Is(err, fs.ErrNotExist) { // its name may be the passphrase
-			return nil, fmt.Errorf("reading the passphrase: keyward needs the name of a file that has the passphrase: %w", fs.ErrNotExist)
+			return nil, fmt.Errorf("reading the passphrase: specify the path of a file that contains the passphrase: %w", fs.ErrNotExist)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("reading the passphrase: %w", err)

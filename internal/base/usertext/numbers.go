@@ -28,7 +28,7 @@ func Duration(text string) (time.Duration, error) {
 	if number, ok := strings.CutSuffix(value, "d"); ok {
 		var days int64
 		if days, err = strconv.ParseInt(number, 10, 32); err == nil && max(days, -days) > math.MaxInt64/int64(day) {
-			return 0, fmt.Errorf("%s is too far", value)
+			return 0, fmt.Errorf("%s is out of range", value)
 		}
 		span = time.Duration(days) * day
 	}

@@ -44,7 +44,7 @@ func PEM(data []byte) ([]*pem.Block, error) {
 		kind := text[at[2]:at[3]]
 		body, rest, found := strings.Cut(text[at[1]:], "-----END "+kind+"-----")
 		if !found {
-			return nil, fmt.Errorf("its line -----END %s----- is missing; copy the whole file", kind)
+			return nil, fmt.Errorf("the -----END %s----- line is missing; copy the whole file", kind)
 		}
 		block, _ := pem.Decode([]byte("-----BEGIN " + kind + "-----\n" + lines(body) + "\n-----END " + kind + "-----\n"))
 		if block == nil {
@@ -58,11 +58,12 @@ func PEM(data []byte) ([]*pem.Block, error) {
 	case strings.TrimSpace(text) == "":
 		return nil, errors.New("it is empty")
 	case fileName.MatchString(text):
-		return nil, errors.New("it is the name of a file, not its text; in the AWS CLI, write file:// before the name")
+		return nil, errors.New("it is a file name, not the file's contents; in the AWS CLI, write file:// before the name")
 	case strings.HasPrefix(strings.TrimSpace(text), "LS0tLS1CRUdJTi"): // as in Secrets of Kubernetes
-		return nil, errors.New("it is PEM in base64; decode it: base64 -d FILE > FILE.pem")
+		return nil, errors.New("it is base64-encoded PEM; decode it: base64 -d FILE > FILE.pem")
 	}
-	return nil, errors.New("it is not in PEM: a line like -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- is missing")
+	return nil, errors.New("it is not in PEM format: a line like -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE " +
+		"KEY----- is missing")
 }
 
 // binaryFormat names the binary format of a certificate or key, and the command that converts it. It returns nil for other data.
@@ -133,9 +134,10 @@ func Certificate(block *pem.Block) (*x509.Certificate, error) {
 	case bytes.HasPrefix(firstElement(block.Bytes), objectID): // Windows labels it CERTIFICATE
 		return nil, errors.New("it is in PKCS #7; convert it: openssl pkcs7 -in FILE -print_certs -out FILE.pem")
 	case strings.HasSuffix(block.Type, " CERTIFICATE"): // such as TRUSTED CERTIFICATE
-		return nil, fmt.Errorf("it has a block %s, which only openssl reads; convert it: openssl x509 -in FILE -out FILE.pem", block.Type)
+		return nil, fmt.Errorf("it contains a PEM block of type %s, which only openssl reads; convert it: "+
+			"openssl x509 -in FILE -out FILE.pem", block.Type)
 	case block.Type != "CERTIFICATE":
-		return nil, fmt.Errorf("it has a block %s, which is not a certificate", block.Type)
+		return nil, fmt.Errorf("it contains a PEM block of type %s, which is not a certificate", block.Type)
 	}
 	certificate, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -148,7 +150,7 @@ func Certificate(block *pem.Block) (*x509.Certificate, error) {
 func Roots(data []byte) (*x509.CertPool, error) {
 	blocks, err := PEM(data)
 	if err == nil {
-		data, err = nil, errors.New("it has no certificate")
+		data, err = nil, errors.New("it does not contain a certificate")
 		for _, block := range blocks {
 			data = append(data, pem.EncodeToMemory(block)...)
 		}

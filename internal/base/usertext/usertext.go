@@ -25,14 +25,14 @@ func Decode(data []byte) ([]byte, error) {
 		return decode16(data[2:], binary.BigEndian)
 	}
 	if !utf8.Valid(data) {
-		return nil, errors.New("it is not text in UTF-8; save it as UTF-8")
+		return nil, errors.New("it is not UTF-8 text; save it as UTF-8")
 	}
 	return data, nil
 }
 
 func decode16(data []byte, order binary.ByteOrder) ([]byte, error) {
 	if len(data)%2 != 0 {
-		return nil, errors.New("it begins like text in UTF-16, but ends within a character; save it as UTF-8")
+		return nil, errors.New("it appears to be truncated UTF-16 text; save it as UTF-8")
 	}
 	units := make([]uint16, len(data)/2)
 	for i := range units {
@@ -79,7 +79,7 @@ func Value(text string) (string, error) {
 	value := strings.TrimSpace(Plain(text))
 	for _, r := range value {
 		if name := invisible(r); name != "" {
-			return "", fmt.Errorf("it has %s in it; remove that", name)
+			return "", fmt.Errorf("it contains %s; remove that character", name)
 		}
 	}
 	first, _ := utf8.DecodeRuneInString(value)
@@ -98,7 +98,7 @@ const quotationMarks = "\"'`“”„‟‘’‚‛«»‹›"
 func invisible(r rune) string {
 	switch r {
 	case '\n', '\r':
-		return "a line end"
+		return "a line break"
 	case '\t':
 		return "a tab"
 	case 0:

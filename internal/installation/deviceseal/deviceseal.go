@@ -55,7 +55,7 @@ func ClusterSerial(ctx context.Context, uri string) (string, error) {
 	case err != nil || !token.IsKeyward():
 		return "", err
 	case token.Serial == "":
-		return "", &device.Error{Cause: device.Failed, Text: fmt.Sprintf("the HSMs of token %q do not answer", token.Label)}
+		return "", &device.Error{Cause: device.Failed, Text: fmt.Sprintf("the HSMs of token %q are not responding", token.Label)}
 	}
 	return token.Serial, nil
 }

@@ -44,9 +44,9 @@ const (
 // Errors of the sealer.
 var (
 	// ErrKMS wraps all failures of the other KMS.
-	ErrKMS = errors.New("the other KMS does not unlock the root key")
+	ErrKMS = errors.New("the other KMS cannot unlock the root key")
 	// ErrOutage is returned in addition to ErrKMS if all attempts got no answer, or a temporary refusal.
-	ErrOutage = errors.New("that KMS fails or cannot be reached")
+	ErrOutage = errors.New("that KMS is failing or unreachable")
 	// ErrItself is returned if the other KMS is this installation, or has the same root key.
 	ErrItself = errors.New("an installation cannot unlock its own root key")
 
@@ -104,7 +104,7 @@ func New(ctx context.Context, c Config) (rootkey.Sealer, error) {
 	})
 	endpoint := aws.ToString(s.client.Options().BaseEndpoint)
 	if endpoint != "" && slices.Contains(c.Own, strings.TrimRight(endpoint, "/")) {
-		return nil, fmt.Errorf("%w: AWS's environment variables and files lead to it, at %s", ErrItself, endpoint)
+		return nil, fmt.Errorf("%w: the AWS environment variables and configuration files point to this installation, at %s", ErrItself, endpoint)
 	}
 	s.at = cmp.Or(endpoint, "AWS KMS in "+key.Region)
 	return s, nil
@@ -141,7 +141,7 @@ func (s *sealer) NewKey(root rootkey.Key, salt []byte, _ bool) (key secret.Bytes
 	}
 	key, err = s.ExistingKey(salt, stored)
 	if err == nil && !key.Equal(secret.New(made)) {
-		err = fmt.Errorf("%w: %s decrypts something else than it has encrypted", ErrKMS, s.at)
+		err = fmt.Errorf("%w: %s returned a different plaintext in an encryption test", ErrKMS, s.at)
 	}
 	return key, stored, err
 }
@@ -181,7 +181,7 @@ func (s *sealer) call(do func(context.Context) error) error {
 		if err == nil {
 			err = do(ctx)
 		} else if cause == nil && !isFromSTS(err) {
-			return fmt.Errorf("%w: no credentials for %s in AWS's environment variables and files: %w", ErrKMS, s.at, err)
+			return fmt.Errorf("%w: no credentials for %s in the AWS environment variables or configuration files: %w", ErrKMS, s.at, err)
 		}
 		switch {
 		case err == nil:

@@ -17,7 +17,7 @@ import (
 // timeout limits all commands of one connection together.
 const timeout = 10 * time.Second
 
-var errNoAnswer = fmt.Errorf("no answer within %v", timeout)
+var errNoAnswer = fmt.Errorf("no response within %v", timeout)
 
 // call connects to the TPM, and calls do. A call of a device cannot be interrupted, so after a timeout it goes on in the
 // background, and cleans up if the TPM answers later.

@@ -13,7 +13,8 @@ import (
 // persistentKey is the handle of the storage key in the TCG's "TPM v2.0 Provisioning Guidance".
 const persistentKey tpm2.TPMHandle = 0x81000001
 
-var errOwnersPassword = errors.New("it has an owner's password, and seals from before the password open again only after that is removed")
+var errOwnersPassword = errors.New("it has an owner password, and seals created before the password was set cannot be " +
+	"used until it is removed")
 
 // storageKey is the key of a connected TPM that encrypts its sealed objects.
 type storageKey struct {

@@ -83,7 +83,7 @@ func parse(name string) (string, error) {
 	}
 	path, ok := strings.CutPrefix(name, Name+":")
 	if !ok || path == "" {
-		return "", fmt.Errorf("a TPM is named %[1]s, or with its path, such as %[1]s:%[2]s", Name, defaultPath)
+		return "", fmt.Errorf("specify a TPM as %[1]s, or with its device path, such as %[1]s:%[2]s", Name, defaultPath)
 	}
 	return path, nil
 }
@@ -142,7 +142,7 @@ func (s *sealer) NewKey(_ rootkey.Key, salt []byte, _ bool) (key secret.Bytes, s
 	defer made.Wipe()
 	key, err = s.ExistingKey(salt, stored)
 	if err == nil && !key.Equal(made) {
-		err = fmt.Errorf("%w: %s: it unseals another key than it has sealed", ErrTPM, s.path)
+		err = fmt.Errorf("%w: %s: the unsealed key does not match the key that was sealed", ErrTPM, s.path)
 	}
 	return key, stored, err
 }
@@ -150,7 +150,7 @@ func (s *sealer) NewKey(_ rootkey.Key, salt []byte, _ bool) (key secret.Bytes, s
 func (s *sealer) ExistingKey(salt, stored []byte) (secret.Bytes, error) {
 	var o object
 	if err := json.Unmarshal(stored, &o); err != nil {
-		return secret.Bytes{}, fmt.Errorf("the seal of the TPM is damaged: %w", err)
+		return secret.Bytes{}, fmt.Errorf("the TPM seal is corrupted: %w", err)
 	}
 	key, err := s.call(func(k *storageKey) (_ []byte, err error) {
 		loaded, err := tpm2.Load{

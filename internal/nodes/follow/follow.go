@@ -45,7 +45,7 @@ var ErrStale = errors.New("the database did not confirm in time that nothing els
 
 // ErrRemoved is returned by Log.Poll if other nodes have removed this one, because it had not polled for a long time, and it cannot
 // join them again.
-var ErrRemoved = errors.New("this node was removed from the database, because it did not reach it for a long time")
+var ErrRemoved = errors.New("this node was evicted because it could not reach the database for too long")
 
 // Change names a record that was replaced.
 type Change struct{ Kind, Ref string }

@@ -17,12 +17,13 @@ func (n SilentNode) Warning() string {
 	if n.Name != "" {
 		name = "Node " + n.Name
 	}
-	return fmt.Sprintf("%s has not reached the database since %s. Unless it was stopped, it may answer cryptographic calls until %s, "+
-		"also with keys and credentials that were disabled since.", name, n.Since.UTC().Format(time.RFC3339), n.End())
+	return fmt.Sprintf("%s has not reached the database since %s. Unless it was stopped, "+
+		"it may serve cryptographic requests until %s, even with keys and credentials that have since been disabled.", name, n.Since.UTC().Format(time.RFC3339), n.End())
 }
 
 // End returns Until as text, rounded up to a second.
 func (n SilentNode) End() string { return n.Until.Add(time.Second - 1).UTC().Format(time.RFC3339) }
 
 // Unconfirmed is the warning after a change if the silent nodes could not be listed.
-const Unconfirmed = "The database failed after the change. A node with --outage-grace may answer cryptographic calls without it until its grace ends."
+const Unconfirmed = "The database failed after the change. A node with --outage-grace may serve cryptographic requests " +
+	"without applying the change until its grace period ends."

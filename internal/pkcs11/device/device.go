@@ -100,7 +100,7 @@ func notStarted(program string, cause error) error {
 	_, err := os.Stat(program)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return &Error{NoProgram, program + " is missing, which loads the device's library"}
+		return &Error{NoProgram, program + " is missing; it is required to load the device's library"}
 	case errors.Is(cause, os.ErrNotExist): // the kernel did not find the dynamic linker
 		return &Error{NoProgram, program + " needs glibc, which this system lacks"}
 	}
@@ -162,7 +162,7 @@ func (d *Device) call(ctx context.Context, action string, op hsmproto.Op, in, ou
 		return &Error{Failed, fmt.Sprintf("%s: %s ended unexpectedly", action, ProgramName)}
 	case limited.Err() != nil:
 		d.kill()
-		return &Error{Failed, fmt.Sprintf("%s: the device did not answer within %v", action, callTimeout)}
+		return &Error{Failed, fmt.Sprintf("%s: the device did not respond within %v", action, callTimeout)}
 	}
 	return &Error{Failed, action + ": " + err.Error()}
 }

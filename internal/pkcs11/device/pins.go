@@ -50,7 +50,7 @@ func (p *PINs) Login(ctx context.Context, d *Device, pin secret.Bytes) error {
 		p.results = make(map[attempt]error)
 	}
 	err := d.Login(ctx, pin, false)
-	refused := func() error { return fmt.Errorf("%w; this PIN is not tried again: correct %s", err, d.uri.PINFile) }
+	refused := func() error { return fmt.Errorf("%w; this PIN will not be retried: correct %s", err, d.uri.PINFile) }
 	switch {
 	case err == nil && d.PINExamined:
 		p.results[a] = nil

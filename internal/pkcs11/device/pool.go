@@ -217,7 +217,7 @@ func (m *member) watchedCall(action string, op hsmproto.Op, in, out any) error {
 	defer cancel()
 	err := m.call(ctx, action, op, in, out)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = &Error{Failed, fmt.Sprintf("%s: the device did not answer within %v", action, poolTimeout)}
+		err = &Error{Failed, fmt.Sprintf("%s: the device did not respond within %v", action, poolTimeout)}
 		defer m.kill() // after the report, so that the log has this reason
 	}
 	if CauseOf(err) == Failed {

@@ -35,7 +35,8 @@ func ParseURI(text string) (u URI, err error) {
 	case !ok:
 		err = fmt.Errorf("must begin with %q", Prefix)
 	case strings.Contains(text, "pin-value="):
-		err = errors.New("has pin-value, but other users can read arguments: save the PIN in a file, and name that with pin-source")
+		err = errors.New("contains pin-value, but other users can read command-line arguments: save the PIN in a file, " +
+			"and specify the file with pin-source")
 	default:
 		err = readAttributes(path, ";", map[string]*string{"token": &u.Token, "serial": &u.Serial, "object": &u.Object})
 	}
@@ -63,7 +64,7 @@ func readAttributes(text, separator string, values map[string]*string) (err erro
 			return fmt.Errorf("has %s twice", name)
 		default:
 			if *values[name], err = url.PathUnescape(value); err != nil {
-				return fmt.Errorf("has a wrong escape sequence in %s: write %% as %%25", name)
+				return fmt.Errorf("has an invalid escape sequence in %s: write %% as %%25", name)
 			}
 		}
 	}

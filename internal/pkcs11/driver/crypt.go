@@ -28,7 +28,7 @@ func isDeviceError(err error) bool {
 func (d *driver) encrypt(q device.CryptRequest) ([]byte, error) {
 	return d.withKey(q.Label, func(k *key) ([]byte, error) {
 		if k.public == nil && !k.Encrypt {
-			return nil, failure(device.BadUsage, "the key may not encrypt (CKA_ENCRYPT)")
+			return nil, failure(device.BadUsage, "the key is not permitted to encrypt (CKA_ENCRYPT)")
 		}
 		s, err := k.chooseScheme()
 		if err != nil {
@@ -41,7 +41,7 @@ func (d *driver) encrypt(q device.CryptRequest) ([]byte, error) {
 func (d *driver) decrypt(q device.CryptRequest) ([]byte, error) {
 	return d.withKey(q.Label, func(k *key) ([]byte, error) {
 		if !k.Decrypt { // the device cannot enforce this for the derived scheme
-			return nil, failure(device.BadUsage, "the key may not decrypt (CKA_DECRYPT)")
+			return nil, failure(device.BadUsage, "the key is not permitted to decrypt (CKA_DECRYPT)")
 		}
 		plaintext, err := k.decrypt(q.Data, q.AAD)
 		if err != nil && !errors.Is(err, errMalformed) && d.works(k) {
@@ -51,7 +51,7 @@ func (d *driver) decrypt(q device.CryptRequest) ([]byte, error) {
 			}
 		}
 		if errors.Is(err, errMalformed) {
-			err = failure(device.BadCiphertext, "the ciphertext is damaged, or belongs to another key")
+			err = failure(device.BadCiphertext, "the ciphertext is corrupted, or belongs to another key")
 		}
 		return plaintext, err
 	})

@@ -76,7 +76,7 @@ func (d *driver) key(label string) (k *key, err error) {
 	case !aes256 && (o.public == nil || o.public.N.BitLen() < minRSABits):
 		return nil, failure(device.BadKey, "the key must be AES-256, or RSA with at least %d bits", minRSABits)
 	case d.format == 0 && !o.Decrypt: // a seal would never open
-		return nil, failure(device.BadKey, "the key may not decrypt (CKA_DECRYPT)")
+		return nil, failure(device.BadKey, "the key is not permitted to decrypt (CKA_DECRYPT)")
 	}
 	return &key{o, d.session, d.format}, nil
 }
@@ -205,7 +205,7 @@ func (d *driver) generateKey(label string) (none struct{}, err error) {
 		return none, err
 	}
 	if len(existing) > 0 { // a second one would make the first unusable
-		return none, failure(device.BadKey, "token %q has a key with this label", d.token.Label)
+		return none, failure(device.BadKey, "token %q already has a key with this label", d.token.Label)
 	}
 	session, err := d.library.OpenSession(d.token.Slot, true)
 	if err != nil {

@@ -94,7 +94,7 @@ func (k *key) chooseScheme() (*scheme, error) {
 		}
 		failures = append(failures, fmt.Sprintf("%s: %v", s.name, err))
 	}
-	return nil, failure(cause, "no scheme works with the key (%s)", strings.Join(failures, "; "))
+	return nil, failure(cause, "no encryption scheme works with the key (%s)", strings.Join(failures, "; "))
 }
 
 // try encrypts twice, which reveals a constant IV, and decrypts. If the device checks the additional data, it must reject other data.

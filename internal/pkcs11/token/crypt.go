@@ -228,7 +228,7 @@ func (c *chain) blocks(ctx context.Context, how hsmproto.Mechanism, data []byte)
 // stream processes data in CTR mode, where a part may end within a block. The next request repeats the used bytes of that block.
 func (c chain) stream(ctx context.Context, data []byte) (out []byte, _ operation, err error) {
 	if uint64(len(data)) > c.left {
-		return nil, c, fmt.Errorf("%w: the counter of AES-CTR has too few bits for the data", c.badLength())
+		return nil, c, fmt.Errorf("%w: the AES-CTR counter has too few bits for the data", c.badLength())
 	}
 	c.left -= uint64(len(data))
 	for len(data) > 0 {

@@ -15,7 +15,8 @@ const gcmTagSize = 16 // bytes
 // seeGCM ends errors about the IV. They must not advise zeros: a program that does not read the HSM's IV back would lose its data.
 const seeGCM = `see "AES-GCM" in docs/reference/pkcs11-library.md`
 
-var errLostIV = fmt.Errorf("%w: an IV of zeros lets the HSM choose one, which neither Java's SunPKCS11 nor p11-kit returns to the program; %s",
+var errLostIV = fmt.Errorf("%w: an IV of zeros lets the HSM choose one, which neither Java's SunPKCS11 nor p11-kit "+
+	"returns to the application; %s",
 	ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
 
 // gcmRequest reads CK_GCM_PARAMS. The request's data is the IV, because HSMs have that before the text. Ciphertexts of
@@ -54,9 +55,9 @@ func (s *slot) newGCMEncryption(ctx context.Context, k *hsmproto.Key, m *ck.Mech
 	case zeros:
 		return nil, errLostIV
 	case !s.notFIPS.Load():
-		return nil, fmt.Errorf("%w: a program can choose the IV of AES-GCM only in a cluster in the mode NON_FIPS; %s", ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
+		return nil, fmt.Errorf("%w: an application can choose the AES-GCM IV only in a cluster in NON_FIPS mode; %s", ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
 	case k.Owner == hsmproto.KMSUser:
-		return nil, fmt.Errorf("%w: a program cannot choose the IV of AES-GCM for a key of kmsuser; %s", ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
+		return nil, fmt.Errorf("%w: an application cannot choose the AES-GCM IV for a key owned by kmsuser; %s", ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
 	}
 	q.Mechanism = hsmproto.MechanismAESGCMGivenIV
 	o := s.newWhole(HSMs.Encrypt, q, len(q.Data)+hsmproto.MaxData)
@@ -72,7 +73,7 @@ func (s *slot) withIssuedIV(ctx context.Context, q hsmproto.CryptRequest) (opera
 	}
 	iv, err := hsms.IssueIV(ctx, q.Reference)
 	if hsmproto.IsUnknownOp(err) {
-		return nil, fmt.Errorf("%w: the HSMs have an earlier release, which cannot issue an IV; upgrade their machines", ck.CKR_MECHANISM_INVALID)
+		return nil, fmt.Errorf("%w: the HSMs run an earlier release, which cannot issue an IV; upgrade their hosts", ck.CKR_MECHANISM_INVALID)
 	}
 	if err != nil {
 		return nil, aboutKey(q.Reference, s.failure(useErrors, err))

@@ -74,6 +74,6 @@ func (s *slot) findsMLDSA(ctx context.Context) (bool, error) {
 	case err := <-done:
 		return page.Total > 0, err
 	case <-time.After(listTimeout):
-		return false, fmt.Errorf("no HSM answered within %v", listTimeout)
+		return false, fmt.Errorf("no HSM responded within %v", listTimeout)
 	}
 }

@@ -137,7 +137,7 @@ func (s *slot) stayWith(clusterID string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ClusterID == "" && s.reached != "" && s.reached != clusterID {
-		return fmt.Errorf("the program began with %s, but the configured HSMs are now of %s: restart it", s.reached, clusterID)
+		return fmt.Errorf("the application started with %s, but the configured HSMs now belong to %s: restart the application", s.reached, clusterID)
 	}
 	s.reached = clusterID
 	s.changed.Store(true)

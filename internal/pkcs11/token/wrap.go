@@ -35,7 +35,7 @@ func wrapping(k *hsmproto.Key, how hsmproto.Mechanism, m *ck.Mechanism) (w hsmpr
 		w.AAD, iv = q.AAD, q.Data
 	default:
 		if len(m.Bytes) > 0 && len(m.Bytes[0]) > 0 && string(m.Bytes[0]) != defaultIVs[how] {
-			err = fmt.Errorf("%w: AES key wrap has only its default IV", ck.CKR_MECHANISM_PARAM_INVALID)
+			err = fmt.Errorf("%w: AES key wrap supports only the default IV", ck.CKR_MECHANISM_PARAM_INVALID)
 		}
 	}
 	return w, iv, err
@@ -45,7 +45,7 @@ func wrapping(k *hsmproto.Key, how hsmproto.Mechanism, m *ck.Mechanism) (w hsmpr
 func withOAEPHash(how hsmproto.Mechanism, m *ck.Mechanism) (hsmproto.Mechanism, error) {
 	oaep, label, err := readOAEP(m)
 	if len(label) > 0 {
-		err = fmt.Errorf("%w: HSMs wrap without a label", ck.CKR_MECHANISM_PARAM_INVALID)
+		err = fmt.Errorf("%w: the HSMs do not support a label for key wrapping", ck.CKR_MECHANISM_PARAM_INVALID)
 	}
 	return how + oaep - hsmproto.MechanismRSAOAEP, err
 }
@@ -67,7 +67,7 @@ func (s *session) wrap(ctx context.Context, call *rpc.Call) (rpc.Reply, error) {
 	case err != nil:
 		return nil, err
 	case !bytes.Equal(iv, make([]byte, len(iv))):
-		return nil, fmt.Errorf("%w: a program cannot choose the IV of a wrapped key; %s", ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
+		return nil, fmt.Errorf("%w: an application cannot choose the IV of a wrapped key; %s", ck.CKR_MECHANISM_PARAM_INVALID, seeGCM)
 	case len(iv) > 0 && !call.ReceivesIV():
 		return nil, errLostIV
 	}

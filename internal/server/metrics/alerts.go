@@ -45,15 +45,17 @@ func (m *Metrics) AddServices(s Services) {
 		hsmCount, hsmZones, backupAge, certLeft, freeInNet, guesses, userGuesses,
 		allKeys, doomedKeys, deletion, expiry, heldBack, losses, backupTime,
 	}, w.collect)
-	m.addGauge("keyward_clock_ahead_seconds", "How far a rehearsal has moved the installation's clock ahead of the machine's.",
+	m.addGauge("keyward_clock_ahead_seconds", "How far the installation's clock has been advanced beyond the host's "+
+		"clock for testing.",
 		func() float64 { return s.Clock.Offset().Seconds() })
-	m.addGauge("keyward_closed", "1 if the installation serves no calls, because it was closed to move.", func() float64 { return oneIf(s.Closed()) })
-	m.addGauge("keyward_known_secrets", "1 if the installation ever got key material or access keys from a file or a tag.", w.knownSecrets)
+	m.addGauge("keyward_closed", "1 if the installation is closed for a migration and is not serving requests.", func() float64 { return oneIf(s.Closed()) })
+	m.addGauge("keyward_known_secrets", "1 if the installation has ever loaded key material or access keys from a file or a tag.", w.knownSecrets)
 }
 
 // AddClockGap registers the metric of the horizon.
 func (m *Metrics) AddClockGap(gap func() time.Duration) {
-	m.addGauge("keyward_clock_gap_seconds", "How far destruction by date is held behind the clock, because the clock skipped that time; otherwise 0.",
+	m.addGauge("keyward_clock_gap_seconds", "How far scheduled deletions lag behind the clock after a forward clock "+
+		"jump; otherwise 0.",
 		func() float64 { return gap().Seconds() })
 }
 
@@ -65,26 +67,34 @@ type warnings struct{ Services }
 const readTimeout = 5 * time.Second
 
 var (
-	storeState  = describe("keyward_key_store_state", "1 for the current ConnectionState of a custom key store, 0 for the others.", "key_store", "state")
-	storeError  = describe("keyward_key_store_error", "1 while a custom key store is FAILED, with its ConnectionErrorCode.", "key_store", "code")
-	storeInfo   = describe("keyward_key_store_info", "1; the labels name the cluster of a custom key store.", "key_store", "cluster")
-	storeHsms   = describe("keyward_key_store_reachable_hsms", "HSMs that KMS can use for a CONNECTED key store.", "key_store")
-	storeFree   = describe("keyward_key_store_free_sessions", "Operations that a CONNECTED key store could begin now. Without a free session, operations fail.", "key_store")
-	storeBusy   = describe("keyward_key_store_refused_operations_total", "Operations that failed since the key store connected, because no session was free.", "key_store")
-	hsmCount    = describe("keyward_cluster_hsms", "HSMs of an activated cluster, by state.", "cluster", "state")
-	hsmZones    = describe("keyward_cluster_zones", "Availability Zones in which an activated cluster has an active HSM. Creating keys needs two.", "cluster")
-	backupAge   = describe("keyward_cluster_backup_age_seconds", "Age of the newest backup of a cluster with HSMs; +Inf without a backup.", "cluster")
-	certLeft    = describe("keyward_cluster_certificate_remaining_seconds", "Time until the cluster certificate or its trust anchor expires.", "cluster")
-	freeInNet   = describe("keyward_cluster_free_addresses", "Free addresses in the cluster's subnet that has the fewest.", "cluster")
-	guesses     = describe("keyward_kmsuser_wrong_passwords", "Wrong passwords of kmsuser in a row, on the HSM that had the most. The fifth locks the user.", "cluster")
-	userGuesses = describe("keyward_hsm_user_wrong_passwords", "Like keyward_kmsuser_wrong_passwords, for the other user of the HSMs who had the most.", "cluster")
-	allKeys     = describe("keyward_keys", "KMS keys of all accounts.")
-	doomedKeys  = describe("keyward_keys_pending_deletion", "KMS keys that are pending deletion.")
-	deletion    = describe("keyward_key_deletion_remaining_seconds", "Time until the next KMS key is deleted. It is missing if no key is pending deletion.")
-	expiry      = describe("keyward_key_material_remaining_seconds", "Time until the next imported key material expires. It is missing if none does.")
-	heldBack    = describe("keyward_key_held_back", "1 for the first KMS keys that are not deleted, or keep expired material, because the clock may be wrong.", "key", "region")
-	losses      = describe("keyward_database_losses", "Periods whose acknowledged changes the database has lost, until an operator confirms them.")
-	backupTime  = describe("keyward_last_backup_timestamp_seconds", "When the installation was last backed up or restored, or else created. It is missing if it is backed up in another way.")
+	storeState = describe("keyward_key_store_state", "1 for the current ConnectionState of a custom key store, 0 for the others.", "key_store", "state")
+	storeError = describe("keyward_key_store_error", "1 while a custom key store is FAILED, with its ConnectionErrorCode.", "key_store", "code")
+	storeInfo  = describe("keyward_key_store_info", "Always 1. The labels identify the cluster of a custom key store.", "key_store", "cluster")
+	storeHsms  = describe("keyward_key_store_reachable_hsms", "HSMs that KMS can use for a CONNECTED key store.", "key_store")
+	storeFree  = describe("keyward_key_store_free_sessions", "Free HSM sessions in a CONNECTED key store. "+
+		"Operations fail when no session is free.", "key_store")
+	storeBusy = describe("keyward_key_store_refused_operations_total", "Operations that failed since the key store connected, because no session was free.", "key_store")
+	hsmCount  = describe("keyward_cluster_hsms", "HSMs of an activated cluster, by state.", "cluster", "state")
+	hsmZones  = describe("keyward_cluster_zones", "Availability Zones in which an activated cluster has an active HSM. Creating keys needs two.", "cluster")
+	backupAge = describe("keyward_cluster_backup_age_seconds", "Age of the newest backup of a cluster with HSMs; +Inf without a backup.", "cluster")
+	certLeft  = describe("keyward_cluster_certificate_remaining_seconds", "Time until the cluster certificate or its trust anchor expires.", "cluster")
+	freeInNet = describe("keyward_cluster_free_addresses", "Lowest number of free IP addresses in any of the cluster's subnets.", "cluster")
+	guesses   = describe("keyward_kmsuser_wrong_passwords", "Consecutive failed kmsuser logins, "+
+		"as the maximum across HSMs. The fifth failure locks the user.", "cluster")
+	userGuesses = describe("keyward_hsm_user_wrong_passwords", "Highest number of consecutive failed logins for any "+
+		"HSM user other than kmsuser.", "cluster")
+	allKeys    = describe("keyward_keys", "KMS keys in all accounts.")
+	doomedKeys = describe("keyward_keys_pending_deletion", "KMS keys that are pending deletion.")
+	deletion   = describe("keyward_key_deletion_remaining_seconds", "Time until the next KMS key is deleted. "+
+		"Absent if no key is pending deletion.")
+	expiry = describe("keyward_key_material_remaining_seconds", "Time until the next imported key material "+
+		"expires. Absent if no key material expires.")
+	heldBack = describe("keyward_key_held_back", "1 for KMS keys whose deletion or key material removal is "+
+		"postponed because the clock may be wrong. Only the first keys are listed.", "key", "region")
+	losses = describe("keyward_database_losses", "Periods in which the database lost acknowledged changes, "+
+		"and which an operator has not yet confirmed.")
+	backupTime = describe("keyward_last_backup_timestamp_seconds", "Time of the installation's last backup or "+
+		"restore, or else its creation. Absent if it is backed up by other means.")
 )
 
 func describe(name, help string, labels ...string) *prometheus.Desc {

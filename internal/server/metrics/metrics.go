@@ -44,29 +44,30 @@ func New() *Metrics {
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "keyward_requests_total",
-			Help: "API requests answered, by exception; code is empty for success.",
+			Help: "API requests completed, by exception; code is empty for success.",
 		}, []string{"service", "operation", "code"}),
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "keyward_request_duration_seconds",
-			Help:    "Time from a request's head to its answer.",
+			Help:    "Time from receiving the request headers to sending the response.",
 			Buckets: buckets,
 		}, []string{"service", "operation"}),
 		unusable: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "keyward_unusable_key_calls_total",
-			Help: "Calls that failed with " + invalidState + ": the key is pending deletion, or its key store or material cannot be used.",
+			Help: "Requests that failed with " + invalidState + ": the key is pending deletion, " +
+				"or its key store or key material cannot be used.",
 		}),
 		overload: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "keyward_overload_throttled_total",
-			Help: "Calls that were throttled because keyward was overloaded, by reason. Request quotas do not count.",
+			Help: "Requests that were throttled because keyward was overloaded, by reason. Excludes throttling by request quotas.",
 		}, []string{"reason"}),
 		writes: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "keyward_events_write_seconds",
-			Help:    "Time to make a group of audit events durable. Calls wait for it.",
+			Help:    "Time to commit a batch of audit events to storage. Requests wait for the commit.",
 			Buckets: buckets,
 		}),
 		failedWrites: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "keyward_events_write_errors_total",
-			Help: "Groups of audit events that could not be made durable. Their calls failed.",
+			Help: "Batches of audit events that could not be committed. Their requests failed.",
 		}),
 	}
 	for _, reason := range []operation.Overload{operation.Queued, operation.ClientLeft, operation.Backlog, operation.Refusals} {
@@ -109,7 +110,7 @@ func (m *Metrics) ObserveWrite(took time.Duration, err error) {
 // AddTrail registers the metrics of the trail's files.
 func (m *Metrics) AddTrail(t *cloudtrail.Service) {
 	m.addGauge("keyward_trail_delivery_age_seconds",
-		"Time since the last complete delivery of the audit trail's files, or since the start. Files are due every five minutes.",
+		"Time since the last complete delivery of audit log files, or since startup. Files are due every five minutes.",
 		func() float64 { return t.DeliveryAge().Seconds() })
 }
 
@@ -128,10 +129,11 @@ func (m *Metrics) AddDisk(use string, dir installation.Dir, forecast func() oper
 	add := func(name, help string, read func() float64) {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, read))
 	}
-	add("keyward_disk_bytes", "Size of the file system with the data directory, or with a node's directory.",
+	add("keyward_disk_bytes", "Size of the file system that contains the data directory or a node's directory.",
 		func() float64 { size, _ := dir.Space(); return size })
-	add("keyward_disk_free_bytes", "Free space in this file system.", func() float64 { _, free := dir.Space(); return free })
-	add("keyward_disk_remaining_seconds", "Time until the disk is full if it goes on filling as in the last day or week; +Inf if it does not fill.",
+	add("keyward_disk_free_bytes", "Free space in the file system that contains the data directory or a node's directory.", func() float64 { _, free := dir.Space(); return free })
+	add("keyward_disk_remaining_seconds", "Time until the disk is full at the growth rate of the last day or week; "+
+		"+Inf if usage is not growing.",
 		func() float64 {
 			if f := forecast(); !f.Full.IsZero() {
 				return f.Full.Sub(now()).Seconds()
@@ -144,7 +146,7 @@ func (m *Metrics) AddDisk(use string, dir installation.Dir, forecast func() oper
 func (m *Metrics) AddDatabaseSettings() (set func(setting string, unsafe bool)) {
 	all := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "keyward_database_setting_unsafe",
-		Help: "1 while a setting of the database's server endangers data or calls. The log has the consequence and the repair.",
+		Help: "1 while a database server setting puts data or availability at risk. See the log for the impact and the fix.",
 	}, []string{"setting"})
 	m.registry.MustRegister(all)
 	return func(setting string, unsafe bool) { all.WithLabelValues(setting).Set(oneIf(unsafe)) }
@@ -152,13 +154,14 @@ func (m *Metrics) AddDatabaseSettings() (set func(setting string, unsafe bool)) 
 
 // AddDatabaseLogin registers the metric of new connections to the database.
 func (m *Metrics) AddDatabaseLogin(refused func() bool) {
-	m.addGauge("keyward_database_login_refused", "1 if the last check of a new connection to the database failed. The log has the cause.",
+	m.addGauge("keyward_database_login_refused", "1 if the last attempt to open a test connection to the database "+
+		"failed. See the log for the cause.",
 		func() float64 { return oneIf(refused()) })
 }
 
 // AddConnections registers the metrics of the endpoint's connections.
 func (m *Metrics) AddConnections(s *httpserver.Server, limit int) {
-	m.addGauge("keyward_connections", "Open connections of clients.", func() float64 { open, _ := s.Conns(); return float64(open) })
+	m.addGauge("keyward_connections", "Open client connections.", func() float64 { open, _ := s.Conns(); return float64(open) })
 	m.addGauge("keyward_max_connections", "The limit of keyward_connections. Beyond it, each new connection replaces an idle one.",
 		func() float64 { return float64(limit) })
 	m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
@@ -179,7 +182,7 @@ func (m *Metrics) AddCertificate(files *endpointcert.Files) {
 func (m *Metrics) AddACME(acme *endpointcert.ACME) { m.addExpiry(acme.Current) }
 
 func (m *Metrics) addExpiry(current func() *tls.Certificate) {
-	m.addGauge("keyward_endpoint_certificate_lifetime_seconds", "The whole validity period of the endpoint's certificate.", func() float64 {
+	m.addGauge("keyward_endpoint_certificate_lifetime_seconds", "Total validity period of the endpoint certificate.", func() float64 {
 		if c := current(); c != nil {
 			return c.Leaf.NotAfter.Sub(c.Leaf.NotBefore).Seconds()
 		}

@@ -13,7 +13,8 @@ import (
 
 // AddNode registers the metrics of a node of `keyward serve`: its caches, and the machines that run HSMs, as it sees them.
 func (m *Metrics) AddNode(f *follow.Follower, fleet *hosts.Fleet) {
-	m.addGauge("keyward_cache_age_seconds", "Time since the node last confirmed that its caches are up to date. From 0.9 on, it is in grace or refuses requests.",
+	m.addGauge("keyward_cache_age_seconds", "Time since the node last confirmed that its caches are up to date. "+
+		"At 0.9 seconds or more, the node is in degraded mode or fails requests.",
 		func() float64 { return f.Age().Seconds() })
 	m.addGauge("keyward_outage_grace_left_seconds", "How long the node would still serve cryptographic calls without the database; 0 without --outage-grace.",
 		func() float64 { return f.GraceLeft().Seconds() })
@@ -28,15 +29,17 @@ func (m *Metrics) AddNode(f *follow.Follower, fleet *hosts.Fleet) {
 
 // AddJournal registers the metric of a node's outage directory.
 func (m *Metrics) AddJournal(size func() int64) {
-	m.addGauge("keyward_outage_journal_bytes", "Size of the audit events that wait in the node's outage directory, because the database lacks them.",
+	m.addGauge("keyward_outage_journal_bytes", "Size of the audit events in the node's outage directory that have not "+
+		"yet been written to the database.",
 		func() float64 { return float64(size()) })
 }
 
 // AddPreloader registers the metrics of the keys that a node keeps for an outage of the database.
 func (m *Metrics) AddPreloader(p *keys.Preloader) {
-	m.addGauge("keyward_outage_keys_backlog", "Changed keys and grants that the node has not loaded again yet.",
+	m.addGauge("keyward_outage_keys_backlog", "Changed keys and grants that the node has not reloaded yet.",
 		func() float64 { return float64(p.Backlog()) })
-	m.addGauge("keyward_outage_keys_left_out", "1 if not all keys, aliases and grants fit into the node's memory for an outage of the database.",
+	m.addGauge("keyward_outage_keys_left_out", "1 if the node cannot cache all keys, "+
+		"aliases and grants for use during a database outage.",
 		func() float64 { return oneIf(p.TooSmall()) })
 }
 
@@ -50,7 +53,7 @@ func (m *Metrics) AddClockDifference(ahead func() time.Duration) {
 func (m *Metrics) AddLease(name string, run func(context.Context)) func(context.Context) {
 	running := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "keyward_lease_held",
-		Help:        "1 if this node does the background work of a lease, which one node does at a time.",
+		Help:        "1 if this node holds the lease for a background task. Each task runs on one node at a time.",
 		ConstLabels: prometheus.Labels{"lease": name},
 	})
 	m.registry.MustRegister(running)
@@ -63,6 +66,6 @@ func (m *Metrics) AddLease(name string, run func(context.Context)) func(context.
 
 // A new machine may have the name of the one that it replaces, so the ID is a label, too.
 var (
-	machineReady = describe("keyward_machine_ready", "1 if a machine that runs HSMs reaches the database, 0 if it is away.", "machine", "id", "zone")
-	machineHsms  = describe("keyward_machine_hsms", "HSMs that belong on a machine.", "machine", "id", "zone")
+	machineReady = describe("keyward_machine_ready", "1 if an HSM host is connected to the database, 0 if it is unavailable.", "machine", "id", "zone")
+	machineHsms  = describe("keyward_machine_hsms", "HSMs assigned to a host.", "machine", "id", "zone")
 )

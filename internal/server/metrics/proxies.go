@@ -28,7 +28,7 @@ func (m *Metrics) AddProxies() keystore.ProxyObserver {
 		}, []string{"key_store", "operation"}),
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "keyward_xks_request_duration_seconds",
-			Help:    "Time that the proxy of an external key store took for a call.",
+			Help:    "Latency of requests to an external key store proxy.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .2, .25, .5},
 		}, []string{"key_store", "call"}),
 	}
@@ -58,10 +58,11 @@ func (p proxyCalls) Deleted(storeID string) {
 }
 
 var (
-	proxyCredential  = describe("keyward_xks_credential_timestamp_seconds", "When an external key store got its proxy credential.", "key_store")
+	proxyCredential  = describe("keyward_xks_credential_timestamp_seconds", "Time when an external key store's proxy credential was set.", "key_store")
 	proxyCertificate = describe("keyward_xks_certificate_expiry_timestamp_seconds", "When the certificate of a CONNECTED key store's proxy expires.", "key_store")
 	proxyManagers    = describe("keyward_xks_key_managers", "Key managers behind a CONNECTED key store's proxy, by their state in its latest health check.", "key_store", "state")
-	proxyReplaced    = describe("keyward_xks_replaced_keys", "Enabled KMS keys whose external key does not decrypt their test ciphertext.", "key_store")
+	proxyReplaced    = describe("keyward_xks_replaced_keys", "Enabled KMS keys whose external key cannot decrypt their "+
+		"test ciphertext.", "key_store")
 )
 
 func (w warnings) collectProxy(to chan<- prometheus.Metric, store *keystore.Record) {

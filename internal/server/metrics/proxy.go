@@ -9,9 +9,11 @@ import (
 
 // AddProxy registers the metrics of `keyward xks-proxy`. It returns the function that counts an encryption with a key that exists.
 func (m *Metrics) AddProxy(folder string, health func() *xks.Health, replaced func() int) (countEncryption func(keyID string)) {
-	m.addGauge("keyward_xks_proxy_disk_free_bytes", "Free space for the proxy's audit lines. Without any, all calls fail.",
+	m.addGauge("keyward_xks_proxy_disk_free_bytes", "Free disk space for the proxy's audit log. "+
+		"All requests fail when the disk is full.",
 		func() float64 { _, free := installation.Dir(folder).Space(); return free })
-	m.addGauge("keyward_xks_proxy_replaced_keys", "External keys that do not decrypt the proxy's test ciphertext. They encrypt nothing.",
+	m.addGauge("keyward_xks_proxy_replaced_keys", "External keys that cannot decrypt the proxy's test ciphertext. "+
+		"Encryption with these keys is blocked.",
 		func() float64 { return float64(replaced()) })
 	for _, status := range []string{xks.Active, xks.Degraded, xks.Unavailable} {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -26,7 +28,7 @@ func (m *Metrics) AddProxy(folder string, health func() *xks.Health, replaced fu
 	}
 	encryptions := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "keyward_xks_proxy_encryptions_total",
-		Help: "Encryptions with an external key. AES-GCM in a device allows 2^32 in a key's life.",
+		Help: "Encryptions with an external key. AES-GCM in a device allows 2^32 over a key's lifetime.",
 	}, []string{"key"})
 	m.registry.MustRegister(encryptions)
 	return func(keyID string) { encryptions.WithLabelValues(keyID).Inc() }

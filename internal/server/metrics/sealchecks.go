@@ -9,9 +9,12 @@ import (
 )
 
 var (
-	startUnlocks = describe("keyward_next_start_unlocks", "1 if this process's seal unlocked the stored root key in its last check, 0 if not. It is missing if the seal cannot be tried.")
-	backupOpens  = describe("keyward_last_backup_opens", "1 if the last backup has a seal that worked in its last check, 0 if it has none. It is missing if that is unknown.")
-	foundDamage  = describe("keyward_backup_found_damage", "1 if a backup has found a damaged key or another damaged record, until a backup is complete again.")
+	startUnlocks = describe("keyward_next_start_unlocks", "1 if this process's seal unlocked the stored root key in "+
+		"its last check, 0 if not. Absent if the seal cannot be tested.")
+	backupOpens = describe("keyward_last_backup_opens", "1 if the last backup has a seal that worked in its last "+
+		"check, 0 if it has none. Absent if unknown.")
+	foundDamage = describe("keyward_backup_found_damage", "1 if a backup found a corrupted key or record. "+
+		"Reset by the next complete backup.")
 )
 
 // AddSealChecks registers the metrics of seals. own returns this process's last check, and all the facts of the whole installation.
@@ -36,6 +39,7 @@ func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context
 
 // AddBadRecords registers the metric of records without a valid proof.
 func (m *Metrics) AddBadRecords(count func() int) {
-	m.addGauge("keyward_bad_records", "Records without a valid proof that this process has met, and that are not repaired yet; at most 100.",
+	m.addGauge("keyward_bad_records", "Records that failed an integrity check in this process and have not been "+
+		"repaired; at most 100.",
 		func() float64 { return float64(count()) })
 }

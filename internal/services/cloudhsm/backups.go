@@ -229,10 +229,10 @@ func (s *backups) modifyBackupAttributes(ctx context.Context, call *operation.Ca
 func (s *backups) copyBackupToRegion(ctx context.Context, call *operation.Call, in *api.CopyBackupToRegionInput) (*api.CopyBackupToRegionOutput, error) {
 	to := arn.Scope{Account: call.Scope.Account, Region: aws.ToString(in.DestinationRegion)}
 	if to.Region == call.Scope.Region {
-		return nil, invalid("Backup %s is in Region %s already.", aws.ToString(in.BackupId), to.Region)
+		return nil, invalid("Backup %s is already in Region %s.", aws.ToString(in.BackupId), to.Region)
 	}
 	if strings.HasPrefix(to.Region, "us-gov-") != strings.HasPrefix(call.Scope.Region, "us-gov-") {
-		return nil, invalid("A backup cannot be copied from Region %s to Region %s: they are of different partitions.", call.Scope.Region, to.Region)
+		return nil, invalid("A backup cannot be copied from Region %s to Region %s: they are in different partitions.", call.Scope.Region, to.Region)
 	}
 	var c *Backup
 	err := s.store.Change(ctx, call.Event, func(tx Tx) error {

@@ -117,7 +117,7 @@ func readContents(ctx context.Context, store Store, id string, c Content, w io.W
 		size += int64(len(part))
 	}
 	if size != c.Size || !bytes.Equal(sum.Sum(nil), c.SHA256) {
-		return &BadBackup{Reason: "its contents are damaged"}
+		return &BadBackup{Reason: "its contents are corrupted"}
 	}
 	return nil
 }

@@ -68,5 +68,6 @@ func (s *Service) latestManifest(ctx context.Context, c *Cluster) (*hsmproto.Man
 			return nil, nil, err
 		}
 	}
-	return nil, nil, fault.New("ConflictException", "No HSM of cluster %s lists its keys, and no backup of it has such a list yet.", c.ID)
+	return nil, nil, fault.New("ConflictException", "Cannot list the keys of cluster %s: no HSM returned a key list, "+
+		"and no backup contains one yet.", c.ID)
 }

@@ -174,7 +174,7 @@ func selectHsm(c *Cluster, in *api.DeleteHsmInput) (*Hsm, error) {
 			return nil, fault.New(codeNotFound, "No HSM of cluster %s matches %s.", c.ID, *by.value)
 		}
 		if found != nil && found != &c.Hsms[at] {
-			return nil, invalid("HsmId, EniId and EniIp do not name the same HSM.")
+			return nil, invalid("HsmId, EniId and EniIp do not identify the same HSM.")
 		}
 		found = &c.Hsms[at]
 	}

@@ -82,7 +82,7 @@ func checkFile(path string, want Content) (err error) {
 	sum := sha256.New()
 	size, err := io.Copy(sum, in)
 	if err == nil && (size != want.Size || !bytes.Equal(sum.Sum(nil), want.SHA256)) {
-		err = errors.New("it is damaged: put back a good copy")
+		err = errors.New("it is corrupted: restore an intact copy")
 	}
 	return err
 }

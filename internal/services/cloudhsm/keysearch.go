@@ -123,9 +123,9 @@ func (s *keySearch) result() []LostKey {
 	if !s.choice.DuplicateLabels {
 		markDuplicates(s.cluster, s.lost)
 	}
-	problem := "no backup has it"
+	problem := "no backup contains it"
 	if s.choice.BackupID != "" {
-		problem = s.choice.BackupID + " does not have it"
+		problem = s.choice.BackupID + " does not contain it"
 	}
 	s.lost = append(s.lostMaterial(problem), s.lost...)
 	return append(s.lost, s.unreachable(problem)...)
@@ -141,9 +141,10 @@ func (s *keySearch) lostMaterial(problem string) (lost []LostKey) {
 		case taken && (held || k.Backups == nil):
 			continue
 		case taken:
-			k.Problem = fmt.Sprintf("the cluster has another key with its id than %s: as kmsuser, first change the id of that key", k.Backups[0].ID)
+			k.Problem = fmt.Sprintf("the key with this id in the cluster differs from the one in %s: as kmsuser, "+
+				"first change the id of the key in the cluster", k.Backups[0].ID)
 		case held:
-			k.Backups, k.Problem = nil, fmt.Sprintf("the cluster has its material with another id: set that to 0x%x", k.ID)
+			k.Backups, k.Problem = nil, fmt.Sprintf("its key material is in the cluster under another id: set that id to 0x%x", k.ID)
 		case k.Backups == nil:
 			k.Owner, k.Label, k.Problem = kmsUser, kmsKey.Scope.Key(kmsKey.ID), problem
 		}

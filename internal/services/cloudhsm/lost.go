@@ -45,8 +45,9 @@ func (s *Service) Losses(ctx context.Context, remaining []string) (lost []Loss, 
 		}
 		for id := seen.unread(); id != ""; id = s.observe(c, nil).unread() {
 			if !delay.Sleep(waiting, s.timing.Tick) {
-				return nil, fault.New("ConflictException", "The directory of HSM %s is still being read, and may have the newest keys of %s. "+
-					"Try again in a minute. To go on without it, stop the node of its machine first.", id, c.ID)
+				return nil, fault.New("ConflictException", "The directory of HSM %s is still being read, "+
+					"and may contain the newest keys of %s. Try again in a minute. To continue without it, "+
+					"stop the node on its host first.", id, c.ID)
 			}
 		}
 		loss, err := s.lossOf(ctx, c)

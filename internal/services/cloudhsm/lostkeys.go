@@ -70,7 +70,7 @@ func (s *Service) LostKeys(ctx context.Context, c *Cluster, choice KeyChoice) (f
 	}
 	if choice.BackupID != "" {
 		if copies = slices.DeleteFunc(copies, func(b *Backup) bool { return b.ID != choice.BackupID }); len(copies) == 0 {
-			return Findings{}, fault.New("NotFoundException", "%s is no backup of cluster %s or of a clone of it.", choice.BackupID, c.ID)
+			return Findings{}, fault.New("NotFoundException", "%s is not a backup of cluster %s or one of its clones.", choice.BackupID, c.ID)
 		}
 	}
 	search := newKeySearch(held, wanted, choice)
@@ -104,7 +104,7 @@ func (choice KeyChoice) among(all []KmsKey, c *Cluster) (chosen []KmsKey, err er
 	for _, name := range choice.KmsKeys {
 		i := slices.IndexFunc(all, func(k KmsKey) bool { return name == k.ID || name == k.Scope.Key(k.ID) })
 		if i < 0 {
-			return nil, fault.New("NotFoundException", "%s is no KMS key of the key store on cluster %s.", name, c.ID)
+			return nil, fault.New("NotFoundException", "%s is not a KMS key in the key store on cluster %s.", name, c.ID)
 		}
 		if !slices.Contains(chosen, all[i]) {
 			chosen = append(chosen, all[i])
@@ -194,7 +194,7 @@ func (s *Service) exportKeys(ctx context.Context, c *Cluster, b *Backup, keys hs
 
 // onLiveHsm calls f with one HSM after the other that holds every acknowledged write, until it succeeds.
 func (s *Service) onLiveHsm(c *Cluster, f func(hsmID string) error) error {
-	var err error = fault.New("ConflictException", "Cluster %s has no active HSM. Its StateMessage says why.", c.ID)
+	var err error = fault.New("ConflictException", "Cluster %s has no active HSM. See its StateMessage for the cause.", c.ID)
 	for _, h := range c.Hsms {
 		if h.Member && h.InStep && s.fleet.Health(h.ID).Live {
 			if err = f(h.ID); err == nil {
@@ -203,7 +203,7 @@ func (s *Service) onLiveHsm(c *Cluster, f func(hsmID string) error) error {
 		}
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
-		return fault.New("ConflictException", "The HSMs of cluster %s have an earlier release: upgrade their machines first.", c.ID)
+		return fault.New("ConflictException", "The HSMs of cluster %s run an earlier release: upgrade their hosts first.", c.ID)
 	}
 	return err
 }

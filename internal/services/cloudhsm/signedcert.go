@@ -40,7 +40,8 @@ func checkInitialization(csr, signedCert, trustAnchor string, now time.Time) (ce
 	}
 	switch {
 	case certifies(chain[0], request) && certifies(signed[0], request):
-		return "", "", invalid("TrustAnchor has the certificate of the cluster, like SignedCert. It must have only certificates of CAs.")
+		return "", "", invalid("TrustAnchor contains the cluster certificate, which belongs in SignedCert. " +
+			"It must contain only CA certificates.")
 	case certifies(chain[0], request):
 		return "", "", invalid("SignedCert and TrustAnchor are swapped: TrustAnchor is the certificate of the cluster.")
 	case len(signed) != 1:
@@ -74,7 +75,7 @@ func checkCharacters(member, text string) error {
 	}
 	wrong, _ := utf8.DecodeRuneInString(text[at:])
 	begin, end := strings.Index(text, "-----BEGIN "), strings.LastIndex(text, "-----END ")
-	reason := fmt.Sprintf("It has the character %q in it.", wrong)
+	reason := fmt.Sprintf("It contains the character %q.", wrong)
 	switch {
 	case wrong == '\ufeff':
 		reason = "It begins with a byte order mark: save the file in UTF-8 without one."

@@ -46,5 +46,5 @@ func LargestCallers(ctx context.Context, store Store) string {
 	if len(shares) == 0 {
 		return ""
 	}
-	return "Callers with the most bytes of recent events: " + strings.Join(shares[:min(3, len(shares))], ", ") + "."
+	return "Callers with the largest volume of recent events: " + strings.Join(shares[:min(3, len(shares))], ", ") + "."
 }

@@ -13,8 +13,8 @@ import (
 const InvalidPosition = "InvalidPositionException"
 
 var (
-	errDamagedPosition = fault.New(InvalidPosition, "The position is damaged, or a newer release has written it.")
-	errForeignPosition = fault.New(InvalidPosition, "The audit trail does not have the event at this position. "+
+	errDamagedPosition = fault.New(InvalidPosition, "The position is corrupted or was written by a newer release.")
+	errForeignPosition = fault.New(InvalidPosition, "The audit log does not contain the event at this position. "+
 		"The database was restored to an earlier state, or the position belongs to another installation.")
 )
 

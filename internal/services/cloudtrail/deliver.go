@@ -97,9 +97,11 @@ func digestDue(last *File, open Undigested, now time.Time) bool {
 	return now.Sub(since) >= digestEvery
 }
 
-var errNoFolder = fault.New("ValidationException", "This node delivers no files: send the request to one that was started with --trail.")
+var errNoFolder = fault.New("ValidationException", "This node does not deliver audit log files: "+
+	"send the request to a node that was started with --trail.")
 
-var errWrongClock = fault.New("ValidationException", "This node delivers no files while its clock is wrong: correct it, or send the request to another node.")
+var errWrongClock = fault.New("ValidationException", "This node does not deliver audit log files while its clock is "+
+	"wrong: correct the clock, or send the request to another node.")
 
 // Deliver writes the events of all calls answered before into log files, and digests for log files without one.
 func (s *Service) Deliver(ctx context.Context) error {

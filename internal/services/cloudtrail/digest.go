@@ -99,7 +99,7 @@ func readDigest(text []byte) (*digestFile, error) {
 		return nil, err
 	}
 	if !bytes.Equal(again, text) {
-		return nil, fmt.Errorf("not written as digests are")
+		return nil, fmt.Errorf("not a valid digest file")
 	}
 	return &d, nil
 }
@@ -133,7 +133,7 @@ func readMetadata(text []byte) (metadata, error) {
 		return m, err
 	}
 	if !bytes.Equal(m.text(), text) {
-		return m, fmt.Errorf("not written as sidecars are")
+		return m, fmt.Errorf("not a valid sidecar file")
 	}
 	return m, nil
 }

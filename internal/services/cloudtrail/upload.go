@@ -21,7 +21,7 @@ type Objects interface {
 }
 
 // ErrNoFiles is returned by Upload for a wrong directory, and before the first delivery.
-var ErrNoFiles = errors.New("the directory has no file of an audit trail")
+var ErrNoFiles = errors.New("the directory does not contain any audit log files")
 
 // Upload copies a trail's directory to the bucket that its digests name, and returns the number of new objects. A digest follows its log
 // files and the digests before it, so everything that a digest depends on is there before it. Log files wait until a digest lists them.

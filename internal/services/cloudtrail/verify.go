@@ -274,9 +274,9 @@ func (v *verifier) stream(path string, limit int64, read func(io.Reader) error) 
 	case err != nil:
 		return "", err
 	case !info.Mode().IsRegular():
-		return "", errors.New("no regular file") // reading a pipe would block
+		return "", errors.New("not a regular file") // reading a pipe would block
 	case info.Size() > limit:
-		return "", fmt.Errorf("%d bytes long, and no such file is longer than %d", info.Size(), limit)
+		return "", fmt.Errorf("%d bytes long, but the maximum for this type of file is %d", info.Size(), limit)
 	}
 	file, err := folder.Open(path)
 	if err != nil {
@@ -304,7 +304,7 @@ func (v *verifier) verifySignature(c *chained) {
 		v.addFinding(c.path, "forged: signed with the key %s, which was replaced before it, by %s", k.Fingerprint, instant(k.To))
 	}
 	if err := v.Keys[i].verify(d.toSign(c.hash), c.meta.Signature); err != nil || c.meta.Algorithm != signatureName {
-		v.addFinding(c.path, "changed: the signature does not fit")
+		v.addFinding(c.path, "changed: the signature does not match")
 	}
 }
 
@@ -323,10 +323,10 @@ func (v *verifier) verifyLink(c, previous *chained) {
 		v.addFinding(c.path, "begins a new chain, though %s is before it", previous.path)
 	case named != "" && !found:
 		if !v.beforeRange(named) {
-			v.addFinding(named, "missing: %s names it as the digest before it", c.path)
+			v.addFinding(named, "missing: %s lists it as the previous digest", c.path)
 		}
 	case previous != nil && previous.file != nil && !c.hasHashesOf(previous):
-		v.addFinding(previous.path, "changed: %s holds another hash or signature of it", c.path)
+		v.addFinding(previous.path, "changed: %s records a different hash or signature for it", c.path)
 	}
 }
 
@@ -406,7 +406,7 @@ func (v *verifier) verifyUndigested(path string, scope arn.Scope, at time.Time) 
 		v.report.Undigested++
 		v.verifyLog(path, f.Hash, f.FileHash, "the database")
 	case v.Store != nil:
-		v.addFinding(path, "added: the database knows of no such file")
+		v.addFinding(path, "added: the database has no record of this file")
 	case len(chain) > 0 && at.Before(chain[len(chain)-1].end.Truncate(time.Minute)) && v.To.IsZero():
 		v.addFinding(path, "added: no digest lists it")
 	default:
@@ -422,7 +422,7 @@ func (v *verifier) verifyKnown(ctx context.Context) error {
 	}
 	for path := range v.paths {
 		if kind, _, at, ok := readPath(path); ok && kind == Digest && v.Store != nil && v.known[path] == nil && v.within(at, at) && !seen[path] {
-			v.addFinding(path, "added: the database knows of no such file")
+			v.addFinding(path, "added: the database has no record of this file")
 		}
 	}
 	for path, f := range v.known {

@@ -61,10 +61,12 @@ const (
 
 // AWS has no texts for these causes.
 const (
-	textReplaced = "The external key was replaced: the external key store proxy has another key under its ID, which cannot decrypt existing " +
-		"ciphertexts. Nothing is encrypted until the original is back or the new key is accepted. keyward doctor names the steps."
-	textReplacedInProxy = rejected + "it has found another key under the ID of the external key. keyward doctor names the steps."
-	textNoAuditLine     = rejected + "it cannot write its audit lines. Verify that its disk has free space."
+	textReplaced = "The external key was replaced: the external key store proxy has another key under its ID, " +
+		"which cannot decrypt existing ciphertexts. Encryption is blocked until the original key is restored or " +
+		"the new key is accepted. Run keyward doctor for the repair steps."
+	textReplacedInProxy = rejected + "it has found another key under the ID of the external key. " +
+		"Run keyward doctor for the repair steps."
+	textNoAuditLine = rejected + "it cannot write its audit lines. Verify that its disk has free space."
 )
 
 var symptoms = map[xks.Cause]symptom{

@@ -97,7 +97,7 @@ func (m *Manager) AcceptKey(ctx context.Context, call *operation.Call, k *keys.K
 	}
 	fresh, err := keytrial.NewCiphertext(ctx, tried) // first, because it also shows whether the proxy has accepted the key
 	if errors.Is(err, xks.ErrKeyReplaced) {
-		return false, fault.New("ConflictException", "Nothing was changed, because the proxy refuses the key, too. "+
+		return false, fault.New("ConflictException", "Nothing was changed, because the proxy also rejects the key. "+
 			"First run this on each proxy, then repeat the command: keyward xks-proxy accept-key %s", k.XksKeyID())
 	}
 	if err != nil {

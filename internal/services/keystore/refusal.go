@@ -120,7 +120,7 @@ func keyState(cause error, format string, args ...any) error {
 
 // damaged returns the error for all uses of a store whose record does not allow a connection.
 func damaged(r *Record, cause error) error {
-	return keyState(cause, "KMS cannot use the custom key store %s because its record is damaged (%v). "+
+	return keyState(cause, "KMS cannot use the custom key store %s because its record is corrupted (%v). "+
 		"Keep the key store and its cluster, which still has the key material, and contact the operator of this installation.", r.ID, cause)
 }
 

@@ -190,7 +190,7 @@ func (s api) createDefaultSubnet(ctx context.Context, call *operation.Call, in *
 		return nil, missing("availabilityZone")
 	}
 	if in.Ipv6Native {
-		return nil, invalidValue(true, "ipv6Native", "There are no IPv6 addresses to give.")
+		return nil, invalidValue(true, "ipv6Native", "IPv6 addresses are not available.")
 	}
 	zone, err := chooseZone(call.Scope.Region, in.AvailabilityZone, in.AvailabilityZoneId, 0)
 	if err != nil {

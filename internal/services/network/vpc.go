@@ -97,7 +97,7 @@ func (s api) createVpc(ctx context.Context, call *operation.Call, in *createVpcI
 		return nil, err
 	}
 	if in.AmazonProvidedIpv6CidrBlock {
-		return nil, invalidValue(true, "amazonProvidedIpv6CidrBlock", "There are no IPv6 addresses to give.")
+		return nil, invalidValue(true, "amazonProvidedIpv6CidrBlock", "IPv6 addresses are not available.")
 	}
 	if in.InstanceTenancy != "" && in.InstanceTenancy != "default" {
 		return nil, invalidValue(in.InstanceTenancy, "instanceTenancy", "Only default tenancy is offered.")

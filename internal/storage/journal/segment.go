@@ -116,7 +116,7 @@ func (s *segment) readFirst() (before Position, err error) {
 		return 0, err
 	}
 	if len(first) != len(format)+8 || string(first[:len(format)]) != format {
-		return 0, fmt.Errorf("%s has the format of another version of keyward", s.path)
+		return 0, fmt.Errorf("%s was written in the format of another version of keyward", s.path)
 	}
 	return Position(binary.BigEndian.Uint64(first[len(format):])), nil //nolint:gosec // as it was written
 }
@@ -189,8 +189,8 @@ func (s *segment) settle() error {
 }
 
 func (s *segment) damaged() error {
-	return fmt.Errorf("%s is damaged at byte %d, and records follow: put the file back from a copy, or move it away to go on without "+
-		"what it holds", s.path, s.end-s.start)
+	return fmt.Errorf("%s is corrupted at byte %d, before its last record: restore the file from a copy, "+
+		"or move it away to continue without its records", s.path, s.end-s.start)
 }
 
 // holds reports whether a record of the given length fits into the rest of the segment.
@@ -240,7 +240,7 @@ type Damage struct {
 	End    Position // Read can continue from here
 }
 
-func (d *Damage) Error() string { return fmt.Sprintf("%s is damaged at byte %d", d.Path, d.Offset) }
+func (d *Damage) Error() string { return fmt.Sprintf("%s is corrupted at byte %d", d.Path, d.Offset) }
 
 // damageAt returns the Damage that begins at a position.
 func (p piece) damageAt(at Position) error {

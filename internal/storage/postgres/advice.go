@@ -18,20 +18,21 @@ type Advice struct {
 var risks = []struct{ setting, value, consequence, repair string }{
 	{
 		"synchronous_standby_names", "",
-		"the database has no synchronous standby: after a failover, keys may be usable that were disabled, and new keys may be lost",
-		"start a standby and name it in synchronous_standby_names",
+		"the database has no synchronous standby: after a failover, disabled keys may become usable again, and new keys may be lost",
+		"start a standby and add it to synchronous_standby_names",
 	},
-	{"fsync", "off", "fsync is off: a power failure of the database's server may damage all data", "set it to on"},
+	{"fsync", "off", "fsync is off: a power failure on the database server may corrupt all data", "set it to on"},
 	{
-		"full_page_writes", "off", "full_page_writes is off: a power failure of the database's server may damage what it was writing",
-		"set it to on, unless the file system never writes half a page, as ZFS",
+		"full_page_writes", "off", "full_page_writes is off: a power failure on the database server may corrupt pages " +
+			"that are being written",
+		"set it to on, unless the file system prevents partial page writes, as ZFS does",
 	},
 	{
-		"data_sync_retry", "on", "data_sync_retry is on: after an error of its disk, the database's server may go on without data that it has lost",
+		"data_sync_retry", "on", "data_sync_retry is on: after a disk error, the database server may silently lose data",
 		"set it to off",
 	},
 	{
-		"zero_damaged_pages", "on", "zero_damaged_pages is on: the database's server deletes damaged data instead of reporting it",
+		"zero_damaged_pages", "on", "zero_damaged_pages is on: the database server deletes corrupted data instead of reporting it",
 		"set it to off",
 	},
 }
@@ -62,7 +63,7 @@ func (a advisor) Advice(ctx context.Context) (all []Advice, err error) {
 	err = a.db.QueryRowContext(ctx, `SELECT `+allowedConnections+`,
 		(SELECT count(*) FROM node WHERE seen > clock_timestamp() - interval '5 s')`+columns.String()).Scan(into...)
 	if err != nil {
-		return nil, fmt.Errorf("reading the settings of the database's server: %w", err)
+		return nil, fmt.Errorf("reading the database server settings: %w", err)
 	}
 	for n, r := range risks {
 		advice := Advice{Setting: r.setting}

@@ -143,7 +143,8 @@ func (s anyServer) connectTo(ctx context.Context, address pgx.ConnConfig) (drive
 func (s anyServer) open(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := s.Connect(ctx)
 	if sqlState(err) == undefinedObject { // the error has its name, which may be a part of a password
-		err = errors.New("the server does not know one of the settings after the password; a password with spaces needs quotation marks (')")
+		err = errors.New("the server does not recognize one of the settings after the password; " +
+			"a password with spaces needs quotation marks (')")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the database: %w", explainExpiry(err))

@@ -53,7 +53,7 @@ const selectBeat = `SELECT (SELECT extract(epoch FROM min(tstamp))::text FROM go
 type otherDatabaseError struct{}
 
 func (otherDatabaseError) Error() string {
-	return "the database was restored or created anew since this node started: start the node again"
+	return "the database was restored or recreated since this node started: restart the node"
 }
 
 func (otherDatabaseError) Is(target error) bool { return target == follow.ErrRemoved }

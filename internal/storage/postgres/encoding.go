@@ -12,6 +12,7 @@ func requireUnicode(conn *pgx.Conn) error {
 	if encoding == "UTF8" || encoding == "SQL_ASCII" || encoding == "" { // a proxy may not report it
 		return nil
 	}
-	return fmt.Errorf("the database has the encoding %s, which lacks characters that descriptions and tags may have; keyward has no data in it yet, "+
-		"so give it a new one: createdb --encoding UTF8 --locale C --template template0 NAME", encoding)
+	return fmt.Errorf("the database has the encoding %s, which cannot store all characters allowed in descriptions and "+
+		"tags; keyward has no data in it yet, so create a new database: "+
+		"createdb --encoding UTF8 --locale C --template template0 NAME", encoding)
 }

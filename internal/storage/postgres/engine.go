@@ -72,7 +72,7 @@ func (engine) Explain(err error) error {
 	case untranslatable:
 		return fault.New("ValidationException", "The request contains a character that the database cannot store, because its encoding is not UTF8.").Because(err)
 	case diskFull:
-		return fmt.Errorf("the disk of the database server is full, and calls are refused until there is space: free some: %w", err)
+		return fmt.Errorf("the database server's disk is full, and requests will fail until you free some space: %w", err)
 	default:
 		return err
 	}

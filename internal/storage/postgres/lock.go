@@ -85,7 +85,7 @@ func (l *lock) watch(ctx context.Context, lost func(error)) {
 		}
 		if err := l.ping(ctx); err != nil && ctx.Err() == nil {
 			l.fence.close()
-			lost(fmt.Errorf("the connection that locks the database broke: %w", err))
+			lost(fmt.Errorf("the connection that holds the database lock was lost: %w", err))
 			return
 		}
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrGivenUp is returned for calls of a node whose row was removed from the database, until it has joined again.
-var ErrGivenUp = errors.New("the other nodes have given up this node, and it has not joined them again")
+var ErrGivenUp = errors.New("this node was evicted by the other nodes and has not rejoined yet")
 
 const (
 	// recordTime limits how long a call waits for its event. With a spool, the limit is spooledRecordTime, because only a slow disk can

@@ -42,7 +42,7 @@ func lockOutageDir(path string) (d outageDir, err error) {
 		return d, err
 	}
 	if err = filelock.TryLock(d.lock); errors.Is(err, filelock.ErrLocked) {
-		err = errors.New("another process uses it: give each node a directory of its own")
+		err = errors.New("another process uses it: give each node its own directory")
 	}
 	if err != nil {
 		return d, errors.Join(err, d.unlock())
@@ -58,11 +58,12 @@ func (d outageDir) claim(installation string) error {
 			return durable.WriteFile(d.file(outageOwner), []byte(installation+"\n"))
 		}
 		if err == nil {
-			return fmt.Errorf("it has %s, but not the file %q, so it is used for something else: choose an empty directory", spoolJournal, outageOwner)
+			return fmt.Errorf("it contains %s, but not the file %q, so it is used for something else: choose an empty directory", spoolJournal, outageOwner)
 		}
 	}
 	if err == nil && strings.TrimSpace(string(owner)) != installation {
-		return errors.New("it belongs to another installation, and may have audit events of that one: check --database, or choose an empty directory")
+		return errors.New("it belongs to another installation, and may contain that installation's audit events: " +
+			"check --database, or choose an empty directory")
 	}
 	return err
 }

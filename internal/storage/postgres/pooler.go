@@ -8,8 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-var errPooler = errors.New("a pooler gives each transaction another connection to the database's server, so that locks are lost and two " +
-	"processes could use the database: connect to the server itself, or change the pooler's mode (PgBouncer: pool_mode = session)")
+var errPooler = errors.New("a connection pooler is running in transaction mode, " +
+	"so locks are lost and two processes could use the database: connect to the database server directly, " +
+	"or change the pooler's mode (PgBouncer: pool_mode = session)")
 
 // poolerTries is how often requireSession compares connections. Other clients of the pooler may take the same ones in between.
 const poolerTries = 10

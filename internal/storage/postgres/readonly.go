@@ -12,7 +12,7 @@ import (
 // Administrators and managed services make a database read-only for maintenance, or when its disk is nearly full. A connection keeps the
 // settings that its database and its user had when it was opened, so it can stay read-only after the database is writable again.
 
-var errReadOnly = errors.New("the server accepts no changes: it is a standby, or default_transaction_read_only is on")
+var errReadOnly = errors.New("the server is read-only: it is a standby, or default_transaction_read_only is on")
 
 // forChanges returns a copy of config for connections that write. They are refused if they are read-only, and closed if they become so.
 func forChanges(config *pgx.ConnConfig) *pgx.ConnConfig {

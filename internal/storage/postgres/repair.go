@@ -76,7 +76,7 @@ func (s Source) locked(ctx context.Context, tables string, do func(*sql.Tx) erro
 				return err
 			}
 		}
-		return fmt.Errorf("a backup or another long transaction reads the events: repeat the command when it has ended: %w", err)
+		return fmt.Errorf("a backup or another long transaction is reading the events: repeat the command when it has finished: %w", err)
 	})
 }
 
@@ -107,7 +107,7 @@ func (s Source) rewrite(ctx context.Context, tx *sql.Tx, table string, confirmed
 	}
 	isNew := func(seq int64) bool { return !slices.Contains(confirmed.Bad, seq) }
 	if now.Skipped > confirmed.Skipped || slices.ContainsFunc(now.Bad, isNew) {
-		return errors.New("its damage has grown during the repair: check the storage, and repeat the command")
+		return errors.New("more corruption appeared during the repair: check the storage, and repeat the command")
 	}
 	_, err = tx.ExecContext(ctx, `CREATE TEMPORARY TABLE intact AS SELECT * FROM `+table+atPositions, intact)
 	if err == nil {

@@ -31,7 +31,7 @@ type Target struct {
 }
 
 // ErrNotEmpty is returned for a database with an installation, or with what a start without a seal has left.
-var ErrNotEmpty = errors.New("the database is not empty: it has tables of keyward")
+var ErrNotEmpty = errors.New("the database is not empty: it contains keyward tables")
 
 // RequireEmpty returns ErrNotEmpty if the database has an installation. mark is the value of the setting Mark.
 func (t Target) RequireEmpty(ctx context.Context, mark []byte) error {
@@ -143,7 +143,7 @@ func (t Target) prepare(ctx context.Context, tx *sql.Tx, tables []sqlite.Table, 
 			names = append(names, table.Name)
 		}
 		if _, err := tx.ExecContext(ctx, `DROP TABLE IF EXISTS `+strings.Join(names, ", ")); err != nil {
-			return fmt.Errorf("removing what an interrupted restore has left: %w", err)
+			return fmt.Errorf("cleaning up after an interrupted restore: %w", err)
 		}
 	}
 	if err := sqlstore.CreateSchema(ctx, tx, goose.DialectPostgres, migrations); err != nil {

@@ -153,7 +153,7 @@ func compare(ctx context.Context, db queryer, t sqlite.Table, want content) erro
 	}
 	got, err := rows.each(func([]any) error { return nil })
 	if err == nil && got != want {
-		err = fmt.Errorf("the copy of the table %s has other rows than the original: %d instead of %d, or other values", t.Name, got.rows, want.rows)
+		err = fmt.Errorf("the copy of table %s does not match the original in row count (%d, expected %d) or contents", t.Name, got.rows, want.rows)
 	}
 	return err
 }

@@ -105,7 +105,7 @@ func (s *spool) write(b batch) error {
 	time.Sleep(appendPause - time.Since(s.appended))
 	s.appended = time.Now()
 	if err := s.journal.Append(header, []byte{'\n'}, b.events); err != nil {
-		return errors.Join(fmt.Errorf("the database is away, and the outage directory cannot be written: %w", err), refused)
+		return errors.Join(fmt.Errorf("the database is unavailable, and the outage directory cannot be written: %w", err), refused)
 	}
 	_ = s.writeNote() // the batch is durable without it, and close reports a note that cannot be written
 	if refused != nil {
@@ -119,7 +119,7 @@ func (s *spool) write(b batch) error {
 func (s *spool) awaitSent(ctx context.Context) error {
 	for end := s.journal.End(); s.position() < end; {
 		if !delay.Sleep(ctx, resendPause) {
-			return fmt.Errorf("events still wait in the outage directory: %w", ctx.Err())
+			return fmt.Errorf("events are still queued in the outage directory: %w", ctx.Err())
 		}
 	}
 	return nil
@@ -245,8 +245,9 @@ func (s *spool) close() error {
 	}
 	var left error
 	if size := s.size(); size > 0 {
-		left = fmt.Errorf("%s still has %d KiB of audit events that the database lacks: keep the directory, and start a node of this "+
-			"installation with --outage-dir %[1]s (after a move, one of the new installation); they were not sent because: %[3]w", s.dir.path, size>>10, cause)
+		left = fmt.Errorf("%s still has %d KiB of audit events that are not in the database: keep the directory, "+
+			"and start a node of this installation with --outage-dir %[1]s (after a move, "+
+			"one of the new installation); they were not sent because: %[3]w", s.dir.path, size>>10, cause)
 	} else {
 		s.sender.forgetJournal()
 	}

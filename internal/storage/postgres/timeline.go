@@ -152,8 +152,9 @@ func (t *timelines) advice() Advice {
 	defer t.mu.Unlock()
 	a := Advice{Setting: "wal_level"}
 	if t.hidden {
-		a.Warning = "the database's server refuses pg_current_wal_lsn or pg_walfile_name: after a failover, this node may go on using the former " +
-			"primary if that still runs; allow these functions, or make sure that a failover stops the former primary"
+		a.Warning = "the database server denies access to pg_current_wal_lsn or pg_walfile_name: after a failover, " +
+			"this node may keep using the former primary if it is still running; allow these functions, " +
+			"or make sure that a failover stops the former primary"
 	}
 	return a
 }

@@ -76,7 +76,7 @@ func readConfig(given string) (*pgx.ConnConfig, error) {
 			impossible = "\u00a0"
 		}
 		if strings.ContainsAny(server.Host, impossible) {
-			return nil, errors.New("the name of its server has a character that no name has")
+			return nil, errors.New("its host name contains an invalid character")
 		}
 	}
 	return config, nil

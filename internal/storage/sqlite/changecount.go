@@ -28,7 +28,7 @@ func (l *Loss) Error() string {
 func ParseLoss(text string) (*Loss, error) {
 	var l Loss
 	if _, err := fmt.Sscanf(text, "%d/%d", &l.Found, &l.Newest); err != nil || l.String() != text {
-		return nil, fmt.Errorf("%q does not name a loss such as 1041/1090", text)
+		return nil, fmt.Errorf("%q is not a loss ID such as 1041/1090", text)
 	}
 	return &l, nil
 }

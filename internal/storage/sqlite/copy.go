@@ -76,7 +76,7 @@ func renewKeyStores(ctx context.Context, tx *sql.Tx) error {
 		err = tx.QueryRowContext(ctx, count).Scan(&after)
 	}
 	if err == nil && after != before {
-		err = errors.New("key stores were renamed meanwhile: repeat the backup")
+		err = errors.New("key stores were renamed during the backup: repeat the backup")
 	}
 	return err
 }
@@ -114,7 +114,7 @@ func Check(ctx context.Context, path string) error {
 		var found string
 		err := db.QueryRowContext(ctx, `PRAGMA integrity_check(1)`).Scan(&found)
 		if err == nil && found != "ok" {
-			err = fmt.Errorf("the copy is damaged: %s", found)
+			err = fmt.Errorf("the copy is corrupted: %s", found)
 		}
 		return err
 	})

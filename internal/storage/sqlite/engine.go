@@ -57,9 +57,9 @@ func (e *engine) Close() error {
 func explain(err error) error {
 	switch {
 	case isFull(err):
-		return fmt.Errorf("the disk with the database is full, and calls are refused until there is space: free some: %w", err)
+		return fmt.Errorf("the disk with the database is full, and requests will fail until you free some space: %w", err)
 	case cannotWrite(err):
-		return fmt.Errorf("the database cannot be written, and calls are refused until it can: look at its disk and its limits: %w", err)
+		return fmt.Errorf("the database cannot be written, and requests will fail until it can: check the disk and its limits: %w", err)
 	default:
 		return err
 	}

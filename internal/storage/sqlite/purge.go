@@ -58,7 +58,7 @@ func emptyLog(ctx context.Context, db *sql.DB) error {
 	var busy bool
 	err := db.QueryRowContext(ctx, `PRAGMA wal_checkpoint(TRUNCATE)`).Scan(&busy, new(int), new(int))
 	if err == nil && busy {
-		err = errors.New("a backup or another long query still reads the write-ahead log")
+		err = errors.New("a backup or another long query is still reading the write-ahead log")
 	}
 	return err
 }
@@ -121,7 +121,7 @@ func clearedPages(ctx context.Context, tx *sql.Tx, table string) (_ map[int64][]
 		}
 		gap, ok := gapOf(page)
 		if !ok {
-			return nil, fmt.Errorf("page %d is damaged", number)
+			return nil, fmt.Errorf("page %d is corrupted", number)
 		}
 		if slices.ContainsFunc(gap, func(b byte) bool { return b != 0 }) {
 			clear(gap)

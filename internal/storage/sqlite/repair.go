@@ -28,8 +28,8 @@ func RepairEvents(ctx context.Context, path, work string, record func(salvage.Da
 		return damage, err
 	}
 	if len(damage.Others) > 0 {
-		return damage, fmt.Errorf("the copy could lack records, because %s is damaged too: keep this directory and all backups, "+
-			"make a new backup, and restore it to a new directory", strings.Join(damage.Others, ", "))
+		return damage, fmt.Errorf("the copy could lack records, because %s is corrupted too: "+
+			"keep this directory and all backups, make a new backup, and restore it to a new directory", strings.Join(damage.Others, ", "))
 	}
 	lines, err := record(damage)
 	if err != nil {

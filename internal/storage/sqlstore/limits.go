@@ -22,10 +22,10 @@ type Limits struct {
 }
 
 // errSlow is the cause of contexts that end because of a limit.
-var errSlow = errors.New("the database does not answer in time")
+var errSlow = errors.New("the database did not respond in time")
 
 // errCachesOnly is returned for the queries and changes of calls in grace.
-var errCachesOnly = errors.New("calls in grace cannot use the database")
+var errCachesOnly = errors.New("requests in degraded mode cannot use the database")
 
 // change returns the context of a try of a change, which ends unless begun is called in time. end releases its resources.
 func (l Limits) change(ctx context.Context) (limited context.Context, begun, end func()) {

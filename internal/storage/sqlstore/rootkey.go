@@ -87,7 +87,7 @@ func (t transaction) currentSecret() (rootkey.SecretID, error) {
 		err = t.db.root.Require(r.Current)
 	}
 	if err == nil && r.Current.Number < t.verifies.from { // its proofs would not count, and the database may have lost the later secrets
-		err = errors.New("the database has lost a rotation of the root key: if this lasts, restart keyward")
+		err = errors.New("the database has lost a root key rotation: if this persists, restart keyward")
 	}
 	if err == nil {
 		*t.secret = r.Current

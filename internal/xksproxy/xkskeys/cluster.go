@@ -95,7 +95,7 @@ func (c *Cluster) Generate(ctx context.Context, id string) error {
 		return err
 	}
 	if len(found) > 0 { // a second one would make the first unusable
-		return fmt.Errorf("the cluster has a key with the label %q", id)
+		return fmt.Errorf("the cluster already has a key with the label %q", id)
 	}
 	_, err = c.client.GenerateKey(ctx, hsmproto.GenerateKeyRequest{
 		Label: id, Length: 32, MinHsms: 2,
@@ -148,9 +148,9 @@ func use(ctx context.Context, do cryptFunc, k hsmproto.Key, data, aad []byte) ([
 	case hsmproto.IsCode(err, hsmproto.CodeKeyAttribute):
 		return nil, xks.Errorf(xks.InvalidKeyUsage, "the attributes of key %q do not permit this", k.Label)
 	case hsmproto.IsCode(err, hsmproto.CodeQuorum):
-		return nil, xks.Errorf(xks.InvalidKeyUsage, "key %q has a quorum", k.Label)
+		return nil, xks.Errorf(xks.InvalidKeyUsage, "key %q requires quorum approval", k.Label)
 	case hsmproto.IsCode(err, hsmproto.CodeBadCiphertext):
-		return nil, xks.Errorf(xks.InvalidCiphertext, "the ciphertext is damaged, or belongs to another key")
+		return nil, xks.Errorf(xks.InvalidCiphertext, "the ciphertext is corrupted, or belongs to another key")
 	}
 	return result, err
 }

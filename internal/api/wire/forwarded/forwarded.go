@@ -67,8 +67,8 @@ func New(networks, headers []string, log *slog.Logger) (*Proxies, error) {
 	case proxyProtocol:
 		p.protocol = true
 	default:
-		return nil, fmt.Errorf("--trusted-proxies needs the headers that the proxies set, because clients can forge all others: "+
-			"use --proxy-headers with one of %q, %q and %q", proxyProtocol, headerFor, headerFor+","+headerProto)
+		return nil, fmt.Errorf("--trusted-proxies requires you to specify which headers the proxies set, "+
+			"because clients can forge all others: use --proxy-headers with one of %q, %q and %q", proxyProtocol, headerFor, headerFor+","+headerProto)
 	}
 	return p, nil
 }
@@ -83,7 +83,7 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	case err != nil || network.Addr().Is4In6():
 		return netip.Prefix{}, fmt.Errorf("%q is not a proxy's IP address or network: write it like 10.0.0.5 or 10.0.0.0/28", text)
 	case network.Bits() == 0:
-		return netip.Prefix{}, fmt.Errorf("%s would let every client choose its address: name only the proxies", network)
+		return netip.Prefix{}, fmt.Errorf("%s would let every client spoof its address: specify only the proxies", network)
 	case network != network.Masked():
 		return netip.Prefix{}, fmt.Errorf("%s is ambiguous: write %s for one proxy, or %s for the network", network, network.Addr(), network.Masked())
 	default:

@@ -95,7 +95,8 @@ func (f *Fleet) shareOf(ctx context.Context, c *hsmproto.Conn) ([]byte, error) {
 		return shares[:min(len(shares), hsmnode.SealedShareSize)], nil
 	}
 	if exists(f.shareFile()) { // see importShare
-		return nil, fmt.Errorf("%s is damaged: put back a good copy and start again, or remove it to give up the backups of its time", f.shareFile())
+		return nil, fmt.Errorf("%s is corrupted: restore an intact copy and restart, "+
+			"or remove the file and lose access to the cluster backups that depend on it", f.shareFile())
 	}
 	var made hsmproto.CreateShareReply
 	if err := c.Call(ctx, hsmproto.OpCreateShare, hsmproto.Empty{}, &made); err != nil {

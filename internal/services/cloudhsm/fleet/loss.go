@@ -13,8 +13,8 @@ var errDataLost = errors.New("it has lost data")
 var errReplaced = errors.New("its directory does not match the database")
 
 func dataLostError(hsmID, reason string) error {
-	return fmt.Errorf("%w: %s. Other HSMs of its cluster replace it; if all have lost data, put their folders back from a copy, "+
-		"or choose one to go on with: keyward admin accept-loss --hsm %s", errDataLost, reason, hsmID)
+	return fmt.Errorf("%w: %s. It will be rebuilt from the other HSMs in its cluster; if all have lost data, "+
+		"restore their directories from a copy, or choose one to continue with: keyward admin accept-loss --hsm %s", errDataLost, reason, hsmID)
 }
 
 // AcceptLoss lets an HSM start once although it has lost data. It returns an error if another HSM of the cluster is
@@ -22,7 +22,7 @@ func dataLostError(hsmID, reason string) error {
 func (f *Fleet) AcceptLoss(hsmID string) error {
 	u := f.unit(hsmID)
 	if u == nil || !u.lastHealth().DataLost {
-		return fmt.Errorf("HSM %q has not reported a loss of data", hsmID)
+		return fmt.Errorf("HSM %q has not reported data loss", hsmID)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -35,8 +35,9 @@ func (v *view) fault(m *Machine) Fault {
 	name := v.name(m)
 	if v.checked(m).AddressGone {
 		return Fault{
-			FaultAddress, fmt.Sprintf("the machine %s does not have the address %s, at which its HSMs must listen", name, m.Address),
-			fmt.Sprintf("Restart the node on %s, or give the machine the address %s. If --hsm-address or KEYWARD_HSM_ADDRESS is set, correct it first.", name, m.Address),
+			FaultAddress, fmt.Sprintf("host %s does not have the address %s that its HSMs must listen on", name, m.Address),
+			fmt.Sprintf("Restart the node on %s, or assign the host the address %s. "+
+				"If --hsm-address or KEYWARD_HSM_ADDRESS is set, correct it first.", name, m.Address),
 		}
 	}
 	if f := v.networkFault(m); f.Code != "" {
@@ -45,8 +46,8 @@ func (v *view) fault(m *Machine) Fault {
 	for _, p := range v.state.Places {
 		if r := v.report(p); p.Host == m.ID && !p.Gone && r != nil && r.Node == m.Node && r.Health.StartError != "" {
 			return Fault{
-				FaultStart, fmt.Sprintf("the machine %s cannot start the HSM %s: %s", name, p.HsmID, r.Health.StartError),
-				fmt.Sprintf("Remove the cause of this error on %s. Its node keeps trying.", name),
+				FaultStart, fmt.Sprintf("host %s cannot start HSM %s: %s", name, p.HsmID, r.Health.StartError),
+				fmt.Sprintf("Fix the cause of this error on %s. The node retries automatically.", name),
 			}
 		}
 	}
@@ -66,17 +67,17 @@ func (v *view) networkFault(m *Machine) Fault {
 		}
 	}
 	name := v.name(m)
-	open := fmt.Sprintf("Open %s between %s (%s) and the other nodes, in both directions, in the machines' firewalls and in the network.", ports, name, m.Address)
+	open := fmt.Sprintf("Open %s between %s (%s) and the other nodes, in both directions, in the host firewalls and in the network.", ports, name, m.Address)
 	switch {
 	case len(callers) > 0 && slices.Contains(localAddresses, m.Address) && (reason == reasonOwn || reason == reasonRefused):
 		return Fault{
-			FaultAddress, fmt.Sprintf("the machine %s offers its HSMs at %s, where other machines do not reach its %s (%s)", name, m.Address, ports, reason),
-			fmt.Sprintf("Set --hsm-address or KEYWARD_HSM_ADDRESS on %s to its address in the network, and restart its node.", name),
+			FaultAddress, fmt.Sprintf("host %s advertises its HSMs at %s, where other hosts cannot reach its %s (%s)", name, m.Address, ports, reason),
+			fmt.Sprintf("Set --hsm-address or KEYWARD_HSM_ADDRESS on %s to its network address, and restart its node.", name),
 		}
 	case len(callers) > 0:
-		return Fault{FaultBlocked, fmt.Sprintf("%s of the machine %s at %s are not reached from %s (%s)", ports, name, m.Address, strings.Join(callers, ", "), reason), open}
+		return Fault{FaultBlocked, fmt.Sprintf("%s of host %s at %s cannot be reached from %s (%s)", ports, name, m.Address, strings.Join(callers, ", "), reason), open}
 	case len(targets) > 0:
-		return Fault{FaultBlocked, fmt.Sprintf("the machine %s at %s does not reach %s of %s (%s)", name, m.Address, ports, strings.Join(targets, ", "), ownReason), open}
+		return Fault{FaultBlocked, fmt.Sprintf("host %s at %s cannot reach %s of %s (%s)", name, m.Address, ports, strings.Join(targets, ", "), ownReason), open}
 	}
 	return Fault{}
 }

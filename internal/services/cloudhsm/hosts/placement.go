@@ -16,7 +16,7 @@ import (
 type NoMachine struct{ Zone string }
 
 func (e *NoMachine) Error() string {
-	return fmt.Sprintf("No machine offers HSMs in %s: start a node there with keyward serve --hsms DIR --hsm-zone %s", e.Zone, letter(e.Zone))
+	return fmt.Sprintf("No HSM host is available in %s: start a node there with keyward serve --hsms DIR --hsm-zone %s", e.Zone, letter(e.Zone))
 }
 
 // letter returns the part of an Availability Zone's name that machines have, as they serve all Regions.

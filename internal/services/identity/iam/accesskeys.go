@@ -115,7 +115,7 @@ func (s credentials) storeAccessKey(
 		userName = name
 		k, err = s.InsertAccessKey(tx, c.Scope.Account, owner, id, plain)
 		if errors.Is(err, fault.ErrExists) {
-			return fault.New("EntityAlreadyExists", "Access key %s exists already.", id)
+			return fault.New("EntityAlreadyExists", "Access key %s already exists.", id)
 		}
 		if err == nil && known {
 			err = tx.NoteKnownSecret(k.Created)

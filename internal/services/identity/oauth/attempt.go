@@ -50,8 +50,8 @@ func (s *service) sealAttempt(a attempt, b browser, redirectURI string) (string,
 	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, plain, []byte(redirectURI))), err
 }
 
-var errForeignAttempt = invalid("This sign-in did not begin in this browser with this identity provider, or began too long ago. " +
-	"Allow cookies for this address, and begin again.")
+var errForeignAttempt = invalid("This sign-in has expired, or was not started in this browser with this identity " +
+	"provider. Allow cookies for this site, and sign in again.")
 
 // openAttempt reverses sealAttempt. The caller checks the time.
 func (s *service) openAttempt(state string, b browser, redirectURI string) (a attempt, _ error) {

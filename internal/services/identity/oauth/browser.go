@@ -41,7 +41,7 @@ func (s *service) providerNamed(ctx context.Context, r *operation.Request) (sts.
 	all, err := s.providers(ctx)
 	i := slices.IndexFunc(all, func(p sts.Provider) bool { return signin.CallbackName(p.ID) == r.Query.Get("name") })
 	if i < 0 {
-		return sts.Provider{}, cmp.Or(err, invalid("The installation does not have this identity provider. Begin the sign-in again."))
+		return sts.Provider{}, cmp.Or(err, invalid("This identity provider is not registered with the installation. Sign in again."))
 	}
 	return all[i], nil
 }
@@ -58,7 +58,8 @@ func (s *service) chooseProvider(ctx context.Context, _ *operation.Call, r *oper
 		return nil, err
 	}
 	var links []pages.Provider
-	refusal := invalid("The installation has no such identity provider for this sign-in. An administrator can add one with keyward admin sign-in add --url.")
+	refusal := invalid("No matching identity provider is configured for this sign-in. " +
+		"An administrator can add one with keyward admin sign-in add --url.")
 	for _, p := range all {
 		if req.Provider != "" && !strings.EqualFold(req.Provider, p.ID) {
 			continue
@@ -212,7 +213,7 @@ func (s *service) confirm(ctx context.Context, c *operation.Call, r *operation.R
 	}
 	in.Request.addToEvent(c)
 	if form.Get(pages.FieldAnswer) != pages.Yes { // also after a yes, if the person goes back
-		c.Event.ErrorCode, c.Event.ErrorMessage = audit.Denied, "The person has declined the sign-in."
+		c.Event.ErrorCode, c.Event.ErrorMessage = audit.Denied, "The user declined the sign-in."
 		return show(http.StatusOK, pages.Declined{Address: in.Address}), s.end(ctx, c, in)
 	}
 	p, err := s.identify(ctx, c, in)

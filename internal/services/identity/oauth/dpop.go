@@ -29,7 +29,7 @@ const (
 func verifyProof(h http.Header, address, path string, now time.Time) (string, error) {
 	proofs := h.Values("DPoP")
 	if len(proofs) != 1 || len(proofs[0]) > maxProof {
-		return "", invalid("The request needs one header field DPoP.")
+		return "", invalid("The request must have exactly one DPoP header.")
 	}
 	key, payload, err := openProof(proofs[0])
 	var claims struct {

@@ -33,7 +33,7 @@ func (d denial) Unwrap() error {
 
 var (
 	errCodeExpired  = denial{"AUTHCODE_EXPIRED", http.StatusUnauthorized, "The authorization code is expired, used or not valid. Sign in again."}
-	errTokenExpired = denial{"TOKEN_EXPIRED", http.StatusUnauthorized, "The sign-in has expired or was ended. Sign in again."}
+	errTokenExpired = denial{"TOKEN_EXPIRED", http.StatusUnauthorized, "The sign-in has expired or was revoked. Sign in again."}
 )
 
 // throttled replaces AWS Sign-In's TooManyRequestsError, which is not among the codes that SDKs retry.
@@ -77,7 +77,7 @@ func refuse(f operation.Failure) *operation.Response {
 	status := f.Fault.HTTPStatus()
 	switch code := f.Fault.Code; {
 	case code == internalError:
-		page.Cause, page.Message = pages.ByInstallation, "An internal error occurred. keyward's log has the cause."
+		page.Cause, page.Message = pages.ByInstallation, "An internal error occurred. See the keyward server log for the cause."
 	case status >= http.StatusInternalServerError:
 		page.Cause = pages.ByInstallation
 	case code == throttled:

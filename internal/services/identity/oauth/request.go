@@ -70,7 +70,7 @@ func (r request) checkRedirect(address string) error {
 	case r.Client == SameDevice:
 		return invalid("The redirect_uri must be on this machine, such as http://127.0.0.1:8400/oauth/callback.")
 	default:
-		return invalid("This sign-in began at another address than this installation's, which is %s. Begin it again with that address.", address)
+		return invalid("This sign-in was started at a different address. Sign in again at this installation's address, %s.", address)
 	}
 }
 

@@ -64,7 +64,7 @@ func (d digest) matches(secret string) bool {
 }
 
 // errEnded stands for a sign-in that has expired, was ended, or never existed. Clients cannot tell these apart.
-var errEnded = invalid("This sign-in has expired or was ended. Begin it again.")
+var errEnded = invalid("This sign-in has expired or was revoked. Sign in again.")
 
 func purpose(id string) string { return "identity/sign-in/" + id }
 

@@ -146,7 +146,7 @@ func (s *service) findOwn(ctx context.Context, token string, h http.Header, path
 	}
 	key, err := verifyProof(h, in.Address, path, s.identity.Now())
 	if err == nil && key != in.Key {
-		err = invalid("The DPoP proof has another key than the one that the refresh token was issued for.")
+		err = invalid("The DPoP proof uses a different key from the one that the refresh token was issued for.")
 	}
 	return in, err
 }

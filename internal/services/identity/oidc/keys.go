@@ -36,7 +36,7 @@ var ErrUnreachable = errors.New("identity provider unreachable")
 type WrongIssuerError struct{ Expected, Actual string }
 
 func (e *WrongIssuerError) Error() string {
-	return fmt.Sprintf("the configuration of %s is that of %q", e.Expected, e.Actual)
+	return fmt.Sprintf("the OpenID configuration of %s specifies a different issuer, %q", e.Expected, e.Actual)
 }
 
 // Config configures a Verifier. All fields are optional.

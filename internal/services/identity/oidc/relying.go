@@ -95,11 +95,11 @@ func (v *Verifier) Exchange(ctx context.Context, c Client, a Attempt, answer url
 	case err != nil:
 		return nil, err
 	case answer.Has("iss") && answer.Get("iss") != c.Issuer: // RFC 9207, section 2.4
-		return nil, &AnswerError{"names another issuer"}
+		return nil, &AnswerError{"specifies a different issuer"}
 	case answer.Has("error"):
 		return nil, errorOf(answer.Get("error"))
 	case provider.AnswersWithIssuer && !answer.Has("iss"):
-		return nil, &AnswerError{"does not name its issuer"}
+		return nil, &AnswerError{"does not specify its issuer"}
 	case answer.Get("code") == "":
 		return nil, &AnswerError{"has no code"}
 	}
@@ -166,7 +166,7 @@ func (v *Verifier) renewedClaims(ctx context.Context, c Client, old *Identity, t
 		}
 		return before, nil
 	case claims.Subject != before.text("sub"):
-		return nil, &AnswerError{"is about another person"}
+		return nil, &AnswerError{"is for a different user"}
 	}
 	after, err := claimsIn(claims.JSON)
 	if err == nil {

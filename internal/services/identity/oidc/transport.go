@@ -104,7 +104,8 @@ func ParseHosts(texts []string) (h Hosts, _ error) {
 // check returns an error if a confined provider must not be at an address.
 func (h Hosts) check(a netip.Addr) error {
 	if a = a.Unmap(); !internet.IsPublic(a) && !internet.Contains(h.networks, a) {
-		return fmt.Errorf("%s is an internal address, which only the first account's providers may use; allow it with --issuer-hosts", a)
+		return fmt.Errorf("%s is an internal address, which only the management account's providers may use; "+
+			"allow it with --issuer-hosts", a)
 	}
 	return nil
 }

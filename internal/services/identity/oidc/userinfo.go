@@ -98,7 +98,7 @@ func (v *Verifier) complete(ctx context.Context, c Client, provider Configuratio
 			return nil, err
 		}
 		if userinfo.text("sub") != all.text("sub") { // OpenID Connect Core 1.0, section 5.3.2
-			return nil, &AnswerError{"has the userinfo of another person"}
+			return nil, &AnswerError{"contains the userinfo of a different user"}
 		}
 		who.FromUserinfo = all.merge(userinfo, c.GroupsClaim, old)
 	}
@@ -146,8 +146,8 @@ func (v *Verifier) userinfo(ctx context.Context, provider Configuration, accessT
 	if status := response.StatusCode; isTemporary(status) {
 		return nil, statusError(provider.Userinfo, status)
 	} else if status != http.StatusOK {
-		return nil, &AnswerError{fmt.Sprintf("to the request for the userinfo has the status %d. If that happens to everybody, and ID tokens have "+
-			"the groups, an administrator can add --no-userinfo to keyward admin sign-in add", status)}
+		return nil, &AnswerError{fmt.Sprintf("to the userinfo request has status %d. If that happens for all users, "+
+			"and ID tokens contain the groups, an administrator can add --no-userinfo to keyward admin sign-in add", status)}
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxUserinfo+1))
 	switch {

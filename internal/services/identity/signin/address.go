@@ -31,7 +31,7 @@ var hostName = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 func ParseURL(text string) (string, error) {
 	u, err := url.Parse(strings.ToLower(text))
 	if err != nil || u.User != nil || strings.Trim(u.Path, "/") != "" || strings.ContainsAny(text, "?#") || u.Scheme != "https" && u.Scheme != "http" {
-		return "", fmt.Errorf("%q is not an address without a path, such as https://kms.example.com", text)
+		return "", fmt.Errorf("%q must be a URL without a path, such as https://kms.example.com", text)
 	}
 	ip, err := netip.ParseAddr(u.Hostname())
 	switch {

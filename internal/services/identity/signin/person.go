@@ -49,8 +49,9 @@ func (s Settings) Person(subject string, token json.RawMessage) (*Person, error)
 	case name == "":
 		p.Refusal = `The token has no claim "email", so it has no verified address. Ask an administrator to check the scopes and the name claim.`
 	default:
-		p.Refusal = fmt.Sprintf("The identity provider has not verified the address %q: the token's claim email_verified is not true. Verify it there. "+
-			"If people cannot edit their addresses, an administrator can add --unverified-email allow to keyward admin sign-in add.", name)
+		p.Refusal = fmt.Sprintf("The identity provider has not verified the address %q: "+
+			"the token's email_verified claim is not true. Verify it there. If users cannot edit their addresses, "+
+			"an administrator can add --unverified-email allow to keyward admin sign-in add.", name)
 	}
 	// Microsoft identity platform, "ID token claims reference", "Groups overage claim".
 	elsewhere, _ := claims["_claim_names"].(map[string]any)
@@ -126,7 +127,7 @@ func (p *Person) DescribeGroups() string {
 	switch {
 	case len(groups) == 0 && p.overage:
 		return "The identity provider left the groups out of the token, because there are too many. " +
-			"Ask an administrator to let it send only the groups that are assigned to keyward."
+			"Ask an administrator to configure the provider to send only the groups that are assigned to keyward."
 	case len(groups) == 0:
 		return fmt.Sprintf("The token has no group in its claim %q. Ask an administrator to add you to a group, "+
 			"and to check that the identity provider sends groups.", p.groupsClaim)

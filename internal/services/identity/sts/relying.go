@@ -16,8 +16,9 @@ import (
 // caller presents is accepted: any server to which a person has signed in by mistake could present it.
 
 func errOnlyThroughInstallation(address string) error {
-	return invalidToken("People now sign in with this identity provider through the installation, which accepts none of its tokens for that. "+
-		"Sign in again with a current release of keyward: keyward login %s", address)
+	return invalidToken("Sign-in with this identity provider now goes through the installation, "+
+		"which no longer accepts the provider's tokens directly. Sign in again with a current release of keyward: "+
+		"keyward login %s", address)
 }
 
 // RedirectURI returns the address to which the provider sends browsers back, if people sign in through the installation.
@@ -112,7 +113,7 @@ func (p Provider) claims(who *oidc.Identity) (*claims, error) {
 		return nil, fmt.Errorf("reading the claims of a sign-in with %s: %w", p.Issuer, err)
 	}
 	if verified.Issuer != p.Issuer || !verified.IssuedTo(p.Client) {
-		return nil, fault.New("IDPRejectedClaim", "keyward has another client at the identity provider %s by now. Sign in again.", p.Issuer)
+		return nil, fault.New("IDPRejectedClaim", "keyward's client at the identity provider %s has changed. Sign in again.", p.Issuer)
 	}
 	c, err := newClaims(verified)
 	if err != nil {
@@ -129,14 +130,14 @@ func relyingFault(p Provider, err error) error {
 		return nil
 	}
 	if refusal, ok := errors.AsType[*oidc.RefusedError](err); ok {
-		return fault.New("IDPRejectedClaim", "The identity provider %s has refused or ended the sign-in (%s). Sign in again.", p.Issuer, refusal.Reason)
+		return fault.New("IDPRejectedClaim", "The identity provider %s has denied or revoked the sign-in (%s). Sign in again.", p.Issuer, refusal.Reason)
 	}
 	if rejection, ok := errors.AsType[*oidc.ClientError](err); ok {
 		return fault.New("IDPCommunicationError", "The identity provider %s rejects keyward's client %s (%s). An administrator must check its "+
 			"ID, secret and scopes there, and correct them with keyward admin sign-in add.", p.Issuer, p.Client, rejection.Reason).Because(err)
 	}
 	if answer, ok := errors.AsType[*oidc.AnswerError](err); ok {
-		return fault.New("IDPCommunicationError", "The answer of the identity provider %s %s.", p.Issuer, answer.Problem).Because(err)
+		return fault.New("IDPCommunicationError", "The response from the identity provider %s %s.", p.Issuer, answer.Problem).Because(err)
 	}
 	return providerFault(p, err)
 }

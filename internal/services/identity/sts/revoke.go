@@ -248,7 +248,7 @@ func (s *SignIn) Readmit(ctx context.Context, event *audit.Event, account, perso
 		}
 		all = slices.DeleteFunc(all, func(r *identity.Revocation) bool { return r.Person != strings.ToLower(person) })
 		if len(all) == 0 {
-			return fault.New("NotFoundException", "Nobody is revoked under the name %q.", person)
+			return fault.New("NotFoundException", "No revocation exists for %q.", person)
 		}
 		until = s.sessions.Now().Truncate(time.Second)
 		for _, r := range all {
@@ -286,7 +286,7 @@ func (c *claims) checkRevocations(ctx context.Context, from identity.Reader, p *
 		}
 	}
 	if !until.IsZero() && !c.IssuedAt.Time().After(until) {
-		return iam.AccessDenied("An administrator has revoked the tokens that were issued until %s. Sign in again after that time.",
+		return iam.AccessDenied("An administrator has revoked the tokens that were issued up to %s. Sign in again after that time.",
 			until.UTC().Format(time.RFC3339))
 	}
 	return nil

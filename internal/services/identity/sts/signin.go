@@ -79,7 +79,7 @@ func (s *SignIn) provider(ctx context.Context, id string) (Provider, error) {
 }
 
 func errNoProvider(id string) error {
-	return fault.New("NotFoundException", "The installation's first account has no identity provider %q for sign-in.", id)
+	return fault.New("NotFoundException", "The management account has no identity provider %q for sign-in.", id)
 }
 
 // Begin returns a provider's authorization endpoint.
@@ -135,16 +135,18 @@ func (s *SignIn) AdmitCode(c *operation.Call, id string) error {
 
 // providerFault explains why a request to a provider failed. Details about the network are only in the log.
 func providerFault(p Provider, err error) error {
-	why := "gives an answer that keyward cannot use. keyward's log has the details."
+	why := "returned a response that keyward cannot use. See the keyward server log for details."
 	if refusal, ok := errors.AsType[*oidc.RefusedError](err); ok {
-		return fault.New("IDPRejectedClaim", "%s refuses the code of this sign-in (%s). It may be used or expired. Sign in again.", p.Issuer, refusal.Reason)
+		return fault.New("IDPRejectedClaim", "%s rejected the authorization code (%s). "+
+			"The code may have expired or already been used. Sign in again.", p.Issuer, refusal.Reason)
 	}
 	if rejection, ok := errors.AsType[*oidc.ClientError](err); ok {
-		return fault.New("IDPRejectedClaim", "%s refuses the code of this sign-in (%s). An administrator must register %s there as a public client, "+
-			"without a secret, or add --url and --client-secret-file to keyward admin sign-in add.", p.Issuer, rejection.Reason, p.Client)
+		return fault.New("IDPRejectedClaim", "%s rejected the authorization code (%s). "+
+			"An administrator must register %s there as a public client, without a secret, "+
+			"or add --url and --client-secret-file to keyward admin sign-in add.", p.Issuer, rejection.Reason, p.Client)
 	}
 	if wrong, ok := errors.AsType[*oidc.WrongIssuerError](err); ok {
-		why = fmt.Sprintf("calls itself %q. An administrator must register it with this issuer.", wrong.Actual)
+		why = fmt.Sprintf("reports its issuer as %q. An administrator must register it with this issuer.", wrong.Actual)
 	} else if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		why = "has a certificate from an unknown authority. An administrator must add its certificate with keyward admin sign-in add --ca-file."
 	} else if errors.Is(err, oidc.ErrUnreachable) {

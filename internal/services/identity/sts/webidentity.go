@@ -154,7 +154,7 @@ func (c *claims) sessionName(requested *string) (string, error) {
 	case c.person.Refusal != "":
 		return "", iam.AccessDenied("%s", c.person.Refusal)
 	case requested != nil && *requested != c.person.SessionName:
-		return "", iam.ValidationError("RoleSessionName must be %s, because the sessions of a sign-in have the person's name", c.person.SessionName)
+		return "", iam.ValidationError("RoleSessionName must be %s, because sign-in sessions are named after the user", c.person.SessionName)
 	default:
 		return c.person.SessionName, nil
 	}
@@ -446,7 +446,7 @@ func (a *assertions) fill(facts *identity.SessionFacts) error {
 		}
 		if *t.Key == "" || utf8.RuneCountInString(*t.Key) > maxTagKey || utf8.RuneCountInString(*t.Value) > maxTagValue ||
 			!tagText.MatchString(*t.Key) || !tagText.MatchString(*t.Value) {
-			return invalidToken("A session tag of the token is too long or holds a character that tags may not hold.")
+			return invalidToken("A session tag in the token is too long or contains an invalid character.")
 		}
 	}
 	var err error

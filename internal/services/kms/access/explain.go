@@ -76,11 +76,11 @@ func (e *Explain) check(action string) error {
 	onKey := isOnKey(action)
 	switch {
 	case !onKey && !actionsWithoutKey[action] && !e.Power:
-		return exception.Invalid("%s is no action of KMS.", e.Action)
+		return exception.Invalid("%s is not a KMS action.", e.Action)
 	case onKey && e.Key == "":
-		return exception.Invalid("%s is about a key: name it.", e.Action)
+		return exception.Invalid("%s applies to a key: specify one.", e.Action)
 	case !onKey && e.Key != "":
-		return exception.Invalid("%s is not about a key: name none.", e.Action)
+		return exception.Invalid("%s does not apply to a key: omit the key.", e.Action)
 	default:
 		return nil
 	}

@@ -129,7 +129,7 @@ func parseChain(all [][]byte) (chain []*x509.Certificate, err error) {
 		}
 		repeated := slices.ContainsFunc(chain, func(other *x509.Certificate) bool { return bytes.Equal(other.RawSubject, c.RawSubject) })
 		if repeated || n > 0 && !bytes.Equal(c.RawIssuer, chain[n-1].RawSubject) {
-			return nil, errors.New("the certificates are no chain from the root to the signer")
+			return nil, errors.New("the certificates do not form a chain from the root to the signer")
 		}
 		chain = append(chain, c)
 	}

@@ -17,7 +17,7 @@ func Fingerprint(c *x509.Certificate) string { return fmt.Sprintf("%x", sha256.S
 func CheckRoot(c *x509.Certificate, now time.Time) error {
 	switch {
 	case !isAuthority(c):
-		return fmt.Errorf("%q is no CA with the key usage keyCertSign", c.Subject)
+		return fmt.Errorf("%q is not a CA with the key usage keyCertSign", c.Subject)
 	case len(c.Raw) > maxField:
 		return fmt.Errorf("%q has more than %d bytes, so no document can contain it", c.Subject, maxField)
 	case now.After(c.NotAfter):

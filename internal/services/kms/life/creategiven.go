@@ -56,7 +56,7 @@ func (s *Service) checkFree(ctx context.Context, region, id string) error {
 }
 
 func keyExists(id string) error {
-	return fault.New("AlreadyExistsException", "Key %s exists already.", id)
+	return fault.New("AlreadyExistsException", "Key %s already exists.", id)
 }
 
 // insertGiven inserts a key with a given ID or given material. Another call may have created the same key meanwhile.

@@ -45,7 +45,8 @@ func (s *Service) recipientOf(ctx context.Context, call *operation.Call, in *typ
 func (s *Service) verifyDocument(ctx context.Context, data []byte) (enclave *attestation.Enclave, err error) {
 	document, err := attestation.Parse(data)
 	if errors.Is(err, attestation.ErrNitroTPM) {
-		return nil, fault.New("UnsupportedOperationException", "Attestation documents of NitroTPM are not supported, only those of Nitro Enclaves.")
+		return nil, fault.New("UnsupportedOperationException", "NitroTPM attestation documents are not supported. "+
+			"Only Nitro Enclaves documents are.")
 	}
 	if err != nil {
 		return nil, fault.New("ValidationException", "AWS KMS cannot parse the attestation document.").Because(err)

@@ -147,7 +147,7 @@ func refusal(status int, text []byte) error {
 		Message string `xml:"Errors>Error>Message"`
 	}
 	if err := xml.Unmarshal(text, &body); err != nil || body.Code == "" {
-		return fmt.Errorf("the endpoint is not EC2: it answers with status %d", status)
+		return fmt.Errorf("the endpoint is not EC2: it returned status %d", status)
 	}
 	return &smithy.GenericAPIError{Code: body.Code, Message: body.Message}
 }
