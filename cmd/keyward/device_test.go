@@ -54,13 +54,13 @@ func TestDeviceCheck(t *testing.T) {
 	}
 	uri, library, pinFile := devicetest.Fake{}.Install(t)
 	for changed, want := range map[string]string{
-		uri: "no scheme works with the key",
+		uri: "no encryption scheme works with the key",
 		strings.Replace(uri, library, "/absent.so", 1):     "loading /absent.so: ",
 		strings.Replace(uri, pinFile, "/absent", 1):        "reading the device's PIN: open /absent",
 		strings.Replace(uri, "=fake", "=other", 1):         `token "other" is missing: the library has ["token=fake;serial=1"]`,
 		strings.Replace(uri, "=fake", "=fake;serial=2", 1): `token "fake" is missing`,
 		strings.Replace(uri, "=keyward", "=other", 1):      "has no key with this label\nhint: correct the URI's object, or create",
-		uri + "&pin-value=" + devicetest.PIN:               "other users can read arguments",
+		uri + "&pin-value=" + devicetest.PIN:               "other users can read command-line arguments",
 	} {
 		expect(t, keyward(t, "device", "check", changed), 1, want)
 	}
@@ -194,7 +194,7 @@ func TestRotationWithDevice(t *testing.T) {
 // TestDeviceFails checks that a first start leaves neither a root key nor a process if the library hangs or crashes.
 func TestDeviceFails(t *testing.T) {
 	t.Parallel()
-	for signal, want := range map[syscall.Signal]string{syscall.SIGSTOP: "the device did not answer within 10s", syscall.SIGKILL: "keyward-device ended unexpectedly"} {
+	for signal, want := range map[syscall.Signal]string{syscall.SIGSTOP: "the device did not respond within 10s", syscall.SIGKILL: "keyward-device ended unexpectedly"} {
 		uri, library, _ := devicetest.Fake{IV: devicetest.CallersIV, LoginSignal: signal}.Install(t)
 		data := filepath.Join(t.TempDir(), "data")
 		expect(t, keyward(t, "up", "--data", data, "--listen", "127.0.0.1:0", "--seal", uri), 1, `logging in to token "fake": `+want, "hint: check the device")

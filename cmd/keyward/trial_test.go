@@ -21,7 +21,7 @@ func TestTrialsSpareThePIN(t *testing.T) {
 	must.Do(t, os.WriteFile(pinFile, []byte("another PIN"), 0o600))
 	for range devicetest.Tries {
 		out := strings.Join(strings.Fields(i.Shell(t.TempDir(), "keyward doctor || echo status $?", "")), " ")
-		if !strings.Contains(out, "Do not stop keyward") || !strings.Contains(out, "this PIN is not tried again") || !strings.HasSuffix(out, "status 3") {
+		if !strings.Contains(out, "Do not stop keyward") || !strings.Contains(out, "this PIN will not be retried") || !strings.HasSuffix(out, "status 3") {
 			t.Errorf("with a wrong PIN: %s", out)
 		}
 	}

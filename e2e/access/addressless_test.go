@@ -97,7 +97,7 @@ func TestProxyWithoutAddress(t *testing.T) {
 				log := i.Log()
 				return strings.Count(log, "has used a reported address") == 1 && strings.Count(log, "without a client's address") == 2
 			})
-			if text := warningsFor(t, i.Config()); !strings.Contains(text, "could not pass a condition on aws:SourceIp") {
+			if text := warningsFor(t, i.Config()); !strings.Contains(text, "could not satisfy an aws:SourceIp condition") {
 				t.Errorf("the doctor's warnings are %q", text)
 			}
 		})

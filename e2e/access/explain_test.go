@@ -110,7 +110,7 @@ message:  User: `+alice+` is not authorized to perform: kms:Encrypt on resource:
 	}
 	for _, wrong := range []struct{ says, principal, action, key string }{
 		{"there is no principal", "arn:aws:iam::111122223333:user/bob", "kms:Encrypt", id},
-		{"is no action of KMS", alice, "kms:ReEncrypt", id},
+		{"is not a KMS action", alice, "kms:ReEncrypt", id},
 		{"does not exist", alice, "kms:Encrypt", "11111111-2222-4333-8444-555555555555"},
 	} {
 		status, out := explain("--principal", wrong.principal, "--action", wrong.action, "--key", wrong.key)

@@ -78,12 +78,12 @@ func TestOpenRoles(t *testing.T) {
 	createGitHubRoles(t, i.Config())
 	createGitHubRoles(t, tenant)
 
-	const names = ". Name your organization in the trust policy of anyone, wide ("
+	const names = ". Specify your organization in the trust policy of anyone, wide ("
 	for who, c := range map[string]struct {
 		caller        aws.Config
 		shown, hidden string
 	}{
-		"the operator":                 {i.Config(), "2 role(s) of the account " + second + ". The doctor names them", "narrow"},
+		"the operator":                 {i.Config(), "2 role(s) of the account " + second + ". The doctor lists the roles", "narrow"},
 		"the other administrator":      {tenant, "2 role(s) of the account " + second + names, first},
 		"a user who cannot list roles": {userAllowed(t, tenant, "bob", "keyward:ListWarnings"), "2 role(s) of the account " + second, "wide"},
 		"a user of the first account":  {userAllowed(t, i.Config(), "ada", "keyward:ListWarnings"), "2 role(s) of the account " + first, second},

@@ -38,7 +38,7 @@ func TestUp(t *testing.T) {
 
 	// The first start builds the example store through its own endpoint, which has no certificate yet.
 	i := up([]string{"--acme-directory", ca.Directory, "--acme-name", "localhost"})
-	awaitLog(i, "the CA is not trusted: give its root certificate with --acme-ca FILE")
+	awaitLog(i, "the CA is not trusted: specify its root certificate with --acme-ca FILE")
 	i.Shell(dir, "keyward admin ready", "")
 	i.Stop()
 	i = up(ca.Flags("localhost"))
@@ -87,7 +87,7 @@ func TestUp(t *testing.T) {
 	i.Shell(dir, "unset KEYWARD_DATA; keyward admin restore all.backup --data restored --passphrase-file paper", "")
 	data = dir + "/restored"
 	i = up(ca.Flags("kms.test", "third.test"))
-	awaitLog(i, "the CA cannot be reached: check that it runs.*connection refused")
+	awaitLog(i, "the CA cannot be reached: check that it is running.*connection refused")
 	if c, err := ca.Served(ca.Checked, "kms.test"); err != nil || !c.Equal(second) {
 		t.Errorf("the stored certificate is not served: %v", err)
 	}
@@ -106,7 +106,7 @@ func TestNodes(t *testing.T) {
 	flags := keywardtest.Options{Args: ca.Flags("localhost")}
 	nodes := keywardtest.Nodes(t, database, 2, flags)
 	for _, node := range nodes { // nothing listens at ca.Checked
-		awaitLog(node, "the CA's check of localhost failed: port 443 of that name must lead to keyward.*next attempt at")
+		awaitLog(node, "the CA's validation of localhost failed: port 443 of that host name must reach a keyward process.*next attempt at")
 		node.Shell(t.TempDir(), "keyward admin ready", "") // a load balancer would pass the next check on
 	}
 	other := nodes[0].Join(database, keywardtest.Options{Args: append(ca.Flags("other.test"), "--listen", ca.Checked)})

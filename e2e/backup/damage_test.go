@@ -82,7 +82,7 @@ func TestDamagedKeys(t *testing.T) {
 
 	made := lastBackup(t, i)
 	prints(`fails 75 night; fails 75 night; echo $(ls files | wc -l) files`, "3 files",
-		*disabled+": its material", *rotated+": its material", *badPolicy+": its policy", *badID+": its material", *unreadable+": its record",
+		*disabled+": its key material", *rotated+": its key material", *badPolicy+": its policy", *badID+": its key material", *unreadable+": its record",
 		*badName+": its record", "user/ann: its policy list")
 	if lastBackup(t, i) != made {
 		t.Error("a damaged file counts as the last backup")

@@ -88,7 +88,7 @@ func (d *damagedTrail) checkRepaired(events int, verifyFlags, verdict, status st
 	apitest.CreateKey(d.t, d.Installation)
 	d.Await("the intact events to be found", func() bool { return d.lookUp() >= events })
 	d.expect("keyward admin trail deliver && { keyward admin trail verify "+verifyFlags+"; echo status $?; }", verdict, "status "+status)
-	d.expect("keyward admin backup --to night.kwb --passphrase-file passphrase " + d.flags + " 2>said && ! grep damage said")
+	d.expect("keyward admin backup --to night.kwb --passphrase-file passphrase " + d.flags + " 2>said && ! grep -e damage -e corrupt said")
 }
 
 // flipSegment flips a bit of the newest segment.
@@ -118,7 +118,7 @@ func TestDamagedEventsInSQLite(t *testing.T) {
 	}{
 		"a page of segments": {page: "trail_segment", report: "unreadable rows of trail_segment", events: 25, verdict: "no longer holds the events", status: "1"},
 		"a page of batches":  {page: "audit_batch", report: "unreadable rows of audit_batch", events: 31, verdict: "valid, but incomplete", status: "0"},
-		"a page of files":    {page: "trail_file", report: "unreadable rows of trail_file", events: 31, verdict: "the database knows of no such file", status: "1"},
+		"a page of files":    {page: "trail_file", report: "unreadable rows of trail_file", events: 31, verdict: "the database has no record of this file", status: "1"},
 		"a page of terms":    {page: "trail_term", report: "no event is missing", events: 31, verdict: ": valid\n", status: "0"},
 		"an index":           {page: "trail_segment_file", report: "no event is missing", events: 31, verdict: ": valid\n", status: "0"},
 		"a bit in a segment": {change: flipSegment, report: "events of account 111122223333", events: 30, verdict: "valid, but incomplete", status: "0"},
@@ -169,7 +169,7 @@ func TestDamagedEventsHideNoKey(t *testing.T) {
 	file := must.Get(os.ReadFile(path))
 	file[(page-1)*4096+4]--
 	must.Do(t, os.WriteFile(path, file, 0o600))
-	d.expect("! keyward admin trail repair --confirm", "kms_key is damaged too")
+	d.expect("! keyward admin trail repair --confirm", "kms_key is corrupted too")
 	d.Up()
 	d.expect("umask 077; echo correct horse battery staple >passphrase; keyward admin backup --to . --passphrase-file passphrase; echo status $?",
 		"the table kms_key", "status 75")

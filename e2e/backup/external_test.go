@@ -39,7 +39,7 @@ func TestBackupWithExternalKeyStore(t *testing.T) {
 (umask 077; echo the passphrase of these backups >passphrase)
 keyward admin backup --to before.kwb --passphrase-file passphrase
 restore
-! restore --key $KEY`, "No KMS key lacks its material.", "is no KMS key of the key store on cluster")
+! restore --key $KEY`, "No KMS key lacks its material.", "is not a KMS key in the key store on cluster")
 	prints(`echo "keys: [{aliases: [alias/a], keyStore: xks.test}, {id: $KEY}]" >seed.yaml; ! keyward admin seed seed.yaml`,
 		"xks.test is an external key store, whose keys cannot be in a seed file", *key.KeyId+" is in an external key store")
 	prints(`keyward admin rotate-root-key
@@ -49,7 +49,7 @@ keyward admin backup --to after.kwb --passphrase-file passphrase`)
 	change(`UPDATE key_store SET password = substr(password, 1, length(password) - 1) WHERE id = ?`, key.CustomKeyStoreId)
 	prints(`keyward admin backup --to damaged.kwb --passphrase-file passphrase || test $? = 75
 ! keyward admin restore --check damaged.kwb --passphrase-file passphrase`,
-		"its credential does not open", *key.KeyId+": its material is missing or damaged", "2 keys: 1 open, 1 broken.\n", "xks.test: 0 of 1 keys")
+		"its credential cannot be decrypted", *key.KeyId+": its key material is missing or corrupted", "2 keys: 1 open, 1 broken.\n", "xks.test: 0 of 1 keys")
 	i.Stop()
 
 	for _, name := range []string{"before", "after"} {

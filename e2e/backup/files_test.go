@@ -20,7 +20,7 @@ func TestBackupsLeaveOthersFiles(t *testing.T) {
 	dir := t.TempDir()
 	options := keywardtest.Options{Args: []string{"--empty", "--seal-key", filepath.Join(dir, "seal.key")}}
 	const functions = `backup() { keyward admin backup --seal-key seal.key "$@"; }
-		refused() { if backup --to "$1" --close 2>said; then false; fi; grep "$1 exists and is not replaced: $2" said; keyward admin ready; }
+		refused() { if backup --to "$1" --close 2>said; then false; fi; grep "$1 already exists and will not be overwritten: $2" said; keyward admin ready; }
 		`
 	original := keywardtest.Start(t, options)
 	original.Stop()

@@ -49,7 +49,7 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 		t.Errorf("a negative NextToken: %q", code)
 	}
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
-	l.Expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "has no admin web", "status 1")
+	l.Expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "as web: incorrect admin user name or password", "status 1")
 	l.Expect("keyward doctor --json", "missing the key material for 1 KMS key: "+name, "status 1")
 	l.Expect(restore+" --dry-run", "would restore the material of KMS key "+name, "status 0")
 	if state := l.Describe(lost.KeyId).KeyState; state != types.KeyStateUnavailable {
@@ -65,7 +65,7 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 		t.Errorf("other keys were restored:\n%s", said)
 	}
 	l.Expect("as web crypto sign ecdsa --key-filter attr.label=tls attr.class=private-key --hash-function sha256 --data YQ==", "status 0")
-	l.Expect(restore+" --key "+*deleted.KeyId, "is no KMS key", "status 1")
+	l.Expect(restore+" --key "+*deleted.KeyId, "is not a KMS key", "status 1")
 	l.Expect(restore+" --label none --label "+*deleted.Arn, `restored secret-key "`+*deleted.Arn, `cannot restore key "none"`, "status 1")
 	replicate(l, holding)
 }
@@ -82,7 +82,7 @@ func TestRestoreKeysNoticesSubstitute(t *testing.T) {
 as kmsuser key delete --filter attr.id=$id
 as kmsuser key generate-symmetric aes --key-length-bytes 32 --label substitute --attributes id=$id encrypt=true decrypt=true`)
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
-	l.Expect(restore, "the cluster has another key with its id", "status 1")
+	l.Expect(restore, "the key with this id in the cluster differs", "status 1")
 	l.AsKmsuser(key.CustomKeyStoreId, "as kmsuser key set-attribute --filter attr.label=substitute --name id --value 0x01")
 	l.Expect(restore, "restored the material of KMS key "+*key.KeyId, "status 0")
 	apitest.CheckDecrypts(t, i, sealed)

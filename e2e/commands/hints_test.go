@@ -76,6 +76,6 @@ test -s keyward-data/env
 # A service must not start with an empty folder instead, and neither must the next start while this one ends.
 for endpoint in '' http://127.0.0.1:1; do
 	! AWS_ENDPOINT_URL=$endpoint keyward up --empty --listen 127.0.0.1:0 2>refused
-	grep -q 'another keyward is running on this data folder' refused
+	grep -q 'another keyward is running on this data directory' refused
 done`, "")
 }

@@ -288,7 +288,7 @@ func TestRecoverAccess(t *testing.T) {
 	const recover = `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
 head -c 32 /dev/urandom > other.key; chmod 600 other.key
 ! keyward admin recover --seal-key other.key 2> refused
-grep -q '^keyward: recovering access: the root key does not open' refused
+grep -q '^keyward: recovering access: the root key cannot be unlocked' refused
 ! keyward admin recover --account 999999999999 2> refused
 grep -q 'account 999999999999 does not exist' refused
 keyward admin recover`

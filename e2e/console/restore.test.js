@@ -53,7 +53,7 @@ test('the page of a key restores only that key, after a wrong password', async (
   await press('Restore key material')
   await dialog().getByLabel('Password').and(page.locator(':focus')).waitFor() // a password in the name's field would reach the audit trail
   await restoreMaterial(page, 'notThePassword')
-  await dialog().getByText(`Cluster ${CloudHsmClusterId} has no admin admin with this password`).waitFor()
+  await dialog().getByText(`Cannot log in to cluster ${CloudHsmClusterId} as admin: incorrect admin user name or password`).waitFor()
   await assert.rejects(cards.decrypt())
   await restoreMaterial(page)
   await page.getByRole('status').filter({ hasText: 'The HSMs have the material of 1 KMS key again' }).getByText('Enabled').waitFor()

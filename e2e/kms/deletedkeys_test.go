@@ -282,10 +282,10 @@ func TestWhereAdmitsGaps(t *testing.T) {
 	w.Run(strings.Repeat(backUpTo+"files --keep 1\n"+backUpTo+"one.kwb\n", 2))
 	w.await(unknown+" --purge", noPlace) // files that backups have removed or replaced are not missing
 	w.Expect(whereIs+unknown, "Check the ID", "backup file (2)")
-	w.Expect(whereIs+"alias/gone", "give its ID or ARN", "status 1")
-	w.Expect(whereIs+"tls", "found by their label", "status 1")
+	w.Expect(whereIs+"alias/gone", "specify its ID or ARN", "status 1")
+	w.Expect(whereIs+"tls", "specify its label", "status 1")
 
-	gap("keyward admin where "+unknown, "all backup files: they need the root key")
+	gap("keyward admin where "+unknown, "all backup files: searching them requires the root key")
 	gap("mv files moved; "+whereIs+unknown, "1 backup file(s) for "+filepath.Join(w.Dir, "files"))
 	w.await(unknown+" --purge --files moved", noPlace)
 	w.Expect(whereIs+unknown+" --forget-missing-files", "forgot 1 backup file(s) for "+filepath.Join(w.Dir, "files"))

@@ -35,7 +35,7 @@ func TestEnclavesPage(t *testing.T) {
 	prints("keyward attest --public-key enclave.key", `PRIVATE KEY" instead of`)
 	prints(attest+" --pcr 0=abcd", "PCR 0 has 2 bytes")
 	prints(attest+" --pcr abcd", "write INDEX=HEX")
-	prints("openssl req -x509 -key enclave.key -subj /CN=leaf -out leaf.pem; keyward admin enclave-roots --file leaf.pem", "is no CA")
+	prints("openssl req -x509 -key enclave.key -subj /CN=leaf -out leaf.pem; keyward admin enclave-roots --file leaf.pem", "is not a CA")
 	prints("keyward admin enclave-roots --file root.pem", "(not AWS's published root)")
 	prints(attest+" | base64 -d > document; keyward clock advance 1d; "+random, "CiphertextForRecipient")
 

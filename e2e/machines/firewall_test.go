@@ -41,7 +41,7 @@ func TestFirewall(t *testing.T) {
 	walled.AwaitHSMs()
 	id, err := os.ReadFile(filepath.Join(walled.Directory, "host"))
 	s.Must(err)
-	cause := fmt.Sprintf("TCP ports 2200 to 2299 of the machine %s/%.6s at %s", strings.TrimSpace(s.Shell("hostname")), id, address)
+	cause := fmt.Sprintf("TCP ports 2200 to 2299 of host %s/%.6s at %s", strings.TrimSpace(s.Shell("hostname")), id, address)
 
 	open := keywardtest.Filter(t, "wall",
 		fmt.Sprintf("meta skgid %d ip daddr != %s", group, address)+ports, fmt.Sprintf("meta skgid != %d ip daddr %s", group, address)+ports)

@@ -104,7 +104,7 @@ func (s *site) loseAll() {
 keyward admin forget-machine "$(hostname)"
 keyward admin forget-machine "$(hostname)"
 ! keyward admin forget-machine "$(hostname)" 2> refused
-grep -q 'What is not in their newest backups would be lost: cluster-.* has backup-' refused
+grep -q 'Changes since their latest backups would be lost: cluster-.* has backup-' refused
 grep -q '^hint: .*--accept-loss' refused
 keyward admin forget-machine "$(hostname)" --accept-loss`)
 	s.AwaitUse("after the loss of all machines")

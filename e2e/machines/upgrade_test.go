@@ -191,7 +191,7 @@ func (s *site) besideOldHsm(old *node) (restore string) {
 	s.Shell(createAlice + createPair)
 	said := s.Shell(`keyward admin backup --database "$DATABASE" --seal-key "$SEAL_KEY" --to move.kwb --close 2>&1
 		keyward admin reopen --database "$DATABASE" --seal-key "$SEAL_KEY"`)
-	if !strings.Contains(said, "warning: HSMs of an earlier release still accept") {
+	if !strings.Contains(said, "warning: HSMs running an earlier release still accept") {
 		s.Errorf("backup --close: %s", said)
 	}
 	s.Await("the installation to open", func() bool { _, err := s.Create(s.Nodes[0].KMS()); return err == nil })

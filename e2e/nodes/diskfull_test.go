@@ -82,7 +82,7 @@ func TestAFullDatabaseDisk(t *testing.T) {
 		node.Await("the node to be ready without a call", ready)
 		node.Await("a call to succeed again", func() bool { return call() == nil })
 	}
-	if !strings.Contains(node.Log(), "the disk of the database server is full") {
+	if !strings.Contains(node.Log(), "the database server's disk is full") {
 		t.Error("the log does not name the cause")
 	}
 	deliver(t, node)

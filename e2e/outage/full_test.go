@@ -49,7 +49,7 @@ func TestDoctorNamesFullOutageDir(t *testing.T) {
 	asked := w.nodes[0]
 	asked.Join(w.database, keywardtest.Options{Args: []string{"--outage-grace", "1m", "--outage-dir", dir}})
 	release := disktest.Fill(t, dir)
-	keywardtest.WantTexts(t, asked.outputOf("keyward doctor --json"), dir, "That is --outage-dir", "status 3")
+	keywardtest.WantTexts(t, asked.outputOf("keyward doctor --json"), dir, "This is the --outage-dir", "status 3")
 	release()
 	asked.Shell(t.TempDir(), "keyward doctor", "")
 }

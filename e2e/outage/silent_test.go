@@ -53,7 +53,7 @@ func TestCommandsNameSilentNodes(t *testing.T) {
 	const revoke = "keyward admin sign-in revoke --role role"
 	first.Await("a revocation that all nodes confirm", func() bool {
 		out := first.outputOf(revoke)
-		return strings.HasPrefix(out, "Sessions ended") && !strings.Contains(out, "may answer")
+		return strings.HasPrefix(out, "Sessions ended") && !strings.Contains(out, "may serve")
 	})
 
 	silent.cutOff()

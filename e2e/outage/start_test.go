@@ -50,7 +50,7 @@ func TestStartWaits(t *testing.T) {
 	}{
 		{"connecting to the database", func() func() { w.primary.Kill(t); return func() { w.primary.Restart(t) } }},
 		{"timeout", func() func() { return w.primary.Pause(t) }},
-		{"accepts no changes", func() func() { return w.primary.MakeReadOnly(t, w.database) }},
+		{"is read-only", func() func() { return w.primary.MakeReadOnly(t, w.database) }},
 		{"synchronous standby", func() func() { return w.standby.Pause(t) }},
 	} {
 		n.KillUp()
@@ -101,9 +101,9 @@ func TestMistakesEndTheStart(t *testing.T) {
 	server := postgrestest.Shared(t)
 	database := server.Database(t, "")
 	for said, wrong := range map[string]string{
-		`database "other" does not exist`:   strings.Replace(database, postgrestest.Name(t, database), "other", 1),
-		`role "nobody" does not exist`:      strings.Replace(database, "user=postgres", "user=nobody", 1),
-		"does not know one of the settings": database + "&colour=red",
+		`database "other" does not exist`:        strings.Replace(database, postgrestest.Name(t, database), "other", 1),
+		`role "nobody" does not exist`:           strings.Replace(database, "user=postgres", "user=nobody", 1),
+		"does not recognize one of the settings": database + "&colour=red",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		serve := exec.CommandContext(ctx, keywardtest.Binary(t), "serve", "--database", wrong, "--seal-key", "unread", "--listen", "127.0.0.1:0")

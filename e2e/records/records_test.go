@@ -154,7 +154,7 @@ func TestEditedRows(t *testing.T) {
 			keyward admin backup FLAGS --to bad.kwb --passphrase-file paper || echo status $?
 			! keyward admin restore --check bad.kwb --passphrase-file paper
 			keyward admin restore bad.kwb --data restored --passphrase-file paper
-			! keyward admin records check --data restored`, "status 75", *opened+": its record has no valid proof", "kms_grant", "refuses 3 record(s)")
+			! keyward admin records check --data restored`, "status 75", *opened+": its record failed the integrity check", "kms_grant", "refuses 3 record(s)")
 		refused("changes and a rotation")
 		s.Await("the due deletion", func() bool { return len(must.Get(s.KMS().ListKeys(ctx, &kms.ListKeysInput{})).Keys) == 3 })
 

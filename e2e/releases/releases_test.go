@@ -92,10 +92,10 @@ func TestRequireProofs(t *testing.T) {
 	t.Parallel()
 	i, _ := open(t, unpack(t, "testdata/fe556900-serve.tar.gz"))
 	const start = `! timeout 60 keyward serve --require-proofs --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`
-	keywardtest.WantTexts(t, i.Shell("", start, ""), "the root key demands no proofs")
+	keywardtest.WantTexts(t, i.Shell("", start, ""), "integrity protection is not enabled")
 	adopt := `psql -q "$DATABASE" -c "INSERT INTO node (id, seal, trial) VALUES ('0.5.0', 1, '{}')"; ! keyward admin rotate-root-key --adopt 2>&1
 		psql -q "$DATABASE" -c "DELETE FROM node WHERE id = '0.5.0'"; keyward admin rotate-root-key --adopt 2>&1; keyward doctor 2>&1 || true`
-	keywardtest.WantTexts(t, i.Shell("", adopt, ""), "not changed: a node of 0.5.0 or earlier runs", "Start each node with --require-proofs")
+	keywardtest.WantTexts(t, i.Shell("", adopt, ""), "not changed: a node with version 0.5.0 or earlier is running", "Start each node with --require-proofs")
 	i.Stop()
 	strict := i.Join(strings.TrimSpace(i.Shell("", `echo "$DATABASE"`, "")), keywardtest.Options{Args: []string{"--require-proofs"}})
 	if out := strict.Shell("", "keyward doctor 2>&1 || true", ""); strings.Contains(out, "proofs") {

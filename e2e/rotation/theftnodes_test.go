@@ -89,7 +89,7 @@ func TestStolenDatabase(t *testing.T) {
 	shell(first, step(t, "rotate"))
 	for release, seal := range map[string]string{"0.3.0": "NULL", "0.4.0": "1"} {
 		must.Get(db.Exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")"))
-		if out := shell(first, "! "+step(t, "replace")); !strings.Contains(out, "Nothing was replaced: a node of an earlier release runs") {
+		if out := shell(first, "! "+step(t, "replace")); !strings.Contains(out, "Nothing was replaced: a node running an earlier release") {
 			t.Errorf("beside %s: %s", release, out)
 		}
 		must.Get(db.Exec("DELETE FROM node WHERE id = 'earlier'"))

@@ -130,7 +130,7 @@ func TestDeadSealOfANode(t *testing.T) {
 	other := s.Join(url, keywardtest.Options{Seal: filepath.Join(s.dir, "own")})
 	s.says("keyward doctor", "seal 1 (key file) unlocks", "seal 2 (key file) unlocks", "status 0")
 	const addPaper = `echo correct horse battery staple >paper; keyward admin seal add --database "$DATABASE" --new-seal-passphrase-file paper`
-	s.says(addPaper, "nothing unlocks the root key", "status 1")
+	s.says(addPaper, "a seal is required to unlock the root key", "status 1")
 
 	s.says("rm own; keyward doctor", "seal 1 (key file) unlocks", "("+strings.TrimPrefix(other.Endpoint, "http://")+"): Do not stop keyward",
 		`--database "$KEYWARD_DATABASE"`, "status 3")

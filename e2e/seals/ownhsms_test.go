@@ -31,7 +31,7 @@ func TestSealInOwnHSMs(t *testing.T) {
 			t.Errorf("%s is not refused with %q:\n%s", command, want, out)
 		}
 	}
-	const own, backup = "an installation cannot unlock its own root key", "no seal is known to open the backup"
+	const own, backup = "an installation cannot unlock its own root key", "no seal is known to unlock the backup"
 	i.Shell(dir, prefix+`CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password") \
 	keyward cloudhsm-cli user create --role crypto-user --username app --password app-password
 echo app:app-password >pin; echo correct horse battery staple >paper

@@ -92,9 +92,9 @@ func TestTPMPage(t *testing.T) {
 		keywardtest.WantTexts(t, shell(command), warning)
 	}
 	const refused = "mkdir -p empty; if keyward admin backup --to empty --seal $TPM; then exit 1; fi; rmdir empty"
-	keywardtest.WantTexts(t, shell(refused), "could not be opened after the loss of its machine", "--passphrase-file FILE")
+	keywardtest.WantTexts(t, shell(refused), "losing its host would make the backup unusable", "--passphrase-file FILE")
 	shell("keyward admin seal add --seal $TPM --new-seal-key keyward-data/seal.key")
-	keywardtest.WantTexts(t, shell(refused), "could not be opened after the loss of its machine")
+	keywardtest.WantTexts(t, shell(refused), "losing its host would make the backup unusable")
 	shell(typePaper + "keyward admin backup --to own.kwb --seal $TPM --passphrase-file paper.txt")
 	m.Off()
 	shell("keyward admin restore --check own.kwb --passphrase-file paper.txt")
@@ -134,5 +134,5 @@ keyward admin rotate-root-key`)
 	}
 	keywardtest.WantTexts(t, nodes[2].Log(), "only TPMs unlock the root key")
 	keywardtest.WantTexts(t, shell("keyward doctor || true"), "only TPMs unlock the root key")
-	keywardtest.WantTexts(t, shell(`! keyward admin backup --to refused.kwb "${ours[@]}"`), "could not be opened after the loss of its machine")
+	keywardtest.WantTexts(t, shell(`! keyward admin backup --to refused.kwb "${ours[@]}"`), "losing its host would make the backup unusable")
 }

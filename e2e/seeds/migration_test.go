@@ -125,7 +125,7 @@ func TestLocalStackTags(t *testing.T) {
 	}
 	var known operator.ListWarningsOutput
 	err := operatorclient.New(i.Config()).Call(ctx, "ListWarnings", &operator.ListWarningsInput{}, &known)
-	if err != nil || !strings.Contains(fmt.Sprint(known), "got key material") {
+	if err != nil || !strings.Contains(fmt.Sprint(known), "loaded key material") {
 		t.Errorf("warnings after material without an ID: %v, %v", known, err)
 	}
 

@@ -95,7 +95,7 @@ func TestSeedingWithoutCheckAccessKey(t *testing.T) {
 	for _, step := range []struct{ user, secret, mistake string }{
 		{"app", "one", ""}, // creates the key
 		{"app", "one", ""},
-		{"app", "two", "exists with another secret"},
+		{"app", "two", "exists with a different secret"},
 		{"other", "one", "belongs to"},
 	} {
 		command := exec.Command(i.Binary, "admin", "seed", write(t, "users: [{name: "+step.user+", accessKey: {id: app, secret: "+step.secret+"}}]"))

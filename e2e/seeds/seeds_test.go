@@ -203,20 +203,20 @@ func conflicts(t *testing.T, i *keywardtest.Installation) {
 		{"other origin", "rotationDays: 365", "origin: EXTERNAL", "origin: key " + app + " exists with AWS_KMS"},
 		{"other Region", "replicas: [eu-west-1]", "region: eu-west-1", "region: key " + signer + " exists with us-east-1"},
 		{"Region without the key", "replicas: [eu-west-1]", "region: eu-central-1", "region: key " + signer + " exists with us-east-1"},
-		{"other material", "material: 5c", "material: 6c", "material: key " + app + " exists with other material"},
+		{"other material", "material: 5c", "material: 6c", "material: key " + app + " exists with different key material"},
 		{"other key store", "    keyStore: Payments", "", "exists with AWS_CLOUDHSM"},
 		{"unknown key store", "keyStore: Payments", "keyStore: Payment", "there is no key store Payment; add it to keyStores"},
-		{"new key store", "keyStores:", "keyStores:\n  - name: Orders", "key store Orders does not exist, and a seed file creates key stores only at the start"},
+		{"new key store", "keyStores:", "keyStores:\n  - name: Orders", "key store Orders does not exist, and a seed file creates key stores only at startup"},
 		{"unknown principal", "user/app}", "user/ap}", "the principal arn:aws:iam::111122223333:user/ap does not exist"},
-		{"policy that locks out", "spec: ECC_NIST_P256", everybody + "\n    spec: ECC_NIST_P256", "user/admin may not call kms:DescribeKey"},
+		{"policy that locks out", "spec: ECC_NIST_P256", everybody + "\n    spec: ECC_NIST_P256", "user/admin is not allowed to call kms:DescribeKey"},
 		{"unknown managed policy", "name: app", "name: app\n    policies: [ReadOnly]", "there is no policy ReadOnly"},
 		{"administrator without permissions", "users:", "users:\n  - {name: admin, policies: [ReadOnlyAccess]}", "admin applies seed files; add AdministratorAccess"},
 		{"administrator with a policy", "users:", "users:\n  - name: admin\n    policy: {Version: 2012-10-17, Statement: {Effect: Deny, Action: '*', Resource: '*'}}",
 			"admin applies seed files, which need all permissions"},
-		{"other secret", "everybody-knows", "nobody-knows", "access key AKIAEXAMPLEAPP000001 exists with another secret"},
+		{"other secret", "everybody-knows", "nobody-knows", "access key AKIAEXAMPLEAPP000001 exists with a different secret"},
 		{"new access key without --dev", "users:", "users:\n  - name: guest\n    accessKey: {id: AKIAEXAMPLEGUEST0001, secret: everybody-knows-this-too}",
-			"secret: after its start, keyward accepts new secrets from a file only with --dev"},
-		{"new material without --dev", app, strings.Replace(app, "1", "2", 1), "material: after its start, keyward accepts new secrets"},
+			"secret: after startup, keyward accepts new secrets from a file only with --dev"},
+		{"new material without --dev", app, strings.Replace(app, "1", "2", 1), "material: after startup, keyward accepts new secrets"},
 		{"access key of another user", "name: app", "name: other", "access key AKIAEXAMPLEAPP000001 belongs to arn:aws:iam::111122223333:user/app"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
@@ -231,7 +231,7 @@ func conflicts(t *testing.T, i *keywardtest.Installation) {
 
 // warnings restarts the installation without the file. It says for good that people know its secrets.
 func warnings(t *testing.T, i *keywardtest.Installation) {
-	const want = "This installation got key material or access keys from a file or a tag on 2"
+	const want = "This installation loaded key material or access keys from a file or a tag on 2"
 	if log := i.Log(); strings.Count(log, want) != 3 {
 		t.Errorf("the log does not warn at each start:\n%s", log)
 	}
@@ -249,7 +249,7 @@ func warnings(t *testing.T, i *keywardtest.Installation) {
 	if !strings.Contains(string(text), "\nkeyward_known_secrets 1\n") {
 		t.Error("keyward_known_secrets is not 1")
 	}
-	if out := i.Shell(t.TempDir(), "keyward doctor", ""); !strings.Contains(out, "! This installation got key material") {
+	if out := i.Shell(t.TempDir(), "keyward doctor", ""); !strings.Contains(out, "! This installation loaded key material") {
 		t.Errorf("the doctor does not warn:\n%s", out)
 	}
 	for _, secret := range []string{"everybody-knows", "5cdaead27fe7da2d", "\x5c\xda\xea\xd2\x7f\xe7\xda\x2d"} {
@@ -276,7 +276,7 @@ func change(t *testing.T, i *keywardtest.Installation) {
 		}
 	}
 	out, err := adminSeed(t, i, replaced(t, strings.Replace(file, "enabled: false\n", "\n", 1), "rotationDays: 90", "rotationDays: 100"))
-	if err != nil || !strings.Contains(out, "the rotation of a disabled key stays as it is") || state(t, i, app) != changed {
+	if err != nil || !strings.Contains(out, "the rotation setting of a disabled key is not changed") || state(t, i, app) != changed {
 		t.Errorf("another rotation of a disabled key: %v\n%s", err, out)
 	}
 	if strings.Contains(changed, "alias/app") {
@@ -625,7 +625,7 @@ func TestKeysWithoutID(t *testing.T) {
 	if out, err := adminSeed(t, i, "keys: [{aliases: [alias/given], replicas: [eu-west-1]}]"); err == nil || !strings.Contains(out, "is the single-Region key "+app) {
 		t.Errorf("got %v and\n%s", err, out)
 	}
-	if out, err := adminSeed(t, i, "keys: [{aliases: [alias/given, alias/renamed]}]"); err == nil || !strings.Contains(out, "another of them names "+app) {
+	if out, err := adminSeed(t, i, "keys: [{aliases: [alias/given, alias/renamed]}]"); err == nil || !strings.Contains(out, "another listed alias points to "+app) {
 		t.Errorf("aliases of two keys: got %v and\n%s", err, out)
 	}
 	expect("alias/renamed", first)
@@ -723,14 +723,14 @@ func TestAdminSeedWithoutDev(t *testing.T) {
 		t.Errorf("got %v and\n%s", err, out)
 	}
 	out, err := adminSeed(t, i, "keys: [{id: "+app+", tags: {team: R&D, app: shop}}]")
-	if err != nil || !strings.Contains(out, "KMS refuses the tag") {
+	if err != nil || !strings.Contains(out, "KMS rejects this tag") {
 		t.Errorf("got %v and\n%s", err, out)
 	}
 	tags, err := kms.NewFromConfig(i.Config()).ListResourceTags(t.Context(), &kms.ListResourceTagsInput{KeyId: aws.String(app)})
 	if err != nil || len(tags.Tags) != 1 || *tags.Tags[0].TagKey != "app" {
 		t.Errorf("the key has the tags %v, %v", tags, err)
 	}
-	if strings.Contains(i.Log(), "This installation got") {
+	if strings.Contains(i.Log(), "This installation loaded") {
 		t.Error("the installation warns of secrets that it refused")
 	}
 }

@@ -139,7 +139,7 @@ func TestRefusedTemporaryStarts(t *testing.T) {
 		"takes no --data":           {"--data=data"},
 		"would leave a database":    {"--database=postgres:///none"},
 		"only for tests: add --dev": {"--plain-http"},
-		"serves without TLS":        {"--dev", "--plain-http", "--tls-self-signed"},
+		"cannot be combined with":   {"--dev", "--plain-http", "--tls-self-signed"},
 		"there is no policy None":   {"--seed=" + write(t, "users: [{name: app, policies: [None]}]")}, // after the directory is filled
 	} {
 		r := newTemporary(t, append([]string{"up", "--temporary", "--empty", "--listen=127.0.0.1:0"}, args...)...)

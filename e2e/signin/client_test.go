@@ -160,7 +160,7 @@ func TestMove(t *testing.T) {
 
 	doctor := func() string { return c.Shell(t.TempDir(), "keyward doctor || true", "") }
 	report := doctor()
-	contains(t, strings.Join(strings.Fields(report), " "), "a false server can use it here", signin.RedirectURI(c.Endpoint, c.host()))
+	contains(t, strings.Join(strings.Fields(report), " "), "a rogue server could replay it here", signin.RedirectURI(c.Endpoint, c.host()))
 	command := regexp.MustCompile(`keyward admin sign-in add(.*\\\n)*.*`).FindString(report)
 	contains(t, c.Shell(t.TempDir(), command, ""), "Stored the client keyward without a secret", "must sign in again", "now request the scope offline_access")
 	if report := doctor(); strings.Contains(report, "sign-in add") {

@@ -43,7 +43,7 @@ func TestFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}, func() { release() })
-	if log := i.Log(); !strings.Contains(log, "is full, and calls are refused until there is space: free some") {
+	if log := i.Log(); !strings.Contains(log, "is full, and requests will fail until you free some space") {
 		t.Errorf("the log does not say what to do:\n%s", log)
 	}
 	i.Await("old files of the trail to be removed", func() bool {
@@ -102,7 +102,7 @@ func TestFileSizeLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if log := i.Log(); !strings.Contains(log, "calls are refused until") {
+	if log := i.Log(); !strings.Contains(log, "requests will fail until") {
 		t.Errorf("the log does not say what to do:\n%s", log)
 	}
 }

@@ -161,7 +161,7 @@ func operateProxy(t *testing.T, p *keywardtest.Proxy) proxyCaller {
 	p.Command("credential", "remove", *old.store.XksProxyAuthenticationCredential.AccessKeyId)
 	old.expect("payroll", xks.AuthenticationFailed)
 	c.fails("belongs to the KMS", "init", "--data", "other", "--endpoint", "https://xks.test", "--cluster-id", "c", "--user", "KMSuser")
-	c.fails("folder of a proxy already", "init", "--endpoint", "https://xks.test", "--cluster-id", "c", "--user", "u")
+	c.fails("already a proxy directory", "init", "--endpoint", "https://xks.test", "--cluster-id", "c", "--user", "u")
 	c.expect("payroll", "")
 
 	checkAuditAfterKill(t, c)

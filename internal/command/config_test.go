@@ -104,7 +104,7 @@ func TestConfigMistakes(t *testing.T) {
 		"dev: true\nregion: *SECRET":         "2: this is not YAML",
 		"dev: true\n\tregion: SECRET":        "2: this is not YAML",
 		"KEYWARD_DATABASE=postgres://SECRET": "1: write each setting as NAME: VALUE",
-		"region: SECRET\xff":                 " it is not text in UTF-8",
+		"region: SECRET\xff":                 " it is not UTF-8 text",
 	} {
 		writeConfig(t, text)
 		_, stderr, status := keyward(t, "serve --config k.yaml")

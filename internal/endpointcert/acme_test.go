@@ -22,17 +22,17 @@ func TestWrongACMEFlags(t *testing.T) {
 	const directory = "https://127.0.0.1:1/directory"
 	names, text := []string{"kms.example.com"}, tempFile(t, []byte("no key, no certificate"))
 	for want, flags := range map[string]ACMEFlags{
-		"add --acme-directory":    {Email: "ops@example.com"},
-		"needs an https URL":      {Directory: "http://127.0.0.1:1/directory", Names: names},
-		"without a password":      {Directory: "https://user:hunter2@127.0.0.1:1/directory", Names: names},
-		"add --acme-name":         {Directory: directory},
-		"not an address":          {Directory: directory, Names: []string{"192.0.2.1"}},
-		"a wildcard":              {Directory: directory, Names: []string{"*.example.com"}},
-		"give one e-mail address": {Directory: directory, Names: names, Email: "ops"},
-		"--acme-ca " + text:       {Directory: directory, Names: names, CA: text},
-		"go together":             {Directory: directory, Names: names, BindingID: "id"},
-		"give the path of a file": {Directory: directory, Names: names, BindingID: "id", BindingKey: "hunter2"},
-		"only the HMAC key":       {Directory: directory, Names: names, BindingID: "id", BindingKey: text},
+		"add --acme-directory":       {Email: "ops@example.com"},
+		"needs an https URL":         {Directory: "http://127.0.0.1:1/directory", Names: names},
+		"without a password":         {Directory: "https://user:hunter2@127.0.0.1:1/directory", Names: names},
+		"add --acme-name":            {Directory: directory},
+		"not an address":             {Directory: directory, Names: []string{"192.0.2.1"}},
+		"a wildcard":                 {Directory: directory, Names: []string{"*.example.com"}},
+		"specify one e-mail address": {Directory: directory, Names: names, Email: "ops"},
+		"--acme-ca " + text:          {Directory: directory, Names: names, CA: text},
+		"must be used together":      {Directory: directory, Names: names, BindingID: "id"},
+		"specify the path of a file": {Directory: directory, Names: names, BindingID: "id", BindingKey: "hunter2"},
+		"only the HMAC key":          {Directory: directory, Names: names, BindingID: "id", BindingKey: text},
 	} {
 		if _, err := flags.Read(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("got %v, want %q", err, want)

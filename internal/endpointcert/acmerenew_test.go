@@ -56,14 +56,14 @@ func TestFailedOrders(t *testing.T) {
 		newAccount bool
 	}{
 		"an outage":           {"/", down, "directory failed: " + outage, false},
-		"a lost connection":   {"/account", hangUp, "at the CA failed: " + outage, false},
+		"a lost connection":   {"/account", hangUp, "ACME account failed: " + outage, false},
 		"an outage later":     {"/order", down, "the order: " + outage, false},
 		"other names":         {"/finalize", issuing(t, "other.test", false), "valid for other.test, not kms.test", false},
 		"another key":         {"/finalize", issuing(t, "kms.test", true), "for another key", false},
 		"a web page":          {"/order", refuse(strings.Repeat("<p>\x1b[2J\n", 10000)), "did not accept the order", false},
 		"a refused request":   {"/finalize", refuse(unauthorized), "issued no usable certificate", false},
-		"deactivated account": {"/account", refuse(unauthorized), "opens a new one", true},
-		"another provisioner": {"/order", refuse(unauthorized), "opens a new one", true},
+		"deactivated account": {"/account", refuse(unauthorized), "registers a new one", true},
+		"another provisioner": {"/order", refuse(unauthorized), "registers a new one", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

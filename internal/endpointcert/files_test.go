@@ -132,18 +132,18 @@ func TestSavedFiles(t *testing.T) {
 		"the CA first":                 {ca + leaf, key, ""},
 		"all in one file":              {key + ca + leaf, key + ca + leaf, ""},
 		"parameters before the key":    {leaf + ca, block("EC PARAMETERS", []byte{6, 0}) + key, ""},
-		"an encrypted key":             {leaf, block("ENCRYPTED PRIVATE KEY", keyDER), "it is encrypted; decrypt it, and give --tls-key the new file: openssl pkey -in "},
+		"an encrypted key":             {leaf, block("ENCRYPTED PRIVATE KEY", keyDER), "it is encrypted; decrypt it, and set --tls-key to the new file: openssl pkey -in "},
 		"an encrypted key, old format": {leaf, locked, "it is encrypted"},
 		"swapped files":                {key, leaf, "--tls-cert and --tls-key are swapped"},
 		"the key of another":           {leaf, block("PRIVATE KEY", keyOf(newKey(t))), "does not belong to"},
-		"the key of the CA":            {leaf + ca, block("PRIVATE KEY", keyOf(authority.key)), "is that of a CA"},
+		"the key of the CA":            {leaf + ca, block("PRIVATE KEY", keyOf(authority.key)), "belongs to a CA"},
 		"a request":                    {block("CERTIFICATE REQUEST", request), key, "it is a certificate signing request"},
-		"two certificates":             {leaf, leaf, "it has no private key, only a block CERTIFICATE"},
-		"two keys":                     {key, key, "it has a block PRIVATE KEY, which is not a certificate"},
+		"two certificates":             {leaf, leaf, "it contains no private key, only a PEM block of type CERTIFICATE"},
+		"two keys":                     {key, key, "it contains a PEM block of type PRIVATE KEY, which is not a certificate"},
 		"a certificate in DER":         {string(signed.Certificate[0]), key, "it is in DER"},
 		"a key in DER":                 {leaf, string(keyDER), "it is a private key in DER"},
 		"a key of ssh-keygen":          {leaf, block("OPENSSH PRIVATE KEY", []byte("x")), "it is in OpenSSH's format"},
-		"half a key":                   {leaf, block("PRIVATE KEY", keyDER[:40]), "is damaged"},
+		"half a key":                   {leaf, block("PRIVATE KEY", keyDER[:40]), "is corrupted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -83,7 +83,7 @@ keys:
 	for _, line := range strings.Split(err.Error(), "\n") {
 		lines = append(lines, strings.Join(strings.SplitN(line, ":", 4)[1:3], ":"))
 	}
-	want := []string{"3: id", "3: secret", "5: user app is in line 4 already; write another, or remove one of them", "8: material", "10: enabled",
+	want := []string{"3: id", "3: secret", "5: user app is already defined on line 4; write a different value, or remove one of them", "8: material", "10: enabled",
 		"11: aliases", `13: usage is missing`, `17: keys has no field "alias"; write aliases`, "19: replicas"}
 	if diff := cmp.Diff(want, lines); diff != "" {
 		t.Errorf("(- want, + got):\n%s\n%v", diff, err)
@@ -93,7 +93,7 @@ keys:
 // The first mistakes of a file with many stay visible in a terminal.
 func TestManyMistakes(t *testing.T) {
 	_, err := seed.Parse("seed.yaml", []byte("keys: ["+strings.Repeat("{}, ", 1000)+"]"))
-	if text := err.Error(); strings.Count(text, "\n") != 40 || !strings.HasSuffix(text, "\nseed.yaml has 960 more mistakes") {
+	if text := err.Error(); strings.Count(text, "\n") != 40 || !strings.HasSuffix(text, "\nseed.yaml has 960 more errors") {
 		t.Errorf("got %s", text)
 	}
 }
@@ -230,7 +230,7 @@ keys: [{id: 1234abcd-12ab-34cd-56ef-1234567890ab, tags: {team: “app”}}]
 	var log strings.Builder
 	_, err := seed.Read(path, slog.New(slog.NewTextHandler(&log, nil)))
 	const condition = `msg="policy: statement 1: there is no condition key SourceIp; write aws:SourceIp"`
-	const quotes = "tags.team: the quotation marks “ and ” are a part of this text"
+	const quotes = "tags.team: the quotation marks “ and ” are part of the value"
 	if err != nil || !strings.Contains(log.String(), quotes) || !strings.Contains(log.String(), condition+" file="+path+" line=3\n") {
 		t.Errorf("got %v, %s", err, &log)
 	}

@@ -21,7 +21,7 @@ func TestDamagedProviderIsAWarning(t *testing.T) {
 	})
 	var out operator.ListWarningsOutput
 	g.must(operatorclient.New(g.adminConfig()).Call(t.Context(), "ListWarnings", &operator.ListWarningsInput{}, &out))
-	if !strings.Contains(strings.Join(out.Warnings, "\n"), "unknown whether strangers may assume a role") {
+	if !strings.Contains(strings.Join(out.Warnings, "\n"), "cannot check whether outsiders can assume a role") {
 		t.Errorf("the warnings are %q", out.Warnings)
 	}
 }

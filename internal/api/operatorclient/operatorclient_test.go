@@ -13,9 +13,9 @@ import (
 
 func TestAnswersOfAProxy(t *testing.T) {
 	for status, want := range map[int]string{
-		http.StatusForbidden:           "a proxy before it refuses",
-		http.StatusTooManyRequests:     "proxy fails or limits requests",
-		http.StatusInternalServerError: "proxy fails or limits requests",
+		http.StatusForbidden:           "a proxy in front of it rejected",
+		http.StatusTooManyRequests:     "proxy is failing or throttling requests",
+		http.StatusInternalServerError: "proxy is failing or throttling requests",
 		http.StatusBadGateway:          "proxy cannot reach keyward",
 	} {
 		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", status) }))

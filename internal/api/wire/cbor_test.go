@@ -13,7 +13,7 @@ import (
 // TestCBOR sends requests that no SDK sends.
 func TestCBOR(t *testing.T) {
 	const path, encrypt = "/service/TrentService/operation/", "/service/TrentService/operation/Encrypt"
-	const noSuchRequest = "No operation of keyward has this method, path and content type."
+	const noSuchRequest = "No keyward operation matches this method, path and content type."
 	w := newWorld(t)
 	for name, c := range map[string]struct {
 		method, service, path, header string

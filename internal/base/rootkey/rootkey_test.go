@@ -228,7 +228,7 @@ func TestKeyFileMustBePrivateAndWhole(t *testing.T) {
 		if err := os.Chmod(folder, mode); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := KeyFile(folder).NewKey(nil, nil, true); err == nil || !strings.HasSuffix(err.Error(), folder+" is a folder, not a file") {
+		if _, _, err := KeyFile(folder).NewKey(nil, nil, true); err == nil || !strings.HasSuffix(err.Error(), folder+" is a directory, not a file") {
 			t.Errorf("a folder with mode %04o: %v", mode, err)
 		}
 	}

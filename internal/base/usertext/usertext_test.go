@@ -52,7 +52,7 @@ func TestValue(t *testing.T) {
 		}
 	}
 	for text, reason := range map[string]string{
-		`"/srv/kw"`: `quotation mark "`, "“/srv/kw”": "quotation mark “", "/srv\n/kw": "a line end", "/srv/kw\x1b[0m": "an escape character",
+		`"/srv/kw"`: `quotation mark "`, "“/srv/kw”": "quotation mark “", "/srv\n/kw": "a line break", "/srv/kw\x1b[0m": "an escape character",
 		"/srv\u200b/kw": "U+200B", "/srv\x00": "a NUL character",
 	} {
 		if value, err := Value(text); err == nil || !strings.Contains(err.Error(), reason) {

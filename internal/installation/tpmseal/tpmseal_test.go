@@ -118,7 +118,7 @@ func TestOwnersPassword(t *testing.T) {
 	_, err = tpmseal.New(t.Context(), m.Seal)
 	wantFailure(t, err, "must store a storage key at 0x81000001")
 	_, err = rootkey.Unseal(before, early)
-	wantFailure(t, err, "seals from before the password open again only after that is removed")
+	wantFailure(t, err, "seals created before the password was set cannot be used until it is removed")
 	asOwner(t, m, "first", func(tpm transport.TPM, owner tpm2.AuthHandle) error {
 		key, err := tpm2.CreatePrimary{PrimaryHandle: owner, InPublic: tpm2.New2B(tpm2.RSASRKTemplate)}.Execute(tpm)
 		must.Do(t, err)
@@ -150,7 +150,7 @@ func TestHangingTPM(t *testing.T) {
 	m := tpmtest.Start(t)
 	resume := m.Hang()
 	_, err := tpmseal.New(t.Context(), m.Seal)
-	wantFailure(t, err, "no answer within 10s")
+	wantFailure(t, err, "no response within 10s")
 	resume()
 	_, err = rootkey.Generate(sealerOf(t, m))
 	must.Do(t, err)

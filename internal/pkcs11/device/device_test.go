@@ -168,7 +168,7 @@ func TestParseURI(t *testing.T) {
 		"s3cret":                  `must begin with "pkcs11:"`,
 		"pkcs11:token=t":          "needs object",
 		"pkcs11:object=o" + query: "needs token",
-		"pkcs11:token=t;object=o" + query + "&pin-value=s3cret":      "other users can read arguments",
+		"pkcs11:token=t;object=o" + query + "&pin-value=s3cret":      "other users can read command-line arguments",
 		"pkcs11:token=t;object=o;s3cret" + query:                     "may only have",
 		"pkcs11:token=t;token=u;object=o" + query:                    "has token twice",
 		"pkcs11:token=%s3cret;object=o" + query:                      "escape sequence",

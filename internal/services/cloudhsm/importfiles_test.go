@@ -132,7 +132,7 @@ func TestImportBackups(t *testing.T) {
 	if len(stored("unfinished"))+len(stored("damaged")) > 0 {
 		t.Error("unusable files were imported")
 	}
-	for _, reason := range []string{"has no record", "it is damaged: put back a good copy", "is a directory"} {
+	for _, reason := range []string{"has no record", "it is corrupted: restore an intact copy", "is a directory"} {
 		if !strings.Contains(log.String(), reason) {
 			t.Errorf("%q is not in the log:\n%s", reason, &log)
 		}

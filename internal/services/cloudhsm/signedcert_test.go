@@ -125,7 +125,7 @@ func TestInitializationChecks(t *testing.T) {
 		"P-224":                                {sign(narrow), narrow.pem(), "unsupported key"},
 		"Ed25519":                              {sign(edwards), edwards.pem(), "unsupported key"},
 		"swapped":                              {root.pem(), sign(root), "SignedCert and TrustAnchor are swapped"},
-		"the cluster's certificate twice":      {sign(root), sign(root), "TrustAnchor has the certificate of the cluster, like"},
+		"the cluster's certificate twice":      {sign(root), sign(root), "TrustAnchor contains the cluster certificate, which"},
 		"the request":                          {csr, root.pem(), "it is a certificate signing request"},
 		"CA:FALSE":                             {sign(root), notCA.pem(), "CA:FALSE"},
 		"extensions without basic constraints": {sign(root), unconstrained.pem(), "no Basic Constraints"},

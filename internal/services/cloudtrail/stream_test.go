@@ -169,8 +169,8 @@ func TestStreamRefusesForeignPositions(t *testing.T) {
 		other.packEach("us-east-1")
 	}
 	for i := range position {
-		refused(w, position[:i], "damaged")
-		refused(w, position[:i]+string(position[i]^1)+position[i+1:], "damaged")
+		refused(w, position[:i], "corrupted")
+		refused(w, position[:i]+string(position[i]^1)+position[i+1:], "corrupted")
 	}
 }
 

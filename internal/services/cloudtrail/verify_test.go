@@ -208,7 +208,7 @@ func TestVerifyFindsForgery(t *testing.T) {
 	replace(t, digest+".sig", []byte(digestHashes.Replace(sidecar)))
 
 	r := w.verify(false)
-	if len(r.Findings) != 1 || !strings.Contains(r.Findings[0].What, "the signature does not fit") {
+	if len(r.Findings) != 1 || !strings.Contains(r.Findings[0].What, "the signature does not match") {
 		t.Errorf("got %+v, want only an invalid signature", r.Findings)
 	}
 }

@@ -182,7 +182,7 @@ func TestTrustAnchorTexts(t *testing.T) {
 		foreign():            "is not the trust anchor certificate for the specified CloudHSM cluster. The cluster's certificate was signed with another key",
 		own:                  "is not the trust anchor certificate for the specified CloudHSM cluster. It is the cluster's own certificate.",
 		own + anchor():       "It is the cluster's own certificate.",
-		anchor()[:300]:       "cannot be read: its line -----END CERTIFICATE----- is missing",
+		anchor()[:300]:       "cannot be read: the -----END CERTIFICATE----- line is missing",
 	} {
 		in := createInput("Store", clusterA, password)
 		in.TrustAnchorCertificate = &text

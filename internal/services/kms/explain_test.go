@@ -52,9 +52,9 @@ func TestExplain(t *testing.T) {
 		ask  access.Explain
 		says string
 	}{
-		"no action":    {access.Explain{Action: "kms:ReEncrypt", Key: *k.KeyId}, "kms:ReEncrypt is no action of KMS."},
-		"no key":       {access.Explain{Action: "kms:Encrypt"}, "kms:Encrypt is about a key: name it."},
-		"a key":        {access.Explain{Action: "kms:ListKeys", Key: *k.KeyId}, "kms:ListKeys is not about a key: name none."},
+		"no action":    {access.Explain{Action: "kms:ReEncrypt", Key: *k.KeyId}, "kms:ReEncrypt is not a KMS action."},
+		"no key":       {access.Explain{Action: "kms:Encrypt"}, "kms:Encrypt applies to a key: specify one."},
+		"a key":        {access.Explain{Action: "kms:ListKeys", Key: *k.KeyId}, "kms:ListKeys does not apply to a key: omit the key."},
 		"no such key":  {access.Explain{Action: "kms:Encrypt", Key: "alias/b"}, "Alias " + home.Alias("alias/b") + " is not found."},
 		"other Region": {access.Explain{Action: "kms:Encrypt", Key: arn.Scope{Account: home.Account, Region: "eu-west-1"}.Key(*k.KeyId)}, "does not exist"},
 	} {

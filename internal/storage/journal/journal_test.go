@@ -346,7 +346,7 @@ func TestDamageIsNoticed(t *testing.T) {
 				}
 				return
 			}
-			if err == nil || !strings.Contains(err.Error(), "is damaged at byte") || !strings.Contains(err.Error(), "move it away") {
+			if err == nil || !strings.Contains(err.Error(), "is corrupted at byte") || !strings.Contains(err.Error(), "move it away") {
 				t.Errorf("opens with %v", err)
 			}
 		})

@@ -194,7 +194,7 @@ func TestRefusedPINIsNotTriedAgain(t *testing.T) {
 	must.Do(t, os.WriteFile(cfg.URI.PINFile, []byte("wrong"), 0o600))
 	must.Do(t, state(t, cfg).LoseSessions())
 	refused(t, c.roundTrip(), xks.Internal)
-	wait.For(t, "another start", func() bool { return strings.Contains(fmt.Sprint(d.Check(t.Context())), "not tried again") })
+	wait.For(t, "another start", func() bool { return strings.Contains(fmt.Sprint(d.Check(t.Context())), "will not be retried") })
 	if _, managers := d.Health(t.Context()); managers[0].Status != xks.Unavailable {
 		t.Errorf("health: %+v", managers)
 	}

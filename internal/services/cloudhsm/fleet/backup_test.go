@@ -140,7 +140,7 @@ func TestDamagedBackup(t *testing.T) {
 		_, err = call[api.CreateClusterOutput](w, "CreateCluster", &api.CreateClusterInput{
 			HsmType: aws.String("hsm2m.medium"), Mode: types.ClusterModeFips, SubnetIds: w.subnets(), SourceBackupId: b.BackupId,
 		})
-		if f, is := fault.As(err); !is || f.Message != "Backup "+*b.BackupId+" cannot be restored: its contents are damaged" {
+		if f, is := fault.As(err); !is || f.Message != "Backup "+*b.BackupId+" cannot be restored: its contents are corrupted" {
 			t.Errorf("a cluster from a damaged backup: %v", err)
 		}
 	}

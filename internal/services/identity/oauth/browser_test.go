@@ -162,8 +162,8 @@ func TestStepsNeedTheirBrowser(t *testing.T) {
 	l, other := w.laptop(), w.laptop()
 	other.Begin() // it has a cookie of its own
 	callback := l.BeginUntil("?code=").String()
-	w.fails(other.Open(callback), http.StatusBadRequest, "did not begin in this browser")
-	w.fails(w.laptop().Open(callback), http.StatusBadRequest, "did not begin in this browser")
+	w.fails(other.Open(callback), http.StatusBadRequest, "was not started in this browser")
+	w.fails(w.laptop().Open(callback), http.StatusBadRequest, "was not started in this browser")
 	l.BeginUntil("?code=") // a second sign-in leaves the first one valid
 	question := l.Open(callback)
 	w.fails(other.Submit(question, "yes", ""), http.StatusBadRequest, "expired")
@@ -244,7 +244,7 @@ func TestFalseInstallation(t *testing.T) {
 	l.Address = w.address // the form's
 	w.has(l.Submit(question, "no", "").Status, "200")
 	w.has(w.LastEvent("AuthorizeOAuth2Access"), `"errorCode":"AccessDenied"`, "declined")
-	w.fails(l.Submit(question, "yes", ""), http.StatusBadRequest, "was ended")
+	w.fails(l.Submit(question, "yes", ""), http.StatusBadRequest, "was revoked")
 
 	code := l.Code() // a person who does not read
 	l.Address = relay.URL
@@ -259,7 +259,7 @@ func TestFalseInstallation(t *testing.T) {
 	_, err = w.STS(w.Admin).AssumeRoleWithWebIdentity(t.Context(), &awssts.AssumeRoleWithWebIdentityInput{
 		RoleArn: new(w.role("second", "ops")), WebIdentityToken: &w.provider.State().Issued[0], RoleSessionName: new("ada@example.com"),
 	})
-	w.has(err, "accepts none of its tokens") // another installation with the same client would have one
+	w.has(err, "no longer accepts the provider's tokens") // another installation with the same client would have one
 }
 
 func TestNoAfterYes(t *testing.T) {

@@ -218,7 +218,7 @@ func TestFailures(t *testing.T) {
 		habits
 		want string
 	}{
-		{"code=1&iss=https://other.example.com", habits{}, "names another issuer"},
+		{"code=1&iss=https://other.example.com", habits{}, "specifies a different issuer"},
 		{"error=access_denied", habits{}, "refusal"},
 		{"error=invalid_scope", habits{}, "client"},
 		{"error=temporarily_unavailable", habits{}, "outage"},
@@ -235,10 +235,10 @@ func TestFailures(t *testing.T) {
 		{"code=1", habits{token: object{"nonce": "other"}}, "nonce of another sign-in"},
 		{"code=1", habits{token: object{"azp": "other"}}, "for another client"},
 		{"code=1", habits{token: object{"iss": "https://other.example.com"}}, "another issuer"},
-		{"code=1", habits{userinfo: object{"sub": "8"}}, "userinfo of another person"},
+		{"code=1", habits{userinfo: object{"sub": "8"}}, "userinfo of a different user"},
 		{"code=1", habits{userinfo: object{"groups": strings.Repeat("a", maxUserinfo)}}, "more than"},
 		{"code=1", habits{userinfoStatus: 503}, "outage"},
-		{"code=1", habits{userinfoStatus: 302}, "has the status 302"},
+		{"code=1", habits{userinfoStatus: 302}, "has status 302"},
 	} {
 		p := newPartner(t, c.habits)
 		who, err := p.exchange(c.answer)
@@ -260,7 +260,7 @@ func TestRefresh(t *testing.T) {
 		{habits{userinfo: object{"groups": "new"}, noIDToken: true}, "[groups:new iat:1 name:Ada sub:7]", "<nil>"},
 		{habits{noIDToken: true}, "[iat:1 name:Ada sub:7]", "<nil>"}, // she has left her last group
 		{habits{userinfoStatus: 503}, "[groups:old iat:1 name:Ada sub:7]", "outage"},
-		{habits{token: object{"sub": "8"}, userinfo: object{"sub": "8"}}, "[groups:old iat:1 name:Ada sub:7]", "about another person"},
+		{habits{token: object{"sub": "8"}, userinfo: object{"sub": "8"}}, "[groups:old iat:1 name:Ada sub:7]", "for a different user"},
 	} {
 		p := newPartner(t, habits{token: object{"name": "Ada", "groups": "old"}, userinfo: object{"groups": "old"}})
 		old := p.signIn()

@@ -83,7 +83,7 @@ func TestVerify(t *testing.T) {
 		{"CA without usage", "may not sign certificates", func(d *draft) { d.templates[3].KeyUsage = 0 }},
 		{"signer is a CA", "may not sign documents", func(d *draft) { d.templates[4].IsCA = true }},
 		{"signer without usage", "may not sign documents", func(d *draft) { d.templates[4].KeyUsage = 0 }},
-		{"repeated subject", "no chain", func(d *draft) { d.templates[3].Subject = d.templates[1].Subject }},
+		{"repeated subject", "do not form a chain", func(d *draft) { d.templates[3].Subject = d.templates[1].Subject }},
 		{"large certificate", "more than 1024", func(d *draft) { d.templates[4].SubjectKeyId = make([]byte, 1000) }},
 		{"no bundle", "cabundle", func(d *draft) { d.Bundle = [][]byte{} }},
 		{"long bundle", "cabundle", func(d *draft) { d.Bundle = make([][]byte, 7) }},
