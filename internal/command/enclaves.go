@@ -17,7 +17,7 @@ import (
 
 // enclaveRoots is `keyward admin enclave-roots`.
 type enclaveRoots struct {
-	File   string `help:"Trust the roots in this PEM file, instead of those of an earlier file." xor:"change" placeholder:"FILE"`
+	File   string `help:"Trust the root certificates in this PEM file. Replaces the stored roots." xor:"change" placeholder:"FILE"`
 	Remove bool   `help:"Stop trusting the stored roots." xor:"change"`
 	jsonFlag
 	installationFlags
@@ -25,7 +25,8 @@ type enclaveRoots struct {
 
 // Help implements kong.HelpProvider.
 func (*enclaveRoots) Help() string {
-	return "The roots apply to all accounts and nodes. The owner of a root can satisfy every condition on kms:RecipientAttestation."
+	return "The root certificates apply to all accounts and nodes. Anyone with a root's private key can satisfy " +
+		"every kms:RecipientAttestation condition."
 }
 
 // Run stores the change, if there is one, and prints the roots.
@@ -62,7 +63,7 @@ func (c *enclaveRoots) Run(ctx context.Context, env Env) error {
 
 func describeRoots(list *operator.ListEnclaveRootsOutput) (report string) {
 	if len(list.Roots) == 0 {
-		report = "No root is stored, so real enclaves are refused.\n"
+		report = "No root certificate is stored, so attestation documents from real enclaves are rejected.\n"
 	}
 	for _, root := range list.Roots {
 		origin := "not AWS's published root"
@@ -73,7 +74,7 @@ func describeRoots(list *operator.ListEnclaveRootsOutput) (report string) {
 			root.NotAfter.Format(time.DateOnly), terminal.Visible(*root.Subject), *root.Fingerprint, origin)
 	}
 	if *list.TrustsTestCA {
-		report += "Documents of \"keyward attest\" are trusted while keyward runs with --dev.\n"
+		report += "Attestation documents from \"keyward attest\" are trusted while keyward runs with --dev.\n"
 	}
 	return report
 }
@@ -82,7 +83,7 @@ func describeRoots(list *operator.ListEnclaveRootsOutput) (report string) {
 type attestCommand struct {
 	PublicKey string        `help:"The enclave's public RSA key, in PEM or DER." required:"" placeholder:"FILE"`
 	PCR       []string      `help:"The value of a register, usually 96 hexadecimal digits. PCR 0 is the image's digest. Repeat the flag for more registers." name:"pcr" absent:"zeros in PCR 0 to 15" placeholder:"INDEX=HEX"`
-	Age       time.Duration `help:"Date the document back by this long. It expires after 5m." absent:"0s" placeholder:"DURATION"`
+	Age       time.Duration `help:"Backdate the document by this duration. Documents expire after 5m." absent:"0s" placeholder:"DURATION"`
 	installationFlags
 }
 
@@ -101,7 +102,7 @@ func (c *attestCommand) Run(ctx context.Context, env Env) error {
 		in.Pcrs[index] = value
 	}
 	var out operator.AttestTestEnclaveOutput
-	if err := c.callOnce(ctx, env, "making the document", "AttestTestEnclave", &in, &out); err != nil {
+	if err := c.callOnce(ctx, env, "creating the attestation document", "AttestTestEnclave", &in, &out); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(env.Stdout, base64.StdEncoding.EncodeToString(out.AttestationDocument))
@@ -122,7 +123,7 @@ func readEnclaveKey(path string) ([]byte, error) {
 		return nil, err
 	}
 	if blocks[0].Type != "PUBLIC KEY" {
-		return nil, fmt.Errorf("it has the type %q instead of \"PUBLIC KEY\"", blocks[0].Type)
+		return nil, fmt.Errorf("the PEM type is %q instead of \"PUBLIC KEY\"", blocks[0].Type)
 	}
 	_, err = attestation.ParseKey(blocks[0].Bytes)
 	return blocks[0].Bytes, err

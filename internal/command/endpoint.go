@@ -25,29 +25,29 @@ import (
 // endpointFlags are the flags that `keyward up` and `keyward serve` share.
 type endpointFlags struct {
 	Listen       string        `group:"network" help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR"`
-	Dev          bool          `group:"test" help:"Enable features for tests: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack's tags, known secrets in \"admin seed\", and policies that name accounts which do not exist here."`
-	Region       string        `group:"accounts" help:"The Region for the example key store and the env file. Clients can use any Region. Fixed at the first start." absent:"us-east-1" placeholder:"REGION"`
-	Account      string        `group:"accounts" help:"The 12-digit ID of the first account. Fixed at the first start." absent:"111122223333" placeholder:"NUMBER"`
-	Organization string        `group:"accounts" help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. Stored for later starts and for all nodes." absent:"generated at the first start" placeholder:"ID"`
-	SettleTime   time.Duration `group:"test" help:"How long multi-Region keys stay in the states Creating and Updating. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
+	Dev          bool          `group:"test" help:"Enable test features: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack tags, fixed secrets in \"admin seed\", and policies that refer to nonexistent accounts."`
+	Region       string        `group:"accounts" help:"The Region for the example key store and the env file. Clients can use any Region. Cannot be changed after the first startup." absent:"us-east-1" placeholder:"REGION"`
+	Account      string        `group:"accounts" help:"The 12-digit ID of the management account. Cannot be changed after the first startup." absent:"111122223333" placeholder:"NUMBER"`
+	Organization string        `group:"accounts" help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. The ID is stored and applies to all nodes." absent:"generated on first startup" placeholder:"ID"`
+	SettleTime   time.Duration `group:"test" help:"How long multi-Region keys stay in the Creating and Updating states. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
 	sealFlags
-	RequireProofs bool `group:"seals" help:"Do not start with data from before \"admin rotate-root-key --adopt\", which anybody can edit. New installations do not need it."`
+	RequireProofs bool `group:"seals" help:"Start only if the database has integrity protection (see \"admin rotate-root-key --adopt\"). New installations do not need this flag."`
 
 	Audit       string   `group:"trail" help:"With durable, each response waits until its audit event is on disk. With relaxed, read-only requests do not wait, and a crash can lose about 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
-	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit trail. Signed digests contain its name. Fixed at the first start." absent:"trail" placeholder:"BUCKET"`
-	TrailDays   dayCount `group:"trail" help:"Keep only the audit trail's files of today and of the last N days that have files." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
+	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit log. Signed digests contain its name. Cannot be changed after the first startup." absent:"trail" placeholder:"BUCKET"`
+	TrailDays   dayCount `group:"trail" help:"Keep audit log files only for today and the last N days that have files." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
 
 	Quota          map[string]int     `group:"limits" help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
-	RequestQuotas  string             `group:"limits" help:"With aws, limit the request rates of each account as AWS does. With none, do not." enum:"none,aws" default:"none" placeholder:"MODE"`
-	RequestQuota   map[string]float64 `group:"limits" help:"Limit the requests per second of one of AWS's request quotas, such as DescribeKey=100. Can be repeated." placeholder:"NAME=N"`
+	RequestQuotas  string             `group:"limits" help:"Per-account request rate limits: aws to enforce the AWS request quotas, or none." enum:"none,aws" default:"none" placeholder:"MODE"`
+	RequestQuota   map[string]float64 `group:"limits" help:"Set an AWS request quota in requests per second, such as DescribeKey=100. Can be repeated." placeholder:"NAME=N"`
 	KeyStoreRate   int                `group:"limits" help:"Limit the cryptographic operations per second of each key store. AWS's limit is 1800." absent:"no limit" placeholder:"N"`
-	MaxConnections int                `group:"limits" help:"Limit the number of client connections." absent:"as many as the limits of open files and memory allow, at most 20000" env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
+	MaxConnections int                `group:"limits" help:"Limit the number of client connections." absent:"based on the open file and memory limits, at most 20000" env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
 
-	XKSRoute   []string      `group:"hsms" name:"xks-route" help:"Reach the proxy of an external key store at this address, which may be private, such as xks.example.com=10.0.0.5:8443. Can be repeated." absent:"only port 443 of public addresses" placeholder:"HOST=ADDR"`
-	XKSCA      string        `group:"hsms" name:"xks-ca" help:"Trust the CAs in this PEM file for the proxies of external key stores, besides the system's. A change needs no restart." placeholder:"FILE"`
-	XKSTimeout time.Duration `group:"hsms" name:"xks-timeout" help:"How long a request to the proxy of an external key store may take." default:"250ms" placeholder:"DURATION"`
+	XKSRoute   []string      `group:"hsms" name:"xks-route" help:"Connect to an external key store proxy at this address, which may be private, such as xks.example.com=10.0.0.5:8443. Can be repeated." absent:"only port 443 of public addresses" placeholder:"HOST=ADDR"`
+	XKSCA      string        `group:"hsms" name:"xks-ca" help:"Trust the CAs in this PEM file for external key store proxies, in addition to the system CAs. Changes apply without a restart." placeholder:"FILE"`
+	XKSTimeout time.Duration `group:"hsms" name:"xks-timeout" help:"The timeout for requests to an external key store proxy." default:"250ms" placeholder:"DURATION"`
 
-	IssuerHosts []string `group:"accounts" help:"Internal host names, addresses or networks that the identity providers of all accounts may use, such as k8s.example.com,10.0.5.0/24." absent:"only the first account's providers may be internal" env:"KEYWARD_ISSUER_HOSTS" placeholder:"HOST"`
+	IssuerHosts []string `group:"accounts" help:"Allow identity providers in any account to use these internal host names, addresses or networks, such as k8s.example.com,10.0.5.0/24." absent:"only the management account can use internal providers" env:"KEYWARD_ISSUER_HOSTS" placeholder:"HOST"`
 
 	TrustedProxies []string `group:"network" help:"The IP addresses or networks of load balancers that report their clients' addresses, such as 10.0.0.5,10.0.1.0/28. Requires --proxy-headers." placeholder:"ADDR"`
 	ProxyHeaders   []string `group:"network" help:"The headers that the trusted proxies set: proxy-protocol, x-forwarded-for, or x-forwarded-for,x-forwarded-proto. All others are ignored." placeholder:"NAME"`
@@ -59,8 +59,8 @@ type endpointFlags struct {
 	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients trust endpoint.crt in the data directory, or in a node's endpoint directory."`
 	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST"`
 
-	ACMEDirectory  string   `group:"tls" name:"acme-directory" help:"Get and renew the certificate by ACME from the CA with this directory, and accept its terms of service. The CA must reach the API at port 443." placeholder:"URL"`
-	ACMENames      []string `group:"tls" name:"acme-name" help:"A host name for the certificate by ACME. Can be repeated." placeholder:"HOST"`
+	ACMEDirectory  string   `group:"tls" name:"acme-directory" help:"Obtain and renew the certificate from this ACME directory URL, and accept the CA's terms of service. The CA must be able to reach the API on port 443." placeholder:"URL"`
+	ACMENames      []string `group:"tls" name:"acme-name" help:"A host name for the ACME certificate. Can be repeated." placeholder:"HOST"`
 	ACMECA         string   `group:"tls" name:"acme-ca" help:"The PEM file with the root certificate of a private ACME CA." placeholder:"FILE"`
 	ACMEEmail      string   `group:"tls" name:"acme-email" help:"The contact address of the ACME account." placeholder:"ADDRESS"`
 	ACMEBindingID  string   `group:"tls" name:"acme-eab-id" help:"The key ID, if the ACME CA requires an external account binding." placeholder:"ID"`
@@ -122,11 +122,11 @@ func (d *dayCount) UnmarshalText(text []byte) error {
 func (c *endpointFlags) hint(err error) string {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return "stop the program that uses the port, or choose another one, such as --listen " + nextPort(c.Listen)
+		return "stop the process that is using the port, or choose another port, such as --listen " + nextPort(c.Listen)
 	case errors.Is(err, server.ErrNoPort):
 		return "--listen " + withPort(c.Listen)
 	case errors.Is(err, fault.ErrNoProof):
-		return "keyward admin records check, with the flags that name the data and the seal"
+		return "keyward admin records check, with the same data and seal flags"
 	case errors.Is(err, installation.ErrNotAdopted):
 		return "if you have restored this data yourself and trust it, start once without --require-proofs, and run keyward admin rotate-root-key --adopt"
 	default:

@@ -24,6 +24,6 @@ func endpointExpiryHint(err error) string {
 	if len(chain) == 1 {
 		return fmt.Sprintf("The endpoint's certificate expired on %s. %s", end, kinds["endpoint-certificate"].Advice)
 	}
-	return fmt.Sprintf("A CA of the endpoint, or this client's copy of it, expired on %s. %s",
+	return fmt.Sprintf("The endpoint's CA certificate, or this client's copy of it, expired on %s. %s",
 		end, kinds["endpoint-authority"].Advice)
 }

@@ -20,7 +20,7 @@ import (
 // explainCommand is `keyward admin explain`.
 type explainCommand struct {
 	Principal         string   `help:"The ARN of a user, role, role session or root user." required:"" placeholder:"ARN"`
-	Action            string   `help:"The action, such as kms:Encrypt, or a power of the installation, such as keyward:ReadTrail." required:"" placeholder:"kms:ACTION"`
+	Action            string   `help:"The action, such as kms:Encrypt, or an installation-wide permission, such as keyward:ReadTrail." required:"" placeholder:"kms:ACTION"`
 	Key               string   `help:"The key ID, key ARN, alias or alias ARN. Omit it for actions without a key." placeholder:"KEY"`
 	Context           []string `help:"A condition key and its value, such as aws:SourceIp=192.0.2.7. An unknown key causes a warning. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
 	EncryptionContext []string `help:"A key-value pair of the encryption context. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`

@@ -21,14 +21,16 @@ type handOver struct {
 
 // Help implements kong.HelpProvider.
 func (*handOver) Help() string {
-	return "The user gets the policy AdministratorAccess. When the new key is on disk and works, the command deactivates the access key that it was called with, " +
-		"which must belong to the user admin or the root user, and removes it from the env file. Backups and seeds do not need that key. If you lose the new one, use \"admin recover\"."
+	return "Attaches the AdministratorAccess policy to the user, and saves and verifies a new access key. Then " +
+		"deactivates the caller's access key, which must belong to the admin user or the root user, and removes it " +
+		"from the env file. Backups and seed files do not require the old key. If you lose the new key, " +
+		"use \"admin recover\"."
 }
 
 // Run replaces the caller's access key by one of a named user.
 func (c *handOver) Run(ctx context.Context, env Env) error {
 	if exists(c.To) {
-		return hinted{fmt.Errorf("%s exists, and may have the only copy of an access key", c.To), "name a new file with --to"}
+		return hinted{fmt.Errorf("%s already exists and may contain the only copy of an access key", c.To), "specify a new file with --to"}
 	}
 	i, err := c.open(ctx, env)
 	if err != nil {
@@ -61,7 +63,7 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 	result := "No access key was deactivated."
 	if retired != "" {
 		if err := handover.Deactivate(ctx, initial); err != nil {
-			return i.explain(c.To+" is written, but "+retired+" is still active", "", err)
+			return i.explain(c.To+" was written, but "+retired+" is still active", "", err)
 		}
 		result = "The access key " + retired + " is inactive."
 	}
@@ -71,7 +73,7 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 		}
 	}
 
-	_, err = fmt.Fprintf(env.Stdout, "%s To call as %s:\n%s\n", result, terminal.Visible(c.User), terminal.Command("source", c.To))
+	_, err = fmt.Fprintf(env.Stdout, "%s To make requests as %s:\n%s\n", result, terminal.Visible(c.User), terminal.Command("source", c.To))
 	return err
 }
 
@@ -88,7 +90,7 @@ func (i *connection) requireInitialKey(ctx context.Context, config aws.Config) (
 
 	if !handover.IsShared(*caller.Arn) || key.SessionToken != "" {
 		return "", hinted{
-			fmt.Errorf("the credentials of %s are no access key of the user admin or of the root user", *caller.Arn),
+			fmt.Errorf("the credentials of %s are not an access key of the admin user or the root user", *caller.Arn),
 			"to add a colleague, invite them in the console: keyward console",
 		}
 	}

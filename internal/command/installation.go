@@ -49,8 +49,8 @@ func (f installationFlags) notFound(env Env, cause error) error {
 		return (&connection{dir: f.dir(env)}).notRunning(cause)
 	}
 	return hinted{
-		fmt.Errorf("no installation is named, and none has run in %s: %w", f.dir(env), cause),
-		"export AWS_ENDPOINT_URL=URL, or name the data folder of an installation on this machine with --data DIR",
+		fmt.Errorf("no installation is specified, and none was found in %s: %w", f.dir(env), cause),
+		"export AWS_ENDPOINT_URL=URL, or specify a local installation's data directory with --data DIR",
 	}
 }
 
@@ -117,8 +117,8 @@ func exportEnvironment(env *Env, local installation.Environment, sessionToken st
 
 func retiredKey(dir string) error {
 	return hinted{
-		fmt.Errorf("%s has no access key, because the administrator's is no longer active", filepath.Join(dir, installation.EnvFile)),
-		"load your own credentials and AWS_ENDPOINT_URL into the shell, and leave out --data; if you have none: " + terminal.Command("keyward", "admin", "recover", "--data", dir),
+		fmt.Errorf("%s has no access key, because the initial access key is no longer active", filepath.Join(dir, installation.EnvFile)),
+		"load your own credentials and AWS_ENDPOINT_URL into the shell, and omit --data; if you have no credentials: " + terminal.Command("keyward", "admin", "recover", "--data", dir),
 	}
 }
 
@@ -172,7 +172,8 @@ func (f installationFlags) connect(ctx context.Context, env Env) (*connection, e
 	shell, err := loginsession.LoadConfig(ctx,
 		config.WithEC2IMDSClientEnableState(imds.ClientDisabled)) // outside EC2, the lookup would wait for its timeout
 	if err != nil && f.Data == "" {
-		return nil, hinted{fmt.Errorf("reading the AWS configuration: %w", err), "to call an installation on this machine without it, add --data DIR"}
+		return nil, hinted{fmt.Errorf("reading the AWS configuration: %w", err), "to use a local installation " +
+			"without the AWS configuration, add --data DIR"}
 	}
 	named := aws.ToString(shell.BaseEndpoint)
 	if dir := env.Getenv(endpointDirVariable); dir != "" && named == "" && !f.isNamed(env) {
@@ -287,7 +288,7 @@ func (i *connection) notRunning(cause error) error {
 	if isPackagedData(i.dir) {
 		start = "systemctl start keyward"
 	}
-	return hinted{fmt.Errorf("keyward is not running on this data folder (%s): %w", i.dir, cause), start}
+	return hinted{fmt.Errorf("keyward is not running on this data directory (%s): %w", i.dir, cause), start}
 }
 
 // call performs an operation. doing names it for people. An error has the next command to type where one is known.
@@ -336,20 +337,20 @@ func (i *connection) hint(operation, code string) string {
 	case "NotFoundException":
 		return lists[operation]
 	case "UnknownOperationException":
-		return "the installation runs an earlier release: upgrade it, or call a node that is upgraded"
+		return "the installation runs an earlier release: upgrade it, or connect to an upgraded node"
 	case "DataLossException":
-		return "start the machine again if you can; to go on with the backups, add --accept-loss"
+		return "restart the HSM host if you can; to continue from the cluster backups instead, add --accept-loss"
 	case "UnsupportedOperationException":
 		if operation == "ConfirmClock" { // the message says what to do
 			return ""
 		}
 		if *i.config.BaseEndpoint != i.local.Endpoint || i.service != nil {
-			return "if the installation is for tests, start it again with --dev"
+			return "if this is a test installation, restart it with --dev"
 		}
 		return terminal.Command("keyward", "up", "--dev", "--data", i.dir)
 	case "UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException", "AccessDeniedException":
 		if elsewhere {
-			return "to call as the installation's administrator: " + terminal.Command(".", filepath.Join(i.dir, "env"))
+			return "to use the administrator's credentials: " + terminal.Command(".", filepath.Join(i.dir, "env"))
 		}
 		if i.administrator && code == "UnrecognizedClientException" { // the key in DIR/env was deleted
 			return terminal.Command("keyward", "admin", "recover", "--data", i.dir)

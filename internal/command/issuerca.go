@@ -19,15 +19,16 @@ import (
 // issuerCA is `keyward admin issuer-ca`.
 type issuerCA struct {
 	Issuer string `help:"The URL of an identity provider of your account." required:"" placeholder:"URL"`
-	File   string `help:"Trust the CAs in this PEM file for the provider, instead of those of an earlier file." xor:"change" placeholder:"FILE"`
-	Remove bool   `help:"Trust only the system's CAs and the provider's thumbprints again." xor:"change"`
+	File   string `help:"Trust the CAs in this PEM file for the provider. Replaces the stored CAs." xor:"change" placeholder:"FILE"`
+	Remove bool   `help:"Remove the stored CAs, and trust only the system CAs and the provider's thumbprints." xor:"change"`
 	jsonFlag
 	installationFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*issuerCA) Help() string {
-	return "A change applies to the next token on all nodes. Prints the provider's CAs, and fails if the installation cannot fetch its keys."
+	return "Prints the provider's CAs, and fails if keyward cannot fetch the provider's signing keys. Changes take " +
+		"effect immediately on all nodes."
 }
 
 // Run stores the change, if there is one, and then tries the provider.
@@ -49,7 +50,7 @@ func (c *issuerCA) Run(ctx context.Context, env Env) error {
 		stored = "the change is stored, but "
 	}
 	var out operator.CheckIssuerOutput
-	if err := i.call(ctx, stored+"trying the provider failed", "CheckIssuer", &operator.CheckIssuerInput{ProviderId: id}, &out); err != nil {
+	if err := i.call(ctx, stored+"testing the provider failed", "CheckIssuer", &operator.CheckIssuerInput{ProviderId: id}, &out); err != nil {
 		return err
 	}
 	env.record(out)

@@ -29,7 +29,7 @@ func (f jsonFlag) wantsJSON() bool { return f.JSON }
 // onlyWithCheck validates the flag for a command that changes something unless --check is set.
 func (f jsonFlag) onlyWithCheck(check bool) error {
 	if f.JSON && !check {
-		return errors.New("--json needs --check")
+		return errors.New("--json requires --check")
 	}
 	return nil
 }

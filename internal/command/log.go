@@ -8,8 +8,8 @@ import (
 
 // logFlags configure the log of a daemon. The zero value has the defaults.
 type logFlags struct {
-	LogFormat string  `group:"log" help:"The format of the log: text, or json for one object per line." enum:"text,json" default:"text" placeholder:"FORMAT"`
-	LogLevel  *string `group:"log" help:"The lowest level in the log: debug, info, warn or error." enum:"debug,info,warn,error" absent:"info; warn where a terminal shows the progress" placeholder:"LEVEL"`
+	LogFormat string  `group:"log" help:"The log format: text, or json for one object per line." enum:"text,json" default:"text" placeholder:"FORMAT"`
+	LogLevel  *string `group:"log" help:"The minimum log level: debug, info, warn or error." enum:"debug,info,warn,error" absent:"info, or warn when progress is shown on a terminal" placeholder:"LEVEL"`
 }
 
 var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}

@@ -26,8 +26,8 @@ type loginCommand struct {
 	Role     string  `help:"The role to assume, if you have several." absent:"ask" placeholder:"NAME"`
 	Remote   bool    `help:"Sign in with a code, in a browser on another machine. This is the default without a display."`
 	Device   bool    `help:"The same as --remote."`
-	Port     *uint16 `help:"The port on 127.0.0.1 to which the browser returns, or 0 for any free port. The profile keeps it." absent:"the profile's, or 0" placeholder:"N"`
-	CABundle string  `name:"ca-bundle" help:"Trust the certificates in this PEM file for the installation." absent:"the profile's, or AWS_CA_BUNDLE" placeholder:"FILE"`
+	Port     *uint16 `help:"The port on 127.0.0.1 for the browser redirect, or 0 for any free port. Saved in the profile." absent:"the profile's port, or 0" placeholder:"N"`
+	CABundle string  `name:"ca-bundle" help:"Trust the certificates in this PEM file for the installation." absent:"the profile's CA bundle, or AWS_CA_BUNDLE" placeholder:"FILE"`
 }
 
 // Run signs in, stores the session and sets up the profile.
@@ -38,9 +38,9 @@ func (c *loginCommand) Run(ctx context.Context, env Env) error {
 	}
 	switch {
 	case p.LoginSession != "":
-		return hinted{fmt.Errorf("aws login has set up the profile %s", p.name), terminal.Command("aws", "login", "--profile", p.name)}
+		return hinted{fmt.Errorf("the profile %s is managed by aws login", p.name), terminal.Command("aws", "login", "--profile", p.name)}
 	case p.hasOtherCredentials():
-		return hinted{fmt.Errorf("the profile %s has other credentials", p.name), "name a new profile with --profile NAME"}
+		return hinted{fmt.Errorf("the profile %s has other credentials", p.name), "specify a new profile with --profile NAME"}
 	}
 	if err := p.readOwnSettings(c.Port); err != nil {
 		return err
@@ -79,7 +79,8 @@ func (c *loginCommand) begin(ctx context.Context, env Env, p *profile) (s *login
 		return nil, err
 	}
 	if len(providers) == 0 {
-		return nil, hinted{fmt.Errorf("%s has no identity provider", s.Installation.Endpoint), "an administrator registers one with: keyward admin sign-in add"}
+		return nil, hinted{fmt.Errorf("%s has no identity provider", s.Installation.Endpoint), "an administrator can " +
+			"register one with: keyward admin sign-in add"}
 	}
 	if s.Installation.Region = cmp.Or(p.Region, region); !plainName.MatchString(s.Installation.Region) { // it becomes a line of the profile
 		return nil, fmt.Errorf("%q is not the name of a Region", s.Installation.Region)
@@ -94,7 +95,7 @@ func (c *loginCommand) begin(ctx context.Context, env Env, p *profile) (s *login
 func (c *loginCommand) installation(env Env, p *profile) (i login.Installation, err error) {
 	address := cmp.Or(c.URL, p.BaseEndpoint, env.Getenv("AWS_ENDPOINT_URL"))
 	if address == "" {
-		return i, hinted{errors.New("no installation is named"), "keyward login URL"}
+		return i, hinted{errors.New("no installation is specified"), "keyward login URL"}
 	}
 	if !strings.Contains(address, "://") {
 		address = "https://" + address
@@ -108,7 +109,8 @@ func (c *loginCommand) installation(env Env, p *profile) (i login.Installation, 
 	}
 	i.Endpoint = u.Scheme + "://" + u.Host // people paste the console's address
 	if p.BaseEndpoint != "" && strings.TrimSuffix(p.BaseEndpoint, "/") != i.Endpoint {
-		return i, hinted{fmt.Errorf("the profile %s is for %s", p.name, p.BaseEndpoint), "name a new profile with --profile NAME, or change endpoint_url in " + terminal.Visible(p.file)}
+		return i, hinted{fmt.Errorf("the profile %s is for %s", p.name, p.BaseEndpoint), "specify a new profile with " +
+			"--profile NAME, or change endpoint_url in " + terminal.Visible(p.file)}
 	}
 	if bundle := cmp.Or(c.CABundle, p.CustomCABundle, env.Getenv("AWS_CA_BUNDLE")); bundle != "" {
 		i.CABundle, err = filepath.Abs(bundle)
@@ -120,8 +122,8 @@ func (c *loginCommand) installation(env Env, p *profile) (i login.Installation, 
 func (c *loginCommand) signInThroughInstallation(ctx context.Context, env Env, p *profile, s *login.Session) (caller login.Caller, err error) {
 	if !login.SameAddress(s.Provider.URL, s.Installation.Endpoint) {
 		return caller, hinted{
-			fmt.Errorf("%s signs people in only at %s", s.Installation.Endpoint, terminal.Visible(s.Provider.URL)),
-			"if that address is your company's, use it as the URL",
+			fmt.Errorf("%s only supports sign-in at %s", s.Installation.Endpoint, terminal.Visible(s.Provider.URL)),
+			"if that address belongs to your organization, use it as the URL",
 		}
 	}
 	if c.Remote || c.Device || !hasBrowser(env) && p.port == 0 {
@@ -134,7 +136,7 @@ func (c *loginCommand) signInThroughInstallation(ctx context.Context, env Env, p
 		caller, err = s.SignInBrowser(ctx, c.Role, p.port, showInBrowser(env, s.Provider))
 	}
 	if errors.Is(err, login.ErrOtherIssuer) {
-		err = hinted{err, "the code was sent nowhere; check the URL, and report it to an administrator"}
+		err = hinted{err, "the authorization code was not sent; check the URL, and report this error to an administrator"}
 	}
 	return caller, err
 }

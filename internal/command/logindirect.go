@@ -14,7 +14,7 @@ func (c *loginCommand) signInDirectly(ctx context.Context, env Env, p *profile, 
 	if err := p.allowDirect(s); err != nil {
 		return login.Caller{}, err
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "%s will get a token from %s with your identity. Stop now unless you trust this address.\n",
+	_, _ = fmt.Fprintf(env.Stderr, "%s will receive your ID token from %s. Stop now unless you trust this address.\n",
 		s.Installation.Endpoint, terminal.Visible(s.Provider.Issuer))
 	tokens, err := c.providerTokens(ctx, env, s.Provider, p.port)
 	if err != nil {
@@ -36,14 +36,15 @@ func (c *loginCommand) signInDirectly(ctx context.Context, env Env, p *profile, 
 func (p *profile) allowDirect(s *login.Session) error {
 	if p.indirect {
 		return hinted{
-			fmt.Errorf("%s asks for your token from %s, but the profile %s has signed in without giving it away", s.Installation.Endpoint, s.Provider.Name, p.name),
+			fmt.Errorf("%s requests your ID token from %s, "+
+				"but earlier sign-ins with the profile %s did not share that token", s.Installation.Endpoint, s.Provider.Name, p.name),
 			fmt.Sprintf("ask an administrator; only if the change is intended, delete the line %s in %s", signInSetting, terminal.Visible(p.file)),
 		}
 	}
 	if profile, other := p.cache.SharingClient(s.Installation.Endpoint, s.Provider); other != "" {
 		return hinted{
-			fmt.Errorf("%s asks for a token that also works at %s, so it could act there in your name", s.Installation.Endpoint, other),
-			"check the URL; only if both addresses are your company's, first type: " + terminal.Command("keyward", "logout", "--profile", profile),
+			fmt.Errorf("%s asks for a token that also works at %s, so it could impersonate you there", s.Installation.Endpoint, other),
+			"check the URL; only if both addresses belong to your organization, first run: " + terminal.Command("keyward", "logout", "--profile", profile),
 		}
 	}
 	return nil

@@ -195,7 +195,7 @@ func (c *logoutCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if p.LoginSession != "" {
-		return hinted{fmt.Errorf("aws login has set up the profile %s", p.name), terminal.Command("aws", "logout", "--profile", p.name)}
+		return hinted{fmt.Errorf("the profile %s is managed by aws login", p.name), terminal.Command("aws", "logout", "--profile", p.name)}
 	}
 	s, err := p.cache.Remove(p.name)
 	if err != nil {
@@ -209,13 +209,14 @@ func (c *logoutCommand) Run(ctx context.Context, env Env) error {
 		err = s.Revoke(ctx)
 	}
 	if err == nil && !s.Provider.Direct() {
-		_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. The installation has ended the sign-in.\n", p.name)
+		_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. The session was revoked.\n", p.name)
 		return nil
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. Programs that have its credentials can use them until %s.\n",
+	_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. "+
+		"Applications that already have its credentials can use them until %s.\n",
 		p.name, s.Credentials.Expiration.UTC().Format("2006-01-02 15:04 MST"))
 	if err != nil {
-		_, _ = fmt.Fprintf(env.Stderr, "The refresh token is deleted here, but not revoked: %s\n", terminal.Visible(err.Error()))
+		_, _ = fmt.Fprintf(env.Stderr, "The refresh token was deleted locally, but not revoked: %s\n", terminal.Visible(err.Error()))
 	}
 	return nil
 }

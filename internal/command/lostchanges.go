@@ -11,7 +11,7 @@ import (
 
 // lostChanges is `keyward admin lost-changes`.
 type lostChanges struct {
-	Confirm string `help:"End the warning and the alert, after you have repeated the changes. The list ends with the ID." placeholder:"ID"`
+	Confirm string `help:"Acknowledge the loss and clear the warning and alert, after you have reapplied the changes. Run without this flag to get the ID." placeholder:"ID"`
 	jsonFlag
 	installationFlags
 }
@@ -30,7 +30,7 @@ func (c *lostChanges) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	env.record(out)
-	lines := []string{"No node has reported a loss that is not confirmed yet."}
+	lines := []string{"There are no unacknowledged reports of lost changes."}
 	for _, check := range out.Checks { // at most one
 		lines = []string{terminal.Visible(check.Text), ""}
 		for _, step := range check.Repair {

@@ -23,12 +23,13 @@ type machinesCommand struct {
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
 func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 	var out operator.ListMachinesOutput
-	if err := c.callOnce(ctx, env, "listing the machines", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "listing HSM hosts", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
 		return err
 	}
 	env.record(out)
 	if len(out.Machines) == 0 {
-		return hinted{errors.New("no machine runs HSMs for nodes of keyward serve"), "keyward serve --hsms DIR …, on each machine that should"}
+		return hinted{errors.New("the installation has no HSM hosts"), "keyward serve --hsms DIR …, on " +
+			"each host that should run HSMs"}
 	}
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "MACHINE\tADDRESS\tZONE\tSTATE\tHSMS")
@@ -52,8 +53,8 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 
 // forgetMachine is `keyward admin forget-machine`.
 type forgetMachine struct {
-	Machine    string `arg:"" help:"The machine's name in \"admin machines\", or its ID."`
-	AcceptLoss bool   `help:"Restart clusters from their newest remaining copies if no other machine has their newest users and keys."`
+	Machine    string `arg:"" help:"The HSM host's ID, or its name as shown by \"admin machines\"."`
+	AcceptLoss bool   `help:"Accept data loss: if only this host had a cluster's latest users and keys, restart the cluster from its newest remaining copy."`
 	installationFlags
 }
 
@@ -72,7 +73,8 @@ func (c *forgetMachine) Run(ctx context.Context, env Env) error {
 	for _, m := range before.Machines {
 		zone := aws.ToString(m.Zone)
 		if len(m.HsmIds) > 0 && !slices.ContainsFunc(after.Machines, func(o operator.Machine) bool { return aws.ToString(o.Zone) == zone }) {
-			fmt.Fprintf(env.Stderr, "its HSMs wait for a machine in the zone %[1]s: keyward serve --hsms DIR --hsm-zone %[1]s\n", terminal.Visible(zone))
+			fmt.Fprintf(env.Stderr, "the host's HSMs cannot restart until you add a host in zone %[1]s: keyward "+
+				"serve --hsms DIR --hsm-zone %[1]s\n", terminal.Visible(zone))
 			break
 		}
 	}

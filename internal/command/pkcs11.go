@@ -29,7 +29,7 @@ type pkcs11Command struct {
 
 // pkcs11Flags choose the clusters.
 type pkcs11Flags struct {
-	Config string `help:"The directory with the cluster configurations. Users who cannot read it get the machine-wide ones." placeholder:"DIR"`
+	Config string `help:"The cluster configuration directory. Users who cannot read it use the system-wide configuration." placeholder:"DIR"`
 }
 
 // clusters returns the configured clusters, or else the clusters of this machine's installation. It fails if there are none.
@@ -68,7 +68,7 @@ type pkcs11Serve struct {
 // Run serves one program. The program could not use its keys any more if this process ended, so a wrong configuration only leaves clusters out.
 func (c *pkcs11Serve) Run(ctx context.Context, env Env) error {
 	if isTerminal(env.Stdin) {
-		return hinted{errors.New("the PKCS #11 library starts this command for programs that use keys in HSMs"), "keyward pkcs11 check"}
+		return hinted{errors.New("this command is started by the PKCS #11 library and cannot be run interactively"), "keyward pkcs11 check"}
 	}
 	// `killall keyward` stops servers. It must not match this process, without which a web server would fail until its next reload.
 	_ = os.WriteFile("/proc/self/comm", []byte("keyward-pkcs11"), 0) // only Linux has the file

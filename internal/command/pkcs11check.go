@@ -84,11 +84,12 @@ func checkLibrary(ctx context.Context, env Env) []finding {
 	}
 	if err == nil {
 		if _, err = elf.NewFile(bytes.NewReader(content)); err != nil {
-			err = fmt.Errorf("%s is damaged: %w", path, err)
+			err = fmt.Errorf("%s is corrupted: %w", path, err)
 		}
 	}
 	if err != nil {
-		return []finding{{markBroken, "library", err.Error(), "install keyward again, or run make in its source (docs/hsms/pkcs11.md#the-library)"}}
+		return []finding{{markBroken, "library", err.Error(), "reinstall keyward, or run make in the source tree " +
+			"(docs/hsms/pkcs11.md#the-library)"}}
 	}
 	program := installation.ProgramOf(path)
 	if err := greet(ctx, program); err != nil {
@@ -114,7 +115,7 @@ func greet(ctx context.Context, program string) error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", program, err)
 	default:
-		return fmt.Errorf("%s is another program, or older than the library", program)
+		return fmt.Errorf("%s is not keyward, or is older than the library", program)
 	}
 }
 
@@ -152,7 +153,7 @@ func checkVariable(env Env) finding {
 	_, missing := exec.LookPath(program)
 	switch {
 	case value == "":
-		return finding{markBroken, "variable", installation.ServerVariable + " is not set, so programs find no token and get no error", next}
+		return finding{markBroken, "variable", installation.ServerVariable + " is not set, so applications silently fail to find the token", next}
 	case !starts || !slices.Contains(installation.ExpandPKCS11(strings.Fields(arguments)), "pkcs11"):
 		return finding{markBroken, "variable", installation.ServerVariable + "=" + value + " does not start keyward pkcs11", next}
 	case missing != nil:
@@ -215,7 +216,8 @@ func checkHSMs(ctx context.Context, t *clusters.Target, hsms *hsmclient.Cluster)
 	text := fmt.Sprintf("%s, token %s, %d HSMs", t.ClusterID, t.TokenLabel(), len(info[0].Members))
 	if len(info[0].Members) < 2 && !t.DisableKeyAvailabilityCheck {
 		allow := terminal.Command("keyward", "cloudhsm-cli", "configure", "--cluster-id", t.ClusterID, "--disable-key-availability-check")
-		return finding{markBroken, "cluster", t.ClusterID + " has only one working HSM, so programs cannot begin to use keys", "add an HSM, or: " + allow}
+		return finding{markBroken, "cluster", t.ClusterID + " has only one working HSM, " +
+			"so applications cannot start using keys", "add an HSM, or: " + allow}
 	}
 	return finding{markWell, "cluster", text, ""}
 }
@@ -229,7 +231,8 @@ func checkMode(ctx context.Context, hsms *hsmclient.Cluster) []finding {
 	case !info[0].IsFIPS():
 		return nil
 	}
-	const text = "FIPS, so RSA does not decrypt with PKCS #1 v1.5: disks of systemd-cryptenroll do not open (docs/hsms/pkcs11.md#fips-mode)"
+	const text = "FIPS, so RSA decryption with PKCS #1 v1.5 is disabled: systemd-cryptenroll disks cannot be " +
+		"unlocked (docs/hsms/pkcs11.md#fips-mode)"
 	return []finding{{markUnknown, "mode", text, ""}}
 }
 
@@ -240,7 +243,7 @@ func checkLogin(ctx context.Context, env Env, hsms *hsmclient.Cluster) finding {
 	case err != nil:
 		return finding{markBroken, "login", err.Error(), ""}
 	case user == "":
-		return finding{markUnknown, "login", "not tried", "CLOUDHSM_PIN=USER:PASSWORD keyward pkcs11 check"}
+		return finding{markUnknown, "login", "not tested", "CLOUDHSM_PIN=USER:PASSWORD keyward pkcs11 check"}
 	}
 	if _, err := hsms.Login(ctx, hsmclient.Credentials{User: user, Role: hsmproto.RoleCryptoUser, Password: password}); err != nil {
 		return finding{markBroken, "login", user + ": " + cloudhsmcli.Explain(err, true), ""}
@@ -268,6 +271,7 @@ func checkKeys(ctx context.Context, hsms *hsmclient.Cluster) (found []finding) {
 	if len(found) == 0 {
 		return []finding{{markWell, "keys", "this user has no extractable private key", ""}}
 	}
-	found[len(found)-1].next = "the owner's password can export such keys; replace them (docs/hsms/pkcs11.md#extractable-keys)"
+	found[len(found)-1].next = "anyone with the owner's password can export these keys; replace them " +
+		"(docs/hsms/pkcs11.md#extractable-keys)"
 	return found
 }

@@ -28,8 +28,8 @@ const (
 
 // readyCommand is `keyward admin ready`. Containers without a shell need it for health checks.
 type readyCommand struct {
-	HSMs bool          `name:"hsms" help:"Also require that the HSMs of the node's machine have joined their clusters, as in a rolling upgrade."`
-	Wait time.Duration `placeholder:"DURATION" help:"Repeat the check until it succeeds, for at most this time, such as 3m."`
+	HSMs bool          `name:"hsms" help:"Also require that the node's HSMs have joined their clusters. Use this during a rolling upgrade."`
+	Wait time.Duration `placeholder:"DURATION" help:"Retry until the check succeeds or this timeout expires, such as 3m."`
 	jsonFlag
 	installationFlags
 }
@@ -85,7 +85,7 @@ func (c readyCommand) check(ctx context.Context, env Env) error {
 		return hinted{err, reopenFolder(i.dir)}
 	}
 	if c.HSMs && errors.Is(err, errNotReady) {
-		return hinted{err, "leave the other machines running; for the cause: keyward admin machines; keyward doctor"}
+		return hinted{err, "leave the other hosts running; to find the cause: keyward admin machines; keyward doctor"}
 	}
 	return err
 }
@@ -105,7 +105,7 @@ func requestReady(ctx context.Context, endpoint, path string) error {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	answer, err := client.Do(request)
 	if err != nil {
-		return fmt.Errorf("%s does not answer: %w", endpoint, err)
+		return fmt.Errorf("%s is not responding: %w", endpoint, err)
 	}
 	defer func() { _ = answer.Body.Close() }() // read
 	if answer.StatusCode == http.StatusOK {

@@ -16,10 +16,10 @@ import (
 
 // recordsCommand is `keyward admin records …`.
 type recordsCommand struct {
-	Check   recordsCheck   `cmd:"" help:"List the records that keyward refuses, with their hashes. Exit with status 1 if there are any."`
-	Accept  recordsAccept  `cmd:"" help:"Prove refused records as they are, so that keyward obeys them."`
-	Remove  recordsRemove  `cmd:"" help:"Delete refused records on which no key depends."`
-	Restore recordsRestore `cmd:"" help:"Replace corrupted settings with their values in a backup file."`
+	Check   recordsCheck   `cmd:"" help:"List the records that fail the integrity check, with their hashes. Exit with status 1 if there are any."`
+	Accept  recordsAccept  `cmd:"" help:"Mark records that failed the integrity check as trusted."`
+	Remove  recordsRemove  `cmd:"" help:"Delete records that failed the integrity check, unless a key depends on them."`
+	Restore recordsRestore `cmd:"" help:"Restore corrupted settings from a backup file."`
 }
 
 // recordsFlags select an installation, which need not run, and one of its seals.
@@ -31,19 +31,19 @@ type recordsCheck struct {
 }
 
 type recordsAccept struct {
-	Hashes []string `arg:"" optional:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
-	Older  bool     `help:"Accept all records that keyward wrote before the last rotation of the root key, except orders to erase keys in HSMs."`
-	All    bool     `help:"Accept all records, including forged ones, except orders to erase keys in HSMs."`
+	Hashes []string `arg:"" optional:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	Older  bool     `help:"Accept all records written before the last root key rotation, except pending HSM key deletions."`
+	All    bool     `help:"Accept all records, including forged ones, except pending HSM key deletions."`
 	recordsFlags
 }
 
 type recordsRemove struct {
-	Hashes []string `arg:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
+	Hashes []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
 	recordsFlags
 }
 
 type recordsRestore struct {
-	Hashes []string `arg:"" name:"hash" help:"The hashes that \"admin records check\" has printed."`
+	Hashes []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
 	File   string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE"`
 	recordsFlags
 }
@@ -80,17 +80,19 @@ func (c *recordsCheck) Run(ctx context.Context, env Env) error {
 		}
 	}
 	if len(all) > shownRecords {
-		fmt.Fprintf(&text, "Only the first %d records show their columns. Decide about those, and check again.\n", shownRecords)
+		fmt.Fprintf(&text, "Columns are shown only for the first %d records. Resolve those records, "+
+			"and then run the check again.\n", shownRecords)
 	}
 	if !demanded {
-		text.WriteString("Edited records cannot be found, because the installation has no proofs yet: keyward admin rotate-root-key --adopt\n")
+		text.WriteString("Tampering cannot be detected, because integrity protection is not enabled. To enable it: " +
+			"keyward admin rotate-root-key --adopt\n")
 	} else if len(all) == 0 {
-		text.WriteString("All records have valid proofs.\n")
+		text.WriteString("All records passed the integrity check.\n")
 	}
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil || len(all) == 0 {
 		return err
 	}
-	return hinted{fmt.Errorf("keyward refuses %d record(s)", len(all)), repairHint(all)}
+	return hinted{fmt.Errorf("%d record(s) failed the integrity check", len(all)), repairHint(all)}
 }
 
 func describeCause(bad sqlstore.BadRow, demanded bool) string {
@@ -98,16 +100,16 @@ func describeCause(bad sqlstore.BadRow, demanded bool) string {
 	case bad.Undecryptable:
 		return "its secret value is corrupted"
 	case bad.Older || !demanded:
-		return "from before the last rotation of the root key"
+		return "written before the last root key rotation"
 	case bad.Untagged:
 		return "no integrity tag: written before integrity protection was enabled, or not by keyward"
 	default:
-		return "damaged, or not written by keyward"
+		return "corrupted, or not written by keyward"
 	}
 }
 
-const restoreSettingHint = "to recover a setting's value without losing any key, with the same flags: " +
-	"keyward admin records restore HASH --file BACKUP"
+const restoreSettingHint = "to recover a setting's value without losing any key, run with the same flags: keyward " +
+	"admin records restore HASH --file BACKUP"
 
 // repairHint returns the commands that can repair the records.
 func repairHint(all []sqlstore.BadRow) string {
@@ -115,12 +117,12 @@ func repairHint(all []sqlstore.BadRow) string {
 		return restoreSettingHint
 	}
 
-	hint := "correct each one with SQL if it is wrong, check again, and then, with the same flags: " +
-		"keyward admin records accept HASH, or remove HASH"
+	hint := "fix any incorrect records with SQL, check again, and then run with the same flags: keyward admin " +
+		"records accept HASH, or remove HASH"
 	if slices.ContainsFunc(all, func(bad sqlstore.BadRow) bool { return bad.Older }) {
-		hint += "; accept --older after you have put back an older database"
+		hint += "; use accept --older if you restored an older database"
 	}
-	hint += "; accept --all if you trust them all"
+	hint += "; use accept --all if you trust all of the records"
 	if slices.ContainsFunc(all, func(bad sqlstore.BadRow) bool { return bad.Setting() != "" }) {
 		hint += "; " + restoreSettingHint
 	}
@@ -130,7 +132,7 @@ func repairHint(all []sqlstore.BadRow) string {
 // Run accepts the records.
 func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
-		return hinted{errors.New("name the records either by their hashes, or with --older or --all"), "keyward admin records check"}
+		return hinted{errors.New("specify either record hashes, or --older or --all"), "keyward admin records check"}
 	}
 	s, err := c.choose(ctx, env, c.Hashes, func(bad sqlstore.BadRow) bool {
 		asOlder := c.Older && bad.Older
@@ -157,7 +159,8 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 		return hinted{
 			errors.New("records from before integrity protection was enabled have no tags, " +
 				"so --older cannot distinguish them from forged records"),
-			"if you put this database back yourself and trust it, with the same flags: keyward admin records accept --all",
+			"if you restored this database yourself and trust it, run with the same flags: " +
+				"keyward admin records accept --all",
 		}
 	default:
 		return nil
@@ -210,7 +213,7 @@ type recordSelection struct {
 }
 
 func (s recordSelection) report(env Env, done string) error {
-	_, err := fmt.Fprintf(env.Stdout, "%d record(s) %s, %d still refused\n", len(s.chosen), done, len(s.others))
+	_, err := fmt.Fprintf(env.Stdout, "%d record(s) %s, %d still failing the integrity check\n", len(s.chosen), done, len(s.others))
 	return err
 }
 
@@ -235,7 +238,7 @@ func (f *recordsFlags) choose(
 
 	for _, hash := range hashes {
 		if !slices.ContainsFunc(s.chosen, func(bad sqlstore.BadRow) bool { return bad.Hash == hash }) {
-			err := fmt.Errorf("no refused record has the hash %q: it may have changed since", hash)
+			err := fmt.Errorf("no failed record has the hash %q: the record may have changed since the check", hash)
 			return s, hinted{err, "keyward admin records check"}
 		}
 	}

@@ -11,14 +11,15 @@ import (
 
 // recoverCommand is `keyward admin recover`.
 type recoverCommand struct {
-	Account string `help:"The account ID." absent:"the first account" placeholder:"NUMBER"`
+	Account string `help:"The account ID." absent:"the management account" placeholder:"NUMBER"`
 	Replace bool   `help:"Delete the root user's other access keys, such as those from earlier recoveries."`
 	rootKeyFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*recoverCommand) Help() string {
-	return "The key belongs to the account's root user. The command needs a seal and the data directory or database. keyward does not have to be running."
+	return "The new access key belongs to the account's root user. The command requires a seal and the data " +
+		"directory or database. keyward does not have to be running."
 }
 
 // Run prints the command that makes a shell call with the new access key.

@@ -10,7 +10,7 @@ import (
 )
 
 // movedHint begins the hint after a start of a closed installation.
-const movedHint = "use the installation that was restored from the backup; to go back to this one: "
+const movedHint = "use the installation that was restored from the backup; to reopen this installation instead: "
 
 // reopenFolder returns the command that reopens the installation in a data folder.
 func reopenFolder(data string) string {
@@ -36,10 +36,11 @@ func (c *reopenCommand) Run(ctx context.Context, env Env) error {
 	state := "The installation is open."
 	switch {
 	case c.Database != "":
-		state = "The database is not closed. Running nodes follow by themselves: check each with keyward admin ready."
+		state = "The database is open. Running nodes resume automatically: check each node with keyward admin ready."
 	case !confirmed:
-		state = "The installation is not closed, but does not run: start it with keyward up."
+		state = "The installation is no longer closed, but is not running: start it with keyward up."
 	}
-	_, err = fmt.Fprintln(env.Stdout, state, "If another one was restored from its backup, what was changed there is missing here.")
+	_, err = fmt.Fprintln(env.Stdout, state, "Changes made in any installation restored from its "+
+		"backup are not copied back.")
 	return err
 }

@@ -94,11 +94,11 @@ func reportSavedSettings(env Env, saved *backup.Settings) {
 	settings := saved.Portable()
 	switch {
 	case settings == nil:
-		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. "+
-			"Start the restored installation with the original's flags, such as --tls-name.")
+		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. Start the restored "+
+			"installation with the original server's flags, such as --tls-name.")
 	case len(settings.Flags) > 0:
-		text := fmt.Sprintf("The original ran \"keyward %s\" with these settings, which a restore does not apply.\n"+
-			"To use them, save them in a file and start keyward with --config FILE:\n", settings.Command)
+		text := fmt.Sprintf("The original server ran \"keyward %s\" with these settings, which a restore does not "+
+			"apply.\nTo use them, save them in a file and start keyward with --config FILE:\n", settings.Command)
 		for line := range strings.Lines(settings.YAML()) {
 			text += "  " + line
 		}

@@ -22,16 +22,16 @@ import (
 
 // restoreKeys is `keyward admin restore-keys`.
 type restoreKeys struct {
-	Cluster      string   `help:"The cluster that lacks the keys." placeholder:"CLUSTER-ID"`
-	File         string   `help:"Instead of --cluster: repair the damaged material or policy of each --key from this backup file. Take the newest complete one. Needs a seal." placeholder:"FILE"`
-	Force        bool     `help:"With --file: also store a policy that may not be the last one, or repair only some of a key's damaged parts."`
-	Key          []string `help:"Restore only the material of this KMS key. Can be repeated." absent:"all KMS keys that lack their material" placeholder:"KEY-ID"`
-	Label        []string `help:"Restore only the keys with this label, of any user and from all backups. Can be repeated." sep:"none" placeholder:"LABEL"`
-	Backup       string   `help:"Use only this backup. Without --key and --label, also restore all its keys of other users than kmsuser." absent:"the newest one with the key" placeholder:"BACKUP-ID"`
-	PasswordFile string   `help:"The file with the password of the HSMs' user admin." absent:"the admin in CLOUDHSM_PIN, or ask" placeholder:"FILE"`
-	DryRun       bool     `help:"List the keys, and change nothing."`
+	Cluster      string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
+	File         string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, and cannot be combined with --cluster." placeholder:"FILE"`
+	Force        bool     `help:"With --file, allow a partial repair, or restore a key policy that may be outdated."`
+	Key          []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
+	Label        []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
+	Backup       string   `help:"Use only this cluster backup. Without --key or --label, also restore all keys owned by users other than kmsuser." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
+	PasswordFile string   `help:"Read the HSM admin password from this file." absent:"the admin in CLOUDHSM_PIN, or ask" placeholder:"FILE"`
+	DryRun       bool     `help:"List the keys without restoring them."`
 
-	AllowDuplicateLabels bool `help:"Also restore keys whose label another key has now. Programs may then fail to find either key by its label."`
+	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`
 	rootKeyFlags
 }
 
@@ -55,7 +55,8 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 	}
 	in.BackupId = operation.Optional(c.Backup)
 	t, err := c.restore(ctx, env, i, in)
-	const question = "%d key(s) were skipped. With them, programs that find a key by its label fail or use the wrong one. Type yes to restore them: "
+	const question = "%d key(s) were skipped because their labels are in use. Restoring them can make applications " +
+		"fail or use the wrong key. Type yes to restore them: "
 	if err == nil && t.duplicates > 0 && !c.DryRun && confirms(ctx, env, question, t.duplicates) {
 		in.AllowDuplicateLabels = aws.Bool(true)
 		t, err = c.restore(ctx, env, i, in)
@@ -65,11 +66,13 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 		return err
 	case t.duplicates > 0:
 		return hinted{
-			fmt.Errorf("%d of %d keys remain lost, %d of them because programs could no longer find a key by its label", t.lost, t.keys, t.duplicates),
-			"to restore them anyway, add --allow-duplicate-labels; or first give the cluster's key another label with: keyward cloudhsm-cli key set-attribute",
+			fmt.Errorf("%d of %d keys were not restored, %d of them because of duplicate labels", t.lost, t.keys, t.duplicates),
+			"to restore them anyway, add --allow-duplicate-labels; or first relabel the existing key with: keyward " +
+				"cloudhsm-cli key set-attribute",
 		}
 	case t.lost > 0:
-		return hinted{fmt.Errorf("%d of %d keys cannot be restored", t.lost, t.keys), "to see the backups and what they lack: keyward admin copies"}
+		return hinted{fmt.Errorf("%d of %d keys cannot be restored", t.lost, t.keys), "to list the cluster backups " +
+			"and their missing keys: keyward admin copies"}
 	default:
 		return nil
 	}
@@ -116,7 +119,7 @@ func (c *restoreKeys) restore(ctx context.Context, env Env, i *connection, in op
 func keyName(k operator.RestoredKey) string {
 	switch {
 	case k.KeyId != nil:
-		return "the material of KMS key " + arn.KeyWithAlias(*k.KeyId, terminal.Visible(aws.ToString(k.Alias)))
+		return "key material for KMS key " + arn.KeyWithAlias(*k.KeyId, terminal.Visible(aws.ToString(k.Alias)))
 	case k.Owner != nil:
 		return fmt.Sprintf("%s %q of %s", aws.ToString(k.Class), aws.ToString(k.Label), terminal.Visible(*k.Owner))
 	default:
@@ -143,18 +146,19 @@ func (c *restoreKeys) conclude(text *strings.Builder, keys int, out operator.Res
 	case keys > 0:
 	case len(c.Label) > 0:
 		for _, k := range out.Held {
-			fmt.Fprintf(text, "The cluster has %s.\n", keyName(k))
+			fmt.Fprintf(text, "The cluster already contains %s.\n", keyName(k))
 		}
-		fmt.Fprintf(text, "No other key with such a label was found in %s.\n", cmp.Or(c.Backup, "its backups"))
+		fmt.Fprintf(text, "No other key with a matching label was found in %s.\n", cmp.Or(c.Backup, "its backups"))
 	case len(c.Key) > 0:
-		text.WriteString("None of these KMS keys lacks its material.\n")
+		text.WriteString("None of these KMS keys is missing key material.\n")
 	case c.Backup != "":
-		fmt.Fprintf(text, "No KMS key lacks its material, and the cluster has all keys of programs that %s has.\n", c.Backup)
+		fmt.Fprintf(text, "No KMS key is missing key material, "+
+			"and the cluster already contains all application keys in %s.\n", c.Backup)
 	default:
-		text.WriteString("No KMS key lacks its material. For other keys, add --label LABEL or --backup BACKUP-ID.\n")
+		text.WriteString("No KMS key is missing key material. For other keys, add --label LABEL or --backup BACKUP-ID.\n")
 	}
 	for _, id := range out.DamagedBackups {
-		fmt.Fprintf(text, "%s is damaged and was not searched.\n", id)
+		fmt.Fprintf(text, "%s is corrupted and was not searched.\n", id)
 	}
 	for _, fork := range out.Forks {
 		command := []string{"keyward", "admin", "restore-keys", "--cluster", c.Cluster, "--backup", fork}
@@ -164,7 +168,9 @@ func (c *restoreKeys) conclude(text *strings.Builder, keys int, out operator.Res
 		if c.Data != "" {
 			command = append(command, "--data", c.Data)
 		}
-		fmt.Fprintf(text, "The fork %s has keys of programs that the cluster lacks. To restore them:\n%s\n", fork, terminal.Command(command...))
+		fmt.Fprintf(text, "The fork %s (data from a former HSM) contains application keys that are missing from the "+
+			"cluster. To restore them:\n"+
+			"%s\n", fork, terminal.Command(command...))
 	}
 }
 
@@ -178,15 +184,15 @@ func (c *restoreKeys) login(env Env) (user string, password secret.Bytes, err er
 	case env.Getenv(pinVariable) != "" && strings.TrimSpace(env.Getenv(roleVariable)) != "crypto-user":
 		return cloudhsmcli.ReadPin(env.Getenv)
 	case ok && isTerminal(in):
-		fmt.Fprint(env.Stderr, "Password of the HSMs' user admin: ")
+		fmt.Fprint(env.Stderr, "HSM admin password: ")
 		typed, err = term.ReadPassword(int(in.Fd()))
 		fmt.Fprintln(env.Stderr)
 	}
 	if err != nil {
-		return "", password, fmt.Errorf("reading the password of the HSMs' admin: %w", err)
+		return "", password, fmt.Errorf("reading the HSM admin password: %w", err)
 	}
 	if password = secret.New(usertext.Secret(typed)); password.Empty() {
-		err = hinted{errors.New("the password of the HSMs' admin is missing"), "add --password-file FILE, or: export " + roleVariable + "=admin " + pinVariable + "=admin:PASSWORD"}
+		err = hinted{errors.New("the HSM admin password is missing"), "add --password-file FILE, or: export " + roleVariable + "=admin " + pinVariable + "=admin:PASSWORD"}
 	}
 	return "admin", password, err
 }

@@ -18,15 +18,16 @@ func (c *restoreKeys) Validate() error {
 	namesDatabase := c.Database != "" || c.DatabaseFromEnv
 	switch {
 	case (c.Cluster == "") == (c.File == ""):
-		return errors.New("name either a cluster that lacks keys with --cluster CLUSTER-ID, or a backup for damaged keys with --file FILE")
+		return errors.New("specify either --cluster CLUSTER-ID to restore missing keys, " +
+			"or --file FILE to repair corrupted keys")
 	case c.File == "" && namesDatabase:
-		return errors.New("--cluster calls the running installation, and needs no database")
+		return errors.New("--cluster connects to the running installation and cannot be combined with a database flag")
 	case c.File == "" && c.Force:
-		return errors.New("--force needs --file")
+		return errors.New("--force requires --file")
 	case c.File != "" && forCluster:
-		return errors.New("--label, --backup, --password-file, --dry-run and --allow-duplicate-labels need --cluster")
+		return errors.New("--label, --backup, --password-file, --dry-run and --allow-duplicate-labels require --cluster")
 	case c.File != "" && len(c.Key) == 0:
-		return errors.New("--file needs the ID or ARN of a damaged key: --key KEY-ID")
+		return errors.New("--file requires the ID or ARN of a corrupted key: --key KEY-ID")
 	}
 	return c.rootKeyFlags.Validate()
 }
@@ -43,7 +44,8 @@ func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
 		Report: func(key string, results []installation.RepairedKey) {
 			if len(results) == 0 {
 				_, _ = fmt.Fprintln(env.Stdout, terminal.Visible(key)+": there is no such key")
-				hint = "name the key by its ID or ARN; for a deleted key, restore the file beside the installation, and decrypt your data there"
+				hint = "specify the key ID or ARN; for a deleted key, restore the backup as a separate installation, " +
+					"and decrypt your data there"
 			}
 			for _, r := range results {
 				hint = cmp.Or(reportRepair(env, r), hint)
@@ -54,7 +56,7 @@ func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
 		return c.explain(env, "restoring keys", err)
 	}
 	if hint != "" {
-		return hinted{errors.New("not all keys are repaired"), hint}
+		return hinted{errors.New("some keys were not repaired"), hint}
 	}
 	return nil
 }
@@ -63,24 +65,25 @@ func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
 func reportRepair(env Env, r installation.RepairedKey) (hint string) {
 	say := func(text string) { _, _ = fmt.Fprintln(env.Stdout, terminal.Visible(r.Scope.Key(r.ID)+": "+text)) }
 	if len(r.Damaged) > 0 {
-		say("the file cannot replace its " + strings.Join(r.Damaged, ", "))
-		hint = `try another file; if none helps, replace the key as "Repair a corrupted key" in docs/troubleshooting/disaster-recovery.md says`
+		say("the backup file cannot restore its " + strings.Join(r.Damaged, ", "))
+		hint = `try another backup file; if none helps, replace the key as described under "Repair a corrupted key" in docs/troubleshooting/disaster-recovery.md`
 	}
 	switch {
 	case r.Stored:
 		say("restored its " + strings.Join(r.Parts, ", "))
 	case len(r.Parts) > 0:
 		say("nothing was changed; --force would restore its " + strings.Join(r.Parts, ", "))
-		hint = cmp.Or(hint, "try another file; or check that the printed policy allows no more than it should, and add --force")
+		hint = cmp.Or(hint, "try another backup file, "+
+			"or check that the printed policy is not too permissive and add --force")
 	case len(r.Damaged) == 0 && !r.Unproved:
-		say("it is not damaged")
+		say("the key is not corrupted")
 	}
 	if r.Unproved {
-		say("its record has no valid proof")
-		hint = cmp.Or(hint, "read the record, and accept it if it is right: keyward admin records check")
+		say("its record failed the integrity check")
+		hint = cmp.Or(hint, "review the record, and accept it if it is correct: keyward admin records check")
 	}
 	if r.Policy != "" {
-		say("that policy is " + strings.NewReplacer("\n", " ", "\r", "", "\t", " ").Replace(r.Policy))
+		say("the replacement policy is " + strings.NewReplacer("\n", " ", "\r", "", "\t", " ").Replace(r.Policy))
 	}
 	return hint
 }

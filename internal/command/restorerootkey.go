@@ -15,17 +15,18 @@ import (
 
 // restoreRootKey is `keyward admin restore-root-key`.
 type restoreRootKey struct {
-	File           string `arg:"" optional:"" help:"Any backup of the installation, however old. Not needed if root.key is only outdated, or while keyward runs."`
-	PassphraseFile string `help:"Open the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
-	OldSealKey     string `help:"Open it with this key file, which was a seal at its time." placeholder:"FILE" xor:"old"`
-	OldSeal        string `help:"Open it with this TPM, device or KMS key, which was a seal at its time." placeholder:"URI" xor:"old"`
+	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Not required if root.key is only outdated, or if keyward is running."`
+	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
+	OldSealKey     string `help:"Unlock the backup or the outdated root.key with this former seal key file." placeholder:"FILE" xor:"old"`
+	OldSeal        string `help:"Unlock the backup or the outdated root.key with this former TPM, device or KMS seal." placeholder:"URI" xor:"old"`
 	installationFlags
 	sealFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*restoreRootKey) Help() string {
-	return "The database has a copy of root.key, which opens with an earlier root key and a present seal. Only root.key changes, so no key is lost."
+	return "Restores root.key from its encrypted copy in the database. This requires an earlier root key and a " +
+		"current seal. Only root.key changes, so no keys are lost."
 }
 
 // Run prints the seals of the file.
@@ -44,7 +45,8 @@ func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
 	}
 	switch {
 	case errors.Is(err, rootkey.ErrWrongSeal):
-		return hinted{err, "add what opened it at its time: --passphrase-file FILE, --old-seal-key FILE or --old-seal URI"}
+		return hinted{err, "specify a seal that was valid when the file was written: --passphrase-file FILE, " +
+			"--old-seal-key FILE or --old-seal URI"}
 	case errors.Is(err, rootkey.ErrMissing), errors.Is(err, rootkey.ErrDamaged):
 		return hinted{err, repairRootKey(c.dir(env), c.sealFlags) + withAnyBackup}
 	case errors.Is(err, fs.ErrNotExist) && c.File != "": // explain would blame the data directory, which lacks root.key
@@ -55,11 +57,12 @@ func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
 	restored, err := installation.RestoreRootKey(ctx, selected, earlier)
 	switch {
 	case errors.Is(err, installation.ErrForeignRootKey):
-		return hinted{err, "name a backup of this installation: " + repairRootKey(c.dir(env), c.sealFlags) + " FILE"}
+		return hinted{err, "specify a backup of this installation: " + repairRootKey(c.dir(env), c.sealFlags) + " FILE"}
 	case errors.Is(err, rootkey.ErrLacksSecret):
 		return hinted{
-			fmt.Errorf("%w, and the database has no copy that it opens", err),
-			"name a backup of this installation from after the last rotation; without one, restore the newest backup: keyward admin restore FILE --data DIR",
+			fmt.Errorf("%w, and it cannot decrypt any root key copy in the database", err),
+			"specify a backup of this installation from after the last rotation; without one, restore the newest " +
+				"backup: keyward admin restore FILE --data DIR",
 		}
 	case err != nil:
 		return flags.explain(env, "restoring the root key", err)
@@ -84,12 +87,13 @@ func reportRootKey(env Env, r installation.RestoredRootKey) error {
 	for _, s := range r.Seals {
 		names = append(names, terminal.Visible(s.String()))
 	}
-	result, advice := "wrote root.key, which opens the database", "these are the seals with which keyward last ran: repeat the changes that you made while it was stopped"
+	result, advice := "wrote root.key, which opens the database", "these are the seals that keyward last ran with: "+
+		"repeat any seal changes that you made while it was stopped"
 	switch {
 	case !r.Written:
 		result, advice = "root.key opens the database, and was not changed", ""
 	case r.NoSpare:
-		advice = "the database has no copy of the list of seals: add the other ones again with keyward admin seal add"
+		advice = "the database has no copy of the seal list: add the other seals again with keyward admin seal add"
 	}
 	_, err := fmt.Fprintf(env.Stdout, "%s; its seals: %s\n", result, strings.Join(names, ", "))
 	if advice != "" {

@@ -19,14 +19,23 @@ import (
 
 // rotateRootKey is `keyward admin rotate-root-key`.
 type rotateRootKey struct {
-	Adopt bool `help:"Also prove all records of an upgraded installation as they are now, and refuse edited ones from then on."`
+	Adopt bool `help:"Also enable integrity protection on an upgraded installation: trust all current database records, and detect tampering from now on."`
 	rootKeyFlags
 }
 
+const stepsAfterRotation = `Create a new backup now: earlier copies of root.key cannot decrypt this database.
+After a compromise, change the backup passphrase first: a stolen passphrase would expose the new root key in new backups.
+A captured TPM, device or KMS response also exposes it, unless you ran keyward admin seal renew before this rotation.
+The old root key can still decrypt older backups, older copies and HSM data directories.
+KMS keys, access keys, passwords, sessions, and the endpoint CA, ACME and audit log keys have not changed.
+After a compromise, run keyward admin replace-secrets as the last step.
+`
+
 // Help implements kong.HelpProvider.
 func (*rotateRootKey) Help() string {
-	return "The installation must run, and keeps serving calls. If a seal was compromised, remove or renew it first. " +
-		"The command needs a seal only if it asks for one, and then --database for nodes. Earlier releases cannot open the installation afterwards."
+	return "keyward must be running, and keeps serving requests. If a seal was compromised, remove or renew it " +
+		"first. Specify a seal (and --database for a multi-node installation) only if the command asks for one. " +
+		"After the rotation, earlier releases cannot open the installation."
 }
 
 // Run rotates the root key, and waits until no old secret opens anything in the database.
@@ -51,18 +60,17 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 	}
 	secret := aws.ToInt64(begun.Secret)
 	if err := awaitRotation(ctx, env, i, secret); err != nil {
-		return fmt.Errorf("the rotation goes on whenever keyward runs, and the audit trail has FinishRootKeyRotation at its end: %w", err)
+		return fmt.Errorf("the rotation continues in the background while keyward is running, and logs a "+
+			"FinishRootKeyRotation audit event when it completes: %w", err)
 	}
-	_, _ = fmt.Fprint(env.Stderr, "Make a new backup now: copies of root.key from before do not open this database.\n"+
-		"After a theft, give backups a new passphrase first: with the stolen one, a new backup reveals the new secret.\n"+
-		"So does a captured response of a TPM, device or KMS seal, unless keyward admin seal renew ran before this rotation.\n"+
-		"The old root key still opens older backups and copies, and the directories of HSMs. Keys, access keys and passwords have not changed.\n"+
-		"Nor have sessions, or the keys of the endpoint's CA, of ACME and of the audit trail. After a theft, run keyward admin replace-secrets last.\n")
+	_, _ = fmt.Fprint(env.Stderr, stepsAfterRotation)
 	if aws.ToBool(begun.Adopting) {
-		_, _ = fmt.Fprint(env.Stderr, "All records were adopted as they were, including any that others had edited. Later edits are refused.\n"+
-			"Start keyward with --require-proofs from now on, so that it also refuses a dump from before.\n")
+		_, _ = fmt.Fprint(env.Stderr, "Integrity protection is now enabled. All existing records are trusted, even "+
+			"if they were tampered with. Future tampering will be detected.\n"+
+			"Start keyward with --require-proofs from now on, so that it also rejects older, "+
+			"unprotected database dumps.\n")
 	} else if c.Adopt {
-		_, _ = fmt.Fprintln(env.Stderr, "Nothing was adopted, because the installation had proofs already.")
+		_, _ = fmt.Fprintln(env.Stderr, "Integrity protection was already enabled, so --adopt had no effect.")
 	}
 	for _, warning := range begun.SilentNodes {
 		reportWarnings(env, []error{errors.New(warning)})
@@ -74,18 +82,18 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 func reportRotation(ctx context.Context, env Env, i *connection, done operator.RotateRootKeyOutput) error {
 	rotated := fmt.Sprint("rotated the root key to secret ", aws.ToInt64(done.Secret))
 	var checked operator.CheckInstallationOutput
-	if err := i.call(ctx, "trying the seals", "CheckInstallation", &operator.CheckInstallationInput{}, &checked); err != nil {
+	if err := i.call(ctx, "testing the seals", "CheckInstallation", &operator.CheckInstallationInput{}, &checked); err != nil {
 		reportWarnings(env, []error{err})
 	}
 	for _, c := range checked.Checks {
 		if c.Name == diagnosis.CheckStart && c.State == diagnosis.StateAtRisk {
-			return hinted{fmt.Errorf("%s, but a seal does not open it. %s", rotated, c.Sentence()), "keyward doctor"}
+			return hinted{fmt.Errorf("%s, but a seal cannot unlock it. %s", rotated, c.Sentence()), "keyward doctor"}
 		}
 	}
 	result := rotated + ", for the seals " + terminal.Visible(strings.Join(done.Seals, ", "))
 	if untried := slices.DeleteFunc(done.Seals, func(s string) bool { return slices.Contains(checked.TriedSeals, s) }); len(untried) > 0 {
-		result += "\nnot tried: " + terminal.Visible(strings.Join(untried, ", ")) +
-			"; try each with keyward admin seal list and --seal-key FILE, --seal-passphrase-file FILE or --seal URI"
+		result += "\nnot tested: " + terminal.Visible(strings.Join(untried, ", ")) +
+			"; test each seal with keyward admin seal list and --seal-key FILE, --seal-passphrase-file FILE or --seal URI"
 	}
 	_, err := fmt.Fprintln(env.Stdout, result)
 	return err
@@ -95,11 +103,11 @@ func reportRotation(ctx context.Context, env Env, i *connection, done operator.R
 func awaitRotation(ctx context.Context, env Env, i *connection, secret int64) error {
 	progress := commandProgress(env.Stderr)
 	defer progress.begin("", 0)
-	progress.begin("encrypting the database's secrets again", 0)
+	progress.begin("re-encrypting the secrets in the database", 0)
 	reported := ""
 	for pause := 50 * time.Millisecond; delay.Sleep(ctx, pause); pause = min(2*pause, time.Second) {
 		var now operator.GetRootKeyRotationOutput
-		if err := i.call(ctx, "waiting for it", "GetRootKeyRotation", &operator.GetRootKeyRotationInput{}, &now); err != nil {
+		if err := i.call(ctx, "waiting for the rotation", "GetRootKeyRotation", &operator.GetRootKeyRotationInput{}, &now); err != nil {
 			return err
 		}
 		if aws.ToInt64(now.Finished) >= secret {

@@ -23,17 +23,17 @@ import (
 type rootKeyFlags struct {
 	installationFlags
 	sealFlags
-	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
+	Database string `help:"The PostgreSQL database of a multi-node installation. Use instead of --data." placeholder:"URL"`
 	databaseFromEnv
 }
 
 // Validate is called by the parser. KEYWARD_DATA may be set beside --database.
 func (f *rootKeyFlags) Validate() error {
 	if f.Data != "" && f.DatabaseFromEnv {
-		return errors.New("--database-from-env replaces --data and --database: give only one of them")
+		return errors.New("--database-from-env replaces --data and --database: specify only one of them")
 	}
 	if f.Data != "" && f.Database != "" {
-		return errors.New(`--data is for the folder of "up", --database for the database of "serve": give only one of them`)
+		return errors.New(`--data is for "up" installations, and --database is for "serve" installations: specify only one of them`)
 	}
 	return nil
 }
@@ -42,16 +42,16 @@ func (f *rootKeyFlags) Validate() error {
 type sealCommand struct {
 	Add    sealAdd    `cmd:"" help:"Add a key file, passphrase, TPM, device or KMS key that unlocks the root key."`
 	List   sealList   `cmd:"" help:"List the seals. Any one of them unlocks the root key."`
-	Remove sealRemove `cmd:"" help:"Remove a seal. Needs one of the other seals."`
-	Renew  sealRenew  `cmd:"" help:"Give a TPM, device or KMS seal a new seal key, for example after a compromise."`
+	Remove sealRemove `cmd:"" help:"Remove a seal. You must unlock the root key with a different seal."`
+	Renew  sealRenew  `cmd:"" help:"Replace the seal key of a TPM, device or KMS seal, for example after a compromise."`
 }
 
 type sealAdd struct {
 	NewSealKey            string `help:"Add this key file. It is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
 	NewSealPassphraseFile string `help:"Add the passphrase in this file." placeholder:"FILE" xor:"new" required:""`
-	NewSeal               string `help:"Add the machine's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI" xor:"new" required:""`
+	NewSeal               string `help:"Add the host's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI" xor:"new" required:""`
 	Backup                string `help:"If all seals are lost, unlock the root key with this backup file." placeholder:"FILE" and:"backup"`
-	PassphraseFile        string `help:"The file with that backup's own passphrase." placeholder:"FILE" and:"backup"`
+	PassphraseFile        string `help:"Read the passphrase for --backup from this file." placeholder:"FILE" and:"backup"`
 	rootKeyFlags
 }
 
@@ -76,13 +76,14 @@ func (f *rootKeyFlags) selected(env Env) (installation.Config, error) {
 
 // Help implements kong.HelpProvider.
 func (*sealAdd) Help() string {
-	return "The command needs a seal or a backup file. If it has neither, and the seal of a keyward that runs on this machine as the same user has died, that process adds the new seal."
+	return "Requires an existing seal or a backup file. If the seal has failed but keyward is still running, run " +
+		"this command on the same host as the same user: the running process then adds the new seal."
 }
 
 // Validate is called by the parser.
 func (c *sealAdd) Validate() error {
 	if c.Backup != "" && c.sealFlags != (sealFlags{}) {
-		return errors.New("--backup replaces --seal-key, --seal-passphrase-file and --seal: give only one of them")
+		return errors.New("--backup replaces --seal-key, --seal-passphrase-file and --seal: specify only one of them")
 	}
 	return c.rootKeyFlags.Validate()
 }
@@ -110,20 +111,21 @@ func (c *sealAdd) Run(ctx context.Context, env Env) error {
 		}
 	}
 	if isMade && errors.Is(err, os.ErrPermission) && otherOwner(filepath.Dir(c.NewSealKey)) != "" {
-		return hinted{err, terminal.Commandf("make the file first: head -c 32 /dev/urandom | sudo install -m 0640 -g %d /dev/stdin %s", os.Getgid(), c.NewSealKey)}
+		return hinted{err, terminal.Commandf("create the file first: "+
+			"head -c 32 /dev/urandom | sudo install -m 0640 -g %d /dev/stdin %s", os.Getgid(), c.NewSealKey)}
 	}
 	if err != nil {
 		return err
 	}
 	if isMade {
-		_, _ = fmt.Fprintf(env.Stderr, "made %s: keep a copy of it, apart from the data\n", c.NewSealKey)
+		_, _ = fmt.Fprintf(env.Stderr, "created %s: keep a copy of it, separate from the data\n", c.NewSealKey)
 	}
 	if weak := rootkey.CheckStrength(sealer); weak != nil {
 		reportWarnings(env, []error{weak})
 	}
 	result := "added seal %v\n"
 	if !isNew {
-		result = "seal %v unlocks the root key already\n"
+		result = "seal %v already unlocks the root key\n"
 	}
 	_, err = fmt.Fprintf(env.Stdout, result, seal)
 	return err
@@ -178,8 +180,8 @@ func (c *sealList) Run(ctx context.Context, env Env) error {
 
 // addTPM returns the hint for a TPM that is no seal of the installation that a flag names.
 func addTPM(name, flag, value string) string {
-	return "this TPM was never added, or was cleared or replaced; or it got an owner's password, whose removal brings the seal back; " +
-		"add it with one of the other seals: " +
+	return "this TPM was never added, was cleared or replaced, or now has an owner password (remove the password to " +
+		"restore the seal); to add the TPM using another seal: " +
 		terminal.Command("keyward", "admin", "seal", "add", "--new-seal", name, flag, value) + " --seal-passphrase-file FILE"
 }
 
@@ -211,9 +213,9 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: %s: make a new backup now with keyward admin backup, and keep the removed seal until then\n", gap)
 		advice = "after the new backup, " + advice
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "copies of %s from before still open with this seal: %s\n"+
-		"destroying the seal does not erase those copies: this installation and its later backups can decrypt them too\n"+
-		"if it was stolen, also run: keyward admin rotate-root-key\n", copies, advice)
+	_, _ = fmt.Fprintf(env.Stderr, "earlier copies of %s can still be unlocked with this seal: %s\n"+
+		"destroying the seal does not erase those copies: this installation and its later backups can decrypt them "+
+		"too\nif the seal was stolen, also run: keyward admin rotate-root-key\n", copies, advice)
 	warnOfSeals(env, left.List())
 	_, err = fmt.Fprintf(env.Stdout, "removed seal %v\n", seal)
 	return err
@@ -230,13 +232,13 @@ func (c *sealRemove) backupGap(ctx context.Context, env Env, left *rootkey.Seals
 	used := left.Key().Opener()
 	switch {
 	case err != nil || last == nil || last.Seals == nil:
-		return fmt.Sprintf("keyward knows of no backup that seal %d opens", used)
+		return fmt.Sprintf("no known backup can be unlocked with seal %d", used)
 	case slices.Contains(last.Seals, left.Fingerprint(used)):
 		return ""
 	case last.OwnPassphrase:
-		return fmt.Sprintf("seal %d does not open the last backup, whose own passphrase was not tried", used)
+		return fmt.Sprintf("seal %d cannot unlock the last backup, and the backup's own passphrase was not tested", used)
 	}
-	return fmt.Sprintf("seal %d does not open the last backup", used)
+	return fmt.Sprintf("seal %d cannot unlock the last backup", used)
 }
 
 // adviceForCopies says how to keep a removed seal from opening earlier copies of the root key.
@@ -245,11 +247,11 @@ func adviceForCopies(removed rootkey.Seal) string {
 	case tpmseal.IsKind(removed.Kind): // clearing it would also destroy the keys of other programs, such as that of the disk
 		return "delete them"
 	case deviceseal.IsKind(removed.Kind):
-		return "delete them, or delete its key in the device if nothing else needs that"
+		return "delete them, or delete the seal's key in the device if nothing else uses it"
 	case kmsseal.IsKind(removed.Kind):
-		return "delete them, or disable its key in the other KMS if nothing else needs that"
+		return "delete them, or disable the seal's key in the other KMS if nothing else uses it"
 	}
-	return "delete them, or destroy its key file or passphrase once you need none of them"
+	return "delete them, or destroy the seal's key file or passphrase when you no longer need the copies"
 }
 
 func (f *rootKeyFlags) change(ctx context.Context, env Env, what string, change func(*rootkey.Seals) error) error {
@@ -272,15 +274,17 @@ func (f *rootKeyFlags) explain(env Env, what string, err error) error {
 	case errors.Is(err, installation.ErrNeverServed):
 		hint = "keyward serve --database URL"
 	case errors.Is(err, installation.ErrUsedByUp):
-		hint = "name the folder of `keyward up` with --data DIR, instead of --database URL"
+		hint = "specify the directory of `keyward up` with --data DIR, instead of --database URL"
 	case errors.Is(err, installation.ErrSealed), errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, installation.ErrNoSeal):
 		hint = sealHint + "; if all seals are lost: keyward admin seal add --new-seal-key FILE --backup FILE --passphrase-file FILE"
 	case errors.Is(err, rootkey.ErrOnlySeal):
 		hint = "keyward admin seal add --new-seal-key FILE"
 	case errors.Is(err, rootkey.ErrOpener):
-		hint = "name a seal that stays, with --seal-key FILE, --seal-passphrase-file FILE or --seal URI"
+		hint = "specify a seal other than the one you are removing, with --seal-key FILE, " +
+			"--seal-passphrase-file FILE or --seal URI"
 	case f.Database == "" && errors.Is(err, os.ErrNotExist) && !exists(filepath.Join(f.dir(env), "root.key")), errors.Is(err, rootkey.ErrMissing):
-		hint = "name the folder of `keyward up` with --data DIR, or the database of `keyward serve` with --database URL"
+		hint = "specify the directory of `keyward up` with --data DIR, " +
+			"or the database of `keyward serve` with --database URL"
 	}
 	return addHint(fmt.Errorf("%s: %w", what, err), hint)
 }

@@ -22,19 +22,20 @@ func (c *sealAdd) rescue(ctx context.Context, env Env, unopened error) (seal roo
 	case errors.Is(err, installation.ErrNoRescue):
 		return seal, false, unopened
 	case errors.Is(err, installation.ErrOtherUser):
-		return seal, false, fmt.Errorf("%w\nif the seal of the running node has died, repeat the command as its user: %v", unopened, err)
+		return seal, false, fmt.Errorf("%w\nif the running node's seal has failed, "+
+			"repeat the command as the node's user: %v", unopened, err)
 	case err != nil:
 		return seal, false, hinted{
-			fmt.Errorf("adding a seal through the running keyward, whose own seal fails: %w", err),
+			fmt.Errorf("adding a seal through the running keyward process, whose seal has failed: %w", err),
 			"do not stop keyward; a key file needs no hardware: repeat the command with --new-seal-key FILE",
 		}
 	}
-	next := "its next start unlocks the root key again"
+	next := "keyward can unlock the root key again at the next startup"
 	if !done.Starts {
-		next = "its next start needs the new seal in place of the old one: " + c.startFlag()
+		next = "at the next startup, specify the new seal instead of the old one: " + c.startFlag()
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "the seal of the running keyward failed, so that process has added the new one; %s\n"+
-		"make a new backup, and then remove the dead seal: keyward admin seal list %s\n", next, c.startFlag())
+	_, _ = fmt.Fprintf(env.Stderr, "the current seal failed, so the running keyward process added the new seal; %s\n"+
+		"make a new backup, and then remove the failed seal: keyward admin seal list %s\n", next, c.startFlag())
 	return done.Seal, done.IsNew, nil
 }
 

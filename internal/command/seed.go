@@ -16,7 +16,7 @@ import (
 // seedCommand is `keyward admin seed`.
 type seedCommand struct {
 	File  string `arg:"" help:"The seed file, as for \"up --seed\"." placeholder:"FILE"`
-	Check bool   `help:"Only check the file for errors. Needs no installation."`
+	Check bool   `help:"Only check the file for errors. Does not require an installation."`
 	strictSeedFlags
 	jsonFlag
 	installationFlags

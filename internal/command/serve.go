@@ -20,25 +20,25 @@ type serveCommand struct {
 	configFlag
 	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL"`
 	databaseFromEnv
-	Trail      string `group:"trail" help:"Write the audit trail's files to this directory. Each node's directory gets the files of all nodes." placeholder:"DIR"`
-	HSMs       string `group:"hsms" name:"hsms" help:"Run software HSMs on this machine, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
-	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other machines reach this machine's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
-	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this machine's Availability Zone." absent:"the zone with the fewest machines, or one in which an HSM waits" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
+	Trail      string `group:"trail" help:"Write audit log files to this directory. Each node's directory receives the files from all nodes." placeholder:"DIR"`
+	HSMs       string `group:"hsms" name:"hsms" help:"Run software HSMs on this host, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
+	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other hosts reach this host's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
+	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this host's Availability Zone." absent:"the zone with the fewest hosts, or a zone with a pending HSM" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
 	endpointFlags
 	EndpointDir string `group:"tls" help:"Write the node's local address and certificate to this directory, and endpoint.crt with --tls-self-signed." env:"KEYWARD_ENDPOINT_DIR" placeholder:"DIR"`
 
 	Seed  string        `hidden:"" help:"Rejected: use \"admin seed\"."`
 	Drain time.Duration `group:"network" help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
 
-	OutageGrace time.Duration `group:"outages" help:"Keep serving cryptographic calls for this long without the database, at most 10m. A node that is cut off also accepts revoked keys and credentials for this long. Needs --outage-dir." absent:"no grace" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
-	OutageDir   string        `group:"outages" help:"Keep audit events in this directory while the database does not take them. Each node needs its own." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR"`
+	OutageGrace time.Duration `group:"outages" help:"How long to keep serving cryptographic requests during a database outage, at most 10m. During this grace period, a partitioned node may still accept revoked keys and credentials. Requires --outage-dir." absent:"no grace period" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
+	OutageDir   string        `group:"outages" help:"Buffer audit events in this directory during a database outage. Each node requires its own directory." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR"`
 	logFlags
 }
 
 // Run serves until the context ends.
 func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	if c.Seed != "" {
-		return hinted{errors.New("nodes start at any time, so none of them applies a seed file"), terminal.Command("keyward", "admin", "seed", c.Seed) + ", once when the nodes run"}
+		return hinted{errors.New("keyward serve does not support --seed, because nodes can restart at any time"), terminal.Command("keyward", "admin", "seed", c.Seed) + ", once the nodes are running"}
 	}
 	log, progress := c.reporting(env.Stderr)
 	tuneRuntime(log)
@@ -76,19 +76,21 @@ func (c *serveCommand) hint(ctx context.Context, err error) string {
 	case errors.Is(err, rootkey.ErrWrongSeal) && tpmseal.IsName(c.Seal):
 		return addTPM(c.Seal, "--database", "URL")
 	case errors.Is(err, rootkey.ErrWrongSeal):
-		return sameSeal + "; a restored database has the seals of its time, also removed ones: start with one of them, and change the seal again"
+		return sameSeal + "; a restored database uses the seals from the time of the backup, including seals removed " +
+			"since: start with one of them, and change the seal again"
 	case errors.Is(err, server.ErrClosed):
 		return movedHint + "keyward admin reopen --database URL --seal-key FILE"
 	case errors.Is(err, installation.ErrUsedByUp):
-		return "keyward up --data DIR, with the folder of that installation; for new nodes, choose an empty database"
+		return "keyward up --data DIR, with that installation's data directory; for new nodes, choose an empty database"
 	default:
 		return c.endpointFlags.hint(err)
 	}
 }
 
 // sameSeal is what a node needs whose database is in use.
-const sameSeal = "every node needs a copy of the same seal file: take it from another node, whose --seal-key names it (usually " +
-	"/etc/keyward/seal.key), or from your backup, and start this node with --seal-key FILE; if the other nodes have a passphrase or --seal, use that"
+const sameSeal = "every node needs a copy of the same seal file: copy the --seal-key file from another node (usually " +
+	"/etc/keyward/seal.key), or from your backup, and start this node with --seal-key FILE; if the other nodes " +
+	"have a passphrase or --seal, use that"
 
 // sealHint returns what to do about a missing seal. It proposes a new one only if the database has none yet.
 func (c *serveCommand) sealHint(ctx context.Context) string {

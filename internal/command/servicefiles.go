@@ -84,7 +84,7 @@ func (f *operatorFiles) usable(line commandLine, flag, typed string) (string, er
 		if err := f.account.CreateFile(path, 0o400, io.LimitReader(rand.Reader, 32)); err != nil {
 			return "", err
 		}
-		_, _ = fmt.Fprintf(f.stderr, "Created %s. Keep a copy of it, apart from the data.\n", terminal.Visible(path))
+		_, _ = fmt.Fprintf(f.stderr, "Created %s. Keep a copy of it, separate from the data.\n", terminal.Visible(path))
 	}
 	if !exists(path) { // the value is not printed, because it may be a secret in place of its file
 		return "", fmt.Errorf("reading the %s argument: %w", flag, os.ErrNotExist)
@@ -135,7 +135,7 @@ func (f *operatorFiles) backupTarget(c *backupCommand, path string) (string, err
 	if replaces || !runas.Root.CanWrite(dir) {
 		return "", hinted{
 			fmt.Errorf("user %s (UID %d) cannot write or replace backups in %s", f.account.Name, f.account.UID, dir),
-			"specify a new file in an existing directory without --keep, or give that user the directory",
+			"specify a new file in an existing directory without --keep, or make that user the directory's owner",
 		}
 	}
 

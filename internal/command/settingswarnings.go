@@ -134,8 +134,8 @@ func (c *configuration) checkSeals(env Env) {
 	typed := c.seals(fromCommandLine)
 	inFile := c.seals(fromFile)
 	if len(typed) > 0 && len(inFile) > 0 {
-		c.warnf("both --%s and %s (%s) specify a seal: a new installation does not use the file's, "+
-			"and an existing one opens with either; remove the unused one", typed[0], inFile[0], c.file[inFile[0]].location)
+		c.warnf("both --%s and %s (%s) specify a seal: a new installation ignores the seal in the configuration "+
+			"file, and an existing installation accepts either; remove the unused setting", typed[0], inFile[0], c.file[inFile[0]].location)
 	} else if len(inFile) > 1 {
 		c.warnf("both %s and %s specify a seal: a new installation uses only %[1]s", inFile[0], inFile[1])
 	}

@@ -22,8 +22,8 @@ type setupCommand struct {
 	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
 	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
-	Node           bool     `help:"Make this host a node: move its installation to the PostgreSQL database in --config, or join the nodes whose /etc/keyward was copied here."`
-	Check          bool     `help:"With --node, only run the checks and rehearse the move. The rehearsal writes a backup."`
+	Node           bool     `help:"Make this host a node. Either migrates its installation to the PostgreSQL database in --config, or joins existing nodes if you copied their /etc/keyward here."`
+	Check          bool     `help:"With --node, only run the checks and a trial migration. The trial writes a backup."`
 	Yes            bool     `help:"Do not ask for confirmation."`
 }
 

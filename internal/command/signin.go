@@ -24,34 +24,35 @@ import (
 
 // signInCommand is `keyward admin sign-in …`.
 type signInCommand struct {
-	Add     signInAdd     `cmd:"" help:"Register or change an OpenID Connect provider, and give roles to its groups."`
-	List    signInList    `cmd:"" help:"List the providers, the roles of their groups, and the revoked people."`
-	Remove  signInRemove  `cmd:"" help:"Take the roles from a group, or end the sign-in through a provider."`
-	Revoke  signInRevoke  `cmd:"" help:"End the sessions of a person, a provider or a role."`
-	Readmit signInReadmit `cmd:"" help:"Let a revoked person sign in again."`
+	Add     signInAdd     `cmd:"" help:"Register or update an OpenID Connect provider, and map its groups to roles."`
+	List    signInList    `cmd:"" help:"List identity providers, group-to-role mappings and revoked users."`
+	Remove  signInRemove  `cmd:"" help:"Remove a group's role mappings, or disable sign-in through a provider."`
+	Revoke  signInRevoke  `cmd:"" help:"Revoke the sessions of a user, an identity provider or a role."`
+	Readmit signInReadmit `cmd:"" help:"Allow a revoked user to sign in again."`
 }
 
 type signInAdd struct {
 	Issuer      string   `help:"The provider's issuer, such as https://login.example.com/realms/staff." required:"" placeholder:"URL"`
-	ClientID    string   `name:"client-id" help:"The ID of keyward's client at the provider. Required the first time." placeholder:"ID"`
-	URL         string   `help:"The installation's address as people type it, such as https://kms.example.com. People then sign in through it, and get no token of the provider." absent:"keep the address; without one, sign in as version 0.4.0 did" placeholder:"URL"`
-	SecretFile  string   `name:"client-secret-file" help:"The file with the client's secret, which the installation keeps sealed. Needs an address from --url." absent:"keep the secret of the same client" placeholder:"FILE"`
+	ClientID    string   `name:"client-id" help:"keyward's client ID at the provider. Required the first time." placeholder:"ID"`
+	URL         string   `help:"The URL that users open to reach keyward, such as https://kms.example.com. Users then sign in through keyward and never receive the provider's tokens." absent:"the stored URL; without one, users sign in directly at the provider" placeholder:"URL"`
+	SecretFile  string   `name:"client-secret-file" help:"Read the client secret from this file. The secret is stored encrypted. Requires a URL set with --url." absent:"keep the client's stored secret" placeholder:"FILE"`
 	CAFile      string   `name:"ca-file" help:"The PEM file with the provider's private CA. All nodes trust it for this provider, without a restart." absent:"keep the stored CA" placeholder:"FILE"`
 	Name        string   `help:"The provider's name in \"Sign in with …\"." absent:"the issuer's host" placeholder:"NAME"`
 	Group       []string `help:"Let the members of a group assume a role, which is created if it is missing. Can be repeated." sep:"none" placeholder:"GROUP=ROLE"`
 	Policy      []string `help:"Attach the managed policy with this name or ARN to a role. Can be repeated." sep:"none" placeholder:"ROLE=POLICY"`
-	NameClaim   string   `help:"The claim that names the person in the audit trail. People must not be able to change it." absent:"email, if it is verified" placeholder:"CLAIM"`
-	Unverified  *string  `name:"unverified-email" help:"What to do with an address that the provider has not verified: refuse the sign-in, allow it as the name, or ignore it and name the person sub,ID." enum:"refuse,allow,ignore" absent:"ignore, or refuse if this command sets --name-claim to email" placeholder:"RULE"`
-	GroupsClaim string   `help:"The claim that lists the person's groups. Join the names of nested claims with dots: realm_access.roles." absent:"groups" placeholder:"CLAIM"`
-	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email, profile, and if the provider lists them, groups and, with --url, offline_access" placeholder:"SCOPES"`
-	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. People may then keep a lost role for 12 hours." xor:"userinfo"`
-	Userinfo    bool     `help:"Read claims from the provider's userinfo again, as new providers with --url do." xor:"userinfo"`
+	NameClaim   string   `help:"The claim that identifies the user in the audit log. Users must not be able to change it." absent:"email, if it is verified" placeholder:"CLAIM"`
+	Unverified  *string  `name:"unverified-email" help:"How to handle an unverified email address: refuse the sign-in, allow the address as the user name, or ignore it and identify the user as sub,ID." enum:"refuse,allow,ignore" absent:"ignore, or refuse if this command sets --name-claim to email" placeholder:"RULE"`
+	GroupsClaim string   `help:"The claim that lists the user's groups. Use dots for nested claims, such as realm_access.roles." absent:"groups" placeholder:"CLAIM"`
+	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email and profile; if supported, also groups and (with --url) offline_access" placeholder:"SCOPES"`
+	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. Users may then keep a role for up to 12 hours after losing access to it." xor:"userinfo"`
+	Userinfo    bool     `help:"Read claims from the provider's userinfo endpoint. This is the default for new providers with --url." xor:"userinfo"`
 	installationFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*signInAdd) Help() string {
-	return "Can be repeated: each group that you name gets exactly the roles that you name, and all else stays. Prints the redirect URI for the provider."
+	return "Prints the redirect URI to register with the provider. You can run the command again: it replaces the " +
+		"role mappings of the groups that you specify, and leaves everything else unchanged."
 }
 
 // Run makes the changes, and checks that the server reaches the provider too.
@@ -68,7 +69,8 @@ func (c *signInAdd) Run(ctx context.Context, env Env) error {
 		if out, err := revokedPeople(ctx, i); err != nil {
 			return err
 		} else if *out.EarlierNodes {
-			return errors.New("nothing was changed: a node of an earlier release runs, and would ignore --unverified-email; upgrade all nodes first")
+			return errors.New("nothing was changed: a node is running an earlier release and would ignore " +
+				"--unverified-email; upgrade all nodes first")
 		}
 	}
 	s, err := account.Add(ctx, q)
@@ -80,12 +82,15 @@ func (c *signInAdd) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if s.URL != "" {
-		_, err = fmt.Fprintf(env.Stdout, "\nAt the provider, the client needs this redirect URI, and no other:\n  %s\nPeople sign in at %s/console/, or with aws login or: %s\n",
+		_, err = fmt.Fprintf(env.Stdout, "\nRegister only this redirect URI for the client at the provider:\n"+
+			"  %s\nPeople sign in at %s/console/, or with aws login or: %s\n",
 			signin.RedirectURI(s.URL, *in.ProviderId), s.URL, terminal.Command("keyward", "login", s.URL))
 		return err
 	}
 	endpoint := strings.TrimSuffix(*i.config.BaseEndpoint, "/")
-	_, err = fmt.Fprintf(env.Stdout, "\nAt the provider, the client needs these redirect URIs:\n  %s/console/\n  %s\nPeople sign in at the first, or with: %s\n",
+	_, err = fmt.Fprintf(env.Stdout, "\nRegister these redirect URIs for the client at the provider:\n"+
+		"  %s/console/\n  %s\n"+
+		"People sign in at the first URI, or with: %s\n",
 		endpoint, "http://127.0.0.1/callback", terminal.Command("keyward", "login", endpoint))
 	return err
 }
@@ -162,7 +167,7 @@ func (f installationFlags) openAccount(ctx context.Context, env Env, issuer stri
 	}
 	// Nodes of earlier releases would accept the changes, but let nobody sign in.
 	var offered operator.ListSignInProvidersOutput
-	if err := i.call(ctx, "listing the providers for sign-in", "ListSignInProviders", &operator.ListSignInProvidersInput{}, &offered); err != nil {
+	if err := i.call(ctx, "listing sign-in providers", "ListSignInProviders", &operator.ListSignInProvidersInput{}, &offered); err != nil {
 		return nil, nil, err
 	}
 	// Version 0.4.0 has no clients, and its commands needed no permission to list them.
@@ -173,7 +178,7 @@ func (f installationFlags) openAccount(ctx context.Context, env Env, issuer stri
 	})
 	dispensable := !needed && isUnavailable(err)
 	if err != nil && !dispensable {
-		return nil, nil, i.explain("listing the installation's clients at providers", "ListSignInClients", err)
+		return nil, nil, i.explain("listing sign-in clients", "ListSignInClients", err)
 	}
 	account, err := signinadmin.Open(ctx, i.config, listed.Clients, env.Stdout)
 	return i, account, err
@@ -201,13 +206,14 @@ func (c *signInList) Run(ctx context.Context, env Env) error {
 type signInRemove struct {
 	Issuer string   `help:"The provider's issuer." required:"" placeholder:"URL"`
 	Group  []string `help:"Remove only this group. Can be repeated." sep:"none" placeholder:"GROUP" xor:"revoke"`
-	Revoke bool     `help:"Also end the provider's sessions, like \"admin sign-in revoke\"." xor:"revoke"`
+	Revoke bool     `help:"Also revoke the provider's sessions, like \"admin sign-in revoke\"." xor:"revoke"`
 	installationFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*signInRemove) Help() string {
-	return "Roles stay, and without --revoke so do open sessions. The provider need not be reachable."
+	return "Roles are not deleted, and active sessions remain valid unless you specify --revoke. The provider does " +
+		"not have to be reachable."
 }
 
 // Run removes groups or the provider.
@@ -224,7 +230,7 @@ func (c *signInRemove) Run(ctx context.Context, env Env) error {
 	revoke := &signInRevoke{Issuer: c.Issuer, Removed: true}
 	switch missing := errors.Is(err, signinadmin.ErrNotFound); {
 	case missing && c.Revoke: // an earlier command may have removed the provider and left its sessions
-		return hinted{fmt.Errorf("%w; no session was ended", err), revoke.command()}
+		return hinted{fmt.Errorf("%w; no sessions were revoked", err), revoke.command()}
 	case missing:
 		return hinted{err, "keyward admin sign-in list"}
 	case c.Revoke: // even after an error, because the provider may be gone. It comes last, because it may end the caller's session.
@@ -233,9 +239,10 @@ func (c *signInRemove) Run(ctx context.Context, env Env) error {
 		}
 	case err != nil:
 	case c.Group != nil:
-		_, err = fmt.Fprintln(env.Stdout, "Open sessions stay. To end them: keyward admin sign-in revoke --role ROLE")
+		_, err = fmt.Fprintln(env.Stdout, "Active sessions remain valid. To revoke them: "+
+			"keyward admin sign-in revoke --role ROLE")
 	default:
-		_, err = fmt.Fprintf(env.Stdout, "Open sessions stay, and may open further ones. To end them: %s\n", revoke.command())
+		_, err = fmt.Fprintf(env.Stdout, "Active sessions remain valid and can create more sessions. To revoke them: %s\n", revoke.command())
 	}
 	return err
 }

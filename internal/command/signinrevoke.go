@@ -18,18 +18,19 @@ import (
 )
 
 type signInRevoke struct {
-	Person  *string `help:"A person's address, session name or ID at the provider. Capitals do not matter." placeholder:"NAME" xor:"person"`
-	Issuer  string  `help:"A provider's issuer. With --person, only this provider's person is revoked." placeholder:"URL" xor:"issuer"`
-	Role    string  `help:"A role's name." placeholder:"ROLE" xor:"person,issuer"`
+	Person  *string `help:"The user's email address, session name or ID at the provider. Not case-sensitive." placeholder:"NAME" xor:"person"`
+	Issuer  string  `help:"The provider's issuer URL. With --person, revoke the user only for this provider." placeholder:"URL" xor:"issuer"`
+	Role    string  `help:"The name of the role whose sessions to revoke." placeholder:"ROLE" xor:"person,issuer"`
 	Removed bool    `help:"Accept an issuer that is no longer registered."`
 	installationFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*signInRevoke) Help() string {
-	return "Also ends the sessions that these have opened, in all accounts and on all nodes within a second, and refuses the ID tokens that exist. " +
-		"It names the nodes that may accept the sessions for longer, because they are cut off and have an --outage-grace. " +
-		"A person cannot sign in until \"admin sign-in readmit\". A provider or role accepts the tokens that are issued five minutes later."
+	return "Also revokes chained sessions and existing ID tokens, in all accounts and on all nodes, within a second. " +
+		"Partitioned nodes with --outage-grace may accept the sessions for longer; the command lists those nodes. " +
+		"A revoked user cannot sign in until you run \"admin sign-in readmit\". For a provider or role, tokens " +
+		"issued more than five minutes after the revocation are accepted."
 }
 
 // Run ends the sessions.
@@ -41,7 +42,7 @@ func (c *signInRevoke) Run(ctx context.Context, env Env) error {
 			return hinted{errors.New("nothing was revoked: --person is empty"), example}
 		}
 	} else if c.Issuer+c.Role == "" {
-		return hinted{errors.New("nothing was revoked: give --person, --issuer or --role"), example}
+		return hinted{errors.New("nothing was revoked: specify --person, --issuer or --role"), example}
 	}
 	i, err := c.open(ctx, env)
 	if err != nil {
@@ -77,7 +78,7 @@ func isRefusal(err error, code string) bool {
 
 // report returns the lines that say what has ended, and what has not.
 func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
-	lines := []string{fmt.Sprintf("Sessions ended: %d, including chained ones.", *out.Sessions)}
+	lines := []string{fmt.Sprintf("Sessions revoked: %d, including chained sessions.", *out.Sessions)}
 	add := func(format string, args ...any) {
 		lines = append(lines, terminal.Visible(fmt.Sprintf(format, args...)))
 	}
@@ -85,54 +86,58 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 		add("Warning: %s", warning)
 	}
 	if *out.Suspects > 0 {
-		add("%d of them may have had another origin, which keyward 0.4.0 did not record. Their programs need new credentials.", *out.Suspects)
+		add("%d of them may be unrelated, because keyward 0.4.0 did not record their origin. Applications that used "+
+			"them need new credentials.", *out.Suspects)
 	}
 	if *out.Spared {
-		add("Warning: other accounts have sessions of keyward 0.4.0 that may be chained to these. Only their administrators and those of the first account can end them.")
+		add("Warning: other accounts have sessions created by keyward 0.4.0 that may be chained to the revoked " +
+			"sessions. Only administrators of those accounts or of the management account can revoke them.")
 	}
 	switch until := out.CutoffTime.UTC().Format(time.RFC3339); {
 	case c.Person != nil:
 		if *out.Sessions == 0 {
-			add("No open session had this name. Compare it with the name in the audit trail.")
+			add("No active session matched this name. Compare it with the name in the audit log.")
 		}
 		if len(out.SourceIdentities) > 0 {
-			add("The person's sourceIdentity in the audit trail: %s", strings.Join(out.SourceIdentities, " "))
+			add("The user's sourceIdentity in the audit log: %s", strings.Join(out.SourceIdentities, " "))
 		}
 		if len(out.Unnamed) > 0 {
-			add("Warning: these people have sessions without a known address. If one is the same person, revoke that name too: %s", strings.Join(out.Unnamed, " "))
+			add("Warning: these users have sessions without a known email address. If one of them is the same "+
+				"person, revoke that name too: %s", strings.Join(out.Unnamed, " "))
 		}
-		add("Old and new ID tokens with this name are refused until you type: %s", terminal.Command("keyward", "admin", "sign-in", "readmit", "--person", *c.Person))
-		add("Only the provider can end the person's account and refresh tokens there.")
+		add("Old and new ID tokens for this user are rejected until you run: %s", terminal.Command("keyward", "admin", "sign-in", "readmit", "--person", *c.Person))
+		add("You must also disable the user's account and revoke their refresh tokens at the provider.")
 	case c.Role != "":
-		add("The role refuses ID tokens that are issued until %s. Whoever its trust policy allows can assume it again.", until)
+		add("The role rejects ID tokens issued up to %s. Principals allowed by its trust policy can assume it again.", until)
 	default:
 		if c.Removed && *out.Sessions == *out.Suspects {
-			add("No open session is known to come from this issuer. It must be spelled exactly as it was registered.")
+			add("No active session matched this issuer. Specify the issuer exactly as it was registered.")
 		}
-		add("ID tokens that are issued until %s are refused. Later ones work while the provider is registered.", until)
-		add("Only the provider can end its refresh tokens.")
+		add("ID tokens issued up to %s are rejected. Later tokens are accepted while the provider is registered.", until)
+		add("Only the provider can revoke its refresh tokens.")
 	}
-	add("Access keys, grants and policies that the sessions have created stay. See docs/access/sso.md#offboard-a-user")
+	add("Access keys, grants and policies created by these sessions are not removed. See docs/access/sso.md#offboard-a-user")
 	return lines
 }
 
 type signInReadmit struct {
-	Person string `help:"The name with which the person was revoked." required:"" placeholder:"NAME"`
+	Person string `help:"The user name that was passed to \"admin sign-in revoke\"." required:"" placeholder:"NAME"`
 	installationFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*signInReadmit) Help() string {
-	return "Earlier sessions and ID tokens stay revoked. Refresh tokens work again, so end stolen ones at the provider first."
+	return "Earlier sessions and ID tokens stay revoked. Refresh tokens work again, " +
+		"so revoke any stolen tokens at the provider first."
 }
 
 // Run readmits the person.
 func (c *signInReadmit) Run(ctx context.Context, env Env) error {
 	var out operator.ReadmitPersonOutput
-	if err := c.callOnce(ctx, env, "readmitting a person", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "readmitting the user", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(env.Stdout, "The name %s no longer bars ID tokens that are issued after %s.\n", terminal.Visible(c.Person), out.CutoffTime.UTC().Format(time.RFC3339))
+	_, err := fmt.Fprintf(env.Stdout, "ID tokens for %s are no longer blocked if they are issued after %s.\n", terminal.Visible(c.Person), out.CutoffTime.UTC().Format(time.RFC3339))
 	return err
 }
 
@@ -142,7 +147,7 @@ func revokedPeople(ctx context.Context, i *connection) (out operator.ListRevoked
 	case isRefusal(err, "UnknownOperationException"):
 		out.EarlierNodes = new(true)
 	case err != nil:
-		return out, i.explain("listing revoked people", "ListRevokedPeople", err)
+		return out, i.explain("listing revoked users", "ListRevokedPeople", err)
 	}
 	return out, nil
 }

@@ -14,9 +14,9 @@ import (
 func (c *upCommand) serveTemporarily(ctx context.Context, env Env, log *slog.Logger, progress *progress) (err error) {
 	switch {
 	case c.Data != "":
-		return hinted{errors.New("--temporary deletes its data at the end, so it takes no --data"), "leave out one of them"}
+		return hinted{errors.New("--temporary deletes its data on exit and cannot be combined with --data"), "omit one of them"}
 	case c.Database != "":
-		return hinted{errors.New("--temporary would leave a database behind that nobody can open"), "leave out --database, and unset KEYWARD_DATABASE"}
+		return hinted{errors.New("--temporary deletes the root key on exit, which would leave the database unreadable"), "omit --database, and unset KEYWARD_DATABASE"}
 	}
 	ctx, release := holdSignals(ctx)
 	defer release()

@@ -21,13 +21,13 @@ import (
 
 // trailFollow is `keyward admin trail follow`.
 type trailFollow struct {
-	Position string `help:"Store the position in this file, and continue from there at the next start." absent:"store none" placeholder:"FILE"`
+	Position string `help:"Save the read position in this file, and resume from it after a restart." absent:"not saved" placeholder:"FILE"`
 	Start    string `help:"Where to start without a stored position: now, oldest, or a time such as 2026-01-02T15:04:05Z." default:"now" placeholder:"WHERE"`
 	Once     bool   `help:"Exit after the newest event, or at the first error."`
-	AsOwner  bool   `help:"Read with a seal instead of an access key. Run it as the user that keyward runs as."`
+	AsOwner  bool   `help:"Authenticate with a seal instead of an access key. Run the command as the same user as the server."`
 
 	Output     string  `help:"Append to this file, and reopen it after log rotation." absent:"standard output" placeholder:"FILE"`
-	KeepFreeMB *uint32 `name:"keep-free-mb" help:"Pause rather than leave less free space on the output file's disk." absent:"depends on the sizes of the disk and the database" placeholder:"MB"`
+	KeepFreeMB *uint32 `name:"keep-free-mb" help:"Pause the export when free space on the output file's disk would fall below this amount." absent:"depends on the sizes of the disk and the database" placeholder:"MB"`
 	Database   string  `help:"The nodes' PostgreSQL database, for --as-owner." placeholder:"URL"`
 	databaseFromEnv
 	installationFlags
@@ -36,7 +36,8 @@ type trailFollow struct {
 
 // Help implements kong.HelpProvider.
 func (*trailFollow) Help() string {
-	return "Prints CloudTrail's records of all accounts and Regions, each at least once. The caller needs the permission keyward:ReadTrail."
+	return "Prints events from all accounts and Regions in CloudTrail format, with at-least-once delivery. Requires " +
+		"the keyward:ReadTrail permission."
 }
 
 const (
@@ -60,7 +61,7 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 		return err
 	}
 	if c.Database != "" && !c.AsOwner && env.service == nil {
-		return hinted{errors.New("--database is only used to read with a seal"), "add --as-owner"}
+		return hinted{errors.New("--database is only used to authenticate with a seal"), "add --as-owner"}
 	}
 	f := follower{trailFollow: c, env: env, patience: mostPatience}
 	if err := f.start(ctx); err != nil {
@@ -68,10 +69,10 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 	}
 	out, err := checkpoint.Open(env.Stdout, c.Position)
 	if errors.Is(err, checkpoint.ErrInUse) {
-		return hinted{err, "give each reader a file of its own with --position FILE"}
+		return hinted{err, "use a separate --position FILE for each exporter"}
 	}
 	if err != nil {
-		return hinted{err, "name a file in a directory that you can write to, with --position FILE"}
+		return hinted{err, "specify a file in a directory that you can write to, with --position FILE"}
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
 	if c.Output != "" {
@@ -175,20 +176,20 @@ func (f *follower) follow(ctx context.Context, out *checkpoint.Writer, since *ti
 	}
 }
 
-var errDiverged = errors.New("the audit trail has other events at the position")
+var errDiverged = errors.New("the saved position does not match the audit log")
 
 // rewind returns the page after the newest earlier position that the trail still has. Without one, it returns the first page since the time
 // of --start, or the oldest page.
 func (f *follower) rewind(ctx context.Context, out *checkpoint.Writer, since *time.Time) (*operator.ReadTrailOutput, error) {
-	f.note("warning: The audit trail no longer has the events that were printed last. " +
-		"The database was restored, has lost changes in a failover, or is another installation's.")
+	f.note("warning: The audit log no longer contains the last exported events. The database was restored, lost " +
+		"changes in a failover, or belongs to another installation.")
 	for position, ok := out.Back(); ok; position, ok = out.Back() {
 		if !cloudtrail.IsPosition(position) {
 			continue
 		}
 		page, err := f.read(ctx, operator.ReadTrailInput{Position: &position}, 0)
 		if err == nil {
-			f.note("going back to an earlier position that the audit trail has; some events may be printed again")
+			f.note("resuming from an earlier position in the audit log; some events may be printed again")
 		}
 		if !errors.Is(err, errDiverged) {
 			return page, err
@@ -198,11 +199,11 @@ func (f *follower) rewind(ctx context.Context, out *checkpoint.Writer, since *ti
 	if since.After(oldest) {
 		where = f.Start
 	}
-	f.note("going back to " + where + ", because the audit trail has no earlier position of this reader; events may be printed again")
+	f.note("resuming from " + where + ", because no saved position matches the audit log; events may be printed again")
 	return f.read(ctx, operator.ReadTrailInput{Since: since}, 0)
 }
 
-var errHangs = errors.New("the endpoint has not answered in time")
+var errHangs = errors.New("the endpoint did not respond in time")
 
 // call calls ReadTrail once. Patience is short while answers are quick, so that another node soon replaces one that hangs. It grows with
 // slow answers and failures, so that a slow installation can be read, too.
@@ -222,7 +223,7 @@ func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait ti
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errHangs
 	case err == nil && incomplete:
-		return nil, errors.New("the endpoint is not keyward's: its answer has no position")
+		return nil, errors.New("the endpoint is not a keyward server: its response has no position")
 	}
 	return &page, err
 }
@@ -240,7 +241,7 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 		if err == nil {
 			f.answered = true
 			if len(reported) > 0 {
-				f.note("reading the audit trail again")
+				f.note("resumed reading the audit log")
 			}
 			return page, nil
 		}
@@ -258,7 +259,7 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 		}
 		if time.Since(reported[code]) >= remindEvery {
 			reported[code] = time.Now()
-			f.note("cannot read the audit trail, and will retry from the same position: " + err.Error())
+			f.note("cannot read the audit log, and will retry from the same position: " + err.Error())
 		}
 		if !pause.Sleep(ctx) {
 			return nil, ctx.Err()
@@ -285,7 +286,7 @@ func (f *follower) isFinal(code string) bool {
 }
 
 func (f *follower) explain(code string, err error) error {
-	err = f.connection.explain("reading the audit trail", "ReadTrail", err)
+	err = f.connection.explain("reading the audit log", "ReadTrail", err)
 	if code != cloudtrail.InvalidPosition && code != "ValidationException" {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 // trailRemove is `keyward admin trail remove`.
 type trailRemove struct {
 	Before  string `required:"" help:"Remove the events and files of all accounts before this time, such as 2026-01-02T15:04:05Z." placeholder:"TIME"`
-	Confirm bool   `help:"Accept the loss that the command prints without this flag."`
+	Confirm bool   `help:"Permanently remove the events. Without this flag, the command only shows what would be removed."`
 	rootKeyFlags
 }
 
@@ -25,7 +25,7 @@ func (c *trailRemove) Run(ctx context.Context, env Env) error {
 	}
 	applied, unshrunk, err := installation.RemoveEvents(ctx, selected, before, c.Confirm)
 	if unshrunk != nil {
-		reportWarnings(env, []error{fmt.Errorf("the database keeps its size, and uses the space for new events: %w", unshrunk)})
+		reportWarnings(env, []error{fmt.Errorf("the database did not shrink, but will reuse the space for new events: %w", unshrunk)})
 	}
 	if errors.Is(err, installation.ErrInUse) {
 		return hinted{fmt.Errorf("removing events: %w", err), "stop keyward up, repeat this command, and start it again"}
@@ -33,6 +33,7 @@ func (c *trailRemove) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return c.explain(env, "removing events", err)
 	}
-	_, err = fmt.Fprintf(env.Stdout, "The events before %s are removed, except those that were stored with later ones or delivered later.\n", applied)
+	_, err = fmt.Fprintf(env.Stdout, "Removed the events before %s, "+
+		"except those stored together with later events or delivered later.\n", applied)
 	return err
 }

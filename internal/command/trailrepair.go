@@ -13,7 +13,7 @@ import (
 
 // trailRepair is `keyward admin trail repair`.
 type trailRepair struct {
-	Confirm bool `help:"Accept the loss that the command prints without this flag."`
+	Confirm bool `help:"Permanently remove the corrupted events. Without this flag, the command only shows what would be removed."`
 	rootKeyFlags
 }
 
@@ -26,31 +26,33 @@ func (c *trailRepair) Run(ctx context.Context, env Env) error {
 	damage, err := installation.RepairTrail(ctx, selected, func(d salvage.Damage) error {
 		if len(d.Missing) > 0 && !c.Confirm {
 			return errors.New(terminal.Visible(d.Describe()) +
-				"\nnothing was removed: rows also look damaged while their storage is down; to remove them for good, repeat this command with --confirm")
+				"\nnothing was removed: a storage outage can also make rows appear corrupted; to remove them " +
+				"permanently, repeat this command with --confirm")
 		}
 		return nil
 	})
 	if errors.Is(err, installation.ErrInUse) {
-		return hinted{fmt.Errorf("repairing the audit trail: %w", err), "stop keyward up, repeat this command, and start it again"}
+		return hinted{fmt.Errorf("repairing the audit log: %w", err), "stop keyward up, repeat this command, and start it again"}
 	}
 	if err != nil {
-		return c.explain(env, "repairing the audit trail", err)
+		return c.explain(env, "repairing the audit log", err)
 	}
-	found := "no events are damaged"
+	found := "no events are corrupted"
 	if len(damage.Tables) > 0 {
 		found = terminal.Visible(damage.Describe())
 	}
-	_, err = fmt.Fprintf(env.Stdout, "%s\nCheck the trail with keyward admin trail deliver.\n", found)
+	_, err = fmt.Fprintf(env.Stdout, "%s\nCheck the audit log with keyward admin trail deliver.\n", found)
 	return err
 }
 
 // reportDamagedEvents prints the repair for the events that a backup lacks.
 func (f *rootKeyFlags) reportDamagedEvents(env Env, w backup.Written) {
 	if w.Unpacked {
-		reportWarnings(env, []error{fmt.Errorf("%w; the file may lack them", backup.ErrUnpacked)})
+		reportWarnings(env, []error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
 	}
 	if len(w.Damage.Tables) > 0 {
-		_, _ = fmt.Fprintf(env.Stderr, "events are damaged, but no key depends on them; to let the audit trail go on:\n  %s\n", f.repairTrail())
+		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but no keys are affected; "+
+			"to repair the audit log:\n  %s\n", f.repairTrail())
 	}
 }
 

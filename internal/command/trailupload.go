@@ -17,9 +17,9 @@ import (
 // trailUpload is `keyward admin trail upload`.
 type trailUpload struct {
 	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
-	Trail    string `help:"The directory with the trail's files, as in \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
+	Trail    string `help:"The audit log directory, as passed to \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
 	Endpoint string `name:"s3-endpoint" help:"The S3 endpoint, such as https://s3.eu-west-1.amazonaws.com." env:"AWS_ENDPOINT_URL_S3" placeholder:"URL"`
-	Owner    string `name:"bucket-owner" help:"The account that must own the bucket." absent:"any, but for the default bucket at AWS that of the credentials" placeholder:"ACCOUNT"`
+	Owner    string `name:"bucket-owner" help:"The account that must own the bucket." absent:"the caller's account for the default bucket on AWS, otherwise any account" placeholder:"ACCOUNT"`
 }
 
 // Help implements kong.HelpProvider.
@@ -31,10 +31,10 @@ func (*trailUpload) Help() string {
 func (c *trailUpload) Run(ctx context.Context, env Env) error {
 	folder := cmp.Or(c.Trail, filepath.Join(c.Data, "trail"))
 	if _, err := os.Stat(folder); err != nil {
-		return hinted{fmt.Errorf("reading the trail's files: %w", err), "keyward admin trail upload --data DIR"}
+		return hinted{fmt.Errorf("reading the audit log files: %w", err), "keyward admin trail upload --data DIR"}
 	}
 	if c.Endpoint == "" {
-		return hinted{errors.New("no S3 server is given"), "export AWS_ENDPOINT_URL_S3=https://…"}
+		return hinted{errors.New("no S3 endpoint is specified"), "export AWS_ENDPOINT_URL_S3=https://…"}
 	}
 	config, err := awsEnvironment(ctx)
 	if err != nil {
@@ -51,10 +51,11 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 		return err
 	})
 	if errors.Is(err, cloudtrail.ErrNoFiles) { // no failure: a timer may run before the first delivery
-		_, err = fmt.Fprintf(env.Stderr, "warning: %s has no file of an audit trail; unless the installation is new, check --data or --trail\n", terminal.Visible(folder))
+		_, err = fmt.Fprintf(env.Stderr, "warning: %s contains no audit log files; unless the installation is new, "+
+			"check --data or --trail\n", terminal.Visible(folder))
 	}
 	if errors.Is(err, s3client.ErrOutage) {
-		err = hinted{err, "run the command again when the server answers; it continues with the missing files"}
+		err = hinted{err, "run the command again when the server is available; it continues with the missing files"}
 	}
 	if errors.Is(err, s3client.ErrUnknownOwner) {
 		err = hinted{err, ownerHint}

@@ -13,12 +13,12 @@ import (
 
 // kindsUndone lists what every restore undoes.
 const kindsUndone = `Every change since then is undone:
-  - Keys that were disabled, scheduled for deletion or deleted are back as they were, and so is deleted imported material.
-  - Keys and key material that were created or rotated since then are lost, with all that they encrypted.
-  - Access keys, grants and permissions that were taken away are valid again.
-  - HSMs have the users, passwords and keys of that time.
-  - Seals that were removed still open the backup, and seals that were added are missing.
-  - The root key is that of the backup: if it was rotated since then, rotate it again.
+  - Keys that were disabled, scheduled for deletion or deleted return to their earlier state, as does deleted imported key material.
+  - Keys and key material that were created or rotated since then are lost, along with all data encrypted with them.
+  - Access keys, grants and permissions that were revoked are valid again.
+  - HSM users, passwords and keys revert to the time of the backup.
+  - Seals that were removed can still unlock the backup, and seals that were added are missing.
+  - The root key reverts to the one in the backup: if it was rotated since then, rotate it again.
 `
 
 // describeUndone writes a line for each change that the original shows, and what was not compared.
@@ -28,13 +28,13 @@ func describeUndone(text *strings.Builder, u backup.Undone) {
 	}
 	switch {
 	case u.Compared:
-		_, _ = fmt.Fprintf(text, "Differences between the backup and the original's database: %s\n", thousands(len(u.Differences)))
+		_, _ = fmt.Fprintf(text, "Differences between the backup and the original database: %s\n", thousands(len(u.Differences)))
 		for _, d := range u.Differences {
 			line("%s", describeDifference(d))
 		}
-		text.WriteString("Not compared: users and keys in HSMs, schedules of rotation and deletion, networks, and settings.\n")
+		text.WriteString("Not compared: users and keys in HSMs, rotation and deletion schedules, networks, and settings.\n")
 	case u.Trail != nil:
-		_, _ = fmt.Fprintf(text, "Changes in the original's trail since the backup began: %s\n", thousands(len(u.Trail.List)))
+		_, _ = fmt.Fprintf(text, "Changes in the original audit log since the backup began: %s\n", thousands(len(u.Trail.List)))
 		for _, c := range u.Trail.List {
 			line("%s %s %s", c.Time.UTC().Format(time.RFC3339), c.Name, c.Subject)
 		}
@@ -48,10 +48,10 @@ func describeUndone(text *strings.Builder, u backup.Undone) {
 	}
 	_, _ = fmt.Fprintf(text, "Differences in the seals: %d\n", len(u.RemovedSeals)+len(u.AddedSeals))
 	for _, s := range u.RemovedSeals {
-		line("seal %v: removed in the original, but it opens the backup", s)
+		line("seal %v: removed in the original, but can still unlock the backup", s)
 	}
 	for _, s := range u.AddedSeals {
-		line("seal %v: only the original has it", s)
+		line("seal %v: exists only in the original", s)
 	}
 }
 
@@ -75,9 +75,9 @@ func describeDifference(d backup.Difference) string {
 	}
 	switch {
 	case d.Restored == nil:
-		return name + ": only the original has it"
+		return name + ": exists only in the original"
 	case d.Original == nil:
-		return name + ": " + cmp.Or(r.State, "it is") + " in the backup, deleted in the original"
+		return name + ": " + cmp.Or(r.State, "present") + " in the backup, deleted in the original"
 	}
 	var how []string
 	if r.State != d.Original.State {
@@ -91,7 +91,8 @@ func describeDifference(d backup.Difference) string {
 
 func limitsOfTrail(c *cloudtrail.Changes) string {
 	if c.Newest.IsZero() {
-		return "The trail has no event of that time, so the changes are unknown.\n"
+		return "The audit log has no events from that period, so the changes are unknown.\n"
 	}
-	return "The trail was not verified, and ends at " + c.Newest.UTC().Format(time.RFC3339) + ". It lacks later changes, and those in HSMs.\n"
+	return "The audit log was not verified, and ends at " + c.Newest.UTC().Format(time.RFC3339) + ". It does not include " +
+		"later changes or changes inside HSMs.\n"
 }

@@ -24,16 +24,16 @@ import (
 // upCommand is `keyward up`.
 type upCommand struct {
 	configFlag
-	Data      string `help:"The data directory. The first start creates it with mode 0700." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it with all keys at the end. For tests."`
-	Database  string `help:"Store the data in this PostgreSQL database. Fixed at the first start." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
+	Data      string `help:"The data directory. It is created with mode 0700 on first startup." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
+	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it and all keys on exit. For tests."`
+	Database  string `help:"Store the data in this PostgreSQL database. Cannot be changed after the first startup." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
 	databaseFromEnv
-	Empty         bool   `help:"Do not create the example cluster and key store at the first start."`
+	Empty         bool   `help:"Do not create the example cluster and key store on first startup."`
 	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
-	SingleAddress bool   `group:"hsms" help:"Let all HSMs listen on 127.0.0.1, each on its own port. Always on, except on Linux."`
-	AcceptLoss    string `help:"Start without the database changes that an earlier start reported as lost. Copy the value from that error." placeholder:"FOUND/NEWEST"`
+	SingleAddress bool   `group:"hsms" help:"Run all HSMs on 127.0.0.1, each on its own port. Always on, except on Linux."`
+	AcceptLoss    string `help:"Start even though recent database changes were lost. Copy the value from the startup error." placeholder:"FOUND/NEWEST"`
 	endpointFlags
-	PlainHTTP bool `group:"test" name:"plain-http" help:"Serve any address without TLS, so that containers need no certificate. Needs --dev."`
+	PlainHTTP bool `group:"test" name:"plain-http" help:"Allow plain HTTP on any address, so that containers do not need a certificate. Requires --dev."`
 	logFlags
 
 	forTests bool // dropTestSettings has accepted the file's seed or dev
@@ -41,9 +41,10 @@ type upCommand struct {
 
 // Help implements kong.HelpProvider.
 func (*upCommand) Help() string {
-	return "The HSMs are processes that behave like those of AWS CloudHSM. Root on this machine can read their keys.\n\n" +
-		"To call the API, load the endpoint and the administrator's access key into a shell: \"source keyward-data/env\". " +
-		"That also sets KEYWARD_DATA. While that installation runs, another \"keyward up\" in the same shell uses ./keyward-data."
+	return "The HSMs are processes that behave like those of AWS CloudHSM. Root on this host can read their keys.\n\n" +
+		"To call the API, load the endpoint and the administrator's access key into a shell: \"source " +
+		"keyward-data/env\". That also sets KEYWARD_DATA. While that installation runs, another \"keyward up\" in " +
+		"the same shell uses ./keyward-data."
 }
 
 // Run serves until the context ends.
@@ -119,37 +120,42 @@ func (c *upCommand) hint(err error) string {
 	loss, lost := errors.AsType[*sqlite.Loss](err)
 	switch {
 	case lost:
-		return "put the whole folder, or keyward.db and keyward.db-wal, back from a copy; to go on without these changes: " +
+		return "restore the data directory, or keyward.db and keyward.db-wal, from a copy; " +
+			"to continue without these changes: " +
 			terminal.Command("keyward", "up", "--data", c.Data, "--accept-loss", loss.String())
 	case errors.Is(err, seed.ErrNoAccess):
-		return "for an access key that may do everything: " + terminal.Command("keyward", "admin", "recover", "--data", c.Data)
+		return "to create an access key with full permissions: " + terminal.Command("keyward", "admin", "recover", "--data", c.Data)
 	case errors.Is(err, installation.ErrInUse):
-		return "stop the other one, or choose another folder with --data DIR"
+		return "stop the other process, or choose another directory with --data DIR"
 	case errors.Is(err, server.ErrClosed):
 		return movedHint + reopenFolder(c.Data)
 	case errors.Is(err, installation.ErrHalfRestored):
-		return "repeat it, with the same flags: " + terminal.Command("keyward", "admin", "restore", "--data", c.Data) + " FILE"
+		return "repeat the restore with the same flags: " + terminal.Command("keyward", "admin", "restore", "--data", c.Data) + " FILE"
 	case errors.Is(err, rootkey.ErrWrongSeal) && tpmseal.IsName(c.Seal):
 		return addTPM(c.Seal, "--data", c.Data)
 	case errors.Is(err, rootkey.ErrWrongSeal):
-		return c.defaultSealHint() + "name one of these seals: " + terminal.Command("keyward", "up", "--data", c.Data) + " --seal-key FILE, --seal-passphrase-file FILE or --seal URI" +
-			"; an older copy of the directory has the seals of its time; if only root.key is older: " + repairRootKey(c.Data, c.sealFlags)
+		return c.defaultSealHint() + "specify one of these seals: " + terminal.Command("keyward", "up", "--data", c.Data) +
+			" --seal-key FILE, --seal-passphrase-file FILE or --seal URI; " +
+			"an older copy of the directory uses the seals from when it was copied; " +
+			"if only root.key is older: " + repairRootKey(c.Data, c.sealFlags)
 	case errors.Is(err, rootkey.ErrLacksSecret):
 		return repairRootKey(c.Data, c.sealFlags)
 	case errors.Is(err, installation.ErrRootKeyLost), errors.Is(err, rootkey.ErrDamaged):
 		return repairRootKey(c.Data, c.sealFlags) + withAnyBackup
 	case errors.Is(err, installation.ErrHasSQLite):
-		return "leave out --database, and unset KEYWARD_DATABASE; for a new installation, choose another folder with --data DIR"
+		return "omit --database, and unset KEYWARD_DATABASE; for a new installation, " +
+			"choose another directory with --data DIR"
 	case errors.Is(err, installation.ErrUsedByServe):
 		return "keyward serve --database URL; for a new installation, choose an empty database"
 	case errors.Is(err, installation.ErrForeignDatabase):
-		return "choose an empty database, or that installation's folder with --data DIR"
+		return "choose an empty database, or that installation's directory with --data DIR"
 	case errors.Is(err, installation.ErrDatabaseLost):
-		return "put keyward.db back from a copy of the folder; to begin a new installation, choose another folder with --data DIR"
+		return "restore keyward.db from a copy of the directory; to create a new installation, choose another " +
+			"directory with --data DIR"
 	case errors.Is(err, syscall.ENETUNREACH): // the first start calls the endpoint at a loopback address
 		return "start the loopback interface, which HSMs need: ip link set lo up"
 	case c.deniesData(err):
-		return terminal.Commandf("give the data folder to the user that keyward runs as: chown -R %d %s", os.Getuid(), c.Data)
+		return terminal.Commandf("make the user that runs keyward the owner of the data directory: chown -R %d %s", os.Getuid(), c.Data)
 	default:
 		return c.endpointFlags.hint(err)
 	}
@@ -158,7 +164,7 @@ func (c *upCommand) hint(err error) string {
 // defaultSealHint names a key file that the flags pass over, or returns "". A restore without a seal makes one.
 func (c *upCommand) defaultSealHint() string {
 	if file := filepath.Join(c.Data, installation.SealKeyFile); c.config().NamesSeal() && exists(file) {
-		return "start without the flag for the seal, to use " + file + ", which a restore without a seal creates; or "
+		return "start without a seal flag to use " + file + ", which is created when you restore without a seal; or "
 	}
 	return ""
 }
@@ -185,7 +191,7 @@ func announce(stdout io.Writer, at server.Endpoint) {
 func hsmExecutable(log logFlags) ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, hinted{fmt.Errorf("finding this program to start HSMs with: %w", err), "mount -t proc proc /proc"}
+		return nil, hinted{fmt.Errorf("locating the keyward binary to start HSMs: %w", err), "mount -t proc proc /proc"}
 	}
 	return append([]string{self, "hsm"}, log.args()...), nil
 }

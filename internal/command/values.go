@@ -56,10 +56,10 @@ func readValues(parsed *kong.Context, env *Env) error {
 		noURL = noURL || emptyURL
 	}
 	if noURL && needsVariable && !slices.Contains(takesEmptyURL, command.Name) { // the command would use whatever folder is there
-		return errors.New("--database is empty: set the variable with its URL, or name a folder with --data DIR instead")
+		return errors.New("--database is empty: provide the database URL, or specify a directory with --data DIR instead")
 	}
 	if url := databaseToRead(parsed); url != nil && isTyped(parsed, url) && !url.Target.IsZero() {
-		return errors.New("--database-from-env replaces --database: give only one of them")
+		return errors.New("--database-from-env replaces --database: specify only one of them")
 	}
 	data, err := readPath(env.Getenv(dataVariable))
 	if err != nil && needsVariable {
@@ -156,15 +156,16 @@ func readPath(given string) (string, error) {
 	case first == "~":
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return "", fmt.Errorf("it begins with ~, and the home folder is unknown: %w", err)
+			return "", fmt.Errorf("the path begins with ~, and the home directory is unknown: %w", err)
 		}
 		return filepath.Join(home, rest), nil
 	case first != "" && strings.ContainsAny(first[:1], "~$%"):
-		return "", fmt.Errorf("it begins with %s, which nothing replaces here: write the whole path, or ./ before it if the name is meant", first[:1])
+		return "", fmt.Errorf("the path begins with %s, which is not expanded here: specify the full path, or prefix "+
+			"it with ./ to use the name literally", first[:1])
 	case strings.Contains(path, "://"):
-		return "", errors.New("it is a URL: write the path of a file or folder")
+		return "", errors.New("the value is a URL: specify a file or directory path")
 	case forShell.MatchString(path):
-		return "", errors.New("it has backslashes: write the path as ls shows it, such as /srv/my data")
+		return "", errors.New("the path contains backslashes: specify it without escapes, such as /srv/my data")
 	}
 	return path, nil
 }

@@ -16,26 +16,26 @@ import (
 
 // whereCommand is `keyward admin where`.
 type whereCommand struct {
-	Key   string   `arg:"" optional:"" help:"The ID, ARN or alias of a KMS key. A deleted key needs its ID or ARN."`
+	Key   string   `arg:"" optional:"" help:"The ID, ARN or alias of a KMS key. For a deleted key, use the ID or ARN."`
 	Label string   `help:"Search for the keys with this label in all clusters, instead of a KMS key." placeholder:"LABEL"`
-	Files []string `help:"Also search this backup file, or the backup files in this directory. Can be repeated." absent:"those where \"admin backup\" has written" sep:"none" placeholder:"PATH"`
-	Purge bool     `help:"First remove all deleted keys from the files of the database and of running HSMs. keyward does that by itself within an hour."`
-	JSON  bool     `name:"json" help:"Print all places as JSON, including those that lack the key."`
+	Files []string `help:"Also search this backup file, or the backup files in this directory. Can be repeated." absent:"the locations that \"admin backup\" has written to" sep:"none" placeholder:"PATH"`
+	Purge bool     `help:"First purge deleted keys from the database files and running HSMs. keyward also does this automatically within an hour."`
+	JSON  bool     `name:"json" help:"Print all locations as JSON, including those that do not contain the key."`
 
-	ForgetMissingFiles bool `help:"Forget all backup files that this machine does not find, including those on other machines and unmounted disks. Use it only if you have removed them all."`
+	ForgetMissingFiles bool `help:"Stop tracking all backup files that are not found on this host, including files on other hosts and unmounted disks. Use only if you have deleted all of them."`
 	rootKeyFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*whereCommand) Help() string {
-	return "The command deletes no key and no backup. It opens backup files with the root key, so name the installation and its seal as for \"admin backup\". " +
-		"The exit status is 75 if a place could not be searched."
+	return "Does not delete keys or backups. Reading backup files requires the root key, so specify the installation " +
+		"and seal as for \"admin backup\". The exit status is 75 if a location could not be searched."
 }
 
 // Validate is called by the parser.
 func (c *whereCommand) Validate() error {
 	if (c.Key == "") == (c.Label == "") {
-		return errors.New("name either a KMS key, or keys in clusters with --label LABEL")
+		return errors.New("specify either a KMS key, or an HSM key with --label LABEL")
 	}
 	return c.rootKeyFlags.Validate()
 }
@@ -173,18 +173,20 @@ func (w whereabouts) conclusion() string {
 	}
 	text := ""
 	if len(counted) > 0 {
-		text = "Searched, and without the key: " + strings.Join(counted, ", ") + ".\n"
+		text = "Not found in: " + strings.Join(counted, ", ") + ".\n"
 	}
 	end := ".\n"
 	for _, p := range lacking {
 		if p.Kind == operator.PlaceDatabaseFiles && p.Detail != "" {
 			text += terminal.Visible(p.Detail) + "\n"
-			end = ", except perhaps these pieces.\n"
+			end = ", except possibly these fragments.\n"
 		}
 	}
 	if len(lacking) == len(w.Places) {
-		text += "No place that keyward knows of has the key" + end
+		text += "No known location contains the key" + end
 	}
-	return text + "keyward cannot search PostgreSQL's write-ahead log, dumps, snapshots and free blocks of disks, disks of removed machines,\n" +
-		"copies of directories and backup files, restored installations, external key managers, or the originals of imported keys."
+	return text + "keyward cannot search PostgreSQL's write-ahead log, dumps, disk snapshots, free disk blocks, " +
+		"disks of removed hosts,\n" +
+		"copies of directories and backup files, restored installations, external key managers, " +
+		"or the originals of imported keys."
 }

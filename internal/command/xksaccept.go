@@ -18,9 +18,10 @@ import (
 // The KMS and the proxy each keep a test ciphertext for an external key, so each has a command that accepts another key.
 
 const (
-	acceptHelp = "What the original key has encrypted stays unreadable. If a backup has that key, restore it instead: encrypting then resumes by itself."
-	accepted   = "accepted the present key %s; what another key has encrypted stays unreadable\n"
-	unchanged  = "nothing to accept: %s decrypts its test ciphertext\n"
+	acceptHelp = "Data encrypted with the original key remains unreadable. If you have a backup of the original key, " +
+		"restore it instead: encryption then resumes automatically."
+	accepted  = "accepted the current key %s; data encrypted with the previous key remains unreadable\n"
+	unchanged = "nothing to accept: %s has not been replaced\n"
 )
 
 // acceptExternalKey is `keyward admin accept-external-key`.
@@ -72,7 +73,8 @@ func (c *xksAcceptKey) Run(ctx context.Context, env Env) error {
 			return err
 		}
 		_, err = fmt.Fprintf(env.Stdout, format, c.Label)
-		_, _ = fmt.Fprintln(env.Stderr, "Copies of the folder need the same command. If the KMS is keyward, it has a test ciphertext of its own:\n"+
+		_, _ = fmt.Fprintln(env.Stderr, "Run the same command for each copy of the proxy directory. If the KMS is "+
+			"keyward, also accept the key there:\n"+
 			"  keyward admin accept-external-key --key KMS-KEY")
 		return err
 	})

@@ -45,7 +45,8 @@ func errorsOnly(env Env) *slog.Logger {
 func checkKeyIDs(ids ...string) error {
 	for _, id := range ids {
 		if !xks.ValidKeyID(id) {
-			return fmt.Errorf("%q cannot name an external key: use 1 to 128 letters, digits, dots, hyphens and underscores", id)
+			return fmt.Errorf("%q is not a valid external key ID: use 1 to 128 letters, digits, dots, "+
+				"hyphens and underscores", id)
 		}
 	}
 	return nil
@@ -54,7 +55,7 @@ func checkKeyIDs(ids ...string) error {
 type xksCreateKey struct {
 	proxyFolder
 	Label      string `arg:"" help:"The key's label, which is its ID for \"aws kms create-key --xks-key-id\"."`
-	ReuseLabel bool   `help:"Create the key although a deleted key had its label. It encrypts only after \"accept-key\"."`
+	ReuseLabel bool   `help:"Reuse the label of a deleted key. The new key cannot encrypt until you run \"accept-key\"."`
 }
 
 // Run prints the external key ID.
@@ -85,9 +86,9 @@ func (c *xksCreateKey) create(ctx context.Context, env Env, keys xks.Keys) error
 		return hinted{errors.New(err.Error()), c.command("list-keys")} // without the device's hint for seals
 	}
 	if err := keytrial.Try(ctx, xksproxy.TriedKey{Folder: c.Data, Keys: keys, ID: c.Label}); errors.Is(err, keytrial.ErrReplaced) {
-		_, _ = fmt.Fprintf(env.Stderr, "The key encrypts nothing until you accept it:\n  %s\n", c.command("accept-key", c.Label))
+		_, _ = fmt.Fprintf(env.Stderr, "The key cannot encrypt until you accept it:\n  %s\n", c.command("accept-key", c.Label))
 	} else if err != nil {
-		_, _ = fmt.Fprintf(env.Stderr, "keyward: the key was created, but trying it failed: %s\n", terminal.Visible(err.Error()))
+		_, _ = fmt.Fprintf(env.Stderr, "keyward: the key was created, but testing it failed: %s\n", terminal.Visible(err.Error()))
 	}
 	_, err := fmt.Fprintln(env.Stdout, c.Label)
 	return err
@@ -104,12 +105,13 @@ func (c *xksCreateKey) checkLabel(ctx context.Context, keys xks.Keys) error {
 	}
 	switch _, err := keys.Find(ctx, c.Label); {
 	case err == nil:
-		return hinted{fmt.Errorf("a key has the label %s", c.Label), c.command("list-keys")}
+		return hinted{fmt.Errorf("a key with the label %s already exists", c.Label), c.command("list-keys")}
 	case xks.NameOf(err) != xks.KeyNotFound:
 		return err
 	}
-	return hinted{fmt.Errorf("the label %s belonged to a key that is gone, and a new key cannot decrypt what that one has encrypted", c.Label),
-		"restore that key from a backup, or choose another label; if its data is lost for good, add --reuse-label"}
+	return hinted{fmt.Errorf("the label %s belonged to a key that no longer exists, "+
+		"and a new key cannot decrypt that key's data", c.Label),
+		"restore that key from a backup, or choose another label; if its data is lost permanently, add --reuse-label"}
 }
 
 type xksListKeys struct {
@@ -148,7 +150,7 @@ func (c *xksListKeys) Run(ctx context.Context, env Env) error {
 			if s.Device != "" && key.ID == s.HealthKey() {
 				note = "only for health checks"
 			} else if _, known := tests[key.ID]; known && status == xks.Enabled && c.replaced(ctx, keys, key.ID) {
-				note = "replaced: another key had this label, and this one encrypts nothing"
+				note = "replaced: another key had this label, so encryption is blocked"
 			}
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n",
 				terminal.Visible(key.ID), key.Spec, strings.Join(xksproxy.Usage(key), ","), status, messages, note)
@@ -167,7 +169,7 @@ func (c *xksListKeys) replaced(ctx context.Context, keys xks.Keys, label string)
 func objection(key xks.Key, namesakes int) string {
 	switch {
 	case !xks.ValidKeyID(key.ID):
-		return "unusable: the label is no valid ID"
+		return "unusable: the label is not a valid ID"
 	case namesakes > 1:
 		return "unusable: several keys have this label"
 	case key.Spec != xks.AES256 || !key.Encrypt || !key.Decrypt:
@@ -180,7 +182,7 @@ func objection(key xks.Key, namesakes int) string {
 
 type xksDisable struct {
 	proxyFolder
-	Keys []string `arg:"" optional:"" name:"key" help:"The label of a key. Without any, the whole key store."`
+	Keys []string `arg:"" optional:"" name:"key" help:"The labels of the keys to disable. Omit to disable the whole key store."`
 }
 
 // Run changes the settings before it looks for mistyped labels, so it also works while the HSMs do not.
@@ -196,7 +198,7 @@ func (c *xksDisable) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return c.withHint(err)
 	}
-	if _, err := fmt.Fprintf(env.Stdout, "disabled %s; copies of the folder need the same command\n", keysOrStore(c.Keys)); err != nil || len(c.Keys) == 0 {
+	if _, err := fmt.Fprintf(env.Stdout, "disabled %s; run the same command for each copy of the proxy directory\n", keysOrStore(c.Keys)); err != nil || len(c.Keys) == 0 {
 		return err
 	}
 	err = c.withKeys(ctx, env, func(ctx context.Context, _ *xksproxy.Settings, keys xks.Keys) error {
@@ -212,7 +214,7 @@ func (c *xksDisable) Run(ctx context.Context, env Env) error {
 	if errors.Is(err, errNoSuchLabel) {
 		return hinted{err, c.command("list-keys")}
 	} else if err != nil {
-		_, _ = fmt.Fprintf(env.Stderr, "keyward: the spelling was not checked: %s\n", terminal.Visible(err.Error()))
+		_, _ = fmt.Fprintf(env.Stderr, "keyward: could not verify that the labels exist: %s\n", terminal.Visible(err.Error()))
 	}
 	return nil
 }
@@ -228,7 +230,7 @@ func keysOrStore(keys []string) string {
 
 type xksEnable struct {
 	proxyFolder
-	Keys []string `arg:"" optional:"" name:"key" help:"The label of a key. Without any, the key store, but not keys that were disabled by name."`
+	Keys []string `arg:"" optional:"" name:"key" help:"The labels of the keys to enable. Omit to enable the key store; individually disabled keys stay disabled."`
 }
 
 // Run also prints what remains disabled.
@@ -256,7 +258,7 @@ func (c *xksEnable) Run(env Env) error {
 }
 
 type xksCredential struct {
-	Add    xksCredentialAdd    `cmd:"" help:"Add a credential beside the others, and print its access key ID."`
+	Add    xksCredentialAdd    `cmd:"" help:"Add another credential, and print its access key ID."`
 	Remove xksCredentialRemove `cmd:"" help:"Remove a credential that the KMS no longer uses."`
 }
 
@@ -274,8 +276,9 @@ func (c *xksCredentialAdd) Run(env Env) error {
 		return c.withHint(err)
 	}
 	_, err = fmt.Fprintln(env.Stdout, added.AccessKeyID)
-	_, _ = fmt.Fprintf(env.Stderr, "Next, copy %s to the other proxies of this key store, if any. Then:\n  %s\n"+
-		"When the audit lines show only the new credential, which takes up to five minutes with AWS:\n  %s\n",
+	_, _ = fmt.Fprintf(env.Stderr, "Next, copy %s to the other proxies of this key store, if any. Then:\n"+
+		"  %s\nWhen the audit log shows only the new credential, which takes up to five minutes with AWS:\n"+
+		"  %s\n",
 		terminal.Visible(c.Data.Path(xksproxy.SettingsFile)),
 		terminal.Commandf(`aws kms update-custom-key-store --custom-key-store-id "$STORE" --cli-input-json %s`, "file://"+c.Data.Path(xksproxy.CredentialFile)),
 		c.command("credential", "remove", previous))
@@ -284,7 +287,7 @@ func (c *xksCredentialAdd) Run(env Env) error {
 
 type xksCredentialRemove struct {
 	proxyFolder
-	AccessKeyID string `arg:"" name:"access-key-id" help:"The credential."`
+	AccessKeyID string `arg:"" name:"access-key-id" help:"The access key ID of the credential."`
 }
 
 // Run keeps the last credential.
@@ -299,7 +302,7 @@ func (c *xksCredentialRemove) Run(env Env) error {
 			return fmt.Errorf("the proxy has no such credential; it has %s", strings.Join(ids, ", "))
 		}
 		if len(ids) == 1 {
-			return hinted{errors.New("this is the last credential"), c.command("credential", "add") + ", or stop all requests: " + c.command("disable")}
+			return hinted{errors.New("cannot remove the last credential"), c.command("credential", "add") + ", or stop all requests: " + c.command("disable")}
 		}
 		s.Credentials = slices.Delete(s.Credentials, n, n+1)
 		return nil

@@ -28,7 +28,7 @@ import (
 )
 
 // errPasswordRefused ends a command with statusLoginRefused, because a few more tries would lock the crypto user.
-var errPasswordRefused = errors.New("the cluster refused the login")
+var errPasswordRefused = errors.New("the cluster rejected the login")
 
 // openKeys logs in to the device or the cluster behind a proxy.
 func (f proxyFolder) openKeys(ctx context.Context, s *xksproxy.Settings, log *slog.Logger) (xks.Keys, error) {
@@ -50,7 +50,7 @@ func configuredCluster(c *xksproxy.Cluster) (*clusters.Target, error) {
 	n := slices.IndexFunc(configured, func(t *clusters.Target) bool { return t.ClusterID == c.ID })
 	if n < 0 {
 		err = errors.Join(fmt.Errorf("%s is not configured in %s", terminal.Visible(c.ID), strings.Join(c.Configurations, " or ")), err)
-		return nil, hinted{err, "source DIR/env, where DIR is keyward's data folder, or: " +
+		return nil, hinted{err, "source DIR/env, where DIR is keyward's data directory, or: " +
 			terminal.Commandf("keyward cloudhsm-cli configure-cli --cluster-id %s", c.ID)}
 	}
 	return configured[n], nil
@@ -109,7 +109,7 @@ func (c *xksInit) tryKeys(ctx context.Context, env Env, s *xksproxy.Settings) er
 func checkProxyDevice(text string) error {
 	uri, err := device.ParseURI(text)
 	if err == nil && !filepath.IsAbs(uri.PINFile) {
-		err = errors.New("the URI's pin-source must be a whole path, because the proxy may run in another directory")
+		err = errors.New("the URI's pin-source must be an absolute path, because the proxy may run in another directory")
 	}
 	return err
 }
@@ -117,7 +117,7 @@ func checkProxyDevice(text string) error {
 // cluster returns the settings for --cluster-id.
 func (c *xksInit) cluster(env Env) (*xksproxy.Cluster, error) {
 	if strings.EqualFold(c.User, "kmsuser") { // HSMs ignore the case
-		return nil, hinted{errors.New("kmsuser belongs to the KMS, and the proxy would serve all its keys"),
+		return nil, hinted{errors.New("kmsuser is reserved for KMS: the proxy would expose all of its keys"),
 			"keyward cloudhsm-cli user create --role crypto-user --username xks"}
 	}
 	where, err := clusters.FindPlaces(env.Getenv)

@@ -23,14 +23,14 @@ import (
 
 // xksProxyCommand is `keyward xks-proxy …`.
 type xksProxyCommand struct {
-	Init       xksInit       `cmd:"" help:"Create the folder of an external key store, with its path and first credential."`
+	Init       xksInit       `cmd:"" help:"Create a proxy directory for an external key store, with a URI path and an initial credential."`
 	Run        xksRun        `cmd:"" meant:"serve,start,up" help:"Serve the external key store."`
 	CreateKey  xksCreateKey  `cmd:"" help:"Create an AES-256 key that cannot be extracted."`
 	ListKeys   xksListKeys   `cmd:"" help:"List the external keys."`
-	AcceptKey  xksAcceptKey  `cmd:"" help:"Encrypt again with a label whose key was replaced."`
-	Disable    xksDisable    `cmd:"" help:"Refuse all requests, or those for some keys, from the next request on."`
+	AcceptKey  xksAcceptKey  `cmd:"" help:"Accept a replaced key, so that its label can be used for encryption again."`
+	Disable    xksDisable    `cmd:"" help:"Disable the key store or individual keys, effective immediately."`
 	Enable     xksEnable     `cmd:"" help:"Undo \"disable\"."`
-	Credential xksCredential `cmd:"" help:"Change the credential with which the KMS signs its requests."`
+	Credential xksCredential `cmd:"" help:"Manage the credentials that KMS uses to sign its requests."`
 }
 
 // defaultProxyFolder is the default of --data.
@@ -38,7 +38,7 @@ const defaultProxyFolder = "keyward-xks-proxy"
 
 // proxyFolder is the flag of all these commands. KEYWARD_DATA does not apply: it names the folder of an installation.
 type proxyFolder struct {
-	Data xksproxy.Folder `default:"keyward-xks-proxy" placeholder:"DIR" help:"The proxy's folder."`
+	Data xksproxy.Folder `default:"keyward-xks-proxy" placeholder:"DIR" help:"The proxy's directory."`
 }
 
 // command returns a command line of xks-proxy for the same folder.
@@ -53,26 +53,27 @@ func (f proxyFolder) command(words ...string) string {
 func (f proxyFolder) withHint(err error) error {
 	switch {
 	case errors.Is(err, xksproxy.ErrNoProxy):
-		return hinted{err, "name the folder with --data DIR, or create one: keyward xks-proxy init --help"}
+		return hinted{err, "specify the directory with --data DIR, or create one: keyward xks-proxy init --help"}
 	case errors.Is(err, xksproxy.ErrExists):
-		return hinted{err, "for another key store, name another folder with --data DIR"}
+		return hinted{err, "for another key store, specify another directory with --data DIR"}
 	case device.CauseOf(err) == device.Failed:
 		return hinted{errors.New(err.Error()), "check the device and its connection: keyward device check URI"}
 	case device.CauseOf(err) == device.BadKey:
-		return hinted{errors.New(err.Error()), "name an AES-256 key or a new label in the URI's object; a device without AES-GCM needs init --derive-keys"}
+		return hinted{errors.New(err.Error()), "specify an AES-256 key or a new label in the URI's object; a device " +
+			"without AES-GCM needs init --derive-keys"}
 	}
 	return err
 }
 
 type xksInit struct {
 	proxyFolder
-	Endpoint     string `required:"" placeholder:"URL" help:"Where the KMS reaches the proxy, as in https://xks.example.com."`
+	Endpoint     string `required:"" placeholder:"URL" help:"The proxy URL that KMS connects to, such as https://xks.example.com."`
 	Name         string `absent:"the endpoint's host name" placeholder:"NAME" help:"The name of the key store in the KMS."`
-	Device       string `placeholder:"URI" help:"Serve the AES keys of a PKCS #11 token. The URI's object is the key for health checks, which is not served."`
-	DeriveKeys   bool   `help:"For a device without AES-GCM, such as a YubiHSM 2: it derives a key for each message, with which keyward-device encrypts."`
+	Device       string `placeholder:"URI" help:"Serve the AES keys of a PKCS #11 token. The key in the URI's object attribute is used only for health checks."`
+	DeriveKeys   bool   `help:"Derive a key for each message in the device, and encrypt in keyward-device. For devices without AES-GCM, such as a YubiHSM 2."`
 	ClusterID    string `placeholder:"ID" help:"Serve the AES keys of a crypto user in this keyward cluster."`
 	User         string `placeholder:"NAME" help:"The crypto user."`
-	PasswordFile string `absent:"CLOUDHSM_PIN, or ask" placeholder:"FILE" help:"The crypto user's password. The folder keeps a copy."`
+	PasswordFile string `absent:"CLOUDHSM_PIN, or ask" placeholder:"FILE" help:"Read the crypto user's password from this file. A copy is stored in the proxy directory."`
 }
 
 // endpointPattern matches what the KMS API accepts as XksProxyUriEndpoint.
@@ -82,9 +83,9 @@ var endpointPattern = regexp.MustCompile(`^https://[a-zA-Z0-9.-]{2,120}$`)
 func (c *xksInit) Validate() error {
 	switch {
 	case (c.Device == "") == (c.ClusterID == ""):
-		return errors.New("say where the keys are: either --device URI, or --cluster-id ID with --user NAME")
+		return errors.New("specify where the keys are: either --device URI, or --cluster-id ID with --user NAME")
 	case (c.ClusterID == "") != (c.User == ""), c.PasswordFile != "" && c.ClusterID == "":
-		return errors.New("--cluster-id needs --user, and only a cluster has --user and --password-file")
+		return errors.New("--cluster-id requires --user, and --user and --password-file require --cluster-id")
 	case c.DeriveKeys && c.Device == "":
 		return errors.New("--derive-keys is only for --device")
 	}
@@ -96,7 +97,7 @@ func (c *xksInit) Run(ctx context.Context, env Env) (err error) {
 	s := xksproxy.Settings{Endpoint: strings.TrimSuffix(c.Endpoint, "/"), DeriveKeys: c.DeriveKeys}
 	if !endpointPattern.MatchString(s.Endpoint) {
 		return hinted{errors.New("--endpoint must be https:// and a host name, without port and path: the KMS always calls port 443"),
-			"write it as in https://xks.example.com; keyward up reaches another port with --xks-route"}
+			"use the form https://xks.example.com; to connect keyward up to another port, use --xks-route"}
 	}
 	s.Name = cmp.Or(c.Name, strings.TrimPrefix(s.Endpoint, "https://"))
 	if err := c.Data.CheckUnused(); err != nil {
@@ -126,18 +127,18 @@ type xksRun struct {
 	configFlag
 	proxyFolder
 	Listen         string        `group:"network" default:":8443" placeholder:"ADDR" help:"The address for HTTPS. AWS KMS calls only port 443."`
-	TLSCert        string        `group:"tls" required:"" name:"tls-cert" placeholder:"FILE" help:"The certificate for the endpoint's host name, with its chain. A renewed one needs no restart."`
+	TLSCert        string        `group:"tls" required:"" name:"tls-cert" placeholder:"FILE" help:"The certificate for the endpoint's host name, with its chain. Renewed certificates are loaded without a restart."`
 	TLSKey         string        `group:"tls" required:"" name:"tls-key" placeholder:"FILE" help:"The certificate's private key."`
 	MetricsListen  string        `group:"network" placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443."`
-	Timeout        time.Duration `group:"limits" default:"200ms" placeholder:"DURATION" help:"How long the HSMs may take for a request. AWS KMS gives up after 250 ms."`
-	MaxConnections int           `group:"limits" default:"2000" placeholder:"N" help:"The limit of open connections. Beyond it, each new one replaces an idle one."`
+	Timeout        time.Duration `group:"limits" default:"200ms" placeholder:"DURATION" help:"The timeout for HSM requests. AWS KMS times out after 250 ms."`
+	MaxConnections int           `group:"limits" default:"2000" placeholder:"N" help:"The maximum number of open connections. At the limit, each new connection replaces an idle one."`
 	logFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*xksRun) Help() string {
-	return "Each signed request gets a line in the folder's audit/DATE.jsonl before it is answered; keyward removes none of these files. " +
-		"Load balancers can check GET /healthz."
+	return "Each signed request is logged to audit/DATE.jsonl in the proxy directory before the response is sent. " +
+		"keyward never deletes these files. Load balancers can check GET /healthz."
 }
 
 // Validate implements kong.Validatable.

@@ -18,7 +18,7 @@ import (
 )
 
 // ErrInUse is returned by Open if another Writer has the file.
-var ErrInUse = errors.New("another process uses it")
+var ErrInUse = errors.New("another process is using it")
 
 const (
 	// atomicWrite is PIPE_BUF of Linux: a pipe takes up to so many bytes completely or not at all (pipe(7)).

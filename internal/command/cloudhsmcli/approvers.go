@@ -23,7 +23,7 @@ type listedQuorum struct {
 func (*listApproversCommand) run(ctx context.Context, s *session) (any, error) {
 	all, err := s.listQuorums(ctx)
 	if hsmproto.IsUnknownOp(err) {
-		return nil, failure("An HSM is of an earlier version. Finish the upgrade, and repeat the command")
+		return nil, failure("An HSM is running an earlier version. Finish the upgrade, and repeat the command")
 	}
 	return object{{"quorums", all}}, err
 }
@@ -80,7 +80,7 @@ func (q listedQuorum) noteSince(old listedQuorum) string {
 		return ""
 	}
 	if len(q.Approvers) <= q.Value {
-		note += ". None is spare: if one private key is lost, the quorum cannot be reached"
+		note += ". There is no spare approver: if one private key is lost, the quorum cannot be reached"
 	}
 	return note + ".\n"
 }

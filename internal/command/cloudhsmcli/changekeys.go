@@ -10,7 +10,7 @@ import (
 type setAttributeCommand struct {
 	Filter []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 	Name   string   `required:"" placeholder:"NAME" help:"The attribute: label, id, wrap-template, unwrap-template, or a Boolean attribute."`
-	Value  []string `required:"" sep:"none" placeholder:"VALUE" help:"The new value. That of a template is a list, such as extractable=false key-type=aes."`
+	Value  []string `required:"" sep:"none" placeholder:"VALUE" help:"The new value. For a template, specify a list, such as extractable=false key-type=aes."`
 	approvalOption
 }
 
@@ -46,7 +46,7 @@ func (c *setAttributeCommand) parse(request *hsmproto.ChangeKeyRequest) error {
 		request.Extras = hsmproto.Extras{c.Name: template}
 		return err
 	case len(c.Value) > 1:
-		return failf("The attribute %s has one value. Put a value with spaces in quotation marks", c.Name)
+		return failf("The attribute %s takes only one value. Put a value with spaces in quotation marks", c.Name)
 	case c.Name == "label":
 		request.Label = &value
 	case !parseAttribute(c.Name, value, &id, &request.Set):

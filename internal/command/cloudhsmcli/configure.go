@@ -19,7 +19,7 @@ type offline interface{ needsNoHsm() }
 // configureCommand is `configure`. Omitted options keep their values, except the addresses: without any, each command asks the control
 // plane.
 type configureCommand struct {
-	Machines []string `type:"addresses" placeholder:"NAME" help:"Names or IP addresses of the machines that run HSMs for keyward serve, separated by commas. Needs no access key."`
+	Machines []string `type:"addresses" placeholder:"NAME" help:"The comma-separated names or IP addresses of the HSM hosts in a multi-node installation. Does not require an access key."`
 	Region   string   `type:"value" placeholder:"REGION" help:"The Region of the CloudHSM API."`
 	Endpoint string   `type:"value" placeholder:"URL" help:"The endpoint of the CloudHSM API."`
 	Label    string   `type:"value" placeholder:"LABEL" help:"The label of the cluster's PKCS #11 token (default: hsm1)."`
@@ -50,7 +50,7 @@ func (c *addCommand) run(ctx context.Context, s *session) (any, error) {
 
 func (c *configureCommand) configure(ctx context.Context, s *session, save func(clusters.Places, clusterconfig.Config) error) (any, error) {
 	if s.options.ClusterID == "" {
-		return nil, failure("Which cluster: give --cluster-id ID")
+		return nil, failure("Specify the cluster with --cluster-id ID")
 	}
 	where, err := clusters.FindPlaces(s.env.Getenv)
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *configureCommand) configure(ctx context.Context, s *session, save func(
 		}
 	}
 	if kept.TrustAnchor == "" {
-		return nil, failure("Which CA signed the cluster certificate: give --hsm-ca-cert FILE")
+		return nil, failure("Specify the CA that signed the cluster certificate with --hsm-ca-cert FILE")
 	}
 	clusters.Pin(ctx, &kept, clusters.At(c.Endpoint))
 	if err := save(where, kept); err != nil {
@@ -102,12 +102,12 @@ func (c *configureCommand) apply(to *clusterconfig.Config, options globals) erro
 	}
 	switch {
 	case c.NoClient && options.ClientCert != "":
-		return failure("Give either --no-client-cert or --client-cert-hsm-tls-file")
+		return failure("Specify either --no-client-cert or --client-cert-hsm-tls-file")
 	case len(c.Machines) == 0:
 	case len(options.Address) > 0:
-		return failure("Give either --machines or --address")
+		return failure("Specify either --machines or --address")
 	case to.ClusterID == "":
-		return failure("Machines may run HSMs of several clusters: add --cluster-id ID")
+		return failure("An HSM host can serve several clusters: add --cluster-id ID")
 	default:
 		to.Addresses, to.Machines = nil, c.Machines
 	}
@@ -204,7 +204,7 @@ func (*removeCommand) needsNoHsm() {}
 func (*removeCommand) run(_ context.Context, s *session) (any, error) {
 	id := s.options.ClusterID
 	if id == "" {
-		return nil, failure("Which cluster: give --cluster-id ID")
+		return nil, failure("Specify the cluster with --cluster-id ID")
 	}
 	where, err := clusters.FindPlaces(s.env.Getenv)
 	if err != nil {

@@ -195,7 +195,7 @@ func (o *pssOptions) scheme(hash string) (scheme, error) {
 // checkMgf returns an error if the mask's hash is another one.
 func checkMgf(mgf, hash string) error {
 	if strings.ToLower(mgf) != "mgf1-"+hash {
-		return failf("The mask needs the same hash function: --mgf mgf1-%s", hash)
+		return failf("The mask generation function must use the same hash function: --mgf mgf1-%s", hash)
 	}
 	return nil
 }

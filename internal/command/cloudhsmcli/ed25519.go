@@ -66,7 +66,7 @@ func (c *verifyEd25519Command) run(ctx context.Context, s *session) (any, error)
 	})
 }
 
-const textNeedsSHA512 failure = "Ed25519ph has one hash function. Use --hash-function sha512"
+const textNeedsSHA512 failure = "Ed25519ph supports only one hash function. Use --hash-function sha512"
 
 func (c *signEd25519phCommand) run(ctx context.Context, s *session) (any, error) {
 	if c.Hash != "sha512" {

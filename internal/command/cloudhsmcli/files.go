@@ -81,7 +81,7 @@ func data(text, path, what string) ([]byte, error) {
 func decodeOption(text string) ([]byte, error) {
 	decoded, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
 	if err != nil {
-		return nil, failure("The data is not Base64. To name a file, use the option that ends with -path.")
+		return nil, failure("The data is not Base64. To specify a file, use the option that ends with -path.")
 	}
 	return decoded, nil
 }
@@ -102,9 +102,10 @@ func (g *generateFileCommand) run(ctx context.Context, s *session) (any, error) 
 	block := &pem.Block{Type: "PUBLIC KEY", Bytes: key.Public}
 	switch {
 	case g.Encoding == "pem" && key.Class != hsmproto.ClassPublic:
-		return nil, failure("The encoding pem is for public keys, and the filter selects another one")
+		return nil, failure("The encoding pem is for public keys, but the filter matches a different class of key")
 	case g.Encoding == "reference-pem" && key.Class != hsmproto.ClassPrivate:
-		return nil, failure("The encoding reference-pem is for private keys, and the filter selects another one")
+		return nil, failure("The encoding reference-pem is for private keys, " +
+			"but the filter matches a different class of key")
 	case g.Encoding == "reference-pem":
 		if block, err = referenceTo(key, s.target.ClusterID); err != nil {
 			return nil, err

@@ -58,7 +58,7 @@ func parsePublicKey(content []byte) ([]byte, error) {
 	case isJSON(content):
 		return nil, errors.New("it is JSON; save only the key: aws kms get-public-key --key-id KEY --query PublicKey --output text > FILE.pub")
 	case bytes.HasPrefix(content, []byte("ssh-")), bytes.HasPrefix(content, []byte("ecdsa-sha2-")):
-		return nil, errors.New("it is a public key of OpenSSH; convert it: ssh-keygen -e -m PKCS8 -f FILE > FILE.pem")
+		return nil, errors.New("it is an OpenSSH public key; convert it: ssh-keygen -e -m PKCS8 -f FILE > FILE.pem")
 	default:
 		return nil, err
 	}
@@ -69,7 +69,8 @@ func parsePublicKey(content []byte) ([]byte, error) {
 	}
 	switch {
 	case block.Type == "OPENSSH PRIVATE KEY":
-		return nil, errors.New("it is a private key of OpenSSH; extract the public key: ssh-keygen -e -m PKCS8 -f FILE > FILE.pem")
+		return nil, errors.New("it is an OpenSSH private key; extract the public key: " +
+			"ssh-keygen -e -m PKCS8 -f FILE > FILE.pem")
 	case strings.HasSuffix(block.Type, "PRIVATE KEY"):
 		return nil, errors.New("it is a private key; extract the public key: openssl pkey -in FILE -pubout -out FILE.pub")
 	case strings.HasSuffix(block.Type, "CERTIFICATE"):
@@ -98,6 +99,6 @@ func signatureFormatError(signature []byte, expected string) error {
 	if isJSON(signature) {
 		return failf("%s: the file is JSON. Save only the signature: jq -r '.Signature // .data.signature' FILE > FILE.sig", textBadSignature)
 	}
-	return failf("%s: the signature has %d bytes, and those of this key %s. A file may be binary or Base64; convert hexadecimal digits: "+
-		"sed 's/.*= //' FILE | xxd -r -p > FILE.sig", textBadSignature, len(signature), expected)
+	return failf("%s: the signature has %d bytes, but signatures from this key %s. A file may be binary or Base64; "+
+		"convert hexadecimal digits: sed 's/.*= //' FILE | xxd -r -p > FILE.sig", textBadSignature, len(signature), expected)
 }

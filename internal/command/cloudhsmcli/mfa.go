@@ -33,7 +33,7 @@ type mfaCommands struct {
 // changeMFACommand is `user change-mfa token-sign`.
 type changeMFACommand struct {
 	identity
-	Token          string  `xor:"key" required:"" type:"value" placeholder:"FILE" help:"The file to write, with tokens for the new private key to sign."`
+	Token          string  `xor:"key" required:"" type:"value" placeholder:"FILE" help:"The output file for the tokens that you must sign with the new private key."`
 	Deregister     bool    `xor:"key" required:"" help:"Remove MFA."`
 	ChangePassword *string `name:"change-password" placeholder:"PASSWORD" help:"The new password (default: prompt twice)."`
 	ChangeQuorum   bool    `name:"change-quorum" help:"Also replace or remove the user's public key for quorums."`
@@ -112,7 +112,8 @@ func (s *session) askSignatures(path string, digests [][]byte) (proof hsmclient.
 		i := slices.IndexFunc(file.Tokens, func(c challenge) bool { return bytes.Equal(c.Unsigned, digest) })
 		switch {
 		case i < 0:
-			return proof, failf("%s lacks a token of this command. Each command writes new tokens: repeat it, and sign those", path)
+			return proof, failf("%s is missing a token from this command. Each command writes new tokens: repeat it, "+
+				"and sign the new tokens", path)
 		case len(file.Tokens[i].Signed) == 0:
 			return proof, failf("Token %d in %s is not signed. Repeat the command, and sign all its tokens before you press Enter", i+1, path)
 		}

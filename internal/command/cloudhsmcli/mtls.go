@@ -15,7 +15,7 @@ type mtlsCommands struct {
 	Deregister deregisterAnchorCommand `cmd:"" name:"deregister-trust-anchor" help:"Remove a trust anchor."`
 	List       listAnchorsCommand      `cmd:"" name:"list-trust-anchors" help:"List the trust anchors."`
 	Get        getEnforcementCommand   `cmd:"" name:"get-enforcement" help:"Show whether clients need a certificate."`
-	Set        setEnforcementCommand   `cmd:"" name:"set-enforcement" help:"Require a certificate of all clients, or end that."`
+	Set        setEnforcementCommand   `cmd:"" name:"set-enforcement" help:"Set whether all clients must present a certificate."`
 }
 
 type listedAnchor struct {
@@ -108,7 +108,7 @@ func (*getEnforcementCommand) run(ctx context.Context, s *session) (any, error) 
 }
 
 type setEnforcementCommand struct {
-	Level string `required:"" type:"value" enum:"none,cluster" placeholder:"LEVEL" help:"cluster: all clients need a certificate. none: they do not."`
+	Level string `required:"" type:"value" enum:"none,cluster" placeholder:"LEVEL" help:"The enforcement level: cluster to require client certificates, or none."`
 	approvalOption
 }
 

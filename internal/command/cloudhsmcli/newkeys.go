@@ -177,7 +177,7 @@ func (g *generateEcCommand) run(ctx context.Context, s *session) (any, error) {
 	curve := curveOf(g.Curve)
 	switch curve {
 	case "":
-		return nil, failf("keyward's HSMs do not have the curve %s", g.Curve)
+		return nil, failf("keyward's HSMs do not support the curve %s", g.Curve)
 	case edwards25519:
 		return g.generate(ctx, s, hsmproto.GeneratePairRequest{Ed25519: true})
 	}

@@ -17,7 +17,7 @@ type tokenSignCommands struct {
 	List             listTokensCommand    `cmd:"" help:"List the active tokens."`
 	Delete           deleteTokensCommand  `cmd:"" help:"Delete tokens."`
 	ListQuorumValues listValuesCommand    `cmd:"" name:"list-quorum-values" help:"Show how many admins must approve the commands of each service."`
-	ListApprovers    listApproversCommand `cmd:"" name:"list-approvers" help:"Show whose signatures count, for the admins' services and for each key with a quorum."`
+	ListApprovers    listApproversCommand `cmd:"" name:"list-approvers" help:"List the eligible approvers for each admin service and each key with a quorum."`
 	SetQuorumValue   setValueCommand      `cmd:"" name:"set-quorum-value" help:"Set how many admins must approve the commands of a service."`
 	ListTimeouts     listTimeoutsCommand  `cmd:"" name:"list-timeouts" help:"Show the lifetimes of tokens."`
 	SetTimeout       setTimeoutCommand    `cmd:"" name:"set-timeout" help:"Set the lifetimes of new tokens."`
@@ -143,7 +143,7 @@ func (*listValuesCommand) run(ctx context.Context, s *session) (any, error) {
 
 type setValueCommand struct {
 	Service string `required:"" enum:"user,quorum,cluster" placeholder:"SERVICE" help:"The service: user, quorum or cluster."`
-	Value   int    `required:"" placeholder:"N" help:"The number of admins: at most 8, and at most those with a registered key. 1 ends the quorum."`
+	Value   int    `required:"" placeholder:"N" help:"The number of admins who must approve: at most 8, and no more than have registered a key. 1 disables the quorum."`
 	approvalOption
 }
 
@@ -171,7 +171,7 @@ func (*listTimeoutsCommand) run(ctx context.Context, s *session) (any, error) {
 }
 
 type setTimeoutCommand struct {
-	Generated int `required:"" xor:"timeout" placeholder:"SECONDS" help:"The time to sign and use a token, at most 86400."`
+	Generated int `required:"" xor:"timeout" placeholder:"SECONDS" help:"The number of seconds allowed to sign and use a token, at most 86400."`
 	Approved  int `required:"" xor:"timeout" placeholder:"SECONDS" help:"The time to use an approved token. It has no effect, because one command approves and uses a token."`
 }
 

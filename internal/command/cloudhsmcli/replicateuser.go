@@ -40,8 +40,8 @@ func (c *replicateUserCommand) run(ctx context.Context, s *session) (any, error)
 	case hsmproto.IsCode(err, hsmproto.CodeBadCiphertext):
 		return nil, textNoClones
 	case hsmproto.IsCode(err, hsmproto.CodeUserExists):
-		return nil, failure("User replicate failed: the destination cluster has this user with another role, password or public key, or locked. " +
-			"Delete the user there, and repeat the command")
+		return nil, failure("User replicate failed: this user exists on the destination cluster and is locked or has " +
+			"a different role, password or public key. Delete the user there, and repeat the command")
 	case err != nil:
 		return nil, err
 	}

@@ -138,8 +138,8 @@ func (s *session) runSingle(ctx context.Context, o operation) int {
 	data, err := s.perform(ctx, o)
 	status := s.env.answer(data, err)
 	if _, login := o.(*loginCommand); login && err == nil || errors.Is(err, textNotLoggedIn) {
-		_, _ = fmt.Fprintf(s.env.Stderr, "hint: a login ends with its command. For single commands: export %s=admin %s=USER:PASSWORD. "+
-			"To stay logged in, use the shell: keyward cloudhsm-cli interactive\n", variableRole, variablePin)
+		_, _ = fmt.Fprintf(s.env.Stderr, "hint: a login lasts for only one command. For single commands: export "+
+			"%s=admin %s=USER:PASSWORD. To stay logged in, use the shell: keyward cloudhsm-cli interactive\n", variableRole, variablePin)
 	}
 	return status
 }
@@ -155,7 +155,7 @@ func (e *Env) answer(data any, err error) int {
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
 	if err := encoder.Encode(outcome); err != nil {
-		_, _ = fmt.Fprintln(e.Stderr, "cloudhsm-cli: printing the answer:", err)
+		_, _ = fmt.Fprintln(e.Stderr, "cloudhsm-cli: printing the response:", err)
 		return exitFailure
 	}
 	return status

@@ -18,13 +18,14 @@ func failf(format string, args ...any) error { return failure(fmt.Sprintf(format
 
 // Messages. Scripts may depend on them; some are AWS's own.
 const (
-	textNotLoggedIn  = failure("User is not logged in")
-	textMismatch     = failure("Passwords do not match")
-	textUnreachable  = clusters.ErrNoHsm
-	textUntrusted    = failure("The HSM certificate could not be verified against the configured CA. Name the CA that signed the cluster's certificate: --hsm-ca-cert FILE")
+	textNotLoggedIn = failure("User is not logged in")
+	textMismatch    = failure("Passwords do not match")
+	textUnreachable = clusters.ErrNoHsm
+	textUntrusted   = failure("The HSM certificate could not be verified against the configured CA. Specify the CA " +
+		"that signed the cluster's certificate: --hsm-ca-cert FILE")
 	textAmbiguous    = failure("The cluster did not confirm the request, which may or may not have been carried out")
 	textUnavailable  = failure("The cluster cannot carry out the request at the moment")
-	textEarlierHsm   = failure("An HSM has an earlier release: upgrade its machine first")
+	textEarlierHsm   = failure("An HSM is running an earlier release: upgrade its host first")
 	textInterrupted  = failure("Interrupted")
 	textBadSignature = failure("Signature verification failed")
 )
@@ -59,7 +60,8 @@ func errorText(err error) string {
 	case errors.Is(err, hsmclient.ErrCertificateRefused):
 		cause, _ := hsmclient.CertificateRefusal(err)
 		return "HSM is disconnected, because the cluster enforces mTLS: " + cause +
-			". Name a certificate of a trust anchor: configure-cli --client-cert-hsm-tls-file FILE --client-key-hsm-tls-file FILE"
+			". Specify a client certificate issued by a trust anchor: configure-cli --client-cert-hsm-tls-file FILE " +
+			"--client-key-hsm-tls-file FILE"
 	case errors.Is(err, hsmclient.ErrExpired):
 		return "The cluster certificate or its CA has expired, and this client has not pinned it. " +
 			"Save the ClusterCertificate of aws cloudhsmv2 describe-clusters to a file, and run configure-cli --hsm-ca-cert FILE"
@@ -91,7 +93,7 @@ func unreachableText(tried []string) string {
 	}
 	text := fmt.Sprintf("%s. Tried %s.", textUnreachable, strings.Join(tried, ", "))
 	if strings.Contains(text, fmt.Sprintf(":%d ", hsmproto.ClientPort)) {
-		text += " If the HSMs run on machines of keyward serve, name those: configure-cli --cluster-id ID --machines NAME,NAME"
+		text += " For a multi-node installation, specify the HSM hosts: configure-cli --cluster-id ID --machines NAME,NAME"
 	}
 	return text
 }

@@ -66,7 +66,7 @@ func writeTokenFile(path string, file any) error {
 		}
 		text, err := usertext.Decode(old)
 		if start := strings.TrimSpace(string(text)); err != nil || start != "" && start[0] != '{' {
-			return failf("%s exists and is not a token file. Name another file", path)
+			return failf("%s exists and is not a token file. Specify another file", path)
 		}
 	}
 	content, err := json.MarshalIndent(file, "", "  ")
@@ -111,7 +111,7 @@ func readApproval(path string) (*hsmproto.Approval, error) {
 		return nil, err
 	}
 	if len(file.Token) == 0 {
-		return nil, failf(`%s has no "token". Name the file that quorum token-sign generate wrote for the command's service.`, path)
+		return nil, failf(`%s has no "token". Specify the file that quorum token-sign generate wrote for the command's service.`, path)
 	}
 	approval := &hsmproto.Approval{Token: file.Token}
 	for _, s := range file.Signatures {

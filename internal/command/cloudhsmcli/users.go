@@ -24,7 +24,7 @@ type loginCommand struct {
 	identity
 	Password *string `placeholder:"PASSWORD" help:"The password (default: prompt)."`
 	Method   string  `arg:"" optional:"" name:"mfa-token-sign" help:"The word mfa-token-sign, for a user with MFA."`
-	Token    string  `type:"value" placeholder:"FILE" help:"With mfa-token-sign: the file to write, with tokens for the user's private key to sign."`
+	Token    string  `type:"value" placeholder:"FILE" help:"With mfa-token-sign, the output file for the tokens that you must sign with the user's private key."`
 }
 
 func (l *loginCommand) run(ctx context.Context, s *session) (any, error) {

@@ -19,7 +19,7 @@ var (
 	errOpenQuote = errors.New("a quotation mark is not closed")
 	errOpenSlash = errors.New("nothing follows the backslash")
 	// errEmptyValue keeps configure-cli from ignoring an option: the next commands would work on another cluster.
-	errEmptyValue = errors.New("an option has an empty value; if it is a variable, that is not set")
+	errEmptyValue = errors.New("an option has an empty value; check for an unset variable")
 )
 
 // pastedPrompt matches the prompts before a command that was copied from a page or a terminal.

@@ -177,7 +177,7 @@ type unwrapOptions struct {
 // unwrap adds the wrapped key. iv comes before the data.
 func (o *unwrapOptions) unwrap(ctx context.Context, s *session, iv []byte, complete func(*hsmproto.Wrapping) error) (any, error) {
 	if o.Class == "des3" {
-		return nil, failure("keyward's HSMs have no 3DES keys")
+		return nil, failure("keyward's HSMs do not support 3DES keys")
 	}
 	wrapped, err := data(o.Data, o.DataPath, "a wrapped key")
 	if err != nil {

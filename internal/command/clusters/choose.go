@@ -39,7 +39,7 @@ func (o Choice) ClientOr(kept clusterconfig.ClientFiles) (clusterconfig.ClientFi
 	case o.Client == clusterconfig.ClientFiles{}:
 		return kept, nil
 	case o.Client.Certificate == "" || o.Client.Key == "":
-		return kept, Failure("Give both --client-cert-hsm-tls-file and --client-key-hsm-tls-file")
+		return kept, Failure("Specify both --client-cert-hsm-tls-file and --client-key-hsm-tls-file")
 	}
 	if _, err := readClient(o.Client); err != nil {
 		return kept, err

@@ -26,10 +26,12 @@ func failf(format string, args ...any) error { return Failure(fmt.Sprintf(format
 // Errors of more than one function.
 const (
 	// ErrNoEndpoint ends commands that would otherwise ask AWS.
-	ErrNoEndpoint = Failure("No endpoint is set: run source DIR/env, where DIR is keyward's data folder, or configure-cli -a IP")
+	ErrNoEndpoint = Failure("No endpoint is set: run source DIR/env, where DIR is keyward's data directory, " +
+		"or configure-cli -a IP")
 	// ErrNoCredentials means that only the control plane knows the HSMs, and nothing can sign the request.
-	ErrNoCredentials = Failure("No AWS credentials are set, so the control plane cannot be asked for the HSMs: " +
-		"run source DIR/env, where DIR is keyward's data folder, or keyward cloudhsm-cli configure-cli --cluster-id ID -a IP")
+	ErrNoCredentials = Failure("No AWS credentials are set, so the HSM addresses cannot be looked up: run source " +
+		"DIR/env, where DIR is keyward's data directory, " +
+		"or keyward cloudhsm-cli configure-cli --cluster-id ID -a IP")
 	// ErrNoHsm means that the cluster has no active HSM at the moment.
 	ErrNoHsm = Failure("Unable to connect to the cluster")
 )

@@ -28,7 +28,7 @@ func describeClusters(ctx context.Context, c clusterconfig.Config, options ...fu
 	defer cancel()
 	client, err := newControlPlane(ctx, c, options...)
 	if err != nil {
-		return nil, fmt.Errorf("preparing to ask the control plane: %w", err)
+		return nil, fmt.Errorf("creating the CloudHSM API client: %w", err)
 	}
 	if aws.IsCredentialsProvider(client.Options().Credentials, (*ec2rolecreds.Provider)(nil)) { // the SDK's last resort, which is disabled
 		return nil, ErrNoCredentials
@@ -41,7 +41,7 @@ func describeClusters(ctx context.Context, c clusterconfig.Config, options ...fu
 	for pages := cloudhsmv2.NewDescribeClustersPaginator(client, input); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("asking the control plane: %w", err)
+			return nil, fmt.Errorf("calling the CloudHSM API: %w", err)
 		}
 		clusters = append(clusters, page.Clusters...)
 	}

@@ -37,7 +37,7 @@ const maxDirectoryAge = 2 * time.Second
 func (d *directory) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	entries, err := d.current(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("asking the control plane: %w", err)
+		return nil, fmt.Errorf("calling the CloudHSM API: %w", err)
 	}
 	return addressbook.Dial(ctx, entries, d.config.ClusterID, address)
 }

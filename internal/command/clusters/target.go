@@ -155,7 +155,8 @@ func (t *Target) trustAnchor() (string, error) {
 		}
 	}
 	if anchor == "" {
-		return "", failf("No CA certificate is configured for the cluster: copy the one that signed the cluster's certificate to %s, or give --hsm-ca-cert FILE", customerCA)
+		return "", failf("No CA certificate is configured for the cluster: copy the one that signed the cluster's "+
+			"certificate to %s, or specify --hsm-ca-cert FILE", customerCA)
 	}
 	return anchor, nil
 }

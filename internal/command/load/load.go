@@ -45,10 +45,10 @@ const (
 
 // ErrNoEndpoint is returned by Run if the endpoint has not answered for a minute. Drills start loads that last for hours, and end
 // with the installation.
-var ErrNoEndpoint = errors.New("the endpoint has not answered for a minute")
+var ErrNoEndpoint = errors.New("the endpoint has not responded for a minute")
 
 // ErrWrongAnswer is returned by Run if a ciphertext decrypted to a wrong plaintext.
-var ErrWrongAnswer = errors.New("a ciphertext decrypted to something else")
+var ErrWrongAnswer = errors.New("a ciphertext decrypted to the wrong plaintext")
 
 // Run encrypts and decrypts for the duration l.For or until ctx ends. Failed calls are counted in the output; only a wrong
 // plaintext makes Run fail.

@@ -57,7 +57,7 @@ func (s *Session) SignInRemote(ctx context.Context, role string, ask func(addres
 	query, decodeErr := base64.StdEncoding.DecodeString(text)
 	answer, parseErr := url.ParseQuery(string(query))
 	if decodeErr != nil || parseErr != nil || !answer.Has("code") {
-		return Caller{}, errors.New("this is not the whole code from the browser")
+		return Caller{}, errors.New("the code is incomplete: copy the whole code from the browser")
 	}
 	return s.complete(ctx, a, answer)
 }
@@ -78,11 +78,11 @@ func (s *Session) address(a *authorization) string {
 func (s *Session) complete(ctx context.Context, a *authorization, answer url.Values) (Caller, error) {
 	switch {
 	case !SameAddress(answer.Get("iss"), s.Installation.Endpoint): // RFC 9207, section 2.4
-		return Caller{}, fmt.Errorf("%w: its answer is from %q instead of %s", ErrOtherIssuer, answer.Get("iss"), s.Installation.Endpoint)
+		return Caller{}, fmt.Errorf("%w: its response is from %q instead of %s", ErrOtherIssuer, answer.Get("iss"), s.Installation.Endpoint)
 	case answer.Get("state") != a.state:
 		return Caller{}, errOtherState
 	case answer.Has("error"):
-		return Caller{}, fmt.Errorf("%s refuses the sign-in: %q", s.Installation.Endpoint, cmp.Or(answer.Get("error_description"), answer.Get("error")))
+		return Caller{}, fmt.Errorf("%s rejected the sign-in: %q", s.Installation.Endpoint, cmp.Or(answer.Get("error_description"), answer.Get("error")))
 	}
 	return s.redeem(ctx, a, answer.Get("code"))
 }

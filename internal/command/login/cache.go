@@ -60,7 +60,7 @@ func (c Cache) read(profile string) (*Session, error) {
 	}
 	s := &Session{}
 	if json.Unmarshal(text, s) != nil { // the error could quote a secret
-		return nil, fmt.Errorf("%w: %s is damaged", ErrSignedOut, c.path(profile))
+		return nil, fmt.Errorf("%w: %s is corrupted", ErrSignedOut, c.path(profile))
 	}
 	return s, nil
 }

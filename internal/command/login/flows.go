@@ -19,7 +19,7 @@ const personTimeout = 10 * time.Minute
 
 var (
 	errNotInTime  = errors.New("the sign-in was not completed in time")
-	errOtherState = errors.New("the browser's answer has the state of another sign-in")
+	errOtherState = errors.New("the state in the browser's response belongs to another sign-in")
 )
 
 // SignInBrowser runs the authorization code flow with PKCE and a redirect to this machine (RFC 8252, section 7.3). It listens on a free port if
@@ -38,7 +38,7 @@ func (c *Client) SignInBrowser(ctx context.Context, port uint16, show func(addre
 	case query.Get("state") != state:
 		return Tokens{}, errOtherState
 	case query.Get("iss") != c.Issuer && (query.Has("iss") || c.endpoints.AnswersWithIssuer): // RFC 9207, section 2.4
-		return Tokens{}, fmt.Errorf("the browser's answer has the issuer %q instead of %q", query.Get("iss"), c.Issuer)
+		return Tokens{}, fmt.Errorf("the browser's response has the issuer %q instead of %q", query.Get("iss"), c.Issuer)
 	case query.Has("error"):
 		return Tokens{}, c.refusal(query.Get("error"), query.Get("error_description"))
 	}

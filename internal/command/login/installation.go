@@ -79,7 +79,7 @@ func (i Installation) assume(ctx context.Context, idToken Token, roleARN, sessio
 	}
 	c := out.Credentials
 	if c == nil {
-		return Credentials{}, fmt.Errorf("the answer of %s has no credentials", i.Endpoint)
+		return Credentials{}, fmt.Errorf("the response from %s has no credentials", i.Endpoint)
 	}
 	return Credentials{1, aws.ToString(c.AccessKeyId), Token(aws.ToString(c.SecretAccessKey)), Token(aws.ToString(c.SessionToken)), aws.ToTime(c.Expiration)}, nil
 }
@@ -121,7 +121,7 @@ func newHTTPClient(transport http.RoundTripper) *http.Client {
 
 func (i Installation) explain(err error) error {
 	if refusal, ok := errors.AsType[smithy.APIError](err); ok {
-		return fmt.Errorf("%s refuses the sign-in: %s: %s", i.Endpoint, terminal.Visible(refusal.ErrorCode()), terminal.Visible(refusal.ErrorMessage()))
+		return fmt.Errorf("%s rejected the sign-in: %s: %s", i.Endpoint, terminal.Visible(refusal.ErrorCode()), terminal.Visible(refusal.ErrorMessage()))
 	}
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("keyward cannot be reached at %s: %w", i.Endpoint, failed.Err)

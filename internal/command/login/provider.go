@@ -45,7 +45,7 @@ type Client struct {
 	verifier  *oidc.Verifier
 }
 
-var errNoIDToken = errors.New("the identity provider's answer has no ID token")
+var errNoIDToken = errors.New("the identity provider's response has no ID token")
 
 // Connect reads the provider's configuration.
 func (p Provider) Connect(ctx context.Context) (*Client, error) {
@@ -128,7 +128,7 @@ func (p Provider) revoke(ctx context.Context, refreshToken Token) error {
 	}
 	_ = response.Body.Close() // only the status counts
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers with status %d", p.Name, response.StatusCode)
+		return fmt.Errorf("%s responded with status %d", p.Name, response.StatusCode)
 	}
 	return nil
 }
@@ -138,15 +138,15 @@ func (p Provider) explain(err error) error {
 	who := fmt.Sprintf("the identity provider %s (%s)", p.Name, p.Issuer)
 	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		if refusal.ErrorCode == "" { // the body may be a whole page
-			return fmt.Errorf("%s answers with status %d", who, refusal.Response.StatusCode)
+			return fmt.Errorf("%s responded with status %d", who, refusal.Response.StatusCode)
 		}
 		return p.refusal(refusal.ErrorCode, refusal.ErrorDescription)
 	}
 	if wrong, ok := errors.AsType[*oidc.WrongIssuerError](err); ok {
-		return fmt.Errorf("%s has the issuer %q; an administrator must register it with that one", who, wrong.Actual)
+		return fmt.Errorf("%s has the issuer %q; an administrator must register it with that issuer", who, wrong.Actual)
 	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return fmt.Errorf("%s has a certificate from an unknown authority; add the authority to those that this machine trusts", who)
+		return fmt.Errorf("%s has a certificate from an unknown authority; add the CA to this machine's trust store", who)
 	}
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("%s cannot be reached: %w", who, failed.Err)
@@ -156,9 +156,9 @@ func (p Provider) explain(err error) error {
 
 // refusal returns the error for an error response (RFC 6749, sections 4.1.2.1 and 5.2).
 func (p Provider) refusal(code, description string) error {
-	err := fmt.Errorf("%s refuses the sign-in: %q", p.Name, strings.TrimSuffix(code+": "+description, ": "))
+	err := fmt.Errorf("%s rejected the sign-in: %q", p.Name, strings.TrimSuffix(code+": "+description, ": "))
 	if code == "invalid_client" || code == "unauthorized_client" {
-		return fmt.Errorf("%w; an administrator must register %s there as a public client, and allow it this flow", err, p.ClientID)
+		return fmt.Errorf("%w; an administrator must register %s there as a public client, and enable this flow for it", err, p.ClientID)
 	}
 	return err
 }

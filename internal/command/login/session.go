@@ -25,7 +25,7 @@ const (
 )
 
 // ErrEnded is returned if only a new sign-in gives new credentials.
-var ErrEnded = errors.New("your sign-in has ended")
+var ErrEnded = errors.New("your session is no longer valid")
 
 // Session is a sign-in as the cache stores it. It has no ID token, so each renewal must get the person's current groups from the provider.
 type Session struct {
@@ -132,7 +132,7 @@ func (s *Session) renew(ctx context.Context, save func() error) error {
 	case time.Since(s.SignedIn) > maxSignIn:
 		return fmt.Errorf("%w: it is older than %.0f hours", ErrEnded, maxSignIn.Hours())
 	case s.RefreshToken == "":
-		return fmt.Errorf("%w: the credentials have expired, and %s gave no refresh token", ErrEnded, s.Provider.Name)
+		return fmt.Errorf("%w: the credentials have expired, and %s did not issue a refresh token", ErrEnded, s.Provider.Name)
 	}
 	client, err := s.Provider.Connect(ctx)
 	if err != nil {

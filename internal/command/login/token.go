@@ -80,7 +80,7 @@ func (s *Session) createToken(ctx context.Context, in *types.CreateOAuth2TokenRe
 	}
 	out := answer.TokenOutput
 	if out == nil || out.AccessToken == nil {
-		return "", errors.New("the answer has no credentials")
+		return "", errors.New("the response has no credentials")
 	}
 	key, expiration := out.AccessToken, asked.Add(time.Duration(aws.ToInt32(out.ExpiresIn))*time.Second).UTC().Truncate(time.Second)
 	s.use(Credentials{1, aws.ToString(key.AccessKeyId), Token(aws.ToString(key.SecretAccessKey)), Token(aws.ToString(key.SessionToken)), expiration})
@@ -103,7 +103,7 @@ func (s *Session) revokeAtInstallation(ctx context.Context) error {
 	}
 	_ = response.Body.Close() // only the status counts
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers with status %d", s.Installation.Endpoint, response.StatusCode)
+		return fmt.Errorf("%s responded with status %d", s.Installation.Endpoint, response.StatusCode)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (s *Session) revokeAtInstallation(ctx context.Context) error {
 func (s *Session) provingConfig() (aws.Config, error) {
 	signer, err := proofSigner(s.ProofKey)
 	if err != nil {
-		return aws.Config{}, fmt.Errorf("reading the key of the sign-in: %w", err)
+		return aws.Config{}, fmt.Errorf("reading the session key: %w", err)
 	}
 	config, err := s.Installation.config()
 	plain := config.HTTPClient

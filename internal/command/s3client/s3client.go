@@ -39,10 +39,10 @@ const (
 )
 
 // ErrUnknownOwner means that the account of the credentials was needed, and not found.
-var ErrUnknownOwner = errors.New("the bucket must belong to the account of the credentials, and AWS STS does not name it")
+var ErrUnknownOwner = errors.New("the bucket must belong to the caller's account, but AWS STS did not return the account ID")
 
 // ErrOutage means that all attempts of a request got no answer, or a temporary refusal.
-var ErrOutage = errors.New("the S3 server fails or cannot be reached")
+var ErrOutage = errors.New("the S3 server is unavailable")
 
 // Client implements cloudtrail.Objects.
 type Client struct {

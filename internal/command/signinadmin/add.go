@@ -91,7 +91,8 @@ func (a *Account) Add(ctx context.Context, q Request) (s signin.Settings, err er
 	}
 	for _, r := range roles {
 		if r.HasOther(policy.Allow) {
-			a.say("Warning: another statement in the trust policy of the role %s allows this provider, maybe without a group.", r.name)
+			a.say("Warning: another statement in the trust policy of the role %s allows this provider, possibly "+
+				"without requiring a group.", r.name)
 		}
 	}
 	return s, nil
@@ -145,26 +146,30 @@ func (q Request) settings(old signin.Settings, known bool, configuration oidc.Co
 
 // explainNames prints how new settings name people. known is set if the provider had the old ones.
 func (a *Account) explainNames(old, s signin.Settings, known bool) {
-	const allow = "If people cannot edit their addresses, add --unverified-email allow."
+	const allow = "If users cannot edit their email addresses, add --unverified-email allow."
 	switch {
 	case s.NameClaim != "email":
 	case s.Unverified == signin.RefuseUnverified:
-		a.say("People can sign in only if the provider has verified their address (email_verified). %s", allow)
+		a.say("Users can sign in only if the provider has verified their email address (email_verified). %s", allow)
 	case s.Unverified == signin.AllowUnverified:
-		a.say("Addresses name people even if they are unverified. Whoever can edit an address at the provider can take another person's name.")
+		a.say("Users are identified by email address even if it is unverified. Anyone who can edit an address at the " +
+			"provider can impersonate another user.")
 	default:
-		a.say("An address names a person only if the provider has verified it (email_verified). Others are named sub,ID. %s", allow)
+		a.say("Users are identified by email address only if the provider has verified it (email_verified). Other "+
+			"users are named sub,ID. %s", allow)
 	}
 	allowed := func(s signin.Settings) bool { return s.NameClaim == "email" && s.Unverified == signin.AllowUnverified }
 	renames := old.NameClaim != s.NameClaim || allowed(old) != allowed(s)
 	if known && renames {
-		a.say("Warning: people may get other names at their next sign-in. Add these to the policies and grants that name them, also to those that deny.")
+		a.say("Warning: user names may change at the next sign-in. Add the new names to all policies and grants that " +
+			"refer to these users, including Deny statements.")
 	}
 }
 
 // checkTags returns an error if the provider's tags would change whom a role trusts. Only the request may do that.
 func (q Request) checkTags(r role, s signin.Settings) error {
-	const differs = "the role %s trusts the %s %q, but the provider's tags name %q; find out who changed them, and choose one, as in %s"
+	const differs = "the role %s trusts the %s %q, but the provider's tags specify %q; find out who changed them, " +
+		"and choose one, as in %s"
 	switch client, claim := r.Trusted(); {
 	case q.Client == "" && client != s.Client:
 		return fmt.Errorf(differs, r.name, "client", client, s.Client, terminal.Command("--client-id", client))
@@ -191,18 +196,18 @@ func (a *Account) discover(ctx context.Context, q Request) (c oidc.Configuration
 	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
 	case isWrong && strings.Contains(wrong.Actual, "{tenantid}"):
-		return c, fmt.Errorf("wrong issuer: %s stands for all tenants of Entra ID; write your tenant's ID as in %q", issuer, wrong.Actual)
+		return c, fmt.Errorf("wrong issuer: %s is the multi-tenant Entra ID endpoint; specify your tenant ID as in %q", issuer, wrong.Actual)
 	case isWrong:
-		return c, fmt.Errorf("wrong issuer: the provider at %s calls itself %q, and its tokens will too; write --issuer %s",
+		return c, fmt.Errorf("wrong issuer: the provider at %s reports its issuer as %q; use --issuer %s",
 			issuer, wrong.Actual, terminal.Word(wrong.Actual))
 	case unknown:
 		return c, fmt.Errorf("the certificate of %s is from an unknown authority; add --ca-file with a PEM file that has the authority's certificate", issuer)
 	case errors.Is(err, oidc.ErrUnreachable):
-		return c, fmt.Errorf("nothing was changed: %w; try again when the provider answers", err)
+		return c, fmt.Errorf("nothing was changed: %w; try again when the provider is available", err)
 	case err != nil:
 		return c, fmt.Errorf("%s is not the issuer of a usable OpenID Connect provider: %w", issuer, err)
 	case c.Issuer != issuer:
-		return c, fmt.Errorf("wrong issuer: this is the URL of the provider's configuration; write --issuer %s", terminal.Word(c.Issuer))
+		return c, fmt.Errorf("wrong issuer: this is the URL of the provider's configuration; use --issuer %s", terminal.Word(c.Issuer))
 	default:
 		return c, nil
 	}
@@ -223,7 +228,7 @@ func (a *Account) findPolicies(ctx context.Context, policies []Pair, roles []rol
 		if _, err := a.iam.GetPolicy(ctx, &iam.GetPolicyInput{PolicyArn: &p.Name}); isMissing(err) && ofAWS != "" {
 			p.Name = ofAWS // named without its path, so a policy of the account comes first
 		} else if isMissing(err) {
-			return nil, fmt.Errorf("there is no policy %s; see the others with: aws iam list-policies", p.Name)
+			return nil, fmt.Errorf("there is no policy %s; list the policies with: aws iam list-policies", p.Name)
 		} else if err != nil {
 			return nil, failed("reading the policy "+p.Name, err)
 		}

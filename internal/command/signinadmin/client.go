@@ -29,14 +29,17 @@ func (a *Account) clientAt(p *identity.Provider) *operator.SignInClient {
 func (q Request) checkClient(p *identity.Provider, s signin.Settings) error {
 	switch {
 	case s.URL == "" && !q.Secret.Empty():
-		return errors.New("a client secret works only if people sign in through the installation; add --url with the address that they type")
+		return errors.New("a client secret works only if users sign in through the installation; " +
+			"add --url with the installation's URL")
 	case s.Client != "":
 		return nil
 	case s.URL != "":
-		return fmt.Errorf("a new provider needs --client-id: register keyward there as a web application with the redirect URI %s, and give its ID",
+		return fmt.Errorf("a new provider needs --client-id: register keyward with the provider as a web application "+
+			"with the redirect URI %s, and specify the client ID",
 			signin.RedirectURI(s.URL, p.URL))
 	default:
-		return errors.New("a new provider needs --client-id: register keyward there, and give its ID; with --url, this command prints the redirect URI")
+		return errors.New("a new provider needs --client-id: register keyward with the provider, and specify the " +
+			"client ID; with --url, this command prints the redirect URI")
 	}
 }
 
@@ -50,12 +53,13 @@ func (a *Account) putClient(ctx context.Context, q Request, s signin.Settings) (
 	if *out.Changed {
 		kind := "without a secret"
 		if *out.HasSecret {
-			kind = "with a sealed secret"
+			kind = "with an encrypted secret"
 		}
-		a.say("Stored the client %s %s. The provider has not rejected it in a trial; only a sign-in shows that it works.", s.Client, kind)
+		a.say("Stored the client %s %s. The provider did not reject a test request; "+
+			"sign in to confirm that the client works.", s.Client, kind)
 	}
 	if out.ReplacedClientId != nil {
-		a.say("Tokens and sign-ins of the earlier client %s no longer open sessions.", *out.ReplacedClientId)
+		a.say("Tokens and sign-ins from the previous client %s are no longer accepted.", *out.ReplacedClientId)
 	}
 	p, _, err := a.provider(ctx, q.Issuer)
 	if err == nil {
@@ -88,11 +92,12 @@ func (q Request) scopes(old signin.Settings, known bool, configuration oidc.Conf
 
 // explainRenewal prints a warning if the provider may issue no refresh tokens.
 func (a *Account) explainRenewal(issuer string, s signin.Settings, configuration oidc.Configuration) {
-	const consequence = "Unless the provider issues refresh tokens anyway, a sign-in is not renewed, and lasts an hour."
+	const consequence = "Unless the provider issues refresh tokens anyway, " +
+		"sessions cannot be renewed and expire after an hour."
 	switch {
 	case slices.Contains(s.Scopes, oidc.OfflineAccess), issuer == oidc.Google && s.URL != "":
 	case configuration.HasScope(oidc.OfflineAccess):
-		a.say("The scopes lack offline_access. %s To request it, add --scopes %s", consequence, strings.Join(append(slices.Clone(s.Scopes), oidc.OfflineAccess), ","))
+		a.say("The scopes do not include offline_access. %s To request it, add --scopes %s", consequence, strings.Join(append(slices.Clone(s.Scopes), oidc.OfflineAccess), ","))
 	default:
 		a.say("The provider does not list the scope offline_access. %s", consequence)
 	}
@@ -100,14 +105,14 @@ func (a *Account) explainRenewal(issuer string, s signin.Settings, configuration
 
 // explainMove prints the consequences of a provider's first address, or of another one.
 func (a *Account) explainMove(old, s signin.Settings) {
-	const consequence = "so people must sign in again when their credentials expire."
+	const consequence = "so users must sign in again when their credentials expire."
 	if old.URL == "" {
-		a.say("The provider's tokens no longer open sessions, %s", consequence)
+		a.say("The provider's tokens are no longer accepted directly, %s", consequence)
 	} else {
-		a.say("Sign-ins at the earlier address %s have ended, %s", old.URL, consequence)
+		a.say("Sessions from the previous URL %s can no longer be renewed, %s", old.URL, consequence)
 	}
 	if slices.Contains(s.Scopes, oidc.OfflineAccess) && !slices.Contains(old.Scopes, oidc.OfflineAccess) {
-		a.say("Sign-ins now request the scope offline_access. Allow it for the client, or the provider may refuse them.")
+		a.say("Sign-ins now request the scope offline_access. Allow it for the client, or the provider may reject them.")
 	}
 }
 
@@ -115,7 +120,7 @@ func (a *Account) explainMove(old, s signin.Settings) {
 func (a *Account) describeClient(p *identity.Provider) [][2]string {
 	c := a.clientAt(p)
 	if c == nil {
-		return [][2]string{{"URL", "none, so people present the provider's tokens themselves; see keyward doctor"}}
+		return [][2]string{{"URL", "none, so users present the provider's tokens themselves; see keyward doctor"}}
 	}
 	secret := "none"
 	if aws.ToBool(c.HasSecret) {

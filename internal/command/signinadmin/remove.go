@@ -51,7 +51,7 @@ func (a *Account) Remove(ctx context.Context, issuer string) error {
 	}
 	s, _ := signin.SettingsOf(p)
 	if s.Client == "" && !slices.ContainsFunc(roles, func(r role) bool { return len(r.Groups()) > 0 }) {
-		return fmt.Errorf("%w: %s is no provider for sign-in", ErrNotFound, issuer)
+		return fmt.Errorf("%w: %s is not a sign-in provider", ErrNotFound, issuer)
 	}
 	// The provider goes first: then nobody can sign in, even if a role cannot be changed.
 	switch {
@@ -74,7 +74,7 @@ func (a *Account) Remove(ctx context.Context, issuer string) error {
 		if _, err := a.iam.UntagOpenIDConnectProvider(ctx, in); err != nil {
 			return failed("removing the tags of the provider "+issuer, err)
 		}
-		a.say("Ended the sign-in through %s. IAM keeps the provider for its other clients and roles.", issuer)
+		a.say("Disabled sign-in through %s. IAM keeps the provider for its other clients and roles.", issuer)
 	}
 	for _, r := range roles {
 		err = errors.Join(err, a.setGroups(ctx, &r, nil))
