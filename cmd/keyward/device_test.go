@@ -170,7 +170,7 @@ func TestRenamedToken(t *testing.T) {
 		t.Errorf("the token is %+v, %v; want no login", fake, err)
 	}
 	renamed := strings.Replace(old, "=fake", "=renamed", 1)
-	expect(t, seal("add", "--seal", renamed, "--new-seal", renamed), 0, "seal 1 (device key pkcs11:token=fake;object=keyward) unlocks the root key already")
+	expect(t, seal("add", "--seal", renamed, "--new-seal", renamed), 0, "seal 1 (device key pkcs11:token=fake;object=keyward) already unlocks the root key")
 	other, _, _ := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	expect(t, seal("list", "--seal", other), 1, "this seal does not open the root key")
 	keywardtest.Start(t, keywardtest.Options{Binary: binary, Data: i.Data, Args: []string{"--empty", "--seal", renamed}})
@@ -256,7 +256,7 @@ func TestDeviceAsOnlySeal(t *testing.T) {
 	if out := shell(`keyward admin seal add --seal "$HSM" --new-seal-key second.key` + "\n" + list + "\n" + doctor); strings.Contains(out, warning) {
 		t.Errorf("a warning in spite of a key file:\n%s", out)
 	}
-	if out := shell("keyward admin seal remove 1 --seal-key second.key"); !strings.Contains(out, "delete them, or delete its key in the device") {
+	if out := shell("keyward admin seal remove 1 --seal-key second.key"); !strings.Contains(out, "delete them, or delete the seal's key in the device") {
 		t.Errorf("the advice does not fit a device:\n%s", out)
 	}
 }

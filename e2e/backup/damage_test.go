@@ -90,12 +90,12 @@ func TestDamagedKeys(t *testing.T) {
 	keywardtest.WantTexts(t, apitest.Scrape(t, i), "\nkeyward_backup_found_damage 1")
 	prints(`fails 1 keyward admin restore-keys --file files/$(ls files | head -1) --key `+*rotated, "--seal-key")
 	prints("fails 1 repair --key "+*deleted, "there is no such key")
-	prints("repair --key "+*imported, "it is not damaged")
+	prints("repair --key "+*imported, "the key is not corrupted")
 	prints(`! keyward doctor >said; fails 1 eval "$(sed -n '/admin restore-keys/,/[^\\]$/p' said)"`, *badPolicy+": restored its policy",
-		*badName+": restored its record", *olderPolicy+": nothing was changed", *olderPolicy+": that policy is {", *lost+": nothing was changed")
+		*badName+": restored its record", *olderPolicy+": nothing was changed", *olderPolicy+": the replacement policy is {", *lost+": nothing was changed")
 	prints("fails 1 repair --key "+*olderPolicy+"; repair --force --key "+*olderPolicy, "restored its policy (from before")
-	prints("fails 1 repair --force --key "+*lost, "cannot replace its material", "restored its policy (with the default one)")
-	prints("fails 1 repair --key "+*badUsage, "cannot replace its key spec or key usage")
+	prints("fails 1 repair --force --key "+*lost, "cannot restore its material", "restored its policy (with the default one)")
+	prints("fails 1 repair --key "+*badUsage, "cannot restore its key spec or key usage")
 	putUserPolicy()
 	for _, key := range []*string{lost, badUsage} {
 		must.Get(i.KMS().ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: key}))
@@ -133,7 +133,7 @@ func TestDamagedKeys(t *testing.T) {
 	must.Get(i.KMS().UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: badID, Description: new("changed")}))
 	change(`UPDATE kms_key SET wrapped = x'', description = 'forged' WHERE id = ?`, badID)
 	prints("fails 1 keyward admin restore-keys --file one.kwb --seal-key seal.key --key "+*badID+"; fails 1 keyward admin records check --seal-key seal.key",
-		"restored its material", "its record has no valid proof", "description: forged")
+		"restored its material", "its record failed the integrity check", "description: forged")
 }
 
 // importKey creates a key with imported material.

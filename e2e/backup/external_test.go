@@ -39,7 +39,7 @@ func TestBackupWithExternalKeyStore(t *testing.T) {
 (umask 077; echo the passphrase of these backups >passphrase)
 keyward admin backup --to before.kwb --passphrase-file passphrase
 restore
-! restore --key $KEY`, "No KMS key lacks its material.", "is not a KMS key in the key store on cluster")
+! restore --key $KEY`, "No KMS key is missing key material.", "is not a KMS key in the key store on cluster")
 	prints(`echo "keys: [{aliases: [alias/a], keyStore: xks.test}, {id: $KEY}]" >seed.yaml; ! keyward admin seed seed.yaml`,
 		"xks.test is an external key store, whose keys cannot be in a seed file", *key.KeyId+" is in an external key store")
 	prints(`keyward admin rotate-root-key

@@ -45,15 +45,15 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 			page := keywardtest.Script(keywardtest.Blocks(t, "../../docs/troubleshooting/disaster-recovery.md", "undone", "sh"))
 			page = strings.ReplaceAll(page, "/mnt/backups/FILE", "old.kwb")
 			unchanged := "before=$(ls keyward-data.lost)\n" + page + "\n" + `[ "$(ls keyward-data.lost)" = "$before" ]` // it may be on a read-only disk
-			expect(unchanged, "original's database: 5$",
+			expect(unchanged, "original database: 5$",
 				*c.disabled+": Enabled in the backup, Disabled in the original$",
 				*c.scheduled+": Enabled in the backup, PendingDeletion in the original; the original has changed its description$",
 				*c.deleted+": Enabled in the backup, deleted in the original$",
-				*c.created+": only the original has it$",
+				*c.created+": exists only in the original$",
 				*c.accessKey+".*: Active in the backup, Inactive in the original$",
-				"in the seals: 2$", `seal 2 \(key file\): removed in the original`, `seal 3 \(key file\): only the original has it`)
+				"in the seals: 2$", `seal 2 \(key file\): removed in the original`, `seal 3 \(key file\): exists only in the original`)
 			if database != nil {
-				expect(strings.Replace(page, "keyward-data.lost", "'"+database[1]+"'", 1), "original's database: 5$", "seals were not compared")
+				expect(strings.Replace(page, "keyward-data.lost", "'"+database[1]+"'", 1), "original database: 5$", "seals were not compared")
 			}
 
 			said := expect("keyward admin restore old.kwb --data revived --seal-key stolen.key --original keyward-data.lost",
@@ -65,7 +65,7 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 				"disabled, scheduled for deletion or deleted", "rotate it again", "cannot know", "seal 2 unlocks this installation. If it was removed")
 			expect("! keyward admin restore old.kwb --data none --original missing", "^hint: name a data directory")
 			expect("rm -f keyward-data.lost/{keyward.db*,database}\n"+page, "^warning: .*keyward.db", "Z DisableKey .*"+*c.disabled,
-				"Z UpdateAccessKey .*"+*c.accessKey, "Z DeleteKey .*"+*c.deleted, "trail was not verified", "in the seals: 2$")
+				"Z UpdateAccessKey .*"+*c.accessKey, "Z DeleteKey .*"+*c.deleted, "audit log was not verified", "in the seals: 2$")
 		})
 	}
 }

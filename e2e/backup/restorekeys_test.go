@@ -51,16 +51,16 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
 	l.Expect("CLOUDHSM_PIN=web:password1 keyward admin restore-keys --cluster $CLUSTER", "as web: incorrect admin user name or password", "status 1")
 	l.Expect("keyward doctor --json", "missing the key material for 1 KMS key: "+name, "status 1")
-	l.Expect(restore+" --dry-run", "would restore the material of KMS key "+name, "status 0")
+	l.Expect(restore+" --dry-run", "would restore key material for KMS key "+name, "status 0")
 	if state := l.Describe(lost.KeyId).KeyState; state != types.KeyStateUnavailable {
 		t.Fatalf("after a refusal and a dry run, the key is %s", state)
 	}
-	if said := l.Expect(restore, "restored the material of KMS key "+name, "status 0"); strings.Count(said, "restored") != 1 {
+	if said := l.Expect(restore, "restored key material for KMS key "+name, "status 0"); strings.Count(said, "restored") != 1 {
 		t.Errorf("other keys were restored:\n%s", said)
 	}
 	apitest.CheckDecrypts(t, i, sealed)
 	apitest.CheckDecrypts(t, i, newer)
-	l.Expect(restore, "No KMS key lacks its material", "status 0")
+	l.Expect(restore, "No KMS key is missing key material", "status 0")
 	if said := l.Expect(restore+" --backup "+holding, `restored private-key "tls" of web`, "status 0"); strings.Count(said, "restored") != 1 {
 		t.Errorf("other keys were restored:\n%s", said)
 	}
@@ -84,7 +84,7 @@ as kmsuser key generate-symmetric aes --key-length-bytes 32 --label substitute -
 	const restore = "admin admin restore-keys --cluster $CLUSTER"
 	l.Expect(restore, "the key with this id in the cluster differs", "status 1")
 	l.AsKmsuser(key.CustomKeyStoreId, "as kmsuser key set-attribute --filter attr.label=substitute --name id --value 0x01")
-	l.Expect(restore, "restored the material of KMS key "+*key.KeyId, "status 0")
+	l.Expect(restore, "restored key material for KMS key "+*key.KeyId, "status 0")
 	apitest.CheckDecrypts(t, i, sealed)
 }
 
@@ -112,7 +112,7 @@ func TestRestoreKeysByLabel(t *testing.T) {
 	l.Expect(restore+" --label tls --backup "+without, `cannot restore private-key "tls" of web: only the public key of its pair is left`, "status 1")
 	l.Expect(restore+" --label tls", `restored private-key "tls" of web from `+first, "status 0")
 	l.Expect(sign, "status 0")
-	l.Expect(restore+" --label tls", `The cluster has private-key "tls" of web.`, "status 0")
+	l.Expect(restore+" --label tls", `The cluster already contains private-key "tls" of web.`, "status 0")
 
 	l.Run(remove + generate)
 	for _, choice := range []string{" --label tls", " --backup " + first} {

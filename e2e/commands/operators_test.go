@@ -341,18 +341,18 @@ keyward admin list-accounts`, "")
 func changeSeal(t *testing.T, i *keywardtest.Installation) {
 	t.Helper()
 	out := i.Shell(t.TempDir(), `keyward admin seal add --new-seal-key new.key 2> made
-grep -q '^made new.key' made
+grep -q '^created new.key' made
 keyward admin seal add --new-seal-key new.key
 ! keyward admin seal remove 1 2> refused
-grep -q '^hint: name a seal that stays, with --seal-key FILE' refused
+grep -q '^hint: specify a seal other than the one you are removing, with --seal-key FILE' refused
 keyward admin seal remove 1 --seal-key new.key 2> copies
-grep -q '^copies of root.key and backups from before still open' copies
+grep -q '^earlier copies of root.key and backups can still be unlocked' copies
 ! keyward up --data "$KEYWARD_DATA" --listen 127.0.0.1:0 2> running
-grep -q '^hint: stop the other one' running
+grep -q '^hint: stop the other process' running
 cp -r "$KEYWARD_DATA" copy
 ! keyward up --data copy --listen 127.0.0.1:0 2> refused
 grep -q "the root key's seals are 2 (key file)$" refused
-grep -q '^hint: name one of these seals: keyward up --data copy --seal-key FILE' refused
+grep -q '^hint: specify one of these seals: keyward up --data copy --seal-key FILE' refused
 echo 'a passphrase on paper' > paper; chmod 600 paper
 keyward admin seal add --seal-key new.key --new-seal-passphrase-file paper
 KEYWARD_SEAL_PASSPHRASE='a passphrase on paper' keyward admin seal remove 3 --seal-key new.key 2> copies
@@ -361,7 +361,7 @@ mv new.key "$KEYWARD_DATA/seal.key"
 grep -q '^hint: keyward admin seal add' refused
 keyward admin seal list`, "")
 	want := `added seal 2 (key file)
-seal 2 (key file) unlocks the root key already
+seal 2 (key file) already unlocks the root key
 removed seal 1 (key file)
 added seal 3 (passphrase)
 removed seal 3 (passphrase)

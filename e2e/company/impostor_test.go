@@ -83,9 +83,9 @@ func TestFalseInstallation(t *testing.T) {
 	t.Run("keyward login checks the issuer although she confirms", func(t *testing.T) {
 		ada, browser := o.person(t, "ada")
 		for _, flag := range []string{"", " --remote"} {
-			ada.signIn("keyward login "+emptyHanded(t, itself).url+flag, browser.confirm).fails(`its answer is from "`+o.Endpoint, "sent nowhere")
+			ada.signIn("keyward login "+emptyHanded(t, itself).url+flag, browser.confirm).fails(`its response is from "`+o.Endpoint, "code was not sent")
 		}
-		ada.run("keyward login --remote " + emptyHanded(t, strings.Replace(itself, "SELF", o.Endpoint, 1)).url).fails("only at " + o.Endpoint)
+		ada.run("keyward login --remote " + emptyHanded(t, strings.Replace(itself, "SELF", o.Endpoint, 1)).url).fails("only supports sign-in at " + o.Endpoint)
 		asProvider := emptyHanded(t, `"Providers":[{"Name":"Example","Issuer":"SELF","ClientId":"`+oauth.SameDevice+`","Scopes":["openid"]}]`)
 		ada.signIn("keyward login "+asProvider.url, browser.confirm).fails(`has the issuer "` + o.Endpoint)
 	})
@@ -120,6 +120,6 @@ func TestFalseInstallation(t *testing.T) {
 		ada, browser := o.person(t, "ada")
 		ada.signIn("keyward login "+o.Endpoint+"; keyward logout", browser.confirm).succeeds("Signed out")
 		ada.run("sed -i 's|" + o.Endpoint + "|" + emptyHanded(t, direct).url + "|' .aws/config").succeeds() // as if it had taken over the address
-		ada.run("timeout 60 keyward login").fails("asks for your token", "keyward_sign_in")
+		ada.run("timeout 60 keyward login").fails("requests your ID token", "keyward_sign_in")
 	})
 }

@@ -25,7 +25,7 @@ func TestKeywardLogin(t *testing.T) {
 	// The profile keeps the port, for providers that compare it.
 	redirect := acmetest.FreeAddress(t)
 	_, port, _ := strings.Cut(redirect, ":")
-	ada.loginInBrowser(o.Endpoint+" --port "+port, nil).succeeds("will get a token from " + o.issuer)
+	ada.loginInBrowser(o.Endpoint+" --port "+port, nil).succeeds("will receive your ID token from " + o.issuer)
 	ada.run("keyward logout").succeeds()
 	ada.loginInBrowser("", nil).succeeds("127.0.0.1%3A" + port)
 
@@ -53,11 +53,11 @@ func TestKeywardLogin(t *testing.T) {
 		if rest := s.Credentials.Expiration.Sub(s.RenewAt); rest < 14*time.Minute {
 			t.Errorf("the credentials are renewed only %v before they expire", rest)
 		}
-		eve.run("keyward logout").succeeds("has ended the sign-in")
+		eve.run("keyward logout").succeeds("session was revoked")
 		eve.store(s) // a copy of the file is of no use
 		o.Await("the end of the credentials", func() bool { return strings.Contains(eve.run(runSDKProgram).output, "security token") })
 		eve.age(time.Hour)
-		eve.run(credentials).fails("your sign-in has ended", again)
+		eve.run(credentials).fails("your session is no longer valid", again)
 	})
 
 	t.Run("without a browser", func(t *testing.T) {
@@ -68,8 +68,8 @@ func TestKeywardLogin(t *testing.T) {
 		var code string
 		bob.signIn("BROWSER=true keyward login --device --role Auditor", func(link string) string { code = browser.confirm(link); return code }).
 			succeeds("Enter the code", "with the role Auditor")
-		bob.run("echo " + code + " | keyward login --remote").fails("state of another sign-in")
-		bob.run("echo " + code[:21] + " | keyward login --remote").fails("not the whole code")
+		bob.run("echo " + code + " | keyward login --remote").fails("response belongs to another sign-in")
+		bob.run("echo " + code[:21] + " | keyward login --remote").fails("the code is incomplete")
 		bob.run("keyward login --remote").fails("reading the code")
 
 		provider.Stop()

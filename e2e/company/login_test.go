@@ -153,21 +153,21 @@ func TestDirectLogin(t *testing.T) {
 		without.RefreshToken = ""
 		eve.store(without)
 		eve.age(time.Hour)
-		eve.run(credentials).fails("gave no refresh token", again)
+		eve.run(credentials).fails("did not issue a refresh token", again)
 		eve.store(s)
 		eve.run("keyward logout").succeeds("Signed out")
 		eve.run(encrypt).fails("not signed in", again)
 		eve.run("AWS_PROFILE=keyward KEYWARD_DATA="+i.Data+" keyward console").fails("not signed in", again)
 		eve.store(s) // a copy of the file is of no use
 		eve.age(time.Hour)
-		eve.run(credentials).fails("your sign-in has ended", "invalid_grant", again)
+		eve.run(credentials).fails("your session is no longer valid", "invalid_grant", again)
 		eve.run("keyward login-credentials https://127.0.0.1:1").fails("not signed in to https://127.0.0.1:1")
-		eve.run("echo { >"+eve.sessionFile()+"; "+credentials).fails("is damaged", again)
+		eve.run("echo { >"+eve.sessionFile()+"; "+credentials).fails("is corrupted", again)
 	})
 
 	t.Run("wrong answers", func(t *testing.T) {
 		kim := person(t, "kim", "payroll")
-		kim.loginInBrowser(here, func(q url.Values) { q.Set("state", "other") }).fails("state of another sign-in")
+		kim.loginInBrowser(here, func(q url.Values) { q.Set("state", "other") }).fails("response belongs to another sign-in")
 		kim.loginInBrowser(here, func(q url.Values) { q.Set("iss", provider.Issuer+"/other") }).fails(`issuer "` + provider.Issuer + `/other"`)
 		kim.loginInBrowser(here, func(q url.Values) { q.Del("iss") }).fails(`issuer ""`)
 		kim.loginInBrowser(here, func(q url.Values) { q.Set("code", "other") }).fails("invalid_grant")

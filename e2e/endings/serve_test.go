@@ -53,7 +53,7 @@ func (n *node) things() []*thing {
 	}, {
 		kind: "endpoint-authority", ends: ages{6 * year}, probe: n.decrypts(&n.data), refusal: "x509: certificate has expired",
 		named: "A CA of the endpoint", advice: "Get a certificate from a renewed CA", renew: n.replaceIntermediate,
-		cause: `A CA of the endpoint.* expired on .* renewed CA`,
+		cause: `The endpoint's CA certificate.* expired on .* renewed CA`,
 	}, {
 		kind: "endpoint-certificate", ends: ages{day, 3 * year}, probe: n.decrypts(&n.data), refusal: "x509: certificate has expired",
 		named: "The endpoint's certificate", alert: "EndpointCertificateExpires", advice: "Replace the files of --tls-cert and --tls-key", renew: n.certifyEndpoint,

@@ -53,7 +53,7 @@ for name in carol bob alice; do login crypto-user $name; register $name; done
 cli key generate-symmetric aes --label ca --key-length-bytes 32 --share-crypto-users bob carol --manage-key-quorum-value 2 --use-key-quorum-value 2`)
 
 	const (
-		gone  = "needs 2 approvers, and has alice, bob (before this command: alice, bob, carol). None is spare"
+		gone  = "needs 2 approvers, and has alice, bob (before this command: alice, bob, carol). There is no spare approver"
 		back  = "needs 2 approvers, and has alice, bob, carol (before this command: alice, bob).\n"
 		owner = "login crypto-user alice; approve alice bob key-management --filter attr.label=ca; cli key "
 		carol = " --filter attr.label=ca --username carol --role crypto-user --approval token"
@@ -70,7 +70,7 @@ cli key generate-symmetric aes --label ca --key-length-bytes 32 --share-crypto-u
 	expect(owner+"share"+carol, back)
 
 	expect("for name in ann ben; do login admin $name; register $name; done; cli quorum token-sign set-quorum-value --service quorum --value 2; doctor",
-		"the admins' quorum needs 2 approvers, and has ann, ben. None is spare", "doctor: 3", "only ann, ben can approve")
+		"the admins' quorum needs 2 approvers, and has ann, ben. There is no spare approver", "doctor: 3", "only ann, ben can approve")
 	expect("login admin cy; register cy; doctor", "has ann, ben, cy (before this command: ann, ben).", "doctor: 0")
 	expect("admin cloudhsm-cli user delete --username carol --role crypto-user", gone)
 	l.Clone(l.BackUp()) // it has no key store

@@ -29,7 +29,7 @@ type whereabouts struct{ exampletest.Terminal }
 const (
 	whereIs  = "keyward admin where --seal-key seal.key "
 	backUpTo = "keyward admin backup --seal-key seal.key --to "
-	noPlace  = "No place that keyward knows of has the key"
+	noPlace  = "No known location contains the key"
 )
 
 func startWhereabouts(t *testing.T) whereabouts {

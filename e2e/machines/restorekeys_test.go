@@ -36,7 +36,7 @@ func TestRestoreKeys(t *testing.T) {
 			return err == nil && out.KeyMetadata.KeyState == types.KeyStateUnavailable
 		})
 	}
-	if said := s.Shell("keyward admin restore-keys --cluster " + *cluster.ClusterId); !strings.Contains(said, "restored the material of KMS key "+s.Key) {
+	if said := s.Shell("keyward admin restore-keys --cluster " + *cluster.ClusterId); !strings.Contains(said, "restored key material for KMS key "+s.Key) {
 		t.Errorf("restore-keys: %s", said)
 	}
 	s.AwaitUse("after restore-keys")

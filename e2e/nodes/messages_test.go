@@ -16,7 +16,7 @@ func TestMessages(t *testing.T) {
 	node := keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{})[0]
 	refusal := func(script string) string { return node.Shell(t.TempDir(), "unset KEYWARD_DATA\n"+script+" 2>&1", "") }
 	for script, want := range map[string]string{
-		"! keyward clock advance 1h":                                                "start it again with --dev",
+		"! keyward clock advance 1h":                                                "restart it with --dev",
 		"! keyward admin backup --to night.kwb":                                     "--database URL",
 		"! keyward admin seal list --database \"$DATABASE\"":                        "--seal-key FILE",
 		"unset AWS_ENDPOINT_URL; ! keyward admin machines":                          "export AWS_ENDPOINT_URL",

@@ -98,7 +98,7 @@ func changeSeal(t *testing.T, nodes []*keywardtest.Installation, env, seal strin
 	}
 	out = nodes[0].Shell(t.TempDir(), env+`SEAL=`+seal+`
 keyward admin seal remove 1 --database "$DATABASE" --seal "$SEAL" 2> copies
-grep -q '^copies of the database from before still open' copies
+grep -q '^earlier copies of the database can still be unlocked' copies
 ! keyward serve --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2> refused
 grep -q "the root key's seals are 2 (KMS key ${SEAL#aws-kms:})$" refused
 grep -q '^hint: every node needs a copy of the same seal file' refused

@@ -113,7 +113,7 @@ func killUnderLoad(t *testing.T, s *stream, processes []*keywardtest.Installatio
 		cancel()
 		clients.Wait()
 		victim.Up()
-		s.at.Await("the report of its end", func() bool { return strings.HasSuffix(s.read("errors"), "reading the audit trail again\n") })
+		s.at.Await("the report of its end", func() bool { return strings.HasSuffix(s.read("errors"), "resumed reading the audit log\n") })
 	}
 	s.awaitAll(answered.ids)
 	if err := s.end(syscall.SIGTERM); err != nil {
@@ -136,7 +136,7 @@ func TestStreamOfUpSurvivesKills(t *testing.T) {
 	t.Parallel()
 	up := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 	s := follow(t, up, "--data", up.Data)
-	up.Shell(s.dir, `keyward admin trail follow --position position 2>refused && exit 1; grep -q 'another process uses it' refused`, "")
+	up.Shell(s.dir, `keyward admin trail follow --position position 2>refused && exit 1; grep -q 'another process is using it' refused`, "")
 	killUnderLoad(t, s, []*keywardtest.Installation{up})
 	up.Shell(s.dir, `keyward admin trail follow --once --start oldest >all
 grep -q '"eventName":"ReadTrail".*"additionalEventData":{"records":[1-9]' all

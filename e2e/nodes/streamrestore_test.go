@@ -44,7 +44,7 @@ func expectRewind(t *testing.T, i *keywardtest.Installation, dir string) {
 		grow(i, dir, "other", reader.calls)
 		all := i.Shell(dir, readOnce+reader.name+".new", "")
 		said := i.Shell(dir, readOnce+reader.name+" 2>&1 >>"+reader.name+".events", "")
-		if !strings.Contains(said, "warning: The audit trail no longer has") || !strings.Contains(said, "going back to "+reader.goes) {
+		if !strings.Contains(said, "warning: The audit log no longer contains") || !strings.Contains(said, "resuming from "+reader.goes) {
 			t.Errorf("%s said:\n%s", reader.name, said)
 		}
 		printed := i.Shell(dir, "cat "+reader.name+".events", "")

@@ -80,7 +80,7 @@ func TestLaggingFailover(t *testing.T) {
 	if event := n.awaitEvent("ConfirmLostChanges"); !strings.Contains(event, `"accessKeyId":"AKIA`) {
 		t.Errorf("the confirmation has no caller: %s", event)
 	}
-	n.typed("keyward admin lost-changes | grep 'No node has reported'")
+	n.typed("keyward admin lost-changes | grep 'no unacknowledged reports'")
 }
 
 // TestLossWhileStopped kills the node together with the primary. The next node finds the last beat in the directory.

@@ -53,7 +53,7 @@ func TestCommandsNameSilentNodes(t *testing.T) {
 	const revoke = "keyward admin sign-in revoke --role role"
 	first.Await("a revocation that all nodes confirm", func() bool {
 		out := first.outputOf(revoke)
-		return strings.HasPrefix(out, "Sessions ended") && !strings.Contains(out, "may serve")
+		return strings.HasPrefix(out, "Sessions revoked") && !strings.Contains(out, "may serve")
 	})
 
 	silent.cutOff()
@@ -65,9 +65,9 @@ func TestCommandsNameSilentNodes(t *testing.T) {
 	inDatabase[int](w, `WITH gone AS (DELETE FROM node WHERE seen < clock_timestamp() - interval '1 minute' RETURNING id) SELECT count(*) FROM gone`)
 	for _, c := range []struct{ command, also string }{
 		{"keyward doctor", "has not reached the database"},
-		{revoke, "Sessions ended"},
+		{revoke, "Sessions revoked"},
 		{"keyward admin rotate-root-key", "rotated the root key"},
-		{"keyward admin replace-secrets", "ended all sessions"},
+		{"keyward admin replace-secrets", "revoked all sessions"},
 		{"keyward admin where " + key + onInstallation, "status 75"},
 		{"keyward admin backup --close --to ." + onInstallation, "was not closed"},
 		{"keyward admin recover --replace" + onInstallation, "AWS_ACCESS_KEY_ID"}, // last, because it deletes the test's access key

@@ -154,14 +154,14 @@ func TestEditedRows(t *testing.T) {
 			keyward admin backup FLAGS --to bad.kwb --passphrase-file paper || echo status $?
 			! keyward admin restore --check bad.kwb --passphrase-file paper
 			keyward admin restore bad.kwb --data restored --passphrase-file paper
-			! keyward admin records check --data restored`, "status 75", *opened+": its record failed the integrity check", "kms_grant", "refuses 3 record(s)")
+			! keyward admin records check --data restored`, "status 75", *opened+": its record failed the integrity check", "kms_grant", "3 record(s) failed the integrity check")
 		refused("changes and a rotation")
 		s.Await("the due deletion", func() bool { return len(must.Get(s.KMS().ListKeys(ctx, &kms.ListKeysInput{})).Keys) == 3 })
 
 		s.edit(`UPDATE iam_entity SET attached = 'null' WHERE name = 'climber'`)
 		s.prints(`keyward admin restore-keys FLAGS --file good.kwb --key `+*opened+`
 			keyward admin records remove FLAGS `+s.hashOf("kms_grant")+`
-			keyward admin records accept FLAGS `+s.hashOf("iam_entity"), "restored its record", "1 record(s) accepted, 0 still refused")
+			keyward admin records accept FLAGS `+s.hashOf("iam_entity"), "restored its record", "1 record(s) accepted, 0 still failing")
 		refused("the repair")
 		apitest.CheckDecrypts(t, i, openedBox)
 		s.prints(`keyward admin backup FLAGS --to good.kwb --passphrase-file paper; keyward doctor`)
@@ -190,7 +190,7 @@ func TestAllProofsErased(t *testing.T) {
 		}
 		keywardtest.WantTexts(t, s.Log(), "hint: keyward admin records check")
 		s.prints(`! keyward admin records check FLAGS; keyward admin recover FLAGS >/dev/null
-			keyward admin records accept --older FLAGS || echo status $?; keyward admin records accept --all FLAGS`, "accept --all if", "0 record(s) accepted", "status 1", " 0 still refused")
+			keyward admin records accept --older FLAGS || echo status $?; keyward admin records accept --all FLAGS`, "accept --all if", "0 record(s) accepted", "status 1", " 0 still failing")
 		s.Up()
 		apitest.CheckDecrypts(t, s.Installation, box)
 
@@ -215,7 +215,7 @@ func TestKeysInHSMs(t *testing.T) {
 	s.edit(`UPDATE key_store SET guesses = 1`)
 	s.edit(`UPDATE cluster SET version = version + 1`)
 	s.Up()
-	s.prints(`keyward admin records accept --all`, "3 record(s) accepted, 1 still refused")
+	s.prints(`keyward admin records accept --all`, "3 record(s) accepted, 1 still failing")
 	s.prints(`keyward admin records accept ` + s.hashOf("kms_discard") + `; keyward clock advance 30d`)
 	for _, box := range boxes {
 		s.Await("a key in the HSMs to decrypt", func() bool { return s.decrypts(s.KMS(), box) })

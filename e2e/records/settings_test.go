@@ -122,13 +122,13 @@ func (s *site) corruptSetting(name string, ciphertexts ...[]byte) {
 	case statement != "":
 		s.edit(statement)
 	case original == nil:
-		s.prints(`keyward admin records remove FLAGS `+hash, " 0 still refused")
+		s.prints(`keyward admin records remove FLAGS `+hash, " 0 still failing")
 	default:
 		keywardtest.WantTexts(s.t, report, "setting "+name, "keyward admin records restore HASH --file")
 		if sealedsetting.Is(name) {
 			s.prints(`! keyward admin records accept FLAGS --all`, "records restore "+hash)
 		}
-		s.prints(`keyward admin records restore FLAGS --file good.kwb `+hash, "1 record(s) restored, 0 still refused")
+		s.prints(`keyward admin records restore FLAGS --file good.kwb `+hash, "1 record(s) restored, 0 still failing")
 	}
 
 	if !started {

@@ -125,7 +125,7 @@ func (s *site) repair(table string) {
 		s.edit(`UPDATE kms_key SET backing_key_id = substr(backing_key_id, 3) WHERE id IN (SELECT key_id FROM kms_alias)`)
 		return
 	}
-	s.prints(`keyward admin records accept FLAGS `+hash+`; keyward admin records accept FLAGS --all`, " 0 still refused")
+	s.prints(`keyward admin records accept FLAGS `+hash+`; keyward admin records accept FLAGS --all`, " 0 still failing")
 }
 
 // fillTables adds a row to each table that is still empty.

@@ -76,7 +76,7 @@ func adopt(t *testing.T, i *keywardtest.Installation, dir string) {
 	keywardtest.WantTexts(t, i.Shell(dir, `keyward doctor 2>&1 || true`, ""), "keyward admin rotate-root-key --adopt")
 	const script = `adopt() { keyward admin rotate-root-key --adopt "$@" 2>&1; }
 		adopt || adopt --seal-passphrase-file seal-passphrase # a rotation needs each seal of 0.3.0 once`
-	keywardtest.WantTexts(t, i.Shell(dir, script, ""), "All records were adopted", "--require-proofs")
+	keywardtest.WantTexts(t, i.Shell(dir, script, ""), "Integrity protection is now enabled", "--require-proofs")
 }
 
 // checkIntegrity verifies all integrity tags, before and after a move to a new SQLite database.

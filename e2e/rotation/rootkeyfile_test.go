@@ -76,7 +76,7 @@ keyward admin restore-root-key other.kwb --data keyward-data --passphrase-file b
 	must.Do(t, db.Close())
 	i.Shell(dir, `rm keyward-data/root.key
 keyward admin restore-root-key old.kwb --passphrase-file backup-passphrase 2>said && exit 1
-grep -q '^hint: name a backup of this installation from after the last rotation' said
+grep -q '^hint: specify a backup of this installation from after the last rotation' said
 keyward admin restore-root-key new.kwb --passphrase-file backup-passphrase | grep 'its seals: 1 (key file)$'`, "")
 	i.Up()
 	must.Get(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: box}))

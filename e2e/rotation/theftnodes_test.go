@@ -95,7 +95,7 @@ func TestStolenDatabase(t *testing.T) {
 		must.Get(db.Exec("DELETE FROM node WHERE id = 'earlier'"))
 	}
 	out := shell(first, step(t, "replace"))
-	for _, want := range []string{"ended all sessions: 1\n", "the CA has deactivated and revoked the old ones", "from before that rotation, and still work: AKIA"} {
+	for _, want := range []string{"revoked all sessions: 1\n", "the CA has deactivated and revoked the old ones", "created before that rotation and still work: AKIA"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%s, want %q", out, want)
 		}

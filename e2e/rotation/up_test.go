@@ -67,7 +67,7 @@ grep -q 'not changed: the seal with which this process started was removed' refu
 
 	stop := load(t, i)
 	out := i.Shell(dir, page("rotate"), "")
-	if want := "rotated the root key to secret 3, for the seals 2 (passphrase), 3 (key file)\nnot tried: 2 (passphrase);"; !strings.HasPrefix(out, want) {
+	if want := "rotated the root key to secret 3, for the seals 2 (passphrase), 3 (key file)\nnot tested: 2 (passphrase);"; !strings.HasPrefix(out, want) {
 		t.Errorf("%s, want %s", out, want)
 	}
 	// More rotations run beside each other, a backup and a change of the seals.

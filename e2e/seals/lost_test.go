@@ -57,8 +57,8 @@ func TestClearedTPM(t *testing.T) {
 	if out := s.says("keyward admin rotate-root-key", "Do not stop keyward", "status 1"); strings.Contains(out, "for the seals") {
 		t.Errorf("the rotation reports success: %s", out)
 	}
-	s.obey("added seal 2 (TPM", "its next start unlocks the root key again", "status 0")
-	s.says("keyward admin seal remove 1 --seal "+m.Seal, "seal 2 does not open the last backup", "status 0")
+	s.obey("added seal 2 (TPM", "can unlock the root key again at the next startup", "status 0")
+	s.says("keyward admin seal remove 1 --seal "+m.Seal, "seal 2 cannot unlock the last backup", "status 0")
 	s.says(backup+"; keyward doctor", "✓ installation", "status 0")
 	s.Await("the events", func() bool {
 		out := s.says("aws cloudtrail lookup-events --query 'Events[].EventName' --output text")
@@ -77,7 +77,7 @@ func TestBackupAfterAChangeOfSeals(t *testing.T) {
 	s.says("keyward admin backup --to . --seal-key old && keyward admin seal add --seal-key old --new-seal-key new && keyward doctor", "✓ backup seal 1", "status 0")
 	s.Stop()
 	s.Installation = keywardtest.Start(t, keywardtest.Options{Data: s.Data, Args: []string{"--seal-key", filepath.Join(dir, "new")}})
-	s.says("keyward admin seal remove 1 --seal-key new", "seal 2 does not open the last backup: make a new backup", "after the new backup, delete", "status 0")
+	s.says("keyward admin seal remove 1 --seal-key new", "seal 2 cannot unlock the last backup: make a new backup", "after the new backup, delete", "status 0")
 	s.says("keyward doctor", "✓ start seal 2", "! backup at risk", "keyward admin backup", "status 3")
 	keywardtest.WantTexts(t, apitest.Scrape(t, s.Installation), "keyward_last_backup_opens 0")
 	s.says("keyward admin backup --to . --seal-key new && keyward doctor", "✓ backup seal 2", "status 0")
@@ -136,7 +136,7 @@ func TestDeadSealOfANode(t *testing.T) {
 		`--database "$KEYWARD_DATABASE"`, "status 3")
 	keywardtest.WantTexts(t, apitest.Scrape(t, s.Installation), "keyward_next_start_unlocks 1")
 	keywardtest.WantTexts(t, apitest.Scrape(t, other), "keyward_next_start_unlocks 0")
-	s.says(addPaper, "added seal 3 (passphrase)", "its next start needs the new seal", "status 0")
+	s.says(addPaper, "added seal 3 (passphrase)", "at the next startup, specify the new seal", "status 0")
 	s.says("keyward doctor", "status 3")
 	other.Stop()
 	s.Join(url, keywardtest.Options{Seal: filepath.Join(s.dir, "own"), Args: []string{"--seal-passphrase-file", filepath.Join(s.dir, "paper")}})

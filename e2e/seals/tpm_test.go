@@ -73,7 +73,7 @@ func TestTPMPage(t *testing.T) {
 	doesNotStart("the TPM cannot be used: "+m.Socket+": there is no such device", "--seal-passphrase-file FILE")
 	m.Clear()
 	doesNotStart("this seal does not open the root key", "3 (TPM ", "--seal-passphrase-file FILE")
-	keywardtest.WantTexts(t, shell("exec 2>&1\n"+typePaper+tpmCommands(t, "tpm-again", m)), "seal 4 does not open the last backup", "after the new backup, delete them\n")
+	keywardtest.WantTexts(t, shell("exec 2>&1\n"+typePaper+tpmCommands(t, "tpm-again", m)), "seal 4 cannot unlock the last backup", "after the new backup, delete them\n")
 	start()
 
 	i.Stop()

@@ -136,8 +136,8 @@ func TestTemporaryAfterHangup(t *testing.T) {
 
 func TestRefusedTemporaryStarts(t *testing.T) {
 	for want, args := range map[string][]string{
-		"takes no --data":           {"--data=data"},
-		"would leave a database":    {"--database=postgres:///none"},
+		"combined with --data":      {"--data=data"},
+		"would leave the database":  {"--database=postgres:///none"},
 		"only for tests: add --dev": {"--plain-http"},
 		"cannot be combined with":   {"--dev", "--plain-http", "--tls-self-signed"},
 		"there is no policy None":   {"--seed=" + write(t, "users: [{name: app, policies: [None]}]")}, // after the directory is filled

@@ -31,13 +31,13 @@ func TestCommand(t *testing.T) {
 		return must.Get(url.PathUnescape(*must.Get(client.GetRole(ctx, &iam.GetRoleInput{RoleName: &role})).Role.AssumeRolePolicyDocument))
 	}
 	for cause, args := range map[string][]string{
-		"calls itself \"" + issuer + `"`: {"--issuer", issuer + "/", "--client-id", "keyward"},
-		"write --issuer " + issuer:       {"--issuer", issuer + "/.well-known/openid-configuration", "--client-id", "keyward"},
-		"404 Not Found":                  {"--issuer", issuer + "/realms/other", "--client-id", "keyward"},
-		"needs --client-id":              {"--issuer", issuer},
-		"is not GROUP=ROLE":              {"--issuer", issuer, "--client-id", "keyward", "--group", "admins"},
-		"there is no policy":             {"--issuer", issuer, "--client-id", "keyward", "--group", "a=A", "--policy", "A=Missing"},
-		"cannot be stored":               {"--issuer", issuer, "--client-id", "keyward", "--name", "A & B"},
+		"reports its issuer as \"" + issuer + `"`: {"--issuer", issuer + "/", "--client-id", "keyward"},
+		"use --issuer " + issuer:                  {"--issuer", issuer + "/.well-known/openid-configuration", "--client-id", "keyward"},
+		"404 Not Found":                           {"--issuer", issuer + "/realms/other", "--client-id", "keyward"},
+		"needs --client-id":                       {"--issuer", issuer},
+		"is not GROUP=ROLE":                       {"--issuer", issuer, "--client-id", "keyward", "--group", "admins"},
+		"there is no policy":                      {"--issuer", issuer, "--client-id", "keyward", "--group", "a=A", "--policy", "A=Missing"},
+		"cannot be stored":                        {"--issuer", issuer, "--client-id", "keyward", "--name", "A & B"},
 	} {
 		contains(t, refused(c.Installation, append([]string{"add"}, args...)...), cause)
 	}
@@ -52,7 +52,7 @@ func TestCommand(t *testing.T) {
 		"--group", "team-*=KeyUser", "--group", "${aws:userid}=KeyUser", "--group", "開発=KeyUser"}
 	contains(t, c.change("add", first...), "Registered the provider", "Created the role KeyUser", "Changed the role Old", c.Endpoint+"/console/", "http://127.0.0.1/callback")
 	contains(t, trust("Old"), own)
-	onlyAdvice := regexp.MustCompile(`^The scopes lack offline_access.*\n\nAt the provider`)
+	onlyAdvice := regexp.MustCompile(`^The scopes do not include offline_access.*\n\nRegister these redirect URIs`)
 	if out := c.change("add", first...); !onlyAdvice.MatchString(out) {
 		t.Errorf("the repetition changed something:\n%s", out)
 	}
@@ -98,7 +98,7 @@ func TestCommand(t *testing.T) {
 	refused(c.Installation, "remove", "--issuer", issuer, "--group=") // as from an unset variable
 	contains(t, c.change("remove"), "Deleted the provider", "sign-in revoke --issuer "+issuer+" --removed", "Changed the role KeyUser: no group")
 	contains(t, c.roles(ops), "No OpenIDConnect provider")
-	contains(t, refused(c.Installation, "remove", "--issuer", issuer), "no provider for sign-in")
+	contains(t, refused(c.Installation, "remove", "--issuer", issuer), "not a sign-in provider")
 	c.change("add", "--client-id", "keyward", "--group", "ops=Auditor")
 	c.hasRoles(ops, "Auditor")
 

@@ -84,9 +84,9 @@ func TestClientWithASecret(t *testing.T) {
 
 	printed := c.change("add", "--url", c.Endpoint+"/", "--client-id", providertest.BasicClientID, "--groups-claim", "realm_access.roles", "--group", "ops=Ops",
 		"--client-secret-file", saved(t, "\ufeff"+providertest.ClientSecret+" \r\n\r\n"))
-	contains(t, printed, "with a sealed secret", "Registered the provider", "\n  "+redirect+"\n")
+	contains(t, printed, "with an encrypted secret", "Registered the provider", "\n  "+redirect+"\n")
 	contains(t, refused(c.Installation, append(client, "--client-secret-file", saved(t, "wrong"))...), "rejects the client") // and keeps the secret
-	if out := c.change("add", "--url", c.Endpoint, "--group", "ops=Ops"); !strings.HasPrefix(out, "\nAt the provider") {
+	if out := c.change("add", "--url", c.Endpoint, "--group", "ops=Ops"); !strings.HasPrefix(out, "\nRegister only this redirect URI") {
 		t.Errorf("the repetition changed something:\n%s", out)
 	}
 	listed := must.Get(admin(c.Installation, "list"))
@@ -153,7 +153,7 @@ func TestMove(t *testing.T) {
 	t.Parallel()
 	c, ctx := newCompany(t), t.Context()
 	client, provider := iam.NewFromConfig(c.Config()), "arn:aws:iam::111122223333:oidc-provider/"+c.host()
-	contains(t, c.change("add", "--client-id", "keyward", "--group", "ops=Ops"), "is not renewed", "--scopes openid,email,profile,groups,offline_access")
+	contains(t, c.change("add", "--client-id", "keyward", "--group", "ops=Ops"), "cannot be renewed", "--scopes openid,email,profile,groups,offline_access")
 	token := c.token("ops")
 	tagger := must.Get(c.assume(token, "Ops"))
 	code := c.code("ada")
@@ -184,7 +184,7 @@ func TestMove(t *testing.T) {
 	_, err = c.redeem(code)
 	contains(t, err, moved)
 	earlier := c.adasLaptop()
-	contains(t, c.change("add", "--url", "https://kms.example.com"), "Sign-ins at the earlier address "+c.Endpoint+" have ended")
+	contains(t, c.change("add", "--url", "https://kms.example.com"), "Sessions from the previous URL "+c.Endpoint+" can no longer be renewed")
 	c.change("add", "--url", c.Endpoint)
 	contains(t, earlier.Renew(), "TOKEN_EXPIRED")
 	l := c.adasLaptop()
@@ -254,6 +254,6 @@ func TestSecretSurvives(t *testing.T) {
 	contains(t, out, "The client secret at "+c.host()+" still works", "sign-in client at "+c.host())
 	restored := keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "data"), Args: []string{"--seal-key", sealKey}})
 	c = &company{Installation: restored, provider: c.provider}
-	contains(t, c.change("add", "--url", c.Endpoint), "with a sealed secret")
+	contains(t, c.change("add", "--url", c.Endpoint), "with an encrypted secret")
 	c.succeeds(c.adasLaptop().Renew())
 }

@@ -90,7 +90,7 @@ func TestLeaver(t *testing.T) {
 			}
 		})
 	}
-	contains(t, c.follow("end-sessions"), "Sessions ended", "Only the provider can end")
+	contains(t, c.follow("end-sessions"), "Sessions revoked", "revoke their refresh tokens at the provider")
 	time.Sleep(time.Second) // the manual's limit
 	for _, session := range []aws.Config{first, {Region: first.Region, Credentials: first.Credentials, BaseEndpoint: &other.Endpoint}} {
 		if works(t, session) {
@@ -113,7 +113,7 @@ func TestLeaver(t *testing.T) {
 	contains(t, c.Shell(dir, `keyward admin backup --to b.kwb --database "$DATABASE" --seal-key "$SEAL_KEY"
 		keyward admin sign-in revoke --person bob
 		keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE" 2>&1`, ""),
-		"revocation of bob in account 111122223333: only the original has it")
+		"revocation of bob in account 111122223333: exists only in the original")
 	restored := &company{Installation: keywardtest.Start(t, keywardtest.Options{Data: data, Args: []string{"--seal-key", sealKey}})}
 	contains(t, restored.roles(token), "has revoked the sign-in")
 
@@ -143,7 +143,7 @@ func TestLeaverWithOtherNames(t *testing.T) {
 	assumed := must.Get(next(c.Installation, user))
 	chained := must.Get(next(c.Installation, assumed))
 
-	contains(t, c.follow("end-sessions"), "sourceIdentity in the audit trail: sub,ada\n")
+	contains(t, c.follow("end-sessions"), "sourceIdentity in the audit log: sub,ada\n")
 	contains(t, c.follow("trail-names"), `"sourceIdentity":"sub,ada"`)
 	contains(t, c.follow("left-behind", "ada@example.com", "sub,ada"), `"eventName":"CreateAccessKey"`)
 
@@ -155,7 +155,7 @@ func TestLeaverWithOtherNames(t *testing.T) {
 	must.Get(client.DetachUserPolicy(t.Context(), &iam.DetachUserPolicyInput{UserName: key.UserName, PolicyArn: policy}))
 	must.Get(client.DeleteUser(t.Context(), &iam.DeleteUserInput{UserName: key.UserName}))
 	role := strings.TrimPrefix(strings.TrimSpace(c.follow("assumed-roles")), "111122223333 ")
-	contains(t, must.Get(admin(c.Installation, "revoke", "--role", role)), "Sessions ended: 2,")
+	contains(t, must.Get(admin(c.Installation, "revoke", "--role", role)), "Sessions revoked: 2,")
 	if works(t, user) || works(t, assumed) || works(t, chained) {
 		t.Error("a session of her user still works")
 	}
@@ -169,34 +169,34 @@ func TestRevokeCommands(t *testing.T) {
 	token := c.token("ops")
 	contains(t, c.roles(token), "has not verified the address", "--unverified-email allow")
 	c.change("add", "--unverified-email", "ignore") // like a provider of 0.4.0
-	contains(t, c.change("add", "--name-claim", "email"), "Others are named sub,ID")
+	contains(t, c.change("add", "--name-claim", "email"), "Other users are named sub,ID")
 	ada := must.Get(c.assume(token, "Ops"))
 	contains(t, *must.Get(sts.NewFromConfig(ada).GetCallerIdentity(t.Context(), &sts.GetCallerIdentityInput{})).Arn, "/sub,ada")
-	contains(t, c.change("add", "--unverified-email", "allow"), "Warning: people may get other names")
+	contains(t, c.change("add", "--unverified-email", "allow"), "Warning: user names may change")
 
 	for cause, args := range map[string][]string{
-		"give --person, --issuer or --role": nil,
-		"--person is empty":                 {"--person", " ", "--issuer", c.provider.Issuer},
-		"can't be used together":            {"--person", "ada", "--role", "Ops"},
-		"There is no role Opps":             {"--role", "Opps"},
-		"is not registered":                 {"--issuer", c.provider.Issuer + "/"},
-		"ValidationException":               {"--person", "ada\u200b@example.com"},
+		"specify --person, --issuer or --role": nil,
+		"--person is empty":                    {"--person", " ", "--issuer", c.provider.Issuer},
+		"can't be used together":               {"--person", "ada", "--role", "Ops"},
+		"There is no role Opps":                {"--role", "Opps"},
+		"is not registered":                    {"--issuer", c.provider.Issuer + "/"},
+		"ValidationException":                  {"--person", "ada\u200b@example.com"},
 	} {
 		contains(t, refused(c.Installation, append([]string{"revoke"}, args...)...), cause)
 	}
-	contains(t, c.change("revoke", "--person", "bob@example.com"), "Sessions ended: 0", "No open session had this name")
+	contains(t, c.change("revoke", "--person", "bob@example.com"), "Sessions revoked: 0", "No active session matched this name")
 	chained := must.Get(next(c.Installation, ada))
-	contains(t, must.Get(admin(c.Installation, "revoke", "--role", "next")), "Sessions ended: 1,")
+	contains(t, must.Get(admin(c.Installation, "revoke", "--role", "next")), "Sessions revoked: 1,")
 	if works(t, chained) || !works(t, ada) {
 		t.Error("revoking the role has ended the wrong sessions")
 	}
 	chained = must.Get(next(c.Installation, ada))
-	contains(t, c.change("remove", "--revoke"), "Deleted the provider", "Sessions ended: 2,")
+	contains(t, c.change("remove", "--revoke"), "Deleted the provider", "Sessions revoked: 2,")
 	if works(t, chained) || works(t, ada) {
 		t.Error("sessions have outlived their provider")
 	}
-	contains(t, must.Get(admin(c.Installation, "revoke", "--issuer", c.provider.Issuer+"/", "--removed")), "Sessions ended: 0,", "spelled exactly")
-	contains(t, refused(c.Installation, "remove", "--issuer", c.provider.Issuer, "--revoke"), "no session was ended", "--removed")
+	contains(t, must.Get(admin(c.Installation, "revoke", "--issuer", c.provider.Issuer+"/", "--removed")), "Sessions revoked: 0,", "exactly as it was registered")
+	contains(t, refused(c.Installation, "remove", "--issuer", c.provider.Issuer, "--revoke"), "no sessions were revoked", "--removed")
 	c.change("add", "--client-id", "keyward", "--group", "ops=Ops")
 	contains(t, c.roles(token), "has revoked the tokens")
 }

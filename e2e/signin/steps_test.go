@@ -65,7 +65,7 @@ func TestSteps(t *testing.T) {
 	if err := encrypt(); err != nil {
 		t.Errorf("an open session: %v", err)
 	}
-	contains(t, c.change("revoke", "--person", "O'Brien@example.com"), "Sessions ended: 1,")
+	contains(t, c.change("revoke", "--person", "O'Brien@example.com"), "Sessions revoked: 1,")
 	contains(t, encrypt(), "security token included in the request is invalid")
 
 	events := map[string]string{}

@@ -146,7 +146,7 @@ func operateProxy(t *testing.T, p *keywardtest.Proxy) proxyCaller {
 	}
 	c.fails("may still work", "disable", "othre")
 	p.Command("disable")
-	c.fails("cannot name an external key", "enable", "") // an unset variable
+	c.fails("is not a valid external key ID", "enable", "") // an unset variable
 	c.expect("other", xks.InvalidState)
 	p.Command("enable")
 	c.expect("other", "")
@@ -160,7 +160,7 @@ func operateProxy(t *testing.T, p *keywardtest.Proxy) proxyCaller {
 	old.expect("payroll", "")
 	p.Command("credential", "remove", *old.store.XksProxyAuthenticationCredential.AccessKeyId)
 	old.expect("payroll", xks.AuthenticationFailed)
-	c.fails("belongs to the KMS", "init", "--data", "other", "--endpoint", "https://xks.test", "--cluster-id", "c", "--user", "KMSuser")
+	c.fails("is reserved for KMS", "init", "--data", "other", "--endpoint", "https://xks.test", "--cluster-id", "c", "--user", "KMSuser")
 	c.fails("already a proxy directory", "init", "--endpoint", "https://xks.test", "--cluster-id", "c", "--user", "u")
 	c.expect("payroll", "")
 

@@ -47,7 +47,7 @@ func TestReplacedExternalKey(t *testing.T) {
 	p.Stop()
 	for _, label := range []string{"payroll", "idle"} {
 		p.PKCS11Tool("--delete-object", "--type", "secrkey", "--label", label)
-		c.fails("belonged to a key that is gone", "create-key", label)
+		c.fails("belonged to a key that no longer exists", "create-key", label)
 	}
 	p.Command("create-key", "payroll", "--reuse-label")
 	p.PKCS11Tool("--keygen", "--key-type", "aes:32", "--label", "idle")
@@ -67,7 +67,7 @@ func TestReplacedExternalKey(t *testing.T) {
 	if err := encrypt(); err == nil || !strings.Contains(err.Error(), "was replaced") {
 		t.Errorf("before the KMS has accepted the key: %v", err)
 	}
-	prints("keyward admin accept-external-key --key $KEY", "accepted the present key payroll")
+	prints("keyward admin accept-external-key --key $KEY", "accepted the current key payroll")
 	i.Await("the KMS to encrypt", func() bool { return encrypt() == nil })
 	prints("keyward doctor")
 	if got := apitest.Callers(t, i, "AcceptExternalKey"); len(got) != 2 {

@@ -100,7 +100,7 @@ func TestConfigMistakes(t *testing.T) {
 		"acme-name: [[SECRET]]":              "1: acme-name needs a value",
 		"quota: {keys: SECRET}":              "1: quota needs pairs of NAME: N",
 		"quota: {keys: 1, keys: 2}":          "1: quota needs pairs of NAME: N, each once",
-		"tls-key: $SECRET/key":               "1: tls-key: it begins with $",
+		"tls-key: $SECRET/key":               "1: tls-key: the path begins with $",
 		"dev: true\nregion: *SECRET":         "2: this is not YAML",
 		"dev: true\n\tregion: SECRET":        "2: this is not YAML",
 		"KEYWARD_DATABASE=postgres://SECRET": "1: write each setting as NAME: VALUE",

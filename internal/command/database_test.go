@@ -24,8 +24,8 @@ func TestDatabaseFromEnv(t *testing.T) {
 	}{
 		{url, "admin seal list", "no-server", 1},
 		{url, "admin trail keys", "no-server", 1},
-		{url, "admin seal list --data a", "give only one of them", 2},
-		{url, "admin restore a --database b", "give only one of them", 2},
+		{url, "admin seal list --data a", "specify only one of them", 2},
+		{url, "admin restore a --database b", "specify only one of them", 2},
 		{"", "admin reopen", "needs KEYWARD_DATABASE", 1},
 		{"", "admin restore a", "needs KEYWARD_DATABASE", 1},
 		{"", "serve", "needs KEYWARD_DATABASE", 1},

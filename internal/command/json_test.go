@@ -50,7 +50,7 @@ func TestJSON(t *testing.T) {
 			t.Errorf("%s --json gives status %d and %s%s", line, status, stdout, stderr)
 		}
 	}
-	if _, stderr, status := keyward(t, "admin restore a --json"); status != 2 || !strings.Contains(stderr, "--json needs --check") {
+	if _, stderr, status := keyward(t, "admin restore a --json"); status != 2 || !strings.Contains(stderr, "--json requires --check") {
 		t.Errorf("status %d and %s", status, stderr)
 	}
 }

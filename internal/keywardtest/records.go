@@ -54,7 +54,7 @@ func (i *Installation) AcceptRecords() {
 // CheckRecords fails the test unless all records have valid proofs.
 func (i *Installation) CheckRecords() {
 	i.T.Helper()
-	if out, err := i.Records("check"); err != nil || !strings.Contains(out, "All records have valid proofs") {
+	if out, err := i.Records("check"); err != nil || !strings.Contains(out, "All records passed the integrity check") {
 		i.T.Errorf("checking the records: %v\n%s", err, out)
 	}
 }

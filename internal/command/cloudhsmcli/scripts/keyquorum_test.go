@@ -70,7 +70,7 @@ func (c *keyCeremony) register(user string) { c.registerAs(user, "crypto-user", 
 
 func (c *keyCeremony) registerAs(user, role, password string) {
 	c.sh(fmt.Sprintf("openssl genrsa -out %[1]s.key; openssl rsa -in %[1]s.key -outform PEM -pubout -out %[1]s.pub", user))
-	c.answer("quorum token-sign generate --service registration --token "+user+".key", `"data": "`+user+`.key exists and is not a token file. Name another file"`)
+	c.answer("quorum token-sign generate --service registration --token "+user+".key", `"data": "`+user+`.key exists and is not a token file. Specify another file"`)
 	c.answer("quorum token-sign generate --service registration --token tokenfile", `"data": {"path": "tokenfile"}`)
 	c.edit("tokenfile", func(file map[string]any) {
 		token := file["tokens"].([]any)[0].(map[string]any)

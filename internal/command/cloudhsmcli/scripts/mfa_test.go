@@ -143,7 +143,7 @@ func TestMFA(t *testing.T) {
 	u.expect("The path cannot be used", login, "'tokens.json'")
 	u.expect("Incorrect authentication credentials", "login"+alice+" --password guessing mfa-token-sign"+token, first)
 	u.expect(`"matched_keys"`, login, first, "key list")
-	u.expect("lacks a token", login, u.tokens()+".signed")
+	u.expect("is missing a token", login, u.tokens()+".signed")
 
 	u.expect("--change-quorum", login, first, change+token, second, secondPath)
 	u.expect(done, login, first, change+token+" --change-quorum", second, secondPath)
