@@ -19,14 +19,14 @@ type valueType struct {
 }
 
 var (
-	chosenText  = valueType{form: "a text"}
-	nameType    = valueType{"a text without spaces", func(v string) bool { return !strings.ContainsFunc(v, isBlank) }}
+	chosenText  = valueType{form: "a string"}
+	nameType    = valueType{"a string without spaces", func(v string) bool { return !strings.ContainsFunc(v, isBlank) }}
 	boolType    = valueType{"true or false", func(v string) bool { return v == "true" || v == "false" }}
 	numberType  = valueType{"a number", func(v string) bool { _, ok := number(v); return ok }}
 	dateType    = valueType{"a date such as 2026-12-31T00:00:00Z", func(v string) bool { _, ok := instant(v); return ok }}
-	timeType    = valueType{dateType.form + ", or its seconds since 1970", dateType.valid}
+	timeType    = valueType{dateType.form + ", or a Unix timestamp", dateType.valid}
 	addressType = valueType{"an IP address", func(v string) bool { _, err := netip.ParseAddr(v); return err == nil }}
-	accountType = valueType{"an account ID of 12 digits", arn.IsAccount}
+	accountType = valueType{"a 12-digit account ID", arn.IsAccount}
 	arnType     = valueType{"an ARN", func(v string) bool { return nameType.valid(v) && strings.Count(v, ":") >= arnParts-1 }}
 )
 
@@ -133,7 +133,7 @@ var byLowerKey = func() map[string]string {
 // typeOf returns the type of a condition key. Its error says why no call has the key, and which one may be meant.
 func typeOf(key string) (valueType, error) {
 	if trimmed := strings.TrimFunc(key, isBlank); trimmed != key {
-		return chosenText, fmt.Errorf("the condition key %q has a space at its beginning or end; write %s", key, trimmed)
+		return chosenText, fmt.Errorf("the condition key %q has a leading or trailing space; use %s", key, trimmed)
 	}
 	lower := strings.ToLower(key)
 	if known, ok := byLowerKey[lower]; ok && !strings.HasSuffix(known, "/") && !strings.HasSuffix(known, ":") {
@@ -153,7 +153,7 @@ func typeOf(key string) (valueType, error) {
 	if hasVendor && !slices.Contains(knownVendors, vendor) {
 		return chosenText, nil // other services and identity providers have keys of their own
 	}
-	return chosenText, fmt.Errorf("there is no condition key %s%s", key, meant(lower))
+	return chosenText, fmt.Errorf("unknown condition key %s%s", key, meant(lower))
 }
 
 // meant suggests the condition key for a misspelled one.
@@ -162,12 +162,12 @@ func meant(lower string) string {
 	if !strings.Contains(lower, ":") {
 		for _, name := range names {
 			if _, local, _ := strings.Cut(strings.ToLower(name), ":"); strings.TrimRight(local, ":/") == lower {
-				return "; write " + example(name)
+				return "; use " + example(name)
 			}
 		}
 	}
 	if near := usertext.Nearest(lower, names); near != "" {
-		return "; write " + example(near)
+		return "; use " + example(near)
 	}
 	return ""
 }
@@ -189,7 +189,7 @@ func ReadContext(key, value string) (string, error) {
 		value = strings.ToLower(value)
 	}
 	if err == nil && t.valid != nil && !t.valid(value) {
-		err = fmt.Errorf("%s cannot be %q; write %s", key, value, t.form)
+		err = fmt.Errorf("%s cannot be %q; use %s", key, value, t.form)
 	}
 	return value, err
 }

@@ -126,8 +126,8 @@ func (d Decision) cause(action string) string {
 		}
 		return text
 	case d.Reason == NotByName:
-		return fmt.Sprintf("because no %s allows the %s action by name. It concerns the whole installation, so it needs full administration "+
-			"or a statement of its own", words[d.By.Kind].no, action)
+		return fmt.Sprintf("because no %s allows the %s action by name. This is an installation-wide permission, "+
+			"which requires full administrator access or a separate statement for the action", words[d.By.Kind].no, action)
 	default:
 		return fmt.Sprintf("because no %s allows the %s action", words[d.By.Kind].no, action)
 	}

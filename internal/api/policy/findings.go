@@ -126,7 +126,7 @@ var untagged = []string{
 // checkSupplied returns an error if AWS lists a condition key for an action of the statement, but keyward does not supply it.
 func (s *Statement) checkSupplied(key string) error {
 	if NeverSupplied(key) {
-		return fmt.Errorf("keyward never supplies the condition key %s, so it is absent from every call", key)
+		return fmt.Errorf("keyward never supplies the condition key %s, so it is absent from every request", key)
 	}
 	if s.NotAction || !strings.Contains(strings.ToLower(key), ":resourcetag/") {
 		return nil
@@ -138,7 +138,7 @@ func (s *Statement) checkSupplied(key string) error {
 		}
 		for _, name := range untagged {
 			if matches(pattern(action), strings.ToLower(name)) {
-				return fmt.Errorf("%s lacks %s, because its resource does not exist; the tags of a new one are in aws:RequestTag/NAME", name, key)
+				return fmt.Errorf("%s does not supply %s, because the resource does not exist yet; for the tags of a new resource, use aws:RequestTag/NAME", name, key)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (c *Condition) checkValue(value string, t valueType, variables bool) error 
 	if strings.Contains(value, "${") {
 		switch {
 		case !o.variables:
-			return fmt.Errorf("%s takes no policy variables, so %q never matches", c.Operator, value)
+			return fmt.Errorf("%s does not support policy variables, so %q never matches", c.Operator, value)
 		case !variables && c.Key != "":
 			return fmt.Errorf("%q is a policy variable only in policies that begin with \"Version\": %q", value, Version2012)
 		}
@@ -188,15 +188,15 @@ func (c *Condition) checkValue(value string, t valueType, variables bool) error 
 		return nil
 	}
 	if strings.HasPrefix(c.Operator, "Arn") && value != "*" && strings.Count(value, ":") < arnParts-1 {
-		return fmt.Errorf("%s: %q does not have the six parts of an ARN, so it never matches; write * for each part that may vary", c.Key, value)
+		return fmt.Errorf("%s: %q does not have the six parts of an ARN, so it never matches; use * for each part that may vary", c.Key, value)
 	}
 	if strings.EqualFold(c.Key, "aws:PrincipalArn") && strings.Contains(value, ":assumed-role/") {
-		return fmt.Errorf("%s is the ARN of the role, not of its session, so %q never matches; write arn:aws:iam::ACCOUNT:role/NAME", c.Key, value)
+		return fmt.Errorf("%s is the ARN of the role, not of its session, so %q never matches; use arn:aws:iam::ACCOUNT:role/NAME", c.Key, value)
 	}
 	if o.wildcards && wildcards(value) {
 		value = strings.NewReplacer("*", "", "?", "").Replace(value)
 		if t.valid != nil && !nameType.valid(value) {
-			return fmt.Errorf("%s: %q has a space, so it never matches", c.Key, value)
+			return fmt.Errorf("%s: %q contains a space, so it never matches", c.Key, value)
 		}
 		return nil
 	}
@@ -205,9 +205,9 @@ func (c *Condition) checkValue(value string, t valueType, variables bool) error 
 	}
 	if t.valid != nil && !t.valid(value) {
 		if addressType.form == t.form && o.compile != nil && address(value) != nil {
-			return fmt.Errorf("%s: %s compares texts, so the range %q never matches; use IpAddress", c.Key, c.Operator, value)
+			return fmt.Errorf("%s: %s compares strings, so the range %q never matches; use IpAddress", c.Key, c.Operator, value)
 		}
-		return fmt.Errorf("%s: %q never matches; write %s", c.Key, value, t.form)
+		return fmt.Errorf("%s: %q never matches; use %s", c.Key, value, t.form)
 	}
 	return nil
 }

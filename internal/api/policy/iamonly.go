@@ -38,7 +38,7 @@ func (c *Condition) checkInKeyPolicy() error {
 	case "kms:resourcetag":
 		return errors.New("kms:ResourceTag is always absent in a key policy; use aws:ResourceTag in an IAM policy")
 	case "aws:resourcetag":
-		return errors.New("aws:ResourceTag is only for IAM policies")
+		return errors.New("aws:ResourceTag is supported only in IAM policies")
 	default:
 		return nil
 	}

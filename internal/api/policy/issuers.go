@@ -111,7 +111,7 @@ func (d *Document) OpenToStrangers(providers []string) (all []Finding) {
 				f.Refused, f.Text = true, fmt.Sprintf("Trust policy with trusted principal %s must evaluate, using StringEquals, StringLike or "+
 					"StringEqualsIgnoreCase, %s which is not scoped to all.", principal, strings.Join(issuer.keys, " or "))
 			case !slices.ContainsFunc(s.Conditions, issuer.namesCustomers):
-				f.Text = fmt.Sprintf("other customers of %s may assume the role; name yours in %s, without a wildcard in the name", issuer.url, issuer.keys[0])
+				f.Text = fmt.Sprintf("other customers of %s can assume the role; specify your organization in %s, without a wildcard in its name", issuer.url, issuer.keys[0])
 			default:
 				continue
 			}

@@ -45,7 +45,7 @@ func repeatedName(document []byte) string {
 		return ""
 	}
 	line := 1 + bytes.Count(document[:syntax.ByteOffset], []byte("\n"))
-	return fmt.Sprintf("line %d: the name %q is in its object twice", line, syntax.JSONPointer.LastToken())
+	return fmt.Sprintf("line %d: the name %q appears twice in the same object", line, syntax.JSONPointer.LastToken())
 }
 
 // notJSON returns AWS's error for a document that is not JSON. Clients get the cause only if it is invisible in most editors.

@@ -15,11 +15,11 @@ func Lockout(p *Policy, r *Request) *Finding {
 	later.Principal, later.Action, later.ResourcePolicy = &alone, "kms:PutKeyPolicy", p
 	e := newEvaluation(&later)
 	refusal := func(at Source, format string, args ...any) *Finding {
-		text := alone.ARN + " could not change the policy again, because " + fmt.Sprintf(format, args...)
+		text := alone.ARN + " would be unable to change the policy again, because " + fmt.Sprintf(format, args...)
 		return &Finding{Statement: at.Statement, Sid: at.Sid, Text: text, Refused: true}
 	}
 	if by, denied := e.denied(); denied {
-		return refusal(by, "this statement denies it kms:PutKeyPolicy")
+		return refusal(by, "this statement denies kms:PutKeyPolicy")
 	}
 	closest, _ := e.byResource()
 	switch {
@@ -32,9 +32,9 @@ func Lockout(p *Policy, r *Request) *Finding {
 	}
 	for i := range p.allows {
 		if rule := &p.allows[i]; rule.relation(&alone) != unrelated && e.matchesAction(rule) != rule.notAction {
-			return refusal(rule.from, "the Resource or Condition of this statement does not match its call of kms:PutKeyPolicy")
+			return refusal(rule.from, "the Resource or Condition of this statement does not match its kms:PutKeyPolicy request")
 		}
 	}
-	return refusal(Source{}, `no statement allows it kms:PutKeyPolicy; add {"Effect": "Allow", "Principal": {"AWS": "%s"}, "Action": "kms:*", "Resource": "*"}`,
+	return refusal(Source{}, `no statement allows it to call kms:PutKeyPolicy; add {"Effect": "Allow", "Principal": {"AWS": "%s"}, "Action": "kms:*", "Resource": "*"}`,
 		alone.Account)
 }

@@ -12,7 +12,7 @@ import (
 func (p *Principals) parse(v jsontext.Value) error {
 	if v.Kind() == '"' {
 		if all, err := text(v); err != nil || all != "*" {
-			return fmt.Errorf(`%w Principal is the text %q, not "*" or an object such as {"AWS": "ARN"}`, errPrincipals, all)
+			return fmt.Errorf(`%w Principal is the string %q, not "*" or an object such as {"AWS": "ARN"}`, errPrincipals, all)
 		}
 		p.Anyone = true
 		return nil
@@ -40,7 +40,7 @@ func (p *Principals) set(m member) error {
 	valid, form := nonEmpty, "not the name of an identity provider"
 	switch m.name {
 	case "AWS":
-		p.AWS, valid, form = names, awsPrincipal, "neither an account ID of 12 digits nor the ARN of a user or role"
+		p.AWS, valid, form = names, awsPrincipal, "neither a 12-digit account ID nor the ARN of a user or role"
 	case "Service":
 		p.Service, valid, form = names, servicePrincipal, "not the name of a service, such as logs.amazonaws.com"
 	case "Federated":
@@ -111,7 +111,7 @@ func servicePrincipal(s string) bool {
 
 // AbsentPrincipal returns the finding for a principal that the installation does not have. statement counts from 0.
 func (d *Document) AbsentPrincipal(statement int, name string) Finding {
-	text := fmt.Sprintf("the principal %s does not exist in this installation; create it first, or name another", name)
+	text := fmt.Sprintf("the principal %s does not exist in this installation; create it first, or specify a different principal", name)
 	if a, err := arn.Parse(name); err == nil && a.Partition != arn.Partition {
 		text = fmt.Sprintf("the principal %s is in another partition; keyward has only one, so begin the ARN with arn:%s:", name, arn.Partition)
 	} else if uniqueID(name) {

@@ -27,7 +27,7 @@ func checkLegacy(resource string) error {
 	case len(parts) < 3 || !partition(parts[1]):
 		return nil
 	case parts[2] == "" || parts[2] == "s3" && len(parts) == arnParts-1 && !wildcards(parts[4]):
-		return errLegacy.because("The resource %s is not the ARN of anything", resource)
+		return errLegacy.because("The resource %s is not a valid ARN", resource)
 	default:
 		return nil
 	}

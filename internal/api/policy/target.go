@@ -36,12 +36,12 @@ func checkKMSAction(action string) error {
 		return nil
 	}
 	if strings.EqualFold(name, "ReEncrypt") {
-		return fmt.Errorf("there is no action %s; write kms:ReEncryptFrom and kms:ReEncryptTo, or kms:ReEncrypt*", action)
+		return fmt.Errorf("unknown action %s; use kms:ReEncryptFrom and kms:ReEncryptTo, or kms:ReEncrypt*", action)
 	}
 	if near := usertext.Nearest(name, kmsActions); near != "" {
-		return fmt.Errorf("there is no action %s; write kms:%s", action, near)
+		return fmt.Errorf("unknown action %s; use kms:%s", action, near)
 	}
-	return fmt.Errorf("there is no action %s", action)
+	return fmt.Errorf("unknown action %s", action)
 }
 
 // checkResource returns an error if no call to KMS with the statement's actions has the resource. It knows nothing of other services.
@@ -51,15 +51,15 @@ func (s *Statement) checkResource(resource string, kind Kind) error {
 	case resource == "*" || kind == Trust:
 		return nil
 	case kind == Resource && !fits(resource, keyARN):
-		return fmt.Errorf(`the resource %q is not the ARN of a key, so it never matches; write "*", which means this key`, resource)
+		return fmt.Errorf(`the resource %q is not the ARN of a key, so it never matches; use "*", which means this key`, resource)
 	case kind == Resource || len(parts) < 3 || parts[2] != "kms" || fits(resource, keyARN) || fits(completeARN(resource), keyARN):
 		return nil
 	case !fits(resource, aliasARN) && !fits(completeARN(resource), aliasARN):
-		return fmt.Errorf("no key has the ARN %q; write arn:aws:kms:REGION:ACCOUNT:key/KEY-ID", resource)
+		return fmt.Errorf("%q is not a valid key ARN; use arn:aws:kms:REGION:ACCOUNT:key/KEY-ID", resource)
 	case s.NotAction || slices.ContainsFunc(s.Actions, func(a string) bool { return coversAny(a, "CreateAlias", "UpdateAlias", "DeleteAlias") }):
 		return nil
 	default:
-		return fmt.Errorf("calls that use a key have its ARN, not that of an alias, so %q never matches; write the key's ARN, or the condition key kms:RequestAlias", resource)
+		return fmt.Errorf("requests are authorized against the key ARN, not the alias ARN, so %q never matches; use the key's ARN, or the condition key kms:RequestAlias", resource)
 	}
 }
 

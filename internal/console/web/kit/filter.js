@@ -66,7 +66,7 @@ export function FilterBox({ label, rows, columns, query, onChange }) {
       <datalist id=${id}>${options.map(text => html`<option value=${text} />`)}</datalist>
       ${query.filters.map((filter, n) => html`
         ${n > 0 && html`
-          <button type="button" class="link" onClick=${() => onChange({ ...query, any: !query.any })} aria-label="Change how filters are joined">
+          <button type="button" class="link" onClick=${() => onChange({ ...query, any: !query.any })} aria-label="Switch between AND and OR">
             ${query.any ? 'or' : 'and'}
           </button>`}
         <span class="token">${filter.column} = ${filter.value}

@@ -60,7 +60,7 @@ export function read(json) {
   }
   try {
     const whole = value()
-    need(next() === undefined, 'the end')
+    need(next() === undefined, 'the end of the document')
     return { value: whole }
   } catch (fault) {
     const curly = /[“”„«»‘’]/.exec(json[at] ?? '')

@@ -86,7 +86,7 @@ export function Table({ title, rows, id, columns, empty, actions, selected = new
                 </tr>`)}
             </tbody>
           </table>
-          ${!found.length && html`<p class="empty">Nothing matches the filter. <button type="button" class="link" onClick=${() => setQuery(everything)}>Clear the filter</button></p>`}
+          ${!found.length && html`<p class="empty">No matches. <button type="button" class="link" onClick=${() => setQuery(everything)}>Clear the filter</button></p>`}
         </div>` : rows && html`<div class="empty">${empty}</div>`}
     </section>`
 }

@@ -15,6 +15,6 @@ export function useUnsaved(changed) {
 }
 
 /** mayLeave reports whether nothing would be lost, or the reader accepts that. */
-export const mayLeave = () => forms.size === 0 || confirm('Leave this form? What you entered will be lost.')
+export const mayLeave = () => forms.size === 0 || confirm('Leave this form? Your unsaved changes will be lost.')
 
 addEventListener('beforeunload', event => { if (forms.size) event.preventDefault() })

@@ -81,7 +81,7 @@ export function useEdit(policy) {
   useEffect(() => { if (text === base) takeOver() }, [stored])
   const changed = text !== stored
   const overtaken = stored !== base && !same(stored, text)
-  const why = (overtaken && 'Choose between the two policies first.') || (!changed && 'Change something first.') || (!isJson(text) && 'Correct the JSON first.')
+  const why = (overtaken && 'Choose between the two policies first.') || (!changed && 'No changes to save.') || (!isJson(text) && 'Correct the JSON first.')
   return { stored, base, text, setText, changed, overtaken, why, takeOver, keep: () => setBase(stored) }
 }
 
@@ -98,14 +98,14 @@ export function StoredPolicyField({ type, label, edit: { stored, base, text, set
   const earlier = versions.filter(({ policy }, n) => !same(policy, stored) && versions.findIndex(one => same(one.policy, policy)) === n).slice(0, most)
   return html`
     ${overtaken && html`
-      <${Notice} is="atRisk" title=${other ? `${other.by} saved another policy ${fromNow(other.at, now())}` : 'Somebody saved another policy meanwhile'}>
-        <${Difference} label="What was changed meanwhile" before=${base} after=${stored} />
-        <div class="actions"><${Button} onClick=${takeOver}>Continue with that policy<//><${Button} onClick=${keep}>Keep my text<//></div>
+      <${Notice} is="atRisk" title=${other ? `${other.by} changed this policy ${fromNow(other.at, now())}` : 'Someone changed this policy while you were editing'}>
+        <${Difference} label="Changes since you started editing" before=${base} after=${stored} />
+        <div class="actions"><${Button} onClick=${takeOver}>Use their version<//><${Button} onClick=${keep}>Keep my version<//></div>
       <//>`}
     <div class="actions">
       <${Menu} label="Earlier versions" items=${earlier.length
         ? earlier.map(({ policy, at, by }) => ({ text: `${timeText(at)} ${by}`, onSelect: () => setText(policy) }))
-        : [{ text: 'None', why: 'The newest events have no other policy.', onSelect: () => {} }]} />
+        : [{ text: 'None', why: 'No earlier version was found in recent events.', onSelect: () => {} }]} />
     </div>
     <${PolicyField} ...${{ type, label }} keyId=${type === 'KEY_POLICY' ? source.of : undefined} value=${text} onInput=${setText} />
     ${after !== stored && html`<div><h3>Difference</h3><${Difference} label="Difference" before=${stored} after=${after} /></div>`}`

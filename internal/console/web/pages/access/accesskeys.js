@@ -32,9 +32,9 @@ export function AccessKeys({ user }) {
   }
   const none = !chosen.length && 'Select an access key first.'
   const items = [
-    { text: 'Activate', why: none || (chosen.every(key => key.Status === 'Active') && 'Active already.'), onSelect: () => setOpen('activate') },
-    { text: 'Deactivate', why: none || (chosen.every(key => key.Status === 'Inactive') && 'Inactive already.'), onSelect: () => setOpen('deactivate') },
-    { text: 'Delete', why: none || (chosen.some(key => key.Status === 'Active') && 'Deactivate it first, to see who still needs it.'), onSelect: () => setOpen('delete') },
+    { text: 'Activate', why: none || (chosen.every(key => key.Status === 'Active') && 'Already active.'), onSelect: () => setOpen('activate') },
+    { text: 'Deactivate', why: none || (chosen.every(key => key.Status === 'Inactive') && 'Already inactive.'), onSelect: () => setOpen('deactivate') },
+    { text: 'Delete', why: none || (chosen.some(key => key.Status === 'Active') && 'Deactivate the access key first, to check that it is no longer in use.'), onSelect: () => setOpen('delete') },
   ]
   /** @type {import('../../kit/table.js').Column<AWS.AccessKey>[]} */
   const columns = [
@@ -48,37 +48,37 @@ export function AccessKeys({ user }) {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Access keys" level=${2} rows=${keys} id=${(/** @type {AWS.AccessKey} */ key) => key.AccessKeyId} ...${{ columns, selected }} onSelect=${setSelected}
-      empty="Programs and people sign their requests with an access key."
+      empty="No access keys. Applications and the AWS CLI use an access key to sign requests."
       actions=${html`
         <${Menu} label="Actions" items=${items} />
-        <${Button} why=${(keys?.length ?? 0) >= maxKeys && `A user can have ${maxKeys} access keys. Delete one first.`} onClick=${() => setOpen('create')}>Create access key<//>`} />
+        <${Button} why=${(keys?.length ?? 0) >= maxKeys && `A user can have at most ${maxKeys} access keys. Delete one first.`} onClick=${() => setOpen('create')}>Create access key<//>`} />
     ${open === 'create' && html`
       <${ActionDialog} title=${`Create access key for ${user}`} submit="Create access key" operations=${[operation('iam', 'CreateAccessKey', { UserName: user })]} onCancel=${close}
         onDone=${(/** @type {any[]} */ [{ AccessKey }]) => { close(); setCreated(AccessKey) }}>
-        <p>Whoever has the access key can do everything that ${user} may do, until you deactivate it.</p>
+        <p>Anyone with this access key has the same permissions as ${user} until you deactivate the key.</p>
       <//>`}
     ${created && html`
       <${Dialog} title="Retrieve access keys" onClose=${() => setCreated(null)}>
         <form onSubmit=${(/** @type {Event} */ event) => { event.preventDefault(); setCreated(null) }}>
-          <p>This is the only time that the secret access key can be seen. These lines are for a shell, and for any field of the sign-in page.</p>
+          <p>This is the only time that the secret access key can be viewed. Paste these lines into a shell, or into any field on the sign-in page.</p>
           <${ShellLines} accessKey=${created} />
           <footer><${Button} primary>Done<//></footer>
         </form>
       <//>`}
     ${open === 'activate' && html`
-      <${ActionDialog} title=${`Activate ${what}?`} submit="Activate" operations=${change('Active')} onCancel=${close} onDone=${close}><p>Requests with it are accepted again.</p><//>`}
+      <${ActionDialog} title=${`Activate ${what}?`} submit="Activate" operations=${change('Active')} onCancel=${close} onDone=${close}><p>An active access key can be used to sign requests.</p><//>`}
     ${open === 'deactivate' && html`
       <${ActionDialog} title=${`Deactivate ${what}?`} submit="Deactivate" operations=${change('Inactive')} onCancel=${close} onDone=${close}>
-        <p>Requests with it are refused within a second. You can activate it again.</p>
+        <p>Requests signed with a deactivated access key are rejected within a second. You can reactivate the key later.</p>
         ${chosen.some(key => key.AccessKeyId === session?.credentials.accessKeyId) && html`
-          <${Notice} is="atRisk" title="You are signed in with this access key">You will be signed out, and need another key or user to activate it again.<//>`}
+          <${Notice} is="atRisk" title="You are signed in with this access key">You will be signed out. To reactivate this key, you must sign in with other credentials.<//>`}
         <${Grace} />
         <ul>${chosen.map(key => html`<li><code>${key.AccessKeyId}</code>: <${LastUsed} id=${key.AccessKeyId} /></li>`)}</ul>
       <//>`}
     ${open === 'delete' && html`
       <${ActionDialog} title=${`Delete ${what}?`} submit="Delete" onCancel=${close} onDone=${close}
         operations=${chosen.map(({ AccessKeyId }) => operation('iam', 'DeleteAccessKey', { UserName: user, AccessKeyId }))}>
-        <p>A deleted access key never works again.</p>
+        <p>A deleted access key cannot be recovered.</p>
         <${Grace} />
       <//>`}`
 }

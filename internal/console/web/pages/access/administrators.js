@@ -13,14 +13,14 @@ export const kindOf = (arn = '') => arn.split(/[:/]/)[5]
 
 /** What a step allows, by its way. The target follows. @type {Record<AWS.Administrator['Way'], string>} */
 export const allows = {
-  OwnPolicies: 'give itself any policy',
+  OwnPolicies: 'attach any policy to itself',
   AssumeRole: 'assume',
-  CreateAccessKey: 'create access keys of',
+  CreateAccessKey: 'create access keys for',
   ChangeTrust: 'change the trust policy of',
   EditPolicy: 'rewrite',
   JoinGroup: 'join',
-  Promote: 'give any policy to, and act as,',
-  Appoint: 'give any policy to',
+  Promote: 'attach any policy to, and act as,',
+  Appoint: 'attach any policy to',
 }
 
 /** The ways that go on at their target. */
@@ -45,12 +45,12 @@ const isAdministrator = way => way.every(step => step.Way === 'OwnPolicies' || s
 export const isConditional = way => way.some(step => step.Conditional)
 
 /** rankOf names what a way leads to. @param {Way} way */
-export const rankOf = way => (isAdministrator(way) ? 'Administrator' : way.at(-1)?.Way === 'Appoint' ? 'Can make administrators' : 'Can become administrator')
+export const rankOf = way => (isAdministrator(way) ? 'Administrator' : way.at(-1)?.Way === 'Appoint' ? 'Can grant administrator access' : 'Can become administrator')
 
 /** howOf describes the first step of a way. @param {Way} way */
 function howOf([{ Way, TargetArn, GroupName, PolicyName }]) {
-  if (Way !== 'OwnPolicies') return `May ${allows[Way]} ${kindOf(TargetArn)} ${nameOf(TargetArn)}`
-  return GroupName ? `Through group ${GroupName}` : `Own policy ${nameOf(PolicyName)}`
+  if (Way !== 'OwnPolicies') return `Can ${allows[Way]} ${kindOf(TargetArn)} ${nameOf(TargetArn)}`
+  return GroupName ? `Through group ${GroupName}` : `Through policy ${nameOf(PolicyName)}`
 }
 
 /**
@@ -62,18 +62,19 @@ export function useAccessColumn() {
   const { output, error, wayOf } = useAdministrators()
   const cell = (/** @type {{ Arn: string }} */ { Arn }) => {
     const way = wayOf(Arn)
-    if (!way.length) return output || error ? html`<span class="quiet">${error || output?.Incomplete ? 'Not checked' : 'No administrator rights found'}</span>` : '-'
+    if (!way.length) return output || error ? html`<span class="quiet">${error || output?.Incomplete ? 'Not checked' : 'No administrator access found'}</span>` : '-'
     return html`
       <span class="badge ${isAdministrator(way) && !isConditional(way) ? '' : 'indirect'}">${rankOf(way)}</span>
-      <small class="prose">${howOf(way)}${isConditional(way) && ', under conditions'}</small>`
+      <small class="prose">${howOf(way)}${isConditional(way) && ', subject to conditions'}</small>`
   }
   const note = output && html`
     <small class="covers">
-      ${output.Incomplete && html`<strong>The search for administrators reached its time limit, so some may be missing. </strong>`}
-      An administrator may give itself any policy, or assume a role that may. A Deny may still refuse it other actions. The search also finds who may
-      join a group of administrators, rewrite a policy of its own, give policies to others, or take over such a user or role with an access key
-      or a trust policy. Finding nothing is no proof: ways that need other changes or lead through other accounts are not searched.
-      Access to a KMS key is on its tab Access.
+      ${output.Incomplete && html`<strong>The search for administrators timed out, so some may be missing. </strong>`}
+      An administrator is a principal that can attach any policy to itself, or assume a role that can. An explicit Deny
+      can still block its other actions. This check also finds privilege escalation paths: joining an administrator
+      group, editing one's own policy, attaching policies to others, and taking over a privileged user or role by
+      creating an access key or editing a trust policy. The check is not exhaustive: it does not cover other kinds of
+      change, or cross-account paths. To see who can use a KMS key, open the key's Access tab.
     </small>`
   return { error, note, column: { name: 'Access', value: ({ Arn }) => (wayOf(Arn).length ? rankOf(wayOf(Arn)) : undefined), cell } }
 }

@@ -62,7 +62,7 @@ function Members({ name, members }) {
   }
   return html`
     <${Table} title="Users in this group" level=${2} rows=${members} id=${nameOf} ...${{ columns, selected }} onSelect=${setSelected}
-      empty="Users whom you add get the policies of this group."
+      empty="This group is empty. Users that you add inherit the group's policies."
       actions=${html`
         <${Button} why=${!chosen.length && 'Select a user first.'} onClick=${() => setOpen('remove')}>Remove<//>
         <${Button} onClick=${() => setOpen('add')}>Add users<//>`} />
@@ -71,7 +71,7 @@ function Members({ name, members }) {
     ${open === 'remove' && html`
       <${ActionDialog} title=${`Remove ${chosen.length === 1 ? chosen[0].UserName : `${chosen.length} users`} from ${name}?`} submit="Remove"
         operations=${chosen.map(user => leave(name, user))} onCancel=${close} onDone=${close}>
-        <p>The policies of this group stop applying to them within a second, also those that deny. They keep their access keys and other policies.</p>
+        <p>The group's policies, including any Deny statements, stop applying within a second. The users keep their access keys and other policies.</p>
         <${Grace} />
       <//>`}`
 }
@@ -100,9 +100,10 @@ function DeleteGroup({ name, members, onClose }) {
     go('groups')
   }
   return html`
-    <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${!policies && 'Reading the policies of the group …'} onCancel=${onClose} onDone=${done}>
+    <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${!policies && 'Loading group policies …'} onCancel=${onClose} onDone=${done}>
       <${Problem} error=${error} />
-      <p>Its users stay. Its policies stop applying to them within a second, also those that deny. Its inline policies are deleted, too.</p>
+      <p>The group's inline policies are also deleted, but its users are not. The group's policies, including any
+        Deny statements, stop applying to those users within a second.</p>
       <${Grace} />
     <//>`
 }

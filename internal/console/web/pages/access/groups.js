@@ -30,7 +30,7 @@ export function Groups() {
     <${Problem} error=${error} />
     <${Table} title="User groups" rows=${output?.Groups} id=${(/** @type {AWS.Group} */ group) => group.GroupName} columns=${columns}
       actions=${html`<${Button} primary onClick=${() => setCreating(true)}>Create group<//>`}
-      empty="A group gives its policies to all users in it." />
+      empty="No user groups. Use a group to apply the same policies to several users." />
     ${creating && html`<${CreateGroup} onClose=${() => setCreating(false)} />`}`
 }
 

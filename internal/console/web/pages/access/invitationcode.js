@@ -28,7 +28,7 @@ export async function encode({ AccessKeyId, SecretAccessKey }, now, region, at) 
 export async function decode(code) {
   const [accessKeyId, region, begin, text = '', at] = code.split('.')
   const bytes = /^[\w-]+$/.test(text) ? fromBase64(text.replace(/-/g, '+').replace(/_/g, '/')) : new Uint8Array()
-  if (bytes.length !== days * keySize || at === undefined) throw new Error('The link is not complete. Copy it again.')
+  if (bytes.length !== days * keySize || at === undefined) throw new Error('The link is incomplete. Copy it again.')
   const keys = daysFrom(new Date(begin)).map(async (name, n) => [name, await importKey(bytes.slice(n * keySize, (n + 1) * keySize))])
   return { region, at: at.split('/').filter(Boolean), credentials: { accessKeyId, days: Object.fromEntries(await Promise.all(keys)) } }
 }

@@ -53,23 +53,23 @@ export function Invite() {
   return html`
     <h1 tabindex="-1">Invite a colleague</h1>
     <div class="panel">
-      <${ActionForm} submit="Create invitation" operations=${operations} changed=${name !== '' || keys.size > 0} why=${(only?.length === 0 && 'Select a KMS key first.') || (insecure && 'Enter an address that begins with https:// first.')}
+      <${ActionForm} submit="Create invitation" operations=${operations} changed=${name !== '' || keys.size > 0} why=${(only?.length === 0 && 'Select a KMS key first.') || (insecure && 'Enter a URL that begins with https:// first.')}
         onCancel=${() => go('users')} onDone=${done}>
-        <p>This creates a user, and a link that you send to your colleague. It signs in without a terminal.</p>
+        <p>Create an IAM user and a one-time link that your colleague can use to sign in from a browser.</p>
         <${TextField} label="User name" value=${name} onInput=${setName} ...${userName} autocomplete="off" />
-        <${Choices} legend="Your colleague" value=${task} onInput=${setTask} options=${[
-          { value: 'use', text: 'uses keys', hint: 'Encrypts, decrypts, signs and verifies.' },
-          { value: 'read', text: 'reads only', hint: 'Sees everything in the account, and changes only their own access keys. Key policies and grants can allow more.' },
-          { value: 'administer', text: 'is an administrator', hint: 'May do everything in the account that key policies and trust policies leave to IAM. In the first account, that includes running the installation.' },
+        <${Choices} legend="Access level" value=${task} onInput=${setTask} options=${[
+          { value: 'use', text: 'Key user', hint: 'Can encrypt, decrypt, sign and verify.' },
+          { value: 'read', text: 'Read-only', hint: 'Can view everything in the account, but can change only their own access keys. Key policies and grants can allow more.' },
+          { value: 'administer', text: 'Administrator', hint: 'Has full access to the account, subject to key policies and trust policies. In the management account, this includes managing the installation.' },
         ]} />
         ${task === 'use' && html`
           <${Choices} legend="Keys" value=${String(all)} onInput=${(/** @type {string} */ value) => setAll(value === 'true')} options=${[
-            { value: 'true', text: 'All keys', hint: 'Also later ones, if their key policies let IAM policies decide, as the default one does.' },
-            { value: 'false', text: 'Only certain keys' },
+            { value: 'true', text: 'All keys', hint: 'Includes future keys. The key policy must enable IAM policies, as the default key policy does.' },
+            { value: 'false', text: 'Specific keys' },
           ]} />`}
         ${only && html`<${KeyPicker} selected=${keys} onSelect=${setKeys} />`}
-        <${TextField} label="Address of keyward" value=${origin} onInput=${setOrigin} required
-          hint=${here ? 'Only this machine can open this address. Enter the one that your colleague reaches.' : 'The link leads there.'} />
+        <${TextField} label="keyward URL" value=${origin} onInput=${setOrigin} required
+          hint=${here ? 'This URL works only on this computer. Enter a URL that your colleague can reach.' : 'The invitation link points to this URL.'} />
         <${Problem} error=${error} />
       <//>
     </div>`
@@ -79,11 +79,11 @@ export function Invite() {
 const Invited = ({ name, link, end }) => html`
   <h1 tabindex="-1">${name} is invited</h1>
   <section class="panel" aria-label="Link">
-    <p>Send this link to your colleague, and to nobody else:</p>
+    <p>Send this link only to your colleague:</p>
     <${Command} label="Copy the link">${link}<//>
-    <${Notice} is="atRisk" title="Whoever opens it first becomes ${name}">
-      Treat it like an access key. It works until it is accepted, at most until <${Time} at=${end} />. It is shown only now.
+    <${Notice} is="atRisk" title="Anyone with this link can sign in as ${name}">
+      Treat the link like an access key. It can be used once, and expires at <${Time} at=${end} />. It will not be shown again.
     <//>
-    <p>To withdraw it, delete the access key of <a href=${href('users', name, 'security-credentials')}>${name}</a>.</p>
+    <p>To revoke the invitation, delete the access key for <a href=${href('users', name, 'security-credentials')}>${name}</a>.</p>
     <div><${Button} onClick=${() => go('users', name)}>Done<//></div>
   </section>`

@@ -76,16 +76,16 @@ export function Permissions({ owner }) {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Permissions policies" level=${2} rows=${policies} id=${idOf} ...${{ columns, selected }} onSelect=${setSelected}
-      empty=${owner.kind === 'Group' ? 'The group gives its users no permissions.' : 'Without a policy, only key policies, grants and the trust policies of roles can allow something.'}
+      empty=${owner.kind === 'Group' ? 'No policies are attached to this group.' : 'No policies are attached. Key policies, grants and role trust policies can still allow access.'}
       actions=${html`
-        <${Button} why=${(!chosen.length && 'Select a policy first.') || (ofGroup && `${ofGroup.name} belongs to the group ${ofGroup.owner.name}.`)} onClick=${() => setOpen('remove')}>Remove<//>
+        <${Button} why=${(!chosen.length && 'Select a policy first.') || (ofGroup && `${ofGroup.name} is inherited from the group ${ofGroup.owner.name}.`)} onClick=${() => setOpen('remove')}>Remove<//>
         <${Menu} label="Add permissions" items=${items} />`} />
     ${open === 'attach' && html`<${Attach} owner=${owner} without=${(policies ?? []).flatMap(policy => (policy.owner === owner && policy.arn) || [])} onClose=${close} />`}
     ${open === 'create' && html`<${InlinePolicy} owner=${owner} onClose=${close} />`}
     ${typeof open === 'object' && html`<${EditInlinePolicy} policy=${open} onClose=${close} />`}
     ${open === 'remove' && html`
       <${ActionDialog} title=${`Remove ${chosen.length === 1 ? chosen[0].name : `${chosen.length} policies`}?`} submit="Remove" operations=${chosen.map(removal)} onCancel=${close} onDone=${close}>
-        <p>This takes effect within a second. Managed policies are detached and stay in the list of policies. Inline policies are deleted.</p>
+        <p>This takes effect within a second. Managed policies are detached, but not deleted. Inline policies are deleted.</p>
         <${Grace} />
       <//>`}`
 }

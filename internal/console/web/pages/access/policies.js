@@ -29,7 +29,7 @@ export function Policies() {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Policies" rows=${output?.Policies} id=${(/** @type {AWS.ManagedPolicy} */ policy) => policy.Arn} columns=${columns}
-      actions=${html`<${Button} primary onClick=${() => setCreating(true)}>Create policy<//>`} empty="A policy lists permissions." />
+      actions=${html`<${Button} primary onClick=${() => setCreating(true)}>Create policy<//>`} empty="No policies. A policy defines permissions for users, groups and roles." />
     ${creating && html`<${CreatePolicy} onClose=${() => setCreating(false)} />`}`
 }
 
@@ -46,7 +46,7 @@ function CreatePolicy({ onClose }) {
     <${ActionDialog} title="Create policy" submit="Create policy" operations=${[operation('iam', 'CreatePolicy', { PolicyName: name, PolicyDocument: compact(text), Description: description || undefined })]}
       changed=${!!(name || description) || text !== example} why=${whyUnfinished(text)} onCancel=${onClose} onDone=${done}>
       <${TextField} label="Policy name" value=${name} onInput=${setName} required maxlength=${128} pattern="[\\w+=,.@\\-]+" title="Letters, digits and +=,.@-_" autocomplete="off" />
-      <${TextField} label="Description" value=${description} onInput=${setDescription} maxlength=${1000} hint="It cannot be changed later." />
+      <${TextField} label="Description" value=${description} onInput=${setDescription} maxlength=${1000} hint="You cannot change the description later." />
       <${PolicyField} type="IDENTITY_POLICY" label="Policy" value=${text} onInput=${setText} />
     <//>`
 }

@@ -32,7 +32,7 @@ export function Policy({ id, tab }) {
   if (!output) return html`<${Problem} error=${error} />`
   const policy = output.Policy
   const { content: Content } = tabs.find(one => one.id === tab) ?? tabs[0]
-  const why = (typeOf(id) === 'AWS managed' && 'AWS manages this policy.') || (policy.AttachmentCount + policy.PermissionsBoundaryUsageCount > 0 && 'Remove it from the entities that have it first.')
+  const why = (typeOf(id) === 'AWS managed' && 'AWS manages this policy.') || (policy.AttachmentCount + policy.PermissionsBoundaryUsageCount > 0 && 'Detach the policy from all users, groups and roles first.')
   return html`
     <header class="title"><h1 tabindex="-1">${policy.PolicyName}</h1><div class="actions"><${Button} why=${why} onClick=${() => setDeleting(true)}>Delete<//></div></header>
     <${Problem} error=${error} />
@@ -61,9 +61,9 @@ function Document({ policy: { Arn, DefaultVersionId } }) {
     <section class="block" aria-label="Permissions defined in this policy">
       <header>
         <h2>Permissions defined in this policy</h2>
-        <${Button} why=${(typeOf(Arn) === 'AWS managed' && 'AWS manages this policy.') || (!text && 'Reading the policy …')} onClick=${() => setEditing(true)}>Edit<//>
+        <${Button} why=${(typeOf(Arn) === 'AWS managed' && 'AWS manages this policy.') || (!text && 'Loading policy …')} onClick=${() => setEditing(true)}>Edit<//>
       </header>
-      ${text ? html`<${Command} label="Copy the policy">${text}<//>` : html`<${Problem} error=${error} />`}
+      ${text ? html`<${Command} label="Copy policy">${text}<//>` : html`<${Problem} error=${error} />`}
       ${editing && text && html`<${EditPolicy} arn=${Arn} before=${text} onClose=${() => setEditing(false)} />`}
     </section>`
 }
@@ -82,7 +82,7 @@ function EditPolicy({ arn, before, onClose }) {
     <${ActionDialog} title="Edit policy" submit="Save changes" ...${{ operations }} changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
       <${Problem} error=${error} />
       <${StoredPolicyField} type="IDENTITY_POLICY" label="Policy" ...${{ edit, savedBy }} of=${arn} />
-      <p>This applies to everyone who has the policy. ${oldest ? `The oldest version, ${oldest.VersionId}, is deleted, because a policy can have ${maxVersions}.` : 'The previous version is kept.'}</p>
+      <p>Changes apply to all attached entities. ${oldest ? `The oldest version, ${oldest.VersionId}, will be deleted, because a policy can have at most ${maxVersions} versions.` : 'The previous version is kept.'}</p>
     <//>`
 }
 
@@ -105,7 +105,7 @@ function Entities({ policy: { Arn } }) {
   ]
   return html`
     <${Problem} error=${error} />
-    <${Table} title="Entities attached" level=${2} rows=${rows} id=${(/** @type {Entity} */ row) => `${row.type} ${row.name} ${row.usage}`} columns=${columns} empty="Attach the policy on the page of a user, group or role." />`
+    <${Table} title="Entities attached" level=${2} rows=${rows} id=${(/** @type {Entity} */ row) => `${row.type} ${row.name} ${row.usage}`} columns=${columns} empty="This policy is not in use. To attach it, open a user, group or role." />`
 }
 
 /** Versions lists the versions of the policy. @param {Props} props */
@@ -115,7 +115,7 @@ function Versions({ policy: { Arn } }) {
   const [open, setOpen] = useState(/** @type {'' | 'default' | 'delete'} */ (''))
   const chosen = output?.Versions.filter(version => selected.has(version.VersionId)) ?? []
   const [version] = chosen
-  const why = (chosen.length !== 1 && 'Select one version first.') || (version.IsDefaultVersion && 'This version is in effect.')
+  const why = (chosen.length !== 1 && 'Select one version first.') || (version.IsDefaultVersion && 'This is the default version.')
   const close = () => {
     setOpen('')
     setSelected(new Set())
@@ -132,7 +132,7 @@ function Versions({ policy: { Arn } }) {
       actions=${html`<${Button} why=${why} onClick=${() => setOpen('delete')}>Delete<//><${Button} why=${why} onClick=${() => setOpen('default')}>Set as default<//>`} />
     ${open === 'default' && html`
       <${ActionDialog} title=${`Set ${version.VersionId} as default?`} submit="Set as default" operations=${[operation('iam', 'SetDefaultPolicyVersion', { PolicyArn: Arn, VersionId: version.VersionId })]} onCancel=${close} onDone=${close}>
-        <p>It takes effect within a second for everyone who has the policy.</p>
+        <p>This version takes effect for all attached entities within a second.</p>
         <${Grace} />
         <${VersionText} arn=${Arn} version=${version.VersionId} />
       <//>`}
@@ -145,7 +145,7 @@ function Versions({ policy: { Arn } }) {
 /** @param {{ arn: string, version: string }} props */
 function VersionText({ arn, version }) {
   const { output, error } = useRead(operation('iam', 'GetPolicyVersion', { PolicyArn: arn, VersionId: version }))
-  return output ? html`<${Command} label="Copy the policy">${pretty(output.PolicyVersion.Document)}<//>` : html`<${Problem} error=${error} />`
+  return output ? html`<${Command} label="Copy policy">${pretty(output.PolicyVersion.Document)}<//>` : html`<${Problem} error=${error} />`
 }
 
 /** @param {Props & { onClose: () => void }} props */
@@ -158,9 +158,9 @@ function DeletePolicy({ policy: { Arn, PolicyName }, onClose }) {
     go('policies')
   }
   return html`
-    <${ActionDialog} title=${`Delete ${PolicyName}?`} submit="Delete" confirm=${PolicyName} why=${!output && 'Reading the versions …'} onCancel=${onClose} onDone=${done}
+    <${ActionDialog} title=${`Delete ${PolicyName}?`} submit="Delete" confirm=${PolicyName} why=${!output && 'Loading policy versions …'} onCancel=${onClose} onDone=${done}
       operations=${[...others.map(({ VersionId }) => operation('iam', 'DeletePolicyVersion', { PolicyArn: Arn, VersionId })), operation('iam', 'DeletePolicy', { PolicyArn: Arn })]}>
       <${Problem} error=${error} />
-      <p>All versions are deleted.</p>
+      <p>This permanently deletes the policy and all of its versions.</p>
     <//>`
 }

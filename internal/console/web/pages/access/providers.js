@@ -26,7 +26,7 @@ export function Providers() {
   return html`
     <header class="title"><h1 tabindex="-1">Identity providers</h1></header>
     <${Problem} error=${error} />
-    ${all?.length === 0 && html`<p>With your company's identity provider, people sign in without access keys, and their groups decide which roles they get.</p>`}
+    ${all?.length === 0 && html`<p>Add your company's identity provider so that users can sign in without access keys. Their group memberships determine which roles they can assume.</p>`}
     ${all?.map(({ Arn }) => html`<${Provider} key=${Arn} arn=${Arn} onRemove=${(/** @type {string} */ name) => setRemoving({ arn: Arn, name })} />`)}
     ${all?.length ? html`<${RevokedPeople} />` : null}
     ${all && html`<${HowToAdd} />`}
@@ -39,7 +39,7 @@ const columns = [
     name: 'Group', value: ({ group }) => group,
     cell: ({ group, conditions }) => html`
       <span class="prose">
-        ${group === undefined ? html`<em>${conditions.length ? 'No group needed' : 'Everybody'}</em>` : html`<bdi>${group}</bdi>`}
+        ${group === undefined ? html`<em>${conditions.length ? 'No group required' : 'Everybody'}</em>` : html`<bdi>${group}</bdi>`}
         ${conditions.length > 0 && html`<br /><small>Depends on ${conditions.join(', ')}</small>`}
       </span>`,
   },
@@ -63,7 +63,7 @@ function Provider({ arn, onRemove }) {
   const client = clients.output?.Clients.find(({ ProviderId }) => ProviderId === idOf(arn))
   const direct = !client && output.ClientIDList.includes(setting('client-id') ?? '')
   const issuer = direct && offered.output?.Providers.find(({ Id }) => Id === idOf(arn))?.Issuer
-  const users = client ? `People, who sign in through ${client.Url}` : direct ? 'People, whose programs get its tokens' : clients.error ? 'Unknown' : 'Programs with its tokens'
+  const users = client ? `Users who sign in through ${client.Url}` : direct ? 'Users whose clients get tokens directly from the provider' : clients.error ? 'Unknown' : 'Workloads with tokens from this provider'
   const rows = roles.output && trustedBy && admissions(roles.output.Roles, trustedBy, arn, setting('groups-claim') || 'groups')
   return html`
     <section class="block" aria-label=${name}>
@@ -88,9 +88,9 @@ function Provider({ arn, onRemove }) {
 
 /** @param {{ issuer: string }} props */
 const HowToMove = ({ issuer }) => html`
-  <${Notice} is="atRisk" title="Move this provider to the sign-in through keyward">
-    <p>At present, <code>keyward login</code> hands the provider's token to any server that a person names, and that token opens this installation.</p>
-    <p>Run this command with the address at which people reach keyward, and enter the redirect URI that it prints at the provider. People then sign in
+  <${Notice} is="atRisk" title="Migrate this provider to sign-in through keyward">
+    <p>Currently, <code>keyward login</code> sends the provider's token to any server that the user specifies. That server could use the token to access this installation.</p>
+    <p>Run this command with the URL that users use to reach keyward, and register the redirect URI that it prints with the provider. Users must then sign in
       again, with <code>aws login</code> or a current <code>keyward login</code>.</p>
     <${Command}>${`keyward admin sign-in add --issuer ${quote(issuer)} --url ${quote(location.origin)}`}<//>
   <//>`
@@ -103,11 +103,11 @@ const example = [
 
 const HowToAdd = () => html`
   <section class="block" aria-label="Add a provider">
-    <h2>Add a provider, or give a role to a group</h2>
-    <p>1. At the provider, create a client for a web application, with authorization codes and refresh tokens. Save its secret in a file.</p>
-    <p>2. Run this command with your own values. <code>--url</code> is the address at which people reach keyward. The command creates missing roles, and you can repeat it for more groups.</p>
+    <h2>Add a provider, or map a group to a role</h2>
+    <p>1. At the provider, create a web application client that allows the authorization code and refresh token grants. Save the client secret in a file.</p>
+    <p>2. Run this command with your own values. <code>--url</code> is the URL that users use to reach keyward. The command creates missing roles, and you can repeat it for more groups.</p>
     <${Command}>${example}<//>
-    <p>3. At the provider, enter the redirect URI that the command prints.</p>
+    <p>3. At the provider, register the redirect URI that the command prints.</p>
   </section>`
 
 /** @param {{ arn: string, name: string, onClose: () => void }} props */
@@ -124,8 +124,8 @@ function Remove({ arn, name, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Remove ${name}?`} submit="Remove" confirm=${name} onCancel=${onClose} onDone=${done} operations=${operations}>
-      <p>No person or program can sign in with it any more, so make sure that an administrator has an access key.</p>
-      <p>Roles and their trust policies stay. They apply again if you add the same issuer, unless you use <code>keyward admin sign-in remove --issuer ${quote(`https://${idOf(arn)}`)}</code>, which also takes the roles from the groups.</p>
-      <${CheckField} label="Also end its sessions" hint="Otherwise open sessions stay, and may open further ones." checked=${revoke} onInput=${setRevoke} />
+      <p>Users and workloads will no longer be able to sign in with this provider. Make sure that an administrator has an access key.</p>
+      <p>Roles and their trust policies are kept, and apply again if you add the same issuer. To also remove the group-to-role mappings, run <code>keyward admin sign-in remove --issuer ${quote(`https://${idOf(arn)}`)}</code> instead.</p>
+      <${CheckField} label="Also revoke active sessions" hint="Otherwise, active sessions remain valid and can still assume roles." checked=${revoke} onInput=${setRevoke} />
     <//>`
 }

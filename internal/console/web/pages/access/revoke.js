@@ -18,26 +18,26 @@ import { html, useState } from '../../vendor/preact.js'
 export function notifyRevoked({ Sessions, Suspects, Spared, Unnamed, SourceIdentities, SilentNodes }, ofPerson = false) {
   const remarks = [
     ...SilentNodes,
-    ofPerson && !Sessions && 'No open session had this name. Compare it with the name in the event history.',
-    Unnamed.length && `These people have sessions without a known address. If one is the same person, revoke that name too: ${Unnamed.join(' ')}`,
-    Suspects && `${Suspects} of them may have had another origin, which keyward 0.4.0 did not record.`,
-    Spared && 'Other accounts have sessions of keyward 0.4.0 that may be chained to these. Only their administrators and those of the first account can end them.',
+    ofPerson && !Sessions && 'No active session matched this name. Check it against the user name in the event history.',
+    Unnamed.length && `These users have sessions with no recorded email address. If any of them is the same person, also revoke that name: ${Unnamed.join(' ')}`,
+    Suspects && `${Suspects} of the revoked sessions may be unrelated, because keyward 0.4.0 did not record their origin.`,
+    Spared && 'Other accounts have sessions, created by keyward 0.4.0, that may be chained from the revoked sessions. Only administrators of those accounts or of the management account can revoke them.',
   ].filter(Boolean).join(' ')
-  const names = SourceIdentities?.length ? `The person's name in the event history: ${SourceIdentities.join(' ')}.` : ''
-  notify(`Sessions ended: ${Sessions}.`, `${names} ${remarks}`.trim(), remarks ? 'atRisk' : 'well')
+  const names = SourceIdentities?.length ? `User name in the event history: ${SourceIdentities.join(' ')}.` : ''
+  notify(`Sessions revoked: ${Sessions}.`, `${names} ${remarks}`.trim(), remarks ? 'atRisk' : 'well')
 }
 
-const WhatStays = () => html`<p>Access keys, grants and policies that the sessions have created stay.</p>`
+const WhatStays = () => html`<p>Access keys, grants and policies created during these sessions are not deleted.</p>`
 
 /** RevokeSessions ends all sessions of a role or a provider. @param {{ name: string, of: { RoleName: string } | { ProviderId: string }, onClose: () => void }} props */
 export const RevokeSessions = ({ name, of, onClose }) => html`
-  <${ActionDialog} title=${`Revoke the sessions of ${name}?`} submit="Revoke sessions" confirm=${name} operations=${[operation('keyward', 'RevokeSessions', of)]}
+  <${ActionDialog} title=${`Revoke active sessions for ${name}?`} submit="Revoke sessions" confirm=${name} operations=${[operation('keyward', 'RevokeSessions', of)]}
     onCancel=${onClose} onDone=${(/** @type {any[]} */ [output]) => { onClose(); notifyRevoked(output) }}>
-    <p>All its sessions end within a second, and so do the sessions that they have opened, also in other accounts. Yours may be among them.</p>
+    <p>All active sessions are revoked within a second, including chained role sessions in any account. This may include your own session.</p>
     <${Grace} />
     <p>
-      ID tokens work with it again if they are issued five minutes later.${' '}
-      ${'RoleName' in of ? 'Users and other roles can assume it again at once.' : 'Only the provider can end its refresh tokens.'}
+      ID tokens are accepted only if they are issued at least five minutes after the revocation.${' '}
+      ${'RoleName' in of ? 'Users and other roles can assume the role again immediately.' : 'Refresh tokens must be revoked at the provider.'}
     </p>
     <${WhatStays} />
   <//>`
@@ -57,7 +57,7 @@ export function RevokedPeople() {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Revoked people" level=${2} rows=${output?.People} id=${(/** @type {RevokedPerson} */ row) => `${row.Person} ${row.ProviderArn}`} columns=${columns}
-      actions=${html`<${Button} onClick=${() => setRevoking(true)}>Revoke a person<//>`} empty="When somebody leaves, revoke them to end their sessions." />
+      actions=${html`<${Button} onClick=${() => setRevoking(true)}>Revoke a person<//>`} empty="When someone leaves, revoke their access to end their sessions and block sign-in." />
     ${revoking && html`<${RevokePerson} onClose=${() => setRevoking(false)} />`}
     ${readmitting && html`<${Readmit} person=${readmitting} onClose=${() => setReadmitting('')} />`}`
 }
@@ -68,9 +68,9 @@ function RevokePerson({ onClose }) {
   return html`
     <${ActionDialog} title="Revoke a person" submit="Revoke" operations=${[operation('keyward', 'RevokeSessions', { Person: bare(name) })]} changed=${!!name}
       onCancel=${onClose} onDone=${(/** @type {any[]} */ [output]) => { onClose(); notifyRevoked(output, true) }}>
-      <${TextField} label="Person" hint="The address, the name in the event history, or the provider's ID. Capitals do not matter." value=${name} onInput=${setName}
+      <${TextField} label="Person" hint="Email address, user name from the event history, or user ID at the provider. Not case-sensitive." value=${name} onInput=${setName}
         required maxlength=${512} autocomplete="off" />
-      <p>The person's sessions end within a second, also chained ones. They cannot sign in until you readmit them. Disable their account at the provider, too.</p>
+      <p>The person's sessions, including chained role sessions, are revoked within a second. They cannot sign in until you readmit them. Disable their account at the provider, too.</p>
       <${Grace} />
       <${WhatStays} />
     <//>`
@@ -84,6 +84,6 @@ function Readmit({ person, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Readmit ${person}?`} submit="Readmit" operations=${[operation('keyward', 'ReadmitPerson', { Person: person })]} onCancel=${onClose} onDone=${done}>
-      <p>Earlier sessions and ID tokens stay revoked. Refresh tokens work again, so end stolen ones at the provider first.</p>
+      <p>Earlier sessions and ID tokens stay revoked. Refresh tokens work again, so revoke any compromised tokens at the provider first.</p>
     <//>`
 }

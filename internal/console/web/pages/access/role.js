@@ -65,7 +65,7 @@ export function Role({ id, tab }) {
 function OpenToStrangers({ policy }) {
   const findings = useFindings('TRUST_POLICY', policy).filter(({ Element }) => Element?.includes(':oidc-provider/'))
   return findings.length > 0 && html`
-    <${Notice} is="atRisk" title="Strangers may be able to assume this role">
+    <${Notice} is="atRisk" title="Users outside your organization may be able to assume this role">
       ${findings.map(({ Statement, Text }) => html`<div>Statement ${Statement}: ${Text}</div>`)}
     <//>`
 }
@@ -77,9 +77,9 @@ function Trust({ name, policy }) {
   return html`
     <section class="block" aria-label="Trusted entities">
       <header><h2>Trusted entities</h2><${Button} onClick=${() => setEditing(true)}>Edit trust policy<//></header>
-      <${Problem} error=${error} title="The policy is not evaluated" />
+      <${Problem} error=${error} title="The trust policy could not be evaluated" />
       ${trustedBy && html`<div><${Trusted} entities=${trustedBy(name)} /></div><small class="covers">${trustCovers}</small>`}
-      <${Command} label="Copy the policy">${policy}<//>
+      <${Command} label="Copy policy">${policy}<//>
       ${editing && html`<${EditTrust} ...${{ name, policy }} onClose=${() => setEditing(false)} />`}
     </section>`
 }
@@ -105,10 +105,10 @@ function DeleteRole({ name, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${[...(policies ?? []).map(removal), operation('iam', 'DeleteRole', { RoleName: name })]}
-      why=${!policies && 'Reading the policies of the role …'} onCancel=${onClose} onDone=${done}>
+      why=${!policies && 'Loading role policies …'} onCancel=${onClose} onDone=${done}>
       <${Problem} error=${error} />
-      <p>Open sessions of the role end within a second. Its inline policies are deleted, too.</p>
+      <p>The role's active sessions are revoked within a second, and its inline policies are deleted.</p>
       <${Grace} />
-      <p>Sessions that they have opened in other roles stay, unless you revoke its sessions first.</p>
+      <p>Chained sessions in other roles remain valid, unless you revoke this role's sessions first.</p>
     <//>`
 }

@@ -36,10 +36,10 @@ export function Roles() {
     { name: 'ARN', value: role => role.Arn, cell: role => html`<${Id}>${role.Arn}<//>`, optional: true },
   ]
   return html`
-    <${Problem} error=${error ?? unread ?? access.error} title=${error ? undefined : 'Some columns are empty'} />
+    <${Problem} error=${error ?? unread ?? access.error} title=${error ? undefined : 'Some columns could not be loaded'} />
     <${Table} title="Roles" rows=${trustedBy || unread ? output?.Roles : undefined} id=${(/** @type {AWS.Role} */ role) => role.RoleName} columns=${columns}
       actions=${html`<${Button} primary onClick=${() => setCreating(true)}>Create role<//>`}
-      empty="Users and programs assume a role to get its permissions for a while." />
+      empty="No roles. Users and applications assume a role to get temporary credentials." />
     ${!!output?.Roles.length && html`<small class="covers">${trustCovers}</small>${access.note}`}
     ${creating && html`<${CreateRole} onClose=${() => setCreating(false)} />`}`
 }
@@ -63,7 +63,7 @@ function CreateRole({ onClose }) {
       <${TextField} label="Role name" value=${name} onInput=${setName} required maxlength=${64} pattern="[\\w+=,.@\\-]+" title="Letters, digits and +=,.@-_" autocomplete="off" />
       <${TextField} label="Description" value=${description} onInput=${setDescription} maxlength=${1000} />
       <${PolicyField} type="TRUST_POLICY" label="Trust policy" value=${trust} onInput=${setTrust} />
-      <p>The trust policy says who can assume the role.${trust === first && html` This one trusts the users and roles of your account whose own policies allow <code>sts:AssumeRole</code>.`}</p>
+      <p>The trust policy specifies who can assume the role.${trust === first && html` This policy trusts users and roles in your account whose own policies allow <code>sts:AssumeRole</code>.`}</p>
       <${PolicyPicker} selected=${selected} onSelect=${setSelected} />
     <//>`
 }

@@ -17,5 +17,5 @@ export function ShellLines({ accessKey, profile, endpoint = location.origin, reg
     AWS_ACCESS_KEY_ID: accessKey?.AccessKeyId, AWS_SECRET_ACCESS_KEY: accessKey?.SecretAccessKey, AWS_PROFILE: profile, AWS_REGION: region, AWS_DEFAULT_REGION: region,
   }
   const lines = Object.entries(variables).flatMap(([name, value]) => (value === undefined ? [] : `export ${name}=${quote(value)}`))
-  return html`<${Command} label="Copy the lines">${lines.join('\n')}<//>`
+  return html`<${Command} label="Copy environment variables">${lines.join('\n')}<//>`
 }

@@ -14,8 +14,8 @@ export function useTrusted() {
 /** textOf names an entity with the decision about it. @param {AWS.TrustedEntity} entity */
 export function textOf({ Principal, ActionName, Denied, Conditional }) {
   const account = /^arn:.*:(\d{12}):root$/.exec(Principal)?.[1]
-  const everyone = ActionName === 'sts:AssumeRole' ? 'Everyone, in all accounts' : "Everyone with a token of this account's providers"
-  return `${Denied ? 'Denied: ' : ''}${Principal === '*' ? everyone : account ? `Account ${account}` : Principal}${Conditional ? ', under conditions' : ''}`
+  const everyone = ActionName === 'sts:AssumeRole' ? 'Everyone, in all accounts' : "Everyone with a token from this account's identity providers"
+  return `${Denied ? 'Denied: ' : ''}${Principal === '*' ? everyone : account ? `Account ${account}` : Principal}${Conditional ? ', subject to conditions' : ''}`
 }
 
 /** Trusted lists the entities of a role, the denied ones last. @param {{ entities: AWS.TrustedEntity[] }} props */
@@ -24,5 +24,5 @@ export const Trusted = ({ entities }) => html`
   ${entities.toSorted((a, b) => Number(a.Denied) - Number(b.Denied)).map(one => html`<span class="prose ${one.Denied ? 'denied' : ''}">${textOf(one)}</span>`)}`
 
 /** What a trust policy does not decide. */
-export const trustCovers = `Trusted entities follow from the trust policy alone. Callers who are trusted through their account, or who belong to another
-  account, also need a policy that allows sts:AssumeRole. A caller's own Deny or permissions boundary can still refuse the call.`
+export const trustCovers = `Trusted entities are based only on the trust policy. Callers who are trusted through their account, or who belong to another
+  account, also need a policy that allows sts:AssumeRole. A caller's own Deny or permissions boundary can still block the request.`

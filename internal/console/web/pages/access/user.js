@@ -64,9 +64,10 @@ function DeleteUser({ name, onClose }) {
     go('users')
   }
   return html`
-    <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${(!policies || !keys.output) && 'Reading what belongs to the user …'} onCancel=${onClose} onDone=${done}>
+    <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${(!policies || !keys.output) && 'Loading access keys and policies …'} onCancel=${onClose} onDone=${done}>
       <${Problem} error=${error ?? keys.error} />
-      <p>Access keys and inline policies of the user are deleted, too. A new user of the same name does not get the permissions that key policies and grants gave to this one.</p>
+      <p>The user's access keys and inline policies are also deleted. A new user with the same name does not inherit
+        this user's permissions from key policies and grants.</p>
       <${Grace} />
     <//>`
 }

@@ -53,10 +53,10 @@ export function Users() {
   const { columns, note, error: unread } = useUserColumns()
   const [creating, setCreating] = useState(false)
   return html`
-    <${Problem} error=${error ?? unread} title=${error ? undefined : 'Some columns are empty'} />
+    <${Problem} error=${error ?? unread} title=${error ? undefined : 'Some columns could not be loaded'} />
     <${Table} title="Users" rows=${output?.Users} id=${(/** @type {AWS.User} */ user) => user.UserName} columns=${columns} order=${{ column: columns[1].name, down: false }}
       actions=${html`<${Button} onClick=${() => setCreating(true)}>Create user<//><${Button} primary onClick=${() => go('invite')}>Invite a colleague<//>`}
-      empty="A user is a person or a program with access keys of its own." />
+      empty="No users. An IAM user represents a person or application with long-term access keys." />
     ${note}
     ${creating && html`<${CreateUser} onClose=${() => setCreating(false)} />`}`
 }
@@ -66,7 +66,7 @@ function CreateUser({ onClose }) {
   const [name, setName] = useState('')
   return html`
     <${ActionDialog} title="Create user" submit="Create user" operations=${[operation('iam', 'CreateUser', { UserName: name })]} changed=${name !== ''} onCancel=${onClose} onDone=${() => { onClose(); go('users', name) }}>
-      <p>The new user has no policy and no access key. For a person, <a href=${href('invite')}>an invitation</a> creates both.</p>
+      <p>The new user will not have any policies or access keys. To add a person, use <a href=${href('invite')}>an invitation</a>, which creates both.</p>
       <${TextField} label="User name" value=${name} onInput=${setName} ...${userName} autocomplete="off" />
     <//>`
 }

@@ -44,7 +44,7 @@ function policyFacts({ PrincipalArn, GroupName, PolicyName }) {
       setBy: (call, given) => names(given, holder) && (managed ? call.startsWith('Attach') && given.policyArn === PolicyName : call.startsWith('Put') && names(given, policy)),
     },
     managed && !PolicyName.includes(':iam::aws:') && {
-      text: html`The ${link(policy)} has its present statements.`, of: [policy],
+      text: html`The ${link(policy)} was set to its current version.`, of: [policy],
       setBy: (call, given) => names(given, policy) && (call === 'CreatePolicyVersion' ? String(given.setAsDefault) === 'true' : /^(CreatePolicy|SetDefaultPolicyVersion)$/.test(call)),
     },
   ]
@@ -57,14 +57,14 @@ function factsOf(step) {
   const facts = policyFacts(step)
   if (step.Way === 'AssumeRole') {
     facts.push({
-      text: html`The trust policy of the ${link(target)} admits ${nameOf(step.PrincipalArn)}.`, of: [target],
+      text: html`The ${link(target)} trusts ${nameOf(step.PrincipalArn)}.`, of: [target],
       setBy: (call, given) => /^(CreateRole|UpdateAssumeRolePolicy)$/.test(call) && names(given, target),
     })
   }
-  facts.push({ text: html`So ${nameOf(step.PrincipalArn)} may ${allows[step.Way]}${step.TargetArn && html` the ${link(target)}`}${step.Conditional && ', under conditions'}.` })
+  facts.push({ text: html`As a result, ${nameOf(step.PrincipalArn)} can ${allows[step.Way]}${step.TargetArn && html` the ${link(target)}`}${step.Conditional && ', subject to conditions'}.` })
   if (step.Way === 'JoinGroup') {
     facts.push({
-      text: html`The policies of the ${link(target)} make it an administrator.`, of: [target],
+      text: html`The policies of the ${link(target)} grant administrator access.`, of: [target],
       setBy: (call, given) => /^(Attach|Put)GroupPolicy$/.test(call) && names(given, target),
     })
   }
@@ -109,14 +109,14 @@ function Changes({ events }) {
     ${lines.length > maxEdits && html`<details class="folded"><summary>Earlier changes (${lines.length - maxEdits})</summary>${lines.slice(maxEdits)}</details>`}`
 }
 
-const unchecked = 'Administrator access is not checked'
+const unchecked = 'Administrator access could not be checked'
 
 /** WayToPower explains why a user or role is an administrator, or can become one. It is empty if the search found nothing. @param {{ arn: string }} props */
 export function WayToPower({ arn }) {
   const { output, wayOf, error } = useAdministrators()
   const way = wayOf(arn)
   if (way.length) return html`<${Explained} key=${arn} way=${way} />`
-  if (output?.Incomplete) return html`<p role="status">${unchecked}, because the search reached its time limit.</p>`
+  if (output?.Incomplete) return html`<p role="status">${unchecked}, because the search timed out.</p>`
   return html`<${Problem} error=${error} title=${unchecked} />`
 }
 
@@ -126,22 +126,22 @@ function Explained({ way }) {
   const { changes, latest, later, error, known, cut } = useChanges(facts, entity(way[0].PrincipalArn))
   return html`
     <section class="block way" aria-label="Administrator access">
-      <h2>${rankOf(way)}${isConditional(way) && ', under conditions'}</h2>
-      ${latest && html`<p>Latest change of this access: <${Change} event=${latest} /></p>`}
-      ${latest && (cut || changes.some(all => all.length > 1)) && html`<p>An earlier change may have given the access. Compare the events below.</p>`}
+      <h2>${rankOf(way)}${isConditional(way) && ', subject to conditions'}</h2>
+      ${latest && html`<p>Latest change to this access: <${Change} event=${latest} /></p>`}
+      ${latest && (cut || changes.some(all => all.length > 1)) && html`<p>An earlier change may have granted this access. Compare the events below.</p>`}
       <ul>
         ${facts.map(({ text, of }, n) => html`
           <li class=${of ? '' : 'follows'}>
             <span>${text}</span>
-            ${changes[n].length ? html`<${Changes} events=${changes[n]} />` : of && known && html`<small>No call was found that made it so.</small>`}
+            ${changes[n].length ? html`<${Changes} events=${changes[n]} />` : of && known && html`<small>No matching event was found.</small>`}
           </li>`)}
-        ${later.length > 0 && html`<li><span>Later changes may have removed a limit.</span><${Changes} events=${later} /></li>`}
+        ${later.length > 0 && html`<li><span>Later changes may have removed a restriction.</span><${Changes} events=${later} /></li>`}
       </ul>
-      <${Problem} error=${error} title="Changes are not shown" />
+      <${Problem} error=${error} title="The change history could not be loaded" />
       <small>
-        This is one way, and there may be others. A change of another policy, such as a boundary, may have opened it later.
-        ${' '}The search covered the last 90 days in ${address.region}, by today's names.
-        ${known && cut && html` <strong>Only the latest were read. The others are in the <a href=${href('events')}>event history</a>.</strong>`}
+        This is one access path, and there may be others. A later change to another policy, such as a permissions boundary, may have enabled it.
+        ${' '}The search covered the last 90 days in ${address.region}, using current resource names.
+        ${known && cut && html` <strong>Only the most recent events were searched. For older events, see the <a href=${href('events')}>event history</a>.</strong>`}
       </small>
     </section>`
 }

@@ -36,7 +36,7 @@ export function Welcome({ code }) {
     return html`
       <main class="signin">
         <h1>keyward</h1>
-        ${!busy && html`<${Problem} error=${error} title="The invitation does not work" /><div><${Button} onClick=${() => location.reload()}>Go to the sign-in page<//></div>`}
+        ${!busy && html`<${Problem} error=${error} title="This invitation cannot be used" /><div><${Button} onClick=${() => location.reload()}>Go to the sign-in page<//></div>`}
       </main>`
   }
 
@@ -56,9 +56,9 @@ export function Welcome({ code }) {
       <main class="signin wide">
         <h1>You are signed in, ${invitation.user}</h1>
         <form onSubmit=${(/** @type {Event} */ event) => { event.preventDefault(); enter() }}>
-          <p>This is your access key, which nobody else has seen. It is shown only now: keep these lines in your password manager.</p>
+          <p>This is your access key. Only you have seen it, and it will not be shown again. Save these lines in your password manager.</p>
           <${ShellLines} accessKey=${accessKey} region=${invitation.region} />
-          <p>This sign-in ends with the day (UTC). To sign in again, paste the lines into any field of the sign-in page. In a shell, they set up the AWS CLI.</p>
+          <p>Your session expires at midnight UTC. To sign in again, paste the lines into any field on the sign-in page. To configure the AWS CLI, paste them into a shell.</p>
           <footer><${Button} primary>Go to the console<//></footer>
         </form>
       </main>`
@@ -67,7 +67,7 @@ export function Welcome({ code }) {
     <main class="signin">
       <h1>Welcome, ${invitation.user}</h1>
       <form onSubmit=${(/** @type {Event} */ event) => { event.preventDefault(); accept() }}>
-        <p>You are invited to keyward, which keeps encryption keys. Accept to get an access key of your own. The link works only once.</p>
+        <p>You have been invited to keyward, a key management service. Accept to get your own access key. The link works only once.</p>
         ${session.session && html`<p>In this browser, ${session.session.user} is signed in. Accepting signs ${session.session.user} out.</p>`}
         <${Problem} error=${error} />
         <footer><${Button} primary busy=${busy}>Accept the invitation<//></footer>
@@ -107,7 +107,7 @@ async function withdraw({ credentials, region }) {
 function explained(error) {
   if (error instanceof DayOver) return new Error('The invitation has expired. Ask for a new one.')
   if (error instanceof Refusal && unknownKey.test(error.code)) {
-    return new Error('This link was used before, or an administrator withdrew it. If it was not you who used it, tell the administrator now. Otherwise, sign in with your access key.')
+    return new Error('This link has already been used or was revoked. If you used it, sign in with your access key. If you did not, tell your administrator immediately.')
   }
   return error
 }

@@ -16,8 +16,8 @@ const actions = [
   { text: 'Copy backup to another region', form: Copy },
   { text: 'Delete', form: Delete },
   { text: 'Restore', form: Restore, state: 'PENDING_DELETION' },
-  { text: 'Disable expiration', form: NeverExpire, why: (/** @type {AWS.Backup} */ backup) => backup.NeverExpires && 'It does not expire.' },
-  { text: 'Use cluster retention policy', form: Expire, why: (/** @type {AWS.Backup} */ backup) => !backup.NeverExpires && 'It has that policy.' },
+  { text: 'Disable expiration', form: NeverExpire, why: (/** @type {AWS.Backup} */ backup) => backup.NeverExpires && 'Expiration is already disabled.' },
+  { text: 'Use cluster retention policy', form: Expire, why: (/** @type {AWS.Backup} */ backup) => !backup.NeverExpires && 'The retention policy already applies.' },
 ]
 
 /** BackupActions has the actions for the ticked backups. @param {{ backups: AWS.Backup[] }} props */
@@ -36,7 +36,7 @@ export function BackupActions({ backups }) {
 }
 
 /** @type {Record<string, string>} */
-const refusals = { READY: 'Only ready backups. Restore those that are being deleted first.', PENDING_DELETION: 'Only backups that are being deleted.' }
+const refusals = { READY: 'The backup must be in the Ready state. If it is pending deletion, restore it first.', PENDING_DELETION: 'Only backups that are pending deletion can be restored.' }
 
 /** @param {AWS.Backup[]} backups */
 const named = backups => (backups.length === 1 ? backups[0].BackupId : `${backups.length} backups`)
@@ -52,7 +52,7 @@ const Confirm = ({ backups, onClose, title, submit, name, input, children }) => 
 function Delete(props) {
   return html`
     <${Confirm} ...${props} title=${`Delete ${named(props.backups)}?`} submit="Delete" name="DeleteBackup">
-      You can restore it for seven days. Afterwards, users and keys that are in no other backup and no HSM are lost.
+      You can restore a deleted backup for seven days. After that, any users and keys that exist only in that backup are lost.
     <//>`
 }
 
@@ -60,7 +60,7 @@ function Delete(props) {
 function Restore(props) {
   return html`
     <${Confirm} ...${props} title=${`Restore ${named(props.backups)}?`} submit="Restore" name="RestoreBackup">
-      This cancels the deletion. If the retention policy of the cluster deleted it, also disable its expiration.
+      This cancels the deletion. If the backup expired under the cluster's retention policy, also disable its expiration.
     <//>`
 }
 
@@ -68,7 +68,7 @@ function Restore(props) {
 function NeverExpire(props) {
   return html`
     <${Confirm} ...${props} title=${`Disable expiration of ${named(props.backups)}?`} submit="Disable expiration" name="ModifyBackupAttributes" input=${{ NeverExpires: true }}>
-      It is kept until you delete it.
+      The backup is kept until you delete it.
     <//>`
 }
 
@@ -76,7 +76,7 @@ function NeverExpire(props) {
 function Expire(props) {
   return html`
     <${Confirm} ...${props} title=${`Use the cluster retention policy for ${named(props.backups)}?`} submit="Use policy" name="ModifyBackupAttributes" input=${{ NeverExpires: false }}>
-      It expires when it is older than the retention period of its cluster, except while it is the newest backup.
+      The backup expires after the cluster's retention period, unless it is the cluster's latest backup.
     <//>`
 }
 
@@ -92,7 +92,7 @@ function Copy({ backups, onClose }) {
   }
   return html`
     <${ActionDialog} title="Copy backup to another region" submit="Copy backup" operations=${copies} changed=${tags.length > 0} onCancel=${onClose} onDone=${done}>
-      <p>Copies do not expire. Without tags of its own, a copy has those of the backup.</p>
+      <p>Copies do not expire. If you do not add tags, the copy inherits the source backup's tags.</p>
       <${SelectField} label="Destination region" value=${region} onInput=${setRegion} options=${others.map(([value, name]) => ({ value, text: `${value} · ${name}` }))} />
       <${HsmTagFields} tags=${tags} onInput=${setTags} />
     <//>`

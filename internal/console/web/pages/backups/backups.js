@@ -15,9 +15,9 @@ export function expirationOf(backup, backups, clusters) {
   if (backup.BackupState === 'PENDING_DELETION') return backup.DeleteTimestamp
   if (backup.NeverExpires) return 'Never'
   const cluster = clusters.find(one => one.ClusterId === backup.ClusterId)
-  if (!cluster) return 'Never, no cluster'
+  if (!cluster) return 'Never (no cluster)'
   const newer = backups.some(one => one.ClusterId === backup.ClusterId && one.BackupState === 'READY' && one.CreateTimestamp > backup.CreateTimestamp)
-  if (!newer) return 'Not while it is the newest'
+  if (!newer) return 'Retained as latest backup'
   const day = 24 * 3600_000
   return new Date(backup.CreateTimestamp.getTime() + Number(cluster.BackupRetentionPolicy.Value) * day)
 }

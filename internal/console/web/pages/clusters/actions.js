@@ -9,9 +9,9 @@ import { useStoresOf } from './clusters.js'
 
 /** Actions with the reason why they cannot be done with a cluster now. @type {Record<string, (cluster: AWS.Cluster) => string | false>} */
 const refusals = {
-  Initialize: ({ State }) => State !== 'UNINITIALIZED' && (State === 'CREATE_IN_PROGRESS' ? 'Wait until it is created.' : 'It is initialized.'),
-  'Change backup retention period': ({ State }) => State === 'DELETE_IN_PROGRESS' && 'It is being deleted.',
-  'Delete cluster': ({ State, Hsms }) => (Hsms.length > 0 && 'Delete its HSMs first.') || (State.endsWith('IN_PROGRESS') && 'Wait until its state has changed.'),
+  Initialize: ({ State }) => State !== 'UNINITIALIZED' && (State === 'CREATE_IN_PROGRESS' ? 'The cluster is still being created.' : 'The cluster is already initialized.'),
+  'Change backup retention period': ({ State }) => State === 'DELETE_IN_PROGRESS' && 'The cluster is being deleted.',
+  'Delete cluster': ({ State, Hsms }) => (Hsms.length > 0 && 'Delete its HSMs first.') || (State.endsWith('IN_PROGRESS') && 'Wait for the current operation to finish.'),
 }
 
 /** ClusterActions is the menu of actions for the chosen cluster. @param {{ clusters: AWS.Cluster[], onDeleted?: () => void }} props */
@@ -33,7 +33,7 @@ export function ClusterActions({ clusters, onDeleted }) {
 /** RetentionField takes the number of days after which a backup expires. @param {{ value: string, onInput: (days: string) => void }} props */
 export const RetentionField = props => html`
   <${TextField} label="Backup retention period (in days)" type="number" min="7" max="379" required ...${props}
-    hint="7 to 379 days. The newest backup of a cluster does not expire." />`
+    hint="7 to 379 days. The cluster's latest backup does not expire." />`
 
 /** @param {FormProps} props */
 function Retention({ cluster, onClose }) {
@@ -45,10 +45,10 @@ function Retention({ cluster, onClose }) {
     notify(`Backups of ${cluster.ClusterId} expire after ${days} days.`)
   }
   return html`
-    <${ActionDialog} title="Change backup retention period" submit="Save" operations=${[change]} changed=${days !== current} why=${days === current && 'Change something first.'}
+    <${ActionDialog} title="Change backup retention period" submit="Save" operations=${[change]} changed=${days !== current} why=${days === current && 'No changes to save.'}
       onCancel=${onClose} onDone=${done}>
       <${RetentionField} value=${days} onInput=${setDays} />
-      ${Number(days) < Number(current) && html`<p>Backups that are older than that expire now. They can be restored for another seven days.</p>`}
+      ${Number(days) < Number(current) && html`<p>Backups older than the new retention period expire immediately. They can be restored for another seven days.</p>`}
     <//>`
 }
 
@@ -64,7 +64,7 @@ function Delete({ cluster, onClose, onDeleted }) {
   return html`
     <${ActionDialog} title=${`Delete ${id}?`} submit="Delete" operations=${[operation('cloudhsmv2', 'DeleteCluster', { ClusterId: id })]} confirm=${id}
       onCancel=${onClose} onDone=${done}>
-      <p>This cannot be undone. Its backups stay, so you can create another cluster with its users and keys.</p>
+      <p>This cannot be undone. The cluster's backups are kept, so you can restore its users and keys to a new cluster.</p>
       ${stores.map(store => html`<p>The key store <strong>${store.CustomKeyStoreName}</strong> uses this cluster and cannot be connected without it.</p>`)}
     <//>`
 }

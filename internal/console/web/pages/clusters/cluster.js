@@ -62,7 +62,7 @@ function General({ cluster, stores }) {
   const subnets = useRead(operation('ec2', 'DescribeSubnets')).output?.Subnets
   const free = (/** @type {string} */ id) => {
     const subnet = subnets?.find(one => one.SubnetId === id)
-    return subnet ? `${subnet.AvailableIpAddressCount} free addresses` : subnets && 'This subnet was deleted.'
+    return subnet ? `${subnet.AvailableIpAddressCount} available IP addresses` : subnets && 'This subnet was deleted.'
   }
   return html`
     <dl class="details">
@@ -85,11 +85,11 @@ function Commands({ cluster }) {
   const id = cluster.ClusterId
   return html`
     <section class="commands">
-      <h2>What this page shows</h2>
+      <h2>Equivalent CLI commands</h2>
       <${CommandFor} operation=${operation('cloudhsmv2', 'DescribeClusters', { Filters: { clusterIds: [id] } })} />
       <${CommandFor} operation=${operation('cloudhsmv2', 'DescribeBackups', { Filters: { clusterIds: [id] } })} />
       ${isActivated(cluster) && html`
-        <h2>Users and keys of the HSMs</h2>
+        <h2>Manage users and keys</h2>
         <${Command}>${`keyward cloudhsm-cli --cluster-id ${id} user list`}<//>
         <${Command}>${`keyward cloudhsm-cli --cluster-id ${id} interactive`}<//>`}
     </section>`

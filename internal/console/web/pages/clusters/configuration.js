@@ -24,9 +24,9 @@ export function Configuration({ backups, backup, subnets: { vpcs, vpc, byZone, c
   const restore = (/** @type {string | undefined} */ id) => onChange({ backup: id ?? '', vpc: undefined, subnets: {} })
   return html`
     <${SelectField} label="Cluster source" value=${backup ? 'backup' : ''} onInput=${(/** @type {string} */ source) => restore(source && ready?.BackupId)}
-      options=${[{ value: '', text: 'Create a new cluster' }, { value: 'backup', text: 'Restore cluster from existing backup', why: ready ? '' : 'there is none' }]} />
+      options=${[{ value: '', text: 'Create a new cluster' }, { value: 'backup', text: 'Restore cluster from existing backup', why: ready ? '' : 'no backups available' }]} />
     ${backup && html`
-      <${SelectField} label="Backup" value=${backup.BackupId} onInput=${restore} hint="The new cluster has the users and keys of the backup, with their passwords at that time."
+      <${SelectField} label="Backup" value=${backup.BackupId} onInput=${restore} hint="The new cluster contains the users, passwords and keys from the time of the backup."
         options=${usable.map(one => ({ value: one.BackupId, text: backupText(one), why: one.BackupState === 'READY' ? '' : 'restore it first' }))} />`}
     <${SelectField} label="VPC" value=${vpc} options=${vpcs.map(value => ({ value }))} onInput=${(/** @type {string} */ id) => onChange({ vpc: id, subnets: {} })} />
     <fieldset class="subnets"><legend>Availability Zone(s)</legend>
@@ -34,7 +34,7 @@ export function Configuration({ backups, backup, subnets: { vpcs, vpc, byZone, c
         <${SelectField} label=${zone} value=${chosen[zone]} onInput=${(/** @type {string} */ id) => onChange({ subnets: { ...chosen, [zone]: id } })}
           options=${[...subnets.map(subnet => ({ value: subnet.SubnetId, text: `${subnet.SubnetId}, ${subnet.CidrBlock}` })), { value: '', text: 'No HSMs in this zone' }]} />`)}
     </fieldset>
-    <${SelectField} label="HSM type" value=${mode} why=${backup && 'The HSMs of the backup have this mode.'} onInput=${(/** @type {AWS.Cluster['Mode']} */ next) => onChange({ mode: next })}
+    <${SelectField} label="HSM type" value=${mode} why=${backup && 'The mode must match the backup.'} onInput=${(/** @type {AWS.Cluster['Mode']} */ next) => onChange({ mode: next })}
       options=${Object.entries(modeOf).map(([value, text]) => ({ value, text: `hsm2m.medium, ${text}` }))} />
     <${SelectField} label="Network type" value="IPV4" onInput=${() => {}} options=${[{ value: 'IPV4', text: 'IPv4' }, { value: 'DUALSTACK', text: 'Dualstack', why: 'the subnets have no IPv6 addresses' }]} />`
 }

@@ -24,12 +24,12 @@ export function ClusterHsms({ cluster }) {
   const [open, setOpen] = useState(/** @type {{ hsm?: Hsm } | null} */ (null))
   const close = () => setOpen(null)
   const chosen = cluster.Hsms.filter(hsm => selected.has(hsm.HsmId))
-  const why = (chosen.length !== 1 && 'Select one HSM first.') || (chosen[0].State === 'DELETE_IN_PROGRESS' && 'It is being deleted.')
+  const why = (chosen.length !== 1 && 'Select one HSM first.') || (chosen[0].State === 'DELETE_IN_PROGRESS' && 'The HSM is being deleted.')
   // Only `keyward serve` has machines, and only the first account may list them. Other readers get no column.
   const machines = useRead(operation('keyward', 'ListHsmMachines')).output?.Machines ?? []
   const machineOf = (/** @type {Hsm} */ row) => machines.find(({ HsmIds }) => HsmIds.includes(row.HsmId))
   /** @type {import('../../kit/table.js').Column<Hsm>} */
-  const machine = { name: 'Machine', value: row => machineOf(row)?.Name, cell: row => html`<${Machine} of=${machineOf(row)} />` }
+  const machine = { name: 'Host', value: row => machineOf(row)?.Name, cell: row => html`<${Machine} of=${machineOf(row)} />` }
   /** @type {import('../../kit/table.js').Column<Hsm>[]} */
   const columns = [
     { name: 'HSM ID', value: row => row.HsmId, cell: row => html`<${Id}>${row.HsmId}<//>` },
@@ -43,7 +43,7 @@ export function ClusterHsms({ cluster }) {
   return html`
     <${Table} title="HSMs" level=${2} rows=${cluster.Hsms} id=${(/** @type {Hsm} */ row) => row.HsmId} ...${{ columns, selected }} onSelect=${setSelected}
       actions=${html`<${Button} why=${why} onClick=${() => setOpen({ hsm: chosen[0] })}>Delete HSM<//>${create}`}
-      empty=${isActivated(cluster) ? 'Without an HSM, the users and keys of this cluster are only in its backups. A new HSM restores the newest one.' : 'HSMs keep the users and keys of the cluster.'} />
+      empty=${isActivated(cluster) ? 'This cluster has no HSMs, so its users and keys exist only in backups. Create an HSM to restore the latest backup.' : 'This cluster has no HSMs. Create one to store users and keys.'} />
     ${open && (open.hsm ? html`<${DeleteHsm} cluster=${cluster} hsm=${open.hsm} onClose=${close} />` : html`<${CreateHsm} cluster=${cluster} onClose=${close} />`)}`
 }
 
@@ -57,7 +57,7 @@ function Machine({ of }) {
 
 /** whyNoHsm returns why a cluster cannot have another HSM now. @param {AWS.Cluster} cluster */
 export const whyNoHsm = cluster =>
-  (/^(CREATE|INITIALIZE|DELETE)_IN_PROGRESS$/.test(cluster.State) && 'Wait until the state of the cluster has changed.') ||
+  (/^(CREATE|INITIALIZE|DELETE)_IN_PROGRESS$/.test(cluster.State) && 'Wait for the current cluster operation to finish.') ||
   (cluster.Hsms.length > 0 && !isActivated(cluster) && 'Activate the cluster first.') || ''
 
 /**
@@ -98,7 +98,7 @@ function DeleteHsm({ cluster, hsm, onClose }) {
           ${left === 1 && stores.length > 0 && ' KMS cannot create keys until there are active HSMs in two Availability Zones again.'}</p>`}
       ${left === 0 && html`
         <p>This is the last working HSM.
-          ${isActivated(cluster) ? ' Its users and keys are saved in a backup, which the next HSM restores.' : ' The next HSM makes another certificate signing request.'}</p>`}
+          ${isActivated(cluster) ? ' Its users and keys are saved in a backup, and restored when you create a new HSM.' : ' The next HSM will generate a new certificate signing request.'}</p>`}
       ${left === 0 && stores.map(store => html`<${LostKeys} store=${store} />`)}
     <//>`
 }
@@ -108,8 +108,8 @@ function LostKeys({ store }) {
   const { ids } = useKeysOf(store.CustomKeyStoreId)
   return html`
     <p>
-      The key store <strong>${store.CustomKeyStoreName}</strong> stops working.
-      ${!ids ? ' Looking for its keys …' : ids.length ? html` ${keysText(ids)} cannot be used until there is another HSM. <${LastUse} ids=${ids} />` : ' It has no KMS keys.'}
+      The key store <strong>${store.CustomKeyStoreName}</strong> will stop working.
+      ${!ids ? ' Loading its KMS keys …' : ids.length ? html` ${keysText(ids)} cannot be used until you create another HSM. <${LastUse} ids=${ids} />` : ' It has no KMS keys.'}
     </p>
     ${ids && html`<${KeyNames} ids=${ids} />`}`
 }

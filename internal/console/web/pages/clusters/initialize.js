@@ -35,7 +35,8 @@ function FirstHsm({ cluster }) {
   return html`
     <div class="panel">
       <${ActionForm} operations=${[create]} submit="Create" onCancel=${() => go('clusters', cluster.ClusterId)} onDone=${() => {}}>
-        <p>The first HSM makes the key pair of the cluster, and a request for its certificate. Your certificate authority signs it, so that clients recognize your HSMs.</p>
+        <p>The first HSM generates the cluster's key pair and a certificate signing request (CSR). You sign the CSR with
+          your certificate authority, so that clients can verify your HSMs.</p>
         ${field}
       <//>
     </div>`
@@ -52,7 +53,7 @@ const downloads = [
 /** @typedef {{ name: string, text: string } | null} File */
 
 /** chosen reminds of a file, which its field forgets when the reader goes back and forth. @param {File} file */
-const chosen = file => file && `${file.name} is chosen.`
+const chosen = file => file && `Selected: ${file.name}`
 
 /** @param {{ cluster: AWS.Cluster }} props */
 function Sign({ cluster }) {
@@ -77,7 +78,7 @@ function Sign({ cluster }) {
     {
       title: 'Download certificate signing request', why: taken ? '' : 'Download the cluster CSR first.',
       content: html`
-        <p>Your certificate authority needs the cluster CSR. The other files prove that it comes from a genuine HSM, and cannot be downloaded after the initialization.</p>
+        <p>Your certificate authority needs the cluster CSR. The other files prove that it comes from a genuine HSM, and cannot be downloaded after initialization.</p>
         <ul class="downloads">
           ${downloads.map(([member, text, ending]) => html`
             <li><a download=${`${id}_${member}${ending}`} href=${`data:application/octet-stream,${encodeURIComponent(cluster.Certificates[member])}`}
@@ -87,10 +88,10 @@ function Sign({ cluster }) {
     {
       title: 'Sign certificate signing request (CSR)',
       content: html`
-        <p>Sign it with your certificate authority. If you have none, these two commands make one, unless the folder has one from an earlier cluster. Keep <code>customerCA.key</code> offline.</p>
+        <p>Sign the CSR with your certificate authority (CA). If you do not have a CA, these two commands create one. They do not overwrite existing CA files. Keep <code>customerCA.key</code> offline.</p>
         <${Command}>[ -e customerCA.key ] || openssl genrsa -out customerCA.key 2048<//>
         <${Command}>[ -e customerCA.crt ] || openssl req -new -x509 -days 3652 -key customerCA.key -out customerCA.crt -subj '/O=Example/CN=Example customer CA'<//>
-        <p>This command signs the request, in the folder that you downloaded it to:</p>
+        <p>To sign the CSR, run this command in the directory that you downloaded it to:</p>
         <${Command}>${`openssl x509 -req -days 3652 -in ${id}_ClusterCsr.csr -CA customerCA.crt -CAkey customerCA.key -CAcreateserial -out ${id}_CustomerHsmCertificate.crt`}<//>`,
     },
     {

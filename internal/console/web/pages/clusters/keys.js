@@ -54,15 +54,15 @@ function KeysOf({ id: ClusterId }) {
   return html`
     <${Problem} error=${error} />
     ${output?.FromBackup && html`
-      <${Notice} is="atRisk" title="No HSM could list its keys, so these are from the cluster's latest backup">It was made at <${Time} at=${output.Time} />. Any later changes are missing.<//>`}
+      <${Notice} is="atRisk" title="No HSM could list its keys, so this list comes from the cluster's latest backup">The backup was created at <${Time} at=${output.Time} />. Any later changes are missing.<//>`}
     ${output && isCut(output) && html`
       <${Notice} is="unknown" title=${`The newest ${output.Keys.length.toLocaleString('en')} of ${output.Matching.toLocaleString('en')} keys are shown`}>
-        Type a part of a label, owner, ID or alias to find others. Sorting and filters by column cover only the keys shown.
+        To find other keys, enter part of a label, owner, ID or alias. Sorting and column filters apply only to the keys shown.
       <//>`}
     ${(output || !error) && html`
       <${Table} title="Keys" level=${2} rows=${rows} id=${(/** @type {{ n: number }} */ { n }) => String(n)} columns=${columns}
         onView=${(/** @type {import('../keys/found.js').View} */ { query }) => setTyped(query.text)}
-        empty="The cluster has no keys. KMS, CloudHSM CLI and PKCS #11 programs create them."
+        empty="The cluster has no keys. Create keys with KMS, CloudHSM CLI or a PKCS #11 application."
         actions=${html`
           ${output && html`<small class="asof" role="status">As of <${Time} at=${output.Time} /></small>`}
           <${Button} onClick=${() => refresh(searching ? search : everything)}>Refresh<//>`} />`}

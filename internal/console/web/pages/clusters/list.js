@@ -38,5 +38,5 @@ export function Clusters() {
     <${Problem} error=${error} />
     <${Table} title="Clusters" rows=${clusters} id=${(/** @type {AWS.Cluster} */ row) => row.ClusterId} ...${{ columns, selected }} onSelect=${setSelected}
       actions=${html`<${ClusterActions} clusters=${clusters?.filter(row => selected.has(row.ClusterId)) ?? []} />${create}`}
-      empty=${html`<p>A cluster is a group of HSMs with the same users and keys. A custom key store needs one.</p>${create}`} />`
+      empty=${html`<p>A cluster is a group of HSMs with the same users and keys. A CloudHSM key store requires a cluster.</p>${create}`} />`
 }

@@ -16,9 +16,9 @@ const Expiry = ({ of }) => html`${Number(expiryOf(of)) < Number(now()) ? 'Expire
 /** Rules shows the quorum values and the trust anchors. @param {{ listed: AWS.HsmUsers }} props */
 export const Rules = ({ listed: { QuorumValues: values, TrustAnchors: anchors = [], MtlsEnforced } }) => values && html`
   <dl class="details">
-    <div><dt>Changes of users</dt><dd>${approvalsText(values.User)}</dd></div>
-    <div><dt>Changes of quorum values</dt><dd>${approvalsText(values.Quorum)}</dd></div>
-    <div><dt>Changes of mTLS</dt><dd>${approvalsText(values.Cluster)}</dd></div>
+    <div><dt>User management</dt><dd>${approvalsText(values.User)}</dd></div>
+    <div><dt>Quorum value changes</dt><dd>${approvalsText(values.Quorum)}</dd></div>
+    <div><dt>mTLS changes</dt><dd>${approvalsText(values.Cluster)}</dd></div>
     <div><dt>Client certificates</dt><dd>${MtlsEnforced ? 'Required' : 'Not required'}</dd></div>
     ${anchors.map(({ Reference, Certificate }) => html`<div><dt>Trust anchor ${Reference}</dt><dd><${Expiry} of=${Certificate} /></dd></div>`)}
   </dl>`
@@ -30,7 +30,7 @@ const warning = 90 * 24 * 60 * 60 * 1000
 export const EndingAnchors = ({ listed: { TrustAnchors = [] } }) =>
   TrustAnchors.filter(({ Certificate }) => Number(expiryOf(Certificate)) - Number(now()) <= warning).map(({ Reference, Certificate }) => html`
     <${Notice} key=${Reference} is="atRisk" title=${`Replace the trust anchor ${Reference} for client certificates`}>
-      <${Expiry} of=${Certificate} />, together with its certificates. Register another trust anchor, give all clients its certificates, and deregister this one.
+      <${Expiry} of=${Certificate} />, along with the client certificates that it issued. Register a new trust anchor, reissue all client certificates from it, and then deregister the old one.
     <//>`)
 
 /**
@@ -43,16 +43,16 @@ export function ChangeUser({ cluster, listed: { Users, QuorumValues = { User: 1,
   const approvers = Users.filter(user => user.Role === 'admin' && user.Approves).map(user => user.Username)
   const unlocked = Users.filter(user => user.Role === 'admin' && !user.LockedOn.length)
   const admin = unlocked.find(user => user.Username === 'admin') ?? unlocked.at(0)
-  if (!admin) return html`<p>No administrator can log in to all HSMs now.</p>`
+  if (!admin) return html`<p>No administrator can currently log in to all HSMs.</p>`
   return html`
     ${MtlsEnforced && html`
-      <p>The HSMs require a client certificate. If CloudHSM CLI has none, give it yours, here from client.crt and client.key:</p>
+      <p>The HSMs require a client certificate. If you have not configured one for CloudHSM CLI, run this command with your certificate and key files:</p>
       <${Command}>${`keyward cloudhsm-cli configure --cluster-id ${cluster} --client-cert-hsm-tls-file client.crt --client-key-hsm-tls-file client.key`}<//>`}
-    <p>Open the shell of CloudHSM CLI, and type the other commands there:</p>
+    <p>Start CloudHSM CLI in interactive mode, and enter the remaining commands at its prompt:</p>
     <${Command}>${`keyward cloudhsm-cli --cluster-id ${cluster} interactive`}<//>
     <${Command}>${`login --username ${quote(admin.Username)} --role admin${admin.Mfa ? ' mfa-token-sign --token login.token' : ''}`}<//>
     ${approvals > 1 && html`
       <${Command}>quorum token-sign generate --service user --token user.token<//>
-      <p>Stay logged in while ${approvals} administrators (of ${approvers.join(', ')}) sign this file, as <code>docs/hsms/quorum-mfa-mtls.md</code> describes.</p>`}
+      <p>Stay logged in while ${approvals} administrators (of ${approvers.join(', ')}) sign the token file, as <code>docs/hsms/quorum-mfa-mtls.md</code> describes.</p>`}
     <${Command}>${approvals > 1 ? `${command} --approval user.token` : command}<//>`
 }

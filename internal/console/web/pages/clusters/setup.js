@@ -29,17 +29,17 @@ export function Setup({ cluster }) {
   const create = html`<${Button} primary why=${whyNoHsm(cluster) || (!isActivated(cluster) && 'Activate the cluster first.')} onClick=${() => setCreating(true)}>Create HSM<//>`
 
   const restored = [
-    { text: 'Create an HSM. It restores the users and keys of the backup.', done: zones > 0, content: create },
+    { text: 'Create an HSM to restore the users and keys from the backup.', done: zones > 0, content: create },
   ]
   const made = [
     { text: 'Create the first HSM, and sign its certificate.', done: initialized, content: html`<a class="button primary" href=${href('clusters', id, 'initialize')}>Initialize</a>` },
     {
-      text: html`Activate the cluster: choose a password for its first user, <code>admin</code>. Do this soon, because whoever reaches the HSM first can choose it.`,
+      text: html`Activate the cluster by setting a password for its first user, <code>admin</code>. Do this promptly: until then, anyone who can reach the HSM can set the password.`,
       done: isActivated(cluster),
       content: initialized && html`<${Command}>${`keyward cloudhsm-cli configure --cluster-id ${id}${region} --hsm-ca-cert customerCA.crt`}<//><${Command}>${`${shell} cluster activate`}<//>`,
     },
     {
-      text: html`Create the crypto user <code>kmsuser</code>, as which KMS logs in. The first command opens a shell for the other two.`,
+      text: html`Create the crypto user <code>kmsuser</code>, which KMS uses to log in. The first command opens a prompt for the other two.`,
       done: users?.some(({ Username, Role }) => Username === 'kmsuser' && Role === 'crypto-user'),
       content: isActivated(cluster) && html`
         <${Command}>${`${shell} interactive`}<//>
@@ -50,7 +50,7 @@ export function Setup({ cluster }) {
   /** @type {{ text: any, done?: boolean, content?: any }[]} */
   const steps = [
     ...(hasUsers ? restored : made),
-    { text: 'Create an HSM in a second Availability Zone. A custom key store needs active HSMs in two.', done: zones > 1, content: create },
+    { text: 'Create an HSM in a second Availability Zone. A custom key store requires active HSMs in two zones.', done: zones > 1, content: create },
     {
       text: hasUsers ? 'Use this cluster in a custom key store, and connect the key store.' : 'Create a custom key store.',
       content: isActivated(cluster) && zones > 1 && html`<${UseCluster} cluster=${cluster} />`,
@@ -58,10 +58,10 @@ export function Setup({ cluster }) {
   ]
   return html`
     <section class="setup">
-      <h2>From this cluster to a key store</h2>
+      <h2>Prepare this cluster for a key store</h2>
       ${related && html`
-        <p><a href=${href('key-stores', related.CustomKeyStoreId)}>${related.CustomKeyStoreName}</a> has another cluster with the same backup history. These steps move it to this one.
-          KMS keys whose material this cluster lacks then become Unavailable.</p>`}
+        <p><a href=${href('key-stores', related.CustomKeyStoreId)}>${related.CustomKeyStoreName}</a> uses another cluster with the same backup history. These steps move the key store to this cluster.
+          KMS keys whose key material is missing from this cluster will become Unavailable.</p>`}
       <ol>
         ${steps.map(({ text, done, content }) => html`
           <li class=${done ? 'done' : ''}><p>${done && html`<${Icon} name="well" />`} ${text}</p>${!done && content}</li>`)}

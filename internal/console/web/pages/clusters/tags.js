@@ -20,7 +20,7 @@ export function ClusterTags({ cluster }) {
     <${Table} title="Tags" level=${2} rows=${rows} id=${(/** @type {Tag} */ tag) => tag.Key}
       columns=${[{ name: 'Key', value: (/** @type {Tag} */ tag) => tag.Key }, { name: 'Value', value: (/** @type {Tag} */ tag) => tag.Value }]}
       actions=${html`<${Button} onClick=${() => setEditing(true)}>${rows.length ? 'Edit Tag' : 'Add Tag'}<//>`}
-      empty="Tags group resources, for example by application, and policies can refer to them." />
+      empty="No tags. Use tags to organize resources and to control access in policies." />
     ${editing && html`<${EditTags} id=${cluster.ClusterId} before=${rows} onClose=${() => setEditing(false)} />`}`
 }
 
@@ -34,7 +34,7 @@ function EditTags({ id, before, onClose }) {
     ...(TagKeyList.length ? [operation('cloudhsmv2', 'UntagResource', { ResourceId: id, TagKeyList })] : []),
   ]
   return html`
-    <${ActionDialog} title=${`Tags of ${id}`} submit="Save" operations=${operations} changed=${operations.length > 0} why=${!operations.length && 'Change something first.'}
+    <${ActionDialog} title=${`Tags for ${id}`} submit="Save" operations=${operations} changed=${operations.length > 0} why=${!operations.length && 'No changes to save.'}
       onCancel=${onClose} onDone=${onClose}>
       <${HsmTagFields} tags=${tags} onInput=${setTags} />
     <//>`

@@ -27,13 +27,13 @@ export function ClusterUsers({ cluster }) {
       cell: row => (row.LockedOn.length ? html`<${Status} is="broken">On ${row.LockedOn.join(', ')}<//>` : 'No'),
     },
     { name: 'MFA', value: row => (row.Mfa ? 'Yes' : 'No') },
-    { name: 'Key for approvals', value: row => (row.Approves ? 'Registered' : '-') },
+    { name: 'Quorum key', value: row => (row.Approves ? 'Registered' : '-') },
   ]
   return html`
     <${Problem} error=${error} />
     ${(output || !error) && html`
       <${Table} title="HSM users" level=${2} rows=${read ? output?.Users : []} columns=${columns} id=${(/** @type {AWS.HsmUser} */ row) => `${row.Role} ${row.Username}`}
-        empty=${isActivated(cluster) ? 'Without an active HSM, the users are only in the backups of the cluster.' : 'Activate the cluster first. This creates the user admin.'} />`}
+        empty=${isActivated(cluster) ? 'Users cannot be listed without an active HSM. They are preserved in the cluster backups.' : 'Activate the cluster first. This creates the admin user.'} />`}
     ${output && html`<${Rules} listed=${output} />`}`
 }
 
@@ -62,9 +62,9 @@ function LockOut({ cluster, user: { Username, Role, LockedOn }, listed }) {
   return html`
     <${Notice} is="broken" title=${`The HSM user ${Username} is locked out on ${LockedOn.join(' and ')}`}>
       ${Username === 'kmsuser' && store ? html`
-        <p>KMS logs in as this user. <a href=${href('key-stores', store.CustomKeyStoreId)}>The page of ${store.CustomKeyStoreName}</a> shows how to unlock it and connect the key store again.</p>` : html`
-        <p>Somebody entered five wrong passwords in a row. ${Role === 'admin' ? 'Another administrator' : 'An administrator'} unlocks the user with a new password.</p>
+        <p>KMS logs in as this user. Open <a href=${href('key-stores', store.CustomKeyStoreId)}>${store.CustomKeyStoreName}</a> for the steps to unlock the user and reconnect the key store.</p>` : html`
+        <p>The user was locked after five consecutive failed login attempts. ${Role === 'admin' ? 'Another administrator' : 'An administrator'} can unlock the user by resetting the password.</p>
         <${ChangeUser} cluster=${cluster.ClusterId} listed=${listed} role=${Role} command=${`user change-password --username ${quote(Username)} --role ${Role}`} />
-        ${Role === 'admin' && html`<p>If there is no other administrator, delete the HSM on which the user is locked while another one is active, and create a new one.</p>`}`}
+        ${Role === 'admin' && html`<p>If there is no other administrator, make sure that another HSM is active. Then delete the HSM on which the user is locked, and create a replacement.</p>`}`}
     <//>`
 }

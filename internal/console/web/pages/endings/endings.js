@@ -17,21 +17,21 @@ export function Endings() {
   const { output, error, distance } = useEndings()
   /** @type {import('../../kit/table.js').Column<AWS.Ending>[]} */
   const columns = [
-    { name: 'What', value: one => [one.What, whereOf(one)].filter(Boolean), cell: one => html`<${What} of=${one} /><small>${whereOf(one)}</small>` },
+    { name: 'Resource', value: one => [one.What, whereOf(one)].filter(Boolean), cell: one => html`<${What} of=${one} /><small>${whereOf(one)}</small>` },
     { name: 'Status', value: one => stateOf(one).word, cell: one => html`<${Status} is=${stateOf(one).is}>${stateOf(one).word}<//>` },
-    { name: 'End', value: one => one.End.toISOString(), cell: one => html`${distance(one)} <small><${Time} at=${one.End} /></small>` },
-    { name: 'After the end', cell: one => html`<span class="fails">${one.Fails}</span>${one.State !== 'well' && html`<small>${one.Advice}</small>`}` },
+    { name: 'Expires', value: one => one.End.toISOString(), cell: one => html`${distance(one)} <small><${Time} at=${one.End} /></small>` },
+    { name: 'Impact', cell: one => html`<span class="fails">${one.Fails}</span>${one.State !== 'well' && html`<small>${one.Advice}</small>`}` },
   ]
   return html`
     <${Problem} error=${error} />
     ${output?.Problem && html`<${Notice} is="unknown" title="The list is incomplete">${output.Problem}<//>`}
     <div class="endings">
-      <${Table} title="End dates" rows=${output?.Endings} id=${idOf} columns=${columns} order=${{ column: '', down: false }}
-        empty="Nothing that you may see ends on a date. Certificates, imported key material and scheduled deletions would be listed here." />
+      <${Table} title="Expirations" rows=${output?.Endings} id=${idOf} columns=${columns} order=${{ column: '', down: false }}
+        empty="No upcoming expirations. This page lists the certificates, imported key material and scheduled deletions that you have permission to view." />
     </div>
     <section class="commands">
-      <h2>What this page shows</h2>
-      <p>The command also lists the client certificates on its machine, which keyward cannot see.</p>
+      <h2>Equivalent CLI commands</h2>
+      <p>The command also lists client certificates on the host where you run it, which the server cannot see.</p>
       <${CommandFor} operation=${operation('keyward', 'ListEndings')} />
     </section>`
 }
@@ -41,9 +41,9 @@ const idOf = ({ Kind, What, End }) => [Kind, What, Number(End)].join()
 
 /** @param {AWS.Ending} ending @returns {{ is: import('../../kit/status.js').State, word: string }} */
 function stateOf({ State, RemainingSeconds }) {
-  if (State === 'well') return { is: 'well', word: 'Not due' }
-  if (State === 'remark') return { is: 'cutOff', word: 'Remark' }
-  return RemainingSeconds > 0 ? { is: 'atRisk', word: 'Ends soon' } : { is: 'broken', word: 'Ended' }
+  if (State === 'well') return { is: 'well', word: 'OK' }
+  if (State === 'remark') return { is: 'cutOff', word: 'Note' }
+  return RemainingSeconds > 0 ? { is: 'atRisk', word: 'Expires soon' } : { is: 'broken', word: 'Expired' }
 }
 
 /** whereOf names the node, the account and the Region of an entry, if they are not the page's. @param {AWS.Ending} ending */

@@ -30,20 +30,21 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
       name: 'Principal', value: row => (row.PrincipalArn === '*' ? 'Other accounts' : userName(row.PrincipalArn)),
       cell: row => html`
         ${row.PrincipalArn === '*' ? 'All other accounts' : html`<${Principal} arn=${row.PrincipalArn} />`}
-        ${!row.PrincipalArn.includes(`::${AWSAccountId}:`) && html`<small class="prose">${row.GrantId && !row.PrincipalArn.endsWith(':root') ? 'Unless its account denies it' : 'If its account allows it, too'}</small>`}`,
+        ${!row.PrincipalArn.includes(`::${AWSAccountId}:`) && html`<small class="prose">${row.GrantId && !row.PrincipalArn.endsWith(':root') ? 'Unless its account denies it' : 'If its own account also allows it'}</small>`}`,
     },
     { name: 'Allowed actions', value: row => named(row.Actions), cell: row => html`<${Actions} actions=${row.Actions} conditional=${row.Conditional} />` },
-    { name: 'Because of', value: reason, cell: row => html`<span class="prose" title=${row.By}>${row.PolicyName ? html`<a href=${row.PolicyName.startsWith('arn:') ? href('policies', row.PolicyName) : pageOf(row.PrincipalArn)}>${reason(row)}</a>` : reason(row)}</span>` },
+    { name: 'Allowed by', value: reason, cell: row => html`<span class="prose" title=${row.By}>${row.PolicyName ? html`<a href=${row.PolicyName.startsWith('arn:') ? href('policies', row.PolicyName) : pageOf(row.PrincipalArn)}>${reason(row)}</a>` : reason(row)}</span>` },
   ]
   return html`
     <${Problem} error=${error} />
-    <${Table} title="Who may use this key" level=${2} rows=${rows} id=${(/** @type {AWS.KeyAccess} */ row) => [row.PrincipalArn, row.By, row.Conditional].join(' ')} columns=${columns} empty="No user, role or account was found that may use this key."
-      actions=${html`<a class="button" href=${href('application', KeyId)}>Give it to an application</a>`} />
+    <${Table} title="Who can use this key" level=${2} rows=${rows} id=${(/** @type {AWS.KeyAccess} */ row) => [row.PrincipalArn, row.By, row.Conditional].join(' ')} columns=${columns} empty="No users, roles or accounts with access to this key were found."
+      actions=${html`<a class="button" href=${href('application', KeyId)}>Connect an application</a>`} />
     ${rows && html`
       <small class="covers">
-        Denies and permissions boundaries are taken into account. Other accounts and single sessions appear if the policy or a grant names them.
-        The IAM policies of other accounts are not examined, and may allow less.
-        Whoever may assume a listed role can use the key as that role, and so can <a href=${href('users')}>administrators</a> who take over a listed
-        user or role. PutKeyPolicy and CreateGrant lead to further actions.
+        This list accounts for explicit denies and permissions boundaries. Other accounts and individual sessions appear
+        only if the key policy or a grant specifies them. IAM policies in other accounts are not evaluated, and may
+        restrict access further. Anyone who can assume a listed role can also use the key, as
+        can <a href=${href('users')}>administrators</a> who take over a listed user or role. A principal with
+        PutKeyPolicy or CreateGrant can give itself more permissions.
       </small>`}`
 }

@@ -25,17 +25,17 @@ export function CreateGrant({ metadata, onClose }) {
     KeyId: metadata.KeyId, GranteePrincipal: grantee, Operations: /** @type {Operations} */ (possible.filter(one => chosen.includes(one))), Name: name || undefined,
     Constraints: subset && { EncryptionContextSubset: subset },
   })
-  const why = (!chosen.length && 'Tick an operation first.') || (chosen.join() === 'CreateGrant' && 'Tick another operation, too.') || (context && !subset && 'Correct the encryption context first.')
+  const why = (!chosen.length && 'Select an operation first.') || (chosen.join() === 'CreateGrant' && 'Select at least one operation besides CreateGrant.') || (context && !subset && 'Correct the encryption context first.')
   return html`
     <${ActionDialog} title="Create grant" submit="Create grant" operations=${[create]} changed=${!!(grantee || chosen.length || name || context)} why=${why} onCancel=${onClose} onDone=${onClose}>
       <${TextField} label="Grantee principal" value=${grantee} onInput=${(/** @type {string} */ text) => setGrantee(bare(text))} required list=${list} autocomplete="off" placeholder="arn:aws:iam::"
-        hint="The ARN of a user or role. Those of your account are suggested. Others also need an IAM policy in their account." />
+        hint="The ARN of a user or role. Principals in other accounts also need an IAM policy in their own account." />
       <datalist id=${list}>${[...users, ...roles].map(({ Arn }) => html`<option value=${Arn} />`)}</datalist>
       <fieldset class="operations"><legend>Operations</legend>
         ${possible.map(one => html`<${CheckField} label=${one} checked=${chosen.includes(one)} onInput=${(/** @type {boolean} */ on) => setChosen(on ? [...chosen, one] : chosen.filter(other => other !== one))} />`)}
       </fieldset>
-      ${symmetric && html`<${TextField} label="Required encryption context" value=${context} onInput=${setContext} error=${context && !subset && 'Write it as {"name": "value"}.'}
+      ${symmetric && html`<${TextField} label="Required encryption context" value=${context} onInput=${setContext} error=${context && !subset && 'Use the format {"name": "value"}.'}
         hint=${'Optional, for example {"app": "shop"}. The grant then allows only requests with these pairs.'} />`}
-      <${TextField} label="Name" value=${name} onInput=${setName} maxlength=${256} hint="Optional. A second grant with the same name and content is not created." />
+      <${TextField} label="Name" value=${name} onInput=${setName} maxlength=${256} hint="Optional. Prevents duplicates if you create the same grant again." />
     <//>`
 }

@@ -19,7 +19,7 @@ const granteeOf = grant => grant.GranteePrincipal ?? grant.GranteeServicePrincip
 /** constraintOf returns what a grant requires of calls. @param {Grant} grant */
 function constraintOf({ Constraints }) {
   const { EncryptionContextEquals: equals, EncryptionContextSubset: subset, SourceArn: source } = Constraints ?? {}
-  const all = [equals && `Encryption context is ${JSON.stringify(equals)}`, subset && `Encryption context has ${JSON.stringify(subset)}`, source && `Source ARN is ${source}`]
+  const all = [equals && `Encryption context is ${JSON.stringify(equals)}`, subset && `Encryption context contains ${JSON.stringify(subset)}`, source && `Source ARN is ${source}`]
   return all.filter(Boolean).join('. ') || '-'
 }
 
@@ -59,7 +59,7 @@ export function Grants({ metadata }) {
       <${ActionDialog} title=${`${verb} ${chosen.length === 1 ? 'this grant' : `${chosen.length} grants`}?`} submit=${verb} onCancel=${close} onDone=${close}
         operations=${chosen.map(({ GrantId }) => operation('kms', open, { KeyId: metadata.Arn, GrantId }))}>
         <ul>${chosen.map(grant => html`<li><strong>${userName(granteeOf(grant))}</strong>: ${grant.Operations.join(', ')}</li>`)}</ul>
-        <p>${open === 'RetireGrant' ? 'Whoever no longer needs a grant retires it. ' : 'Administrators of the key revoke grants that must end. '}It ends within a second. Policies and other grants may still allow the same.</p>
+        <p>${open === 'RetireGrant' ? 'Retire a grant when you have finished using it. ' : 'Revoke a grant to withdraw the permissions that it gives. '}The change takes effect within a second. Policies and other grants may still allow the same operations.</p>
         <${Grace} />
       <//>`}`
 }

@@ -25,16 +25,16 @@ export function KeyUse({ metadata: { KeyId } }) {
   const columns = [
     { name: 'Principal', value: row => userName(row.PrincipalArn), cell: row => html`<${Principal} arn=${row.PrincipalArn} />` },
     { name: 'Operation', value: row => row.Operation },
-    { name: 'Calls', value: row => row.Count },
-    { name: 'Refused', value: row => row.Refused },
-    { name: 'Last call', value: row => row.LastTime.toISOString(), cell: row => html`<${Time} at=${row.LastTime} />` },
+    { name: 'Succeeded', value: row => row.Count },
+    { name: 'Failed', value: row => row.Refused },
+    { name: 'Last request', value: row => row.LastTime.toISOString(), cell: row => html`<${Time} at=${row.LastTime} />` },
     ...(days > 1 ? [{ name: 'Day', value: (/** @type {AWS.DayOfUse} */ row) => row.Day }] : []),
   ]
   return html`
     <${Problem} error=${error} />
     <${Table} title="Who used this key" level=${2} rows=${output?.Uses} id=${(/** @type {AWS.DayOfUse} */ row) => [row.Day, row.PrincipalArn, row.Operation].join(' ')}
-      columns=${columns} order=${{ column: 'Last call', down: true }}
-      empty=${html`<p>Nobody used it ${period.replace('Last', 'in the last').toLowerCase()} (UTC). ${output && html`Uses are counted since <${Time} at=${output.CountedSince} />.`}</p>`}
+      columns=${columns} order=${{ column: 'Last request', down: true }}
+      empty=${html`<p>This key was not used ${period.replace('Last', 'in the last').toLowerCase()} (UTC). ${output && html`Usage has been tracked since <${Time} at=${output.CountedSince} />.`}</p>`}
       actions=${Object.keys(periods).map(name => html`
         <button type="button" aria-pressed=${name === period} onClick=${() => setPeriod(/** @type {keyof typeof periods} */ (name))}>${name}</button>`)} />`
 }

@@ -8,9 +8,9 @@ import { EditTags } from './tags.js'
 
 const cancelFirst = 'Cancel the deletion first.'
 const importFirst = 'Import key material first.'
-const wait = 'Wait until the state has changed.'
-const scheduled = 'The deletion is scheduled.'
-const notScheduled = 'The deletion is not scheduled.'
+const wait = 'Wait for the current operation to finish.'
+const scheduled = 'Deletion is already scheduled.'
+const notScheduled = 'Not scheduled for deletion.'
 
 /** @typedef {Partial<Record<AWS.KeyMetadata['KeyState'], string>>} Refusals */
 
@@ -18,8 +18,8 @@ const ending = { PendingDeletion: cancelFirst, PendingReplicaDeletion: cancelFir
 
 /** The actions, the permission that they need, and why they cannot be done in a key state. @type {Record<string, { form: (props: FormProps) => any, needs: string, why: Refusals }>} */
 const actions = {
-  Enable: { form: Enable, needs: 'EnableKey', why: { ...ending, Enabled: 'Enabled already.', PendingImport: importFirst, Creating: wait, Updating: wait } },
-  Disable: { form: Disable, needs: 'DisableKey', why: { ...ending, Disabled: 'Disabled already.', PendingImport: importFirst, Creating: wait, Updating: wait } },
+  Enable: { form: Enable, needs: 'EnableKey', why: { ...ending, Enabled: 'Already enabled.', PendingImport: importFirst, Creating: wait, Updating: wait } },
+  Disable: { form: Disable, needs: 'DisableKey', why: { ...ending, Disabled: 'Already disabled.', PendingImport: importFirst, Creating: wait, Updating: wait } },
   'Schedule key deletion': { form: ScheduleDeletion, needs: 'ScheduleKeyDeletion', why: { PendingDeletion: scheduled, PendingReplicaDeletion: scheduled, Updating: wait } },
   'Cancel key deletion': {
     form: CancelDeletion, needs: 'CancelKeyDeletion',
@@ -38,7 +38,7 @@ export function KeyActions({ ids, permissions }) {
   const keys = answers.flatMap(({ output }) => output?.KeyMetadata ?? [])
   const reading = answers.some(({ output, error }) => !output && !error)
   const items = Object.keys(actions).map(text => ({
-    text, why: (!ids.length && 'Select a KMS key first.') || (reading && 'Reading the state of the keys …') || permissions?.why(actions[text].needs) || refusal(text, keys), onSelect: () => setOpen({ action: text, ids }),
+    text, why: (!ids.length && 'Select a KMS key first.') || (reading && 'Loading key states …') || permissions?.why(actions[text].needs) || refusal(text, keys), onSelect: () => setOpen({ action: text, ids }),
   }))
   const Form = open && actions[open.action].form
   return html`

@@ -38,7 +38,7 @@ export const columnsOf = ({ stores, backingKeys }) => [
   { name: 'Regionality', value: regionalityOf, optional: true },
   { name: 'Creation date', value: key => key.CreationDate.toISOString(), cell: key => time(key.CreationDate), optional: true },
   { name: 'Expiration date', value: key => key.ValidTo?.toISOString(), cell: key => time(key.ValidTo), optional: true },
-  { name: 'Last use', value: key => key.LastUse?.Time.toISOString(), cell: key => time(key.LastUse?.Time), optional: true },
+  { name: 'Last used', value: key => key.LastUse?.Time.toISOString(), cell: key => time(key.LastUse?.Time), optional: true },
   {
     name: 'Custom key store ID', value: key => key.CustomKeyStoreId, optional: true,
     cell: ({ CustomKeyStoreId: id }) => (id ? html`<${Id} href=${href('key-stores', id)}>${id}<//>` : '-'),

@@ -15,13 +15,14 @@ export function ScheduleDeletion({ ids, onClose }) {
   const operations = ids.map(id => operation('kms', 'ScheduleKeyDeletion', { KeyId: id, PendingWindowInDays: Number(days) }))
   const done = (/** @type {any[]} */ [{ DeletionDate }]) => {
     onClose()
-    notify(`${keysText(ids)} will be deleted.`, html`${DeletionDate ? html`<${Time} at=${DeletionDate} />` : 'After the replica keys'}. Until then, you can cancel the deletion.`)
+    notify(`${keysText(ids)} will be deleted.`, html`${DeletionDate ? html`<${Time} at=${DeletionDate} />` : 'After all replica keys are deleted'}. Until then, you can cancel the deletion.`)
   }
   return html`
     <${ActionDialog} title="Schedule key deletion" submit="Schedule deletion" operations=${operations} changed=${confirmed || days !== '30'} onCancel=${onClose} onDone=${done}
-      why=${confirmed ? '' : 'Tick the confirmation first.'}>
-      <${Notice} is="atRisk" title="Nothing can decrypt what deleted keys have encrypted">
-        Their use ends within a second. If you are not sure, disable them instead. <${LastUse} ids=${ids} />
+      why=${confirmed ? '' : 'Select the confirmation checkbox first.'}>
+      <${Notice} is="atRisk" title="Data encrypted with a deleted key is permanently unrecoverable">
+        A key stops working as soon as you schedule its deletion, and is deleted after the waiting period.
+        If you are not sure, disable the key instead.
       <//>
       <${Grace} />
       <${KeyNames} ids=${ids} />

@@ -26,10 +26,10 @@ export function KeyNames({ ids }) {
 /** LastUse says when any of the keys was used last. @param {{ ids: string[] }} props */
 export function LastUse({ ids }) {
   const use = useLastUse(ids)
-  return use ? `Last use: ${fromNow(use.Timestamp, now())}, ${use.Operation}.` : 'No use is known.'
+  return use ? `Last used ${fromNow(use.Timestamp, now())} (${use.Operation}).` : 'No usage data is available.'
 }
 
-const later = 'A key store is not connected. For its keys, this takes effect when it is connected again.'
+const later = 'A key store is not connected. For keys in that key store, this change takes effect when it is reconnected.'
 
 /**
  * @param {FormProps & { action: string, name: 'EnableKey' | 'DisableKey' | 'CancelKeyDeletion' | 'DeleteImportedKeyMaterial', done: string, submit?: string, cancel?: string, children: any }} props
@@ -37,7 +37,7 @@ const later = 'A key store is not connected. For its keys, this takes effect whe
 function KeyDialog({ ids, unavailable, onClose, action, name, done, submit = action, cancel, children }) {
   const finish = () => {
     onClose()
-    notify(`${keysText(ids)} ${ids.length === 1 ? 'was' : 'were'} ${done}.`, unavailable && later)
+    notify(`${done} ${keysText(ids)}.`, unavailable && later)
   }
   return html`
     <${ActionDialog} title=${`${action} ${theseKeys(ids)}?`} submit=${submit} cancel=${cancel} operations=${ids.map(id => operation('kms', name, { KeyId: id }))} onCancel=${onClose} onDone=${finish}>
@@ -49,22 +49,22 @@ function KeyDialog({ ids, unavailable, onClose, action, name, done, submit = act
 }
 
 /** @param {FormProps} props */
-export const Enable = props => html`<${KeyDialog} ...${props} action="Enable" name="EnableKey" done="enabled">Enabled keys can be used for cryptographic operations.<//>`
+export const Enable = props => html`<${KeyDialog} ...${props} action="Enable" name="EnableKey" done="Successfully enabled">Enabled keys can be used for cryptographic operations.<//>`
 
 /** @param {FormProps} props */
 export const Disable = props => html`
-  <${KeyDialog} ...${props} action="Disable" name="DisableKey" done="disabled">
-    Until they are enabled again, nothing can be encrypted or decrypted with disabled keys. <${LastUse} ids=${props.ids} />
+  <${KeyDialog} ...${props} action="Disable" name="DisableKey" done="Successfully disabled">
+    A disabled key cannot be used for cryptographic operations until you enable it again. <${LastUse} ids=${props.ids} />
   <//>`
 
 /** @param {FormProps} props */
 export const CancelDeletion = props => html`
-  <${KeyDialog} ...${props} unavailable=${false} action="Cancel the deletion of" submit="Cancel key deletion" cancel="Keep scheduled" name="CancelKeyDeletion" done="kept">
-    Cancelling leaves keys disabled. Enable them to use them again.
+  <${KeyDialog} ...${props} unavailable=${false} action="Cancel the deletion of" submit="Cancel key deletion" cancel="Keep scheduled" name="CancelKeyDeletion" done="Canceled the deletion of">
+    After you cancel deletion, a key is disabled. Enable the key to use it again.
   <//>`
 
 /** @param {FormProps} props */
 export const DeleteMaterial = props => html`
-  <${KeyDialog} ...${props} action="Delete the key material of" submit="Delete key material" name="DeleteImportedKeyMaterial" done="emptied">
-    Until you import the same key material again, nothing can be decrypted. <${LastUse} ids=${props.ids} />
+  <${KeyDialog} ...${props} action="Delete the key material of" submit="Delete key material" name="DeleteImportedKeyMaterial" done="Deleted the key material of">
+    A key cannot be used until you reimport the same key material. <${LastUse} ids=${props.ids} />
   <//>`

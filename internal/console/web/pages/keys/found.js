@@ -16,7 +16,7 @@ const maxText = 256
 /** Orders of the server by column. @type {Record<string, string>} */
 const orders = {
   Aliases: 'Alias', 'Key ID': 'KeyId', Status: 'KeyState', 'Key spec': 'KeySpec', 'Key usage': 'KeyUsage', Origin: 'Origin', 'Creation date': 'CreationDate',
-  'Expiration date': 'ValidTo', 'Last use': 'LastUse',
+  'Expiration date': 'ValidTo', 'Last used': 'LastUse',
 }
 
 const typingTime = 300
@@ -46,5 +46,5 @@ export function useFoundKeys() {
 /** MoreKeys says how to find the keys that a table lacks. @param {{ output?: AWS.Output<'keyward', 'FindKeys'> }} props */
 export const MoreKeys = ({ output }) => output?.NextToken && html`
   <${Notice} is="atRisk" title=${`${output.Keys.length.toLocaleString('en')} of ${output.Total.toLocaleString('en')} keys are shown`}>
-    Type a part of an alias or ID to find others. Filters by column cover only the keys shown.
+    To find other keys, enter part of an alias or key ID. Column filters apply only to the keys shown.
   <//>`

@@ -31,8 +31,8 @@ export function GeneralConfiguration({ metadata, aliases, permissions }) {
         <div><dt>Regionality</dt><dd>${regionalityOf(metadata)}</dd></div>
         <div class="wide"><dt>ARN</dt><dd><${Id}>${metadata.Arn}<//></dd></div>
         <div class="wide"><dt>Description</dt><dd><${Long}>${metadata.Description || '-'}<//></dd></div>
-        <div class="wide"><dt>Last use</dt><dd>${permissions.may('GetKeyLastUsage') ? html`<${LastUse} id=${metadata.KeyId} />` : 'Needs kms:GetKeyLastUsage'}</dd></div>
-        ${may && html`<div class="wide"><dt>You may</dt><dd>${may}</dd></div>`}
+        <div class="wide"><dt>Last used</dt><dd>${permissions.may('GetKeyLastUsage') ? html`<${LastUse} id=${metadata.KeyId} />` : 'Needs kms:GetKeyLastUsage'}</dd></div>
+        ${may && html`<div class="wide"><dt>Your permissions</dt><dd>${may}</dd></div>`}
       </dl>
       ${editing && html`<${EditDescription} metadata=${metadata} onClose=${() => setEditing(false)} />`}
     </section>`
@@ -43,8 +43,8 @@ function LastUse({ id }) {
   const { output, error } = useRead(operation('kms', 'GetKeyLastUsage', { KeyId: id }))
   if (!output) return error && html`<${Unread} error=${error} />`
   const { Operation, Timestamp, CloudTrailEventId } = output.KeyLastUsage ?? {}
-  if (!Timestamp) return html`None since <${Time} at=${output.TrackingStartDate} />`
-  return html`<a href=${href('events', CloudTrailEventId)}>${Operation}</a>, ${fromNow(Timestamp, now())} (<${Time} at=${Timestamp} />) · <a href=${href('keys', id, 'access')}>Who uses it</a>`
+  if (!Timestamp) return html`Not used since <${Time} at=${output.TrackingStartDate} />`
+  return html`<a href=${href('events', CloudTrailEventId)}>${Operation}</a>, ${fromNow(Timestamp, now())} (<${Time} at=${Timestamp} />) · <a href=${href('keys', id, 'access')}>View usage</a>`
 }
 
 /** @param {{ metadata: AWS.KeyMetadata, onClose: () => void }} props */
@@ -53,7 +53,7 @@ function EditDescription({ metadata, onClose }) {
   const changed = text !== metadata.Description
   return html`
     <${ActionDialog} title="Edit description" submit="Save" operations=${[operation('kms', 'UpdateKeyDescription', { KeyId: metadata.KeyId, Description: text })]}
-      changed=${changed} why=${!changed && 'Change something first.'} onCancel=${onClose} onDone=${onClose}>
+      changed=${changed} why=${!changed && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
       <${TextField} label="Description" value=${text} onInput=${setText} maxlength="8192" />
     <//>`
 }

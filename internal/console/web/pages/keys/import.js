@@ -68,21 +68,21 @@ function ImportWizard({ metadata: { KeyId, KeySpec }, material }) {
   const steps = [
     { title: 'Download wrapping key and import token', content: html`<${Download} ...${{ KeyId, KeySpec, algorithm, parameters }} onAlgorithm=${choose} onDownload=${setParameters} />` },
     { title: 'Wrap your key material', content: html`
-      <p>Do this where your key material is. It never leaves that machine unencrypted.</p>
-      <h3>Generate key material, unless you have some</h3>
+      <p>Run these commands on the host that holds your key material, so that it never leaves that host unencrypted.</p>
+      <h3>Generate key material (optional)</h3>
       <${Command}>${generation(KeySpec)}<//>
-      ${KeySpec.startsWith('ML_') && html`<p>This needs OpenSSL 3.5.</p>`}
-      <h3>Encrypt it with the wrapping key</h3>
+      ${KeySpec.startsWith('ML_') && html`<p>This requires OpenSSL 3.5.</p>`}
+      <h3>Encrypt the key material with the wrapping key</h3>
       <${Command}>${wrapping(algorithm)}<//>
-      <p>Keep a copy of <code>${files.plaintext}</code> in a safe place. Nobody can export it from KMS.</p>` },
+      <p>Keep a copy of <code>${files.plaintext}</code> in a safe place. Key material cannot be exported from KMS.</p>` },
     { title: 'Encrypted key material and import token', content: html`
       <${FileField} label="Wrapped key material" onInput=${setWrapped} required=${!wrapped} hint=${wrapped?.name ?? files.wrapped} />
-      <${FileField} label="Import token" onInput=${setToken} required=${!usedToken} hint=${usedToken && !token ? 'The one that you just downloaded, unless you choose another.' : files.token} />
+      <${FileField} label="Import token" onInput=${setToken} required=${!usedToken} hint=${usedToken && !token ? 'Defaults to the token that you just downloaded.' : files.token} />
       <fieldset><legend>Expiration option</legend><${CheckField} label="Key material expires" checked=${expires} onInput=${(/** @type {boolean} */ expires) => change({ expires })} /></fieldset>
       ${expires && html`
         <${TextField} label="Expiration date and time" type="datetime-local" value=${until} onInput=${(/** @type {string} */ until) => change({ until })} required min=${fieldText(now())} max=${fieldText(new Date(now().getTime() + longest))}
-          hint="Up to 365 days from now, in UTC. You can import the same key material again to change it." />`}
-      ${KeySpec === 'SYMMETRIC_DEFAULT' && html`<${TextField} label="Description of the key material" value=${description} onInput=${(/** @type {string} */ description) => change({ description })} maxlength="256" />`}
+          hint="Up to 365 days from now, in UTC. To change the date later, reimport the same key material." />`}
+      ${KeySpec === 'SYMMETRIC_DEFAULT' && html`<${TextField} label="Key material description" value=${description} onInput=${(/** @type {string} */ description) => change({ description })} maxlength="256" />`}
       <${CommandFor} operation=${upload} />
       <${Problem} error=${error} />` },
   ]
@@ -101,19 +101,19 @@ function Download({ KeyId, KeySpec, algorithm, parameters, onAlgorithm, onDownlo
     download(`Import_Parameters_${KeyId}.zip`, archive(output, algorithm))
   })
   return html`
-    <p>KMS makes a key pair for this import. You encrypt your key material with its public key, and only KMS can decrypt it.</p>
+    <p>KMS generates a key pair for this import. You encrypt your key material with its public key, and only KMS can decrypt it.</p>
     <${SelectField} label="Select wrapping key spec" value=${size} onInput=${setSize} options=${['RSA_4096', 'RSA_3072', 'RSA_2048'].map(value => ({ value }))} />
     <${SelectField} label="Select wrapping algorithm" value=${algorithm} onInput=${onAlgorithm} options=${wrappingAlgorithms(KeySpec).map(value => ({ value }))} />
     <${CommandFor} operation=${get} />
     <div><${Button} busy=${busy} onClick=${() => perform([get])}>Download wrapping key and import token<//></div>
     <${Problem} error=${error} />
     ${parameters && html`
-      <${Notice} is="well" title="Downloaded"><p>The key and the token belong together and are valid until <${Time} at=${parameters.ParametersValidTo} />.</p><//>`}`
+      <${Notice} is="well" title="Downloaded"><p>The wrapping key and import token must be used together, and are valid until <${Time} at=${parameters.ParametersValidTo} />.</p><//>`}`
 }
 
 /** archive returns the files that an import needs. @param {Parameters} parameters @param {string} algorithm */
 function archive({ KeyId, PublicKey, ImportToken, ParametersValidTo }, algorithm) {
-  const readme = `Files for the import of key material into ${KeyId}
+  const readme = `Files for importing key material into ${KeyId}
 
 ${files.publicKey}  the wrapping key (DER)
 ${files.token}        the import token

@@ -91,7 +91,7 @@ function UnseenKey({ id, error, permissions: { known, text, may } }) {
   const usable = !!missingAction(error) && known && (may('Encrypt') || may('Decrypt'))
   return html`
     <h1 tabindex="-1">${id}</h1>
-    ${missingAction(error) && text() && html`<p>You may: ${text()}</p>`}
-    <${Problem} error=${error} title=${missingAction(error) && 'You do not see the properties of this key'} />
+    ${missingAction(error) && text() && html`<p>Your permissions: ${text()}</p>`}
+    <${Problem} error=${error} title=${missingAction(error) && 'You do not have permission to view the details of this key'} />
     ${usable && html`<${TryKey} metadata=${/** @type {AWS.KeyMetadata} */ ({ KeyId: id, ...likely })} />`}`
 }

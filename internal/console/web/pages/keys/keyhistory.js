@@ -8,6 +8,6 @@ import { History } from '../events/history.js'
 export function KeyHistory({ metadata: { KeyId, CreationDate, CloudHsmClusterId: cluster } }) {
   const { output } = useRead(!!cluster && operation('cloudhsmv2', 'DescribeBackups', { Filters: { clusterIds: [cluster] } }))
   const marks = (output?.Backups ?? []).filter(backup => backup.BackupState === 'READY' && backup.CreateTimestamp >= CreationDate)
-    .map(backup => ({ at: backup.CreateTimestamp, text: 'Backup of the cluster', href: href('backups') }))
+    .map(backup => ({ at: backup.CreateTimestamp, text: 'Cluster backup', href: href('backups') }))
   return html`<${History} ids=${[KeyId]} marks=${marks} />`
 }

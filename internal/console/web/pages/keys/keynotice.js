@@ -26,7 +26,7 @@ function StateNotice({ metadata: { KeyId, KeyState, DeletionDate, CustomKeyStore
     case 'Unavailable': return html`<${Unavailable} id=${KeyId} store=${CustomKeyStoreId} onRestore=${onRestore} />`
     case 'PendingDeletion': return html`
       <${Notice} is="atRisk" title=${`This key will be deleted ${fromNow(DeletionDate, now())}`}>
-        <${Time} at=${DeletionDate} />. Then nobody can decrypt what it has encrypted. Until then, you can cancel the deletion.
+        You can cancel the deletion until <${Time} at=${DeletionDate} />. After that, data encrypted with this key is permanently unrecoverable.
       <//>`
     case 'PendingReplicaDeletion': return html`
       <${Notice} is="atRisk" title="This key will be deleted after its replica keys">The waiting period begins when the last replica key is deleted.<//>`
@@ -41,12 +41,12 @@ function Unavailable({ id, store, onRestore }) {
   const { output, error } = useRead(operation('kms', 'DescribeCustomKeyStores', { CustomKeyStoreId: store }))
   if (!output && !error) return
   if (output?.CustomKeyStores[0].ConnectionState === 'CONNECTED') return html`<${Missing} ...${{ store, onRestore }} />`
-  if (missingAction(error)) return html`<${Notice} is="broken" title="Its key store is not connected">Ask an administrator to connect it.<//>`
+  if (missingAction(error)) return html`<${Notice} is="broken" title="The custom key store is not connected">Ask an administrator to connect it.<//>`
   return html`
-    <${Notice} is="broken" title="Its key store is not connected">
-      <a href=${href('key-stores', store)}>Find out why, and connect it</a>.
-      ${state && html` Then the key will be <strong>${state}</strong>.`}
-      ${' '}You can enable and disable the key now. That takes effect when the key store is connected again.
+    <${Notice} is="broken" title="The custom key store is not connected">
+      <a href=${href('key-stores', store)}>Troubleshoot and reconnect the key store</a>.
+      ${state && html` The key will then be <strong>${state}</strong>.`}
+      ${' '}You can still enable or disable the key. The change takes effect when the key store is reconnected.
     <//>`
 }
 
@@ -55,9 +55,9 @@ function Missing({ store, onRestore }) {
   const { Findings: findings = [], Repair: steps = [] } = useRead(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: store })).output?.KeyStores[0] ?? {}
   const step = steps.find(restoresMaterial)
   return html`
-    <${Notice} is="broken" title="Its key store is connected, but the key cannot be used">
+    <${Notice} is="broken" title="The custom key store is connected, but the key cannot be used">
       ${findings.filter(({ Severity }) => Severity === 'broken').map(({ Sentence }) => `${Sentence} `)}
-      <a href=${href('key-stores', store)}>Repair it on the page of the key store</a>
+      <a href=${href('key-stores', store)}>View repair steps on the key store page</a>
       ${step && html`<div class="actions"><${Button} primary onClick=${() => onRestore(step)}>Restore key material<//></div>`}
     <//>`
 }

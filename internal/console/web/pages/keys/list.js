@@ -19,7 +19,7 @@ export function Keys() {
   const backingKeys = useBackingKeys(used.includes(backingKeyId) || /^\W*(0x)?[0-9a-f]{9,}\W*$/i.test(query.text), stored)
   const stores = useStores(!!output?.Keys.some(key => key.CustomKeyStoreId))
   const create = html`<a class="button primary" href=${href('keys', 'create')}>Create key</a>`
-  if (missingAction(error) && !output) return html`<h1 tabindex="-1">Customer managed keys</h1><${OwnKeys} /><${Problem} error=${error} title="The other keys are not listed" />`
+  if (missingAction(error) && !output) return html`<h1 tabindex="-1">Customer managed keys</h1><${OwnKeys} /><${Problem} error=${error} title="Other keys cannot be listed" />`
   return html`
     <${Problem} error=${error} />
     ${output && output.Hidden > 0 && html`

@@ -47,7 +47,7 @@ export function OwnKeys() {
       ${output?.NextToken && html`<p><a href=${href('keys')}>All ${output.Total.toLocaleString('en')} keys</a></p>`}
       <form onSubmit=${open}>
         <${TextField} label=${keys.length ? 'Open another key' : 'Open a key'} value=${text} onInput=${setText} required autocomplete="off"
-          hint="The key ID, ARN or alias, such as alias/shop. Whoever lets you use the key knows it." />
+          hint="The key ID, ARN or alias, such as alias/shop. If you do not know it, ask the key administrator." />
         <footer><${Button} primary>Open<//></footer>
       </form>
     </section>`

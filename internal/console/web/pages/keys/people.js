@@ -9,7 +9,7 @@ import { html } from '../../vendor/preact.js'
 function typeOf(arn) {
   const [, account, kind] = /^arn:[\w-]+:iam::(\d+):(user|role|root)/.exec(arn) ?? []
   if (!kind) return arn === '*' ? 'All accounts' : 'Deleted or other principal'
-  return { user: 'User', role: 'Role', root: 'Account' }[kind] + (kind === 'root' || account === session?.account ? '' : ` of account ${account}`)
+  return { user: 'User', role: 'Role', root: 'Account' }[kind] + (kind === 'root' || account === session?.account ? '' : ` in account ${account}`)
 }
 
 /** Columns of tables whose rows are ARNs of users and roles. @type {import('../../kit/table.js').Column<string>[]} */

@@ -29,8 +29,8 @@ export function usePermissions(id) {
 
 /** summary names the allowed actions, or the denied ones if they are fewer, and those with conditions. @param {string[][]} actions */
 function summary([allowed, denied, conditional]) {
-  if (!allowed.length && denied.length) return 'Nothing'
-  const all = !denied.length ? 'Everything' : allowed.length <= denied.length ? allowed.join(', ') : `Everything except ${denied.join(', ')}`
+  if (!allowed.length && denied.length) return 'None'
+  const all = !denied.length ? 'All actions' : allowed.length <= denied.length ? allowed.join(', ') : `All actions except ${denied.join(', ')}`
   if (!conditional.length) return all
-  return conditional.length === allowed.length ? `${all}, depending on conditions` : `${all}. Depending on conditions: ${conditional.join(', ')}`
+  return conditional.length === allowed.length ? `${all}, subject to conditions` : `${all}. Subject to conditions: ${conditional.join(', ')}`
 }

@@ -20,9 +20,9 @@ const isPlain = ({ Sid, Effect, Principal, Action, Resource, Condition }) =>
 
 /** whyNoDefaultView returns why the default view would misrepresent a policy, or "". @param {Policy | undefined} policy */
 export function whyNoDefaultView(policy) {
-  if (!policy || !find(policy, sids.account)) return 'The policy does not have the statement ids of the default view.'
+  if (!policy || !find(policy, sids.account)) return 'The policy does not contain the statement IDs (Sid) that the default view requires.'
   const changed = policy.Statement.find(one => Object.values(sids).includes(one.Sid ?? '') && (!isPlain(one) || one !== find(policy, one.Sid ?? '')))
-  return changed ? `The statement “${changed.Sid}” has a form that only the policy view can show.` : ''
+  return changed ? `The statement “${changed.Sid}” can be displayed only in the policy view.` : ''
 }
 
 /** beginsWithDefaultView reports whether somebody chose the people in AWS's console. @param {Policy | undefined} policy */

@@ -18,7 +18,7 @@ export function TagFields({ tags, onInput }) {
       ${tags.map((tag, n) => html`
         <div class="entry">
           <${TextField} label="Tag key" value=${tag.TagKey} onInput=${(/** @type {string} */ TagKey) => change(n, { TagKey })} required maxlength="128"
-            error=${tags.findIndex(other => other.TagKey === tag.TagKey) < n ? 'Another tag has this key.' : ''} />
+            error=${tags.findIndex(other => other.TagKey === tag.TagKey) < n ? 'Tag keys must be unique.' : ''} />
           <${TextField} label="Tag value" value=${tag.TagValue} onInput=${(/** @type {string} */ TagValue) => change(n, { TagValue })} maxlength="256" />
           <${Button} onClick=${() => onInput(tags.toSpliced(n, 1))}>Remove<//>
         </div>`)}
@@ -46,11 +46,11 @@ export function EditTags({ ids, onClose }) {
   const tags = changed ?? common
   const operations = tagOperations(ids, common, tags)
   return html`
-    <${ActionDialog} title=${`Tags of ${theseKeys(ids)}`} submit="Save changes" operations=${operations} changed=${operations.length > 0}
-      why=${(!known && 'Reading the tags …') || (!operations.length && 'Change something first.')} onCancel=${onClose} onDone=${onClose}>
+    <${ActionDialog} title=${`Tags for ${theseKeys(ids)}`} submit="Save changes" operations=${operations} changed=${operations.length > 0}
+      why=${(!known && 'Loading tags …') || (!operations.length && 'No changes to save.')} onCancel=${onClose} onDone=${onClose}>
       <${KeyNames} ids=${ids} />
       <${Problem} error=${answers.find(({ error }) => error)?.error} />
-      ${ids.length > 1 && html`<p>These are the tags that all of the keys have.</p>`}
+      ${ids.length > 1 && html`<p>Only tags that all selected keys share are shown.</p>`}
       <${TagFields} tags=${tags} onInput=${setTags} />
     <//>`
 }

@@ -31,7 +31,7 @@ export function NetworkAcl({ id }) {
         <dl class="details">
           <div><dt>VPC ID</dt><dd><${Id} href=${href('network', acl.VpcId)}>${acl.VpcId}<//></dd></div>
           <div class="wide"><dt>Subnet associations</dt>
-            ${acl.Associations.length ? acl.Associations.map(({ SubnetId }) => html`<dd><${Id} href=${href('network', SubnetId)}>${SubnetId}<//></dd>`) : html`<dd>None, so it has no effect.</dd>`}
+            ${acl.Associations.length ? acl.Associations.map(({ SubnetId }) => html`<dd><${Id} href=${href('network', SubnetId)}>${SubnetId}<//></dd>`) : html`<dd>None. This network ACL has no effect.</dd>`}
           </div>
         </dl>
         <${History} ids=${[id]} />
@@ -64,17 +64,17 @@ function Entries({ acl: { NetworkAclId, Entries: entries }, egress }) {
       cell: row => (row.RuleAction === 'allow' ? html`<${Status} is="well">Allow<//>` : html`<${Status} is=${row.RuleNumber === lastNumber ? 'cutOff' : 'broken'}>Deny<//>`),
     },
   ]
-  const why = (!chosen.length && 'Select a rule first.') || (chosen.some(entry => entry.RuleNumber === lastNumber) && 'The last rule cannot be deleted.')
+  const why = (!chosen.length && 'Select a rule first.') || (chosen.some(entry => entry.RuleNumber === lastNumber) && 'The default rule (*) cannot be deleted.')
   return html`
     <${Table} title=${rules} level=${2} ...${{ rows, columns, selected }} id=${(/** @type {AWS.AclEntry} */ row) => String(row.RuleNumber)} onSelect=${setSelected}
       actions=${html`<${Button} why=${why} onClick=${() => setOpen('delete')}>Delete<//><${Button} onClick=${() => setOpen('add')}>Add rule<//>`} empty="" />
     ${open === 'add' && html`<${AddEntry} acl=${NetworkAclId} egress=${egress} taken=${rows.map(entry => entry.RuleNumber)} onClose=${close} />`}
     ${open === 'delete' && html`
-      <${ActionDialog} title=${`Delete ${chosen.length === 1 ? `rule ${chosen[0].RuleNumber}` : `${chosen.length} rules`} of ${NetworkAclId}?`} submit="Delete" onCancel=${close} onDone=${close}
+      <${ActionDialog} title=${`Delete ${chosen.length === 1 ? `rule ${chosen[0].RuleNumber}` : `${chosen.length} rules`} from ${NetworkAclId}?`} submit="Delete" onCancel=${close} onDone=${close}
         operations=${chosen.map(({ RuleNumber }) => operation('ec2', 'DeleteNetworkAclEntry', { NetworkAclId, RuleNumber, Egress: egress }))}>
         <ul class="removals">${chosen.map(({ RuleNumber, RuleAction, CidrBlock, Protocol, PortRange }) => html`
           <li><strong>Rule ${RuleNumber}</strong> ${RuleAction === 'allow' ? 'allows' : 'denies'} ${trafficText(egress, CidrBlock, Protocol, PortRange?.From, PortRange?.To)}</li>`)}</ul>
-        <p>The rules after it decide then. What none of them allows is denied.</p>
+        <p>Traffic will be evaluated against the remaining rules, and denied unless one of them allows it.</p>
       <//>`}`
 }
 
@@ -94,10 +94,10 @@ function AddEntry({ acl, egress, taken, onClose }) {
   return html`
     <${ActionDialog} title=${`Add rule to the ${directionOf(egress).rules.toLowerCase()}`} submit="Add rule" operations=${[add]} changed=${peer !== ''} onCancel=${onClose} onDone=${onClose}>
       <${TextField} label="Rule number" type="number" min="1" max=${lastNumber - 1} required value=${number} onInput=${setNumber}
-        error=${taken.includes(Number(number)) && 'There is a rule with this number.'} hint="The rule with the lowest number that matches decides." />
+        error=${taken.includes(Number(number)) && 'This rule number is already in use.'} hint="Rules are evaluated from the lowest number. The first match applies." />
       ${fields}
       <${TextField} label=${directionOf(egress).peer} value=${peer} onInput=${(/** @type {string} */ text) => setPeer(bare(text))} required placeholder="10.0.0.0/16"
-        hint="Answers need rules, too: to TCP 1024-65535 of the client." />
+        hint="Network ACLs are stateless. Also allow return traffic to the client's TCP ports 1024-65535." />
       <${SelectField} label="Allow/Deny" value=${action} onInput=${setAction} options=${[{ value: 'allow', text: 'Allow' }, { value: 'deny', text: 'Deny' }]} />
     <//>`
 }

@@ -26,7 +26,7 @@ const signOf = ({ Severity }) => (Severity === 'broken' ? 'broken' : 'atRisk')
 export function Faults({ of }) {
   const { error, faultsOf } = useFaults()
   return html`
-    <${Problem} error=${error} title="Whether key stores reach their HSMs is unknown" />
+    <${Problem} error=${error} title="Connectivity between key stores and HSMs could not be checked" />
     ${faultsOf(of).map(fault => html`<${Fault} key=${fault.store.Id + fault.finding.Sentence} ...${fault} />`)}`
 }
 
@@ -67,8 +67,8 @@ function Fault({ store, finding }) {
   return html`
     <div ref=${part}>
       <${Notice} is=${signOf(finding)} title=${finding.Sentence}>
-        <p>${cut ? 'This cuts ' : 'This can cut '}<a href=${href('key-stores', store.Id)}>${store.Name}</a> off from its HSMs.
-          ${cut && store.ConnectionState !== 'CONNECTED' && ' Connect the key store again when it is repaired.'}</p>
+        <p>${cut ? 'This prevents ' : 'This can prevent '}<a href=${href('key-stores', store.Id)}>${store.Name}</a> from reaching its HSMs.
+          ${cut && store.ConnectionState !== 'CONNECTED' && ' Reconnect the key store after you fix the problem.'}</p>
         <div class="actions">${steps.map(step => html`<${Button} primary onClick=${() => setOpen(step)}>${labelOf(step)}<//>`)}</div>
       <//>
       ${open && html`

@@ -34,7 +34,7 @@ export function SecurityGroup({ id }) {
         <${History} ids=${[id]} />
       </div>
       ${[false, true].map(egress => html`<${Rules} key=${egress} group=${id} egress=${egress} />`)}
-      <${NetworkInterfaces} filter="group-id" id=${id} empty="No network interface has this security group, so its rules have no effect." />`}`
+      <${NetworkInterfaces} filter="group-id" id=${id} empty="This security group is not attached to any network interface, so its rules have no effect." />`}`
 }
 
 /** @param {{ group: string, egress: boolean }} props */
@@ -74,10 +74,10 @@ function Rules({ group, egress }) {
       empty=${`Without a rule, no ${egress ? 'outbound' : 'inbound'} traffic is allowed.`} />
     ${open === 'add' && html`<${AddRule} ...${{ group, egress }} onClose=${close} />`}
     ${open === 'delete' && html`
-      <${ActionDialog} title=${`Delete ${chosen.length === 1 ? 'a rule' : `${chosen.length} rules`} of ${group}?`} submit="Delete" operations=${[remove]} onCancel=${close} onDone=${close}>
+      <${ActionDialog} title=${`Delete ${chosen.length === 1 ? 'a rule' : `${chosen.length} rules`} from ${group}?`} submit="Delete" operations=${[remove]} onCancel=${close} onDone=${close}>
         <ul class="removals">${chosen.map(({ SecurityGroupRuleId, CidrIpv4, ReferencedGroupInfo, IpProtocol, FromPort, ToPort }) => html`
           <li><strong>${SecurityGroupRuleId}</strong> allows ${trafficText(egress, CidrIpv4 ?? ReferencedGroupInfo?.GroupId ?? '-', IpProtocol, FromPort, ToPort)}</li>`)}</ul>
-        <p>Connections that no other rule allows end within a second. Key stores need TCP 2223 from and to the security group of their cluster.</p>
+        <p>Connections that no other rule allows are dropped within a second. Key stores require TCP port 2223 to and from the cluster's security group.</p>
         <${Grace} />
       <//>`}`
 }
@@ -97,6 +97,6 @@ function AddRule({ group, egress, onClose }) {
     <${ActionDialog} title=${`Add rule to the ${directionOf(egress).rules.toLowerCase()}`} submit="Add rule" operations=${[add]} changed=${peer !== group} onCancel=${onClose} onDone=${onClose}>
       ${fields}
       <${TextField} label=${directionOf(egress).peer} value=${peer} onInput=${(/** @type {string} */ text) => setPeer(bare(text))} required
-        hint="A security group ID, or a CIDR block such as 10.0.0.0/16. At first it is this security group itself." />
+        hint="A security group ID, or a CIDR block such as 10.0.0.0/16. Defaults to this security group." />
     <//>`
 }

@@ -54,7 +54,7 @@ export function NetworkInterfaces({ filter, id, empty }) {
       cell: row => row.Groups.map(group => html`<div><a href=${href('network', group.GroupId)}>${group.GroupName}</a></div>`),
     },
   ]
-  const why = (!chosen.length && 'Select a network interface first.') || (chosen.some(one => one.RequesterManaged) && 'HSMs and key stores need theirs.')
+  const why = (!chosen.length && 'Select a network interface first.') || (chosen.some(one => one.RequesterManaged) && 'Network interfaces managed by an HSM or key store cannot be deleted.')
   return html`
     <${Problem} error=${error} />
     <${Table} title="Network interfaces" level=${2} rows=${output?.NetworkInterfaces} id=${(/** @type {Interface} */ row) => row.NetworkInterfaceId} ...${{ columns, selected, empty }} onSelect=${setSelected}
@@ -62,6 +62,6 @@ export function NetworkInterfaces({ filter, id, empty }) {
     ${deleting && html`
       <${ActionDialog} title=${`Delete ${chosen.length === 1 ? chosen[0].NetworkInterfaceId : `${chosen.length} network interfaces`}?`} submit="Delete" onCancel=${close} onDone=${close}
         operations=${chosen.map(({ NetworkInterfaceId }) => operation('ec2', 'DeleteNetworkInterface', { NetworkInterfaceId }))}>
-        <p>Nothing is attached to ${chosen.length === 1 ? 'it' : 'them'}. The ${chosen.length === 1 ? 'address is' : 'addresses are'} free again.</p>
+        <p>${chosen.length === 1 ? 'This network interface is not attached. Its IP address' : 'These network interfaces are not attached. Their IP addresses'} will be released.</p>
       <//>`}`
 }

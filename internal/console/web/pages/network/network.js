@@ -26,7 +26,7 @@ function ClusterNetwork({ id }) {
   const { clusters, error } = useClusters()
   const vpc = clusters?.find(one => one.ClusterId === id)?.VpcId
   if (vpc) return html`<${Vpc} id=${vpc} />`
-  return html`<h1 tabindex="-1">Network of ${id}</h1><${Problem} error=${error} />${clusters && html`<p>There is no such cluster in this Region.</p>`}`
+  return html`<h1 tabindex="-1">Network for ${id}</h1><${Problem} error=${error} />${clusters && html`<p>There is no such cluster in this Region.</p>`}`
 }
 
 function Vpcs() {
@@ -45,7 +45,7 @@ function Vpcs() {
     <${Problem} error=${error} />
     ${(output || !error) && html`
       <${Table} title="Your VPCs" rows=${output?.Vpcs} id=${(/** @type {AWS.Vpc} */ row) => row.VpcId} columns=${columns}
-        empty="The HSMs of a cluster are in a VPC. The page that creates clusters shows how to make one." />`}`
+        empty="No VPCs. A cluster requires a VPC, and the Create cluster page shows how to create one." />`}`
 }
 
 /** nameOf returns the tag Name, which AWS's console shows as the name. @param {{ Tags: { Key: string, Value: string }[] }} resource */

@@ -38,7 +38,7 @@ export function Subnet({ id }) {
         </dl>
         <${History} ids=${[id]} />
       </div>
-      <${NetworkInterfaces} filter="subnet-id" id=${id} empty="Nothing occupies this subnet." />
+      <${NetworkInterfaces} filter="subnet-id" id=${id} empty="This subnet has no network interfaces." />
       ${editing && acl && html`<${EditAssociation} ...${{ id, acl }} acls=${acls.filter(one => one.VpcId === subnet.VpcId)} onClose=${() => setEditing(false)} />`}`}`
 }
 
@@ -49,7 +49,7 @@ function EditAssociation({ id, acl, acls, onClose }) {
   const same = chosen === acl.NetworkAclId
   return html`
     <${ActionDialog} title="Edit network ACL association" submit="Save" operations=${[operation('ec2', 'ReplaceNetworkAclAssociation', { AssociationId, NetworkAclId: chosen })]}
-      changed=${!same} why=${same && 'Change something first.'} onCancel=${onClose} onDone=${onClose}>
+      changed=${!same} why=${same && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
       <${SelectField} label="Network ACL ID" value=${chosen} onInput=${setChosen} options=${acls.map(one => ({ value: one.NetworkAclId }))} />
     <//>`
 }

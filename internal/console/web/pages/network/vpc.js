@@ -75,7 +75,7 @@ export function Vpc({ id }) {
         <${History} ids=${ids} />
       </div>`}
     <${Problem} error=${subnets.error} />
-    ${rows.subnets && html`<${Table} title="Subnets" level=${2} rows=${rows.subnets} columns=${subnetColumns} id=${(/** @type {AWS.Subnet} */ row) => row.SubnetId} empty="HSMs need a subnet." />`}
+    ${rows.subnets && html`<${Table} title="Subnets" level=${2} rows=${rows.subnets} columns=${subnetColumns} id=${(/** @type {AWS.Subnet} */ row) => row.SubnetId} empty="This VPC has no subnets. Each HSM requires a subnet." />`}
     <${Problem} error=${groups.error} />
     ${rows.groups && html`<${Table} title="Security groups" level=${2} rows=${rows.groups} columns=${groupColumns} id=${(/** @type {AWS.SecurityGroup} */ row) => row.GroupId} empty="" />`}
     <${Problem} error=${acls.error} />

@@ -18,21 +18,22 @@ export function Seals() {
   const columns = [
     { name: 'Number', cell: seal => seal.SealId },
     {
-      name: 'Kind',
+      name: 'Type',
       cell: ({ Kind, InUse }) => html`
-        <span><bdi>${Kind[0].toUpperCase() + Kind.slice(1)}</bdi>${InUse && html`<small>${output?.HasNodes ? 'This node' : 'The server'} started with it</small>`}</span>`,
+        <span><bdi>${Kind[0].toUpperCase() + Kind.slice(1)}</bdi>${InUse && html`<small>Used to start ${output?.HasNodes ? 'this node' : 'the server'}</small>`}</span>`,
     },
-    { name: 'Added', cell: ({ SealId, AddedTime }) => (SealId === 1 && !AddedTime ? 'With the installation' : html`<${Time} at=${AddedTime} />`) },
+    { name: 'Added', cell: ({ SealId, AddedTime }) => (SealId === 1 && !AddedTime ? 'During installation' : html`<${Time} at=${AddedTime} />`) },
   ]
   return html`
     <h1 tabindex="-1">Seals</h1>
-    <p>The root key encrypts all secrets of the installation. Any one seal unlocks it. If all seals are lost, so are all keys.</p>
-    <${Problem} error=${error} title="Seals are shown only to the people who run the installation" />
-    ${output?.Risk && html`<${Notice} is="atRisk" title="There is no second way in">${output.Risk[0].toUpperCase() + output.Risk.slice(1)}. Add a passphrase.<//>`}
+    <p>The root key encrypts all of the installation's secrets. A seal, such as a key file or passphrase, unlocks the root key
+      at startup, and any one seal is enough. If you lose every seal, all keys are unrecoverable.</p>
+    <${Problem} error=${error} title="Only installation administrators can view seals" />
+    ${output?.Risk && html`<${Notice} is="atRisk" title="No recovery seal is configured">${output.Risk[0].toUpperCase() + output.Risk.slice(1)}. Add a recovery passphrase.<//>`}
     ${output && html`
       <div class="columns seals">
         <div>
-          <${Table} title="Seals of the root key" level=${2} rows=${output.Seals} id=${(/** @type {AWS.Seal} */ seal) => String(seal.SealId)} columns=${columns} empty="" />
+          <${Table} title="Root key seals" level=${2} rows=${output.Seals} id=${(/** @type {AWS.Seal} */ seal) => String(seal.SealId)} columns=${columns} empty="" />
           <${Commands} of=${output} />
         </div>
         <div><${Rotation} of=${output} /></div>
@@ -44,17 +45,17 @@ function Commands({ of: { HasNodes, Seals } }) {
   const where = HasNodes ? ' --database "$KEYWARD_DATABASE"' : ''
   const unused = Seals.filter(seal => !seal.InUse)
   return html`
-    <section class="commands" aria-label="Change the seals">
-      <h2>Change the seals</h2>
+    <section class="commands" aria-label="Manage seals">
+      <h2>Manage seals</h2>
       <p>
-        Run these commands ${HasNodes ? 'on the machine of a node' : 'as the owner of the data directory'}. Each needs one of the seals: add
-        ${' '}<code>--seal-key FILE</code>, <code>--seal-passphrase-file FILE</code> or <code>--seal URI</code>${!HasNodes && ', unless it is seal.key in that directory'}.
+        Run these commands ${HasNodes ? 'on a host that runs a node' : 'as the owner of the data directory'}. Each command requires an existing seal: add
+        ${' '}<code>--seal-key FILE</code>, <code>--seal-passphrase-file FILE</code> or <code>--seal URI</code>${!HasNodes && ', unless the seal is seal.key in that directory'}.
       </p>
-      <h3>Add the passphrase in passphrase.txt, to keep on paper</h3>
+      <h3>Add a recovery passphrase from passphrase.txt, and store it offline</h3>
       <${Command}>${`keyward admin seal add --new-seal-passphrase-file passphrase.txt${where}`}<//>
       <h3>Create and add a key file</h3>
       <${Command}>${`keyward admin seal add --new-seal-key new-seal.key${where}`}<//>
-      <h3>Remove a seal, after keyward has started with another one</h3>
+      <h3>Remove a seal (first restart keyward with a different seal)</h3>
       ${unused.map(({ SealId }) => html`<${Command}>${`keyward admin seal remove ${SealId}${where}`}<//>`)}
       ${!unused.length && html`<p>Add another seal first.</p>`}
     </section>`
@@ -62,13 +63,14 @@ function Commands({ of: { HasNodes, Seals } }) {
 
 /** @param {Props} props */
 const Rotation = ({ of: { Secret, Rotating, RotationTime, Problem: problem } }) => html`
-  <section class="block" aria-label="Rotation of the root key">
-    <h2>Rotation of the root key</h2>
+  <section class="block" aria-label="Root key rotation">
+    <h2>Root key rotation</h2>
     <p>
-      ${Rotating ? html`<${Status} is="busy">Rotating to secret ${Secret}<//>` : Secret === 1 ? 'The root key was never rotated.'
+      ${Rotating ? html`<${Status} is="busy">Rotating to secret ${Secret}<//>` : Secret === 1 ? 'The root key has never been rotated.'
     : html`<${Status} is="well">Rotated to secret ${Secret}<//> ${RotationTime && html`<${Time} at=${RotationTime} />`}`}
     </p>
-    ${problem && html`<${Notice} is="broken" title="The last attempt failed, and keyward tries again">${problem}<//>`}
-    <p>Old copies of the root key still open with a removed seal. After a rotation, they open no later database or backup. Calls go on meanwhile.</p>
+    ${problem && html`<${Notice} is="broken" title="The last attempt failed and will be retried">${problem}<//>`}
+    <p>A removed seal can still unlock old copies of the root key. Rotate the root key so that those copies cannot
+      decrypt the database or future backups. Rotation does not interrupt requests.</p>
     <${Command}>keyward admin rotate-root-key<//>
   </section>`

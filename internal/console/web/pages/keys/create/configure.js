@@ -24,17 +24,17 @@ export function Configure({ given, change }) {
       <summary>Advanced options</summary>
       <div>
         <${Choices} legend="Key material origin" value=${given.origin} onInput=${(/** @type {any} */ origin) => choose({ origin })} options=${[
-          { value: 'AWS_KMS', text: 'KMS', hint: 'KMS creates and keeps the key material.' },
+          { value: 'AWS_KMS', text: 'KMS', hint: 'KMS creates and manages the key material.' },
           { value: 'EXTERNAL', text: 'External (Import key material)', hint: 'You create the key material and import it.' },
           { value: 'AWS_CLOUDHSM', text: 'AWS CloudHSM key store', hint: 'KMS creates the key material in the HSMs of a custom key store.', why: why({ origin: 'AWS_CLOUDHSM' }) },
-          { value: 'EXTERNAL_KEY_STORE', text: 'External key store', hint: 'KMS encrypts twice: with its own material, and with a key in your key manager.', why: why({ origin: 'EXTERNAL_KEY_STORE' }) },
+          { value: 'EXTERNAL_KEY_STORE', text: 'External key store', hint: 'KMS encrypts twice: with its own key material, and with a key in your external key manager.', why: why({ origin: 'EXTERNAL_KEY_STORE' }) },
         ]} />
         ${given.origin === 'EXTERNAL' && html`
           <${CheckField} required checked=${given.accepted} onInput=${(/** @type {boolean} */ accepted) => change({ accepted })}
             label="I understand the security, availability, and durability implications of using an imported key" />`}
         <${Choices} legend="Regionality" value=${String(given.multiRegion)} onInput=${(/** @type {string} */ value) => choose({ multiRegion: value === 'true' })} options=${[
-          { value: 'false', text: 'Single-Region key', hint: 'It cannot be replicated into other Regions.' },
-          { value: 'true', text: 'Multi-Region key', hint: 'It can be replicated into other Regions.', why: why({ multiRegion: true }) },
+          { value: 'false', text: 'Single-Region key', hint: 'The key cannot be replicated into other Regions.' },
+          { value: 'true', text: 'Multi-Region key', hint: 'The key can be replicated into other Regions.', why: why({ multiRegion: true }) },
         ]} />
       </div>
     </details>`

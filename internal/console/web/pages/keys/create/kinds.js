@@ -46,6 +46,6 @@ export const inStore = origin => origin === 'AWS_CLOUDHSM' || origin === 'EXTERN
 /** conflict returns why a key store cannot have a key of this kind, or "". @param {Kind} kind */
 export function conflict({ spec, multiRegion, origin }) {
   if (!inStore(origin)) return ''
-  if (spec !== 'SYMMETRIC_DEFAULT') return 'Key stores have only symmetric keys that encrypt and decrypt.'
-  return multiRegion ? 'Key stores have only single-Region keys.' : ''
+  if (spec !== 'SYMMETRIC_DEFAULT') return 'Custom key stores support only symmetric encryption keys.'
+  return multiRegion ? 'Custom key stores support only single-Region keys.' : ''
 }

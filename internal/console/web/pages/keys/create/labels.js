@@ -9,8 +9,8 @@ export function AliasField({ value, onInput, error }) {
   const { taken } = useAliases()
   return html`
     <${TextField} label="Alias" value=${value} onInput=${(/** @type {string} */ text) => onInput(bare(text).replace(/^alias\//, ''))} required maxlength="250"
-      pattern="(?!aws/)[a-zA-Z0-9\\/_\\-]+" title="Letters, digits, / _ and -. Names that begin with aws/ belong to AWS." hint="A name for the key. It can lead to another key later."
-      error=${error || (taken(value) ? 'Another key has this alias.' : '')} />`
+      pattern="(?!aws/)[a-zA-Z0-9\\/_\\-]+" title="Letters, digits, / _ and -. Names that begin with aws/ are reserved." hint="A friendly name, which you can point to a different key later."
+      error=${error || (taken(value) ? 'This alias is already in use.' : '')} />`
 }
 
 /** Labels is the step Add labels. @param {import('./create.js').StepProps} props */

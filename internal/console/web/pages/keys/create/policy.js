@@ -14,12 +14,12 @@ export function Policy({ given, change }) {
   const policy = policyOf(given)
   if (given.policy === null) {
     return html`
-      <p>This policy results from the previous steps.</p>
-      <${Command} label="Copy the policy">${policy}<//>
+      <p>This policy was generated from your choices in the previous steps.</p>
+      <${Command} label="Copy policy">${policy}<//>
       <div><${Button} onClick=${() => change({ policy })}>Edit<//></div>`
   }
   return html`
-    <p>This policy replaces the choices of the previous steps.</p>
+    <p>This policy overrides your choices in the previous steps.</p>
     <${PolicyField} type="KEY_POLICY" label="Key policy" value=${policy} onInput=${(/** @type {string} */ text) => change({ policy: text })} />
     <div><${Button} onClick=${() => change({ policy: null })}>Discard my changes<//></div>`
 }

@@ -38,9 +38,9 @@ export function Review({ given, titles, goTo }) {
     ],
     'Choose a key store': [['Custom key store ID', given.store]],
     'Add labels': [['Alias', given.alias], ['Description', given.description || '-'], ['Tags', given.tags.length ? given.tags.map(tag => html`<div>${tag.TagKey}: ${tag.TagValue}</div>`) : '-']],
-    'Define key administrative permissions': [['Key administrators', names(given.administrators)], ['The policy lets them delete the key', given.mayDelete ? 'Yes' : 'No']],
+    'Define key administrative permissions': [['Key administrators', names(given.administrators)], ['Administrators can delete the key', given.mayDelete ? 'Yes' : 'No']],
     'Define key usage permissions': [['Key users', names(given.users)], ['Other AWS accounts', given.accounts.join(', ') || '-']],
-    'Edit key policy': [['Policy', given.policy === null ? 'Results from the previous steps' : 'Edited. It replaces the choices above.']],
+    'Edit key policy': [['Policy', given.policy === null ? 'Generated from your choices' : 'Edited manually (overrides the choices above)']],
   }
   if (given.origin === 'EXTERNAL_KEY_STORE') parts['Choose a key store'].push(['External key ID', given.externalKey])
   return html`

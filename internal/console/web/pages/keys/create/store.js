@@ -21,11 +21,11 @@ export function ChooseStore({ given, change }) {
     ${stores.length > 0 && html`
       <${Choices} legend="Custom key store" value=${given.store} onInput=${(/** @type {string} */ store) => change({ store })} options=${stores.map(store => ({
         value: store.CustomKeyStoreId, text: html`${store.CustomKeyStoreName} <${ConnectionState} store=${store} />`,
-        hint: store.CustomKeyStoreId, why: store.ConnectionState === 'CONNECTED' ? '' : `Connect it first. New keys need its ${external ? 'proxy' : 'HSMs'}.`,
+        hint: store.CustomKeyStoreId, why: store.ConnectionState === 'CONNECTED' ? '' : `Connect the key store first. Creating a key requires its ${external ? 'proxy' : 'HSMs'}.`,
       }))} />`}
     <p><a href=${href('key-stores', 'create', ...external ? ['external'] : [])}>Create custom key store</a></p>
     ${external && html`
       <${TextField} label="External key ID" value=${given.externalKey} onInput=${(/** @type {string} */ externalKey) => change({ externalKey })} required
         pattern="[\\w.\\-]{1,128}" title="Up to 128 letters, digits and . - _"
-        hint="An AES-256 key that exists in your key manager; with keyward xks-proxy, its label. If that key is lost, so is all that the KMS key has encrypted." />`}`
+        hint="The ID of an existing AES-256 key in your external key manager (for keyward xks-proxy, the key label). If that key is lost, data encrypted with the KMS key is unrecoverable." />`}`
 }

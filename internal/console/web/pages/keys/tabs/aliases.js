@@ -34,7 +34,7 @@ export function KeyAliases({ metadata }) {
     <${Problem} error=${error} />
     <${Table} title="Aliases" level=${2} rows=${output?.Aliases} id=${(/** @type {Alias} */ alias) => alias.AliasName} ...${{ columns, selected }} onSelect=${setSelected}
       actions=${Object.keys(forms).map(text => html`<${Button} why=${text === 'Create alias' ? whyFixed(metadata) : why} onClick=${() => setOpen(text)}>${text}<//>`)}
-      empty="An alias is a name for a key. Applications that use it need no change when it leads to another key." />
+      empty="An alias is a friendly name for a key. You can point it to a different key without changing your applications." />
     ${Form && html`<${Form} id=${metadata.KeyId} names=${names} onClose=${close} />`}`
 }
 
@@ -55,8 +55,9 @@ function MoveAliases({ names, onClose }) {
   return html`
     <${ActionDialog} title=${`Move ${names.join(', ')}`} submit="Move" operations=${names.map(AliasName => operation('kms', 'UpdateAlias', { AliasName, TargetKeyId: target }))}
       changed=${target !== ''} onCancel=${onClose} onDone=${onClose}>
-      <p>Whoever uses the alias encrypts with the other key from then on. What this key has encrypted stays readable.</p>
-      <${TextField} label="Key ID of the other key" value=${target} onInput=${(/** @type {string} */ text) => setTarget(bare(text))} required hint="A key of the same type and usage in this Region." />
+      <p>Applications that use the alias will encrypt with the target key, and need permission to use it. The current
+        key can still decrypt existing data.</p>
+      <${TextField} label="Target key ID" value=${target} onInput=${(/** @type {string} */ text) => setTarget(bare(text))} required hint="A key of the same type and usage in this Region." />
     <//>`
 }
 
@@ -65,6 +66,6 @@ function DeleteAliases({ names, onClose }) {
   return html`
     <${ActionDialog} title=${names.length === 1 ? `Delete ${names[0]}?` : `Delete ${names.length} aliases?`} submit="Delete" operations=${names.map(AliasName => operation('kms', 'DeleteAlias', { AliasName }))}
       onCancel=${onClose} onDone=${onClose}>
-      <p>The key stays. Applications that use it by ${names.length === 1 ? 'this name' : 'these names'} do not find it any more.</p>
+      <p>The key is not deleted. Requests that refer to it by ${names.length === 1 ? 'this alias' : 'these aliases'} will fail.</p>
     <//>`
 }

@@ -48,13 +48,13 @@ export function DefaultView({ metadata, policy }) {
   const list = part => html`<${Principals} key=${part.title} ...${{ metadata, policy, part, accessOf }} />`
   return html`
     <p>
-      These lists show whom the policy names. IAM policies and <a href=${href('keys', metadata.KeyId, 'access')}>grants</a> can give access to others.
-      ${others.length > 0 && ` ${others.length === 1 ? 'One more statement is' : `${others.length} more statements are`} only in the policy view${denying ? ', with a Deny' : ''}.`}
+      These lists show the principals in the key policy. IAM policies and <a href=${href('keys', metadata.KeyId, 'access')}>grants</a> can give access to others.
+      ${others.length > 0 && ` ${others.length === 1 ? 'One more statement is' : `${others.length} more statements are`} shown only in the policy view${denying ? ', including a Deny' : ''}.`}
     </p>
-    <${Problem} error=${error} title="Allowed actions are not shown" />
-    ${list({ title: 'Key administrators', sids: [sids.administrators], rows: administrators, kept: [], add: 'Add', empty: 'Key administrators manage the key. They can also give themselves its use, with the policy or a grant.' })}
+    <${Problem} error=${error} title="Allowed actions could not be loaded" />
+    ${list({ title: 'Key administrators', sids: [sids.administrators], rows: administrators, kept: [], add: 'Add', empty: 'Key administrators manage the key. They can also give themselves permission to use it, by editing the key policy or creating a grant.' })}
     <${KeyDeletion} ...${{ metadata, policy, accessOf }} />
-    ${list({ title: 'Key users', sids: use, rows: people, kept: accounts, add: 'Add', empty: 'Key users use the key for cryptographic operations.' })}
+    ${list({ title: 'Key users', sids: use, rows: people, kept: accounts, add: 'Add', empty: 'Key users can use the key for cryptographic operations.' })}
     ${list({ title: 'Other AWS accounts', sids: use, rows: accounts, kept: people, add: 'Add another AWS account', empty: 'Administrators of other accounts can allow their users and roles to use the key.' })}`
 }
 
@@ -85,13 +85,13 @@ function Principals({ metadata, policy, part, accessOf }) {
   return html`
     <${Table} title=${title} level=${2} rows=${rows} id=${(/** @type {string} */ arn) => arn} ...${{ columns, selected, empty: part.empty }} onSelect=${setSelected}
       actions=${html`
-        <${Button} why=${chosen.length ? '' : 'Select one first.'} onClick=${() => setOpen('remove')}>Remove<//>
+        <${Button} why=${chosen.length ? '' : 'Select a principal first.'} onClick=${() => setOpen('remove')}>Remove<//>
         <${Button} onClick=${() => setOpen('add')}>${part.add}<//>`} />
     ${open === 'add' && html`<${Add} ...${{ title, rows, changed, metadata }} onClose=${close} />`}
     ${open === 'remove' && html`
       <${ChangePolicy} title=${`Remove from ${title.toLowerCase()}?`} submit="Remove" id=${metadata.KeyId} policy=${changed(rows.filter(arn => !selected.has(arn)))} onClose=${close}>
         <ul>${chosen.map(arn => html`<li><code>${arn}</code></li>`)}</ul>
-        <p>Other statements, IAM policies and grants may still allow them the same.</p>
+        <p>Other statements, IAM policies and grants may still give these principals access.</p>
       <//>`}`
 }
 
@@ -125,8 +125,8 @@ function AddAccount({ rows, metadata, changed, onClose }) {
 function whoMayDelete(administrators, accessOf) {
   if (!administrators.every(accessOf)) return ''
   const names = administrators.flatMap(arn => (accessOf(arn) ?? []).filter(row => row.Actions.includes('kms:ScheduleKeyDeletion'))
-    .map(row => `${arn.split('/').pop()}${row.Conditional ? ' (depending on conditions)' : ''}`))
-  return names.length ? `Counting all policies, ${names.join(', ')} may delete it.` : 'Counting all policies, none of them may delete it, but whoever may change the key policy can allow that.'
+    .map(row => `${arn.split('/').pop()}${row.Conditional ? ' (subject to conditions)' : ''}`))
+  return names.length ? `With all policies evaluated, ${names.join(', ')} can delete it.` : 'With all policies evaluated, none of them can delete it, but anyone who can edit the key policy can change that.'
 }
 
 /** @param {Props & { accessOf: AccessOf }} props */
@@ -143,10 +143,10 @@ function KeyDeletion({ metadata, policy, accessOf }) {
   return html`
     <section class="inner" aria-label="Key deletion">
       <header><h2>Key deletion</h2><${Button} why=${none && 'Add a key administrator first.'} onClick=${edit}>Edit<//></header>
-      <p>${none ? 'The policy names no key administrators.' : `The statement for key administrators ${before ? 'lets' : 'does not let'} them delete this key. ${whoMayDelete(administrators, accessOf)}`}</p>
+      <p>${none ? 'The key policy does not specify any key administrators.' : `The statement for key administrators ${before ? 'lets' : 'does not let'} them delete this key. ${whoMayDelete(administrators, accessOf)}`}</p>
       ${editing && html`
         <${ChangePolicy} title="Key deletion" submit="Save changes" id=${metadata.KeyId} policy=${withDeletion(policy, allowed)} changed=${allowed !== before}
-          why=${allowed === before && 'Change something first.'} onClose=${() => setEditing(false)}>
+          why=${allowed === before && 'No changes to save.'} onClose=${() => setEditing(false)}>
           <${CheckField} label="Allow key administrators to delete this key." checked=${allowed} onInput=${setAllowed} />
         <//>`}
     </section>`

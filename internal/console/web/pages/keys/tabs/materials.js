@@ -35,14 +35,14 @@ export function Materials({ metadata, materials, actions }) {
   return html`
     <${Table} title="Key materials" level=${2} rows=${materials?.toReversed()} id=${(/** @type {Material} */ one) => one.KeyMaterialId} columns=${columns}
       actions=${html`${actions}${imported && html`<a class="button" href=${href('keys', metadata.KeyId, 'import', ...(initial ? [] : ['new']))}>${initial ? 'Import initial key material' : 'Import new key material'}</a>`}`}
-      empty="This key encrypts nothing until you import key material that you generated." />
+      empty="This key cannot be used until you import your own key material." />
     ${deleted && html`<${DeleteMaterial} id=${metadata.KeyId} material=${deleted} onClose=${() => setDeleted('')} />`}`
 }
 
 /** @param {{ id: string, material: Material, onDelete: (material: string) => void }} props */
 const MaterialMenu = ({ id, material, onDelete }) => html`
   <${Menu} label="Actions" items=${[
-    { text: 'Delete key material', why: material.ImportState === 'PENDING_IMPORT' ? 'It is deleted.' : '', onSelect: () => onDelete(material.KeyMaterialId) },
+    { text: 'Delete key material', why: material.ImportState === 'PENDING_IMPORT' ? 'Already deleted.' : '', onSelect: () => onDelete(material.KeyMaterialId) },
     { text: 'Reimport key material', onSelect: () => go('keys', id, 'import', material.KeyMaterialId) },
   ]} />`
 

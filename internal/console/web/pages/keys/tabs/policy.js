@@ -31,6 +31,6 @@ export function KeyPolicy({ metadata }) {
       <${Problem} error=${error} />
       ${simple && policy ? html`<${DefaultView} metadata=${metadata} policy=${policy} />`
         : editing ? html`<${EditPolicy} metadata=${metadata} policy=${output.Policy} onClose=${() => setEditing(false)} />`
-          : html`<${Command} label="Copy the policy">${JSON.stringify(JSON.parse(output.Policy), null, 2)}<//>`}
+          : html`<${Command} label="Copy policy">${JSON.stringify(JSON.parse(output.Policy), null, 2)}<//>`}
     </section>`
 }

@@ -22,7 +22,7 @@ export function PublicKey({ metadata: { KeyId } }) {
       <section class="block" aria-label="Public key">
         <header><h2>Public key</h2><${Button} onClick=${() => download(`${KeyId}.pem`, text)}>Download<//></header>
         <${Command} label="Copy">${text.trimEnd()}<//>
-        <p>Everybody may have it, and use it without KMS.</p>
+        <p>You can share the public key and use it outside KMS.</p>
         <${CommandFor} operation=${read} />
       </section>`}`
 }

@@ -42,7 +42,7 @@ export function Regionality({ metadata }) {
     </section>
     <${Table} title="Related multi-Region keys" level=${2} rows=${related} id=${(/** @type {Related} */ key) => key.Region} columns=${columns}
       actions=${html`<${Button} why=${why} onClick=${() => setOpen('replicas')}>Create new replica keys<//>`}
-      empty="Replica keys have the same key ID and key material in other Regions. They decrypt there what this key has encrypted." />
+      empty="Replica keys have the same key ID and key material in other Regions. They can decrypt data that was encrypted with this key." />
     ${open === 'primary' && html`<${ChangePrimary} metadata=${metadata} onClose=${close} />`}
     ${open === 'replicas' && html`<${CreateReplicas} metadata=${metadata} onClose=${close} />`}`
 }
@@ -53,7 +53,7 @@ function ChangePrimary({ metadata: { KeyId, MultiRegionConfiguration }, onClose 
   return html`
     <${ActionDialog} title="Change primary Region" submit="Change primary Region" operations=${[operation('kms', 'UpdatePrimaryRegion', { KeyId, PrimaryRegion: region })]}
       onCancel=${onClose} onDone=${onClose}>
-      <p>This key becomes a replica key. Both keys can be used for cryptographic operations meanwhile.</p>
+      <p>This key becomes a replica key. Both keys can be used for cryptographic operations during the change.</p>
       <${SelectField} label="New primary Region" value=${region} onInput=${setRegion} options=${MultiRegionConfiguration.ReplicaKeys.map(key => ({ value: key.Region }))} />
     <//>`
 }
@@ -66,11 +66,11 @@ function CreateReplicas({ metadata: { KeyId, Description, MultiRegionConfigurati
   const operations = chosen.map(ReplicaRegion => operation('kms', 'ReplicateKey', { KeyId, ReplicaRegion, Policy: output?.Policy, Description: Description || undefined }))
   return html`
     <${ActionDialog} title="Create new replica keys" submit="Create new replica keys" operations=${operations} changed=${chosen.length > 0} onCancel=${onClose} onDone=${onClose}
-      why=${(!output && !error && 'Reading the key policy …') || (!chosen.length && 'Choose a Region first.')}>
-      <p>They begin with ${output ? 'the key policy' : 'the default key policy'} and the description of this key. Each has its own policy, aliases and tags.</p>
+      why=${(!output && !error && 'Loading key policy …') || (!chosen.length && 'Choose a Region first.')}>
+      <p>Replica keys start with this key's description and ${output ? 'key policy' : 'the default key policy'}. You manage each replica's policy, aliases and tags separately.</p>
       <fieldset class="regions"><legend>Regions</legend>
         ${Object.entries(regions).map(([region, name]) => html`
-          <${CheckField} label=${`${region} · ${name}`} checked=${chosen.includes(region) || taken.includes(region)} why=${taken.includes(region) ? 'Has the key' : ''}
+          <${CheckField} label=${`${region} · ${name}`} checked=${chosen.includes(region) || taken.includes(region)} why=${taken.includes(region) ? 'Key already exists' : ''}
             onInput=${(/** @type {boolean} */ on) => setChosen(on ? [...chosen, region] : chosen.filter(one => one !== region))} />`)}
       </fieldset>
     <//>`

@@ -31,7 +31,7 @@ export function Rotations({ metadata }) {
   const materials = list.output?.Rotations
   const left = quota - (materials ?? []).filter(one => one.RotationType === 'ON_DEMAND').length
   const replica = metadata.MultiRegionConfiguration?.MultiRegionKeyType === 'REPLICA'
-  const why = whyFixed(metadata) || (replica && 'Rotate the primary key. Its replica keys follow.') || (metadata.KeyState === 'Disabled' && 'Enable the key first.') || ''
+  const why = whyFixed(metadata) || (replica && 'Rotate the primary key. Replica keys are rotated with it.') || (metadata.KeyState === 'Disabled' && 'Enable the key first.') || ''
   const close = () => setOpen('')
   return html`
     <${Problem} error=${read.error ?? list.error} />
@@ -46,7 +46,7 @@ export function Rotations({ metadata }) {
 /** whyNot returns why a key cannot be rotated on demand. @param {AWS.KeyMetadata} metadata @param {Status | undefined} status @param {Material[]} materials @param {number} left */
 function whyNot({ Origin }, status, materials, left) {
   if (status?.OnDemandRotationStartDate) return 'A rotation is in progress.'
-  if (left <= 0) return `Keys can be rotated ${quota} times on demand.`
+  if (left <= 0) return `This key has reached the limit of ${quota} on-demand rotations.`
   const imported = materials.some(one => one.KeyMaterialState === 'PENDING_ROTATION' && one.ImportState !== 'PENDING_IMPORT')
   return Origin === 'EXTERNAL' && !imported ? 'Import new key material first.' : ''
 }
@@ -70,15 +70,15 @@ function EditRotation({ id, status, onClose }) {
   const changed = enabled !== status.KeyRotationEnabled || (enabled && Number(days) !== status.RotationPeriodInDays)
   const change = enabled ? operation('kms', 'EnableKeyRotation', { KeyId: id, RotationPeriodInDays: Number(days) }) : operation('kms', 'DisableKeyRotation', { KeyId: id })
   return html`
-    <${ActionDialog} title="Edit automatic key rotation" submit="Save" operations=${[change]} changed=${changed} why=${!changed && 'Change something first.'} onCancel=${onClose} onDone=${onClose}>
-      <${CheckField} label="Enable" checked=${enabled} onInput=${setEnabled} hint="Earlier key material stays, so that everything can still be decrypted." />
-      <${TextField} label="Rotation period (in days)" type="number" min="90" max="2560" required value=${days} onInput=${setDays} why=${enabled ? '' : 'Enable the rotation first.'} hint="90 to 2560 days, counted from now" />
+    <${ActionDialog} title="Edit automatic key rotation" submit="Save" operations=${[change]} changed=${changed} why=${!changed && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
+      <${CheckField} label="Enable" checked=${enabled} onInput=${setEnabled} hint="Previous key material is retained, so existing data can still be decrypted." />
+      <${TextField} label="Rotation period (in days)" type="number" min="90" max="2560" required value=${days} onInput=${setDays} why=${enabled ? '' : 'Enable rotation first.'} hint="90 to 2560 days, counted from now" />
     <//>`
 }
 
 /** @param {{ id: string, left: number, onClose: () => void }} props */
 const RotateNow = ({ id, left, onClose }) => html`
   <${ActionDialog} title="Rotate now?" submit="Rotate key" operations=${[operation('kms', 'RotateKeyOnDemand', { KeyId: id })]} onCancel=${onClose} onDone=${onClose}>
-    <${Notice} is="atRisk" title=${`${left} of ${quota} rotations on demand are left`}>A rotation cannot be undone. The schedule of automatic rotations does not change.<//>
-    <p>From then on, the key encrypts with new key material. Earlier key material stays, so that everything can still be decrypted.</p>
+    <${Notice} is="atRisk" title=${`${left} of ${quota} on-demand rotations remaining`}>A rotation cannot be undone. The automatic rotation schedule does not change.<//>
+    <p>After rotation, the key encrypts with new key material. Previous key material is retained, so existing data can still be decrypted.</p>
   <//>`

@@ -19,6 +19,6 @@ export function KeyTags({ metadata }) {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Tags" level=${2} rows=${output?.Tags} id=${(/** @type {Tag} */ tag) => tag.TagKey} columns=${columns} actions=${edit}
-      empty="Tags group keys, for example by application, and policies can refer to them." />
+      empty="No tags. Use tags to organize keys and to control access in policies." />
     ${editing && html`<${EditTags} ids=${[metadata.KeyId]} unavailable=${false} onClose=${() => setEditing(false)} />`}`
 }

@@ -31,12 +31,12 @@ function textOf(plaintext) {
   try {
     return `The plaintext is “${new TextDecoder('utf-8', { fatal: true }).decode(plaintext)}”`
   } catch {
-    return `The plaintext has ${plaintext.length} bytes`
+    return `The plaintext is ${plaintext.length} bytes long`
   }
 }
 
 /** @param {{ SharedSecret: Uint8Array }} output */
-const secretOf = ({ SharedSecret }) => `The shared secret has ${SharedSecret.length} bytes`
+const secretOf = ({ SharedSecret }) => `The shared secret is ${SharedSecret.length} bytes long`
 
 // Commands name files instead of texts, because a plaintext does not belong into the history of a shell.
 
@@ -67,14 +67,14 @@ export const trials = {
       operation('kms', 'VerifyMac', { KeyId, Message: file(bytes(text), 'message'), Mac: file(fromBase64(product), 'mac'), MacAlgorithm: algorithm }),
   },
   KEY_AGREEMENT: {
-    product: 'Public key of the other party',
+    product: 'Peer public key',
     make: 'Use the public key of this key', made: output => output.PublicKey,
     making: ({ KeyId }) => operation('kms', 'GetPublicKey', { KeyId }),
     use: 'Derive shared secret', used: secretOf,
     using: ({ KeyId, product, algorithm }) => operation('kms', 'DeriveSharedSecret', { KeyId, PublicKey: file(fromBase64(product), 'public-key'), KeyAgreementAlgorithm: algorithm }),
   },
   ENCAPSULATE_DECAPSULATE: {
-    product: 'Ciphertext of a shared secret',
+    product: 'Shared secret ciphertext',
     make: 'Encapsulate', made: output => output.SharedSecretCiphertextBlob,
     making: ({ KeyId, algorithm }) => operation('kms', 'Encapsulate', { KeyId, EncapsulationAlgorithm: algorithm }),
     use: 'Decapsulate', used: secretOf,

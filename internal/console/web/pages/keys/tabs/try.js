@@ -24,20 +24,20 @@ export function TryKey({ metadata }) {
   const [product, setProduct] = useState('')
   const [attempt, setAttempt] = useState(/** @type {Attempt | null} */ (null))
   const { perform, busy, error } = usePerform(([output]) => {
-    setAttempt(last => last && { ...last, answer: `${last.say(output)}, in ${Math.round(performance.now() - last.began)} ms` })
+    setAttempt(last => last && { ...last, answer: `${last.say(output)} (${Math.round(performance.now() - last.began)} ms)` })
     refresh(operation('kms', 'GetKeyLastUsage', { KeyId: metadata.KeyId }))
   })
 
   const encoded = bare(product).replace(/-----[^-]+-----|\s/g, '')
   const given = { KeyId: metadata.KeyId, text, algorithm, product: encoded, context: contextOf(context) }
-  const wrong = { product: isBase64(encoded) ? '' : 'This is not base64.', context: context && !given.context ? 'Write it as {"name": "value"}.' : '' }
+  const wrong = { product: isBase64(encoded) ? '' : 'Enter valid base64.', context: context && !given.context ? 'Use the format {"name": "value"}.' : '' }
   const start = (/** @type {AWS.AnyOperation} */ call, /** @type {Attempt['say']} */ say) => {
     setAttempt({ operation: call, say, began: performance.now() })
     perform([call])
   }
   const make = () => start(trial.making(given), output => {
     setProduct(toBase64(trial.made(output)))
-    return 'KMS answered'
+    return 'The request succeeded'
   })
   return html`
     <section class="block" aria-label="Try it">
@@ -45,10 +45,10 @@ export function TryKey({ metadata }) {
       ${trial.text && html`<${TextField} label=${trial.text} value=${text} exact onInput=${setText} maxlength="4096" />`}
       ${algorithms.length > 1 && html`<${SelectField} label="Algorithm" value=${algorithm} onInput=${setAlgorithm} options=${algorithms.map(value => ({ value }))} />`}
       ${metadata.KeySpec === 'SYMMETRIC_DEFAULT' && html`
-        <${TextField} label="Encryption context" value=${context} onInput=${setContext} error=${wrong.context} hint=${'Optional, for example {"app": "shop"}. Decrypt with the same.'} />`}
+        <${TextField} label="Encryption context" value=${context} onInput=${setContext} error=${wrong.context} hint=${'Optional, for example {"app": "shop"}. Decryption requires the same context.'} />`}
       <div><${Button} busy=${busy} why=${wrong.context} onClick=${make}>${trial.make}<//></div>
-      <${AreaField} label=${trial.product} value=${product} onInput=${setProduct} rows="4" error=${wrong.product} hint="In base64. You can paste one from elsewhere." />
-      <div><${Button} busy=${busy} why=${(!encoded && `Make or paste the ${trial.product.toLowerCase()} first.`) || wrong.product || wrong.context} onClick=${() => start(trial.using(given), trial.used)}>${trial.use}<//></div>
+      <${AreaField} label=${trial.product} value=${product} onInput=${setProduct} rows="4" error=${wrong.product} hint="Base64-encoded. You can also paste an existing value." />
+      <div><${Button} busy=${busy} why=${(!encoded && `Generate or paste the ${trial.product.toLowerCase()} first.`) || wrong.product || wrong.context} onClick=${() => start(trial.using(given), trial.used)}>${trial.use}<//></div>
       ${attempt?.answer && html`<${Notice} is="well">${attempt.answer}<//>`}
       <${Problem} error=${error} />
       ${attempt && html`<${CommandFor} operation=${attempt.operation} />`}
