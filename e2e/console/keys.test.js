@@ -192,6 +192,28 @@ describe('the list', () => {
     for (const n of [1, 2, 3]) await row(`three/${n}`).getByText('Disabled').waitFor()
   })
 
+  test('scheduling deletion shows all aliases, and warns only about a recently used key', async () => {
+    const [used, unused] = await create('usage/', 2)
+    await aws('kms', 'CreateAlias', { AliasName: 'alias/usage/extra', TargetKeyId: used })
+    await aws('kms', 'Encrypt', { KeyId: used, Plaintext: new TextEncoder().encode('hello') })
+
+    await open(`keys/${unused}`)
+    await heading('alias/usage/2')
+    await choose('Schedule key deletion')
+    await dialog().getByRole('listitem').getByText('alias/usage/2').waitFor()
+    await dialog().getByText('No usage data is available.').waitFor()
+    assert.equal(await dialog().getByText('used in the last 30 days').count(), 0)
+    await confirm('Cancel')
+
+    await open(`keys/${used}`)
+    await heading('alias/usage/1')
+    await choose('Schedule key deletion')
+    const warning = dialog().getByRole('alert').filter({ hasText: 'This key was used in the last 30 days' })
+    await warning.getByText('alias/usage/1, alias/usage/extra').waitFor()
+    await warning.getByText('(Encrypt)').waitFor()
+    await confirm('Cancel')
+  })
+
   test('keys of a key store, by its name and by their ids in the HSMs', async () => {
     const id = await createKey({ Origin: 'AWS_CLOUDHSM', CustomKeyStoreId: store })
     await open(`keys/${id}/cryptography`)

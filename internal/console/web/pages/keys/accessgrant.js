@@ -5,6 +5,7 @@ import { bare } from '../../kit/pasted.js'
 import { useRead } from '../../live.js'
 import { html, useId, useState } from '../../vendor/preact.js'
 import { contextOf } from './encryptioncontext.js'
+import { KeyNames } from './keynames.js'
 import { usesOf } from './operations.js'
 
 /** @typedef {AWS.Input<'kms', 'CreateGrant'>['Operations']} Operations */
@@ -28,6 +29,7 @@ export function CreateGrant({ metadata, onClose }) {
   const why = (!chosen.length && 'Select an operation first.') || (chosen.join() === 'CreateGrant' && 'Select at least one operation besides CreateGrant.') || (context && !subset && 'Correct the encryption context first.')
   return html`
     <${ActionDialog} title="Create grant" submit="Create grant" operations=${[create]} changed=${!!(grantee || chosen.length || name || context)} why=${why} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[metadata.KeyId]} />
       <${TextField} label="Grantee principal" value=${grantee} onInput=${(/** @type {string} */ text) => setGrantee(bare(text))} required list=${list} autocomplete="off" placeholder="arn:aws:iam::"
         hint="The ARN of a user or role. Principals in other accounts also need an IAM policy in their own account." />
       <datalist id=${list}>${[...users, ...roles].map(({ Arn }) => html`<option value=${Arn} />`)}</datalist>

@@ -10,6 +10,7 @@ import { userName } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { Principal } from '../access/principal.js'
 import { CreateGrant } from './accessgrant.js'
+import { KeyNames } from './keynames.js'
 
 /** @typedef {AWS.Output<'kms', 'ListGrants'>['Grants'][0]} Grant */
 
@@ -58,6 +59,7 @@ export function Grants({ metadata }) {
     ${(open === 'RevokeGrant' || open === 'RetireGrant') && html`
       <${ActionDialog} title=${`${verb} ${chosen.length === 1 ? 'this grant' : `${chosen.length} grants`}?`} submit=${verb} onCancel=${close} onDone=${close}
         operations=${chosen.map(({ GrantId }) => operation('kms', open, { KeyId: metadata.Arn, GrantId }))}>
+        <${KeyNames} ids=${[metadata.KeyId]} />
         <ul>${chosen.map(grant => html`<li><strong>${userName(granteeOf(grant))}</strong>: ${grant.Operations.join(', ')}</li>`)}</ul>
         <p>${open === 'RetireGrant' ? 'Retire a grant when you have finished using it. ' : 'Revoke a grant to withdraw the permissions that it gives. '}The change takes effect within a second. Policies and other grants may still allow the same operations.</p>
         <${Grace} />

@@ -6,7 +6,9 @@ import { Notice } from '../../kit/notice.js'
 import { Time } from '../../kit/time.js'
 import { notify } from '../../notices.js'
 import { html, useState } from '../../vendor/preact.js'
-import { KeyNames, LastUse, keysText } from './dialogs.js'
+import { keysText } from './dialogs.js'
+import { KeyNames } from './keynames.js'
+import { RecentUse } from './recentuse.js'
 
 /** ScheduleDeletion schedules the deletion of keys. @param {import('./actions.js').FormProps} props */
 export function ScheduleDeletion({ ids, onClose }) {
@@ -20,12 +22,13 @@ export function ScheduleDeletion({ ids, onClose }) {
   return html`
     <${ActionDialog} title="Schedule key deletion" submit="Schedule deletion" operations=${operations} changed=${confirmed || days !== '30'} onCancel=${onClose} onDone=${done}
       why=${confirmed ? '' : 'Select the confirmation checkbox first.'}>
+      <${KeyNames} ids=${ids} />
+      <${RecentUse} ids=${ids} />
       <${Notice} is="atRisk" title="Data encrypted with a deleted key is permanently unrecoverable">
         A key stops working as soon as you schedule its deletion, and is deleted after the waiting period.
         If you are not sure, disable the key instead.
       <//>
       <${Grace} />
-      <${KeyNames} ids=${ids} />
       <${TextField} label="Waiting period (in days)" type="number" min="7" max="30" required value=${days} onInput=${setDays} hint="7 to 30 days" />
       <${CheckField} label=${`Confirm you want to schedule ${ids.length === 1 ? 'this key' : 'these keys'} for deletion in ${days} days.`} checked=${confirmed} onInput=${setConfirmed} />
     <//>`

@@ -7,7 +7,7 @@ import { fromNow } from '../../kit/time.js'
 import { notify } from '../../notices.js'
 import { html } from '../../vendor/preact.js'
 import { useLastUse } from '../keystores/keysof.js'
-import { useAliases } from './aliases.js'
+import { KeyNames } from './keynames.js'
 
 /** @typedef {import('./actions.js').FormProps} FormProps */
 
@@ -16,12 +16,6 @@ export const keysText = ids => (ids.length === 1 ? '1 KMS key' : `${ids.length} 
 
 /** theseKeys returns "this KMS key" or "3 KMS keys". @param {string[]} ids */
 export const theseKeys = ids => (ids.length === 1 ? 'this KMS key' : keysText(ids))
-
-/** KeyNames lists keys by their aliases and ids. @param {{ ids: string[] }} props */
-export function KeyNames({ ids }) {
-  const { aliasesOf } = useAliases()
-  return html`<ul class="keynames">${ids.map(id => html`<li>${aliasesOf(id)[0]} <code>${id}</code></li>`)}</ul>`
-}
 
 /** LastUse says when any of the keys was used last. @param {{ ids: string[] }} props */
 export function LastUse({ ids }) {

@@ -10,6 +10,7 @@ import { Time, fromNow } from '../../kit/time.js'
 import { useRead } from '../../live.js'
 import { Unread } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
+import { KeyNames } from './keynames.js'
 import { whyFixed } from './keynotice.js'
 import { KeyStatus } from './status.js'
 import { regionalityOf } from './words.js'
@@ -54,6 +55,7 @@ function EditDescription({ metadata, onClose }) {
   return html`
     <${ActionDialog} title="Edit description" submit="Save" operations=${[operation('kms', 'UpdateKeyDescription', { KeyId: metadata.KeyId, Description: text })]}
       changed=${changed} why=${!changed && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[metadata.KeyId]} />
       <${TextField} label="Description" value=${text} onInput=${setText} maxlength="8192" />
     <//>`
 }

@@ -16,6 +16,7 @@ import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
+import { KeyNames } from './keynames.js'
 import { files, generation, wrapping, wrappingAlgorithms } from './wrapping.js'
 import { zip } from './zip.js'
 
@@ -32,7 +33,10 @@ const longest = 365 * 86_400_000
 export function ImportKeyMaterial({ id, material }) {
   const { output, error } = useRead(operation('kms', 'DescribeKey', { KeyId: id }))
   if (!output) return html`<${Problem} error=${error} />`
-  return html`<h1 tabindex="-1">Import key material</h1><${ImportWizard} metadata=${output.KeyMetadata} material=${material} />`
+  return html`
+    <h1 tabindex="-1">Import key material</h1>
+    <${KeyNames} ids=${[output.KeyMetadata.KeyId]} />
+    <${ImportWizard} metadata=${output.KeyMetadata} material=${material} />`
 }
 
 /** @param {{ metadata: AWS.KeyMetadata, material?: string }} props */

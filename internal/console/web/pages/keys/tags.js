@@ -5,7 +5,8 @@ import { TextField } from '../../kit/fields.js'
 import { useReads } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
-import { KeyNames, theseKeys } from './dialogs.js'
+import { theseKeys } from './dialogs.js'
+import { KeyNames } from './keynames.js'
 
 /** @typedef {{ TagKey: string, TagValue: string }} Tag */
 

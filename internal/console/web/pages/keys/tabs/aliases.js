@@ -8,6 +8,7 @@ import { Table } from '../../../kit/table.js'
 import { useRead } from '../../../live.js'
 import { Problem } from '../../../problem.js'
 import { html, useState } from '../../../vendor/preact.js'
+import { KeyNames } from '../keynames.js'
 import { whyFixed } from '../keynotice.js'
 
 /** @typedef {AWS.Output<'kms', 'ListAliases'>['Aliases'][0]} Alias */
@@ -44,17 +45,19 @@ function CreateAlias({ id, onClose }) {
   return html`
     <${ActionDialog} title="Create alias" submit="Create alias" operations=${[operation('kms', 'CreateAlias', { AliasName: `alias/${name}`, TargetKeyId: id })]}
       changed=${name !== ''} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[id]} />
       <${TextField} label="Alias" value=${name} onInput=${(/** @type {string} */ text) => setName(bare(text).replace(/^alias\//, ''))} required maxlength="250" pattern="(?!aws/)[a-zA-Z0-9\\/_\\-]+"
         hint="Letters, digits, hyphens, underscores and slashes. Names that begin with aws/ are reserved." />
     <//>`
 }
 
 /** @param {FormProps} props */
-function MoveAliases({ names, onClose }) {
+function MoveAliases({ id, names, onClose }) {
   const [target, setTarget] = useState('')
   return html`
     <${ActionDialog} title=${`Move ${names.join(', ')}`} submit="Move" operations=${names.map(AliasName => operation('kms', 'UpdateAlias', { AliasName, TargetKeyId: target }))}
       changed=${target !== ''} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[id]} />
       <p>Applications that use the alias will encrypt with the target key, and need permission to use it. The current
         key can still decrypt existing data.</p>
       <${TextField} label="Target key ID" value=${target} onInput=${(/** @type {string} */ text) => setTarget(bare(text))} required hint="A key of the same type and usage in this Region." />
@@ -62,10 +65,11 @@ function MoveAliases({ names, onClose }) {
 }
 
 /** @param {FormProps} props */
-function DeleteAliases({ names, onClose }) {
+function DeleteAliases({ id, names, onClose }) {
   return html`
     <${ActionDialog} title=${names.length === 1 ? `Delete ${names[0]}?` : `Delete ${names.length} aliases?`} submit="Delete" operations=${names.map(AliasName => operation('kms', 'DeleteAlias', { AliasName }))}
       onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[id]} />
       <p>The key is not deleted. Requests that refer to it by ${names.length === 1 ? 'this alias' : 'these aliases'} will fail.</p>
     <//>`
 }

@@ -9,6 +9,7 @@ import { useRead } from '../../../live.js'
 import { Problem } from '../../../problem.js'
 import { html, useState } from '../../../vendor/preact.js'
 import { Actions } from '../accessactions.js'
+import { KeyNames } from '../keynames.js'
 import { PeoplePicker, peopleColumns } from '../people.js'
 import { sids } from '../policy.js'
 import { mayDelete, principalsOf, withDeletion, withPrincipals } from '../statements.js'
@@ -96,8 +97,11 @@ function Principals({ metadata, policy, part, accessOf }) {
 }
 
 /** ChangePolicy replaces the policy of a key. @param {{ title: string, submit: string, id: string, policy: Policy, changed?: boolean, why?: string | false, onClose: () => void, children?: any }} props */
-const ChangePolicy = ({ id, policy, onClose, ...rest }) => html`
-  <${ActionDialog} ...${rest} operations=${[operation('kms', 'PutKeyPolicy', { KeyId: id, Policy: JSON.stringify(policy) })]} onCancel=${onClose} onDone=${onClose} />`
+const ChangePolicy = ({ id, policy, onClose, children, ...rest }) => html`
+  <${ActionDialog} ...${rest} operations=${[operation('kms', 'PutKeyPolicy', { KeyId: id, Policy: JSON.stringify(policy) })]} onCancel=${onClose} onDone=${onClose}>
+    <${KeyNames} ids=${[id]} />
+    ${children}
+  <//>`
 
 /** @typedef {{ title: string, rows: string[], metadata: AWS.KeyMetadata, changed: (next: string[]) => Policy, onClose: () => void }} AddProps */
 

@@ -6,7 +6,8 @@ import { Menu } from '../../../kit/menu.js'
 import { Table } from '../../../kit/table.js'
 import { Time } from '../../../kit/time.js'
 import { html, useState } from '../../../vendor/preact.js'
-import { KeyNames, LastUse } from '../dialogs.js'
+import { LastUse } from '../dialogs.js'
+import { KeyNames } from '../keynames.js'
 
 /** @typedef {import('./rotations.js').Material} Material */
 

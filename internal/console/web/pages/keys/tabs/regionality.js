@@ -8,6 +8,7 @@ import { Table } from '../../../kit/table.js'
 import { useRead } from '../../../live.js'
 import { regions } from '../../../regions.js'
 import { html, useState } from '../../../vendor/preact.js'
+import { KeyNames } from '../keynames.js'
 import { whyFixed } from '../keynotice.js'
 import { KeyStatus } from '../status.js'
 
@@ -53,6 +54,7 @@ function ChangePrimary({ metadata: { KeyId, MultiRegionConfiguration }, onClose 
   return html`
     <${ActionDialog} title="Change primary Region" submit="Change primary Region" operations=${[operation('kms', 'UpdatePrimaryRegion', { KeyId, PrimaryRegion: region })]}
       onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[KeyId]} />
       <p>This key becomes a replica key. Both keys can be used for cryptographic operations during the change.</p>
       <${SelectField} label="New primary Region" value=${region} onInput=${setRegion} options=${MultiRegionConfiguration.ReplicaKeys.map(key => ({ value: key.Region }))} />
     <//>`
@@ -67,6 +69,7 @@ function CreateReplicas({ metadata: { KeyId, Description, MultiRegionConfigurati
   return html`
     <${ActionDialog} title="Create new replica keys" submit="Create new replica keys" operations=${operations} changed=${chosen.length > 0} onCancel=${onClose} onDone=${onClose}
       why=${(!output && !error && 'Loading key policy …') || (!chosen.length && 'Choose a Region first.')}>
+      <${KeyNames} ids=${[KeyId]} />
       <p>Replica keys start with this key's description and ${output ? 'key policy' : 'the default key policy'}. You manage each replica's policy, aliases and tags separately.</p>
       <fieldset class="regions"><legend>Regions</legend>
         ${Object.entries(regions).map(([region, name]) => html`

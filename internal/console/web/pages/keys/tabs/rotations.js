@@ -8,6 +8,7 @@ import { Time, fromNow } from '../../../kit/time.js'
 import { useRead } from '../../../live.js'
 import { Problem } from '../../../problem.js'
 import { html, useState } from '../../../vendor/preact.js'
+import { KeyNames } from '../keynames.js'
 import { whyFixed } from '../keynotice.js'
 import { Materials } from './materials.js'
 
@@ -71,6 +72,7 @@ function EditRotation({ id, status, onClose }) {
   const change = enabled ? operation('kms', 'EnableKeyRotation', { KeyId: id, RotationPeriodInDays: Number(days) }) : operation('kms', 'DisableKeyRotation', { KeyId: id })
   return html`
     <${ActionDialog} title="Edit automatic key rotation" submit="Save" operations=${[change]} changed=${changed} why=${!changed && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[id]} />
       <${CheckField} label="Enable" checked=${enabled} onInput=${setEnabled} hint="Previous key material is retained, so existing data can still be decrypted." />
       <${TextField} label="Rotation period (in days)" type="number" min="90" max="2560" required value=${days} onInput=${setDays} why=${enabled ? '' : 'Enable rotation first.'} hint="90 to 2560 days, counted from now" />
     <//>`
@@ -79,6 +81,7 @@ function EditRotation({ id, status, onClose }) {
 /** @param {{ id: string, left: number, onClose: () => void }} props */
 const RotateNow = ({ id, left, onClose }) => html`
   <${ActionDialog} title="Rotate now?" submit="Rotate key" operations=${[operation('kms', 'RotateKeyOnDemand', { KeyId: id })]} onCancel=${onClose} onDone=${onClose}>
+    <${KeyNames} ids=${[id]} />
     <${Notice} is="atRisk" title=${`${left} of ${quota} on-demand rotations remaining`}>A rotation cannot be undone. The automatic rotation schedule does not change.<//>
     <p>After rotation, the key encrypts with new key material. Previous key material is retained, so existing data can still be decrypted.</p>
   <//>`
