@@ -1,7 +1,7 @@
 import { Status } from '../../kit/status.js'
 import { html } from '../../vendor/preact.js'
 
-const words = { ready: 'Ready', away: 'Offline', blocked: 'Blocked', 'wrong-address': 'Wrong address', failing: 'Failing' }
+const words = { ready: 'Ready', away: 'Away', blocked: 'Blocked', 'wrong-address': 'Wrong address', failing: 'Failing' }
 
 /** isReady reports whether the HSMs of a machine can work. @param {AWS.Machine} machine */
 export const isReady = ({ State, Fault }) => State === 'ready' && !Fault

@@ -38,7 +38,7 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Who can use this key" level=${2} rows=${rows} id=${(/** @type {AWS.KeyAccess} */ row) => [row.PrincipalArn, row.By, row.Conditional].join(' ')} columns=${columns} empty="No users, roles or accounts with access to this key were found."
-      actions=${html`<a class="button" href=${href('application', KeyId)}>Connect an application</a>`} />
+      actions=${html`<a class="button" href=${href('application', KeyId)}>Give an application this key</a>`} />
     ${rows && html`
       <small class="covers">
         This list accounts for explicit denies and permissions boundaries. Other accounts and individual sessions appear

@@ -74,7 +74,7 @@ export function CreateKey({ store, type }) {
 /** finish leads to the list, or to the import of key material. @param {string} id @param {string} alias @param {Given} given */
 function finish(id, alias, { origin }) {
   const isEmpty = origin === 'EXTERNAL'
-  notify(`${alias} was created.`, html`<${Id} href=${href('keys', id)}>${id}<//> ${!isEmpty && html`<a href=${href('keys', id, 'try')}>Try it</a> · <a href=${href('application', id)}>Connect an application</a>`}`)
+  notify(`${alias} was created.`, html`<${Id} href=${href('keys', id)}>${id}<//> ${!isEmpty && html`<a href=${href('keys', id, 'try')}>Try it</a> · <a href=${href('application', id)}>Give an application this key</a>`}`)
   if (isEmpty) go('keys', id, 'import')
   else go('keys')
 }
