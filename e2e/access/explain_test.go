@@ -79,8 +79,8 @@ message:  User: `+alice+` is not authorized to perform: kms:Encrypt on resource:
 		status            int
 		decision, warning string
 	}{
-		{[]string{"aws:SourceIp=192.0.2.7", "team=blue"}, 0, "allowed", "--context team=blue: there is no condition key team"},
-		{[]string{"SourceIp=192.0.2.7"}, 1, "denied", "there is no condition key SourceIp; write aws:SourceIp"},
+		{[]string{"aws:SourceIp=192.0.2.7", "team=blue"}, 0, "allowed", "--context team=blue: unknown condition key team"},
+		{[]string{"SourceIp=192.0.2.7"}, 1, "denied", "unknown condition key SourceIp; use aws:SourceIp"},
 		{[]string{"aws:SourceIp=192.0.2.7", "aws:CurrentTime=noon"}, 0, "allowed", `aws:CurrentTime cannot be "noon"`},
 	} {
 		command := exec.CommandContext(ctx, i.Binary, "admin", "explain", "--data", i.Data, "--principal", alice, "--action", "kms:Decrypt", "--key", id)

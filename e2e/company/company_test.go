@@ -89,7 +89,7 @@ func TestCompany(t *testing.T) {
 	publicKey := sha256.Sum256(must.Get(ca.Served(balancer.Address, hostName)).RawSubjectPublicKeyInfo)
 	ada.env = append(append(ada.env, route.env()...), "TRUSTED_KEY="+base64.StdEncoding.EncodeToString(publicKey[:]))
 	console := "node '" + must.Get(filepath.Abs("../console/colleague.js")) + "' https://" + hostName + "/console/ ada"
-	ada.run(console).succeeds("KMS answered")
+	ada.run(console).succeeds("The request succeeded")
 	ada.useAWSLogin(manual(t, "profile", "ini"))
 	browser := newBrowser(t, "ada", provider.Issuer, provider.SignIn, ca.RootFile, route)
 	ada.signIn(block("colleague", "sh"), browser.confirm).succeeds("assumed-role/"+hostName+"/KeyUser/ada@example.com", "CiphertextBlob")

@@ -15,10 +15,10 @@ test('a new colleague, from nothing to her first Encrypt, and who used the key y
   await open('users')
   await press('Invite a colleague')
   await page.getByLabel('User name').fill('alice')
-  await tick('Only certain keys', 'radio')
+  await tick('Specific keys', 'radio')
   await tick('Select shop')
   await press('Create invitation')
-  await page.getByText('Whoever opens it first becomes alice').waitFor()
+  await page.getByText('Anyone with this link can sign in as alice').waitFor()
   const link = await section('Link').locator('pre').innerText()
 
   const alice = await (await newContext()).newPage()
@@ -33,7 +33,7 @@ test('a new colleague, from nothing to her first Encrypt, and who used the key y
   assert.match(execFileSync('bash', ['-ec', `${lines}\n${encrypt}`], { encoding: 'utf8' }), new RegExp(key))
   await alice.getByRole('button', { name: 'Go to the console' }).click()
   await alice.getByRole('button', { name: 'Encrypt' }).click()
-  await alice.getByText('KMS answered').waitFor()
+  await alice.getByText('The request succeeded').waitFor()
 
   const pages = alice.getByRole('navigation', { name: 'Pages' }).getByRole('link')
   await pages.first().waitFor()
@@ -41,18 +41,18 @@ test('a new colleague, from nothing to her first Encrypt, and who used the key y
   const Statement = { Effect: 'Allow', Action: 'iam:ListRoles', Resource: 'arn:aws:iam::111122223333:role/*' }
   await callIn(page, 'iam', 'PutUserPolicy', { UserName: 'alice', PolicyName: 'roles', PolicyDocument: JSON.stringify({ Version: '2012-10-17', Statement }) })
   await pages.getByText('Roles').click()
-  await alice.getByText('Users and programs assume a role').waitFor()
+  await alice.getByText('Users and applications assume a role').waitFor()
 
   const other = await (await newContext()).newPage()
   await other.goto(link)
-  await other.getByText('This link was used before').waitFor()
+  await other.getByText('This link has already been used').waitFor()
   await other.context().close()
   await alice.context().close()
 
   keyward('clock', 'advance', '1d')
   await open(`keys/${key}`)
-  await follow('Who uses it')
-  await section('Who may use this key').getByRole('row', { name: 'alice Decrypt, Encrypt' }).getByText('IAM policy invitation').waitFor()
+  await follow('View usage')
+  await section('Who can use this key').getByRole('row', { name: 'alice Decrypt, Encrypt' }).getByText('IAM policy invitation').waitFor()
   await press('Yesterday')
   await section('Who used this key').getByRole('row', { name: 'alice Encrypt 2 0' }).waitFor()
 })
@@ -61,7 +61,7 @@ test('an invitation whose acceptance was interrupted', async () => {
   await open('invite')
   await page.getByLabel('User name').fill('bob')
   await press('Create invitation')
-  await page.getByText('Whoever opens it first becomes bob').waitFor()
+  await page.getByText('Anyone with this link can sign in as bob').waitFor()
   const link = await section('Link').locator('pre').innerText()
   const bob = await (await newContext()).newPage()
   // The answer with bob's own access key is lost, and so is the page.
@@ -108,7 +108,7 @@ test('a user, with an access key and policies', async () => {
   await page.getByRole('heading', { name: 'Retrieve access keys' }).waitFor()
   const [, id] = /AWS_ACCESS_KEY_ID=(\w+)/.exec(await dialog().locator('pre').innerText()) ?? []
   await press('Done')
-  for (const [action, then] of [['Deactivate', 'Inactive'], ['Delete', 'sign their requests']]) {
+  for (const [action, then] of [['Deactivate', 'Inactive'], ['Delete', 'No access keys.']]) {
     await tick(`Select ${id}`)
     await choose(action, 'Actions')
     await confirm(action)
@@ -162,7 +162,7 @@ test('a group makes its users administrators', async () => {
   await press('Add users')
   for (const name of ['alice', 'bob']) await tick(`Select ${name}`)
   await confirm('Add users')
-  await section('Users in this group').getByRole('row', { name: 'bob No administrator rights found security' }).waitFor()
+  await section('Users in this group').getByRole('row', { name: 'bob No administrator access found security' }).waitFor()
   await tick('Select alice')
   await press('Remove')
   await confirm('Remove')
@@ -178,7 +178,7 @@ test('a group makes its users administrators', async () => {
 
   await callIn(page, 'iam', 'CreateUser', { UserName: 'carol' })
   await open('users')
-  for (const name of [/^alice No administrator rights found - (just now|\d+ minutes? ago)/, /^bob Administrator Through group security/, /^carol No administrator rights found - None/]) await page.getByRole('row', { name }).waitFor()
+  for (const name of [/^alice No administrator access found - (just now|\d+ minutes? ago)/, /^bob Administrator Through group security/, /^carol No administrator access found - None/]) await page.getByRole('row', { name }).waitFor()
   await open('groups')
   await page.getByRole('row', { name: /^security 1 / }).waitFor()
 })
@@ -204,7 +204,7 @@ test('a grant', async () => {
   await tick('ReEncryptFrom')
   await dialog().getByLabel('Required encryption context').fill('{"app": "shop"}')
   await confirm('Create grant')
-  await section('Who may use this key').getByRole('row', { name: /signer ReEncryptFrom Depending on conditions Grant/ }).waitFor()
+  await section('Who can use this key').getByRole('row', { name: /signer ReEncryptFrom Subject to conditions Grant/ }).waitFor()
   await tick('Select signer')
   await press('Revoke')
   await confirm('Revoke')
@@ -215,7 +215,7 @@ test('nobody may do everything with a key whose policy only allows its administr
   const Action = ['kms:DescribeKey', 'kms:GetKeyPolicy', 'kms:PutKeyPolicy', 'kms:ListGrants', 'kms:EnableKey', 'kms:DisableKey']
   const Statement = { Effect: 'Allow', Principal: { AWS: 'arn:aws:iam::111122223333:root' }, Action, Resource: '*' }
   await open(`keys/${await createKey({ Policy: JSON.stringify({ Version: '2012-10-17', Statement }) })}/access`)
-  const row = await section('Who may use this key').getByRole('row', { name: /^admin/ }).innerText()
+  const row = await section('Who can use this key').getByRole('row', { name: /^admin/ }).innerText()
   assert.match(row, /PutKeyPolicy, DescribeKey, DisableKey, EnableKey and 2 more/)
 })
 
@@ -230,7 +230,7 @@ test('the overview and the role warn of a trust policy that admits strangers', a
   await open('')
   await section('Health').getByText('the trust policy of builds').waitFor()
   await open('roles/builds')
-  await page.getByText(`Statement 1: other customers of ${host} may assume the role`).waitFor()
+  await page.getByText(`Statement 1: other customers of ${host} can assume the role`).waitFor()
 })
 
 /** pressing presses a button, and fills in a field. @param {string} name @param {string} [label] @param {string} [value] */
@@ -242,7 +242,7 @@ const pressing = (name, label, value = 'new') => async (/** @type {import('playw
 test('pages', t => examine(t, [
   { name: 'user', address: 'users/alice', text: 'Customer inline', open: pressing('invitation') },
   { name: 'user-credentials', address: 'users/alice/security-credentials', text: 'Active' },
-  { name: 'users', address: 'users', text: 'No administrator rights found' },
+  { name: 'users', address: 'users', text: 'No administrator access found' },
   { name: 'groups', address: 'groups', text: 'security' },
   { name: 'groups-create', address: 'groups', text: 'security', open: pressing('Create group', 'Group name') },
   { name: 'group-permissions', address: 'groups/security/permissions', text: 'IAMFullAccess' },
@@ -250,7 +250,7 @@ test('pages', t => examine(t, [
   { name: 'group-add', address: 'groups/security', text: 'Administrator', open: pressing('Add users') },
   { name: 'roles', address: 'roles', text: 'signer', open: pressing('Create role', 'Role name') },
   { name: 'policy', address: `policies/${encodeURIComponent('arn:aws:iam::111122223333:policy/signing')}`, text: 'kms:Encrypt', open: pressing('Edit') },
-  { name: 'invite', address: 'invite', text: 'Address of keyward', open: page => page.getByLabel('User name').fill('new') },
+  { name: 'invite', address: 'invite', text: 'keyward URL', open: page => page.getByLabel('User name').fill('new') },
   { name: 'key-access', address: `keys/${key}/access`, text: 'IAM policy invitation' },
   { name: 'key-grant', address: `keys/${key}/access`, text: 'IAM policy invitation', open: pressing('Create grant', 'Grantee principal', 'arn:aws:iam::111122223333:user/alice') },
 ], page))

@@ -70,7 +70,7 @@ export const isCommand = code => code.startsWith('keyward ') && code !== 'keywar
 
 /** collectCommands keeps the commands of a page, also folded ones and those in sentences, for the check after the last test. @param {import('playwright-core').Page} page */
 export async function collectCommands(page) {
-  const blocks = await page.locator('.command:has([aria-label^="Copy the command"], [aria-label="Copy the lines"]) pre').allTextContents()
+  const blocks = await page.locator('.command:has([aria-label^="Copy the command"], [aria-label="Copy environment variables"]) pre').allTextContents()
   const inline = await page.locator(':not(pre) > code').allTextContents()
   for (const text of [...blocks, ...inline.filter(isCommand)]) seen.add(text.replace(inHsmShell, 'keyward cloudhsm-cli '))
 }

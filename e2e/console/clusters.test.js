@@ -215,7 +215,7 @@ describe('clusters and backups', () => {
     await page.getByRole('row').filter({ hasText: 'kmsuser' }).getByText('crypto-user').waitFor()
     type(`for n in 1 2 3 4 5; do CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:notThePassword keyward cloudhsm-cli --cluster-id ${cluster} key list || true; done`)
     await page.evaluate(() => dispatchEvent(new Event('focus'))) // as when the reader comes back from the shell
-    await page.getByRole('alert').filter({ hasText: /The HSM user admin is locked out on hsm-/ }).getByText('No administrator can log in to all HSMs now.').waitFor()
+    await page.getByRole('alert').filter({ hasText: /The HSM user admin is locked out on hsm-/ }).getByText('No administrator can currently log in to all HSMs.').waitFor()
     await page.getByRole('link', { name: /^sg-/ }).press('Enter')
     await part('Inbound rules').getByRole('checkbox', { name: /^Select sgr-/ }).press('Space')
     await press('Delete', part('Inbound rules'))
@@ -269,10 +269,10 @@ describe('clusters and backups', () => {
       await inDialog('Delete')
       await page.getByRole('checkbox', { name: /^Select hsm-/ }).nth(left).waitFor({ state: 'detached' })
     }
-    await page.getByText('the users and keys of this cluster are only in its backups').waitFor()
+    await page.getByText('its users and keys exist only in backups').waitFor()
     await follow('Keys')
     await press('Refresh')
-    await page.getByText("these are from the cluster's latest backup").waitFor()
+    await page.getByText("this list comes from the cluster's latest backup").waitFor()
     await page.getByText('The newest 1,000 of 1,002 keys are shown').waitFor()
     await look(page, 'cluster-keys-of-backup')
   })
@@ -285,7 +285,7 @@ describe('clusters and backups', () => {
     await choose('Delete')
     await inDialog('Delete')
     await row.getByText('Pending deletion').waitFor()
-    await page.getByText('Restore those that are being deleted first.').first().waitFor({ state: 'attached' })
+    await page.getByText('If it is pending deletion, restore it first.').first().waitFor({ state: 'attached' })
     await choose('Restore')
     await inDialog('Restore')
     await row.getByText('Ready').waitFor()
@@ -294,7 +294,7 @@ describe('clusters and backups', () => {
     await row.getByText('Never', { exact: true }).waitFor()
     await choose('Use cluster retention policy')
     await inDialog('Use policy')
-    await row.getByText('Not while it is the newest').waitFor()
+    await row.getByText('Retained as latest backup').waitFor()
     const [backup] = (await call('cloudhsmv2', 'DescribeBackups', {})).Backups
     assert.deepEqual([backup.BackupId, backup.BackupState, backup.NeverExpires], [id, 'READY', false])
 
@@ -303,7 +303,7 @@ describe('clusters and backups', () => {
     await inDialog('Copy backup')
     await follow('Go to the backups in eu-west-3')
     await cells('Ready', 1)
-    await page.getByRole('cell', { name: 'Never, no cluster' }).waitFor()
+    await page.getByRole('cell', { name: 'Never (no cluster)' }).waitFor()
     await page.goBack()
   })
 
@@ -334,7 +334,7 @@ describe('clusters and backups', () => {
     await next('Backup retention', 'Tags', 'Review')
     await page.getByText('30 days', { exact: true }).waitFor()
     await press('Create cluster')
-    await page.getByText('It restores the users and keys of the backup.').waitFor()
+    await page.getByText('to restore the users and keys from the backup.').waitFor()
     const restored = await page.getByRole('heading', { level: 1 }).innerText()
     for (const count of [1, 2]) {
       await press('Create HSM')

@@ -29,7 +29,7 @@ try {
     await key.click()
     await page.getByRole('button', { name: 'Encrypt' }).click()
   }
-  console.log(await page.getByText('KMS answered').or(refusal).innerText())
+  console.log(await page.getByText('The request succeeded').or(refusal).innerText())
 } catch (error) {
   console.error(`${page.url()} shows:\n${await page.locator('body').innerText()}`, problems)
   throw error

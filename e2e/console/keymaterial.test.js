@@ -36,7 +36,7 @@ test('rotation', async () => {
   await page.getByText('90 days', { exact: true }).waitFor()
   const first = await page.getByRole('row').filter({ hasText: 'Current' }).getByRole('cell').first().innerText()
   await press('Rotate now')
-  await dialog().getByText('25 of 25 rotations on demand are left').waitFor()
+  await dialog().getByText('25 of 25 on-demand rotations remaining').waitFor()
   await confirm('Rotate key')
   await page.getByRole('row').filter({ hasText: 'Current' }).filter({ hasText: 'On-demand' }).waitFor()
   assert.ok((await page.getByRole('row').filter({ hasText: 'Non-current' }).innerText()).includes(first.trim()))
@@ -65,7 +65,7 @@ async function importMaterial({ generate, until, description }) {
     await tick('Key material expires')
     await page.getByLabel('Expiration date and time').fill(until)
   }
-  if (description) await page.getByLabel('Description of the key material').fill(description)
+  if (description) await page.getByLabel('Key material description').fill(description)
   await press('Upload key material')
   await page.getByText('The key material was imported.').first().waitFor()
   await state('Enabled')
@@ -115,7 +115,7 @@ test('sign, and verify with the downloaded public key', async () => {
   const id = await openNewKey({ KeySpec: 'ECC_NIST_P256', KeyUsage: 'SIGN_VERIFY' }, 'try')
   await page.getByLabel('Message').fill('a message')
   await press('Sign')
-  await page.getByText('KMS answered').waitFor()
+  await page.getByText('The request succeeded').waitFor()
   const signature = await page.getByLabel('Signature').inputValue()
   await press('Verify')
   await page.getByText('The signature is valid').waitFor()
@@ -132,14 +132,14 @@ test('sign, and verify with the downloaded public key', async () => {
 test('try each usage', async () => {
   const usages = /** @type {const} */ ([
     ['HMAC_256', 'GENERATE_VERIFY_MAC', 'Generate MAC', 'Verify MAC', 'The MAC is valid'],
-    ['ECC_NIST_P256', 'KEY_AGREEMENT', 'Use the public key of this key', 'Derive shared secret', 'The shared secret has 32 bytes'],
-    ['ML_KEM_768', 'ENCAPSULATE_DECAPSULATE', 'Encapsulate', 'Decapsulate', 'The shared secret has 32 bytes'],
+    ['ECC_NIST_P256', 'KEY_AGREEMENT', 'Use the public key of this key', 'Derive shared secret', 'The shared secret is 32 bytes long'],
+    ['ML_KEM_768', 'ENCAPSULATE_DECAPSULATE', 'Encapsulate', 'Decapsulate', 'The shared secret is 32 bytes long'],
     ['SYMMETRIC_DEFAULT', 'ENCRYPT_DECRYPT', 'Encrypt', 'Decrypt', 'The plaintext is “Hello”'],
   ])
   for (const [KeySpec, KeyUsage, making, using, answer] of usages) {
     await openNewKey({ KeySpec, KeyUsage }, 'try')
     await press(making)
-    await page.getByText('KMS answered').waitFor()
+    await page.getByText('The request succeeded').waitFor()
     await press(using)
     await page.getByText(answer).waitFor()
   }
@@ -148,7 +148,7 @@ test('try each usage', async () => {
   await openNewKey({}, 'try')
   await page.getByLabel('Plaintext').fill('12\u00a0€ ') // KMS gets exactly this text
   await press('Encrypt')
-  await page.getByText('KMS answered').waitFor()
+  await page.getByText('The request succeeded').waitFor()
   await press('Decrypt')
   assert.ok((await page.getByText('The plaintext is').textContent())?.includes('“12\u00a0€ ”'))
   await page.getByLabel('Ciphertext').fill(`"${ciphertext}",`)

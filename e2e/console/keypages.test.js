@@ -92,7 +92,7 @@ test('pages of KMS keys', t => examine(t, [
     open: async (/** @type {Page} */ page) => {
       await page.getByRole('checkbox', { name: 'Select alias/shop/customers' }).check()
       await press('Move to another key')(page)
-      await page.getByLabel('Key ID of the other key').fill(signer)
+      await page.getByLabel('Target key ID').fill(signer)
     },
   },
   { name: 'key-rotations', address: `keys/${key}/rotations`, text: 'On-demand' },

@@ -64,9 +64,9 @@ describe('weeks later', () => {
   test('the list of end dates, and its warnings on the overview', async () => {
     await open('')
     await page.getByRole('link', { name: 'All end dates' }).click()
-    const rows = page.getByRole('region', { name: 'End dates' }).getByRole('row')
-    await rows.nth(1).filter({ hasText: /deletion of the KMS key .*Remark.*in 1[23] days.*cancel-key-deletion/ }).getByRole('link').waitFor()
-    await rows.filter({ hasText: /The certificate of cluster-.*Not due.*in \d+ years/ }).getByRole('link').waitFor()
+    const rows = page.getByRole('region', { name: 'Expirations' }).getByRole('row')
+    await rows.nth(1).filter({ hasText: /deletion of the KMS key .*Note.*in 1[23] days.*cancel-key-deletion/ }).getByRole('link').waitFor()
+    await rows.filter({ hasText: /The certificate of cluster-.*OK.*in \d+ years/ }).getByRole('link').waitFor()
 
     // The machine's clock ends most kinds, so the test changes the answers.
     const end = (/** @type {number} */ days) => ({ End: Date.now() / 1000 + days * 86_400, RemainingSeconds: days * 86_400, State: 'at risk' })
@@ -82,7 +82,7 @@ describe('weeks later', () => {
       await route.fulfill({ json: { ...json, Warnings: [`The mTLS trust anchor ends on ${new Date(added[1].End * 1000).toISOString().slice(0, 10)}.`] } })
     })
     await page.reload()
-    await rows.nth(1).filter({ hasText: /Node b.*Ended.*2 days ago.*Give it a later date/ }).waitFor()
+    await rows.nth(1).filter({ hasText: /Node b.*Expired.*2 days ago.*Give it a later date/ }).waitFor()
     await look(page, 'end-dates')
     await open('')
     const health = page.getByRole('region', { name: 'Health' }).getByRole('listitem')

@@ -48,7 +48,7 @@ test('an invitation for a key beyond the first page', async () => {
   await page.getByRole('row', { name: third }).waitFor()
 
   await open('invite')
-  await tick('Only certain keys', 'radio')
+  await tick('Specific keys', 'radio')
   await page.getByText('2 of 4 keys are shown').waitFor()
   await page.getByLabel('User name').fill('alice')
   for (const name of ['app/other', 'app/c']) {
@@ -56,7 +56,7 @@ test('an invitation for a key beyond the first page', async () => {
     await tick(`Select ${name}`)
   }
   await press('Create invitation')
-  await page.getByText('Whoever opens it first becomes alice').waitFor()
+  await page.getByText('Anyone with this link can sign in as alice').waitFor()
   for (const [id, count] of /** @type {const} */ ([[first, 0], [third, 1], [other, 1]])) {
     const { Principals } = await aws('keyward', 'ListKeyAccess', { KeyId: id })
     assert.equal(Principals.filter(one => JSON.stringify(one).includes('user/alice')).length, count)
@@ -201,5 +201,5 @@ test('the state of an unavailable key, from an event beyond the first page', asy
   for (const Description of ['one', 'two', 'three']) await aws('kms', 'UpdateKeyDescription', { KeyId: first, Description })
   await aws('kms', 'DisconnectCustomKeyStore', { CustomKeyStoreId: store })
   await open(`keys/${first}`)
-  await page.getByText('Then the key will be Disabled.').waitFor()
+  await page.getByText('The key will then be Disabled.').waitFor()
 })

@@ -85,8 +85,8 @@ describe('overview', () => {
 
   test('seals follow the commands that the page shows', async () => {
     await page.goto(`${start}#/${region}/seals`)
-    await page.getByRole('row', { name: '1 Key file The server started with it With the installation' }).waitFor()
-    await page.getByText('The root key was never rotated.').waitFor()
+    await page.getByRole('row', { name: '1 Key file Used to start the server During installation' }).waitFor()
+    await page.getByText('The root key has never been rotated.').waitFor()
     const run = async (/** @type {string} */ text) => {
       const command = await page.locator('pre').filter({ hasText: text }).innerText()
       execFileSync('bash', ['-ec', command], { cwd: data, stdio: 'ignore' })
@@ -95,7 +95,7 @@ describe('overview', () => {
     const added = page.getByRole('row', { name: /^2 Key file \d{4}-/ })
     await added.waitFor()
     await run('rotate-root-key')
-    await section('Rotation of the root key').getByText(/Rotated to secret 3 \d{4}-/).waitFor()
+    await section('Root key rotation').getByText(/Rotated to secret 3 \d{4}-/).waitFor()
     await look(page, 'seals-rotated')
     await run('remove')
     await added.waitFor({ state: 'detached' })
@@ -112,7 +112,7 @@ describe('overview', () => {
     await stranger.getByRole('navigation').getByRole('link', { name: 'Event history' }).waitFor()
     assert.equal(await stranger.getByRole('link', { name: 'Seals' }).count(), 0)
     await stranger.goto(`${start}#/${region}/seals`)
-    await stranger.getByText('Seals are shown only to the people who run the installation.').waitFor()
+    await stranger.getByText('Only installation administrators can view seals.').waitFor()
     assert.equal(await stranger.getByRole('table').count(), 0)
     await stranger.context().close()
   })

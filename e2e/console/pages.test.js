@@ -49,7 +49,7 @@ const pages = [
     },
   },
   { name: 'cluster-create-hsm', address: `clusters/${cluster}`, text: 'us-east-1a', open: page => page.getByRole('button', { name: 'Create HSM' }).click() },
-  { name: 'cluster-backups', address: `clusters/${cluster}/backups`, text: 'Not while it is the newest' },
+  { name: 'cluster-backups', address: `clusters/${cluster}/backups`, text: 'Retained as latest backup' },
   {
     name: 'cluster-retention', address: `clusters/${cluster}`, text: 'CreateCluster',
     open: async page => {
@@ -59,7 +59,7 @@ const pages = [
     },
   },
   { name: 'overview', address: '', text: 'Everything is healthy' },
-  { name: 'seals', address: 'seals', text: 'With the installation' },
+  { name: 'seals', address: 'seals', text: 'During installation' },
   { name: 'events', address: 'events', text: 'CreateCluster' },
   { name: 'event', address: 'events/EventName/CreateHsm', text: 'CreateHsm', open: page => page.getByRole('link', { name: 'CreateHsm' }).first().click() },
   {
@@ -95,14 +95,14 @@ const pages = [
     },
   })),
   {
-    name: 'backups', address: 'backups', text: 'Not while it is the newest',
+    name: 'backups', address: 'backups', text: 'Retained as latest backup',
     open: async page => {
       await page.getByRole('checkbox', { name: /^Select backup-/ }).first().check()
       await page.getByRole('button', { name: 'Actions' }).click()
     },
   },
   {
-    name: 'backups-delete', address: 'backups', text: 'Not while it is the newest',
+    name: 'backups-delete', address: 'backups', text: 'Retained as latest backup',
     open: async page => {
       await page.getByRole('checkbox', { name: /^Select backup-/ }).first().check()
       await page.getByRole('button', { name: 'Actions' }).click()
@@ -110,7 +110,7 @@ const pages = [
     },
   },
   {
-    name: 'backups-copy', address: 'backups', text: 'Not while it is the newest',
+    name: 'backups-copy', address: 'backups', text: 'Retained as latest backup',
     open: async page => {
       await page.getByRole('checkbox', { name: /^Select backup-/ }).first().check()
       await page.getByRole('button', { name: 'Actions' }).click()

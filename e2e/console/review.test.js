@@ -36,10 +36,10 @@ const { AccessKey } = await iam('CreateAccessKey', { UserName: 'mallory' })
 const signing = ['--aws-sigv4', `aws:amz:${region}:iam`, '--user', `${AccessKey.AccessKeyId}:${AccessKey.SecretAccessKey}`]
 /** @type {[user: string, how: string, call: Record<string, string>][]} */
 const promotions = [
-  ['dana', 'Own policy AdministratorAccess', { Action: 'AttachUserPolicy', UserName: 'dana', PolicyArn: AdministratorAccess }],
+  ['dana', 'Through policy AdministratorAccess', { Action: 'AttachUserPolicy', UserName: 'dana', PolicyArn: AdministratorAccess }],
   ['gus', 'Through group support', { Action: 'PutGroupPolicy', GroupName: 'support', PolicyName: 'tickets', PolicyDocument: policy(allow('*')) }],
-  ['pia', 'Own policy reports', { Action: 'CreatePolicyVersion', PolicyArn: reports, PolicyDocument: policy(allow('*')), SetAsDefault: 'true' }],
-  ['rolf', 'May assume role deploy', { Action: 'UpdateAssumeRolePolicy', RoleName: 'emergency', PolicyDocument: policy(trust('role/deploy')) }],
+  ['pia', 'Through policy reports', { Action: 'CreatePolicyVersion', PolicyArn: reports, PolicyDocument: policy(allow('*')), SetAsDefault: 'true' }],
+  ['rolf', 'Can assume role deploy', { Action: 'UpdateAssumeRolePolicy', RoleName: 'emergency', PolicyDocument: policy(trust('role/deploy')) }],
 ]
 for (const [, , call] of promotions) execFileSync('curl', ['-fsS', '--noproxy', '*', ...signing, '--data', String(new URLSearchParams({ ...call, Version: '2010-05-08' })), endpoint])
 
@@ -53,7 +53,7 @@ for (const [name, how, { Action }] of promotions) {
     })
     await page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name: 'Users', exact: true }).click()
     await page.getByRole('row', { name: `Administrator ${how}` }).getByRole('link', { name, exact: true }).click()
-    const latest = section('Administrator access').getByText(`Latest change of this access: ${Action} by mallory`)
+    const latest = section('Administrator access').getByText(`Latest change to this access: ${Action} by mallory`)
     await latest.getByRole('link').click()
     await page.getByRole('heading', { name: Action }).waitFor()
     await page.getByRole('definition').getByText('mallory', { exact: true }).waitFor()
@@ -66,7 +66,7 @@ test('later harmless edits do not hide who gave the access', async () => {
   for (const Sid of ['A', 'B', 'C']) await iam('PutGroupPolicy', { GroupName: 'support', PolicyName: 'tickets', PolicyDocument: policy({ Sid, ...allow('*') }) })
   const way = section('Administrator access')
   await open('users/dana')
-  await way.getByText('An earlier change may have given the access.').waitFor()
+  await way.getByText('An earlier change may have granted this access.').waitFor()
   await way.getByRole('listitem').getByText('AttachUserPolicy by mallory').waitFor()
   await open('users/gus')
   await way.getByText('Earlier changes (1)').click()
@@ -90,8 +90,8 @@ test('a node without the operations leaves the lists readable', async t => {
 
 test('the list of users claims only what was found', async () => {
   await open('users')
-  for (const name of ['joe Can become administrator May join group support', 'oscar No administrator rights found']) await page.getByRole('row', { name }).waitFor()
-  await page.getByText('Finding nothing is no proof').waitFor()
+  for (const name of ['joe Can become administrator Can join group support', 'oscar No administrator access found']) await page.getByRole('row', { name }).waitFor()
+  await page.getByText('The check is not exhaustive').waitFor()
 })
 
 test('the removal of a boundary is shown as a later change', async () => {
@@ -115,7 +115,7 @@ test('users, groups and roles have a history', async () => {
 
 test('a role does not trust whom it denies', async () => {
   await open('roles')
-  await page.getByRole('row', { name: `deploy ${own}user/rolf Denied: ${own}user/oscar Administrator May assume role emergency` }).waitFor()
+  await page.getByRole('row', { name: `deploy ${own}user/rolf Denied: ${own}user/oscar Administrator Can assume role emergency` }).waitFor()
 })
 
 test('trusted entities come in pages', async () => {
@@ -132,7 +132,7 @@ const key = await createKey({ Policy: policy(account, administrators, users, { .
 test('the default view of a key policy shows what all policies leave', async () => {
   await open(`keys/${key}/policy`)
   for (const name of ['oscar None', 'rolf Decrypt']) await section('Key users').getByRole('row', { name }).waitFor()
-  await page.getByText('does not let them delete this key. Counting all policies, dana may delete it.').waitFor()
+  await page.getByText('does not let them delete this key. With all policies evaluated, dana can delete it.').waitFor()
 
   const KeyId = await createKey()
   const changes = { Deny: { ...users, Effect: 'Deny' }, NotAction: { ...users, Action: undefined, NotAction: 'kms:Decrypt' }, 'kms:Sched*': { ...administrators, Action: 'kms:Sched*' } }
@@ -144,25 +144,25 @@ test('the default view of a key policy shows what all policies leave', async () 
   }
 })
 
-test('"You may" names what a Deny limits', async () => {
+test('"Your permissions" names what a Deny limits', async () => {
   const deny = { ...allow('kms:Decrypt'), Effect: 'Deny', Principal: '*', Condition: { IpAddress: { 'aws:SourceIp': '192.0.2.0/24' } } }
   await open(`keys/${await createKey({ Policy: policy(account, deny) })}`)
-  await page.getByText('Everything. Depending on conditions: Decrypt', { exact: true }).waitFor()
+  await page.getByText('All actions. Subject to conditions: Decrypt', { exact: true }).waitFor()
 })
 
 test('pages', t => examine(t, [
-  { name: 'users-administrators', address: 'users', text: 'No administrator rights found' },
-  { name: 'user-through-roles', address: 'users/rolf', text: 'Latest change of this access' },
+  { name: 'users-administrators', address: 'users', text: 'No administrator access found' },
+  { name: 'user-through-roles', address: 'users/rolf', text: 'Latest change to this access' },
   { name: 'user-edited', address: 'users/gus', text: 'Earlier changes (1)' },
-  { name: 'roles-trusted', address: 'roles', text: 'May assume role' },
-  { name: 'role-trust', address: 'roles/deploy/trust-relationships', text: 'Latest change of this access' },
+  { name: 'roles-trusted', address: 'roles', text: 'Can assume role' },
+  { name: 'role-trust', address: 'roles/deploy/trust-relationships', text: 'Latest change to this access' },
   {
-    name: 'user-delete', address: 'users/joe', text: 'Latest change of this access',
+    name: 'user-delete', address: 'users/joe', text: 'Latest change to this access',
     open: async page => {
       await page.getByRole('button', { name: 'Delete', exact: true }).click()
       await page.getByRole('dialog').getByText('delete-user-policy').waitFor({ state: 'attached' })
     },
   },
   { name: 'key-policy-denied', address: `keys/${key}/policy`, text: 'dana may delete it' },
-  { name: 'key-access-denied', address: `keys/${key}/access`, text: 'Denies and permissions boundaries' },
+  { name: 'key-access-denied', address: `keys/${key}/access`, text: 'explicit denies and permissions boundaries' },
 ], page))

@@ -170,7 +170,7 @@ test('an access key that is deactivated', async () => {
   const page = await signInPage('keys')
   await typeKey(page, { accessKeyId: AccessKey.AccessKeyId, secretAccessKey: AccessKey.SecretAccessKey })
   await page.getByRole('button', { name: 'leaver' }).waitFor()
-  await page.getByText('The other keys are not listed').waitFor() // refused calls are made again when somebody's access changes
+  await page.getByText('Other keys cannot be listed').waitFor() // refused calls are made again when somebody's access changes
   await callIn(admin, 'iam', 'UpdateAccessKey', { UserName: 'leaver', AccessKeyId: AccessKey.AccessKeyId, Status: 'Inactive' })
   await page.getByText('UnrecognizedClientException: The security token included in the request is invalid.').waitFor()
   await page.getByLabel('Access key ID').waitFor()

@@ -85,7 +85,7 @@ func TestWhatAWSWouldRefuse(t *testing.T) {
 	doctor := exec.CommandContext(ctx, i.Binary, "doctor")
 	doctor.Env = i.Env()
 	out, err := doctor.CombinedOutput()
-	for _, want := range []string{grantID, "statement 2: kms:ResourceAliases is always absent", "statement 4: aws:ResourceTag is only for IAM"} {
+	for _, want := range []string{grantID, "statement 2: kms:ResourceAliases is always absent", "statement 4: aws:ResourceTag is supported only in IAM"} {
 		if err != nil || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), want) {
 			t.Errorf("the doctor does not print %q, or fails: %v\n%s", want, err, out)
 		}

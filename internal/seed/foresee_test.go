@@ -19,7 +19,7 @@ func TestForesee(t *testing.T) {
 		owner + allow("arn:aws:iam::111122223333:user/ap", "kms:Sign"): "does not create the principal arn:aws:iam::111122223333:user/ap,",
 		owner + allow("444455556666", "kms:Sign"):                      "does not create the principal 444455556666,",
 		owner + allow("arn:aws-cn:iam::111122223333:root", "kms:Sign"): "arn:aws-cn:iam::111122223333:root is in another partition",
-		allow("arn:aws:iam::111122223333:user/app", "kms:*"):           "user/admin could not change the policy again, because no statement allows",
+		allow("arn:aws:iam::111122223333:user/app", "kms:*"):           "user/admin would be unable to change the policy again, because no statement allows",
 	} {
 		f, err := seed.Parse("seed.yaml", []byte("users: [{name: app}]\nkeys: [{id: 1234abcd-12ab-34cd-56ef-1234567890ab, policy: {Statement: ["+statements+"]}}]"))
 		if err != nil {

@@ -229,7 +229,7 @@ keys: [{id: 1234abcd-12ab-34cd-56ef-1234567890ab, tags: {team: “app”}}]
 	}
 	var log strings.Builder
 	_, err := seed.Read(path, slog.New(slog.NewTextHandler(&log, nil)))
-	const condition = `msg="policy: statement 1: there is no condition key SourceIp; write aws:SourceIp"`
+	const condition = `msg="policy: statement 1: unknown condition key SourceIp; use aws:SourceIp"`
 	const quotes = "tags.team: the quotation marks “ and ” are part of the value"
 	if err != nil || !strings.Contains(log.String(), quotes) || !strings.Contains(log.String(), condition+" file="+path+" line=3\n") {
 		t.Errorf("got %v, %s", err, &log)

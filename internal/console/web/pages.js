@@ -57,7 +57,7 @@ export const navigation = [
       { text: 'Overview', at: '' },
       { text: 'Customer managed keys', at: 'keys' },
       { text: 'Custom key stores', at: 'key-stores', needs: 'kms:DescribeCustomKeyStores' },
-      { text: 'End dates', at: 'end-dates', needs: 'keyward:ListEndings' },
+      { text: 'Expirations', at: 'end-dates', needs: 'keyward:ListEndings' },
     ],
   },
   {

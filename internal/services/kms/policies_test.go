@@ -225,14 +225,14 @@ func TestWhyPoliciesAreRefused(t *testing.T) {
 		with(`{"AWS":["111122223333","444455556666"]}`):          "statement 2: the principal 444455556666 does not exist",
 		with(`{"AWS":"arn:aws-cn:iam::111122223333:root"}`):      "statement 2: the principal arn:aws-cn:iam::111122223333:root is in another partition",
 		with(`{"AWS":"AIDAANOTHERONE00000"}`):                    "AIDAANOTHERONE00000 is the ID of a user or role that was deleted",
-		with(`{"AWS":"arn:aws:iam::111122223333:group/admins"}`): `group/admins" is neither an account ID`,
+		with(`{"AWS":"arn:aws:iam::111122223333:group/admins"}`): `group/admins" is neither a 12-digit account ID`,
 		with(`{"Service":"logs"}`):                               `"logs" is not the name of a service`,
-		with(`"111122223333"`):                                   `Principal is the text "111122223333"`,
+		with(`"111122223333"`):                                   `Principal is the string "111122223333"`,
 		owner + ",\n":                                            "line 2: invalid character ']'",
-		"\n" + `{"Effect":"Allow","Effect":"Deny"}`:              `line 2: the name "Effect" is in its object twice`,
+		"\n" + `{"Effect":"Allow","Effect":"Deny"}`:              `line 2: the name "Effect" appears twice in the same object`,
 
-		statement("Allow", root, `"kms:Sign"`, ""):                                     admin.ARN + " could not change the policy again, because no statement allows",
-		owner + "," + statement("Deny", `"*"`, `"kms:Put*"`, ""):                       "statement 2: " + admin.ARN + " could not change the policy again, because this statement denies",
+		statement("Allow", root, `"kms:Sign"`, ""):                                     admin.ARN + " would be unable to change the policy again, because no statement allows",
+		owner + "," + statement("Deny", `"*"`, `"kms:Put*"`, ""):                       "statement 2: " + admin.ARN + " would be unable to change the policy again, because this statement denies",
 		statement("Allow", root, `"kms:*"`, `{"Bool":{"aws:SecureTransport":"true"}}`): "the Resource or Condition of this statement does not match",
 	} {
 		document := `{"Version":"2012-10-17","Statement":[` + statements + `]}`
