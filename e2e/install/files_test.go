@@ -79,9 +79,9 @@ func TestPackageFiles(t *testing.T) {
 	}
 
 	manual := run(t, exec.Command("gunzip", "--stdout", filepath.Join(dir, "usr/share/man/man1/keyward.1.gz")))
-	commands := regexp.MustCompile(`(?m)^  (\w[\w -]*?)  `).FindAllStringSubmatch(run(t, exec.Command(filepath.Join(dir, "usr/bin/keyward"), "--help")), -1)
+	commands := regexp.MustCompile(`(?m)^  (\w[\w -]*?)  `).FindAllStringSubmatch(run(t, exec.Command(filepath.Join(dir, "usr/bin/keyward"), "help", "--all")), -1)
 	if len(commands) == 0 {
-		t.Error("keyward --help lists no commands")
+		t.Error("keyward help --all lists no commands")
 	}
 	for _, command := range commands {
 		if !strings.Contains(manual, "\n.B "+strings.ReplaceAll(command[1], "-", `\-`)+"\n") {

@@ -36,7 +36,8 @@ import (
 func TestSurface(t *testing.T) {
 	t.Parallel()
 	s := surface{filler{t: t, i: keywardtest.Start(t, keywardtest.Options{})}, map[string]bool{}}
-	s.commands(nil)
+	s.commands(nil, "help --all")
+	s.probeReleased()
 	s.flags("cloudhsm-cli configure-cli")
 	s.installation()
 	s.outputs()
@@ -48,11 +49,7 @@ func TestSurface(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	files, err := filepath.Glob("testdata/surface-*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d files, %v", len(files), err)
-	}
-	for _, file := range files {
+	for _, file := range s.savedFiles() {
 		released := strings.Split(strings.TrimSpace(s.read(file)), "\n")
 		for _, line := range released {
 			if !s.lines[line] && !strings.HasPrefix(line, "needs ") { // a required flag may become optional
@@ -114,16 +111,66 @@ func matches(pattern, text string) [][]string {
 }
 
 // commands adds the commands that the help of parent lists, with their flags.
-func (s surface) commands(parent []string) {
-	help, _ := s.keyward(strings.Join(parent, " ") + " --help")
+func (s surface) commands(parent []string, helpArgs string) {
+	help, _ := s.keyward(helpArgs)
 	for _, m := range matches(`^  ([a-z][\w-]*(?: [a-z][\w-]*)*)(?:  |$)`, help) {
 		command := strings.Join(append(parent, m[1]), " ")
 		s.add("command %s", command)
 		s.flags(command)
 		if command == "cloudhsm-cli" {
-			s.commands([]string{command})
+			s.commands([]string{command}, command+" --help")
 		}
 	}
+}
+
+func (s surface) savedFiles() []string {
+	files, err := filepath.Glob("testdata/surface-*.txt")
+	if err != nil || len(files) == 0 {
+		s.t.Fatalf("%d files, %v", len(files), err)
+	}
+	return files
+}
+
+// probeReleased passes each released command and flag to the parser, because the help does not list
+// aliases as entries. cloudhsm-cli has its own parser, whose help lists everything.
+func (s surface) probeReleased() {
+	probed := map[string]bool{}
+	for _, file := range s.savedFiles() {
+		for _, m := range matches(`^(?:command|flag) ([\w -]+)(?:: (\S+))?$`, s.read(file)) {
+			line, command, flag := m[0], m[1], m[2]
+			if _, done := probed[line]; done || strings.HasPrefix(command, "cloudhsm-cli") {
+				continue
+			}
+
+			probed[line] = s.accepts(command, flag)
+			if flag == "" {
+				s.flags(command) // finds newly required flags
+			}
+		}
+	}
+
+	maps.Copy(s.lines, probed)
+	maps.DeleteFunc(s.lines, func(_ string, exists bool) bool { return !exists })
+
+	for _, wrong := range [][2]string{{"admin nonsense", ""}, {"up", "--nonsense="}, {"up", "--data"}, {"up", "--dev="}} {
+		if s.accepts(wrong[0], wrong[1]) {
+			s.t.Errorf("the probe accepts %q", wrong)
+		}
+	}
+}
+
+// accepts reports whether the parser knows a command and an optional flag, without running the
+// command. A flag that ends in "=" must require a value, and other flags must not.
+func (s surface) accepts(command, flag string) bool {
+	name, takesValue := strings.CutSuffix(flag, "=")
+	probe := exec.CommandContext(s.t.Context(), s.i.Binary, strings.Fields(command+" --help "+name)...)
+	probe.Env = s.i.Env()
+
+	out, err := probe.CombinedOutput()
+	if takesValue {
+		return err != nil && strings.HasPrefix(string(out), "keyward: --")
+	}
+	return err == nil
 }
 
 // flags adds the flags in a command's help. Those in its usage line are required.

@@ -16,53 +16,53 @@ import (
 
 // adminCommand is `keyward admin …`.
 type adminCommand struct {
-	CreateStore createKeyStore  `cmd:"" group:"hsms" name:"create-key-store" help:"Create and connect a custom key store with a cluster of software HSMs."`
-	Machines    machinesCommand `cmd:"" group:"hsms" help:"List the machines that run HSMs for \"serve\"."`
-	Copies      copiesCommand   `cmd:"" group:"hsms" help:"List the backups and checkpoints of all clusters, and the KMS keys that they lack."`
+	CreateStore createKeyStore  `cmd:"" group:"hsms" name:"create-key-store" help:"Create a CloudHSM key store and its HSM cluster."`
+	Machines    machinesCommand `cmd:"" group:"hsms" help:"List the HSM hosts of a multi-node installation."`
+	Copies      copiesCommand   `cmd:"" group:"hsms" help:"List cluster backups and checkpoints, with key counts."`
 
-	Ready             readyCommand      `cmd:"" group:"repair" help:"Exit with status 0 if the installation is ready for requests."`
-	ForgetMachine     forgetMachine     `cmd:"" group:"repair" help:"Remove a lost machine and recreate its HSMs on others."`
-	AcceptLoss        acceptLoss        `cmd:"" group:"repair" help:"Let an HSM start after it lost data that no other HSM has."`
-	AcceptExternalKey acceptExternalKey `cmd:"" group:"repair" help:"Let a KMS key encrypt again after its external key was replaced."`
-	RestoreKeys       restoreKeys       `cmd:"" group:"repair" help:"Put back a cluster's lost keys or a damaged KMS key, from backups."`
-	Records           recordsCommand    `cmd:"" group:"repair" help:"Find, accept or remove records that keyward refuses, because it has not written them."`
-	LostChanges       lostChanges       `cmd:"" group:"repair" help:"List the changes that the database lost in a failover, or confirm their loss."`
+	Ready             readyCommand      `cmd:"" group:"repair" help:"Exit with status 0 if keyward is ready for requests."`
+	ForgetMachine     forgetMachine     `cmd:"" group:"repair" help:"Remove a lost HSM host and recreate its HSMs elsewhere."`
+	AcceptLoss        acceptLoss        `cmd:"" group:"repair" help:"Allow an HSM to start despite unrecoverable data loss."`
+	AcceptExternalKey acceptExternalKey `cmd:"" group:"repair" help:"Resume encryption after an external key was replaced."`
+	RestoreKeys       restoreKeys       `cmd:"" group:"repair" help:"Restore lost or corrupted keys from backups."`
+	Records           recordsCommand    `cmd:"" group:"repair" help:"Find and fix records that fail their integrity check."`
+	LostChanges       lostChanges       `cmd:"" group:"repair" help:"List or acknowledge changes lost in a database failover."`
 
-	CreateAccount createAccount  `cmd:"" group:"accounts" help:"Create an account with the user \"admin\"."`
+	CreateAccount createAccount  `cmd:"" group:"accounts" help:"Create an account with an IAM user named \"admin\"."`
 	ListAccounts  listAccounts   `cmd:"" group:"accounts" help:"List the accounts."`
-	SignIn        signInCommand  `cmd:"" group:"accounts" name:"sign-in" help:"Let people sign in with your identity provider."`
-	IssuerCA      issuerCA       `cmd:"" group:"accounts" name:"issuer-ca" help:"Trust a private CA for an identity provider, and try the provider."`
-	EnclaveRoots  enclaveRoots   `cmd:"" group:"accounts" help:"Show or change the roots that are trusted for Nitro Enclaves."`
-	Seed          seedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles in a seed file."`
-	SeedSchema    seedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema of seed files."`
-	Explain       explainCommand `cmd:"" group:"accounts" help:"Show whether a principal may use a key, and why."`
-	HandOver      handOver       `cmd:"" group:"accounts" name:"hand-over" help:"Create your own administrator, and deactivate the first access key."`
-	Recover       recoverCommand `cmd:"" group:"accounts" help:"Create an access key after the last one is lost."`
+	SignIn        signInCommand  `cmd:"" group:"accounts" name:"sign-in" help:"Configure single sign-on with your identity provider."`
+	IssuerCA      issuerCA       `cmd:"" group:"accounts" name:"issuer-ca" help:"Trust an identity provider's private CA."`
+	EnclaveRoots  enclaveRoots   `cmd:"" group:"accounts" help:"Show or set the trusted root CAs for Nitro Enclaves."`
+	Seed          seedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles defined in a seed file."`
+	SeedSchema    seedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema for seed files."`
+	Explain       explainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
+	HandOver      handOver       `cmd:"" group:"accounts" name:"hand-over" help:"Replace the initial access key with your own admin user."`
+	Recover       recoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`
 
 	Backup    backupCommand   `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`
-	Restore   restoreCommand  `cmd:"" group:"backup" help:"Restore or check a backup."`
-	RootKey   restoreRootKey  `cmd:"" group:"backup" name:"restore-root-key" help:"Repair a lost or outdated root.key, and keep everything else."`
-	Reopen    reopenCommand   `cmd:"" group:"backup" help:"Reopen an installation that \"admin backup --close\" closed."`
-	Where     whereCommand    `cmd:"" group:"backup" help:"List the places that still have a key, and until when."`
-	Elsewhere backupElsewhere `cmd:"" group:"backup" name:"backup-elsewhere" help:"Turn off the warnings about missing backups."`
+	Restore   restoreCommand  `cmd:"" group:"backup" help:"Restore or verify a backup."`
+	RootKey   restoreRootKey  `cmd:"" group:"backup" name:"restore-root-key" help:"Restore only a lost or outdated root.key file."`
+	Reopen    reopenCommand   `cmd:"" group:"backup" help:"Accept requests again after \"admin backup --close\"."`
+	Where     whereCommand    `cmd:"" group:"backup" help:"Show where copies of a key remain, and until when."`
+	Elsewhere backupElsewhere `cmd:"" group:"backup" name:"backup-elsewhere" help:"Turn off warnings about missing backups."`
 
-	Seal          sealCommand    `cmd:"" group:"seals" help:"Manage the seals: key files, passphrases, TPMs, devices and KMS keys that unlock the root key."`
-	RotateRootKey rotateRootKey  `cmd:"" group:"seals" help:"Give the root key a new secret, so that a stolen one opens no later copy of the database."`
-	Replace       replaceSecrets `cmd:"" group:"seals" name:"replace-secrets" help:"After a theft, replace the keys of the endpoint and the audit trail, and end all sessions."`
+	Seal          sealCommand    `cmd:"" group:"seals" help:"Manage what unlocks the root key, such as a TPM."`
+	RotateRootKey rotateRootKey  `cmd:"" group:"seals" help:"Rotate the root key, which encrypts all stored secrets."`
+	Replace       replaceSecrets `cmd:"" group:"seals" name:"replace-secrets" help:"Replace TLS and audit log keys, and revoke all sessions."`
 
-	Trail    trailCommand    `cmd:"" group:"trail" help:"Follow the audit trail, or verify, deliver and upload its files."`
+	Trail    trailCommand    `cmd:"" group:"trail" help:"Stream, verify, upload or repair the audit log."`
 	HsmAudit hsmAuditCommand `cmd:"" group:"trail" help:"Print an HSM's audit log of management commands."`
 }
 
 // trailCommand is `keyward admin trail …`.
 type trailCommand struct {
-	Follow  trailFollow  `cmd:"" help:"Print events as JSON lines while they happen, for a log system."`
-	Verify  trailVerify  `cmd:"" help:"Check that no file or event was removed, changed, reordered or added."`
-	Deliver trailDeliver `cmd:"" help:"Write pending events to the trail's files now."`
-	Repair  trailRepair  `cmd:"" help:"Remove damaged events from the database, so that the trail goes on."`
-	Remove  trailRemove  `cmd:"" help:"Remove old events and their files early, to free disk space."`
-	Keys    trailKeys    `cmd:"" help:"Print the public keys that verify digests."`
-	Upload  trailUpload  `cmd:"" help:"Copy new files to S3 or a compatible server."`
+	Follow  trailFollow  `cmd:"" help:"Stream audit events as JSON lines, for example to a SIEM."`
+	Verify  trailVerify  `cmd:"" help:"Verify that no log file or event was removed, modified, reordered or added."`
+	Deliver trailDeliver `cmd:"" help:"Write pending audit events to the log files immediately."`
+	Repair  trailRepair  `cmd:"" help:"Remove corrupted audit events from the database so that log delivery can resume."`
+	Remove  trailRemove  `cmd:"" help:"Delete old audit events and log files to free disk space."`
+	Keys    trailKeys    `cmd:"" help:"Print the public keys for verifying audit log digests."`
+	Upload  trailUpload  `cmd:"" help:"Upload new audit log files to S3 or S3-compatible storage."`
 }
 
 type trailVerify struct {

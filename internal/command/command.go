@@ -32,6 +32,7 @@ type Env struct {
 
 	result  object         // nil without --json
 	service *serviceTarget // nil unless the command runs against the installed service
+	listAll bool           // set by "help --all"
 }
 
 // with returns the environment with another value of a variable.
@@ -61,36 +62,35 @@ func Process() Env {
 
 // commands defines the command line for kong.
 type commands struct {
-	Up      upCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on this machine."`
-	Serve   serveCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one of several nodes that share a PostgreSQL database, for high availability."`
-	Setup   setupCommand   `cmd:"" group:"run" meant:"init,install,configure" help:"Prepare the installed service for production, or restore it from a backup."`
-	Demo    demoCommand    `cmd:"" group:"run" help:"Watch a custom key store work, break and get repaired."`
-	Console consoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a link that signs in to the web console."`
+	Up      upCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on a single host."`
+	Serve   serveCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one node of a highly available installation on PostgreSQL."`
+	Setup   setupCommand   `cmd:"" group:"run" meant:"init,install,configure" help:"Configure the systemd service for production, or restore it."`
+	Demo    demoCommand    `cmd:"" group:"run" help:"Run a demo that uses, breaks and repairs a custom key store."`
+	Console consoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a sign-in link for the web console."`
 
-	CloudhsmCli cloudhsmCliCommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage users and keys in the software HSMs; compatible with AWS CloudHSM CLI." passthrough:""`
-	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Let PKCS #11 applications, such as web servers, use keys in the software HSMs."`
+	Admin  adminCommand  `cmd:"" group:"manage" help:"Manage backups, accounts, the root key and the audit log."`
+	Doctor doctorCommand `cmd:"" group:"manage" meant:"diagnose,check,fix" help:"Diagnose and repair keyward, or custom key stores on AWS."`
+	Wait   waitCommand   `cmd:"" group:"manage" meant:"await,poll" help:"Wait for a key store, cluster, HSM or backup to reach a state."`
+	Login  loginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
+	Logout logoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
 
-	Doctor doctorCommand `cmd:"" group:"repair" meant:"diagnose,check,fix" help:"Diagnose and repair custom key stores, on keyward or on AWS."`
-	Wait   waitCommand   `cmd:"" group:"repair" meant:"await,poll" help:"Wait for a key store, cluster, HSM or cluster backup, on keyward or on AWS."`
-	Login  loginCommand  `cmd:"" group:"accounts" meant:"signin,sign-in,sso,auth" help:"Sign in with your company's identity provider, for the AWS CLI and SDKs."`
-	Logout logoutCommand `cmd:"" group:"accounts" meant:"signout,sign-out" help:"End the sign-in of \"login\" on this machine."`
-	Admin  adminCommand  `cmd:"" help:"Manage an installation."`
-	Device deviceCommand `cmd:"" group:"seals" help:"Use a PKCS #11 device, such as a hardware security module."`
+	CloudhsmCli cloudhsmCliCommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage HSM users and keys with AWS CloudHSM CLI commands." passthrough:""`
+	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Connect PKCS #11 applications to the software HSMs."`
+	XksProxy    xksProxyCommand    `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run an external key store (XKS) proxy for keyward or AWS KMS."`
+	Device      deviceCommand      `cmd:"" group:"hsms" help:"Check a hardware HSM or another PKCS #11 device."`
 
-	XksProxy xksProxyCommand `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run the proxy of an external key store, for keyward or AWS KMS."`
-
-	Clock  clockCommand  `cmd:"" group:"test" help:"Read, confirm or advance the installation's clock."`
-	Attest attestCommand `cmd:"" group:"test" meant:"enclave,nitro" help:"Print the attestation document of a test enclave. Needs \"keyward up --dev\"."`
+	Clock  clockCommand  `cmd:"" group:"test" help:"Show, confirm or advance the installation's clock."`
+	Attest attestCommand `cmd:"" group:"test" meant:"enclave,nitro" help:"Print a test enclave attestation document (requires \"up --dev\")."`
 	Load   loadCommand   `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
-	Drill  drillCommand  `cmd:"" group:"test" help:"Practice repairing a broken key store. Needs \"keyward up --dev\"."`
+	Drill  drillCommand  `cmd:"" group:"test" help:"Practice repairing a broken key store (requires \"up --dev\")."`
 
 	Completion completionCommand `cmd:"" group:"other" help:"Print a shell completion script."`
-	Help       helpCommand       `cmd:"" group:"other" help:"Show the help of a command."`
+	Help       helpCommand       `cmd:"" group:"other" help:"Show help for a command."`
 	Version    versionCommand    `cmd:"" group:"other" help:"Print the version."`
 
 	Status           doctorCommand    `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
 	Hsm              hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
-	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print the credentials of a sign-in. The AWS CLI and SDKs start this command."`
+	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
 	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 }
@@ -98,23 +98,21 @@ type commands struct {
 // groups has the headings in the lists of commands and flags. They appear in the order of their first entries.
 var groups = kong.Groups{
 	"run":      "Run keyward:",
+	"manage":   "Manage and sign in:",
 	"hsms":     "HSMs and key stores:",
 	"repair":   "Health checks and repair:",
 	"accounts": "Accounts and access:",
 	"backup":   "Backup and disaster recovery:",
-	"seals":    "Seals of the root key:",
-	"trail":    "Audit trail:",
+	"seals":    "Root key and seals:",
+	"trail":    "Audit log:",
 	"test":     "Tests and drills:",
 	"other":    "Other commands:",
 	"network":  "Addresses and load balancers:",
 	"tls":      "TLS:",
 	"limits":   "Quotas and limits:",
-	"outages":  "Outages of the database:",
-	"log":      "Log:",
+	"outages":  "Database outages:",
+	"log":      "Logging:",
 }
-
-const description = "keyward is a self-hosted key management service that is compatible with AWS KMS and CloudHSM. " +
-	"Its HSMs are software: root on the machine can read their keys."
 
 // newParser returns the parser of the command line. After it has printed the help or the version, it panics with an exitStatus.
 func newParser(env Env) *kong.Kong {
@@ -124,7 +122,8 @@ func newParser(env Env) *kong.Kong {
 		kong.Writers(env.Stdout, env.Stderr),
 		kong.Exit(func(code int) { panic(exitStatus(code)) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.Help(printHelp),
+		kong.Help(env.printHelp),
+		kong.PostBuild(acceptStandardNames),
 		kong.ValueFormatter(flagHelp),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(readDuration)),
 		kong.Vars{"version": version()},

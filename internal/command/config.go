@@ -53,17 +53,28 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 	lines := map[string]int{}
 	for pair := range slices.Chunk(settings, 2) {
 		key, value := pair[0], pair[1]
-		values, err := applySetting(flags, key.Value, value)
+		name := settingName(flags, key.Value)
+		values, err := applySetting(flags, name, value)
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", path, key.Line, err)
 		}
-		if first, repeated := lines[key.Value]; repeated {
+		if first, repeated := lines[name]; repeated {
 			return fmt.Errorf("%s:%d: %s is already set in line %d", path, key.Line, key.Value, first)
 		}
-		lines[key.Value] = key.Line
-		file[key.Value] = setting{values: values, source: fromFile, location: fmt.Sprintf("%s:%d", path, key.Line)}
+		lines[name] = key.Line
+		file[name] = setting{values: values, source: fromFile, location: fmt.Sprintf("%s:%d", path, key.Line)}
 	}
 	return nil
+}
+
+// settingName returns the name of the flag for which key is an alias, or else key itself.
+func settingName(flags []*kong.Flag, key string) string {
+	for _, flag := range flags {
+		if slices.Contains(flag.Aliases, key) {
+			return flag.Name
+		}
+	}
+	return key
 }
 
 // readSettings returns the keys and values in a file, alternately.

@@ -8,7 +8,7 @@ import (
 func TestEveryDatabaseCanComeFromEnv(t *testing.T) {
 	for _, command := range newParser(Env{}).Model.Leaves(false) {
 		if (flagNamed(command.Flags, "database") == nil) != (flagNamed(command.Flags, "database-from-env") == nil) {
-			t.Errorf("%s needs both --database and --database-from-env: embed databaseFromEnv", command.Path())
+			t.Errorf("%s needs both --database and --database-from-env: embed databaseFromEnv", commandPath(command))
 		}
 	}
 }

@@ -27,8 +27,8 @@ var withoutJSON = []string{
 
 func TestListsAndChecksHaveJSON(t *testing.T) {
 	for _, command := range newParser(Env{}).Model.Leaves(true) {
-		if (flagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, command.Path()) {
-			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", command.Path())
+		if (flagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, commandPath(command)) {
+			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", commandPath(command))
 		}
 	}
 }

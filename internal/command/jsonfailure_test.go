@@ -48,14 +48,14 @@ func TestEveryCommandPrintsJSONWhileKeywardIsDown(t *testing.T) {
 				if err := json.Unmarshal([]byte(stdout), &document); err != nil || len(document) == 0 {
 					t.Fatalf("no JSON object; status %d, output:\n%s%s", status, stdout, stderr)
 				}
-				if status == 0 && slices.Contains(offlineCommands, command.Path()) {
+				if status == 0 && slices.Contains(offlineCommands, commandPath(command)) {
 					return
 				}
 
 				if status == 0 || document["error"] == nil && document["checks"] == nil {
 					t.Errorf("the failure is not reported; status %d, output:\n%s", status, stdout)
 				}
-				if command.Path() == "doctor" {
+				if commandPath(command) == "doctor" {
 					must.Do(t, doctorSchema.Validate(document))
 					if document["status"] != "unknown" || status != statusUnexamined {
 						t.Errorf("exit status %d, report status %v", status, document["status"])
@@ -72,9 +72,9 @@ func jsonCommandLines(command *kong.Node) []string {
 		return nil
 	}
 
-	line := command.Path() + " --json " + requiredArguments[command.Path()]
+	line := commandPath(command) + " --json " + requiredArguments[commandPath(command)]
 	lines := []string{line}
-	if command.Path() == "admin restore" { // --check excludes a destination
+	if commandPath(command) == "admin restore" { // --check excludes a destination
 		return lines
 	}
 

@@ -65,12 +65,12 @@ const exitStatuses = `
 | 1 | admin explain | the request would be denied |
 | 1 | admin ready, admin trail verify, admin restore --check, pkcs11 check, device check, drill check | the check found a problem |
 | 1 | wait | the timeout expired, or the resource failed or stopped in another state |
-| %d | doctor | a key store is broken, or a key's state stops clients |
+| %d | doctor | a key store is broken, or requests fail because of a key's state |
 | 2 | all | an invalid command line |
 | %d | doctor | a key store or the installation is at risk |
-| %d | doctor | no problem was found, but something could not be examined |
-| %d | admin backup | the backup was written, but has damaged records or may lack the newest keys of a cluster |
-| %d | device check, xks-proxy, and all with --seal | a device refused the PIN or has one try left, or a cluster refused the password; do not repeat the command unchanged |
+| %d | doctor | no problem was found, but some checks could not run |
+| %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |
+| %d | device check, xks-proxy, and all with --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
 `
 
 // generateReference returns the generated part of the page.
@@ -80,7 +80,10 @@ func generateReference() string {
 	page.WriteString("\n## Commands\n")
 	var headings []string
 	grouped := map[string][]*kong.Node{}
-	for _, command := range newParser(Env{}).Model.Leaves(true) {
+	model := newParser(Env{}).Model
+	showStandardNames(model.Node)
+	moveAliasesToHelp(model.Node)
+	for _, command := range model.Leaves(true) {
 		heading := strings.TrimSuffix(command.ClosestGroup().Title, ":")
 		if grouped[heading] == nil {
 			headings = append(headings, heading)
@@ -102,6 +105,9 @@ func generateReference() string {
 				fmt.Fprintf(&page, "\n### %s\n\n%s See [its commands](#commands-of-cloudhsm-cli).\n", command.FullPath(), command.Help)
 			} else {
 				writeCommand(&page, command, flagHelp)
+				if script := examples[commandPath(command)]; script != "" {
+					fmt.Fprintf(&page, "\nExamples:\n\n```sh%s```\n", script)
+				}
 			}
 		}
 	}

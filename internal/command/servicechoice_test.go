@@ -46,10 +46,10 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 
 	seen := 0
 	for _, leaf := range parser.Model.Leaves(false) {
-		words := strings.Fields(leaf.Path())
-		rule, listed := serviceRules[leaf.Path()]
+		words := strings.Fields(commandPath(leaf))
+		rule, listed := serviceRules[commandPath(leaf)]
 		if listed != slices.Contains([]string{"admin", "doctor", "status", "console", "clock"}, words[0]) {
-			t.Errorf("%s: serviceRules must list exactly the commands of admin, doctor, console and clock", leaf.Path())
+			t.Errorf("%s: serviceRules must list exactly the commands of admin, doctor, console and clock", commandPath(leaf))
 		}
 		if !listed {
 			continue
@@ -58,14 +58,14 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 
 		for _, name := range append([]string{rule.exemptWith}, rule.destructiveWith...) {
 			if name != "" && flagNamed(leaf.Flags, name) == nil {
-				t.Errorf("%s has no flag --%s", leaf.Path(), name)
+				t.Errorf("%s has no flag --%s", commandPath(leaf), name)
 			}
 		}
 
 		line := commandLine{must.Get(kong.Trace(parser, words))}
 		target := must.Get(chooseService(t.Context(), line, env, find))
 		if (target == nil) != (rule.exempt != "") {
-			t.Errorf("%s must either find the service or state why it is exempt", leaf.Path())
+			t.Errorf("%s must either find the service or state why it is exempt", commandPath(leaf))
 		}
 		if target == nil {
 			continue
@@ -80,14 +80,14 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 		target.chooseCredentials(t.Context(), line, env)
 		must.Do(t, target.supplyFlags(line))
 		if data := flagNamed(leaf.Flags, "data"); data == nil || data.Target.String() != "/service" {
-			t.Errorf("%s does not use the service's data directory", leaf.Path())
+			t.Errorf("%s does not use the service's data directory", commandPath(leaf))
 		}
 		if seal := flagNamed(leaf.Flags, "seal-key"); seal != nil && seal.Target.String() != "/service.key" {
-			t.Errorf("%s does not use the service's seal", leaf.Path())
+			t.Errorf("%s does not use the service's seal", commandPath(leaf))
 		}
 		opensData := flagNamed(leaf.Flags, "database") != nil && (!follows || follow.AsOwner)
 		if opensData && !target.dropsRoot(line) {
-			t.Errorf("%s would open the service's database as root", leaf.Path())
+			t.Errorf("%s would open the service's database as root", commandPath(leaf))
 		}
 	}
 

@@ -88,7 +88,7 @@ var serviceRules = map[string]serviceRule{
 // commandLine gives access to the flags of any command by name.
 type commandLine struct{ *kong.Context }
 
-func (c commandLine) path() string { return c.Selected().Path() }
+func (c commandLine) path() string { return commandPath(c.Selected()) }
 
 func (c commandLine) command() any { return c.Selected().Target.Addr().Interface() }
 

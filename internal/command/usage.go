@@ -1,8 +1,6 @@
 package command
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -47,18 +45,19 @@ func addHint(err error, hint string) error {
 // was recognised.
 func misused(app *kong.Application, args []string, err error) error {
 	err = withoutValues(withoutSecrets(err), args)
+	showStandardNames(app.Node)
 	command, rest := completion.Descend(app.Node, args)
 	if len(rest) > 0 {
 		for _, meant := range command.Children {
 			if slices.Contains(strings.Split(meant.Tag.Get("meant"), ","), rest[0]) {
-				return hinted{err, meant.FullPath()}
+				return hinted{err, invocation(meant)}
 			}
 		}
 	}
 	if meant, _ := completion.Descend(app.Node, append([]string{"admin"}, args...)); command == app.Node && meant.Name != "admin" {
-		return hinted{err, meant.FullPath()}
+		return hinted{err, invocation(meant)}
 	}
-	return hinted{err, command.FullPath() + " --help"}
+	return hinted{err, invocation(command) + " --help"}
 }
 
 // withoutValues removes flag values from an error of the parser. A value may be a secret, such as the text of a key instead of the
@@ -163,61 +162,4 @@ func otherOwner(path string) string {
 		return "#" + strconv.Itoa(int(id)) // as sudo writes user IDs
 	}
 	return owner.Username
-}
-
-// flagHelp returns the help of a flag or argument, with its default and its environment variable. The tags "absent" and "variable"
-// describe a default and a variable that the command applies itself, instead of the parser.
-func flagHelp(v *kong.Value) string {
-	var notes []string
-	if value := cmp.Or(v.Default, v.Tag.Get("absent")); value != "" {
-		notes = append(notes, "default: "+value)
-	}
-	if name := variableOf(v); name != "" {
-		notes = append(notes, "environment variable: "+name)
-	}
-	if len(notes) == 0 {
-		return v.Help
-	}
-	return strings.TrimSuffix(v.Help, ".") + " (" + strings.Join(notes, "; ") + ")."
-}
-
-// variableOf returns the name of a flag's environment variable, or "".
-func variableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
-
-// helpCommand is `keyward help`, for people who do not try --help first.
-type helpCommand struct {
-	Command []string `arg:"" optional:"" help:"A command, such as \"admin backup\"."`
-}
-
-// Run prints the help of a command.
-func (c *helpCommand) Run(ctx context.Context, env Env) error {
-	env.Args = append(c.Command, "--help")
-	return exitStatus(Run(ctx, env))
-}
-
-// printHelp is kong's help with all flags in one column. kong leaves room for "-h, " only in the section that has this flag.
-func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
-	if !slices.ContainsFunc(parsed.Flags(), func(f *kong.Flag) bool { return f.Group != nil }) {
-		return kong.DefaultHelpPrinter(options, parsed)
-	}
-	const room = "    "
-	var help, aligned strings.Builder
-	stdout := parsed.Stdout
-	parsed.Stdout, options.WrapUpperBound = &help, 80-len(room)
-	err := kong.DefaultHelpPrinter(options, parsed)
-	parsed.Stdout = stdout
-	if err != nil {
-		return err
-	}
-	inGroup := false
-	for line := range strings.Lines(help.String()) {
-		continues := inGroup && strings.HasPrefix(line, " ")
-		inGroup = strings.HasPrefix(line, "  --") || continues
-		if inGroup {
-			aligned.WriteString(room)
-		}
-		aligned.WriteString(line)
-	}
-	_, err = fmt.Fprint(stdout, aligned.String())
-	return err
 }

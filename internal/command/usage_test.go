@@ -52,13 +52,13 @@ func TestLongHelpsHaveHeadings(t *testing.T) {
 		if command.Passthrough {
 			continue
 		}
-		help, _, _ := keyward(t, command.Path()+" --help")
+		help, _, _ := keyward(t, commandPath(command)+" --help")
 		if strings.Contains(help, "\n  --") {
-			t.Errorf("the flags of %s are not in one column", command.Path())
+			t.Errorf("the flags of %s are not in one column", commandPath(command))
 		}
 		for section := range strings.SplitSeq(help, ":\n") {
 			if flags := strings.Count(section, "\n      --"); flags > maxFlags {
-				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", command.Path(), flags)
+				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", commandPath(command), flags)
 			}
 		}
 	}

@@ -11,13 +11,13 @@ import (
 
 // describeCommands makes what follows from keyward's command line: the manual page and the scripts that complete commands in shells.
 func (r *release) describeCommands() error {
-	help, err := r.keyward("--help")
+	help, err := r.keyward("help", "--all")
 	if err != nil {
 		return err
 	}
 	commands := manualEntries(help)
 	if len(commands) == 0 {
-		return errors.New("keyward --help lists no commands")
+		return errors.New("keyward help --all lists no commands")
 	}
 	r.manual = bytes.Replace(embedded("keyward.1"), []byte("@COMMANDS@\n"), commands, 1)
 	r.completions = make(map[string][]byte)

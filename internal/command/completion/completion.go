@@ -30,13 +30,14 @@ func Propose(root *kong.Node, before []string, typed string) []string {
 	}
 	last, rest := Descend(root, before)
 	flags := slices.Concat(last.AllFlags(true)...)
-	var words []string
+	var words, aliases []string
 	if flag := awaitsValue(flags, rest); flag != nil {
 		words = choices(flag.Value)
 	} else {
 		for _, command := range last.Children {
 			if !command.Hidden {
 				words = append(words, command.Name)
+				aliases = append(aliases, command.Aliases...)
 			}
 		}
 		if len(last.Positional) > 0 {
@@ -45,10 +46,19 @@ func Propose(root *kong.Node, before []string, typed string) []string {
 		if strings.HasPrefix(typed, "-") || len(words) == 0 {
 			for _, flag := range flags {
 				words = append(words, "--"+flag.Name)
+				for _, alias := range flag.Aliases {
+					aliases = append(aliases, "--"+alias)
+				}
 			}
 		}
 	}
-	words = slices.DeleteFunc(words, func(word string) bool { return !strings.HasPrefix(word, typed) })
+
+	mismatch := func(word string) bool { return !strings.HasPrefix(word, typed) }
+	words = slices.DeleteFunc(words, mismatch)
+	if len(words) == 0 { // otherwise a command would be listed under both of its names
+		words = slices.DeleteFunc(aliases, mismatch)
+	}
+
 	for i := range words {
 		words[i] = prefix + words[i]
 	}
@@ -61,8 +71,10 @@ func awaitsValue(flags []*kong.Flag, rest []string) *kong.Flag {
 	if len(rest) == 0 {
 		return nil
 	}
+	name, isFlag := strings.CutPrefix(rest[len(rest)-1], "--")
 	for _, flag := range flags {
-		if rest[len(rest)-1] == "--"+flag.Name && !flag.IsBool() {
+		matches := name == flag.Name || slices.Contains(flag.Aliases, name)
+		if isFlag && matches && !flag.IsBool() {
 			return flag
 		}
 	}

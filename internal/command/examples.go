@@ -1,0 +1,88 @@
+package command
+
+// examples holds the shell examples that end the help of the most common commands.
+var examples = map[string]string{
+	"up": `
+# Start a local installation in ./keyward-data
+keyward up
+
+# Start a disposable installation for tests
+keyward up --dev --temporary --empty --seed seed.yaml
+
+# Accept remote clients over TLS
+keyward up --listen 0.0.0.0:4766 --tls-self-signed --tls-name kms.example.com
+`,
+
+	"serve": `
+# Start a node on a local PostgreSQL database
+keyward serve --database postgres:///keyward --seal-key seal.key
+
+# Validate a configuration file without starting the node
+keyward serve --config node.yaml --check
+`,
+
+	"setup": `
+# As root, configure the service and create your administrator
+keyward setup --name kms.example.com --admin alice
+
+# As root, restore the service from its latest backup
+keyward setup --restore /var/backups/keyward
+`,
+
+	"console": `
+# Print a sign-in link
+keyward console
+
+# Open the console in your browser
+keyward console --open
+`,
+
+	"doctor": `
+# Check the installation and all key stores
+keyward doctor
+
+# Find out why requests for a key fail
+keyward doctor --key alias/billing
+
+# Repair a key store, confirming each step
+keyward doctor --key-store Payments --fix
+
+# Check production readiness
+keyward doctor --production
+`,
+
+	"login": `
+# Sign in with your browser
+keyward login https://kms.example.com
+
+# Sign in from a host that has no browser
+keyward login https://kms.example.com --remote
+`,
+
+	"admin backup": `
+# As root, back up the installed service and verify the file
+keyward admin backup --check
+
+# Back up to a directory, and keep the latest 14 backups
+keyward admin backup --to /mnt/backups --passphrase-file passphrase --keep 14
+`,
+
+	"admin restore": `
+# Verify the latest backup in a directory
+keyward admin restore /mnt/backups --check
+
+# Restore a backup to a new data directory
+keyward admin restore backup.kwb --data restored --passphrase-file passphrase
+`,
+
+	"admin create-key-store": `
+# Create a key store with three HSMs, and save its credentials in ./payments
+keyward admin create-key-store Payments --hsms 3 --to payments
+`,
+
+	"admin explain": `
+# Check whether a role can decrypt with a key
+keyward admin explain --action kms:Decrypt --key alias/billing \
+  --principal arn:aws:iam::111122223333:role/app
+`,
+}
