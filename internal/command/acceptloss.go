@@ -14,5 +14,5 @@ type acceptLoss struct {
 
 // Run accepts the loss. The HSM starts within seconds.
 func (c *acceptLoss) Run(ctx context.Context, env Env) error {
-	return c.callOnce(ctx, env, "accepting the loss of "+c.HSM, "AcceptHsmLoss", &operator.AcceptHsmLossInput{HsmId: &c.HSM}, nil)
+	return c.callOnce(ctx, env, "accepting data loss on "+c.HSM, "AcceptHsmLoss", &operator.AcceptHsmLossInput{HsmId: &c.HSM}, nil)
 }

@@ -37,7 +37,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if _, err := os.Stat(filepath.Dir(path)); err != nil { // checked first: the secret is shown once
-		return hinted{fmt.Errorf("no folder for the new account's access key: %w", err), "keyward admin create-account --env-file FILE …"}
+		return hinted{fmt.Errorf("cannot access the directory for the new account's credentials file: %w", err), "keyward admin create-account --env-file FILE …"}
 	}
 	in := operator.CreateAccountInput{AccountId: &c.Account, AccountName: operation.Optional(c.Name)}
 	if c.RootKey {
@@ -52,7 +52,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 		AccessKeyID: aws.ToString(made.AccessKey.AccessKeyId), SecretKey: secret.FromString(aws.ToString(made.AccessKey.SecretAccessKey)),
 	}.Write(path)
 	if err != nil {
-		return fmt.Errorf("account %s was created, but its access key is lost: %w", c.Account, err)
+		return fmt.Errorf("account %s was created, but its access key could not be saved: %w", c.Account, err)
 	}
 	_, err = fmt.Fprintln(env.Stdout, terminal.Command(".", path))
 	return err

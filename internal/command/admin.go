@@ -67,10 +67,10 @@ type trailCommand struct {
 
 type trailVerify struct {
 	trailDatabase
-	Trail string `help:"The directory with the trail's files, as in \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
+	Trail string `help:"The audit log directory, as passed to \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
 	From  string `help:"Verify only digests that end at or after this time, such as 2026-01-02T15:04:05Z." placeholder:"TIME"`
 	To    string `help:"Verify only digests that begin at or before this time." placeholder:"TIME"`
-	Keys  string `help:"Verify with the public keys in this file, a saved output of \"admin trail keys\"." placeholder:"FILE"`
+	Keys  string `help:"Verify with the public keys in this file, exported earlier with \"admin trail keys\"." placeholder:"FILE"`
 	jsonFlag
 	sealFlags
 }
@@ -78,15 +78,15 @@ type trailVerify struct {
 // trailDatabase says which installation has delivered the files.
 type trailDatabase struct {
 	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
-	Database string `help:"The PostgreSQL database of \"serve\", instead of a data directory." placeholder:"URL"`
+	Database string `help:"Use this PostgreSQL database instead of a data directory, for a multi-node installation." placeholder:"URL"`
 	databaseFromEnv
 }
 
 // sealFlags name what unlocks the root key. They have the fields of installation.SealConfig.
 type sealFlags struct {
 	SealKey            string `group:"seals" help:"The key file that unlocks the root key. Keep it on a different disk than the data." absent:"seal.key in the data directory, if there is one" placeholder:"FILE"`
-	SealPassphraseFile string `group:"seals" help:"Unlock the root key with the passphrase in this file. The environment variable KEYWARD_SEAL_PASSPHRASE can hold the passphrase instead." placeholder:"FILE"`
-	Seal               string `group:"seals" help:"Unlock the root key with the machine's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI"`
+	SealPassphraseFile string `group:"seals" help:"Unlock the root key with the passphrase in this file. Alternatively, set KEYWARD_SEAL_PASSPHRASE." placeholder:"FILE"`
+	Seal               string `group:"seals" help:"Unlock the root key with the host's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward installation (aws-kms:ARN)." placeholder:"URI"`
 }
 
 func (f sealFlags) config() installation.SealConfig { return installation.SealConfig(f) }
@@ -99,7 +99,8 @@ type trailKeys struct {
 }
 
 // sealHint follows errors about the root key.
-const sealHint = "name what unlocks the root key as for the start of keyward, with --seal-key FILE, --seal-passphrase-file FILE or --seal URI"
+const sealHint = "to unlock the root key, specify the seal that keyward starts with: " +
+	"use --seal-key FILE, --seal-passphrase-file FILE or --seal URI"
 
 // Run prints every finding, a line each, and a summary. Findings and signatures that prove nothing make the exit status 1.
 func (c *trailVerify) Run(ctx context.Context, env Env) error {
@@ -112,7 +113,7 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if c.Database != "" && c.Trail == "" {
-		return hinted{errors.New("no folder with the trail's files is given"), "keyward admin trail verify --database URL --trail DIR"}
+		return hinted{errors.New("--database requires --trail to specify the audit log directory"), "keyward admin trail verify --database URL --trail DIR"}
 	}
 	files := installation.TrailFiles{
 		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
@@ -135,7 +136,7 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 		fmt.Fprintf(&text, "%s: %s\n", filepath.Join(files.Dir(), f.Path), f.What)
 	}
 	for _, r := range report.Repairs {
-		fmt.Fprintf(&text, "lost through damage, and removed at %s: %s\n", r.Time, terminal.Visible(strings.Join(r.Missing, "; ")))
+		fmt.Fprintf(&text, "corrupted events removed at %s: %s\n", r.Time, terminal.Visible(strings.Join(r.Missing, "; ")))
 	}
 	if before := report.RemovedBefore; !before.IsZero() {
 		fmt.Fprintf(&text, "removed by admin trail remove: the events before %s\n", before.Format(time.RFC3339))
@@ -155,7 +156,7 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 	case err != nil:
 		return err
 	case report.Unproven != nil:
-		return hinted{report.Unproven, sealHint + ", or public keys that were kept elsewhere with --keys FILE"}
+		return hinted{report.Unproven, sealHint + "; or pass previously exported public keys with --keys FILE"}
 	case len(report.Findings) > 0:
 		return exitStatus(1)
 	default:
@@ -187,14 +188,14 @@ func parseInstant(s string) (time.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil {
-		return t, fmt.Errorf("%q is not a time such as 2026-01-02T15:04:05Z", s)
+		return t, fmt.Errorf("invalid time %q: use the format 2026-01-02T15:04:05Z", s)
 	}
 	return t, nil
 }
 
 // Run delivers.
 func (c *trailDeliver) Run(ctx context.Context, env Env) error {
-	return c.callOnce(ctx, env, "delivering the audit trail", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
+	return c.callOnce(ctx, env, "delivering the audit log", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
 }
 
 // Run prints the keys.

@@ -25,12 +25,12 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string  `help:"The backup's file, or a directory. In a directory, the file's name contains the time. Required, except for the installed service." absent:"the directory of the service's nightly backups" placeholder:"PATH"`
+	To             string  `help:"The backup file to write, or a directory in which to create a timestamped file. Required unless you back up the systemd service." absent:"the service's nightly backup directory" placeholder:"PATH"`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
-	PassphraseFile string  `help:"A file with a passphrase that also opens the backup. Required if the seal key is in the data directory." placeholder:"FILE"`
-	Check          bool    `help:"Restore the finished file as a test, as \"admin restore --check\" does. If that fails, it does not count as a backup, and older files stay."`
-	Close          bool    `help:"Reject requests from the start of the backup until \"admin reopen\". Use it to move to another machine or database."`
-	EventDays      *uint16 `help:"Leave out events that are older than this many days." absent:"all, which are those of 90 days" placeholder:"DAYS"`
+	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. Required if the seal key file is in the data directory." placeholder:"FILE"`
+	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
+	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
+	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"include all 90 days" placeholder:"DAYS"`
 	rootKeyFlags
 	export *backup.Export
 
@@ -43,15 +43,17 @@ const statusIncomplete = 75
 
 // Help implements kong.HelpProvider.
 func (*backupCommand) Help() string {
-	return "The file contains all keys, except those in the devices of external key stores. The command opens the stored material and parses the policies. " +
-		"The exit status is 75 if the file was written but has damaged records, or may lack the newest keys of a cluster that has no healthy HSM. " +
-		"Such a file replaces no other, and does not count as the last backup."
+	return "The backup contains all keys except those held by external key managers. " +
+		"The command verifies that stored key material can be decrypted and that policies can be parsed. " +
+		"The exit status is 75 if the file was written but contains corrupted records, " +
+		"or may be missing the newest keys of a cluster that has no healthy HSM. " +
+		"An incomplete file never replaces an older one, and is not recorded as the latest backup."
 }
 
 // Validate is called by the parser.
 func (c *backupCommand) Validate() error {
 	if c.Keep < 0 {
-		return errors.New("--keep needs the number of backups that stay")
+		return errors.New("--keep must not be negative")
 	}
 	return c.rootKeyFlags.Validate()
 }
@@ -70,10 +72,11 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	notOfShell := err == nil && i.shell == nil
 	namesNoNode := errors.Is(err, fs.ErrNotExist) || notOfShell
 	if c.Database != "" && namesNoNode {
-		return hinted{errors.New("the shell names no node of keyward serve"), callNode}
+		return hinted{errors.New("no keyward node endpoint is configured in this shell"), callNode}
 	}
 	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) {
-		return hinted{fmt.Errorf("no installation has run in %s", c.Data), "name its data folder with --data DIR, or the database of its nodes with --database URL"}
+		return hinted{fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, " +
+			"or a multi-node installation's database with --database URL"}
 	}
 	if err != nil {
 		return err
@@ -93,26 +96,29 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	failed, _ := errors.AsType[*backup.FailedCheck](err)
 	switch {
 	case errors.Is(err, backup.ErrSealWithin):
-		return hinted{err, "choose a passphrase, keep it elsewhere too, and name its file: " +
+		return hinted{err, "save a passphrase in a file, keep a copy off this host, and run: " +
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
 	case failed != nil:
-		return hinted{err, "for all causes, add the flag that opens the file to: " + terminal.Command("keyward", "admin", "restore", "--check", failed.Path)}
+		return hinted{err, "to list all problems, run this command with the backup's passphrase or seal: " +
+			terminal.Command("keyward", "admin", "restore", "--check", failed.Path)}
 	case errors.Is(err, backup.ErrNeedsTPM):
-		return hinted{err, "choose a passphrase, keep it elsewhere too, and repeat the command with --passphrase-file FILE"}
+		return hinted{err, "save a passphrase in a file, keep a copy off this host, " +
+			"and rerun the command with --passphrase-file FILE"}
 	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
 	case errors.Is(err, backup.ErrNotReplaced):
-		return hinted{err, "the file may have keys that this installation lacks: move it away, or name another file or a directory with --to"}
+		return hinted{err, "the existing file may contain keys that are missing from this installation: " +
+			"move it, or specify another file or directory with --to"}
 	case errors.Is(err, backup.ErrRunsElsewhere):
-		return hinted{err, "name the folder of the running installation with --data DIR"}
+		return hinted{err, "specify the running installation's data directory with --data DIR"}
 	case errors.Is(err, backup.ErrOtherDatabase):
 		return hinted{err, callNode}
 	case errors.Is(err, postgres.ErrOtherRelease):
-		return hinted{err, "repeat the command with the version that serves the installation; here is " + Release}
+		return hinted{err, "rerun the command with the same keyward version as the server; this binary is " + Release}
 	case errors.Is(err, backup.ErrNoRoom):
-		return hinted{err, otherDisk + "; to save only the keys, add --event-days 0"}
+		return hinted{err, otherDisk + "; to exclude audit events, add --event-days 0"}
 	case errors.Is(err, backup.ErrUnpacked):
-		return hinted{err, "back up without --close; then, if events are damaged: " + c.repairTrail()}
+		return hinted{err, "back up without --close; then, if audit events are corrupted: " + c.repairTrail()}
 	case err != nil:
 		return c.explain(env, "backing up", err)
 	}
@@ -120,13 +126,13 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	reportWarnings(env, written.Warnings)
-	status := cmp.Or(reportGaps(env, written.Gaps, "repeat this command when the cluster is ACTIVE"), reportFaults(env, written.Faults))
+	status := cmp.Or(reportGaps(env, written.Gaps, "rerun this command when the cluster is ACTIVE"), reportFaults(env, written.Faults))
 	if c.Close {
 		next := "restore this backup and use the new installation"
 		if status != nil {
-			next = "a move with this backup may lose keys, so read the warnings first"
+			next = "migrating with this backup may lose keys, so read the warnings first"
 		}
-		_, _ = fmt.Fprintf(env.Stderr, "the installation is closed: %s; to go back to this one: %s\n", next, c.reopen())
+		_, _ = fmt.Fprintf(env.Stderr, "the installation is closed: %s; to reopen this installation: %s\n", next, c.reopen())
 	}
 	return status
 }
@@ -209,8 +215,8 @@ func (c *backupCommand) call(ctx context.Context, env Env, i *connection, operat
 
 const (
 	// callNode follows errors about the installation that a backup of a database calls.
-	callNode  = "call a node that uses the database: export AWS_ENDPOINT_URL=https://…"
-	otherDisk = "free some space, or name a directory on another disk with the environment variable TMPDIR"
+	callNode  = "set the endpoint to a node that uses this database: export AWS_ENDPOINT_URL=https://…"
+	otherDisk = "free up disk space, or set TMPDIR to a directory on another disk"
 )
 
 // reopen returns the command that reopens the installation.
@@ -227,11 +233,11 @@ func (c *backupCommand) afterClosing(ctx context.Context, endpoint string, faile
 	switch {
 	case failed != nil && errors.Is(state, server.ErrClosed):
 		return hinted{
-			fmt.Errorf("%w\nthe installation is closed and serves no calls", failed),
-			"repeat this command; to serve calls again instead: " + c.reopen(),
+			fmt.Errorf("%w\nthe installation is closed and is rejecting requests", failed),
+			"rerun this command, or reopen the installation: " + c.reopen(),
 		}
 	case failed == nil && state == nil:
-		return errors.New("the installation was reopened during the backup: what has changed since then is not in the file")
+		return errors.New("the installation was reopened during the backup: later changes are not in the file")
 	default:
 		return failed
 	}
@@ -246,11 +252,11 @@ func reportWarnings(env Env, warnings []error) {
 // reportGaps prints a warning with the advice for each gap of a file. It returns statusIncomplete if there are any.
 func reportGaps(env Env, gaps []backup.Gap, advice string) (status error) {
 	for _, g := range gaps {
-		what := "no backup of it is in the file"
+		what := "the cluster's keys are not in the file"
 		if g.Since != nil {
 			what = "keys that were created after " + g.Since.UTC().Format("2006-01-02 15:04 UTC") + " are not in the file"
 		}
-		_, _ = fmt.Fprintf(env.Stderr, "warning: no HSM of %s could make a backup, so %s; %s\n", terminal.Visible(g.ClusterID), what, advice)
+		_, _ = fmt.Fprintf(env.Stderr, "warning: no HSM in %s could create a cluster backup, so %s; %s\n", terminal.Visible(g.ClusterID), what, advice)
 		status = exitStatus(statusIncomplete)
 	}
 	return status
@@ -264,8 +270,9 @@ func reportFaults(env Env, faults []backup.Fault) error {
 	for _, f := range faults[:min(len(faults), maxFaults)] {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: %s: %s\n", terminal.Visible(f.Name), terminal.Visible(f.What))
 	}
-	_, _ = fmt.Fprintln(env.Stderr, "the database is damaged: keep all older backups, which may have the last good copies; "+
-		"keyward doctor prints the repair, for keys with keyward admin restore-keys")
+	_, _ = fmt.Fprintln(env.Stderr, "the database is corrupted: keep all older backups, "+
+		"which may contain the only intact copies; "+
+		"run keyward doctor for repair steps, and restore keys with keyward admin restore-keys")
 	return exitStatus(statusIncomplete)
 }
 
@@ -273,12 +280,12 @@ func reportFaults(env Env, faults []backup.Fault) error {
 type restoreCommand struct {
 	File     string `arg:"" help:"The backup file, or a directory from which to choose the newest backup."`
 	Data     string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Database string `help:"Restore into this empty PostgreSQL database: for \"up\" with --data, for \"serve\" without it." placeholder:"URL"`
+	Database string `help:"Restore into this empty PostgreSQL database. Add --data for a single-host installation (\"up\"), or omit it for a multi-node installation (\"serve\")." placeholder:"URL"`
 	databaseFromEnv
-	PassphraseFile string `help:"A file with the passphrase of the backup." absent:"use the seal, or ask on a terminal" placeholder:"FILE"`
-	Check          bool   `help:"Only check that the backup is complete: restore it to a temporary directory and open each key."`
-	WithoutEvents  bool   `help:"Leave out the events and the HSMs' audit logs, for example because they are damaged."`
-	Original       string `help:"List what the restore undoes, from what is left of the original: its data directory, its trail's directory, or the URL of its database." placeholder:"PATH|URL"`
+	PassphraseFile string `help:"Read the backup's passphrase from this file." absent:"use the seal, or prompt" placeholder:"FILE"`
+	Check          bool   `help:"Only verify the backup, by restoring it to a temporary directory and decrypting each key."`
+	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, for example because they are corrupted."`
+	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`
 	jsonFlag
 	sealFlags
 }
@@ -313,15 +320,16 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 			"  aws kms connect-custom-key-store --custom-key-store-id %s\n", terminal.Visible(s.StoreName), s.Keys, s.ClusterID, s.StoreID)
 	}
 	for _, s := range made.External {
-		_, _ = fmt.Fprintf(env.Stderr, "the key store %s needs its proxy at %s, and the external keys behind it: add the original's --xks-route and --xks-ca\n"+
-			"to the start, if it had any. If the credential is no longer %s, change it with aws kms update-custom-key-store\n",
+		_, _ = fmt.Fprintf(env.Stderr, "the key store %s needs its proxy at %s and its external keys.\n"+
+			"Start keyward with the original installation's --xks-route and --xks-ca flags, if any.\n"+
+			"If the proxy's access key ID is no longer %s, update it with aws kms update-custom-key-store\n",
 			terminal.Visible(s.Name), terminal.Visible(s.Proxy.Endpoint), terminal.Visible(s.Proxy.AccessKeyID))
 	}
 	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
 	reportSavedSettings(env, made.Settings)
-	status := reportGaps(env, made.Gaps, "keep the disks of its HSMs, which may have the only copies")
+	status := reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies")
 	_, err = fmt.Fprint(env.Stdout, c.summary(env, made))
 	return cmp.Or(err, status)
 }
@@ -329,15 +337,18 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 // summary says what the restore has undone. Its last line is the command that starts the installation.
 func (c *restoreCommand) summary(env Env, made backup.Restored) string {
 	var text strings.Builder
-	_, _ = fmt.Fprintf(&text, "Restored the backup of %s. Its keys were not tried: --check does that.\n", made.Made.UTC().Format("2006-01-02 15:04 UTC"))
+	_, _ = fmt.Fprintf(&text, "Restored the backup from %s. Its keys were not verified; use --check to verify them.\n",
+		made.Made.UTC().Format("2006-01-02 15:04 UTC"))
 	text.WriteString(kindsUndone)
 	describeUndone(&text, made.Undone)
 	if c.Original == "" {
-		text.WriteString("The backup cannot know these changes. If the original's directory, trail or database is left, this lists them:\n  " +
-			terminal.Command("keyward", "admin", "restore", c.File, "--check", "--original") + " PATH # and the flag that opens the backup\n")
+		text.WriteString("To list these changes, specify the original installation's " +
+			"data directory, audit log directory or database:\n  " +
+			terminal.Command("keyward", "admin", "restore", c.File, "--check", "--original") + " PATH # add the passphrase or seal flag\n")
 	}
 	if made.Kept != 0 && !made.Undone.SealsCompared {
-		_, _ = fmt.Fprintf(&text, "The original's seal %d unlocks this installation. If it was removed after the backup, replace it again:\n%s", made.Kept, c.replaceSeal())
+		_, _ = fmt.Fprintf(&text, "Seal %d of the original installation also unlocks this one. "+
+			"If you removed that seal after the backup, replace it again:\n%s", made.Kept, c.replaceSeal())
 	}
 	return text.String() + "To start the installation:\n" + c.start(env) + "\n"
 }
@@ -350,10 +361,13 @@ func (c *restoreCommand) replaceSeal() string {
 
 // reportSeals prints a seal that the restore has revived, and each seal that it has dropped, with the commands that undo that.
 func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
-	_, _ = fmt.Fprintln(env.Stderr, "This copy contains the original's root key. It can decrypt the original's earlier backups,\n"+
-		"and later ones until the original's root key is rotated. Protect it like the original, or delete it after a test.")
+	_, _ = fmt.Fprintln(env.Stderr, "This copy contains the original installation's root key. "+
+		"It can decrypt that installation's existing backups,\n"+
+		"and future ones until you rotate the root key there. "+
+		"Protect this copy like the original, or delete it after testing.")
 	if made.Revived {
-		_, _ = fmt.Fprintf(env.Stderr, "warning: the original has removed its seal %d, which unlocks this installation; to remove it again:\n%s", made.Kept, c.replaceSeal())
+		_, _ = fmt.Fprintf(env.Stderr, "warning: seal %d was removed from the original installation, but unlocks this one; "+
+			"to remove it again:\n%s", made.Kept, c.replaceSeal())
 	}
 	unless := ", unless it was removed after the backup"
 	if made.Undone.SealsCompared {
@@ -368,9 +382,9 @@ func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
 		} else if s.IsPassphrase() {
 			flag = "--new-seal-passphrase-file FILE"
 		} else if tpmseal.IsKind(s.Kind) {
-			flag = "--new-seal tpm # on its machine, unless the TPM is lost"
+			flag = "--new-seal tpm # on the original host, if its TPM still works"
 		}
-		_, _ = fmt.Fprintf(env.Stderr, "the original's seal %s is not a seal of this installation; to add it again%s:\n  %s %s\n",
+		_, _ = fmt.Fprintf(env.Stderr, "the original seal %s was not restored; to add it again%s:\n  %s %s\n",
 			terminal.Visible(s.String()), unless, c.command("admin", "seal", "add"), flag)
 	}
 }
@@ -378,14 +392,15 @@ func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
 // reportHsms prints how the new HSMs differ from the original's.
 func (c *restoreCommand) reportHsms(env Env, made backup.Restored) {
 	if made.HasClusters {
-		_, _ = fmt.Fprintln(env.Stderr, "HSM users that were locked after failed logins are unlocked: change the passwords of those that were under attack")
+		_, _ = fmt.Fprintln(env.Stderr, "the restore unlocked any HSM users that were locked out by failed logins: "+
+			"change their passwords if they were under attack")
 	}
 	if made.HasHsmLogs {
 		where := filepath.Join(c.Data, backup.HsmLogsDir)
 		if c.Data == "" {
-			where = "the backup's file: keep it under another name, and restore it with --data DIR to read them"
+			where = "the backup file: keep a renamed copy, and restore it with --data DIR to read the logs"
 		}
-		_, _ = fmt.Fprintln(env.Stderr, "the new HSMs start with empty audit logs; the original's are in", terminal.Visible(where))
+		_, _ = fmt.Fprintln(env.Stderr, "the new HSMs start with empty audit logs; the earlier logs are in", terminal.Visible(where))
 	}
 }
 
@@ -422,19 +437,22 @@ func (c *restoreCommand) explain(given installationFlags, env Env, err error) er
 	case errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, given.asOwner(env)}
 	case errors.Is(err, backup.ErrNoOriginal):
-		return hinted{err, "name a data directory, a directory with the trail's AWSLogs, or a database's URL; or leave out --original"}
+		return hinted{err, "set --original to a data directory, an audit log directory that contains AWSLogs, " +
+			"or a database URL; or omit the flag"}
 	case errors.Is(err, backup.ErrEventsDamaged):
-		return hinted{err, "use another copy of the file, or restore everything except the events: repeat the command with --without-events"}
+		return hinted{err, "use another copy of the file, or skip the audit events by rerunning the command with --without-events"}
 	case errors.Is(err, backup.ErrNotEmpty):
 		return hinted{err, terminal.Command("keyward", "admin", "restore", c.File, "--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):
-		return hinted{err, "choose an empty database; if an earlier restore into this one seemed to fail at its end, it was complete, and you can start keyward"}
+		return hinted{err, "choose an empty database; if an earlier restore into this database reported an error " +
+			"at the last step, the data was fully restored and you can start keyward"}
 	case errors.Is(err, installation.ErrNoSeal):
-		return hinted{err, "name what will unlock the root key on all nodes; a missing key file is created: --seal-key FILE"}
+		return hinted{err, "specify a key file to unlock the root key on all nodes (created if missing): --seal-key FILE"}
 	case errors.Is(err, backup.ErrNoRoom):
 		return hinted{err, otherDisk}
 	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, fs.ErrNotExist) && missing != nil && missing.Path != c.File:
-		return hinted{err, "name what opens the backup: --passphrase-file FILE, or --seal-key FILE, --seal-passphrase-file FILE or --seal URI of the installation that it was made of"}
+		return hinted{err, "to decrypt the backup, specify --passphrase-file FILE, or the original installation's seal " +
+			"with --seal-key FILE, --seal-passphrase-file FILE or --seal URI"}
 	default:
 		return err
 	}

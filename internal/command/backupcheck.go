@@ -44,22 +44,22 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	}
 	status := reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE")
 	if len(found.Faults) > 0 {
-		return hinted{errors.New("the backup is not complete"), `"Verify a backup" in docs/operations/backup.md explains each line; until then, do not restart ` +
+		return hinted{errors.New("the backup is not complete"), `"Verify a backup" in docs/operations/backup.md explains each problem; until they are fixed, do not restart ` +
 			"the installation, which may still be able to use these keys"}
 	}
 	return cmp.Or(found.Damaged, status)
 }
 
 func describeBackup(text *strings.Builder, b *backup.Report) {
-	state := "all open"
+	state := "all verified"
 	if b.Open < b.Keys {
-		state = thousands(b.Open) + " open"
+		state = thousands(b.Open) + " verified"
 	}
 	if broken := b.Keys - b.Open - b.Waiting - b.External; broken > 0 {
 		state += ", " + thousands(broken) + " broken"
 	}
 	if b.Waiting > 0 {
-		state += ", " + thousands(b.Waiting) + " without imported material"
+		state += ", " + thousands(b.Waiting) + " without imported key material"
 	}
 	if b.External > 0 {
 		state += ", " + thousands(b.External) + " in external key stores"
@@ -70,24 +70,25 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 		switch {
 		case s.Keys == 0:
 		case s.Endpoint != "":
-			_, _ = fmt.Fprintf(text, "%s have keyward's half in the backup. Not checked: their external keys, behind %s.\n", count, terminal.Visible(s.Endpoint))
+			_, _ = fmt.Fprintf(text, "%s are in the backup. They also require their external keys at %s, "+
+				"which were not checked.\n", count, terminal.Visible(s.Endpoint))
 		default:
 			_, _ = fmt.Fprintf(text, "%s are in the cluster's backup.\n", count)
 		}
 	}
 	for _, c := range b.Clusters {
 		if c.Keys > 0 {
-			_, _ = fmt.Fprintf(text, "%s: its backup has %s that only HSMs have.\n", c.ID, numberOfKeys(c.Keys))
+			_, _ = fmt.Fprintf(text, "%s: the cluster backup contains %s stored only in HSMs.\n", c.ID, numberOfKeys(c.Keys))
 		}
 		for _, f := range c.Forks {
-			_, _ = fmt.Fprintf(text, "%s: the fork %s has %s that the cluster lacks.\n", c.ID, f.BackupID, numberOfKeys(f.Keys))
+			_, _ = fmt.Fprintf(text, "%s: fork %s (data from a former HSM) contains %s missing from the cluster.\n", c.ID, f.BackupID, numberOfKeys(f.Keys))
 		}
 	}
 	by := ""
 	if b.Release != "" { // builds before 0.3.0 did not store it
 		by = " by " + terminal.Visible(b.Release)
 	}
-	_, _ = fmt.Fprintf(text, "Made %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
+	_, _ = fmt.Fprintf(text, "Created %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
 }
 
 func numberOfKeys(n int) string {

@@ -13,10 +13,11 @@ type backupElsewhere struct{ installationFlags }
 
 // Help implements kong.HelpProvider.
 func (*backupElsewhere) Help() string {
-	return "Use it if the installation is backed up in another way or needs no backup. The next \"admin backup\" turns the warnings on again."
+	return "Use this command if you back up the installation with other tools, or do not need backups. " +
+		"The next \"admin backup\" turns the warnings on again."
 }
 
 // Run ends the warnings until the next `keyward admin backup`.
 func (c *backupElsewhere) Run(ctx context.Context, env Env) error {
-	return c.callOnce(ctx, env, "ending the warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
+	return c.callOnce(ctx, env, "turning off backup warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
 }

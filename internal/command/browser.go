@@ -57,7 +57,7 @@ func openBrowser(ctx context.Context, link string) error {
 		target := ""
 		once.Do(func() { target = link; close(opened) })
 		if target == "" {
-			http.Error(w, "This address worked once. Run keyward console again.", http.StatusGone)
+			http.Error(w, "This link has already been used. Run keyward console again.", http.StatusGone)
 			return
 		}
 		w.Header().Set("Cache-Control", "no-store")

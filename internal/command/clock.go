@@ -14,9 +14,9 @@ import (
 
 // clockCommand is `keyward clock …`.
 type clockCommand struct {
-	Advance clockAdvance `cmd:"" help:"Advance the clock. Needs an installation that runs with --dev."`
-	Confirm clockConfirm `cmd:"" help:"Confirm the date after a jump of the clock, and destroy the keys that became due in a gap."`
-	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time, and the keys that wait because it may be wrong."`
+	Advance clockAdvance `cmd:"" help:"Advance the clock. Requires an installation started with --dev."`
+	Confirm clockConfirm `cmd:"" help:"Confirm that the date is correct after a clock jump. Keys whose deletion date has passed are then destroyed."`
+	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time, and any key deletions that are on hold because the clock may be wrong."`
 }
 
 type clockAdvance struct {
@@ -42,12 +42,13 @@ func (c *clockConfirm) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if clock.Warning != nil {
-		const removes = "Confirming the clock removes the events, trail files and backups of clusters that are too old by its date."
+		const removes = "Confirming the clock deletes the audit events, log files and cluster backups " +
+			"that are past their retention period."
 		if _, err := fmt.Fprintln(env.Stderr, removes); err != nil {
 			return err
 		}
 	}
-	if err := printHeldBack(env, "Confirming the clock destroys these keys or their expired material:", clock.HeldBack); err != nil {
+	if err := printHeldBack(env, "Confirming the clock destroys these keys or their expired key material:", clock.HeldBack); err != nil {
 		return err
 	}
 	return c.print(ctx, env, "confirming the clock", "ConfirmClock", &operator.ConfirmClockInput{})
@@ -68,7 +69,7 @@ func (c *clockAdvance) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	return c.print(ctx, env, "moving the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
+	return c.print(ctx, env, "advancing the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
 }
 
 // Run prints the time.
@@ -90,7 +91,7 @@ func (f installationFlags) print(ctx context.Context, env Env, doing, operation 
 	if _, err := fmt.Fprintln(env.Stderr, *clock.Warning); err != nil {
 		return err
 	}
-	return printHeldBack(env, "All keys that wait:", clock.HeldBack)
+	return printHeldBack(env, "Keys whose deletion is on hold:", clock.HeldBack)
 }
 
 // maxAdvance is the longest step: the waiting periods of KMS end within a year.
@@ -105,9 +106,9 @@ func parseSpan(s string) (time.Duration, error) {
 	case span%time.Second != 0:
 		return 0, fmt.Errorf("%s is not a whole number of seconds", s)
 	case span <= 0:
-		return 0, fmt.Errorf("the clock moves only forward, not by %s", s)
+		return 0, fmt.Errorf("cannot advance the clock by %s: the duration must be positive", s)
 	case span > maxAdvance:
-		return 0, fmt.Errorf("%s is too far: at most ten years", s)
+		return 0, fmt.Errorf("cannot advance the clock by %s: the maximum is ten years", s)
 	}
 	return span, nil
 }

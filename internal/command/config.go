@@ -53,28 +53,17 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 	lines := map[string]int{}
 	for pair := range slices.Chunk(settings, 2) {
 		key, value := pair[0], pair[1]
-		name := settingName(flags, key.Value)
-		values, err := applySetting(flags, name, value)
+		values, err := applySetting(flags, key.Value, value)
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", path, key.Line, err)
 		}
-		if first, repeated := lines[name]; repeated {
+		if first, repeated := lines[key.Value]; repeated {
 			return fmt.Errorf("%s:%d: %s is already set in line %d", path, key.Line, key.Value, first)
 		}
-		lines[name] = key.Line
-		file[name] = setting{values: values, source: fromFile, location: fmt.Sprintf("%s:%d", path, key.Line)}
+		lines[key.Value] = key.Line
+		file[key.Value] = setting{values: values, source: fromFile, location: fmt.Sprintf("%s:%d", path, key.Line)}
 	}
 	return nil
-}
-
-// settingName returns the name of the flag for which key is an alias, or else key itself.
-func settingName(flags []*kong.Flag, key string) string {
-	for _, flag := range flags {
-		if slices.Contains(flag.Aliases, key) {
-			return flag.Name
-		}
-	}
-	return key
 }
 
 // readSettings returns the keys and values in a file, alternately.
@@ -95,7 +84,8 @@ func readSettings(path string) ([]*yaml.Node, error) {
 			return settings, nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s:%d: this is not YAML: indent with spaces, and put values with special characters in quotation marks", path, lineOf(err))
+			return nil, fmt.Errorf("%s:%d: invalid YAML: indent with spaces, "+
+				"and quote values that contain special characters", path, lineOf(err))
 		}
 		root := document.Content[0]
 		if root.Kind != yaml.MappingNode && !isNull(root) {
@@ -193,7 +183,7 @@ func expectedValue(flag *kong.Flag) string {
 	case flag.Enum != "":
 		return "one of " + strings.Join(flag.EnumSlice(), ", ")
 	case strings.Contains(flag.PlaceHolder, "="):
-		return "pairs of " + strings.Replace(flag.PlaceHolder, "=", ": ", 1) + ", each once"
+		return "pairs of " + strings.Replace(flag.PlaceHolder, "=", ": ", 1) + ", without duplicates"
 	}
-	return "a value as for " + flag.String()
+	return "a valid value for " + flag.String()
 }

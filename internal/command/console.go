@@ -46,7 +46,8 @@ func (c *consoleCommand) Run(ctx context.Context, env Env) error {
 	}
 	end := expiry.Format("2006-01-02 15:04 MST")
 	if !onLoopback(address) {
-		_, _ = fmt.Fprintf(env.Stderr, "Open %s and paste this code under \"Sign in without typing\". Do not share it: until %s it is worth your access key.\n", address, end)
+		_, _ = fmt.Fprintf(env.Stderr, "Open %s and paste this code under \"Sign in without typing\". "+
+			"Do not share it: until %s, it grants the same access as your access key.\n", address, end)
 		_, err = fmt.Fprintln(env.Stdout, code)
 		return err
 	}
@@ -54,7 +55,8 @@ func (c *consoleCommand) Run(ctx context.Context, env Env) error {
 	if c.Open {
 		return openBrowser(ctx, link)
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "Do not share this link: until %s it is worth the access key %s.\n", end, key.AccessKeyID)
+	_, _ = fmt.Fprintf(env.Stderr, "Do not share this link: until %s, it grants the permissions of access key %s.\n",
+		end, key.AccessKeyID)
 	_, err = fmt.Fprintln(env.Stdout, link)
 	return err
 }

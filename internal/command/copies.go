@@ -17,7 +17,7 @@ import (
 
 // copiesCommand is `keyward admin copies`.
 type copiesCommand struct {
-	Lacking string `help:"Print the IDs and aliases of the KMS keys whose material this backup lacks." placeholder:"BACKUP-ID"`
+	Lacking string `help:"Print the IDs and aliases of the KMS keys whose key material is missing from this backup." placeholder:"BACKUP-ID"`
 	jsonFlag
 	installationFlags
 }
@@ -25,7 +25,7 @@ type copiesCommand struct {
 // Run prints a table.
 func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 	var out operator.ListCopiesOutput
-	if err := c.callOnce(ctx, env, "listing the copies of clusters", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
+	if err := c.callOnce(ctx, env, "listing cluster copies", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
 		return err
 	}
 	env.record(out)
@@ -33,7 +33,7 @@ func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 		return c.printLacking(env, out.Copies)
 	}
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "CLUSTER\tCOPY\tKIND\tMADE\tKEYS\tKMS KEYS LACKING\tNOTE")
+	fmt.Fprintln(table, "CLUSTER\tCOPY\tKIND\tCREATED\tKEYS\tMISSING KMS KEYS\tNOTE")
 	for _, one := range out.Copies {
 		keys, note := "?\t?", ""
 		if one.Keys != nil {
@@ -53,16 +53,16 @@ func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 			place += " on " + *d.Machine
 		}
 		if d.ClusterId != nil {
-			place += fmt.Sprintf(", with %d key(s) of %s,", aws.ToInt32(d.Keys), *d.ClusterId)
+			place += fmt.Sprintf(", with %d key(s) from %s,", aws.ToInt32(d.Keys), *d.ClusterId)
 		}
-		fmt.Fprintln(table, terminal.Visible("The directory "+place+" is in no backup: "+aws.ToString(d.Problem)))
+		fmt.Fprintln(table, terminal.Visible("The directory "+place+" is not backed up: "+aws.ToString(d.Problem)))
 	}
 	return table.Flush()
 }
 
 func (c *copiesCommand) printLacking(env Env, copies []operator.ClusterCopy) error {
 	if len(copies) == 0 || copies[0].Keys == nil {
-		return hinted{fmt.Errorf("the keys of %s are unknown", c.Lacking), "keyward admin copies"}
+		return hinted{fmt.Errorf("cannot determine which keys %s contains", c.Lacking), "keyward admin copies"}
 	}
 	var text strings.Builder
 	for _, one := range copies { // clones list their source, too

@@ -29,14 +29,14 @@ import (
 type createKeyStore struct {
 	Name string `arg:"" help:"The key store's name."`
 	Hsms int    `help:"The number of HSMs, 2 or 3, each in its own Availability Zone." default:"2" placeholder:"N"`
-	To   string `help:"The directory for the cluster's CA certificate and its admin password." required:"" placeholder:"DIR"`
+	To   string `help:"Save the cluster's CA certificate and admin password in this directory." required:"" placeholder:"DIR"`
 	installationFlags
 }
 
 // Run does what a customer would do, in the default VPC, and prints what the new store can be used with.
 func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	if c.Hsms < 2 || c.Hsms > 3 {
-		return fmt.Errorf("--hsms is %d: a key store needs two HSMs, and each Region has three Availability Zones for them", c.Hsms)
+		return fmt.Errorf("--hsms is %d: a key store requires 2 or 3 HSMs, one per Availability Zone", c.Hsms)
 	}
 	i, err := c.open(ctx, env)
 	if err != nil {
@@ -47,7 +47,7 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if err := errors.Join(durable.Mkdir(c.To), durable.Adopt(c.To)); err != nil {
-		return fmt.Errorf("making the folder of --to: %w", err)
+		return fmt.Errorf("creating the --to directory: %w", err)
 	}
 	configure := where.SaveOwn
 	data := env.Getenv(dataVariable) // on a node, credential files from before the move still set it
@@ -65,19 +65,19 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 		HSMs:    &remoteHSMs{config: i.config}, Configure: configure, Settings: state, Sealer: state, Progress: progress.begin, Log: log,
 	})
 	if err != nil {
-		return hinted{fmt.Errorf("creating key store %s: %w", c.Name, err), "the same command goes on from here"}
+		return hinted{fmt.Errorf("creating key store %s: %w", c.Name, err), "rerun the command to resume"}
 	}
 	store, err := kms.NewFromConfig(i.config).DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: &c.Name})
 	if err != nil {
 		return err
 	}
 	if store.CustomKeyStores[0].XksProxyConfiguration != nil { // Build leaves an existing store as it is
-		return hinted{fmt.Errorf("an external key store has the name %s", c.Name), "choose another name"}
+		return hinted{fmt.Errorf("an external key store named %s already exists", c.Name), "choose another name"}
 	}
 	if state := store.CustomKeyStores[0].ConnectionState; state != kmstypes.ConnectionStateTypeConnected {
 		return hinted{fmt.Errorf("key store %s exists, but is %s", c.Name, state), terminal.Command("keyward", "doctor", "--key-store", c.Name)}
 	}
-	_, err = fmt.Fprintf(env.Stdout, "%s is connected. A key in it:\n%s\n", terminal.Visible(c.Name),
+	_, err = fmt.Fprintf(env.Stdout, "%s is connected. To create a key in it:\n%s\n", terminal.Visible(c.Name),
 		terminal.Command("aws", "kms", "create-key", "--origin", "AWS_CLOUDHSM", "--custom-key-store-id", aws.ToString(store.CustomKeyStores[0].CustomKeyStoreId)))
 	return err
 }

@@ -20,25 +20,28 @@ const statusLoginRefused = 77
 
 // deviceHints has the next step for each cause of a device's errors.
 var deviceHints = map[device.Cause]string{
-	device.BadURI: "write it like this, in quotation marks: '" + device.ExampleURI + "'",
-	device.NoProgram: "put " + device.ProgramName + " from the release's archive beside keyward, or build both with make; " +
+	device.BadURI: "use this format, including the quotes: '" + device.ExampleURI + "'",
+	device.NoProgram: "install " + device.ProgramName + " from the release archive next to the keyward binary, or build both with make; " +
 		"for containers, see docs/operations/hardware-seals.md",
-	device.NoLibrary:    "install and configure the vendor's PKCS #11 library, and name its file in the URI's module-path",
-	device.NoToken:      "connect the device, give this user access to it, and name the token's present label in the URI; seals survive a new label",
-	device.LoginRefused: "correct the file in the URI's pin-source, then try it once: keyward device check URI",
-	device.NoKey:        "correct the URI's object, or create a key for a new seal: keyward device check URI --create-key",
-	device.BadKey:       "name another key in the URI's object; docs/operations/hardware-seals.md shows how to create one",
-	device.Failed:       "check the device and its connection, or use another seal with --seal-key FILE or --seal-passphrase-file FILE",
+	device.NoLibrary: "install and configure the vendor's PKCS #11 library, and set module-path in the URI to its path",
+	device.NoToken: "connect the device, give this user access to it, and specify the token's current label in the URI; " +
+		"relabeling a token does not invalidate its seals",
+	device.LoginRefused: "correct the PIN in the URI's pin-source file, then test it once: keyward device check URI",
+	device.NoKey: "correct the key label (object=) in the URI, " +
+		"or create a key for a new seal: keyward device check URI --create-key",
+	device.BadKey: "specify another key label (object=) in the URI; " +
+		"docs/operations/hardware-seals.md shows how to create a key",
+	device.Failed: "check the device and its connection, or use another seal with --seal-key FILE or --seal-passphrase-file FILE",
 }
 
 // deviceCommand is `keyward device …`.
 type deviceCommand struct {
-	Check deviceCheck `cmd:"" help:"Check that a key in a PKCS #11 device can be a seal."`
+	Check deviceCheck `cmd:"" help:"Check that a key in a PKCS #11 device can be used to seal (encrypt) the root key."`
 }
 
 type deviceCheck struct {
-	URI       string `arg:"" help:"The key, as in 'pkcs11:token=LABEL;object=LABEL?module-path=LIBRARY&pin-source=FILE'."`
-	CreateKey bool   `help:"Create an AES-256 key that cannot be extracted, if no key has the label."`
+	URI       string `arg:"" help:"The key's URI, such as 'pkcs11:token=LABEL;object=LABEL?module-path=LIBRARY&pin-source=FILE'."`
+	CreateKey bool   `help:"Create a non-extractable AES-256 key if no key with this label exists."`
 	jsonFlag
 
 	steps []finding // that have succeeded
@@ -46,8 +49,9 @@ type deviceCheck struct {
 
 // Help implements kong.HelpProvider.
 func (*deviceCheck) Help() string {
-	return "Loads the vendor's library, logs in once, and encrypts and decrypts with the key. If a wrong PIN would lock the token, it asks first. " +
-		"It does not try an existing seal: \"admin seal list --seal URI\" does."
+	return "Loads the vendor's library, logs in once, and encrypts and decrypts with the key. " +
+		"Asks for confirmation if an incorrect PIN would lock the token. " +
+		"To test an existing seal, use \"admin seal list --seal URI\" instead."
 }
 
 // Run prints a line for each step that succeeds, and returns the error of the first one that fails.
@@ -77,7 +81,7 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 	}
 	c.printStep(env, markWell, "token", fmt.Sprintf("%s: %s, %s, serial %s", token.Label, token.Manufacturer, token.Model, token.Serial))
 	if token.IsKeyward() {
-		c.printStep(env, markWarning, "token", "these HSMs cannot be a seal of their own installation, only of another one")
+		c.printStep(env, markWarning, "token", "keyward's HSMs can seal another installation's root key, but not their own")
 	}
 	const question = "One more wrong PIN locks the token. Type yes to try the PIN in %s: "
 	if err := d.Login(ctx, pin, token.LastTry && confirms(ctx, env, question, terminal.Visible(uri.PINFile))); err != nil {
@@ -86,7 +90,7 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 	if d.PINExamined {
 		c.printStep(env, markWell, "login", "with the PIN in "+uri.PINFile)
 	} else {
-		c.printStep(env, markWarning, "login", "the user was logged in already, so the token has not examined the PIN in "+uri.PINFile)
+		c.printStep(env, markWarning, "login", "already logged in, so the token did not verify the PIN in "+uri.PINFile)
 	}
 	return c.checkKey(ctx, env, d, uri.Object)
 }
@@ -96,7 +100,7 @@ func (c *deviceCheck) checkKey(ctx context.Context, env Env, d *device.Device, l
 	key, err := d.FindKey(ctx, label)
 	if c.CreateKey && device.CauseOf(err) == device.NoKey {
 		if err = d.GenerateKey(ctx, label); err == nil {
-			created = ", created now"
+			created = ", newly created"
 			key, err = d.FindKey(ctx, label)
 		}
 	}
@@ -107,7 +111,7 @@ func (c *deviceCheck) checkKey(ctx context.Context, env Env, d *device.Device, l
 	if key.Extractable {
 		mark, protection = markWarning, "extractable: anybody with the PIN can copy it out of the device"
 	} else if key.Silent {
-		mark, protection = markWarning, "the device does not say whether it is extractable"
+		mark, protection = markWarning, "the device does not report whether the key is extractable"
 	}
 	c.printStep(env, mark, "key", fmt.Sprintf("%s: %s, %s%s", label, key.Type, protection, created))
 	c.printStep(env, markWell, "scheme", key.Scheme)
@@ -123,9 +127,9 @@ func (c *deviceCheck) checkKey(ctx context.Context, env Env, d *device.Device, l
 		return err
 	}
 	if !decrypted.Equal(plaintext) {
-		return errors.New("the device decrypts to a different plaintext")
+		return errors.New("the device failed the round-trip test: the decrypted data does not match the original")
 	}
-	c.printStep(env, markWell, "time", fmt.Sprintf("%.1f ms for a decryption", time.Since(began).Seconds()*1000))
+	c.printStep(env, markWell, "time", fmt.Sprintf("%.1f ms per decryption", time.Since(began).Seconds()*1000))
 	return nil
 }
 

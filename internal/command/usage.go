@@ -64,11 +64,11 @@ func misused(app *kong.Application, args []string, err error) error {
 // path of its file.
 func withoutValues(err error, args []string) error {
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "-----BEGIN ") }) {
-		return errors.New("flags need the path of a certificate or key, not its text: save the text in a file")
+		return errors.New("expected a file path, not the contents of a certificate or key: save the contents to a file")
 	}
 	text, _, quoted := strings.Cut(err.Error(), " but got ")
 	if flag, kind, _ := strings.Cut(text, ": expected "); quoted && strings.HasSuffix(kind, " value") {
-		return fmt.Errorf("%s needs a value; if that begins with -, write %s=VALUE", flag, flag)
+		return fmt.Errorf("%s needs a value; if the value begins with -, use %s=VALUE", flag, flag)
 	}
 	if quoted {
 		return errors.New(text)
@@ -80,10 +80,10 @@ func withoutValues(err error, args []string) error {
 		switch {
 		case strings.HasPrefix(option, "-"):
 			if flag, _, _ = strings.Cut(option, "="); unexpected {
-				return fmt.Errorf("a flag has a dash instead of hyphens: write %s", flag)
+				return fmt.Errorf("a flag contains a typographic dash instead of hyphens: use %s", flag)
 			}
 		case unexpected && flag != "":
-			return fmt.Errorf("unexpected argument after %s; put a value with spaces in quotation marks", flag)
+			return fmt.Errorf("unexpected argument after %s; quote values that contain spaces", flag)
 		}
 	}
 	return err
@@ -105,15 +105,18 @@ func withoutSecrets(err error) error {
 func hintFor(err error, args []string) string {
 	switch {
 	case errors.Is(err, backup.ErrOwnSeal):
-		return "repeat the command with --passphrase-file FILE, or name a seal outside the installation with --seal-key FILE or --seal URI"
+		return "rerun the command with --passphrase-file FILE, " +
+			"or specify a seal outside the installation with --seal-key FILE or --seal URI"
 	case errors.Is(err, installation.ErrOwnHSMs):
 		return "use a key in another device or KMS, or a key file or passphrase, for example with --seal-key FILE"
 	case errors.Is(err, kmsseal.ErrItself):
-		return "write the other KMS and its credentials into a profile of ~/.aws/config, and name that: export " + kmsseal.ProfileVariable + "=NAME"
+		return "add the other KMS's endpoint and credentials to a profile in ~/.aws/config, " +
+			"then select the profile: export " + kmsseal.ProfileVariable + "=NAME"
 	case errors.Is(err, kmsseal.ErrOutage):
-		return "try again when the other KMS answers, or use another seal with --seal-key FILE or --seal-passphrase-file FILE"
+		return "retry when the other KMS is available, " +
+			"or use another seal with --seal-key FILE or --seal-passphrase-file FILE"
 	case errors.Is(err, kmsseal.ErrKMS), errors.Is(err, tpmseal.ErrTPM):
-		return "repair that, or use another seal with --seal-key FILE or --seal-passphrase-file FILE"
+		return "fix the error above, or use another seal with --seal-key FILE or --seal-passphrase-file FILE"
 	}
 	if hint := deviceHints[device.CauseOf(err)]; hint != "" {
 		return hint
@@ -122,7 +125,7 @@ func hintFor(err error, args []string) string {
 		return h.hint
 	}
 	if errors.Is(err, sqlstore.ErrNewSchema) {
-		return "install the newer version again, or put back the copy of the data folder, and of the database, from before the upgrade"
+		return "reinstall the newer version, or restore the data directory and database from before the upgrade"
 	}
 	if denied, ok := errors.AsType[*os.PathError](err); ok && errors.Is(err, os.ErrPermission) {
 		if owner := otherOwner(denied.Path); owner != "" {
