@@ -39,18 +39,18 @@ func keyward(t *testing.T, args ...string) *exec.Cmd {
 func TestDeviceCheck(t *testing.T) {
 	t.Parallel()
 	for want, fake := range map[string]devicetest.Fake{
-		"✓ scheme    AES-GCM\n":                                 {IV: devicetest.CallersIV, Block: ck.CKM_AES_ECB},
-		"✓ scheme    AES-GCM with the device's IV\n":            {IV: devicetest.ReplacesZeros},
-		"✓ scheme    AES-GCM with an appended IV\n":             {IV: devicetest.AppendsIV},
-		"✓ scheme    XAES-256-GCM":                              {Block: ck.CKM_AES_CBC},
-		"✓ scheme    RSA-OAEP with SHA-256\n":                   {OAEP: crypto.SHA256},
-		"! key       keyward: AES-256, extractable":             {IV: devicetest.CallersIV, Extractable: true},
-		"✓ key       keyward: AES, not extractable":             {Block: ck.CKM_AES_CBC, Generic: true},
-		"! key       keyward: AES-256, the device does not say": {IV: devicetest.CallersIV, Silent: true},
-		"! login     the user was logged in already":            {IV: devicetest.CallersIV, LoginError: ck.CKR_USER_ALREADY_LOGGED_IN},
+		"✓ scheme    AES-GCM\n":                                    {IV: devicetest.CallersIV, Block: ck.CKM_AES_ECB},
+		"✓ scheme    AES-GCM with the device's IV\n":               {IV: devicetest.ReplacesZeros},
+		"✓ scheme    AES-GCM with an appended IV\n":                {IV: devicetest.AppendsIV},
+		"✓ scheme    XAES-256-GCM":                                 {Block: ck.CKM_AES_CBC},
+		"✓ scheme    RSA-OAEP with SHA-256\n":                      {OAEP: crypto.SHA256},
+		"! key       keyward: AES-256, extractable":                {IV: devicetest.CallersIV, Extractable: true},
+		"✓ key       keyward: AES, not extractable":                {Block: ck.CKM_AES_CBC, Generic: true},
+		"! key       keyward: AES-256, the device does not report": {IV: devicetest.CallersIV, Silent: true},
+		"! login     already logged in":                            {IV: devicetest.CallersIV, LoginError: ck.CKR_USER_ALREADY_LOGGED_IN},
 	} {
 		uri, _, _ := fake.Install(t)
-		expect(t, keyward(t, "device", "check", uri), 0, want, " ms for a decryption")
+		expect(t, keyward(t, "device", "check", uri), 0, want, " ms per decryption")
 	}
 	uri, library, pinFile := devicetest.Fake{}.Install(t)
 	for changed, want := range map[string]string{
@@ -59,7 +59,7 @@ func TestDeviceCheck(t *testing.T) {
 		strings.Replace(uri, pinFile, "/absent", 1):        "reading the device's PIN: open /absent",
 		strings.Replace(uri, "=fake", "=other", 1):         `token "other" is missing: the library has ["token=fake;serial=1"]`,
 		strings.Replace(uri, "=fake", "=fake;serial=2", 1): `token "fake" is missing`,
-		strings.Replace(uri, "=keyward", "=other", 1):      "has no key with this label\nhint: correct the URI's object, or create",
+		strings.Replace(uri, "=keyward", "=other", 1):      "has no key with this label\nhint: correct the key label (object=) in the URI, or create",
 		uri + "&pin-value=" + devicetest.PIN:               "other users can read command-line arguments",
 	} {
 		expect(t, keyward(t, "device", "check", changed), 1, want)
@@ -74,7 +74,7 @@ func TestWithoutDeviceProgram(t *testing.T) {
 	alone := filepath.Join(t.TempDir(), "keyward")
 	expect(t, exec.Command("cp", binary, alone), 0)
 	uri, _, _ := devicetest.Fake{}.Install(t)
-	expect(t, exec.Command(alone, "device", "check", uri), 1, "keyward-device is missing", "hint: put keyward-device from the release's archive beside keyward")
+	expect(t, exec.Command(alone, "device", "check", uri), 1, "keyward-device is missing", "hint: install keyward-device from the release archive")
 }
 
 // TestWrongPIN counts the logins of commands. Then it starts keyward again and again, like a service manager that ignores the exit status.
@@ -114,7 +114,7 @@ func TestWrongPIN(t *testing.T) {
 
 	must.Do(t, os.WriteFile(pinFile, []byte(devicetest.PIN+"?"), 0o600))
 	for n := 1; n < devicetest.Tries; n++ {
-		expect(t, up(), 77, "the PIN is wrong", "hint: correct the file")
+		expect(t, up(), 77, "the PIN is wrong", "hint: correct the PIN")
 		hasWrongPINs(n)
 	}
 	check := func(typed string) *exec.Cmd {
@@ -165,7 +165,7 @@ func TestRenamedToken(t *testing.T) {
 		return keyward(t, append([]string{"admin", "seal"}, append(args, "--data", i.Data)...)...)
 	}
 	devicetest.Change(t, library, func(f *devicetest.Fake) { f.Token, f.Logins = "renamed", 0 })
-	expect(t, seal("list", "--seal", old), 1, "token=renamed", "seals survive a new label")
+	expect(t, seal("list", "--seal", old), 1, "token=renamed", "does not invalidate its seals")
 	if fake, err := devicetest.Read(library); err != nil || fake.Logins != 0 {
 		t.Errorf("the token is %+v, %v; want no login", fake, err)
 	}

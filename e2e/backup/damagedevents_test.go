@@ -198,5 +198,5 @@ func TestDamagedEventsOfNodes(t *testing.T) {
 	d.expect("keyward doctor --json; true", "keyward admin trail repair")
 	d.expect("! keyward admin trail repair "+flags, "unreadable rows of trail_segment", "nothing was removed")
 	d.expect("keyward admin trail repair --confirm "+flags, "unreadable rows of trail_segment", "events of account 111122223333")
-	d.checkRepaired(15, flags+" --trail "+trail, "lost through damage", "1")
+	d.checkRepaired(15, flags+" --trail "+trail, "corrupted events removed", "1")
 }

@@ -49,12 +49,12 @@ keyward admin backup --to after.kwb --passphrase-file passphrase`)
 	change(`UPDATE key_store SET password = substr(password, 1, length(password) - 1) WHERE id = ?`, key.CustomKeyStoreId)
 	prints(`keyward admin backup --to damaged.kwb --passphrase-file passphrase || test $? = 75
 ! keyward admin restore --check damaged.kwb --passphrase-file passphrase`,
-		"its credential cannot be decrypted", *key.KeyId+": its key material is missing or corrupted", "2 keys: 1 open, 1 broken.\n", "xks.test: 0 of 1 keys")
+		"its credential cannot be decrypted", *key.KeyId+": its key material is missing or corrupted", "2 keys: 1 verified, 1 broken.\n", "xks.test: 0 of 1 keys")
 	i.Stop()
 
 	for _, name := range []string{"before", "after"} {
-		prints("keyward admin restore --check "+name+".kwb --passphrase-file passphrase", "2 keys: 1 open, 1 in external key stores.\n",
-			"xks.test: 1 of 1 keys have keyward's half in the backup. Not checked: their external keys, behind https://xks.test.\n")
+		prints("keyward admin restore --check "+name+".kwb --passphrase-file passphrase", "2 keys: 1 verified, 1 in external key stores.\n",
+			"xks.test: 1 of 1 keys are in the backup. They also require their external keys at https://xks.test, which were not checked.\n")
 		prints("keyward admin restore "+name+".kwb --data "+name+" --passphrase-file passphrase", "the key store xks.test needs its proxy at https://xks.test")
 		prints("keyward admin recover --data " + name)
 	}

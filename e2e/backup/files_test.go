@@ -59,7 +59,7 @@ func (b backups) backUpIncomplete() {
 			keyward admin "$@" --passphrase-file passphrase >printed 2>said || status=$?
 			cat said >&2
 			test $status = 75
-			grep 'warning: no HSM of cluster-' said
+			grep 'warning: no HSM in cluster-' said
 		}
 		before=$(cksum damaged.kwb `+complete+`)
 		incomplete backup --to . --keep 1
@@ -119,7 +119,7 @@ func TestCheckCountsKeysOfHsms(t *testing.T) {
 		keyward admin backup --to b.kwb --seal-key seal.key
 		keyward cloudhsm-cli key delete --filter attr.label=old`, "")
 	said := i.Shell(dir, "keyward admin restore --check b.kwb --seal-key seal.key", "")
-	if !strings.Contains(said, ": its backup has 3 keys that only HSMs have.\n") {
+	if !strings.Contains(said, ": the cluster backup contains 3 keys stored only in HSMs.\n") {
 		t.Errorf("the check: %s", said)
 	}
 	if _, err := i.KMS().CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new("alias/shop"), TargetKeyId: lost}); err != nil {
@@ -129,7 +129,7 @@ func TestCheckCountsKeysOfHsms(t *testing.T) {
 	b.change(`UPDATE kms_key SET backing_key_id = '0123' WHERE id = ?`, lost)
 	i.AcceptRecords()
 	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; ! keyward admin restore --check b.kwb --seal-key seal.key", "")
-	if !strings.Contains(said, " has 1 key that the cluster lacks.\n") || !strings.Contains(said, " in the file has it\n") || !strings.Contains(said, " (alias/shop)") {
+	if !strings.Contains(said, " contains 1 key missing from the cluster.\n") || !strings.Contains(said, " in the file has it\n") || !strings.Contains(said, " (alias/shop)") {
 		t.Errorf("the check of a file with a fork: %s", said)
 	}
 }

@@ -298,10 +298,10 @@ func (b backups) restoreAcrossKills() {
 		}
 	}
 	said := b.i.Shell(b.dir, "keyward "+strings.Join(restore, " ")+" 2>&1", "")
-	if !strings.Contains(said, "are unlocked") || !strings.Contains(said, "restored/hsm-audit") {
+	if !strings.Contains(said, "unlocked any HSM users") || !strings.Contains(said, "restored/hsm-audit") {
 		b.t.Errorf("the restore does not say how the new HSMs differ: %s", said)
 	}
-	if strings.Count(said, "the original's seal ") != 1 || !strings.Contains(said, "seal add --data restored --seal-key new.key --new-seal-key FILE") {
+	if strings.Count(said, "the original seal ") != 1 || !strings.Contains(said, "seal add --data restored --seal-key new.key --new-seal-key FILE") {
 		b.t.Errorf("the restore does not name the dropped seal: %s", said)
 	}
 	if said := b.i.Shell(b.dir, "! "+up+filepath.Join(b.i.Data, "seal.key")+" 2>&1", ""); !strings.Contains(said, "this seal does not open the root key") {

@@ -57,7 +57,7 @@ func (b backups) check() {
 	}
 	command[3] = b.complete()[0]
 	said = b.i.Shell(b.dir, "export TMPDIR=$PWD; keyward "+strings.Join(command, " "), "")
-	if !strings.Contains(said, " keys: all open.\nExampleKeyStore: 1 of 1 keys are in the cluster's backup.\n") {
+	if !strings.Contains(said, " keys: all verified.\nExampleKeyStore: 1 of 1 keys are in the cluster's backup.\n") {
 		b.t.Errorf("the check of a complete backup: %s", said)
 	}
 	if after := b.files(); !maps.Equal(after, before) {

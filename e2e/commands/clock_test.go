@@ -105,7 +105,7 @@ func TestGapOfTheClock(t *testing.T) {
 	start(400 * day) // no key is due, but all events are
 	i.Await("the log to warn", func() bool { return strings.Contains(i.Log(), "skipped more than a week") })
 	for _, c := range [][2]string{
-		{metrics, "keyward_clock_gap_seconds 3.27"}, {"keyward doctor || true", "The clock has jumped forward"}, {"keyward clock confirm", "removes the events"},
+		{metrics, "keyward_clock_gap_seconds 3.27"}, {"keyward doctor || true", "The clock has jumped forward"}, {"keyward clock confirm", "deletes the audit events"},
 	} {
 		if said := run(c[0]); !strings.Contains(said, c[1]) {
 			t.Errorf("%s does not say %q:\n%s", c[0], c[1], said)

@@ -32,7 +32,7 @@ func (h host) runEverydayCommands(unit string) {
 		}
 	}
 
-	h.sh("keyward admin restore --check here.kwb --passphrase-file paper", "all open")
+	h.sh("keyward admin restore --check here.kwb --passphrase-file paper", "all verified")
 	h.sh(`keyward admin trail follow --once --start oldest >events
 		grep '"eventName":"RotateRootKey"' events | grep '"userName":"host:'
 		grep '"command":"keyward admin seal add"' events | grep '"hostUser"'`)

@@ -71,7 +71,7 @@ func TestLifecycle(t *testing.T) {
 
 	first.passNight("keyward-node-backup")
 	second.sh("systemctl start keyward-node-backup")
-	second.sh("keyward admin restore --check /var/backups/keyward --passphrase-file <(echo "+paper+")", "all open")
+	second.sh("keyward admin restore --check /var/backups/keyward --passphrase-file <(echo "+paper+")", "all verified")
 	app.decryptsAfter("the second night")
 
 	first.stop()

@@ -122,5 +122,5 @@ coproc { exec `+guide(t, "manual-server")+` }
 trap 'kill $!; wait' EXIT
 read -r ready <&"${COPROC[0]}"
 `+guide(t, "manual")+`keyward admin restore --check "$BACKUPS" --passphrase-file secrets/passphrase
-END`, "all open")
+END`, "all verified")
 }

@@ -136,7 +136,7 @@ func TestFolderOfNewerRelease(t *testing.T) {
 	if err := i.Ready(); err == nil {
 		t.Error("it starts")
 	}
-	for _, want := range []string{"keyward: the installation was changed by a newer version of keyward", "\nhint: install the newer version again, or "} {
+	for _, want := range []string{"keyward: the installation was changed by a newer version of keyward", "\nhint: reinstall the newer version, or "} {
 		if !strings.Contains(i.Log(), want) {
 			t.Errorf("%q is not in:\n%s", want, i.Log())
 		}

@@ -41,7 +41,7 @@ func TestSealInDevice(t *testing.T) {
 	}
 
 	prints(page("softhsm")+page("device-check")+page("device-seal")+`keyward device check "$HSM" --create-key`,
-		"AES-256, not extractable, created now\n✓ scheme    AES-GCM\n", "AES-256, not extractable\n",
+		"AES-256, not extractable, newly created\n✓ scheme    AES-GCM\n", "AES-256, not extractable\n",
 		"added seal 2 (device key pkcs11:token=prod;object=keyward)", "removed seal 1 (key file)")
 	prints(strings.Replace(page("device-rsa"), "--login", "--login --pin my-secret-pin", 1)+`keyward device check "$CARD"`,
 		"card: RSA-2048, not extractable\n✓ scheme    RSA-OAEP with SHA-")
@@ -72,7 +72,7 @@ SOFTHSM2_CONF=$FIRST keyward admin seal list --seal "$HSM"`,
 	keyward cloudhsm-cli user create --role crypto-user --username app --password app-password
 (umask 077; echo app:app-password >own-pin)
 keyward device check --create-key "pkcs11:token=hsm1;object=seal?module-path=$KEYWARD_PKCS11_MODULE&pin-source=$PWD/own-pin"`,
-		"seal: AES-256, not extractable, created now\n✓ scheme    AES-GCM with the device's IV\n")
+		"seal: AES-256, not extractable, newly created\n✓ scheme    AES-GCM with the device's IV\n")
 
 	prints(`keyward admin seal add --seal "$HSM" --new-seal "$CARD"
 mkdir backups

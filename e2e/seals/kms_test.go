@@ -53,7 +53,7 @@ own=aws-kms:$(aws kms create-key --query KeyMetadata.Arn --output text)
 for endpoint in "$AWS_ENDPOINT_URL" "${AWS_ENDPOINT_URL/127.0.0.1/localhost}"; do
 	! AWS_ENDPOINT_URL=$endpoint KEYWARD_SEAL_PROFILE= keyward admin seal add --seal-key second.key --new-seal "$own" 2> refused
 	grep -q 'an installation cannot unlock its own root key' refused
-	grep -q '^hint: write the other KMS and its credentials into a profile' refused
+	grep -q '^hint: add the other KMS.s endpoint and credentials to a profile' refused
 done
 (umask 077; echo correct horse battery staple > paper)
 keyward admin seal add --seal "$SEAL" --new-seal-passphrase-file paper > made

@@ -41,7 +41,7 @@ func TestSealInNSS(t *testing.T) {
 	}
 	sealWith(t, filepath.Join(t.TempDir(), "nss.so"), nil, `certutil -N -d sql:. -f pin
 gcc -shared -fPIC -DNSS_DIR="\"$PWD\"" -o "$LIBRARY" '`+source+`' -ldl`,
-		"keyward: AES-256, not extractable, created now\n✓ scheme    AES-GCM\n")
+		"keyward: AES-256, not extractable, newly created\n✓ scheme    AES-GCM\n")
 }
 
 // sealWith makes the key "keyward" of a library's token "prod" the only seal of an installation, and restarts that. The script prepare creates the

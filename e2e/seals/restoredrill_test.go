@@ -39,7 +39,7 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase; touch 
 	}
 
 	wait.For(t, "the copy to start", func() bool { return strings.Contains(output(), "keyward is ready") })
-	keywardtest.WantTexts(t, output(), "This copy contains the original's root key")
+	keywardtest.WantTexts(t, output(), "This copy contains the original installation's root key")
 	if isAbsent("drill/root.key") || !isAbsent("drill/seal.key") {
 		t.Error("the copy must contain a root key, but no key file that unlocks it")
 	}

@@ -61,7 +61,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 	disktest.Fill(t, dir)
 	keywardtest.WantTexts(t, i.Shell(work, `head -c 32 /dev/urandom > other.key
 ! keyward admin trail remove --before 2026-01-02T15:04:05Z --seal-key other.key 2>&1
-! keyward admin trail remove --before 2999-01-02T15:04:05Z 2>&1`, ""), "name what unlocks the root key", "in the future")
+! keyward admin trail remove --before 2999-01-02T15:04:05Z 2>&1`, ""), "to unlock the root key, specify", "in the future")
 	before := time.Now().UTC().Format(time.RFC3339Nano)
 	keywardtest.WantTexts(t, i.Shell(work, "! keyward admin trail remove --before "+before+" 2>&1", ""), "are not in any audit log file", "nothing was removed")
 	steps := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/siem-export.md", "full-disk", "sh"))
