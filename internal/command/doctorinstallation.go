@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -86,8 +85,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 		return diagnosis.Report{}, nil
 	}
 	missing := func() bool {
-		err := requestReady(ctx, *account.BaseEndpoint, readyPath+"?fresh")
-		return errors.Is(err, errNotReady) && strings.Contains(err.Error(), " the database")
+		return notReadyCause(ctx, *account.BaseEndpoint, readyPath+"?fresh") == server.CauseDatabase
 	}
 	if !missing() || !delay.Sleep(ctx, time.Second) || !missing() {
 		return diagnosis.Report{}, nil
@@ -96,6 +94,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 		"The node's log has the cause."
 	text := "the node at " + *account.BaseEndpoint + " cannot use its database, which is down, unreachable or read-only, so no key store was examined"
 	check := diagnosis.Check{Name: diagnosis.CheckLogin, State: diagnosis.StateUnknown, Text: text, Repair: []diagnosis.Step{{Purpose: advice}}}
+	check.Manual = "docs/high-availability/database-failover.md"
 	return diagnosis.Report{KeyStores: []diagnosis.KeyStore{}, Installation: []diagnosis.Check{check}}, hinted{errors.New(text), advice}
 }
 
@@ -104,7 +103,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosis.Check, bool) {
 	refused, ok := errors.AsType[smithy.APIError](failure)
 	isInternal := ok && strings.Contains(refused.ErrorCode(), "Internal") && account.BaseEndpoint != nil
-	if !isInternal || !strings.Contains(fmt.Sprint(requestReady(ctx, *account.BaseEndpoint, readyPath)), server.DiskFull) {
+	if !isInternal || notReadyCause(ctx, *account.BaseEndpoint, readyPath) != server.CauseDiskFull {
 		return diagnosis.Check{}, false
 	}
 	p := diagnosis.Process{LowSpace: "A disk is full, so keyward refuses all calls.", Callers: "keyward's log names the disk and the callers who fill it."}

@@ -118,5 +118,6 @@ func requestReady(ctx context.Context, endpoint, path string) error {
 	if answer.StatusCode != http.StatusServiceUnavailable && path != readyPath {
 		return fmt.Errorf("%s does not serve %s (status %s): the check needs keyward 0.4.0 or later there", endpoint, path, answer.Status)
 	}
-	return fmt.Errorf("%s is %w: status %s: %s", endpoint, errNotReady, answer.Status, bytes.TrimSpace(reason))
+	err = fmt.Errorf("%s is %w: status %s: %s", endpoint, errNotReady, answer.Status, bytes.TrimSpace(reason))
+	return notReadyError{err, answer.Header.Get(server.ReadyCauseHeader)}
 }

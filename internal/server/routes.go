@@ -62,6 +62,7 @@ func (i *core) knownHost(h http.Handler) http.Handler {
 func readiness(whyNot func(context.Context) string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if why := whyNot(r.Context()); why != "" {
+			setReadyCause(w.Header(), why)
 			answerText(w, http.StatusServiceUnavailable, why+"\n")
 			return
 		}
@@ -120,7 +121,7 @@ func (i *core) whyNotReady(ctx context.Context, fresh bool) string {
 	}
 	if err := i.pingDatabase(ctx, fresh); err != nil {
 		i.readyLog.Error("readiness check failed", "error", err)
-		return "the database does not answer"
+		return databaseDown
 	}
 	if !i.storesEvents(ctx) {
 		if i.writes.diskFull.Load() {

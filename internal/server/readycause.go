@@ -1,0 +1,28 @@
+package server
+
+import "net/http"
+
+// ReadyCauseHeader identifies the cause of a failed health check, so that clients do not have to
+// parse the response body.
+const ReadyCauseHeader = "Keyward-Not-Ready"
+
+// Values of ReadyCauseHeader.
+const (
+	CauseDatabase = "database"
+	CauseDiskFull = "disk-full"
+	CauseOther    = "other"
+)
+
+// databaseDown must contain "the database", which the doctor of 0.6.0 searches for.
+const databaseDown = "the database does not answer"
+
+func setReadyCause(header http.Header, reason string) {
+	switch reason {
+	case databaseDown:
+		header.Set(ReadyCauseHeader, CauseDatabase)
+	case DiskFull:
+		header.Set(ReadyCauseHeader, CauseDiskFull)
+	default:
+		header.Set(ReadyCauseHeader, CauseOther)
+	}
+}
