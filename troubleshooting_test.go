@@ -51,6 +51,9 @@ func TestFindingsAndDrillsLinkToRepairs(t *testing.T) {
 	for _, kind := range diagnosis.Catalogue {
 		checkRepairLink(t, "finding "+kind.ID, kind.Manual())
 	}
+	for name, section := range diagnosis.CheckManuals {
+		checkRepairLink(t, "check "+name, section)
+	}
 	checkRepairLink(t, "a proxy finding", diagnosis.ManualProxy)
 	checkRepairLink(t, "an external key finding", diagnosis.ManualExternalKey)
 

@@ -32,7 +32,7 @@ type doctorCommand struct {
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
 	Production  bool   `help:"Also check each point of docs/operations/production.md, such as TLS, seals, backups and alerts."`
-	Endings     bool   `help:"List everything that ends on a date, such as certificates, also before its warning begins."`
+	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, including those not yet due. Alias: --endings."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Do the repair, with a confirmation before each step. Needs no shell, and deletes nothing."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
@@ -137,7 +137,10 @@ func (c *doctorCommand) print(env Env, found diagnosis.Report) error {
 	if c.JSON {
 		return printJSON(env.Stdout, found)
 	}
-	return doctor.Print(env.Stdout, found, isTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "")
+	return doctor.Print(env.Stdout, found, doctor.PrintOptions{
+		Colour:     isTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "",
+		ShowAdvice: c.Production,
+	})
 }
 
 // printFailure prints why there is no diagnosis. With --json, it also prints the report, which contains the error.
@@ -226,6 +229,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 			"this requires keyward:CheckInstallation in the management account"))
 	}
 	c.addEndings(ctx, account, &found)
+	found.Installation = diagnosis.LinkManuals(found.Installation)
 
 	if c.Key != "" || c.KeyStore != "" {
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped(diagnosis.LinkCalls,

@@ -17,7 +17,7 @@ import (
 	"keyward/internal/operator"
 )
 
-// addEndings adds the warnings about what ends on a date to a report, or with --endings the whole list.
+// addEndings adds the warnings about what ends on a date to a report, or with --expirations the whole list.
 func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, found *diagnosis.Report) {
 	var listed operator.ListEndingsOutput
 	required := c.Endings

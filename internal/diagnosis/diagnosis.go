@@ -24,6 +24,7 @@ func Diagnose(f Facts) Report {
 	}
 	r.Clients = examineClients(&f, r.KeyStores)
 	r.examineClusters(&f)
+	r.Clusters = LinkManuals(r.Clusters)
 	r.KeyStores = append(r.KeyStores, f.corruptedStores()...)
 	for _, part := range r.Parts() {
 		for n, s := range part.Repair {

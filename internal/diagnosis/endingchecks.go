@@ -1,9 +1,12 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"keyward/internal/base/terminal"
 )
 
 // CheckEnding is the name of the checks of EndingChecks.
@@ -14,37 +17,74 @@ const shownEndings = 5
 
 // EndingChecks returns a check for each warning that the report lacks. With whole, it returns one for every entry.
 func (r Report) EndingChecks(endings []Ending, whole bool) (all []Check) {
-	counts := map[string]int{}
+	type group struct {
+		kind string
+		used bool // so that unused keys cannot crowd out recently used ones
+	}
+	counts := make(map[group]int)
+
 	for _, e := range endings {
+		g := group{e.Kind, e.LastUsed != nil}
 		if !whole {
 			if e.State == StateWell || r.mentions(e) {
 				continue
 			}
-			counts[e.Kind]++
+			counts[g]++
 		}
-		c := well(CheckEnding, e.Sentence())
-		switch {
-		case counts[e.Kind] > shownEndings+1:
-			continue
-		case counts[e.Kind] > shownEndings:
-			c = remark(CheckEnding, "keyward doctor --endings lists more of the kind "+e.Kind)
-		case e.State == LabelRemark:
-			c = remark(CheckEnding, e.Sentence()+" "+e.Advice)
-		case e.State == StateAtRisk:
-			c = atRisk(CheckEnding, e.Sentence(), Step{Purpose: e.Advice})
+
+		if counts[g] <= shownEndings {
+			all = append(all, e.check())
+		} else if counts[g] == shownEndings+1 {
+			all = append(all, remark(CheckEnding, "for more "+e.Kind+" entries, run keyward doctor --expirations"))
 		}
-		c.Node = e.Node
-		all = append(all, c)
 	}
 	return all
 }
 
-// mentions reports whether a finding, a warning or a check has the entry's kind and date.
+func (e Ending) check() Check {
+	c := well(CheckEnding, e.Sentence())
+	switch {
+	case e.LastUsed != nil:
+		c = e.usedKeyDeletion()
+	case e.State == LabelRemark:
+		c = remark(CheckEnding, e.Sentence()+" "+e.Advice)
+	case e.State == StateAtRisk:
+		c = atRisk(CheckEnding, e.Sentence(), Step{Purpose: e.Advice})
+	}
+
+	c.Node = e.Node
+	c.Ending = &e
+	return c
+}
+
+// usedKeyDeletion does not affect the exit status, because the deletion may be intended.
+func (e Ending) usedKeyDeletion() Check {
+	c := remark(CheckEnding, fmt.Sprintf("%s will be deleted on %s, but was used as recently as %s. %s",
+		KeyWithAlias(e.KeyId, e.KeyAlias), date(e.End), date(*e.LastUsed), e.Fails))
+
+	c.Repair = []Step{{
+		Purpose: e.Advice,
+		Command: terminal.Command("aws", "kms", "cancel-key-deletion", "--key-id", e.KeyId) + " && " +
+			terminal.Command("aws", "kms", "enable-key", "--key-id", e.KeyId),
+	}}
+	return c
+}
+
+// mentions reports whether a finding, a warning or a check already covers the entry.
 func (r Report) mentions(e Ending) bool {
+	for _, c := range r.Installation {
+		if c.Ending != nil && c.Ending.Kind == e.Kind && c.Ending.End.Equal(e.End) {
+			return true
+		}
+	}
+
+	// The remaining sentences are the doctor's own, or come from a 0.6.0 server.
 	texts := slices.Clone(r.Warnings)
 	for _, k := range r.Parts() {
 		for _, f := range k.Findings {
-			texts = append(texts, f.Sentence)
+			if e.KeyId == "" || f.KeyId == e.KeyId {
+				texts = append(texts, f.Sentence)
+			}
 		}
 	}
 	for _, c := range r.Installation {

@@ -113,6 +113,11 @@ type Ending struct {
 	Region   string    `json:"region,omitempty"`
 	End      time.Time `json:"end"`
 	WarnFrom time.Time `json:"warnFrom"`
+	// KeyId and KeyAlias identify the KMS key that is affected, if any.
+	KeyId    string `json:"keyId,omitempty"`
+	KeyAlias string `json:"keyAlias,omitempty"`
+	// LastUsed is set only for the scheduled deletion of a recently used key.
+	LastUsed *time.Time `json:"lastUsed,omitempty"`
 	// At sets the other fields.
 	RemainingSeconds int64  `json:"remainingSeconds"`
 	State            string `json:"state"` // StateWell, StateAtRisk or LabelRemark
@@ -155,6 +160,28 @@ func (e Ending) At(now time.Time, ahead time.Duration) Ending {
 		e.State = StateAtRisk
 	}
 	return e
+}
+
+// Remaining returns the time left, such as "3 days", or "expired".
+func (e Ending) Remaining() string {
+	const century = 100 * 365 * 24 * 60 * 60 // a time.Duration overflows after 292 years
+
+	switch {
+	case e.RemainingSeconds <= 0:
+		return "expired"
+	case e.RemainingSeconds > century:
+		return "100+ years"
+	default:
+		return span(time.Duration(e.RemainingSeconds) * time.Second)
+	}
+}
+
+// KeyWithAlias returns "KMS key ID (ALIAS)". The alias may be empty.
+func KeyWithAlias(id, alias string) string {
+	if alias == "" {
+		return "KMS key " + id
+	}
+	return "KMS key " + id + " (" + alias + ")"
 }
 
 // Sentence says what ends when, and what fails.

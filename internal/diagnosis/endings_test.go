@@ -49,7 +49,7 @@ func TestEndingChecksRepeatNothing(t *testing.T) {
 	}
 	report := diagnosis.Report{Warnings: []string{"The mTLS trust anchor 0x01 is valid only until " + all[0].End.UTC().Format(time.DateOnly)}}
 	checks := report.EndingChecks(all, false)
-	if len(checks) != 7 || checks[0].State != diagnosis.StateAtRisk || !checks[1].Optional || !strings.Contains(checks[6].Text, "--endings") {
+	if len(checks) != 7 || checks[0].State != diagnosis.StateAtRisk || !checks[1].Optional || !strings.Contains(checks[6].Text, "--expirations") {
 		t.Errorf("%+v", checks)
 	}
 	if whole := report.EndingChecks(all, true); len(whole) != len(all) {

@@ -97,7 +97,16 @@ type Check struct {
 	// Label says what an optional check is, if "unknown" would mislead.
 	Label  string `json:"label,omitempty"`
 	Repair []Step `json:"repair,omitempty"`
+	// Manual is the section of the manual that explains a failing check.
+	Manual string `json:"manual,omitempty"`
+	// Code distinguishes the failures of a check that require different repairs.
+	Code string `json:"code,omitempty"`
+	// Ending is the expiration that the check reports, if any.
+	Ending *Ending `json:"ending,omitempty"`
 }
+
+// CodeNoTLS is the Check.Code of an endpoint that serves plain HTTP.
+const CodeNoTLS = "no-tls"
 
 // Labels of checks.
 const (
@@ -142,7 +151,7 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 			all = append(all, FullDisk(p))
 		}
 	}
-	return all
+	return LinkManuals(all)
 }
 
 // TriedSeals returns the seals with which a process has unlocked the root key in its last check.
@@ -262,14 +271,18 @@ func (f InstallationFacts) checkCertificate(p Process) Check {
 	if f.Now.Before(p.CertificateDue) {
 		return Check{Name: CheckCertificate, Node: p.Node, State: StateWell, Text: "certificate until " + end}
 	}
+
+	var ending *Ending
 	advice := EndingKinds["endpoint-certificate"].Advice
 	if len(p.Endings) > 0 { // the first is the certificate's
-		advice = EndingKinds[p.Endings[0].Kind].Advice
+		ending = new(p.Endings[0].At(f.Now, 0))
+		advice = ending.Advice
 	}
 	return Check{
 		Name: CheckCertificate, Node: p.Node, State: StateAtRisk,
 		Text:   fmt.Sprintf("The endpoint's certificate is valid only until %s. After that, clients cannot connect.", end),
 		Repair: []Step{{Purpose: advice}},
+		Ending: ending,
 	}
 }
 
@@ -300,6 +313,7 @@ func (c Check) Sentence() string {
 }
 
 // Warning returns the check as one of Report.Warnings, for programs that do not show checks.
+// Do not reword it: doctors of other releases compare it with the server's warnings to omit duplicates.
 func (c Check) Warning() string {
 	return strings.TrimSuffix(c.Sentence(), ".") + ". keyward doctor prints the repair."
 }

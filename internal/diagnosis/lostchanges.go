@@ -91,7 +91,7 @@ func (all Losses) Check(limit int) Check {
 		steps = append(steps, Step{Purpose: PasswordRepair})
 	}
 	return Check{
-		Name: CheckChanges, State: StateAtRisk,
+		Name: CheckChanges, State: StateAtRisk, Manual: CheckManuals[CheckChanges],
 		Text: "The database went back in time, and has lost acknowledged changes " + strings.Join(periods, ", and ") +
 			". Keys and credentials that were revoked then may work again.",
 		Repair: append(steps, Step{

@@ -111,3 +111,44 @@ func (f found) manual(c *chain) string {
 
 	return section
 }
+
+// CheckManuals maps the name of each Check to its section of the manual.
+var CheckManuals = map[string]string{
+	CheckStart:       "docs/operations/seals.md#recovery",
+	CheckBackup:      "docs/operations/backup.md#make-backups",
+	CheckCertificate: "docs/operations/tls.md",
+	CheckLogin:       "docs/high-availability/multi-node.md#rotate-the-database-password-or-ca",
+	CheckDisk:        "docs/operations/siem-export.md#when-the-disk-is-full",
+	CheckRecords:     "docs/operations/backup.md#corrupted-records",
+	CheckProofs:      troubleshooting + "disaster-recovery.md#repair-a-corrupted-record",
+	CheckExport:      troubleshooting + "alerts.md#auditexportpaused",
+	CheckChanges:     "docs/high-availability/database-failover.md#lost-changes",
+	CheckEnding:      troubleshooting + "doctor.md#certificate-and-credential-expiry",
+
+	CheckMode:       "docs/operations/production.md",
+	CheckPeople:     "docs/operations/production.md",
+	CheckSeal:       "docs/operations/seals.md#change-the-seal",
+	CheckSpare:      "docs/operations/seals.md",
+	CheckNightly:    "docs/operations/backup.md#schedule-nightly-backups",
+	CheckStorage:    "docs/operations/backup.md#schedule-nightly-backups",
+	CheckTimer:      "docs/operations/backup.md#schedule-nightly-backups",
+	CheckRestore:    "docs/operations/backup.md#verify-a-backup",
+	CheckEvents:     "docs/operations/siem-export.md",
+	CheckAlerts:     "docs/operations/monitoring.md",
+	CheckDurability: "docs/high-availability/database-failover.md",
+
+	CheckAdmins: troubleshooting + "doctor.md#admin-and-quorum-lockout-risks",
+	CheckQuorum: "docs/hsms/quorum-mfa-mtls.md#register-the-approvers",
+	CheckUsers:  troubleshooting + "doctor.md#clusters-and-application-users",
+	LinkHsms:    ManualDegradedHSM,
+}
+
+// LinkManuals sets Manual in the failing checks that lack it, and returns the same slice.
+func LinkManuals(checks []Check) []Check {
+	for i, c := range checks {
+		if c.State == StateAtRisk && c.Manual == "" {
+			checks[i].Manual = CheckManuals[c.Name]
+		}
+	}
+	return checks
+}

@@ -79,12 +79,13 @@ func ExamineProduction(f InstallationFacts, production ProductionFacts) []Check 
 	if !f.BackedUpElsewhere {
 		all = append(all, unchecked(CheckTimer, "that backups are scheduled; root can check the package's timer on its host"))
 	}
-	return slices.Concat(all, f.checkNightly(), seals, []Check{
+	all = slices.Concat(all, f.checkNightly(), seals, []Check{
 		f.checkEvents(),
 		production.checkPeople(),
 		unchecked(CheckByHand, "that the recovery passphrase is on paper, backups are stored on another host, "+
 			"events reach the SIEM, and alerts reach a person"),
 	})
+	return LinkManuals(all)
 }
 
 // Remarks returns what the plain doctor says instead of ExamineProduction. It says nothing about installations for tests.
@@ -117,7 +118,8 @@ func remark(name, text string) Check {
 	return Check{Name: name, State: StateUnknown, Optional: true, Label: LabelRemark, Text: text}
 }
 
-const noTLS = "The endpoint has no TLS."
+// lacksTLS also recognizes the check of a 0.6.0 server, which has no Code.
+func (c Check) lacksTLS() bool { return c.Code == CodeNoTLS || c.Text == "The endpoint has no TLS." }
 
 // checkSetup returns the checks of one process.
 func (f InstallationFacts) checkSetup(p Process) (all []Check) {
@@ -129,7 +131,9 @@ func (f InstallationFacts) checkSetup(p Process) (all []Check) {
 	case p.Proxied:
 		all = append(all, unchecked(CheckCertificate, "keyward serves plain HTTP to its trusted proxies"))
 	default:
-		all = append(all, atRisk(CheckCertificate, noTLS, f.enableTLS()))
+		check := atRisk(CheckCertificate, "TLS is not enabled on the endpoint.", f.enableTLS())
+		check.Code = CodeNoTLS
+		all = append(all, check)
 	}
 	all = append(all, checkAlerts(p))
 	for n := range all {

@@ -18,7 +18,7 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 		bad = append(bad, p.BadRecords...)
 		if p.AcceptsOlderData && !f.NotAdopted {
 			all = append(all, Check{
-				Name: CheckProofs, Node: p.Node, State: StateUnknown, Optional: true,
+				Name: CheckProofs, Node: p.Node, State: StateUnknown, Optional: true, Label: LabelRemark,
 				Text:   "a restart would accept a dump from before the records were adopted, which anybody can edit",
 				Repair: []Step{{Purpose: "Start each node with --require-proofs."}},
 			})
@@ -26,7 +26,8 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 	}
 	if f.NotAdopted {
 		all = append(all, Check{
-			Name: CheckProofs, State: StateUnknown, Optional: true, Text: "keyward cannot tell whether others have written to its database",
+			Name: CheckProofs, State: StateUnknown, Optional: true, Label: LabelRemark,
+			Text: "keyward cannot tell whether others have written to its database",
 			Repair: []Step{{
 				Purpose: "When you trust the present records, let keyward prove them and refuse all others.",
 				Cost:    "Earlier releases cannot open the installation afterwards.", Command: "keyward admin rotate-root-key --adopt",

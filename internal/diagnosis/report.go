@@ -31,7 +31,7 @@ type Report struct {
 	OtherRegions []FailingRegion `json:"otherRegions,omitempty"`
 	// Unchecked lists skipped optional checks, in addition to those of each key store.
 	Unchecked []Unknown `json:"unchecked,omitempty"`
-	// Endings has everything that ends on a date. Only `keyward doctor --endings` fills it in.
+	// Endings has everything that ends on a date. Only `keyward doctor --expirations` fills it in.
 	Endings []Ending `json:"endings,omitempty"`
 	// Warnings has a sentence for each danger of the whole installation.
 	Warnings []string `json:"warnings,omitempty"`

@@ -119,7 +119,7 @@ func (s ServiceFacts) repair(c Check) []Step {
 	sealInUse := c.Name == CheckSeal && len(c.Repair) > 1 // a leftover file only needs to be moved
 
 	switch {
-	case c.Text == noTLS && s.HasConfig && !s.Node:
+	case c.lacksTLS() && s.HasConfig && !s.Node:
 		return []Step{{
 			Purpose: "Enable TLS with the installation's own CA.",
 			Cost:    "This restarts keyward, and clients need its new URL and certificate.",
@@ -139,7 +139,7 @@ func (s ServiceFacts) repair(c Check) []Step {
 		}}
 	case s.Node:
 		return withoutDatabase(c.Repair)
-	case needsBackup, sealInUse, c.Name == CheckSpare, c.Text == noTLS:
+	case needsBackup, sealInUse, c.Name == CheckSpare, c.lacksTLS():
 		return []Step{runSetup}
 	case c.Name == CheckPeople && (s.OwnerSession || slices.ContainsFunc(c.Repair, isHandOver)):
 		manual := slices.DeleteFunc(slices.Clone(c.Repair), func(step Step) bool { return step.Command != "" })

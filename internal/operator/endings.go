@@ -31,6 +31,8 @@ type ListEndingsOutput struct {
 type Ending struct {
 	Kind, What, Node, Account, Region string
 	End, WarnFrom                     time.Time
+	KeyId, KeyAlias                   string
+	LastUsed                          *time.Time
 	RemainingSeconds                  int64
 	State, Fails, Advice              string
 }
@@ -135,16 +137,29 @@ func inScope(scope arn.Scope, all []diagnosis.Ending) []diagnosis.Ending {
 	return all
 }
 
+// recentUse is the longest waiting period plus 30 days. It counts back from the deletion date, so
+// that the warning does not disappear as the deletion approaches.
+const recentUse = 60 * 24 * time.Hour
+
 // keyEndings returns the endings of the keys that the caller may describe, and reports whether there are more.
 func (s *DoctorService) keyEndings(ctx context.Context, c *operation.Call) (all []diagnosis.Ending, more bool, err error) {
 	found, err := s.Keys.Catalog.EndingKeys(ctx, c, nil, s.Clock.Now().AddDate(2, 0, 0), maxEndingKeys)
 	for _, k := range found.Keys {
-		name := "the KMS key " + k.KeyID
-		switch k.State {
-		case types.KeyStatePendingDeletion, types.KeyStatePendingReplicaDeletion:
-			all = append(all, deletionEnding(name, k.At)...)
-		default:
-			all = append(all, materialEnding(name, k.Lifetimes, s.Clock.Now())...)
+		name := diagnosis.KeyWithAlias(k.KeyID, k.Alias)
+		deleting := k.State == types.KeyStatePendingDeletion || k.State == types.KeyStatePendingReplicaDeletion
+
+		entries := materialEnding(name, k.Lifetimes, s.Clock.Now())
+		if deleting {
+			entries = deletionEnding(name, k.At)
+		}
+
+		for _, e := range entries {
+			e.KeyId = k.KeyID
+			e.KeyAlias = k.Alias
+			if deleting && k.LastUse.Time.After(k.At.Add(-recentUse)) {
+				e.LastUsed = &k.LastUse.Time
+			}
+			all = append(all, e)
 		}
 	}
 	return inScope(c.Scope, all), found.Next != nil, err

@@ -22,6 +22,7 @@ const width = 80
 var symbols = map[string]struct{ sign, colour string }{
 	diagnosis.StateWell:      {"✓", "\x1b[32m"},
 	diagnosis.StateAtRisk:    {"!", "\x1b[33m"},
+	stateWarning:             {"!", "\x1b[33m"},
 	diagnosis.StateBroken:    {"✗", "\x1b[31m"},
 	diagnosis.StateCutOff:    {"·", "\x1b[2m"},
 	diagnosis.StateRefused:   {"·", "\x1b[2m"},
@@ -55,40 +56,33 @@ func (p *printer) symbol(state string) string {
 	return s.colour + s.sign + "\x1b[0m"
 }
 
-// Print writes a report.
-func Print(out io.Writer, r diagnosis.Report, colour bool) error {
-	p := &printer{out: out, colour: colour}
-	clients := cmp.Or(r.Clients, &diagnosis.Clients{})
-	minor := slices.IndexFunc(clients.Failures, func(f diagnosis.FailedCalls) bool {
-		return f.State == diagnosis.StateRefused || f.State == diagnosis.StateEnded
-	})
-	if minor < 0 {
-		minor = len(clients.Failures)
+// PrintOptions control the layout of a report.
+type PrintOptions struct {
+	Colour bool
+	// ShowAdvice prints general recommendations in full, instead of a one-line summary.
+	ShowAdvice bool
+}
+
+// Print writes a report: the verdict, then the problems by urgency, then everything else.
+func Print(out io.Writer, r diagnosis.Report, options PrintOptions) error {
+	var advice string
+	if !options.ShowAdvice {
+		r, advice = collapseAdvice(r)
 	}
-	p.scope(r)
-	p.failures(clients.Failures[:minor])
-	if minor == 0 && clients.Key != nil {
-		p.paragraph()
+
+	p := &printer{out: out, colour: options.Colour}
+	sections := p.sections(r)
+	p.verdict(r.OverallStatus(), sections)
+	p.wrapped("  ", "Account "+cmp.Or(r.Account, "unknown")+", Region "+r.Region)
+
+	for _, s := range sections {
+		s.print()
 	}
-	p.clients(clients)
-	if len(r.KeyStores) == 0 && clients.Key == nil {
-		p.paragraph()
-		p.printf("There is no custom key store in this account and Region.\n")
-	}
-	for _, k := range r.KeyStores {
-		p.paragraph()
-		p.keyStore(k)
-	}
-	p.failures(clients.Failures[minor:])
-	for _, u := range clients.Unknown {
-		p.unseen(u)
-	}
-	p.checks("installation", r.Installation)
-	p.checks("clusters", slices.Concat(r.Clusters, r.ClusterSummaries))
-	for _, warning := range r.Warnings {
-		p.warning(warning)
-	}
+
 	p.skipped(r.Unchecked)
+	if advice != "" {
+		p.printf("\n%s %s: see keyward doctor --production\n", p.symbol(diagnosis.LabelRemark), advice)
+	}
 	return p.err
 }
 
@@ -107,37 +101,43 @@ func (p *printer) checks(title string, checks []diagnosis.Check) {
 	if len(checks) == 0 {
 		return
 	}
-	worst := diagnosis.LabelRemark // a check mark requires a check that passed
-	if slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.State == diagnosis.StateWell }) {
-		worst = diagnosis.StateWell
+
+	sorted := slices.Clone(checks)
+	slices.SortStableFunc(sorted, func(a, b diagnosis.Check) int { return rank(checkState(a)) - rank(checkState(b)) })
+
+	p.printf("\n%s %s\n", p.symbol(worstState(checks)), title)
+	for _, c := range sorted {
+		p.check(c)
 	}
+	p.repairs(checks)
+}
+
+func (p *printer) check(c diagnosis.Check) {
+	p.line(cmp.Or(checkLabels[c.Name], c.Name), checkState(c), c.Sentence())
+}
+
+// repairs prints the manual sections and repair steps of checks. Later steps depend on earlier ones.
+func (p *printer) repairs(checks []diagnosis.Check) {
+	var pages []string
 	var repair []diagnosis.Step
 	for _, c := range checks {
-		if c.State != diagnosis.StateWell && c.Label == "" && worst != diagnosis.StateAtRisk {
-			worst = c.State
-		}
+		pages = append(pages, c.Manual)
 		for _, s := range c.Repair { // nodes may need the same
-			if !slices.ContainsFunc(repair, func(r diagnosis.Step) bool { return r.Purpose == s.Purpose && r.Command == s.Command }) {
+			same := func(r diagnosis.Step) bool { return r.Purpose == s.Purpose && r.Command == s.Command }
+			if !slices.ContainsFunc(repair, same) {
 				repair = append(repair, s)
 			}
 		}
 	}
-	p.printf("\n%s %s\n", p.symbol(worst), title)
-	for _, c := range checks {
-		p.line(c.Name, cmp.Or(c.Label, c.State), c.Sentence())
-	}
+
+	p.see(pages)
 	p.steps("Do    ", repair)
 }
 
 // line prints a link or a check.
 func (p *printer) line(name, state, text string) {
-	if state == diagnosis.StateUnknown || state == diagnosis.LabelUnchecked {
-		text = "not checked: " + text
-	} else if state != diagnosis.StateWell {
-		text = state + ": " + text
-	}
 	p.printf("  %s %-9s", p.symbol(state), name)
-	p.hanging("             ", text)
+	p.hanging("             ", withState(state, text))
 }
 
 // paragraph prints an empty line, except at the start of the report.
@@ -152,7 +152,7 @@ func (p *printer) failures(all []diagnosis.FailedCalls) {
 		p.paragraph()
 	}
 	for _, f := range all {
-		p.heading(diagnosis.LinkCalls, f.State, f.State+": "+f.Text)
+		p.heading(diagnosis.LinkCalls, f.State, withState(f.State, f.Text))
 	}
 }
 
@@ -194,7 +194,7 @@ func (p *printer) keyStore(k diagnosis.KeyStore) {
 			continue
 		}
 		if l.Name == diagnosis.LinkStore {
-			p.heading(l.Name, l.State, fmt.Sprintf("%s (%s) %s %s", k.Name, k.Id, k.ConnectionState, k.ConnectionErrorCode))
+			p.heading(l.Name, storeState(k), fmt.Sprintf("%s (%s) %s %s", k.Name, k.Id, k.ConnectionState, k.ConnectionErrorCode))
 			if slices.ContainsFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Link == l.Name }) || l.State == diagnosis.StateBusy {
 				p.wrapped("             ", l.Text)
 			}
@@ -245,10 +245,18 @@ func (p *printer) evidence(findings []diagnosis.Finding, read *time.Time) {
 
 // manual prints the sections of the manual that repair the findings, each one once.
 func (p *printer) manual(findings []diagnosis.Finding) {
-	var sections []string
+	var pages []string
 	for _, f := range findings {
-		if f.Manual != "" && !slices.Contains(sections, f.Manual) {
-			sections = append(sections, f.Manual)
+		pages = append(pages, f.Manual)
+	}
+	p.see(pages)
+}
+
+func (p *printer) see(pages []string) {
+	var sections []string
+	for _, page := range pages {
+		if page = terminal.Visible(page); page != "" && !slices.Contains(sections, page) {
+			sections = append(sections, page)
 		}
 	}
 

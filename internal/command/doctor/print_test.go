@@ -16,7 +16,7 @@ func printed(t *testing.T, f diagnosis.Facts, colour bool) (diagnosis.Report, st
 	t.Helper()
 	r := diagnosis.Diagnose(f)
 	var out strings.Builder
-	if err := doctor.Print(&out, r, colour); err != nil {
+	if err := doctor.Print(&out, r, doctor.PrintOptions{Colour: colour}); err != nil {
 		t.Fatal(err)
 	}
 	return r, out.String()

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -9,20 +8,13 @@ import (
 	"keyward/internal/diagnosis"
 )
 
-// scope prints the account and Region that were examined, and the other Regions with failing calls.
-func (p *printer) scope(r diagnosis.Report) {
-	p.wrapped("", "Account "+cmp.Or(r.Account, "unknown")+", Region "+r.Region)
-
-	for _, other := range r.OtherRegions {
-		calls := fmt.Sprintf("%d calls", other.Count)
-		if other.Count == 1 {
-			calls = "1 call"
-		}
-
+// otherRegions prints the Regions that were not examined, but have failing calls.
+func (p *printer) otherRegions(all []diagnosis.FailingRegion) {
+	for _, other := range all {
 		p.paragraph()
 		p.heading("Region", diagnosis.LabelUnchecked, fmt.Sprintf(
 			"not checked: %s failed in %s, most recently at %s UTC. To examine that Region:",
-			calls, other.Region, other.Last.UTC().Format(time.TimeOnly)))
+			count(int(other.Count), "call"), other.Region, other.Last.UTC().Format(time.TimeOnly)))
 		p.command("             ", terminal.Commandf("AWS_REGION=%s keyward doctor", other.Region))
 	}
 }

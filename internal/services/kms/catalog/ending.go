@@ -18,6 +18,7 @@ import (
 // EndingKey is a keys.Ending with the description and state of the key.
 type EndingKey struct {
 	keys.Ending
+	Alias       string // the first one; empty if the caller may not list aliases
 	Description string
 	State       types.KeyState
 	Lifetimes   []keys.Lifetime
@@ -69,6 +70,7 @@ func (s *Service) EndingKeys(ctx context.Context, call *operation.Call, after *k
 		}
 		one := EndingKey{Ending: keys.Ending{KeyID: k.ID, At: at}, Description: k.Description, State: s.Records.State(k.Key)}
 		one.Lifetimes = k.Lifetimes()
+		one.Alias = s.firstAlias(ctx, call, k.ID)
 		if one.LastUse, one.Tracked, err = s.lastUse(ctx, call, k); err != nil {
 			return EndingKeys{}, err
 		}
@@ -76,6 +78,19 @@ func (s *Service) EndingKeys(ctx context.Context, call *operation.Call, after *k
 	}
 	slices.SortStableFunc(all.Keys, func(a, b EndingKey) int { return a.Compare(b.Ending) })
 	return all, nil
+}
+
+// firstAlias returns "" on any error, so that a corrupted alias cannot hide a scheduled deletion.
+func (s *Service) firstAlias(ctx context.Context, call *operation.Call, keyID string) string {
+	if may, err := s.Access.May(ctx, call, "ListAliases", nil); err != nil || !may {
+		return ""
+	}
+
+	aliases, err := s.Store.Aliases(ctx, call.Scope, keyID, "", 1)
+	if err != nil || len(aliases) == 0 {
+		return ""
+	}
+	return aliases[0].Name
 }
 
 // lastUse returns the last use of a key, and since when uses are known. Both are zero if the caller may not read them.
