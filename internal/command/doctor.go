@@ -31,12 +31,12 @@ type doctorCommand struct {
 	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
-	Production  bool   `help:"Also check each point of docs/operations/production.md, such as TLS, seals, backups and alerts."`
+	Production  bool   `help:"Also check production readiness, including TLS, seals, backups and alerts."`
 	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, including those not yet due. Alias: --endings."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
-	Fix         bool   `xor:"way,output" help:"Do the repair, with a confirmation before each step. Needs no shell, and deletes nothing."`
+	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never performs deletions."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
-	CloudhsmCli string `name:"cloudhsm-cli" help:"Query the HSMs with this CloudHSM CLI, such as AWS's." absent:"keyward cloudhsm-cli" placeholder:"PATH"`
+	CloudhsmCli string `name:"cloudhsm-cli" help:"Query the HSMs with this CloudHSM CLI binary, such as the one from AWS." absent:"keyward cloudhsm-cli" placeholder:"PATH"`
 	installationFlags
 
 	adopted bool // the data directory has replaced the shell's AWS environment
@@ -55,10 +55,13 @@ const (
 
 // Help implements kong.HelpProvider.
 func (*doctorCommand) Help() string {
-	return "The doctor finds the endpoint, Region and credentials as the AWS CLI does. Without them, or with --data, it uses those of the data directory. " +
-		"In a root shell it finds the installed service. \"keyward status\" is an alias. " +
-		"For operators of keyward, it also tries the seal, and checks the last backup's seals and the endpoint's certificate. " +
-		"The exit status is 0 if all is healthy, 1 if a key store is broken or a key's state stops clients, 3 if something is at risk, and 4 if something could not be examined."
+	return "The doctor finds the endpoint, Region and credentials the same way as the AWS CLI. " +
+		"If none are configured, or with --data, it reads them from the data directory. " +
+		"In a root shell, it examines the installed service. \"keyward status\" is an alias. " +
+		"With the keyward:CheckInstallation permission, it also checks the seal, " +
+		"the last backup and the TLS certificate. " +
+		"The exit status is 0 if everything is healthy, 1 if a key store is broken or clients call an unusable key, " +
+		"3 if something is at risk, and 4 if a check could not be completed."
 }
 
 // Run examines the key stores of one account and Region.
@@ -102,7 +105,7 @@ func (c *doctorCommand) account(ctx context.Context, env *Env) (aws.Config, erro
 		}
 	}
 	account, err := awsEnvironment(ctx)
-	_, _ = fmt.Fprintf(env.Stderr, "Examining the Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
+	_, _ = fmt.Fprintf(env.Stderr, "Examining Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
 	return account, err
 }
 
@@ -128,7 +131,7 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 	case env.signsAsOwner() && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint: run keyward doctor --fix, or load your credentials before you paste the commands")
 	case c.adopted && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint: the commands need:", terminal.Command("source", filepath.Join(c.dir(env), "env")))
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", terminal.Command("source", filepath.Join(c.dir(env), "env")))
 	}
 	return outcome(found)
 }
@@ -282,7 +285,7 @@ func awsEnvironment(ctx context.Context) (aws.Config, error) {
 	return c, nil
 }
 
-const environmentHint = "for an installation of keyward: source keyward-data/env, or for its nodes: export AWS_ENDPOINT_URL, AWS_REGION and an access key"
+const environmentHint = "run source keyward-data/env, or export AWS_ENDPOINT_URL, AWS_REGION and an access key"
 
 // explain adds what to do to an error of a diagnosis that found no key stores.
 func (c *doctorCommand) explain(err error, account aws.Config) error {
@@ -290,7 +293,8 @@ func (c *doctorCommand) explain(err error, account aws.Config) error {
 		return hinted{err, hint}
 	}
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && account.BaseEndpoint != nil {
-		return hinted{err, "is keyward running at AWS_ENDPOINT_URL? Start it, or name another node. With a data directory, load it again: source keyward-data/env"}
+		return hinted{err, "is keyward running at AWS_ENDPOINT_URL? Start it, or use another node's URL. " +
+			"If the endpoint has changed, run: source keyward-data/env"}
 	}
 	if gather.Throttled(err) {
 		return hinted{err, "the call was throttled; " + gather.ThrottledRemedy}

@@ -35,7 +35,8 @@ func examineInstallation(ctx context.Context, account aws.Config, production boo
 	if production && !slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.Name == diagnosis.CheckByHand }) {
 		checks = append(checks, diagnosis.Check{
 			Name: diagnosis.CheckMode, State: diagnosis.StateUnknown,
-			Text: "--production needs an installation of this version, and the permission keyward:CheckInstallation in its first account",
+			Text: "--production requires a keyward server of this version, " +
+				"and the keyward:CheckInstallation permission in the management account",
 		})
 	}
 	return checks, warnings
@@ -90,8 +91,9 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 	if !missing() || !delay.Sleep(ctx, time.Second) || !missing() {
 		return diagnosis.Report{}, nil
 	}
-	const advice = "Repair PostgreSQL or the way to it, and restart no node: no node can start without the database, and a restart ends a node's grace. " +
-		"The node's log has the cause."
+	const advice = "Restore PostgreSQL or the network connection to it. Do not restart any node: " +
+		"nodes cannot start without the database, and a restart ends the node's grace period. " +
+		"See the node's log for the cause."
 	text := "the node at " + *account.BaseEndpoint + " cannot use its database, which is down, unreachable or read-only, so no key store was examined"
 	check := diagnosis.Check{Name: diagnosis.CheckLogin, State: diagnosis.StateUnknown, Text: text, Repair: []diagnosis.Step{{Purpose: advice}}}
 	check.Manual = "docs/high-availability/database-failover.md"
@@ -106,7 +108,10 @@ func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosi
 	if !isInternal || notReadyCause(ctx, *account.BaseEndpoint, readyPath) != server.CauseDiskFull {
 		return diagnosis.Check{}, false
 	}
-	p := diagnosis.Process{LowSpace: "A disk is full, so keyward refuses all calls.", Callers: "keyward's log names the disk and the callers who fill it."}
+	p := diagnosis.Process{
+		LowSpace: "A disk is full, so all requests fail.",
+		Callers:  "The server log identifies the disk and the callers that generate the most audit events.",
+	}
 	dir := installation.Dir(os.Getenv(dataVariable))
 	local, _ := installation.ReadEnvironment(dir.Path(installation.EnvFile)) // the directory may be another installation's
 	if local.Endpoint == *account.BaseEndpoint && dir.LowSpace() != "" {

@@ -38,7 +38,7 @@ func (c *doctorCommand) askLogin(env *Env, found diagnosis.Report) bool {
 		return false
 	}
 	_, _ = io.WriteString(env.Stdout, "Only an HSM admin can check "+terminal.Visible(store.Name)+" for orphaned key material.\n"+
-		"Password of "+admin+" (Enter to leave that out): ")
+		"Password of "+admin+" (press Enter to skip): ")
 	typed, err := term.ReadPassword(int(in.Fd()))
 	_, _ = io.WriteString(env.Stdout, "\n\n")
 	if err != nil || len(typed) == 0 {

@@ -57,7 +57,7 @@ func (k KeyStore) withCorruptedRecords(records []CorruptedRecord) KeyStore {
 	k.Repair = []Step{{
 		Purpose: "Review the corrupted records, and repair them as this command describes. Then run the doctor again.",
 		Command: "keyward admin records check",
-		Cost:    "Run it on keyward's host, with the flags that specify the data and the seal.",
+		Cost:    "Run this command on the keyward host, with your --data or --database flag and your seal flags.",
 	}}
 	for n := range k.Findings {
 		k.Findings[n].Repair = k.Repair

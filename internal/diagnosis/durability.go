@@ -41,13 +41,13 @@ func (f InstallationFacts) checkDurability(p ProductionFacts) []Check {
 func (f InstallationFacts) checkStorage() Check {
 	switch {
 	case f.Backup == nil || f.Backup.BesideData == nil:
-		return unchecked(CheckStorage, "that backups are on another disk than the data")
+		return unchecked(CheckStorage, "whether backups are on a different disk from the data")
 	case *f.Backup.BesideData:
 		return atRisk(CheckStorage, "The last backup is "+besideData, Step{
 			Purpose: "Mount a directory from another host, and write the next backups there.",
 		})
 	default:
-		return well(CheckStorage, "the last backup is on another file system than the data directory")
+		return well(CheckStorage, "the last backup is on a different file system from the data directory")
 	}
 }
 

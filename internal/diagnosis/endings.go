@@ -28,21 +28,27 @@ const (
 // show each row. For a new kind, add a row, and call NewEnding or CertificateEnding in operator/endings.go or server/endings.go.
 var EndingKinds = map[string]EndingKind{
 	"endpoint-certificate": {
-		Notice: fortnight, Needs: ofInstallation, Fails: "Clients cannot connect.", said: "The endpoint's certificate",
-		Advice: "Replace the files of --tls-cert and --tls-key, which needs no restart. With ACME, keyward's log says why the renewal fails.",
+		Notice: fortnight, Needs: ofInstallation,
+		Fails: "Clients cannot connect.",
+		said:  "The endpoint's certificate",
+		Advice: "Replace the --tls-cert and --tls-key files; no restart is required. " +
+			"If you use ACME, check the server log for renewal errors.",
 	},
 	"endpoint-authority": {
-		Notice: fortnight, Needs: ofInstallation, Fails: "Clients cannot connect.", said: "The endpoint's certificate",
+		Notice: fortnight, Needs: ofInstallation,
+		Fails:  "Clients cannot connect.",
+		said:   "The endpoint's certificate",
 		Advice: "Get a certificate from a renewed CA. With --tls-self-signed, restart keyward, and give all clients the new endpoint.crt.",
 	},
 	"endpoint-authority-copy": {
-		Notice: fortnight, Needs: ofInstallation, Fails: "Clients with that copy cannot connect.", Remark: true,
-		Advice: "Give all clients the present endpoint.crt from the data directory.",
+		Notice: fortnight, Needs: ofInstallation, Remark: true,
+		Fails:  "Clients with that copy cannot connect.",
+		Advice: "Give all clients the current endpoint.crt from the data directory.",
 	},
 	"cluster-certificate": { // a note, because it cannot be renewed and keyward cannot see the clients' pins
 		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Moves: true, Remark: true,
 		Fails: "HSM clients that have not pinned it cannot connect. Key stores keep working.",
-		Advice: "Run keyward pkcs11 check on each client host, and pin the certificate where it warns " +
+		Advice: "Run keyward pkcs11 check on each client host, and pin the certificate if you get a warning " +
 			"(docs/hsms/cloudhsm-cli.md#cluster-certificate-expiry).",
 	},
 	"hsm-certificate": {
@@ -51,55 +57,76 @@ var EndingKinds = map[string]EndingKind{
 		Advice: "Add another HSM to the cluster, and delete this one.",
 	},
 	"mtls-anchor": {
-		Notice: certificateWarning, Needs: "keyward:ListHsmUsers", Fails: "The HSMs refuse its client certificates.", said: "The mTLS trust anchor",
-		Advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister the old one (docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls).",
+		Notice: certificateWarning, Needs: "keyward:ListHsmUsers",
+		Fails: "The HSMs reject client certificates issued by this CA.",
+		said:  "The mTLS trust anchor",
+		Advice: "Register a new CA as a trust anchor, issue new client certificates, and deregister the old CA " +
+			"(docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls).",
 	},
 	"client-certificate": { // only clients have it
-		Notice: fortnight, Fails: "HSMs that enforce mTLS refuse CloudHSM CLI, PKCS #11 programs and xks-proxy.",
-		Advice: "Write a renewed certificate into the same file, which needs no restart.",
+		Notice: fortnight,
+		Fails:  "HSMs that enforce mTLS reject CloudHSM CLI, PKCS #11 applications and xks-proxy.",
+		Advice: "Replace the file with a renewed certificate; no restart is required.",
 	},
 	"way-back": {
-		Notice: fortnight, Needs: "cloudhsm:DescribeBackups", Fails: "No backup helps if the approvers' keys or the client certificates are lost.", Moves: true,
+		Notice: fortnight, Needs: "cloudhsm:DescribeBackups", Moves: true,
+		Fails: "You cannot regain access from a backup " +
+			"if the approvers' keys or the client certificates are lost.",
 		Advice: "To keep the backup, run aws cloudhsmv2 modify-backup-attributes --never-expires --backup-id ID. If it is PENDING_DELETION, run restore-backup first.",
 	},
 	"proxy-certificate": {
-		Notice: proxyCertificateWarning, Needs: "kms:DescribeCustomKeyStores", Fails: "No key of the key store can be used.", said: "The proxy's certificate",
+		Notice: proxyCertificateWarning, Needs: "kms:DescribeCustomKeyStores",
+		Fails:  "All keys in the key store are unusable.",
+		said:   "The proxy's certificate",
 		Advice: "Renew the proxy's certificate.",
 	},
 	"proxy-authority": {
-		Notice: fortnight, Needs: "kms:DescribeCustomKeyStores", Fails: "No key of the key store can be used.",
-		Advice: "Give the proxy a certificate from a renewed CA, and let keyward trust that CA.",
+		Notice: fortnight, Needs: "kms:DescribeCustomKeyStores",
+		Fails:  "All keys in the key store are unusable.",
+		Advice: "Give the proxy a certificate from a renewed CA, and configure keyward to trust that CA.",
 	},
 	"database-certificate": {
-		Notice: fortnight, Needs: ofInstallation, Fails: "New connections to the database fail.",
-		Advice: "Renew the certificate on the database's server. Add a new CA to the file of sslrootcert first, which needs no restart.",
+		Notice: fortnight, Needs: ofInstallation,
+		Fails: "New connections to the database fail.",
+		Advice: "Renew the certificate on the database server. " +
+			"If the CA changes, first add it to the sslrootcert file; no restart is required.",
 	},
 	"database-client-certificate": {
-		Notice: fortnight, Needs: ofInstallation, Fails: "New connections to the database fail.",
-		Advice: "Replace the files of sslcert and sslkey, which needs no restart.",
+		Notice: fortnight, Needs: ofInstallation,
+		Fails:  "New connections to the database fail.",
+		Advice: "Replace the sslcert and sslkey files; no restart is required.",
 	},
 	"database-password": {
-		Notice: fortnight, Needs: ofInstallation, Fails: "New connections to the database fail.",
-		Advice: "In PostgreSQL, give the role a later date with ALTER ROLE and VALID UNTIL.",
+		Notice: fortnight, Needs: ofInstallation,
+		Fails:  "New connections to the database fail.",
+		Advice: "In PostgreSQL, extend the password's validity with ALTER ROLE and VALID UNTIL.",
 	},
 	"enclave-root": {
-		Notice: fortnight, Needs: "keyward:ListEnclaveRoots", Fails: "Calls with its attestation documents fail.",
-		Advice: "Trust a new root, move the enclaves to it, and remove the old one (docs/keys/nitro-enclaves.md).",
+		Notice: fortnight, Needs: "keyward:ListEnclaveRoots",
+		Fails:  "Requests with attestation documents issued under this root fail.",
+		Advice: "Trust a new root certificate, move the enclaves to it, and remove the old one (docs/keys/nitro-enclaves.md).",
 	},
 	"issuer-certificate": {
-		Notice: fortnight, Needs: "iam:ListOpenIDConnectProviders", Fails: "Sign-ins and tokens of the provider fail.",
-		Advice: "Renew it at the provider. Then run keyward admin issuer-ca --issuer URL, which can also store a new CA.",
+		Notice: fortnight, Needs: "iam:ListOpenIDConnectProviders",
+		Fails: "Sign-ins and tokens from this identity provider are rejected.",
+		Advice: "Renew the identity provider's certificate. Then run keyward admin issuer-ca --issuer URL, " +
+			"which can also store a new CA.",
 	},
 	"client-secret": { // providers do not publish its end, so it is listed from the first rejection
-		Needs: "iam:ListOpenIDConnectProviders", Fails: "Nobody can sign in with the provider, or renew a sign-in.",
-		Advice: "Check the client at the provider, create a new secret, and store it with keyward admin sign-in add --client-secret-file.",
+		Needs: "iam:ListOpenIDConnectProviders",
+		Fails: "Users cannot sign in or renew sessions with this identity provider.",
+		Advice: "Check the OIDC client at the identity provider, create a new secret, " +
+			"and store it with keyward admin sign-in add --client-secret-file.",
 	},
 	"imported-material": {
-		Notice: fortnight, Needs: "kms:ListKeys", Fails: "The key cannot be used.", Moves: true,
-		Advice: "Import the same material again, with a later date or none.",
+		Notice: fortnight, Needs: "kms:ListKeys", Moves: true,
+		Fails:  "The key cannot be used.",
+		Advice: "Reimport the same key material with a later expiration date, or without one.",
 	},
 	"key-deletion": { // the notice exceeds the longest waiting period
-		Notice: 3 * fortnight, Needs: "kms:ListKeys", Fails: "Its ciphertexts can never be decrypted.", Moves: true, Remark: true, said: "will be deleted",
+		Notice: 3 * fortnight, Needs: "kms:ListKeys", Moves: true, Remark: true,
+		Fails:  "Data encrypted with the key becomes permanently unrecoverable.",
+		said:   "will be deleted",
 		Advice: "If the key is still needed, run aws kms cancel-key-deletion and aws kms enable-key.",
 	},
 }
@@ -187,7 +214,7 @@ func KeyWithAlias(id, alias string) string {
 // Sentence says what ends when, and what fails.
 func (e Ending) Sentence() string {
 	if e.RemainingSeconds <= 0 {
-		return fmt.Sprintf("%s ended on %s. %s", e.What, date(e.End), e.Fails)
+		return fmt.Sprintf("%s expired on %s. %s", e.What, date(e.End), e.Fails)
 	}
-	return fmt.Sprintf("%s ends on %s. After that: %s", e.What, date(e.End), e.Fails)
+	return fmt.Sprintf("%s expires on %s. After that: %s", e.What, date(e.End), e.Fails)
 }

@@ -14,7 +14,7 @@ func checkExport(p Process) Check {
 	check := atRisk(CheckExport,
 		"The audit log export is paused for lack of disk space. Events wait in the database for up to 90 days.",
 		Step{Purpose: "The exporter reports: " + p.ExportPaused + ". Enlarge that disk, or delete rotated files " +
-			"that your SIEM has received. The export then resumes (" + troubleshooting + "alerts.md#auditexportpaused)."})
+			"that your SIEM has received. The export then resumes."})
 	check.Node = p.Node
 	return check
 }

@@ -163,48 +163,51 @@ func (f InstallationFacts) TriedSeals() []Seal {
 
 func (f InstallationFacts) checkStart(p Process) Check {
 	c := Check{Name: CheckStart, Node: p.Node, State: StateAtRisk}
-	const danger = "Do not stop keyward: the next start would not unlock the root key, and the running process may have its last copy. "
+	const danger = "Do not stop keyward: it could not unlock the root key after a restart, " +
+		"and the running process may hold the only copy. "
 	at := slices.IndexFunc(f.Seals, func(s Seal) bool { return s.Fingerprint == p.Seal })
 	switch {
 	case p.Late:
-		c.State, c.Text = StateUnknown, "the node has not tried its seal in time"
+		c.State, c.Text = StateUnknown, "timed out waiting for the node to test its seal"
 	case p.Untried != "":
-		c.State, c.Optional, c.Text = StateUnknown, true, "the seal was not tried: "+p.Untried
+		c.State, c.Optional, c.Text = StateUnknown, true, "the seal was not tested: "+p.Untried
 	case p.RootKeyError != "":
 		c.Text, c.Repair = danger+"The stored root key cannot be used: "+p.RootKeyError, f.repairRootKey()
 	case p.SealError != "":
-		c.Text, c.Repair = danger+"Its seal fails: "+p.SealError, f.repairSeal(p)
+		c.Text, c.Repair = danger+"The seal failed: "+p.SealError, f.repairSeal(p)
 	case at < 0:
-		c.State, c.Text = StateUnknown, "the seals have changed since the last trial"
+		c.State, c.Text = StateUnknown, "the seals have changed since they were last tested"
 	default:
 		c.State, c.Text = StateWell, "seal "+f.Seals[at].Name+" unlocks the root key"
 	}
 	return c
 }
 
-const asOwner = "Run it on keyward's machine, as the user that keyward runs as."
+const asOwner = "Run this command on the keyward host, as the user that runs the server."
 
 func (f InstallationFacts) repairRootKey() []Step {
 	if f.Data == "" {
-		return []Step{{Purpose: "Put back the newest state of the database."}}
+		return []Step{{Purpose: "Restore the database to its most recent state."}}
 	}
-	return []Step{{Purpose: "Write root.key again, from its copy in the database.", Cost: asOwner, Command: f.command("restore-root-key")}}
+	return []Step{{Purpose: "Restore root.key from its copy in the database.", Cost: asOwner, Command: f.command("restore-root-key")}}
 }
 
 func (f InstallationFacts) repairSeal(p Process) []Step {
-	steps := []Step{{Purpose: "If the seal can return, bring it back: put back its file, reconnect its device, or repair the other KMS. Nothing else is needed then."}}
+	steps := []Step{{Purpose: "If possible, recover the seal: restore its file, reconnect its device, " +
+		"or repair the KMS that provides it. You can then skip the remaining seal steps."}}
 	if p.Renewable && p.NewSealFlag != nil {
 		return append(steps, Step{
-			Purpose: "If it was removed on purpose, do not add it again. Try another seal with keyward admin seal list, and restart keyward with that one.",
+			Purpose: "If the seal was removed deliberately, do not add it again. " +
+				"Test another seal with keyward admin seal list, and restart keyward with that seal.",
 		}, Step{
-			Purpose: "If it is lost, let the running process add a new seal under the same name.", Cost: asOwner,
+			Purpose: "If the seal is lost, add a new one with the same name while keyward is still running.", Cost: asOwner,
 			Command: f.command(slices.Concat([]string{"seal", "add"}, p.NewSealFlag)...),
 		})
 	}
 	return append(steps, Step{
-		Purpose: "If it is lost, let the running process add a key file as a seal. FILE is created.", Cost: asOwner,
+		Purpose: "If the seal is lost, add a key file seal while keyward is still running. This creates FILE.", Cost: asOwner,
 		Command: f.command("seal", "add", "--new-seal-key", "FILE"),
-	}, Step{Purpose: "Then keyward may be stopped. Start it with --seal-key FILE instead of the lost seal."})
+	}, Step{Purpose: "You can then restart keyward, with --seal-key FILE instead of the lost seal."})
 }
 
 const databaseFromShell = ` --database "$KEYWARD_DATABASE"`
@@ -230,15 +233,15 @@ func (f InstallationFacts) checkBackup() Check {
 	c := Check{Name: CheckBackup, State: StateUnknown, Optional: true}
 	switch {
 	case tried != "" && b.Seals != nil:
-		c.State, c.Optional, c.Text = StateWell, false, "seal "+tried+" works, and is a seal of "+last
+		c.State, c.Optional, c.Text = StateWell, false, "seal "+tried+" can unlock "+last
 	case tried != "":
 		c.Text = "the seals of " + last + " are not recorded; the next backup records them"
 	case b.OwnPassphrase:
-		c.Text = last + " has a passphrase of its own, which was not tried; no seal that was tried opens it"
+		c.Text = last + " has its own passphrase, which was not tested; none of the tested seals can unlock it"
 	case listed != "" && !allTried:
-		c.Text = "seal " + listed + " is a seal of " + last + ", but was not tried"
+		c.Text = "seal " + listed + " protects " + last + ", but was not tested"
 	default:
-		c.State, c.Optional, c.Text = StateAtRisk, false, "No seal with which keyward starts is known to open "+last+"."
+		c.State, c.Optional, c.Text = StateAtRisk, false, "None of the seals that keyward currently uses is known to unlock "+last+"."
 		if slices.Contains(f.sealFlag(), "--seal") { // a renewed seal looks like a replaced one
 			c.Text += " If you renewed the seal, that backup still restores: " +
 				"restart keyward and rotate the root key before you make the new backup."
@@ -248,7 +251,8 @@ func (f InstallationFacts) checkBackup() Check {
 			words = append(words, "--seal-key", "FILE")
 		}
 		c.Repair = []Step{{
-			Purpose: "Make a new backup, with the flags of your other backups and a seal that works.", Cost: "Until then, destroy no old seal.",
+			Purpose: "Make a new backup with your usual backup flags and a working seal.",
+			Cost:    "Keep all old seals until the backup is complete.",
 			Command: f.command(words...),
 		}}
 	}
@@ -269,7 +273,7 @@ func (b *LastFile) sealsOf(seals []Seal) string {
 func (f InstallationFacts) checkCertificate(p Process) Check {
 	end := p.CertificateEnd.UTC().Format("2006-01-02 15:04 UTC")
 	if f.Now.Before(p.CertificateDue) {
-		return Check{Name: CheckCertificate, Node: p.Node, State: StateWell, Text: "certificate until " + end}
+		return Check{Name: CheckCertificate, Node: p.Node, State: StateWell, Text: "certificate valid until " + end}
 	}
 
 	var ending *Ending
@@ -290,17 +294,19 @@ func (f InstallationFacts) checkCertificate(p Process) Check {
 func checkLogin(p Process) Check {
 	return Check{
 		Name: CheckLogin, Node: p.Node, State: StateAtRisk,
-		Text: "New connections to the database fail. Calls will fail when the open ones end, for example at a restart of the database or of keyward.",
+		Text: "New connections to the database fail. Requests will fail once the existing connections close, " +
+			"for example when the database or keyward restarts.",
 		Repair: []Step{{
-			Purpose: "Remove the cause: " + strings.Join(strings.Fields(p.LoginError), " ") + ".",
-			Cost:    "A new password file, CA or client certificate needs no restart. A new URL or environment variable does.",
+			Purpose: "Fix the connection error: " + strings.Join(strings.Fields(p.LoginError), " ") + ".",
+			Cost: "Changes to the password file, CA or client certificate apply without a restart. " +
+				"Changing the URL or an environment variable requires a restart.",
 		}},
 	}
 }
 
 // FullDisk returns the check of a process with LowSpace. It names callers only in its repair, because the text also becomes a warning.
 func FullDisk(p Process) Check {
-	repair := Step{Purpose: strings.TrimSpace("Free some space, or remove old events with keyward admin trail remove. " + p.Callers)}
+	repair := Step{Purpose: strings.TrimSpace("Free up disk space, or remove old audit events with keyward admin trail remove. " + p.Callers)}
 	return Check{Name: CheckDisk, Node: p.Node, State: StateAtRisk, Text: p.LowSpace, Repair: []Step{repair}}
 }
 

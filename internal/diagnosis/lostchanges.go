@@ -38,8 +38,9 @@ type LostChange struct {
 const AnyKeyStore = "a custom key store"
 
 // PasswordRepair says what to do after a change of AnyKeyStore was lost.
-const PasswordRepair = "The database may have lost the newest password of a key store's kmsuser. If the HSMs reject it, disconnect the store, " +
-	"change the password in the HSMs, give it to aws kms update-custom-key-store, and connect the store."
+const PasswordRepair = "The database may have lost a key store's latest kmsuser password. " +
+	"If the HSMs reject the stored password, disconnect the key store, " +
+	"change the password in the HSMs, set it with aws kms update-custom-key-store, and reconnect."
 
 // Period returns words that can follow "changes".
 func (l Loss) Period() string {
@@ -81,24 +82,27 @@ func (all Losses) Check(limit int) Check {
 		periods, changes, omitted = append(periods, l.Period()), append(changes, l.Changes...), omitted+l.Omitted
 	}
 	steps := []Step{{
-		Purpose: "Copy the disk of the former primary before it becomes a standby. Only it may have keys that were created or rotated in that time.",
+		Purpose: "Copy the disk of the former primary before it becomes a standby. " +
+			"It may hold the only copy of keys that were created or rotated during that period.",
 	}}
 	steps = append(steps, repeatAll(changes, limit)...)
 	if omitted > 0 {
-		steps = append(steps, Step{Purpose: fmt.Sprintf("The logs of the nodes name %d more changes.", omitted)})
+		steps = append(steps, Step{Purpose: fmt.Sprintf("The node logs list %d more changes.", omitted)})
 	}
 	if slices.ContainsFunc(changes, func(c LostChange) bool { return c.Resource == AnyKeyStore }) {
 		steps = append(steps, Step{Purpose: PasswordRepair})
 	}
 	return Check{
 		Name: CheckChanges, State: StateAtRisk, Manual: CheckManuals[CheckChanges],
-		Text: "The database went back in time, and has lost acknowledged changes " + strings.Join(periods, ", and ") +
-			". Keys and credentials that were revoked then may work again.",
+		Text: "The database reverted to an earlier state, and has lost acknowledged changes " + strings.Join(periods, ", and ") +
+			". Keys and credentials that were revoked during that period may work again.",
 		Repair: append(steps, Step{
-			Purpose: "Look for other changes in your log system, and ask who made any. A node knows only those of its last ten minutes, " +
-				"and none from before its start. The audit trail has lost the same period.",
+			Purpose: "Search your SIEM for other lost changes, and ask your team. " +
+				"A node remembers only the last ten minutes of changes, " +
+				"and none from before it started. The audit log is missing the same period.",
 		}, Step{
-			Purpose: "Then confirm the loss, which ends this warning and repairs nothing. Only a synchronous standby prevents the next one.",
+			Purpose: "Acknowledge the loss. This clears the warning, but does not restore anything. " +
+				"To prevent future losses, use a synchronous standby.",
 			Command: "keyward admin lost-changes --confirm " + all.ID(),
 		}),
 	}
@@ -116,7 +120,7 @@ func repeatAll(changes []LostChange, limit int) []Step {
 	}
 	steps := append(urgent, others...)
 	if len(steps) > limit {
-		return append(steps[:limit], Step{Purpose: fmt.Sprintf("List the %d other changes, too.", len(steps)-limit), Command: "keyward admin lost-changes"})
+		return append(steps[:limit], Step{Purpose: fmt.Sprintf("List the %d other changes.", len(steps)-limit), Command: "keyward admin lost-changes"})
 	}
 	return steps
 }
@@ -125,16 +129,16 @@ func (c LostChange) repeat(earlier, later []LostChange) Step {
 	among := func(changes []LostChange, operation string) bool {
 		return slices.ContainsFunc(changes, func(o LostChange) bool { return o.Resource == c.Resource && o.Operation == operation })
 	}
-	again := Step{Purpose: c.String() + " may be lost. Repeat it, with credentials of that account."}
+	again := Step{Purpose: c.String() + " may be lost. Repeat it with that account's credentials."}
 	switch key, err := arn.Parse(c.Resource); {
 	case c.Operation == "CreateKey":
-		return Step{Purpose: c.String() + " may be lost. If the key is missing, nothing that it has encrypted can be decrypted."}
+		return Step{Purpose: c.String() + " may be lost. If the key is missing, data encrypted with it cannot be decrypted."}
 	case c.Operation == "DisableKey" && err == nil && !among(later, "EnableKey") && !among(earlier, "CreateKey"):
 		again.Command = terminal.Command("aws", "kms", "disable-key", "--region", key.Region, "--key-id", c.Resource)
 	case c.Operation == "DeleteAccessKey" && strings.Contains(c.Owner, ":user/"):
 		again.Command = terminal.Command("aws", "iam", "delete-access-key", "--user-name", path.Base(c.Owner), "--access-key-id", c.Resource)
 	default:
-		return Step{Purpose: c.String() + " may be lost. Check it, and repeat it if it is."}
+		return Step{Purpose: c.String() + " may be lost. Check the resource, and repeat the change if necessary."}
 	}
 	return again
 }

@@ -77,13 +77,13 @@ func ExamineProduction(f InstallationFacts, production ProductionFacts) []Check 
 
 	all = append(all, f.checkSpare())
 	if !f.BackedUpElsewhere {
-		all = append(all, unchecked(CheckTimer, "that backups are scheduled; root can check the package's timer on its host"))
+		all = append(all, unchecked(CheckTimer, "whether backups are scheduled; to check, run the doctor as root on the server"))
 	}
 	all = slices.Concat(all, f.checkNightly(), seals, []Check{
 		f.checkEvents(),
 		production.checkPeople(),
-		unchecked(CheckByHand, "that the recovery passphrase is on paper, backups are stored on another host, "+
-			"events reach the SIEM, and alerts reach a person"),
+		unchecked(CheckByHand, "whether the recovery passphrase is on paper, backups are stored on another host, "+
+			"audit events reach the SIEM, and alerts reach a person"),
 	})
 	return LinkManuals(all)
 }
@@ -95,11 +95,11 @@ func Remarks(f InstallationFacts) (all []Check) {
 	}
 	for _, p := range f.Processes {
 		if p.SealBeside != "" {
-			all = append(all, remark(CheckSeal, "it lies in the data directory, so a copy of that directory reveals all keys"))
+			all = append(all, remark(CheckSeal, "the seal is in the data directory, so a copy of that directory reveals all keys"))
 		}
 	}
 	if f.Backup == nil && !f.BackedUpElsewhere {
-		all = append(all, remark(CheckNightly, "there is no backup file; before real use, run keyward doctor --production"))
+		all = append(all, remark(CheckNightly, "there is no backup file; before production use, run keyward doctor --production"))
 	}
 	return all
 }
@@ -124,7 +124,7 @@ func (c Check) lacksTLS() bool { return c.Code == CodeNoTLS || c.Text == "The en
 // checkSetup returns the checks of one process.
 func (f InstallationFacts) checkSetup(p Process) (all []Check) {
 	if p.Dev {
-		all = append(all, atRisk(CheckMode, "The features for tests are on.", Step{Purpose: "Restart keyward without --dev."}))
+		all = append(all, atRisk(CheckMode, "Development mode is enabled.", Step{Purpose: "Restart keyward without --dev."}))
 	}
 	switch {
 	case !p.CertificateEnd.IsZero(): // ExamineInstallation has this check
@@ -145,33 +145,33 @@ func (f InstallationFacts) checkSetup(p Process) (all []Check) {
 func (f InstallationFacts) checkSeal(p Process) Check {
 	switch {
 	case f.Data == "":
-		return unchecked(CheckSeal, "that it is away from the database and its backups")
+		return unchecked(CheckSeal, "whether the seal is stored separately from the database and its backups")
 	case p.SealBeside == "":
-		return well(CheckSeal, "outside the data directory")
+		return well(CheckSeal, "stored outside the data directory")
 	}
-	return atRisk(CheckSeal, p.SealBeside+" lies in the data directory, so a copy of that directory reveals all keys.",
+	return atRisk(CheckSeal, p.SealBeside+" is in the data directory, so a copy of that directory reveals all keys.",
 		f.moveSeal(p)...)
 }
 
 func checkAlerts(p Process) Check {
 	if p.MetricsRead {
-		return well(CheckAlerts, "a program reads the metrics")
+		return well(CheckAlerts, "metrics are being scraped")
 	}
-	return atRisk(CheckAlerts, "No program has read the metrics lately, so no alert can fire.",
-		Step{Purpose: "Let Prometheus scrape /metrics, with the rules in alerts.yml: docs/operations/monitoring.md."})
+	return atRisk(CheckAlerts, "Metrics have not been scraped recently, so alerts cannot fire.",
+		Step{Purpose: "Configure Prometheus to scrape /metrics, and load the alert rules from alerts.yml."})
 }
 
 func (f InstallationFacts) checkSpare() Check {
 	used := f.TriedSeals()
 	for _, s := range f.Seals {
 		if len(used) > 0 && !slices.Contains(used, s) {
-			return well(CheckSpare, "seal "+s.Name+" is listed; it was not tried")
+			return well(CheckSpare, "seal "+s.Name+" is configured for recovery (not tested)")
 		}
 	}
 	if len(used) == 0 && len(f.Seals) > 1 {
 		return unchecked(CheckSpare, "there are several seals, but it is not known which one keyward uses")
 	}
-	return atRisk(CheckSpare, "There is no seal besides the one that keyward starts with. If that is lost, so are all keys.", Step{
+	return atRisk(CheckSpare, "There is no recovery passphrase or second seal. If the seal is lost, all keys are lost.", Step{
 		Purpose: "Write a recovery passphrase on paper and into FILE (mode 0600, outside the data directory), and add it as a seal.", Cost: asOwner,
 		Command: f.command(slices.Concat([]string{"seal", "add", "--new-seal-passphrase-file", "FILE"}, f.sealFlag())...),
 	})
@@ -181,32 +181,32 @@ func (f InstallationFacts) checkNightly() []Check {
 	backUp := f.backUpNightly()
 	switch b := f.Backup; {
 	case f.BackedUpElsewhere:
-		return []Check{unchecked(CheckNightly, "backups are made and tried in another way")}
+		return []Check{unchecked(CheckNightly, "backups are managed outside keyward")}
 	case b == nil || b.Seals == nil: // or the time is that of a restore
-		return []Check{atRisk(CheckNightly, "This installation has written no backup file.", backUp)}
+		return []Check{atRisk(CheckNightly, "No backup file has been created for this installation.", backUp)}
 	case f.Now.Sub(b.Time) > MaxBackupAge:
 		return []Check{atRisk(CheckNightly, "The last backup file is "+span(f.Now.Sub(b.Time))+" old.", backUp)}
 	case !b.Checked:
-		return []Check{atRisk(CheckRestore, "The last backup was made without --check, so nobody knows whether it can be restored.", backUp)}
+		return []Check{atRisk(CheckRestore, "The last backup was made without --check, so restoring it has not been tested.", backUp)}
 	default:
 		return []Check{
 			well(CheckNightly, "the last backup file is from "+b.Time.UTC().Format("2006-01-02 15:04 UTC")),
-			well(CheckRestore, "that file was restored as a test, and its keys opened"),
+			well(CheckRestore, "the last backup passed a test restore, including its keys"),
 		}
 	}
 }
 
 func (f InstallationFacts) checkEvents() Check {
 	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.EventsRead }) {
-		return well(CheckEvents, "a program reads the events")
+		return well(CheckEvents, "the audit log is being exported")
 	}
-	return atRisk(CheckEvents, "No program has read the events lately, so only this installation has them.",
-		Step{Purpose: "Run keyward admin trail follow: docs/operations/siem-export.md."})
+	return atRisk(CheckEvents, "The audit log has not been exported recently, so this installation holds the only copy.",
+		Step{Purpose: "Export the audit log to your SIEM with keyward admin trail follow."})
 }
 
 func (p ProductionFacts) checkPeople() Check {
 	if len(p.SharedKeys) == 0 {
-		return well(CheckPeople, "the first access key and those of the root user are inactive")
+		return well(CheckPeople, "the initial access key and all root user access keys are inactive")
 	}
 	return atRisk(CheckPeople, "The initial access key or a root user key is still active: "+strings.Join(p.SharedKeys, ", ")+".",
 		p.retireKeys()...)

@@ -51,9 +51,9 @@ func (f InstallationFacts) moveSeal(p Process) []Step {
 			Cost:    asOwner,
 			Command: f.command(slices.Concat([]string{"seal", "add", "--new-seal-key", "NEWKEY"}, f.sealFlag())...),
 		},
-		{Purpose: "Restart keyward with --seal-key NEWKEY instead of the old seal, and change your backup job likewise."},
+		{Purpose: "Restart keyward with --seal-key NEWKEY instead of the old seal, and update your backup job to match."},
 		{
-			Purpose: "Make a backup in DIR that the new seal opens. FILE contains the recovery passphrase.",
+			Purpose: "Make a backup in DIR with the new seal. FILE contains the recovery passphrase.",
 			Command: f.checkedBackup(newSeal),
 		},
 		{Purpose: "Remove the old seal.", Command: f.command(slices.Concat([]string{"seal", "remove", id}, newSeal)...)},

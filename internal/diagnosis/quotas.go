@@ -55,7 +55,7 @@ func (p *planner) freeHsms(used Usage, quota int) Usage {
 		p.emptied, used.Deleting = append(p.emptied, id), used.Deleting+len(c.Hsms)
 	}
 	if used.Deleting > 0 {
-		p.add(Step{Purpose: "Wait until the deleted HSMs are gone. Until then they count for the account's quota.", Command: p.wait("hsms"), Waits: true})
+		p.add(Step{Purpose: "Wait until the deleted HSMs are gone. Until then they count toward the account's quota.", Command: p.wait("hsms"), Waits: true})
 		used.Hsms, used.Deleting = used.Hsms-used.Deleting, 0
 	}
 	return used
@@ -65,9 +65,11 @@ func (p *planner) freeHsms(used Usage, quota int) Usage {
 func (p *planner) raiseQuota(noun, name string, quota, needed int) {
 	text := fmt.Sprintf("The repair needs a quota of %s in this Region. ", count(needed, noun))
 	if p.Quotas.Known() {
-		text += fmt.Sprintf("It is %d: restart keyward with --quota %s=%d, or delete %s that nobody needs.", quota, name, needed, count(needed-quota, noun))
+		text += fmt.Sprintf("The current quota is %d. "+
+			"Restart keyward with --quota %s=%d, or delete %s that you no longer need.", quota, name, needed, count(needed-quota, noun))
 	} else {
-		text += fmt.Sprintf("The default is %d. Unless it was raised, raise it (on AWS in Service Quotas), or delete %s that nobody needs.", quota, count(needed-quota, noun))
+		text += fmt.Sprintf("The default is %d. If that still applies, "+
+			"request an increase (in Service Quotas on AWS), or delete %s that you no longer need.", quota, count(needed-quota, noun))
 	}
 	p.add(Step{Purpose: text, Waits: p.Quotas.Known()})
 }

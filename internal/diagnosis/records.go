@@ -19,7 +19,8 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 		if p.AcceptsOlderData && !f.NotAdopted {
 			all = append(all, Check{
 				Name: CheckProofs, Node: p.Node, State: StateUnknown, Optional: true, Label: LabelRemark,
-				Text:   "a restart would accept a dump from before the records were adopted, which anybody can edit",
+				Text: "after a restart, this node would accept a database dump that predates integrity protection " +
+					"and could have been tampered with",
 				Repair: []Step{{Purpose: "Start each node with --require-proofs."}},
 			})
 		}
@@ -27,9 +28,9 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 	if f.NotAdopted {
 		all = append(all, Check{
 			Name: CheckProofs, State: StateUnknown, Optional: true, Label: LabelRemark,
-			Text: "keyward cannot tell whether others have written to its database",
+			Text: "integrity protection is not enabled, so keyward cannot detect database tampering",
 			Repair: []Step{{
-				Purpose: "When you trust the present records, let keyward prove them and refuse all others.",
+				Purpose: "If you trust the current database contents, enable integrity protection.",
 				Cost:    "Earlier releases cannot open the installation afterwards.", Command: "keyward admin rotate-root-key --adopt",
 			}},
 		})
@@ -48,9 +49,10 @@ func (f InstallationFacts) checkBadRecords(bad []string) Check {
 	}
 	return Check{
 		Name: CheckProofs, State: StateAtRisk,
-		Text: "Some records are damaged, or another program has written them. Calls that need them fail.",
+		Text: "Some database records failed their integrity check: they are corrupted, or were modified outside keyward. " +
+			"Requests that depend on them fail.",
 		Repair: []Step{{
-			Purpose: "Read these records, and then accept or remove them: " + terminal.Visible(names) + ".", Cost: asOwner,
+			Purpose: "Review these records, and then accept or remove them: " + terminal.Visible(names) + ".", Cost: asOwner,
 			Command: f.command(slices.Concat([]string{"records", "check"}, f.sealFlag())...),
 		}},
 	}

@@ -49,7 +49,7 @@ func (r Report) Parts() []KeyStore {
 	if r.Clients == nil {
 		return r.KeyStores
 	}
-	others := KeyStore{Name: "keys in no key store", Findings: r.Clients.Findings, Repair: r.Clients.Repair, Unknown: r.Clients.Unknown}
+	others := KeyStore{Name: "keys in the standard key store", Findings: r.Clients.Findings, Repair: r.Clients.Repair, Unknown: r.Clients.Unknown}
 	return append([]KeyStore{others}, r.KeyStores...)
 }
 

@@ -65,7 +65,7 @@ func (s ServiceFacts) failedStart() Check {
 	return atRisk(CheckStart,
 		"Do not restart "+s.Name+": the seal configured for its next startup does not unlock the root key: "+
 			s.SealError.Error(),
-		Step{Purpose: "Configure the seal that the running service uses again, in one of: " + strings.Join(s.Files, ", ") +
+		Step{Purpose: "Revert the seal setting to the one that the running service uses. Check: " + strings.Join(s.Files, ", ") +
 			". A new seal must be added before it is configured (docs/operations/seals.md)."})
 }
 
@@ -98,7 +98,7 @@ func (s ServiceFacts) checkStorage() Check {
 	case s.BesideData:
 		return atRisk(CheckStorage, s.BackupDir+" is "+besideData, mount)
 	default:
-		return well(CheckStorage, s.BackupDir+" is on another file system than the data directory")
+		return well(CheckStorage, s.BackupDir+" is on a different file system from the data directory")
 	}
 }
 

@@ -87,9 +87,9 @@ func (s *DoctorService) listEndings(ctx context.Context, c *operation.Call, _ *L
 	slices.SortStableFunc(out.Endings, func(a, b Ending) int { return cmp.Compare(a.RemainingSeconds, b.RemainingSeconds) })
 	if err := errors.Join(keysErr, othersErr, nodesErr); err != nil {
 		s.Log.Warn("listing what ends on a date failed in part", "error", err)
-		out.Problem = new("Some dates cannot be read. keyward's log says why.")
+		out.Problem = new("Some expiration dates could not be read. See the server log for the cause.")
 	} else if more {
-		out.Problem = new("Only the next 1,000 keys were examined for their dates.")
+		out.Problem = new("Only the 1,000 keys with the earliest expiration or deletion dates were checked.")
 	}
 	return out, nil
 }
@@ -111,7 +111,7 @@ func (s *DoctorService) endings(ctx context.Context, maxAge time.Duration, selec
 	all := s.OwnEndings()
 	roots, rootsErr := s.groups.Keys.Enclaves.Roots(ctx)
 	for _, root := range roots {
-		all = append(all, diagnosis.CertificateEnding("enclave-root", "The root for enclaves "+root.Subject.String(), root)...)
+		all = append(all, diagnosis.CertificateEnding("enclave-root", "The enclave root certificate "+root.Subject.String(), root)...)
 	}
 	keys, keysErr := s.Keys.Catalog.Condition(ctx)
 	all = append(all, inScope(arn.Scope{Account: anyAccount}, deletionEnding(anyKey, keys.NextDeletion))...)
@@ -170,7 +170,7 @@ func deletionEnding(key string, end time.Time) []diagnosis.Ending {
 	if end.IsZero() {
 		return nil
 	}
-	return []diagnosis.Ending{diagnosis.NewEnding("key-deletion", "The waiting period before the deletion of "+key, time.Time{}, end)}
+	return []diagnosis.Ending{diagnosis.NewEnding("key-deletion", "The deletion waiting period for "+key, time.Time{}, end)}
 }
 
 func clusterEndings(c *cloudhsm.Cluster) []diagnosis.Ending {
@@ -210,7 +210,8 @@ func (s *DoctorService) ruleEndings(ctx context.Context, c *cloudhsm.Cluster, ma
 	}
 	id, end, err := s.groups.HSMs.Clusters.WayBack(ctx, c)
 	if !end.IsZero() {
-		all = append(all, diagnosis.NewEnding("way-back", "The last backup of "+c.ID+" from before its quorum or mTLS, "+id+",", time.Time{}, end))
+		all = append(all, diagnosis.NewEnding("way-back", "The last backup of "+c.ID+
+			" made before a quorum or mTLS was enabled, "+id+",", time.Time{}, end))
 	}
 	return all, err
 }

@@ -11,7 +11,7 @@ import (
 
 const (
 	importedMaterial = "imported-material" // a key of diagnosis.EndingKinds
-	anyKey           = "a KMS key in some account and Region"
+	anyKey           = "a KMS key elsewhere in this installation"
 )
 
 // materialEnding returns the entry for the next key material whose warning has begun, or else for
@@ -23,7 +23,7 @@ func materialEnding(key string, lifetimes []keys.Lifetime, now time.Time) []diag
 
 	var all []diagnosis.Ending
 	for _, l := range lifetimes {
-		all = append(all, diagnosis.NewEnding(importedMaterial, "The imported material of "+key, l.From, l.To))
+		all = append(all, diagnosis.NewEnding(importedMaterial, "The imported key material of "+key, l.From, l.To))
 	}
 	slices.SortFunc(all, func(a, b diagnosis.Ending) int { return a.End.Compare(b.End) })
 

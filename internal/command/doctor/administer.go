@@ -155,7 +155,7 @@ func (r *Repair) reach(ctx context.Context, cluster string) (admin diagnosis.Use
 func (r *Repair) askAdmin(ctx context.Context, name, anchor string) (Login, error) {
 	known, source := r.KnownAdmin(name, anchor)
 	if source != "" {
-		r.Operator.say("Enter alone uses %s.", source)
+		r.Operator.say("Press Enter to use %s.", source)
 	}
 	password, err := r.Operator.askPassword(ctx, "Password of "+name+": ")
 	switch {
@@ -163,7 +163,7 @@ func (r *Repair) askAdmin(ctx context.Context, name, anchor string) (Login, erro
 		known.Password.Wipe()
 		return Login{Role: "admin", User: name, Password: password}, err
 	case source == "":
-		return Login{}, fmt.Errorf("%w, because no password was typed", ErrStopped)
+		return Login{}, fmt.Errorf("%w, because no password was entered", ErrStopped)
 	default:
 		return known, nil
 	}
@@ -173,7 +173,7 @@ func (r *Repair) askAdmin(ctx context.Context, name, anchor string) (Login, erro
 func (r *Repair) tryLogin(ctx context.Context, cluster string, as Login) error {
 	err := r.CLI.As(as).ask(ctx, cluster, new(any), "key", "list", "--max-items", "1")
 	if errors.Is(err, errRefused) {
-		return fmt.Errorf("the HSMs refused the password of %s; five wrong passwords lock a user", as.User)
+		return fmt.Errorf("the HSMs rejected the password for %s; five failed logins lock the user", as.User)
 	}
 	return err
 }
@@ -205,7 +205,7 @@ func (r *Repair) openShell(ctx context.Context, step diagnosis.Step, values *var
 	}
 	// KMS must get only a password that works, and the shell's exit status does not show whether the changes succeeded.
 	if err := r.tryLogin(ctx, values.cluster, values.kmsuserLogin()); err != nil {
-		return fmt.Errorf("the new password does not work, so KMS keeps its own: %w", err)
+		return fmt.Errorf("the new password does not work, so the password stored in KMS was not changed: %w", err)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (r *Repair) Run(ctx context.Context, plan []diagnosis.Step) error {
 		steps := slices.Concat(due, slices.DeleteFunc(slices.Clone(plan), func(s diagnosis.Step) bool { return has(due, s) }))
 		step := steps[0]
 		if has(r.done, step) {
-			return fmt.Errorf("a step was done, but the diagnosis still asks for it: %s", step.Purpose)
+			return fmt.Errorf("this step completed, but did not fix the problem: %s", step.Purpose)
 		}
 		if err := r.Operator.show(fmt.Sprintf("Step %d of %d.", n, n+len(steps)-1), step); err != nil {
 			return err
@@ -90,7 +90,7 @@ func (r *Repair) do(ctx context.Context, step diagnosis.Step, last bool) ([]diag
 	// A key may have been disabled after a leak, so a script that always agrees must not enable it, and a refusal must not end the repair.
 	enables := slices.ContainsFunc(step.Calls, func(c diagnosis.Call) bool { return c.Operation == "EnableKey" })
 	if enables && !r.KeyNamed && !r.Operator.atTerminal() {
-		r.Operator.say("Skipped: without a terminal, the doctor enables only the key of --key.")
+		r.Operator.say("Skipped: in non-interactive mode, the doctor enables a key only if you specify it with --key.")
 		return r.pass(ctx, step)
 	}
 	answer, err := r.Operator.ask(ctx, "Do it? [y/N] ")
@@ -139,7 +139,7 @@ func (r *Repair) leave(ctx context.Context, step diagnosis.Step, planned bool) (
 	visible := planned && (step.Deletes || step.Waits || step.Command != "")
 	question := "Press Enter when this is done, or type skip. "
 	if step.Deletes {
-		question = "keyward doctor deletes nothing. Do this yourself, then press Enter, or type skip. "
+		question = "The doctor never deletes resources. Run this step yourself, then press Enter, or type skip. "
 	}
 	for {
 		answer, err := r.Operator.ask(ctx, question)
@@ -153,14 +153,14 @@ func (r *Repair) leave(ctx context.Context, step diagnosis.Step, planned bool) (
 			return left, err
 		case skip || !visible:
 			if !skip {
-				r.Operator.say("The doctor cannot confirm this step, and goes on.")
+				r.Operator.say("The doctor cannot confirm that this step was done. Continuing.")
 			}
 			r.passed = append(r.passed, step)
 			return r.without(left), nil
 		case !r.Operator.atTerminal():
-			return nil, fmt.Errorf("a step that was left to you is not done: %s", step.Purpose)
+			return nil, fmt.Errorf("a manual step has not been completed: %s", step.Purpose)
 		}
-		r.Operator.say("The diagnosis still asks for this step.")
+		r.Operator.say("This step is still required.")
 		question = "Press Enter to check again, or type skip. "
 	}
 }

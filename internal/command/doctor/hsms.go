@@ -33,7 +33,7 @@ type HSMs struct {
 
 // errRefused is returned for a login that the HSMs have refused. It is not tried again, because five wrong passwords lock the user.
 var errRefused = &diagnosis.Missing{
-	Why:    "the HSMs refused the administrator's login in CLOUDHSM_PIN, and lock the user after five wrong passwords",
+	Why:    "the HSMs rejected the admin credentials in CLOUDHSM_PIN; five failed logins lock the user",
 	Remedy: gather.LoginRemedy,
 }
 
@@ -61,7 +61,7 @@ func (h *HSMs) ask(ctx context.Context, cluster string, out any, args ...string)
 		Data      json.RawMessage `json:"data"`
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return fmt.Errorf("reading the answer of cloudhsm-cli: %w", err)
+		return fmt.Errorf("parsing the cloudhsm-cli output: %w", err)
 	}
 	if answer.ErrorCode != 0 {
 		return classify(strings.Trim(string(answer.Data), `"`))

@@ -286,7 +286,8 @@ func (p *printer) reached(facts []diagnosis.Evidence) {
 func (p *printer) steps(title string, steps []diagnosis.Step) {
 	if slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Fixable }) {
 		p.printf("\nFix   ")
-		p.hanging("      ", "keyward doctor --fix, with the same options, does these steps with you and asks before each. By hand:")
+		p.hanging("      ", "Run keyward doctor --fix with the same options for a guided repair, "+
+			"or follow these steps:")
 	}
 	title = "\n" + title
 	last := strconv.Itoa(len(steps))
@@ -304,7 +305,7 @@ func (p *printer) stepCommands(indent string, s diagnosis.Step) {
 	p.commands(indent, s.Command)
 	if s.Approve != "" {
 		p.printf("\n")
-		p.wrapped(indent, "Meanwhile each approver in turn gets the token file, and signs it in another terminal:")
+		p.wrapped(indent, "While the command waits, each approver in turn signs the token file in another terminal:")
 		p.commands(indent, s.Approve)
 	}
 }

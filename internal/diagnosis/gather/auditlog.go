@@ -32,7 +32,7 @@ func (g *gatherer) readLogs(ctx context.Context, c *hsmtypes.Cluster) diagnosis.
 				return nil, err
 			}
 			if out.Entries == nil {
-				return nil, errors.New("the server is an earlier keyward, which returns only texts")
+				return nil, errors.New("this server version does not return structured HSM audit records")
 			}
 			// An HSM records repeated failures late, with the time of the last one.
 			slices.SortStableFunc(out.Entries, func(a, b diagnosis.LogEntry) int { return a.Time.Compare(b.Time) })

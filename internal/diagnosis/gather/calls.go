@@ -60,10 +60,11 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 	counts := read(ctx, "keyward:GetKeyUse", func(ctx context.Context) (any, error) { return nil, s.readCounts(ctx) })
 	if !counts.Known() {
 		if m := read(ctx, "cloudtrail:LookupEvents", func(ctx context.Context) (any, error) { return nil, s.takeSample(ctx) }).Missing; m != nil {
-			f.UnseenCalls = []diagnosis.Unknown{{Link: diagnosis.LinkCalls, Optional: true, Why: "whether calls of clients fail: " + m.Why, Remedy: m.Remedy}}
+			f.UnseenCalls = []diagnosis.Unknown{{Link: diagnosis.LinkCalls, Optional: true, Why: "whether client requests are failing: " + m.Why, Remedy: m.Remedy}}
 			return
 		}
-		s.miss("failed calls that are not among the newest 50 events of Decrypt, Encrypt, GenerateDataKey, Sign or a key that is out of use. On AWS, events can be 15 minutes late")
+		s.miss("failed calls that are not among the newest 50 events of Decrypt, Encrypt, GenerateDataKey, Sign " +
+			"or an unusable key. On AWS, events can be delayed by 15 minutes")
 	}
 
 	var failed diagnosis.Fact[[]record]
@@ -181,7 +182,8 @@ func (s *search) readCounts(ctx context.Context) error {
 		}
 	}
 	if left > 0 && !whole {
-		s.miss(fmt.Sprintf("which keys %d of today's failed calls concern. The doctor reads the counts of up to %d usable keys and as many others, "+
+		s.miss(fmt.Sprintf("which keys were involved in %d of today's failed calls. "+
+			"The doctor checks up to %d usable keys and the same number of unusable keys, "+
 			"and needs kms:DescribeKey and kms:GetKeyLastUsage for them", left, countedKeys))
 	}
 	return nil

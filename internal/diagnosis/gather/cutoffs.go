@@ -51,7 +51,7 @@ func (s *search) group(all []record, nameOf func(*record) string) map[string][]d
 		groups[name] = append(groups[name], r.exact())
 	}
 	if leftOut {
-		s.miss("failed calls with further access keys, aliases or missing KMS keys")
+		s.miss("failed calls with additional access keys, aliases or missing KMS keys")
 	}
 	return groups
 }

@@ -81,7 +81,7 @@ func (g *gatherer) deleted(ctx context.Context, scope arn.Scope, named []string)
 		return key.Service != "kms" || key.Scope() != scope || !isKey || !keyID.MatchString(id) || exists[name]
 	})
 	if len(named) > maxProofs {
-		unknown = &diagnosis.Missing{Why: fmt.Sprintf("only %d are examined at a time", maxProofs), Remedy: "repair what is known, and run the diagnosis again"}
+		unknown = &diagnosis.Missing{Why: fmt.Sprintf("only %d are examined at a time", maxProofs), Remedy: "fix the reported problems, and run the doctor again"}
 		named = named[:maxProofs]
 	}
 	var mu sync.Mutex
@@ -109,8 +109,8 @@ func (g *gatherer) deleted(ctx context.Context, scope arn.Scope, named []string)
 		return nil, missing("cloudtrail:LookupEvents", err)
 	}
 	if n := len(deleted) - len(recorded); n > 0 && unknown == nil {
-		unknown = &diagnosis.Missing{Why: fmt.Sprintf("KMS does not know %d of them, but no event says that they were deleted. "+
-			"If its database was replaced by an older copy, they may be in use", n)}
+		unknown = &diagnosis.Missing{Why: fmt.Sprintf("%d of them are unknown to KMS, but the audit log shows no deletion. "+
+			"If the database was restored from an older copy, they may still be needed", n)}
 	}
 	return recorded, unknown
 }

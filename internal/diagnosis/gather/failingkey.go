@@ -34,7 +34,7 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 	defer cancel()
 	slices.SortStableFunc(s.suspects, func(a, b diagnosis.FailingKey) int { return cmp.Compare(s.suspicion(&b), s.suspicion(&a)) })
 	if n := len(s.suspects) - failingKeys; n > 0 {
-		s.miss(fmt.Sprintf("whether calls fail with %d further keys, such as %s. --key examines one", n, s.suspects[failingKeys].ARN))
+		s.miss(fmt.Sprintf("whether calls fail with %d more keys, such as %s. Use --key to examine one", n, s.suspects[failingKeys].ARN))
 		s.suspects = s.suspects[:failingKeys]
 	}
 	for n := range s.suspects {

@@ -58,7 +58,7 @@ type HSMs interface {
 }
 
 // ErrNoLogin is returned by HSMs.Labels without a login.
-var ErrNoLogin error = &diagnosis.Missing{Why: "only an administrator of the HSMs can list their keys", Remedy: LoginRemedy, NoLogin: true}
+var ErrNoLogin error = &diagnosis.Missing{Why: "listing the keys in the HSMs requires an HSM admin login", Remedy: LoginRemedy, NoLogin: true}
 
 // Untrusted is the error of HSMs if CloudHSM CLI lacks the CA certificate of the cluster.
 type Untrusted string
@@ -232,12 +232,12 @@ func missing(source string, err error) *diagnosis.Missing {
 	refused, ok := errors.AsType[smithy.APIError](err)
 	switch {
 	case ok && Throttled(err):
-		why := fmt.Sprintf("%s: %s: the call was throttled, because too many calls arrive", source, refused.ErrorCode())
+		why := fmt.Sprintf("%s: %s: the call was throttled because the request rate is too high", source, refused.ErrorCode())
 		return &diagnosis.Missing{Why: why, Remedy: ThrottledRemedy, Throttled: true}
 	case errors.Is(err, context.DeadlineExceeded):
-		return &diagnosis.Missing{Why: fmt.Sprintf("%s did not answer within %v", source, readTime)}
+		return &diagnosis.Missing{Why: fmt.Sprintf("%s did not respond within %v", source, readTime)}
 	case ok && isDenied(refused.ErrorCode()):
-		return &diagnosis.Missing{Why: fmt.Sprintf("no permission for %s", source), Remedy: "allow " + source + " in an IAM policy of the caller"}
+		return &diagnosis.Missing{Why: fmt.Sprintf("no permission for %s", source), Remedy: "allow " + source + " in your IAM policy"}
 	case ok:
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %s: %s", source, refused.ErrorCode(), refused.ErrorMessage()), Code: refused.ErrorCode()}
 	default:
@@ -251,7 +251,7 @@ func Throttled(err error) bool {
 }
 
 // ThrottledRemedy is the advice after a throttled call.
-const ThrottledRemedy = "run the doctor again when fewer calls arrive"
+const ThrottledRemedy = "run the doctor again when the request rate is lower"
 
 func isDenied(code string) bool {
 	return slices.Contains([]string{"AccessDeniedException", "AccessDenied", "CloudHsmAccessDeniedException", "UnauthorizedOperation"}, code)

@@ -71,7 +71,7 @@ func FindKeys(ctx context.Context, c aws.Config, origins ...kmstypes.OriginType)
 			return nil, 0, err
 		}
 		if page.Hidden == nil {
-			return nil, 0, errors.New("FindKeys: the answer is not keyward's")
+			return nil, 0, errors.New("FindKeys: the response is not from a keyward server")
 		}
 		found = append(found, page.Keys...)
 		in.NextToken = page.NextToken
@@ -145,7 +145,7 @@ func (g *gatherer) key(ctx context.Context, name string) (*diagnosis.Key, error)
 	}
 	if k.Metadata.KeyUsage != kmstypes.KeyUsageTypeEncryptDecrypt || k.Metadata.KeySpec != kmstypes.KeySpecSymmetricDefault {
 		if k.Metadata.Enabled {
-			k.Use.Missing = &diagnosis.Missing{Why: "the doctor tries only symmetric encryption keys"}
+			k.Use.Missing = &diagnosis.Missing{Why: "the doctor tests only symmetric encryption keys"}
 		}
 		return k, nil
 	}

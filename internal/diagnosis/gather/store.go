@@ -53,7 +53,8 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 	if g.hidden > 0 {
 		s.Unseen = []diagnosis.Unknown{{
 			Link: diagnosis.LinkKeys, Optional: true, Remedy: "allow kms:DescribeKey in the key policies",
-			Why: fmt.Sprintf("%d of the account's KMS keys could not be described, for lack of permission or time. Some may be in this store", g.hidden),
+			Why: fmt.Sprintf("%d of the account's KMS keys could not be described (access denied or timed out). "+
+				"Some may be in this key store", g.hidden),
 		}}
 	}
 	if isDisconnected(entry) {
@@ -187,7 +188,7 @@ func (g *gatherer) tryHsms(ctx context.Context, store *string) diagnosis.Fact[*d
 	case err != nil && g.overloaded:
 		return inconclusiveProbe(f.Source)
 	case err != nil:
-		f.Value = &diagnosis.Failure{Message: fmt.Sprintf("no answer within %v", useTime)}
+		f.Value = &diagnosis.Failure{Message: fmt.Sprintf("no response within %v", useTime)}
 	}
 	return f
 }
