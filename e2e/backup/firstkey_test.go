@@ -21,7 +21,8 @@ func TestWithoutTheFirstKey(t *testing.T) {
 	must.Do(t, os.WriteFile(seed, []byte("keys: [{aliases: [alias/first]}]"), 0o600))
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", seed}})
 	env := func() string { return string(must.Get(os.ReadFile(filepath.Join(i.Data, "env")))) }
-	keywardtest.WantTexts(t, i.Shell(dir, "keyward doctor", ""), "remark: it lies in the data directory", "remark: there is no backup file")
+	keywardtest.WantTexts(t, i.Shell(dir, "keyward doctor; keyward doctor --json", ""),
+		"see keyward doctor --production", "the seal is in the data directory", "there is no backup file")
 
 	const work = `keyward admin backup --data "$KEYWARD_DATA" --to . --passphrase-file paper --check
 		keyward admin trail follow --as-owner --once --start oldest | grep CreateOwnerSession
@@ -68,5 +69,5 @@ func TestBackupOfNodesWithoutAnAccessKey(t *testing.T) {
 		keyward admin hand-over alice --to alice.env; backUp
 		unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY; backUp
 		. ./alice.env; keyward doctor --production || echo status $?`, "")
-	keywardtest.WantTexts(t, said, "✓ restore", "✓ people", "! spare", "! TLS", "status 3")
+	keywardtest.WantTexts(t, said, "✓ restore", "✓ access", "! recovery", "! TLS", "status 3")
 }

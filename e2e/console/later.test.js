@@ -65,7 +65,7 @@ describe('weeks later', () => {
     await open('')
     await page.getByRole('link', { name: 'All end dates' }).click()
     const rows = page.getByRole('region', { name: 'Expirations' }).getByRole('row')
-    await rows.nth(1).filter({ hasText: /deletion of the KMS key .*Note.*in 1[23] days.*cancel-key-deletion/ }).getByRole('link').waitFor()
+    await rows.nth(1).filter({ hasText: /waiting period for KMS key .*Note.*in 1[23] days.*cancel-key-deletion/ }).getByRole('link').waitFor()
     await rows.filter({ hasText: /The certificate of cluster-.*OK.*in \d+ years/ }).getByRole('link').waitFor()
 
     // The machine's clock ends most kinds, so the test changes the answers.

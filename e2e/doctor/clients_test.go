@@ -116,7 +116,7 @@ func (c clinic) disabledKey(t *testing.T) {
 			must.Value(c.KMS().EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: &keys[0]}))(t)
 		}
 	}
-	c.expect(t, 0, nil, nil, "· calls ended: 3 calls")
+	c.expect(t, 0, nil, nil, "· calls no longer failing: 3 calls")
 }
 
 func (c clinic) deletedMaterial(t *testing.T) {
@@ -148,7 +148,7 @@ func (c clinic) lostPermission(t *testing.T) {
 	encrypt(t, c.Config(), key, "a", 300, "")
 	c.expect(t, 3, nil, nil, "2 calls using "+key+" failed with AccessDenied", "user/app is no longer allowed to call Encrypt", "first denial, user/guard called DeleteUserPolicy", "Do 1.", "user/guard")
 	must.Value(guard.PutUserPolicy(t.Context(), &iam.PutUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p"), PolicyDocument: aws.String(onlyTenantA)}))(t)
-	c.expect(t, 0, nil, []string{"--key", key}, "✓ KMS key", "· calls ended:")
+	c.expect(t, 0, nil, []string{"--key", key}, "✓ KMS key", "· calls no longer failing:")
 }
 
 func (c clinic) mistakes(t *testing.T) {
@@ -161,12 +161,12 @@ func (c clinic) mistakes(t *testing.T) {
 	if _, err := c.KMS().Sign(t.Context(), &kms.SignInput{KeyId: &key, Message: []byte("x"), SigningAlgorithm: "ECDSA_SHA_256"}); err == nil {
 		t.Fatal("a symmetric key signs")
 	}
-	c.expect(t, 0, nil, nil, "InvalidKeyUsageException", "refused: 61 calls", "user/sloppy, user/stranger")
+	c.expect(t, 0, nil, nil, "InvalidKeyUsageException", "rejected: 61 calls", "user/sloppy, user/stranger")
 
 	encrypt(t, sloppy, key, "a", 1, "")
 	encrypt(t, c.Config(), key, "a", 200, "")
 	encrypt(t, sloppy, key, "b", 1, "AccessDenied")
-	c.expect(t, 0, nil, []string{"--key", key}, "refused:", "user/sloppy")
+	c.expect(t, 0, nil, []string{"--key", key}, "rejected:", "user/sloppy")
 }
 
 func (c clinic) inactiveAccessKey(t *testing.T) {
@@ -180,7 +180,7 @@ func (c clinic) inactiveAccessKey(t *testing.T) {
 	c.expect(t, 3, nil, nil, "3 calls failed with UnrecognizedClientException", "inactive access key "+id+", which belongs to user/web",
 		"Do 1. user/guard deactivated "+id+" on", "leave it inactive", "aws iam update-access-key")
 	c.undo(t)
-	c.expect(t, 0, nil, nil, "ended: At least 3 calls")
+	c.expect(t, 0, nil, nil, "no longer failing: At least 3 calls")
 	encrypt(t, web, key, "a", 1, "")
 }
 

@@ -46,7 +46,7 @@ keyward clock advance 100d`, "")
 	// Neither a deletion without callers nor a mistyped name is an outage.
 	encrypt(t, c.Config(), "alias/typo", "a", 1, "NotFoundException")
 	encrypt(t, c.Config(), "1234abcd-12ab-34cd-56ef-1234567890ab", "a", 1, "NotFoundException")
-	c.expect(t, 0, nil, nil, "refused:", "NotFoundException")
+	c.expect(t, 0, nil, nil, "rejected:", "NotFoundException")
 
 	explanation := []string{key + " was deleted on", "user/guard scheduled", "predates the deletion", "admin where"}
 	c.expect(t, 1, nil, []string{"--key", key}, explanation...)

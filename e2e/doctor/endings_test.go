@@ -40,7 +40,7 @@ func TestEndings(t *testing.T) {
 
 	key := strings.TrimSpace(i.Shell("", `key=$(aws kms create-key --query KeyMetadata.KeyId --output text)
 aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
-	if out, status := run(t, i, nil, "doctor"); status != 0 || strings.Count(out, "ending   remark:") != 1 || !strings.Contains(out, key) {
+	if out, status := run(t, i, nil, "doctor"); status != 0 || strings.Count(out, "deletion waiting period") != 1 || !strings.Contains(out, key) {
 		t.Errorf("with a scheduled deletion, status %d:\n%s", status, out)
 	}
 	keywardtest.WantTexts(t, metrics(), `keyward_ending_remaining_seconds{kind="key-deletion",state="due"} 2.59`)
@@ -48,9 +48,23 @@ aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
 	if out, _ := run(t, i, blind, "doctor", "--endings"); strings.Contains(out, key) {
 		t.Errorf("a user sees a key without permission:\n%s", out)
 	}
-	tenant := i.Shell("", `eval "$(keyward admin create-account --account 444455556666)"; keyward doctor --endings`, "")
-	if strings.Contains(tenant, "ending") {
+	tenant := i.Shell("", `eval "$(keyward admin create-account --account 444455556666)"; keyward doctor --expirations`, "")
+	if strings.Contains(tenant, "expirations") {
 		t.Errorf("another account sees:\n%s", tenant)
+	}
+
+	used := i.Shell("", `key=$(aws kms create-key --query KeyMetadata.KeyId --output text)
+aws kms create-alias --alias-name alias/billing --target-key-id $key
+aws kms encrypt --key-id $key --plaintext aGk= > /dev/null
+aws kms schedule-key-deletion --key-id $key > /dev/null; printf %s $key`, "")
+	i.Await("a warning about the recently used key", func() bool {
+		out, status := run(t, i, nil, "doctor")
+		warning := "! deletion warning: KMS key " + strings.TrimSpace(used) + " (alias/billing)"
+		return status == 0 && strings.Contains(strings.Join(strings.Fields(out), " "), warning)
+	})
+	_, noAliases := user(t, i, "noaliases", fmt.Sprintf(everythingBut, "kms:ListAliases"))
+	if out, _ := run(t, i, noAliases, "doctor"); strings.Contains(out, "alias/billing") {
+		t.Errorf("a user sees an alias without permission:\n%s", out)
 	}
 
 	var backup string
@@ -74,6 +88,6 @@ keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file client30.crt --cli
 	if got := endings(t, i); slices.Contains(got, "way-back at risk") || !slices.Contains(got, "client-certificate at risk") {
 		t.Errorf("with a kept backup and an expired client certificate: %q", got)
 	}
-	keywardtest.WantTexts(t, i.Shell("", "keyward pkcs11 check || true", ""), "client30.crt ended on")
+	keywardtest.WantTexts(t, i.Shell("", "keyward pkcs11 check || true", ""), "client30.crt expired on")
 	keywardtest.WantTexts(t, i.Shell("", "! keyward pkcs11 check --fail-on-expiry", ""), "✗ mTLS")
 }

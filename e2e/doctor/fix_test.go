@@ -239,7 +239,7 @@ func leftStep(t *testing.T, i *keywardtest.Installation) {
 			return "y", strings.HasSuffix(shown, doIt)
 		}
 	})
-	if err != nil || claims == 0 || strings.Index(shown, doIt) < strings.Index(shown, "The diagnosis still asks for this step.") {
+	if err != nil || claims == 0 || strings.Index(shown, doIt) < strings.Index(shown, "This step is still required.") {
 		t.Errorf("%v:\n%s", err, shown)
 	}
 	end(t, i, "check", "user-logged-in")
@@ -260,7 +260,7 @@ func wrongPassword(t *testing.T, i *keywardtest.Installation) {
 		t.Errorf("%v; after Ctrl-C, the doctor must stop and the terminal must echo:\n%s", err, shown)
 	}
 	shown, err = converse(t, i, map[string]string{doIt: "y", "Password of admin: ": "a wrong password"}, "--fix")
-	if k, _ := examine(t, i); err == nil || !strings.Contains(shown, "the HSMs refused the password of admin") || k.ConnectionState != "FAILED" {
+	if k, _ := examine(t, i); err == nil || !strings.Contains(shown, "the HSMs rejected the password for admin") || k.ConnectionState != "FAILED" {
 		t.Errorf("%v, and the key store is %s:\n%s", err, k.ConnectionState, shown)
 	}
 	end(t, i, "stop", "user-locked-out")

@@ -176,8 +176,8 @@ func TestFixOfTrustAnchor(t *testing.T) {
 	doctor := doctorCommand(t, i, "--fix")
 	doctor.Dir = dir
 	answers := map[string]string{
-		doIt: "y", "File of your client certificate: ": "client30.crt", "File of its key: ": "client.key",
-		"Password of admin: ": "", "File of the new trust anchor: ": "ca3000.crt",
+		doIt: "y", "Client certificate file: ": "client30.crt", "Client key file: ": "client.key",
+		"Password of admin: ": "", "New trust anchor file: ": "ca3000.crt",
 	}
 	shown, _ := talk(t, i, doctor, func(shown string) (string, bool) {
 		for question, answer := range answers {

@@ -228,7 +228,7 @@ func settle(t *testing.T, i *keywardtest.Installation) {
 		k, status := examine(t, i)
 		return status == 0 && len(k.Repair) == 0 && slices.ContainsFunc(k.Unknown, diagnosis.Unknown.NeedsLogin)
 	})
-	shown, err := converse(t, i, map[string]string{"Password of admin (Enter to leave that out): ": administrator(t, i)})
+	shown, err := converse(t, i, map[string]string{"Password of admin (press Enter to skip): ": administrator(t, i)})
 	if err != nil {
 		t.Errorf("with a login: %v\n%s", err, shown)
 	}

@@ -155,7 +155,7 @@ func TestExpiredHardwareCertificates(t *testing.T) {
 
 	s.restartAt(31 * year)
 	s.awaitOldData()
-	s.awaitDiagnosis(`The hardware certificate of \S+ ended on`)
+	s.awaitDiagnosis(`The hardware certificate of \S+ expired on`)
 
 	s.replaceHsms()
 	s.awaitOldData()

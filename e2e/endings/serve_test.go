@@ -43,20 +43,20 @@ func (n *node) things() []*thing {
 	type ages = []time.Duration
 	return []*thing{{
 		kind: "database-certificate", ends: ages{3 * year}, probe: n.startNode, refusal: "the database's certificate or its CA has expired",
-		named: "The database's certificate", advice: "Renew the certificate on the database's server", renew: n.renewDatabase,
+		named: "The database's certificate", advice: "Renew the certificate on the database server", renew: n.renewDatabase,
 	}, {
 		kind: "database-client-certificate", ends: ages{day, 6 * year}, probe: n.startNode, refusal: "the client certificate for the database has expired",
-		named: "The client certificate for the database", advice: "Replace the files of sslcert and sslkey", renew: n.certifyClient,
+		named: "The client certificate for the database", advice: "Replace the sslcert and sslkey files", renew: n.certifyClient,
 	}, {
 		kind: "database-password", ends: ages{9 * year}, probe: n.startNode, refusal: "(?s)password authentication failed.*VALID UNTIL",
-		named: "The password for the database", advice: "ALTER ROLE and VALID UNTIL", renew: n.extendPassword,
+		named: "The database password", advice: "ALTER ROLE and VALID UNTIL", renew: n.extendPassword,
 	}, {
 		kind: "endpoint-authority", ends: ages{6 * year}, probe: n.decrypts(&n.data), refusal: "x509: certificate has expired",
-		named: "A CA of the endpoint", advice: "Get a certificate from a renewed CA", renew: n.replaceIntermediate,
+		named: "A CA certificate in the endpoint's chain", advice: "Get a certificate from a renewed CA", renew: n.replaceIntermediate,
 		cause: `The endpoint's CA certificate.* expired on .* renewed CA`,
 	}, {
 		kind: "endpoint-certificate", ends: ages{day, 3 * year}, probe: n.decrypts(&n.data), refusal: "x509: certificate has expired",
-		named: "The endpoint's certificate", alert: "EndpointCertificateExpires", advice: "Replace the files of --tls-cert and --tls-key", renew: n.certifyEndpoint,
+		named: "The endpoint's certificate", alert: "EndpointCertificateExpires", advice: "Replace the --tls-cert and --tls-key files", renew: n.certifyEndpoint,
 		cause: `The endpoint's certificate expired on .* --tls-cert`,
 	}}
 }

@@ -66,44 +66,44 @@ func (s *single) things() []*thing {
 	return []*thing{{
 		// A start after five years renews the CA, but not the copies of applications.
 		kind: "endpoint-authority-copy", ends: ages{10 * year}, probe: s.decrypts(&s.plainData), refusal: "x509: certificate has expired",
-		named: "An earlier endpoint.crt", advice: "Give all clients the present endpoint.crt", renew: s.copyEndpointCA,
+		named: "An earlier endpoint.crt", advice: "Give all clients the current endpoint.crt", renew: s.copyEndpointCA,
 		cause: `this client's copy of it, expired on .* endpoint.crt`,
 	}, {
 		kind: "cluster-certificate", ends: ages{10*year + 2*day}, probe: s.useCluster, refusal: "this client has not pinned it",
 		named: "The certificate of cluster", alert: "ClusterCertificateExpires", advice: "pin the certificate", renew: s.pinClusterCertificate,
-		cause: `The certificate of cluster\S+ .*ended on`,
+		cause: `The certificate of cluster\S+ .*expired on`,
 	}, {
 		kind: "mtls-anchor", ends: ages{7 * year}, probe: s.listHsmUsers, refusal: "certificate has expired",
-		named: "The mTLS trust anchor", advice: "Register a new CA as a trust anchor, give all clients its certificates, and deregister", renew: s.replaceAnchor,
+		named: "The mTLS trust anchor", advice: "Register a new CA as a trust anchor, issue new client certificates, and deregister", renew: s.replaceAnchor,
 		cause: `The mTLS trust anchor .* expired on`,
 	}, {
 		kind: "client-certificate", ends: ages{day, 3 * year}, probe: s.listHsmUsers, refusal: "certificate has expired",
-		named: `The client certificate \S+client.crt`, advice: "Write a renewed certificate into the same file", renew: s.certifyClient,
-		cause: `client.crt ended on`,
+		named: `The client certificate \S+client.crt`, advice: "Replace the file with a renewed certificate", renew: s.certifyClient,
+		cause: `client.crt expired on`,
 	}, {
 		kind: "proxy-authority", ends: ages{7 * year}, probe: s.useProxy, refusal: "cannot establish a TLS connection",
-		named: "A CA of the proxy", advice: "a certificate from a renewed CA, and let keyward trust that CA", renew: s.replaceProxyCA,
-		cause: `A CA of the proxy .* ended on`,
+		named: "An XKS proxy CA certificate", advice: "a certificate from a renewed CA, and configure keyward to trust that CA", renew: s.replaceProxyCA,
+		cause: `An XKS proxy CA certificate .* expired on`,
 	}, {
 		kind: "proxy-certificate", ends: ages{day, 3 * year}, probe: s.useProxy, refusal: "cannot establish a TLS connection",
-		named: "The proxy's certificate|The certificate of the proxy", alert: "ProxyCertificateExpires",
+		named: "The proxy's certificate|The XKS proxy certificate", alert: "ProxyCertificateExpires",
 		advice: "Renew the proxy's certificate", renew: s.certifyProxy,
-		cause: `The proxy's certificate expired on|The certificate of the proxy .* ended on`,
+		cause: `The proxy's certificate expired on|The XKS proxy certificate .* expired on`,
 	}, {
 		kind: "issuer-certificate", ends: ages{day, 3 * year}, probe: s.signIn, refusal: "IDPCommunicationError",
-		named: "The certificate of https://", advice: "Renew it at the provider. Then run keyward admin issuer-ca", renew: s.certifyProvider,
-		cause: `The certificate of https://\S+ ended on`,
+		named: "The certificate of https://", advice: "Renew the identity provider's certificate. Then run keyward admin issuer-ca", renew: s.certifyProvider,
+		cause: `The certificate of https://\S+ expired on`,
 	}, {
 		kind: "enclave-root", ends: ages{3 * year}, probe: s.callFromEnclave, refusal: "has a certificate that has expired",
-		named: "The root for enclaves", advice: "Trust a new root, move the enclaves to it, and remove the old one", renew: s.replaceEnclaveRoot,
-		cause: `The root for enclaves .* ended on`,
+		named: "The enclave root certificate", advice: "Trust a new root certificate, move the enclaves to it, and remove the old one", renew: s.replaceEnclaveRoot,
+		cause: `The enclave root certificate .* expired on`,
 	}, {
 		kind: "imported-material", ends: ages{60 * day}, probe: s.decrypts(&s.importedData), refusal: "is pending import",
-		named: "The imported material of", alert: "KeyMaterialExpires", advice: "Import the same material again", renew: s.importMaterial,
+		named: "The imported key material of", alert: "KeyMaterialExpires", advice: "Reimport the same key material", renew: s.importMaterial,
 		cause: `deleted the expired key material`,
 	}, {
 		kind: "key-deletion", ends: ages{30 * day}, probe: s.describeDoomedKey, refusal: "NotFoundException",
-		named: "the deletion of the KMS key|will be deleted", alert: "KeyDeletionScheduled",
+		named: "deletion waiting period for KMS key|will be deleted", alert: "KeyDeletionScheduled",
 		advice: "run aws kms cancel-key-deletion and aws kms enable-key", renew: s.keepDoomedKey,
 	}}
 }

@@ -45,7 +45,7 @@ func TestLastApprovers(t *testing.T) {
 		t.Helper()
 		l.Expect(ceremonies+script, append(parts, "status 0")...)
 	}
-	expect("doctor", "doctor: 0", "remark: admin is the only admin")
+	expect("doctor; keyward doctor --production || true", "doctor: 0", "note: admin is the only admin")
 	l.Run(ceremonies + `for user in admin:ann admin:ben admin:cy crypto-user:alice crypto-user:bob crypto-user:carol; do
   admin cloudhsm-cli user create --role ${user%:*} --username ${user#*:} --password password1
 done

@@ -24,7 +24,7 @@ func TestDoctorExaminesTheService(t *testing.T) {
 		keyward doctor`, "! start", "Do not restart keyward")
 	h.sh("rm /etc/keyward/seal-options; keyward doctor", "✓ start")
 
-	h.wantRisks("", "TLS", "alerts", "spare", "timer", "nightly", "seal", "events", "people")
+	h.wantRisks("", "TLS", "alerts", "recovery", "timer", "nightly", "seal", "events", "access")
 	h.followRepairs()
 	h.wantRisks("", "alerts")
 

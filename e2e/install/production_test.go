@@ -98,14 +98,14 @@ func TestProductionRisks(t *testing.T) {
 	h.sh(guide(t, "script") + readers)
 
 	h.wantRisks("keyward admin backup --to /var/backups/keyward", "restore")
-	h.wantRisks(asAlice+"keyward admin backup; keyward admin seal remove 2", "spare")
+	h.wantRisks(asAlice+"keyward admin backup; keyward admin seal remove 2", "recovery")
 	h.sh("keyward setup --yes", "added the recovery passphrase")
 	h.wantRisks("cp -p /etc/keyward/seal.key /var/lib/keyward", "seal")
 	h.sh("keyward setup --yes", "✓ old seal")
 
 	const initialKey = asAlice + `aws iam update-access-key --user-name admin --access-key-id \
 		"$(aws iam list-access-keys --user-name admin --query 'AccessKeyMetadata[0].AccessKeyId' --output text)" --status `
-	h.wantRisks(initialKey+"Active", "people")
+	h.wantRisks(initialKey+"Active", "access")
 	h.sh(initialKey + "Inactive; echo KEYWARD_OPTIONS=--dev >/etc/default/keyward")
 	h.wantRisks("systemctl stop keyward-events; systemctl restart keyward", "mode", "TLS", "alerts", "events")
 

@@ -48,11 +48,11 @@ func TestClearedTPM(t *testing.T) {
 	s := sealShell{keywardtest.Start(t, options), t, t.TempDir()}
 	ciphertext := apitest.EncryptText(t, s.Installation, apitest.CreateKey(t, s.Installation))
 	backup := "keyward admin backup --to . --passphrase-file paper --seal " + m.Seal
-	s.says("echo correct horse battery staple >paper; "+backup+"; keyward doctor", "✓ start seal 1 (TPM", "✓ backup seal 1 (TPM", "status 0")
+	s.says("echo correct horse battery staple >paper; "+backup+"; keyward doctor", "✓ startup seal 1 (TPM", "✓ backup seal 1 (TPM", "status 0")
 	s.says("keyward admin seal add --new-seal-key thief.key; test ! -e thief.key", "does not open the root key", "status 0")
 
 	m.Clear()
-	s.says("keyward doctor", "Do not stop keyward", "has a passphrase of its own, which was not tried", "status 3")
+	s.says("keyward doctor", "Do not stop keyward", "has its own passphrase, which was not tested", "status 3")
 	keywardtest.WantTexts(t, apitest.Scrape(t, s.Installation), "keyward_next_start_unlocks 0")
 	if out := s.says("keyward admin rotate-root-key", "Do not stop keyward", "status 1"); strings.Contains(out, "for the seals") {
 		t.Errorf("the rotation reports success: %s", out)
@@ -78,7 +78,7 @@ func TestBackupAfterAChangeOfSeals(t *testing.T) {
 	s.Stop()
 	s.Installation = keywardtest.Start(t, keywardtest.Options{Data: s.Data, Args: []string{"--seal-key", filepath.Join(dir, "new")}})
 	s.says("keyward admin seal remove 1 --seal-key new", "seal 2 cannot unlock the last backup: make a new backup", "after the new backup, delete", "status 0")
-	s.says("keyward doctor", "✓ start seal 2", "! backup at risk", "keyward admin backup", "status 3")
+	s.says("keyward doctor", "✓ startup seal 2", "! backup at risk", "keyward admin backup", "status 3")
 	keywardtest.WantTexts(t, apitest.Scrape(t, s.Installation), "keyward_last_backup_opens 0")
 	s.says("keyward admin backup --to . --seal-key new && keyward doctor", "✓ backup seal 2", "status 0")
 	if out := s.says("keyward admin seal add --seal-key new --new-seal-key third && keyward admin seal remove 3 --seal-key new", "status 0"); strings.Contains(out, "new backup") {
@@ -115,7 +115,7 @@ func TestSealThroughAPipe(t *testing.T) {
 	}
 	go func() { _ = os.WriteFile(pipe, []byte("correct horse battery staple"), 0o600) }() // without it, the start fails
 	s := sealShell{keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seal-passphrase-file", pipe}}), t, t.TempDir()}
-	s.says("keyward doctor", "? start not checked: the seal was not tried", "status 0")
+	s.says("keyward doctor", "? startup not checked: the seal was not tested", "status 0")
 	if strings.Contains(apitest.Scrape(t, s.Installation), "keyward_next_start_unlocks") {
 		t.Error("the metrics have a result without a check")
 	}

@@ -101,7 +101,7 @@ func (r *Repair) prepare(ctx context.Context, step diagnosis.Step) (*variables, 
 		}
 	}
 	if err == nil && uses(step, "$ANCHOR") {
-		v.anchor, err = r.Operator.ask(ctx, "File of the new trust anchor: ")
+		v.anchor, err = r.Operator.ask(ctx, "New trust anchor file: ")
 	}
 	return v, err
 }
@@ -137,11 +137,11 @@ func (r *Repair) reach(ctx context.Context, cluster string) (admin diagnosis.Use
 	if _, uncertified := errors.AsType[gather.Uncertified](err); !uncertified {
 		return admin, err
 	}
-	certificate, err := r.Operator.ask(ctx, "File of your client certificate: ")
+	certificate, err := r.Operator.ask(ctx, "Client certificate file: ")
 	if err != nil {
 		return admin, err
 	}
-	key, err := r.Operator.ask(ctx, "File of its key: ")
+	key, err := r.Operator.ask(ctx, "Client key file: ")
 	if err != nil {
 		return admin, err
 	}

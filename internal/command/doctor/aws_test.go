@@ -261,7 +261,7 @@ func TestDeletedKeys(t *testing.T) {
 		unseen          string
 	}{
 		"deleted":              {region + other, other, "NotFoundException", true, ""},
-		"without an event":     {region + another, another, "NotFoundException", false, "no event says that they were deleted"},
+		"without an event":     {region + another, another, "NotFoundException", false, "the audit log shows no deletion"},
 		"described":            {region + other, other, "", false, ""}, // created during the diagnosis
 		"listed":               {region + listed, listed, "NotFoundException", false, ""},
 		"listed and forbidden": {region + listed, listed, "AccessDeniedException", false, "could not be described"},
