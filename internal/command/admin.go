@@ -36,6 +36,7 @@ type adminCommand struct {
 	Seed          seedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles defined in a seed file."`
 	SeedSchema    seedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema for seed files."`
 	Explain       explainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
+	Key           keyCommand     `cmd:"" group:"accounts" help:"Show who can use a KMS key, and who has used it."`
 	HandOver      handOver       `cmd:"" group:"accounts" name:"hand-over" help:"Replace the initial access key with your own admin user."`
 	Recover       recoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`
 

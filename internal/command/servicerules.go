@@ -58,6 +58,7 @@ var serviceRules = map[string]serviceRule{
 	"admin seed":            {destructive: true, exemptWith: "check"},
 	"admin seed-schema":     {exempt: "it needs no installation"},
 	"admin explain":         {},
+	"admin key access":      {},
 	"admin hand-over":       {destructive: true},
 	"admin recover":         {opensData: true, changesData: true, destructiveWith: []string{"replace"}},
 
