@@ -21,6 +21,11 @@ type FindEventsInput struct {
 	EndTime          *time.Time
 	MaxResults       *int64 // 50 if absent
 	NextToken        *string
+
+	OnlyDenied        *bool // calls that failed for lack of a permission
+	OnlyCryptographic *bool // the operations that GetActivity counts
+	RequestId         *string
+	AuthorizationId   *string // from the end of an access denied message
 }
 
 // FindEventsOutput has events, newest first.
@@ -36,6 +41,13 @@ func (s *TrailService) findEvents(ctx context.Context, c *operation.Call, in *Fi
 	f := cloudtrail.Filter{
 		Scope: c.Scope, Attributes: slices.Clone(in.LookupAttributes), OnlyFailed: aws.ToBool(in.OnlyRefused), Start: in.StartTime, End: in.EndTime,
 		Limit: int(cmp.Or(aws.ToInt64(in.MaxResults), historyPage)), Token: aws.ToString(in.NextToken), Inner: c.Inner,
+
+		OnlyDenied:        aws.ToBool(in.OnlyDenied),
+		OnlyCryptographic: aws.ToBool(in.OnlyCryptographic),
+		IDs: cloudtrail.CallIDs{
+			Request:       aws.ToString(in.RequestId),
+			Authorization: aws.ToString(in.AuthorizationId),
+		},
 	}
 	for i, a := range f.Attributes {
 		if a.AttributeKey != types.LookupAttributeKeyResourceName {

@@ -334,6 +334,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(needing(operation.Read("GetOverload", g.Doctor.getOverload), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("FindEvents", g.Trail.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime",
+			"OnlyDenied", "OnlyCryptographic", "RequestId", "AuthorizationId",
 			"MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
 		inAccount(likeIAMToolbox(operation.Read("ExplainRefusal", g.People.explainRefusal, "AuthorizationId"))),
 		inAccount(needing(operation.Read("GetKeyUse", g.Trail.getKeyUse, "KeyId", "Since", "Until"), "cloudtrail:LookupEvents")),

@@ -61,7 +61,8 @@ declare global {
           { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string },
         ]
         FindEvents: [
-          Pick<Input<'cloudtrail', 'LookupEvents'>, 'LookupAttributes' | 'StartTime' | 'EndTime' | 'MaxResults' | 'NextToken'> & { OnlyRefused?: boolean },
+          Pick<Input<'cloudtrail', 'LookupEvents'>, 'LookupAttributes' | 'StartTime' | 'EndTime' | 'MaxResults' | 'NextToken'> &
+            { OnlyRefused?: boolean; OnlyDenied?: boolean; OnlyCryptographic?: boolean; RequestId?: string; AuthorizationId?: string },
           { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string; ReachedTime?: Date },
         ]
         ExplainRefusal: [{ AuthorizationId: string }, { ActionName: string; Resource: string; Reasons: RefusalReason[] }]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 
+	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 )
 
@@ -21,6 +22,10 @@ type Filter struct {
 	Limit      int
 	Token      string // of the previous page; empty for the first
 	Inner      bool   // as in operation.Call; see lookupRate
+
+	OnlyDenied        bool // calls that failed for lack of a permission
+	OnlyCryptographic bool // the operations that Minutes counts
+	IDs               CallIDs
 }
 
 // Found is a page of events, newest first.
@@ -59,21 +64,33 @@ func (a attribute) rarity() int {
 
 // narrowing is the part of a query that LookupEvents does not have. The zero value adds no condition and no limit.
 type narrowing struct {
-	others       []attribute // besides query.attribute
-	failed       bool
-	byFailedTerm bool // only segments with the term of onlyFailed are read
+	others        []attribute // besides query.attribute
+	failed        bool
+	denied        bool
+	cryptographic bool
+	ids           CallIDs
+	byFailedTerm  bool // only segments with the term of onlyFailed are read
 	// stop reports whether the search ends before a segment. It may be nil.
 	stop func(*Segment) bool
 }
 
-// mayAllow reports whether a record can meet the conditions, without decoding it.
+// mayAllow reports whether a record can meet the conditions, without reading its facts.
 func (n *narrowing) mayAllow(record []byte) bool {
-	return !n.failed || bytes.Contains(record, hasError)
+	return (!n.failed || bytes.Contains(record, hasError)) && n.ids.match(record)
 }
 
 // allows reports whether a record meets the conditions.
 func (n *narrowing) allows(f *facts) bool {
+	if n.denied && !f.denied() || n.cryptographic && !f.isUse() {
+		return false
+	}
+
 	return (!n.failed || f.failed()) && !slices.ContainsFunc(n.others, func(a attribute) bool { return !a.matches(f) })
+}
+
+// denied reports whether the caller lacked a permission. EC2 has its own error code for this.
+func (f *facts) denied() bool {
+	return f.errorCode == audit.Denied || f.errorCode == "Client.UnauthorizedOperation"
 }
 
 // Find returns a page of events. It includes all calls answered before, and shares the rate limit of LookupEvents.
@@ -91,7 +108,7 @@ func (s *Service) Find(ctx context.Context, f Filter) (page Found, err error) {
 		return page, err
 	}
 	// Segments of earlier releases may lack the term of failed calls. They are searched without it, from the next page on.
-	q.byFailedTerm = f.OnlyFailed && q.attribute.key != types.LookupAttributeKeyEventId && q.newest().After(uncounted.Add(time.Millisecond))
+	q.byFailedTerm = q.failed && q.attribute.key != types.LookupAttributeKeyEventId && q.newest().After(uncounted.Add(time.Millisecond))
 	if q.byFailedTerm && !uncounted.Before(q.start) {
 		page.Reached, q.start = uncounted, uncounted.Add(time.Millisecond)
 	}
@@ -148,7 +165,12 @@ func (f *Filter) query(now time.Time) (q *query, err error) {
 	if len(all) > 0 {
 		q.attribute, q.others = all[0], all[1:]
 	}
-	q.failed = f.OnlyFailed
+
+	q.failed = f.OnlyFailed || f.OnlyDenied || f.IDs.Authorization != ""
+	q.denied = f.OnlyDenied
+	q.cryptographic = f.OnlyCryptographic
+	q.ids = f.IDs
+
 	q.after, err = readPosition(f.Token)
 	return q, err
 }

@@ -85,6 +85,38 @@ func TestFindCombinesConditions(t *testing.T) {
 	}
 }
 
+func TestFindDenialsAndIDs(t *testing.T) {
+	w := newWorld(t)
+	keep := func(name, requestID, code, message string) string {
+		w.now = w.now.Add(time.Second)
+		return w.keep(name, func(e *audit.Event) {
+			e.RequestID = requestID
+			e.ErrorCode = code
+			e.ErrorMessage = message
+		}).ID
+	}
+
+	allowed := keep("Decrypt", "request-1", "", "")
+	denied := keep("Decrypt", "request-2", audit.Denied, "authorization id: abc")
+	disabled := keep("Encrypt", "request-3", "DisabledException", "")
+	deniedByEC2 := keep("DescribeVpcs", "request-4", "Client.UnauthorizedOperation", "authorization id: abcd")
+	keep("DescribeKey", "request-11", "NotFoundException", "mentions request-1 and abc")
+
+	for name, c := range map[string]struct {
+		filter trail.Filter
+		want   []string
+	}{
+		"denied":           {trail.Filter{OnlyDenied: true}, []string{deniedByEC2, denied}},
+		"cryptographic":    {trail.Filter{OnlyFailed: true, OnlyCryptographic: true}, []string{disabled, denied}},
+		"request ID":       {trail.Filter{IDs: trail.CallIDs{Request: "request-1"}}, []string{allowed}},
+		"authorization ID": {trail.Filter{IDs: trail.CallIDs{Authorization: "abc"}}, []string{denied}},
+	} {
+		if got, _ := w.find(c.filter); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %s", name, cmp.Diff(c.want, got))
+		}
+	}
+}
+
 // TestFindAmongManyCalls finds a rare refusal at once. Other searches stop early, and continue without a gap.
 func TestFindAmongManyCalls(t *testing.T) {
 	w := newWorld(t)

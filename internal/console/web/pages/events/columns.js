@@ -39,6 +39,7 @@ export const details = [
   { name: 'Source IP address', text: event => recordOf(event).sourceIPAddress, optional: true },
   { name: 'Read-only', text: event => event.ReadOnly, optional: true },
   { name: 'Event ID', text: event => event.EventId, optional: true },
+  { name: 'Request ID', text: event => recordOf(event).requestID ?? '', optional: true },
 ]
 
 /** columnsOf returns columns without values, because the server sorts and filters. @param {AWS.KeyName[]} [keyNames] @returns {import('../../kit/table.js').Column<Event>[]} */

@@ -34,7 +34,7 @@ export function EventPage({ id }) {
     <${LeftMaterial} record=${record} />
     <dl class="details">
       ${details.filter(({ name }) => !/^(Event name|Error code|Resource .*)$/.test(name)).map(({ name, text, cell }) => html`
-        <div class=${name === 'Event ID' ? 'wide' : ''}><dt>${name}</dt><dd>${name === 'Event ID' ? html`<${Id}>${id}<//>` : cell?.(event) ?? (text(event) || '-')}</dd></div>`)}
+        <div class=${name.endsWith(' ID') ? 'wide' : ''}><dt>${name}</dt><dd>${name === 'Event ID' ? html`<${Id}>${id}<//>` : cell?.(event) ?? (text(event) || '-')}</dd></div>`)}
     </dl>
     <${Resources} event=${event} keyNames=${output.KeyNames} />
     ${record.errorCode && keys.length > 0 && html`<${History} title="Latest changes of the key" ids=${keys} limit=${5} />`}

@@ -2,7 +2,7 @@
 import { now } from '../../changes.js'
 import { fieldTime } from '../../kit/time.js'
 
-/** @typedef {import('./events.js').Attribute} Attribute */
+/** @typedef {import('./events.js').Attribute | 'RequestId' | 'AuthorizationId'} Attribute */
 /**
  * Filter selects the events of a kind and a time range that have all values.
  *
@@ -17,14 +17,16 @@ import { fieldTime } from '../../kit/time.js'
 /** Attributes by AWS's words. ReadOnly is a part of the kinds. @type {Partial<Record<Attribute, string>>} */
 export const attributes = {
   ResourceName: 'Resource name', Username: 'User name', EventName: 'Event name', EventSource: 'Event source', ResourceType: 'Resource type',
-  AccessKeyId: 'AWS access key', EventId: 'Event ID',
+  AccessKeyId: 'AWS access key', EventId: 'Event ID', RequestId: 'Request ID', AuthorizationId: 'Authorization ID',
 }
 
-/** @type {Record<string, { text: string, readOnly?: string, refused?: true }>} */
+/** @type {Record<string, { text: string, readOnly?: string, only?: AWS.Input<'keyward', 'FindEvents'> }>} */
 export const kinds = {
   changes: { text: 'Changes', readOnly: 'false' },
-  refused: { text: 'Refused calls', refused: true },
-  'refused-changes': { text: 'Refused changes', readOnly: 'false', refused: true },
+  denied: { text: 'Denied calls', only: { OnlyRefused: true, OnlyDenied: true } },
+  refused: { text: 'Failed calls', only: { OnlyRefused: true } },
+  'failed-crypto': { text: 'Failed cryptographic calls', only: { OnlyRefused: true, OnlyCryptographic: true } },
+  'refused-changes': { text: 'Failed changes', readOnly: 'false', only: { OnlyRefused: true } },
   'read-only': { text: 'Read-only calls', readOnly: 'true' },
   all: { text: 'All calls' },
 }
@@ -65,11 +67,12 @@ export function addressOf({ show, values, range, from, to }) {
 }
 
 /** inputOf returns the input of FindEvents. @param {Filter} filter @returns {AWS.Input<'keyward', 'FindEvents'>} */
-export function inputOf({ show, values, from, to }) {
-  const { readOnly, refused } = kinds[show]
-  const all = /** @type {[Attribute, string][]} */ (Object.entries({ ...values, ...(readOnly && { ReadOnly: readOnly }) }))
+export function inputOf({ show, values: { RequestId, AuthorizationId, ...values }, from, to }) {
+  const { readOnly, only } = kinds[show]
+  const all = /** @type {[import('./events.js').Attribute, string][]} */ (Object.entries({ ...values, ...(readOnly && { ReadOnly: readOnly }) }))
   return {
-    LookupAttributes: all.map(([AttributeKey, AttributeValue]) => ({ AttributeKey, AttributeValue })), OnlyRefused: refused,
+    LookupAttributes: all.map(([AttributeKey, AttributeValue]) => ({ AttributeKey, AttributeValue })),
+    ...only, RequestId, AuthorizationId,
     ...(from && { StartTime: fieldTime(from) }), ...(to && { EndTime: fieldTime(to) }),
   }
 }

@@ -29,7 +29,7 @@ export function EventHistory({ attribute, value }) {
   const rows = events?.filter(event => inRange(filter, event))
   const chosen = rows?.filter(row => selected.has(row.EventId)) ?? []
   const why = chosen.length < 2 ? 'Select the events first.' : chosen.length > maxCompared ? `Only ${maxCompared} events can be compared.` : ''
-  const suggestions = (/** @type {import('./events.js').Attribute} */ attribute) => {
+  const suggestions = (/** @type {import('./filter.js').Attribute} */ attribute) => {
     const detail = details.find(({ name }) => name === attributes[attribute])
     const aliases = attribute === 'ResourceName' ? keyNames?.map(({ Name }) => Name).filter(name => name.startsWith('alias/')) : []
     return [...new Set([...aliases ?? [], ...(detail && events?.flatMap(event => detail.text(event).split(', '))) ?? []])].filter(Boolean)
@@ -66,14 +66,14 @@ function useFilter(attribute, value) {
 }
 
 /** LookupCommand shows the nearest command of the AWS CLI. @param {{ input: AWS.Input<'keyward', 'FindEvents'> }} props */
-function LookupCommand({ input: { LookupAttributes: all = [], OnlyRefused, ...times } }) {
+function LookupCommand({ input: { LookupAttributes: all = [], StartTime, EndTime, ...others } }) {
   const usable = all.filter(({ AttributeValue }) => !AttributeValue?.includes('alias/')).slice(0, 1)
-  const exact = !OnlyRefused && usable.length === all.length
+  const exact = !Object.values(others).some(Boolean) && usable.length === all.length
   return html`
     <section class="commands">
       <h2>${exact ? 'What this page shows' : 'In the AWS CLI'}</h2>
       ${!exact && html`<p>This command can return more than the page shows: it filters by one attribute, and not by errors or by the key of an alias.</p>`}
-      <${CommandFor} operation=${operation('cloudtrail', 'LookupEvents', { ...(usable.length > 0 && { LookupAttributes: usable }), ...times })} />
+      <${CommandFor} operation=${operation('cloudtrail', 'LookupEvents', { ...(usable.length > 0 && { LookupAttributes: usable }), StartTime, EndTime })} />
     </section>`
 }
 

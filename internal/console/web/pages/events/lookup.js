@@ -5,7 +5,7 @@ import { html, useId, useState } from '../../vendor/preact.js'
 import { attributes, kinds, rangeOf, ranges } from './filter.js'
 
 /** @typedef {import('./filter.js').Filter} Filter */
-/** @typedef {import('./events.js').Attribute} Attribute */
+/** @typedef {import('./filter.js').Attribute} Attribute */
 
 /** @param {object} texts by value */
 const optionsOf = texts => Object.entries(texts).map(([value, text]) => ({ value, text: text.text ?? text }))

@@ -6,6 +6,7 @@ import { useRead } from '../../live.js'
 import { placeOf } from '../../places.js'
 import { Problem } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
+import { isDenial } from './outcome.js'
 
 /** @typedef {{ record: Record<string, any> }} Props */
 
@@ -18,7 +19,7 @@ export const messageOf = message => message.replace(withId, '.')
 export function WhyRefused({ record }) {
   const AuthorizationId = withId.exec(record.errorMessage ?? '')?.[1]
   const { output, error } = useRead(!!AuthorizationId && operation('keyward', 'ExplainRefusal', { AuthorizationId }))
-  if (!AuthorizationId && !/AccessDenied|UnauthorizedOperation/.test(record.errorCode)) return
+  if (!AuthorizationId && !isDenial(record.errorCode)) return
   const expired = error instanceof Refusal && error.code === 'ResourceNotFoundException'
   return html`
     <section class="block why-refused" aria-label="Why it was refused">

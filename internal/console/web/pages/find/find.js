@@ -37,7 +37,7 @@ export function FindButton() {
 /**
  * What a search found: nothing, if there is an outcome.
  *
- * @typedef {{ where: string, searched: string[], refusals: Error[], error?: Error, elsewhere?: boolean }} Outcome
+ * @typedef {{ where: string, searched: string[], refusals: Error[], error?: Error, elsewhere?: boolean, older: { region: string, href: string }[] }} Outcome
  */
 
 /** How long the reader pauses before keyward is asked, in milliseconds. */
@@ -67,6 +67,9 @@ function useResources(text, wanted) {
   return { groups: wanted ? found.groups : [], complete: found.text === text, ask }
 }
 
+/** callIdIn returns the authorization ID or request ID in a pasted error message. @param {string} text */
+const callIdIn = text => (/authorization id: (\w+)/i.exec(text) ?? /request[ _-]?id\W+([\da-f-]{36})/i.exec(text))?.[1]
+
 /** best returns the result with the name that was typed, or the first. @param {string} name @param {import('./results.js').Group[]} groups */
 function best(name, groups) {
   const all = groups.flatMap(group => group.options)
@@ -87,7 +90,7 @@ function FindDialog({ onClose }) {
     }
   }, [])
 
-  const wanted = idIn(text)
+  const wanted = callIdIn(text) ?? idIn(text)
   const arn = parseArn(wanted)
   const id = arn ? arn.id.replace(/^(user|assumed-role)\/(.*\/)?/, '') : wanted
   const foreign = arn?.account && arn.account !== session.session?.account
@@ -111,6 +114,8 @@ function FindDialog({ onClose }) {
     setOutcome({
       ...answers.find(answer => answer.error) ?? answers[0],
       where: places.length > 1 ? 'The other Regions have' : `${places[0]} has`, elsewhere: places.length === 1 && !arn?.region,
+      older: answers.flatMap(({ unfinished }, n) =>
+        (unfinished ? { region: places[n], href: hrefIn(places[n], ...unfinished) } : [])),
     })
   }
   const submit = async (/** @type {Event} */ event) => {
@@ -140,6 +145,8 @@ function FindDialog({ onClose }) {
         ${searching > 0 && html`<p role="status"><${Status} is="busy">${searching > 1 ? `Searching ${searching} Regions` : 'Searching'}<//></p>`}
         ${outcome?.searched.length && html`
           <${Notice} is="unknown" title=${`${outcome.where} nothing with this ID or name`}>Looked in: ${outcome.searched.join(', ')}.<//>`}
+        ${outcome?.older.map(({ region, href }) => html`
+          <p>Only recent events in ${region} were searched. <a href=${href}>Search older events</a></p>`)}
         ${[...outcome?.refusals ?? [], outcome?.error].map(error => html`<${Problem} error=${error} />`)}
         ${outcome?.elsewhere && html`<footer><${Button} onClick=${() => search(others)}>Search the other Regions<//></footer>`}
       </form>

@@ -23,6 +23,33 @@ const byAttribute = attribute => async (text, read) => {
   return Events.length ? ['events', ...(attribute === 'EventId' ? [] : [attribute]), text] : undefined
 }
 
+/** Unfinished is thrown by a search that did not reach the oldest event. */
+class Unfinished extends Error {
+  /** @param {string[]} parts the address at which the user can continue the search */
+  constructor(parts) {
+    super()
+    this.parts = parts
+  }
+}
+
+/**
+ * byCallId finds the event for an ID that a client received. Failed calls come first: they are
+ * indexed, so that search reaches much further back.
+ *
+ * @param {'RequestId' | 'AuthorizationId'} member @returns {Search}
+ */
+const byCallId = member => async (text, read) => {
+  const search = (/** @type {boolean} */ OnlyRefused) =>
+    read('keyward', 'FindEvents', { [member]: text, OnlyRefused, MaxResults: 1 })
+
+  let page = await search(true)
+  if (!page.Events.length && member === 'RequestId') page = await search(false)
+
+  const [event] = page.Events
+  if (event?.CloudTrailEvent.includes(text)) return ['events', event.EventId] // older nodes ignore the ID
+  if (page.ReachedTime) throw new Unfinished(['events', member, text])
+}
+
 /** Policies can allow the use of a key by one of its aliases only. Then the page has this address. @type {Search} */
 const byAlias = async (text, read) => {
   const alias = text.startsWith('alias/') ? text : `alias/${text}`
@@ -37,6 +64,8 @@ const networks = { vpc: 'DescribeVpcs', subnet: 'DescribeSubnets', sg: 'Describe
 const searches = [
   { name: 'KMS keys', of: /^[0-9a-f]{8}-[0-9a-f-]{27}$|^mrk-/, search: byKeyId },
   { name: 'events', of: /^[0-9a-f]{8}-[0-9a-f-]{27}$/, search: byAttribute('EventId') },
+  { name: 'request IDs', of: /^[0-9a-f]{8}-[0-9a-f-]{27}$/, search: byCallId('RequestId') },
+  { name: 'authorization IDs', of: /^[a-z2-7]{26}$/, search: byCallId('AuthorizationId') },
   { name: 'access keys in events', of: /^A[KS]IA[0-9A-Z]+$/, search: byAttribute('AccessKeyId') },
   {
     name: 'backing keys in events', of: /^(0x)?[0-9a-f]{64}$/i, // cloudhsm-cli writes them with 0x
@@ -74,14 +103,16 @@ const searches = [
  * look elsewhere, and the error that ended the search.
  *
  * @param {string} text @param {string} region
- * @returns {Promise<{ parts?: string[], searched: string[], refusals: Error[], error?: Error }>}
+ * @returns {Promise<{ parts?: string[], searched: string[], refusals: Error[], unfinished?: string[], error?: Error }>}
  */
 export async function find(text, region) {
-  const result = { searched: /** @type {string[]} */ ([]), refusals: /** @type {Error[]} */ ([]) }
+  /** @type {Awaited<ReturnType<typeof find>>} */
+  const result = { searched: [], refusals: [] }
   /** @type {Read} */
   const read = (service, name, input) => {
     const call = (/** @type {any} */ one) => session.call(one, region)
-    return service === 'cloudtrail' ? call(operation(service, name, input)) : callAll(call, operation(service, name, input))
+    const listsEvents = service === 'cloudtrail' || name === 'FindEvents'
+    return listsEvents ? call(operation(service, name, input)) : callAll(call, operation(service, name, input))
   }
   for (const { name, of, search } of searches) {
     if (!of.test(text)) continue
@@ -90,7 +121,8 @@ export async function find(text, region) {
       if (parts) return { parts, ...result }
       result.searched.push(name)
     } catch (error) {
-      if (missingAction(/** @type {Error} */ (error))) result.refusals.push(/** @type {Error} */ (error))
+      if (error instanceof Unfinished) result.unfinished = error.parts
+      else if (missingAction(/** @type {Error} */ (error))) result.refusals.push(/** @type {Error} */ (error))
       else if (error instanceof Refusal && /NotFound|Validation|InvalidArn/.test(error.code)) result.searched.push(name)
       else return { ...result, error: /** @type {Error} */ (error) }
     }

@@ -4,12 +4,12 @@ import { Time } from '../../kit/time.js'
 import { useRead } from '../../live.js'
 import { Problem, missingAction } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
-import { Bars, number, RefusedCalls } from './chart.js'
+import { Bars, FailedCalls, number } from './chart.js'
 
 /** @typedef {{ title: string, member: 'UsedKeys' | 'Count' | 'Refused' }} Measure */
 
 /** @type {Measure[]} */
-const measures = [{ title: 'Keys used', member: 'UsedKeys' }, { title: 'Successful calls', member: 'Count' }, { title: 'Refused calls', member: 'Refused' }]
+const measures = [{ title: 'Keys used', member: 'UsedKeys' }, { title: 'Successful calls', member: 'Count' }, { title: 'Failed calls', member: 'Refused' }]
 
 const dayText = new Intl.DateTimeFormat('en', { month: 'short', day: 'numeric', timeZone: 'UTC' })
 
@@ -47,7 +47,7 @@ function Chart({ measure: { title, member }, days }) {
   const busiest = days[values.lastIndexOf(most)].Day
   return html`
     <figure class=${member === 'Refused' ? 'broken' : ''}>
-      <figcaption>${member === 'Refused' ? html`<${RefusedCalls} />` : title} <span><strong>${number(values[values.length - 1])}</strong> today</span></figcaption>
+      <figcaption>${member === 'Refused' ? html`<${FailedCalls} since=${new Date(days[days.length - 1].Day)} />` : title} <span><strong>${number(values[values.length - 1])}</strong> today</span></figcaption>
       <small>${most ? `Highest day: ${number(most)}` : `None in ${days.length} days`}</small>
       <${Bars} values=${values} names=${days.map(day => day.Day)}
         label=${`${title} by day since ${days[0].Day}: ${most ? `at most ${number(most)}, on ${busiest}` : 'none'}`} />

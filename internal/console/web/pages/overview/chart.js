@@ -1,11 +1,11 @@
-import { href } from '../../address.js'
 import { html } from '../../vendor/preact.js'
+import { failuresSince } from './failures.js'
 
 /** @param {number} n */
 export const number = n => n.toLocaleString('en')
 
-/** The title of the charts of refusals. It leads to their events. */
-export const RefusedCalls = () => html`<a href=${href('events', 'where', 'show=refused')}>Refused calls</a>`
+/** FailedCalls is a chart title that links to the failures. @param {{ since: Date }} props */
+export const FailedCalls = ({ since }) => html`<a href=${failuresSince(since)}>Failed calls</a>`
 
 /** Bars draws a bar for each value, from zero. Any value but zero gets a visible one. @param {{ label: string, values: number[], names: string[] }} props */
 export function Bars({ label, values, names }) {

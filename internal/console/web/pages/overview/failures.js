@@ -38,6 +38,9 @@ export function useFailures(report) {
 /** causeOf returns who or what caused a finding about failed calls, which is its last evidence. @param {AWS.Finding} finding */
 export const causeOf = ({ Id, Evidence }) => (Id.startsWith('calls-') && Evidence.at(-1)?.Text) || ''
 
+/** failuresSince returns the address that lists failed cryptographic calls. @param {Date} time */
+export const failuresSince = time => href('events', 'where', `show=failed-crypto&range=custom&from=${fieldText(time)}`)
+
 /** Failures says when a series of failed calls began. @param {{ of: AWS.Failures }} props */
 export function Failures({ of: { FirstTime, LastTime, SurgeTime, MayBeOlder, Refused } }) {
   const when = (/** @type {Date} */ at) => html`<${Time} at=${at} /> (${fromNow(at, now())})`
@@ -47,7 +50,7 @@ export function Failures({ of: { FirstTime, LastTime, SurgeTime, MayBeOlder, Ref
       ${SurgeTime && html` They rose sharply at <b>${when(SurgeTime)}</b>.`}
       ${` In all, ${Refused.toLocaleString('en')} cryptographic calls failed, the last at `}<${Time} at=${LastTime} />.`
     : html`A cryptographic call failed at <b>${when(FirstTime)}</b>.`}
-    ${' '}<a class="errors" href=${href('events', 'where', `show=refused&EventSource=kms.amazonaws.com&range=custom&from=${fieldText(FirstTime)}`)}>Show the errors</a>`
+    ${' '}<a class="errors" href=${failuresSince(FirstTime)}>Show the errors</a>`
 }
 
 /** Clients is the title of a finding about failed calls. It leads to the key that the finding names. @param {{ of: AWS.Finding }} props */

@@ -3,7 +3,7 @@ import { operation } from '../../aws/operation.js'
 import { Time } from '../../kit/time.js'
 import { refresh, useRead } from '../../live.js'
 import { html, useEffect } from '../../vendor/preact.js'
-import { Bars, number, RefusedCalls } from './chart.js'
+import { Bars, FailedCalls, number } from './chart.js'
 import { Failures, isFailing } from './failures.js'
 
 const activity = operation('keyward', 'GetActivity')
@@ -32,7 +32,7 @@ export function Minutes({ diagnosis }) {
       ${minutes.some(({ Count, Refused }) => Count + Refused > 0) ? html`
         <div class="charts">
           <${Chart} title="Successful calls" member="Count" minutes=${minutes} />
-          <${Chart} title="Refused calls" member="Refused" minutes=${minutes} />
+          <${Chart} title="Failed calls" member="Refused" minutes=${minutes} />
           <${Axis} minutes=${minutes} />
         </div>
         <small>Cryptographic calls of this account and Region in the ${hours} hours until <${Time} at=${output.Time} />. Every error counts as refused, but calls with invalid credentials are not counted.</small>`
@@ -49,7 +49,7 @@ function Chart({ title, member, minutes }) {
   const summary = most ? `at most ${number(most)} a minute, at ${names[values.lastIndexOf(most)]}` : 'none'
   return html`
     <figure class=${member === 'Refused' ? 'broken' : ''}>
-      <figcaption>${member === 'Refused' ? html`<${RefusedCalls} />` : title} <small>${summary}</small></figcaption>
+      <figcaption>${member === 'Refused' ? html`<${FailedCalls} since=${minutes[0].Time} />` : title} <small>${summary}</small></figcaption>
       <${Bars} label=${`${title} by minute since ${names[0]}: ${summary}`} ...${{ values, names }} />
     </figure>`
 }
