@@ -52,7 +52,7 @@ func playOnOwn(ctx context.Context, env Env, data string) error {
 		ended <- server.Run(ctx, server.Config{
 			Common: server.Common{
 				Listen: "127.0.0.1:0", Region: installation.DefaultRegion, Account: installation.DefaultAccount,
-				Log: log, Progress: commandProgress(env.Stderr).begin,
+				Log: log, Progress: commandProgress(env.Stderr).begin, Version: number(),
 			},
 			Data: data, Executable: executable,
 		}, func(server.Endpoint) { close(ready) })

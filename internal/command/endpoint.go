@@ -73,6 +73,7 @@ func (c *endpointFlags) common(log *slog.Logger, progress *progress, settings *c
 		Listen: c.Listen, Dev: c.Dev, Region: c.Region, Account: c.Account, TLSCert: c.TLSCert, TLSKey: c.TLSKey, ConsoleHost: c.ConsoleHost,
 		TLSSelfSigned:    c.TLSSelfSigned,
 		TLSNames:         c.TLSNames,
+		Version:          number(),
 		Organization:     c.Organization,
 		TrailBucket:      c.TrailBucket,
 		TrailDays:        int(c.TrailDays),

@@ -19,7 +19,13 @@ type GetCallerPermissionsInput struct {
 
 // GetCallerPermissionsOutput lists the KMS actions on a key, such as "kms:Encrypt", and the actions that need no key. Without a key, it lists
 // only the latter. Conditional has the allowed KMS actions whose conditions depend on the call, such as on the encryption context.
-type GetCallerPermissionsOutput struct{ Allowed, Denied, Conditional []string }
+type GetCallerPermissionsOutput struct {
+	Allowed, Denied, Conditional []string
+
+	// Version is the responding node's version, if the input has Actions. The console reads it here
+	// because every signed-in user, but no unauthenticated client, may make this call.
+	Version *string
+}
 
 // getCallerPermissions needs no permission, because callers can find out the same by trying.
 func (s *PeopleService) getCallerPermissions(ctx context.Context, c *operation.Call, in *GetCallerPermissionsInput) (*GetCallerPermissionsOutput, error) {
@@ -30,7 +36,7 @@ func (s *PeopleService) getCallerPermissions(ctx context.Context, c *operation.C
 	if err != nil {
 		return nil, err
 	}
-	return &GetCallerPermissionsOutput{may.Allowed, may.Denied, may.Conditional}, nil
+	return &GetCallerPermissionsOutput{Allowed: may.Allowed, Denied: may.Denied, Conditional: may.Conditional}, nil
 }
 
 // iamPaths stand for the resources of IAM's actions, which policies often name as in "user/*".
@@ -40,7 +46,7 @@ var iamPaths = map[string]string{
 
 // decideActions decides as calls without input would be decided.
 func (s *Common) decideActions(c *operation.Call, actions []string) *GetCallerPermissionsOutput {
-	out := &GetCallerPermissionsOutput{Allowed: []string{}, Denied: []string{}}
+	out := &GetCallerPermissionsOutput{Allowed: []string{}, Denied: []string{}, Version: operation.Optional(s.Version)}
 	for _, action := range actions {
 		r := c.RequestFor(operation.Resource{ARN: "*", Action: action, Power: s.isPower(action)})
 		if path, ok := iamPaths[action]; ok {

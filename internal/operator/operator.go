@@ -60,6 +60,7 @@ type Groups struct {
 type Common struct {
 	// FirstAccount is the account that the installation began with. Its administrators run the installation.
 	FirstAccount string
+	Version      string
 	Keys         *kms.Service
 	Clock        Clock
 	Graces       Graces // nil without nodes

@@ -24,6 +24,8 @@ import (
 
 // Common is the configuration that `keyward up` and `keyward serve` share. Listen, Log and Progress must be set.
 type Common struct {
+	// Version is the version number that the console shows.
+	Version string
 	// Listen is the endpoint's TCP address. Anything but a loopback address needs TLS.
 	Listen string
 	// Region is where the first start creates the example store. Requests name their own Region. If it is empty, the first start uses

@@ -317,7 +317,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 	secrets, backups := knownSecrets{i}, i.data.Backups()
 	i.operators = &operator.Groups{
 		Common: operator.Common{
-			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces, Log: i.common.Log,
+			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces, Log: i.common.Log, Version: i.common.Version,
 			Clock: &horizon.RehearsalClock{Clock: i.clock, Horizon: i.horizon, Allowed: i.common.Dev},
 		},
 		Keys: operator.KeyService{

@@ -29,7 +29,7 @@ declare global {
       cloudhsmv2: Of<typeof cloudhsmv2>
       cloudtrail: Of<typeof cloudtrail>
       keyward: {
-        GetCallerPermissions: [{ KeyId?: string; Actions?: string[] }, { Allowed: string[]; Denied: string[]; Conditional?: string[] }]
+        GetCallerPermissions: [{ KeyId?: string; Actions?: string[] }, { Allowed: string[]; Denied: string[]; Conditional?: string[]; Version?: string }]
         GetClock: [{}, { Time: Date; SecondsAhead: number }]
         GetOutageGrace: [{}, { Seconds: number; SilentNodes: string[] }]
         ListEndingKeys: [{ WithinDays?: number; MaxResults?: number; NextToken?: string }, { Keys: EndingKey[]; Hidden: boolean; NextToken?: string }]

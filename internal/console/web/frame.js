@@ -68,19 +68,21 @@ function TopBar({ region }) {
 
 const wide = matchMedia('(min-width: 60rem)')
 
-/** usePages returns the parts of the navigation that the reader may use; all of them if keyward does not say. @param {string} current */
-function usePages(current) {
+/** useNavigation returns keyward's version and the pages that the reader may use; all of them if keyward does not say. @param {string} current */
+function useNavigation(current) {
   const Actions = [...new Set(navigation.flatMap(({ items }) => items.flatMap(({ needs }) => needs ?? [])))]
   const { output, error } = useRead(operation('keyward', 'GetCallerPermissions', { Actions }), session.session?.region)
-  if (!output && !error) return
-  return navigation
+  if (!output && !error) return {}
+
+  const parts = navigation
     .map(({ title, items }) => ({ title, items: items.filter(({ at, needs = '' }) => at === current || !output?.Denied.includes(needs)) }))
     .filter(({ items }) => items.length > 0)
+  return { parts, version: output?.Version }
 }
 
 /** Navigation is folded in narrow windows. @param {{ current: string }} props the first part of the address */
 function Navigation({ current }) {
-  const parts = usePages(current)
+  const { parts, version } = useNavigation(current)
   const [, draw] = useReducer(n => n + 1, 0)
   useEffect(() => {
     const redraw = () => draw(0)
@@ -94,6 +96,7 @@ function Navigation({ current }) {
         ${parts?.map(({ title, items }) => html`
           ${title && html`<h2>${title}</h2>`}
           <ul>${items.map(({ text, at }) => html`<li><a href=${href(...at.split('/'))} aria-current=${at === current ? 'page' : undefined}>${text}</a></li>`)}</ul>`)}
+        ${version && html`<p class="version"><small>keyward ${version}</small></p>`}
       </details>
     </nav>`
 }
