@@ -317,6 +317,7 @@ type ListEndingKeysInput struct {
 // EndingKey is a KMS key that will be deleted, or whose imported key material expires.
 type EndingKey struct {
 	KeyId       *string
+	Name        *string // as in KeyName
 	Description *string
 	KeyState    *string
 	EndDate     *time.Time // nil if the key is deleted after its replicas

@@ -145,7 +145,7 @@ declare global {
       Kind: string; What: string; Node?: string; Account?: string; Region?: string; End: Date; RemainingSeconds: number
       State: 'well' | 'at risk' | 'remark'; Fails: string; Advice: string
     }
-    type EndingKey = { KeyId: string; Description: string; KeyState: string; EndDate?: Date; LastUse?: { Operation: string; Time: Date }; TrackingStartDate?: Date }
+    type EndingKey = { KeyId: string; Name?: string; Description: string; KeyState: string; EndDate?: Date; LastUse?: { Operation: string; Time: Date }; TrackingStartDate?: Date }
     type PolicyType = 'KEY_POLICY' | 'IDENTITY_POLICY' | 'TRUST_POLICY'
     /** Why a policy would be refused, or what in it never matches. Statements count from 1. Element is a text in the statement. */
     type PolicyFinding = { FindingType: 'ERROR' | 'WARNING'; Statement?: number; Element?: string; Text: string }

@@ -2,7 +2,6 @@ import { ActionDialog } from '../../action.js'
 import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
-import { Id } from '../../kit/copy.js'
 import { Menu } from '../../kit/menu.js'
 import { fromNow } from '../../kit/time.js'
 import { notify } from '../../notices.js'
@@ -70,19 +69,20 @@ function Disconnect({ store, onClose }) {
 
 /** LostKeys says what a disconnection costs. @param {{ id: string }} props of the key store */
 function LostKeys({ id }) {
-  const { ids, lastUse: use } = useKeysOf(id)
+  const { keys = [], ids, lastUse: use } = useKeysOf(id)
   if (!ids) return html`<p>Its KMS keys become Unavailable.</p>`
   if (!ids.length) return html`<p>It has no KMS keys.</p>`
   return html`
     <p>
       ${ids.length === 1 ? '1 KMS key becomes' : `${ids.length} KMS keys become`} Unavailable until it is connected again.
       ${use ? ` Last use: ${fromNow(use.Time, now())}, ${use.Operation}.` : ' None has been used yet.'}
-    </p>`
+    </p>
+    <${KeyList} keys=${keys} />`
 }
 
 /** @param {FormProps} props */
 function Delete({ store, onClose, onDeleted }) {
-  const { ids } = useKeysOf(store.CustomKeyStoreId)
+  const { keys = [] } = useKeysOf(store.CustomKeyStoreId)
   const done = () => {
     onClose()
     notify(`${store.CustomKeyStoreName} was deleted.`)
@@ -90,19 +90,21 @@ function Delete({ store, onClose, onDeleted }) {
   }
   return html`
     <${ActionDialog} title=${`Delete ${store.CustomKeyStoreName}?`} submit="Delete" operations=${operationsOn(store, 'DeleteCustomKeyStore')} onCancel=${onClose} onDone=${done}
-      confirm=${store.CustomKeyStoreName} why=${!!ids?.length && 'Delete its KMS keys first.'}>
+      confirm=${store.CustomKeyStoreName} why=${keys.length > 0 && 'Delete its KMS keys first.'}>
       <p>This cannot be undone. ${isExternal(store) ? 'The proxy and the external keys stay. Without their KMS keys, they decrypt nothing that KMS has encrypted.'
         : 'The cluster, its HSMs and its backups stay.'}</p>
-      <${KeysInside} ids=${ids ?? []} />
+      ${keys.length > 0 && html`
+        <p>Key stores with KMS keys cannot be deleted. Schedule these keys for deletion, and wait until they are deleted:</p>
+        <${KeyList} keys=${keys} />`}
     <//>`
 }
 
 const maxLinks = 10
 
-/** KeysInside links to the keys that prevent the deletion of a store. @param {{ ids: string[] }} props */
-const KeysInside = ({ ids }) => ids.length > 0 && html`
-  <p>Key stores with KMS keys cannot be deleted. Schedule the deletion of these keys, and wait until their waiting period is over:</p>
+/** KeyList links to the keys that an action affects. @param {{ keys: AWS.FoundKey[] }} props */
+const KeyList = ({ keys }) => html`
   <ul>
-    ${ids.slice(0, maxLinks).map(id => html`<li><${Id} href=${href('keys', id)}>${id}<//></li>`)}
-    ${ids.length > maxLinks && html`<li>and ${ids.length - maxLinks} more</li>`}
+    ${keys.slice(0, maxLinks).map(({ KeyId, Aliases }) => html`
+      <li><a href=${href('keys', KeyId)}>${Aliases?.join(', ') || KeyId}</a></li>`)}
+    ${keys.length > maxLinks && html`<li>and ${keys.length - maxLinks} more</li>`}
   </ul>`

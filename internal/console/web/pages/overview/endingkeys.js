@@ -11,7 +11,17 @@ import { html } from '../../vendor/preact.js'
 export const useEndingKeys = () => useRead(operation('keyward', 'ListEndingKeys', { WithinDays: 30, MaxResults: 1000 }))
 
 /** KeyLink isolates the description, whose control characters could reverse the text after it. @param {{ of: AWS.EndingKey }} props */
-const KeyLink = ({ of: { KeyId, Description } }) => html`<a href=${href('keys', KeyId)}><bdi>${Description || KeyId}</bdi></a>`
+function KeyLink({ of: { KeyId, Description, Name = Description } }) {
+  const description = Description && Description !== Name && html` (<bdi>${Description}</bdi>)`
+  return html`<a href=${href('keys', KeyId)}><bdi>${Name || KeyId}</bdi>${description}</a>`
+}
+
+/** A use within this many milliseconds is recent, as for the doctor. */
+const recent = 30 * 86_400_000
+
+/** isRiskyDeletion reports whether a key is pending deletion despite a recent use. @param {AWS.EndingKey} key */
+export const isRiskyDeletion = ({ KeyState, LastUse }) =>
+  KeyState.endsWith('Deletion') && !!LastUse && Number(now()) - Number(LastUse.Time) < recent
 
 /** EndingKey says when a key is lost, and when it was last used. @param {{ of: AWS.EndingKey }} props */
 export function EndingKey({ of }) {
@@ -19,10 +29,12 @@ export function EndingKey({ of }) {
   const what = KeyState.startsWith('Pending') ? 'will be deleted' : 'loses its imported key material'
   return html`
     <li>
-      <${Status} is="atRisk"><${KeyLink} of=${of} /><//> The KMS key ${what}
+      <${Status} is=${isRiskyDeletion(of) ? 'broken' : 'atRisk'}><${KeyLink} of=${of} /><//> The KMS key ${what}
       ${EndDate ? html` ${fromNow(EndDate, now())} (<${Time} at=${EndDate} />).` : ' when its replicas are.'}
       ${LastUse ? ` Last use: ${fromNow(LastUse.Time, now())}, ${LastUse.Operation}.`
     : TrackingStartDate && html` It has not been used since <${Time} at=${TrackingStartDate} />.`}
+      ${isRiskyDeletion(of) && html`
+        <strong class="cause">This key was used recently. If you still need it, open the key and cancel the deletion.</strong>`}
     </li>`
 }
 

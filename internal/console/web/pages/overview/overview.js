@@ -11,7 +11,7 @@ import { History } from '../events/history.js'
 import { isChosen, LinkState, NotChecked, Unseen } from '../keystores/chain.js'
 import { ConnectionState, isExternal } from '../keystores/state.js'
 import { OwnKeys } from '../keys/own.js'
-import { EndingKey, FurtherKeys, useEndingKeys } from './endingkeys.js'
+import { EndingKey, FurtherKeys, isRiskyDeletion, useEndingKeys } from './endingkeys.js'
 import { Facts } from './facts.js'
 import { causeOf, Clients, Failures, useFailures } from './failures.js'
 
@@ -112,6 +112,7 @@ const maxEndings = 5 // their page has the others
  */
 const dueEndings = (endings, sentences) => endings
   .filter(({ State, Kind }) => State === 'at risk' && Kind !== 'imported-material')
+  .filter(ending => !('LastUsed' in ending))
   .filter(({ End }) => !sentences.some(text => text.includes(End.toISOString().slice(0, 10))))
 
 /** skippedChecks describes the optional checks that a report lacks. @param {import('./failures.js').Report} report */
@@ -131,7 +132,10 @@ function Attention({ diagnosis }) {
   const { output, error } = useEndingKeys()
   const { activity, failures, harmless } = useFailures(diagnosis.output)
   const endings = useEndings()
-  const keys = output?.Keys ?? []
+  const keys = (output?.Keys ?? []).toSorted((a, b) => Number(isRiskyDeletion(b)) - Number(isRiskyDeletion(a)))
+  const keyItems = (/** @type {boolean} */ risky) => keys.slice(0, maxKeys)
+    .filter(key => isRiskyDeletion(key) === risky)
+    .map(key => html`<${EndingKey} key=${key.KeyId} of=${key} />`)
   const unseenKeys = error ? `Keys that will be deleted cannot be listed: ${error.message}`
     : output?.Hidden && 'Some keys will be deleted or lose their imported key material. To see them, you need the permission kms:DescribeKey.'
   const findings = [
@@ -156,6 +160,7 @@ function Attention({ diagnosis }) {
             <${Status} is=${isChosen(finding) ? 'cutOff' : finding.Severity === 'broken' ? 'broken' : 'atRisk'}>${about}<//> ${withWholeDates(finding.Sentence)}
             ${causeOf(finding) && html`<small class="cause">${withWholeDates(causeOf(finding))}</small>`}
           </li>`)}
+        ${keyItems(true)}
         ${warnings.map(warning => html`<li key=${warning}><${Status} is="atRisk">Installation<//> ${withWholeDates(warning.replaceAll('https://ADDRESS', location.origin))}</li>`)}
         ${due.slice(0, maxEndings).map(one => html`
           <li>
@@ -168,7 +173,7 @@ function Attention({ diagnosis }) {
         ${changing.map(store => html`
           <li key=${store.Id}><${Status} is="busy"><a href=${href('key-stores', store.Id)}>${store.Name}</a><//> Its keys cannot be used while it is ${store.ConnectionState.toLowerCase()}.</li>`)}
         ${unseenKeys && html`<li><${Status} is="unknown">KMS keys<//> ${unseenKeys}</li>`}
-        ${keys.slice(0, maxKeys).map(key => html`<${EndingKey} key=${key.KeyId} of=${key} />`)}
+        ${keyItems(false)}
         ${keys.length > maxKeys && html`<${FurtherKeys} keys=${keys.slice(maxKeys)} />`}
       </ul>
       ${diagnosis.output?.OtherRegions?.map(({ Region, Last }) => html`
