@@ -14,8 +14,9 @@ import { samplesOf } from './samples.js'
 
 /**
  * @typedef {import('./identity.js').Identity & {
- *   arn: string, metadata: AWS.KeyMetadata, use: import('./uses.js').Use, accessKey?: { AccessKeyId: string, SecretAccessKey: string }
- * }} Given
+ *   arn: string, metadata: AWS.KeyMetadata, use: import('./uses.js').Use, accessKey?: { AccessKeyId: string, SecretAccessKey: string },
+ *   added?: boolean
+ * }} Given added is set if the application already had other keys
  */
 
 /** Configuration shows what the application needs, and whether it may really use its key. @param {Given} props */
@@ -51,8 +52,25 @@ export function Configuration({ kind, name, arn, metadata, use, accessKey }) {
     </div>`
 }
 
-/** Verdict says what keyward decides for the application. IAM policies count only if the key policy lets them; a grant always does. @param {Pick<Given, 'name' | 'arn' | 'metadata' | 'use'>} props */
-function Verdict({ name, arn, metadata, use }) {
+/** KeyAdded confirms that an existing application has another key. @param {Given} props */
+export function KeyAdded({ kind, name, arn, metadata, use }) {
+  const heading = useRef(/** @type {HTMLHeadingElement | null} */ (null))
+  useLayoutEffect(() => heading.current?.focus(), [])
+
+  return html`
+    <h1 tabindex="-1" ref=${heading}>Key added to ${name}</h1>
+    <div class="panel configuration">
+      <${Verdict} ...${{ name, arn, metadata, use }} added />
+      <p>The application keeps its credentials and its other keys.</p>
+      <p>If you are rotating a key, point its alias to this key next. Keep the old key enabled for existing data.</p>
+      <h2>Key ARN</h2>
+      <${Command} label="Copy the ARN">${metadata.Arn}<//>
+      <div><${Button} primary onClick=${() => go(kind === 'User' ? 'users' : 'roles', name)}>Done<//></div>
+    </div>`
+}
+
+/** Verdict says what keyward decides for the application. IAM policies count only if the key policy lets them; a grant always does. @param {Pick<Given, 'name' | 'arn' | 'metadata' | 'use' | 'added'>} props */
+function Verdict({ name, arn, metadata, use, added }) {
   const { KeyId, KeyState } = metadata
   const { output, error } = useRead(operation('keyward', 'ListKeyAccess', { KeyId, MaxResults: 1000 }))
   const [granting, setGranting] = useState(false)
@@ -68,8 +86,9 @@ function Verdict({ name, arn, metadata, use }) {
   if (!missing.length) {
     const conditional = lacking(rows.filter(row => !row.Conditional)).length > 0
     return html`
-      <${Notice} is=${KeyState === 'Enabled' ? 'well' : 'atRisk'} title=${use.verb ? `${name} may ${use.verb} with this key, and use no other` : `${name} may use this key, and no other`}>
-        Its policy <code>one-key</code> denies all other keys, and all actions but ${use.actions.join(', ')}.
+      <${Notice} is=${KeyState === 'Enabled' ? 'well' : 'atRisk'} title=${use.verb ? `${name} can ${use.verb} with this key` : `${name} can use this key`}>
+        Its <code>one-key</code> policy allows only these actions on this key: ${use.actions.join(', ')}.
+        ${!added && ' Access to all other keys is denied.'}
         ${conditional && html`${' '}Its calls must meet the conditions in the ${policy}.`}
         ${KeyState !== 'Enabled' && ` Its calls fail while the key's status is ${keyStates[KeyState].word}.`}
       <//>`

@@ -1,18 +1,31 @@
-// The user or role of an application, which may use one KMS key and nothing else.
+// The user or role of an application, which may use its KMS keys and nothing else.
+import { Refusal } from '../../aws/client.js'
 import { operation } from '../../aws/operation.js'
 import { useRead } from '../../live.js'
 import { on } from '../access/policyowner.js'
+import { policyName, policyOf, readPolicy, writePolicy } from './policy.js'
 
 /** @typedef {{ kind: 'User' | 'Role', name: string }} Identity */
 
-/** This tag of a user or role has the ARN of its key. It tells an interrupted attempt from somebody else of the same name. */
+/** This tag of a user or role has the ARN of its first key. It tells an application from somebody else of the same name. */
 const tag = 'KmsKey'
 
 /**
- * useNamesake looks for a user or role that already has the name. It is ours if this page created it for the same key.
+ * Namesake is the user or role that already has a name.
  *
- * @param {Identity} identity @param {AWS.KeyMetadata} key @returns {{ arn?: string, is: 'absent' | 'unknown' | 'ours' | 'other' }}
+ * - ours: the wizard created it for this key alone, and may have been interrupted
+ * - application: the wizard has given it other keys
+ * - edited: the wizard created it, but its policy was changed or removed since
+ * - other: the wizard did not create it
+ *
+ * @typedef {object} Namesake
+ * @property {'absent' | 'unknown' | 'ours' | 'application' | 'edited' | 'other'} is
+ * @property {string} [arn]
+ * @property {import('./policy.js').Permission[]} [permissions]
+ * @property {Error} [error] why it is unknown
  */
+
+/** useNamesake looks up a name. @param {Identity} identity @param {AWS.KeyMetadata} key @returns {Namesake} */
 export function useNamesake({ kind, name }, key) {
   const users = useRead(operation('iam', 'ListUsers')).output?.Users
   const roles = useRead(operation('iam', 'ListRoles')).output?.Roles
@@ -20,9 +33,20 @@ export function useNamesake({ kind, name }, key) {
   const user = useRead(!!arn && kind === 'User' && operation('iam', 'GetUser', { UserName: name }))
   const role = useRead(!!arn && kind === 'Role' && operation('iam', 'GetRole', { RoleName: name }))
   const found = user.output?.User ?? role.output?.Role
+  const firstKey = found?.Tags?.find(({ Key }) => Key === tag)?.Value
+  const { output, error } = useRead(!!firstKey && on({ kind, name }, 'Get*Policy', { PolicyName: policyName }))
+
   if (!arn) return { is: 'absent' }
-  if (!found && !user.error && !role.error) return { is: 'unknown' }
-  return { arn, is: found?.Tags?.some(({ Key, Value }) => Key === tag && Value === key.Arn) ? 'ours' : 'other' }
+  if (!found) return { is: 'unknown', error: user.error ?? role.error }
+  if (!firstKey) return { arn, is: 'other' }
+
+  const hasNoPolicy = error instanceof Refusal && error.code === 'NoSuchEntity'
+  if (hasNoPolicy) return { arn, is: firstKey === key.Arn ? 'ours' : 'edited' }
+  if (error || !output) return { is: 'unknown', error }
+
+  const permissions = readPolicy(output.PolicyDocument)
+  if (!permissions) return { arn, is: 'edited' }
+  return { arn, permissions, is: permissions.every(one => one.key === key.Arn) ? 'ours' : 'application' }
 }
 
 /** create returns the operation that creates a user, or a role that trusts one principal. @param {Identity} identity @param {AWS.KeyMetadata} key @param {string} trusted an ARN */
@@ -34,22 +58,9 @@ export function create({ kind, name }, key, trusted) {
 }
 
 /**
- * permit returns the operation that allows the use of the key. It denies everything else, because key policies and the trust policies of
- * roles may allow more to everyone in the account.
+ * permit returns the operation that replaces an application's permissions.
  *
- * @param {Identity} identity @param {AWS.KeyMetadata} key @param {import('./uses.js').Use} use
+ * @param {Identity} identity @param {import('./policy.js').Permission[]} permissions
  */
-export function permit(identity, key, use) {
-  const actions = use.actions.map(action => `kms:${action}`)
-  return on(identity, 'Put*Policy', {
-    PolicyName: 'one-key',
-    PolicyDocument: policyOf(
-      { Sid: 'UseThisKey', Effect: 'Allow', Action: actions, Resource: key.Arn },
-      { Sid: 'NoOtherAction', Effect: 'Deny', NotAction: actions, Resource: '*' },
-      { Sid: 'NoOtherKey', Effect: 'Deny', Action: 'kms:*', NotResource: key.Arn },
-    ),
-  })
-}
-
-/** @param {...object} Statement */
-const policyOf = (...Statement) => JSON.stringify({ Version: '2012-10-17', Statement })
+export const permit = (identity, permissions) =>
+  on(identity, 'Put*Policy', { PolicyName: policyName, PolicyDocument: writePolicy(permissions) })

@@ -39,3 +39,6 @@ export function usesFor(key) {
   const halves = (usage?.halves(key) ?? []).map(({ verb, actions, hint }) => ({ text: `${verb} only`, verb: `only ${verb}`, hint, actions: actions.filter(action => fits(key, action)) }))
   return [{ text: usage?.both ?? 'use the key', actions: usesOf(key) }, ...halves].map(use => ({ ...use, actions: [...use.actions, 'DescribeKey'] }))
 }
+
+/** actionsOf returns the actions of a use as policies spell them. @param {Use} use */
+export const actionsOf = use => use.actions.map(action => `kms:${action}`)
