@@ -196,7 +196,7 @@ declare global {
       Id: string; Severity: 'broken' | 'at risk'; Link: string; Sentence: string; KeyId?: string; KeyAlias?: string; Evidence: Evidence[]
       Repair: Step[]; Guide: string; Runbook?: string; Manual?: string
     }
-    type Check = { Name: string; Label?: string; State: string; Text: string; Repair?: Step[] }
+    type Check = { Name: string; Label?: string; State: string; Text: string; Manual?: string; Repair?: Step[] }
     type Evidence = { Source: string; At?: Date; Text: string }
     type Step = { Purpose: string; PasswordFile?: string; Command?: string; Cost?: string; Deletes?: boolean; Interrupts?: boolean; Waits?: boolean; Tidies?: boolean; Fixable?: boolean; Calls?: Call[]; Configure?: string; Approve?: string }
     type Call = { Service: string; Operation: string; Input: Record<string, unknown> }

@@ -2,14 +2,15 @@ import { address } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
 import { commandOf } from '../../command.js'
-import { FoldedCommand } from '../../kit/copy.js'
+import { Button } from '../../kit/button.js'
+import { Command, FoldedCommand } from '../../kit/copy.js'
 import { Icon } from '../../kit/icon.js'
 import { Notice } from '../../kit/notice.js'
 import { Status } from '../../kit/status.js'
 import { fromNow, Time } from '../../kit/time.js'
 import * as session from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
-import { RestoreMaterial } from './calls.js'
+import { hasButton, needsOnlyPassword, RestoreMaterial, UpdatePassword } from './calls.js'
 import { NotChecked, Unseen } from './chain.js'
 import { StepAction, WithLinks } from './step.js'
 
@@ -22,9 +23,13 @@ import { StepAction, WithLinks } from './step.js'
 export function Repair({ diagnosis, checks = [], skipped = [], children }) {
   const { Findings: findings, Repair: steps, Reached: reached = [], Links: links } = diagnosis
   const [restoring, setRestoring] = useState(/** @type {AWS.Step | null} */ (null))
+  const [updating, setUpdating] = useState(false)
   const unseen = diagnosis.Unknown.filter(one => !one.Optional)
   const risks = checks.filter(({ State }) => State === 'at risk')
   const urgent = steps.filter(step => !step.Tidies)
+  const fixable = urgent.some(step => step.Fixable)
+  const next = urgent.find(isAction)
+  const needsTerminal = !!next?.Fixable && !hasButton(next)
   const tidying = steps.filter(step => step.Tidies)
   const works = diagnosis.ConnectionState === 'CONNECTED' && !findings.some(({ Severity }) => Severity === 'broken')
   const changing = links.find(({ State }) => State === 'busy')
@@ -38,8 +43,15 @@ export function Repair({ diagnosis, checks = [], skipped = [], children }) {
       ${unseen.map(one => html`<p><${Icon} name="unknown" /> <${Unseen} what=${one} /></p>`)}
       ${urgent.length > 0 && html`
         <h2>Repair</h2>
-        ${urgent.some(step => step.Fixable) && html`<${Fix} store=${diagnosis} />`}
-        <${Steps} steps=${urgent} reached=${reached} store=${diagnosis} onRestore=${setRestoring} />`}
+        ${needsOnlyPassword(diagnosis) && html`
+          <div class="fix">
+            <p>If you know the current <code>kmsuser</code> password, you can repair the key store here.</p>
+            <div><${Button} primary onClick=${() => setUpdating(true)}>Enter the password<//></div>
+            <p>Otherwise, reset the password as follows.</p>
+          </div>`}
+        ${needsTerminal && html`<${Fix} store=${diagnosis} />`}
+        <${Steps} steps=${urgent} reached=${reached} store=${diagnosis} onRestore=${setRestoring} />
+        ${fixable && !needsTerminal && html`<${Fix} store=${diagnosis} folded />`}`}
       ${tidying.length > 0 && html`
         <h2 class="apart">Tidy up</h2>
         ${tidying.map(step => html`
@@ -47,21 +59,33 @@ export function Repair({ diagnosis, checks = [], skipped = [], children }) {
             <p><${WithLinks}>${step.Purpose}<//> <small>${step.Cost}</small></p>
             ${works ? html`<${StepAction} step=${step} store=${diagnosis} onRestore=${setRestoring} />` : html`<p><small>Repair the key store first.</small></p>`}
           </div>`)}`}
-      ${risks.map(({ Text, Repair: advice = [] }) => html`
-        <${Notice} is="atRisk"><p><${WithLinks}>${Text}<//></p>${advice.map(({ Purpose }) => html`<p><small>${Purpose}</small></p>`)}<//>`)}
+      ${risks.map(({ Text, Manual, Repair: advice = [] }) => html`
+        <${Notice} is="atRisk">
+          <p><${WithLinks}>${Text}<//></p>
+          ${advice.map(({ Purpose }) => html`<p><small>${Purpose}</small></p>`)}
+          <${Instructions} page=${Manual} />
+        <//>`)}
       <${NotChecked} reasons=${[...diagnosis.Unknown.filter(one => one.Optional), ...skipped].map(({ Why }) => Why)} />
       ${children}
     </section>
+    ${updating && html`<${UpdatePassword} id=${diagnosis.Id} onClose=${() => setUpdating(false)} />`}
     ${restoring && html`<${RestoreMaterial} step=${restoring} onClose=${() => setRestoring(null)} />`}`
 }
 
-/** Fix offers the doctor's own repair. @param {{ store: AWS.Diagnosis }} props */
-function Fix({ store: { Id, Environment } }) {
+/** isAction reports whether a step is more than advice. @param {AWS.Step} step */
+const isAction = step => !!(step.Command || step.Waits)
+
+/** Instructions names a page of the manual. @param {{ page: string | undefined }} props */
+const Instructions = ({ page }) => page && html`<p><small>Repair instructions: <code>${page}</code></small></p>`
+
+/** Fix offers the doctor's own repair. @param {{ store: AWS.Diagnosis, folded?: boolean }} props */
+function Fix({ store: { Id, Environment }, folded }) {
+  const Shell = folded ? FoldedCommand : Command
   const doctor = commandOf(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: Id }), address.region, session.session?.region)
   return html`
     <div class="fix">
       <p>In a terminal${Environment && " on keyward's machine"}, <code>keyward doctor --fix</code> does these steps with you, and asks before each.</p>
-      <${FoldedCommand}>${[Environment, `${doctor} --fix`].filter(Boolean).join(' && ')}<//>
+      <${Shell}>${[Environment, `${doctor} --fix`].filter(Boolean).join(' && ')}<//>
     </div>`
 }
 
@@ -71,7 +95,7 @@ function Fix({ store: { Id, Environment } }) {
  * @param {{ steps: AWS.Step[], reached: AWS.Evidence[], store: AWS.Diagnosis, onRestore: (step: AWS.Step) => void }} props
  */
 function Steps({ steps, reached, store, onRestore }) {
-  const next = steps.findIndex(step => step.Command || step.Waits) // those before it are advice
+  const next = steps.findIndex(isAction)
   return html`
     <ol>
       ${reached.map(({ At, Text }) => html`
@@ -92,7 +116,7 @@ const Finding = ({ finding }) => html`
     <details>
       <summary>Evidence</summary>
       <ul>${finding.Evidence.map(({ Source, At, Text }) => html`<li>${Text}<br /><small>${At && html`<${Time} at=${At} />, `}${Source}</small></li>`)}</ul>
-      ${finding.Manual && html`<p><small>Repair instructions: <code>${finding.Manual}</code></small></p>`}
+      <${Instructions} page=${finding.Manual} />
       <p><small>See “${finding.Guide}” in AWS's guide.</small></p>
     </details>
   </div>`

@@ -45,8 +45,10 @@ export function StepAction({ step, store, onRestore }) {
       ${inTerminal('Or in', step.Command ?? '')}`
   }
   if (!operations.length) {
+    const commands = inTerminal('In', step.Command ?? '')
+    const folded = step.Fixable && !step.Tidies // the page offers doctor --fix instead
     return step.Command && html`
-      ${inTerminal('In', step.Command)}
+      ${folded ? html`<details class="folded"><summary>Show the manual commands</summary>${commands}</details>` : commands}
       ${step.Approve && html`<p><small>Meanwhile each approver in turn gets the token file, and signs it in another terminal:</small></p><${Command}>${step.Approve}<//>`}`
   }
 
