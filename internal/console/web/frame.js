@@ -35,7 +35,7 @@ export function Frame() {
     <div class="body">
       <${Navigation} current=${parts[0] ?? ''} />
       <main ref=${main} tabindex="-1" class=${lost ? 'stale' : ''}>
-        ${lost && html`<${Notice} is="unknown">keyward has not answered since ${timeText(new Date(lost))}.<//>`}
+        ${lost && html`<${Notice} is="unknown">keyward has not responded since ${timeText(new Date(lost))}.<//>`}
         <${Notices} />
         <${Page} key=${place} parts=${parts} />
       </main>
@@ -105,5 +105,5 @@ function Navigation({ current }) {
 function Page({ parts }) {
   const found = find(parts)
   if (found) return html`<${found.page} ...${found.props} />`
-  return html`<h1>There is no such page</h1><p>The address ${parts.join('/')} leads nowhere. <a href=${href()}>Go to the start page</a></p>`
+  return html`<h1>There is no such page</h1><p>The page ${parts.join('/')} was not found. <a href=${href()}>Go to the overview</a></p>`
 }

@@ -2,7 +2,7 @@ import { Problem } from './problem.js'
 import { html, useEffect, useState } from './vendor/preact.js'
 
 // Browsers do not try a failed import again.
-const notLoaded = 'This part of the console could not be loaded. Reload the page when keyward runs.'
+const notLoaded = 'This part of the console could not be loaded. Check that keyward is running, then reload the page.'
 
 /**
  * later returns a component whose script the browser loads when it is shown.

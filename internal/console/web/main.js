@@ -44,7 +44,7 @@ async function useLink(code) {
     await session.signInWithCode(code)
     if (before) notify(`You are signed in as ${session.session?.user}.`)
   } catch (error) {
-    const why = `The link does not sign in: ${/** @type {Error} */ (error).message}`
+    const why = `The sign-in link did not work: ${/** @type {Error} */ (error).message}`
     await session.restore(why)
     if (session.session) notify(`You are still signed in as ${session.session.user}.`, why, 'atRisk')
   }

@@ -67,13 +67,13 @@ export function takeAnswer() {
 /** grantOf checks an answer, and returns its code. @param {Answer} answer @returns {Grant} */
 export function grantOf({ given, request }) {
   // Anybody can write a link with an answer, so nothing of it is shown or used before its state is known.
-  if (!request) throw new Error('The answer belongs to no sign-in that is open in this tab: its state is another one. Sign in again.')
+  if (!request) throw new Error('The response does not match a sign-in started in this tab (state mismatch). Sign in again.')
   const { provider } = request
   const issuer = given.get('iss') // RFC 9207; the installation sends it, but not all providers do
   if ('Url' in provider) {
-    if (issuer !== provider.Url) throw new Error(`The answer does not come from ${provider.Url}. Sign in again.`)
+    if (issuer !== provider.Url) throw new Error(`The sign-in response did not come from ${provider.Url}. Sign in again.`)
   } else if (issuer !== null && issuer !== provider.Issuer) {
-    throw new Error(`The answer comes from the issuer ${issuer}, but ${provider.Name} is ${provider.Issuer}.`)
+    throw new Error(`The sign-in response came from the issuer ${issuer}, but the issuer for ${provider.Name} is ${provider.Issuer}.`)
   }
   if (given.has('error')) throw new Error(`${provider.Name} did not sign you in (${given.get('error')}). ${given.get('error_description') ?? ''}`)
   return { ...request, code: given.get('code') ?? '' }
@@ -84,7 +84,7 @@ export async function redeem({ code, verifier, provider }) {
   const body = JSON.stringify({ clientId, grantType: 'authorization_code', code, codeVerifier: verifier, redirectUri })
   const response = await send('/v1/token', { method: 'POST', headers: { 'content-type': 'application/json' }, body })
   const { accessToken, idToken, expiresIn, message } = await response.json().catch(() => ({})) // a proxy's error is not JSON
-  if (!accessToken) throw new Error(message ?? `The answer of keyward or of its proxy has the HTTP status ${response.status}. Sign in again.`)
+  if (!accessToken) throw new Error(message ?? `keyward or its proxy returned HTTP status ${response.status}. Sign in again.`)
   const { sub } = JSON.parse(new TextDecoder().decode(fromBase64(idToken.split('.')[1].replaceAll('-', '+').replaceAll('_', '/'))))
   return { credentials: { ...accessToken, region: provider.Region }, arn: sub, seconds: expiresIn }
 }

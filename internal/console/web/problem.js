@@ -21,9 +21,9 @@ export function Problem({ error, title }) {
       </div>`
   }
   return html`
-    <${Notice} is="broken" title=${error instanceof Refusal ? error.code : title ?? 'This did not work'}>
-      ${error instanceof Unreachable ? `${error.message} Try again when it runs.` : error.message}
-      ${error instanceof Refusal && error.code === 'UnknownOperationException' && ' A node of an earlier release may have answered. Reload the page when all nodes are upgraded.'}
+    <${Notice} is="broken" title=${error instanceof Refusal ? error.code : title ?? 'The request failed'}>
+      ${error instanceof Unreachable ? `${error.message} Check that it is running, then try again.` : error.message}
+      ${error instanceof Refusal && error.code === 'UnknownOperationException' && ' The request may have reached a node that runs an earlier release. Reload the page when all nodes are upgraded.'}
     <//>`
 }
 

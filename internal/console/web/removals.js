@@ -23,7 +23,7 @@ const sentences = {
   DeleteOpenIDConnectProvider: ({ OpenIDConnectProviderArn: arn }) => ['Removes the provider ', arn.slice(arn.indexOf('/') + 1)],
   DeletePolicy: ({ PolicyArn }) => ['Deletes the policy ', nameIn(PolicyArn)],
   DeletePolicyVersion: ({ PolicyArn, VersionId }) => ['Deletes the version ', VersionId, ' of the policy ', nameIn(PolicyArn)],
-  UntagResource: ({ TagKeys, TagKeyList }) => ['Removes from the tags: ', (TagKeys ?? TagKeyList).join(', ')],
+  UntagResource: ({ TagKeys, TagKeyList }) => ['Removes these tags: ', (TagKeys ?? TagKeyList).join(', ')],
 }
 
 /** sentenceOf returns the parts of an operation's sentence, if it has one. @param {AWS.AnyOperation} operation */

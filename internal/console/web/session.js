@@ -80,7 +80,7 @@ function parseCode(code) {
   try {
     return JSON.parse(new TextDecoder().decode(fromBase64(code.replace(/-/g, '+').replace(/_/g, '/'))))
   } catch {
-    throw new Error('This is not a code of keyward console. Was it copied whole?')
+    throw new Error('The sign-in code is not valid. Copy the complete link or code that keyward console prints.')
   }
 }
 
@@ -113,7 +113,7 @@ const invalid = /^(UnrecognizedClientException|InvalidClientTokenId|InvalidSigna
 function whyEnded(error) {
   const code = error instanceof Refusal ? error.code : ''
   if (expired.test(code) || (error instanceof DayOver && session?.visit)) return 'Your session has expired. You will return to the page that you had open.'
-  if (error instanceof DayOver) return 'Your sign-in was valid until the end of the day (UTC).'
+  if (error instanceof DayOver) return 'Your session expired at midnight UTC.'
   return error instanceof Refusal && invalid.test(code) ? `${code}: ${error.message}` : ''
 }
 
@@ -125,9 +125,9 @@ function whyEnded(error) {
  */
 export async function call(operation, region) {
   const used = client
-  if (!used) throw new Error('Nobody is signed in.')
+  if (!used) throw new Error('You are not signed in.')
   // The server would refuse the signature, with the same code as for a wrong access key.
-  if (!isRegion(region)) throw new Error(`${region} is not the name of a Region, such as us-east-1.`)
+  if (!isRegion(region)) throw new Error(`${region} is not a valid Region name. Use a name such as us-east-1.`)
   try {
     return await used.call(operation, region)
   } catch (error) {

@@ -70,17 +70,17 @@ export function SignIn({ failure }) {
   }
   const forms = html`
     <form onSubmit=${submit(() => session.signInWithCode(code))}>
-      <h2>Sign in without typing</h2>
-      <p>In a terminal on keyward's machine, this command prints a link that signs you in. Open it, or paste it here:</p>
+      <h2>Sign in with a link</h2>
+      <p>Run this command on the keyward host to get a sign-in link. Open the link, or paste it here:</p>
       <${Command}>keyward console<//>
       <div class="code">
         <${TextField} label="Link or code" value=${code} required autocomplete="off" onInput=${(/** @type {string} */ value) => setCode(codeOf(bare(value)))} />
-        <${Button} busy=${busy}>Use it<//>
+        <${Button} busy=${busy}>Continue<//>
       </div>
     </form>
     <form onSubmit=${submit(() => session.signIn(given))}>
       <h2>Sign in with an access key</h2>
-      <p>You can paste the lines of <code>keyward-data/env</code> or of a credentials file into any field.</p>
+      <p>You can paste the contents of <code>keyward-data/env</code> or of a credentials file into any field.</p>
       ${fields.map(({ name, label, type, hint }) => html`
         <${TextField} ...${{ label, type, hint }} value=${given[name]} required=${name !== 'sessionToken'}
           autocomplete="off" onPaste=${paste} onInput=${(/** @type {string} */ value) => setGiven({ ...given, [name]: bare(value) })} />`)}
@@ -93,7 +93,7 @@ export function SignIn({ failure }) {
       ${providers?.map(provider => (otherAddress(provider) ? html`
         <a class="button primary" href=${`${otherAddress(provider)}/console/${location.hash}`}>Go to ${otherAddress(provider)} to sign in with ${provider.Name}</a>` : html`
         <${Button} primary busy=${busy} onClick=${() => attempt(() => leaveFor(provider))}>Sign in with ${provider.Name}<//>
-        ${withoutRole && html`<${Button} busy=${busy} onClick=${() => attempt(() => leaveFor(provider, true))}>Use another account${providers.length > 1 && ` of ${provider.Name}`}<//>`}`))}
+        ${withoutRole && html`<${Button} busy=${busy} onClick=${() => attempt(() => leaveFor(provider, true))}>Use another account${providers.length > 1 && ` at ${provider.Name}`}<//>`}`))}
     </section>
     <details><summary>Other ways to sign in</summary>${forms}</details>`
   return html`

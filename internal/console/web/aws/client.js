@@ -103,6 +103,6 @@ export async function request(url, options) {
   try {
     return await fetch(url, options)
   } catch (error) {
-    throw new Unreachable('keyward does not answer.', { cause: error })
+    throw new Unreachable('keyward is not responding.', { cause: error })
   }
 }

@@ -111,6 +111,6 @@ function TrustedField({ value, onInput }) {
   const options = [...(users.output?.Users ?? []), ...(roles.output?.Roles ?? [])].map(({ Arn }) => ({ value: Arn, text: Arn.replace(/.*:/, '') }))
   return html`
     <${SelectField} label="Who may assume the role" value=${value} onInput=${onInput} required options=${[{ value: '', text: 'Choose a user or role' }, ...options]}
-      hint="Users and roles from this page may assume no role. For a token of Kubernetes or of a CI system, edit the role's trust policy afterwards." />
+      hint="Users and roles created by this wizard cannot assume roles. To trust a Kubernetes or CI token, edit the role's trust policy afterwards." />
     <${Problem} error=${users.error ?? roles.error} />`
 }

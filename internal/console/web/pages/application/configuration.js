@@ -34,19 +34,19 @@ export function Configuration({ kind, name, arn, metadata, use, accessKey }) {
     <h1 tabindex="-1" ref=${heading}>Configure ${name}</h1>
     <div class="panel configuration">
       <${Verdict} ...${{ name, arn, metadata, use }} />
-      ${accessKey && html`<${Notice} is="atRisk" title="The secret access key is shown only now">Copy it to where the application keeps its secrets.<//>`}
-      <${TextField} label="Address of keyward" value=${endpoint} onInput=${setEndpoint}
-        hint=${isLocal(endpoint) ? 'Only this machine reaches this address. Enter the one that the application reaches.' : 'As the application reaches it.'} />
+      ${accessKey && html`<${Notice} is="atRisk" title="The secret access key is shown only once">Save it in the application's secret store now.<//>`}
+      <${TextField} label="Endpoint URL" value=${endpoint} onInput=${setEndpoint}
+        hint=${isLocal(endpoint) ? 'This URL works only on this host. If the application runs elsewhere, enter a URL that it can reach.' : 'The URL that the application uses to connect to keyward.'} />
       ${accessKey ? html`
         <h2>Environment variables</h2>${variables}
         <h2>Or a profile in ~/.aws/config</h2>${file}` : html`
         <h2>A profile in ~/.aws/config</h2>${file}
-        <small><code>source_profile</code> names the profile with the credentials of the user or role that may assume ${name}.</small>
+        <small>Set <code>source_profile</code> to a profile whose user or role is allowed to assume ${name}.</small>
         <h2>Environment variables</h2>${variables}`}
-      ${endpoint.startsWith('https:') && html`<small>If the application does not trust keyward's certificate, name the CA's file in <code>AWS_CA_BUNDLE</code>.</small>`}
+      ${endpoint.startsWith('https:') && html`<small>If the application does not trust keyward's certificate, set <code>AWS_CA_BUNDLE</code> to the CA certificate file.</small>`}
       <h2>Key ARN</h2>
       <${Command} label="Copy the ARN">${metadata.Arn}<//>
-      <h2>Try it in a shell with these variables</h2>
+      <h2>Test it in a shell with these variables set</h2>
       ${samplesOf(metadata, use).map(({ text, command }) => html`<small>${text}</small><${Command}>${command}<//>`)}
       <div><${Button} primary onClick=${() => go(kind === 'User' ? 'users' : 'roles', name)}>Done<//></div>
     </div>`
@@ -77,7 +77,7 @@ function Verdict({ name, arn, metadata, use, added }) {
   useLayoutEffect(() => { // the button that had the focus disappears with the grant
     if (document.activeElement === document.body) document.querySelector('main')?.focus({ preventScroll: true })
   })
-  if (!output) return html`<${Problem} error=${error} title=${`It is not checked whether the key policy lets ${name} use the key`} />`
+  if (!output) return html`<${Problem} error=${error} title=${`Cannot check whether the key policy lets ${name} use the key`} />`
 
   const rows = output.Principals.filter(row => row.PrincipalArn === arn)
   const lacking = (/** @type {AWS.KeyAccess[]} */ rows) => use.actions.filter(action => !rows.some(row => row.Actions.includes(`kms:${action}`)))
@@ -97,11 +97,11 @@ function Verdict({ name, arn, metadata, use, added }) {
   const grant = operation('kms', 'CreateGrant', { KeyId, GranteePrincipal: arn, Name: 'one-key', Operations: /** @type {any} */ (missing) })
   return html`
     <${Notice} is="broken" title=${`The key policy does not let ${name} use the key`}>
-      <p>The ${policy} denies ${missing.join(', ')}${granted ? '.' : ', or does not leave the decision to IAM policies. A grant allows what it does not deny explicitly.'}</p>
+      <p>The ${policy} denies ${missing.join(', ')}${granted ? '.' : ', or does not enable IAM policies. A grant can allow these actions unless they are explicitly denied.'}</p>
       ${!granted && html`<div class="actions"><${Button} onClick=${() => setGranting(true)}>Create grant<//></div>`}
     <//>
     ${granting && html`
       <${ActionDialog} title=${`Create a grant for ${name}?`} submit="Create grant" operations=${[grant]} onCancel=${() => setGranting(false)} onDone=${() => setGranting(false)}>
-        <p>The key policy stays as it is. The key's tab Access shows the grant, and revokes it.</p>
+        <p>This does not change the key policy. You can view or revoke the grant on the key's Access tab.</p>
       <//>`}`
 }

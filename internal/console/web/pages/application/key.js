@@ -10,9 +10,9 @@ import { KeyPicker } from '../keys/picker.js'
 
 /** The usual key for each task. @type {Record<string, import('../keys/operations.js').Kind & { text: string, hint: string }>} */
 const kinds = {
-  encrypt: { KeyUsage: 'ENCRYPT_DECRYPT', KeySpec: 'SYMMETRIC_DEFAULT', text: 'encrypts and decrypts', hint: 'A symmetric key, also for data keys.' },
-  sign: { KeyUsage: 'SIGN_VERIFY', KeySpec: 'ECC_NIST_P256', text: 'signs and verifies', hint: 'A key pair on the curve P-256.' },
-  mac: { KeyUsage: 'GENERATE_VERIFY_MAC', KeySpec: 'HMAC_256', text: 'generates and verifies MACs', hint: 'A key for HMAC with SHA-256.' },
+  encrypt: { KeyUsage: 'ENCRYPT_DECRYPT', KeySpec: 'SYMMETRIC_DEFAULT', text: 'encrypts and decrypts', hint: 'A symmetric key, which can also generate data keys.' },
+  sign: { KeyUsage: 'SIGN_VERIFY', KeySpec: 'ECC_NIST_P256', text: 'signs and verifies', hint: 'An elliptic curve key pair (P-256).' },
+  mac: { KeyUsage: 'GENERATE_VERIFY_MAC', KeySpec: 'HMAC_256', text: 'generates and verifies MACs', hint: 'An HMAC key (SHA-256).' },
 }
 
 /** ChooseKey is the first step of "Give an application a key". The address of the second one has the key, so reloading does not lose a new key. */
@@ -26,7 +26,7 @@ export function ChooseKey() {
   const { KeyUsage, KeySpec } = kinds[task]
   return html`
     <h1 tabindex="-1">Give an application a key</h1>
-    <p>Step 1 of 2: create a key, or choose an existing one. Then the application gets a user or role that may use only this key.</p>
+    <p>Step 1 of 2: create a key, or choose an existing one. In the next step, you give a new or existing application access to it.</p>
     <div class="either">
       <section class="panel" aria-label="New key">
         <h2>New key</h2>
@@ -34,7 +34,7 @@ export function ChooseKey() {
           why=${taken(alias) && 'Choose another alias first.'} onCancel=${() => go('keys')} onDone=${(/** @type {any[]} */ [{ KeyMetadata }]) => setId(KeyMetadata.KeyId)}>
           <${AliasField} value=${alias} onInput=${setAlias} />
           <${Choices} legend="The application" value=${task} onInput=${setTask} options=${Object.entries(kinds).map(([value, { text, hint }]) => ({ value, text, hint }))} />
-          <p>For another kind of key, or one in an HSM, <a href=${href('keys', 'create')}>create the key with all options</a> first.</p>
+          <p>For another key type or a custom key store, <a href=${href('keys', 'create')}>create the key with all options</a> first.</p>
         <//>
       </section>
       <div><${KeyPicker} title="Existing keys" linkOf=${(/** @type {string} */ id) => href('application', id)} /></div>

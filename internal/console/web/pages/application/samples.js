@@ -14,14 +14,14 @@ export function samplesOf({ Arn, EncryptionAlgorithms, SigningAlgorithms, MacAlg
   const hello = 'echo Hello > hello.txt &&\n'
   const [encryption, signing, mac] = ['encryption', 'signing', 'mac'].map(kind => `--${kind}-algorithm ${algorithm}`)
   const message = '--message fileb://hello.txt'
-  const from = (/** @type {string} */ action) => (actions.includes(action) ? '' : `, from a caller of ${action} with ${algorithm}`)
+  const from = (/** @type {string} */ action) => (actions.includes(action) ? '' : ` (another principal must first call ${action} with ${algorithm})`)
   /** @type {Record<string, Sample>} */
   const samples = {
-    Encrypt: { text: 'Encrypt a text to hello.enc:', command: `${hello}${call('encrypt', `${encryption} --plaintext fileb://hello.txt`, 'CiphertextBlob')} | base64 -d > hello.enc` },
+    Encrypt: { text: 'Encrypt a message and save it as hello.enc:', command: `${hello}${call('encrypt', `${encryption} --plaintext fileb://hello.txt`, 'CiphertextBlob')} | base64 -d > hello.enc` },
     Decrypt: { text: `Decrypt hello.enc${from('Encrypt')}:`, command: `${call('decrypt', `${encryption} --ciphertext-blob fileb://hello.enc`, 'Plaintext')} | base64 -d` },
-    Sign: { text: 'Sign a text, with the signature in hello.sig:', command: `${hello}${call('sign', `${signing} ${message}`, 'Signature')} | base64 -d > hello.sig` },
+    Sign: { text: 'Sign a message and save the signature as hello.sig:', command: `${hello}${call('sign', `${signing} ${message}`, 'Signature')} | base64 -d > hello.sig` },
     Verify: { text: `Verify hello.txt and hello.sig${from('Sign')}:`, command: call('verify', `${signing} ${message} --signature fileb://hello.sig`, 'SignatureValid') },
-    GenerateMac: { text: 'Generate the MAC of a text in hello.mac:', command: `${hello}${call('generate-mac', `${mac} ${message}`, 'Mac')} | base64 -d > hello.mac` },
+    GenerateMac: { text: 'Generate a MAC and save it as hello.mac:', command: `${hello}${call('generate-mac', `${mac} ${message}`, 'Mac')} | base64 -d > hello.mac` },
     VerifyMac: { text: `Verify hello.txt and hello.mac${from('GenerateMac')}:`, command: call('verify-mac', `${mac} ${message} --mac fileb://hello.mac`, 'MacValid') },
   }
   const fitting = actions.flatMap(action => samples[action] ?? [])

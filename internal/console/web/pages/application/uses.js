@@ -15,16 +15,16 @@ const usages = {
     halves: key => [
       {
         verb: 'encrypt', actions: ['Encrypt', 'GenerateDataKey', 'GenerateDataKeyWithoutPlaintext', 'GetPublicKey'],
-        hint: isSymmetric(key) ? 'For a writer. It also gets new data keys, but KMS decrypts none for it.' : 'For a writer. It also gets the public key.',
+        hint: isSymmetric(key) ? 'It can also generate data keys, but cannot decrypt them.' : 'It can also download the public key.',
       },
-      { verb: 'decrypt', actions: ['Decrypt'], hint: isSymmetric(key) ? 'For a reader of what others encrypt.' : 'For a reader. Anyone who has the public key can encrypt without KMS.' },
+      { verb: 'decrypt', actions: ['Decrypt'], hint: isSymmetric(key) ? 'For reading data that other applications encrypt.' : 'Anyone who has the public key can encrypt without KMS.' },
     ],
   },
   SIGN_VERIFY: {
     both: 'sign and verify',
     halves: () => [
-      { verb: 'sign', actions: ['Sign', 'GetPublicKey'], hint: 'It also gets the public key, which verifies without KMS.' },
-      { verb: 'verify', actions: ['Verify', 'GetPublicKey'], hint: 'For checking what others sign. It also gets the public key.' },
+      { verb: 'sign', actions: ['Sign', 'GetPublicKey'], hint: 'It can also download the public key, and so verify signatures outside KMS.' },
+      { verb: 'verify', actions: ['Verify', 'GetPublicKey'], hint: 'It can also download the public key.' },
     ],
   },
   GENERATE_VERIFY_MAC: {

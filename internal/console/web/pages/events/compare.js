@@ -23,7 +23,7 @@ export function CompareEvents({ events, onClose }) {
   return html`
     <${Dialog} title="Compare event details" onClose=${onClose}>
       <div class="compare">
-        <${CheckField} label="Also show what is equal" checked=${all} onInput=${setAll} />
+        <${CheckField} label="Show identical fields" checked=${all} onInput=${setAll} />
         <div class="scroll" tabindex="0" role="group" aria-label="Details">
           <table class="wrap">
             <thead><tr><th scope="col">Detail</th>${events.map(event => html`<th scope="col">${event.EventName}<br /><${Time} at=${event.EventTime} /></th>`)}</tr></thead>

@@ -21,7 +21,7 @@ export function EventPage({ id }) {
   const [{ output, error }, setAnswer] = useState(/** @type {import('../../live.js').Answer<import('./events.js').Page>} */ ({}))
   useEffect(() => { readOnce(operation('keyward', 'FindEvents', lookup)).then(setAnswer) }, []) // events do not change
   const event = output?.Events[0]
-  if (!event) return html`<h1 tabindex="-1">Event</h1><${Problem} error=${error} />${output && html`<p>${address.region} has no event ${id} in the last 90 days.</p>`}`
+  if (!event) return html`<h1 tabindex="-1">Event</h1><${Problem} error=${error} />${output && html`<p>Event ${id} was not found in ${address.region}. Event history covers the last 90 days.</p>`}`
   const record = recordOf(event)
   const keys = event.Resources?.map(one => placeOf(one.ResourceName)).filter(({ kind }) => kind === 'KMS key').map(key => key.id) ?? []
   return html`
@@ -37,11 +37,11 @@ export function EventPage({ id }) {
         <div class=${name.endsWith(' ID') ? 'wide' : ''}><dt>${name}</dt><dd>${name === 'Event ID' ? html`<${Id}>${id}<//>` : cell?.(event) ?? (text(event) || '-')}</dd></div>`)}
     </dl>
     <${Resources} event=${event} keyNames=${output.KeyNames} />
-    ${record.errorCode && keys.length > 0 && html`<${History} title="Latest changes of the key" ids=${keys} limit=${5} />`}
+    ${record.errorCode && keys.length > 0 && html`<${History} title="Latest changes to the key" ids=${keys} limit=${5} />`}
     <section class="commands">
       <h2>Event record</h2>
       <${Command} label="Copy the event record">${JSON.stringify(record, null, 2)}<//>
-      <h2>What this page shows</h2>
+      <h2>Equivalent CLI commands</h2>
       <${CommandFor} operation=${operation('cloudtrail', 'LookupEvents', lookup)} />
     </section>`
 }
@@ -69,6 +69,6 @@ function Resources({ event, keyNames }) {
                 <tr><td>${kind}${alias?.startsWith('alias/') && ` (${alias})`}</td><td><${Id} href=${href}>${name}<//></td></tr>`)}
             </tbody>
           </table>
-        </div>` : html`<p class="empty">The event refers to no key, key store, cluster or backup.</p>`}
+        </div>` : html`<p class="empty">The event does not reference a key, key store, cluster or backup.</p>`}
     </section>`
 }

@@ -35,7 +35,7 @@ export function History({ title = 'History', ids, marks = [], names, limit }) {
     <section class="history ${open ? 'open' : ''}" aria-label=${title}>
       <h2>${title}</h2>
       <${Problem} error=${error} />
-      ${events && !lines.length && !readOlder && html`<p>The events of ${address.region} show no change in the last 90 days.</p>`}
+      ${events && !lines.length && !readOlder && html`<p>No changes were recorded in ${address.region} in the last 90 days.</p>`}
       <ol ref=${list} onScroll=${() => setOpen(true)}>
         ${fold(lines.toSorted((a, b) => Number(b.at) - Number(a.at))).slice(0, limit).map(line => html`
           <li>

@@ -25,11 +25,11 @@ export function LeftMaterial({ record: { eventName, additionalEventData, resourc
   const store = html`<a href=${href('key-stores', customKeyStoreId)}>key store</a>`
   return html`
     <section class="commands">
-      <${Notice} is="atRisk" title="The key material stayed in the HSMs">
-        KMS deleted the KMS key, but could not delete its material: ${left.map(({ backingKeyId, deletionStatus }) => html`<code>${backingKeyId}</code> ${deletionStatus} `)}
+      <${Notice} is="atRisk" title="The key material was not deleted from the HSMs">
+        KMS deleted the KMS key, but could not delete its key material: ${left.map(({ backingKeyId, deletionStatus }) => html`<code>${backingKeyId}</code> ${deletionStatus} `)}
       <//>
       <${IfDeleted} arn=${resources?.[0]?.ARN}>
-      <p>To delete it, disconnect the ${store}. Only <code>kmsuser</code> can delete the material. KMS chose its password, so the administrator of the HSMs sets another:</p>
+      <p>To delete it, disconnect the ${store}. Only <code>kmsuser</code> can delete the material. KMS has rotated that user's password, so reset it as the HSM admin:</p>
       <${Command}>${`keyward cloudhsm-cli --cluster-id ${clusterId} interactive`}<//>
       <${Command}>login --username admin --role admin<//>
       <${Command}>user change-password --username kmsuser --role crypto-user<//>
@@ -38,7 +38,7 @@ export function LeftMaterial({ record: { eventName, additionalEventData, resourc
       ${left.map(({ backingKeyId }) => ['list', 'delete'].map(verb => html`<${Command}>${`key ${verb} --filter attr.id=0x${backingKeyId}`}<//>`))}
       <p>Log out. KMS cannot connect while somebody else is logged in as <code>kmsuser</code>:</p>
       <${Command}>logout<//>
-      <p>Give the new password to KMS, and connect the ${store} again. Its page can do both, with Edit and Connect.</p>
+      <p>Update the password in KMS and reconnect the ${store}. Use Edit and Connect on its page, or run:</p>
       <${CommandFor} operation=${operation('kms', 'UpdateCustomKeyStore', { CustomKeyStoreId: customKeyStoreId, KeyStorePassword: secret('', "kmsuser's password") })} />
       <${CommandFor} operation=${operation('kms', 'ConnectCustomKeyStore', { CustomKeyStoreId: customKeyStoreId })} />
       <//>
@@ -54,6 +54,6 @@ export function LeftMaterial({ record: { eventName, additionalEventData, resourc
 function IfDeleted({ arn, children }) {
   const { output, error } = useRead(operation('kms', 'DescribeKey', { KeyId: arn }))
   if (error instanceof Refusal && error.code === 'NotFoundException') return children
-  if (output) return html`<p>The KMS key exists again. Keep its material.</p>`
-  return error && html`<p>Whether the KMS key exists now is unknown. Keep its material until you know.</p><${Problem} error=${error} />`
+  if (output) return html`<p>The KMS key exists again. Do not delete its key material.</p>`
+  return error && html`<p>Cannot check whether the KMS key has been restored. Keep the key material until you have confirmed this.</p><${Problem} error=${error} />`
 }

@@ -42,7 +42,7 @@ export function EventHistory({ attribute, value }) {
         <${Button} why=${why} onClick=${() => setComparing(true)}>Compare event details<//>
         <${Download} key=${JSON.stringify(input)} ...${{ rows, readOlder }} inFilter=${(/** @type {Event} */ event) => inRange(filter, event)} />`}
       empty=${html`
-        <p>${reached ? 'No match so far.' : 'CloudTrail keeps the calls of the last 90 days. None matches.'}</p>
+        <p>${reached ? 'No match so far.' : 'No matching events. Event history covers the last 90 days.'}</p>
         ${filter.show !== 'all' && html`<${Button} onClick=${() => setFilter({ ...filter, show: 'all' })}>Search all calls<//>`}`} />
     ${reached && html`
       <${Notice} is="unknown">
@@ -71,8 +71,8 @@ function LookupCommand({ input: { LookupAttributes: all = [], StartTime, EndTime
   const exact = !Object.values(others).some(Boolean) && usable.length === all.length
   return html`
     <section class="commands">
-      <h2>${exact ? 'What this page shows' : 'In the AWS CLI'}</h2>
-      ${!exact && html`<p>This command can return more than the page shows: it filters by one attribute, and not by errors or by the key of an alias.</p>`}
+      <h2>${exact ? 'Equivalent CLI commands' : 'Closest AWS CLI command'}</h2>
+      ${!exact && html`<p>This command can return more events than this page. It accepts only one attribute, and cannot filter by error, request ID or alias.</p>`}
       <${CommandFor} operation=${operation('cloudtrail', 'LookupEvents', { ...(usable.length > 0 && { LookupAttributes: usable }), StartTime, EndTime })} />
     </section>`
 }

@@ -22,17 +22,17 @@ export function WhyRefused({ record }) {
   if (!AuthorizationId && !isDenial(record.errorCode)) return
   const expired = error instanceof Refusal && error.code === 'ResourceNotFoundException'
   return html`
-    <section class="block why-refused" aria-label="Why it was refused">
-      <h2>Why it was refused</h2>
+    <section class="block why-refused" aria-label="Why it was denied">
+      <h2>Why it was denied</h2>
       ${!AuthorizationId || expired ? html`
         <p>
-          ${expired ? 'keyward does not have the evaluation of this call. It keeps evaluations for 24 hours.'
-    : 'keyward kept no evaluation of this call. It keeps only some when many calls are refused, and none if a rule other than a policy decided.'}
+          ${expired ? 'The policy evaluation for this call is not available. Evaluations are kept for 24 hours.'
+    : 'No policy evaluation was saved for this call. This happens during a burst of denials, or when the denial was not caused by a policy.'}
         </p>
         <${AsOfNow} record=${record} />` : output ? html`
         ${output.Reasons.map(reason => html`<${Reason} of=${reason} action=${output.ActionName} resource=${output.Resource} />`)}
-        <small>${output.Reasons.length ? 'These are the policies at the time of the call. They may have changed since.' : 'The evaluation names no policy that decided.'}</small>`
-    : html`<${Problem} error=${error} title="The statement that decided is not shown" />`}
+        <small>${output.Reasons.length ? 'These are the policies at the time of the call. They may have changed since.' : 'The evaluation does not identify the policy that denied the call.'}</small>`
+    : html`<${Problem} error=${error} title="Cannot show the policy evaluation" />`}
     </section>`
 }
 
@@ -50,7 +50,7 @@ function Reason({ of: { CheckType, Explicit, Policies }, action, resource }) {
       <div>
         <p>
           ${CheckType === 'RESOURCE' ? html`The ${kind} did not allow <code>${action}</code> for this call.`
-    : html`No ${kind} of the caller allowed <code>${action}</code> for this call.${!Policies.length && ' The caller had none.'}`}
+    : html`No ${kind} allowed <code>${action}</code> for this call.${!Policies.length && ' The caller had none.'}`}
         </p>
         ${Policies.map(whole)}
       </div>`
@@ -59,7 +59,7 @@ function Reason({ of: { CheckType, Explicit, Policies }, action, resource }) {
     ${policy.DenyingStatements.map(n => html`
       <p>Statement ${n} of ${named(policy.PolicyName)} denied <code>${action}</code>:</p>
       <${Json} of=${JSON.parse(policy.PolicyDocument).Statement[n - 1]} />`)}
-    ${!policy.DenyingStatements.length && html`<p>A statement of ${named(policy.PolicyName)} denied <code>${action}</code>.</p>`}
+    ${!policy.DenyingStatements.length && html`<p>A statement in ${named(policy.PolicyName)} denied <code>${action}</code>.</p>`}
     ${whole(policy)}`)}`
 }
 
@@ -73,8 +73,8 @@ function AsOfNow({ record: { errorMessage, userIdentity, resources, requestParam
   const { output, error } = useRead(!!known && operation('keyward', 'ExplainPermission', {
     PrincipalArn: userIdentity.arn, ActionName, KeyId: denied, EncryptionContext: requestParameters?.encryptionContext,
   }))
-  if (!output) return html`<${Problem} error=${error} title="The present policies are not evaluated" />`
+  if (!output) return html`<${Problem} error=${error} title="Cannot evaluate the current policies" />`
   return html`
-    <p>With the policies as they are now, <code>${ActionName}</code> is <b>${output.Allowed ? 'allowed' : 'refused'}</b> for this caller and key${output.By ? `. Decided by: ${output.By}` : ''}.</p>
-    <small>This leaves out session policies, and conditions such as the caller's address.</small>`
+    <p>Under the current policies, <code>${ActionName}</code> is <b>${output.Allowed ? 'allowed' : 'denied'}</b> for this caller and key${output.By ? `. Decided by: ${output.By}` : ''}.</p>
+    <small>This check ignores session policies and request conditions such as the source IP address.</small>`
 }

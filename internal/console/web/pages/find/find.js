@@ -113,7 +113,7 @@ function FindDialog({ onClose }) {
     if (found >= 0) return choose({ id, text: id, href: hrefIn(places[found], ...answers[found].parts ?? []) })
     setOutcome({
       ...answers.find(answer => answer.error) ?? answers[0],
-      where: places.length > 1 ? 'The other Regions have' : `${places[0]} has`, elsewhere: places.length === 1 && !arn?.region,
+      where: places.length > 1 ? 'the other Regions' : places[0], elsewhere: places.length === 1 && !arn?.region,
       older: answers.flatMap(({ unfinished }, n) =>
         (unfinished ? { region: places[n], href: hrefIn(places[n], ...unfinished) } : [])),
     })
@@ -135,8 +135,8 @@ function FindDialog({ onClose }) {
   const others = Object.keys(regions).filter(region => region !== address.region)
   const first = isId(wanted) ? undefined : best(wanted, groups)?.id
   const none = wanted && resources.complete && !groups.some(({ options }) => options.length)
-  const hint = none && !outcome ? 'Nothing has this in its name. Press Enter to search events, too.'
-    : 'Also a page, an action such as “create key”, a user, an event or an access key'
+  const hint = none && !outcome ? 'No matching names. Press Enter to search events as well.'
+    : 'You can also enter a page, an action such as “create key”, a request ID or an authorization ID.'
   return html`
     <${Dialog} title="Find" onClose=${onClose}>
       <form role="search" class="finder" onSubmit=${submit}>
@@ -144,7 +144,7 @@ function FindDialog({ onClose }) {
           error=${foreign ? `This belongs to account ${arn.account}. You are signed in to ${session.session?.account}.` : ''} />
         ${searching > 0 && html`<p role="status"><${Status} is="busy">${searching > 1 ? `Searching ${searching} Regions` : 'Searching'}<//></p>`}
         ${outcome?.searched.length && html`
-          <${Notice} is="unknown" title=${`${outcome.where} nothing with this ID or name`}>Looked in: ${outcome.searched.join(', ')}.<//>`}
+          <${Notice} is="unknown" title=${`No results in ${outcome.where}`}>Looked in: ${outcome.searched.join(', ')}.<//>`}
         ${outcome?.older.map(({ region, href }) => html`
           <p>Only recent events in ${region} were searched. <a href=${href}>Search older events</a></p>`)}
         ${[...outcome?.refusals ?? [], outcome?.error].map(error => html`<${Problem} error=${error} />`)}

@@ -35,7 +35,7 @@ export function ownResults(text) {
   const [kind, id] = address.parts
   const shown = id !== 'create' && id // actions are for the thing that the page shows
   const tabs = onKeys.map(({ text, tab, also = '' }) => ({
-    id: text.replaceAll(' ', '-'), text, detail: 'On the page of a key', href: kind === 'keys' && shown ? href('keys', id, tab) : href('keys'), words: `${text} ${also}`,
+    id: text.replaceAll(' ', '-'), text, detail: 'Key details page', href: kind === 'keys' && shown ? href('keys', id, tab) : href('keys'), words: `${text} ${also}`,
   }))
   const actions = places.flatMap(({ at, page, menu, actions }) => Object.entries(actions).map(([text, also]) => ({
     id: `${at}-${text.replaceAll(' ', '-')}`, text, detail: `${page} › ${menu}`, href: kind === at && shown ? href(at, id) : href(at), action: text,

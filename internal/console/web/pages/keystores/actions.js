@@ -12,12 +12,12 @@ import { EditExternal } from './proxy.js'
 import { isExternal } from './state.js'
 
 const disconnectFirst = 'Disconnect it first.'
-const wait = 'Wait until its state has changed.'
+const wait = 'Wait for the current operation to finish.'
 
 /** Why an action cannot be done in a connection state. @type {Record<string, Partial<Record<AWS.KeyStore['ConnectionState'], string>>>} */
 const refusals = {
-  Connect: { CONNECTED: 'It is connected.', CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
-  Disconnect: { DISCONNECTED: 'It is disconnected.', DISCONNECTING: wait },
+  Connect: { CONNECTED: 'It is already connected.', CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
+  Disconnect: { DISCONNECTED: 'It is already disconnected.', DISCONNECTING: wait },
   Edit: { CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
   Delete: { CONNECTED: disconnectFirst, CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
 }
@@ -52,8 +52,8 @@ const operationsOn = (store, name) => [operation('kms', name, { CustomKeyStoreId
 function Connect({ store, onClose }) {
   return html`
     <${ActionDialog} title=${`Connect ${store.CustomKeyStoreName}?`} submit="Connect" operations=${operationsOn(store, 'ConnectCustomKeyStore')} onCancel=${onClose} onDone=${onClose}>
-      ${isExternal(store) ? html`<p>KMS checks that the proxy accepts its credential and reaches a key manager. This takes seconds, on AWS about five minutes.</p>`
-        : html`<p>KMS logs in to the cluster as <code>kmsuser</code> and replaces the password of that user. This takes seconds, on AWS up to 20 minutes.</p>`}
+      ${isExternal(store) ? html`<p>KMS checks that the proxy accepts its credential and can reach a key manager. This takes a few seconds (about five minutes on AWS).</p>`
+        : html`<p>KMS logs in to the cluster as <code>kmsuser</code> and rotates that user's password. This takes a few seconds (up to 20 minutes on AWS).</p>`}
     <//>`
 }
 
@@ -61,20 +61,20 @@ function Connect({ store, onClose }) {
 function Disconnect({ store, onClose }) {
   return html`
     <${ActionDialog} title=${`Disconnect ${store.CustomKeyStoreName}?`} submit="Disconnect" operations=${operationsOn(store, 'DisconnectCustomKeyStore')} onCancel=${onClose} onDone=${onClose}>
-      ${store.ConnectionState === 'CONNECTED' ? html`<${LostKeys} id=${store.CustomKeyStoreId} />` : html`<p>Its KMS keys cannot be used now, so this costs nothing.</p>`}
+      ${store.ConnectionState === 'CONNECTED' ? html`<${LostKeys} id=${store.CustomKeyStoreId} />` : html`<p>Its KMS keys are already unavailable, so this causes no further downtime.</p>`}
       ${store.ConnectionState === 'CONNECTED' && isExternal(store) && html`
-        <p>This does not repair a proxy, and the key store connects again only if its proxy is healthy. You can change the credential without disconnecting.</p>`}
+        <p>Disconnecting does not fix proxy problems, and you can reconnect only while the proxy is healthy. You can change the credential without disconnecting.</p>`}
     <//>`
 }
 
 /** LostKeys says what a disconnection costs. @param {{ id: string }} props of the key store */
 function LostKeys({ id }) {
   const { keys = [], ids, lastUse: use } = useKeysOf(id)
-  if (!ids) return html`<p>Its KMS keys become Unavailable.</p>`
+  if (!ids) return html`<p>Its KMS keys become unavailable.</p>`
   if (!ids.length) return html`<p>It has no KMS keys.</p>`
   return html`
     <p>
-      ${ids.length === 1 ? '1 KMS key becomes' : `${ids.length} KMS keys become`} Unavailable until it is connected again.
+      ${ids.length === 1 ? '1 KMS key becomes' : `${ids.length} KMS keys become`} unavailable until you reconnect the key store.
       ${use ? ` Last use: ${fromNow(use.Time, now())}, ${use.Operation}.` : ' None has been used yet.'}
     </p>
     <${KeyList} keys=${keys} />`
@@ -91,8 +91,8 @@ function Delete({ store, onClose, onDeleted }) {
   return html`
     <${ActionDialog} title=${`Delete ${store.CustomKeyStoreName}?`} submit="Delete" operations=${operationsOn(store, 'DeleteCustomKeyStore')} onCancel=${onClose} onDone=${done}
       confirm=${store.CustomKeyStoreName} why=${keys.length > 0 && 'Delete its KMS keys first.'}>
-      <p>This cannot be undone. ${isExternal(store) ? 'The proxy and the external keys stay. Without their KMS keys, they decrypt nothing that KMS has encrypted.'
-        : 'The cluster, its HSMs and its backups stay.'}</p>
+      <p>This cannot be undone. ${isExternal(store) ? 'The proxy and the external keys are not deleted, but the external keys alone cannot decrypt KMS ciphertexts.'
+        : 'The cluster, its HSMs and its backups are not deleted.'}</p>
       ${keys.length > 0 && html`
         <p>Key stores with KMS keys cannot be deleted. Schedule these keys for deletion, and wait until they are deleted:</p>
         <${KeyList} keys=${keys} />`}

@@ -14,6 +14,7 @@ export const isChosen = ({ Id }) => Id === 'disconnected'
 function stateOf({ Name, State, Label }, { Findings }) {
   if (Label === 'unchecked' || State === 'unknown') return { is: states[State], word: 'Not checked' }
   if (State === 'broken' && Findings.some(finding => finding.Link === Name && isChosen(finding))) return { is: states['cut off'], word: 'Disconnected' }
+  if (State === 'cut off') return { is: states[State], word: 'Unavailable' }
   return { is: states[State], word: State === 'well' ? 'Healthy' : State[0].toUpperCase() + State.slice(1) }
 }
 
@@ -24,7 +25,7 @@ export function LinkState({ link, diagnosis }) {
 }
 
 /** Unseen says what the doctor could not examine, and how it can. @param {{ what: AWS.Unknown }} props */
-export const Unseen = ({ what: { Link, Why, Remedy } }) => html`${Link}: ${Why}.${Remedy && ` To see it, ${Remedy}.`}`
+export const Unseen = ({ what: { Link, Why, Remedy } }) => html`${Link}: ${Why}.${Remedy && ` To run this check, ${Remedy}.`}`
 
 /** NotChecked lists the optional checks that the doctor skipped. @param {{ reasons: string[] }} props */
 export const NotChecked = ({ reasons }) => reasons.length > 0 && html`
@@ -57,12 +58,12 @@ export function Chain({ store, diagnosis }) {
   ]
   const backups = diagnosis?.Links.find(({ Name }) => Name === 'backups')
   return html`
-    <section class="chain" aria-label="The way of a request" aria-busy=${diagnosis ? undefined : 'true'}>
+    <section class="chain" aria-label="Request path" aria-busy=${diagnosis ? undefined : 'true'}>
       <ol>
         ${parts.map(({ name, title, at }) => {
           const link = diagnosis?.Links.find(({ Name }) => Name === name)
           if (diagnosis && !link) return
-          const { is, word } = diagnosis && link ? stateOf(link, diagnosis) : { is: states.busy, word: 'Examining' }
+          const { is, word } = diagnosis && link ? stateOf(link, diagnosis) : { is: states.busy, word: 'Checking' }
           return html`
             <li class=${is}>
               <span class="sign"><${Icon} name=${is} /></span>

@@ -46,7 +46,7 @@ function CreateOnCluster() {
   const free = clusters.output && stores.output && freeClusters(clusters.output.Clusters, stores.output.CustomKeyStores)
   const begun = clusters.output?.Clusters.find(({ State }) => /^(CREATE|UNINITIALIZED|INITIALIZE)/.test(State))
   const cluster = chosen || (free?.[0]?.ClusterId ?? '')
-  const choices = free?.length ? free.map(one => ({ value: one.ClusterId })) : [{ value: '', text: free ? 'None is free' : '' }]
+  const choices = free?.length ? free.map(one => ({ value: one.ClusterId })) : [{ value: '', text: free ? 'No clusters available' : '' }]
   const create = operation('kms', 'CreateCustomKeyStore', {
     CustomKeyStoreName: name || undefined, CloudHsmClusterId: cluster || undefined,
     TrustAnchorCertificate: certificate ? file(certificate.text, certificate.name) : undefined,
@@ -56,12 +56,12 @@ function CreateOnCluster() {
     finish()
     created(name, CustomKeyStoreId)
   }
-  const missing = (free?.length === 0 && 'There is no cluster for a new key store.') || (!certificate && 'Choose the certificate first.')
+  const missing = (free?.length === 0 && 'No cluster is available for a new key store.') || (!certificate && 'Choose the certificate first.')
   return html`
     ${free?.length === 0 && html`
       <${Notice} is="atRisk" title="First, you need a cluster">
         A key store needs an active cluster that no other key store uses. ${begun
-          ? html`<a href=${href('clusters', begun.ClusterId)}>Go on with ${begun.ClusterId}</a>`
+          ? html`<a href=${href('clusters', begun.ClusterId)}>Continue setting up ${begun.ClusterId}</a>`
           : html`<a href=${href('clusters', 'create')}>Create an AWS CloudHSM cluster</a>`}
       <//>`}
     <div class="panel">
@@ -74,9 +74,9 @@ function CreateOnCluster() {
             <${SelectField} label="CloudHSM cluster" value=${cluster} onInput=${(/** @type {string} */ chosen) => setDraft({ name, chosen })} error=${errors.cluster} options=${choices}
               hint="Active clusters without a key store" />
             <${FileField} label="Trust anchor certificate" onInput=${setCertificate} accept=".crt,.pem,.cer" error=${errors.certificate}
-              hint="customerCA.crt, with which you initialized the cluster" />
-            <${TextField} label="Password of kmsuser" type="password" value=${password} onInput=${setPassword} required pattern=".{7,32}" title="7 to 32 characters" autocomplete="off"
-              hint="The crypto user in the cluster, as which KMS logs in. KMS replaces the password when it connects." />`
+              hint="The CA certificate that you used to initialize the cluster (customerCA.crt)" />
+            <${TextField} label="kmsuser password" type="password" value=${password} onInput=${setPassword} required pattern=".{7,32}" title="7 to 32 characters" autocomplete="off"
+              hint="KMS logs in to the cluster as this crypto user, and rotates the password when it connects." />`
         }}
       <//>
     </div>`

@@ -28,7 +28,7 @@ export function EditKeyStore({ store, cluster: preset = store.CloudHsmClusterId,
   const changes = [
     { what: 'name', member: 'NewCustomKeyStoreName', value: name !== store.CustomKeyStoreName && name },
     { what: 'cluster', member: 'CloudHsmClusterId', value: cluster !== store.CloudHsmClusterId && cluster },
-    { what: 'password of kmsuser', member: 'KeyStorePassword', value: password && secret(password, "kmsuser's password") },
+    { what: 'kmsuser password', member: 'KeyStorePassword', value: password && secret(password, "kmsuser's password") },
   ].filter(change => change.value)
   const input = Object.fromEntries([['CustomKeyStoreId', store.CustomKeyStoreId], ...changes.map(({ member, value }) => [member, value])])
   const done = () => {
@@ -39,12 +39,12 @@ export function EditKeyStore({ store, cluster: preset = store.CloudHsmClusterId,
   const why = store.ConnectionState === 'CONNECTED' ? 'Disconnect the key store to change this.' : ''
   return html`
     <${ActionDialog} title=${`Edit ${store.CustomKeyStoreName}`} submit="Save" operations=${[operation('kms', 'UpdateCustomKeyStore', input)]}
-      changed=${changes.length > Number(preset !== store.CloudHsmClusterId)} why=${!changes.length && 'Change something first.'} onCancel=${onClose} onDone=${done}>
+      changed=${changes.length > Number(preset !== store.CloudHsmClusterId)} why=${!changes.length && 'No changes to save.'} onCancel=${onClose} onDone=${done}>
       <${TextField} label="Custom key store name" value=${name} onInput=${setName} required maxlength="256" />
       <${SelectField} label="CloudHSM cluster ID" value=${cluster} onInput=${setCluster} why=${why} options=${options}
         hint="Only clusters that share a backup history with the current one." />
-      <${TextField} label="Password of kmsuser" type="password" value=${password} onInput=${setPassword} why=${why} autocomplete="off" pattern=".{7,32}" title="7 to 32 characters"
-        hint="Only if you changed it in the cluster. This does not change it there." />
+      <${TextField} label="kmsuser password" type="password" value=${password} onInput=${setPassword} why=${why} autocomplete="off" pattern=".{7,32}" title="7 to 32 characters"
+        hint="Updates the password stored in KMS. It does not change the password in the cluster." />
     <//>`
 }
 

@@ -40,7 +40,7 @@ export function KeyStore({ id, tab = 'keys' }) {
     ${(examined || examining) && html`<${Chain} store=${store} diagnosis=${examined} />`}
     <div class="columns even">
       <div>
-        ${examining && html`<section class="repair"><h2><${Status} is="busy">Examining the key store<//></h2></section>`}
+        ${examining && html`<section class="repair"><h2><${Status} is="busy">Checking the key store<//></h2></section>`}
         ${examined && html`<${Repair} diagnosis=${examined} checks=${diagnosis.output?.Clusters} skipped=${diagnosis.output?.Unchecked}>${store.ConnectionState === 'CONNECTED' && html`<${Try} store=${store} />`}<//>`}
       </div>
       ${isExternal(store) ? html`<${History} ids=${[id]} />` : html`<${ClusterHistory} id=${store.CloudHsmClusterId} store=${id} />`}

@@ -38,5 +38,5 @@ export function KeyStores() {
     <${Problem} error=${stores.error} />
     <${Table} title="Custom key stores" id=${(/** @type {AWS.KeyStore} */ row) => row.CustomKeyStoreId} ...${{ rows, columns, selected }} onSelect=${setSelected}
       actions=${html`<${KeyStoreActions} stores=${chosen} />${create}`}
-      empty=${html`<p>A custom key store keeps the key material of KMS keys in HSMs that you own: in a cluster, or behind a proxy.</p>${create}`} />`
+      empty=${html`<p>A custom key store keeps key material in HSMs that you own, either in a CloudHSM cluster or behind an XKS proxy.</p>${create}`} />`
 }

@@ -21,7 +21,7 @@ export function CreateExternal({ onDone }) {
     <div class="panel">
       <${ActionForm} operations=${[create]} submit="Create" changed=${Object.values(given).some(Boolean)} onCancel=${() => go('key-stores')}
         onDone=${(/** @type {any[]} */ [{ CustomKeyStoreId }]) => onDone(given.name, CustomKeyStoreId)}>
-        <p>KMS reaches keys in your own HSM through a proxy, such as <code>keyward xks-proxy</code>. Start the proxy first: KMS checks it now.</p>
+        <p>KMS accesses keys in your own HSM through a proxy, such as <code>keyward xks-proxy</code>. Start the proxy first, because KMS tests the connection when you create the key store.</p>
         <${Fields} given=${given} onInput=${setGiven} />
       <//>
     </div>`
@@ -42,7 +42,7 @@ export function EditExternal({ store, onClose }) {
     notify(`${store.CustomKeyStoreName} was changed.`, store.ConnectionState === 'DISCONNECTED' && 'Connect it to use its KMS keys.')
   }
   return html`
-    <${ActionDialog} title=${`Edit ${store.CustomKeyStoreName}`} submit="Save" changed=${any} why=${!any && 'Change something first.'} onCancel=${onClose} onDone=${done}
+    <${ActionDialog} title=${`Edit ${store.CustomKeyStoreName}`} submit="Save" changed=${any} why=${!any && 'No changes to save.'} onCancel=${onClose} onDone=${done}
       operations=${[operation('kms', 'UpdateCustomKeyStore', { CustomKeyStoreId: store.CustomKeyStoreId, ...changes })]}>
       <${Fields} given=${given} onInput=${setGiven} store=${store} />
     <//>`
@@ -59,8 +59,8 @@ function Fields({ given, onInput, store }) {
   const set = (/** @type {keyof Given} */ field) => (/** @type {string} */ value) => onInput({ ...given, [field]: value.trim() })
   const fill = (/** @type {{ text: string } | null} */ file) => {
     const filled = file && readConfiguration(file.text, given)
-    if (file && !filled) return setRefusal('This is no proxy configuration file: JSON with XksProxyAuthenticationCredential.')
-    if (filled && connected && filled.endpoint !== given.endpoint) return setRefusal('This file is for another endpoint, and the key store is connected.')
+    if (file && !filled) return setRefusal('This is not a proxy configuration file. Expected JSON with XksProxyAuthenticationCredential.')
+    if (filled && connected && filled.endpoint !== given.endpoint) return setRefusal('This file specifies a different endpoint. Disconnect the key store to change the endpoint.')
     setRefusal('')
     if (filled) onInput(filled)
   }
@@ -68,7 +68,7 @@ function Fields({ given, onInput, store }) {
   const required = !store || !!(given.id || given.secret)
   return html`
     <${FileField} label="Proxy configuration file (optional)" onInput=${fill} accept=".json"
-      hint=${html`Fills in the fields below. <code>keyward xks-proxy</code> keeps it as key-store.json.`}
+      hint=${html`Fills in the fields below. <code>keyward xks-proxy</code> saves this file as key-store.json.`}
       error=${refusal} />
     <${TextField} label="Custom key store name" value=${given.name} onInput=${(/** @type {string} */ name) => onInput({ ...given, name })} required maxlength="256" />
     <${TextField} label="Proxy URI endpoint" value=${given.endpoint} onInput=${set('endpoint')} required pattern="https://[A-Za-z0-9.\\-]+" title="https:// and a host name"
@@ -76,11 +76,11 @@ function Fields({ given, onInput, store }) {
     <${TextField} label="Proxy URI path" value=${given.path} onInput=${set('path')} required pattern="(/.+)?/kms/xks/v[0-9]+" title="A path that ends with /kms/xks/v1"
       hint="Ends with /kms/xks/v1" />
     ${moves && html`
-      <${Notice} is="atRisk" title="The new address needs the same keys">
-        KMS checks only the proxy's health. Other keys with the same IDs cannot decrypt existing data.
+      <${Notice} is="atRisk" title="The new proxy must serve the same keys">
+        KMS checks only the proxy's health. Different keys with the same IDs cannot decrypt existing data.
       <//>`}
-    <${TextField} label="Proxy credential: access key ID" value=${given.id} onInput=${set('id')} required=${required} pattern="[A-Z2-7]{20,30}" title="20 to 30 of A-Z and 2-7"
-      autocomplete="off" hint=${store ? `Only to replace ${store.XksProxyConfiguration.AccessKeyId}. Add the new credential to the proxy first.` : 'From the proxy, not from IAM'} />
+    <${TextField} label="Proxy credential: access key ID" value=${given.id} onInput=${set('id')} required=${required} pattern="[A-Z2-7]{20,30}" title="20 to 30 characters: A-Z and 2-7"
+      autocomplete="off" hint=${store ? `Leave empty to keep ${store.XksProxyConfiguration.AccessKeyId}. Add any new credential to the proxy first.` : 'From the proxy, not from IAM'} />
     <${TextField} label="Proxy credential: secret access key" type="password" value=${given.secret} onInput=${set('secret')} required=${required} pattern=".{43,64}"
       title="43 to 64 characters" autocomplete="off" hint="KMS never shows it again." />`
 }

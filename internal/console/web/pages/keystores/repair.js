@@ -36,8 +36,8 @@ export function Repair({ diagnosis, checks = [], skipped = [], children }) {
   return html`
     <section class="repair">
       <div role="status"><h2>
-        ${findings.length ? 'Why' : changing ? html`<${Status} is="busy">The key store is ${changing.Text}<//>` : unseen.length ? 'What could not be examined'
-    : risks.length ? "The HSMs' users need attention" : html`<${Status} is="well">Everything is healthy<//>`}
+        ${findings.length ? 'Diagnosis' : changing ? html`<${Status} is="busy">The key store is ${changing.Text}<//>` : unseen.length ? 'Some checks could not run'
+    : risks.length ? "HSM users need attention" : html`<${Status} is="well">Everything is healthy<//>`}
       </h2></div>
       ${findings.map(finding => html`<${Finding} key=${finding.Sentence} finding=${finding} />`)}
       ${unseen.map(one => html`<p><${Icon} name="unknown" /> <${Unseen} what=${one} /></p>`)}
@@ -53,7 +53,7 @@ export function Repair({ diagnosis, checks = [], skipped = [], children }) {
         <${Steps} steps=${urgent} reached=${reached} store=${diagnosis} onRestore=${setRestoring} />
         ${fixable && !needsTerminal && html`<${Fix} store=${diagnosis} folded />`}`}
       ${tidying.length > 0 && html`
-        <h2 class="apart">Tidy up</h2>
+        <h2 class="apart">Clean up</h2>
         ${tidying.map(step => html`
           <div key=${step.Command ?? step.Purpose} class="tidy">
             <p><${WithLinks}>${step.Purpose}<//> <small>${step.Cost}</small></p>
@@ -84,7 +84,7 @@ function Fix({ store: { Id, Environment }, folded }) {
   const doctor = commandOf(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: Id }), address.region, session.session?.region)
   return html`
     <div class="fix">
-      <p>In a terminal${Environment && " on keyward's machine"}, <code>keyward doctor --fix</code> does these steps with you, and asks before each.</p>
+      <p>In a terminal${Environment && " on the keyward host"}, <code>keyward doctor --fix</code> runs these steps for you, and asks you to confirm each one.</p>
       <${Shell}>${[Environment, `${doctor} --fix`].filter(Boolean).join(' && ')}<//>
     </div>`
 }
@@ -117,6 +117,6 @@ const Finding = ({ finding }) => html`
       <summary>Evidence</summary>
       <ul>${finding.Evidence.map(({ Source, At, Text }) => html`<li>${Text}<br /><small>${At && html`<${Time} at=${At} />, `}${Source}</small></li>`)}</ul>
       <${Instructions} page=${finding.Manual} />
-      <p><small>See “${finding.Guide}” in AWS's guide.</small></p>
+      <p><small>See “${finding.Guide}” in the AWS documentation.</small></p>
     </details>
   </div>`

@@ -44,12 +44,12 @@ export function RestoreDialog({ step, only, onClose }) {
   return html`
     <${Dialog} title="Restore key material" onClose=${onClose}>
       <form onSubmit=${submit}>
-        <p>keyward copies the material from backups into ${ClusterId}. The key store stays connected, and its other keys go on working.</p>
+        <p>keyward copies the key material from backups into ${ClusterId}. The key store stays connected, and its other keys keep working.</p>
         ${running ? html`<${Progress} ...${running} />` : lost ? html`<${Lost} keys=${lost} only=${only} />` : !found.error && html`<p role="status">Searching the backups …</p>`}
         <${Problem} error=${found.error} />
-        <${TextField} label="Administrator of the HSMs" value=${Username} onInput=${setUsername} required autocomplete="off" hint="A user with the role admin and without MFA." />
+        <${TextField} label="HSM admin user name" value=${Username} onInput=${setUsername} required autocomplete="off" hint="An HSM user with the admin role who does not use MFA." />
         <${TextField} label="Password" type="password" value=${Password} onInput=${setPassword} required autofocus autocomplete="off"
-          hint=${file && Username === 'admin' && `Unless somebody has changed it, it is in the file ${file}.`} />
+          hint=${file && Username === 'admin' && `The initial password is in the file ${file}.`} />
         <footer>
           ${error && html`<${Failure} error=${error} />`}
           <${Button} onClick=${onClose}>${running ? 'Hide' : 'Cancel'}<//>
@@ -97,17 +97,17 @@ function useRestore(onDone, onFailure) {
 /** report says what the server answered. A key without a backup or a problem had its material already. @param {Material[]} keys @param {number} total @param {string} region */
 function report(keys, total, region) {
   const back = keys.filter(key => !key.Problem).map(key => key.KeyId)
-  const title = back.length === total ? `The HSMs have the material of ${keysText(back)} again` : `The material of ${back.length} of ${total} KMS keys is confirmed to be back`
-  const outcome = (/** @type {Material} */ { KeyId, BackupId }) => html`${BackupId ? `Restored from ${BackupId}` : 'It was already back'}. <${KeyStatus} id=${KeyId} region=${region} />`
+  const title = back.length === total ? `Key material restored for ${keysText(back)}` : `Restore confirmed for ${back.length} of ${total} KMS keys`
+  const outcome = (/** @type {Material} */ { KeyId, BackupId }) => html`${BackupId ? `Restored from ${BackupId}` : 'Already restored'}. <${KeyStatus} id=${KeyId} region=${region} />`
   notify(title, html`
     <${Materials} keys=${keys} outcome=${outcome} />
-    <p>Nothing was decrypted as a test. You can do that on a key's tab Try it.</p>`, back.length === total ? 'well' : 'atRisk')
+    <p>Decryption has not been tested. You can test it on each key's “Try it” tab.</p>`, back.length === total ? 'well' : 'atRisk')
 }
 
 /** @param {{ keys: Material[], only?: string }} props */
 const Lost = ({ keys, only }) => (keys.length
-  ? html`<${Materials} keys=${keys} outcome=${(/** @type {Material} */ key) => `Its material is in ${key.BackupId}.`} />`
-  : html`<p role="status">The HSMs have material for ${only ? 'this KMS key' : 'all KMS keys of the key store'} now.</p>`)
+  ? html`<${Materials} keys=${keys} outcome=${(/** @type {Material} */ key) => `Key material found in ${key.BackupId}.`} />`
+  : html`<p role="status">The HSMs now have key material for ${only ? 'this KMS key' : 'all KMS keys in the key store'}.</p>`)
 
 /** Materials lists keys, those with a problem first. @param {{ keys: Material[], outcome: (key: Material) => any }} props */
 const Materials = ({ keys, outcome }) => html`
@@ -121,11 +121,11 @@ const Materials = ({ keys, outcome }) => html`
 const Progress = ({ done, total }) => html`
   <${Notice} is="busy" title=${`Restoring: ${done} of ${total} done`}>
     ${done > 0 && html`<progress value=${done} max=${total} aria-label="KMS keys"></progress>`}
-    <p>This can take two minutes${total > batch && ` for every ${batch} keys`}. It goes on if you hide this dialog, but not if you close or reload the tab.</p>
+    <p>This can take two minutes${total > batch && ` for every ${batch} keys`}. The restore continues if you hide this dialog, but not if you close or reload the tab.</p>
   <//>`
 
 /** whyFailed describes an error. Anything but a refusal, such as a proxy's timeout, leaves the outcome unknown. @param {Error} error */
-const whyFailed = error => (error instanceof Refusal ? error.message : 'No answer of keyward arrived, so the material may or may not be back. Restoring again does no harm.')
+const whyFailed = error => (error instanceof Refusal ? error.message : 'keyward did not respond, so the restore may not have completed. It is safe to try again.')
 
 /** @param {{ error: Error }} props */
 const Failure = ({ error }) => (error instanceof Refusal ? html`<${Problem} error=${error} />` : html`<${Notice} is="unknown" title="The result is unknown">${whyFailed(error)}<//>`)

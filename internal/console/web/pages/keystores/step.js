@@ -37,7 +37,7 @@ export function StepAction({ step, store, onRestore }) {
   const [asking, setAsking] = useState(false)
   const operations = operationsOf(step)
   const inTerminal = (/** @type {string} */ lead, /** @type {string} */ command) => html`
-    <p><small>${lead} a terminal${store.Environment && " on keyward's machine"}:</small></p>
+    <p><small>${lead} a terminal${store.Environment && " on the keyward host"}:</small></p>
     <${Command}>${[store.Environment, command].filter(Boolean).join(' &&\n')}<//>`
   if (restoresMaterial(step)) {
     return html`
@@ -49,7 +49,7 @@ export function StepAction({ step, store, onRestore }) {
     const folded = step.Fixable && !step.Tidies // the page offers doctor --fix instead
     return step.Command && html`
       ${folded ? html`<details class="folded"><summary>Show the manual commands</summary>${commands}</details>` : commands}
-      ${step.Approve && html`<p><small>Meanwhile each approver in turn gets the token file, and signs it in another terminal:</small></p><${Command}>${step.Approve}<//>`}`
+      ${step.Approve && html`<p><small>While the repair waits, pass the token file to each approver in turn to sign in another terminal:</small></p><${Command}>${step.Approve}<//>`}`
   }
 
   const { name } = operations[operations.length - 1]
@@ -59,7 +59,7 @@ export function StepAction({ step, store, onRestore }) {
     perform([examine])
   }
   return html`
-    ${step.Configure && inTerminal('CloudHSM CLI needs the CA certificate of the new cluster, which the button cannot give it. First run this in', step.Configure)}
+    ${step.Configure && inTerminal('CloudHSM CLI needs the new cluster’s CA certificate, which the console cannot install. First run this in', step.Configure)}
     <div class="do">
       <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking(true) : perform([...operations, examine]))}>${label}<//>
       <${CommandsFor} operations=${operations} />

@@ -65,7 +65,7 @@ export function StoreCommands({ store }) {
   ]
   return html`
     <section class="commands">
-      <h2>What this page shows</h2>
+      <h2>Equivalent CLI commands</h2>
       ${reads.map(read => html`<${CommandFor} operation=${read} />`)}
       ${isExternal(store) ? html`<${ProxyCommands} />` : html`<${HsmCommands} cluster=${cluster} />`}
     </section>`
@@ -73,7 +73,7 @@ export function StoreCommands({ store }) {
 
 /** @param {{ cluster: string }} props */
 const HsmCommands = ({ cluster }) => html`
-  <h2>Users and keys of the HSMs</h2>
+  <h2>HSM users and keys</h2>
   <p>Disconnect the key store before you log in as <code>kmsuser</code>, and log out before you connect it again.</p>
   <${Command}>${`keyward cloudhsm-cli --cluster-id ${quote(cluster)} interactive`}<//>
   <p>In this shell:</p>
@@ -82,5 +82,5 @@ const HsmCommands = ({ cluster }) => html`
 
 const ProxyCommands = () => html`
   <h2>External keys and credentials</h2>
-  <p>If the proxy is <code>keyward xks-proxy</code>, on its machine, with <code>--data</code> and its folder:</p>
+  <p>If you use <code>keyward xks-proxy</code>, run these commands on the proxy host, with <code>--data</code> set to its data directory:</p>
   ${['list-keys', 'create-key my-key', 'credential add'].map(line => html`<${Command}>${`keyward xks-proxy ${line}`}<//>`)}`

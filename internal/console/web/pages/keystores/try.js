@@ -23,7 +23,7 @@ export function TryStore({ store }) {
   return html`
     <section class="try">
       <p>Try it: <${Button} busy=${busy} onClick=${start}>Generate random bytes in the HSMs<//></p>
-      ${result && html`<${Notice} is="well" title="The HSMs answered">${result}<//>`}
+      ${result && html`<${Notice} is="well" title="The HSMs responded">${result}<//>`}
       <${Problem} error=${error} />
       ${(result || error) && html`<${CommandFor} operation=${random} />`}
     </section>`
@@ -36,7 +36,7 @@ export function TryProxy({ store }) {
   return html`
     <section class="try">
       <p><${Button} busy=${busy} onClick=${() => perform([examine])}>Check the proxy again<//></p>
-      <p><small>KMS asks the proxy for its health. That uses none of your keys. Try a key on its own page.</small></p>
+      <p><small>This health check does not use your keys. To test a key, open its page.</small></p>
       <${Problem} error=${error} />
     </section>`
 }

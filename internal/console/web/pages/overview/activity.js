@@ -17,15 +17,15 @@ const dayText = new Intl.DateTimeFormat('en', { month: 'short', day: 'numeric', 
 export function Activity() {
   const { output, error } = useRead(operation('keyward', 'GetActivity'))
   if (missingAction(error)) return
-  if (!output) return html`<${Problem} error=${error} title="The use of keys is not shown" />`
+  if (!output) return html`<${Problem} error=${error} title="Cannot show key activity" />`
   const first = output.CountedSince.toISOString().slice(0, 10)
   const days = output.Days.filter(({ Day }, n) => Day >= first || n === output.Days.length - 1) // earlier days are unknown, not empty
   return html`
-    <section class="panel activity" aria-label="Use of keys">
-      <h2>Use of keys</h2>
+    <section class="panel activity" aria-label="Key activity">
+      <h2>Key activity</h2>
       <div class="charts">${measures.map(measure => html`<${Chart} measure=${measure} days=${days} />`)}</div>
       <small>
-        Cryptographic calls with the keys of this account and Region, by day in UTC, until <${Time} at=${output.Time} />. Every error counts as refused, unless the call's key was not found.
+        Cryptographic calls per day (UTC) for keys in this account and Region, as of <${Time} at=${output.Time} />. Calls for keys that do not exist are not counted.
         ${days[0].Day === first && html` Counted since <${Time} at=${output.CountedSince} />.`}
       </small>
       <details>
@@ -48,7 +48,7 @@ function Chart({ measure: { title, member }, days }) {
   return html`
     <figure class=${member === 'Refused' ? 'broken' : ''}>
       <figcaption>${member === 'Refused' ? html`<${FailedCalls} since=${new Date(days[days.length - 1].Day)} />` : title} <span><strong>${number(values[values.length - 1])}</strong> today</span></figcaption>
-      <small>${most ? `Highest day: ${number(most)}` : `None in ${days.length} days`}</small>
+      <small>${most ? `Daily peak: ${number(most)}` : `None in ${days.length} days`}</small>
       <${Bars} values=${values} names=${days.map(day => day.Day)}
         label=${`${title} by day since ${days[0].Day}: ${most ? `at most ${number(most)}, on ${busiest}` : 'none'}`} />
       <small class="axis" aria-hidden="true"><span>${dayText.format(new Date(days[0].Day))}</span><span>Today</span></small>

@@ -16,12 +16,12 @@ function KeyLink({ of: { KeyId, Description, Name = Description } }) {
   return html`<a href=${href('keys', KeyId)}><bdi>${Name || KeyId}</bdi>${description}</a>`
 }
 
-/** A use within this many milliseconds is recent, as for the doctor. */
-const recent = 30 * 86_400_000
+/** A use within this many milliseconds of the deletion is recent, as for the doctor. */
+const recent = 60 * 86_400_000
 
 /** isRiskyDeletion reports whether a key is pending deletion despite a recent use. @param {AWS.EndingKey} key */
-export const isRiskyDeletion = ({ KeyState, LastUse }) =>
-  KeyState.endsWith('Deletion') && !!LastUse && Number(now()) - Number(LastUse.Time) < recent
+export const isRiskyDeletion = ({ KeyState, LastUse, EndDate = now() }) =>
+  KeyState.endsWith('Deletion') && !!LastUse && Number(EndDate) - Number(LastUse.Time) < recent
 
 /** EndingKey says when a key is lost, and when it was last used. @param {{ of: AWS.EndingKey }} props */
 export function EndingKey({ of }) {
@@ -30,7 +30,7 @@ export function EndingKey({ of }) {
   return html`
     <li>
       <${Status} is=${isRiskyDeletion(of) ? 'broken' : 'atRisk'}><${KeyLink} of=${of} /><//> The KMS key ${what}
-      ${EndDate ? html` ${fromNow(EndDate, now())} (<${Time} at=${EndDate} />).` : ' when its replicas are.'}
+      ${EndDate ? html` ${fromNow(EndDate, now())} (<${Time} at=${EndDate} />).` : ' after its replicas are deleted.'}
       ${LastUse ? ` Last use: ${fromNow(LastUse.Time, now())}, ${LastUse.Operation}.`
     : TrackingStartDate && html` It has not been used since <${Time} at=${TrackingStartDate} />.`}
       ${isRiskyDeletion(of) && html`

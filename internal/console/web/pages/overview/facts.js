@@ -16,13 +16,13 @@ export function Facts() {
   const keys = useRead(operation('keyward', 'FindKeys', { MaxResults: 1 })).output
   const { output, error } = useRead(operation('keyward', 'DescribeInstallation'))
   return html`
-    ${!missingAction(error) && html`<${Problem} error=${error} title="Backups and machines are not shown" />`}
+    ${!missingAction(error) && html`<${Problem} error=${error} title="Cannot show backups and hosts" />`}
     ${(keys || output) && html`
       <div class="tiles">
         ${keys && html`
           <${Fact} title="Customer managed keys">
             <strong><a href=${href('keys')}>${keys.Total.toLocaleString('en')} ${keys.Total === 1 ? 'key' : 'keys'}</a></strong>
-            <small>in this account and Region${keys.Hidden > 0 && `, and ${keys.Hidden.toLocaleString('en')} that you may not see`}</small>
+            <small>in this account and Region${keys.Hidden > 0 && `, and ${keys.Hidden.toLocaleString('en')} that you do not have permission to view`}</small>
           <//>`}
         ${output && html`<${LastBackup} of=${output} /><${Machines} of=${output} />`}
       </div>`}`
@@ -35,22 +35,22 @@ const Fact = ({ title, children }) => html`<section class="block" aria-label=${t
 function LastBackup({ of: { LastBackupTime: at, BackedUpElsewhere, BackupOverdue, HasNodes } }) {
   const when = BackedUpElsewhere ? 'Not tracked' : at ? fromNow(at, now()) : 'None yet'
   return html`
-    <${Fact} title="Last backup of the installation">
+    <${Fact} title="Last installation backup">
       <strong>${BackupOverdue ? html`<${Status} is="atRisk">${when}<//>` : when}</strong>
       <small>
-        ${BackedUpElsewhere ? 'An operator declared that it is backed up elsewhere.'
-    : at ? html`<${Time} at=${at} /><br />A restore counts as a backup.` : html`Make one with <code>keyward admin backup <span>--to .</span> <span>--passphrase-file</span> passphrase.txt${HasNodes && html` <span>--database-from-env</span>`}</code>`}
+        ${BackedUpElsewhere ? 'An operator has marked backups as managed outside keyward.'
+    : at ? html`<${Time} at=${at} /><br />A restore counts as a backup.` : html`Create one with <code>keyward admin backup <span>--to .</span> <span>--passphrase-file</span> passphrase.txt${HasNodes && html` <span>--database-from-env</span>`}</code>`}
       </small>
     <//>`
 }
 
 /** @param {Props} props */
 function Machines({ of: { HasNodes, Machines: all } }) {
-  if (!HasNodes) return html`<${Fact} title="Machines"><strong>One machine</strong><small><code>keyward up</code> runs the API and all HSMs.</small><//>`
-  if (!all.length) return html`<${Fact} title="Machines"><strong>None with HSMs</strong><small>A node runs HSMs if it starts with the flag <code>--hsms</code>.</small><//>`
+  if (!HasNodes) return html`<${Fact} title="HSM hosts"><strong>Single host</strong><small><code>keyward up</code> runs the API and all HSMs.</small><//>`
+  if (!all.length) return html`<${Fact} title="HSM hosts"><strong>None</strong><small>To run HSMs on a node, start it with <code>--hsms</code>.</small><//>`
   const ready = all.filter(isReady).length
   return html`
-    <${Fact} title="Machines">
+    <${Fact} title="HSM hosts">
       <strong>${ready < all.length ? html`<${Status} is="atRisk">${ready} of ${all.length} ready<//>` : `${ready} of ${all.length} ready`}</strong>
       <ul>
         ${all.map(machine => html`

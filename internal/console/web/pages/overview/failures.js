@@ -48,7 +48,7 @@ export function Failures({ of: { FirstTime, LastTime, SurgeTime, MayBeOlder, Ref
     ${Refused > 1 ? html`
       The latest failures began at <b>${when(FirstTime)}</b>${MayBeOlder && ' or earlier'}.
       ${SurgeTime && html` They rose sharply at <b>${when(SurgeTime)}</b>.`}
-      ${` In all, ${Refused.toLocaleString('en')} cryptographic calls failed, the last at `}<${Time} at=${LastTime} />.`
+      ${` In total, ${Refused.toLocaleString('en')} cryptographic calls failed, most recently at `}<${Time} at=${LastTime} />.`
     : html`A cryptographic call failed at <b>${when(FirstTime)}</b>.`}
     ${' '}<a class="errors" href=${failuresSince(FirstTime)}>Show the errors</a>`
 }

@@ -35,9 +35,9 @@ export function Minutes({ diagnosis }) {
           <${Chart} title="Failed calls" member="Refused" minutes=${minutes} />
           <${Axis} minutes=${minutes} />
         </div>
-        <small>Cryptographic calls of this account and Region in the ${hours} hours until <${Time} at=${output.Time} />. Every error counts as refused, but calls with invalid credentials are not counted.</small>`
-    : html`<p>No cryptographic call was counted in the ${hours} hours until <${Time} at=${output.Time} />.</p>`}
-      ${UncountedTime && html`<small>Calls until <${Time} at=${UncountedTime} /> may be missing: keyward is still counting the events of an earlier release.</small>`}
+        <small>Cryptographic calls in this account and Region during the ${hours} hours before <${Time} at=${output.Time} />. Calls with invalid credentials are not counted.</small>`
+    : html`<p>No cryptographic calls in the ${hours} hours before <${Time} at=${output.Time} />.</p>`}
+      ${UncountedTime && html`<small>Calls before <${Time} at=${UncountedTime} /> may be missing: keyward is still indexing events recorded by an earlier release.</small>`}
     </section>`
 }
 

@@ -39,7 +39,7 @@ export function Overview() {
       <h1 tabindex="-1">Overview</h1>
       <div class="actions"><a class="button ${stores?.length === 0 ? 'primary' : ''}" href=${href('keys', 'create')}>Create key</a></div>
     </header>
-    <${Problem} error=${error} title="Key stores are not examined" />
+    <${Problem} error=${error} title="Cannot check key stores" />
     <${Attention} diagnosis=${{ output, error }} />
     <${Minutes} diagnosis=${output} />
     <${Facts} />
@@ -51,7 +51,7 @@ export function Overview() {
         ${stores?.length === 0 && html`
           <section class="block invitation">
             <h2>Custom key stores</h2>
-            <p>A custom key store keeps the key material of KMS keys in HSMs that you own. Other keys need none.</p>
+            <p>A custom key store keeps key material in HSMs that you own. It is optional: by default, keys use the standard key store.</p>
             <a class="button" href=${href('key-stores', 'create')}>Create key store</a>
           </section>`}
       </div>
@@ -68,7 +68,7 @@ function OwnOverview({ error }) {
     <${Minutes} />
     <${OwnKeys} />
     <${Activity} />
-    <${Problem} error=${error} title="Key stores are not shown" />`
+    <${Problem} error=${error} title="Cannot show key stores" />`
 }
 
 /**
@@ -90,7 +90,7 @@ const Stores = ({ title, links, stores, examining }) => stores.length > 0 && htm
                 const link = diagnosis?.Links.find(({ Name }) => Name === name)
                 if (link && diagnosis) return html`<td data-label=${label} colspan=${spanOf(name)} title=${link.Text}><${LinkState} link=${link} diagnosis=${diagnosis} /></td>`
                 if (name === 'key store') return html`<td data-label=${label}><${ConnectionState} store=${store} /></td>`
-                return html`<td data-label=${label} colspan=${spanOf(name)}>${examining && html`<${Status} is="busy">Examining<//>`}</td>`
+                return html`<td data-label=${label} colspan=${spanOf(name)}>${examining && html`<${Status} is="busy">Checking<//>`}</td>`
               })}
             </tr>`)}
         </tbody>
@@ -136,7 +136,7 @@ function Attention({ diagnosis }) {
   const keyItems = (/** @type {boolean} */ risky) => keys.slice(0, maxKeys)
     .filter(key => isRiskyDeletion(key) === risky)
     .map(key => html`<${EndingKey} key=${key.KeyId} of=${key} />`)
-  const unseenKeys = error ? `Keys that will be deleted cannot be listed: ${error.message}`
+  const unseenKeys = error ? `Cannot list keys that are pending deletion: ${error.message}`
     : output?.Hidden && 'Some keys will be deleted or lose their imported key material. To see them, you need the permission kms:DescribeKey.'
   const findings = [
     ...stores.flatMap(store => store.Findings.map(finding => ({ finding, about: html`<a href=${href('key-stores', store.Id)}>${store.Name}</a>` }))),
@@ -148,11 +148,11 @@ function Attention({ diagnosis }) {
   const unseenEndings = !missingAction(endings.error) && endings.error
   const count = [findings, unseen, changing, keys, warnings, due].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
   const known = output && [diagnosis, activity, endings].every(answer => answer.output || answer.error)
-  if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Examining …</h2><p>Key stores, keys and the latest calls.</p></section>`
+  if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Checking …</h2><p>Key stores, keys and the latest calls.</p></section>`
   return html`
     <section class="panel attention ${count ? 'needed' : ''}" aria-label="Health">
-      <h2>${count ? 'Needs attention' : diagnosis.error ? 'KMS keys' : failures ? 'No fault found, but calls have failed' : 'Everything is healthy'}</h2>
-      ${!count && html`<p>${!diagnosis.error && stores.length > 0 && 'All key stores are connected, and the doctor finds no fault. '}No KMS key is about to be deleted.</p>`}
+      <h2>${count ? 'Needs attention' : diagnosis.error ? 'KMS keys' : failures ? 'Some calls failed, but no ongoing problem was found' : 'Everything is healthy'}</h2>
+      ${!count && html`<p>${!diagnosis.error && stores.length > 0 && 'All key stores are connected and passed their health checks. '}No KMS keys are pending deletion.</p>`}
       <ul>
         ${failures && html`<li><${Status} is=${harmless ? 'unknown' : 'broken'}>Failed calls<//> <${Failures} of=${failures} /></li>`}
         ${findings.map(({ about, finding }) => html`
@@ -165,10 +165,10 @@ function Attention({ diagnosis }) {
         ${due.slice(0, maxEndings).map(one => html`
           <li>
             <${Status} is=${one.RemainingSeconds > 0 ? 'atRisk' : 'broken'}>${one.What}<//>
-            ${one.RemainingSeconds > 0 ? ' It ends ' : ' It ended '}${endings.distance(one)} (<${Time} at=${one.End} />).
-            ${one.RemainingSeconds > 0 ? ' After that: ' : ' '}${one.Fails}
+            ${one.RemainingSeconds > 0 ? ' Expires ' : ' Expired '}${endings.distance(one)} (<${Time} at=${one.End} />).
+            ${` Impact: ${one.Fails}`}
           </li>`)}
-        ${unseenEndings && html`<li><${Status} is="unknown">End dates<//> They cannot be listed: ${unseenEndings.message}</li>`}
+        ${unseenEndings && html`<li><${Status} is="unknown">Expirations<//> Cannot list expirations: ${unseenEndings.message}</li>`}
         ${unseen.map(({ store, one }) => html`<li><${Status} is="unknown"><a href=${href('key-stores', store.Id)}>${store.Name}</a><//> <${Unseen} what=${one} /></li>`)}
         ${changing.map(store => html`
           <li key=${store.Id}><${Status} is="busy"><a href=${href('key-stores', store.Id)}>${store.Name}</a><//> Its keys cannot be used while it is ${store.ConnectionState.toLowerCase()}.</li>`)}
@@ -179,6 +179,6 @@ function Attention({ diagnosis }) {
       ${diagnosis.output?.OtherRegions?.map(({ Region, Last }) => html`
         <p>Calls failed in <a href=${hrefIn(Region)}>${Region}</a>, most recently at <${Time} at=${Last} />. This page does not check that Region.</p>`)}
       ${diagnosis.output && html`<${NotChecked} reasons=${skippedChecks(diagnosis.output)} />`}
-      ${!!endings.output?.Endings.length && html`<p><a href=${href('end-dates')}>All end dates</a></p>`}
+      ${!!endings.output?.Endings.length && html`<p><a href=${href('end-dates')}>All expirations</a></p>`}
     </section>`
 }
