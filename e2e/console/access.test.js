@@ -72,7 +72,7 @@ test('an invitation whose acceptance was interrupted', async () => {
   })
   await bob.goto(link)
   await bob.getByRole('button', { name: 'Accept the invitation' }).click()
-  await bob.getByText('keyward does not answer.').waitFor()
+  await bob.getByText('keyward is not responding.').waitFor()
   await bob.unrouteAll()
   await bob.goto('about:blank')
   await bob.goto(link)

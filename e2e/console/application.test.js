@@ -46,14 +46,14 @@ test('a new key and a user, although an answer and the page get lost', async () 
     await route.abort()
   })
   await press('Create user')
-  await page.getByText('keyward does not answer.').waitFor()
+  await page.getByText('keyward is not responding.').waitFor()
   await page.unrouteAll({ behavior: 'wait' })
   await page.reload()
   await page.getByText('The user shop was already created for this key').waitFor()
-  await page.getByRole('button', { name: 'Continue', description: 'Choose what it may do first.' }).waitFor()
+  await page.getByRole('button', { name: 'Continue', description: 'Choose the permissions first.' }).waitFor()
   await tick('encrypt and decrypt', 'radio')
   await press('Continue')
-  await page.getByText('shop may use this key, and no other').waitFor()
+  await page.getByText('shop can use this key').waitFor()
   await look(page, 'application-user')
 
   const lines = await shown('export')
@@ -76,9 +76,9 @@ test('a role, for a signing key whose policy does not delegate to IAM', async ()
   await open('application')
   await follow(key)
   await page.getByText('Sign, Verify, GetPublicKey, DescribeKey').waitFor()
-  await page.getByLabel('Name of the application').fill('Shop') // whose policy must stay
+  await page.getByLabel('Application name').fill('Shop') // whose policy must stay
   await page.getByText('Another user has this name.').waitFor()
-  await page.getByLabel('Name of the application').fill(role)
+  await page.getByLabel('Application name').fill(role)
   await tick('a role', 'radio')
   await page.getByLabel('Who may assume the role').selectOption({ label: 'user/server' })
   await press('Create role')
@@ -90,7 +90,7 @@ test('a role, for a signing key whose policy does not delegate to IAM', async ()
   assert.match(run(sign, config), /AccessDeniedException.*assumed-role\/releases/)
   await press('Create grant')
   await confirm('Create grant')
-  await page.getByText(`${role} may use this key, and no other`).waitFor()
+  await page.getByText(`${role} can use this key`).waitFor()
   assert.match(run(`${sign}\n${encrypt(everybodys)}`, config), /^ECDSA_SHA_256\n.*AccessDeniedException/s)
   assert.equal((await aws('kms', 'ListGrants', { KeyId: key })).Grants.length, 1)
 })
@@ -100,10 +100,10 @@ async function give(key, name, use) {
   await open('nothing')
   await page.getByText('There is no such page').waitFor()
   await open(`application/${key}`)
-  await page.getByLabel('Name of the application').fill(name)
+  await page.getByLabel('Application name').fill(name)
   await tick(use, 'radio')
   await press('Create user')
-  await page.getByText(new RegExp(`^${name} may .+ no other$`)).waitFor()
+  await page.getByText(new RegExp(`^${name} can .+ this key$`)).waitFor()
   return { lines: await shown('export'), samples: await samples() }
 }
 
@@ -141,7 +141,7 @@ test('pages', async t => {
     {
       name: 'application-identity', address: `application/${everybodys}`, text: 'Allowed actions',
       open: async page => {
-        await page.getByLabel('Name of the application').fill('billing')
+        await page.getByLabel('Application name').fill('billing')
         for (const name of ['encrypt only', 'a role']) await page.getByRole('radio', { name }).check()
         await page.getByLabel('Who may assume the role').selectOption({ label: 'user/server' })
       },

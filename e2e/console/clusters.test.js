@@ -172,7 +172,7 @@ describe('clusters and backups', () => {
     await follow('Create key store')
     await page.getByLabel('Custom key store name').fill('Made here')
     await page.getByLabel('Trust anchor certificate').setInputFiles(`${folder}/customerCA.crt`)
-    await page.getByLabel('Password of kmsuser').fill(password)
+    await page.getByLabel('kmsuser password').fill(password)
     await press('Create')
     await choose('Connect', 'Key store actions')
     await inDialog('Connect')
@@ -225,7 +225,7 @@ describe('clusters and backups', () => {
     await look(page, 'security-group-cut')
 
     await open(`key-stores/${store}`)
-    await page.getByRole('region', { name: 'The way of a request' }).getByRole('link', { name: 'Network' }).press('Enter')
+    await page.getByRole('region', { name: 'Request path' }).getByRole('link', { name: 'Network' }).press('Enter')
     await part('Security groups').getByText('Broken').waitFor()
     await look(page, 'vpc-cut')
     await press('Add rule', fault)

@@ -133,7 +133,7 @@ test('a colleague signs in, and returns to the page that she asked for', async (
 
   await page.goto((await answer).url()) // a second time
   await page.getByText('You are still signed in as developer/ada@example.com.').waitFor()
-  await page.getByText('its state is another one').waitFor()
+  await page.getByText('state mismatch').waitFor()
 })
 
 test('a person with two roles chooses one, and signs in again when the session expires', async () => {
@@ -183,10 +183,10 @@ test('answers with another state, issuer or code', async () => {
   page.on('request', request => { if (request.url().endsWith('/v1/token')) redeemed.push(request.url()) })
   await changeAnswer({ state: 'another' })
   await signIn(page, 'ada')
-  await refused(page, 'its state is another one')
+  await refused(page, 'state mismatch')
   await changeAnswer({ iss: 'https://other.example' })
   await button(page).press('Enter')
-  await refused(page, `The answer does not come from ${endpoint}.`)
+  await refused(page, `The sign-in response did not come from ${endpoint}.`)
   assert.deepEqual(redeemed, [])
   await changeAnswer({ code: 'another' })
   await button(page).press('Enter')
@@ -287,7 +287,7 @@ test('a provider of release 0.4.0 works, and the command on its page moves it', 
   await changeAnswer({ iss: provider.issuer })
   await press('Sign in with Old Corp')
   await typePassword(page, 'guest')
-  await refused(page, `The answer comes from the issuer ${provider.issuer}, but Old Corp is ${old.issuer}.`)
+  await refused(page, `The sign-in response came from the issuer ${provider.issuer}, but the issuer for Old Corp is ${old.issuer}.`)
   await changeAnswer({})
   await press('Sign in with Old Corp')
   await refused(page, 'guest@example.com has no role')

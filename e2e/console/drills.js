@@ -37,7 +37,7 @@ for (const name of ordered) {
     const before = await clusters() // some drills first move the key store to a new cluster
     try {
       await leave(page)
-      await page.getByRole('heading', { name: 'Why' }).waitFor()
+      await page.getByRole('heading', { name: 'Diagnosis' }).waitFor()
       await look(page, `drill-${name}`)
       if (byHand[name]) {
         const [advice, follow] = byHand[name]

@@ -95,7 +95,7 @@ describe('events', () => {
 
     await page.getByLabel('Time range').selectOption('Custom')
     await page.getByLabel('To (UTC)').fill('2020-01-01T00:00')
-    await page.getByText('None matches.').or(page.getByText('InvalidTimeRangeException')).first().waitFor()
+    await page.getByText('No matching events.').or(page.getByText('InvalidTimeRangeException')).first().waitFor()
     await page.getByLabel('Time range').selectOption('Last 90 days')
     await page.getByRole('heading', { name: 'Event history (2)' }).waitFor()
   })
@@ -127,7 +127,7 @@ describe('events', () => {
     }
     await page.getByRole('heading', { name: 'Event history' }).waitFor()
     await search(key.KeyId.replaceAll(/\w/g, '0'))
-    await page.getByText('Looked in: KMS keys, events, custom key stores, aliases, users in events.').waitFor()
+    await page.getByText('Looked in: KMS keys, events, request IDs, custom key stores, aliases, users in events.').waitFor()
     await page.getByLabel('ID, ARN, alias or name').fill('arn:aws:kms:eu-west-1:999988887777:alias/a')
     await page.getByText('This belongs to account 999988887777.').waitFor()
     await page.goBack()

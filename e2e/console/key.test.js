@@ -175,7 +175,7 @@ test('without the library of the editor, a policy is edited in a plain field', a
 test('a page whose script cannot be loaded says what to do', async () => {
   await page.route('**/pages/keys/key.js', route => route.abort())
   await page.reload() // forgets the script
-  await page.getByText('This part of the console could not be loaded. Reload the page when keyward runs.').waitFor()
+  await page.getByText('This part of the console could not be loaded. Check that keyward is running, then reload the page.').waitFor()
   await page.unroute('**/pages/keys/key.js')
   await page.reload()
   await section('Key policy').waitFor()

@@ -13,7 +13,7 @@ const [{ CustomKeyStoreId: store }] = (await aws('kms', 'DescribeCustomKeyStores
 let page
 
 /** The link of the picture with a title. @param {string} title */
-const link = title => page.getByRole('region', { name: 'The way of a request' }).getByRole('listitem').filter({ has: page.getByRole('heading', { name: title, exact: true }) })
+const link = title => page.getByRole('region', { name: 'Request path' }).getByRole('listitem').filter({ has: page.getByRole('heading', { name: title, exact: true }) })
 
 /** connection waits for the connection state beside the title. @param {string} state */
 const connection = state => page.getByRole('main').getByText(state, { exact: true }).first().waitFor()
@@ -39,7 +39,7 @@ describe('custom key stores', () => {
     await link('HSMs').getByText('2 active in 2 zones').waitFor()
     const began = performance.now()
     await page.getByRole('button', { name: 'Generate random bytes in the HSMs' }).click()
-    const [, duration] = /, in (\d+) ms/.exec(await page.getByRole('status').filter({ hasText: 'The HSMs answered' }).innerText()) ?? []
+    const [, duration] = /, in (\d+) ms/.exec(await page.getByRole('status').filter({ hasText: 'The HSMs responded' }).innerText()) ?? []
     assert.ok(Number(duration) <= performance.now() - began, `${duration} ms`)
   })
 
@@ -51,7 +51,7 @@ describe('custom key stores', () => {
       await route.continue()
     })
     await page.reload()
-    await page.getByText('Examining the key store').waitFor()
+    await page.getByText('Checking the key store').waitFor()
     await connection('Connected')
     await page.getByText('This key store has no KMS keys yet.').waitFor()
     finish()
@@ -65,7 +65,7 @@ describe('custom key stores', () => {
     await connection('INVALID_CREDENTIALS')
     await link('kmsuser').getByText('Broken', { exact: true }).waitFor()
     for (const title of ['Cluster', 'Network', 'HSMs']) await link(title).getByText('Healthy', { exact: true }).waitFor()
-    await link('KMS keys').getByText('Cut off', { exact: true }).waitFor()
+    await link('KMS keys').getByText('Unavailable', { exact: true }).waitFor()
     await look(page, 'key-store-failed')
 
     await page.getByRole('button', { name: 'Key store actions' }).press('Enter')
@@ -124,7 +124,7 @@ describe('custom key stores', () => {
     await look(page, 'key-store-tidy')
     await tidy.click()
     await press('Delete HSMs')
-    await page.getByRole('heading', { name: 'Tidy up' }).waitFor({ state: 'detached' })
+    await page.getByRole('heading', { name: 'Clean up' }).waitFor({ state: 'detached' })
     while ((await aws('cloudhsmv2', 'DescribeClusters', { Filters: { clusterIds: [old] } })).Clusters[0].Hsms.length) await pause(100)
     await aws('cloudhsmv2', 'DeleteCluster', { ClusterId: old })
     assert.match(keyward('drill', 'check'), /Everything works again/)
@@ -145,7 +145,7 @@ describe('custom key stores', () => {
     await page.getByRole('button', { name: 'Key store actions' }).focus()
     for (const key of ['Enter', 'ArrowDown', 'Enter']) await page.keyboard.press(key)
     const dialog = page.getByRole('dialog', { name: 'Disconnect ExampleKeyStore?' })
-    await dialog.getByText('1 KMS key becomes Unavailable until it is connected again.').waitFor()
+    await dialog.getByText('1 KMS key becomes unavailable until you reconnect the key store.').waitFor()
     const command = dialog.getByText(`aws kms disconnect-custom-key-store --custom-key-store-id ${store}`)
     assert.ok(await command.isHidden(), 'the command is not folded away')
     await dialog.getByText('Show the command').press('Enter')
@@ -171,7 +171,7 @@ describe('custom key stores', () => {
     const name = '<img src=x onerror="document.title=1"> & \'Co\''
     await choose('Edit')
     const dialog = page.getByRole('dialog')
-    for (const label of ['CloudHSM cluster ID', 'Password of kmsuser']) {
+    for (const label of ['CloudHSM cluster ID', 'kmsuser password']) {
       assert.equal(await dialog.getByLabel(label).isEditable().catch(() => false), false)
     }
     assert.equal(await dialog.getByText('Disconnect the key store to change this.').count(), 2)
@@ -221,7 +221,7 @@ describe('custom key stores', () => {
     await page.getByRole('link', { name: 'Create key store' }).first().click()
     await page.getByLabel('Custom key store name').fill('Second store')
     await page.getByLabel('CloudHSM cluster').locator('option:checked', { hasText: ClusterId }).waitFor({ state: 'attached' })
-    await page.getByLabel('Password of kmsuser').fill('verySecret1')
+    await page.getByLabel('kmsuser password').fill('verySecret1')
     const stranger = `${data}/stranger.crt`
     execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-subj', '/CN=x', '-keyout', '/dev/null', '-out', stranger], { stdio: 'ignore' })
     await page.getByLabel('Trust anchor certificate').setInputFiles(stranger)

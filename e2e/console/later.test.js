@@ -28,7 +28,7 @@ describe('weeks later', () => {
 
     await open('events/EventName/DeleteKey')
     await page.getByRole('link', { name: 'DeleteKey', exact: true }).press('Enter')
-    await page.getByText('The key material stayed in the HSMs').waitFor()
+    await page.getByText('The key material was not deleted from the HSMs').waitFor()
     await page.getByText('Only kmsuser can delete the material').waitFor()
     const [shell, ...lines] = await page.getByRole('main').locator('pre').allInnerTexts()
     assert.match(lines[4], /^key delete --filter attr\.id=0x[0-9a-f]+$/)
@@ -63,7 +63,7 @@ describe('weeks later', () => {
 
   test('the list of end dates, and its warnings on the overview', async () => {
     await open('')
-    await page.getByRole('link', { name: 'All end dates' }).click()
+    await page.getByRole('link', { name: 'All expirations' }).click()
     const rows = page.getByRole('region', { name: 'Expirations' }).getByRole('row')
     await rows.nth(1).filter({ hasText: /waiting period for KMS key .*Note.*in 1[23] days.*cancel-key-deletion/ }).getByRole('link').waitFor()
     await rows.filter({ hasText: /The certificate of cluster-.*OK.*in \d+ years/ }).getByRole('link').waitFor()
@@ -86,7 +86,7 @@ describe('weeks later', () => {
     await look(page, 'end-dates')
     await open('')
     const health = page.getByRole('region', { name: 'Health' }).getByRole('listitem')
-    await health.filter({ hasText: /The password of the database It ended 2 days ago/ }).waitFor()
+    await health.filter({ hasText: /The password of the database Expired 2 days ago/ }).waitFor()
     await health.filter({ hasText: 'The mTLS trust anchor ends on' }).waitFor()
     assert.equal(await health.filter({ hasText: /mTLS trust anchor|KMS key/ }).count(), 2, 'the anchor or the key is named twice')
     await look(page, 'overview-end-dates')
@@ -108,7 +108,7 @@ describe('weeks later', () => {
       document.body.replaceChildren(main)
       render(html`<${LeftMaterial} record=${{ eventName: 'DeleteKey', additionalEventData, resources: [{ ARN }] }} />`, main)
     }, [scripts, ARN])
-    await page.getByText('The KMS key exists again. Keep its material.').waitFor()
+    await page.getByText('The KMS key exists again. Do not delete its key material.').waitFor()
     assert.equal(await page.locator('pre').count(), 0)
   })
 })

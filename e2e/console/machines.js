@@ -16,7 +16,7 @@ test('each HSM has its machine beside it, and one of them goes away', async () =
   await rows.filter({ hasText: 'Ready' }).filter({ hasText: 'Active' }).waitFor()
   await look(page, 'cluster-machines')
   await page.getByRole('link', { name: 'Overview' }).click()
-  await page.getByRole('region', { name: 'Machines' }).getByText('1 of 2 ready').waitFor()
+  await page.getByRole('region', { name: 'HSM hosts' }).getByText('1 of 2 ready').waitFor()
   await look(page, 'overview-machines')
   await page.getByRole('link', { name: 'Seals' }).click()
   await page.getByText('This node started with it').waitFor()

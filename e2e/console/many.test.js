@@ -171,7 +171,7 @@ test('a key store whose last admin is locked is not called healthy', async () =>
     const Clusters = [{ Name: 'admins', State: 'at risk', Text: 'Wrong passwords have locked every admin.', Repair: [{ Purpose: 'Stop the client.' }] }]
     await route.fulfill({ json: { ...await (await route.fetch()).json(), Clusters } })
   }, 0)
-  await tab.getByRole('heading', { name: "The HSMs' users need attention" }).waitFor()
+  await tab.getByRole('heading', { name: 'HSM users need attention' }).waitFor()
   await tab.getByText('Stop the client.').waitFor()
   await tab.context().close()
 })

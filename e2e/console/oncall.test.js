@@ -83,8 +83,8 @@ describe('on call', () => {
     const box = await sentence.boundingBox()
     assert.ok(box && box.y + box.height < 664, 'the answer is below the first screen')
     assert.equal(await clicks(), 0)
-    await section('Health').getByRole('heading', { name: 'No fault found, but calls have failed' }).waitFor() // they have ended
-    const bars = page.getByRole('img', { name: /^Refused calls by minute/ }).locator('rect')
+    await section('Health').getByRole('heading', { name: 'Some calls failed, but no ongoing problem was found' }).waitFor() // they have ended
+    const bars = page.getByRole('img', { name: /^Failed calls by minute/ }).locator('rect')
     await bars.first().waitFor()
     assert.equal(await bars.count(), 4)
     await look(page, 'overview-failures')
@@ -96,10 +96,10 @@ describe('on call', () => {
 
   test('why was this call refused?', async () => {
     await open('')
-    await page.getByRole('link', { name: 'Refused calls' }).first().click()
+    await page.getByRole('link', { name: 'Failed calls' }).first().click()
     await rows().first().getByRole('link', { name: 'alias/payroll' }).waitFor()
     await rows().first().getByRole('link', { name: 'Encrypt' }).click()
-    const why = section('Why it was refused')
+    const why = section('Why it was denied')
     await why.getByText('Statement 3 of the identity policy app denied kms:Encrypt').waitFor()
     assert.deepEqual(JSON.parse(await why.locator('pre').first().innerText()), freeze) // although the policy no longer has it
     assert.equal(await clicks(), 2)
@@ -107,7 +107,7 @@ describe('on call', () => {
     await look(page, 'event-denied')
 
     await openRefusal('intern')
-    await why.getByText('No identity policy of the caller allowed kms:Encrypt for this call. The caller had none.').waitFor()
+    await why.getByText('No identity policy allowed kms:Encrypt for this call. The caller had none.').waitFor()
     await look(page, 'event-not-allowed')
   })
 
@@ -119,7 +119,7 @@ describe('on call', () => {
     }
     const count = (/** @type {number} */ n) => page.getByRole('heading', { name: `Event history (${n})` }).waitFor()
     await open('events')
-    await page.getByLabel('Show', { exact: true }).selectOption('Refused calls')
+    await page.getByLabel('Show', { exact: true }).selectOption('Failed calls')
     await add('Resource name', 'alias/payroll')
     await count(4)
     await add('User name', 'shop')
@@ -127,7 +127,7 @@ describe('on call', () => {
     assert.ok(!await scrollsSideways())
     await look(page, 'events-filters')
     await rows().first().getByRole('link', { name: 'Encrypt' }).click()
-    await section('Why it was refused').waitFor()
+    await section('Why it was denied').waitFor()
     await page.goBack()
     await count(3)
     await page.getByRole('button', { name: 'Remove the filter User name = shop' }).click()
@@ -147,7 +147,7 @@ describe('on call', () => {
     await page.getByText('No match so far.').waitFor()
     await look(page, 'events-stopped')
     await page.getByRole('button', { name: 'Search older events' }).click()
-    await page.getByText('None matches.').waitFor()
+    await page.getByText('No matching events.').waitFor()
     await page.unrouteAll({ behavior: 'wait' })
   })
 
@@ -156,13 +156,13 @@ describe('on call', () => {
     await permit('flood', freeze)
     while (await flood().then(() => assert.fail('allowed'), error => error.message.includes('authorization id')));
     await openRefusal('flood')
-    await page.getByText('keyward kept no evaluation of this call.').waitFor()
-    await page.getByText(/as they are now, kms:Encrypt is refused .* statement 1 \(Freeze\)/).waitFor()
+    await page.getByText('No policy evaluation was saved for this call.').waitFor()
+    await page.getByText(/current policies, kms:Encrypt is denied .* statement 1 \(Freeze\)/).waitFor()
     await look(page, 'event-not-kept')
 
     await permit('admin', { Effect: 'Deny', Action: 'iam:GetRequestAuthorizationPolicy', Resource: '*' })
     await openRefusal('shop')
-    await page.getByText('The statement that decided is not shown. This needs the permission iam:GetRequestAuthorizationPolicy.').waitFor()
+    await page.getByText('Cannot show the policy evaluation. This needs the permission iam:GetRequestAuthorizationPolicy.').waitFor()
   })
 
   test('a history shows whole lines', async () => {

@@ -30,7 +30,7 @@ async function openAs({ AccessKeyId, SecretAccessKey }) {
 /** totals returns the sums of the table of calls and refusals, because a test may run at midnight. @param {import('playwright-core').Page} of */
 async function totals(of) {
   await of.getByText('Show the numbers').click()
-  const cells = await section('Use of keys', of).getByRole('cell').allInnerTexts()
+  const cells = await section('Key activity', of).getByRole('cell').allInnerTexts()
   return [1, 2].map(column => cells.reduce((sum, text, n) => sum + (n % 3 === column ? Number(text) : 0), 0))
 }
 
@@ -52,11 +52,11 @@ describe('overview', () => {
     const calls = callsOf(page)
     await page.goto(`${start}#/${region}/`)
     await section('Customer managed keys').getByRole('link', { name: '2 keys' }).waitFor()
-    await section('Machines').getByText('One machine').waitFor()
-    await page.getByRole('img', { name: /^Refused calls by day since .*: at most 1, on / }).waitFor()
+    await section('HSM hosts').getByText('Single host').waitFor()
+    await page.getByRole('img', { name: /^Failed calls by day since .*: at most 1, on / }).waitFor()
     assert.deepEqual(await totals(page), [3, 1])
     const change = (/** @type {string} */ name) => section('Latest changes').getByRole('listitem').filter({ has: page.getByRole('link', { name, exact: true }) }).first()
-    const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Refused' }
+    const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Failed' }
     for (const [name, subject] of Object.entries(subjects)) await change(name).getByText(subject).waitFor()
     await change('CreateUser').getByText('CreateUser by admin').waitFor()
     assert.ok(calls.length < 10, String(calls))
@@ -66,15 +66,15 @@ describe('overview', () => {
     assert.equal(long?.height, short?.height, 'a name is broken')
     await look(page, 'overview-numbers')
 
-    await section('Last backup of the installation').getByText('None yet').waitFor()
+    await section('Last installation backup').getByText('None yet').waitFor()
     await callIn(page, 'keyward', 'EndBackup', {})
-    await section('Last backup of the installation').getByText('just now').waitFor()
+    await section('Last installation backup').getByText('just now').waitFor()
   })
 
   test('refused calls in the event history', async () => {
     await page.goto(`${start}#/${region}/events/EventName/Encrypt`)
-    await page.getByRole('row').filter({ hasText: 'Refused DisabledException' }).waitFor()
-    assert.equal(await page.getByRole('row').filter({ hasText: 'Encrypt', hasNotText: 'Refused' }).count(), 3)
+    await page.getByRole('row').filter({ hasText: 'Failed DisabledException' }).waitFor()
+    assert.equal(await page.getByRole('row').filter({ hasText: 'Encrypt', hasNotText: 'Failed' }).count(), 3)
     await look(page, 'events-refused')
 
     keyward('clock', 'advance', '11m') // the refusal no longer needs attention
@@ -106,7 +106,7 @@ describe('overview', () => {
     await stranger.getByRole('link', { name: '0 keys' }).waitFor()
     await stranger.getByText('Everything is healthy').waitFor()
     assert.deepEqual(await totals(stranger), [0, 0])
-    assert.doesNotMatch(await stranger.getByRole('main').innerText(), /backup|Machines|permission|Denied|payroll/)
+    assert.doesNotMatch(await stranger.getByRole('main').innerText(), /backup|HSM hosts|permission|Denied|payroll/)
     await stranger.getByText('Show the numbers').click()
     await look(stranger, 'overview-other-account')
     await stranger.getByRole('navigation').getByRole('link', { name: 'Event history' }).waitFor()
@@ -133,7 +133,7 @@ describe('overview', () => {
     await item.waitFor()
     await cancel(key)
     await item.waitFor({ state: 'detached' })
-    await page.getByText('No KMS key is about to be deleted.').waitFor()
+    await page.getByText('No KMS keys are pending deletion.').waitFor()
   })
 
   test('many keys that will be deleted', async () => {
@@ -160,11 +160,11 @@ describe('overview', () => {
     const deny = (/** @type {string} */ Action) => permit({ Effect: 'Allow', Action: '*', Resource: '*' }, { Effect: 'Deny', Action, Resource: '*' })
     await deny('kms:ListKeys')
     const reader = await openAs(AccessKey)
-    await reader.getByText(/Keys that will be deleted cannot be listed: .* kms:ListKeys/).waitFor()
-    assert.equal(await reader.getByText('No KMS key is about to be deleted.').count(), 0)
+    await reader.getByText(/Cannot list keys that are pending deletion: .* kms:ListKeys/).waitFor()
+    assert.equal(await reader.getByText('No KMS keys are pending deletion.').count(), 0)
     await deny('kms:DescribeKey')
     await reader.getByText('To see them, you need the permission kms:DescribeKey.').waitFor()
-    assert.equal(await reader.getByText('No KMS key is about to be deleted.').count(), 0)
+    assert.equal(await reader.getByText('No KMS keys are pending deletion.').count(), 0)
 
     // Users of keys may not examine key stores.
     await deny('kms:DescribeCustomKeyStores')
@@ -177,9 +177,9 @@ describe('overview', () => {
     await reader.getByText(/the keyward:DiagnoseKeyStore action\. .+: \w+\. Ask an administrator to allow keyward:DiagnoseKeyStore\./).waitFor()
     await reader.getByText(/The KMS key will be deleted in/).waitFor()
     await aws('kms', 'CancelKeyDeletion', { KeyId })
-    await reader.getByText('No KMS key is about to be deleted.').waitFor()
+    await reader.getByText('No KMS keys are pending deletion.').waitFor()
     assert.equal(await reader.getByText('Everything is healthy').count(), 0)
-    assert.doesNotMatch(await reader.getByRole('main').innerText(), /Use of keys|LookupEvents|AccessDenied/)
+    assert.doesNotMatch(await reader.getByRole('main').innerText(), /Key activity|LookupEvents|AccessDenied/)
     await look(reader, 'overview-user')
     await reader.context().close()
   })

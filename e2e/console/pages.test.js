@@ -122,7 +122,7 @@ const pages = [
 test('the sign-in page', async () => {
   const page = await (await newContext()).newPage()
   await page.goto(start)
-  await page.getByText('Sign in without typing').waitFor()
+  await page.getByText('Sign in with a link').waitFor()
   await look(page, 'sign-in')
   await page.context().close()
 })

@@ -13,7 +13,8 @@ import { aws, createKey, data, start } from './setup.js'
  * @param {import('playwright-core').Locator} step
  */
 async function run(step) {
-  const [text, commands] = await step.evaluateAll(([one]) => [one, one?.querySelector('pre')].map(part => (part instanceof HTMLElement ? part.innerText : '')))
+  const [text, commands] = await step.evaluateAll(([one]) =>
+    [one instanceof HTMLElement ? one.innerText : '', one?.querySelector('pre')?.textContent ?? ''])
   if (!commands.includes('source')) return false
   const [, file] = /in the file (\S+)\.\s/.exec(text) ?? []
   execFileSync('bash', ['--norc', '-c', commands], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
@@ -45,9 +46,9 @@ export async function followRepair(page, between) {
   const well = page.getByRole('heading', { name: 'Everything is healthy' })
   const button = next.locator('.button').getByRole('button')
   for (;;) {
-    await button.and(page.locator(':not([aria-disabled])')).or(next.filter({ hasNot: page.locator('.do') }).locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
+    await button.and(page.locator(':not([aria-disabled])')).or(next.filter({ hasNot: page.locator('.do') }).locator('.folded, .command').filter({ hasText: 'source' })).or(well).first().waitFor()
     if (await well.count()) return
-    const command = await next.locator('pre').last().innerText() // steps can have the same purpose
+    const command = await next.locator('pre').last().textContent() ?? '' // steps can have the same purpose
     if (await button.count()) {
       if (await next.getByText('CA certificate').count()) {
         await look(page, 'key-store-move')

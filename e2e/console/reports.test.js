@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { commandOf } from '../../internal/console/web/command.js'
-import { operationsOf } from '../../internal/console/web/pages/keystores/calls.js'
+import { hasButton, operationsOf } from '../../internal/console/web/pages/keystores/calls.js'
 import { look } from './look.js'
 import { region, scripts, signedIn } from './setup.js'
 
@@ -46,10 +46,10 @@ async function draw([scripts, reports]) {
 test('each finding stands at its link, with its repair', async () => {
   const page = await signedIn()
   await page.evaluate(draw, /** @type {[string, AWS.Diagnosis[]]} */ ([scripts, [...reports, connecting]]))
-  const [wrong, sound] = [/Broken|At risk|Disconnected/, /Healthy|Cut off|Not checked/]
+  const [wrong, sound] = [/Broken|At risk|Disconnected/, /Healthy|Unavailable|Not checked/]
   for (const [n, { ConnectionState, Findings, Repair }] of reports.entries()) {
     const article = page.getByRole('article', { name: `Report ${n}`, exact: true })
-    const links = await article.getByRole('region', { name: 'The way of a request' }).getByRole('listitem').allInnerTexts()
+    const links = await article.getByRole('region', { name: 'Request path' }).getByRole('listitem').allInnerTexts()
     const expected = new Set(Findings.map(({ Id }) => places[Id]))
     if (ConnectionState !== 'CONNECTED') expected.add('Key store')
     const backups = expected.delete('Backups')
@@ -63,7 +63,9 @@ test('each finding stands at its link, with its repair', async () => {
     for (const { Purpose } of Repair) assert.ok(text.includes(Purpose), Purpose)
     const offer = text.indexOf('keyward doctor --fix')
     const fixable = Repair.find(step => step.Fixable && !step.Tidies)
-    assert.ok(fixable ? offer >= 0 && offer < text.indexOf(fixable.Purpose) : offer < 0, `the offer of --fix in: ${text}`)
+    const next = Repair.find(step => !step.Tidies && (step.Command || step.Waits))
+    const needsTerminal = !!next?.Fixable && !hasButton(next) // otherwise the steps come first
+    assert.ok(fixable ? offer >= 0 && (offer < text.indexOf(fixable.Purpose)) === needsTerminal : offer < 0, `the offer of --fix in: ${text}`)
     if (!Findings.length) assert.ok(text.includes('Everything is healthy'))
   }
   await look(page, 'key-store-reports')

@@ -117,7 +117,7 @@ test('a code for an endpoint on another machine', async () => {
   const page = await signInPage()
   await page.getByLabel('Link or code').fill('nonsense')
   await page.keyboard.press('Enter')
-  await page.getByText('This is not a code of keyward console.').waitFor()
+  await page.getByText('The sign-in code is not valid.').waitFor()
   await page.getByLabel('Link or code').fill(code)
   await page.keyboard.press('Enter')
   await heading(page).waitFor()
@@ -154,13 +154,13 @@ test('a misspelt address signs nobody out', async () => {
     await page.reload()
     await page.getByRole('heading', { name: nowhere }).waitFor()
   }
-  await page.getByRole('link', { name: 'Go to the start page' }).press('Enter')
+  await page.getByRole('link', { name: 'Go to the overview' }).press('Enter')
   await heading(page).waitFor()
 
   await page.keyboard.press('/')
   await page.getByLabel('ID, ARN, alias or name').fill('arn:aws:kms:us-east1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab')
   await page.keyboard.press('Enter')
-  await page.getByText('us-east1 is not the name of a Region').waitFor()
+  await page.getByText('us-east1 is not a valid Region name').waitFor()
   await callIn(page, 'sts', 'GetCallerIdentity', {})
 })
 

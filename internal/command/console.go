@@ -46,7 +46,7 @@ func (c *consoleCommand) Run(ctx context.Context, env Env) error {
 	}
 	end := expiry.Format("2006-01-02 15:04 MST")
 	if !onLoopback(address) {
-		_, _ = fmt.Fprintf(env.Stderr, "Open %s and paste this code under \"Sign in without typing\". "+
+		_, _ = fmt.Fprintf(env.Stderr, "Open %s and paste this code under \"Sign in with a link\". "+
 			"Do not share it: until %s, it grants the same access as your access key.\n", address, end)
 		_, err = fmt.Fprintln(env.Stdout, code)
 		return err

@@ -5,7 +5,7 @@ import { Shown } from './aws/values.js'
 const keyward = {
   GetClock: () => ['clock', 'show'],
   DiagnoseKeyStore: ({ CustomKeyStoreId }) => ['doctor', ...(CustomKeyStoreId ? ['--key-store', quote(CustomKeyStoreId)] : [])],
-  ListEndings: () => ['doctor', '--endings'],
+  ListEndings: () => ['doctor', '--expirations'],
   ReadmitPerson: input => ['admin', 'sign-in', 'readmit', ...options(input)],
   RevokeSessions: ({ RoleName, ProviderId, ...rest }) => ['admin', 'sign-in', 'revoke', ...options({ Role: RoleName, Issuer: ProviderId && `https://${ProviderId}`, ...rest })],
 }
