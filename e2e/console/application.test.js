@@ -76,7 +76,7 @@ test('a role, for a signing key whose policy does not delegate to IAM', async ()
   await open('application')
   await follow(key)
   await page.getByText('Sign, Verify, GetPublicKey, DescribeKey').waitFor()
-  await page.getByLabel('Application name').fill('Shop') // whose policy must stay
+  await page.getByLabel('Application name').fill('Server') // which the wizard did not create
   await page.getByText('Another user has this name.').waitFor()
   await page.getByLabel('Application name').fill(role)
   await tick('a role', 'radio')
