@@ -63,7 +63,7 @@ nav:
   - High availability:
       - docs/high-availability/scale-out.md
       - docs/high-availability/multi-node.md
-      - docs/high-availability/company.md
+      - docs/high-availability/example-deployment.md
       - docs/high-availability/kubernetes.md
       - docs/high-availability/database-failover.md
       - docs/high-availability/hsm-hosts.md

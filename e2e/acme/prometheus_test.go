@@ -17,7 +17,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestPrometheusScrapesNodes runs the configuration of docs/operations/monitoring.md against nodes with the flags of docs/high-availability/company.md.
+// TestPrometheusScrapesNodes runs the configuration of docs/operations/monitoring.md against nodes with the flags of docs/high-availability/example-deployment.md.
 func TestPrometheusScrapesNodes(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("prometheus"); err != nil {

@@ -34,7 +34,7 @@ const (
 	administratorIP = "127.0.0.4"
 )
 
-// TestCompany follows docs/high-availability/company.md from an empty database to the refused sign-in.
+// TestCompany follows docs/high-availability/example-deployment.md from an empty database to the refused sign-in.
 func TestCompany(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -47,7 +47,7 @@ func TestCompany(t *testing.T) {
 	ca := acmetest.Start(t, acmetest.Options{Checked: balancer.Address})
 	provider := providertest.Start(t)
 	provider.SetPerson("ada", "key-users", "staff")
-	page := filepath.Join(t.TempDir(), "company.md")
+	page := filepath.Join(t.TempDir(), "example-deployment.md")
 	write(t, page, strings.NewReplacer(
 		"postgres://keyward@db.example.com/keyward?sslmode=verify-full", postgrestest.Database(t, ""),
 		"https://ca.example.com/acme/acme/directory", ca.Directory,
@@ -55,7 +55,7 @@ func TestCompany(t *testing.T) {
 		"--client-id keyward", "--client-id "+providertest.BasicClientID,
 		"10.0.0.5", keywardtest.BalancerIP,
 		"10.0.7.23", adaIP,
-	).Replace(read("../../docs/high-availability/company.md")))
+	).Replace(read("../../docs/high-availability/example-deployment.md")))
 	block := func(name, language string) string {
 		return strings.TrimSpace(keywardtest.Blocks(t, page, name, language)[0].Text)
 	}

@@ -15,7 +15,7 @@ export const clientId = 'keyward'
 export const clientSecret = 'a+b/c=d~e %41:&'
 /** Everybody's password. */
 export const password = 'correct horse'
-/** Matches the redirect URIs of keyward on any port of this machine, and at the address in docs/high-availability/company.md. */
+/** Matches the redirect URIs of keyward on any port of this machine, and at the address in docs/high-availability/example-deployment.md. */
 const redirectUri = /^(https?:\/\/(127\.0\.0\.1|localhost):\d+|https:\/\/kms\.example\.com)\/(console\/|callback|v1\/callback\/\w+)$/
 
 /** @typedef {{ email?: string, email_verified?: boolean, name?: string, groups?: string[], realm_access?: { roles: string[] } }} Person */
