@@ -52,6 +52,7 @@ nav:
   - Operations:
       - docs/operations/production.md
       - docs/operations/configuration.md
+      - docs/operations/sizing.md
       - docs/operations/tls.md
       - docs/operations/seals.md
       - docs/operations/hardware-seals.md
