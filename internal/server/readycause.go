@@ -13,12 +13,15 @@ const (
 	CauseOther    = "other"
 )
 
-// databaseDown must contain "the database", which the doctor of 0.6.0 searches for.
-const databaseDown = "the database does not answer"
+// These reasons must contain "the database", which the doctor of 0.6.0 searches for.
+const (
+	databaseDown       = "the database does not answer"
+	waitingForDatabase = "this node is starting and is waiting for the database"
+)
 
 func setReadyCause(header http.Header, reason string) {
 	switch reason {
-	case databaseDown:
+	case databaseDown, waitingForDatabase:
 		header.Set(ReadyCauseHeader, CauseDatabase)
 	case DiskFull:
 		header.Set(ReadyCauseHeader, CauseDiskFull)

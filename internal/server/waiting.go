@@ -136,7 +136,7 @@ func (r *waitingRoom) tlsConfig() (*tls.Config, error) {
 }
 
 func waitingRoutes(refuse http.Handler) http.Handler {
-	notReady := readiness(func(context.Context) string { return "this node is starting and is waiting for the database" })
+	notReady := readiness(func(context.Context) string { return waitingForDatabase })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		httpserver.MarkAnonymous(w)
 		switch r.URL.Path {
