@@ -40,11 +40,7 @@ func (s *KeyService) listEndingKeys(ctx context.Context, c *operation.Call, in *
 	out := &ListEndingKeysOutput{Keys: make([]EndingKey, len(found.Keys)), Hidden: &found.Hidden}
 	for i := range found.Keys {
 		k := &found.Keys[i]
-		name, err := s.Keys.Catalog.NameOf(ctx, c, k.KeyID)
-		if err != nil {
-			return nil, err
-		}
-
+		name := cmp.Or(k.Alias, k.Description)
 		out.Keys[i] = EndingKey{
 			KeyId: &k.KeyID, Description: &k.Description, KeyState: aws.String(string(k.State)), LastUse: keyUse(&k.LastUse),
 			EndDate: optionalTime(k.At), TrackingStartDate: optionalTime(k.Tracked), Name: operation.Optional(name),
