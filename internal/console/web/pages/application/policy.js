@@ -52,5 +52,8 @@ export function readPolicy(text) {
     .filter(({ Effect }) => Effect === 'Allow')
     .flatMap(({ Action = [], Resource = [] }) => [Resource].flat().map(key => ({ key, actions: [Action].flat() })))
 
+  // writePolicy compares names literally. With wildcards, its Deny statements would block existing keys.
+  if (permissions.some(({ key, actions }) => /[*?]/.test(key + actions.join()))) return undefined
+
   return equal(parse(writePolicy(permissions)), policy) ? permissions : undefined
 }
