@@ -36,6 +36,7 @@ func Diagnose(f Facts) Report {
 	r.Region = f.Scope.Region
 	r.OtherRegions = f.OtherRegions
 	r.Unchecked = f.Skipped
+	r.Overloaded = len(f.Overloads) > 0
 	r.Status = r.OverallStatus()
 	return r
 }

@@ -27,6 +27,8 @@ type Report struct {
 	Clusters []Check `json:"clusters,omitempty"`
 	// ClusterSummaries lists what else was checked in the clusters. It does not affect Status.
 	ClusterSummaries []Check `json:"clusterSummaries,omitempty"`
+	// Overloaded is set if a server was overloaded. The diagnosis then has shorter time limits.
+	Overloaded bool `json:"overloaded,omitempty"`
 	// OtherRegions were not examined, but have failing calls.
 	OtherRegions []FailingRegion `json:"otherRegions,omitempty"`
 	// Unchecked lists skipped optional checks, in addition to those of each key store.

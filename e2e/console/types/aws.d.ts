@@ -73,6 +73,7 @@ declare global {
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]
         ListKeyAccess: [{ KeyId: string; PrincipalArns?: string[]; MaxResults?: number; NextToken?: string }, { Principals: KeyAccess[]; NextToken?: string }]
         DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[]
+          Overloaded?: boolean
           ClusterSummaries?: Check[]; Unchecked?: Unknown[]; OtherRegions?: { Region: string; Count: number; Last: Date }[] }]
       }
       // AWS's SDKs for the following have types of tens of megabytes. These are the parts that the console uses.

@@ -77,7 +77,10 @@ class Read {
     }
     const took = Date.now() - began
     // The end of an overload is no change, so no message would replace a diagnosis that timed out or was throttled.
-    if (this.operation.name === 'DiagnoseKeyStore' && (took >= slowDiagnosis || isTemporary(this.answer.error) || wasThrottled(this.answer.output))) {
+    const { output, error } = this.answer
+    const incomplete = this.operation.name === 'DiagnoseKeyStore' &&
+      (took >= slowDiagnosis || isTemporary(error) || output?.Overloaded || wasThrottled(output))
+    if (incomplete) {
       this.#retry = setTimeout(() => expire(this), this.#retryRest)
       this.#retryRest = Math.min(2 * this.#retryRest, maxRetryRest)
     } else {
