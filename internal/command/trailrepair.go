@@ -51,7 +51,7 @@ func (f *rootKeyFlags) reportDamagedEvents(env Env, w backup.Written) {
 		reportWarnings(env, []error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
 	}
 	if len(w.Damage.Tables) > 0 {
-		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but no keys are affected; "+
+		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but keys do not depend on them; "+
 			"to repair the audit log:\n  %s\n", f.repairTrail())
 	}
 }
