@@ -59,7 +59,7 @@ func wantPhrases(t *testing.T, output string, phrases ...string) {
 func TestDoctorReportsOverloadWithoutTheAuditLog(t *testing.T) {
 	searches := useOverloadedEndpoint(t, 4)
 
-	stdout, stderr, status := keyward(t, "doctor")
+	stdout, _, status := keyward(t, "doctor")
 
 	if status != statusAtRisk || searches.Load() > 1 {
 		t.Errorf("exit status %d after %d audit log searches", status, searches.Load())
