@@ -117,10 +117,7 @@ func startOverloaded(b *testing.B, program, load string) *overloaded {
 	if program == "" {
 		program = keywardtest.Binary(b)
 	}
-	options := keywardtest.Options{Binary: filepath.Join(b.TempDir(), "keyward")}
-	if err := os.WriteFile(options.Binary, fmt.Appendf(nil, "#!/bin/sh\nexec taskset -c 0 '%s' \"$@\"\n", program), 0o700); err != nil {
-		b.Fatal(err)
-	}
+	options := keywardtest.Options{Binary: onFirstCPU(b, program)}
 	if load != "KeyStore" {
 		options.Args = []string{"--empty"}
 	}
@@ -146,6 +143,13 @@ func startOverloaded(b *testing.B, program, load string) *overloaded {
 	o.capacity = float64(result.Calls) / time.Since(began).Seconds()
 	b.ReportMetric(0, "ns/op") // the duration of a row is fixed
 	return o
+}
+
+// onFirstCPU returns a script that runs a program on the first CPU only.
+func onFirstCPU(b *testing.B, program string) string {
+	script := filepath.Join(b.TempDir(), "keyward")
+	must.Do(b, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\nexec taskset -c 0 '%s' \"$@\"\n", program), 0o700))
+	return script
 }
 
 // runOn confines this process to a list of CPUs.

@@ -61,18 +61,19 @@ type Options struct {
 
 // Installation is a running `keyward up`.
 type Installation struct {
-	T        testing.TB
-	Binary   string
-	Data     string
-	Endpoint string
-	options  Options
-	process  *exec.Cmd
-	ready    chan string   // receives the endpoint
-	isReady  bool          // Ready has received it
-	killed   bool          // by Kill or KillUp
-	exited   chan struct{} // closed while there is no process
-	log      *os.File
-	env      map[string]string
+	T          testing.TB
+	Binary     string
+	Data       string
+	Endpoint   string
+	HTTPClient aws.HTTPClient // used by Config if set, for example to trust a certificate
+	options    Options
+	process    *exec.Cmd
+	ready      chan string   // receives the endpoint
+	isReady    bool          // Ready has received it
+	killed     bool          // by Kill or KillUp
+	exited     chan struct{} // closed while there is no process
+	log        *os.File
+	env        map[string]string
 }
 
 // Start runs `keyward up` and waits until it is ready. When the test ends, it stops the process and checks the logs for data
@@ -398,6 +399,7 @@ func (i *Installation) Config() aws.Config {
 	return aws.Config{
 		Region:       i.env["AWS_REGION"],
 		BaseEndpoint: aws.String(i.Endpoint),
+		HTTPClient:   i.HTTPClient,
 		Credentials:  credentials.NewStaticCredentialsProvider(i.env["AWS_ACCESS_KEY_ID"], i.env["AWS_SECRET_ACCESS_KEY"], ""),
 		Retryer:      func() aws.Retryer { return aws.NopRetryer{} },
 	}
