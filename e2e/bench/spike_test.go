@@ -35,6 +35,7 @@ import (
 var (
 	spikeTime    = flag.Duration("spike", time.Minute, "the duration of the spike in BenchmarkSpike")
 	applications = flag.Int("applications", 100, "the number of connection pools in BenchmarkSpike")
+	busyRoles    = flag.Int("roles", 1, "the number of roles that cause the spike in BenchmarkSpike")
 	showDoctor   = flag.Bool("show-doctor", false, "print the doctor's report in BenchmarkSpike")
 )
 
@@ -77,7 +78,8 @@ func BenchmarkSpike(b *testing.B) {
 type spike struct {
 	server   *keywardtest.Installation
 	program  string
-	pair     string // the path of the TLS certificate and key
+	balancer *keywardtest.Balancer // only checks health
+	pair     string                // the path of the TLS certificate and key
 	tls      *tls.Config
 	capacity float64 // calls per second, including the indexing of their events
 	apps     []*application
@@ -99,10 +101,13 @@ func prepareSpike(b *testing.B, kind, program string) *spike {
 
 	encrypted := must.Get(t.KMS().Encrypt(b.Context(), &kms.EncryptInput{KeyId: &t.key, Plaintext: plaintext}))
 	input := map[string]any{"CiphertextBlob": encrypted.CiphertextBlob}
-	batch := must.Get(decryptingRole(b, t.Config(), "batch").Retrieve(b.Context()))
-	request := onWire(signedCall(b, address, "Decrypt", input, batch))
-	for range *applications {
-		s.apps = append(s.apps, newApplication(address, s.tls, request))
+	var requests [][]byte
+	for n := range *busyRoles {
+		batch := must.Get(decryptingRole(b, t.Config(), fmt.Sprint("batch-", n)).Retrieve(b.Context()))
+		requests = append(requests, onWire(signedCall(b, address, "Decrypt", input, batch)))
+	}
+	for n := range *applications {
+		s.apps = append(s.apps, newApplication(address, s.tls, requests[n%len(requests)]))
 	}
 
 	checkout := kms.New(kms.Options{
@@ -119,14 +124,30 @@ func prepareSpike(b *testing.B, kind, program string) *spike {
 		return err
 	}
 
-	load := must.Get(Dial(b.Context(), &tls.Dialer{Config: s.tls}, address, [][]byte{request}, *connections))
+	load := must.Get(Dial(b.Context(), &tls.Dialer{Config: s.tls}, address, requests, *connections))
 	defer load.Close()
 
 	began := time.Now()
 	result := must.Get(load.Run(4 * time.Second))
 	t.newestEvent(b)
 	s.capacity = float64(result.Calls) / time.Since(began).Seconds()
+
+	s.balancer = documentedBalancer(b, s.pair, s.server)
 	return s
+}
+
+// documentedBalancer starts HAProxy with the manual's configuration, including its health checks.
+func documentedBalancer(b *testing.B, pair string, nodes ...*keywardtest.Installation) *keywardtest.Balancer {
+	config := strings.NewReplacer(
+		"/etc/haproxy/keys.pem", pair,
+		"verifyhost keys.example.com", "verify none",
+		"ca-file /etc/haproxy/keyward-ca.crt", "",
+	).Replace(keywardtest.Blocks(b, "../../docs/operations/tls.md", "balancer-http", "haproxy")[0].Text)
+
+	balancer := keywardtest.NewBalancer(b)
+	balancer.HAProxy(config, nodes...)
+	nodes[0].Await("a health check", func() bool { return strings.Contains(balancer.Log(), "node1 succeeded") })
+	return balancer
 }
 
 func startOnOneCPU(b *testing.B, kind, program, pair string) *keywardtest.Installation {
@@ -251,6 +272,8 @@ func (s *spike) report(b *testing.B) {
 	fmt.Printf("  its attempts  %d throttled, %d other errors (%v)\n", attempts.throttled, attempts.other, attempts.example)
 	fmt.Printf("  light role    %s\n", s.lightCalls.summary())
 	fmt.Printf("  /readyz       %s\n", s.probes.summary())
+	fmt.Printf("  HAProxy       %d failed checks, %d removals\n",
+		strings.Count(s.balancer.Log(), "node1 failed"), strings.Count(s.balancer.Log(), "node1 is DOWN"))
 	fmt.Printf("  doctor        %s\n", s.doctor)
 	fmt.Printf("  peak memory   %d MiB\n", keywardtest.ResidentMemory(b, s.server.PID()).Peak>>20)
 	fmt.Printf("  recovery      %d s (of %v observed)\n", s.recoverySeconds(), *spikeTime/4)

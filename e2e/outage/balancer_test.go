@@ -29,7 +29,7 @@ func TestBalancerPrefersFreshNodes(t *testing.T) {
 	config := keywardtest.Blocks(t, "../../docs/operations/tls.md", "balancer-tcp", "haproxy")[0].Text
 	config = regexp.MustCompile(` check-ssl| ca-file \S+`).ReplaceAllString(config, "")
 	balancer := keywardtest.NewBalancer(t)
-	balancer.HAProxy(strings.ReplaceAll(config, "fall 1", "fall 2"), first.Installation, second.Installation)
+	balancer.HAProxy(strings.ReplaceAll(config, "fall 3", "fall 2"), first.Installation, second.Installation)
 	client := kms.NewFromConfig(first.Config(), func(o *kms.Options) {
 		o.BaseEndpoint, o.HTTPClient = aws.String("http://"+balancer.Address), &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	})

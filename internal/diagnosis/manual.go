@@ -123,6 +123,7 @@ var CheckManuals = map[string]string{
 	CheckProofs:      troubleshooting + "disaster-recovery.md#repair-a-corrupted-record",
 	CheckExport:      troubleshooting + "alerts.md#auditexportpaused",
 	CheckChanges:     "docs/high-availability/database-failover.md#lost-changes",
+	CheckOverload:    "docs/operations/sizing.md",
 	CheckEnding:      troubleshooting + "doctor.md#certificate-and-credential-expiry",
 
 	CheckMode:       "docs/operations/production.md",

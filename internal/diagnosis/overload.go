@@ -14,8 +14,7 @@ const shownCallers = 3
 
 // OverloadChecks returns a check for each overloaded server.
 func OverloadChecks(overloads []traffic.Overload) []Check {
-	repair := Step{Purpose: "Reduce the request rate of the busiest callers, or add CPU cores or nodes " +
-		"(docs/operations/sizing.md)."}
+	repair := Step{Purpose: "Reduce the request rate of the busiest callers, or add CPU cores or nodes."}
 
 	var checks []Check
 	for _, overload := range overloads {

@@ -42,11 +42,14 @@ var (
 	backend       = regexp.MustCompile(`(?m)^backend .*$`)
 )
 
-// HAProxy starts HAProxy with a configuration that has "bind :443" and a backend. Its log has the results of health checks. One slow check
-// does not take a node out, because the machine may be busy.
+// HAProxy starts HAProxy with a configuration that has "bind :443" and a backend. Its log has the results of health checks. In tests, slow
+// checks do not take a node out, because the machine may be busy.
 func (b *Balancer) HAProxy(config string, nodes ...*Installation) {
 	b.t.Helper()
-	config = strings.NewReplacer("bind :443", "bind fd@3", "fall 1", "fall 30").Replace(config)
+	config = strings.ReplaceAll(config, "bind :443", "bind fd@3")
+	if _, measured := b.t.(*testing.B); !measured {
+		config = strings.ReplaceAll(config, "fall 3", "fall 30")
+	}
 	config = backend.ReplaceAllString(config, "$0\n    source "+BalancerIP+"\n    option log-health-checks")
 	b.run("haproxy", "global\n    maxconn 1000\n    nbthread 1\n"+config, nodes, "-db", "-f")
 }

@@ -18,7 +18,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"sync/atomic"
@@ -78,7 +77,8 @@ type Handler struct {
 	webs         []*service          // see operation.Web
 	defaultQuery *service            // serves Query requests that name no service: STS if it is mounted, because it has unsigned operations
 
-	queue      queue
+	admission  *admission
+	exempt     *quota.Buckets[owner] // see yieldToIndexing; the zero owner is the total
 	arrivals   arrivals
 	refusals   refusalLimiter // of senders that are not authenticated
 	advice     adviceLimiter
@@ -94,6 +94,8 @@ func New(c Config) (*Handler, error) {
 	h := &Handler{config: c, targets: map[string]*service{}, queries: map[string]*service{}, refusals: newRefusalLimiter()}
 	h.allowances = allowances{home: c.Region, now: c.Now, budgets: quota.NewBuckets[budget](5 * maxOwners)} // an owner has five rates
 	h.floods, h.overloads = newSummaries("throttledCalls"), newSummaries("throttledByOverload")
+	h.admission = newAdmission(runtime.GOMAXPROCS(0))
+	h.exempt = quota.NewBuckets[owner](maxOwners)
 	for _, s := range c.Services {
 		mounted, err := mount(s)
 		if err != nil {
@@ -115,11 +117,6 @@ func New(c Config) (*Handler, error) {
 		if h.defaultQuery == nil || s.SigningName == "sts" {
 			h.defaultQuery = mounted
 		}
-	}
-	var err error
-	h.queue.read, h.queue.write, err = os.Pipe()
-	if err != nil {
-		return nil, fmt.Errorf("wire: %w", err)
 	}
 	return h, nil
 }
@@ -144,6 +141,7 @@ type exchange struct {
 	refused   bool     // the call failed by its sender's fault, before policies allowed anything
 	flood     bool     // the call is over its owner's allowance
 
+	slot   slot
 	queued time.Duration // the wait for admission
 	shed   bool          // the call was throttled because of overload
 
@@ -204,6 +202,7 @@ func (x *exchange) operationName() string {
 // safeCall runs the call and turns a panic into an internal failure.
 func (h *Handler) safeCall(w http.ResponseWriter, r *http.Request, x *exchange, eventID string) (body []byte, status answer) {
 	defer h.leave(x) // runs last
+	defer func() { h.admission.release(x.slot) }()
 	defer func() {
 		if p := recover(); p != nil {
 			body, status = h.refuse(r.Context(), x, panicked(p))
@@ -229,10 +228,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, x *exchange, even
 	if err := h.enter(x); err != nil {
 		return nil, err
 	}
-	joined := time.Now()
-	err = h.awaitTurn(x.context(r), x)
-	x.queued = time.Since(joined)
-	if err != nil {
+	if err := h.awaitTurn(x.context(r), x, ownerOf(&principal.Caller)); err != nil {
 		h.beginEvent(r, x, eventID, principal, scope)
 		return nil, err
 	}

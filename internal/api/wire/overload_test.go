@@ -14,6 +14,13 @@ import (
 func TestOverloadSparesChanges(t *testing.T) {
 	w := newWorld(t)
 	w.behind.Store(true)
+	const exempt = 20 // calls per second; the clock stands still
+	for range exempt {
+		if _, err := kms.NewFromConfig(w.config()).ListKeys(t.Context(), nil); err != nil {
+			t.Fatalf("a light caller: %v", err)
+		}
+	}
+
 	users := iam.NewFromConfig(w.config())
 	_, err := kms.NewFromConfig(w.config()).ListKeys(t.Context(), nil)
 	if apitest.ErrorCode(t, err) != "ThrottlingException" || !strings.Contains(err.Error(), "the rate at which you may call KMS") {
@@ -23,7 +30,7 @@ func TestOverloadSparesChanges(t *testing.T) {
 		t.Errorf("ListUsers: %v", err)
 	}
 	w.summarize()
-	if events := w.events(); len(events) != 1 || !strings.Contains(events[0], `"throttledByOverload":2}`) {
+	if events := w.events()[exempt:]; len(events) != 1 || !strings.Contains(events[0], `"throttledByOverload":2}`) {
 		t.Errorf("the events are %v", events)
 	}
 	if _, err := users.CreateUser(t.Context(), &iam.CreateUserInput{UserName: new("alice")}); err != nil {

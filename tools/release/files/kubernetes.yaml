@@ -60,11 +60,14 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: https, scheme: HTTPS }
             periodSeconds: 1
-            failureThreshold: 1
+            # A busy node responds slowly. Removing it would overload the others.
+            timeoutSeconds: 5
+            failureThreshold: 3
           livenessProbe:
             httpGet: { path: /healthz, port: https, scheme: HTTPS }
             periodSeconds: 10
-            timeoutSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 6
           # A first start, and one that changes the tables, may take long.
           startupProbe:
             httpGet: { path: /healthz, port: https, scheme: HTTPS }
