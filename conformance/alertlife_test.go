@@ -22,6 +22,7 @@ var lives = []struct{ alert, states, metrics string }{
 		keyward_requests_total{instance="a", code="KMSInternalException"} 0x2 10 10 20 20 30 30x10
 		keyward_requests_total{instance="a", code="InternalFailure"} 0x3 10 10 20 20 30x10`},
 	{"Overloaded", "firing 2m, ended 6m", `keyward_overload_throttled_total{instance="a", reason="queue"} 0x1 5x9`},
+	{"Overloaded", "firing 2m, ended 6m", `keyward_request_duration_seconds_sum{instance="a"} 0x1 300000x9`},
 	{"MetricsMissing", "pending 1m, firing 6m, ended 7m", `
 		keyward_closed 0x7
 		keyward_keys 3 _x6 3`},

@@ -26,10 +26,13 @@ groups:
           summary: More than 5% of requests to {{ $labels.instance }} fail with an internal error.
           runbook: docs/troubleshooting/alerts.md#callsfail
       - alert: Overloaded
-        expr: sum by (instance, reason) (increase(keyward_overload_throttled_total{reason!="client-left"}[5m])) > 0
+        # The second condition is the average number of requests that are in progress or queued.
+        expr: |
+          sum by (instance, reason) (increase(keyward_overload_throttled_total{reason!="client-left"}[5m])) > 0
+            or sum by (instance) (rate(keyward_request_duration_seconds_sum[5m])) > 500
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} is throttling requests because it is overloaded or is receiving a burst of denied requests.'
+          summary: '{{ $labels.instance }} is queueing or throttling requests because it is overloaded or is receiving a burst of denied requests.'
           runbook: docs/troubleshooting/alerts.md#overloaded
       - alert: MetricsMissing
         expr: keyward_closed unless keyward_keys
