@@ -141,8 +141,13 @@ func TestAlertsOverTime(t *testing.T) {
 			t.Errorf("%s has no states in this test", rule.Alert)
 			continue
 		}
-		if got := statesOf(t, rule, over(t, lives[n].metrics)); got != lives[n].states {
-			t.Errorf("%s:\n got %s\nwant %s", rule.Alert, got, lives[n].states)
+		for _, life := range lives[n:] {
+			if life.alert != rule.Alert {
+				continue
+			}
+			if got := statesOf(t, rule, over(t, life.metrics)); got != life.states {
+				t.Errorf("%s:\n got %s\nwant %s", rule.Alert, got, life.states)
+			}
 		}
 	}
 }
