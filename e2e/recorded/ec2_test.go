@@ -57,7 +57,7 @@ func compareNewResources(c *comparison, vpc string) {
 	zone := `{"availabilityZoneInfo": [{"groupName": "us-east-1-zg-1", "messageSet": "", "networkBorderGroup": "us-east-1", "optInStatus": "opt-in-not-required",
 		"regionName": "us-east-1", "zoneId": "…", "zoneName": "us-east-1a", "zoneState": "available", "zoneType": "availability-zone"`
 	c.differs("a zone", ec2Call{"DescribeAvailabilityZones", "ZoneName.1=us-east-1a"}, zone+`, "groupLongName": "US East (N. Virginia) 1"}]}`, zone+`}]}`,
-		"without `GroupLongName`, a name for people")
+		"keyward omits the display name `GroupLongName`")
 }
 
 func compareBlocks(c *comparison, vpc string) {
@@ -80,7 +80,7 @@ func compareAttributes(c *comparison, vpc, subnet string) {
 		"400 InvalidParameterCombination: Fields for multiple attribute types specified: description, sourceDestCheck")
 	c.differs("an ID and a page size", ec2Call{"DescribeNetworkInterfaces", "MaxResults=5&NetworkInterfaceId.1=" + network},
 		"400 InvalidParameterCombination: The parameter NetworkInterfaceIds cannot be used with the parameter MaxResults",
-		"400 InvalidParameterCombination: The parameter maxResults cannot be used with explicit ids in the request.", "one text for all operations")
+		"400 InvalidParameterCombination: The parameter maxResults cannot be used with explicit ids in the request.", "keyward uses the same message for all operations")
 	c.must(ec2Call{"DeleteNetworkInterface", "NetworkInterfaceId=" + network})
 	gone := "400 InvalidNetworkInterfaceID.NotFound: The networkInterface ID '" + network + "' does not exist"
 	c.same("a deleted interface", ec2Call{"DeleteNetworkInterface", "NetworkInterfaceId=" + network}, gone)
@@ -95,7 +95,7 @@ func compareResourceTags(c *comparison, vpc string) {
 		"400 InvalidParameterValue: Value ( aws:reserved-key ) for parameter key is invalid. Tag keys starting with 'aws:' are reserved for internal use")
 	c.differs("an unknown VPC", ec2Call{"CreateTags", "Tag.1.Key=k&Tag.1.Value=v&ResourceId.1=vpc-0123456789abcdef0"},
 		"400 InvalidID: The ID 'vpc-0123456789abcdef0' is not valid",
-		"400 InvalidVpcID.NotFound: The vpc ID 'vpc-0123456789abcdef0' does not exist", "the answer of other operations to the same ID")
+		"400 InvalidVpcID.NotFound: The vpc ID 'vpc-0123456789abcdef0' does not exist", "keyward returns the error that other operations return for this ID")
 	c.same("no ID", ec2Call{"DeleteTags", "Tag.1.Key=k&ResourceId.1=not-a-real-resource-id"}, "400 InvalidID: The ID 'not-a-real-resource-id' is not valid")
 	for _, action := range []string{"DescribeTags", "DescribeAvailabilityZones"} {
 		c.same("an unknown filter", ec2Call{action, "Filter.1.Name=not-a-real-filter&Filter.1.Value.1=x"},

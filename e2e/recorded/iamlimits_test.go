@@ -74,7 +74,7 @@ func compareCase(c *comparison) {
 	c.must(&iam.CreateGroupInput{GroupName: name})
 	c.must(&iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: aws.String(trustEC2)})
 	c.must(&iam.CreatePolicyInput{PolicyName: name, PolicyDocument: aws.String(readS3)})
-	const differs = "an existing name in another case"
+	const differs = "an existing name with different capitalization"
 	c.same(differs, &iam.CreateUserInput{UserName: other}, "409 EntityAlreadyExists: User with name mIXED already exists.")
 	c.same(differs, &iam.CreateGroupInput{GroupName: other}, "409 EntityAlreadyExists: Group with name mIXED already exists.")
 	c.same(differs, &iam.CreateRoleInput{RoleName: other, AssumeRolePolicyDocument: aws.String(trustEC2)}, "409 EntityAlreadyExists: Role with name mIXED already exists.")

@@ -36,7 +36,7 @@ func comparePolicies(c *comparison) {
 	c.same("no ARN", &iam.GetPolicyInput{PolicyArn: aws.String(noARN)}, "400 ValidationError: Invalid ARN:  Could not be parsed!")
 	c.same("no ARN", &iam.ListEntitiesForPolicyInput{PolicyArn: aws.String(noARN)}, "400 ValidationError: Invalid ARN:  Could not be parsed!")
 	c.differs("a policy of a service-linked role", &iam.GetPolicyInput{PolicyArn: aws.String(reservedPolicy)}, `{"Policy": {}}`,
-		"404 NoSuchEntity: Policy "+reservedPolicy+" was not found.", "no service acts through its role")
+		"404 NoSuchEntity: Policy "+reservedPolicy+" was not found.", "no AWS service uses a service-linked role in keyward")
 }
 
 func compareAttachments(c *comparison) {
@@ -46,9 +46,9 @@ func compareAttachments(c *comparison) {
 	c.same("no ARN", &iam.AttachUserPolicyInput{UserName: alice, PolicyArn: bad}, "400 ValidationError: ARN "+noARN+" is not valid.")
 	c.same("no ARN", &iam.AttachGroupPolicyInput{GroupName: team, PolicyArn: bad}, "400 ValidationError: ARN "+noARN+" is not valid.")
 	c.same("no ARN", &iam.AttachRolePolicyInput{RoleName: crew, PolicyArn: bad}, "400 ValidationError: ARN "+noARN+" is not valid.")
-	const earlier, newer = "400 ValidationError: Invalid ARN:  Could not be parsed!", "this is the text of a later recording"
-	c.differs("no ARN, in 2025", &iam.AttachUserPolicyInput{UserName: alice, PolicyArn: bad}, earlier, "400 ValidationError: ARN "+noARN+" is not valid.", newer)
-	c.differs("no ARN, in 2025", &iam.AttachRolePolicyInput{RoleName: crew, PolicyArn: bad}, earlier, "400 ValidationError: ARN "+noARN+" is not valid.", newer)
+	const earlier, newer = "400 ValidationError: Invalid ARN:  Could not be parsed!", "keyward uses the message from a more recent AWS recording"
+	c.differs("a malformed ARN (recorded in 2025)", &iam.AttachUserPolicyInput{UserName: alice, PolicyArn: bad}, earlier, "400 ValidationError: ARN "+noARN+" is not valid.", newer)
+	c.differs("a malformed ARN (recorded in 2025)", &iam.AttachRolePolicyInput{RoleName: crew, PolicyArn: bad}, earlier, "400 ValidationError: ARN "+noARN+" is not valid.", newer)
 	c.same("no ARN", &iam.DetachUserPolicyInput{UserName: alice, PolicyArn: bad}, "400 ValidationError: Invalid ARN:  Could not be parsed!")
 	c.same("no ARN", &iam.DetachGroupPolicyInput{GroupName: team, PolicyArn: bad}, "400 ValidationError: Invalid ARN:  Could not be parsed!")
 	c.same("no ARN", &iam.DetachRolePolicyInput{RoleName: crew, PolicyArn: bad}, "400 ValidationError: Invalid ARN:  Could not be parsed!")

@@ -107,7 +107,7 @@ func compareSessionPolicies(c *comparison) {
 	in.Policy = aws.String(strings.Repeat("x", 2049))
 	c.same("a session policy of 2049 characters", in, invalidSTS("'"+*in.Policy+"'", "policy", "have length less than or equal to 2048"))
 	in.Policy = aws.String("{not valid json")
-	c.differs("a session policy that is no JSON", in,
+	c.differs("a session policy that is not valid JSON", in,
 		"400 MalformedPolicyDocument: Unexpected IOException: Unexpected character ('n' (code 110)): was expecting double-quote to start field name…",
 		"400 MalformedPolicyDocument: This policy contains invalid Json", "AWS shows the error of its JSON parser")
 	in = assume("visitor")

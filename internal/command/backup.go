@@ -25,9 +25,9 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string  `help:"The backup file to write, or a directory in which to create a timestamped file. Required unless you back up the systemd service." absent:"the service's nightly backup directory" placeholder:"PATH"`
+	To             string  `help:"The backup file to write, or a directory in which to create a timestamped file. Optional if keyward runs as the installed systemd service." absent:"the service's nightly backup directory" placeholder:"PATH"`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
-	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. Required if the seal key file is in the data directory." placeholder:"FILE"`
+	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal key file is in the data directory." placeholder:"FILE"`
 	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
 	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"include all 90 days" placeholder:"DAYS"`
@@ -47,7 +47,7 @@ func (*backupCommand) Help() string {
 		"The command verifies that stored key material can be decrypted and that policies can be parsed. " +
 		"The exit status is 75 if the file was written but contains corrupted records, " +
 		"or may be missing the newest keys of a cluster that has no healthy HSM. " +
-		"An incomplete file never replaces an older one, and is not recorded as the latest backup."
+		"An incomplete backup never replaces an older backup and is not recorded as the latest backup."
 }
 
 // Validate is called by the parser.
@@ -280,9 +280,9 @@ func reportFaults(env Env, faults []backup.Fault) error {
 type restoreCommand struct {
 	File     string `arg:"" help:"The backup file, or a directory from which to choose the newest backup."`
 	Data     string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Database string `help:"Restore into this empty PostgreSQL database. Add --data for a single-host installation (\"up\"), or omit it for a multi-node installation (\"serve\")." placeholder:"URL"`
+	Database string `help:"Restore into this empty PostgreSQL database. For a single-host installation (\"up\"), also specify --data. Omit --data for a multi-node installation (\"serve\")." placeholder:"URL"`
 	databaseFromEnv
-	PassphraseFile string `help:"Read the backup's passphrase from this file." absent:"use the seal, or prompt" placeholder:"FILE"`
+	PassphraseFile string `help:"Read the backup's passphrase from this file." absent:"decrypt the backup with the seal, or prompt for the passphrase" placeholder:"FILE"`
 	Check          bool   `help:"Only verify the backup, by restoring it to a temporary directory and decrypting each key."`
 	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, for example because they are corrupted."`
 	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`

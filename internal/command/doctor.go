@@ -32,7 +32,7 @@ type doctorCommand struct {
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
 	Production  bool   `help:"Also check production readiness, including TLS, seals, backups and alerts."`
-	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, including those not yet due. Alias: --endings."`
+	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, such as those of certificates, even if they are far in the future. Alias: --endings."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never performs deletions."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
@@ -56,9 +56,9 @@ const (
 // Help implements kong.HelpProvider.
 func (*doctorCommand) Help() string {
 	return "The doctor finds the endpoint, Region and credentials the same way as the AWS CLI. " +
-		"If none are configured, or with --data, it reads them from the data directory. " +
+		"If none are configured, or if you specify --data, it reads them from the data directory. " +
 		"In a root shell, it examines the installed service. \"keyward status\" is an alias. " +
-		"With the keyward:CheckInstallation permission, it also checks the seal, " +
+		"If you have the keyward:CheckInstallation permission, it also checks the seal, " +
 		"the last backup and the TLS certificate. " +
 		"The exit status is 0 if everything is healthy, 1 if a key store is broken or clients call an unusable key, " +
 		"3 if something is at risk, and 4 if a check could not be completed."

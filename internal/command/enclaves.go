@@ -18,14 +18,14 @@ import (
 // enclaveRoots is `keyward admin enclave-roots`.
 type enclaveRoots struct {
 	File   string `help:"Trust the root certificates in this PEM file. Replaces the stored roots." xor:"change" placeholder:"FILE"`
-	Remove bool   `help:"Stop trusting the stored roots." xor:"change"`
+	Remove bool   `help:"Stop trusting the stored root certificates." xor:"change"`
 	jsonFlag
 	installationFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*enclaveRoots) Help() string {
-	return "The root certificates apply to all accounts and nodes. Anyone with a root's private key can satisfy " +
+	return "The root certificates apply to all accounts and nodes. Anyone who has a root CA's private key can satisfy " +
 		"every kms:RecipientAttestation condition."
 }
 
@@ -82,7 +82,7 @@ func describeRoots(list *operator.ListEnclaveRootsOutput) (report string) {
 // attestCommand is `keyward attest`.
 type attestCommand struct {
 	PublicKey string        `help:"The enclave's public RSA key, in PEM or DER." required:"" placeholder:"FILE"`
-	PCR       []string      `help:"The value of a register, usually 96 hexadecimal digits. PCR 0 is the image's digest. Repeat the flag for more registers." name:"pcr" absent:"zeros in PCR 0 to 15" placeholder:"INDEX=HEX"`
+	PCR       []string      `help:"The value of a platform configuration register (PCR), usually 96 hexadecimal digits. PCR 0 is the image's digest. Repeat the flag for more registers." name:"pcr" absent:"zeros in PCR 0 to 15" placeholder:"INDEX=HEX"`
 	Age       time.Duration `help:"Backdate the document by this duration. Documents expire after 5m." absent:"0s" placeholder:"DURATION"`
 	installationFlags
 }

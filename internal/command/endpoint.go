@@ -33,9 +33,9 @@ type endpointFlags struct {
 	sealFlags
 	RequireProofs bool `group:"seals" help:"Start only if the database has integrity protection (see \"admin rotate-root-key --adopt\"). New installations do not need this flag."`
 
-	Audit       string   `group:"trail" help:"With durable, each response waits until its audit event is on disk. With relaxed, read-only requests do not wait, and a crash can lose about 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
-	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit log. Signed digests contain its name. Cannot be changed after the first startup." absent:"trail" placeholder:"BUCKET"`
-	TrailDays   dayCount `group:"trail" help:"Keep audit log files only for today and the last N days that have files." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
+	Audit       string   `group:"trail" help:"The audit logging mode. In durable mode, each response waits until its audit event is on disk. In relaxed mode, read-only requests do not wait, so a crash can lose about the last 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
+	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit log. The bucket name is recorded in signed digest files, so it cannot be changed after the first startup." absent:"trail" placeholder:"BUCKET"`
+	TrailDays   dayCount `group:"trail" help:"Keep audit log files only for today and the previous N days. Days without log files are not counted." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
 
 	Quota          map[string]int     `group:"limits" help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
 	RequestQuotas  string             `group:"limits" help:"Per-account request rate limits: aws to enforce the AWS request quotas, or none." enum:"none,aws" default:"none" placeholder:"MODE"`
@@ -43,7 +43,7 @@ type endpointFlags struct {
 	KeyStoreRate   int                `group:"limits" help:"Limit the cryptographic operations per second of each key store. AWS's limit is 1800." absent:"no limit" placeholder:"N"`
 	MaxConnections int                `group:"limits" help:"Limit the number of client connections." absent:"based on the open file and memory limits, at most 20000" env:"KEYWARD_MAX_CONNECTIONS" placeholder:"N"`
 
-	XKSRoute   []string      `group:"hsms" name:"xks-route" help:"Connect to an external key store proxy at this address, which may be private, such as xks.example.com=10.0.0.5:8443. Can be repeated." absent:"only port 443 of public addresses" placeholder:"HOST=ADDR"`
+	XKSRoute   []string      `group:"hsms" name:"xks-route" help:"Connect to an external key store proxy at a specific address, such as xks.example.com=10.0.0.5:8443. Private addresses are allowed. Can be repeated." absent:"only port 443 of public addresses" placeholder:"HOST=ADDR"`
 	XKSCA      string        `group:"hsms" name:"xks-ca" help:"Trust the CAs in this PEM file for external key store proxies, in addition to the system CAs. Changes apply without a restart." placeholder:"FILE"`
 	XKSTimeout time.Duration `group:"hsms" name:"xks-timeout" help:"The timeout for requests to an external key store proxy." default:"250ms" placeholder:"DURATION"`
 
@@ -56,7 +56,7 @@ type endpointFlags struct {
 	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
 	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE"`
 
-	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients trust endpoint.crt in the data directory, or in a node's endpoint directory."`
+	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients must trust the CA certificate, endpoint.crt, which is written to the data directory (or to a node's --endpoint-dir)."`
 	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST"`
 
 	ACMEDirectory  string   `group:"tls" name:"acme-directory" help:"Obtain and renew the certificate from this ACME directory URL, and accept the CA's terms of service. The CA must be able to reach the API on port 443." placeholder:"URL"`

@@ -15,7 +15,7 @@ import (
 // handOver is `keyward admin hand-over`.
 type handOver struct {
 	User string `arg:"" help:"The name of your IAM user. It is created if it does not exist."`
-	To   string `help:"Write the endpoint and the user's new access key to this new file, for shells to source." required:"" placeholder:"FILE"`
+	To   string `help:"Write the endpoint and the user's new access key to this new file. Load the file into a shell with \"source\"." required:"" placeholder:"FILE"`
 	installationFlags
 }
 
@@ -23,7 +23,7 @@ type handOver struct {
 func (*handOver) Help() string {
 	return "Attaches the AdministratorAccess policy to the user, and saves and verifies a new access key. Then " +
 		"deactivates the caller's access key, which must belong to the admin user or the root user, and removes it " +
-		"from the env file. Backups and seed files do not require the old key. If you lose the new key, " +
+		"from the env file. Backups and seed files keep working without the old key. If you lose the new key, " +
 		"use \"admin recover\"."
 }
 

@@ -17,7 +17,8 @@ type hsmAuditCommand struct {
 
 // Help implements kong.HelpProvider.
 func (*hsmAuditCommand) Help() string {
-	return "After \"admin restore\", the log starts again. To read the earlier records: gzip -dc DIR/hsm-audit/HSM-ID-*.log.gz"
+	return "After \"admin restore\", the HSM starts a new audit log. " +
+		"To read the earlier records, run: gzip -dc DIR/hsm-audit/HSM-ID-*.log.gz"
 }
 
 // Run prints the log's records, oldest first, with an empty line after each.

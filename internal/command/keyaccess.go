@@ -42,7 +42,7 @@ type keyAccessReport struct {
 // Help implements kong.HelpProvider.
 func (*keyAccessCommand) Help() string {
 	return "Lists the principals that the key policy, IAM policies and grants allow to use the key, " +
-		"and the requests of the last 30 days. Run it before you disable or delete a key. " +
+		"and the key's usage in the last 30 days. Run this command before you disable or delete a key. " +
 		"With --json, the output includes every allowed action and daily request counts."
 }
 

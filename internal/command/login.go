@@ -20,14 +20,14 @@ import (
 
 // loginCommand is `keyward login`.
 type loginCommand struct {
-	URL string `arg:"" optional:"" help:"The installation's URL, such as https://kms.example.com. Later sign-ins take it from the profile."`
+	URL string `arg:"" optional:"" help:"The installation's URL, such as https://kms.example.com. The URL is saved in the profile, so you can omit it next time."`
 	profileFlags
 	Provider string  `help:"The identity provider's name, if there are several." absent:"ask" placeholder:"NAME"`
 	Role     string  `help:"The role to assume, if you have several." absent:"ask" placeholder:"NAME"`
-	Remote   bool    `help:"Sign in with a code, in a browser on another machine. This is the default without a display."`
+	Remote   bool    `help:"Sign in with a code, in a browser on another machine. This is the default on hosts that have no graphical display."`
 	Device   bool    `help:"The same as --remote."`
 	Port     *uint16 `help:"The port on 127.0.0.1 for the browser redirect, or 0 for any free port. Saved in the profile." absent:"the profile's port, or 0" placeholder:"N"`
-	CABundle string  `name:"ca-bundle" help:"Trust the certificates in this PEM file for the installation." absent:"the profile's CA bundle, or AWS_CA_BUNDLE" placeholder:"FILE"`
+	CABundle string  `name:"ca-bundle" help:"Trust the CA certificates in this PEM file when connecting to keyward." absent:"the profile's CA bundle, or AWS_CA_BUNDLE" placeholder:"FILE"`
 }
 
 // Run signs in, stores the session and sets up the profile.

@@ -11,7 +11,7 @@ import (
 
 // lostChanges is `keyward admin lost-changes`.
 type lostChanges struct {
-	Confirm string `help:"Acknowledge the loss and clear the warning and alert, after you have reapplied the changes. Run without this flag to get the ID." placeholder:"ID"`
+	Confirm string `help:"After you have reapplied the lost changes, use this flag to clear the warning and the alert. To get the ID, run the command without this flag." placeholder:"ID"`
 	jsonFlag
 	installationFlags
 }

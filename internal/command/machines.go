@@ -54,7 +54,7 @@ func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 // forgetMachine is `keyward admin forget-machine`.
 type forgetMachine struct {
 	Machine    string `arg:"" help:"The HSM host's ID, or its name as shown by \"admin machines\"."`
-	AcceptLoss bool   `help:"Accept data loss: if only this host had a cluster's latest users and keys, restart the cluster from its newest remaining copy."`
+	AcceptLoss bool   `help:"Continue even if the lost host held the only up-to-date copy of a cluster's users and keys. The cluster restarts from the newest remaining copy, and later changes are lost."`
 	installationFlags
 }
 

@@ -32,8 +32,8 @@ type recordsCheck struct {
 
 type recordsAccept struct {
 	Hashes []string `arg:"" optional:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
-	Older  bool     `help:"Accept all records written before the last root key rotation, except pending HSM key deletions."`
-	All    bool     `help:"Accept all records, including forged ones, except pending HSM key deletions."`
+	Older  bool     `help:"Accept all records written before the last root key rotation. Records that schedule the deletion of an HSM key are skipped."`
+	All    bool     `help:"Accept all records, even though some may be forged. Records that schedule the deletion of an HSM key are skipped."`
 	recordsFlags
 }
 

@@ -64,13 +64,13 @@ const exitStatuses = `
 | 1 | all | failure |
 | 1 | admin explain | the request would be denied |
 | 1 | admin ready, admin trail verify, admin restore --check, pkcs11 check, device check, drill check | the check found a problem |
-| 1 | wait | the timeout expired, or the resource failed or stopped in another state |
+| 1 | wait | the timeout expired, or the resource failed or settled in a state other than the requested one |
 | %d | doctor | a key store is broken, or requests fail because of a key's state |
 | 2 | all | an invalid command line |
 | %d | doctor | a key store or the installation is at risk |
 | %d | doctor | no problem was found, but some checks could not run |
 | %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |
-| %d | device check, xks-proxy, and all with --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
+| %d | device check, xks-proxy, and any command that uses --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
 `
 
 // generateReference returns the generated part of the page.
@@ -113,7 +113,7 @@ func generateReference() string {
 	}
 	cli, configure := cloudhsmcli.Grammars()
 	configure.Flags = append(configure.Flags, configure.DefaultCmd.Flags...)
-	page.WriteString("\n## Commands of cloudhsm-cli\n\nRun them as `keyward cloudhsm-cli COMMAND` and `keyward cloudhsm-cli configure-cli`. " +
+	page.WriteString("\n## Commands of cloudhsm-cli\n\nRun these commands as `keyward cloudhsm-cli COMMAND` and `keyward cloudhsm-cli configure-cli`. " +
 		"The flags of `cloudhsm-cli` itself apply to all of them.\n")
 	for _, root := range []*kong.Node{cli, configure} {
 		for _, command := range append([]*kong.Node{root}, root.Leaves(true)...) {
@@ -131,7 +131,7 @@ func writeCommand(page *strings.Builder, command *kong.Node, help kong.HelpValue
 		text := help(v)
 		switch {
 		case v.Required && len(v.Tag.Xor) > 0:
-			text += " Required, or one of its alternatives."
+			text += " Required unless you specify an alternative flag."
 		case v.Required:
 			text += " Required."
 		}

@@ -23,7 +23,7 @@ type replaceSecrets struct {
 func (*replaceSecrets) Help() string {
 	return "Replaces the --tls-self-signed CA, the ACME account and certificate, and the audit log signing key. " +
 		"Revokes all sessions, and all import tokens issued before the last root key rotation. keyward must be " +
-		"running, and no restart is required. With --tls-self-signed, " +
+		"running, and no restart is required. If you use --tls-self-signed, " +
 		"clients cannot connect until they have the new endpoint.crt."
 }
 

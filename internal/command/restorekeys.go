@@ -24,11 +24,11 @@ import (
 type restoreKeys struct {
 	Cluster      string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
 	File         string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, and cannot be combined with --cluster." placeholder:"FILE"`
-	Force        bool     `help:"With --file, allow a partial repair, or restore a key policy that may be outdated."`
+	Force        bool     `help:"Continue even if the backup can repair only part of a key, or its key policy may be outdated. Applies only to --file."`
 	Key          []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
 	Label        []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
-	Backup       string   `help:"Use only this cluster backup. Without --key or --label, also restore all keys owned by users other than kmsuser." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
-	PasswordFile string   `help:"Read the HSM admin password from this file." absent:"the admin in CLOUDHSM_PIN, or ask" placeholder:"FILE"`
+	Backup       string   `help:"Use only this cluster backup. If you specify neither --key nor --label, the command restores the keys of all HSM users, not only those of kmsuser." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
+	PasswordFile string   `help:"Read the HSM admin password from this file." absent:"use the admin credentials in CLOUDHSM_PIN, or prompt" placeholder:"FILE"`
 	DryRun       bool     `help:"List the keys without restoring them."`
 
 	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`

@@ -15,7 +15,7 @@ import (
 
 // restoreRootKey is `keyward admin restore-root-key`.
 type restoreRootKey struct {
-	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Not required if root.key is only outdated, or if keyward is running."`
+	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Required only if root.key is lost (rather than outdated) and keyward is not running."`
 	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
 	OldSealKey     string `help:"Unlock the backup or the outdated root.key with this former seal key file." placeholder:"FILE" xor:"old"`
 	OldSeal        string `help:"Unlock the backup or the outdated root.key with this former TPM, device or KMS seal." placeholder:"URI" xor:"old"`
@@ -25,7 +25,8 @@ type restoreRootKey struct {
 
 // Help implements kong.HelpProvider.
 func (*restoreRootKey) Help() string {
-	return "Restores root.key from its encrypted copy in the database. This requires an earlier root key and a " +
+	return "Restores root.key from its encrypted copy in the database. To decrypt that copy, the command needs " +
+		"an earlier root key (from a backup or an outdated root.key file) and a " +
 		"current seal. Only root.key changes, so no keys are lost."
 }
 

@@ -19,7 +19,7 @@ import (
 
 // rotateRootKey is `keyward admin rotate-root-key`.
 type rotateRootKey struct {
-	Adopt bool `help:"Also enable integrity protection on an upgraded installation: trust all current database records, and detect tampering from now on."`
+	Adopt bool `help:"Also enable database integrity protection on an installation that was upgraded from an earlier release. Existing records are trusted as they are, and later tampering is detected."`
 	rootKeyFlags
 }
 

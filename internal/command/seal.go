@@ -47,8 +47,8 @@ type sealCommand struct {
 }
 
 type sealAdd struct {
-	NewSealKey            string `help:"Add this key file. It is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
-	NewSealPassphraseFile string `help:"Add the passphrase in this file." placeholder:"FILE" xor:"new" required:""`
+	NewSealKey            string `help:"Add this key file as a seal. The file is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
+	NewSealPassphraseFile string `help:"Add the passphrase in this file as a seal." placeholder:"FILE" xor:"new" required:""`
 	NewSeal               string `help:"Add the host's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI" xor:"new" required:""`
 	Backup                string `help:"If all seals are lost, unlock the root key with this backup file." placeholder:"FILE" and:"backup"`
 	PassphraseFile        string `help:"Read the passphrase for --backup from this file." placeholder:"FILE" and:"backup"`

@@ -15,7 +15,7 @@ import (
 
 // seedCommand is `keyward admin seed`.
 type seedCommand struct {
-	File  string `arg:"" help:"The seed file, as for \"up --seed\"." placeholder:"FILE"`
+	File  string `arg:"" help:"The seed file, in the same format as for \"up --seed\"." placeholder:"FILE"`
 	Check bool   `help:"Only check the file for errors. Does not require an installation."`
 	strictSeedFlags
 	jsonFlag

@@ -15,11 +15,11 @@ import (
 
 // strictSeedFlags are --strict, and the flags of `keyward up` that affect which seed files it accepts.
 type strictSeedFlags struct {
-	Strict  bool           `help:"With --check, fail unless a new, temporary installation accepts the file."`
-	Dev     bool           `help:"With --strict, check the file for \"up --dev\"."`
-	Account string         `help:"With --strict, the account ID." absent:"111122223333" placeholder:"NUMBER"`
-	Region  string         `help:"With --strict, the Region." absent:"us-east-1" placeholder:"REGION"`
-	Quota   map[string]int `help:"With --strict, a resource quota." absent:"AWS's quotas" placeholder:"NAME=N"`
+	Strict  bool           `help:"Also test the seed file by applying it to a new, temporary installation. Requires --check."`
+	Dev     bool           `help:"Run the temporary installation that --strict creates in development mode, like \"up --dev\"."`
+	Account string         `help:"The account ID of the temporary installation that --strict creates." absent:"111122223333" placeholder:"NUMBER"`
+	Region  string         `help:"The Region of the temporary installation that --strict creates." absent:"us-east-1" placeholder:"REGION"`
+	Quota   map[string]int `help:"Set a resource quota in the temporary installation that --strict creates." absent:"AWS's quotas" placeholder:"NAME=N"`
 }
 
 func (f *strictSeedFlags) validateStrict(check bool) error {

@@ -25,9 +25,9 @@ type serveCommand struct {
 	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other hosts reach this host's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
 	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this host's Availability Zone." absent:"the zone with the fewest hosts, or a zone with a pending HSM" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
 	endpointFlags
-	EndpointDir string `group:"tls" help:"Write the node's local address and certificate to this directory, and endpoint.crt with --tls-self-signed." env:"KEYWARD_ENDPOINT_DIR" placeholder:"DIR"`
+	EndpointDir string `group:"tls" help:"Write the node's local address and certificate to this directory. If you specify --tls-self-signed, the CA certificate (endpoint.crt) is also written there." env:"KEYWARD_ENDPOINT_DIR" placeholder:"DIR"`
 
-	Seed  string        `hidden:"" help:"Rejected: use \"admin seed\"."`
+	Seed  string        `hidden:"" help:"Not supported by this command. Use \"admin seed\" instead."`
 	Drain time.Duration `group:"network" help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
 
 	OutageGrace time.Duration `group:"outages" help:"How long to keep serving cryptographic requests during a database outage, at most 10m. During this grace period, a partitioned node may still accept revoked keys and credentials. Requires --outage-dir." absent:"no grace period" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`

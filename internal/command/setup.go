@@ -18,12 +18,12 @@ import (
 type setupCommand struct {
 	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
-	Config         string   `help:"Merge the settings of \"keyward up\" (with --node: \"keyward serve\") in this YAML file into the service's configuration." placeholder:"FILE"`
+	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
 	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
 	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
-	Node           bool     `help:"Make this host a node. Either migrates its installation to the PostgreSQL database in --config, or joins existing nodes if you copied their /etc/keyward here."`
-	Check          bool     `help:"With --node, only run the checks and a trial migration. The trial writes a backup."`
+	Node           bool     `help:"Make this host a node of a multi-node installation. If you copied /etc/keyward from an existing node, the host joins that node's installation. Otherwise, the host's data is migrated to the PostgreSQL database specified in the --config file."`
+	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
 }
 

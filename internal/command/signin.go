@@ -33,19 +33,19 @@ type signInCommand struct {
 
 type signInAdd struct {
 	Issuer      string   `help:"The provider's issuer, such as https://login.example.com/realms/staff." required:"" placeholder:"URL"`
-	ClientID    string   `name:"client-id" help:"keyward's client ID at the provider. Required the first time." placeholder:"ID"`
+	ClientID    string   `name:"client-id" help:"keyward's client ID at the provider. Required when you first register the provider." placeholder:"ID"`
 	URL         string   `help:"The URL that users open to reach keyward, such as https://kms.example.com. Users then sign in through keyward and never receive the provider's tokens." absent:"the stored URL; without one, users sign in directly at the provider" placeholder:"URL"`
 	SecretFile  string   `name:"client-secret-file" help:"Read the client secret from this file. The secret is stored encrypted. Requires a URL set with --url." absent:"keep the client's stored secret" placeholder:"FILE"`
 	CAFile      string   `name:"ca-file" help:"The PEM file with the provider's private CA. All nodes trust it for this provider, without a restart." absent:"keep the stored CA" placeholder:"FILE"`
 	Name        string   `help:"The provider's name in \"Sign in with …\"." absent:"the issuer's host" placeholder:"NAME"`
 	Group       []string `help:"Let the members of a group assume a role, which is created if it is missing. Can be repeated." sep:"none" placeholder:"GROUP=ROLE"`
 	Policy      []string `help:"Attach the managed policy with this name or ARN to a role. Can be repeated." sep:"none" placeholder:"ROLE=POLICY"`
-	NameClaim   string   `help:"The claim that identifies the user in the audit log. Users must not be able to change it." absent:"email, if it is verified" placeholder:"CLAIM"`
-	Unverified  *string  `name:"unverified-email" help:"How to handle an unverified email address: refuse the sign-in, allow the address as the user name, or ignore it and identify the user as sub,ID." enum:"refuse,allow,ignore" absent:"ignore, or refuse if this command sets --name-claim to email" placeholder:"RULE"`
+	NameClaim   string   `help:"The claim that identifies the user in the audit log. Choose a claim that users cannot edit themselves." absent:"email, if it is verified" placeholder:"CLAIM"`
+	Unverified  *string  `name:"unverified-email" help:"How to handle an unverified email address: refuse (reject the sign-in), allow (use the address as the user name), or ignore (name the user after the subject claim, in the form \"sub,ID\")." enum:"refuse,allow,ignore" absent:"ignore, or refuse if this command sets --name-claim to email" placeholder:"RULE"`
 	GroupsClaim string   `help:"The claim that lists the user's groups. Use dots for nested claims, such as realm_access.roles." absent:"groups" placeholder:"CLAIM"`
 	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email and profile; if supported, also groups and (with --url) offline_access" placeholder:"SCOPES"`
-	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. Users may then keep a role for up to 12 hours after losing access to it." xor:"userinfo"`
-	Userinfo    bool     `help:"Read claims from the provider's userinfo endpoint. This is the default for new providers with --url." xor:"userinfo"`
+	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. A user whose access is removed at the provider may then keep a role for up to 12 hours." xor:"userinfo"`
+	Userinfo    bool     `help:"Read claims from the provider's userinfo endpoint. This is the default for new providers if you specify --url." xor:"userinfo"`
 	installationFlags
 }
 

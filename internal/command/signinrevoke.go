@@ -19,7 +19,7 @@ import (
 
 type signInRevoke struct {
 	Person  *string `help:"The user's email address, session name or ID at the provider. Not case-sensitive." placeholder:"NAME" xor:"person"`
-	Issuer  string  `help:"The provider's issuer URL. With --person, revoke the user only for this provider." placeholder:"URL" xor:"issuer"`
+	Issuer  string  `help:"The provider's issuer URL. If you also specify --person, only that user's access through this provider is revoked." placeholder:"URL" xor:"issuer"`
 	Role    string  `help:"The name of the role whose sessions to revoke." placeholder:"ROLE" xor:"person,issuer"`
 	Removed bool    `help:"Accept an issuer that is no longer registered."`
 	installationFlags
@@ -29,7 +29,8 @@ type signInRevoke struct {
 func (*signInRevoke) Help() string {
 	return "Also revokes chained sessions and existing ID tokens, in all accounts and on all nodes, within a second. " +
 		"Partitioned nodes with --outage-grace may accept the sessions for longer; the command lists those nodes. " +
-		"A revoked user cannot sign in until you run \"admin sign-in readmit\". For a provider or role, tokens " +
+		"A revoked user cannot sign in until you run \"admin sign-in readmit\". " +
+		"Revoking a provider or role does not block future sign-ins: tokens " +
 		"issued more than five minutes after the revocation are accepted."
 }
 

@@ -30,7 +30,7 @@ type upCommand struct {
 	databaseFromEnv
 	Empty         bool   `help:"Do not create the example cluster and key store on first startup."`
 	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
-	SingleAddress bool   `group:"hsms" help:"Run all HSMs on 127.0.0.1, each on its own port. Always on, except on Linux."`
+	SingleAddress bool   `group:"hsms" help:"Run all HSMs on 127.0.0.1, each on its own port. This mode is always enabled on operating systems other than Linux."`
 	AcceptLoss    string `help:"Start even though recent database changes were lost. Copy the value from the startup error." placeholder:"FOUND/NEWEST"`
 	endpointFlags
 	PlainHTTP bool `group:"test" name:"plain-http" help:"Allow plain HTTP on any address, so that containers do not need a certificate. Requires --dev."`
@@ -41,10 +41,12 @@ type upCommand struct {
 
 // Help implements kong.HelpProvider.
 func (*upCommand) Help() string {
-	return "The HSMs are processes that behave like those of AWS CloudHSM. Root on this host can read their keys.\n\n" +
+	return "The HSMs are processes that behave like those of AWS CloudHSM. " +
+		"The root user of this host can read their keys.\n\n" +
 		"To call the API, load the endpoint and the administrator's access key into a shell: \"source " +
-		"keyward-data/env\". That also sets KEYWARD_DATA. While that installation runs, another \"keyward up\" in " +
-		"the same shell uses ./keyward-data."
+		"keyward-data/env\". The env file also sets KEYWARD_DATA. " +
+		"If the installation in KEYWARD_DATA is already running, another \"keyward up\" in " +
+		"the same shell ignores the variable and uses ./keyward-data."
 }
 
 // Run serves until the context ends.

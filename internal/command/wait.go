@@ -16,9 +16,9 @@ import (
 
 // waitCommand is `keyward wait`. It uses only AWS's APIs, which define no waiters for these states.
 type waitCommand struct {
-	KeyStore waitKeyStore `cmd:"" help:"Wait for a key store's connection state. Fails early if the connection fails."`
-	Cluster  waitCluster  `cmd:"" help:"Wait for a cluster's state."`
-	Hsm      waitHSM      `cmd:"" help:"Wait for an HSM's state."`
+	KeyStore waitKeyStore `cmd:"" help:"Wait for a key store to reach a connection state. Fails early if the connection fails."`
+	Cluster  waitCluster  `cmd:"" help:"Wait for a cluster to reach a state."`
+	Hsm      waitHSM      `cmd:"" help:"Wait for an HSM to reach a state."`
 	Hsms     waitHSMs     `cmd:"" help:"Wait until no HSM is being created or deleted."`
 	Backup   waitBackup   `cmd:"" help:"Wait until a cluster has a READY backup, and print the newest one's ID."`
 }

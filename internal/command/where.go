@@ -17,19 +17,20 @@ import (
 // whereCommand is `keyward admin where`.
 type whereCommand struct {
 	Key   string   `arg:"" optional:"" help:"The ID, ARN or alias of a KMS key. For a deleted key, use the ID or ARN."`
-	Label string   `help:"Search for the keys with this label in all clusters, instead of a KMS key." placeholder:"LABEL"`
+	Label string   `help:"Search all clusters for HSM keys with this label, instead of searching for a KMS key." placeholder:"LABEL"`
 	Files []string `help:"Also search this backup file, or the backup files in this directory. Can be repeated." absent:"the locations that \"admin backup\" has written to" sep:"none" placeholder:"PATH"`
-	Purge bool     `help:"First purge deleted keys from the database files and running HSMs. keyward also does this automatically within an hour."`
+	Purge bool     `help:"Before searching, purge deleted keys from the database files and running HSMs. Otherwise, keyward purges them automatically within an hour."`
 	JSON  bool     `name:"json" help:"Print all locations as JSON, including those that do not contain the key."`
 
-	ForgetMissingFiles bool `help:"Stop tracking all backup files that are not found on this host, including files on other hosts and unmounted disks. Use only if you have deleted all of them."`
+	ForgetMissingFiles bool `help:"Stop tracking all backup files that are not found on this host, including files on other hosts and unmounted disks. Use this flag only if you have deleted all of those files."`
 	rootKeyFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*whereCommand) Help() string {
 	return "Does not delete keys or backups. Reading backup files requires the root key, so specify the installation " +
-		"and seal as for \"admin backup\". The exit status is 75 if a location could not be searched."
+		"and seal with the same flags as for \"admin backup\". " +
+		"The exit status is 75 if a location could not be searched."
 }
 
 // Validate is called by the parser.

@@ -54,7 +54,7 @@ func checkKeyIDs(ids ...string) error {
 
 type xksCreateKey struct {
 	proxyFolder
-	Label      string `arg:"" help:"The key's label, which is its ID for \"aws kms create-key --xks-key-id\"."`
+	Label      string `arg:"" help:"The key's label. Use the label as the external key ID in \"aws kms create-key --xks-key-id\"."`
 	ReuseLabel bool   `help:"Reuse the label of a deleted key. The new key cannot encrypt until you run \"accept-key\"."`
 }
 

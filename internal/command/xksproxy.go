@@ -70,7 +70,7 @@ type xksInit struct {
 	Endpoint     string `required:"" placeholder:"URL" help:"The proxy URL that KMS connects to, such as https://xks.example.com."`
 	Name         string `absent:"the endpoint's host name" placeholder:"NAME" help:"The name of the key store in the KMS."`
 	Device       string `placeholder:"URI" help:"Serve the AES keys of a PKCS #11 token. The key in the URI's object attribute is used only for health checks."`
-	DeriveKeys   bool   `help:"Derive a key for each message in the device, and encrypt in keyward-device. For devices without AES-GCM, such as a YubiHSM 2."`
+	DeriveKeys   bool   `help:"Use the device only to derive a key for each message. The keyward-device helper process then encrypts the message. Use this flag for devices that do not support AES-GCM, such as a YubiHSM 2."`
 	ClusterID    string `placeholder:"ID" help:"Serve the AES keys of a crypto user in this keyward cluster."`
 	User         string `placeholder:"NAME" help:"The crypto user."`
 	PasswordFile string `absent:"CLOUDHSM_PIN, or ask" placeholder:"FILE" help:"Read the crypto user's password from this file. A copy is stored in the proxy directory."`

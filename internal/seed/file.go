@@ -25,8 +25,8 @@ import (
 // is for the schema.
 type File struct {
 	place
-	Users     []User     `seed:"users,empty" help:"IAM users of the installation's first account"`
-	Roles     []Role     `seed:"roles,empty" help:"IAM roles of the installation's first account"`
+	Users     []User     `seed:"users,empty" help:"IAM users to create in the management account"`
+	Roles     []Role     `seed:"roles,empty" help:"IAM roles to create in the management account"`
 	KeyStores []KeyStore `seed:"keyStores,empty" help:"custom key stores, each with its own cluster of HSMs"`
 	Keys      []Key      `seed:"keys,empty" help:"KMS keys"`
 
@@ -37,9 +37,9 @@ type File struct {
 type User struct {
 	place
 	Name      string    `seed:"name,required" pattern:"[A-Za-z0-9_+=,.@-]{1,64}" form:"up to 64 letters, digits and _+=,.@-" help:"the user's name"`
-	AccessKey AccessKey `seed:"accessKey" help:"an access key that is the same in every installation"`
-	Policies  []string  `seed:"policies" pattern:"[A-Za-z0-9_+=,.@-]{1,128}|arn:aws:iam::.+:policy/.+" form:"the name of a policy of AWS, such as ReadOnlyAccess, or the ARN of a policy" help:"the managed policies of the user; others are detached"`
-	Policy    Document  `seed:"policy" help:"a policy for this user alone, as an object or as JSON text"`
+	AccessKey AccessKey `seed:"accessKey" help:"a fixed access key for the user, so that the credentials are the same in every installation"`
+	Policies  []string  `seed:"policies" pattern:"[A-Za-z0-9_+=,.@-]{1,128}|arn:aws:iam::.+:policy/.+" form:"the name of a policy of AWS, such as ReadOnlyAccess, or the ARN of a policy" help:"the managed policies to attach to the user; unlisted policies are detached"`
+	Policy    Document  `seed:"policy" help:"the user's inline policy, as an object or as JSON text"`
 }
 
 // AccessKey is an access key with a known secret.
@@ -54,8 +54,8 @@ type Role struct {
 	place
 	Name     string   `seed:"name,required" pattern:"[A-Za-z0-9_+=,.@-]{1,64}" form:"up to 64 letters, digits and _+=,.@-" help:"the role's name"`
 	Trust    Document `seed:"trust" help:"the trust policy, as an object or as JSON text; without this field, a new role trusts its account"`
-	Policies []string `seed:"policies" pattern:"[A-Za-z0-9_+=,.@-]{1,128}|arn:aws:iam::.+:policy/.+" form:"the name of a policy of AWS, such as ReadOnlyAccess, or the ARN of a policy" help:"the managed policies of the role; others are detached"`
-	Policy   Document `seed:"policy" help:"a policy for this role alone, as an object or as JSON text"`
+	Policies []string `seed:"policies" pattern:"[A-Za-z0-9_+=,.@-]{1,128}|arn:aws:iam::.+:policy/.+" form:"the name of a policy of AWS, such as ReadOnlyAccess, or the ARN of a policy" help:"the managed policies to attach to the role; unlisted policies are detached"`
+	Policy   Document `seed:"policy" help:"the role's inline policy, as an object or as JSON text"`
 }
 
 // principals returns the ARNs of the file's users and roles.
@@ -73,25 +73,25 @@ func (f *File) principals(account string) (all []string) {
 type KeyStore struct {
 	place
 	Name string `seed:"name,required" pattern:"[A-Za-z0-9][A-Za-z0-9_-]{0,63}" form:"up to 64 letters, digits, - and _" help:"the name of the key store"`
-	HSMs int    `seed:"hsms" min:"2" max:"3" help:"the number of HSMs when the key store is created; 2 without this field"`
+	HSMs int    `seed:"hsms" min:"2" max:"3" help:"the number of HSMs when the key store is created (default: 2)"`
 }
 
 // Key is a KMS key.
 type Key struct {
 	place
-	ID           string             `seed:"id" pattern:"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|mrk-[0-9a-f]{32}" form:"a UUID such as 1234abcd-12ab-34cd-56ef-1234567890ab, or mrk- and 32 hex digits for a multi-Region key, in lower case" help:"the key ID; mrk- and 32 hex digits make a multi-Region key; without this field, the aliases identify the key"`
-	Region       string             `seed:"region" pattern:"([a-z]+-){2,3}[0-9]+" form:"a Region such as eu-west-1" help:"the key's Region; that of the installation without this field"`
+	ID           string             `seed:"id" pattern:"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|mrk-[0-9a-f]{32}" form:"a UUID such as 1234abcd-12ab-34cd-56ef-1234567890ab, or mrk- and 32 hex digits for a multi-Region key, in lower case" help:"the key ID; for a multi-Region key, use mrk- followed by 32 hex digits; if omitted, the key is identified by its aliases"`
+	Region       string             `seed:"region" pattern:"([a-z]+-){2,3}[0-9]+" form:"a Region such as eu-west-1" help:"the key's Region (default: the installation's Region)"`
 	Replicas     []string           `seed:"replicas" pattern:"([a-z]+-){2,3}[0-9]+" form:"a Region such as eu-west-1" help:"Regions with replicas of a multi-Region key"`
 	Description  *string            `seed:"description,empty" max:"8192" form:"at most 8192 characters" help:"the description"`
-	Spec         types.KeySpec      `seed:"spec" help:"the key spec; SYMMETRIC_DEFAULT without this field"`
-	Usage        types.KeyUsageType `seed:"usage" help:"the key usage; needed if the key spec has several"`
-	Origin       types.OriginType   `seed:"origin" help:"EXTERNAL for a key whose material is imported; AWS_KMS without this field"`
-	KeyStore     string             `seed:"keyStore" max:"256" form:"the name of a key store" help:"the name of the custom key store that has the key"`
-	Material     secret.Bytes       `seed:"material" max:"16384" form:"hex digits or a private key in PEM" help:"known key material, for tests only: hex digits of symmetric and HMAC keys, a private key in PEM (PKCS #8) of others"`
+	Spec         types.KeySpec      `seed:"spec" help:"the key spec (default: SYMMETRIC_DEFAULT)"`
+	Usage        types.KeyUsageType `seed:"usage" help:"the key usage; required if the key spec supports more than one usage"`
+	Origin       types.OriginType   `seed:"origin" help:"EXTERNAL for a key whose material is imported (default: AWS_KMS)"`
+	KeyStore     string             `seed:"keyStore" max:"256" form:"the name of a key store" help:"the name of the custom key store in which to create the key"`
+	Material     secret.Bytes       `seed:"material" max:"16384" form:"hex digits or a private key in PEM" help:"fixed key material, for tests only: hex digits for a symmetric or HMAC key, or a PEM private key (PKCS #8) for an asymmetric key"`
 	Enabled      *bool              `seed:"enabled" help:"false disables the key, true enables it"`
-	RotationDays *int               `seed:"rotationDays" min:"0" max:"2560" help:"days between automatic rotations, from 90 on; 0 turns them off"`
-	Aliases      []string           `seed:"aliases" pattern:"alias/[A-Za-z0-9/_-]+" max:"256" form:"alias/ and a name, such as alias/app" help:"the aliases of the key; with id, others are deleted"`
-	Tags         map[string]string  `seed:"tags,empty" max:"256" form:"at most 256 characters" help:"all tags of the key; others are removed"`
+	RotationDays *int               `seed:"rotationDays" min:"0" max:"2560" help:"the number of days between automatic rotations (at least 90), or 0 to disable automatic rotation"`
+	Aliases      []string           `seed:"aliases" pattern:"alias/[A-Za-z0-9/_-]+" max:"256" form:"alias/ and a name, such as alias/app" help:"the aliases of the key; if you specify id, the key's unlisted aliases are deleted"`
+	Tags         map[string]string  `seed:"tags,empty" max:"256" form:"at most 256 characters" help:"the tags of the key; unlisted tags are removed"`
 	Policy       Document           `seed:"policy" help:"the key policy, as an object or as JSON text"`
 }
 

@@ -21,20 +21,24 @@ import (
 // handlerChecks describes the permissions that handlers check themselves, which their rows do not show.
 var handlerChecks = map[string]string{
 	"AcceptExternalKey": "Also needs `kms:DescribeKey` on the key.",
-	"AcceptHsmLoss":     "As a power, it reaches the HSMs of all accounts.",
+	"AcceptHsmLoss":     "Callers with the installation-wide permission can specify the HSMs of all accounts.",
 	"CheckKeyMaterial":  "Also needs `kms:DescribeKey` on the key.",
-	"CheckPolicy":       "Reports absent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
+	"CheckPolicy":       "Reports nonexistent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
 	"CreateKey":         "Also needs the permissions of `CreateKey` in KMS.",
-	"ExplainPermission": "As a power, it reaches the principals of all accounts.",
-	"FindKeys":          "Needs `kms:ListKeys`, or the permission to describe a key if no policy denies `kms:ListKeys`. Lists only keys that the caller may describe.",
-	"GetHsmAuditLog":    "As a power, it reaches the HSMs of all accounts.",
-	"GetKeyUse":         "Also needs `kms:GetKeyLastUsage` on the key.",
-	"GetOverload":       "With the installation-wide permission, it lists the callers of all accounts.",
-	"ListEndingKeys":    "Lists only keys that the caller may describe.",
-	"ListEndings":       "Lists only what the caller may read with other operations. As a power, it adds the other accounts and Regions.",
-	"ListKeyAccess":     "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
-	"ListWarnings":      "The first account also gets warnings about the installation. As a power, it names the keys and grantees of all accounts, and actions that their IAM policies lack.",
-	"RevokeSessions":    "As a power, it also revokes other accounts' sessions whose origin is not fully known.",
+	"ExplainPermission": "Callers with the installation-wide permission can specify the principals of all accounts.",
+	"FindKeys": "Needs `kms:ListKeys`. Permission to describe a key is also sufficient, unless a policy denies `kms:ListKeys`. " +
+		"Lists only keys that the caller may describe.",
+	"GetHsmAuditLog": "Callers with the installation-wide permission can specify the HSMs of all accounts.",
+	"GetKeyUse":      "Also needs `kms:GetKeyLastUsage` on the key.",
+	"GetOverload":    "Callers with the installation-wide permission see the principals of all accounts.",
+	"ListEndingKeys": "Lists only keys that the caller may describe.",
+	"ListEndings": "Lists only what the caller may read with other operations. " +
+		"Callers with the installation-wide permission see all accounts and Regions.",
+	"ListKeyAccess": "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
+	"ListWarnings": "The management account also gets warnings about the installation. " +
+		"Callers with the installation-wide permission see the affected keys, grantees and missing IAM actions in all accounts.",
+	"RevokeSessions": "If the caller has the installation-wide permission, " +
+		"sessions in other accounts are also revoked when keyward cannot fully trace how they were obtained.",
 }
 
 // TestPermissionsOfOperators compares the table of permissions in docs/reference/cli.md with the rows of the operators' API.
@@ -77,9 +81,9 @@ func callersOf(t *testing.T, row operation.Row) string {
 	case row.Unsigned:
 		return "anybody"
 	case !row.InAccount:
-		return "power"
+		return "installation-wide"
 	case fault.Is(err, "AccessDeniedException"):
-		return "first account"
+		return "management account"
 	case err != nil:
 		t.Fatalf("%s: %v", row.Name, err)
 	}
@@ -91,9 +95,9 @@ func permissionsOf(t *testing.T, row operation.Row) string {
 	t.Helper()
 	switch {
 	case row.Unsigned:
-		return "no signature"
+		return "no credentials"
 	case row.OwnAuthorization:
-		return "a signature"
+		return "any valid credentials"
 	}
 	var alternatives []string
 	for _, in := range sampleInputs(row) {
@@ -108,7 +112,7 @@ func permissionsOf(t *testing.T, row operation.Row) string {
 		alternatives = append(alternatives, strings.Join(slices.Compact(actions), " and "))
 	}
 	if row.Name == "RevokeSessions" {
-		return fmt.Sprintf("%s for a role; %s for a person or provider", alternatives[0], alternatives[1])
+		return fmt.Sprintf("%s for a role; %s for a user or provider", alternatives[0], alternatives[1])
 	}
 	return alternatives[0]
 }

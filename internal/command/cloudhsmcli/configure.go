@@ -19,11 +19,11 @@ type offline interface{ needsNoHsm() }
 // configureCommand is `configure`. Omitted options keep their values, except the addresses: without any, each command asks the control
 // plane.
 type configureCommand struct {
-	Machines []string `type:"addresses" placeholder:"NAME" help:"The comma-separated names or IP addresses of the HSM hosts in a multi-node installation. Does not require an access key."`
+	Machines []string `type:"addresses" placeholder:"NAME" help:"The comma-separated names or IP addresses of the HSM hosts in a multi-node installation. If you specify the hosts, you do not need an access key."`
 	Region   string   `type:"value" placeholder:"REGION" help:"The Region of the CloudHSM API."`
 	Endpoint string   `type:"value" placeholder:"URL" help:"The endpoint of the CloudHSM API."`
 	Label    string   `type:"value" placeholder:"LABEL" help:"The label of the cluster's PKCS #11 token (default: hsm1)."`
-	Enable   bool     `name:"enable-key-availability-check" help:"Undo --disable-key-availability-check: allow only keys that exist on at least two HSMs."`
+	Enable   bool     `name:"enable-key-availability-check" help:"Allow a key to be used only if it exists on at least two HSMs. Reverses --disable-key-availability-check."`
 	NoClient bool     `name:"no-client-cert" help:"Unset the client certificate for mTLS."`
 
 	EnableCertificateStorage  bool `help:"Ignored: certificates can always be stored."`

@@ -30,8 +30,8 @@ func hashOf(name string) crypto.Hash {
 type messageOptions struct {
 	KeyFilter []string `name:"key-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 	Hash      string   `name:"hash-function" required:"" enum:"sha1,sha224,sha256,sha384,sha512" placeholder:"HASH" help:"The hash function: sha1, sha224, sha256, sha384 or sha512."`
-	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data."`
-	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"A file with the data."`
+	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data to sign or verify."`
+	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"The file that contains the data to sign or verify."`
 	DataType  string   `name:"data-type" enum:"raw,digest" default:"raw" placeholder:"TYPE" help:"The type of the data: raw, or digest if it is already hashed (default: ${default})."`
 }
 

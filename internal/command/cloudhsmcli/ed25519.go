@@ -12,8 +12,8 @@ import (
 // pureOptions are the options of Ed25519, which signs the data instead of its hash.
 type pureOptions struct {
 	KeyFilter []string `name:"key-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
-	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data."`
-	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"A file with the data."`
+	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data to sign or verify."`
+	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"The file that contains the data to sign or verify."`
 }
 
 func (*pureOptions) needsLogin() {}

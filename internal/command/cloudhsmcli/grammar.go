@@ -33,8 +33,8 @@ type globals struct {
 	shellGlobals
 	Address                     []string `name:"address" short:"a" type:"addresses" placeholder:"IP" help:"IP addresses of HSMs, separated by commas (default: from the CloudHSM API)."`
 	HsmCaCert                   string   `name:"hsm-ca-cert" type:"value" placeholder:"FILE" help:"The PEM file with the CA certificate that signed the cluster certificate."`
-	ClientCert                  string   `name:"client-cert-hsm-tls-file" type:"value" placeholder:"FILE" help:"The PEM file with this client's certificate for mTLS, then its issuers."`
-	ClientKey                   string   `name:"client-key-hsm-tls-file" type:"value" placeholder:"FILE" help:"The PEM file with that certificate's key, without a passphrase."`
+	ClientCert                  string   `name:"client-cert-hsm-tls-file" type:"value" placeholder:"FILE" help:"The PEM file with this client's mTLS certificate, followed by its CA chain."`
+	ClientKey                   string   `name:"client-key-hsm-tls-file" type:"value" placeholder:"FILE" help:"The PEM file with the unencrypted private key of the mTLS client certificate."`
 	DisableKeyAvailabilityCheck bool     `name:"disable-key-availability-check" help:"Allow keys that exist on only one HSM."`
 	Version                     bool     `name:"version" short:"V" help:"Print the version."`
 }
@@ -71,7 +71,7 @@ type userCommands struct {
 	Delete         userDeleteCommand     `cmd:"" help:"Delete a user."`
 	ChangePassword changePasswordCommand `cmd:"" name:"change-password" help:"Change a user's password and unlock the user."`
 	ChangeMFA      mfaCommands           `cmd:"" name:"change-mfa" help:"Set up or remove a user's multi-factor authentication (MFA)."`
-	Replicate      replicateUserCommand  `cmd:"" help:"Copy a user with password and public keys to a clone of the cluster."`
+	Replicate      replicateUserCommand  `cmd:"" help:"Copy a user, including the password and public keys, to a cloned cluster."`
 	ChangeQuorum   changeQuorumCommands  `cmd:"" name:"change-quorum" help:"Register for quorum authentication."`
 }
 
@@ -112,8 +112,8 @@ type cryptoCommands struct {
 
 type signCommands struct {
 	Ecdsa      signEcdsaCommand     `cmd:"" help:"Sign with ECDSA. The signature is r and s, without DER encoding."`
-	Ed25519    signEd25519Command   `cmd:"" name:"ed25519" help:"Sign up to 16,000 bytes with Ed25519; not in FIPS mode."`
-	Ed25519ph  signEd25519phCommand `cmd:"" name:"ed25519ph" help:"Sign the SHA-512 hash of the data with Ed25519ph; not in FIPS mode."`
+	Ed25519    signEd25519Command   `cmd:"" name:"ed25519" help:"Sign up to 16,000 bytes with Ed25519. Not available in FIPS mode."`
+	Ed25519ph  signEd25519phCommand `cmd:"" name:"ed25519ph" help:"Sign the SHA-512 hash of the data with Ed25519ph. Not available in FIPS mode."`
 	MlDsa      signMLDSACommand     `cmd:"" name:"ml-dsa" help:"Sign with ML-DSA."`
 	RsaPkcs    signRsaPkcsCommand   `cmd:"" name:"rsa-pkcs" help:"Sign with RSA PKCS #1 v1.5."`
 	RsaPkcsPss signRsaPssCommand    `cmd:"" name:"rsa-pkcs-pss" help:"Sign with RSA-PSS."`
@@ -140,7 +140,7 @@ type lineGrammar struct {
 type configureGrammar struct {
 	globals
 	Standard      standardCommand `cmd:"" default:"withargs" hidden:"" help:"Set the default cluster, for commands without --cluster-id."`
-	AddCluster    addCommand      `cmd:"" name:"add-cluster" help:"Configure another cluster, for commands with its --cluster-id."`
+	AddCluster    addCommand      `cmd:"" name:"add-cluster" help:"Configure an additional cluster, which you select with --cluster-id."`
 	RemoveCluster removeCommand   `cmd:"" name:"remove-cluster" help:"Remove a cluster's configuration."`
 }
 

@@ -36,7 +36,7 @@ type changeMFACommand struct {
 	Token          string  `xor:"key" required:"" type:"value" placeholder:"FILE" help:"The output file for the tokens that you must sign with the new private key."`
 	Deregister     bool    `xor:"key" required:"" help:"Remove MFA."`
 	ChangePassword *string `name:"change-password" placeholder:"PASSWORD" help:"The new password (default: prompt twice)."`
-	ChangeQuorum   bool    `name:"change-quorum" help:"Also replace or remove the user's public key for quorums."`
+	ChangeQuorum   bool    `name:"change-quorum" help:"Also replace or remove the user's public key for quorum authentication."`
 	approvalOption
 }
 

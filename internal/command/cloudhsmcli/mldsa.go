@@ -21,8 +21,8 @@ func (g *generateMLDSACommand) run(ctx context.Context, s *session) (any, error)
 type mldsaOptions struct {
 	KeyFilter []string `name:"key-filter" required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 	Hash      string   `name:"hash-function" required:"" enum:"shake256" placeholder:"HASH" help:"The hash function: shake256."`
-	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data."`
-	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"A file with the data."`
+	Data      string   `name:"data" xor:"data" required:"" placeholder:"BASE64" help:"The data to sign or verify."`
+	DataPath  string   `name:"data-path" xor:"data" required:"" type:"value" placeholder:"FILE" help:"The file that contains the data to sign or verify."`
 	DataType  string   `name:"data-type" required:"" enum:"raw,external-mu" placeholder:"TYPE" help:"The type of the data: raw, or external-mu for the 64-byte hash of public key and message."`
 }
 

@@ -35,7 +35,7 @@ func listAnchor(a hsmproto.TrustAnchor) listedAnchor {
 func anchorReference(reference uint64) string { return fmt.Sprintf("0x%02x", reference) }
 
 type registerAnchorCommand struct {
-	Path string `required:"" type:"value" placeholder:"FILE" help:"The PEM file with the CA's certificate, and the chain of an intermediate CA."`
+	Path string `required:"" type:"value" placeholder:"FILE" help:"The PEM file with the CA certificate. For an intermediate CA, include its certificate chain."`
 	approvalOption
 }
 

@@ -13,7 +13,7 @@ type quorumCommands struct {
 }
 
 type tokenSignCommands struct {
-	Generate         generateTokenCommand `cmd:"" help:"Write a token to a file, for signing."`
+	Generate         generateTokenCommand `cmd:"" help:"Write a quorum token to a file for approvers to sign."`
 	List             listTokensCommand    `cmd:"" help:"List the active tokens."`
 	Delete           deleteTokensCommand  `cmd:"" help:"Delete tokens."`
 	ListQuorumValues listValuesCommand    `cmd:"" name:"list-quorum-values" help:"Show how many admins must approve the commands of each service."`
@@ -35,7 +35,7 @@ const serviceRegistration = "registration"
 type generateTokenCommand struct {
 	Service string   `required:"" enum:"user,quorum,cluster,registration,key-usage,key-management" placeholder:"SERVICE" help:"The service: user, quorum, cluster, registration, key-usage or key-management."`
 	Token   string   `required:"" type:"value" placeholder:"FILE" help:"The output file."`
-	Filter  []string `sep:"none" placeholder:"NAME=VALUE" help:"For key-usage and key-management: a filter that matches exactly one key."`
+	Filter  []string `sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key. Applies to the key-usage and key-management services."`
 }
 
 type pathAnswer struct {
@@ -119,7 +119,7 @@ func (*listTokensCommand) run(ctx context.Context, s *session) (any, error) {
 }
 
 type deleteTokensCommand struct {
-	Scope string `required:"" enum:"user,all" placeholder:"SCOPE" help:"user for your own tokens, or all (only for admins)."`
+	Scope string `required:"" enum:"user,all" placeholder:"SCOPE" help:"The tokens to delete: user (your own tokens) or all (every user's tokens; admins only)."`
 }
 
 func (*deleteTokensCommand) needsLogin() {}
@@ -143,7 +143,7 @@ func (*listValuesCommand) run(ctx context.Context, s *session) (any, error) {
 
 type setValueCommand struct {
 	Service string `required:"" enum:"user,quorum,cluster" placeholder:"SERVICE" help:"The service: user, quorum or cluster."`
-	Value   int    `required:"" placeholder:"N" help:"The number of admins who must approve: at most 8, and no more than have registered a key. 1 disables the quorum."`
+	Value   int    `required:"" placeholder:"N" help:"The number of admins who must approve, up to 8. It cannot exceed the number of admins who have registered a public key. Specify 1 to disable the quorum."`
 	approvalOption
 }
 
@@ -172,7 +172,7 @@ func (*listTimeoutsCommand) run(ctx context.Context, s *session) (any, error) {
 
 type setTimeoutCommand struct {
 	Generated int `required:"" xor:"timeout" placeholder:"SECONDS" help:"The number of seconds allowed to sign and use a token, at most 86400."`
-	Approved  int `required:"" xor:"timeout" placeholder:"SECONDS" help:"The time to use an approved token. It has no effect, because one command approves and uses a token."`
+	Approved  int `required:"" xor:"timeout" placeholder:"SECONDS" help:"How long an approved token stays valid. This flag has no effect, because keyward approves and uses a token in a single step."`
 }
 
 func (*setTimeoutCommand) needsLogin() {}

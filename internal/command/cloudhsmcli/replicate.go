@@ -21,7 +21,7 @@ type twoClusters interface {
 // clones are the options of a command that copies from one cluster to another.
 type clones struct {
 	Source      string `name:"source-cluster-id" required:"" type:"value" placeholder:"ID" help:"The cluster to copy from."`
-	Destination string `name:"destination-cluster-id" required:"" type:"value" placeholder:"ID" help:"The cluster to copy to, which must be a clone of the source. Single commands log in to it with DESTINATION_CLOUDHSM_ROLE and DESTINATION_CLOUDHSM_PIN."`
+	Destination string `name:"destination-cluster-id" required:"" type:"value" placeholder:"ID" help:"The cluster to copy to, which must be a clone of the source. Outside the interactive shell, the CLI logs in to this cluster with DESTINATION_CLOUDHSM_ROLE and DESTINATION_CLOUDHSM_PIN."`
 }
 
 const textNoClones = failure("The clusters are not clones: one must be created from a backup of the other, or both from the same backup")

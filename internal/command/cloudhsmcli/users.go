@@ -23,8 +23,8 @@ type userAnswer struct {
 type loginCommand struct {
 	identity
 	Password *string `placeholder:"PASSWORD" help:"The password (default: prompt)."`
-	Method   string  `arg:"" optional:"" name:"mfa-token-sign" help:"The word mfa-token-sign, for a user with MFA."`
-	Token    string  `type:"value" placeholder:"FILE" help:"With mfa-token-sign, the output file for the tokens that you must sign with the user's private key."`
+	Method   string  `arg:"" optional:"" name:"mfa-token-sign" help:"Specify mfa-token-sign if the user has MFA enabled."`
+	Token    string  `type:"value" placeholder:"FILE" help:"The output file for the MFA tokens, which you must sign with the user's private key. Applies only to mfa-token-sign."`
 }
 
 func (l *loginCommand) run(ctx context.Context, s *session) (any, error) {

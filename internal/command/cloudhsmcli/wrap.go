@@ -18,7 +18,7 @@ type wrapCommands struct {
 	AesZeroPad     wrapCommand     `cmd:"" name:"aes-zero-pad" help:"Wrap with AES key wrap and padding (RFC 5649)."`
 	RsaAes         wrapHashCommand `cmd:"" name:"rsa-aes" help:"Wrap with a temporary AES key, which an RSA key wraps."`
 	RsaOaep        wrapHashCommand `cmd:"" name:"rsa-oaep" help:"Wrap with RSA-OAEP, for short keys."`
-	RsaPkcs        wrapCommand     `cmd:"" name:"rsa-pkcs" help:"Wrap with RSA PKCS #1 v1.5; not in FIPS mode."`
+	RsaPkcs        wrapCommand     `cmd:"" name:"rsa-pkcs" help:"Wrap with RSA PKCS #1 v1.5. Not available in FIPS mode."`
 }
 
 // unwrapCommands are the mechanisms of `key unwrap`.
@@ -30,7 +30,7 @@ type unwrapCommands struct {
 	AesZeroPad     unwrapCommand     `cmd:"" name:"aes-zero-pad" help:"Unwrap with AES key wrap and padding (RFC 5649)."`
 	RsaAes         unwrapHashCommand `cmd:"" name:"rsa-aes" help:"Unwrap with an AES key that an RSA key wrapped."`
 	RsaOaep        unwrapHashCommand `cmd:"" name:"rsa-oaep" help:"Unwrap with RSA-OAEP."`
-	RsaPkcs        unwrapCommand     `cmd:"" name:"rsa-pkcs" help:"Unwrap with RSA PKCS #1 v1.5; not in FIPS mode."`
+	RsaPkcs        unwrapCommand     `cmd:"" name:"rsa-pkcs" help:"Unwrap with RSA PKCS #1 v1.5. Not available in FIPS mode."`
 }
 
 var wrapMechanisms = map[string]hsmproto.Mechanism{
