@@ -49,7 +49,8 @@ func (b backups) check() {
 	b.killAt(b.path("keyward-temporary-*/keyward.db"), command...)
 	said := b.i.Shell(b.dir, "export TMPDIR=$PWD; ! keyward "+strings.Join(command, " "), "")
 	for _, want := range []string{
-		*plain + ": its key material is missing or corrupted\n", *rotated + ": its key material ", *stored + ": its backing key ", " open, 3 broken.\n",
+		*plain + ": its key material is missing or corrupted\n", *rotated + ": its key material ", *stored + ": its backing key ",
+		" verified, 3 broken.\n",
 	} {
 		if !strings.Contains(said, want) {
 			b.t.Errorf("the check of a backup that lacks keys does not say %q:\n%s", want, said)

@@ -98,7 +98,8 @@ func TestRequireProofs(t *testing.T) {
 	keywardtest.WantTexts(t, i.Shell("", adopt, ""), "not changed: a node with version 0.5.0 or earlier is running", "Start each node with --require-proofs")
 	i.Stop()
 	strict := i.Join(strings.TrimSpace(i.Shell("", `echo "$DATABASE"`, "")), keywardtest.Options{Args: []string{"--require-proofs"}})
-	if out := strict.Shell("", "keyward doctor 2>&1 || true", ""); strings.Contains(out, "proofs") {
+	out := strict.Shell("", "keyward doctor 2>&1 || true", "")
+	if strings.Contains(out, "proofs") || strings.Contains(out, "integrity") {
 		t.Errorf("the doctor still has advice:\n%s", out)
 	}
 }

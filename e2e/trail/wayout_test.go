@@ -46,7 +46,8 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 		}
 	}
 	disktest.Fill(t, dir)
-	keywardtest.WantTexts(t, i.Shell(work, "! keyward doctor 2>&1", ""), "The disk with "+i.Data, caller, "admin trail remove")
+	unwrapped := strings.Join(strings.Fields(i.Shell(work, "! keyward doctor 2>&1", "")), " ")
+	keywardtest.WantTexts(t, unwrapped, "The disk with "+i.Data, caller, "admin trail remove")
 	i.Await("the log to name the caller", func() bool { return strings.Contains(i.Log(), caller) })
 	remote := i.Shell(work, "unset KEYWARD_DATA; ! keyward doctor 2>&1; ! keyward admin ready 2>&1", "")
 	if !strings.Contains(remote, "A disk is full") || strings.Contains(remote, caller) || strings.Contains(remote, dir) {
