@@ -27,9 +27,9 @@ func (e *Event) did(what string) string {
 // unknownAuthor returns the text for a change without an event.
 func unknownAuthor(what string, changes Fact[[]Event]) string {
 	if changes.Missing != nil {
-		return fmt.Sprintf("Could not determine who %s (%s). Find that out first.", what, changes.Missing.Why)
+		return fmt.Sprintf("Could not determine who %s (%s). Find out who made the change before you revert it.", what, changes.Missing.Why)
 	}
-	return fmt.Sprintf("The audit log does not show who %s. Find that out first.", what)
+	return fmt.Sprintf("The audit log does not show who %s. Find out who made the change before you revert it.", what)
 }
 
 // blame records who caused a finding: as evidence, and for the step with the call that undoes it.
@@ -97,7 +97,7 @@ func (c *chain) blameRule(f *found, r missingGroupRule) {
 		a.text = all[0].did(what) + "." + askFirst
 	case len(all) > 1:
 		a.text = fmt.Sprintf("Any of several revocations could have removed the rule. Most recently, %s, and %s. "+
-			"Find out why before you restore it.", all[1].did("revoked a rule"), all[0].did("revoked a rule"))
+			"Find out why before you restore the rule.", all[1].did("revoked a rule"), all[0].did("revoked a rule"))
 	}
 	f.blame(a, c.Changes)
 	f.needEvents(r.group, "Revoke"+suffix)
@@ -173,5 +173,5 @@ func (k *Key) authors(unknown string) string {
 	if len(acts) == 1 && acts[0].Name == "DeleteExpiredKeyMaterial" {
 		return strings.TrimSpace(text)
 	}
-	return text + "This may have been a response to a security incident, so ask before you revert it."
+	return text + "This may have been a response to a security incident, so ask before you revert the change."
 }

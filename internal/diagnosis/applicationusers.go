@@ -156,7 +156,8 @@ func (c *chain) deletedUser(h loginHistory) Check {
 	text := fmt.Sprintf("Logins as %s to %s are failing. %s",
 		name, c.clusterID(), c.describeChange(h.change, "deleted the user"))
 	recreate := Step{Purpose: "If the deletion was intended, stop the application. Otherwise create " + name +
-		" again with CloudHSM CLI, and share with it the keys that it used. No backup is needed."}
+		" again with CloudHSM CLI, and share the keys that the application needs with the new user. No backup is " +
+		"needed."}
 
 	return atRisk(CheckUsers, text, recreate)
 }

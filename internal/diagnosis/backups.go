@@ -32,8 +32,8 @@ func noBackup(c *chain) []found {
 	f := found{
 		sentence: "The cluster has no backup. If the cluster is lost, its keys cannot be recovered.",
 		evidence: []Evidence{c.Backups.evidence("no READY backup")},
-		needs: needs{advice: []string{"Wait for the daily backup, which requires an active HSM, " +
-			"or add an HSM to trigger a backup now."}},
+		needs: needs{advice: []string{"Wait for the daily backup, or add an HSM to trigger a backup now. Daily " +
+			"backups require an active HSM."}},
 	}
 	if doomed := c.ownBackups(hsmtypes.BackupStatePendingDeletion); len(doomed) > 0 {
 		f.sentence = fmt.Sprintf("All cluster backups are pending deletion. The latest one can be restored until %s.",
@@ -51,7 +51,8 @@ func oldBackup(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: fmt.Sprintf("The latest cluster backup is %s old. If the cluster is lost, newer keys cannot be recovered.",
+		sentence: fmt.Sprintf("The latest cluster backup is %s old. If the cluster is lost, keys created since that "+
+			"backup cannot be recovered.",
 			span(c.age(ready[0]))),
 		evidence: []Evidence{c.Backups.evidence(fmt.Sprintf("%s, created on %s",
 			aws.ToString(ready[0].BackupId), date(aws.ToTime(ready[0].CreateTimestamp))))},

@@ -215,10 +215,11 @@ func (k *FailingKey) lostRights(s *streak, operations string) found {
 	if r.Now.Value.By != "" {
 		f.evidence = append(f.evidence, r.Now.evidence("still denied by: "+r.Now.Value.By))
 	}
-	const doubt = " The client may also have changed its requests, for example the encryption context."
+	const doubt = " The client may also have changed its requests, for example by sending a different encryption " +
+		"context."
 	text := unknownAuthor("changed the permissions", r.Changes) + doubt
 	if changes := k.suspectChanges(s); len(changes) > 0 && s.success == nil {
-		text = "A permission change may or may not be the cause. Most recently, " + changes[0].did("called "+changes[0].Name) +
+		text = "A permission change is one possible cause. Most recently, " + changes[0].did("called "+changes[0].Name) +
 			". Find out why before you revert this change." + doubt
 	} else if len(changes) > 0 {
 		var acts []string
@@ -227,7 +228,7 @@ func (k *FailingKey) lostRights(s *streak, operations string) found {
 		}
 		f.sentence = fmt.Sprintf("%s is no longer allowed to call %s on %s.", who, operations, k.Name)
 		text = "Between the last successful call and the first denial, " + list(acts) +
-			". This may have been a response to a security incident, so ask before you revert it."
+			". This may have been a response to a security incident, so ask before you revert the change."
 	}
 	f.blame(act{text: text}, r.Changes)
 	f.needs.advice = []string{fmt.Sprintf("Allow %s to call %s on %s again, or stop that client. %s",

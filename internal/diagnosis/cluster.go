@@ -176,13 +176,13 @@ func expiringCertificate(c *chain) []found {
 			continue
 		}
 		all = append(all, found{
-			sentence: fmt.Sprintf("%s is valid only until %s. On AWS, connections to the HSMs may fail after that.", given.what, ends.Format(time.DateOnly)),
+			sentence: fmt.Sprintf("%s is valid only until %s. On AWS, connections to the HSMs may fail after that "+
+				"date.", given.what, ends.Format(time.DateOnly)),
 			evidence: []Evidence{c.Cluster.evidence("notAfter " + date(ends))},
 			needs: needs{advice: []string{
-				"A cluster certificate cannot be replaced, even by restoring a backup. " +
-					"keyward key stores keep working after it expires. " +
-					"On AWS, create a key store on a new cluster before that date, " +
-					"and re-encrypt your data with keys in the new key store (aws kms re-encrypt).",
+				"A cluster certificate cannot be replaced, even by restoring a backup. In keyward, key stores keep " +
+					"working after the certificate expires. On AWS, create a key store on a new cluster before that " +
+					"date, and re-encrypt your data with keys in the new key store (aws kms re-encrypt).",
 			}},
 		})
 	}

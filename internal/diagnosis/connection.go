@@ -91,7 +91,8 @@ func disconnected(c *chain) []found {
 	switch {
 	case last != nil && last.Name == "DisconnectCustomKeyStore":
 		f.sentence = fmt.Sprintf("The key store was disconnected on %s by %s.", date(last.Time), last.By)
-		a.text = last.did("disconnected it") + ". Unless that was part of this repair, find out why before you reconnect it."
+		a.text = last.did("disconnected it") + ". If the disconnection was not part of this repair, find out why " +
+			"before you reconnect the key store."
 	case last == nil && c.Events.Known() && c.Keys.Known() && len(c.Keys.Value) == 0:
 		f.sentence = "The key store has never been connected."
 		return []found{f}

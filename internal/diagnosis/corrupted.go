@@ -55,7 +55,8 @@ func (k KeyStore) withCorruptedRecords(records []CorruptedRecord) KeyStore {
 
 	k.Reached = nil
 	k.Repair = []Step{{
-		Purpose: "Review the corrupted records, and repair them as this command describes. Then run the doctor again.",
+		Purpose: "Review the corrupted records, and follow the repair instructions that this command prints. Then " +
+			"run the doctor again.",
 		Command: "keyward admin records check",
 		Cost:    "Run this command on the keyward host, with your --data or --database flag and your seal flags.",
 	}}

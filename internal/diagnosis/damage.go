@@ -25,15 +25,16 @@ func (f InstallationFacts) checkDamage() Check {
 			words = append(words, "--key", key)
 		}
 		c.Repair = []Step{{
-			Purpose: "Restore the corrupted key records from the latest complete backup. Later changes are preserved: " +
-				"if a backed-up policy may be outdated, it is printed instead of restored.", Cost: asOwner,
+			Purpose: "Restore the corrupted key records from the latest complete backup. Changes made since the " +
+				"backup are preserved. If a policy in the backup may be outdated, the command prints the policy " +
+				"instead of restoring it.", Cost: asOwner,
 			Command: f.command(append(words, f.sealFlag()...)...),
 		}}
 	}
 	c.Repair = append(c.Repair, Step{
 		Purpose: `To repair other records, see "Corrupted records" in docs/operations/backup.md. ` +
 			"Then create a new backup to clear this finding.",
-		Cost:    "Do not delete any backup files until then.",
+		Cost:    "Do not delete any backup files until the new backup is complete.",
 		Command: f.command(append([]string{"records", "check"}, f.sealFlag()...)...),
 	})
 	return c

@@ -56,7 +56,7 @@ func deletedKeys(c *chain) (all []found) {
 	for _, k := range c.DeletedKeys {
 		f := found{sentence: fmt.Sprintf("KMS key %s was deleted on %s.", keyID(k.ARN), date(k.Deleted))}
 		if len(k.Calls) > 0 {
-			f.sentence += " Clients still call it."
+			f.sentence += " Clients are still trying to use it."
 			f.evidence = append(f.evidence, (&streak{Event: k.Calls[0]}).evidence())
 		}
 
@@ -82,8 +82,8 @@ func (k *DeletedKey) recovery() Step {
 			"Only a related multi-Region key can still decrypt its ciphertexts."}
 	}
 
-	text := "keyward has no record of a backup file from the key's lifetime. " +
-		"Without one, or a database backup or a related multi-Region key, the key's data is unrecoverable."
+	text := "keyward has no record of a backup file that was created while the key existed. Data encrypted with the " +
+		"key is unrecoverable unless you have a backup file, a database backup or a related multi-Region key."
 	if file := k.bestFile(); file != nil {
 		text = fmt.Sprintf("The backup file of %s (%s) predates the deletion and may contain the key.",
 			date(file.Begun), file.Place)
@@ -93,9 +93,10 @@ func (k *DeletedKey) recovery() Step {
 	}
 
 	return Step{
-		Purpose: text + " Search for remaining copies.",
-		Cost: "To decrypt the data, restore such a backup as a separate installation " +
-			"(docs/troubleshooting/disaster-recovery.md). Replacing this installation would lose all newer keys.",
+		Purpose: text + " Search for remaining copies of the key.",
+		Cost: "To decrypt the data, restore a backup that contains the key as a separate installation " +
+			"(docs/troubleshooting/disaster-recovery.md). If you restore over this installation, you lose all " +
+			"keys created since the backup.",
 		Command: terminal.Command("keyward", "admin", "where", k.ARN),
 	}
 }

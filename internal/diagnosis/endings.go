@@ -36,25 +36,26 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"endpoint-authority": {
 		Notice: fortnight, Needs: ofInstallation,
-		Fails:  "Clients cannot connect.",
-		said:   "The endpoint's certificate",
-		Advice: "Get a certificate from a renewed CA. With --tls-self-signed, restart keyward, and give all clients the new endpoint.crt.",
+		Fails: "Clients cannot connect.",
+		said:  "The endpoint's certificate",
+		Advice: "Get a certificate from a renewed CA. If you use --tls-self-signed, restart keyward and then give " +
+			"all clients the new endpoint.crt.",
 	},
 	"endpoint-authority-copy": {
 		Notice: fortnight, Needs: ofInstallation, Remark: true,
-		Fails:  "Clients with that copy cannot connect.",
+		Fails:  "Clients that still use the old endpoint.crt cannot connect.",
 		Advice: "Give all clients the current endpoint.crt from the data directory.",
 	},
 	"cluster-certificate": { // a note, because it cannot be renewed and keyward cannot see the clients' pins
 		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Moves: true, Remark: true,
-		Fails: "HSM clients that have not pinned it cannot connect. Key stores keep working.",
+		Fails: "HSM clients that have not pinned the cluster certificate cannot connect. Key stores keep working.",
 		Advice: "Run keyward pkcs11 check on each client host, and pin the certificate if you get a warning " +
 			"(docs/hsms/cloudhsm-cli.md#cluster-certificate-expiry).",
 	},
 	"hsm-certificate": {
 		Notice: certificateWarning, Needs: "cloudhsm:DescribeClusters", Remark: true,
-		Fails:  "The certificate no longer attests the HSM, which keeps working.",
-		Advice: "Add another HSM to the cluster, and delete this one.",
+		Fails:  "The certificate can no longer be used to verify the HSM's identity. The HSM keeps working.",
+		Advice: "Add another HSM to the cluster. Then delete the HSM that has the old certificate.",
 	},
 	"mtls-anchor": {
 		Notice: certificateWarning, Needs: "keyward:ListHsmUsers",
@@ -70,8 +71,8 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"way-back": {
 		Notice: fortnight, Needs: "cloudhsm:DescribeBackups", Moves: true,
-		Fails: "You cannot regain access from a backup " +
-			"if the approvers' keys or the client certificates are lost.",
+		Fails: "If the quorum approvers' keys or the mTLS client certificates are lost, you can no longer regain " +
+			"access to the cluster by restoring a backup.",
 		Advice: "To keep the backup, run aws cloudhsmv2 modify-backup-attributes --never-expires --backup-id ID. If it is PENDING_DELETION, run restore-backup first.",
 	},
 	"proxy-certificate": {
@@ -88,8 +89,8 @@ var EndingKinds = map[string]EndingKind{
 	"database-certificate": {
 		Notice: fortnight, Needs: ofInstallation,
 		Fails: "New connections to the database fail.",
-		Advice: "Renew the certificate on the database server. " +
-			"If the CA changes, first add it to the sslrootcert file; no restart is required.",
+		Advice: "Renew the certificate on the database server. Before you install a certificate from a new CA, add " +
+			"that CA to the sslrootcert file. You do not need to restart keyward.",
 	},
 	"database-client-certificate": {
 		Notice: fortnight, Needs: ofInstallation,
@@ -103,14 +104,14 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"enclave-root": {
 		Notice: fortnight, Needs: "keyward:ListEnclaveRoots",
-		Fails:  "Requests with attestation documents issued under this root fail.",
+		Fails:  "Requests fail if their attestation document chains to this root certificate.",
 		Advice: "Trust a new root certificate, move the enclaves to it, and remove the old one (docs/keys/nitro-enclaves.md).",
 	},
 	"issuer-certificate": {
 		Notice: fortnight, Needs: "iam:ListOpenIDConnectProviders",
 		Fails: "Sign-ins and tokens from this identity provider are rejected.",
-		Advice: "Renew the identity provider's certificate. Then run keyward admin issuer-ca --issuer URL, " +
-			"which can also store a new CA.",
+		Advice: "Renew the identity provider's certificate. Then run keyward admin issuer-ca --issuer URL. If the " +
+			"provider's CA has changed, use that command to store the new CA.",
 	},
 	"client-secret": { // providers do not publish its end, so it is listed from the first rejection
 		Needs: "iam:ListOpenIDConnectProviders",
@@ -121,7 +122,7 @@ var EndingKinds = map[string]EndingKind{
 	"imported-material": {
 		Notice: fortnight, Needs: "kms:ListKeys", Moves: true,
 		Fails:  "The key cannot be used.",
-		Advice: "Reimport the same key material with a later expiration date, or without one.",
+		Advice: "Reimport the same key material with a later expiration date or no expiration date.",
 	},
 	"key-deletion": { // the notice exceeds the longest waiting period
 		Notice: 3 * fortnight, Needs: "kms:ListKeys", Moves: true, Remark: true,

@@ -68,8 +68,8 @@ func (c *chain) sightings() (all []sighting) {
 	if failure := c.Proxy.Value.Failure; failure != nil {
 		s := sighting{proxyFault: faultOf(*failure), severity: SeverityBroken, evidence: []Evidence{c.Proxy.evidence(failure.Message)}}
 		if c.keyWorks() {
-			s.severity, s.remark = SeverityAtRisk, " This was reported by the health check, but the key still works. "+
-				"Do not disconnect the key store: it might fail to reconnect."
+			s.severity, s.remark = SeverityAtRisk, " The health check reported this problem, but the key still "+
+				"works. Do not disconnect the key store: it might fail to reconnect."
 		}
 		all = append(all, s)
 	} else if c.Key != nil && c.Key.Use.Value != nil {
@@ -115,8 +115,8 @@ func (c *chain) externalID(id string) string {
 
 // acceptAdvice names both commands that give up the original of a replaced key. It is no Step with a command, which scripts would run.
 func (c *chain) acceptAdvice(keyID string) string {
-	return fmt.Sprintf("Accept the new key only if the original is permanently lost: "+
-		"first on each keyward proxy (%s), then in KMS (%s).",
+	return fmt.Sprintf("Accept the new key only if the original is permanently lost. Accept it first on each keyward "+
+		"proxy (%s), then in KMS (%s).",
 		terminal.Command("keyward", "xks-proxy", "accept-key", c.externalID(keyID)), terminal.Command("keyward", "admin", "accept-external-key", "--key", keyID))
 }
 

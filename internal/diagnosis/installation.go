@@ -163,8 +163,8 @@ func (f InstallationFacts) TriedSeals() []Seal {
 
 func (f InstallationFacts) checkStart(p Process) Check {
 	c := Check{Name: CheckStart, Node: p.Node, State: StateAtRisk}
-	const danger = "Do not stop keyward: it could not unlock the root key after a restart, " +
-		"and the running process may hold the only copy. "
+	const danger = "Do not stop keyward: it would be unable to unlock the root key after a restart. The running " +
+		"process may hold the only copy of the root key. "
 	at := slices.IndexFunc(f.Seals, func(s Seal) bool { return s.Fingerprint == p.Seal })
 	switch {
 	case p.Late:
@@ -205,7 +205,8 @@ func (f InstallationFacts) repairSeal(p Process) []Step {
 		})
 	}
 	return append(steps, Step{
-		Purpose: "If the seal is lost, add a key file seal while keyward is still running. This creates FILE.", Cost: asOwner,
+		Purpose: "If the seal is lost, add a key file seal while keyward is still running. The command creates the " +
+			"key file FILE.", Cost: asOwner,
 		Command: f.command("seal", "add", "--new-seal-key", "FILE"),
 	}, Step{Purpose: "You can then restart keyward, with --seal-key FILE instead of the lost seal."})
 }
@@ -241,10 +242,11 @@ func (f InstallationFacts) checkBackup() Check {
 	case listed != "" && !allTried:
 		c.Text = "seal " + listed + " protects " + last + ", but was not tested"
 	default:
-		c.State, c.Optional, c.Text = StateAtRisk, false, "None of the seals that keyward currently uses is known to unlock "+last+"."
+		c.State, c.Optional, c.Text = StateAtRisk, false, "keyward found no record that any seal now in use can "+
+			"unlock "+last+"."
 		if slices.Contains(f.sealFlag(), "--seal") { // a renewed seal looks like a replaced one
-			c.Text += " If you renewed the seal, that backup still restores: " +
-				"restart keyward and rotate the root key before you make the new backup."
+			c.Text += " If you renewed the seal, that backup still restores. In that case, restart keyward and " +
+				"rotate the root key before you make the new backup."
 		}
 		words := append([]string{"backup", "--to", "DIR"}, f.sealFlag()...)
 		if f.Data == "" && f.sealFlag() == nil { // nodes have no default seal
@@ -321,5 +323,5 @@ func (c Check) Sentence() string {
 // Warning returns the check as one of Report.Warnings, for programs that do not show checks.
 // Do not reword it: doctors of other releases compare it with the server's warnings to omit duplicates.
 func (c Check) Warning() string {
-	return strings.TrimSuffix(c.Sentence(), ".") + ". keyward doctor prints the repair."
+	return strings.TrimSuffix(c.Sentence(), ".") + ". Run keyward doctor for the repair steps."
 }

@@ -60,7 +60,7 @@ const warnFailures = 3
 func nearLockOut(c *chain) []found {
 	f := found{needs: needs{reconnect: true}}
 	if user := c.kmsuser(); user != nil && user.Locked != lockedNowhere {
-		f.sentence = "kmsuser is locked out on some HSMs. KMS can log in only on the others."
+		f.sentence = "kmsuser is locked out on some HSMs. KMS can log in only to the remaining HSMs."
 		f.evidence = []Evidence{c.Users.evidence("kmsuser is locked: " + user.Locked)}
 		f.needs.password = true
 		return []found{f}

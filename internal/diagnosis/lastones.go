@@ -47,11 +47,13 @@ func (c OtherCluster) checkAdmins() []Check {
 				"so HSM users such as kmsuser cannot be managed.", c.ClusterID, locked),
 			Step{Purpose: "Stop the client that is sending incorrect passwords. " +
 				"Its login attempts appear in the HSM audit logs."},
-			Step{Purpose: "A lockout applies only to the HSM that received the incorrect passwords. Replace the HSMs in " + c.ClusterID +
-				" one at a time until \"user list\" in CloudHSM CLI shows no lockout: " +
-				"create an HSM in the same zone, wait until it is ACTIVE, and only then delete the old one."})}
+			Step{Purpose: "A lockout applies only to the HSM that received the incorrect passwords, so a new HSM " +
+				"starts with no locked users. Replace the HSMs in " + c.ClusterID +
+				" one at a time until \"user list\" in CloudHSM CLI shows no lockout. For each one, create an HSM in " +
+				"the same zone, wait until it is ACTIVE, and only then delete the old one."})}
 	case len(free) == 1:
-		return []Check{remark(CheckAdmins, free[0]+" is the only admin who can log in to "+c.ClusterID+"; create or unlock a second one with CloudHSM CLI")}
+		return []Check{remark(CheckAdmins, free[0]+" is the only admin who can log in to "+c.ClusterID+"; create or unlock a second "+
+			"admin with CloudHSM CLI")}
 	}
 	return nil
 }
@@ -64,8 +66,8 @@ func (c OtherCluster) checkAdminQuorum() []Check {
 		return nil
 	}
 	return []Check{noSpare("The admin quorum of "+c.ClusterID, highest, approvers,
-		"Have another admin of "+c.ClusterID+" register a public key (see docs/hsms/quorum-mfa-mtls.md). "+
-			"If there is no other admin, create one first, which requires quorum approval.")}
+		"Have another admin of "+c.ClusterID+" register a public key (see docs/hsms/quorum-mfa-mtls.md). If there is "+
+			"no other admin, create one first. Creating an admin requires quorum approval.")}
 }
 
 // checkKeyQuorums names only the first key without a spare approver, because there may be thousands.
@@ -79,9 +81,10 @@ func (c OtherCluster) checkKeyQuorums() []Check {
 	}
 	k := keys[0]
 	check := noSpare("The quorum for key "+k.Key+" in "+c.ClusterID, k.Value, k.Approvers, fmt.Sprintf(
-		"Have another crypto user of %s register a public key (see docs/hsms/quorum-mfa-mtls.md). "+
-			"Then, as %s, run \"key share\" for that user and key-reference=%s, with key-management quorum approval. "+
-			"Sharing also reinstates an approver whose public key has changed.", c.ClusterID, k.Owner, k.Key))
+		"Have another crypto user of %s register a public key (see docs/hsms/quorum-mfa-mtls.md). Then, as %s, run "+
+			"\"key share\" for that user and key-reference=%s. The command requires key-management quorum "+
+			"approval. If an approver's public key has changed, share the key with that user again so that they "+
+			"can approve.", c.ClusterID, k.Owner, k.Key))
 	if len(keys) > 1 {
 		check.Text += fmt.Sprintf(" This affects %d keys. To list them, "+
 			"run keyward cloudhsm-cli quorum token-sign list-approvers.", len(keys))

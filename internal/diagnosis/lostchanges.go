@@ -82,8 +82,8 @@ func (all Losses) Check(limit int) Check {
 		periods, changes, omitted = append(periods, l.Period()), append(changes, l.Changes...), omitted+l.Omitted
 	}
 	steps := []Step{{
-		Purpose: "Copy the disk of the former primary before it becomes a standby. " +
-			"It may hold the only copy of keys that were created or rotated during that period.",
+		Purpose: "Copy the disk of the former primary database server before it becomes a standby. That disk may " +
+			"hold the only copy of keys that were created or rotated during that period.",
 	}}
 	steps = append(steps, repeatAll(changes, limit)...)
 	if omitted > 0 {
@@ -97,9 +97,9 @@ func (all Losses) Check(limit int) Check {
 		Text: "The database reverted to an earlier state, and has lost acknowledged changes " + strings.Join(periods, ", and ") +
 			". Keys and credentials that were revoked during that period may work again.",
 		Repair: append(steps, Step{
-			Purpose: "Search your SIEM for other lost changes, and ask your team. " +
-				"A node remembers only the last ten minutes of changes, " +
-				"and none from before it started. The audit log is missing the same period.",
+			Purpose: "To find other lost changes, search your SIEM and ask your team. This list may be incomplete, " +
+				"because each node tracks only the last ten minutes of changes since it started. The audit events " +
+				"for the lost changes were also lost.",
 		}, Step{
 			Purpose: "Acknowledge the loss. This clears the warning, but does not restore anything. " +
 				"To prevent future losses, use a synchronous standby.",
@@ -129,7 +129,8 @@ func (c LostChange) repeat(earlier, later []LostChange) Step {
 	among := func(changes []LostChange, operation string) bool {
 		return slices.ContainsFunc(changes, func(o LostChange) bool { return o.Resource == c.Resource && o.Operation == operation })
 	}
-	again := Step{Purpose: c.String() + " may be lost. Repeat it with that account's credentials."}
+	again := Step{Purpose: c.String() + " may be lost. Repeat the call with credentials for the account that owns " +
+		"the resource."}
 	switch key, err := arn.Parse(c.Resource); {
 	case c.Operation == "CreateKey":
 		return Step{Purpose: c.String() + " may be lost. If the key is missing, data encrypted with it cannot be decrypted."}

@@ -53,9 +53,9 @@ func (c *chain) insertMaterial(f *found, ids []string) {
 	}
 	if len(hopeless) > 0 {
 		f.needs.advice = []string{fmt.Sprintf("The key material for %s cannot be restored from any cluster backup. "+
-			"If an HSM host that stored it still exists, start the node on that host. "+
-			"An older backup file from \"keyward admin backup\" may also contain it. "+
-			"Otherwise, schedule these KMS keys for deletion.", list(c.keyNames(hopeless)))}
+			"If an HSM host that stored the key material still exists, start the node on that host. An older "+
+			"backup file from \"keyward admin backup\" may also contain the key material. If you have neither, "+
+			"schedule these KMS keys for deletion.", list(c.keyNames(hopeless)))}
 	}
 	if len(ids) > 0 {
 		purpose := fmt.Sprintf("Restore the key material for %s from cluster backups. "+

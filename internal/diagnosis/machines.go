@@ -94,9 +94,9 @@ func noMachine(c *chain) []found {
 			{Purpose: "Restart these hosts and their keyward nodes. " +
 				"The HSMs then recover automatically with all their keys.", Waits: true},
 			{
-				Purpose: "Only if the hosts are permanently lost: " +
-					"start nodes with --hsms on new hosts, then deregister the old hosts. " +
-					"If that would lose keys that are not backed up, the command requires --accept-loss.",
+				Purpose: "Only if the hosts are permanently lost: start nodes with --hsms on new hosts, then " +
+					"deregister the old hosts. If an old host has the only copy of any key, the command requires " +
+					"--accept-loss.",
 				Command: strings.Join(forget, "\n"), Deletes: true,
 			},
 		}},

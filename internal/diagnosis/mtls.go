@@ -98,8 +98,8 @@ func (c *chain) replaceAnchor(old Anchor) (steps []Step) {
 		}))
 	}
 	return append(steps,
-		Step{Purpose: "Issue every HSM client a certificate from the other trust anchor, " +
-			"and install it with configure-cli or configure-pkcs11. Key stores do not need a client certificate."},
+		Step{Purpose: "Issue every HSM client a certificate from the replacement trust anchor, and install it with " +
+			"configure-cli or configure-pkcs11. Key stores do not need a client certificate."},
 		c.administer(Step{Purpose: "Remove the trust anchor " + old.Reference + ".", Cost: "This disconnects clients that " +
 			"still use that trust anchor.", Deletes: true}, ceremony{
 			cluster: c.clusterID(), service: clusterService,

@@ -214,7 +214,8 @@ func networkErrors(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: "None of the HSMs responded to KMS. No blocking network rule was found, so this may be transient.",
+		sentence: "None of the HSMs responded to KMS. No blocking network rule was found, so the failure may be " +
+			"transient.",
 		evidence: c.status(), needs: needs{reconnect: true},
 	}}
 }
@@ -229,7 +230,7 @@ func missingRule(c *chain) []found {
 	}
 	all := c.foundCuts(c.groupCuts())
 	for n := range all {
-		all[n].sentence += " If the key store is disconnected, it will fail to reconnect."
+		all[n].sentence += " If you disconnect the key store, it will fail to reconnect."
 	}
 	return all
 }

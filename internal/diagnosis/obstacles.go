@@ -54,7 +54,8 @@ func (c *chain) obstacles() (all []found) {
 		if m != nil {
 			where = m.Name
 		}
-		remedy := "Fix this problem on " + where + ". keyward keeps retrying, so the HSM then recovers automatically."
+		remedy := "Fix this problem on " + where + ". keyward keeps retrying, so the HSM recovers automatically " +
+			"after the fix."
 		if len(c.activeHsms()) == 0 {
 			remedy += " If the HSM's own files are corrupted, see docs/troubleshooting/disaster-recovery.md."
 		}

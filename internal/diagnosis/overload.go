@@ -44,7 +44,7 @@ func busiestCallers(overload traffic.Overload) string {
 
 	text := "Busiest callers: " + strings.Join(entries, ", ") + "."
 	if remaining > overload.Calls/2 {
-		text += " Most requests came from other callers, which may be in other accounts."
+		text += " Most requests came from callers that are not listed here, which may be in other accounts."
 	}
 	return text
 }

@@ -73,8 +73,8 @@ func (c *chain) separate(group []hsmtypes.Hsm) []Step {
 	h := group[len(group)-1]
 	steps := []Step{offerMachine("Start a node on another host", h)}
 	if slices.ContainsFunc(group[:len(group)-1], func(o hsmtypes.Hsm) bool { return zoneOf(o) == zoneOf(h) }) {
-		steps = append(steps, c.deleteHsm(fmt.Sprintf("Alternatively, delete %s. "+
-			"Its host runs another HSM in the same zone with the same keys.", aws.ToString(h.HsmId)), h))
+		steps = append(steps, c.deleteHsm(fmt.Sprintf("Alternatively, delete %s. No keys are lost, because its host "+
+			"runs another HSM in the same zone with the same keys.", aws.ToString(h.HsmId)), h))
 	}
 	return steps
 }

@@ -15,7 +15,7 @@ func (f InstallationFacts) enableTLS() Step {
 	}
 	return Step{
 		Purpose: "Restart keyward with --tls-self-signed, with --tls-cert and --tls-key, or with --acme-directory. " +
-			"Then load the new endpoint into this shell.",
+			"Then load the new endpoint settings into this shell.",
 		Command: terminal.Command("source", f.Data+"/env"),
 	}
 }
@@ -28,8 +28,9 @@ func (f InstallationFacts) checkedBackup(seal []string) string {
 
 func (f InstallationFacts) backUpNightly() Step {
 	return Step{
-		Purpose: "Make a verified backup, and schedule it every night (docs/operations/backup.md). " +
-			"DIR is a directory mounted from another host, and FILE contains the recovery passphrase.",
+		Purpose: "Make a verified backup, and schedule the same command to run every night " +
+			"(docs/operations/backup.md). DIR is a directory mounted from another host, and FILE contains the " +
+			"recovery passphrase.",
 		Cost:    asOwner,
 		Command: f.checkedBackup(f.sealFlag()),
 	}
@@ -37,7 +38,8 @@ func (f InstallationFacts) backUpNightly() Step {
 
 // moveSeal is the repair for Setup.SealBeside.
 func (f InstallationFacts) moveSeal(p Process) []Step {
-	move := Step{Purpose: "Move " + p.SealBeside + " out of the data directory. Keep it: earlier backups may require it."}
+	move := Step{Purpose: "Move " + p.SealBeside + " out of the data directory. Do not delete the file, because you " +
+		"may need it to restore earlier backups."}
 	used := f.TriedSeals()
 	if len(used) == 0 || !slices.Contains(f.sealFlag(), p.SealBeside) {
 		return []Step{move}

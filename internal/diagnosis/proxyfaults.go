@@ -38,8 +38,8 @@ var proxyFaults = []proxyFault{
 		"The network between KMS and the proxy failed.", "Check DNS, and the firewalls and load balancers in front of the proxy."},
 	{"proxy-tls", LinkProxy, kmstypes.ConnectionErrorCodeTypeXksProxyInvalidTlsConfiguration, "cannot establish a TLS connection", inAllCalls,
 		"KMS cannot establish a TLS connection to the proxy.",
-		"Install an unexpired certificate on the proxy that matches the endpoint's host name and includes the full " +
-			"chain. To trust a private CA, start keyward with --xks-ca."},
+		"Install an unexpired certificate on the proxy. The certificate must match the endpoint's host name and " +
+			"include the full chain. To trust a private CA, start keyward with --xks-ca."},
 	{"proxy-timeout", LinkProxy, kmstypes.ConnectionErrorCodeTypeXksProxyTimedOut, "proxy did not respond in time", inSomeCalls,
 		"The proxy did not respond in time.", "Check the load and latency of the proxy and its key manager. " +
 			"KMS times out after 250 ms."},
@@ -72,32 +72,32 @@ var proxyFaults = []proxyFault{
 		"KMS cannot find the VPC endpoint service.", "Check that the service exists in this Region, and that its allowed principals include KMS."},
 	{"endpoint-service", LinkProxy, kmstypes.ConnectionErrorCodeTypeXksVpcEndpointServiceInvalidConfiguration, "", inAllCalls,
 		"The VPC endpoint service does not meet the requirements of KMS.",
-		"Configure the endpoint service with two Availability Zones and a verified private DNS name, " +
-			"and do not require acceptance."},
+		"Configure the endpoint service with two Availability Zones and a verified private DNS name. Turn off its " +
+			"Acceptance required setting."},
 	{"manager-unavailable", LinkManager, "", "is in an unhealthy state", inAllCalls,
 		"The proxy is disabled, or none of its key managers is available.",
-		"If its owner agrees, enable the proxy (keyward xks-proxy enable). If it is enabled, " + checkManager},
+		"If the proxy's owner agrees, enable the proxy (keyward xks-proxy enable). If the proxy is already enabled, " + checkManager},
 	{"manager-unreachable", LinkManager, "", "cannot communicate with the external key manager", inOneKey, "The proxy cannot use its key manager.", "If the problem persists, " + checkManager},
 	{"manager-timeout", LinkManager, "", "in the time allotted", inSomeCalls,
 		"The key manager did not respond to the proxy in time.",
 		"Check the load on the key manager and its network connection to the proxy."},
 	{"external-key-missing", LinkKeys, "", "could not find the external key", inOneKey, "The proxy cannot find the external key.",
-		"Check that the proxy uses the correct key manager. " +
-			"If it does, change the external key's ID back, or restore only this key: " +
-			"restoring the whole key manager erases newer keys. Keep the KMS key. " +
-			"Do not create a new external key with the same ID, because it cannot decrypt existing data."},
+		"Check that the proxy uses the correct key manager. If the external key's ID was changed, change it back. If " +
+			"the external key was deleted, restore only this key from a backup, because restoring the whole key " +
+			"manager erases newer keys. Keep the KMS key. Do not create a new external key with the same ID, " +
+			"because a new key cannot decrypt existing data."},
 	{replacedKey, LinkKeys, "", "external key was replaced", inTrials, otherKey, restoreOriginal},
 	{replacedKey, LinkKeys, "", "found another key under the ID", inOneDirection, otherKey, restoreOriginal},
 	{"external-key-disabled", LinkKeys, "", "external key is not enabled", inOneKey, "The external key is disabled.",
 		"If its owner agrees, enable the external key in the key manager or the proxy (keyward xks-proxy enable LABEL)."},
 	{"external-key-usage", LinkKeys, "", "external key does not support the requested operation", inOneDirection,
 		"The external key is not enabled for both encryption and decryption.",
-		"Allow the external key to encrypt and decrypt in the key manager. Do not replace it."},
+		"Allow the external key to encrypt and decrypt in the key manager. Do not replace the external key."},
 	{"ciphertext-rejected", LinkKeys, "", "is corrupted, missing, or otherwise invalid", inSomeCalls, "A ciphertext could not be decrypted.",
-		"Check the caller's ciphertext and encryption context. " +
-			"If they are correct, the external key ID now refers to a different key, on some or all proxies. " +
-			"Reassign the ID to the original key. Do not delete either key: " +
-			"each is needed to decrypt the data that it encrypted."},
+		"Check the caller's ciphertext and encryption context. If they are correct, the external key ID now refers " +
+			"to a different key, on some or all proxies. Do not delete either key: each is needed to decrypt the " +
+			"data that it encrypted. First give the new key a different ID. Then give the original key its ID " +
+			"back."},
 	{"proxy-internal-error", LinkStore, kmstypes.ConnectionErrorCodeTypeInternalError, "", inAllCalls,
 		"KMS failed with an internal error.", "Check the keyward server log for the cause. " +
 			"If KMS cannot read the stored credential, " + newCredential},
@@ -111,10 +111,10 @@ const (
 	checkRoute = "Check that the proxy is running and reachable at the endpoint's host name on port 443. " +
 		"keyward requires --xks-route to connect to a private address. See the keyward server log for the exact error."
 	otherKey        = "The external key was replaced. The new key cannot decrypt existing data, so encryption with it is blocked."
-	restoreOriginal = "Reassign the ID to the original key, or restore only that key from a backup. " +
-		"Encryption then resumes automatically. " +
-		"Keep the new key under another ID, because it may have encrypted data for a few seconds. " +
-		"If you run several proxies, check that they all use the same key manager."
+	restoreOriginal = "Keep the new key, because it may have encrypted data in the seconds before it was blocked. " +
+		"First give the new key a different ID. Then give the original key its ID back, or restore only that " +
+		"key from a backup. Encryption then resumes automatically. If you run several proxies, check that " +
+		"they all use the same key manager."
 	checkManager = "start the key manager, and check the proxy's log for a successful login. " +
 		"Do not guess the PIN or initialize the device: either can erase its keys."
 	newCredential = "add a credential to the proxy, and update the key store to use it. " +

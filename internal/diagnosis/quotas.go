@@ -50,7 +50,8 @@ func (p *planner) freeHsms(used Usage, quota int) Usage {
 			continue
 		}
 		id := aws.ToString(c.ClusterId)
-		p.add(p.emptyCluster(c, fmt.Sprintf("The account has reached its quota of %s. The key store does not use %s: if nothing else needs it, delete its HSMs.",
+		p.add(p.emptyCluster(c, fmt.Sprintf("The account has reached its quota of %s. The key store does not use %s. "+
+			"If nothing else needs that cluster, delete its HSMs.",
 			count(quota, "HSM"), id)))
 		p.emptied, used.Deleting = append(p.emptied, id), used.Deleting+len(c.Hsms)
 	}
@@ -68,8 +69,8 @@ func (p *planner) raiseQuota(noun, name string, quota, needed int) {
 		text += fmt.Sprintf("The current quota is %d. "+
 			"Restart keyward with --quota %s=%d, or delete %s that you no longer need.", quota, name, needed, count(needed-quota, noun))
 	} else {
-		text += fmt.Sprintf("The default is %d. If that still applies, "+
-			"request an increase (in Service Quotas on AWS), or delete %s that you no longer need.", quota, count(needed-quota, noun))
+		text += fmt.Sprintf("The default is %d. If your account still has the default quota, request an increase (in "+
+			"Service Quotas on AWS), or delete %s that you no longer need.", quota, count(needed-quota, noun))
 	}
 	p.add(Step{Purpose: text, Waits: p.Quotas.Known()})
 }

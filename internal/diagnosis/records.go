@@ -19,8 +19,8 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 		if p.AcceptsOlderData && !f.NotAdopted {
 			all = append(all, Check{
 				Name: CheckProofs, Node: p.Node, State: StateUnknown, Optional: true, Label: LabelRemark,
-				Text: "after a restart, this node would accept a database dump that predates integrity protection " +
-					"and could have been tampered with",
+				Text: "after a restart, this node would accept a database dump that predates integrity protection, " +
+					"even if the dump had been tampered with",
 				Repair: []Step{{Purpose: "Start each node with --require-proofs."}},
 			})
 		}
@@ -31,7 +31,7 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 			Text: "integrity protection is not enabled, so keyward cannot detect database tampering",
 			Repair: []Step{{
 				Purpose: "If you trust the current database contents, enable integrity protection.",
-				Cost:    "Earlier releases cannot open the installation afterwards.", Command: "keyward admin rotate-root-key --adopt",
+				Cost:    "Earlier releases cannot open the installation after you enable integrity protection.", Command: "keyward admin rotate-root-key --adopt",
 			}},
 		})
 	}

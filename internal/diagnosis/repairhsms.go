@@ -70,7 +70,7 @@ func (p *planner) replaceHsms() {
 	for n, h := range p.replace {
 		id := aws.ToString(h.HsmId)
 		purpose, condition := fmt.Sprintf("Wait a few minutes: %s usually recovers automatically. "+
-			"If it remains DEGRADED, delete it.", id), "If you deleted it: "
+			"If it remains DEGRADED, delete it.", id), "If you deleted the degraded HSM: "
 		if strings.Contains(aws.ToString(h.StateMessage), cloudhsm.MessageStorageGone) {
 			purpose, condition = fmt.Sprintf("Delete %s, which cannot recover because its storage is lost. "+
 				"The active HSMs have all its keys.", id), ""

@@ -28,7 +28,8 @@ func (p *planner) orphanDeletion(labels []string) Step {
 		Purpose: "Delete the orphaned key material as its owner, kmsuser. " +
 			"The commands first confirm that each KMS key no longer exists.",
 		Cost: "This disconnects the key store " + outage + ". Data encrypted under the deleted keys is already lost. " +
-			"However, keep the key material if the KMS database was restored from an older copy.",
+			"However, keep the key material if the KMS database was restored from an older copy, because the KMS " +
+			"keys may only be missing from that copy.",
 		Deletes: true,
 		Tidies:  true,
 	})

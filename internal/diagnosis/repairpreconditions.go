@@ -32,9 +32,9 @@ func (p *planner) requireUnlockedAdmin() {
 	}
 
 	p.planned = slices.Insert(p.planned, first, Step{
-		Purpose: "The next step requires an admin login, but every admin of " + p.clusterID() + " is locked. " +
-			"Locks are local to each HSM, so replace the HSMs one at a time: " +
-			"create an HSM in the same zone, wait until it is ACTIVE, and only then delete the old one.",
+		Purpose: "The next step requires an admin login, but every admin of " + p.clusterID() + " is locked. A new HSM starts " +
+			"with no locked users, so replace the HSMs one at a time. For each one, create an HSM in the same " +
+			"zone, wait until it is ACTIVE, and only then delete the old one.",
 		Waits:  true,
 		Tidies: p.planned[first].Tidies,
 	})
@@ -53,9 +53,9 @@ func (p *planner) deleteLostHSMs() {
 	}
 
 	s := Step{
-		Purpose: "Every HSM has lost its storage. " +
-			"If you can recover the hsms subdirectory of the data directory, do that and restart keyward. " +
-			"Otherwise, delete the HSMs so that a new HSM can be restored from a backup.",
+		Purpose: "Every HSM has lost its storage. If you can recover the hsms subdirectory of the data directory, " +
+			"put it back and restart keyward. Otherwise, delete the HSMs so that a new HSM can be restored from " +
+			"a backup.",
 		Cost:    "Keys and users that are newer than the latest cluster backup are lost.",
 		Deletes: true,
 	}
@@ -73,8 +73,8 @@ func (p *planner) requireFreeUserName() {
 	})
 	if p.user && taken && !p.moved {
 		p.add(Step{
-			Purpose: "kmsuser exists as an admin, but KMS requires a crypto user. " +
-				"As another admin, delete it in CloudHSM CLI: user delete --username kmsuser --role admin",
+			Purpose: "kmsuser exists as an admin, but KMS requires a crypto user. As another admin, delete kmsuser " +
+				"in CloudHSM CLI: user delete --username kmsuser --role admin",
 			Waits: true,
 		})
 	}

@@ -65,15 +65,15 @@ func (s ServiceFacts) failedStart() Check {
 	return atRisk(CheckStart,
 		"Do not restart "+s.Name+": the seal configured for its next startup does not unlock the root key: "+
 			s.SealError.Error(),
-		Step{Purpose: "Revert the seal setting to the one that the running service uses. Check: " + strings.Join(s.Files, ", ") +
-			". A new seal must be added before it is configured (docs/operations/seals.md)."})
+		Step{Purpose: "Revert the seal setting to the one that the running service uses. Look for the setting in: " + strings.Join(s.Files, ", ") +
+			". To switch seals, run keyward admin seal add before you change the setting (docs/operations/seals.md)."})
 }
 
 func (s ServiceFacts) checkTimer() Check {
 	unit := s.Name + "-backup"
 	switch {
 	case !s.TimerEnabled && s.Node:
-		return unchecked(CheckTimer, unit+".timer is not enabled here; one of the nodes must run it")
+		return unchecked(CheckTimer, unit+".timer is not enabled on this host; one of the nodes must run it")
 	case !s.TimerEnabled:
 		return atRisk(CheckTimer, unit+".timer is disabled or stopped, so no nightly backups are made.", runSetup)
 	case s.BackupFailed:
@@ -90,7 +90,8 @@ func (s ServiceFacts) checkTimer() Check {
 
 func (s ServiceFacts) checkStorage() Check {
 	mount := Step{Purpose: "Mount another host's storage at " + s.BackupDir + ", writable by the service's user. " +
-		"Copy any existing backups there first, because the mount hides them."}
+		"Before you mount it, copy any existing backups to that storage, because the mount hides the " +
+		"directory's current contents."}
 
 	switch {
 	case s.BackupDirError != nil:
@@ -122,14 +123,14 @@ func (s ServiceFacts) repair(c Check) []Step {
 	case c.lacksTLS() && s.HasConfig && !s.Node:
 		return []Step{{
 			Purpose: "Enable TLS with the installation's own CA.",
-			Cost:    "This restarts keyward, and clients need its new URL and certificate.",
+			Cost:    "This restarts keyward. Clients then need its new URL and certificate.",
 			Command: "keyward setup --config <(echo 'tls-self-signed: true')",
 		}}
 	case c.Name == CheckPeople && s.HandedOver:
 		if !s.OwnerSession {
 			return c.Repair
 		}
-		return append([]Step{{Purpose: "Load your own credentials and keyward's endpoint into this shell."}}, c.Repair...)
+		return append([]Step{{Purpose: "Load your own credentials and keyward's endpoint settings into this shell."}}, c.Repair...)
 	case needsBackup && s.TimerEnabled && s.BackupChecks:
 		return []Step{s.backUp()}
 	case c.Name == CheckEvents:

@@ -67,7 +67,8 @@ func (c *chain) summarizeHsms() Check {
 	case c.cluster().State != hsmtypes.ClusterStateActive:
 		return remark(LinkHsms, fmt.Sprintf("%s is %s, so its users were not checked", id, c.cluster().State))
 	case active == 0:
-		return remark(LinkHsms, id+" has no active HSM, so applications cannot use it and its users were not checked."+
+		return remark(LinkHsms, id+" has no active HSM, so applications cannot use it. The cluster's users were not "+
+			"checked."+
 			c.lastAuthor("DeleteHsm", "deleted the last HSM")+" Creating an HSM restores the cluster from its backup.")
 	case active == 1:
 		return remark(LinkHsms, id+" has only one active HSM; by default, PKCS #11 applications require two")

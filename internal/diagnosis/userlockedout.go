@@ -14,7 +14,8 @@ var userLockedOut = Trouble{
 			case c.connected():
 				return nil
 			case user != nil && user.Locked != lockedNowhere:
-				f.sentence = "kmsuser is locked out. Even the correct password is rejected until an HSM admin resets it."
+				f.sentence = "kmsuser is locked out. Even the correct password is rejected until an HSM admin resets " +
+					"the password."
 				f.evidence = append([]Evidence{c.Users.evidence("kmsuser is locked: " + user.Locked)}, f.evidence...)
 			case reported && user != nil:
 				f.sentence = "kmsuser was locked out. Its password has since been reset, but KMS does not have the new password."

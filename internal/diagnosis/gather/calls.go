@@ -63,8 +63,9 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 			f.UnseenCalls = []diagnosis.Unknown{{Link: diagnosis.LinkCalls, Optional: true, Why: "whether client requests are failing: " + m.Why, Remedy: m.Remedy}}
 			return
 		}
-		s.miss("failed calls that are not among the newest 50 events of Decrypt, Encrypt, GenerateDataKey, Sign " +
-			"or an unusable key. On AWS, events can be delayed by 15 minutes")
+		s.miss("failed calls that were not retrieved. The doctor reads only the newest 50 events for Decrypt, " +
+			"Encrypt, GenerateDataKey and Sign, and for each unusable key. On AWS, events can be delayed by 15 " +
+			"minutes")
 	}
 
 	var failed diagnosis.Fact[[]record]
@@ -182,9 +183,9 @@ func (s *search) readCounts(ctx context.Context) error {
 		}
 	}
 	if left > 0 && !whole {
-		s.miss(fmt.Sprintf("which keys were involved in %d of today's failed calls. "+
-			"The doctor checks up to %d usable keys and the same number of unusable keys, "+
-			"and needs kms:DescribeKey and kms:GetKeyLastUsage for them", left, countedKeys))
+		s.miss(fmt.Sprintf("which keys were involved in %d of today's failed calls. The doctor checks up to %d "+
+			"usable keys and the same number of unusable keys, and needs the kms:DescribeKey and "+
+			"kms:GetKeyLastUsage permissions on each key", left, countedKeys))
 	}
 	return nil
 }

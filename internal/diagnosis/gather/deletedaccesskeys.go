@@ -26,8 +26,8 @@ func (g *gatherer) noteDeletedAccessKeys(ctx context.Context) {
 			continue
 		}
 
-		reason := fmt.Sprintf("%s deleted it at %s UTC, and requests signed with it are not logged. "+
-			"Such a client needs a new access key", r.By, r.Time.UTC().Format("15:04"))
+		reason := fmt.Sprintf("%s deleted it at %s UTC. Requests signed with a deleted access key are not logged. "+
+			"Any client that still uses it needs a new access key", r.By, r.Time.UTC().Format("15:04"))
 		g.skipped.add(diagnosis.LinkCalls, "whether a client still uses access key "+request.AccessKeyID, reason)
 	}
 }
