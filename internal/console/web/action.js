@@ -32,8 +32,9 @@ const linesOf = operations => operations.map(operation => commandOf(operation, a
  * an error, the next attempt does not repeat operations that succeeded.
  *
  * @param {(outputs: any[]) => void} onDone
+ * @param {() => Promise<void>} [check] runs before each attempt, and throws to prevent it
  */
-export function usePerform(onDone) {
+export function usePerform(onDone, check) {
   const [state, setState] = useState(/** @type {{ busy: boolean, error?: Error }} */ ({ busy: false }))
   const running = useRef(false) // the state changes only with the next rendering
   const done = useRef(/** @type {Map<string, any>} */ (new Map()))
@@ -42,6 +43,7 @@ export function usePerform(onDone) {
     running.current = true
     setState({ busy: true })
     try {
+      if (check) await check()
       const outputs = []
       for (const operation of operations) {
         const name = JSON.stringify(operation)
@@ -66,6 +68,7 @@ export function usePerform(onDone) {
 /**
  * @typedef {object} ActionProps
  * @property {AWS.AnyOperation[]} operations what the button does
+ * @property {() => Promise<void>} [check] runs before the operations, and throws to prevent them
  * @property {string} submit the text of the button
  * @property {string} [cancel] the text of the button that closes the form
  * @property {(outputs: any[]) => void} onDone
@@ -78,8 +81,8 @@ export function usePerform(onDone) {
  */
 
 /** ActionForm performs operations after the reader filled in its fields. @param {ActionProps & { title?: string }} props the title is its dialog's */
-export function ActionForm({ title, operations, submit, cancel = 'Cancel', onDone, onCancel, changed = false, why, confirm, beside = [], children }) {
-  const { perform, busy, error } = usePerform(onDone)
+export function ActionForm({ title, operations, check, submit, cancel = 'Cancel', onDone, onCancel, changed = false, why, confirm, beside = [], children }) {
+  const { perform, busy, error } = usePerform(onDone, check)
   const [typed, setTyped] = useState('')
   useUnsaved(changed && !busy)
   const send = (/** @type {Event} */ event) => {

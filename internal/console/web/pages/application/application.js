@@ -12,7 +12,7 @@ import { Choices } from '../keys/choices.js'
 import { StatusOf } from '../keys/status.js'
 import { Configuration, KeyAdded } from './configuration.js'
 import { Existing } from './existing.js'
-import { create, permit, useNamesake } from './identity.js'
+import { checkUnchanged, create, permit, useNamesake } from './identity.js'
 import { actionsOf, usesFor } from './uses.js'
 
 /** @typedef {import('./configuration.js').Given} Given */
@@ -71,6 +71,7 @@ function IdentityForm({ metadata, alias = '', onDone }) {
     // Last, so that no failure loses its secret.
     ...(kind === 'User' && !adding ? [operation('iam', 'CreateAccessKey', { UserName: name })] : []),
   ]
+  const check = exists ? () => checkUnchanged({ kind, name }, permissions) : undefined
   const done = (/** @type {any[]} */ outputs) => onDone({
     ...identity,
     metadata,
@@ -83,7 +84,7 @@ function IdentityForm({ metadata, alias = '', onDone }) {
   return html`
     <${ActionForm} submit=${adding ? `Add key to existing ${noun}` : exists ? 'Continue' : `Create ${noun}`}
       operations=${operations} changed=${name !== suggested} onCancel=${() => go('keys', metadata.KeyId)} onDone=${done}
-      why=${obstacles[is] || (undecided && 'Choose the permissions first.')}>
+      check=${check} why=${obstacles[is] || (undecided && 'Choose the permissions first.')}>
       <dl class="facts">
         <div><dt>Key</dt><dd><${Id} href=${href('keys', metadata.KeyId)}>${alias || metadata.KeyId}<//></dd></div>
         <div><dt>Status</dt><dd><${StatusOf} ...${metadata} /></dd></div>

@@ -1,7 +1,10 @@
 // The user or role of an application, which may use its KMS keys and nothing else.
+import { address } from '../../address.js'
 import { Refusal } from '../../aws/client.js'
 import { operation } from '../../aws/operation.js'
-import { useRead } from '../../live.js'
+import { equal } from '../../aws/values.js'
+import { refresh, useRead } from '../../live.js'
+import * as session from '../../session.js'
 import { on } from '../access/policyowner.js'
 import { policyName, policyOf, readPolicy, writePolicy } from './policy.js'
 
@@ -25,6 +28,12 @@ const tag = 'KmsKey'
  * @property {Error} [error] why it is unknown
  */
 
+/** @param {Identity} identity */
+const getPolicy = identity => on(identity, 'Get*Policy', { PolicyName: policyName })
+
+/** @param {unknown} error */
+const isMissing = error => error instanceof Refusal && error.code === 'NoSuchEntity'
+
 /** useNamesake looks up a name. @param {Identity} identity @param {AWS.KeyMetadata} key @returns {Namesake} */
 export function useNamesake({ kind, name }, key) {
   const users = useRead(operation('iam', 'ListUsers')).output?.Users
@@ -34,19 +43,39 @@ export function useNamesake({ kind, name }, key) {
   const role = useRead(!!arn && kind === 'Role' && operation('iam', 'GetRole', { RoleName: name }))
   const found = user.output?.User ?? role.output?.Role
   const firstKey = found?.Tags?.find(({ Key }) => Key === tag)?.Value
-  const { output, error } = useRead(!!firstKey && on({ kind, name }, 'Get*Policy', { PolicyName: policyName }))
+  const { output, error } = useRead(!!firstKey && getPolicy({ kind, name }))
 
   if (!arn) return { is: 'absent' }
   if (!found) return { is: 'unknown', error: user.error ?? role.error }
   if (!firstKey) return { arn, is: 'other' }
 
-  const hasNoPolicy = error instanceof Refusal && error.code === 'NoSuchEntity'
-  if (hasNoPolicy) return { arn, is: firstKey === key.Arn ? 'ours' : 'edited' }
+  if (isMissing(error)) return { arn, is: firstKey === key.Arn ? 'ours' : 'edited' }
   if (error || !output) return { is: 'unknown', error }
 
   const permissions = readPolicy(output.PolicyDocument)
   if (!permissions) return { arn, is: 'edited' }
   return { arn, permissions, is: permissions.every(one => one.key === key.Arn) ? 'ours' : 'application' }
+}
+
+/**
+ * checkUnchanged reads the policy from the server, and throws if it differs from the cached one that
+ * the form shows. Writing the cached permissions back could undo another administrator's restriction.
+ *
+ * @param {Identity} identity @param {import('./policy.js').Permission[]} shown
+ */
+export async function checkUnchanged(identity, shown) {
+  const read = getPolicy(identity)
+  try {
+    const { PolicyDocument } = await session.call(read, address.region)
+    const current = readPolicy(PolicyDocument)
+    if (current && equal(current, shown)) return
+  } catch (error) {
+    if (!isMissing(error)) throw error
+    if (!shown.length) return
+  }
+
+  await refresh(read)
+  throw new Error(`The permissions of ${identity.name} changed while this page was open. Review them before you try again.`)
 }
 
 /** create returns the operation that creates a user, or a role that trusts one principal. @param {Identity} identity @param {AWS.KeyMetadata} key @param {string} trusted an ARN */
