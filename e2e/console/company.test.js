@@ -291,7 +291,7 @@ test('a provider of release 0.4.0 works, and the command on its page moves it', 
   await changeAnswer({})
   await press('Sign in with Old Corp')
   await refused(page, 'guest@example.com has no role')
-  await press('Use another account of Old Corp')
+  await press('Use another account at Old Corp')
   await typePassword(page, 'joan')
   await page.getByRole('radio', { name: 'auditor' }).press('Space')
   await press('Continue')

@@ -19,7 +19,7 @@ test('each HSM has its machine beside it, and one of them goes away', async () =
   await page.getByRole('region', { name: 'HSM hosts' }).getByText('1 of 2 ready').waitFor()
   await look(page, 'overview-machines')
   await page.getByRole('link', { name: 'Seals' }).click()
-  await page.getByText('This node started with it').waitFor()
+  await page.getByText('Used to start this node').waitFor()
   await look(page, 'seals-nodes')
   await page.context().close()
 })

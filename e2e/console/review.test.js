@@ -163,6 +163,6 @@ test('pages', t => examine(t, [
       await page.getByRole('dialog').getByText('delete-user-policy').waitFor({ state: 'attached' })
     },
   },
-  { name: 'key-policy-denied', address: `keys/${key}/policy`, text: 'dana may delete it' },
+  { name: 'key-policy-denied', address: `keys/${key}/policy`, text: 'dana can delete it' },
   { name: 'key-access-denied', address: `keys/${key}/access`, text: 'explicit denies and permissions boundaries' },
 ], page))
