@@ -107,7 +107,7 @@ describe('on call', () => {
     await look(page, 'event-denied')
 
     await openRefusal('intern')
-    await why.getByText('No identity policy allowed kms:Encrypt for this call. The caller had none.').waitFor()
+    await why.getByText('No identity policy allowed kms:Encrypt for this call. The caller had no policies of this type.').waitFor()
     await look(page, 'event-not-allowed')
   })
 

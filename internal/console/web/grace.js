@@ -11,6 +11,6 @@ const duration = seconds => (seconds >= 120 && seconds % 60 === 0 ? `${seconds /
 export function Grace() {
   const { Seconds = 0, SilentNodes = [] } = useRead(operation('keyward', 'GetOutageGrace', {})).output ?? {}
   return html`
-    ${Seconds > 0 && html`<p>A node that cannot reach the database may keep serving cryptographic requests without this change for up to ${duration(Seconds)}.</p>`}
+    ${Seconds > 0 && html`<p>A node that cannot reach the database does not receive this change. That node may keep serving cryptographic requests for up to ${duration(Seconds)}.</p>`}
     ${SilentNodes.map(warning => html`<${Notice} key=${warning} is="atRisk" title="A node may not receive this change">${warning}<//>`)}`
 }

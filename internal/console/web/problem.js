@@ -22,7 +22,7 @@ export function Problem({ error, title }) {
   }
   return html`
     <${Notice} is="broken" title=${error instanceof Refusal ? error.code : title ?? 'The request failed'}>
-      ${error instanceof Unreachable ? `${error.message} Check that it is running, then try again.` : error.message}
+      ${error instanceof Unreachable ? `${error.message} Check that keyward is running, then try again.` : error.message}
       ${error instanceof Refusal && error.code === 'UnknownOperationException' && ' The request may have reached a node that runs an earlier release. Reload the page when all nodes are upgraded.'}
     <//>`
 }

@@ -112,7 +112,7 @@ const invalid = /^(UnrecognizedClientException|InvalidClientTokenId|InvalidSigna
 /** whyEnded returns why an error ends the session, or "". @param {unknown} error */
 function whyEnded(error) {
   const code = error instanceof Refusal ? error.code : ''
-  if (expired.test(code) || (error instanceof DayOver && session?.visit)) return 'Your session has expired. You will return to the page that you had open.'
+  if (expired.test(code) || (error instanceof DayOver && session?.visit)) return 'Your session has expired. After you sign in again, you will return to the page that you had open.'
   if (error instanceof DayOver) return 'Your session expired at midnight UTC.'
   return error instanceof Refusal && invalid.test(code) ? `${code}: ${error.message}` : ''
 }

@@ -80,5 +80,5 @@ async function derive(key, parts) {
 
 /** DayOver is thrown if there is no key for the day of a request. */
 export class DayOver extends Error {
-  constructor() { super('It was valid until the end of its day (UTC).') }
+  constructor() { super('The sign-in credentials expired at midnight UTC.') }
 }

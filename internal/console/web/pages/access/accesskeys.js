@@ -60,7 +60,7 @@ export function AccessKeys({ user }) {
     ${created && html`
       <${Dialog} title="Retrieve access keys" onClose=${() => setCreated(null)}>
         <form onSubmit=${(/** @type {Event} */ event) => { event.preventDefault(); setCreated(null) }}>
-          <p>This is the only time that the secret access key can be viewed. Paste these lines into a shell, or into any field on the sign-in page.</p>
+          <p>This is the only time that the secret access key can be viewed. To configure the AWS CLI, paste these lines into a shell. To sign in to the console, paste them into any field on the sign-in page.</p>
           <${ShellLines} accessKey=${created} />
           <footer><${Button} primary>Done<//></footer>
         </form>

@@ -69,9 +69,9 @@ export function useAccessColumn() {
   }
   const note = output && html`
     <small class="covers">
-      ${output.Incomplete && html`<strong>The search for administrators timed out, so some may be missing. </strong>`}
+      ${output.Incomplete && html`<strong>The search for administrators timed out, so some administrators may not be identified. </strong>`}
       An administrator is a principal that can attach any policy to itself, or assume a role that can. An explicit Deny
-      can still block its other actions. This check also finds privilege escalation paths: joining an administrator
+      can still block an administrator's other actions. This check also finds privilege escalation paths: joining an administrator
       group, editing one's own policy, attaching policies to others, and taking over a privileged user or role by
       creating an access key or editing a trust policy. The check is not exhaustive: it does not cover other kinds of
       change, or cross-account paths. To see who can use a KMS key, open the key's Access tab.

@@ -59,8 +59,8 @@ export function Invite() {
         <${TextField} label="User name" value=${name} onInput=${setName} ...${userName} autocomplete="off" />
         <${Choices} legend="Access level" value=${task} onInput=${setTask} options=${[
           { value: 'use', text: 'Key user', hint: 'Can encrypt, decrypt, sign and verify.' },
-          { value: 'read', text: 'Read-only', hint: 'Can view everything in the account, but can change only their own access keys. Key policies and grants can allow more.' },
-          { value: 'administer', text: 'Administrator', hint: 'Has full access to the account, subject to key policies and trust policies. In the management account, this includes managing the installation.' },
+          { value: 'read', text: 'Read-only', hint: 'Can view everything in the account, but can change only their own access keys. Key policies and grants can give the user additional permissions.' },
+          { value: 'administer', text: 'Administrator', hint: 'Has full access to the account, subject to key policies and trust policies. In the management account, an administrator can also manage the installation.' },
         ]} />
         ${task === 'use' && html`
           <${Choices} legend="Keys" value=${String(all)} onInput=${(/** @type {string} */ value) => setAll(value === 'true')} options=${[

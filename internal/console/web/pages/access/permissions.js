@@ -85,7 +85,7 @@ export function Permissions({ owner }) {
     ${typeof open === 'object' && html`<${EditInlinePolicy} policy=${open} onClose=${close} />`}
     ${open === 'remove' && html`
       <${ActionDialog} title=${`Remove ${chosen.length === 1 ? chosen[0].name : `${chosen.length} policies`}?`} submit="Remove" operations=${chosen.map(removal)} onCancel=${close} onDone=${close}>
-        <p>This takes effect within a second. Managed policies are detached, but not deleted. Inline policies are deleted.</p>
+        <p>The removal takes effect within a second. Managed policies are detached, but not deleted. Inline policies are deleted.</p>
         <${Grace} />
       <//>`}`
 }

@@ -90,7 +90,7 @@ function Provider({ arn, onRemove }) {
 const HowToMove = ({ issuer }) => html`
   <${Notice} is="atRisk" title="Migrate this provider to sign-in through keyward">
     <p>Currently, <code>keyward login</code> sends the provider's token to any server that the user specifies. That server could use the token to access this installation.</p>
-    <p>Run this command with the URL that users use to reach keyward, and register the redirect URI that it prints with the provider. Users must then sign in
+    <p>Run this command with the URL that users use to reach keyward. The command prints a redirect URI. Register that URI with the provider. Users must then sign in
       again, with <code>aws login</code> or a current <code>keyward login</code>.</p>
     <${Command}>${`keyward admin sign-in add --issuer ${quote(issuer)} --url ${quote(location.origin)}`}<//>
   <//>`
@@ -105,7 +105,7 @@ const HowToAdd = () => html`
   <section class="block" aria-label="Add a provider">
     <h2>Add a provider, or map a group to a role</h2>
     <p>1. At the provider, create a web application client that allows the authorization code and refresh token grants. Save the client secret in a file.</p>
-    <p>2. Run this command with your own values. <code>--url</code> is the URL that users use to reach keyward. The command creates missing roles, and you can repeat it for more groups.</p>
+    <p>2. Run this command with your own values. <code>--url</code> is the URL that users use to reach keyward. The command creates any roles that do not exist yet. To map more groups, run it again.</p>
     <${Command}>${example}<//>
     <p>3. At the provider, register the redirect URI that the command prints.</p>
   </section>`
@@ -124,8 +124,8 @@ function Remove({ arn, name, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Remove ${name}?`} submit="Remove" confirm=${name} onCancel=${onClose} onDone=${done} operations=${operations}>
-      <p>Users and workloads will no longer be able to sign in with this provider. Make sure that an administrator has an access key.</p>
-      <p>Roles and their trust policies are kept, and apply again if you add the same issuer. To also remove the group-to-role mappings, run <code>keyward admin sign-in remove --issuer ${quote(`https://${idOf(arn)}`)}</code> instead.</p>
-      <${CheckField} label="Also revoke active sessions" hint="Otherwise, active sessions remain valid and can still assume roles." checked=${revoke} onInput=${setRevoke} />
+      <p>Users and workloads will no longer be able to sign in with this provider. Make sure that an administrator can still sign in with an access key.</p>
+      <p>Roles and their trust policies are kept. If you add the same issuer again, its users can assume those roles again. To also remove the group-to-role mappings, run <code>keyward admin sign-in remove --issuer ${quote(`https://${idOf(arn)}`)}</code> instead.</p>
+      <${CheckField} label="Also revoke active sessions" hint="If you do not revoke them, active sessions remain valid and can still assume roles." checked=${revoke} onInput=${setRevoke} />
     <//>`
 }

@@ -18,10 +18,10 @@ import { html, useState } from '../../vendor/preact.js'
 export function notifyRevoked({ Sessions, Suspects, Spared, Unnamed, SourceIdentities, SilentNodes }, ofPerson = false) {
   const remarks = [
     ...SilentNodes,
-    ofPerson && !Sessions && 'No active session matched this name. Check it against the user name in the event history.',
-    Unnamed.length && `These users have sessions with no recorded email address. If any of them is the same person, also revoke that name: ${Unnamed.join(' ')}`,
-    Suspects && `${Suspects} of the revoked sessions may be unrelated, because keyward 0.4.0 did not record their origin.`,
-    Spared && 'Other accounts have sessions, created by keyward 0.4.0, that may be chained from the revoked sessions. Only administrators of those accounts or of the management account can revoke them.',
+    ofPerson && !Sessions && 'No active session matched this name. Compare the name that you entered with the user name in the event history.',
+    Unnamed.length && `These users have sessions with no recorded email address. If one of these user names belongs to the person whose access you revoked, revoke that name too: ${Unnamed.join(' ')}`,
+    Suspects && `${Suspects} of the revoked sessions may be unrelated to your request. They were revoked as a precaution, because keyward 0.4.0 did not record their origin.`,
+    Spared && 'Other accounts have sessions, created by keyward 0.4.0, that may be chained from the revoked sessions. Only administrators of those accounts or of the management account can revoke the remaining sessions.',
   ].filter(Boolean).join(' ')
   const names = SourceIdentities?.length ? `User name in the event history: ${SourceIdentities.join(' ')}.` : ''
   notify(`Sessions revoked: ${Sessions}.`, `${names} ${remarks}`.trim(), remarks ? 'atRisk' : 'well')
@@ -33,7 +33,7 @@ const WhatStays = () => html`<p>Access keys, grants and policies created during 
 export const RevokeSessions = ({ name, of, onClose }) => html`
   <${ActionDialog} title=${`Revoke active sessions for ${name}?`} submit="Revoke sessions" confirm=${name} operations=${[operation('keyward', 'RevokeSessions', of)]}
     onCancel=${onClose} onDone=${(/** @type {any[]} */ [output]) => { onClose(); notifyRevoked(output) }}>
-    <p>All active sessions are revoked within a second, including chained role sessions in any account. This may include your own session.</p>
+    <p>All active sessions are revoked within a second, including chained role sessions in any account. Your own session may be one of them.</p>
     <${Grace} />
     <p>
       ID tokens are accepted only if they are issued at least five minutes after the revocation.${' '}
@@ -84,6 +84,6 @@ function Readmit({ person, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Readmit ${person}?`} submit="Readmit" operations=${[operation('keyward', 'ReadmitPerson', { Person: person })]} onCancel=${onClose} onDone=${done}>
-      <p>Earlier sessions and ID tokens stay revoked. Refresh tokens work again, so revoke any compromised tokens at the provider first.</p>
+      <p>Earlier sessions and ID tokens stay revoked. The person's existing refresh tokens will work again, so revoke any compromised tokens at the provider first.</p>
     <//>`
 }

@@ -109,6 +109,6 @@ function DeleteRole({ name, onClose }) {
       <${Problem} error=${error} />
       <p>The role's active sessions are revoked within a second, and its inline policies are deleted.</p>
       <${Grace} />
-      <p>Chained sessions in other roles remain valid, unless you revoke this role's sessions first.</p>
+      <p>If this role was used to assume other roles, those chained sessions remain valid. To end them too, revoke this role's sessions before you delete the role.</p>
     <//>`
 }

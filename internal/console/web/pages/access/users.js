@@ -66,7 +66,7 @@ function CreateUser({ onClose }) {
   const [name, setName] = useState('')
   return html`
     <${ActionDialog} title="Create user" submit="Create user" operations=${[operation('iam', 'CreateUser', { UserName: name })]} changed=${name !== ''} onCancel=${onClose} onDone=${() => { onClose(); go('users', name) }}>
-      <p>The new user will not have any policies or access keys. To add a person, use <a href=${href('invite')}>an invitation</a>, which creates both.</p>
+      <p>The new user will not have any policies or access keys. To add a person, use <a href=${href('invite')}>an invitation</a>, which creates a user with a policy and an access key.</p>
       <${TextField} label="User name" value=${name} onInput=${setName} ...${userName} autocomplete="off" />
     <//>`
 }

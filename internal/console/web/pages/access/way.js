@@ -139,7 +139,7 @@ function Explained({ way }) {
       </ul>
       <${Problem} error=${error} title="The change history could not be loaded" />
       <small>
-        This is one access path, and there may be others. A later change to another policy, such as a permissions boundary, may have enabled it.
+        This is one access path, and there may be others. A later change to another policy, such as a permissions boundary, may be what made this path usable.
         ${' '}The search covered the last 90 days in ${address.region}, using current resource names.
         ${known && cut && html` <strong>Only the most recent events were searched. For older events, see the <a href=${href('events')}>event history</a>.</strong>`}
       </small>

@@ -107,7 +107,7 @@ async function withdraw({ credentials, region }) {
 function explained(error) {
   if (error instanceof DayOver) return new Error('The invitation has expired. Ask for a new one.')
   if (error instanceof Refusal && unknownKey.test(error.code)) {
-    return new Error('This link has already been used or was revoked. If you used it, sign in with your access key. If you did not, tell your administrator immediately.')
+    return new Error('This link has already been used or was revoked. If you used it, sign in with your access key. If you did not, someone else may have used it, so tell your administrator immediately.')
   }
   return error
 }

@@ -90,7 +90,7 @@ function IdentityForm({ metadata, alias = '', onDone }) {
         <div><dt>Status</dt><dd><${StatusOf} ...${metadata} /></dd></div>
       </dl>
       <${TextField} label="Application name" value=${name} onInput=${setName} ...${userName} autocomplete="off"
-        hint=${`Used as the IAM ${noun} name. To add this key to an existing application, enter its name.`}
+        hint=${`Used as the IAM ${noun} name. To add this key to an existing application, enter that application's name.`}
         error=${is === 'other' && `Another ${noun} has this name.`} />
       ${uses.length > 1 && html`
         <${Choices} legend="The application may" value=${undecided ? '' : use.text} onInput=${setChosen} options=${uses.map(({ text, hint }) => ({ value: text, text, hint }))} />`}
@@ -112,6 +112,6 @@ function TrustedField({ value, onInput }) {
   const options = [...(users.output?.Users ?? []), ...(roles.output?.Roles ?? [])].map(({ Arn }) => ({ value: Arn, text: Arn.replace(/.*:/, '') }))
   return html`
     <${SelectField} label="Who may assume the role" value=${value} onInput=${onInput} required options=${[{ value: '', text: 'Choose a user or role' }, ...options]}
-      hint="Users and roles created by this wizard cannot assume roles. To trust a Kubernetes or CI token, edit the role's trust policy afterwards." />
+      hint="Users and roles created by this wizard cannot assume roles. To let a workload assume the role with a Kubernetes or CI token, edit the role's trust policy afterwards." />
     <${Problem} error=${users.error ?? roles.error} />`
 }

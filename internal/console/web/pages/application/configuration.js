@@ -46,7 +46,7 @@ export function Configuration({ kind, name, arn, metadata, use, accessKey }) {
       ${endpoint.startsWith('https:') && html`<small>If the application does not trust keyward's certificate, set <code>AWS_CA_BUNDLE</code> to the CA certificate file.</small>`}
       <h2>Key ARN</h2>
       <${Command} label="Copy the ARN">${metadata.Arn}<//>
-      <h2>Test it in a shell with these variables set</h2>
+      <h2>Test the key in a shell with these variables set</h2>
       ${samplesOf(metadata, use).map(({ text, command }) => html`<small>${text}</small><${Command}>${command}<//>`)}
       <div><${Button} primary onClick=${() => go(kind === 'User' ? 'users' : 'roles', name)}>Done<//></div>
     </div>`
@@ -62,7 +62,7 @@ export function KeyAdded({ kind, name, arn, metadata, use }) {
     <div class="panel configuration">
       <${Verdict} ...${{ name, arn, metadata, use }} added />
       <p>The application keeps its credentials and its other keys.</p>
-      <p>If you are rotating a key, point its alias to this key next. Keep the old key enabled for existing data.</p>
+      <p>If you are rotating a key, point the old key's alias to this key next. Keep the old key enabled, because existing data still depends on it.</p>
       <h2>Key ARN</h2>
       <${Command} label="Copy the ARN">${metadata.Arn}<//>
       <div><${Button} primary onClick=${() => go(kind === 'User' ? 'users' : 'roles', name)}>Done<//></div>
@@ -87,10 +87,10 @@ function Verdict({ name, arn, metadata, use, added }) {
     const conditional = lacking(rows.filter(row => !row.Conditional)).length > 0
     return html`
       <${Notice} is=${KeyState === 'Enabled' ? 'well' : 'atRisk'} title=${use.verb ? `${name} can ${use.verb} with this key` : `${name} can use this key`}>
-        Its <code>one-key</code> policy allows only these actions on this key: ${use.actions.join(', ')}.
+        The application's <code>one-key</code> policy allows only these actions on this key: ${use.actions.join(', ')}.
         ${!added && ' Access to all other keys is denied.'}
-        ${conditional && html`${' '}Its calls must meet the conditions in the ${policy}.`}
-        ${KeyState !== 'Enabled' && ` Its calls fail while the key's status is ${keyStates[KeyState].word}.`}
+        ${conditional && html`${' '}The application's calls must meet the conditions in the ${policy}.`}
+        ${KeyState !== 'Enabled' && ` The application's calls fail while the key's status is ${keyStates[KeyState].word}.`}
       <//>`
   }
   const granted = rows.some(row => row.GrantId)
@@ -102,6 +102,6 @@ function Verdict({ name, arn, metadata, use, added }) {
     <//>
     ${granting && html`
       <${ActionDialog} title=${`Create a grant for ${name}?`} submit="Create grant" operations=${[grant]} onCancel=${() => setGranting(false)} onDone=${() => setGranting(false)}>
-        <p>This does not change the key policy. You can view or revoke the grant on the key's Access tab.</p>
+        <p>Creating a grant does not change the key policy. You can view or revoke the grant on the key's Access tab.</p>
       <//>`}`
 }

@@ -22,7 +22,7 @@ export function Existing({ kind, name, is, otherKeys }) {
       return html`
         <${Notice} is="unknown" title=${`The ${noun} ${name} was already created for this key`}>
           <p>Continue to replace its policy${kind === 'User' && ' and create a new access key'}.</p>
-          ${kind === 'User' ? html`<p>Its ${accessKeys} remain valid, with the new policy.</p>` : trust}
+          ${kind === 'User' ? html`<p>Its ${accessKeys} remain valid. The new policy applies to them too.</p>` : trust}
         <//>`
     case 'application':
       return html`
@@ -34,7 +34,7 @@ export function Existing({ kind, name, is, otherKeys }) {
     case 'edited':
       return html`
         <${Notice} is="atRisk" title=${`The permissions of ${name} were changed outside this wizard`}>
-          <p>The wizard does not overwrite such changes. Add the key in ${link(`the ${noun}'s permissions`)} instead.</p>
+          <p>The wizard does not overwrite a policy that was edited elsewhere. Add the key in ${link(`the ${noun}'s permissions`)} instead.</p>
           <p>In the <code>${policyName}</code> policy, add the key ARN to both Resource and NotResource.</p>
         <//>`
     case 'other':

@@ -15,7 +15,7 @@ const usages = {
     halves: key => [
       {
         verb: 'encrypt', actions: ['Encrypt', 'GenerateDataKey', 'GenerateDataKeyWithoutPlaintext', 'GetPublicKey'],
-        hint: isSymmetric(key) ? 'It can also generate data keys, but cannot decrypt them.' : 'It can also download the public key.',
+        hint: isSymmetric(key) ? 'The application can also generate data keys, but cannot decrypt them.' : 'The application can also download the public key.',
       },
       { verb: 'decrypt', actions: ['Decrypt'], hint: isSymmetric(key) ? 'For reading data that other applications encrypt.' : 'Anyone who has the public key can encrypt without KMS.' },
     ],
@@ -23,8 +23,8 @@ const usages = {
   SIGN_VERIFY: {
     both: 'sign and verify',
     halves: () => [
-      { verb: 'sign', actions: ['Sign', 'GetPublicKey'], hint: 'It can also download the public key, and so verify signatures outside KMS.' },
-      { verb: 'verify', actions: ['Verify', 'GetPublicKey'], hint: 'It can also download the public key.' },
+      { verb: 'sign', actions: ['Sign', 'GetPublicKey'], hint: 'The application can also download the public key and use it to verify signatures outside KMS.' },
+      { verb: 'verify', actions: ['Verify', 'GetPublicKey'], hint: 'The application can also download the public key.' },
     ],
   },
   GENERATE_VERIFY_MAC: {

@@ -60,7 +60,7 @@ function Delete(props) {
 function Restore(props) {
   return html`
     <${Confirm} ...${props} title=${`Restore ${named(props.backups)}?`} submit="Restore" name="RestoreBackup">
-      This cancels the deletion. If the backup expired under the cluster's retention policy, also disable its expiration.
+      Restoring a backup cancels its deletion. If the backup expired under the cluster's retention policy, also disable its expiration so that it does not expire again.
     <//>`
 }
 

@@ -78,7 +78,7 @@ function Sign({ cluster }) {
     {
       title: 'Download certificate signing request', why: taken ? '' : 'Download the cluster CSR first.',
       content: html`
-        <p>Your certificate authority needs the cluster CSR. The other files prove that it comes from a genuine HSM, and cannot be downloaded after initialization.</p>
+        <p>Your certificate authority needs the cluster CSR. The other files prove that the CSR comes from a genuine HSM. You cannot download them after the cluster is initialized.</p>
         <ul class="downloads">
           ${downloads.map(([member, text, ending]) => html`
             <li><a download=${`${id}_${member}${ending}`} href=${`data:application/octet-stream,${encodeURIComponent(cluster.Certificates[member])}`}
@@ -98,7 +98,7 @@ function Sign({ cluster }) {
       title: 'Upload the certificates', why: signed && issuer ? '' : 'Choose both certificates first.',
       content: html`
         <${FileField} label="Cluster certificate" onInput=${setSigned} accept=".crt,.pem,.cer" error=${errorOf('SignedCert')} hint=${chosen(signed) ?? `${id}_CustomerHsmCertificate.crt`} />
-        <${FileField} label="Issuing certificate" onInput=${setIssuer} accept=".crt,.pem,.cer" error=${errorOf('TrustAnchor')} hint=${chosen(issuer) ?? 'customerCA.crt. Key stores and clients need it too.'} />
+        <${FileField} label="Issuing certificate" onInput=${setIssuer} accept=".crt,.pem,.cer" error=${errorOf('TrustAnchor')} hint=${chosen(issuer) ?? 'customerCA.crt. Key stores and clients also need this certificate.'} />
         <${FormCommands} operations=${[initialize]} />
         ${!wrong && html`<${Problem} error=${error} />`}`,
     },

@@ -39,7 +39,7 @@ export function Setup({ cluster }) {
       content: initialized && html`<${Command}>${`keyward cloudhsm-cli configure --cluster-id ${id}${region} --hsm-ca-cert customerCA.crt`}<//><${Command}>${`${shell} cluster activate`}<//>`,
     },
     {
-      text: html`Create the crypto user <code>kmsuser</code>, which KMS uses to log in. The first command opens a prompt for the other two.`,
+      text: html`Create the crypto user <code>kmsuser</code>, which KMS uses to log in. The first command opens a prompt. Enter the other two commands at that prompt.`,
       done: users?.some(({ Username, Role }) => Username === 'kmsuser' && Role === 'crypto-user'),
       content: isActivated(cluster) && html`
         <${Command}>${`${shell} interactive`}<//>

@@ -65,6 +65,6 @@ function LockOut({ cluster, user: { Username, Role, LockedOn }, listed }) {
         <p>KMS logs in as this user. Open <a href=${href('key-stores', store.CustomKeyStoreId)}>${store.CustomKeyStoreName}</a> for the steps to unlock the user and reconnect the key store.</p>` : html`
         <p>The user was locked after five consecutive failed login attempts. ${Role === 'admin' ? 'Another administrator' : 'An administrator'} can unlock the user by resetting the password.</p>
         <${ChangeUser} cluster=${cluster.ClusterId} listed=${listed} role=${Role} command=${`user change-password --username ${quote(Username)} --role ${Role}`} />
-        ${Role === 'admin' && html`<p>If there is no other administrator, make sure that another HSM is active. Then delete the HSM on which the user is locked, and create a replacement.</p>`}`}
+        ${Role === 'admin' && html`<p>If there is no other administrator, make sure that another HSM is active. Then delete the HSM on which the user is locked, and create a replacement. The user is not locked on a new HSM.</p>`}`}
     <//>`
 }

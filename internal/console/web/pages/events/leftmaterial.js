@@ -29,7 +29,7 @@ export function LeftMaterial({ record: { eventName, additionalEventData, resourc
         KMS deleted the KMS key, but could not delete its key material: ${left.map(({ backingKeyId, deletionStatus }) => html`<code>${backingKeyId}</code> ${deletionStatus} `)}
       <//>
       <${IfDeleted} arn=${resources?.[0]?.ARN}>
-      <p>To delete it, disconnect the ${store}. Only <code>kmsuser</code> can delete the material. KMS has rotated that user's password, so reset it as the HSM admin:</p>
+      <p>To delete the key material, first disconnect the ${store}. Only <code>kmsuser</code> can delete the material. KMS has rotated that user's password, so reset it as the HSM admin:</p>
       <${Command}>${`keyward cloudhsm-cli --cluster-id ${clusterId} interactive`}<//>
       <${Command}>login --username admin --role admin<//>
       <${Command}>user change-password --username kmsuser --role crypto-user<//>
@@ -38,7 +38,7 @@ export function LeftMaterial({ record: { eventName, additionalEventData, resourc
       ${left.map(({ backingKeyId }) => ['list', 'delete'].map(verb => html`<${Command}>${`key ${verb} --filter attr.id=0x${backingKeyId}`}<//>`))}
       <p>Log out. KMS cannot connect while somebody else is logged in as <code>kmsuser</code>:</p>
       <${Command}>logout<//>
-      <p>Update the password in KMS and reconnect the ${store}. Use Edit and Connect on its page, or run:</p>
+      <p>Update the password in KMS and reconnect the ${store}. On the key store page, choose Edit and then Connect, or run these commands:</p>
       <${CommandFor} operation=${operation('kms', 'UpdateCustomKeyStore', { CustomKeyStoreId: customKeyStoreId, KeyStorePassword: secret('', "kmsuser's password") })} />
       <${CommandFor} operation=${operation('kms', 'ConnectCustomKeyStore', { CustomKeyStoreId: customKeyStoreId })} />
       <//>
@@ -55,5 +55,5 @@ function IfDeleted({ arn, children }) {
   const { output, error } = useRead(operation('kms', 'DescribeKey', { KeyId: arn }))
   if (error instanceof Refusal && error.code === 'NotFoundException') return children
   if (output) return html`<p>The KMS key exists again. Do not delete its key material.</p>`
-  return error && html`<p>Cannot check whether the KMS key has been restored. Keep the key material until you have confirmed this.</p><${Problem} error=${error} />`
+  return error && html`<p>Cannot check whether the KMS key has been restored. Keep the key material until you have confirmed that the KMS key no longer exists.</p><${Problem} error=${error} />`
 }

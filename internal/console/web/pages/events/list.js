@@ -72,7 +72,7 @@ function LookupCommand({ input: { LookupAttributes: all = [], StartTime, EndTime
   return html`
     <section class="commands">
       <h2>${exact ? 'Equivalent CLI commands' : 'Closest AWS CLI command'}</h2>
-      ${!exact && html`<p>This command can return more events than this page. It accepts only one attribute, and cannot filter by error, request ID or alias.</p>`}
+      ${!exact && html`<p>This command can return more events than this page shows, because the command filters by only one lookup attribute. The command also cannot filter by error, request ID or alias.</p>`}
       <${CommandFor} operation=${operation('cloudtrail', 'LookupEvents', { ...(usable.length > 0 && { LookupAttributes: usable }), StartTime, EndTime })} />
     </section>`
 }

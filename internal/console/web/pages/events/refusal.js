@@ -27,7 +27,7 @@ export function WhyRefused({ record }) {
       ${!AuthorizationId || expired ? html`
         <p>
           ${expired ? 'The policy evaluation for this call is not available. Evaluations are kept for 24 hours.'
-    : 'No policy evaluation was saved for this call. This happens during a burst of denials, or when the denial was not caused by a policy.'}
+    : 'No policy evaluation was saved for this call. Evaluations are not saved when too many calls are denied in a short time, or when the denial was not caused by a policy.'}
         </p>
         <${AsOfNow} record=${record} />` : output ? html`
         ${output.Reasons.map(reason => html`<${Reason} of=${reason} action=${output.ActionName} resource=${output.Resource} />`)}
@@ -50,7 +50,7 @@ function Reason({ of: { CheckType, Explicit, Policies }, action, resource }) {
       <div>
         <p>
           ${CheckType === 'RESOURCE' ? html`The ${kind} did not allow <code>${action}</code> for this call.`
-    : html`No ${kind} allowed <code>${action}</code> for this call.${!Policies.length && ' The caller had none.'}`}
+    : html`No ${kind} allowed <code>${action}</code> for this call.${!Policies.length && ' The caller had no policies of this type.'}`}
         </p>
         ${Policies.map(whole)}
       </div>`

@@ -37,7 +37,7 @@ export function CreateGrant({ metadata, onClose }) {
         ${possible.map(one => html`<${CheckField} label=${one} checked=${chosen.includes(one)} onInput=${(/** @type {boolean} */ on) => setChosen(on ? [...chosen, one] : chosen.filter(other => other !== one))} />`)}
       </fieldset>
       ${symmetric && html`<${TextField} label="Required encryption context" value=${context} onInput=${setContext} error=${context && !subset && 'Use the format {"name": "value"}.'}
-        hint=${'Optional, for example {"app": "shop"}. The grant then allows only requests with these pairs.'} />`}
-      <${TextField} label="Name" value=${name} onInput=${setName} maxlength=${256} hint="Optional. Prevents duplicates if you create the same grant again." />
+        hint=${'Optional, for example {"app": "shop"}. The grant then allows only requests whose encryption context includes these key-value pairs.'} />`}
+      <${TextField} label="Name" value=${name} onInput=${setName} maxlength=${256} hint="Optional. A name prevents a duplicate grant if you create the same grant again." />
     <//>`
 }

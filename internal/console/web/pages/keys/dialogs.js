@@ -60,5 +60,5 @@ export const CancelDeletion = props => html`
 /** @param {FormProps} props */
 export const DeleteMaterial = props => html`
   <${KeyDialog} ...${props} action="Delete the key material of" submit="Delete key material" name="DeleteImportedKeyMaterial" done="Deleted the key material of">
-    A key cannot be used until you reimport the same key material. <${LastUse} ids=${props.ids} />
+    After you delete its key material, a key cannot be used until you reimport the same key material. <${LastUse} ids=${props.ids} />
   <//>`

@@ -105,7 +105,7 @@ function Download({ KeyId, KeySpec, algorithm, parameters, onAlgorithm, onDownlo
     download(`Import_Parameters_${KeyId}.zip`, archive(output, algorithm))
   })
   return html`
-    <p>KMS generates a key pair for this import. You encrypt your key material with its public key, and only KMS can decrypt it.</p>
+    <p>KMS generates a key pair for this import. You encrypt your key material with the public key (the wrapping key), so that only KMS can decrypt the material.</p>
     <${SelectField} label="Select wrapping key spec" value=${size} onInput=${setSize} options=${['RSA_4096', 'RSA_3072', 'RSA_2048'].map(value => ({ value }))} />
     <${SelectField} label="Select wrapping algorithm" value=${algorithm} onInput=${onAlgorithm} options=${wrappingAlgorithms(KeySpec).map(value => ({ value }))} />
     <${CommandFor} operation=${get} />

@@ -52,7 +52,7 @@ const operationsOn = (store, name) => [operation('kms', name, { CustomKeyStoreId
 function Connect({ store, onClose }) {
   return html`
     <${ActionDialog} title=${`Connect ${store.CustomKeyStoreName}?`} submit="Connect" operations=${operationsOn(store, 'ConnectCustomKeyStore')} onCancel=${onClose} onDone=${onClose}>
-      ${isExternal(store) ? html`<p>KMS checks that the proxy accepts its credential and can reach a key manager. This takes a few seconds (about five minutes on AWS).</p>`
+      ${isExternal(store) ? html`<p>KMS checks that the proxy accepts the key store's credential and can reach a key manager. This takes a few seconds (about five minutes on AWS).</p>`
         : html`<p>KMS logs in to the cluster as <code>kmsuser</code> and rotates that user's password. This takes a few seconds (up to 20 minutes on AWS).</p>`}
     <//>`
 }
@@ -61,9 +61,9 @@ function Connect({ store, onClose }) {
 function Disconnect({ store, onClose }) {
   return html`
     <${ActionDialog} title=${`Disconnect ${store.CustomKeyStoreName}?`} submit="Disconnect" operations=${operationsOn(store, 'DisconnectCustomKeyStore')} onCancel=${onClose} onDone=${onClose}>
-      ${store.ConnectionState === 'CONNECTED' ? html`<${LostKeys} id=${store.CustomKeyStoreId} />` : html`<p>Its KMS keys are already unavailable, so this causes no further downtime.</p>`}
+      ${store.ConnectionState === 'CONNECTED' ? html`<${LostKeys} id=${store.CustomKeyStoreId} />` : html`<p>The KMS keys in this key store are already unavailable, so disconnecting causes no further downtime.</p>`}
       ${store.ConnectionState === 'CONNECTED' && isExternal(store) && html`
-        <p>Disconnecting does not fix proxy problems, and you can reconnect only while the proxy is healthy. You can change the credential without disconnecting.</p>`}
+        <p>Disconnecting does not fix proxy problems. You can reconnect the key store only while the proxy is healthy. You can change the proxy credential without disconnecting.</p>`}
     <//>`
 }
 

@@ -42,7 +42,7 @@ export function EditKeyStore({ store, cluster: preset = store.CloudHsmClusterId,
       changed=${changes.length > Number(preset !== store.CloudHsmClusterId)} why=${!changes.length && 'No changes to save.'} onCancel=${onClose} onDone=${done}>
       <${TextField} label="Custom key store name" value=${name} onInput=${setName} required maxlength="256" />
       <${SelectField} label="CloudHSM cluster ID" value=${cluster} onInput=${setCluster} why=${why} options=${options}
-        hint="Only clusters that share a backup history with the current one." />
+        hint="You can choose only a cluster that shares a backup history with the current cluster." />
       <${TextField} label="kmsuser password" type="password" value=${password} onInput=${setPassword} why=${why} autocomplete="off" pattern=".{7,32}" title="7 to 32 characters"
         hint="Updates the password stored in KMS. It does not change the password in the cluster." />
     <//>`

@@ -25,7 +25,7 @@ export function PasswordDialog({ id, onClose }) {
     return html`
       <${ActionDialog} key="disconnect" title=${title} submit="Disconnect" onCancel=${onClose} onDone=${() => {}}
         operations=${[operation('kms', 'DisconnectCustomKeyStore', store)]}>
-        <p>Step 1 of 2: disconnect the key store. Its keys are already unavailable, so this causes no further downtime.</p>
+        <p>Step 1 of 2: disconnect the key store. Its keys are already unavailable, so disconnecting causes no further downtime.</p>
       <//>`
   }
 
@@ -39,6 +39,6 @@ export function PasswordDialog({ id, onClose }) {
       <p>Step 2 of 2: enter the password that is currently set in the cluster.</p>
       <${TextField} label="kmsuser password" type="password" value=${password} onInput=${setPassword}
         required autofocus autocomplete="off" pattern=".{7,32}" title="7 to 32 characters"
-        hint="Do not guess: five failed logins lock kmsuser, including those that have already failed." />
+        hint="Do not guess: kmsuser is locked after five failed logins. Logins that have already failed count toward this limit." />
     <//>`
 }

@@ -77,12 +77,12 @@ function Fields({ given, onInput, store }) {
       hint="Ends with /kms/xks/v1" />
     ${moves && html`
       <${Notice} is="atRisk" title="The new proxy must serve the same keys">
-        KMS checks only the proxy's health. Different keys with the same IDs cannot decrypt existing data.
+        KMS checks that the new proxy is healthy, but does not check its keys. If the new proxy has different key material under the same key IDs, you cannot decrypt existing data through it.
       <//>`}
     <${TextField} label="Proxy credential: access key ID" value=${given.id} onInput=${set('id')} required=${required} pattern="[A-Z2-7]{20,30}" title="20 to 30 characters: A-Z and 2-7"
-      autocomplete="off" hint=${store ? `Leave empty to keep ${store.XksProxyConfiguration.AccessKeyId}. Add any new credential to the proxy first.` : 'From the proxy, not from IAM'} />
+      autocomplete="off" hint=${store ? `Leave empty to keep ${store.XksProxyConfiguration.AccessKeyId}. Add any new credential to the proxy first.` : 'Use the access key ID that is configured on the proxy, not an IAM access key.'} />
     <${TextField} label="Proxy credential: secret access key" type="password" value=${given.secret} onInput=${set('secret')} required=${required} pattern=".{43,64}"
-      title="43 to 64 characters" autocomplete="off" hint="KMS never shows it again." />`
+      title="43 to 64 characters" autocomplete="off" hint="KMS does not display the secret access key after you save it." />`
 }
 
 /**

@@ -49,7 +49,7 @@ export function StepAction({ step, store, onRestore }) {
     const folded = step.Fixable && !step.Tidies // the page offers doctor --fix instead
     return step.Command && html`
       ${folded ? html`<details class="folded"><summary>Show the manual commands</summary>${commands}</details>` : commands}
-      ${step.Approve && html`<p><small>While the repair waits, pass the token file to each approver in turn to sign in another terminal:</small></p><${Command}>${step.Approve}<//>`}`
+      ${step.Approve && html`<p><small>While the repair waits for approval, pass the token file to each approver in turn. Each approver signs the file by running this command in another terminal:</small></p><${Command}>${step.Approve}<//>`}`
   }
 
   const { name } = operations[operations.length - 1]

@@ -45,7 +45,7 @@ function Vpcs() {
     <${Problem} error=${error} />
     ${(output || !error) && html`
       <${Table} title="Your VPCs" rows=${output?.Vpcs} id=${(/** @type {AWS.Vpc} */ row) => row.VpcId} columns=${columns}
-        empty="No VPCs. A cluster requires a VPC, and the Create cluster page shows how to create one." />`}`
+        empty="No VPCs. A cluster requires a VPC. The Create cluster page shows how to create one." />`}`
 }
 
 /** nameOf returns the tag Name, which AWS's console shows as the name. @param {{ Tags: { Key: string, Value: string }[] }} resource */

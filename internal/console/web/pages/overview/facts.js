@@ -39,7 +39,7 @@ function LastBackup({ of: { LastBackupTime: at, BackedUpElsewhere, BackupOverdue
       <strong>${BackupOverdue ? html`<${Status} is="atRisk">${when}<//>` : when}</strong>
       <small>
         ${BackedUpElsewhere ? 'An operator has marked backups as managed outside keyward.'
-    : at ? html`<${Time} at=${at} /><br />A restore counts as a backup.` : html`Create one with <code>keyward admin backup <span>--to .</span> <span>--passphrase-file</span> passphrase.txt${HasNodes && html` <span>--database-from-env</span>`}</code>`}
+    : at ? html`<${Time} at=${at} /><br />Restoring the installation from a backup also updates this time.` : html`Create one with <code>keyward admin backup <span>--to .</span> <span>--passphrase-file</span> passphrase.txt${HasNodes && html` <span>--database-from-env</span>`}</code>`}
       </small>
     <//>`
 }

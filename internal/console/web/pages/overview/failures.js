@@ -47,7 +47,7 @@ export function Failures({ of: { FirstTime, LastTime, SurgeTime, MayBeOlder, Ref
   return html`
     ${Refused > 1 ? html`
       The latest failures began at <b>${when(FirstTime)}</b>${MayBeOlder && ' or earlier'}.
-      ${SurgeTime && html` They rose sharply at <b>${when(SurgeTime)}</b>.`}
+      ${SurgeTime && html` The number of failures rose sharply at <b>${when(SurgeTime)}</b>.`}
       ${` In total, ${Refused.toLocaleString('en')} cryptographic calls failed, most recently at `}<${Time} at=${LastTime} />.`
     : html`A cryptographic call failed at <b>${when(FirstTime)}</b>.`}
     ${' '}<a class="errors" href=${failuresSince(FirstTime)}>Show the errors</a>`

@@ -148,7 +148,7 @@ function Attention({ diagnosis }) {
   const unseenEndings = !missingAction(endings.error) && endings.error
   const count = [findings, unseen, changing, keys, warnings, due].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
   const known = output && [diagnosis, activity, endings].every(answer => answer.output || answer.error)
-  if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Checking …</h2><p>Key stores, keys and the latest calls.</p></section>`
+  if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Checking …</h2><p>This check covers key stores, keys and the latest calls.</p></section>`
   return html`
     <section class="panel attention ${count ? 'needed' : ''}" aria-label="Health">
       <h2>${count ? 'Needs attention' : diagnosis.error ? 'KMS keys' : failures ? 'Some calls failed, but no ongoing problem was found' : 'Everything is healthy'}</h2>

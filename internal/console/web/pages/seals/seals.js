@@ -27,7 +27,7 @@ export function Seals() {
   return html`
     <h1 tabindex="-1">Seals</h1>
     <p>The root key encrypts all of the installation's secrets. A seal, such as a key file or passphrase, unlocks the root key
-      at startup, and any one seal is enough. If you lose every seal, all keys are unrecoverable.</p>
+      at startup. Each seal can unlock the root key on its own. If you lose every seal, all keys are unrecoverable.</p>
     <${Problem} error=${error} title="Only installation administrators can view seals" />
     ${output?.Risk && html`<${Notice} is="atRisk" title="No recovery seal is configured">${output.Risk[0].toUpperCase() + output.Risk.slice(1)}. Add a recovery passphrase.<//>`}
     ${output && html`
@@ -51,7 +51,7 @@ function Commands({ of: { HasNodes, Seals } }) {
         Run these commands ${HasNodes ? 'on a host that runs a node' : 'as the owner of the data directory'}. Each command requires an existing seal: add
         ${' '}<code>--seal-key FILE</code>, <code>--seal-passphrase-file FILE</code> or <code>--seal URI</code>${!HasNodes && ', unless the seal is seal.key in that directory'}.
       </p>
-      <h3>Add a recovery passphrase from passphrase.txt, and store it offline</h3>
+      <h3>Add a recovery passphrase from passphrase.txt, and store the passphrase offline</h3>
       <${Command}>${`keyward admin seal add --new-seal-passphrase-file passphrase.txt${where}`}<//>
       <h3>Create and add a key file</h3>
       <${Command}>${`keyward admin seal add --new-seal-key new-seal.key${where}`}<//>

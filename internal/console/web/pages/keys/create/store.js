@@ -27,5 +27,5 @@ export function ChooseStore({ given, change }) {
     ${external && html`
       <${TextField} label="External key ID" value=${given.externalKey} onInput=${(/** @type {string} */ externalKey) => change({ externalKey })} required
         pattern="[\\w.\\-]{1,128}" title="Up to 128 letters, digits and . - _"
-        hint="The ID of an existing AES-256 key in your external key manager (for keyward xks-proxy, the key label). If that key is lost, data encrypted with the KMS key is unrecoverable." />`}`
+        hint="The ID of an existing AES-256 key in your external key manager (for keyward xks-proxy, the key label). If the external key is lost, data encrypted with the KMS key is unrecoverable." />`}`
 }

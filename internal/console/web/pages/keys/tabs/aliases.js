@@ -58,7 +58,7 @@ function MoveAliases({ id, names, onClose }) {
     <${ActionDialog} title=${`Move ${names.join(', ')}`} submit="Move" operations=${names.map(AliasName => operation('kms', 'UpdateAlias', { AliasName, TargetKeyId: target }))}
       changed=${target !== ''} onCancel=${onClose} onDone=${onClose}>
       <${KeyNames} ids=${[id]} />
-      <p>Applications that use the alias will encrypt with the target key, and need permission to use it. The current
+      <p>Applications that use the alias will encrypt with the target key, so they need permission to use that key. The current
         key can still decrypt existing data.</p>
       <${TextField} label="Target key ID" value=${target} onInput=${(/** @type {string} */ text) => setTarget(bare(text))} required hint="A key of the same type and usage in this Region." />
     <//>`

@@ -49,7 +49,7 @@ export function DefaultView({ metadata, policy }) {
   const list = part => html`<${Principals} key=${part.title} ...${{ metadata, policy, part, accessOf }} />`
   return html`
     <p>
-      These lists show the principals in the key policy. IAM policies and <a href=${href('keys', metadata.KeyId, 'access')}>grants</a> can give access to others.
+      These lists show the principals in the key policy. IAM policies and <a href=${href('keys', metadata.KeyId, 'access')}>grants</a> can give access to principals that are not listed.
       ${others.length > 0 && ` ${others.length === 1 ? 'One more statement is' : `${others.length} more statements are`} shown only in the policy view${denying ? ', including a Deny' : ''}.`}
     </p>
     <${Problem} error=${error} title="Allowed actions could not be loaded" />
@@ -130,7 +130,7 @@ function whoMayDelete(administrators, accessOf) {
   if (!administrators.every(accessOf)) return ''
   const names = administrators.flatMap(arn => (accessOf(arn) ?? []).filter(row => row.Actions.includes('kms:ScheduleKeyDeletion'))
     .map(row => `${arn.split('/').pop()}${row.Conditional ? ' (subject to conditions)' : ''}`))
-  return names.length ? `With all policies evaluated, ${names.join(', ')} can delete it.` : 'With all policies evaluated, none of them can delete it, but anyone who can edit the key policy can change that.'
+  return names.length ? `With all policies evaluated, ${names.join(', ')} can delete it.` : 'With all policies evaluated, none of them can delete it. However, anyone who can edit the key policy can grant permission to delete the key.'
 }
 
 /** @param {Props & { accessOf: AccessOf }} props */
