@@ -15,7 +15,7 @@ import (
 
 // restoreRootKey is `keyward admin restore-root-key`.
 type restoreRootKey struct {
-	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Required only if root.key is lost (rather than outdated) and keyward is not running."`
+	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Required only if root.key is missing or corrupted, and keyward is not running."`
 	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
 	OldSealKey     string `help:"Unlock the backup or the outdated root.key with this former seal key file." placeholder:"FILE" xor:"old"`
 	OldSeal        string `help:"Unlock the backup or the outdated root.key with this former TPM, device or KMS seal." placeholder:"URI" xor:"old"`

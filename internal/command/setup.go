@@ -22,7 +22,7 @@ type setupCommand struct {
 	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
 	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
-	Node           bool     `help:"Make this host a node of a multi-node installation. If you copied /etc/keyward from an existing node, the host joins that node's installation. Otherwise, the host's data is migrated to the PostgreSQL database specified in the --config file."`
+	Node           bool     `help:"Make this host a node of a multi-node installation. If the host has its own installation, its data is migrated to the PostgreSQL database specified in the --config file. To add a new host to existing nodes, first copy /etc/keyward from one of them."`
 	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
 }

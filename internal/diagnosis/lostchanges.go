@@ -98,8 +98,8 @@ func (all Losses) Check(limit int) Check {
 			". Keys and credentials that were revoked during that period may work again.",
 		Repair: append(steps, Step{
 			Purpose: "To find other lost changes, search your SIEM and ask your team. This list may be incomplete, " +
-				"because each node tracks only the last ten minutes of changes since it started. The audit events " +
-				"for the lost changes were also lost.",
+				"because each node tracks only the last ten minutes of changes, and forgets them when it restarts. " +
+				"The database also lost the audit events for the lost changes.",
 		}, Step{
 			Purpose: "Acknowledge the loss. This clears the warning, but does not restore anything. " +
 				"To prevent future losses, use a synchronous standby.",

@@ -95,8 +95,8 @@ func noMachine(c *chain) []found {
 				"The HSMs then recover automatically with all their keys.", Waits: true},
 			{
 				Purpose: "Only if the hosts are permanently lost: start nodes with --hsms on new hosts, then " +
-					"deregister the old hosts. If an old host has the only copy of any key, the command requires " +
-					"--accept-loss.",
+					"deregister the old hosts. If no up-to-date HSM would remain in a cluster, the command " +
+					"requires --accept-loss, and keys that are not backed up are lost.",
 				Command: strings.Join(forget, "\n"), Deletes: true,
 			},
 		}},
