@@ -32,7 +32,7 @@ func sessions(t *testing.T, i *keywardtest.Installation, s *drill.Situation) {
 
 // The HSMs are stopped most of the time, but not long enough to be removed from their cluster.
 const (
-	stopped = time.Second
+	stopped = 1500 * time.Millisecond // as in the drill; the server holds excess requests back for a second
 	running = 300 * time.Millisecond
 )
 

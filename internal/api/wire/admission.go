@@ -21,6 +21,8 @@ const (
 	// maxQueueTime is the wait after which calls are throttled. Waiting slows down a client with a
 	// bounded connection pool at no cost, whereas throttling a call costs half as much as serving it.
 	maxQueueTime = 3 * time.Second
+	// hardQueueTime bounds the queue, and the age of the authentication on which a call proceeds.
+	hardQueueTime = 4 * time.Second
 )
 
 // admission limits the number of calls in progress. Without a limit, a traffic spike would queue in
@@ -117,7 +119,7 @@ func (a *admission) join(key flowKey) (*flow, <-chan queueOutcome) {
 }
 
 // release ends a call. Only finished calls advance the flow's clock, so a stall throttles nothing.
-// Each throttles at most one other call, so throttling cannot use up the CPUs.
+// Below hardQueueTime, each throttles at most one other call, so throttling cannot use up the CPUs.
 func (a *admission) release(s slot) {
 	f := s.flow
 	if f == nil {
@@ -135,6 +137,10 @@ func (a *admission) release(s slot) {
 			f.dequeue(rejected)
 		}
 	}
+	for len(f.waiting) > 0 && f.clock.Now()-f.waiting[0].joined > hardQueueTime {
+		f.dequeue(rejected)
+	}
+
 	if held {
 		a.vacate(f)
 	}

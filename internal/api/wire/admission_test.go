@@ -52,6 +52,7 @@ func TestAdmissionThrottlesOnlySustainedOverload(t *testing.T) {
 		{name: "short burst", duration: 100 * time.Millisecond, calls: 10, peak: 1},
 		// 31 units start within three seconds. Half of the rest are throttled.
 		{name: "overload", duration: 100 * time.Millisecond, calls: 39, throttled: 4, peak: 1},
+		{name: "severe overload", duration: 100 * time.Millisecond, calls: 60, throttled: 19, peak: 1},
 		{name: "stalled dependency", duration: time.Minute, calls: 10, peak: 10},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -44,7 +44,8 @@ var (
 	exemptInTotal  = quota.Every(400)
 )
 
-// yieldToIndexing delays a call while event indexing is behind, and throttles it if that did not help.
+// yieldToIndexing delays a call while event indexing is behind, and may then throttle it. Behind
+// selects a random share of the calls, so a small backlog mostly causes delays.
 func (h *Handler) yieldToIndexing(x *exchange, caller owner) error {
 	if h.config.Behind == nil || !h.config.Behind() {
 		return nil
