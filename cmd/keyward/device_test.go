@@ -246,7 +246,10 @@ func TestDeviceAsOnlySeal(t *testing.T) {
 	uri, _, _ := devicetest.Fake{IV: devicetest.CallersIV}.Install(t)
 	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: []string{"--empty", "--seal", uri}})
 	dir := t.TempDir()
-	shell := func(script string) string { return i.Shell(dir, "exec 2>&1; HSM='"+uri+"'\n"+script, "") }
+	shell := func(script string) string {
+		out := i.Shell(dir, "exec 2>&1; HSM='"+uri+"'\n"+script, "")
+		return strings.Join(strings.Fields(out), " ") // the doctor wraps its lines
+	}
 	const warning, list, doctor = "no passphrase or key file unlocks", `keyward admin seal list --seal "$HSM"`, "keyward doctor || true"
 	for name, out := range map[string]string{"the log": i.Log(), "the list": shell(list), "the doctor": shell(doctor)} {
 		if !strings.Contains(out, warning) {

@@ -77,7 +77,7 @@ func TestPaceOfTheTrailsReader(t *testing.T) {
 		{"all hang", 200 * time.Second, false, []time.Duration{0, hang}, "", 3, 0},
 	} {
 		calls, said := followFor(t, c.limit, c.idle, func(n int) time.Duration { return c.takes[min(n, len(c.takes))-1] })
-		if c.calls != "" && fmt.Sprint(calls) != c.calls || strings.Count(said, errHangs.Error()) != c.reports || strings.Count(said, "again") != c.again {
+		if c.calls != "" && fmt.Sprint(calls) != c.calls || strings.Count(said, errHangs.Error()) != c.reports || strings.Count(said, "resumed") != c.again {
 			t.Errorf("%s: calls at %v, want %s; standard error:\n%s", c.name, calls, c.calls, said)
 		}
 	}

@@ -132,11 +132,11 @@ func SealRisk(seals []rootkey.Seal) string {
 	case slices.ContainsFunc(seals, func(s rootkey.Seal) bool { return s.IsKeyFile() || s.IsPassphrase() }):
 		return ""
 	case allOfKind(seals, kmsseal.IsKind):
-		return "if the key in the other KMS is lost, so are all keys here"
+		return "if the key in the other KMS is lost, all KMS keys become unrecoverable"
 	case OnlyTPMs(seals):
-		return "only TPMs unlock the root key; if they are cleared or lost with their hosts, so are all keys here"
+		return "only TPMs unlock the root key; if they are cleared or lost with their hosts, all KMS keys become unrecoverable"
 	default:
-		return "no passphrase or key file unlocks the root key; if the keys of its seals are lost, so are all keys here"
+		return "no passphrase or key file unlocks the root key; if the device or KMS key is lost, all KMS keys become unrecoverable"
 	}
 }
 
