@@ -87,7 +87,7 @@ type trailDatabase struct {
 type sealFlags struct {
 	SealKey            string `group:"seals" help:"The key file that unlocks the root key. Keep it on a different disk than the data." absent:"seal.key in the data directory, if there is one" placeholder:"FILE"`
 	SealPassphraseFile string `group:"seals" help:"Unlock the root key with the passphrase in this file. Alternatively, set KEYWARD_SEAL_PASSPHRASE." placeholder:"FILE"`
-	Seal               string `group:"seals" help:"Unlock the root key with the host's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward installation (aws-kms:ARN)." placeholder:"URI"`
+	Seal               string `group:"seals" help:"The hardware or KMS key that unlocks the root key. For the host's TPM, specify tpm or tpm:PATH. For a PKCS #11 device, specify a pkcs11: URI. For a KMS key in AWS or another keyward installation, specify aws-kms:ARN." placeholder:"URI"`
 }
 
 func (f sealFlags) config() installation.SealConfig { return installation.SealConfig(f) }

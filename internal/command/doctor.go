@@ -31,7 +31,7 @@ type doctorCommand struct {
 	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
-	Production  bool   `help:"Also check production readiness, including TLS, seals, backups and alerts."`
+	Production  bool   `help:"Also check production readiness, including TLS, backups, alerts and seals (the ways to unlock the root key)."`
 	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, such as those of certificates, even if they are far in the future. Alias: --endings."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never performs deletions."`

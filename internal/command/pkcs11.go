@@ -29,7 +29,7 @@ type pkcs11Command struct {
 
 // pkcs11Flags choose the clusters.
 type pkcs11Flags struct {
-	Config string `help:"The cluster configuration directory. Users who cannot read it use the system-wide configuration." placeholder:"DIR"`
+	Config string `help:"The cluster configuration directory. Users who cannot read this directory use the system-wide configuration." placeholder:"DIR"`
 }
 
 // clusters returns the configured clusters, or else the clusters of this machine's installation. It fails if there are none.

@@ -29,7 +29,7 @@ import (
 type pkcs11Check struct {
 	jsonFlag
 	pkcs11Flags
-	FailOnExpiry bool `help:"Exit with status 1 if a client certificate, or a cluster certificate that is not pinned, is about to expire."`
+	FailOnExpiry bool `help:"Exit with status 1 if a client or cluster certificate is about to expire. Pinned cluster certificates are ignored."`
 }
 
 // finding is the result of one check. next is the command that repairs it, or empty.

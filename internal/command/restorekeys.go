@@ -23,11 +23,11 @@ import (
 // restoreKeys is `keyward admin restore-keys`.
 type restoreKeys struct {
 	Cluster      string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
-	File         string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, and cannot be combined with --cluster." placeholder:"FILE"`
-	Force        bool     `help:"Continue even if the backup can repair only part of a key, or its key policy may be outdated. Applies only to --file."`
+	File         string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE"`
+	Force        bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
 	Key          []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
 	Label        []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
-	Backup       string   `help:"Use only this cluster backup. If you specify neither --key nor --label, the command restores the keys of all HSM users, not only those of kmsuser." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
+	Backup       string   `help:"Restore from this cluster backup only. By default, the missing keys of every HSM user are restored. To select specific keys, add --key or --label." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
 	PasswordFile string   `help:"Read the HSM admin password from this file." absent:"use the admin credentials in CLOUDHSM_PIN, or prompt" placeholder:"FILE"`
 	DryRun       bool     `help:"List the keys without restoring them."`
 

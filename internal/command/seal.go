@@ -41,16 +41,16 @@ func (f *rootKeyFlags) Validate() error {
 // sealCommand is `keyward admin seal …`.
 type sealCommand struct {
 	Add    sealAdd    `cmd:"" help:"Add a key file, passphrase, TPM, device or KMS key that unlocks the root key."`
-	List   sealList   `cmd:"" help:"List the seals. Any one of them unlocks the root key."`
-	Remove sealRemove `cmd:"" help:"Remove a seal. You must unlock the root key with a different seal."`
-	Renew  sealRenew  `cmd:"" help:"Replace the seal key of a TPM, device or KMS seal, for example after a compromise."`
+	List   sealList   `cmd:"" help:"List the seals: the key files, passphrases, TPMs, devices and KMS keys that can each unlock the root key."`
+	Remove sealRemove `cmd:"" help:"Remove a seal (a way to unlock the root key). You must authenticate with one of the remaining seals."`
+	Renew  sealRenew  `cmd:"" help:"Replace the seal key, for example after a compromise. The seal key unlocks the root key, and is protected by a TPM, device or KMS key."`
 }
 
 type sealAdd struct {
-	NewSealKey            string `help:"Add this key file as a seal. The file is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
-	NewSealPassphraseFile string `help:"Add the passphrase in this file as a seal." placeholder:"FILE" xor:"new" required:""`
-	NewSeal               string `help:"Add the host's TPM (tpm, or tpm:PATH), a key in a PKCS #11 device (pkcs11:…), or a key in AWS KMS or another keyward (aws-kms:ARN)." placeholder:"URI" xor:"new" required:""`
-	Backup                string `help:"If all seals are lost, unlock the root key with this backup file." placeholder:"FILE" and:"backup"`
+	NewSealKey            string `help:"Add this key file as a seal (a way to unlock the root key). The file is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
+	NewSealPassphraseFile string `help:"Add the passphrase in this file as a seal (a way to unlock the root key)." placeholder:"FILE" xor:"new" required:""`
+	NewSeal               string `help:"Add hardware or a KMS key as a way to unlock the root key. For the host's TPM, specify tpm or tpm:PATH. For a PKCS #11 device, specify a pkcs11: URI. For a KMS key in AWS or another keyward installation, specify aws-kms:ARN." placeholder:"URI" xor:"new" required:""`
+	Backup                string `help:"Recover the root key from this backup file. Use this flag if you have lost every seal (every way to unlock the root key)." placeholder:"FILE" and:"backup"`
 	PassphraseFile        string `help:"Read the passphrase for --backup from this file." placeholder:"FILE" and:"backup"`
 	rootKeyFlags
 }

@@ -24,7 +24,7 @@ type trailFollow struct {
 	Position string `help:"Save the read position in this file, and resume from it after a restart." absent:"not saved" placeholder:"FILE"`
 	Start    string `help:"Where to start reading if no position has been saved: now, oldest, or a time such as 2026-01-02T15:04:05Z." default:"now" placeholder:"WHERE"`
 	Once     bool   `help:"Exit after the newest event, or at the first error."`
-	AsOwner  bool   `help:"Authenticate with a seal instead of an access key. Run the command as the same user as the server."`
+	AsOwner  bool   `help:"Authenticate with a seal (such as the key file that unlocks the root key) instead of an access key. You must run the command as the operating system user that runs the server."`
 
 	Output     string  `help:"Append to this file, and reopen it after log rotation." absent:"standard output" placeholder:"FILE"`
 	KeepFreeMB *uint32 `name:"keep-free-mb" help:"Pause the export when free space on the output file's disk would fall below this amount." absent:"depends on the sizes of the disk and the database" placeholder:"MB"`

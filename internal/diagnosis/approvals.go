@@ -70,7 +70,7 @@ func (c *chain) performCeremony(s Step, y ceremony) Step {
 		s = c.singly(s, y)
 	}
 	if c.mayNeedCertificate(y.cluster) {
-		s = s.costs("If the HSMs require a client certificate, you are first prompted for the certificate and key files.")
+		s = s.costs("If the HSMs require a client certificate, you are also prompted for the certificate and key files.")
 	}
 	if n := c.approvals(y.service); n > 0 {
 		s.Approve = signToken(tokenFile(y.service))

@@ -124,7 +124,7 @@ func hsmDegraded(c *chain) []found {
 			sentence: fmt.Sprintf("The cluster %s is degraded.", c.clusterID()),
 			evidence: []Evidence{c.Cluster.evidence(aws.ToString(cluster.StateMessage))},
 			needs: needs{advice: []string{"Fix the problem described in the cluster's StateMessage. " +
-				"The cluster then recovers automatically."}},
+				"Once the problem is fixed, the cluster recovers automatically."}},
 		})
 	}
 	return all

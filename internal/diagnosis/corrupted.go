@@ -58,7 +58,8 @@ func (k KeyStore) withCorruptedRecords(records []CorruptedRecord) KeyStore {
 		Purpose: "Review the corrupted records, and follow the repair instructions that this command prints. Then " +
 			"run the doctor again.",
 		Command: "keyward admin records check",
-		Cost:    "Run this command on the keyward host, with your --data or --database flag and your seal flags.",
+		Cost: "Run this command on the keyward host, with your --data or --database flag. " +
+			"Also specify the flag that unlocks the root key, such as --seal-key.",
 	}}
 	for n := range k.Findings {
 		k.Findings[n].Repair = k.Repair

@@ -44,7 +44,7 @@ func (f InstallationFacts) checkStorage() Check {
 		return unchecked(CheckStorage, "whether backups are on a different disk from the data")
 	case *f.Backup.BesideData:
 		return atRisk(CheckStorage, "The last backup is "+besideData, Step{
-			Purpose: "Mount a directory from another host, and write the next backups there.",
+			Purpose: "Mount a directory from another host, and write future backups to that directory.",
 		})
 	default:
 		return well(CheckStorage, "the last backup is on a different file system from the data directory")

@@ -73,7 +73,7 @@ var EndingKinds = map[string]EndingKind{
 		Notice: fortnight, Needs: "cloudhsm:DescribeBackups", Moves: true,
 		Fails: "If the quorum approvers' keys or the mTLS client certificates are lost, you can no longer regain " +
 			"access to the cluster by restoring a backup.",
-		Advice: "To keep the backup, run aws cloudhsmv2 modify-backup-attributes --never-expires --backup-id ID. If it is PENDING_DELETION, run restore-backup first.",
+		Advice: "To keep the backup, run aws cloudhsmv2 modify-backup-attributes --never-expires --backup-id ID. If the backup is PENDING_DELETION, run restore-backup first.",
 	},
 	"proxy-certificate": {
 		Notice: proxyCertificateWarning, Needs: "kms:DescribeCustomKeyStores",
@@ -110,8 +110,9 @@ var EndingKinds = map[string]EndingKind{
 	"issuer-certificate": {
 		Notice: fortnight, Needs: "iam:ListOpenIDConnectProviders",
 		Fails: "Sign-ins and tokens from this identity provider are rejected.",
-		Advice: "Renew the identity provider's certificate. Then run keyward admin issuer-ca --issuer URL. If the " +
-			"provider's CA has changed, use that command to store the new CA.",
+		Advice: "Renew the identity provider's certificate. Then run keyward admin issuer-ca --issuer URL " +
+			"to test the connection. If the " +
+			"provider's CA has changed, add --file FILE to store the new CA certificate.",
 	},
 	"client-secret": { // providers do not publish its end, so it is listed from the first rejection
 		Needs: "iam:ListOpenIDConnectProviders",

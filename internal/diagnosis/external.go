@@ -115,7 +115,7 @@ func (c *chain) externalID(id string) string {
 
 // acceptAdvice names both commands that give up the original of a replaced key. It is no Step with a command, which scripts would run.
 func (c *chain) acceptAdvice(keyID string) string {
-	return fmt.Sprintf("Accept the new key only if the original is permanently lost. Accept it first on each keyward "+
+	return fmt.Sprintf("Accept the new key only if the original is permanently lost. Accept the new key first on each keyward "+
 		"proxy (%s), then in KMS (%s).",
 		terminal.Command("keyward", "xks-proxy", "accept-key", c.externalID(keyID)), terminal.Command("keyward", "admin", "accept-external-key", "--key", keyID))
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	guessed = "This backup is a best guess, based on dates and the audit log. " +
-		"If it does not contain the lost key material, the doctor skips it on the next run."
+		"If it does not contain the lost key material, the doctor skips this backup on the next run."
 
 	// AWS CloudHSM User Guide, "Replicate a key with CloudHSM CLI".
 	replicateAdvice = "You can copy a key between the two clusters with \"key replicate\" in CloudHSM CLI, " +

@@ -187,14 +187,16 @@ const asOwner = "Run this command on the keyward host, as the user that runs the
 
 func (f InstallationFacts) repairRootKey() []Step {
 	if f.Data == "" {
-		return []Step{{Purpose: "Restore the database to its most recent state."}}
+		return []Step{{Purpose: "To recover the stored root key, restore the PostgreSQL database " +
+			"to the latest possible point in time."}}
 	}
 	return []Step{{Purpose: "Restore root.key from its copy in the database.", Cost: asOwner, Command: f.command("restore-root-key")}}
 }
 
 func (f InstallationFacts) repairSeal(p Process) []Step {
-	steps := []Step{{Purpose: "If possible, recover the seal: restore its file, reconnect its device, " +
-		"or repair the KMS that provides it. You can then skip the remaining seal steps."}}
+	steps := []Step{{Purpose: "If possible, recover the seal that unlocks the root key: " +
+		"restore the file, reconnect the device, " +
+		"or repair the KMS that holds the seal's key. If you succeed, skip the remaining seal steps."}}
 	if p.Renewable && p.NewSealFlag != nil {
 		return append(steps, Step{
 			Purpose: "If the seal was removed deliberately, do not add it again. " +
@@ -208,7 +210,7 @@ func (f InstallationFacts) repairSeal(p Process) []Step {
 		Purpose: "If the seal is lost, add a key file seal while keyward is still running. The command creates the " +
 			"key file FILE.", Cost: asOwner,
 		Command: f.command("seal", "add", "--new-seal-key", "FILE"),
-	}, Step{Purpose: "You can then restart keyward, with --seal-key FILE instead of the lost seal."})
+	}, Step{Purpose: "After you add the key file, you can restart keyward with --seal-key FILE instead of the lost seal."})
 }
 
 const databaseFromShell = ` --database "$KEYWARD_DATABASE"`

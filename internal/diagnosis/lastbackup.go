@@ -45,8 +45,8 @@ func endangeredLastBackup(c *chain) []found {
 
 	id := aws.ToString(newest.BackupId)
 	f := found{
-		sentence: fmt.Sprintf("All backups that contain %s are pending deletion. Restore %s before %s. "+
-			"After that, the keys are lost unless you have another copy.",
+		sentence: fmt.Sprintf("All backups that contain %s are pending deletion. Restore the backup %s before %s. "+
+			"Otherwise, the backup is permanently deleted, and you lose any keys that have no other copy.",
 			keys, id, date(aws.ToTime(newest.DeleteTimestamp))),
 		evidence: []Evidence{c.Backups.evidence(id + " is PENDING_DELETION")},
 		needs:    needs{undelete: id},

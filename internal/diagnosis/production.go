@@ -171,7 +171,8 @@ func (f InstallationFacts) checkSpare() Check {
 	if len(used) == 0 && len(f.Seals) > 1 {
 		return unchecked(CheckSpare, "there are several seals, but it is not known which one keyward uses")
 	}
-	return atRisk(CheckSpare, "There is no recovery passphrase or second seal. If the seal is lost, all keys are lost.", Step{
+	return atRisk(CheckSpare, "There is no recovery passphrase or second seal. "+
+		"If the only seal is lost, nothing can unlock the root key, and all keys are lost.", Step{
 		Purpose: "Write a recovery passphrase on paper. Also save it in FILE (mode 0600, outside the data " +
 			"directory). Then add the passphrase as a seal.", Cost: asOwner,
 		Command: f.command(slices.Concat([]string{"seal", "add", "--new-seal-passphrase-file", "FILE"}, f.sealFlag())...),

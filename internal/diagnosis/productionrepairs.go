@@ -49,7 +49,7 @@ func (f InstallationFacts) moveSeal(p Process) []Step {
 	newSeal := []string{"--seal-key", "NEWKEY"}
 	return []Step{
 		{
-			Purpose: "Create a new seal. NEWKEY is a new file outside the data directory.",
+			Purpose: "Create a new seal (a key file that unlocks the root key). NEWKEY is a new file outside the data directory.",
 			Cost:    asOwner,
 			Command: f.command(slices.Concat([]string{"seal", "add", "--new-seal-key", "NEWKEY"}, f.sealFlag())...),
 		},

@@ -62,7 +62,7 @@ var proxyFaults = []proxyFault{
 	{"proxy-audit", LinkProxy, "", "cannot write its audit lines", inAllCalls,
 		"The proxy cannot write its audit log, so it rejects all requests.",
 		"Free disk space on the proxy, for example by moving old files out of its audit directory. " +
-			"See the proxy's log for the exact error. The proxy then recovers automatically."},
+			"The proxy recovers automatically once it can write again. See the proxy's log for the exact error."},
 	{"proxy-throttles", LinkProxy, "", "very high request rate", inSomeCalls,
 		"The proxy throttled requests from KMS.", "Send fewer requests, or give the proxy and its key manager more capacity."},
 	{"proxy-unsupported", LinkProxy, "", "does not support the requested cryptographic operation", inOneDirection,
@@ -89,7 +89,8 @@ var proxyFaults = []proxyFault{
 	{replacedKey, LinkKeys, "", "external key was replaced", inTrials, otherKey, restoreOriginal},
 	{replacedKey, LinkKeys, "", "found another key under the ID", inOneDirection, otherKey, restoreOriginal},
 	{"external-key-disabled", LinkKeys, "", "external key is not enabled", inOneKey, "The external key is disabled.",
-		"If its owner agrees, enable the external key in the key manager or the proxy (keyward xks-proxy enable LABEL)."},
+		"If the external key's owner agrees, enable the key " +
+			"in the key manager or the proxy (keyward xks-proxy enable LABEL)."},
 	{"external-key-usage", LinkKeys, "", "external key does not support the requested operation", inOneDirection,
 		"The external key is not enabled for both encryption and decryption.",
 		"Allow the external key to encrypt and decrypt in the key manager. Do not replace the external key."},

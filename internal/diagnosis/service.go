@@ -123,7 +123,7 @@ func (s ServiceFacts) repair(c Check) []Step {
 	case c.lacksTLS() && s.HasConfig && !s.Node:
 		return []Step{{
 			Purpose: "Enable TLS with the installation's own CA.",
-			Cost:    "This restarts keyward. Clients then need its new URL and certificate.",
+			Cost:    "This restarts keyward. After the restart, clients need the new URL and certificate.",
 			Command: "keyward setup --config <(echo 'tls-self-signed: true')",
 		}}
 	case c.Name == CheckPeople && s.HandedOver:

@@ -62,7 +62,7 @@ export function KeyAdded({ kind, name, arn, metadata, use }) {
     <div class="panel configuration">
       <${Verdict} ...${{ name, arn, metadata, use }} added />
       <p>The application keeps its credentials and its other keys.</p>
-      <p>If you are rotating a key, point the old key's alias to this key next. Keep the old key enabled, because existing data still depends on it.</p>
+      <p>If this key replaces an old key, update the old key's alias to point to the new key. Keep the old key enabled, because existing data still depends on it.</p>
       <h2>Key ARN</h2>
       <${Command} label="Copy the ARN">${metadata.Arn}<//>
       <div><${Button} primary onClick=${() => go(kind === 'User' ? 'users' : 'roles', name)}>Done<//></div>

@@ -34,7 +34,7 @@ export function ChooseKey() {
           why=${taken(alias) && 'Choose another alias first.'} onCancel=${() => go('keys')} onDone=${(/** @type {any[]} */ [{ KeyMetadata }]) => setId(KeyMetadata.KeyId)}>
           <${AliasField} value=${alias} onInput=${setAlias} />
           <${Choices} legend="The application" value=${task} onInput=${setTask} options=${Object.entries(kinds).map(([value, { text, hint }]) => ({ value, text, hint }))} />
-          <p>For another key type or a custom key store, <a href=${href('keys', 'create')}>create the key with all options</a> first.</p>
+          <p>If you need another key type or a custom key store, <a href=${href('keys', 'create')}>use the full Create key wizard</a>. Then return to this page and choose the key under Existing keys.</p>
         <//>
       </section>
       <div><${KeyPicker} title="Existing keys" linkOf=${(/** @type {string} */ id) => href('application', id)} /></div>

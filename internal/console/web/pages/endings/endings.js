@@ -31,7 +31,7 @@ export function Endings() {
     </div>
     <section class="commands">
       <h2>Equivalent CLI commands</h2>
-      <p>The command also lists client certificates on the host where you run it. This page omits those certificates because the server cannot read them.</p>
+      <p>The following command lists the same expirations as this page, plus the HSM client certificates on the host where you run the command.</p>
       <${CommandFor} operation=${operation('keyward', 'ListEndings')} />
     </section>`
 }

@@ -30,7 +30,7 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
       name: 'Principal', value: row => (row.PrincipalArn === '*' ? 'Other accounts' : userName(row.PrincipalArn)),
       cell: row => html`
         ${row.PrincipalArn === '*' ? 'All other accounts' : html`<${Principal} arn=${row.PrincipalArn} />`}
-        ${!row.PrincipalArn.includes(`::${AWSAccountId}:`) && html`<small class="prose">${row.GrantId && !row.PrincipalArn.endsWith(':root') ? 'Unless its account denies it' : 'If its own account also allows it'}</small>`}`,
+        ${!row.PrincipalArn.includes(`::${AWSAccountId}:`) && html`<small class="prose">${row.GrantId && !row.PrincipalArn.endsWith(':root') ? 'Unless the principal’s account denies access' : 'If the principal’s account also allows access'}</small>`}`,
     },
     { name: 'Allowed actions', value: row => named(row.Actions), cell: row => html`<${Actions} actions=${row.Actions} conditional=${row.Conditional} />` },
     { name: 'Allowed by', value: reason, cell: row => html`<span class="prose" title=${row.By}>${row.PolicyName ? html`<a href=${row.PolicyName.startsWith('arn:') ? href('policies', row.PolicyName) : pageOf(row.PrincipalArn)}>${reason(row)}</a>` : reason(row)}</span>` },

@@ -50,7 +50,7 @@ export function Grants({ metadata }) {
   return html`
     <${Problem} error=${error} />
     <${Table} title="Grants" level=${2} rows=${grants} id=${(/** @type {Grant} */ grant) => grant.GrantId} ...${{ columns, selected }} onSelect=${setSelected}
-      empty="A grant lets one principal use this key, unless a policy denies it."
+      empty="A grant lets one principal use this key, unless a policy denies access."
       actions=${html`
         <${Button} why=${none} onClick=${() => setOpen('RetireGrant')}>Retire<//>
         <${Button} why=${none} onClick=${() => setOpen('RevokeGrant')}>Revoke<//>

@@ -70,7 +70,8 @@ const Rotation = ({ of: { Secret, Rotating, RotationTime, Problem: problem } }) 
     : html`<${Status} is="well">Rotated to secret ${Secret}<//> ${RotationTime && html`<${Time} at=${RotationTime} />`}`}
     </p>
     ${problem && html`<${Notice} is="broken" title="The last attempt failed and will be retried">${problem}<//>`}
-    <p>A removed seal can still unlock old copies of the root key. Rotate the root key so that those copies cannot
+    <p>After you remove a seal (such as a key file or passphrase), anyone who has that seal can still extract the root key
+      from an old backup. Rotate the root key so that the old root key cannot
       decrypt the database or future backups. Rotation does not interrupt requests.</p>
     <${Command}>keyward admin rotate-root-key<//>
   </section>`

@@ -21,7 +21,7 @@ export function ChooseStore({ given, change }) {
     ${stores.length > 0 && html`
       <${Choices} legend="Custom key store" value=${given.store} onInput=${(/** @type {string} */ store) => change({ store })} options=${stores.map(store => ({
         value: store.CustomKeyStoreId, text: html`${store.CustomKeyStoreName} <${ConnectionState} store=${store} />`,
-        hint: store.CustomKeyStoreId, why: store.ConnectionState === 'CONNECTED' ? '' : `Connect the key store first. Creating a key requires its ${external ? 'proxy' : 'HSMs'}.`,
+        hint: store.CustomKeyStoreId, why: store.ConnectionState === 'CONNECTED' ? '' : `Connect the key store first. KMS needs access to the key store's ${external ? 'proxy' : 'HSMs'} to create a key.`,
       }))} />`}
     <p><a href=${href('key-stores', 'create', ...external ? ['external'] : [])}>Create custom key store</a></p>
     ${external && html`
