@@ -21,7 +21,7 @@ func TestWithoutTheFirstKey(t *testing.T) {
 	must.Do(t, os.WriteFile(seed, []byte("keys: [{aliases: [alias/first]}]"), 0o600))
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", seed}})
 	env := func() string { return string(must.Get(os.ReadFile(filepath.Join(i.Data, "env")))) }
-	keywardtest.WantTexts(t, i.Shell(dir, "keyward doctor; keyward doctor --json", ""),
+	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell(dir, "keyward doctor; keyward doctor --json", "")),
 		"see keyward doctor --production", "the seal is in the data directory", "there is no backup file")
 
 	const work = `keyward admin backup --data "$KEYWARD_DATA" --to . --passphrase-file paper --check

@@ -35,7 +35,7 @@ func TestBackupWarning(t *testing.T) {
 	apitest.CreateKey(t, i)
 	warns := func(when, want string) {
 		t.Helper()
-		said := strings.Join(strings.Fields(doctor(t, i)), " ")
+		said := doctor(t, i)
 		if found := strings.Contains(said, "backed up"); found != (want != "") || !strings.Contains(said, want) {
 			t.Errorf("%s, the doctor says %q, want %q", when, said, want)
 		}
@@ -52,7 +52,7 @@ func TestBackupWarning(t *testing.T) {
 	if err := operatorclient.New(i.Config()).Call(t.Context(), "DiagnoseKeyStore", &api.DiagnoseKeyStoreInput{}, &report); err != nil || len(report.Warnings) != 1 {
 		t.Errorf("the console shows the warnings %q, %v", report.Warnings, err)
 	}
-	if said := i.Shell(t.TempDir(), `eval "$(keyward admin create-account --account 444455556666)"; keyward doctor`, ""); strings.Contains(said, "backed up") {
+	if said := i.Shell(t.TempDir(), `eval "$(keyward admin create-account --account 444455556666)"; keyward doctor`, ""); strings.Contains(keywardtest.Unwrap(said), "backed up") {
 		t.Errorf("another account, which can make no backups, sees %s", said)
 	}
 	i.Shell(t.TempDir(), "umask 077; echo correct horse battery staple >passphrase; keyward admin backup --to . --passphrase-file passphrase", "")
@@ -68,10 +68,10 @@ func TestBackupWarning(t *testing.T) {
 	}
 }
 
-// doctor returns what `keyward doctor` prints.
+// doctor returns what `keyward doctor` prints, on one line.
 func doctor(t *testing.T, i *keywardtest.Installation) string {
 	t.Helper()
-	return i.Shell(t.TempDir(), "keyward doctor", "")
+	return keywardtest.Unwrap(i.Shell(t.TempDir(), "keyward doctor", ""))
 }
 
 // lastBackup returns the metric with the time of the last backup.

@@ -68,7 +68,7 @@ func TestGapOfTheClock(t *testing.T) {
 
 	i.Stop()
 	start(12 * time.Hour)
-	if said := run("keyward clock show; keyward doctor || true") + i.Log(); strings.Contains(said, "clock confirm") || strings.Contains(said, "may be wrong") {
+	if said := keywardtest.Unwrap(run("keyward clock show; keyward doctor || true")) + i.Log(); strings.Contains(said, "clock confirm") || strings.Contains(said, "may be wrong") {
 		t.Errorf("after a night:\n%s", said)
 	}
 
@@ -107,7 +107,7 @@ func TestGapOfTheClock(t *testing.T) {
 	for _, c := range [][2]string{
 		{metrics, "keyward_clock_gap_seconds 3.27"}, {"keyward doctor || true", "The clock has jumped forward"}, {"keyward clock confirm", "deletes the audit events"},
 	} {
-		if said := run(c[0]); !strings.Contains(said, c[1]) {
+		if said := run(c[0]); !strings.Contains(keywardtest.Unwrap(said), c[1]) {
 			t.Errorf("%s does not say %q:\n%s", c[0], c[1], said)
 		}
 	}

@@ -93,7 +93,7 @@ func TestReportStatesItsScope(t *testing.T) {
 	if status != 0 || strings.Contains(out, "eu-west-1") {
 		t.Errorf("a user limited to one Region gets status %d and:\n%s", status, out)
 	}
-	keywardtest.WantTexts(t, out, "not checked", "clusters without a key store", "the installation", "expirations")
+	keywardtest.WantTexts(t, keywardtest.Unwrap(out), "not checked", "clusters without a key store", "the installation", "expirations")
 
 	id := must.Value(local.Credentials.Retrieve(t.Context()))(t).AccessKeyID
 	deletion := &iam.DeleteAccessKeyInput{UserName: new("local"), AccessKeyId: &id}

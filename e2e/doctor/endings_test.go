@@ -40,7 +40,7 @@ func TestEndings(t *testing.T) {
 
 	key := strings.TrimSpace(i.Shell("", `key=$(aws kms create-key --query KeyMetadata.KeyId --output text)
 aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
-	if out, status := run(t, i, nil, "doctor"); status != 0 || strings.Count(out, "deletion waiting period") != 1 || !strings.Contains(out, key) {
+	if out, status := run(t, i, nil, "doctor"); status != 0 || strings.Count(keywardtest.Unwrap(out), "deletion waiting period") != 1 || !strings.Contains(out, key) {
 		t.Errorf("with a scheduled deletion, status %d:\n%s", status, out)
 	}
 	keywardtest.WantTexts(t, metrics(), `keyward_ending_remaining_seconds{kind="key-deletion",state="due"} 2.59`)
@@ -73,7 +73,7 @@ aws kms schedule-key-deletion --key-id $key > /dev/null; printf %s $key`, "")
 		return strings.Contains(backup, "backup-")
 	})
 	dir := anchorOfAge(t, i, 0)
-	if out, _ := run(t, i, nil, "doctor"); strings.Contains(out, "The mTLS trust anchor") {
+	if out, _ := run(t, i, nil, "doctor"); strings.Contains(keywardtest.Unwrap(out), "The mTLS trust anchor") {
 		t.Errorf("the doctor warns about a new trust anchor:\n%s", out)
 	}
 	enforce(i, dir)

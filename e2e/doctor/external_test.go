@@ -90,7 +90,7 @@ func TestExternalKeyStore(t *testing.T) {
 	finds("") // although the audit trail has the refusal
 	_, encrypter := user(t, i, "encrypter", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:Describe*","kms:List*","kms:Encrypt"],"Resource":"*"}]}`)
 	out, status := run(t, i, encrypter, append([]string{"doctor"}, withKey...)...)
-	if status != 0 || !strings.Contains(out, "allow kms:Decrypt") || !strings.Contains(out, "allow keyward:GetProxyHealth") {
+	if status != 0 || !strings.Contains(keywardtest.Unwrap(out), "allow kms:Decrypt") || !strings.Contains(keywardtest.Unwrap(out), "allow keyward:GetProxyHealth") {
 		t.Errorf("want status 0 and both missing permissions, got status %d:\n%s", status, out)
 	}
 	// Without lookups, which CloudTrail throttles, a diagnosis is quick and finds no earlier failure.

@@ -39,7 +39,7 @@ func TestExpiredClusterCertificate(t *testing.T) {
 	s.i.Await("the doctor to exit with status 0", func() bool {
 		return s.i.Shell(s.dir, "keyward doctor >report && echo healthy || true", "") != ""
 	})
-	keywardtest.WantTexts(t, s.i.Shell(s.dir, "cat report", ""), "certificate expired on")
+	keywardtest.WantTexts(t, keywardtest.Unwrap(s.i.Shell(s.dir, "cat report", "")), "certificate expired on")
 
 	t.Log("replacing the HSMs")
 	s.replaceHsms()

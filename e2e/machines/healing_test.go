@@ -126,7 +126,7 @@ func (s *walledSite) outlast(w wall) {
 	open := keywardtest.FilterWith(s, "wall", w.verdict, s.rules(w, n)...)
 	awaitDoctor := func() {
 		s.Await("the doctor to name the firewall", func() bool {
-			said := s.Shell("keyward doctor || true")
+			said := keywardtest.Unwrap(s.Shell("keyward doctor || true"))
 			return strings.Contains(said, "Open TCP ports 2200 to 2299") && strings.Contains(said, "("+machineAddress(n)+")")
 		})
 	}

@@ -64,7 +64,7 @@ func (s *site) replace(old *node) {
 	if active := s.Active(); active != 2 {
 		s.Errorf("a key was created without one of %d active HSMs", active)
 	}
-	if report := s.Shell("keyward doctor || true"); !strings.Contains(report, "at risk: Host ") || strings.Contains(report, "delete-hsm") {
+	if report := s.Shell("keyward doctor || true"); !strings.Contains(keywardtest.Unwrap(report), "at risk: Host ") || strings.Contains(report, "delete-hsm") {
 		s.Errorf("the doctor does not name the machine:\n%s", report)
 	}
 	s.Join(s.TempDir(), "--hsm-zone", "c")

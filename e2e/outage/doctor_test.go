@@ -30,13 +30,13 @@ func TestDoctorNamesTheDatabase(t *testing.T) {
 				n.awaitStale()
 				said := n.outputOf("keyward doctor " + outage.flags)
 				end()
-				keywardtest.WantTexts(t, said, "cannot use its database", "Do not restart any node", outage.want, "status 4")
+				keywardtest.WantTexts(t, keywardtest.Unwrap(said), "cannot use its database", "Do not restart any node", outage.want, "status 4")
 				n.awaitFresh()
 			}
 			n.KillUp()
 			w.primary.Kill(t)
 			n.launchWaiting()
-			keywardtest.WantTexts(t, n.outputOf("AWS_ENDPOINT_URL="+n.Endpoint+" keyward doctor"), "Do not restart any node")
+			keywardtest.WantTexts(t, keywardtest.Unwrap(n.outputOf("AWS_ENDPOINT_URL="+n.Endpoint+" keyward doctor")), "Do not restart any node")
 			n.KillUp()
 		})
 	}

@@ -72,7 +72,8 @@ func TestCommandsNameSilentNodes(t *testing.T) {
 		{"keyward admin backup --close --to ." + onInstallation, "was not closed"},
 		{"keyward admin recover --replace" + onInstallation, "AWS_ACCESS_KEY_ID"}, // last, because it deletes the test's access key
 	} {
-		if out := first.outputOf(c.command); !strings.Contains(out, silent.port()) || !strings.Contains(out, "until "+end) || !strings.Contains(out, c.also) {
+		out := strings.Join(strings.Fields(first.outputOf(c.command)), " ")
+		if !strings.Contains(out, silent.port()) || !strings.Contains(out, "until "+end) || !strings.Contains(out, c.also) {
 			t.Errorf("%s does not name the silent node and %s:\n%s", c.command, end, out)
 		}
 	}

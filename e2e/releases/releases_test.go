@@ -95,7 +95,7 @@ func TestRequireProofs(t *testing.T) {
 	keywardtest.WantTexts(t, i.Shell("", start, ""), "integrity protection is not enabled")
 	adopt := `psql -q "$DATABASE" -c "INSERT INTO node (id, seal, trial) VALUES ('0.5.0', 1, '{}')"; ! keyward admin rotate-root-key --adopt 2>&1
 		psql -q "$DATABASE" -c "DELETE FROM node WHERE id = '0.5.0'"; keyward admin rotate-root-key --adopt 2>&1; keyward doctor 2>&1 || true`
-	keywardtest.WantTexts(t, i.Shell("", adopt, ""), "not changed: a node with version 0.5.0 or earlier is running", "Start each node with --require-proofs")
+	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell("", adopt, "")), "not changed: a node with version 0.5.0 or earlier is running", "Start each node with --require-proofs")
 	i.Stop()
 	strict := i.Join(strings.TrimSpace(i.Shell("", `echo "$DATABASE"`, "")), keywardtest.Options{Args: []string{"--require-proofs"}})
 	out := strict.Shell("", "keyward doctor 2>&1 || true", "")

@@ -85,7 +85,7 @@ func TestTPMPage(t *testing.T) {
 	start()
 
 	const warning, doctor = "only TPMs unlock the root key", "keyward doctor || true"
-	if out := shell("keyward admin seal list --seal $TPM; "+doctor) + i.Log(); strings.Contains(out, warning) {
+	if out := shell("keyward admin seal list --seal $TPM; "+doctor) + i.Log(); strings.Contains(keywardtest.Unwrap(out), warning) {
 		t.Errorf("a warning in spite of the passphrase:\n%s", out)
 	}
 	for _, command := range []string{"keyward admin seal remove 2 --seal $TPM", "keyward admin seal list --seal $TPM", doctor} {
@@ -133,6 +133,6 @@ keyward admin rotate-root-key`)
 		}
 	}
 	keywardtest.WantTexts(t, nodes[2].Log(), "only TPMs unlock the root key")
-	keywardtest.WantTexts(t, shell("keyward doctor || true"), "only TPMs unlock the root key")
+	keywardtest.WantTexts(t, keywardtest.Unwrap(shell("keyward doctor || true")), "only TPMs unlock the root key")
 	keywardtest.WantTexts(t, shell(`! keyward admin backup --to refused.kwb "${ours[@]}"`), "losing its host would make the backup unusable")
 }

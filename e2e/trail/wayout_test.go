@@ -50,7 +50,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 	keywardtest.WantTexts(t, unwrapped, "The disk with "+i.Data, caller, "admin trail remove")
 	i.Await("the log to name the caller", func() bool { return strings.Contains(i.Log(), caller) })
 	remote := i.Shell(work, "unset KEYWARD_DATA; ! keyward doctor 2>&1; ! keyward admin ready 2>&1", "")
-	if !strings.Contains(remote, "A disk is full") || strings.Contains(remote, caller) || strings.Contains(remote, dir) {
+	if !strings.Contains(keywardtest.Unwrap(remote), "A disk is full") || strings.Contains(remote, caller) || strings.Contains(remote, dir) {
 		t.Errorf("without the data directory: %s", remote)
 	}
 	keywardtest.WantTexts(t, i.Shell(work, "! keyward admin trail remove --before 2026-01-02T15:04:05Z 2>&1", ""), "stop keyward up")

@@ -14,3 +14,8 @@ func WantTexts(t *testing.T, out string, texts ...string) {
 		}
 	}
 }
+
+// Unwrap joins word-wrapped output into one line, so that a phrase matches wherever the lines break.
+func Unwrap(out string) string {
+	return strings.Join(strings.Fields(out), " ")
+}
