@@ -127,10 +127,12 @@ func prepareSpike(b *testing.B, kind, program string) *spike {
 	load := must.Get(Dial(b.Context(), &tls.Dialer{Config: s.tls}, address, requests, *connections))
 	defer load.Close()
 
-	began := time.Now()
-	result := must.Get(load.Run(4 * time.Second))
-	t.newestEvent(b)
-	s.capacity = float64(result.Calls) / time.Since(began).Seconds()
+	for range 3 { // a cold or disturbed measurement would flatter the result
+		began := time.Now()
+		result := must.Get(load.Run(2 * time.Second))
+		t.newestEvent(b)
+		s.capacity = max(s.capacity, float64(result.Calls)/time.Since(began).Seconds())
+	}
 
 	s.balancer = documentedBalancer(b, s.pair, s.server)
 	return s
@@ -278,6 +280,10 @@ func (s *spike) report(b *testing.B) {
 	fmt.Printf("  peak memory   %d MiB\n", keywardtest.ResidentMemory(b, s.server.PID()).Peak>>20)
 	fmt.Printf("  recovery      %d s (of %v observed)\n", s.recoverySeconds(), *spikeTime/4)
 	fmt.Printf("  clients' CPU  %.0f%% busy\n", 100*s.clientCPU.Seconds()/spikeTime.Seconds())
+	if _, logged, found := strings.Cut(s.server.Log(), "level=ERROR "); found {
+		line, _, _ := strings.Cut(logged, "\n")
+		fmt.Printf("  first error   %s\n", line)
+	}
 	b.ReportMetric(0, "ns/op") // the duration is fixed
 }
 
