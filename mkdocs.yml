@@ -19,6 +19,18 @@ theme:
     - {media: '(prefers-color-scheme: light)', scheme: default}
     - {media: '(prefers-color-scheme: dark)', scheme: slate}
 
+plugins:
+  - search:
+      # Query terms match by prefix and bypass the pipeline, so a stemmer would break them, and "to" would match "token".
+      # The separator applies to both pages and queries. It drops punctuation, filler words and the plural "s".
+      # It also splits "pkcs11", and names such as KeyId, each of which would count as a rare match for "key".
+      separator: "[\\s\\-_,:;!?=#*/()\\[\\]{}\"`]+|\\.(?!\\d)|&(?:lt|gt|amp|quot);\
+        |\\b(?:[Hh]ow|[Ww]hat|[Tt]he|an?|and|can|do|for|I|in|is|my|of|on|or|to|with)\\b\
+        |(?<=[a-z]{2}[a-rt-z])s\\b|'s\\b|(?<=[Kk]ey|Keyward)(?=[A-Z])|(?<=[Cc][Ss])(?=11)"
+      pipeline: [trimmer]
+      fields:
+        title: {boost: 10} # with the default of 1000, one word in a heading outranks a section that has every word
+
 markdown_extensions:
   - pymdownx.superfences
   - toc:
