@@ -41,7 +41,7 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
       actions=${html`<a class="button" href=${href('application', KeyId)}>Give an application this key</a>`} />
     ${rows && html`
       <small class="covers">
-        This list accounts for explicit denies and permissions boundaries. Other accounts and individual sessions appear
+        This list reflects explicit denies and permissions boundaries. Other accounts and individual sessions appear
         only if the key policy or a grant specifies them. IAM policies in other accounts are not evaluated, and may
         restrict access further. Anyone who can assume a listed role can also use the key, as
         can <a href=${href('users')}>administrators</a> who take over a listed user or role. A principal with

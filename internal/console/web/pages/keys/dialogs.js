@@ -54,7 +54,7 @@ export const Disable = props => html`
 /** @param {FormProps} props */
 export const CancelDeletion = props => html`
   <${KeyDialog} ...${props} unavailable=${false} action="Cancel the deletion of" submit="Cancel key deletion" cancel="Keep scheduled" name="CancelKeyDeletion" done="Canceled the deletion of">
-    After you cancel deletion, a key is disabled. Enable the key to use it again.
+    Canceling deletion leaves a key disabled. Enable the key to use it again.
   <//>`
 
 /** @param {FormProps} props */

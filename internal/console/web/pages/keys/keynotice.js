@@ -31,7 +31,7 @@ function StateNotice({ metadata: { KeyId, KeyState, DeletionDate, CustomKeyStore
     case 'PendingReplicaDeletion': return html`
       <${Notice} is="atRisk" title="This key will be deleted after its replica keys">The waiting period begins when the last replica key is deleted.<//>`
     case 'PendingImport': return html`
-      <${Notice} is="atRisk" title="This key has no key material"><a href=${href('keys', KeyId, 'import')}>Import key material</a> to use it.<//>`
+      <${Notice} is="atRisk" title="This key has no key material"><a href=${href('keys', KeyId, 'import')}>Import key material</a> to use this key.<//>`
   }
 }
 

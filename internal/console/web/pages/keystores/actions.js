@@ -16,7 +16,7 @@ const wait = 'Wait for the current operation to finish.'
 
 /** Why an action cannot be done in a connection state. @type {Record<string, Partial<Record<AWS.KeyStore['ConnectionState'], string>>>} */
 const refusals = {
-  Connect: { CONNECTED: 'It is already connected.', CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
+  Connect: { CONNECTED: 'Already connected.', CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
   Disconnect: { DISCONNECTED: 'It is already disconnected.', DISCONNECTING: wait },
   Edit: { CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },
   Delete: { CONNECTED: disconnectFirst, CONNECTING: wait, DISCONNECTING: wait, FAILED: disconnectFirst },

@@ -80,7 +80,7 @@ function Fields({ given, onInput, store }) {
         KMS checks that the new proxy is healthy, but does not check its keys. If the new proxy has different key material under the same key IDs, you cannot decrypt existing data through it.
       <//>`}
     <${TextField} label="Proxy credential: access key ID" value=${given.id} onInput=${set('id')} required=${required} pattern="[A-Z2-7]{20,30}" title="20 to 30 characters: A-Z and 2-7"
-      autocomplete="off" hint=${store ? `Leave empty to keep ${store.XksProxyConfiguration.AccessKeyId}. Before you enter a new credential here, add it to the proxy.` : 'Use the access key ID that is configured on the proxy, not an IAM access key.'} />
+      autocomplete="off" hint=${store ? `Leave empty to keep ${store.XksProxyConfiguration.AccessKeyId}. To change the credential, add the new one to the proxy first, and then enter it here.` : 'Use the access key ID that is configured on the proxy, not an IAM access key.'} />
     <${TextField} label="Proxy credential: secret access key" type="password" value=${given.secret} onInput=${set('secret')} required=${required} pattern=".{43,64}"
       title="43 to 64 characters" autocomplete="off" hint="KMS does not display the secret access key after you save it." />`
 }

@@ -14,7 +14,7 @@ export function Configure({ given, change }) {
   return html`
     <${Choices} legend="Key type" value=${given.type} onInput=${(/** @type {any} */ type) => choose({ type })} options=${[
       { value: 'Symmetric', text: 'Symmetric', hint: 'A single key that encrypts and decrypts data, or generates and verifies MACs.', why: why({ type: 'Symmetric' }) },
-      { value: 'Asymmetric', text: 'Asymmetric', hint: 'A public and a private key, which encrypt and decrypt data, or sign and verify messages.', why: why({ type: 'Asymmetric' }) },
+      { value: 'Asymmetric', text: 'Asymmetric', hint: 'A public and private key pair that encrypts and decrypts data, or signs and verifies messages.', why: why({ type: 'Asymmetric' }) },
     ]} />
     <${Choices} legend="Key usage" value=${given.usage} onInput=${(/** @type {any} */ usage) => choose({ usage })}
       options=${usagesOf(given).map(usage => ({ value: usage, text: usages[usage], why: why({ usage }) }))} />

@@ -20,7 +20,7 @@ export function Users({ given, change }) {
   const set = (/** @type {string[]} */ accounts) => change({ accounts })
   return html`
     <h3>This account</h3>
-    <p>The key policy lets these users and roles use the key for cryptographic operations. A Deny in their own policies still applies.</p>
+    <p>Choose who can use the key for cryptographic operations. A Deny in their own policies still applies.</p>
     <${PeoplePicker} selected=${new Set(given.users)} onSelect=${(/** @type {Set<string>} */ all) => change({ users: [...all] })} />
     <h3>Other AWS accounts</h3>
     <p>The administrators of these accounts decide which of their users and roles can use the key.</p>

@@ -60,7 +60,8 @@ function MoveAliases({ id, names, onClose }) {
       <${KeyNames} ids=${[id]} />
       <p>Applications that use the alias will encrypt with the target key, so they need permission to use that key. The current
         key can still decrypt existing data.</p>
-      <${TextField} label="Target key ID" value=${target} onInput=${(/** @type {string} */ text) => setTarget(bare(text))} required hint="A key of the same type and usage in this Region." />
+      <${TextField} label="Target key ID" value=${target} onInput=${(/** @type {string} */ text) => setTarget(bare(text))} required
+        hint="Must be in this Region and have the same key type and key usage as the current key." />
     <//>`
 }
 

@@ -56,7 +56,7 @@ export function DefaultView({ metadata, policy }) {
     ${list({ title: 'Key administrators', sids: [sids.administrators], rows: administrators, kept: [], add: 'Add', empty: 'Key administrators manage the key. They can also give themselves permission to use it, by editing the key policy or creating a grant.' })}
     <${KeyDeletion} ...${{ metadata, policy, accessOf }} />
     ${list({ title: 'Key users', sids: use, rows: people, kept: accounts, add: 'Add', empty: 'Key users can use the key for cryptographic operations.' })}
-    ${list({ title: 'Other AWS accounts', sids: use, rows: accounts, kept: people, add: 'Add another AWS account', empty: 'Administrators of other accounts can allow their users and roles to use the key.' })}`
+    ${list({ title: 'Other AWS accounts', sids: use, rows: accounts, kept: people, add: 'Add another AWS account', empty: 'If you add an account, its administrators can allow its users and roles to use the key.' })}`
 }
 
 /** allowedColumn shows what principals may do in the end. @param {AccessOf} accessOf @returns {import('../../../kit/table.js').Column<string>} */
