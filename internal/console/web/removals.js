@@ -12,17 +12,17 @@ const nameIn = arn => arn.slice(arn.lastIndexOf('/') + 1)
  */
 const sentences = {
   'Delete*': (_, owner) => ['Deletes ', owner],
-  'Delete*Policy': ({ PolicyName }, owner) => ['Deletes the inline policy ', PolicyName, ' of ', owner],
+  'Delete*Policy': ({ PolicyName }, owner) => ['Deletes the inline policy ', PolicyName, ' from ', owner],
   'Detach*Policy': ({ PolicyArn }, owner) => ['Detaches the policy ', nameIn(PolicyArn), ' from ', owner],
   'Remove*FromGroup': ({ UserName, GroupName }) => ['Removes ', UserName, ' from the group ', GroupName],
-  DeleteAccessKey: ({ AccessKeyId }, owner) => ['Deletes the access key ', AccessKeyId, ' of ', owner],
+  DeleteAccessKey: ({ AccessKeyId }, owner) => ['Deletes the access key ', AccessKeyId, ' for ', owner],
   DeleteAlias: ({ AliasName }) => ['Deletes ', AliasName],
   DeleteBackup: ({ BackupId }) => ['Deletes ', BackupId],
-  DeleteHsm: ({ HsmId, ClusterId }) => ['Deletes ', HsmId, ' of ', ClusterId],
+  DeleteHsm: ({ HsmId, ClusterId }) => ['Deletes ', HsmId, ' from ', ClusterId],
   DeleteNetworkInterface: ({ NetworkInterfaceId }) => ['Deletes the network interface ', NetworkInterfaceId],
   DeleteOpenIDConnectProvider: ({ OpenIDConnectProviderArn: arn }) => ['Removes the provider ', arn.slice(arn.indexOf('/') + 1)],
   DeletePolicy: ({ PolicyArn }) => ['Deletes the policy ', nameIn(PolicyArn)],
-  DeletePolicyVersion: ({ PolicyArn, VersionId }) => ['Deletes the version ', VersionId, ' of the policy ', nameIn(PolicyArn)],
+  DeletePolicyVersion: ({ PolicyArn, VersionId }) => ['Deletes version ', VersionId, ' of the policy ', nameIn(PolicyArn)],
   UntagResource: ({ TagKeys, TagKeyList }) => ['Removes these tags: ', (TagKeys ?? TagKeyList).join(', ')],
 }
 

@@ -68,7 +68,7 @@ export function Welcome({ code }) {
       <h1>Welcome, ${invitation.user}</h1>
       <form onSubmit=${(/** @type {Event} */ event) => { event.preventDefault(); accept() }}>
         <p>You have been invited to keyward, a key management service. Accept to get your own access key. The link works only once.</p>
-        ${session.session && html`<p>In this browser, ${session.session.user} is signed in. Accepting signs ${session.session.user} out.</p>`}
+        ${session.session && html`<p>You are signed in as ${session.session.user}. If you accept the invitation, that session ends.</p>`}
         <${Problem} error=${error} />
         <footer><${Button} primary busy=${busy}>Accept the invitation<//></footer>
       </form>

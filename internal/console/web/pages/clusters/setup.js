@@ -39,9 +39,10 @@ export function Setup({ cluster }) {
       content: initialized && html`<${Command}>${`keyward cloudhsm-cli configure --cluster-id ${id}${region} --hsm-ca-cert customerCA.crt`}<//><${Command}>${`${shell} cluster activate`}<//>`,
     },
     {
-      text: html`Create the crypto user <code>kmsuser</code>, which KMS uses to log in. The first command opens a prompt. Enter the other two commands at that prompt.`,
+      text: html`Create the crypto user <code>kmsuser</code>, which KMS uses to log in.`,
       done: users?.some(({ Username, Role }) => Username === 'kmsuser' && Role === 'crypto-user'),
       content: isActivated(cluster) && html`
+        <p>The first command opens a prompt. Enter the other two commands at that prompt.</p>
         <${Command}>${`${shell} interactive`}<//>
         <${Command}>login --username admin --role admin<//>
         <${Command}>user create --username kmsuser --role crypto-user<//>`,

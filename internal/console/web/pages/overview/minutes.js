@@ -46,7 +46,7 @@ function Chart({ title, member, minutes }) {
   const values = minutes.map(minute => minute[member])
   const names = minutes.map(minute => clock(minute.Time))
   const most = Math.max(...values)
-  const summary = most ? `at most ${number(most)} a minute, at ${names[values.lastIndexOf(most)]}` : 'none'
+  const summary = most ? `Peak: ${number(most)} per minute at ${names[values.lastIndexOf(most)]}` : 'none'
   return html`
     <figure class=${member === 'Refused' ? 'broken' : ''}>
       <figcaption>${member === 'Refused' ? html`<${FailedCalls} since=${minutes[0].Time} />` : title} <small>${summary}</small></figcaption>
