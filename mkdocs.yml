@@ -23,13 +23,17 @@ plugins:
   - search:
       # Query terms match by prefix and bypass the pipeline, so a stemmer would break them, and "to" would match "token".
       # The separator applies to both pages and queries. It drops punctuation, filler words and the plural "s".
-      # It also splits "pkcs11", and names such as KeyId, each of which would count as a rare match for "key".
+      # It drops -e, -ed, -ing and -ion, even when partly typed, so that "rotate" finds "rotation".
+      # It also splits "pkcs11", and names such as KeyId and Keycloak, each of which would count as a rare match for "key".
       separator: "[\\s\\-_,:;!?=#*/()\\[\\]{}\"`]+|\\.(?!\\d)|&(?:lt|gt|amp|quot);\
-        |\\b(?:[Hh]ow|[Ww]hat|[Tt]he|an?|and|can|do|for|I|in|is|my|of|on|or|to|with)\\b\
-        |(?<=[a-z]{2}[a-rt-z])s\\b|'s\\b|(?<=[Kk]ey|Keyward)(?=[A-Z])|(?<=[Cc][Ss])(?=11)"
+        |\\b(?:[Hh]ow|[Ww]hat|[Tt]he|an?|and|can|do|for|I|in|is|my|of|on|or|to|with|your)\\b\
+        |(?<=[A-Za-z][a-z]{3})(?:ed?|i(?:ng?|on?)?)s?\\b\
+        |(?<=[a-z]{2}[a-rt-z])s\\b|'s\\b|(?<=[Kk]ey|Keyward)(?=[A-Z])|(?<=[Kk]ey)(?=cloak|ring|store|tool)|(?<=[Cc][Ss])(?=11)"
       pipeline: [trimmer]
       fields:
-        title: {boost: 10} # with the default of 1000, one word in a heading outranks a section that has every word
+        title: {boost: 6} # with the default of 1000, one word in a heading outranks a section that has every word
+
+hooks: [tools/search_ranking.py]
 
 markdown_extensions:
   - pymdownx.superfences
@@ -52,6 +56,7 @@ nav:
       - docs/testing/failure-scenarios.md
       - docs/testing/xks-scenarios.md
   - Keys and integrations:
+      - docs/keys/use-keys.md
       - docs/keys/key-lifecycle.md
       - docs/keys/clients.md
       - docs/keys/migrate-from-aws-kms.md

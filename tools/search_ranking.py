@@ -1,0 +1,45 @@
+"""A MkDocs hook that ranks task sections above text that merely mentions a search term."""
+
+import json
+from pathlib import Path
+
+from mkdocs.plugins import event_priority
+
+# These pages touch on nearly every topic. Keys are URL prefixes.
+PAGE_WEIGHTS = {
+    "CHANGELOG.html#": 0.5,
+    "CONTRIBUTING": 0.6,
+    "docs/development/": 0.6,
+    "docs/reference/cli.": 0.7,
+    "docs/reference/compatibility.html#supported-operations": 0.2,
+    "docs/testing/failure-scenarios.": 0.7,
+    "docs/troubleshooting/alerts.": 0.6,
+}
+
+# Material scores a page's introduction about 2.5 times as high as its sections,
+# so one word in a page title would outrank a heading that matches the whole query.
+INTRODUCTION_WEIGHT = 0.65
+
+# Material does not normalize scores by length, which favors long sections.
+LONG_SECTION_WORDS = 300
+
+
+def boost(entry):
+    location = entry["location"]
+    weight = next((w for prefix, w in PAGE_WEIGHTS.items() if location.startswith(prefix)), 1)
+    if "#" not in location:
+        weight *= INTRODUCTION_WEIGHT
+
+    words = len(entry["text"].split())
+    if words > LONG_SECTION_WORDS:
+        weight *= (LONG_SECTION_WORDS / words) ** 0.25
+    return round(weight, 2)
+
+
+@event_priority(-100)  # after the search plugin has written the index
+def on_post_build(config):
+    path = Path(config.site_dir, "search", "search_index.json")
+    index = json.loads(path.read_text(encoding="utf-8"))
+    for entry in index["docs"]:
+        entry["boost"] = boost(entry)
+    path.write_text(json.dumps(index, separators=(",", ":")), encoding="utf-8")
