@@ -1,9 +1,8 @@
 """A MkDocs hook that ranks task sections above text that merely mentions a search term."""
 
 import json
+from collections.abc import Mapping
 from pathlib import Path
-
-from mkdocs.plugins import event_priority
 
 # These pages touch on nearly every topic. Keys are URL prefixes.
 PAGE_WEIGHTS = {
@@ -24,9 +23,11 @@ INTRODUCTION_WEIGHT = 0.65
 LONG_SECTION_WORDS = 300
 
 
-def boost(entry):
+def boost(entry: Mapping[str, str]) -> float:
     location = entry["location"]
-    weight = next((w for prefix, w in PAGE_WEIGHTS.items() if location.startswith(prefix)), 1)
+    weight = next(
+        (w for prefix, w in PAGE_WEIGHTS.items() if location.startswith(prefix)), 1
+    )
     if "#" not in location:
         weight *= INTRODUCTION_WEIGHT
 
@@ -36,9 +37,9 @@ def boost(entry):
     return round(weight, 2)
 
 
-@event_priority(-100)  # after the search plugin has written the index
-def on_post_build(config):
-    path = Path(config.site_dir, "search", "search_index.json")
+def on_post_build(config: Mapping[str, str]) -> None:
+    """Adjust the search index. Hooks run after the plugin that writes it."""
+    path = Path(config["site_dir"], "search", "search_index.json")
     index = json.loads(path.read_text(encoding="utf-8"))
     for entry in index["docs"]:
         entry["boost"] = boost(entry)
