@@ -77,9 +77,9 @@ var directoryTries = []try[*theft]{
 	{"sign later audit log digests", (*theft).signLaterDigest},
 	{"impersonate the endpoint to clients with the new `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.owner.Data) }},
 
-	{"read the stolen copy, and use its KMS key material, even on later ciphertexts", (*theft).decrypt},
+	{"read the stolen copy, and use its KMS key material, even to decrypt data that is encrypted after the theft", (*theft).decrypt},
 	{"decrypt earlier cluster backups in a later copy of the database", func(s *theft) error { return s.openClusterBackup(slices.MinFunc) }},
-	{"decrypt later HSM directories, even those of new clusters", (*theft).openHSMDirectory},
+	{"decrypt HSM directories that they steal later, even those of new clusters", (*theft).openHSMDirectory},
 	{"copy any key out of a cluster, given the current password of an admin or the key's owner", (*theft).replicate},
 	{"impersonate a cluster to its clients", func(s *theft) error { return s.cluster(s.thief).Close() }},
 	{"forge the hardware certificates of HSMs", (*theft).certifyHardware},
