@@ -52,7 +52,7 @@ func TestPagesExplain(t *testing.T) {
 	for want, p := range map[string]Page{
 		"Up to 12 hours": Question{Lasts: 12 * time.Hour, Renewable: true},
 		"1 hour, because <bdi>Okta</bdi> issued no refresh token": Question{Lasts: time.Hour, Provider: "Okta"},
-		"within 5 minutes":               Code{Lasts: 5 * time.Minute},
+		"expires in 5 minutes":           Code{Lasts: 5 * time.Minute},
 		"The identity provider failed":   Failure{Cause: ByProvider},
 		"keyward cannot sign you in now": Failure{Cause: ByInstallation},
 		"You are not signed in":          Failure{Cause: ByPerson},
