@@ -15,7 +15,7 @@ import (
 
 // restoreRootKey is `keyward admin restore-root-key`.
 type restoreRootKey struct {
-	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Required only if root.key is missing or corrupted, and keyward is not running."`
+	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Required if keyward is not running and root.key is missing, is corrupted or cannot be unlocked."`
 	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
 	OldSealKey     string `help:"The former key file. It is used to unlock the backup or the outdated root.key file." placeholder:"FILE" xor:"old"`
 	OldSeal        string `help:"The former value of --seal (a TPM, device or KMS key). It is used to unlock the backup or the outdated root.key file." placeholder:"URI" xor:"old"`

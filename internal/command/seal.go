@@ -43,7 +43,7 @@ type sealCommand struct {
 	Add    sealAdd    `cmd:"" help:"Add a key file, passphrase, TPM, device or KMS key that unlocks the root key."`
 	List   sealList   `cmd:"" help:"List the seals: the key files, passphrases, TPMs, devices and KMS keys that can each unlock the root key."`
 	Remove sealRemove `cmd:"" help:"Remove a seal (a way to unlock the root key). You must authenticate with one of the remaining seals."`
-	Renew  sealRenew  `cmd:"" help:"Replace the seal key, for example after a compromise. The seal key unlocks the root key, and is protected by a TPM, device or KMS key."`
+	Renew  sealRenew  `cmd:"" help:"Replace the seal key of a TPM, device or KMS seal, for example after a compromise. Key files and passphrases cannot be renewed."`
 }
 
 type sealAdd struct {

@@ -84,6 +84,6 @@ function Readmit({ person, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Readmit ${person}?`} submit="Readmit" operations=${[operation('keyward', 'ReadmitPerson', { Person: person })]} onCancel=${onClose} onDone=${done}>
-      <p>Earlier sessions and ID tokens stay revoked. The person's existing refresh tokens will work again, so revoke any compromised tokens at the provider first.</p>
+      <p>Earlier sessions and ID tokens stay revoked. The person's refresh tokens from the provider will work again, so revoke any compromised tokens at the provider first.</p>
     <//>`
 }

@@ -71,7 +71,7 @@ const Rotation = ({ of: { Secret, Rotating, RotationTime, Problem: problem } }) 
     </p>
     ${problem && html`<${Notice} is="broken" title="The last attempt failed and will be retried">${problem}<//>`}
     <p>After you remove a seal (such as a key file or passphrase), anyone who has that seal can still extract the root key
-      from an old backup. Rotate the root key so that the old root key cannot
+      from an old backup or an earlier copy of the data. Rotate the root key so that the old root key cannot
       decrypt the database or future backups. Rotation does not interrupt requests.</p>
     <${Command}>keyward admin rotate-root-key<//>
   </section>`
