@@ -31,6 +31,8 @@ const (
 	eventPage = 100
 	// eventPageBytes ends a page earlier, with the batch that reaches this compressed size.
 	eventPageBytes = 8 << 20
+	// backlogSample is the number of batches from which the size of the backlog is extrapolated.
+	backlogSample = 5000
 )
 
 // nodeLog is the events.Log of a node. It stores each batch as a row of audit_batch, so every node finds all events.
@@ -123,7 +125,7 @@ func (l *nodeLog) Waiting(ctx context.Context, yield func(lines []byte) bool) (m
 	if err := l.Flush(ctx); err != nil {
 		return mark, false, err
 	}
-	var last, rows, size int64
+	var last, stored, size int64
 	for {
 		page, err := l.page(ctx, last)
 		if err != nil {
@@ -138,10 +140,9 @@ func (l *nodeLog) Waiting(ctx context.Context, yield func(lines []byte) bool) (m
 			}
 			mark.AddChange(b.seq)
 			mark.Start, mark.End = mark.Changes[0].First-1, b.seq
-			last, rows, size = b.seq, rows+1, size+int64(len(lines))
+			last, stored, size = b.seq, stored+int64(len(b.events)), size+int64(len(lines))
 			if !yield(lines) {
-				mark.MeanSize = size / rows
-				mark.End, err = l.estimate(ctx, last, mark.MeanSize)
+				mark.End, mark.MeanSize, err = l.estimate(ctx, last, float64(size)/float64(max(stored, 1)))
 				return mark, true, err
 			}
 		}
@@ -180,13 +181,22 @@ func (l *nodeLog) page(ctx context.Context, after int64) (page []storedBatch, er
 	return page, rows.Err()
 }
 
-// estimate sets the size of the events after a batch, and returns the number of the newest one. each is the mean size of a batch.
-func (l *nodeLog) estimate(ctx context.Context, after, each int64) (newest int64, err error) {
+// estimate sets the size of the events after a batch, given their compression ratio. It returns the
+// number of the newest batch and the mean size of those that remain. The batches already read are no
+// guide to that mean, because a row replayed after an outage can hold a thousand ordinary ones.
+func (l *nodeLog) estimate(ctx context.Context, after int64, ratio float64) (newest, meanSize int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeLimits.Read)
 	defer cancel()
-	err = l.read.QueryRowContext(ctx, `SELECT coalesce(max(seq), 0) FROM audit_batch`).Scan(&newest)
-	l.size.Store(max(newest-after, 0) * each)
-	return newest, err
+
+	var meanStored float64
+	err = l.read.QueryRowContext(ctx, `
+		SELECT (SELECT coalesce(max(seq), 0) FROM audit_batch), coalesce(avg(stored), 0)::float8
+		FROM (SELECT length(events) AS stored FROM audit_batch WHERE seq > ? ORDER BY seq LIMIT ?) AS sample`,
+		after, backlogSample).Scan(&newest, &meanStored)
+
+	meanSize = int64(meanStored * ratio)
+	l.size.Store(max(newest-after, 0) * meanSize)
+	return newest, meanSize, err
 }
 
 // Size implements events.Log. It returns an estimate of the last Waiting.

@@ -135,6 +135,36 @@ func TestPositionsOfWaitingEvents(t *testing.T) {
 	}
 }
 
+// TestBacklogAfterAnOutage puts one large row, as replayed from an outage directory, before many
+// small ones. Overestimating the small rows would throttle calls on an idle node.
+func TestBacklogAfterAnOutage(t *testing.T) {
+	const replayed, later = 500, 20
+	db := join(t, postgrestest.Database(t, ""))
+	line := []byte(`{"eventID":"example"}` + "\n")
+
+	var batches []batch
+	for n := range int64(replayed + later) {
+		batches = append(batches, batch{Node: db.log.node, After: n, Number: n + 1, Uses: []byte("[]"), events: compress(line)})
+	}
+	if err := db.log.send(t.Context(), time.Minute, batches[:replayed]...); err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range batches[replayed:] {
+		if err := db.log.send(t.Context(), time.Minute, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	_, _, err := db.Trail().Waiting(t.Context(), func([]byte) bool { return false })
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got, want := db.Trail().Backlog(), int64(later*len(line)); got < want/2 || got > want*2 {
+		t.Errorf("the backlog is %d bytes, want about %d", got, want)
+	}
+}
+
 // packAll packs the events that wait, and returns their IDs.
 func packAll(t *testing.T, db *sqlstore.DB) (ids []string) {
 	upTo, _, err := db.Trail().Waiting(t.Context(), func(lines []byte) bool {
