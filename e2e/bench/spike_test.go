@@ -147,6 +147,7 @@ func documentedBalancer(b *testing.B, pair string, nodes ...*keywardtest.Install
 	).Replace(keywardtest.Blocks(b, "../../docs/operations/tls.md", "balancer-http", "haproxy")[0].Text)
 
 	balancer := keywardtest.NewBalancer(b)
+	balancer.ExactChecks = true
 	balancer.HAProxy(config, nodes...)
 	nodes[0].Await("a health check", func() bool { return strings.Contains(balancer.Log(), "node1 succeeded") })
 	return balancer

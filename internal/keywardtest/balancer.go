@@ -21,9 +21,13 @@ const BalancerIP = "127.0.0.2"
 // servers become the nodes, in turn.
 type Balancer struct {
 	Address string // on 127.0.0.1, where connections wait until HAProxy runs
-	t       testing.TB
-	dir     string
-	socket  *os.File
+
+	// ExactChecks keeps the configuration's health check threshold. Otherwise it is raised, because the machine may be busy.
+	ExactChecks bool
+
+	t      testing.TB
+	dir    string
+	socket *os.File
 }
 
 // NewBalancer opens a balancer's port. HAProxy or Nginx then starts the program, which ends with the test.
@@ -42,12 +46,11 @@ var (
 	backend       = regexp.MustCompile(`(?m)^backend .*$`)
 )
 
-// HAProxy starts HAProxy with a configuration that has "bind :443" and a backend. Its log has the results of health checks. In tests, slow
-// checks do not take a node out, because the machine may be busy.
+// HAProxy starts HAProxy with a configuration that has "bind :443" and a backend. Its log has the results of health checks.
 func (b *Balancer) HAProxy(config string, nodes ...*Installation) {
 	b.t.Helper()
 	config = strings.ReplaceAll(config, "bind :443", "bind fd@3")
-	if _, measured := b.t.(*testing.B); !measured {
+	if !b.ExactChecks {
 		config = strings.ReplaceAll(config, "fall 3", "fall 30")
 	}
 	config = backend.ReplaceAllString(config, "$0\n    source "+BalancerIP+"\n    option log-health-checks")
