@@ -138,7 +138,7 @@ func (s *site) interfaces() []string {
 }
 
 // lastRelease is the commit of the newest release.
-const lastRelease = "bb227f59"
+const lastRelease = "5bf31325"
 
 // TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store. One of its
 // HSMs runs on the old node's machine, which is upgraded at the end.
