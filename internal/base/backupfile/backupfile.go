@@ -178,6 +178,9 @@ type header struct {
 func readHeader(file io.Reader) (*header, error) {
 	h := &header{from: file}
 	if string(h.next(uint32(len(magic)))) != magic {
+		if h.err != nil && !errors.Is(h.err, ErrDamaged) { // a read error says nothing about the content
+			return nil, h.err
+		}
 		return nil, ErrForeign
 	}
 	if v := h.next(1); h.err == nil && (v[0] == 0 || v[0] > version) {
