@@ -108,14 +108,19 @@ func generate(sealer Sealer, create bool) (*Ring, []byte, error) {
 	return newFile([]root{{secret.New(random(size))}}, proofRule{ProvenFrom: FirstSecret.Number}, sealer, create)
 }
 
-// newFile returns the content of a file with one seal. See Sealer.NewKey for create.
-func newFile(secrets []root, rule proofRule, sealer Sealer, create bool) (*Ring, []byte, error) {
+// newFile returns the content of a file with a new seal, followed by the kept ones. See Sealer.NewKey for create.
+func newFile(secrets []root, rule proofRule, sealer Sealer, create bool, kept ...entry) (*Ring, []byte, error) {
 	f := &file{proofRule: rule}
 	e, opener, err := f.nextEntry(secrets, sealer, create)
 	if err != nil {
 		return nil, nil, err
 	}
 	f.Seals, f.Last = []entry{e}, e.ID
+	for _, e := range kept {
+		f.Last++
+		e.ID = f.Last
+		f.Seals = append(f.Seals, e)
+	}
 	content, err := (&Seals{file: f, secrets: secrets}).Content()
 	return newRing(secrets, rule, opener), content, err
 }

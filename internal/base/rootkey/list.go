@@ -180,9 +180,10 @@ func (f *file) isAuthentic(secrets []root) bool {
 // Key returns the root key.
 func (s *Seals) Key() *Ring { return s.ring }
 
-// Replace returns the content of a root key file that only the sealer opens. A missing key file is created.
-func (s *Seals) Replace(sealer Sealer) ([]byte, error) {
-	_, content, err := newFile(s.secrets, s.file.proofRule, sealer, true)
+// Replace returns the content of a root key file that only the sealer and the seals with the IDs in keep open. A missing key file is created.
+func (s *Seals) Replace(sealer Sealer, keep ...int) ([]byte, error) {
+	kept := slices.DeleteFunc(slices.Clone(s.file.Seals), func(e entry) bool { return !slices.Contains(keep, e.ID) })
+	_, content, err := newFile(s.secrets, s.file.proofRule, sealer, true, kept...)
 	return content, err
 }
 
