@@ -34,6 +34,7 @@ var ErrEventsDamaged = errors.New("the keys in the file can be read, but its eve
 // writeArchive writes the content of the file. Events are most of it, and have a section of their own, so that damage among them costs no key.
 func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.Seals) error {
 	w.record.Gaps, w.record.Damaged = w.Gaps, len(w.Faults) > 0
+	w.record.Omitted = w.Omitted[:min(len(w.Omitted), maxOmissions)]
 	described, err := json.Marshal(w.record)
 	if err != nil {
 		return err
@@ -46,7 +47,7 @@ func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.
 		if err := add.file(w.copyPath(), installation.SQLiteFile); err != nil {
 			return err
 		}
-		return w.origin.files(savedDirs, add.file)
+		return add.auxiliary(w.savedFiles)
 	})
 	if err == nil {
 		err = sealed.NextSection()
@@ -150,7 +151,8 @@ func (a *archive) extractEvents(ctx context.Context, dir installation.Dir, tempo
 		a.hasHsmLogs = a.hasHsmLogs || strings.HasPrefix(head.Name, HsmLogsDir+"/")
 		return extractFile(dir, temporary, head, content)
 	})
-	if errors.Is(err, backupfile.ErrDamaged) {
+	failed, _ := errors.AsType[*os.PathError](err)
+	if errors.Is(err, backupfile.ErrDamaged) || failed != nil && failed.Op == "read" {
 		return fmt.Errorf("%w: %w", ErrEventsDamaged, err)
 	}
 	if err != nil {

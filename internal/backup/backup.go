@@ -14,10 +14,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
+	"keyward/internal/services/cloudhsm"
 	"keyward/internal/storage/salvage"
 	"keyward/internal/storage/sqlite"
 )
@@ -59,10 +61,14 @@ type Written struct {
 	Path     string
 	Gaps     []Gap          // the file is incomplete if there are any
 	Faults   []Fault        // the file is damaged if there are any, and is treated as an incomplete one
+	Omitted  []Omission     // these make the file incomplete too
 	Warnings []error        // about other parts that the file lacks
 	Damage   salvage.Damage // that the copying has met; it is among the Faults
 	Unpacked bool           // see operator.BeginBackupOutput
 }
+
+// Complete reports whether the file counts as the installation's last backup.
+func (w Written) Complete() bool { return len(w.Gaps)+len(w.Faults)+len(w.Omitted) == 0 }
 
 // writer is a backup in progress.
 type writer struct {
@@ -77,6 +83,11 @@ type writer struct {
 	record   record
 	removed  []string // IDs of the files that this one has replaced
 	hsms     []string // IDs
+
+	savedFiles  []auxiliaryFile
+	earlierLogs []auxiliaryFile // the HSM audit logs that restores have left
+	// clustersFailed is set if the copy has only the cluster backups that existed before.
+	clustersFailed bool
 }
 
 // Write writes a backup of a running installation. An incomplete file does not count as the installation's last backup, and replaces no complete
@@ -107,6 +118,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 			return Written{}, err
 		}
 	}
+	w.warnOfChangedPassphrase(seals)
 	size, err := w.database.Size(ctx, w.EventsSince)
 	if err != nil {
 		return Written{}, err
@@ -135,6 +147,8 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err := w.prove(ctx, seals.Key()); err != nil {
 		return Written{}, err
 	}
+	w.savedFiles = w.readAuxiliary(savedDirs...)
+	w.earlierLogs = w.readAuxiliary(HsmLogsDir)
 	err = w.writeFile(ctx, seals)
 	if err == nil && w.Export != nil {
 		w.Path, err = w.Export.Move(w.Path)
@@ -185,8 +199,8 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 		if w.PassphraseFile == "" {
 			return seals, w.requireLastingSeal(ctx, seals.List())
 		}
-		if err := w.readPassphrase(ctx, seals); err != nil {
-			return nil, err
+		if err := w.readPassphrase(ctx, seals); err != nil || w.Passphrase.Empty() {
+			return seals, err
 		}
 	}
 	by, err := rootkey.Passphrase(w.Passphrase)
@@ -204,8 +218,14 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 }
 
 // readPassphrase sets w.Passphrase. A file that would be lost with the installation is not enough.
+// An unreadable one does not stop a backup that the recovery passphrase opens.
 func (w *writer) readPassphrase(ctx context.Context, seals *rootkey.Seals) (err error) {
-	if w.Passphrase, err = ReadPassphrase(w.PassphraseFile); err != nil {
+	w.Passphrase, err = ReadPassphrase(w.PassphraseFile)
+	if errors.Is(err, os.ErrPermission) && slices.ContainsFunc(seals.List(), isRecoveryPassphrase) {
+		w.omit(w.PassphraseFile, err)
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 
@@ -217,33 +237,6 @@ func (w *writer) readPassphrase(ctx context.Context, seals *rootkey.Seals) (err 
 		return fmt.Errorf("%s: %w", w.PassphraseFile, err)
 	}
 	return nil
-}
-
-const failedSuffix = ".failed"
-
-// FailedCheck is an error for Request.Check. The file has a name that replaces no other one.
-type FailedCheck struct {
-	Path  string
-	Cause error
-}
-
-func (f *FailedCheck) Error() string {
-	return fmt.Sprintf("%s failed verification and does not count as a backup: %v", f.Path, f.Cause)
-}
-
-// Unwrap returns the cause.
-func (f *FailedCheck) Unwrap() error { return f.Cause }
-
-// check returns the first fault that Check finds in a file.
-func (w *writer) check(ctx context.Context, file string) error {
-	found, err := Check(ctx, Restoration{File: file, Data: w.Data, Passphrase: w.Passphrase, SealConfig: w.SealConfig, Progress: w.Progress})
-	if err != nil {
-		return err
-	}
-	if len(found.Faults) > 0 {
-		return fmt.Errorf("%s: %s", found.Faults[0].Name, found.Faults[0].What)
-	}
-	return found.Damaged
 }
 
 func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile) }
@@ -339,6 +332,17 @@ func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 	if w.Close && len(w.Damage.Missing) > 0 {
 		return fmt.Errorf("a move would lose events, so run keyward admin trail repair first: %q", w.Damage.Describe())
 	}
+
+	err = w.addClusterBackups(ctx)
+	w.clustersFailed = err != nil
+	if err == nil || w.Close || ctx.Err() != nil {
+		return err
+	}
+	w.Warnings = append(w.Warnings, fmt.Errorf("backing up the clusters: %w", err))
+	return nil
+}
+
+func (w *writer) addClusterBackups(ctx context.Context) (err error) {
 	for stale := true; stale; {
 		w.Progress("backing up the clusters", 0)
 		var made operator.BackUpClustersOutput
@@ -365,4 +369,25 @@ func (w *writer) noteClusters(clusters []operator.ClusterBackup) (backups []stri
 		w.hsms = append(w.hsms, c.HsmIds...)
 	}
 	return backups
+}
+
+// noteFailedClusters notes a gap for every cluster in the copy if addClusterBackups has failed.
+func (w *writer) noteFailedClusters(ctx context.Context, store cloudhsm.Store) error {
+	if !w.clustersFailed {
+		return nil
+	}
+
+	w.Gaps = nil
+	clusters, err := fault.SkipCorrupted(store.AllClusters(ctx))
+	for _, c := range clusters {
+		if !c.Serving() {
+			continue
+		}
+		gap := Gap{ClusterID: c.ID}
+		if latest, err := cloudhsm.LatestBackup(ctx, store, c); err == nil {
+			gap.Since = &latest.Created
+		}
+		w.Gaps = append(w.Gaps, gap)
+	}
+	return err
 }

@@ -41,6 +41,7 @@ type Report struct {
 	Clusters []CheckedCluster
 	Faults   []Fault
 	Gaps     []Gap
+	Omitted  []Omission
 	Events   string // describes the damage that the backup has found among the events
 	Undone   Undone
 	Settings *Settings // nil if the server ran a release up to 0.6.0
@@ -63,6 +64,8 @@ type Fault struct {
 	Key  string // the ARN, if a backup has found damage in a KMS key
 }
 
+func (f Fault) String() string { return f.Name + ": " + f.What }
+
 // Check restores a backup into a temporary directory and opens every key. It restores one HSM of each cluster in memory, so nothing listens
 // on any port, and it calls no proxy. It writes neither the root key nor any other secret in clear, because a killed check leaves its directory.
 // Restoration.Data only names the directory with the seal.
@@ -75,6 +78,10 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
+	return checkFile(ctx, file, r)
+}
+
+func checkFile(ctx context.Context, file *os.File, r Restoration) (result *Report, err error) {
 	defer r.Progress("", 0)
 	r.Progress("opening the backup", 0)
 	original, err := readOriginal(ctx, r.Original)
@@ -122,13 +129,14 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
 	c.Settings = from.record.Settings
+	c.Omitted = from.record.Omitted
 	c.ClosedAt = from.closedSince
 	c.addDamagedTables(from.record.Tables)
 	c.Undone, err = original.compare(ctx, from, i)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkProofs(ctx); err != nil {
+	if err := c.unlessUnreadable(ctx, c.checkProofs(ctx)); err != nil {
 		return nil, err
 	}
 	return &c.Report, c.run(sqlstore.WithoutChecks(ctx), r.Progress)
@@ -158,22 +166,16 @@ func (c *checker) run(ctx context.Context, progress func(string, time.Duration))
 	if errors.Is(err, fault.ErrDamaged) { // checkProofs has reported the row that cannot be decoded
 		stores, err = fault.SkipCorrupted(c.DB.KeyStores().AllKeyStores(sqlstore.WithChecks(ctx)))
 	}
-	if err != nil {
+	if err := c.unlessUnreadable(ctx, errors.Join(err, c.openSecrets(ctx, stores), c.proveIdentities(ctx))); err != nil {
 		return err
-	}
-	if err := c.openSecrets(ctx, stores); err != nil {
-		return err
-	}
-	if err := c.proveIdentities(ctx); err != nil {
-		c.addFault("the installation", "some records cannot be read: "+err.Error())
 	}
 	c.openStores(stores)
 	progress("restoring an HSM of each cluster", 0)
-	if err := c.openClusters(ctx, stores); err != nil {
+	if err := c.unlessUnreadable(ctx, c.openClusters(ctx, stores)); err != nil {
 		return err
 	}
 	progress("decrypting the keys", 0)
-	if err := c.openKeys(ctx); err != nil {
+	if err := c.unlessUnreadable(ctx, c.openKeys(ctx)); err != nil {
 		return err
 	}
 	for _, s := range stores {
@@ -184,6 +186,16 @@ func (c *checker) run(ctx context.Context, progress func(string, time.Duration))
 
 func (c *checker) addFault(name, what string) {
 	c.Faults = append(c.Faults, Fault{Name: name, What: what})
+}
+
+// unlessUnreadable turns an error about records into a fault. The file has been authenticated, so
+// they were already unreadable in the installation, and its other keys can still be restored.
+func (c *checker) unlessUnreadable(ctx context.Context, err error) error {
+	if _, local := errors.AsType[*os.PathError](err); err == nil || local || ctx.Err() != nil {
+		return err
+	}
+	c.addFault("the installation", "some records cannot be read: "+err.Error())
+	return nil
 }
 
 // openSecrets opens the secrets that an installation reads when it starts, and the secrets of access keys. A start creates missing ones.
@@ -349,7 +361,7 @@ func (c *checker) openKeys(ctx context.Context) error {
 	for n, r := range results {
 		switch {
 		case r.fault != "":
-			c.addFault(c.keyName(ctx, &all[n]), r.fault)
+			c.Faults = append(c.Faults, Fault{Name: c.keyName(ctx, &all[n]), What: r.fault, Key: all[n].ARN()})
 		case r.waits:
 			c.Waiting++
 		case r.store != nil && r.store.Endpoint != "":

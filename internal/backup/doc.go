@@ -8,6 +8,8 @@
 //	origin.go    the differences between `keyward up` and `keyward serve` during a backup
 //	database.go  copies of SQLite and PostgreSQL databases
 //	prove.go     the search for damage in the copy
+//	auxiliary.go the files beside the database
+//	verify.go    the check of a new file
 //	series.go    the file's name and place
 //	ownfiles.go  the files that a backup may replace or remove
 //	record.go    the description of a file in its first header

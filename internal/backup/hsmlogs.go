@@ -19,7 +19,7 @@ const HsmLogsDir = "hsm-audit"
 
 // addHsmLogs adds the audit log of each HSM to the archive. A log that cannot be read causes only a warning, because no key depends on it.
 func (w *writer) addHsmLogs(ctx context.Context, add addFunc) error {
-	if err := w.origin.files([]string{HsmLogsDir}, add.file); err != nil { // of earlier restores
+	if err := add.auxiliary(w.earlierLogs); err != nil {
 		return err
 	}
 	for _, id := range w.hsms {

@@ -13,7 +13,7 @@ type File struct {
 	Series string
 	Made   time.Time // by the clock of that installation, which may have been wrong
 	Keys   int
-	// Problem says why the file is never chosen automatically, or is empty.
+	// Problem says why the file is not chosen without confirmation, or is empty.
 	Problem string
 	// Readable is false if only Path and Problem are known.
 	Readable bool
@@ -39,10 +39,21 @@ func (l *Listing) Choice() (File, bool) {
 	return l.Candidates[0], true
 }
 
+// Newest returns the candidate that descends from all others, even if it has a problem.
+func (l *Listing) Newest() (File, bool) {
+	for _, file := range l.Candidates {
+		mayBeNewer := func(other File) bool { return other.Path != file.Path && !file.follows(other) }
+		if file.Readable && !slices.ContainsFunc(l.Candidates, mayBeNewer) {
+			return file, true
+		}
+	}
+	return File{}, false
+}
+
 // add sorts files into the listing. Good backups that are superseded are left out.
 func (l *Listing) add(files []File) {
 	for _, file := range files {
-		superseded := slices.ContainsFunc(files, func(other File) bool { return other.supersedes(file) })
+		superseded := slices.ContainsFunc(files, func(other File) bool { return other.Problem == "" && other.follows(file) })
 		switch {
 		case !superseded:
 			l.Candidates = append(l.Candidates, file)
@@ -53,12 +64,12 @@ func (l *Listing) add(files []File) {
 	slices.SortStableFunc(l.Candidates, func(a, b File) int { return b.Made.Compare(a.Made) })
 }
 
-// supersedes reports whether f is a good backup of a later state than other. It relies on the
+// follows reports whether f is a backup of a later state than other. It relies on the
 // history rather than on dates. So a wrong clock does not matter, and the backups of a copied or
 // rolled-back data directory do not hide those of the original.
-func (f File) supersedes(other File) bool {
+func (f File) follows(other File) bool {
 	switch {
-	case f.Problem != "" || f.Series != other.Series:
+	case f.Series != other.Series:
 		return false
 	case other.id == "": // releases before 0.4.0 kept no history
 		return f.Made.After(other.Made)

@@ -29,3 +29,25 @@ func TestChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestNewest(t *testing.T) {
+	file := func(id, problem string, history ...string) File {
+		return File{Path: id, Series: "s", Readable: true, Problem: problem, id: id, history: history}
+	}
+	unreadable := File{Path: "x", Problem: "unreadable"}
+
+	for name, c := range map[string]struct {
+		files []File
+		want  string
+	}{
+		"several findings": {[]File{file("a", ""), file("c", "failed", "a", "b"), file("b", "failed", "a")}, "c"},
+		"diverged":         {[]File{file("b", "", "a"), file("c", "failed", "a")}, ""},
+		"unreadable":       {[]File{file("a", "failed"), unreadable}, ""},
+	} {
+		var listing Listing
+		listing.add(c.files)
+		if got, ok := listing.Newest(); got.Path != c.want || ok != (c.want != "") {
+			t.Errorf("%s: chose %q (%v), want %q", name, got.Path, ok, c.want)
+		}
+	}
+}

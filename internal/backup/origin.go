@@ -40,8 +40,8 @@ type origin interface {
 	workDir(size int64) (dir installation.Dir, release func() error, err error)
 	// requireRunning is called after an answer to Request.Call. It returns an error if that came from another installation.
 	requireRunning() error
-	// files calls add for each file in some subdirectories of the data directory, with its name in the archive.
-	files(dirs []string, add func(path, name string) error) error
+	// walk visits each file in some subdirectories of the data directory, with its name in the archive, and each unreadable directory.
+	walk(dirs []string, visit func(path, name string, err error))
 }
 
 func (r Request) origin() (origin, error) {
@@ -137,22 +137,15 @@ func (d directory) requireRunning() error {
 	return errors.Join(fmt.Errorf("%w: %s", ErrRunsElsewhere, d.Dir), lock.Close())
 }
 
-func (d directory) files(dirs []string, add func(path, name string) error) error {
+func (d directory) walk(dirs []string, visit func(path, name string, err error)) {
 	for _, saved := range dirs {
-		there, err := installation.Exists(d.Path(saved))
-		if there {
-			err = fs.WalkDir(os.DirFS(string(d.Dir)), saved, func(name string, e fs.DirEntry, err error) error {
-				if err != nil || !e.Type().IsRegular() {
-					return err
-				}
-				return add(d.Path(name), name)
-			})
-		}
-		if err != nil {
-			return err
-		}
+		_ = fs.WalkDir(os.DirFS(string(d.Dir)), saved, func(name string, e fs.DirEntry, err error) error {
+			if err != nil || e.Type().IsRegular() {
+				visit(d.Path(name), name, err)
+			}
+			return nil
+		})
 	}
-	return nil
 }
 
 // nodes is the origin for `keyward serve`. The database has everything except the seals.
@@ -161,9 +154,9 @@ type nodes struct {
 	accessKeyID string // of Request.Call
 }
 
-func (nodes) contains(string) (bool, error)                       { return false, nil }
-func (nodes) requireRunning() error                               { return nil } // database has checked the access key
-func (nodes) files([]string, func(path, name string) error) error { return nil }
+func (nodes) contains(string) (bool, error)              { return false, nil }
+func (nodes) requireRunning() error                      { return nil } // database has checked the access key
+func (nodes) walk([]string, func(string, string, error)) {}
 
 func (nodes) requireSealOutside(seals []rootkey.Seal) error {
 	if installation.OnlyTPMs(seals) {

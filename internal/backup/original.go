@@ -43,6 +43,19 @@ type Undone struct {
 	Warnings []error // about parts of the original that cannot be read
 }
 
+// LostKeys returns the KMS keys that only the original has, or that have other key material there.
+func (u Undone) LostKeys() (lost []Difference) {
+	for _, d := range u.Differences {
+		if d.Original == nil || d.Original.Kind != sqlstore.KeyResource {
+			continue
+		}
+		if d.Restored == nil || slices.Contains(d.Parts(), sqlstore.MaterialPart) {
+			lost = append(lost, d)
+		}
+	}
+	return lost
+}
+
 // Difference is a resource that is not the same in the backup and in the original. One of them may be nil.
 type Difference struct{ Restored, Original *sqlstore.Resource }
 
@@ -140,8 +153,13 @@ func (o original) compare(ctx context.Context, from *archive, restored *installa
 		return u, ctx.Err()
 	}
 	resources, err := restored.DB.Resources(ctx)
+	if err != nil {
+		u.Compared = false
+		u.Warnings = append(u.Warnings, fmt.Errorf("comparing the backup with the original: %w", err))
+		return u, ctx.Err()
+	}
 	u.Differences = differences(resources, o.resources)
-	return u, err
+	return u, nil
 }
 
 // routine are the events whose changes nobody needs to repeat.

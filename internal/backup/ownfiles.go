@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -56,6 +57,24 @@ func (o ownFiles) identify(path string) (ownFile, error) {
 		err = fmt.Errorf("it was renamed from %q", r.Name)
 	}
 	return f, err
+}
+
+// newest returns the path of the installation's newest matching file in a place, or "".
+func (o ownFiles) newest(place string, matches func(ownFile) bool) string {
+	paths := make(map[string]bool)
+	_ = addFiles(paths, place) // a file that cannot be read is no candidate
+
+	var last ownFile
+	for _, path := range slices.Backward(slices.Sorted(maps.Keys(paths))) {
+		f, err := o.identify(path)
+		if err != nil || !matches(f) || last.path != "" && f.position <= last.position {
+			continue
+		}
+		if last = f; last.position == len(o.ids)-1 {
+			break
+		}
+	}
+	return last.path
 }
 
 // requireReplaceable returns ErrNotReplaced if path exists and is not one of the installation's files.

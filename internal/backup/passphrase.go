@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
@@ -42,4 +45,38 @@ func (r Restoration) opener(ctx context.Context, seal rootkey.Sealer) (rootkey.S
 		return nil, err
 	}
 	return rootkey.Passphrase(passphrase)
+}
+
+// isRecoveryPassphrase excludes a passphrase that the installation starts with.
+func isRecoveryPassphrase(s rootkey.Seal) bool { return s.IsPassphrase() && !s.Opener }
+
+// warnOfChangedPassphrase tries the passphrase on the previous backup in the same place. If its
+// file was overwritten by accident, the operator's copy on paper would not open new backups.
+func (w *writer) warnOfChangedPassphrase(seals *rootkey.Seals) {
+	sealer, err := rootkey.Passphrase(w.Passphrase)
+	if err != nil {
+		return // the backup has no passphrase
+	}
+
+	place := w.To
+	if _, err := os.Stat(place); err != nil {
+		place = filepath.Dir(place)
+	}
+	previous, err := os.Open(w.own.newest(place, func(ownFile) bool { return true }))
+	if err != nil {
+		return
+	}
+	defer func() { _ = previous.Close() }() // it was only read
+
+	if _, err := openArchive(previous, sealer); !errors.Is(err, rootkey.ErrWrongSeal) {
+		return
+	}
+	w.Warnings = append(w.Warnings, fmt.Errorf("this passphrase does not open the previous backup %s: "+
+		"store it off this host, and keep the earlier one for earlier backups", previous.Name()))
+
+	isOther := func(s rootkey.Seal) bool { return isRecoveryPassphrase(s) && s.ID != w.record.OwnSeal }
+	if w.record.OwnSeal != 0 && slices.ContainsFunc(seals.List(), isOther) {
+		w.Warnings = append(w.Warnings, errors.New("the recovery passphrase is a seal, "+
+			"so it still opens every new backup; to change it, see docs/operations/seals.md"))
+	}
 }

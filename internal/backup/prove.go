@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -48,7 +47,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	if unread == nil {
 		unchecked := sqlstore.WithoutChecks(ctx)
 		unread = errors.Join(c.checkProofs(ctx), c.proveKeys(unchecked), c.proveIdentities(unchecked))
-		unread = errors.Join(unread, w.warnOfMissingKeys(ctx, db.CloudHSM(), root))
+		unread = errors.Join(unread, w.noteFailedClusters(ctx, db.CloudHSM()), w.warnOfMissingKeys(ctx, db.CloudHSM(), root))
 	}
 	if unread != nil { // the file is written all the same, because it may have the only copy of other keys
 		c.addFault("the installation", "some records cannot be read: "+unread.Error())
@@ -127,15 +126,7 @@ func (w *writer) describeFaults() *operator.BeginBackupInput {
 
 // lastComplete returns the newest complete file in the backup's place, or a placeholder.
 func (w *writer) lastComplete() string {
-	paths := make(map[string]bool)
-	_ = addFiles(paths, w.place) // a file that cannot be read is no candidate
-	last := ownFile{path: "OLDER-BACKUP", position: -1}
-	for _, path := range slices.Sorted(maps.Keys(paths)) {
-		if f, err := w.own.identify(path); err == nil && f.complete && f.position >= last.position {
-			last = f
-		}
-	}
-	return last.path
+	return cmp.Or(w.own.newest(w.place, func(f ownFile) bool { return f.complete }), "OLDER-BACKUP")
 }
 
 // proveKeys reads the keys in one pass, and examines them on all CPUs.

@@ -34,10 +34,22 @@ type record struct {
 	// OwnSeal is the seal for Request.PassphraseFile, or 0. The installation does not have this seal.
 	OwnSeal int `json:"ownSeal,omitempty"`
 	// Settings is nil if the server ran a release up to 0.6.0.
-	Settings *Settings `json:"settings,omitempty"`
+	Settings *Settings  `json:"settings,omitempty"`
+	Omitted  []Omission `json:"omitted,omitempty"`
 }
 
-func (r record) complete() bool { return len(r.Gaps) == 0 && !r.Damaged }
+func (r record) complete() bool { return len(r.Gaps) == 0 && !r.Damaged && len(r.Omitted) == 0 }
+
+// maxOmissions keeps a record below the 1 MiB that archive/tar allows for a header.
+const maxOmissions = 100
+
+// Omission is a file that a backup could not read. It contains no KMS or HSM key.
+type Omission struct {
+	Path  string `json:"path"`
+	Cause string `json:"cause"`
+}
+
+func (o Omission) String() string { return "the backup could not read " + o.Path + ": " + o.Cause }
 
 // Gap is a cluster whose HSMs could not make a backup for a file. A file with a gap is incomplete.
 type Gap struct {

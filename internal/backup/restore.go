@@ -20,6 +20,9 @@ import (
 // ErrNotEmpty is returned by Restore for a directory that has other files.
 var ErrNotEmpty = errors.New("a backup can be restored only into a new or empty directory")
 
+// BadFileHint is what to do about a backup file that is corrupted.
+const BadFileHint = "look for another copy of this file; an older backup is the last resort, because it lacks newer keys"
+
 // Restoration is the input of Restore and Check.
 type Restoration struct {
 	File string // the backup
@@ -37,6 +40,8 @@ type Restoration struct {
 	// Move keeps all seals, HSMs and key store connections. The file must be the final backup of its
 	// installation, without a passphrase of its own, and the nodes must run HSMs.
 	Move bool
+	// KeepPassphrase keeps the passphrase that opens the backup as a seal, if it was one of the original.
+	KeepPassphrase bool
 	// DryRun rolls back the copy to the nodes' database.
 	DryRun bool
 	// Progress is as in installation.Config.
@@ -45,18 +50,20 @@ type Restoration struct {
 
 // Restored describes an installation that was made from a backup.
 type Restored struct {
-	Made         time.Time          // when the backup was made
-	Unusable     []StrandedKeys     // in key stores of nodes, which need new HSMs
-	External     []*keystore.Record // external key stores, whose external keys are not in the file
-	Gaps         []Gap              // of the file
-	DroppedSeals []rootkey.Seal     // of the original, which do not open this installation
-	Kept         int                // the ID of the original's seal that opens this installation, or 0
-	Revived      bool               // that seal is one of Undone.RemovedSeals
-	Undone       Undone
-	Warnings     []error   // about damage, and parts other than keys that are not restored
-	Settings     *Settings // nil if the server ran a release up to 0.6.0
-	HasClusters  bool
-	HasHsmLogs   bool // the file has HsmLogsDir, and so has the data directory if there is one
+	Made           time.Time          // when the backup was made
+	Unusable       []StrandedKeys     // in key stores of nodes, which need new HSMs
+	External       []*keystore.Record // external key stores, whose external keys are not in the file
+	Gaps           []Gap              // of the file
+	DroppedSeals   []rootkey.Seal     // of the original, which do not open this installation
+	Kept           int                // the ID of the original's seal that opens this installation, or 0
+	Revived        bool               // that seal is one of Undone.RemovedSeals
+	KeptPassphrase bool               // see Restoration.KeepPassphrase
+	Omitted        []Omission
+	Undone         Undone
+	Warnings       []error   // about damage, and parts other than keys that are not restored
+	Settings       *Settings // nil if the server ran a release up to 0.6.0
+	HasClusters    bool
+	HasHsmLogs     bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
 
 // sealer returns the configured seal, or the default one of dir.
@@ -238,6 +245,7 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err := errors.Join(err, i.Close()); err != nil {
 		return made, err
 	}
+	made.Omitted = from.record.Omitted
 	sealed, err := t.sealRootKey(from, seal, &made)
 	if err != nil {
 		return made, err
@@ -269,11 +277,20 @@ func (t target) sealRootKey(from *archive, seal rootkey.Sealer, made *Restored) 
 		return from.seals.Content()
 	}
 
-	sealed, err := from.seals.Replace(seal)
-	if err != nil {
+	if err := from.sortSeals(seal, made); err != nil {
 		return nil, err
 	}
-	return sealed, from.sortSeals(seal, made)
+
+	// Other passphrases are dropped: nobody may know them any more, or they may have been stolen.
+	n := slices.IndexFunc(made.DroppedSeals, func(s rootkey.Seal) bool { return s.Opener && s.IsPassphrase() })
+	if n < 0 || !t.KeepPassphrase {
+		return from.seals.Replace(seal)
+	}
+
+	passphrase := made.DroppedSeals[n]
+	made.DroppedSeals = slices.Delete(made.DroppedSeals, n, n+1)
+	made.KeptPassphrase = true
+	return from.seals.Replace(seal, passphrase.ID)
 }
 
 // sortSeals sets DroppedSeals, Kept and Revived for an installation that only sealer opens.

@@ -26,6 +26,8 @@ var ErrNoBackups = errors.New("the directory contains no backup files")
 // takes seconds for each. The remaining files still make the choice ambiguous.
 const maxUnlockFailures = 2
 
+const locked = "not opened: it may require another passphrase or seal"
+
 // ListDirectory finds the newest backups in the directory r.File. It fails if no file can be read.
 func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	if err := hardening.Process(); err != nil {
@@ -57,6 +59,7 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	if !slices.ContainsFunc(s.files, func(f File) bool { return f.Readable }) {
 		return nil, cmp.Or(s.firstError, fmt.Errorf("%s: %w", r.File, ErrNoBackups))
 	}
+	s.readLocked(ctx)
 	s.listing.add(s.files)
 	return &s.listing, nil
 }
@@ -94,6 +97,13 @@ func (s *scanner) scan(ctx context.Context, path string) error {
 		return nil
 	}
 
+	if strings.HasPrefix(name, replacedPrefix) {
+		const problem = "saved before a restore; specify this file to undo that restore"
+		s.listing.Skipped = append(s.listing.Skipped, File{Path: path, Problem: problem})
+		s.firstError = cmp.Or(s.firstError, fmt.Errorf("%s: %s", path, problem))
+		return nil
+	}
+
 	err := s.read(ctx, path)
 	unrelated := errors.Is(err, backupfile.ErrForeign) && !strings.Contains(name, fileSuffix)
 	switch {
@@ -107,11 +117,27 @@ func (s *scanner) scan(ctx context.Context, path string) error {
 
 	problem := "unreadable: " + err.Error()
 	if errors.Is(err, rootkey.ErrWrongSeal) {
-		problem = "not opened: it may require another passphrase or seal"
+		problem = locked
 	}
 	s.files = append(s.files, File{Path: path, Problem: problem})
 	s.firstError = cmp.Or(s.firstError, fmt.Errorf("%s: %w", path, err))
 	return nil
+}
+
+// readLocked tries the root keys of the other files on those that the passphrase did not open.
+// Otherwise, a file from before a passphrase change would count as possibly newer.
+func (s *scanner) readLocked(ctx context.Context) {
+	for n, file := range s.files {
+		if file.Problem != locked {
+			continue
+		}
+		if root, rec := s.knownRoot(file.Path); root != nil {
+			file.id = rec.ID
+			if file.read(ctx, root) == nil {
+				s.files[n] = file
+			}
+		}
+	}
 }
 
 func (s *scanner) read(ctx context.Context, path string) error {
@@ -128,15 +154,9 @@ func (s *scanner) read(ctx context.Context, path string) error {
 		return nil
 	}
 
-	var from archive
-	err = from.withDatabase(ctx, path, root, func(i *installation.Installation) error {
-		return file.describe(ctx, i)
-	})
-	if err != nil {
+	if err := file.read(ctx, root); err != nil {
 		return err
 	}
-	file.Made = from.made
-	file.Readable = true
 	s.files = append(s.files, file)
 
 	if file.Problem == "" && len(file.history) > 0 {
@@ -147,12 +167,20 @@ func (s *scanner) read(ctx context.Context, path string) error {
 	return nil
 }
 
-// unlock returns a file's root key and record. It uses the seal only for a new root key.
-func (s *scanner) unlock(path string) (*rootkey.Ring, record, error) {
+// knownRoot returns nil unless the root key of another file opens this one.
+func (s *scanner) knownRoot(path string) (*rootkey.Ring, record) {
 	for _, root := range s.roots {
 		if rec, err := readRecord(path, root); err == nil {
-			return root, rec, nil
+			return root, rec
 		}
+	}
+	return nil, record{}
+}
+
+// unlock returns a file's root key and record. It uses the seal only for a new root key.
+func (s *scanner) unlock(path string) (*rootkey.Ring, record, error) {
+	if root, rec := s.knownRoot(path); root != nil {
+		return root, rec, nil
 	}
 
 	group := filepath.Base(path)
@@ -186,16 +214,30 @@ func (s *scanner) unlock(path string) (*rootkey.Ring, record, error) {
 func (r record) problem(name string) string {
 	switch {
 	case strings.HasSuffix(name, failedSuffix):
-		return "failed its check"
+		return "its verification found problems"
 	case r.Damaged:
 		return "contains corrupted records"
 	case len(r.Gaps) > 0:
 		return "incomplete: it may lack keys of " + r.Gaps[0].ClusterID
+	case len(r.Omitted) > 0:
+		return "incomplete: it lacks " + r.Omitted[0].Path
 	case r.Name != "" && r.Name != name:
 		return "renamed from " + r.Name
 	default:
 		return ""
 	}
+}
+
+// read sets the fields that come from the file's content.
+func (f *File) read(ctx context.Context, root *rootkey.Ring) error {
+	var from archive
+	err := from.withDatabase(ctx, f.Path, root, func(i *installation.Installation) error {
+		return f.describe(ctx, i)
+	})
+
+	f.Made = from.made
+	f.Readable = err == nil
+	return err
 }
 
 // describe sets the fields that come from the file's database.

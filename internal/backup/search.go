@@ -136,8 +136,8 @@ func addFiles(paths map[string]bool, path string) error {
 	for _, e := range entries {
 		name := e.Name()
 		unfinished := strings.HasPrefix(name, ".") && strings.HasSuffix(name, "unfinished")
-		isBackup := unfinished || strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)
-		if isBackup && !e.IsDir() {
+		isBackup := unfinished || IsFileName(name)
+		if isBackup && (e.Type().IsRegular() || e.Type() == fs.ModeSymlink) {
 			paths[filepath.Join(path, name)] = true
 		}
 	}

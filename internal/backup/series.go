@@ -21,7 +21,18 @@ const (
 	fileSuffix = ".kwb"
 	timeLayout = "20060102T150405Z"
 	nameLayout = timeLayout + fileSuffix // of the name of a file in a series, after the series
+
+	replacedPrefix = "before-restore-"
 )
+
+// ReplacedName names the last backup of an installation that a restore replaces. Retention keeps
+// that file, and ListDirectory skips it: a repeated restore must not undo itself.
+func ReplacedName(at time.Time) string { return replacedPrefix + at.UTC().Format(nameLayout) }
+
+// IsFileName reports whether a name has the suffix of a finished backup.
+func IsFileName(name string) bool {
+	return strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)
+}
 
 // checkTarget returns an error if the directory of Request.To is no place for the file.
 func (w *writer) checkTarget() error {
@@ -80,10 +91,13 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 		return errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(unfinished))
 	}
 	path := filepath.Join(dir, w.record.Name)
-	if w.Check && w.record.complete() {
-		if err := w.check(ctx, unfinished); err != nil { // the file may still have the only copy of some keys
-			kept := path + "." + w.began.Format("20060102T150405Z") + failedSuffix
-			return errors.Join(&FailedCheck{kept, err}, os.Rename(unfinished, kept), durable.SyncDir(dir))
+	if w.Check && len(w.Gaps)+len(w.Faults) == 0 {
+		if failed := w.verify(ctx, file); failed != nil { // the file may still have the only copy of some keys
+			failed.Path = path + "." + w.began.Format(timeLayout) + failedSuffix
+			if err := errors.Join(os.Rename(unfinished, failed.Path), durable.SyncDir(dir)); err != nil {
+				return errors.Join(failed.Cause, err)
+			}
+			return failed
 		}
 	}
 	replaced, absent := w.own.identify(path)
@@ -114,7 +128,7 @@ func (w *writer) chooseName(dir, series string) (string, error) {
 	if there && len(w.Faults) > 0 { // an earlier damaged file may have the last good copy of another key
 		return freeName(dir, strings.TrimSuffix(name, fileSuffix)+"-damaged-", w.began)
 	}
-	if there && len(w.Gaps) > 0 {
+	if there && !w.Complete() {
 		name = strings.TrimSuffix(name, fileSuffix) + "-incomplete" + fileSuffix
 	}
 	return name, w.own.requireReplaceable(filepath.Join(dir, name))
@@ -123,7 +137,7 @@ func (w *writer) chooseName(dir, series string) (string, error) {
 // openUnfinished opens and locks the file that becomes the backup. Timers of several nodes may start backups at the same time.
 func openUnfinished(path string) (*os.File, error) {
 	for {
-		file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
+		file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
 			return nil, err
 		}

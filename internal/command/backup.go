@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/backupfile"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
@@ -45,7 +46,7 @@ const statusIncomplete = 75
 func (*backupCommand) Help() string {
 	return "The backup contains all keys except those held by external key managers. " +
 		"The command verifies that stored key material can be decrypted and that policies can be parsed. " +
-		"The exit status is 75 if the file was written but contains corrupted records, " +
+		"The exit status is 75 if the file was written but contains corrupted records, lacks an unreadable file, " +
 		"or may be missing the newest keys of a cluster that has no healthy HSM. " +
 		"An incomplete backup never replaces an older backup and is not recorded as the latest backup."
 }
@@ -98,6 +99,11 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	case errors.Is(err, backup.ErrSealWithin):
 		return hinted{err, "save a passphrase in a file, keep a copy off this host, and run: " +
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
+	case failed != nil && failed.Cause == nil:
+		reportWarnings(env, written.Warnings)
+		reportFindings(env, failed.Findings[1:]) // the error has the first
+		return hinted{err, "keep this file, which has the newest keys, and all older backups; " +
+			"run keyward doctor for repair steps, and then back up again"}
 	case failed != nil:
 		return hinted{err, "to list all problems, run this command with the backup's passphrase or seal: " +
 			terminal.Command("keyward", "admin", "restore", "--check", failed.Path)}
@@ -126,7 +132,8 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	reportWarnings(env, written.Warnings)
-	status := cmp.Or(reportGaps(env, written.Gaps, "rerun this command when the cluster is ACTIVE"), reportFaults(env, written.Faults))
+	status := cmp.Or(reportGaps(env, written.Gaps, "rerun this command when the cluster is ACTIVE"), reportFaults(env, written.Faults),
+		reportOmissions(env, written.Omitted, "make it readable for the installation's user, and back up again"))
 	if c.Close {
 		next := "restore this backup and use the new installation"
 		if status != nil {
@@ -262,14 +269,30 @@ func reportGaps(env Env, gaps []backup.Gap, advice string) (status error) {
 	return status
 }
 
+// reportOmissions is like reportGaps, for the files that a backup could not read.
+func reportOmissions(env Env, omitted []backup.Omission, advice string) (status error) {
+	for _, o := range omitted {
+		_, _ = fmt.Fprintf(env.Stderr, "warning: %s; %s\n", terminal.Visible(o.String()), advice)
+		status = exitStatus(statusIncomplete)
+	}
+	return status
+}
+
+func reportFindings(env Env, faults []backup.Fault) {
+	for _, f := range faults[:min(len(faults), maxFaults)] {
+		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(f.String()))
+	}
+	if more := len(faults) - maxFaults; more > 0 {
+		_, _ = fmt.Fprintf(env.Stderr, "and %s more; keyward admin restore --check --json FILE lists all\n", thousands(more))
+	}
+}
+
 // reportFaults prints a warning for the first damaged records of a file. It returns statusIncomplete if there are any.
 func reportFaults(env Env, faults []backup.Fault) error {
 	if len(faults) == 0 {
 		return nil
 	}
-	for _, f := range faults[:min(len(faults), maxFaults)] {
-		_, _ = fmt.Fprintf(env.Stderr, "warning: %s: %s\n", terminal.Visible(f.Name), terminal.Visible(f.What))
-	}
+	reportFindings(env, faults)
 	_, _ = fmt.Fprintln(env.Stderr, "the database is corrupted: keep all older backups, "+
 		"which may contain the only intact copies; "+
 		"run keyward doctor for repair steps, and restore keys with keyward admin restore-keys")
@@ -301,9 +324,9 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	}
 	from := backup.Restoration{
 		File: c.File, Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
-		WithoutEvents: c.WithoutEvents, Original: c.Original, Progress: commandProgress(env.Stderr).begin,
+		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: commandProgress(env.Stderr).begin,
 	}
-	if err := chooseBackup(ctx, env, &from); err != nil {
+	if err := chooseBackup(ctx, env, &from, (*backup.Listing).Choice); err != nil {
 		return c.explain(given, env, err)
 	}
 	c.File = from.File
@@ -329,7 +352,8 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
 	reportSavedSettings(env, made.Settings)
-	status := reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies")
+	status := cmp.Or(reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies"),
+		reportOmissions(env, made.Omitted, "an older backup may contain it"))
 	_, err = fmt.Fprint(env.Stdout, c.summary(env, made))
 	return cmp.Or(err, status)
 }
@@ -349,6 +373,9 @@ func (c *restoreCommand) summary(env Env, made backup.Restored) string {
 	if made.Kept != 0 && !made.Undone.SealsCompared {
 		_, _ = fmt.Fprintf(&text, "Seal %d of the original installation also unlocks this one. "+
 			"If you removed that seal after the backup, replace it again:\n%s", made.Kept, c.replaceSeal())
+	}
+	if made.KeptPassphrase {
+		text.WriteString("The recovery passphrase is still a seal. If you changed it after the backup, change it again.\n")
 	}
 	return text.String() + "To start the installation:\n" + c.start(env) + "\n"
 }
@@ -441,6 +468,8 @@ func (c *restoreCommand) explain(given installationFlags, env Env, err error) er
 			"or a database URL; or omit the flag"}
 	case errors.Is(err, backup.ErrEventsDamaged):
 		return hinted{err, "use another copy of the file, or skip the audit events by rerunning the command with --without-events"}
+	case errors.Is(err, backupfile.ErrDamaged):
+		return hinted{err, backup.BadFileHint}
 	case errors.Is(err, backup.ErrNotEmpty):
 		return hinted{err, terminal.Command("keyward", "admin", "restore", c.File, "--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):

@@ -42,10 +42,14 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	if found.Settings != nil {
 		reportSavedSettings(env, found.Settings)
 	}
-	status := reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE")
+	status := cmp.Or(reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE"),
+		reportOmissions(env, found.Omitted, "an older backup may contain it"))
 	if len(found.Faults) > 0 {
-		return hinted{errors.New("the backup is not complete"), `"Verify a backup" in docs/operations/backup.md explains each problem; until they are fixed, do not restart ` +
-			"the installation, which may still be able to use these keys"}
+		return hinted{
+			errors.Join(errors.New("the installation had these problems when it was backed up"), found.Damaged),
+			`its other keys can be restored; "Verify a backup" in docs/operations/backup.md explains each problem. ` +
+				"If the installation is still running, fix them before you restart it",
+		}
 	}
 	return cmp.Or(found.Damaged, status)
 }

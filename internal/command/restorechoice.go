@@ -13,9 +13,11 @@ import (
 	"keyward/internal/command/prompt"
 )
 
-// chooseBackup replaces a directory in from.File with the backup to restore. If the choice is
-// ambiguous, it asks on a terminal and fails otherwise.
-func chooseBackup(ctx context.Context, env Env, from *backup.Restoration) error {
+// chooseBackup replaces a directory in from.File with the backup to restore. If choose finds none,
+// it asks on a terminal and fails otherwise.
+func chooseBackup(
+	ctx context.Context, env Env, from *backup.Restoration, choose func(*backup.Listing) (backup.File, bool),
+) error {
 	if info, err := os.Stat(from.File); err != nil || !info.IsDir() {
 		return nil // the restore reports a missing file
 	}
@@ -39,9 +41,9 @@ func chooseBackup(ctx context.Context, env Env, from *backup.Restoration) error 
 		_, _ = fmt.Fprintf(env.Stderr, "Skipping %s (%s).\n", terminal.Visible(file.Path), summarizeBackup(file))
 	}
 
-	chosen, ok := listing.Choice()
+	chosen, ok := choose(listing)
 	if !ok {
-		if chosen, err = askForBackup(ctx, env, listing.Candidates); err != nil {
+		if chosen, err = askForBackup(ctx, env, listing); err != nil {
 			return err
 		}
 	}
@@ -53,18 +55,23 @@ func chooseBackup(ctx context.Context, env Env, from *backup.Restoration) error 
 
 // askForBackup has no default answer: after a data loss, the latest file may be the backup of an
 // empty installation.
-func askForBackup(ctx context.Context, env Env, files []backup.File) (backup.File, error) {
+func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup.File, error) {
+	files := listing.Candidates
 	_, _ = fmt.Fprintln(env.Stderr, "Backups that may contain the newest keys (each installation or restore has its own series):")
 	for i, file := range files {
 		_, _ = fmt.Fprintf(env.Stderr, "%3d  %s\n     %s\n", i+1, terminal.Visible(file.Path), summarizeBackup(file))
 	}
 
+	hint := "repeat the command with one of these files instead of the directory"
+	if newest, ok := listing.Newest(); ok {
+		_, _ = fmt.Fprintf(env.Stderr, "The newest is %s. Any other lacks the keys that were created in between.\n",
+			terminal.Visible(newest.Path))
+		hint = "repeat the command with " + terminal.Command(newest.Path) + " instead of the directory"
+	}
+
 	operator := prompt.New(env.Stdin, env.Stderr)
 	if operator == nil {
-		return backup.File{}, hinted{
-			errors.New("cannot choose a backup automatically; nothing was changed"),
-			"repeat the command with one of these files instead of the directory",
-		}
+		return backup.File{}, hinted{errors.New("cannot choose a backup automatically; nothing was changed"), hint}
 	}
 
 	for {

@@ -20,6 +20,7 @@ type setupCommand struct {
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
 	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
 	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
+	WithoutEvents  bool     `help:"With --restore, skip audit events and HSM audit logs, for example because they are corrupted."`
 	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
 	Node           bool     `help:"Make this host a node of a multi-node installation. If the host has its own installation, its data is migrated to the PostgreSQL database specified in the --config file. To add a new host to existing nodes, first copy /etc/keyward from one of them."`
@@ -42,6 +43,9 @@ func (c *setupCommand) Validate() error {
 	if c.Node && (c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.PassphraseFile != "") {
 		return errors.New("--node cannot be combined with --name, --admin, --restore or --passphrase-file")
 	}
+	if c.WithoutEvents && c.Restore == nil {
+		return errors.New("--without-events requires --restore")
+	}
 	if c.Restore != nil && *c.Restore == "" {
 		return errors.New("--restore requires a backup file or directory")
 	}
@@ -55,6 +59,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Admin:          c.Admin,
 		Config:         c.Config,
 		PassphraseFile: c.PassphraseFile,
+		WithoutEvents:  c.WithoutEvents,
 		LocalBackups:   c.LocalBackups,
 		Yes:            c.Yes,
 		Node:           c.Node,
@@ -62,7 +67,9 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Release:        "keyward " + Release,
 		Out:            env.Stdout,
 		Progress:       commandProgress(env.Stderr).begin,
-		ChooseBackup:   func(from *backup.Restoration) error { return chooseBackup(ctx, env, from) },
+		ChooseBackup: func(from *backup.Restoration) error {
+			return chooseBackup(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
+		},
 	}
 	if c.Restore != nil {
 		if options.Restore, err = readPath(*c.Restore); err != nil {

@@ -1,8 +1,8 @@
 package setup
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -37,7 +37,7 @@ func (h *host) listBackups() (paths []string, err error) {
 func backupsIn(dir string) (paths []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
-		if filepath.Ext(entry.Name()) == ".kwb" {
+		if backup.IsFileName(entry.Name()) {
 			paths = append(paths, filepath.Join(dir, entry.Name()))
 		}
 	}
@@ -72,16 +72,14 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 		}
 	}
 
-	if err := control(ctx, h.service.Backup, "start"); err != nil {
-		return "", err
-	}
+	failed := control(ctx, h.service.Backup, "start")
 	after, err := h.listBackups()
 	if err != nil {
 		return "", err
 	}
 	written := slices.DeleteFunc(after, func(path string) bool { return slices.Contains(before, path) })
 	if len(written) == 0 {
-		return "", fmt.Errorf("%s wrote no file to %s", h.service.Backup.Name, h.backupDirectory())
+		return "", cmp.Or(failed, fmt.Errorf("%s wrote no file to %s", h.service.Backup.Name, h.backupDirectory()))
 	}
 
 	from := h.restoration(written[0])
@@ -90,8 +88,21 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 		from.SealConfig = h.seal.target
 		opener = "the seal"
 	}
-	_, err = h.verifyBackup(ctx, from)
-	return fmt.Sprintf("wrote %s, and verified it with %s", from.File, opener), err
+	report, err := h.verifyBackup(ctx, from)
+	if err != nil {
+		return "", err
+	}
+
+	// A restored installation has its original's problems, and needs nightly backups all the more.
+	found := findings(report)
+	switch {
+	case len(found) == 0:
+		return fmt.Sprintf("wrote %s, and verified it with %s", from.File, opener), failed
+	case h.Restore != "" && h.seal.exposed == "":
+		return fmt.Sprintf("wrote %s, which opens with %s but has problems:%s", from.File, opener, list(found)), nil
+	default:
+		return "", fmt.Errorf("the backup %s found problems in the installation:%s", from.File, list(found))
+	}
 }
 
 // hasCurrentBackup reports whether a recent backup has the current settings, credentials and seals.
@@ -125,7 +136,8 @@ func (h *host) restoration(path string) backup.Restoration {
 	return backup.Restoration{File: path, Data: string(h.data), Passphrase: h.passphrase.text, Progress: h.Progress}
 }
 
-// verifyBackup restores a backup to a temporary directory and opens every key.
+// verifyBackup restores a backup to a temporary directory and opens every key. It fails only for
+// a bad file. Problems of the installation are findings.
 func (h *host) verifyBackup(ctx context.Context, from backup.Restoration) (report *backup.Report, err error) {
 	err = h.service.Run(func() error {
 		report, err = backup.Check(ctx, from)
@@ -134,12 +146,26 @@ func (h *host) verifyBackup(ctx context.Context, from backup.Restoration) (repor
 
 	if err == nil {
 		err = report.Damaged
-		if len(report.Faults) > 0 {
-			err = errors.New(report.Faults[0].Name + ": " + report.Faults[0].What)
-		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("verifying the backup %s: %w", from.File, err)
 	}
 	return report, nil
+}
+
+// findings describes the problems that an installation had when it was backed up.
+func findings(report *backup.Report) (found []string) {
+	for _, gap := range report.Gaps {
+		found = append(found, gap.ClusterID+": the backup may lack its newest keys")
+	}
+	for _, fault := range report.Faults {
+		found = append(found, fault.String())
+	}
+	for _, omission := range report.Omitted {
+		found = append(found, omission.String())
+	}
+	if report.Events != "" {
+		found = append(found, "the backup "+report.Events)
+	}
+	return found
 }

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/backup"
 	"keyward/internal/base/durable"
 	"keyward/internal/installation"
@@ -113,23 +112,8 @@ func (n *nodeSetup) rehearse(ctx context.Context) error {
 
 // writeBackup backs up the single host, and fails unless the file contains everything.
 func (n *nodeSetup) writeBackup(ctx context.Context, request backup.Request) (string, error) {
-	source := host{service: n.single, seal: sealPlan{target: n.single.Seal()}}
-	owner, _, err := source.connect(ctx)
-	if err != nil {
-		return "", err
-	}
-
-	request.Config = source.withSeal(source.seal.target)
-	request.Progress = n.Progress
 	request.To = n.backupDirectory()
-	request.Release = n.Release
-	request.Call = operatorclient.New(owner).Call
-
-	var written backup.Written
-	err = n.single.Run(func() (err error) {
-		written, err = backup.Write(ctx, request)
-		return err
-	})
+	written, err := n.backUpService(ctx, n.single, request)
 	if err != nil {
 		return "", err
 	}

@@ -21,6 +21,10 @@ func (h *host) setDataAside(ctx context.Context) (string, error) {
 		return "", nil
 	}
 
+	if err := h.backUpReplaced(ctx); err != nil {
+		return "", err
+	}
+
 	// From here on, a reboot must not create an empty installation.
 	if err := h.mark(); err != nil {
 		return "", err

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/backupfile"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
@@ -24,6 +25,7 @@ type restorePlan struct {
 	report   *backup.Report
 	settings *backup.Settings
 	done     bool // an earlier run has restored this file
+	replaces bool // the data directory has another installation
 
 	shared       string // a temporary copy of a file that only root can read, or ""
 	removeShared func() error
@@ -58,7 +60,11 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		h.warn("This installation was already restored from that backup, and is NOT restored again. " +
 			"To repeat the restore, first run: systemctl stop keyward")
 	}
+	h.restore.replaces = h.existing && !h.restore.done && !exists(h.data.Path(installation.RestoringFile))
 	h.existing = h.restore.done
+	if h.restore.replaces {
+		h.announceReplacement()
+	}
 
 	err = h.makeReadable()
 	if h.restore.done && errors.Is(err, os.ErrNotExist) {
@@ -78,10 +84,9 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	if err := h.service.Run(func() error { return h.ChooseBackup(&from) }); err != nil {
 		return explainPassphrase(err)
 	}
-	report, err := h.verifyBackup(ctx, from)
+	report, err := h.examineBackup(ctx, from)
 	if err != nil {
-		const hint = "specify another backup; to examine this one: keyward admin restore --check FILE"
-		return explainPassphrase(&Error{err, hint})
+		return err
 	}
 
 	if h.restore.shared == "" {
@@ -93,10 +98,36 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	if report.Settings == nil {
 		h.warn("The backup contains no settings. Supply the original's with --name and --config.")
 	}
-	for _, gap := range report.Gaps {
-		h.warn("The backup may lack the newest keys of %s. Keep the disks of its HSMs.", gap.ClusterID)
+	if found := findings(report); len(found) > 0 {
+		h.warn("The file is intact, but the installation had problems when it was backed up:%s\n"+
+			"Restore it anyway to get the newest keys. Keep the older backups and disks for the repair.", list(found))
+	}
+	if h.restore.replaces {
+		h.warnOfLostKeys(report.Undone)
 	}
 	return nil
+}
+
+// examineBackup verifies the backup, and compares it with the installation that it replaces.
+func (h *host) examineBackup(ctx context.Context, from backup.Restoration) (*backup.Report, error) {
+	from.WithoutEvents = h.WithoutEvents
+	if h.restore.replaces {
+		from.Original = string(h.data)
+	}
+
+	report, err := h.verifyBackup(ctx, from)
+	if errors.Is(err, backup.ErrNoOriginal) {
+		from.Original = ""
+		report, err = h.verifyBackup(ctx, from)
+	}
+
+	switch {
+	case errors.Is(err, backup.ErrEventsDamaged):
+		return nil, &Error{err, "use another copy of this file, or restore all its keys with --without-events"}
+	case errors.Is(err, backupfile.ErrDamaged):
+		return nil, &Error{err, backup.BadFileHint}
+	}
+	return report, explainPassphrase(err)
 }
 
 func explainPassphrase(err error) error {
@@ -117,12 +148,24 @@ func (h *host) restoredFrom(ctx context.Context) string {
 		return ""
 	}
 
-	if !h.service.Active {
-		if last, err := h.lastBackup(ctx); err != nil || last != nil && last.Seals != nil {
-			return ""
-		}
+	if !h.service.Active && !h.awaitsFirstBackup(ctx) {
+		return ""
 	}
 	return string(origin.Expose())
+}
+
+// awaitsFirstBackup reports whether the backup history has nothing but the restored file.
+func (h *host) awaitsFirstBackup(ctx context.Context) bool {
+	var history []string
+	err := h.service.Run(func() error {
+		i, err := installation.Open(ctx, h.service.Installation(), installation.Options{Mode: installation.Read})
+		if err != nil {
+			return err
+		}
+		history, err = i.BackupFiles(ctx)
+		return errors.Join(err, i.Close())
+	})
+	return err == nil && len(history) <= 1
 }
 
 // makeReadable copies a backup file that the service's user cannot read, such as one in /root.
@@ -216,6 +259,7 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 	from := h.restoration(h.restore.source())
 	from.SealConfig = h.seal.target
 	from.Database = h.database()
+	from.WithoutEvents = h.WithoutEvents
 
 	var restored backup.Restored
 	err := h.service.Run(func() (err error) {

@@ -26,6 +26,7 @@ type Options struct {
 	Config         string   // a file with further settings of "keyward up"
 	PassphraseFile string
 	Restore        string // a backup file or a directory of backups
+	WithoutEvents  bool   // as in backup.Restoration
 	LocalBackups   bool   // accept backups on the data's file system
 	Yes            bool   // do not ask for confirmation
 	Node           bool   // set up keyward-node.service

@@ -83,16 +83,25 @@ func (c *Cluster) startOver() error {
 // ErrNoBackup is returned by CopyLatestBackup.
 var ErrNoBackup = errors.New("the cluster has no backup")
 
-// CopyLatestBackup writes the contents of the backup that the first HSM of a restored cluster is made from. It returns ErrNoBackup or
-// *BadBackup if the HSM could not be made.
-func CopyLatestBackup(ctx context.Context, store Store, c *Cluster, to io.Writer) error {
+// LatestBackup returns the backup from which a cluster would be restored, or ErrNoBackup.
+func LatestBackup(ctx context.Context, store Store, c *Cluster) (*Backup, error) {
 	all, err := fault.SkipCorrupted(store.AllBackups(ctx))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	b := c.latestBackup(all)
 	if b == nil {
-		return ErrNoBackup
+		return nil, ErrNoBackup
+	}
+	return b, nil
+}
+
+// CopyLatestBackup writes the contents of the backup that the first HSM of a restored cluster is made from. It returns ErrNoBackup or
+// *BadBackup if the HSM could not be made.
+func CopyLatestBackup(ctx context.Context, store Store, c *Cluster, to io.Writer) error {
+	b, err := LatestBackup(ctx, store, c)
+	if err != nil {
+		return err
 	}
 	return ReadContents(ctx, store, b, to)
 }

@@ -22,6 +22,12 @@ type Part struct {
 	Hash [sha256.Size]byte
 }
 
+// The Kind of KMS keys, and the name of the Part that identifies their current key material.
+const (
+	KeyResource  = "key"
+	MaterialPart = "key material"
+)
+
 // resourceKind has a query that selects Resource.Name, Note and State, and then the parts. It uses only columns that all releases have.
 type resourceKind struct {
 	name, query string
@@ -34,9 +40,9 @@ const (
 )
 
 var resourceKinds = []resourceKind{
-	{"key", `SELECT ` + kmsARN + ` || 'key/' || id,
+	{KeyResource, `SELECT ` + kmsARN + ` || 'key/' || id,
 		(SELECT coalesce(min(a.name), '') FROM kms_alias a WHERE a.account = k.account AND a.region = k.region AND a.key_id = k.id),
-		state, policy, tags, description, material_id FROM kms_key k`, []string{"policy", "tags", "description", "key material"}},
+		state, policy, tags, description, material_id FROM kms_key k`, []string{"policy", "tags", "description", MaterialPart}},
 	{"alias", `SELECT ` + kmsARN + ` || name, '', key_id FROM kms_alias`, nil},
 	{"grant", `SELECT id || ' of ' || ` + kmsARN + ` || 'key/' || key_id, name, '' FROM kms_grant`, nil},
 	{"key store", `SELECT id, name, '', name, cluster_id FROM key_store`, []string{"name", "cluster"}},
