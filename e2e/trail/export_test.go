@@ -63,6 +63,17 @@ func TestExportPausesAndResumes(t *testing.T) {
 	i.Shell(disk, "keyward doctor", "")
 }
 
+func TestExportContinuesBesideALargeDatabase(t *testing.T) {
+	disk := t.TempDir()
+	disktest.Mount(t, disk, 32<<20)
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	key := createKey(t, i)
+
+	// The exporter uses only the database's size.
+	must.Do(t, os.WriteFile(filepath.Join(disk, "keyward.db"), make([]byte, 12<<20), 0o600))
+	i.Shell(disk, "KEYWARD_DATA=. keyward admin trail follow --once --start oldest --output out; grep "+key+" out", "")
+}
+
 // TestExportSurvivesSIEMOutage rotates a node's export while rsyslog cannot reach its server.
 func TestExportSurvivesSIEMOutage(t *testing.T) {
 	needPrograms(t, "logrotate", "rsyslogd")

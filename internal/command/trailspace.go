@@ -128,7 +128,7 @@ func (f *follower) reserve(file *os.File, diskSize uint64) uint64 {
 	if err == nil && output.Dev == database.Dev {
 		reserve += 2 * uint64(database.Size) // for the nightly backup
 	}
-	return reserve
+	return min(reserve, diskSize/5) // a large database must not stop the export on a roomy disk
 }
 
 // reportPause tells the server why the export is paused, or with "" that it has resumed.
