@@ -32,8 +32,10 @@ func TestDoctorExaminesTheService(t *testing.T) {
 	h.followRepairs()
 
 	h.wantRisks("chmod 0500 /var/backups/keyward; ! systemctl start keyward-backup", "timer", "alerts")
+	h.fails(3, "keyward doctor --json", `"timer"`, "systemctl start keyward-backup")
 	h.sh("chmod 0700 /var/backups/keyward")
 	h.followRepairs()
+	h.sh("keyward doctor")
 
 	h.wantRisks("umount /var/backups/keyward", "storage", "alerts")
 }

@@ -224,8 +224,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 		return found.WithError(err), err
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
-	checks = c.host.refine(ctx, account, checks, c.Production)
-	found.Installation = append(found.Installation, checks...)
+	found.Installation = append(found.Installation, c.host.refine(ctx, account, checks, c.Production)...)
 	found.Warnings = append(found.Warnings, warnings...)
 	if len(checks) == 0 && account.BaseEndpoint != nil {
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",

@@ -35,6 +35,9 @@ func (e *serviceExaminer) refine(
 		return checks
 	}
 	if e.facts != nil {
+		if unit, err := systemd.LoadUnit(ctx, s.Backup.Name); err == nil { // it may have run again
+			e.noteBackup(unit)
+		}
 		return diagnosis.ExamineService(checks, *e.facts)
 	}
 
@@ -44,10 +47,10 @@ func (e *serviceExaminer) refine(
 		Files:        s.Files,
 		TimerEnabled: s.Timer.Enabled && s.Timer.Active,
 		BackupError:  s.Backup.Err,
-		BackupFailed: s.Backup.Failed,
 		BackupChecks: s.Backup.Bool("check"),
 		HasConfig:    s.Flag("config") != "",
 	}
+	e.noteBackup(s.Backup)
 	if endpoint, err := s.Endpoint(); err == nil {
 		e.facts.HandedOver = endpoint.AccessKeyID == ""
 	}
@@ -67,6 +70,11 @@ func (e *serviceExaminer) refine(
 		e.facts.BesideData, e.facts.BackupDirError = sharesFileSystem(installation.Dir(s.Data()), dir)
 	}
 	return diagnosis.ExamineService(checks, *e.facts)
+}
+
+func (e *serviceExaminer) noteBackup(unit *systemd.Unit) {
+	e.facts.BackupFailed = unit.Failed
+	e.facts.BackupIncomplete = unit.ExitStatus == statusIncomplete
 }
 
 // tryNextSeal unlocks the root key with the user, environment and flags of the next startup.

@@ -21,6 +21,8 @@ type ServiceFacts struct {
 	BackupFailed bool  // in its last run
 	BackupChecks bool  // it has --check
 
+	BackupIncomplete bool // the failed run still wrote a file
+
 	// BackupDir is empty if it was not compared with the data directory.
 	BackupDir      string
 	BackupDirError error
@@ -44,6 +46,12 @@ func ExamineService(checks []Check, s ServiceFacts) []Check {
 		case c.State == StateAtRisk:
 			checks[i].Repair = s.repair(c)
 		}
+	}
+
+	// The server lists the timer only for --production.
+	hasTimer := slices.ContainsFunc(checks, func(c Check) bool { return c.Name == CheckTimer })
+	if s.BackupFailed && !hasTimer {
+		checks = append(checks, s.failedBackup())
 	}
 
 	alreadyReported := !s.Node && StartAtRisk(checks)
@@ -72,20 +80,32 @@ func (s ServiceFacts) failedStart() Check {
 func (s ServiceFacts) checkTimer() Check {
 	unit := s.Name + "-backup"
 	switch {
+	case s.BackupFailed && (s.TimerEnabled || s.Node):
+		return s.failedBackup()
 	case !s.TimerEnabled && s.Node:
 		return unchecked(CheckTimer, unit+".timer is not enabled on this host; one of the nodes must run it")
 	case !s.TimerEnabled:
 		return atRisk(CheckTimer, unit+".timer is disabled or stopped, so no nightly backups are made.", runSetup)
-	case s.BackupFailed:
-		return atRisk(CheckTimer, "The last run of "+unit+" failed.", Step{
-			Purpose: "Find the cause of the failed backup, and fix it.",
-			Command: terminal.Command("journalctl", "--no-pager", "--lines=20", "--unit="+unit),
-		}, s.backUp())
 	case s.BackupError != nil:
 		return unchecked(CheckTimer, unit+".timer is enabled, but: "+s.BackupError.Error())
 	default:
 		return well(CheckTimer, unit+".timer is enabled and active")
 	}
+}
+
+func (s ServiceFacts) failedBackup() Check {
+	unit := s.Name + "-backup"
+	text := "The last run of " + unit + " failed."
+	readLog := Step{
+		Purpose: "Find the cause of the failed backup, and fix it.",
+		Command: terminal.Command("journalctl", "--no-pager", "--lines=20", "--unit="+unit),
+	}
+
+	if s.BackupIncomplete {
+		text = "The last run of " + unit + " wrote an incomplete backup. Keep that file and the older ones."
+		readLog.Purpose = "Find out what the backup lacks, and fix the cause."
+	}
+	return atRisk(CheckTimer, text, readLog, s.backUp())
 }
 
 func (s ServiceFacts) checkStorage() Check {

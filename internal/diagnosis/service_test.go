@@ -42,6 +42,28 @@ func TestServiceRisks(t *testing.T) {
 	}
 }
 
+func TestFailedBackupIsARiskWithoutProduction(t *testing.T) {
+	for _, facts := range []diagnosis.ServiceFacts{
+		{Name: "keyward"},
+		{Name: "keyward-node", Node: true, BackupIncomplete: true},
+	} {
+		if checks := diagnosis.ExamineService(nil, facts); len(checks) > 0 {
+			t.Errorf("%s without a failure: %+v", facts.Name, checks)
+		}
+
+		facts.BackupFailed = true
+		checks := diagnosis.ExamineService(nil, facts)
+		if len(checks) != 1 || checks[0].State != diagnosis.StateAtRisk {
+			t.Fatalf("%s after a failure: %+v", facts.Name, checks)
+		}
+		for _, step := range checks[0].Repair {
+			if !strings.Contains(step.Command, facts.Name+"-backup") {
+				t.Errorf("%q is not about the backups of %s", step.Command, facts.Name)
+			}
+		}
+	}
+}
+
 func TestProductionRepairsForNodes(t *testing.T) {
 	facts := diagnosis.InstallationFacts{Processes: []diagnosis.Process{{Node: "a"}}}
 	checks := diagnosis.ExamineProduction(facts, diagnosis.ProductionFacts{

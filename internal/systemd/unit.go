@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,7 @@ type Unit struct {
 	Masked                  bool
 	Running                 bool      // it has a process, which may still be starting
 	Started                 time.Time // of that process
+	ExitStatus              int       // of the last process
 
 	Args        []string // the command line, with variables expanded
 	Environment map[string]string
@@ -85,6 +87,7 @@ func ParseUnit(shown string) *Unit {
 		user:        properties["User"],
 		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
 	}
+	u.ExitStatus, _ = strconv.Atoi(properties["ExecMainStatus"]) // timers have none
 	u.Err = u.readEnvironment(properties["Environment"], environmentFiles)
 	u.expand(properties["ExecStart"])
 	u.Err = errors.Join(u.Err, requirePackagedCommand(properties), u.readConfig())
