@@ -13,14 +13,14 @@ var noUserText = []string{
 	"command/drill/", "command/login/cache.go", "command/login/profile.go", "command/pkcs11check.go", "hsm/addressbook/", "hsm/hsmnode/",
 	"installation/knownseals.go", "installation/socket_linux.go", "server/machines.go",
 	"services/cloudhsm/", "storage/", "xksproxy/audit.go", "xksproxy/stamp.go", "xksproxy/xkskeys/counts.go",
-	"base/runas/", "command/servicefiles.go", "setup/",
+	"base/runas/", "base/servicedir/", "command/servicefiles.go", "setup/",
 	"systemd/unit.go", // environment files must be read exactly as systemd reads them
 }
 
 // TestReadersUseUsertext finds source files that read a file, a password or PEM without package usertext. Flags need no such test:
 // readValues in package command reads all of them.
 func TestReadersUseUsertext(t *testing.T) {
-	reader := regexp.MustCompile(`\b(os\.ReadFile|os\.Open|term\.ReadPassword|pem\.Decode|AppendCertsFromPEM|tls\.(Load)?X509KeyPair)\(`)
+	reader := regexp.MustCompile(`\b((os|servicedir)\.(ReadFile|Open)|term\.ReadPassword|pem\.Decode|AppendCertsFromPEM|tls\.(Load)?X509KeyPair)\(`)
 	forTests := regexp.MustCompile(`_test\.go$|test/`)
 	walk(t, ".go", func(path string) {
 		name, internal := strings.CutPrefix(path, "internal/")

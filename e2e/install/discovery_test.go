@@ -52,6 +52,9 @@ func TestCommandsFindTheService(t *testing.T) {
 	h.runEverydayCommands("keyward.service")
 	h.sh("keyward doctor --data /var/lib/keyward; source /var/lib/keyward/env; keyward admin list-accounts")
 	h.sh(asAlice + "keyward admin create-key-store Second --to second")
+	h.sh(`install -d -o keyward -g adm /var/log/keyward
+		keyward admin trail follow --once --output /var/log/keyward/events.json
+		stat -c %U:%G /var/log/keyward/events.json`, "keyward:adm")
 	h.fails(1, "cd /; runuser -u nobody -- keyward admin list-accounts", "hint: sudo keyward admin list-accounts")
 	for _, command := range []string{"list-accounts", "rotate-root-key", "backup"} {
 		h.fails(1, asAlice+"AWS_ACCESS_KEY_ID=AKIAAAAAAAAAAAAAAAAA keyward admin "+command, "UnrecognizedClient")

@@ -17,10 +17,10 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/addressbook"
-	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/provision"
 	"keyward/internal/services/network/ec2client"
 )
@@ -46,15 +46,9 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(durable.Mkdir(c.To), durable.Adopt(c.To)); err != nil {
+	err = servicedir.Change(c.To, func() error { return durable.Mkdir(c.To) })
+	if err := errors.Join(err, durable.Adopt(c.To)); err != nil {
 		return fmt.Errorf("creating the --to directory: %w", err)
-	}
-	configure := where.SaveOwn
-	data := env.Getenv(dataVariable) // on a node, credential files from before the move still set it
-	if service := env.installed(); service != nil && (sameFile(data, service.Data()) || isPackagedData(data)) {
-		configure = func(cluster clusterconfig.Config) error { // it goes into the data directory
-			return service.Account.Run(func() error { return where.SaveOwn(cluster) })
-		}
 	}
 	log, progress := logFlags{}.reporting(env.Stderr)
 	state := progressFile(filepath.Join(c.To, "progress.json"))
@@ -62,7 +56,7 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 		Name: c.Name, Count: c.Hsms, Dir: c.To,
 		KMS: kms.NewFromConfig(i.config), CloudHSM: cloudhsmv2.NewFromConfig(i.config), Endpoint: *i.config.BaseEndpoint,
 		Subnets: func(ctx context.Context) ([]string, error) { return defaultSubnets(ctx, i.config) },
-		HSMs:    &remoteHSMs{config: i.config}, Configure: configure, Settings: state, Sealer: state, Progress: progress.begin, Log: log,
+		HSMs:    &remoteHSMs{config: i.config}, Configure: where.SaveOwn, Settings: state, Sealer: state, Progress: progress.begin, Log: log,
 	})
 	if err != nil {
 		return hinted{fmt.Errorf("creating key store %s: %w", c.Name, err), "rerun the command to resume"}
@@ -117,7 +111,7 @@ type progressFile string
 
 // Setting implements provision.Settings.
 func (path progressFile) Setting(context.Context, string) ([]byte, error) {
-	text, err := os.ReadFile(string(path))
+	text, err := servicedir.ReadFile(string(path))
 	if errors.Is(err, os.ErrNotExist) {
 		err = fault.ErrNotFound
 	}
@@ -126,7 +120,7 @@ func (path progressFile) Setting(context.Context, string) ([]byte, error) {
 
 // PutSetting implements provision.Settings.
 func (path progressFile) PutSetting(_ context.Context, _ string, value []byte) error {
-	return durable.WriteFile(string(path), value)
+	return servicedir.Change(string(path), func() error { return durable.WriteFile(string(path), value) })
 }
 
 // Seal implements provision.Sealer. The folder has the administrator's password anyway, for its owner only.

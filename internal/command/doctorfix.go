@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/cloudhsmcli"
@@ -72,7 +72,7 @@ func knownAdmin(env Env, name, trustAnchor string) (login doctor.Login, source s
 		return doctor.Login{Role: "admin", User: user, Password: password}, "your login as " + user
 	}
 	file := adminPassword(trustAnchor)
-	text, err := os.ReadFile(file)
+	text, err := servicedir.ReadFile(file)
 	if err != nil || name != "admin" {
 		return login, ""
 	}

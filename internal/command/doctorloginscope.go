@@ -2,13 +2,13 @@ package command
 
 import (
 	"context"
-	"os"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/cloudhsmcli"
@@ -66,7 +66,7 @@ func matchesStoredPassword(env Env, store types.CustomKeyStoresListEntry) bool {
 	}
 	defer given.Wipe()
 
-	text, err := os.ReadFile(adminPassword(aws.ToString(store.TrustAnchorCertificate)))
+	text, err := servicedir.ReadFile(adminPassword(aws.ToString(store.TrustAnchorCertificate)))
 	if err != nil {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"keyward/internal/base/hardening"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/clusterconfig"
@@ -77,7 +78,7 @@ func (c *pkcs11Serve) Run(ctx context.Context, env Env) error {
 	}
 	log := env.Stderr
 	if c.LogFile != "" {
-		file, err := os.OpenFile(c.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+		file, err := servicedir.OpenFile(c.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 		if err == nil {
 			log = file
 			defer func() { _ = file.Close() }() // the program has ended

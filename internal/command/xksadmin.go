@@ -14,6 +14,7 @@ import (
 	"keyward/internal/api/xks"
 	"keyward/internal/api/xks/keytrial"
 	"keyward/internal/base/filelock"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/xksproxy"
 	"keyward/internal/xksproxy/xkskeys"
@@ -65,7 +66,7 @@ func (c *xksCreateKey) Run(ctx context.Context, env Env) error {
 	}
 	return c.withKeys(ctx, env, func(ctx context.Context, _ *xksproxy.Settings, keys xks.Keys) error {
 		// Two commands could both find the label unused. The folder's own lock would make "disable" wait for a device that hangs.
-		lock, err := os.OpenFile(c.Data.Path("create-key.lock"), os.O_RDONLY|os.O_CREATE, 0o644) // the owner can open one that root made
+		lock, err := servicedir.OpenFile(c.Data.Path("create-key.lock"), os.O_RDONLY|os.O_CREATE, 0o644) // the owner can open one that root made
 		if err != nil {
 			return err
 		}

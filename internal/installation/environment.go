@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 )
 
@@ -59,6 +60,10 @@ func (e Environment) Script() string {
 
 // Write makes a file for shells to source, readable to its owner only.
 func (e Environment) Write(path string) error {
+	return servicedir.Change(path, func() error { return e.write(path) })
+}
+
+func (e Environment) write(path string) error {
 	text := []byte(e.Script())
 	err := durable.Update(path, text)
 	old, missing := os.Lstat(path)
@@ -78,7 +83,7 @@ func (e Environment) Write(path string) error {
 
 // ReadEnvironment reads what Write wrote.
 func ReadEnvironment(path string) (Environment, error) {
-	text, err := os.ReadFile(path)
+	text, err := servicedir.ReadFile(path)
 	if err == nil {
 		text, err = usertext.Decode(text) // people copy and edit the file
 	}

@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/filelock"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 	"keyward/internal/storage/postgres"
 )
@@ -68,7 +69,7 @@ func (d Dir) DatabasePath() string {
 
 // DatabaseURL returns the URL of the directory's PostgreSQL database, or "" for SQLite.
 func (d Dir) DatabaseURL() (string, error) {
-	url, err := os.ReadFile(d.Path(URLFile)) // operators edit this file
+	url, err := servicedir.ReadFile(d.Path(URLFile)) // operators edit this file
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}

@@ -30,6 +30,7 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/hsm/hsmclient"
@@ -237,6 +238,10 @@ func (b *builder) makeFiles(ctx context.Context, _ *string) error {
 			return err
 		}
 	}
+	return servicedir.Change(b.dir(), b.writeCredentials)
+}
+
+func (b *builder) writeCredentials() error {
 	dir := b.dir()
 	if err := durable.Mkdir(dir); err != nil {
 		return err
@@ -536,7 +541,7 @@ func (b *builder) await(ctx context.Context, id string, reached func(hsmtypes.Cl
 
 // ReadAdminPassword returns the password of the cluster's administrator from the data directory.
 func ReadAdminPassword(data string) (secret.Bytes, error) {
-	text, err := os.ReadFile(filepath.Join(data, ExampleName, PasswordFile))
+	text, err := servicedir.ReadFile(filepath.Join(data, ExampleName, PasswordFile))
 	if err != nil {
 		return secret.Bytes{}, fmt.Errorf("reading the example cluster's admin password: %w", err)
 	}
@@ -552,7 +557,7 @@ func AdminPasswordFile(data, trustAnchor string) string {
 		folders = append(folders, filepath.Join(data, OthersDir, other.Name()))
 	}
 	for _, dir := range folders {
-		anchor, err := os.ReadFile(filepath.Join(dir, CAFile))
+		anchor, err := servicedir.ReadFile(filepath.Join(dir, CAFile))
 		if err != nil || !usertext.SameCertificates(anchor, []byte(trustAnchor)) {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/filelock"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 )
 
@@ -61,7 +62,7 @@ func Open(out io.Writer, path string) (*Writer, error) {
 
 // load locks a second file, because each position replaces the first one.
 func (w *Writer) load() (err error) {
-	if w.lock, err = os.OpenFile(w.path+".lock", os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+	if w.lock, err = servicedir.OpenFile(w.path+".lock", os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return err
 	}
 	if err := filelock.TryLock(w.lock); errors.Is(err, filelock.ErrLocked) {
@@ -69,7 +70,7 @@ func (w *Writer) load() (err error) {
 	} else if err != nil {
 		return err
 	}
-	text, err := os.ReadFile(w.path)
+	text, err := servicedir.ReadFile(w.path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -80,14 +81,14 @@ func (w *Writer) load() (err error) {
 		return err
 	}
 	w.position, w.stored = strings.TrimSpace(string(text)), true
-	if text, err = os.ReadFile(w.path + historySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if text, err = servicedir.ReadFile(w.path + historySuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	w.history = readHistory(string(text))
 	if n := len(w.history); n == 0 || w.history[n-1].position != w.position {
 		w.history = w.history.add(1, w.position) // after a crash, or release 0.4.0; the number of lines is unknown
 	}
-	return durable.RemoveLeftovers(w.path)
+	return servicedir.Change(w.path, func() error { return durable.RemoveLeftovers(w.path) })
 }
 
 // Position returns the current position, and whether Open has found a file.
@@ -114,7 +115,11 @@ func (w *Writer) Write(ctx context.Context, lines []string, position string) err
 	if w.path == "" {
 		return nil
 	}
-	if err := durable.WriteFile(w.path, []byte(position+"\n")); err != nil {
+	return servicedir.Change(w.path, w.store)
+}
+
+func (w *Writer) store() error {
+	if err := durable.WriteFile(w.path, []byte(w.position+"\n")); err != nil {
 		return err
 	}
 	return durable.WriteFile(w.path+historySuffix, w.history.text())

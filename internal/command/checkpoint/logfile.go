@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/servicedir"
 )
 
 // createDelay lets logrotate create the new file. If another process creates it first, logrotate
@@ -19,7 +20,7 @@ func (w *Writer) AppendTo(path string) error {
 		return errors.New(path + " is not a regular file")
 	}
 
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
+	file, err := servicedir.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,9 @@ import (
 	"io"
 	"io/fs"
 	"net/url"
-	"os"
 	"strings"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -29,7 +29,7 @@ func readInput(path, what string) ([]byte, error) {
 
 // readStart reads at most the first n bytes of a file.
 func readStart(path string, n int64) ([]byte, error) {
-	file, err := os.Open(path)
+	file, err := servicedir.Open(path)
 	if err != nil {
 		return nil, fileError(path, err)
 	}
@@ -45,7 +45,7 @@ func hashData(ctx context.Context, h io.Writer, text, path string) error {
 		_, _ = h.Write(content) // hashes never fail
 		return err
 	}
-	file, err := os.Open(path)
+	file, err := servicedir.Open(path)
 	if err != nil {
 		return fileError(path, err)
 	}
@@ -111,7 +111,7 @@ func (g *generateFileCommand) run(ctx context.Context, s *session) (any, error) 
 			return nil, err
 		}
 	}
-	if err := os.WriteFile(g.Path, pem.EncodeToMemory(block), 0o644); err != nil {
+	if err := servicedir.WriteFile(g.Path, pem.EncodeToMemory(block), 0o644); err != nil {
 		return nil, fileError(g.Path, err)
 	}
 	return messageAnswer{"Successfully generated key file"}, nil

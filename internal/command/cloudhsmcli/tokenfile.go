@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 	"keyward/internal/hsm/hsmproto"
 )
@@ -73,7 +74,7 @@ func writeTokenFile(path string, file any) error {
 	if err != nil {
 		return err
 	}
-	return fileError(path, os.WriteFile(path, append(content, '\n'), 0o600))
+	return fileError(path, servicedir.WriteFile(path, append(content, '\n'), 0o600))
 }
 
 // oneLine removes line ends, which JSON does not allow in a string, but base64 without -w0 puts into a signature.

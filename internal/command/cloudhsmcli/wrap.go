@@ -3,9 +3,9 @@ package cloudhsmcli
 import (
 	"context"
 	"encoding/base64"
-	"os"
 	"strings"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -127,7 +127,7 @@ func (o *wrapOptions) wrap(ctx context.Context, s *session, complete func(*hsmpr
 		answer.IV, wrapped = hexadecimal(wrapped[:gcmIv]), wrapped[gcmIv:]
 	}
 	if o.Path != "" {
-		return answer, fileError(o.Path, os.WriteFile(o.Path, wrapped, 0o600))
+		return answer, fileError(o.Path, servicedir.WriteFile(o.Path, wrapped, 0o600))
 	}
 	answer.Data = base64.StdEncoding.EncodeToString(wrapped)
 	return answer, nil

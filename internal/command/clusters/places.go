@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 	"keyward/internal/hsm/clusterconfig"
 )
@@ -112,7 +113,7 @@ func (p Places) Read() (ids []string, s Standard, err error) {
 			return nil, s, err
 		}
 		ids = append(ids, found...)
-		text, err := os.ReadFile(filepath.Join(dir, standardFile))
+		text, err := servicedir.ReadFile(filepath.Join(dir, standardFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, s, err
 		}
@@ -170,7 +171,7 @@ func (p Places) SaveStandard(s Standard) error {
 func (p Places) write(change func(dir string) error) error {
 	dir := p[0]
 	if dir != machineFolder {
-		return change(dir)
+		return servicedir.Change(dir, func() error { return change(dir) })
 	}
 	for _, made := range []string{filepath.Dir(dir), dir} {
 		err := os.Mkdir(made, 0o755)
@@ -210,7 +211,10 @@ func (p Places) Remove(id string) (found bool, err error) {
 		}
 		if slices.Contains(ids, id) {
 			path := filepath.Join(dir, id)
-			if err := errors.Join(os.Remove(path+".json"), os.Remove(path+".crt")); err != nil || dir != machineFolder {
+			err := servicedir.Change(dir, func() error {
+				return errors.Join(os.Remove(path+".json"), os.Remove(path+".crt"))
+			})
+			if err != nil || dir != machineFolder {
 				return true, err
 			}
 			found = true

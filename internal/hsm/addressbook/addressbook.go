@@ -21,7 +21,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"reflect"
 	"runtime"
@@ -31,6 +30,7 @@ import (
 	"sync"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -191,7 +191,7 @@ func (b *Book) SupervisorAt(clusterID, address string) string {
 
 // Read returns the entries in the file path. A missing file has none.
 func Read(path string) ([]Entry, error) {
-	text, err := os.ReadFile(path)
+	text, err := servicedir.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
 )
 
@@ -138,7 +139,7 @@ func ReadTrustAnchor(path string) (string, error) {
 
 // readSmall reads a file of at most maxFileSize bytes. It may be a pipe.
 func readSmall(path string) ([]byte, error) {
-	file, err := os.Open(path)
+	file, err := servicedir.Open(path)
 	if err != nil {
 		return nil, err
 	}
