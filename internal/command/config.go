@@ -43,13 +43,18 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
-	settings, err := readSettings(path)
+	saved, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("--config: %w", err)
+	}
+	settings, err := readSettings(path, saved)
 	if err != nil {
 		return err
 	}
 	flags := slices.DeleteFunc(slices.Clone(parsed.Selected().Flags), func(f *kong.Flag) bool { return f == given.Flag || isAction(f) })
 	file := make(map[string]setting)
 	configurationOf(parsed).file = file
+	configurationOf(parsed).text = saved
 	lines := map[string]int{}
 	for pair := range slices.Chunk(settings, 2) {
 		key, value := pair[0], pair[1]
@@ -67,11 +72,7 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 }
 
 // readSettings returns the keys and values in a file, alternately.
-func readSettings(path string) ([]*yaml.Node, error) {
-	saved, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("--config: %w", err)
-	}
+func readSettings(path string, saved []byte) ([]*yaml.Node, error) {
 	text, err := usertext.Decode(saved)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

@@ -72,7 +72,7 @@ func (c *drillStart) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	d, err := c.openDrill(ctx, env, nil)
+	d, err := c.openDrill(ctx, env, "", nil)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,9 @@ type drillSession struct {
 const newRehearsal = "practice on a new installation: keyward up --dev --data rehearsal --listen 127.0.0.1:0"
 
 // openDrill opens the installation with its administrator's key, whatever the shell has. report receives commands; see drill.Config.
-func (f installationFlags) openDrill(ctx context.Context, env Env, report func(command string)) (_ *drillSession, err error) {
+func (f installationFlags) openDrill(ctx context.Context, env Env, resultFile string,
+	report func(command string),
+) (_ *drillSession, err error) {
 	dir, err := filepath.Abs(f.dir(env))
 	if err != nil {
 		return nil, err
@@ -156,6 +158,9 @@ func (f installationFlags) openDrill(ctx context.Context, env Env, report func(c
 			"support keyward serve nodes", dir), newRehearsal}
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := guardDrill(env, dir, resultFile); err != nil {
 		return nil, err
 	}
 	program, err := os.Executable()
@@ -284,8 +289,10 @@ func (d *drillSession) page(env Env, situations []*drill.Situation, load bool) e
 }
 
 // openExercise is openDrill for commands that need a drill in progress.
-func (f installationFlags) openExercise(ctx context.Context, env Env, report func(command string)) (*drillSession, error) {
-	d, err := f.openDrill(ctx, env, report)
+func (f installationFlags) openExercise(ctx context.Context, env Env, resultFile string,
+	report func(command string),
+) (*drillSession, error) {
+	d, err := f.openDrill(ctx, env, resultFile, report)
 	if err == nil && d.exercise == nil {
 		d.close()
 		return nil, hinted{errors.New("no drill is in progress"), d.command("start --surprise")}
@@ -295,7 +302,7 @@ func (f installationFlags) openExercise(ctx context.Context, env Env, report fun
 
 // Run prints the next hint.
 func (c *drillHint) Run(ctx context.Context, env Env) error {
-	d, err := c.openExercise(ctx, env, nil)
+	d, err := c.openExercise(ctx, env, "", nil)
 	if err != nil {
 		return err
 	}

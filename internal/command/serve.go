@@ -55,7 +55,7 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	if c.Check {
 		return c.settings.report(env, config.Check(ctx))
 	}
-	if err := c.guardDirectories(log); err != nil {
+	if err := c.guardDirectories(env, log); err != nil {
 		return err
 	}
 	err = runService(ctx, env, log, func(ready func()) error {

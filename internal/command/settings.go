@@ -41,6 +41,7 @@ func (s setting) isPath() bool { return s.flag.PlaceHolder == "FILE" || s.flag.P
 
 // configuration records how a server's flags got their values.
 type configuration struct {
+	text      []byte             // the content of --config
 	file      map[string]setting // all settings of --config, even overridden ones
 	effective map[string]setting
 	warnings  []string

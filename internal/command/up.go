@@ -89,7 +89,7 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 	if c.Check {
 		return c.settings.report(env, config.Check(ctx))
 	}
-	if err := guardData(log, data); err != nil {
+	if err := c.guardData(env, log, data); err != nil {
 		return err
 	}
 	return runService(ctx, env, log, func(ready func()) error {

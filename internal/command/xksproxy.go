@@ -156,6 +156,9 @@ func (c *xksRun) Run(ctx context.Context, env Env) error {
 	if c.Check {
 		return c.settings.report(env, c.check(log))
 	}
+	if err := c.guardDirectory(env); err != nil {
+		return err
+	}
 	return runService(ctx, env, log, func(ready func()) error { return c.serve(ctx, env, log, ready) })
 }
 

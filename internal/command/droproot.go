@@ -1,0 +1,123 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"keyward/internal/base/runas"
+)
+
+// resources are what a command uses after it has dropped root. Empty paths are ignored.
+type resources struct {
+	reads  []string
+	writes []string
+	listen []string
+	device bool   // a TPM, a PKCS #11 library or an SDK opens files that keyward cannot list
+	config []byte // the content of --config, or nil
+}
+
+// databaseFiles matches the parameters of a PostgreSQL URL that can name a file or socket.
+var databaseFiles = regexp.MustCompile(`(?:host|file|cert|key)=([^&\s]+)`)
+
+// resources lists what a server's settings refer to. dirs are the directories that it writes to.
+func (c *configuration) resources(env Env, dirs ...string) resources {
+	r := resources{writes: dirs, config: c.text}
+
+	for name, s := range c.effective {
+		switch {
+		case len(s.values) == 0 || name == "config":
+		case s.flag.PlaceHolder == "FILE":
+			r.reads = append(r.reads, s.values...)
+		case strings.HasSuffix(name, "listen"):
+			r.listen = append(r.listen, s.values...)
+		case name == "seal":
+			r.device = true
+		case name == "database":
+			for _, match := range databaseFiles.FindAllStringSubmatch(s.values[0], -1) {
+				r.reads = append(r.reads, match[1])
+			}
+			for _, variable := range []string{"PGPASSFILE", "PGSSLKEY", "PGSSLCERT", "PGSSLROOTCERT"} {
+				r.reads = append(r.reads, env.Getenv(variable))
+			}
+			home := env.Getenv("HOME")
+			r.reads = append(r.reads, filepath.Join(home, ".pgpass"), filepath.Join(home, ".postgresql"))
+		}
+	}
+	return r
+}
+
+// dropRoot makes the process the owner's, so that even a crash leaves no files that belong to root.
+// If the owner cannot use all resources, the command starts over with the privileges that they need.
+func dropRoot(env Env, owner runas.Account, r resources) error {
+	r.writes = slices.DeleteFunc(r.writes, func(path string) bool { return path == "" })
+	keep := r.privileges(owner)
+	if keep == 0 {
+		return owner.Become()
+	}
+
+	if keep != runas.BindLowPorts {
+		for _, path := range r.writes {
+			if err := owner.CheckLinks(path); err != nil {
+				return hinted{err, "remove the link; if you created it yourself: chown -h root LINK"}
+			}
+		}
+	}
+
+	args := slices.Clone(env.Args)
+	if r.config != nil { // the original may be a pipe, or readable only by root
+		path, err := inheritedPipe(owner, r.config)
+		if err != nil {
+			return fmt.Errorf("passing --config to user %s: %w", owner.Name, err)
+		}
+		args = append(args, "--config", path)
+	}
+	return owner.Exec(keep, args)
+}
+
+func (r resources) privileges(owner runas.Account) (keep runas.Privileges) {
+	program, _ := os.Executable() // for child processes, which report an error
+	keep = owner.NeedsToRead(program)
+	if info, err := os.Stat(program); r.device || err == nil && keep != 0 && info.Mode()&0o001 == 0 {
+		keep |= runas.UseAnyFile
+	}
+
+	for _, path := range r.reads {
+		keep |= owner.NeedsToRead(path)
+	}
+	for _, path := range r.writes {
+		keep |= owner.NeedsToWrite(path)
+	}
+
+	for _, address := range r.listen {
+		_, service, _ := net.SplitHostPort(address) // the server reports an invalid address
+		if port, _ := net.LookupPort("tcp", service); port > 0 && port < 1024 {
+			keep |= runas.BindLowPorts
+		}
+	}
+	return keep
+}
+
+// inheritedPipe returns a path from which the owner can read content once, after execve(2).
+func inheritedPipe(owner runas.Account, content []byte) (string, error) {
+	var ends [2]int
+	if err := unix.Pipe(ends[:]); err != nil {
+		return "", err
+	}
+	_ = unix.Fchown(ends[0], owner.UID, owner.GID) // only Linux supports and requires this
+
+	// Content that exceeds the pipe's buffer must fail rather than block.
+	writer := os.NewFile(uintptr(ends[1]), "pipe")
+	err := unix.SetNonblock(ends[1], true)
+	if err == nil {
+		_, err = writer.Write(content)
+	}
+	return fmt.Sprint("/dev/fd/", ends[0]), errors.Join(err, writer.Close())
+}
