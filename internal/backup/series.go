@@ -13,6 +13,7 @@ import (
 	"keyward/internal/base/durable"
 	"keyward/internal/base/filelock"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/installation"
 	"keyward/internal/storage/sqlite"
 )
@@ -137,7 +138,7 @@ func (w *writer) chooseName(dir, series string) (string, error) {
 // openUnfinished opens and locks the file that becomes the backup. Timers of several nodes may start backups at the same time.
 func openUnfinished(path string) (*os.File, error) {
 	for {
-		file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+		file, err := servicedir.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/installation"
 	"keyward/internal/storage/postgres"
 	"keyward/internal/systemd"
@@ -238,7 +239,7 @@ func (n *nodeSetup) disableSingleHost(ctx context.Context) error {
 
 // readOptional returns "" for a missing file.
 func readOptional(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := servicedir.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/installation"
 	"keyward/internal/systemd"
 )
@@ -108,7 +109,8 @@ func moveInside(dir string, names []string) (_ string, err error) {
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
 
-	if err := root.MkdirAll(partial, 0o700); err != nil {
+	err = servicedir.Change(filepath.Join(dir, partial), func() error { return root.MkdirAll(partial, 0o700) })
+	if err != nil {
 		return "", err
 	}
 	for _, name := range names {
