@@ -59,7 +59,6 @@ new_key external "$(jq '. + {Origin: "EXTERNAL_KEY_STORE", XksKeyId: "payroll"}'
 const loseDataDuringDrill = `
 drill() { (cd /; runuser -u keyward -- keyward drill "$@" --data /var/lib/keyward); }
 dev() { sed -i "s/^dev: .*/dev: $1/" /etc/keyward/keyward.yaml; } # drills require it, and setup rejects it
-new_hsm_key "hsm-$situation"
 dev true; systemctl restart keyward
 (source /var/lib/keyward/env; keyward admin ready --hsms --wait 3m >/dev/null)
 drill start "$situation" >drill.log 2>&1 || { cat drill.log; false; }
@@ -73,7 +72,7 @@ rm -r /var/lib/keyward
 dev false
 
 newest=$(ls -t /var/backups/keyward/* | sed -n 1p)
-keyward admin restore --check --json "$newest" --passphrase-file paper >report || true
+keyward admin restore --check --json "$newest" --passphrase-file paper >report 2>check.log || true
 ` + unattendedSetup + ` --restore "$newest" >setup.log 2>&1 || true # the doctor may report the failure
 systemctl is-active --quiet keyward-backup.timer || { cat setup.log; false; }
 decrypts standard
@@ -81,6 +80,7 @@ decrypts standard
 mv drill /var/lib/keyward
 drill stop
 decrypts external
+shopt -s nullglob
 for key in hsm-*.json; do
 	decrypts "${key%.json}" || { jq -e --argjson k "$(<"$key")" 'any(.faults[]; .key == $k.KeyId)' report; rm "$key"; }
 done
@@ -91,10 +91,22 @@ func TestRestoreDuringEveryDrill(t *testing.T) {
 	h := newHost(t, newNetwork(t), "")
 	h.sh(writePaper + startProxy + unattendedSetup + " --config settings.yaml" + kmsFunctions + createExternalKey)
 
-	for _, situation := range slices.Concat(drill.Situations, drill.External) {
-		ok := t.Run(situation.Name, func(t *testing.T) {
-			t.Log(run(t, h.command(newShell+"situation="+situation.Name+kmsFunctions+loseDataDuringDrill)))
-		})
+	var situations []*drill.Situation
+	for _, s := range slices.Concat(drill.Situations, drill.External) {
+		if s.Keyless {
+			situations = slices.Insert(situations, 0, s)
+		} else {
+			situations = append(situations, s)
+		}
+	}
+
+	for _, s := range situations {
+		script := newShell + "situation=" + s.Name + kmsFunctions
+		if !s.Keyless {
+			script += "new_hsm_key hsm-" + s.Name
+		}
+
+		ok := t.Run(s.Name, func(t *testing.T) { t.Log(run(t, h.command(script+loseDataDuringDrill))) })
 		if !ok {
 			return
 		}
