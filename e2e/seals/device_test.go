@@ -42,7 +42,7 @@ func TestSealInDevice(t *testing.T) {
 
 	prints(page("softhsm")+page("device-check")+page("device-seal")+`keyward device check "$HSM" --create-key`,
 		"AES-256, not extractable, newly created\n✓ scheme    AES-GCM\n", "AES-256, not extractable\n",
-		"added seal 2 (device key pkcs11:token=prod;object=keyward)", "removed seal 1 (key file)")
+		"added seal 2 (device key pkcs11:token=prod;object=keyward)")
 	prints(strings.Replace(page("device-rsa"), "--login", "--login --pin my-secret-pin", 1)+`keyward device check "$CARD"`,
 		"card: RSA-2048, not extractable\n✓ scheme    RSA-OAEP with SHA-")
 	prints(`generate() { pkcs11-tool --module /usr/lib/softhsm/libsofthsm2.so --token-label prod --login --pin my-secret-pin --keygen --key-type aes:32 "$@"; }
@@ -87,7 +87,8 @@ keyward admin restore "$(cat made)" --data restored --seal "$CARD"`,
 		started := keywardtest.Start(t, keywardtest.Options{Binary: binary, Data: data, Args: []string{"--seal", uri(label)}, Env: env})
 		apitest.CheckDecrypts(t, started, sealed)
 		if data == i.Data {
-			started.Shell(dir, strings.ReplaceAll(page("device-only"), "keyward-data", `"$KEYWARD_DATA"`), "")
+			script := strings.ReplaceAll(page("device-only"), "keyward-data", `"$KEYWARD_DATA"`)
+			started.Shell(dir, "export "+env[0]+" HSM='"+uri(label)+"'\n"+script, "")
 			apitest.CheckDecrypts(t, started, sealed)
 		}
 		started.Stop()

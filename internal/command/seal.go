@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/prompt"
 	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/installation/deviceseal"
@@ -61,7 +62,8 @@ type sealList struct {
 }
 
 type sealRemove struct {
-	Seal int `arg:"" help:"The seal's number in \"admin seal list\"."`
+	Seal int  `arg:"" help:"The seal's number in \"admin seal list\"."`
+	Yes  bool `help:"Do not ask for confirmation if keyward is running with this seal."`
 	rootKeyFlags
 }
 
@@ -198,8 +200,11 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 	var left *rootkey.Seals
 	err := c.change(ctx, env, "removing a seal", func(s *rootkey.Seals) (err error) {
 		seal, err = s.Remove(c.Seal) // rootkey/removeseal.go says which seals must stay
+		if err != nil {
+			return err
+		}
 		left = s
-		return err
+		return c.confirmIfInUse(ctx, env, s)
 	})
 	if err != nil {
 		return err
@@ -219,6 +224,33 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 	warnOfSeals(env, left.List())
 	_, err = fmt.Fprintf(env.Stdout, "removed seal %v\n", seal)
 	return err
+}
+
+// confirmIfInUse warns about the seal of a running server. Scripts are not asked.
+func (c *sealRemove) confirmIfInUse(ctx context.Context, env Env, seals *rootkey.Seals) error {
+	selected, err := c.selected(env)
+	if err != nil {
+		return err
+	}
+
+	inUse, err := selected.SealInUse(ctx, seals, c.Seal)
+	if err != nil { // an unresponsive server must not keep a stolen seal in force
+		reportWarnings(env, []error{fmt.Errorf("checking whether keyward is using seal %d: %w", c.Seal, err)})
+	}
+	if !inUse {
+		return nil
+	}
+
+	_, _ = fmt.Fprintf(env.Stderr, "warning: keyward is running with seal %d; after its removal, "+
+		"startup and root key rotation fail until you restart keyward with another seal\n", c.Seal)
+	unattended := c.Yes || prompt.New(env.Stdin, env.Stderr) == nil
+	if unattended || confirms(ctx, env, "Type yes to remove it anyway: ") {
+		return nil
+	}
+	return hinted{
+		errors.New("the removal was not confirmed; nothing was changed"),
+		"restart keyward with another seal, and repeat the command",
+	}
 }
 
 // backupGap returns why the removed seal may be needed for a restore. It returns "" only if the last backup has the seal that this command has

@@ -40,6 +40,7 @@ const (
 	forRepaired  = "repair reply"
 	forOwner     = "session request"
 	forSession   = "session reply"
+	forOpener    = "startup seal request"
 )
 
 // socketFile is the name of the socket in the data directory.
@@ -54,6 +55,7 @@ const (
 type socketReply struct {
 	Sealed  []byte  `json:"sealed,omitempty"`
 	Rescued Rescued `json:"rescued,omitzero"`
+	Opener  int     `json:"opener,omitempty"` // the ID of the server's seal, for SealInUse
 	Error   string  `json:"error,omitempty"`
 }
 
@@ -103,6 +105,9 @@ func (i *Installation) Answer(ctx context.Context, c *net.UnixConn, s Server) er
 			s.Reopened()
 		}
 		return sendReply(c, nil, refused)
+	}
+	if _, err := i.Root.Open(forOpener, sealed); err == nil {
+		return json.NewEncoder(c).Encode(socketReply{Opener: i.Root.Opener()})
 	}
 	if request, err := i.Root.Open(forOwner, sealed); err == nil {
 		var user HostUser
