@@ -27,6 +27,9 @@ keyward setup --name kms.example.com --admin alice
 
 # As root, restore the service from its latest backup
 keyward setup --restore /var/backups/keyward
+
+# As root, replace a lost or exposed recovery passphrase
+keyward setup --change-passphrase
 `,
 
 	"console": `

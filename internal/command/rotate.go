@@ -24,7 +24,7 @@ type rotateRootKey struct {
 }
 
 const stepsAfterRotation = `Create a new backup now: earlier copies of root.key cannot decrypt this database.
-After a compromise, change the backup passphrase first: a stolen passphrase would expose the new root key in new backups.
+After a compromise, a stolen passphrase exposes the new root key, unless you changed it first (docs/operations/change-passphrase.md).
 A captured TPM, device or KMS response also exposes it, unless you ran keyward admin seal renew before this rotation.
 The old root key can still decrypt older backups, older copies and HSM data directories.
 KMS keys, access keys, passwords, sessions, and the endpoint CA, ACME and audit log keys have not changed.

@@ -26,6 +26,8 @@ type setupCommand struct {
 	Node           bool     `help:"Make this host a node of a multi-node installation. If the host has its own installation, its data is migrated to the PostgreSQL database specified in the --config file. To add a new host to existing nodes, first copy /etc/keyward from one of them."`
 	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
+
+	ChangePassphrase bool `help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
 }
 
 // Help implements kong.HelpProvider.
@@ -37,6 +39,10 @@ func (*setupCommand) Help() string {
 
 // Validate is called by the parser. An unset variable must not turn a restore into a new installation.
 func (c *setupCommand) Validate() error {
+	setsUp := c.Node || c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.Config != "" || c.LocalBackups
+	if c.ChangePassphrase && setsUp {
+		return errors.New("--change-passphrase can only be combined with --passphrase-file and --yes")
+	}
 	if c.Check && !c.Node {
 		return errors.New("--check requires --node")
 	}
@@ -70,6 +76,8 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		ChooseBackup: func(from *backup.Restoration) error {
 			return chooseBackup(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
 		},
+
+		ChangePassphrase: c.ChangePassphrase,
 	}
 	if c.Restore != nil {
 		if options.Restore, err = readPath(*c.Restore); err != nil {
@@ -93,7 +101,8 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 	if problem, ok := errors.AsType[*setup.Error](err); ok {
 		return hinted{err, problem.Hint}
 	}
-	if err != nil || c.Node { // the first node is at risk until the second one has joined
+	// The first node is at risk until the second one has joined.
+	if err != nil || c.Node || c.ChangePassphrase {
 		return err
 	}
 	return examineService(ctx, env)

@@ -35,7 +35,10 @@ func samePassphrase(a, b secret.Bytes) bool {
 // passphrase is on the disk would defeat it.
 func (h *host) hasExternalSeal() bool { return h.seal.target.Seal != "" }
 
-func (h *host) planPassphrase(context.Context) (err error) {
+// isSpare reports whether a seal is a passphrase other than the one that the service starts with.
+func isSpare(s rootkey.Seal) bool { return s.IsPassphrase() && !s.Opener }
+
+func (h *host) planPassphrase(ctx context.Context) (err error) {
 	p := &h.passphrase
 	p.file = h.service.Backup.Flag("passphrase-file")
 	if p.file != "" && (h.inData(p.file) || h.inData(filepath.Dir(p.file))) {
@@ -60,13 +63,11 @@ func (h *host) planPassphrase(context.Context) (err error) {
 		if !p.stored.Empty() && !samePassphrase(p.text, p.stored) {
 			h.warn("This backup's passphrase replaces the different one in %s for all future backups.", p.file)
 		}
-		return nil // the passphrase has opened the backup
+		return h.checkRepeatedRestore(ctx)
 	}
 
-	// A passphrase that the service starts with is no spare.
-	isSpare := func(s rootkey.Seal) bool { return s.IsPassphrase() && !s.Opener }
 	onPaperOnly := p.file == "" && slices.ContainsFunc(h.seal.listed, isSpare)
-	p.isNew = p.stored.Empty() && !onPaperOnly
+	p.isNew = h.ChangePassphrase || p.stored.Empty() && !onPaperOnly
 
 	if h.PassphraseFile != "" {
 		if err := h.readPassphraseFile(); err != nil {
@@ -78,6 +79,24 @@ func (h *host) planPassphrase(context.Context) (err error) {
 		return &Error{
 			errors.New("setup has no terminal on which to show a new recovery passphrase"),
 			"add --passphrase-file FILE; to create one: (umask 077; openssl rand -hex 16 >FILE)",
+		}
+	}
+	return nil
+}
+
+// checkRepeatedRestore keeps the command of a finished restore from undoing a later passphrase change.
+func (h *host) checkRepeatedRestore(ctx context.Context) error {
+	if !h.restore.done {
+		return nil
+	}
+	if last, err := h.lastBackup(ctx); err != nil || last == nil || last.Seals == nil {
+		return err // without a backup of its own, the restore is unfinished
+	}
+
+	if err := h.checkPassphrase(h.passphrase.text); err != nil {
+		return &Error{
+			fmt.Errorf("this installation was already restored, and now has another passphrase: %w", err),
+			"omit --restore; to restore that backup again, first run: systemctl stop keyward",
 		}
 	}
 	return nil
@@ -114,7 +133,7 @@ func (h *host) checkPassphrase(text secret.Bytes) error {
 	case !samePassphrase(text, p.stored):
 		return &Error{
 			errors.New("the passphrase differs from the existing backup passphrase, which setup keeps"),
-			"correct your copy from " + p.file,
+			"correct your copy from " + p.file + "; to replace it: keyward setup --change-passphrase",
 		}
 	default:
 		return nil

@@ -118,7 +118,7 @@ func (h *host) examineSeals(ctx context.Context, keyFileOnly bool) error {
 
 func (h *host) inData(path string) bool {
 	inside, err := h.data.Contains(path)
-	return path != "" && inside && err == nil
+	return h.data != "" && path != "" && inside && err == nil
 }
 
 // findExposedKey recognizes a key with a custom name by the copy that an interrupted run has made.

@@ -33,6 +33,8 @@ type Options struct {
 	Check          bool   // with Node: stop after the checks
 	Release        string // as in backup.Request
 
+	ChangePassphrase bool // only replace the recovery passphrase
+
 	Out      io.Writer
 	Terminal Terminal // nil in scripts
 	Progress func(step string, usual time.Duration)
@@ -98,6 +100,9 @@ func Run(ctx context.Context, options Options) (err error) {
 	h := &host{Options: options}
 	defer func() { err = errors.Join(err, h.restore.close()) }()
 	defer func() { h.passphrase.text.Wipe() }()
+	if h.ChangePassphrase {
+		return h.changePassphrase(ctx)
+	}
 	if h.Node {
 		return h.runNode(ctx)
 	}
