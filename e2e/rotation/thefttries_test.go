@@ -76,8 +76,11 @@ var directoryTries = []try[*theft]{
 	{rowImport, func(s *theft) error { return s.importWith(s.importToken(s.thief)) }},
 	{"sign later audit log digests", (*theft).signLaterDigest},
 	{"impersonate the endpoint to clients with the new `endpoint.crt`", func(s *theft) error { return s.poseAsEndpoint(s.owner.Data) }},
+	{"decrypt new ciphertexts of rotated KMS keys", func(s *theft) error { return s.decrypt(s.keys[0]) }},
 
-	{"read the stolen copy, and use its KMS key material, even to decrypt data that is encrypted after the theft", (*theft).decrypt},
+	{"read the stolen copy, and use its KMS key material, even on new ciphertexts of keys that were not rotated", func(s *theft) error {
+		return s.decrypt(s.keys[1])
+	}},
 	{"decrypt earlier cluster backups in a later copy of the database", func(s *theft) error { return s.openClusterBackup(slices.MinFunc) }},
 	{"decrypt HSM directories that they steal later, even those of new clusters", (*theft).openHSMDirectory},
 	{"copy any key out of a cluster, given the current password of an admin or the key's owner", (*theft).replicate},
@@ -308,14 +311,10 @@ func (s *theft) forgeGrantToken() error {
 	return err
 }
 
-func (s *theft) decrypt() error {
-	for _, key := range s.keys {
-		box := must.Get(s.kms(s.owner).Encrypt(s.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})).CiphertextBlob
-		if _, err := s.kms(s.thief).Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: box}); err != nil {
-			return err
-		}
-	}
-	return nil
+func (s *theft) decrypt(key *string) error {
+	box := must.Get(s.kms(s.owner).Encrypt(s.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("text")})).CiphertextBlob
+	_, err := s.kms(s.thief).Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: box})
+	return err
 }
 
 // poseAsEndpoint calls the thief's installation with the endpoint.crt of a directory.

@@ -93,10 +93,24 @@ func TestStolenDirectory(t *testing.T) {
 	}
 	t.Log(out)
 	s.awaitStore(s.owner, types.ConnectionStateTypeConnected)
+	s.rotateKeys()
 	tryAll(t, s, directoryTries, true)
 	disconnect()
 	tryAll(t, s, disconnectedTries, true)
 	s.restore()
+}
+
+// rotateKeys types the step that rotates the KMS keys. It must list those that need other steps.
+func (s *theft) rotateKeys() {
+	out := s.owner.Shell(s.dir, ". keyward-data/env\n"+step(s.T, "kms-keys"), "")
+	for _, key := range []*string{s.keys[1], s.imported} {
+		keywardtest.WantTexts(s.T, out, "NOT ROTATED: "+filepath.Base(*key))
+	}
+
+	s.owner.Await("the key's rotation", func() bool {
+		in := &kms.ListKeyRotationsInput{KeyId: s.keys[0]}
+		return len(must.Get(s.kms(s.owner).ListKeyRotations(s.Context(), in)).Rotations) > 0
+	})
 }
 
 // restore checks that the new secrets survive a backup and a restore, and so do the digests of both keys.
