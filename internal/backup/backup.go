@@ -221,7 +221,7 @@ func (w *writer) seals(ctx context.Context) (*rootkey.Seals, error) {
 // An unreadable one does not stop a backup that the recovery passphrase opens.
 func (w *writer) readPassphrase(ctx context.Context, seals *rootkey.Seals) (err error) {
 	w.Passphrase, err = ReadPassphrase(w.PassphraseFile)
-	if errors.Is(err, os.ErrPermission) && slices.ContainsFunc(seals.List(), isRecoveryPassphrase) {
+	if errors.Is(err, os.ErrPermission) && slices.ContainsFunc(seals.List(), rootkey.Seal.IsRecoveryPassphrase) {
 		w.omit(w.PassphraseFile, err)
 		return nil
 	}

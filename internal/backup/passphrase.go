@@ -47,9 +47,6 @@ func (r Restoration) opener(ctx context.Context, seal rootkey.Sealer) (rootkey.S
 	return rootkey.Passphrase(passphrase)
 }
 
-// isRecoveryPassphrase excludes a passphrase that the installation starts with.
-func isRecoveryPassphrase(s rootkey.Seal) bool { return s.IsPassphrase() && !s.Opener }
-
 // warnOfChangedPassphrase tries the passphrase on the previous backup in the same place. If its
 // file was overwritten by accident, the operator's copy on paper would not open new backups.
 func (w *writer) warnOfChangedPassphrase(seals *rootkey.Seals) {
@@ -74,7 +71,7 @@ func (w *writer) warnOfChangedPassphrase(seals *rootkey.Seals) {
 	w.Warnings = append(w.Warnings, fmt.Errorf("this passphrase does not open the previous backup %s: "+
 		"store it off this host, and keep the earlier one for earlier backups", previous.Name()))
 
-	isOther := func(s rootkey.Seal) bool { return isRecoveryPassphrase(s) && s.ID != w.record.OwnSeal }
+	isOther := func(s rootkey.Seal) bool { return s.IsRecoveryPassphrase() && s.ID != w.record.OwnSeal }
 	if w.record.OwnSeal != 0 && slices.ContainsFunc(seals.List(), isOther) {
 		w.Warnings = append(w.Warnings, errors.New("the recovery passphrase is a seal, "+
 			"so it still opens every new backup; to change it, see docs/operations/seals.md"))

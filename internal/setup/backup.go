@@ -94,11 +94,12 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 	}
 
 	// A restored installation has its original's problems, and needs nightly backups all the more.
+	// Such problems do not concern a passphrase change either.
 	found := findings(report)
 	switch {
 	case len(found) == 0:
 		return fmt.Sprintf("wrote %s, and verified it with %s", from.File, opener), failed
-	case h.Restore != "" && h.seal.exposed == "":
+	case h.Restore != "" && h.seal.exposed == "", h.ChangePassphrase:
 		return fmt.Sprintf("wrote %s, which opens with %s but has problems:%s", from.File, opener, list(found)), nil
 	default:
 		return "", fmt.Errorf("the backup %s found problems in the installation:%s", from.File, list(found))

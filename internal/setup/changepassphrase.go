@@ -113,7 +113,7 @@ func (c *passphraseChange) checkStartupSeal(context.Context) error {
 	}
 
 	startup := c.seals.Key().Opener()
-	onlyPassphrase := c.passphrase.stored.Empty() && !slices.ContainsFunc(listed, isSpare)
+	onlyPassphrase := c.passphrase.stored.Empty() && !slices.ContainsFunc(listed, rootkey.Seal.IsRecoveryPassphrase)
 	if onlyPassphrase || c.sealOf(c.passphrase.stored) == startup || c.sealOf(c.passphrase.text) == startup {
 		return startsWithPassphrase(startup)
 	}
@@ -151,7 +151,7 @@ func (c *passphraseChange) findObsoleteSeals(ctx context.Context) error {
 			"That file must contain the NEW passphrase.", kept)
 	}
 	c.obsolete = slices.DeleteFunc(c.seals.List(), func(s rootkey.Seal) bool {
-		return !isSpare(s) || s.ID == kept
+		return !s.IsRecoveryPassphrase() || s.ID == kept
 	})
 
 	return c.service.Run(func() error {

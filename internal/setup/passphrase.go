@@ -35,9 +35,6 @@ func samePassphrase(a, b secret.Bytes) bool {
 // passphrase is on the disk would defeat it.
 func (h *host) hasExternalSeal() bool { return h.seal.target.Seal != "" }
 
-// isSpare reports whether a seal is a passphrase other than the one that the service starts with.
-func isSpare(s rootkey.Seal) bool { return s.IsPassphrase() && !s.Opener }
-
 func (h *host) planPassphrase(ctx context.Context) (err error) {
 	p := &h.passphrase
 	p.file = h.service.Backup.Flag("passphrase-file")
@@ -66,7 +63,7 @@ func (h *host) planPassphrase(ctx context.Context) (err error) {
 		return h.checkRepeatedRestore(ctx)
 	}
 
-	onPaperOnly := p.file == "" && slices.ContainsFunc(h.seal.listed, isSpare)
+	onPaperOnly := p.file == "" && slices.ContainsFunc(h.seal.listed, rootkey.Seal.IsRecoveryPassphrase)
 	p.isNew = h.ChangePassphrase || p.stored.Empty() && !onPaperOnly
 
 	if h.PassphraseFile != "" {

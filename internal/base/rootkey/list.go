@@ -37,6 +37,9 @@ func (s Seal) String() string {
 // IsPassphrase reports whether a passphrase opens the seal.
 func (s Seal) IsPassphrase() bool { return kindName(s.Kind) == "passphrase" }
 
+// IsRecoveryPassphrase reports whether the seal is a passphrase other than the one in use.
+func (s Seal) IsRecoveryPassphrase() bool { return s.IsPassphrase() && !s.Opener }
+
 // IsKeyFile reports whether a key file opens the seal.
 func (s Seal) IsKeyFile() bool { return s.Kind == keyFile("").Kind() }
 
