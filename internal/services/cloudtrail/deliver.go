@@ -264,13 +264,14 @@ func (s *Service) writeFile(ctx context.Context, f *File) error {
 }
 
 func (s *Service) writeLog(ctx context.Context, f *File) error {
-	return s.writeCompressed(f, func(w io.Writer) error {
+	_, err := s.writeUnlessConflict(f, func(w io.Writer) error {
 		some, err := writeLogText(ctx, s.config.Store, f, w)
 		if err == nil && !some && !f.Written { // a repair has removed the segments
 			extendSpan(f, f.End, f.End)
 		}
 		return err
 	})
+	return err
 }
 
 func (s *Service) writeDigest(ctx context.Context, f *File) error {
@@ -297,11 +298,17 @@ func (s *Service) writeDigest(ctx context.Context, f *File) error {
 	if err != nil {
 		return err
 	}
-	if err := s.writeCompressed(f, func(w io.Writer) error {
+	conflict, err := s.writeUnlessConflict(f, func(w io.Writer) error {
 		_, err := w.Write(text)
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return err
+	}
+	if conflict {
+		if signed, err := s.keepSignedDigest(f); signed || err != nil {
+			return err
+		}
 	}
 	f.Signature, err = signer.sign(d.toSign(f.Hash))
 	if err != nil {
@@ -312,8 +319,8 @@ func (s *Service) writeDigest(ctx context.Context, f *File) error {
 
 // writeCompressed writes a file with the text of write, and sets its hashes. Files that are written again must have the same bytes, so the
 // library and its level stay. Its output does not depend on the sizes of the writes.
-func (s *Service) writeCompressed(f *File, write func(io.Writer) error) error {
-	return durable.WriteWith(s.file(f.Path), func(file io.Writer) error {
+func writeCompressed(name string, f *File, write func(io.Writer) error) error {
+	return durable.WriteWith(name, func(file io.Writer) error {
 		text, raw := sha256.New(), sha256.New()
 		buffered := bufio.NewWriterSize(io.MultiWriter(file, raw), 64<<10)
 		w, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid

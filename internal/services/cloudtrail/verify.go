@@ -375,6 +375,8 @@ func (v *verifier) verifyUnlisted() {
 		switch {
 		case strings.HasPrefix(strings.TrimPrefix(path, "."), removedName): // see forgiveRemoved, which a temporary file does not matter to
 		case v.listed[path] || v.pending(path) || v.temporary(path):
+		case strings.HasSuffix(path, conflictSuffix):
+			v.addFinding(path, "conflict: the database's version of a file that already existed")
 		case !ok:
 			v.addFinding(path, "not part of the trail")
 		case strings.HasSuffix(path, ".sig"):
