@@ -72,9 +72,9 @@ func TestDamagedKeys(t *testing.T) {
 	change(`UPDATE kms_key SET usage = 'DNCRYPT_DECRYPT' WHERE id = ?`, badUsage)
 	change(`UPDATE iam_entity SET inline = replace(inline, 'Effect', 'Dffect') WHERE name = 'ann'`)
 	change(`UPDATE kms_key SET material_id = 'g' || substr(material_id, 2) WHERE id = ?`, badID)
-	change(`UPDATE kms_key SET details = 'z' || substr(details, 2) WHERE id = ?`, unreadable)
 	change(`DELETE FROM kms_key WHERE id = ?`, deleted)
 	i.AcceptRecords() // as in an installation without proofs; e2e/records has the repair with them
+	change(`UPDATE kms_key SET details = 'z' || substr(details, 2) WHERE id = ?`, unreadable)
 	i.Up()
 	if _, err := i.KMS().Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed[1]}); err == nil { // the server caches the damaged record
 		t.Fatal("damaged material decrypts")

@@ -38,7 +38,8 @@ type recordsAccept struct {
 }
 
 type recordsRemove struct {
-	Hashes []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	AcceptLoss bool     `help:"Remove records that cannot be decoded, even if keys may be lost with them."`
 	recordsFlags
 }
 
@@ -99,6 +100,8 @@ func describeCause(bad sqlstore.BadRow, demanded bool) string {
 	switch {
 	case bad.Undecryptable:
 		return "its secret value is corrupted"
+	case bad.Undecodable:
+		return "it cannot be decoded"
 	case bad.Older || !demanded:
 		return "written before the last root key rotation"
 	case bad.Untagged:
@@ -113,8 +116,8 @@ const restoreSettingHint = "to recover a setting's value without losing any key,
 
 // repairHint returns the commands that can repair the records.
 func repairHint(all []sqlstore.BadRow) string {
-	if !slices.ContainsFunc(all, func(bad sqlstore.BadRow) bool { return !bad.Undecryptable }) {
-		return restoreSettingHint
+	if !slices.ContainsFunc(all, sqlstore.BadRow.Acceptable) {
+		return unacceptableHint(all[0])
 	}
 
 	hint := "fix any incorrect records with SQL, check again, and then run with the same flags: keyward admin " +
@@ -129,6 +132,23 @@ func repairHint(all []sqlstore.BadRow) string {
 	return hint
 }
 
+// unacceptableHint returns the repair for a record that cannot be accepted.
+func unacceptableHint(bad sqlstore.BadRow) string {
+	const remove = "correct the record with SQL, or run with the same flags: " +
+		"keyward admin records remove HASH"
+
+	switch {
+	case bad.Undecryptable:
+		return restoreSettingHint
+	case bad.Setting() != "":
+		return restoreSettingHint + "; without a backup, " + remove
+	case bad.KeyARN() != "":
+		return "keyward admin restore-keys --file BACKUP --key KEY-ID; without a backup, " + remove
+	default:
+		return remove
+	}
+}
+
 // Run accepts the records.
 func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
@@ -137,12 +157,12 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	s, err := c.choose(ctx, env, c.Hashes, func(bad sqlstore.BadRow) bool {
 		asOlder := c.Older && bad.Older
 		named := c.All || asOlder
-		return named && !bad.Erases() && !bad.Undecryptable
+		return named && !bad.Erases() && bad.Acceptable()
 	})
 	if err != nil {
 		return err
 	}
-	if err := requireDecryptable(s.chosen); err != nil {
+	if err := requireAcceptable(s.chosen); err != nil {
 		return err
 	}
 
@@ -154,7 +174,7 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	untaggedSetting := func(bad sqlstore.BadRow) bool { return bad.Untagged && bad.Setting() != "" }
 	switch {
 	case c.All:
-		return requireDecryptable(s.others)
+		return requireAcceptable(s.others)
 	case c.Older && slices.ContainsFunc(s.others, untaggedSetting):
 		return hinted{
 			errors.New("records from before integrity protection was enabled have no tags, " +
@@ -167,12 +187,12 @@ func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	}
 }
 
-func requireDecryptable(rows []sqlstore.BadRow) error {
+func requireAcceptable(rows []sqlstore.BadRow) error {
 	for _, bad := range rows {
-		if bad.Undecryptable {
+		if !bad.Acceptable() {
 			return hinted{
-				fmt.Errorf("cannot accept %q: its secret value is corrupted", bad.RowName),
-				strings.Replace(restoreSettingHint, "HASH", bad.Hash, 1),
+				fmt.Errorf("cannot accept %q: %s", bad.RowName, describeCause(bad, true)),
+				strings.ReplaceAll(unacceptableHint(bad), "HASH", bad.Hash),
 			}
 		}
 	}
@@ -185,6 +205,24 @@ func (c *recordsRemove) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
+
+	atRisk, err := installation.KeysAtRisk(ctx, s.config, s.chosen)
+	if err != nil {
+		return c.explain(env, "finding the keys that depend on the records", err)
+	}
+	for _, key := range atRisk {
+		if _, err := fmt.Fprintln(env.Stdout, "may be lost:", terminal.Visible(key)); err != nil {
+			return err
+		}
+	}
+	if len(atRisk) > 0 && !c.AcceptLoss {
+		return hinted{
+			errors.New("nothing was removed, because the keys above may be lost with the records"),
+			"save the records with keyward admin backup, and repeat this command; " +
+				"add --accept-loss if it still lists keys that you can give up",
+		}
+	}
+
 	return c.change(ctx, env, s, true)
 }
 

@@ -23,20 +23,31 @@ var ErrNotAdopted = errors.New("integrity protection is not enabled: either it w
 // CheckRecords calls visit with each record that keyward refuses. It changes nothing, and the installation may be running. demanded is false if
 // records need no proofs, so that only those with secrets from before a rotation are refused.
 func CheckRecords(ctx context.Context, c Config, visit func(sqlstore.BadRow)) (demanded bool, err error) {
-	seals, err := ReadSeals(ctx, c)
-	if err != nil {
-		return false, err
-	}
-	i, err := Open(ctx, c, Options{Mode: Read})
+	i, err := openVerified(ctx, c)
 	if err != nil {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
-	seals.Key().Follow(func() ([]byte, error) { return i.place.readSeals(ctx) })
-	if err := i.DB.UseRootKey(ctx, seals.Key()); err != nil {
-		return false, fmt.Errorf("opening the database with the root key: %w", err)
-	}
 	return i.DB.DemandsProofs(), i.DB.CheckRows(ctx, visit)
+}
+
+// openVerified is the mode Read, but also opens the root key, so that reads verify their rows.
+func openVerified(ctx context.Context, c Config) (*Installation, error) {
+	seals, err := ReadSeals(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	i, err := Open(ctx, c, Options{Mode: Read})
+	if err != nil {
+		return nil, err
+	}
+
+	i.Root = seals.Key()
+	i.Root.Follow(func() ([]byte, error) { return i.place.readSeals(ctx) })
+	if err := i.DB.UseRootKey(ctx, i.Root); err != nil {
+		return nil, errors.Join(fmt.Errorf("opening the database with the root key: %w", err), i.Close())
+	}
+	return i, nil
 }
 
 // recordChange is a request to accept or remove some results of CheckRecords, in one transaction.

@@ -11,12 +11,12 @@ import (
 	"keyward/internal/operator"
 )
 
-func TestDamagedProviderIsAWarning(t *testing.T) {
+func TestUnreadableProvidersAreAWarning(t *testing.T) {
 	g := newGate(t)
 	_, err := iam.NewFromConfig(g.adminConfig()).CreateOpenIDConnectProvider(t.Context(), &iam.CreateOpenIDConnectProviderInput{Url: new("https://id.example.com")})
 	g.must(err)
 	g.onDatabase(func(db *sql.DB) error {
-		_, err := db.Exec(`UPDATE iam_provider SET tags = '7'`)
+		_, err := db.Exec(`ALTER TABLE iam_provider RENAME COLUMN url_key TO missing`)
 		return err
 	})
 	var out operator.ListWarningsOutput

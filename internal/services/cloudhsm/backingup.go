@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -99,6 +100,7 @@ func (k *keeper) makeBackup(ctx context.Context, hsmID string) error {
 func (k *keeper) beginBackup(ctx context.Context) (id string, err error) {
 	err = k.updateRecord(ctx, func(tx Tx, c *Cluster) error {
 		now := k.now().Truncate(time.Millisecond).UTC()
+		c.skipUnusableBackup(tx)
 		if id = c.Backup; id != "" || !c.needsBackup(now) || !c.hasMember() {
 			return nil
 		}
@@ -110,6 +112,20 @@ func (k *keeper) beginBackup(ctx context.Context) (id string, err error) {
 		return nil
 	})
 	return id, err
+}
+
+// skipUnusableBackup makes a new backup due if the record of the one in progress is corrupted or
+// was removed. That backup could never finish, and would block all later ones.
+func (c *Cluster) skipUnusableBackup(tx Tx) {
+	if c.Backup == "" {
+		return
+	}
+
+	_, err := tx.Backup(c.Scope, c.Backup)
+	if errors.Is(err, fault.ErrNoProof) || errors.Is(err, fault.ErrNotFound) {
+		c.Backup = ""
+		c.BackupDue = true
+	}
 }
 
 // insertBackup records a backup without contents as the cluster's newest.
@@ -128,6 +144,7 @@ func (c *Cluster) insertBackup(tx Tx, id string, kind Kind, now time.Time) (*Bac
 // abandonBackup ends a backup that cannot be made because no HSM is left. Its record stays as DELETED until the
 // archivist has deleted its contents.
 func (c *Cluster) abandonBackup(tx Tx, now time.Time) error {
+	c.skipUnusableBackup(tx)
 	c.BackupDue = false
 	if c.Backup == "" {
 		return nil

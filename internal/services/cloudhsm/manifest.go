@@ -6,6 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
+
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
@@ -44,16 +48,25 @@ func (s *Service) Manifest(ctx context.Context, b *Backup) (*Manifest, error) {
 
 // ReadManifest is Service.Manifest for a database that no service uses.
 func ReadManifest(ctx context.Context, store Store, sealer rootkey.Key, b *Backup) (*Manifest, error) {
-	sealed, err := store.Manifest(ctx, b.ID)
+	m, err := openManifest(ctx, store, sealer, b.ID)
+	if err == nil && !bytes.Equal(m.Content, b.Content.SHA256) {
+		return nil, ErrNoManifest // it will be computed again
+	}
+	return m, err
+}
+
+// openManifest does not check that the manifest describes the backup's present contents.
+func openManifest(ctx context.Context, store Store, sealer rootkey.Key, id string) (*Manifest, error) {
+	sealed, err := store.Manifest(ctx, id)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, ErrNoManifest
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the manifest of backup %s: %w", b.ID, err)
+		return nil, fmt.Errorf("reading the manifest of backup %s: %w", id, err)
 	}
 	m := new(Manifest)
 	plain, err := sealer.Open(manifestPurpose, sealed)
-	if err != nil || json.Unmarshal(plain, m) != nil || !bytes.Equal(m.Content, b.Content.SHA256) {
+	if err != nil || json.Unmarshal(plain, m) != nil {
 		return nil, ErrNoManifest // it will be computed again
 	}
 	return m, nil
@@ -73,4 +86,57 @@ func StoreManifest(ctx context.Context, store Store, a *Authority, b *Backup, m 
 		return fmt.Errorf("storing the manifest of backup %s: %w", b.ID, err)
 	}
 	return nil
+}
+
+// RestorableKeys is like ReadManifest, but returns an empty manifest unless the backup is READY and
+// its contents and manifest are intact.
+func RestorableKeys(
+	ctx context.Context, store Store, sealer rootkey.Key, b *Backup,
+) (*hsmproto.Manifest, error) {
+	if b.State != types.BackupStateReady {
+		return new(hsmproto.Manifest), nil
+	}
+
+	m, err := ReadManifest(ctx, store, sealer, b)
+	if err == nil {
+		err = ReadContents(ctx, store, b, io.Discard)
+	}
+	if errors.Is(err, ErrNoManifest) || errors.As(err, new(*BadBackup)) {
+		return new(hsmproto.Manifest), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &m.Manifest, nil
+}
+
+// KeysOnlyIn returns the keys of a corrupted backup that no intact backup contains. It returns
+// ErrNoManifest if they are unknown.
+func KeysOnlyIn(
+	ctx context.Context, store Store, sealer rootkey.Key, id string,
+) ([]hsmproto.ManifestKey, error) {
+	if _, err := store.BackupPart(ctx, id, 0); errors.Is(err, fault.ErrNotFound) {
+		return nil, nil
+	}
+
+	only, err := openManifest(ctx, store, sealer, id)
+	if err != nil {
+		return nil, err
+	}
+	intact, err := fault.SkipCorrupted(store.AllBackups(ctx))
+	if err != nil {
+		return nil, err
+	}
+
+	for _, b := range slices.Backward(intact) {
+		if len(only.Keys) == 0 {
+			break
+		}
+		other, err := RestorableKeys(ctx, store, sealer, b)
+		if err != nil {
+			return nil, err
+		}
+		only.Keys = only.KeysNotIn(other)
+	}
+	return only.Keys, nil
 }

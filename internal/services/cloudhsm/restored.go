@@ -64,7 +64,7 @@ func (c *Cluster) rebuild(tx Tx, now time.Time) error {
 	}
 	// A backup file has the newest backup together with an older record of the cluster, in which that backup may still be in progress.
 	b, err := tx.Backup(c.Scope, c.Backup)
-	if ready := err == nil && b.State == types.BackupStateReady; ready || errors.Is(err, fault.ErrNoProof) {
+	if err == nil && b.State == types.BackupStateReady {
 		c.Backup = ""
 	}
 	if err := c.abandonBackup(tx, now); err != nil {

@@ -38,7 +38,7 @@ func (l *layout) nameOf(r row) RowName {
 	return n
 }
 
-// BadRow is a row without a valid proof, or with a sealed value under an older secret of the root key.
+// BadRow is a row that lacks a valid proof, does not decode, or has a sealed value under an older secret of the root key.
 type BadRow struct {
 	RowName
 	// Hash identifies the row's content. Only the root key can compute it, so an intruder cannot prepare another row with the same hash.
@@ -49,9 +49,14 @@ type BadRow struct {
 	Untagged bool `json:"untagged,omitempty"`
 	// Undecryptable is set for a secret setting whose value is corrupted. Accepting it cannot help.
 	Undecryptable bool `json:"undecryptable,omitempty"`
+	// Undecodable is set if a value is malformed, for example invalid JSON. It cannot be accepted.
+	Undecodable bool `json:"undecodable,omitempty"`
 	// Columns has the values that are not empty. Of secrets and other bytes, it has only the length.
 	Columns map[string]string `json:"columns,omitempty"`
 }
+
+// Acceptable reports whether keyward could use the row if it had a valid tag.
+func (b BadRow) Acceptable() bool { return !b.Undecryptable && !b.Undecodable }
 
 // Erases reports whether the row is an order to erase a key from the HSMs.
 func (b BadRow) Erases() bool { return b.Table == discardTable.name || b.Table == unclaimedTable.name }
@@ -109,13 +114,21 @@ func (v verifier) examine(l *layout, r row) (*BadRow, error) {
 			return sealed, nil
 		})
 	}
-	if valid || err != nil || l.isRebuildable(r) {
+	if err != nil || l.isRebuildable(r) {
 		return nil, err
 	}
+
+	undecodable := l.isUndecodable(r)
+	undecryptable := v.db.isUndecryptable(l, r)
+	if valid && !undecodable && !undecryptable {
+		return nil, nil
+	}
+
 	hash := v.db.ProveMessage("hash of a row", l.provedText(r.values))
 	bad := &BadRow{RowName: l.nameOf(r), Hash: hex.EncodeToString(hash[len(hash)-8:]), Older: older, Columns: make(map[string]string)}
 	bad.Untagged = v.demands() && len(r.proof) == 0
-	bad.Undecryptable = v.db.isUndecryptable(l, r)
+	bad.Undecryptable = undecryptable
+	bad.Undecodable = undecodable
 	for i, value := range r.values {
 		bytes, isBytes := value.([]byte)
 		switch {
@@ -130,6 +143,8 @@ func (v verifier) examine(l *layout, r row) (*BadRow, error) {
 	}
 	return bad, nil
 }
+
+func (l *layout) isUndecodable(r row) bool { return !l.decodes(r) || l.isMalformedSetting(r) }
 
 // findBad returns a row and its table if the row is bad. Otherwise it returns fault.ErrNotFound.
 func (db *DB) findBad(ctx context.Context, from source, name RowName) (*layout, row, *BadRow, error) {
@@ -190,7 +205,8 @@ func (db *DB) changeBad(ctx context.Context, event *audit.Event, rows []BadRow, 
 	})
 }
 
-// RemoveRows deletes bad rows. It refuses a row if key material may be lost without that row.
+// RemoveRows deletes bad rows. It refuses a row if key material may be lost without that row,
+// unless the row does not decode. The caller must then name the keys that are at risk.
 func (db *DB) RemoveRows(ctx context.Context, event *audit.Event, rows []BadRow) error {
 	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
 		lost := db.isUndecryptable(l, r)
@@ -198,16 +214,39 @@ func (db *DB) RemoveRows(ctx context.Context, event *audit.Event, rows []BadRow)
 			return errors.New("keys depend on it: use keyward admin records restore")
 		}
 		usableSecret := l == settingTable.layout && l.hasSealed(r.values) && !lost
-		if l.material || usableSecret {
+		if usableSecret || (l.material && !l.isUndecodable(r)) {
 			return errors.New("keys may depend on it: correct and accept it, and then delete it through the API if you do not need it")
 		}
-		return t.exec(`DELETE FROM `+l.name+l.whereKey(), r.values[:l.key]...)
+		if err := t.exec(`DELETE FROM `+l.name+l.whereKey(), r.values[:l.key]...); err != nil {
+			return err
+		}
+		return t.removeDependents(l, r.values[:l.key])
 	})
+}
+
+// removeDependents does the cleanup that a deletion through the API would do.
+func (t transaction) removeDependents(l *layout, key []any) error {
+	switch l {
+	case backupTable.layout:
+		// A forged row may have the ID of a genuine backup.
+		const orphaned = ` WHERE id = ?1 AND NOT EXISTS (SELECT 1 FROM backup b WHERE b.id = ?1)`
+		if err := t.exec(`DELETE FROM backup_part`+orphaned, key[2]); err != nil {
+			return err
+		}
+		return t.exec(`DELETE FROM cluster_copy`+orphaned, key[2])
+	case keyTable.layout:
+		return t.exec(`UPDATE kms_key_count SET keys = keys - 1`+inScope+` AND keys > 0`, key[:2]...)
+	default:
+		return nil
+	}
 }
 
 // AcceptRows proves bad rows as they are, and covers their sealed values with the current secret. No accepted key is deleted before until.
 func (db *DB) AcceptRows(ctx context.Context, event *audit.Event, rows []BadRow, until time.Time) error {
 	return db.changeBad(ctx, event, rows, func(t transaction, l *layout, r row) error {
+		if l.isUndecodable(r) {
+			return errors.New("it cannot be decoded: correct it, or use keyward admin records remove")
+		}
 		accepted, err := t.protect(l, r.values)
 		if err == nil {
 			err = t.swap(l.rewriteSQL(), l.rewriteArgs(r, accepted)...)
@@ -216,10 +255,7 @@ func (db *DB) AcceptRows(ctx context.Context, event *audit.Event, rows []BadRow,
 			return err
 		}
 		k, err := selectKey.one(ctx, t, r.values[:l.key]...)
-		switch {
-		case errors.Is(err, fault.ErrDamaged):
-			return nil
-		case err != nil, k.DeletionDate.IsZero(), k.DeletionDate.After(until):
+		if err != nil || k.DeletionDate.IsZero() || k.DeletionDate.After(until) {
 			return err
 		}
 		k.DeletionDate = until

@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"keyward/internal/api/xks"
@@ -14,11 +13,11 @@ import (
 // keyTest is the test ciphertext of a key in an external key store, as JSON.
 type keyTest struct {
 	key        keys.KeyRef
-	ciphertext string
+	ciphertext *xks.Ciphertext
 }
 
 var testTable = describe(layout{name: "kms_test_ciphertext", key: 3}, func(t *keyTest) []field {
-	return []field{{"account", &t.key.Scope.Account}, {"region", &t.key.Scope.Region}, {"key_id", &t.key.ID}, {"ciphertext", &t.ciphertext}}
+	return []field{{"account", &t.key.Scope.Account}, {"region", &t.key.Scope.Region}, {"key_id", &t.key.ID}, {"ciphertext", asJSON(&t.ciphertext)}}
 })
 
 const isExternal = ` AND origin = 'EXTERNAL_KEY_STORE'`
@@ -37,21 +36,21 @@ func (s keyStores) EnabledExternalKeys(ctx context.Context, storeID string) (ena
 }
 
 // TestCiphertext implements keystore.Store.
-func (s keyStores) TestCiphertext(ctx context.Context, k keystore.ExternalKey) (c *xks.Ciphertext, _ error) {
+func (s keyStores) TestCiphertext(ctx context.Context, k keystore.ExternalKey) (*xks.Ciphertext, error) {
 	t, err := testTable.by("account, region, key_id", "").one(ctx, s.db.read, k.Scope.Account, k.Scope.Region, k.KeyID)
 	if errors.Is(err, fault.ErrNotFound) {
 		return nil, nil
 	}
-	if err == nil {
-		err = asJSON(&c).Scan(t.ciphertext)
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	return t.ciphertext, nil
 }
 
 // TestCiphertexts implements keystore.Store.
 func (s keyStores) TestCiphertexts(ctx context.Context) (map[keystore.ExternalKey]*xks.Ciphertext, error) {
 	tests, err := testTable.by("", "").proved(ctx, s.db.read)
-	all, texts := make(map[keystore.ExternalKey]*xks.Ciphertext), make(map[keys.KeyRef]string)
+	all, texts := make(map[keystore.ExternalKey]*xks.Ciphertext), make(map[keys.KeyRef]*xks.Ciphertext)
 	if err != nil || len(tests) == 0 {
 		return all, err
 	}
@@ -60,8 +59,7 @@ func (s keyStores) TestCiphertexts(ctx context.Context) (map[keystore.ExternalKe
 	}
 	external, err := keyTable.by("", isExternal).proved(ctx, s.db.read)
 	for _, k := range external {
-		var c *xks.Ciphertext
-		if asJSON(&c).Scan(texts[keys.KeyRef{Scope: k.Scope, ID: k.ID}]) == nil {
+		if c, ok := texts[keys.KeyRef{Scope: k.Scope, ID: k.ID}]; ok {
 			all[externalKey(k)] = c
 		}
 	}
@@ -78,11 +76,8 @@ func (t keyStoreTx) ReplaceTestCiphertext(k keystore.ExternalKey, c xks.Cipherte
 
 // storeTestCiphertext also reports the change, because nodes with a grace keep test ciphertexts in memory.
 func (t keyStoreTx) storeTestCiphertext(statement string, k keystore.ExternalKey, c xks.Ciphertext) error {
-	text, err := json.Marshal(&c)
-	if err == nil {
-		err = testTable.write(t.transaction, &keyTest{keys.KeyRef{Scope: k.Scope, ID: k.KeyID}, string(text)}, nil, statement)
-	}
-	if err != nil {
+	test := keyTest{keys.KeyRef{Scope: k.Scope, ID: k.KeyID}, &c}
+	if err := testTable.write(t.transaction, &test, nil, statement); err != nil {
 		return err
 	}
 	return t.changed()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
@@ -124,5 +125,50 @@ func TestCheckRowsWithoutTagColumns(t *testing.T) {
 	bad := p.badRows()
 	if len(bad) < len(p.ProvedTables()) || slices.ContainsFunc(bad, func(b sqlstore.BadRow) bool { return !b.Untagged }) {
 		t.Errorf("the rows with the schema of 0.5.0 are reported as %+v", bad)
+	}
+}
+
+func TestUndecodableRows(t *testing.T) {
+	t.Parallel()
+	for table, edit := range map[string]string{
+		"backup":               `body = 'z'`,
+		"cluster":              `body = 'z'`,
+		"iam_entity":           `tags = 'z'`,
+		"iam_instance_profile": `tags = 'z'`,
+		"iam_policy":           `versions = 'z'`,
+		"iam_provider":         `clients = '7'`,
+		"key_store":            `proxy = 'z'`,
+		"kms_grant":            `terms = 'z'`,
+		"kms_key":              `details = 'z'`,
+		"kms_test_ciphertext":  `ciphertext = 'z'`,
+		"session":              `facts = 'z'`,
+		"setting":              `value = x'7a' WHERE name = 'clock.offset'`,
+		"sign_in":              `holder = 'z'`,
+	} {
+		t.Run(table, func(t *testing.T) {
+			ctx := t.Context()
+			p := startProving(t)
+			p.exec(`UPDATE ` + table + ` SET ` + edit)
+			p.rotate() // gives the row a valid tag
+
+			reported := false
+			p.OnRefusal(func(sqlstore.RowName) { reported = true })
+			if p.readers(ctx)[table]() || !reported {
+				t.Error("reads do not treat the row as corrupted")
+			}
+
+			bad := p.badRows()
+			if len(bad) != 1 || bad[0].Table != table || !bad[0].Undecodable {
+				t.Fatalf("the bad rows are %+v", bad)
+			}
+			if err := p.AcceptRows(ctx, nil, bad, time.Now()); err == nil {
+				t.Error("the row was accepted")
+			}
+
+			must.Do(t, p.RemoveRows(ctx, nil, bad))
+			if bad := p.badRows(); bad != nil {
+				t.Errorf("after the removal, the bad rows are %+v", bad)
+			}
+		})
 	}
 }

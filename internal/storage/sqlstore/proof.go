@@ -123,6 +123,11 @@ func (v verifier) require(l *layout, r row) error {
 	if l.isRebuildable(r) {
 		return fault.ErrNotFound
 	}
+	return v.reject(l, r)
+}
+
+// reject reports a corrupted row, and returns its *fault.IntegrityError.
+func (v verifier) reject(l *layout, r row) error {
 	name := l.nameOf(r)
 	v.db.refused(name)
 	return &fault.IntegrityError{Records: []fault.Record{name.record()}}

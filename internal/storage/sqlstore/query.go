@@ -61,13 +61,17 @@ func (l *layout) read(ctx context.Context, from queryer, query string, args ...a
 	})
 }
 
-// open verifies a row and decodes it.
+// open verifies a row and decodes it. A row that does not decode is corrupted, whatever its tag.
 func (tb *table[T]) open(v verifier, r row, into *T) error {
 	if err := v.require(tb.layout, r); err != nil {
 		return err
 	}
-	if err := tb.decode(r, into); err != nil || tb.finish == nil {
-		return err
+	// Repair commands read settings without checks, and must get past a malformed one.
+	if tb.decode(r, into) != nil || (v.demands() && tb.isMalformedSetting(r)) {
+		return v.reject(tb.layout, r)
+	}
+	if tb.finish == nil {
+		return nil
 	}
 	return tb.finish(into, v, r)
 }

@@ -9,6 +9,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
+	"keyward/internal/services/cloudhsm/fleet"
 )
 
 // CorruptedSettingError explains how to correct a setting that is needed to open the database at
@@ -35,8 +36,11 @@ func (db *DB) isUndecryptable(l *layout, r row) bool {
 
 	name := fmt.Sprint(r.values[0])
 	sealed, _ := r.values[1].([]byte)
-	if name == sealedsetting.ManufacturerShares { // only an HSM can decrypt the inner layer
-		_, err := db.root.Uncover(sealed)
+	if name == sealedsetting.ManufacturerShares {
+		shares, err := db.root.Uncover(sealed)
+		if err == nil {
+			return fleet.CheckShare(db.root.PlatformSecret, shares) != nil
+		}
 		return errors.Is(err, rootkey.ErrNotSealedHere)
 	}
 

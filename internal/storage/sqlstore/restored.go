@@ -32,6 +32,12 @@ func (db *DB) CountKeys(ctx context.Context, storeID string) (keys int, err erro
 	return keys, db.read.QueryRowContext(ctx, `SELECT count(*) FROM kms_key WHERE store_id = ? AND store_id <> ''`, storeID).Scan(&keys)
 }
 
+// KeyIDsInStore returns the IDs of the keys in a key store, without verifying their rows.
+func (db *DB) KeyIDsInStore(ctx context.Context, storeID string) ([]string, error) {
+	const query = `SELECT id FROM kms_key WHERE store_id = ? AND store_id <> '' ORDER BY id`
+	return queryAll(ctx, db.read, scanValue[string], query, storeID)
+}
+
 // AllKeys lists the keys of all accounts and Regions. Only Scope and ID are set, so that a damaged record does not hide the others.
 func (db *DB) AllKeys(ctx context.Context) ([]keys.Key, error) {
 	rows, err := db.read.QueryContext(ctx, `SELECT account, region, id FROM kms_key ORDER BY account, region, id`)

@@ -9,7 +9,7 @@ import (
 
 // hasSealed reports whether a row has columns that only the root key protects.
 func (l *layout) hasSealed(values []any) bool {
-	plainSetting := l == settingTable.layout && !sealedsetting.Is(fmt.Sprint(values[0]))
+	plainSetting := l.name == "setting" && !sealedsetting.Is(fmt.Sprint(values[0]))
 	return len(l.sealed) > 0 && !plainSetting
 }
 

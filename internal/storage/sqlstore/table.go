@@ -39,6 +39,7 @@ type layout struct {
 
 	columns                         []string
 	insertSQL, updateSQL, upsertSQL string
+	decodes                         func(row) bool
 }
 
 // describe returns a table. Add it to allTables.
@@ -62,7 +63,10 @@ func describe[T any](l layout, fields func(*T) []field) *table[T] {
 	l.insertSQL = insert + ` ON CONFLICT DO NOTHING`
 	l.upsertSQL = fmt.Sprintf(`%s ON CONFLICT (%s) DO UPDATE SET %s`, insert, l.keyColumns(), strings.Join(set, ", "))
 	l.updateSQL = fmt.Sprintf(`UPDATE %s SET %s WHERE %s`, l.name, strings.Join(set, ", "), strings.Join(found, " AND "))
-	return &table[T]{layout: &l, fields: fields}
+
+	tb := &table[T]{layout: &l, fields: fields}
+	l.decodes = func(r row) bool { return tb.decode(r, new(T)) == nil }
+	return tb
 }
 
 // then sets finish.

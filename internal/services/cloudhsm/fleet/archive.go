@@ -115,6 +115,16 @@ func NewShare(platformSecret func(name string) ([]byte, error)) ([]byte, error) 
 	return hsmnode.CreateShare(secret.New(provider))
 }
 
+// CheckShare returns an error unless the first of the shares, which new backups use, decrypts.
+func CheckShare(platformSecret func(name string) ([]byte, error), shares []byte) error {
+	provider, err := platformSecret(providerShare)
+	if err != nil {
+		return err
+	}
+	defer clear(provider)
+	return hsmnode.CheckShare(secret.New(provider), shares[:min(len(shares), hsmnode.SealedShareSize)])
+}
+
 // storedShares returns the setting sealedsetting.ManufacturerShares, or nil before the first backup.
 func storedShares(ctx context.Context, settings cloudhsm.Settings) ([]byte, error) {
 	shares, err := settings.Setting(ctx, sealedsetting.ManufacturerShares)
