@@ -12,7 +12,9 @@ import (
 
 // RestoreSettings replaces corrupted settings with those in a backup file, and changes nothing
 // else. Nodes may be running, but it returns installation.ErrInUse while `keyward up` is.
-func RestoreSettings(ctx context.Context, c installation.Config, path string, rows []sqlstore.BadRow) (err error) {
+func RestoreSettings(
+	ctx context.Context, c installation.Config, path string, rows []sqlstore.BadRow, acceptLoss bool,
+) (err error) {
 	if err := hardening.Process(); err != nil {
 		return err
 	}
@@ -28,6 +30,6 @@ func RestoreSettings(ctx context.Context, c installation.Config, path string, ro
 		if !file.record.Proved || file.record.Damaged {
 			return fmt.Errorf("%s contains corrupted or unverified records; specify the newest complete backup", path)
 		}
-		return i.RestoreSettings(ctx, from, rows)
+		return i.RestoreSettings(ctx, from, rows, acceptLoss)
 	})
 }

@@ -44,8 +44,9 @@ type recordsRemove struct {
 }
 
 type recordsRestore struct {
-	Hashes []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
-	File   string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE"`
+	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	File       string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE"`
+	AcceptLoss bool     `help:"Restore a setting even if a root key rotation after the backup may have changed it."`
 	recordsFlags
 }
 
@@ -233,7 +234,10 @@ func (c *recordsRestore) Run(ctx context.Context, env Env) error {
 		return err
 	}
 
-	err = backup.RestoreSettings(ctx, s.config, c.File, s.chosen)
+	err = backup.RestoreSettings(ctx, s.config, c.File, s.chosen, c.AcceptLoss)
+	if errors.Is(err, installation.ErrOutdatedSetting) {
+		return hinted{err, "specify a newer backup with --file; if there is none, add --accept-loss"}
+	}
 	if errors.Is(err, installation.ErrInUse) {
 		return hinted{err, "stop keyward, and repeat this command"}
 	}

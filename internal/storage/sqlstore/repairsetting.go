@@ -57,6 +57,16 @@ func (db *DB) RestoreSettings(ctx context.Context, event *audit.Event, rows []Ba
 		if l != settingTable.layout || !ok {
 			return errors.New("there is no value to restore")
 		}
+		if restored := (row{values: []any{name, value}}); l.isUndecodable(restored) ||
+			db.isUndecryptable(l, restored) {
+			return errors.New("it is also corrupted in the backup; specify an earlier backup")
+		}
+
+		if name == sealedsetting.ManufacturerShares { // the latest backups may need a lost share
+			if err := (clusterTx{t}).requestBackups(); err != nil {
+				return err
+			}
+		}
 		return t.putSetting(name, value)
 	})
 }
