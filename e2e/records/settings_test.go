@@ -115,8 +115,8 @@ func (s *site) corruptSetting(name string, ciphertexts ...[]byte) {
 	case slices.Contains(rebuiltSettings, name):
 		s.t.Fatalf("%q was not rebuilt:\n%s\n%s", name, log, report)
 	case name == "root key":
-		keywardtest.WantTexts(s.t, log, "copy only this row")
-		s.edit(store, name, []byte(original[0]))
+		keywardtest.WantTexts(s.t, log, "keyward admin restore-root-key")
+		s.prints(`keyward admin restore-root-key FLAGS good.kwb`)
 	case statement != "" && s.flags == "":
 		s.edit(strings.Replace(statement, "BYTEA", "BLOB", 1))
 	case statement != "":

@@ -19,27 +19,26 @@ type restoreRootKey struct {
 	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
 	OldSealKey     string `help:"The former key file. It is used to unlock the backup or the outdated root.key file." placeholder:"FILE" xor:"old"`
 	OldSeal        string `help:"The former value of --seal (a TPM, device or KMS key). It is used to unlock the backup or the outdated root.key file." placeholder:"URI" xor:"old"`
-	installationFlags
-	sealFlags
+	rootKeyFlags
 }
 
 // Help implements kong.HelpProvider.
 func (*restoreRootKey) Help() string {
 	return "Restores root.key from its encrypted copy in the database. To decrypt that copy, the command needs " +
 		"an earlier root key (from a backup or an outdated root.key file) and a " +
-		"current seal. Only root.key changes, so no keys are lost."
+		"current seal. Only root.key changes, so no keys are lost. With --database, it restores the " +
+		"root key record of a multi-node installation instead."
 }
 
 // Run prints the seals of the file.
 func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
-	flags := rootKeyFlags{installationFlags: c.installationFlags, sealFlags: c.sealFlags}
-	selected, err := flags.selected(env)
+	selected, err := c.selected(env)
 	if err != nil {
 		return err
 	}
 	defer selected.Progress("", 0)
 	earlier, err := c.earlier(ctx, selected)
-	if err != nil && c.File == "" {
+	if err != nil && c.File == "" && c.Database == "" {
 		if err := rescueRootKey(ctx, env, selected.Data); !errors.Is(err, installation.ErrNoRescue) {
 			return err
 		}
@@ -48,17 +47,18 @@ func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
 	case errors.Is(err, rootkey.ErrWrongSeal):
 		return hinted{err, "specify a seal that was valid when the file was written: --passphrase-file FILE, " +
 			"--old-seal-key FILE or --old-seal URI"}
-	case errors.Is(err, rootkey.ErrMissing), errors.Is(err, rootkey.ErrDamaged):
-		return hinted{err, repairRootKey(c.dir(env), c.sealFlags) + withAnyBackup}
+	case errors.Is(err, rootkey.ErrMissing), errors.Is(err, rootkey.ErrDamaged),
+		errors.Is(err, installation.ErrNeverServed):
+		return hinted{err, c.commandLine(env) + withAnyBackup}
 	case errors.Is(err, fs.ErrNotExist) && c.File != "": // explain would blame the data directory, which lacks root.key
 		return fmt.Errorf("reading an earlier root key: %w", err)
 	case err != nil:
-		return flags.explain(env, "reading an earlier root key", err)
+		return c.explain(env, "reading an earlier root key", err)
 	}
 	restored, err := installation.RestoreRootKey(ctx, selected, earlier)
 	switch {
 	case errors.Is(err, installation.ErrForeignRootKey):
-		return hinted{err, "specify a backup of this installation: " + repairRootKey(c.dir(env), c.sealFlags) + " FILE"}
+		return hinted{err, "specify a backup of this installation: " + c.commandLine(env) + " FILE"}
 	case errors.Is(err, rootkey.ErrLacksSecret):
 		return hinted{
 			fmt.Errorf("%w, and it cannot decrypt any root key copy in the database", err),
@@ -66,9 +66,20 @@ func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
 				"backup: keyward admin restore FILE --data DIR",
 		}
 	case err != nil:
-		return flags.explain(env, "restoring the root key", err)
+		return c.explain(env, "restoring the root key", err)
 	}
-	return reportRootKey(env, restored)
+	if c.Database != "" {
+		return reportRootKey(env, "the root key record", restored)
+	}
+	return reportRootKey(env, installation.RootKeyFile, restored)
+}
+
+// commandLine returns this command for a hint. It omits the database URL, which may be secret.
+func (c *restoreRootKey) commandLine(env Env) string {
+	if c.Database != "" {
+		return "with the same flags, keyward admin restore-root-key"
+	}
+	return repairRootKey(c.dir(env), c.sealFlags)
 }
 
 // earlier returns the root key in the backup or, without one, in root.key.
@@ -82,17 +93,17 @@ func (c *restoreRootKey) earlier(ctx context.Context, at installation.Config) (*
 	return backup.RootKey(ctx, at, c.File)
 }
 
-func reportRootKey(env Env, r installation.RestoredRootKey) error {
+func reportRootKey(env Env, name string, r installation.RestoredRootKey) error {
 	reportSetAside(env, r.SetAside)
 	var names []string
 	for _, s := range r.Seals {
 		names = append(names, terminal.Visible(s.String()))
 	}
-	result, advice := "wrote root.key, which opens the database", "these are the seals that keyward last ran with: "+
+	result, advice := "wrote "+name+", which opens the database", "these are the seals that keyward last ran with: "+
 		"repeat any seal changes that you made while it was stopped"
 	switch {
 	case !r.Written:
-		result, advice = "root.key opens the database, and was not changed", ""
+		result, advice = name+" opens the database, and was not changed", ""
 	case r.NoSpare:
 		advice = "the database has no copy of the seal list: add the other seals again with keyward admin seal add"
 	}

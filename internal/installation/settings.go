@@ -26,7 +26,7 @@ const (
 	UserSetting = sqlstore.UserSetting
 	// RootKeySetting has the sealed root key of a shared database.
 	RootKeySetting = sqlstore.RootKeySetting
-	// SpareSetting has a spare of a data directory's RootKeyFile. Releases up to 0.4.0 neither write nor update it.
+	// SpareSetting has a spare of the root key. Releases up to 0.4.0, and nodes up to 0.7.0, neither write nor update it.
 	SpareSetting = sqlstore.SpareSetting
 	// OffsetSetting keeps the clock's offset across restarts: time that has passed in a rehearsal stays passed.
 	OffsetSetting = "clock.offset"

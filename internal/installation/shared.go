@@ -22,8 +22,11 @@ var (
 	ErrNeverServed = errors.New("no node has used the database yet")
 
 	errRootKeyDeleted = errors.New(`the database was used before, but its root key is missing, and a new one would open none of its keys: ` +
-		`put back the row "root key" of the table setting from a dump of PostgreSQL, or restore a backup into a new database`)
+		restoreRootKeyAdvice)
 )
+
+const restoreRootKeyAdvice = "run keyward admin restore-root-key BACKUP, with the same database " +
+	"and seal flags"
 
 // shared is the place of `keyward serve`: a PostgreSQL database that any number of nodes use. It also has the root key.
 type shared struct {
@@ -134,8 +137,8 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 	}
 	root, err := s.unsealAndWarn(sealed, sealer)
 	if errors.Is(err, rootkey.ErrDamaged) {
-		err = fmt.Errorf(`the record "setting root key" is corrupted: %w; keep the other nodes running, `+
-			`and copy only this row from a PostgreSQL dump made since the last root key rotation`, err)
+		err = fmt.Errorf(`the record "setting root key" is corrupted: %w; keep the other nodes running, and %s`,
+			err, restoreRootKeyAdvice)
 	}
 	return root, err
 }

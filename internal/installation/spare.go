@@ -15,16 +15,13 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// The database of a data directory has a spare of RootKeyFile (rootkey.Seals.Spare), from which RestoreRootKey writes the file again.
+// The database has a spare of RootKeyFile or RootKeySetting (rootkey.Seals.Spare), from which RestoreRootKey writes the original again.
 
 // ErrForeignRootKey is returned by RestoreRootKey for the root key of another installation.
 var ErrForeignRootKey = errors.New("the root key cannot decrypt the database: it belongs to another installation")
 
-// KeepSpare stores a spare of the seals if they are in a data directory. Call it before the database needs their newest secret.
+// KeepSpare stores a spare of the seals. Call it before the database needs their newest secret.
 func (i *Installation) KeepSpare(ctx context.Context, seals *rootkey.Seals) error {
-	if i.Node != nil {
-		return nil
-	}
 	old, err := i.DB.Setting(ctx, SpareSetting)
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return err
@@ -44,22 +41,24 @@ type RestoredRootKey struct {
 	SetAside string // the new path of the former file, if that may have secrets that the new one lacks
 }
 
-// RestoreRootKey repairs a RootKeyFile that is missing, damaged or outdated, and changes nothing else. earlier is any state of the root key,
+// RestoreRootKey repairs a stored root key that is missing, damaged or outdated, and changes nothing else. earlier is any state of the root key,
 // such as that in a backup. The installation may be running.
 func RestoreRootKey(ctx context.Context, c Config, earlier *rootkey.Seals) (r RestoredRootKey, err error) {
 	d := directory{Config: c, Dir: Dir(c.Data)}
-	if err := RequireOwner(d.DatabasePath()); err != nil {
-		return r, err
+	if c.Database == "" {
+		if err := RequireOwner(d.DatabasePath()); err != nil {
+			return r, err
+		}
 	}
-	sealer, err := d.sealer(ctx)
+	sealer, err := c.Sealer(ctx)
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", ErrSealed, err)
 	}
-	old, err := d.readSeals(ctx)
-	if err != nil && !errors.Is(err, rootkey.ErrMissing) {
+	old, err := c.place(Options{}).readSeals(ctx)
+	if err != nil && !errors.Is(err, rootkey.ErrMissing) && !errors.Is(err, ErrNeverServed) {
 		return r, err
 	}
-	present, _ := rootkey.OpenSeals(old, sealer) // nil unless it opens
+	present, unopened := rootkey.OpenSeals(old, sealer) // nil unless it opens
 	i, err := Open(ctx, c, Options{Mode: Read})
 	if err != nil {
 		return r, err
@@ -69,6 +68,12 @@ func RestoreRootKey(ctx context.Context, c Config, earlier *rootkey.Seals) (r Re
 	if present != nil && i.switchRootKey(ctx, present) == nil && (repaired == nil || present.Follows(repaired)) {
 		return RestoredRootKey{Seals: present.List()}, nil
 	}
+	if c.Database != "" && present == nil {
+		// A row is not set aside like a file, so a wrong seal must not replace an intact one.
+		if _, err := earlier.Key().Reopen(old); err == nil && repaired == nil {
+			return r, unopened
+		}
+	}
 	r.NoSpare = repaired == nil && err == nil
 	if r.NoSpare {
 		repaired, err = i.reseal(ctx, earlier, sealer)
@@ -76,12 +81,15 @@ func RestoreRootKey(ctx context.Context, c Config, earlier *rootkey.Seals) (r Re
 	if err != nil {
 		return r, err
 	}
+	r.Seals, r.Written = repaired.List(), true
+	if c.Database != "" {
+		return r, shared{Config: c}.writeSeals(ctx, old, repaired)
+	}
 	if old != nil && (present == nil || !repaired.Follows(present)) {
 		if r.SetAside, err = d.setAside(old); err != nil {
 			return r, err
 		}
 	}
-	r.Seals, r.Written = repaired.List(), true
 	return r, d.writeSeals(ctx, old, repaired)
 }
 
@@ -164,4 +172,18 @@ func (d directory) writeSeals(ctx context.Context, old []byte, seals *rootkey.Se
 	default:
 		return d.replaceSeals(ctx, old, content)
 	}
+}
+
+// writeSeals writes RootKeySetting, which has the value old or is missing.
+func (s shared) writeSeals(ctx context.Context, old []byte, seals *rootkey.Seals) error {
+	content, err := seals.Content()
+	if err != nil {
+		return err
+	}
+
+	node, err := s.join(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(node.CompareAndPutSetting(ctx, RootKeySetting, old, content), node.Close())
 }

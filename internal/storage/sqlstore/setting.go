@@ -32,7 +32,7 @@ var settingTable = describe(layout{name: "setting", key: 1, sealed: []string{"va
 // Settings that are read before the root key is open.
 const (
 	RootKeySetting = "root key"       // the sealed root key of a shared database
-	SpareSetting   = "spare root key" // a spare of a data directory's root key file
+	SpareSetting   = "spare root key" // a spare of the sealed root key
 	UserSetting    = "database user"  // the command that uses a PostgreSQL database
 	schemaSetting  = "oldest schema"  // see RequireKnownSchema
 )
