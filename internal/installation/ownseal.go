@@ -13,6 +13,7 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation/deviceseal"
 	"keyward/internal/installation/kmsseal"
+	"keyward/internal/services/cloudhsm"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -81,12 +82,15 @@ func requireOtherKMS(ctx context.Context, db *sqlstore.DB, name string) error {
 
 func requireOtherCluster(ctx context.Context, db *sqlstore.DB, serial string) error {
 	clusters, err := db.CloudHSM().AllClusters(ctx)
+	for _, r := range fault.Corrupted(err) {
+		clusters = append(clusters, &cloudhsm.Cluster{ID: r.ID()})
+	}
 	for _, c := range clusters {
 		if strings.HasSuffix(c.ID, serial) {
 			return fmt.Errorf("%w: the token is its cluster %s", ErrOwnHSMs, c.ID)
 		}
 	}
-	return err
+	return fault.UnlessNoProof(err)
 }
 
 // RequireSealOutside returns ErrOwnKey if a seal is known to have a key of this installation.
@@ -147,7 +151,10 @@ func (c Config) ActivatedClusters(ctx context.Context) (ids []string, err error)
 				ids = append(ids, cluster.ID)
 			}
 		}
-		return err
+		for _, r := range fault.Corrupted(err) {
+			ids = append(ids, r.ID())
+		}
+		return fault.UnlessNoProof(err)
 	})
 	return ids, err
 }

@@ -163,7 +163,7 @@ func (c *Cluster) abandonBackup(tx Tx, now time.Time) error {
 // restoreHsm creates an HSM from the cluster's latest backup and records it as the only member. If the backup cannot be
 // restored, the HSM becomes DEGRADED with the reason, and there is no retry.
 func (k *keeper) restoreHsm(ctx context.Context, c *Cluster, h *Hsm) error {
-	all, err := k.store.AllBackups(ctx)
+	all, err := k.backupsFor(ctx, c, needLatest)
 	if err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ var errHsmType = invalid("Provided HsmType is not supported.")
 
 func (s *Service) insert(ctx context.Context, call *operation.Call, c *Cluster, source *Backup) error {
 	return s.store.Change(ctx, call.Event, func(tx Tx) error {
-		all, err := tx.Clusters(c.Scope)
+		all, err := fault.SkipCorrupted(tx.Clusters(c.Scope))
 		if err != nil {
 			return err
 		}

@@ -182,6 +182,8 @@ type Store interface {
 	Backups(ctx context.Context, scope arn.Scope) ([]*Backup, error)
 	// AllBackups returns the backups of all scopes, for background work.
 	AllBackups(ctx context.Context) ([]*Backup, error)
+	// UnverifiedBackup returns those fields of a corrupted backup that can still be decoded.
+	UnverifiedBackup(ctx context.Context, id string) (*Backup, error)
 	// BackupPart returns a part of a backup's contents. The first one has number 0.
 	BackupPart(ctx context.Context, id string, number int) ([]byte, error)
 	// Manifest returns the sealed manifest of a backup.

@@ -42,7 +42,7 @@ func (b *Backup) hasContents() bool {
 // Copies returns the backups of all kinds whose keys fit into a cluster, including those that are PENDING_DELETION. Its own come first, then
 // those of its clones in the same account and its source, each newest first.
 func (s *Service) Copies(ctx context.Context, c *Cluster) ([]*Backup, error) {
-	all, err := s.store.AllBackups(ctx)
+	all, err := s.backupsFor(ctx, c, needAll)
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +74,7 @@ type KmsKey struct {
 // KmsKeys returns the KMS keys of the cluster's key store, oldest first.
 func (s *Service) KmsKeys(ctx context.Context, c *Cluster) ([]KmsKey, error) {
 	all, err := s.store.KmsKeys(ctx)
+	err = c.unlessOfOtherClusters(err, all)
 	return slices.DeleteFunc(all, func(k KmsKey) bool { return k.ClusterID != c.ID }), err
 }
 

@@ -54,7 +54,7 @@ func (s *Service) HeldKeys(ctx context.Context, c *Cluster) (keys []HeldKey, fro
 
 // latestManifest returns the cluster's latest backup with its stored manifest.
 func (s *Service) latestManifest(ctx context.Context, c *Cluster) (*hsmproto.Manifest, *Backup, error) {
-	all, err := s.store.AllBackups(ctx)
+	all, err := s.backupsFor(ctx, c, needLatest)
 	if err != nil {
 		return nil, nil, err
 	}

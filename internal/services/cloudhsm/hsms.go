@@ -87,7 +87,7 @@ func (s *Service) admitRestore(ctx context.Context, c *Cluster) error {
 	if !c.Serving() || len(c.Hsms) > 0 {
 		return nil
 	}
-	all, err := s.store.AllBackups(ctx)
+	all, err := s.backupsFor(ctx, c, needLatest)
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (s *Service) Losses(ctx context.Context, remaining []string) (lost []Loss, 
 }
 
 func (s *Service) lossOf(ctx context.Context, c *Cluster) (Loss, error) {
-	all, err := s.store.AllBackups(ctx)
+	all, err := s.backupsFor(ctx, c, needLatest)
 	if err != nil {
 		return Loss{}, err
 	}

@@ -15,6 +15,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 )
 
 // A resource policy of a backup lets other accounts describe it and create clusters from it (CloudHSM User Guide, "Working with shared
@@ -131,7 +132,7 @@ func (b *Backup) sharedWith(call *operation.Call, action string) (bool, error) {
 
 // sharedBackups returns the backups in the Region that other accounts share with the caller, oldest first.
 func (s *backups) sharedBackups(ctx context.Context, call *operation.Call) ([]*Backup, error) {
-	all, err := s.store.AllBackups(ctx)
+	all, err := fault.SkipCorrupted(s.store.AllBackups(ctx)) // a corrupted policy shares nothing
 	if err != nil {
 		return nil, err
 	}

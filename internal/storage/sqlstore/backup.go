@@ -1,9 +1,11 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -79,6 +81,17 @@ func (s clusters) Backups(ctx context.Context, scope arn.Scope) ([]*cloudhsm.Bac
 
 func (s clusters) AllBackups(ctx context.Context) ([]*cloudhsm.Backup, error) {
 	return backupTable.by("", ` ORDER BY created_ms, id`).all(ctx, s.db.read)
+}
+
+func (s clusters) UnverifiedBackup(ctx context.Context, id string) (*cloudhsm.Backup, error) {
+	rows, err := backupTable.read(ctx, s.db.read, backupTable.selectSQL(false)+` WHERE id = ?`, id)
+	if err != nil || len(rows) != 1 {
+		return nil, cmp.Or(err, fault.ErrNotFound)
+	}
+
+	b := new(cloudhsm.Backup)
+	_ = backupTable.decode(rows[0], b) // the other columns are still decoded
+	return b, openCopy(b, verifier{db: s.db}, rows[0])
 }
 
 func (s clusters) BackupPart(ctx context.Context, id string, number int) (data []byte, err error) {
