@@ -205,7 +205,7 @@ func TestCorruptedCluster(t *testing.T) {
 		s.requireOnlyRecordRepair()
 
 		file := column + ".kwb"
-		out := s.prints(backUp+file+` || echo status $?`, "status 75", *newest+": its key material was not found")
+		out := s.prints(backUp+file+` || echo status $?`, "status 75", *newest+": the file lacks its key material")
 		if strings.Contains(out, *saved) {
 			t.Errorf("the backup reports a key that it contains:\n%s", out)
 		}

@@ -3,11 +3,8 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
@@ -38,14 +35,11 @@ func (w *writer) warnOfMissingKeys(ctx context.Context, store cloudhsm.Store, ro
 		return err
 	}
 	for _, b := range slices.Backward(backups) {
-		if len(missing) == 0 || b.State != types.BackupStateReady {
-			continue
+		if len(missing) == 0 {
+			break
 		}
 
-		m, err := cloudhsm.ReadManifest(ctx, store, root, b)
-		if errors.Is(err, cloudhsm.ErrNoManifest) {
-			continue
-		}
+		m, err := cloudhsm.RestorableKeys(ctx, store, root, b)
 		if err != nil {
 			return err
 		}
@@ -54,7 +48,7 @@ func (w *writer) warnOfMissingKeys(ctx context.Context, store cloudhsm.Store, ro
 
 	for _, k := range missing {
 		name := terminal.Visible(arn.KeyWithAlias(k.Scope.Key(k.ID), k.Alias))
-		w.Warnings = append(w.Warnings, fmt.Errorf("%s: its key material was not found in the file", name))
+		w.Warnings = append(w.Warnings, fmt.Errorf("%s: the file lacks its key material", name))
 	}
 	return nil
 }

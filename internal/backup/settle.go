@@ -73,8 +73,13 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time, mi
 	if len(missing) > 0 {
 		event.Details.Add("missing", missing)
 	}
+	interfaces, err := i.DB.InterfaceIDs(ctx)
+	if err != nil {
+		return err
+	}
 	if err := errors.Join(
 		cloudhsm.Rebuild(ctx, i.DB.CloudHSM(), now),
+		cloudhsm.DeferRebuild(ctx, i.DB.CloudHSM(), interfaces),
 		connectLateStores(ctx, i),
 		i.Backups().Note(ctx, nil, operator.LastBackup{Time: now}),
 		i.Backups().NoteDamage(ctx, nil, nil), // it is that of an earlier backup
@@ -127,11 +132,11 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 	); err != nil {
 		return made, err
 	}
-	clusters, err := fault.SkipCorrupted(i.DB.CloudHSM().AllClusters(ctx))
-	if err != nil {
+	clusters, err := i.DB.CloudHSM().AllClusters(ctx)
+	if fault.UnlessNoProof(err) != nil {
 		return made, err
 	}
-	made.HasClusters = slices.ContainsFunc(clusters, (*cloudhsm.Cluster).Serving)
+	made.HasClusters = err != nil || slices.ContainsFunc(clusters, (*cloudhsm.Cluster).Serving)
 	stores, err := fault.SkipCorrupted(i.DB.KeyStores().AllKeyStores(ctx))
 	if err != nil {
 		return made, err

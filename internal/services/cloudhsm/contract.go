@@ -207,6 +207,9 @@ type Tx interface {
 	Update(c *Cluster) error
 	// Delete removes a cluster. It returns fault.ErrConflict if the stored Version differs.
 	Delete(*Cluster) error
+	// PendingRebuilds and SetPendingRebuilds hold the network interface IDs of DeferRebuild.
+	PendingRebuilds() ([]string, error)
+	SetPendingRebuilds(enis []string) error
 
 	// The methods for backups work like those for clusters.
 	Backup(scope arn.Scope, id string) (*Backup, error)

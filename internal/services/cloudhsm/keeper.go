@@ -105,6 +105,8 @@ type keeper struct {
 	log    *slog.Logger
 	signal chan struct{} // capacity 1; wakes loop
 
+	rebuildChecked bool // rebuildIfPending has succeeded
+
 	stepMu sync.Mutex // guards busy
 	busy   map[string]*attempt
 	steps  sync.WaitGroup
@@ -154,6 +156,13 @@ func (k *keeper) runPlan(ctx context.Context) (tick time.Duration, err error) {
 		c, err := k.store.Cluster(ctx, k.scope, k.id)
 		if err != nil {
 			return k.timing.Tick, err
+		}
+		if !k.rebuildChecked {
+			if err := k.rebuildIfPending(ctx, c); err != nil {
+				return k.timing.Tick, err
+			}
+			k.rebuildChecked = true
+			continue
 		}
 		decided := false
 		for _, step := range plan(k.observe(c, busy)) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -15,6 +16,55 @@ import (
 // backup. Other clusters lose theirs and begin again.
 func Rebuild(ctx context.Context, store Store, now time.Time) error {
 	return changeClusters(ctx, store, func(tx Tx, c *Cluster) error { return c.rebuild(tx, now) })
+}
+
+// DeferRebuild covers the corrupted clusters that Rebuild skips: their keepers rebuild them after
+// the repair. No part of a corrupted row is reliable, so their HSMs are identified by the network
+// interfaces that no intact cluster uses. enis are all interfaces of the restored database.
+func DeferRebuild(ctx context.Context, store Store, enis []string) error {
+	intact, err := store.AllClusters(ctx)
+	if fault.UnlessNoProof(err) != nil {
+		return err
+	}
+
+	var pending []string
+	if err != nil {
+		pending = slices.Clone(enis)
+	}
+	for _, c := range intact {
+		pending = slices.DeleteFunc(pending, c.usesInterface)
+	}
+	return store.Change(ctx, nil, func(tx Tx) error { return tx.SetPendingRebuilds(pending) })
+}
+
+func (c *Cluster) usesInterface(eni string) bool {
+	return slices.ContainsFunc(c.Hsms, func(h Hsm) bool { return h.EniID == eni })
+}
+
+// rebuildIfPending completes DeferRebuild, unless one of the cluster's HSMs exists by now.
+func (k *keeper) rebuildIfPending(ctx context.Context, seen *Cluster) error {
+	exists := func(h Hsm) bool {
+		return h.Member && k.fleet.HasFolder(h.ID) && !k.fleet.Health(h.ID).Forgotten
+	}
+	if len(seen.Hsms) == 0 || slices.ContainsFunc(seen.Hsms, exists) {
+		return nil
+	}
+
+	return k.store.Change(ctx, nil, func(tx Tx) error {
+		c := seen.clone()
+		pending, err := tx.PendingRebuilds()
+		if err != nil || !slices.ContainsFunc(pending, c.usesInterface) {
+			return err
+		}
+
+		if err := tx.SetPendingRebuilds(slices.DeleteFunc(pending, c.usesInterface)); err != nil {
+			return err
+		}
+		if err := c.rebuild(tx, k.now()); err != nil {
+			return err
+		}
+		return tx.Update(c)
+	})
 }
 
 // RemoveHSMs removes the HSMs of a restored database after Rebuild, for an installation that runs none. As after DeleteHsm, a new HSM is made

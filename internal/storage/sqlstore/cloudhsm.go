@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
@@ -75,4 +76,22 @@ func (t clusterTx) Update(c *cloudhsm.Cluster) error {
 
 func (t clusterTx) Delete(c *cloudhsm.Cluster) error {
 	return t.swap(`DELETE FROM cluster WHERE account = ? AND region = ? AND id = ? AND version = ?`, c.Scope.Account, c.Scope.Region, c.ID, c.Version)
+}
+
+// pendingRebuildsSetting holds IDs, separated by spaces. It is missing if there are none.
+const pendingRebuildsSetting = "cloudhsm/pending rebuilds"
+
+func (t clusterTx) PendingRebuilds() ([]string, error) {
+	text, err := t.db.readSetting(t.ctx, t, pendingRebuildsSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return nil, nil
+	}
+	return strings.Fields(string(text)), err
+}
+
+func (t clusterTx) SetPendingRebuilds(enis []string) error {
+	if len(enis) == 0 {
+		return t.exec(`DELETE FROM setting WHERE name = ?`, pendingRebuildsSetting)
+	}
+	return t.storeSetting(pendingRebuildsSetting, []byte(strings.Join(enis, " ")))
 }

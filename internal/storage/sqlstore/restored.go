@@ -27,6 +27,11 @@ func (db *DB) Rescue(ctx context.Context, event *audit.Event, until time.Time) e
 	})
 }
 
+// InterfaceIDs returns the IDs of all network interfaces, even of those that cannot be decoded.
+func (db *DB) InterfaceIDs(ctx context.Context) ([]string, error) {
+	return queryAll(ctx, db.read, scanValue[string], `SELECT id FROM network_interface ORDER BY id`)
+}
+
 // CountKeys returns the number of keys in a key store.
 func (db *DB) CountKeys(ctx context.Context, storeID string) (keys int, err error) {
 	return keys, db.read.QueryRowContext(ctx, `SELECT count(*) FROM kms_key WHERE store_id = ? AND store_id <> ''`, storeID).Scan(&keys)
