@@ -60,10 +60,7 @@ func noteLostUses(ctx context.Context, i *installation.Installation, made, now t
 // adapt changes the state that a restored installation must not take over from its original: HSMs, measurements of the disk, a closing, seals,
 // deletions that are due, and how long keys were idle. Rows without a valid proof stay as they are, and stop no restore.
 func adapt(ctx context.Context, i *installation.Installation, made time.Time, missing []string) error {
-	offset, err := i.ClockOffset(ctx)
-	if fault.UnlessNoProof(err) != nil {
-		return err
-	}
+	offset, _ := i.ClockOffset(ctx) // 0 if it is corrupted, even without integrity protection
 	now := time.Now().Add(offset).Truncate(time.Millisecond).UTC()
 	if err := noteLostUses(ctx, i, made, now); err != nil {
 		return err
@@ -102,6 +99,9 @@ func connectLateStores(ctx context.Context, i *installation.Installation) error 
 		var interfaces []*network.Interface
 		if interfaces, err = i.DB.Network().ManagedInterfaces(ctx, s.ID); err == nil && len(interfaces) == 0 {
 			err = keystore.ConnectAgain(ctx, i.DB.KeyStores(), s)
+		}
+		if errors.Is(err, fault.ErrDamaged) { // the key store has an interface, though a corrupted one
+			err = nil
 		}
 	}
 	return err

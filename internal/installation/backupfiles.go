@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -22,7 +23,7 @@ func (b backups) AddFile(ctx context.Context, f operator.BackupFile) error {
 		}
 		return append(places, f)
 	})
-	if err != nil {
+	if fault.UnlessNoProof(err) != nil { // the ID alone lets a later backup remove the file
 		return err
 	}
 	for {
@@ -78,11 +79,11 @@ func (b backups) changePlaces(ctx context.Context, change func([]operator.Backup
 	for {
 		var places []operator.BackupFile
 		old, err := b.DB.InitSetting(ctx, filePlacesSetting, []byte("[]"))
-		if err == nil {
-			err = json.Unmarshal(old, &places)
-		}
 		if err != nil {
 			return err
+		}
+		if err := json.Unmarshal(old, &places); err != nil { // without integrity protection
+			return fmt.Errorf("reading the setting %q: %w: %w", filePlacesSetting, fault.ErrNoProof, err)
 		}
 		places = change(places)
 		for len(places) > maxBackupFiles { // removed files go first

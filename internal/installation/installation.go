@@ -19,6 +19,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/operator"
 	"keyward/internal/pkcs11/device"
@@ -179,7 +180,11 @@ func OpenCopy(ctx context.Context, dir Dir, root *rootkey.Ring) (*Installation, 
 	}
 	i := &Installation{DB: db.DB, Root: root, Dir: dir}
 	i.onClose(db.Close)
-	if i.Home, err = i.storedHome(ctx); err == nil {
+	i.Home, err = i.storedHome(ctx)
+	if !plausibleHome(i.Home) { // corrupted settings must not prevent a restore
+		i.Home = Options{}.assumeHome("")
+	}
+	if err == nil || errors.Is(err, fault.ErrNotFound) {
 		err = i.useRootKey(ctx)
 	}
 	if err != nil {

@@ -156,6 +156,9 @@ func (i *Installation) ContinueRotation(ctx context.Context, seals *rootkey.Seal
 	if err != nil {
 		return err
 	}
+	if errors.Is(i.Root.Require(r.Current), rootkey.ErrLacksSecret) {
+		return i.DB.RepairRotation(ctx)
+	}
 	if r.Finished >= to.Number {
 		return i.continueSecondRound(ctx, seals)
 	}

@@ -167,10 +167,10 @@ func (s shared) unseal(ctx context.Context, db *sqlstore.DB) (*rootkey.Ring, err
 
 func (s shared) readSeals(ctx context.Context) (content []byte, err error) {
 	err = s.readServed(ctx, func(db *sqlstore.DB) error {
-		if err := requireUser(ctx, db, UsedByServe); err != nil {
-			return err
-		}
 		content, err = db.Setting(ctx, RootKeySetting)
+		if errors.Is(err, fault.ErrNotFound) { // only then, so that a corrupted user stops no backup
+			return cmp.Or(requireUser(ctx, db, UsedByServe), err)
+		}
 		return err
 	})
 	return content, err

@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
 	"keyward/internal/diagnosis"
 )
 
@@ -76,7 +77,7 @@ func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, 
 		b = LastBackup{Elsewhere: true}
 	}
 	if in.RemovedFiles != nil {
-		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); err != nil {
+		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); fault.UnlessNoProof(err) != nil {
 			return nil, err
 		}
 	}

@@ -26,7 +26,7 @@ func using(path, parameters string, do func(*sql.DB) error) error {
 // It reports whether the caller must repeat it with newer backups: if a password had changed, the
 // backups may be older than the password, and a checkpoint or interim backup may have been replaced already.
 func Renew(ctx context.Context, path, from string, backups []string) (stale bool, err error) {
-	err = using(path, "", func(db *sql.DB) error {
+	err = using(path, ignoreChecks, func(db *sql.DB) error {
 		if _, err := db.ExecContext(ctx, `ATTACH ? AS origin`, URI(from, "mode=ro")); err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ const (
 	// Backups of earlier releases get their serial numbers together with the next backup. Without them, they would count as newer.
 	updateSerials = `REPLACE INTO main.cluster_copy SELECT * FROM origin.cluster_copy
 		WHERE serial <> 0 AND id IN (SELECT id FROM main.backup) AND id NOT IN (SELECT id FROM main.cluster_copy WHERE serial <> 0)`
-	readyBackup = `SELECT 1 FROM origin.backup WHERE id = ? AND body ->> '$.state' = 'READY'`
+	readyBackup = `SELECT 1 FROM origin.backup WHERE id = ? AND iif(json_valid(body), body ->> '$.state', '') = 'READY'`
 	// An external key store has no cluster. It stays as it was copied, because its secret belongs to the access key ID of that moment.
 	changedPasswords = `SELECT EXISTS (SELECT 1 FROM main.key_store c JOIN origin.key_store o USING (id)
 		WHERE c.cluster_id <> '' AND (o.cluster_id, o.password, o.candidate) <> (c.cluster_id, c.password, c.candidate))`

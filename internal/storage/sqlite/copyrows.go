@@ -108,7 +108,11 @@ func (c *copier) copyTable(ctx context.Context, table, columns string) error {
 	if !sound {
 		c.survey.Others = append(c.survey.Others, table)
 	}
-	return c.execute(ctx, []string{`INSERT ` + into + kept})
+	return c.execute(ctx, []string{
+		`PRAGMA ignore_check_constraints = ON`, // a corrupted row may violate one
+		`INSERT ` + into + kept,
+		`PRAGMA ignore_check_constraints = OFF`,
+	})
 }
 
 // copyIntact also leaves out rows that violate a constraint, or are not where their number says.

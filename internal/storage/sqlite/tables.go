@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 
 	"github.com/pressly/goose/v3"
@@ -76,12 +77,37 @@ func Create(ctx context.Context, path string, fill func(*sql.DB) error) error {
 	if err := durable.WriteFile(path, nil); err != nil { // SQLite would create a file that others can read
 		return err
 	}
-	return using(path, unsynced, func(db *sql.DB) error {
+	return using(path, unsynced+"&"+ignoreChecks, func(db *sql.DB) error {
 		if err := sqlstore.Migrate(ctx, db, goose.DialectSQLite3, migrations); err != nil {
 			return err
 		}
-		return fill(db)
+		return withLenientTriggers(ctx, db, fill)
 	})
+}
+
+// ignoreChecks lets a copy contain corrupted rows that violate a CHECK constraint.
+const ignoreChecks = "_pragma=ignore_check_constraints(1)"
+
+// withLenientTriggers lets fill insert IAM entities with malformed JSON. Their triggers would fail
+// to parse it in the view iam_listed.
+func withLenientTriggers(ctx context.Context, db *sql.DB, fill func(*sql.DB) error) error {
+	var strict string
+	err := db.QueryRowContext(ctx, `SELECT sql FROM sqlite_schema WHERE name = 'iam_listed'`).Scan(&strict)
+	if err != nil {
+		return err
+	}
+
+	lenient := regexp.MustCompile(`json_each\((\w+)\)`).
+		ReplaceAllString(strict, `json_each(iif(json_valid($1), $1, 'null'))`)
+	if _, err := db.ExecContext(ctx, `DROP VIEW iam_listed; `+lenient); err != nil {
+		return err
+	}
+	if err := fill(db); err != nil {
+		return err
+	}
+
+	_, err = db.ExecContext(ctx, `DROP VIEW iam_listed; `+strict)
+	return err
 }
 
 // Read calls read with a database that no installation uses.

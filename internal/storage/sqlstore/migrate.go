@@ -44,6 +44,8 @@ func RequireKnownSchema(ctx context.Context, db *sql.DB, files fs.FS) error {
 	}
 	corrupted := CorruptedSettingError(schemaSetting, strconv.FormatInt(applied, 10))
 	switch {
+	case unparsed != nil && applied <= known[len(known)-1].Version:
+		return nil // no newer release has migrated the database, so the value cannot matter
 	case unparsed != nil:
 		return corrupted
 	case number > applied: // a newer release would have applied that migration

@@ -36,11 +36,17 @@ type Rotation struct {
 // UseRootKey makes the database cover sealed values, and write and verify proofs. Call it before the database is used. It returns
 // rootkey.ErrLacksSecret if the root key does not fit the database.
 func (db *DB) UseRootKey(ctx context.Context, root *rootkey.Ring) error {
+	db.root = root
+	return db.RepairRotation(ctx)
+}
+
+// RepairRotation rebuilds a corrupted or outdated RotationSetting, which blocks all changes.
+func (db *DB) RepairRotation(ctx context.Context) error {
 	r, err := db.Rotation(ctx)
 	if err != nil {
 		return err
 	}
-	db.root = root
+	root := db.root
 	err = root.Require(r.Current)
 	if errors.Is(err, rootkey.ErrLacksSecret) && db.isCorruptedRotation(ctx, r) {
 		r = Rotation{Finished: rootkey.FirstSecret.Number}
