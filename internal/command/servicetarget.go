@@ -107,10 +107,6 @@ func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err
 // supplyFlags fills in the service's data directory or database, its seal and its backup options.
 func (t *serviceTarget) supplyFlags(line commandLine) error {
 	switch c := line.command().(type) {
-	case *restoreRootKey:
-		if t.IsNode() {
-			return fmt.Errorf("%s keeps its root key in the database, and has no root.key to restore", t.Name)
-		}
 	case *backupCommand:
 		// --keep is not inherited: manual backups must not displace the nightly ones.
 		if t.Backup.Err == nil {
