@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/s3client"
 	"keyward/internal/services/cloudtrail"
+	"keyward/internal/storage/bucket"
 )
 
 // trailUpload is `keyward admin trail upload`.
@@ -41,7 +41,7 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	const ownerHint = "keyward admin trail upload --bucket-owner ACCOUNT"
-	server, err := s3client.New(ctx, c.Endpoint, c.Owner, config)
+	server, err := bucket.NewTrailClient(ctx, c.Endpoint, c.Owner, config)
 	if err != nil {
 		return err
 	}
@@ -54,13 +54,13 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 		_, err = fmt.Fprintf(env.Stderr, "warning: %s contains no audit log files; unless the installation is new, "+
 			"check --data or --trail\n", terminal.Visible(folder))
 	}
-	if errors.Is(err, s3client.ErrOutage) {
+	if errors.Is(err, bucket.ErrOutage) {
 		err = hinted{err, "run the command again when the server is available; it continues with the missing files"}
 	}
-	if errors.Is(err, s3client.ErrUnknownOwner) {
+	if errors.Is(err, bucket.ErrUnknownOwner) {
 		err = hinted{err, ownerHint}
 	}
-	if refused, ok := errors.AsType[*s3client.Error](err); ok {
+	if refused, ok := errors.AsType[*bucket.ResponseError](err); ok {
 		switch {
 		case refused.Code == "NoSuchBucket":
 			err = hinted{err, "aws s3 mb s3://" + refused.Bucket}

@@ -60,6 +60,14 @@ func asResponse(err error) *ResponseError {
 	return r
 }
 
+// networkCause removes the SDK's prefixes from a network error, and returns other errors unchanged.
+func networkCause(err error) error {
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		return request.Err
+	}
+	return err
+}
+
 // failure adds the operation and the URL to err, which may be nil. It does not wrap err, because
 // callers would mistake the io.EOF of a broken connection for a truncated backup.
 func (b *Bucket) failure(ctx context.Context, operation, name string, err error) error {
@@ -84,11 +92,7 @@ func (b *Bucket) explain(err error) string {
 		return b.explainResponse(r) + ": " + r.detail()
 	}
 
-	cause := err
-	if request, ok := errors.AsType[*url.Error](err); ok {
-		cause = request.Err
-	}
-
+	cause := networkCause(err)
 	switch {
 	case isUntrusted(err):
 		return fmt.Sprintf("the server's certificate is not trusted (check AWS_CA_BUNDLE in %s): %v",
