@@ -152,7 +152,10 @@ const maxInput = 4 * MaxPassphrase
 // ReadPrivate reads a file. It returns an error if others have any access to it, or the group, unless root gave the group read access:
 // systemd and Kubernetes do that for credentials of a service that does not run as root. It also tries to sync the file, which
 // may be a fresh copy.
-func ReadPrivate(path string) (secret.Bytes, error) {
+func ReadPrivate(path string) (secret.Bytes, error) { return ReadPrivateUpTo(path, maxInput) }
+
+// ReadPrivateUpTo is ReadPrivate for a file of at most limit bytes.
+func ReadPrivateUpTo(path string, limit int) (secret.Bytes, error) {
 	in, err := os.Open(path)
 	if err != nil {
 		return secret.Bytes{}, err
@@ -165,10 +168,10 @@ func ReadPrivate(path string) (secret.Bytes, error) {
 	}
 	var data []byte
 	if err == nil {
-		data, err = io.ReadAll(io.LimitReader(in, maxInput+1))
+		data, err = io.ReadAll(io.LimitReader(in, int64(limit)+1))
 	}
-	if err == nil && len(data) > maxInput {
-		err = fmt.Errorf("%s is larger than %d bytes: check that it is the correct file", path, maxInput)
+	if err == nil && len(data) > limit {
+		err = fmt.Errorf("%s is larger than %d bytes: check that it is the correct file", path, limit)
 	}
 	if err == nil {
 		_ = durable.Adopt(path) // people must be able to leave a dying disk

@@ -25,6 +25,9 @@ import (
 // ErrNoConfig means that no configuration file was specified, or that it contains no settings.
 var ErrNoConfig = errors.New("no S3 credentials are configured")
 
+// maxConfigSize leaves room for a long session token.
+const maxConfigSize = 64 << 10
+
 // minFIPSSecret, with SigV4's prefix "AWS4", gives the 112 bits below which crypto/hmac panics.
 const minFIPSSecret = 10
 
@@ -54,7 +57,7 @@ func readConfig(path string) (*config, error) {
 		return nil, ErrNoConfig
 	}
 
-	data, err := rootkey.ReadPrivate(path)
+	data, err := rootkey.ReadPrivateUpTo(path, maxConfigSize)
 	defer data.Wipe()
 	if err != nil {
 		return nil, fmt.Errorf("reading the S3 configuration: %w", err)
