@@ -8,7 +8,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -75,7 +77,7 @@ func isRetryable(err error) bool { return isTemporary(err) && !isTimeout(err) }
 
 func isTimeout(err error) bool {
 	failed, ok := errors.AsType[*net.OpError](err)
-	return ok && failed.Timeout()
+	return ok && failed.Timeout() || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 func isUntrusted(err error) bool {
@@ -91,7 +93,7 @@ func newHTTPClient(roots *x509.CertPool) *http.Client {
 		if err != nil {
 			return nil, err
 		}
-		return timeoutConn{conn, timeout}, nil
+		return &timeoutConn{Conn: conn, timeout: timeout}, nil
 	}
 
 	return &http.Client{
@@ -109,19 +111,23 @@ func newHTTPClient(roots *x509.CertPool) *http.Client {
 // timeoutConn fails if no data moves in either direction for the duration of the timeout.
 type timeoutConn struct {
 	net.Conn
-	timeout time.Duration
+	timeout  time.Duration
+	timedOut atomic.Bool
 }
 
-func (c timeoutConn) Read(p []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Read(p)
-}
+func (c *timeoutConn) Read(p []byte) (int, error) { return c.transfer(c.Conn.Read, p) }
 
-func (c timeoutConn) Write(p []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
-		return 0, err
+func (c *timeoutConn) Write(p []byte) (int, error) { return c.transfer(c.Conn.Write, p) }
+
+func (c *timeoutConn) transfer(move func([]byte) (int, error), p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(c.timeout)) // move also fails if the connection is closed
+	n, err := move(p)
+
+	if isTimeout(err) {
+		c.timedOut.Store(true)
+	} else if err != nil && c.timedOut.Load() {
+		// The other direction timed out first, and net/http closed the connection.
+		err = os.ErrDeadlineExceeded
 	}
-	return c.Conn.Write(p)
+	return n, err
 }
