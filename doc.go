@@ -18,7 +18,7 @@
 //	operator      the API of the installation's operators
 //	console       the web console
 //	diagnosis     the faults of a key store: how to cause, find and repair them; and what ends on a date
-//	storage       SQL for both databases, and the journal of events
+//	storage       SQL for both databases, the journal of events, and S3 buckets
 //	services      the rules of AWS's APIs: KMS, key stores, CloudHSM, IAM and STS, EC2's networks, CloudTrail
 //	nodes         leases and cache invalidation for nodes that share a database
 //	pkcs11        PKCS #11 for programs that use keys in HSMs, and for keys in hardware devices

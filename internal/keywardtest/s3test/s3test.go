@@ -84,11 +84,16 @@ func (s *Server) runSeaweedFS() {
 		"-s3", "-s3.config=" + s.write("s3.json", identities), "-s3.localSocket=s3.sock",
 		"-s3.port=" + port(s.backend), "-s3.port.iceberg=0",
 	}
-	for _, flag := range []string{
-		"-master.port", "-master.port.grpc", "-volume.port", "-volume.port.grpc",
-		"-filer.port", "-filer.port.grpc", "-s3.port.grpc",
-	} {
-		args = append(args, flag+"="+port(acmetest.FreeAddress(s.t)))
+	for _, service := range []string{"master", "volume", "filer"} {
+		args = append(args, "-"+service+".port="+port(acmetest.FreeAddress(s.t)))
+	}
+
+	for _, service := range []string{"master", "volume", "filer", "s3"} {
+		grpc := port(acmetest.FreeAddress(s.t))
+		args = append(args, "-"+service+".port.grpc="+grpc)
+
+		// SeaweedFS ignores TMPDIR for these sockets, and leaves them behind when it is killed.
+		s.t.Cleanup(func() { _ = os.Remove("/tmp/seaweedfs-" + service + "-grpc-" + grpc + ".sock") })
 	}
 
 	weed := s.command(args...)
