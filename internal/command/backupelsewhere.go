@@ -9,7 +9,10 @@ import (
 )
 
 // backupElsewhere is `keyward admin backup-elsewhere`.
-type backupElsewhere struct{ installationFlags }
+type backupElsewhere struct {
+	installationFlags
+	Continuous bool `help:"Only stop expecting continuous backups, until that job starts again."`
+}
 
 // Help implements kong.HelpProvider.
 func (*backupElsewhere) Help() string {
@@ -19,5 +22,10 @@ func (*backupElsewhere) Help() string {
 
 // Run ends the warnings until the next `keyward admin backup`.
 func (c *backupElsewhere) Run(ctx context.Context, env Env) error {
+	if c.Continuous {
+		return c.callOnce(ctx, env, "turning off continuous backup warnings", "ReportContinuousBackups",
+			&operator.ReportContinuousBackupsInput{Expected: aws.Bool(false)}, nil)
+	}
+
 	return c.callOnce(ctx, env, "turning off backup warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
 }

@@ -121,5 +121,6 @@ func (b backups) Files(ctx context.Context) (files []operator.BackupFile, err er
 			files = append(files, operator.BackupFile{ID: id})
 		}
 	}
-	return files, nil
+	continuous, _, err := readRebuildable[continuousRuns](ctx, b.Installation, runsSetting)
+	return append(files, continuous.Places...), err
 }

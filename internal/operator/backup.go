@@ -21,6 +21,7 @@ func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call
 		return &BeginBackupOutput{}, s.Backups.NoteDamage(ctx, c.Event, &found)
 	}
 	if in.FileId != nil {
+		s.Exposure.Begin(ctx, BackupRef{ID: *in.FileId})
 		if err := s.Backups.AddFile(ctx, BackupFile{
 			ID: *in.FileId, Place: aws.ToString(in.Place), Machine: aws.ToString(in.Machine), Begun: s.Clock.Now().UTC().Truncate(time.Second),
 		}); fault.UnlessNoProof(err) != nil { // the backup reports a corrupted file list
@@ -55,8 +56,12 @@ func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call
 }
 
 // backUpClusters returns a backup of each activated cluster, and makes one if the cluster has changed.
-func (s *InstallationService) backUpClusters(ctx context.Context, c *operation.Call, _ *BackUpClustersInput) (*BackUpClustersOutput, error) {
-	all, err := s.Clusters.BackUpAll(ctx)
+func (s *InstallationService) backUpClusters(ctx context.Context, c *operation.Call, in *BackUpClustersInput) (*BackUpClustersOutput, error) {
+	backUp := s.Clusters.BackUpAll
+	if aws.ToBool(in.Checkpoints) {
+		backUp = s.Clusters.CheckpointAll
+	}
+	all, err := backUp(ctx)
 	if err != nil {
 		return nil, err
 	}

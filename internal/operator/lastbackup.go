@@ -38,6 +38,8 @@ type Backups interface {
 	NoteDamage(ctx context.Context, event *audit.Event, d *diagnosis.Damage) error
 	// AddFile appends a file to the list of the installation's backup files, unless it is there.
 	AddFile(ctx context.Context, f BackupFile) error
+	// AddContinuousFile records the number and the destination of a continuous backup.
+	AddContinuousFile(ctx context.Context, run string, number int64, place, machine string) error
 	// NoteRemoved records that files no longer exist.
 	NoteRemoved(ctx context.Context, ids []string) error
 	// Files returns the files that a backup has begun, and those removed ones that have a Place. Files of earlier releases have only their IDs.
@@ -75,6 +77,8 @@ func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, 
 	}
 	if aws.ToBool(in.Elsewhere) {
 		b = LastBackup{Elsewhere: true}
+	} else {
+		s.Exposure.End(ctx, BackupRef{ID: aws.ToString(in.FileId)})
 	}
 	if in.RemovedFiles != nil {
 		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); fault.UnlessNoProof(err) != nil {

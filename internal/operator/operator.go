@@ -125,6 +125,7 @@ type InstallationService struct {
 	Trail    Trail
 	Horizon  Horizon
 	Backups  Backups
+	Exposure ExposureTracker
 	Closing  Closing
 	RootKey  RootKey
 	Replacer Replacer
@@ -273,8 +274,11 @@ func (g *Groups) table() []operation.Row {
 		operation.Write("DeliverTrail", g.Trail.deliverTrail),
 		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds", "Paused"),
 		whileClosed(operation.Write("BeginBackup", g.Installation.beginBackup, "Close", "FileId", "DamagedKeys")),
-		whileClosed(operation.Write("BackUpClusters", g.Installation.backUpClusters)),
-		whileClosed(operation.Write("EndBackup", g.Installation.endBackup, "Elsewhere")),
+		whileClosed(operation.Write("BackUpClusters", g.Installation.backUpClusters, "Checkpoints")),
+		whileClosed(operation.Write("EndBackup", g.Installation.endBackup, "Elsewhere", "FileId")),
+		operation.Write("BeginContinuousBackup", g.Installation.beginContinuousBackup, "Run", "Number"),
+		whileClosed(operation.Write("EndContinuousBackup", g.Installation.endContinuousBackup, "Run", "Number")),
+		whileClosed(operation.Write("ReportContinuousBackups", g.Installation.reportContinuousBackups, "Expected")),
 		operation.Write("RotateRootKey", g.Installation.rotateRootKey),
 		operation.Write("AdoptRecords", g.Installation.adoptRecords),
 		operation.Read("GetRootKeyRotation", g.Installation.getRootKeyRotation),

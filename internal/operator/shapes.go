@@ -84,7 +84,7 @@ type BeginBackupInput struct {
 	Close *bool // serve no more calls until the installation is reopened
 	// FileId is added to the list of the installation's files, which later backups may replace or remove.
 	FileId *string
-	// Place is the absolute path of the file or of its directory, on the machine with the name Machine.
+	// Place is the absolute path of the file or of its directory, on the machine with the name Machine, or an s3:// URL.
 	Place, Machine *string
 	// Damage describes the records that the backup could not open, and DamagedKeys has the ARNs of the keys among them, separated by spaces.
 	// With them, Place is the newest complete file.
@@ -105,8 +105,11 @@ type BeginBackupOutput struct {
 	Settings map[string][]string
 }
 
-// BackUpClustersInput is empty.
-type BackUpClustersInput struct{}
+// BackUpClustersInput selects the kind of cluster backups.
+type BackUpClustersInput struct {
+	// Checkpoints requests hidden checkpoints, which replace each other, instead of listed backups.
+	Checkpoints *bool
+}
 
 // BackUpClustersOutput has the newest backup of each activated cluster.
 type BackUpClustersOutput struct{ Clusters []ClusterBackup }
@@ -130,6 +133,8 @@ type EndBackupInput struct {
 	BesideData    *bool   // the file is on the data directory's file system
 	// RemovedFiles has the FileId of each file that the backup has replaced or removed, separated by spaces.
 	RemovedFiles *string
+	// FileId is that of BeginBackupInput. Releases up to 0.7.0 send none.
+	FileId *string
 }
 
 // AdvanceClockInput says how far to move the clock.

@@ -105,6 +105,9 @@ type core struct {
 
 	files operator.Files
 
+	exposure        *installation.ExposureTracker
+	exposureWatcher installation.ExposureWatcher
+
 	endpoint   Endpoint
 	servedFile string             // the path of installation.ServedFile or NodeServedFile; may be empty
 	acme       *endpointcert.ACME // replaces Common.tlsFiles; nil unless the operator uses ACME
@@ -332,7 +335,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		Installation: operator.InstallationService{
 			Identity: i.identity, Clusters: i.clusters, Trail: i.trail, Horizon: i.horizon,
 			Backups: backups, Closing: closing{i}, RootKey: i.rootKey, Replacer: i.replacer,
-			Settings: i.common.Settings,
+			Settings: i.common.Settings, Exposure: i.exposure,
 		},
 		Doctor: operator.DoctorService{
 			Secrets: secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,

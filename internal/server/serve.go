@@ -150,7 +150,7 @@ func openNode(ctx context.Context, c NodeConfig) (_ *node, err error) {
 	for _, part := range []func(context.Context) error{
 		n.openData, n.requireOpen, n.openClock, n.watchClock, n.openFiles, n.openAccounts, n.openHome, n.openHardware, n.openKeyStores,
 		n.openJournal, n.openKeys, n.openACME, n.openSelfCheck, n.openRootKey, n.openReplacer, n.openWitness,
-		n.openLoader, n.openFollower, n.openDisks, n.openHandler, n.checkSettings,
+		n.openLoader, n.openFollower, n.openDisks, n.openExposure, n.openHandler, n.checkSettings,
 	} {
 		if err := part(ctx); err != nil {
 			return nil, err

@@ -121,7 +121,7 @@ func open(ctx context.Context, c Config) (_ *standalone, err error) {
 	for _, part := range []func(context.Context) error{
 		i.openData, i.requireOpen, i.openClock, i.openDisk, i.openFiles, i.openIdentity, i.openHome,
 		i.openNetwork, i.openClusters, i.openKeyStores, i.openKeys, i.openACME, i.openSelfCheck, i.openRootKey, i.openReplacer,
-		i.openHandler, i.checkSettings,
+		i.openExposure, i.openHandler, i.checkSettings,
 	} {
 		if err := part(ctx); err != nil {
 			return nil, err

@@ -31,6 +31,16 @@ type ClusterBackup struct {
 // changed since its latest backup gets no new one. It skips corrupted clusters, which the caller
 // finds when it verifies its copy of the database.
 func (s *Service) BackUpAll(ctx context.Context) ([]ClusterBackup, error) {
+	return s.backUpAll(ctx, Ordinary)
+}
+
+// CheckpointAll is like BackUpAll, but adds no listed backups. A checkpoint that it returns is
+// deleted as soon as the cluster has a newer one.
+func (s *Service) CheckpointAll(ctx context.Context) ([]ClusterBackup, error) {
+	return s.backUpAll(ctx, Checkpoint)
+}
+
+func (s *Service) backUpAll(ctx context.Context, kind Kind) ([]ClusterBackup, error) {
 	before, err := s.store.AllBackups(ctx)
 	if fault.UnlessNoProof(err) != nil {
 		return nil, err
@@ -38,16 +48,15 @@ func (s *Service) BackUpAll(ctx context.Context) ([]ClusterBackup, error) {
 	for _, r := range fault.Corrupted(err) { // must not pass as new if it is repaired meanwhile
 		before = append(before, &Backup{ID: r.ID()})
 	}
-	clusters, err := fault.SkipCorrupted(s.store.AllClusters(ctx))
+	clusters, err := servingClusters(ctx, s.store)
 	if err != nil {
 		return nil, err
 	}
-	clusters = slices.DeleteFunc(clusters, func(c *Cluster) bool { return !c.Serving() })
 	newest := make([]ClusterBackup, len(clusters))
 	all, ctx := errgroup.WithContext(ctx)
 	for i, c := range clusters {
 		all.Go(func() (err error) {
-			newest[i], err = s.awaitBackup(ctx, c, before)
+			newest[i], err = s.awaitBackup(ctx, c, before, kind)
 			return err
 		})
 	}
@@ -55,7 +64,7 @@ func (s *Service) BackUpAll(ctx context.Context) ([]ClusterBackup, error) {
 }
 
 // awaitBackup waits until a cluster has a complete backup, or cannot get one. The backups in before may lack its newest changes.
-func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup) (ClusterBackup, error) {
+func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup, kind Kind) (ClusterBackup, error) {
 	for deadline := time.Now().Add(backupWait); ; {
 		// The cluster is read first: if its record has no backup in progress, the list has the finished one.
 		now, err := s.store.Cluster(ctx, c.Scope, c.ID)
@@ -66,7 +75,7 @@ func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup)
 		if err := fault.UnlessNoProof(incomplete); err != nil {
 			return ClusterBackup{}, err
 		}
-		b := now.newestBackup(all, Ordinary) // a checkpoint may be deleted before the caller has copied it
+		b := now.newestBackup(all, Ordinary, kind) // a checkpoint only on request: it may be deleted before the caller has copied it
 		if b != nil && !slices.ContainsFunc(before, func(old *Backup) bool { return old.ID == b.ID }) {
 			return ClusterBackup{now, b, true}, nil
 		}
@@ -78,7 +87,7 @@ func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup)
 		if incomplete != nil {
 			all = nil // reuse none, because the corrupted backup may be the latest
 		}
-		switch reused, err := s.reuseOrOrder(ctx, now, all); {
+		switch reused, err := s.reuseOrOrder(ctx, now, all, kind); {
 		case errors.Is(err, fault.ErrConflict): // the next round decides again
 		case err != nil:
 			return ClusterBackup{}, err
@@ -91,14 +100,17 @@ func (s *Service) awaitBackup(ctx context.Context, c *Cluster, before []*Backup)
 	}
 }
 
-// reuseOrOrder returns the cluster's latest backup if that has all its contents. Otherwise it records an interim backup, which the keeper makes
-// like an interrupted one. It does neither while another backup is due, or no HSM could make one.
-func (s *Service) reuseOrOrder(ctx context.Context, c *Cluster, all []*Backup) (reused *Backup, err error) {
+// reuseOrOrder returns the cluster's latest backup if that has all its contents. Otherwise it records an interim backup or a checkpoint, which
+// the keeper makes like an interrupted one. It does neither while another backup is due, or no HSM could make one.
+func (s *Service) reuseOrOrder(ctx context.Context, c *Cluster, all []*Backup, kind Kind) (reused *Backup, err error) {
 	h, now := s.observe(c, nil).liveInStep(""), s.now().Truncate(time.Millisecond).UTC()
 	if h == nil || c.needsBackup(now) {
 		return nil, nil
 	}
 	if b := c.lastMade(all); b != nil && s.isCurrent(ctx, b, h.ID) {
+		if kind == Checkpoint {
+			return b, nil
+		}
 		return b, s.store.Change(ctx, nil, func(tx Tx) error {
 			next := *b
 			next.Kind, next.Interim, next.Reused = Ordinary, b.Interim || b.Kind == Checkpoint, now
@@ -112,8 +124,8 @@ func (s *Service) reuseOrOrder(ctx context.Context, c *Cluster, all []*Backup) (
 		if err := tx.Update(next); err != nil {
 			return err
 		}
-		b, err := next.insertBackup(tx, next.Backup, Ordinary, now)
-		if err != nil {
+		b, err := next.insertBackup(tx, next.Backup, kind, now)
+		if err != nil || kind == Checkpoint {
 			return err
 		}
 		b.Interim = true

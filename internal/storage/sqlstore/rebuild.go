@@ -23,7 +23,9 @@ var rebuildableSettings = []string{
 	"last backup",       // the next backup records this and the following two
 	"last backup file",
 	"damage",
-	HSMs04Setting, // reported by the HSMs
+	"backup exposure",    // estimated from the last backup
+	"continuous backups", // the next continuous backup records its run
+	HSMs04Setting,        // reported by the HSMs
 	HSMs05Setting,
 }
 

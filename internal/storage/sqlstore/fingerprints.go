@@ -1,0 +1,134 @@
+package sqlstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/services/kms/keys"
+)
+
+// Fingerprint is a short hash for detecting changes. The fingerprint of a set is the sum of its
+// members' fingerprints, so their order does not matter.
+type Fingerprint uint64
+
+// FingerprintOf hashes values of the types int64, string and []byte.
+func FingerprintOf(values ...any) Fingerprint {
+	var text []byte
+	for _, value := range values {
+		text = appendValue(text, value)
+	}
+
+	sum := sha256.Sum256(text)
+	return Fingerprint(binary.BigEndian.Uint64(sum[:]))
+}
+
+func (f Fingerprint) String() string { return fmt.Sprintf("%016x", uint64(f)) }
+
+// KeyMaterial identifies one version of a key's material without revealing it.
+type KeyMaterial struct {
+	ID Fingerprint
+	// Key is the same for all versions. For a key in HSMs, it is the hash of the backing key ID.
+	Key Fingerprint
+	// Added is when the material was added. It is only a lower bound unless Exact is set.
+	Added time.Time
+	Exact bool
+}
+
+// materialColumns is the part of keyTable that KeyMaterials reads.
+var materialColumns = describe(layout{name: "kms_key", key: 3}, func(k *keys.Key) []field {
+	return []field{
+		{"account", &k.Scope.Account}, {"region", &k.Scope.Region}, {"id", &k.ID},
+		{"created_ms", asMillis(&k.Created)}, {"origin", &k.Origin}, {"store_id", &k.StoreID},
+		{"wrapped", &k.Material.Wrapped}, {"backing_key_id", &k.Material.BackingKeyID},
+		{"details", (*detailsColumn)(k)},
+	}
+})
+
+// KeyMaterials lists the material of all KMS keys. It does not verify integrity tags.
+func (db *DB) KeyMaterials(ctx context.Context) (all []KeyMaterial, err error) {
+	err = db.scan(ctx, materialColumns.layout, func(r row) {
+		var k keys.Key
+		_ = materialColumns.decode(r, &k) // a corrupted key counts with its readable columns
+
+		for _, m := range materialsOf(&k) {
+			if len(m.Wrapped) > 0 || m.BackingKeyID != "" {
+				all = append(all, db.identifyMaterial(&k, m))
+			}
+		}
+	})
+	return all, err
+}
+
+func (db *DB) identifyMaterial(k *keys.Key, m *keys.MaterialRecord) KeyMaterial {
+	wrapped, err := db.root.Uncover(m.Wrapped) // a root key rotation changes only the cover
+	if err != nil {
+		wrapped = m.Wrapped
+	}
+
+	name := k.Scope.Key(k.ID)
+	if k.InCluster() {
+		name = m.BackingKeyID
+	}
+
+	return KeyMaterial{
+		ID:    FingerprintOf(name, wrapped),
+		Key:   FingerprintOf(name),
+		Added: slices.MaxFunc([]time.Time{k.Created, m.Rotated, m.Imported}, time.Time.Compare),
+		// Most imports and pending rotations have no date.
+		Exact: k.Origin != types.OriginTypeExternal && (len(k.Others) == 0 || !m.Rotated.IsZero()),
+	}
+}
+
+// StateFingerprint covers the records of KMS, IAM and networks, and the selected settings. It
+// omits sessions, events and usage data, and does not verify integrity tags.
+func (db *DB) StateFingerprint(ctx context.Context, selected func(setting string) bool) (Fingerprint, error) {
+	tables := []*layout{
+		settingTable.layout, accountTable.layout, accountAliasTable.layout, entityTable.layout,
+		policyTable.layout, providerTable.layout, profileTable.layout, revocationTable.layout,
+		accessKeyTable.layout, keyStoreTable.layout, aliasTable.layout, grantTable.layout,
+		testTable.layout,
+	}
+	for _, name := range []string{
+		"kms_key", "vpc", "subnet", "security_group", "network_acl", "network_interface",
+	} {
+		columns := []string{"account", "region", "id", "version", "tags"}
+		tables = append(tables, &layout{name: name, key: 3, columns: columns})
+	}
+
+	var sum Fingerprint
+	for _, l := range tables {
+		err := db.scan(ctx, l, func(r row) {
+			if l == settingTable.layout && !selected(fmt.Sprint(r.values[0])) {
+				return
+			}
+
+			values := []any{l.name}
+			for n, column := range l.columns {
+				if !slices.Contains(l.exempt, column) { // such as an access key's last use
+					values = append(values, r.values[n])
+				}
+			}
+			sum += FingerprintOf(values...)
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return sum, nil
+}
+
+// scan visits all rows of a table, including corrupted ones.
+func (db *DB) scan(ctx context.Context, l *layout, visit func(row)) error {
+	return db.walk(WithoutChecks(ctx), l, false, func(_ verifier, page []row) error {
+		for _, r := range page {
+			visit(r)
+		}
+		return nil
+	})
+}
