@@ -39,6 +39,9 @@ var lives = []struct{ alert, states, metrics string }{
 	{"InstallationNotBackedUp", "pending 1m, firing 16m, ended 18m", `
 		keyward_clock_ahead_seconds 86400x20
 		keyward_last_backup_timestamp_seconds -86400x17 0x3`},
+	{"ContinuousBackupsBehind", "firing 2m, ended 4m", `
+		keyward_backup_unsaved_age_seconds 780+60x3 0 3600x2
+		keyward_continuous_backups_expected 1x4 0x2`},
 	{"NextStartWouldFail", "pending 1m, ended 3m, pending 4m, firing 7m, ended 8m", `keyward_next_start_unlocks 1 0 0 1 0x3 1`},
 	{"LastBackupDoesNotOpen", "pending 1m, firing 16m, ended 17m", `keyward_last_backup_opens 1 0x15 1`},
 	{"BackupFoundDamage", "firing 1m, ended 3m", `keyward_backup_found_damage 0 1 1 0`},

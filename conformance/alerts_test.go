@@ -49,7 +49,7 @@ var situations = map[string]string{
 // otherwise has the alerts that other tests cause.
 var otherwise = []string{
 	"KeywardDown", "EventsNotWritten", "CallsFail", "DiskNearlyFull", "DiskFullSoon", "TrailNotDelivered", "InstallationNotBackedUp",
-	"NextStartWouldFail", "LastBackupDoesNotOpen", "BackupFoundDamage", "RecordRefused",
+	"NextStartWouldFail", "LastBackupDoesNotOpen", "BackupFoundDamage", "RecordRefused", "ContinuousBackupsBehind",
 	"HsmUserNearLockOut", "ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested", "MetricsMissing",
 	"KeyMaterialExpires", "ClusterCertificateExpires", "EndpointCertificateExpires", "NodeCutOff", "WorkNotDone",
 	"DatabaseLostChanges", "DatabaseRefusesLogins", "DatabaseSettingUnsafe", "MachineAway", "KeyHeldBack", "ClockJumped", "ClocksDiffer",

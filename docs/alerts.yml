@@ -105,6 +105,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has not been backed up for {{ $value | humanizeDuration }}.'
           runbook: docs/troubleshooting/alerts.md#installationnotbackedup
+      - alert: ContinuousBackupsBehind
+        expr: keyward_backup_unsaved_age_seconds >= 15 * 60 and keyward_continuous_backups_expected == 1
+        labels: {severity: page}
+        annotations:
+          summary: New keys on {{ $labels.instance }} have been waiting for a backup for {{ $value | humanizeDuration }}. Run keyward doctor for the cause.
+          runbook: docs/troubleshooting/alerts.md#continuousbackupsbehind
       - alert: NextStartWouldFail
         expr: keyward_next_start_unlocks == 0
         for: 3m

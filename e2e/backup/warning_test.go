@@ -36,7 +36,7 @@ func TestBackupWarning(t *testing.T) {
 	warns := func(when, want string) {
 		t.Helper()
 		said := doctor(t, i)
-		if found := strings.Contains(said, "backed up"); found != (want != "") || !strings.Contains(said, want) {
+		if found := strings.Contains(said, "been backed up"); found != (want != "") || !strings.Contains(said, want) {
 			t.Errorf("%s, the doctor says %q, want %q", when, said, want)
 		}
 	}

@@ -67,7 +67,10 @@ describe('overview', () => {
     await look(page, 'overview-numbers')
 
     await section('Last installation backup').getByText('None yet').waitFor()
+    await section('Keys not backed up').getByText(/^\d+ keys$/).waitFor()
+    await callIn(page, 'keyward', 'BeginBackup', { FileId: 'A'.repeat(26) })
     await callIn(page, 'keyward', 'EndBackup', {})
+    await section('Keys not backed up').getByText('None').waitFor()
     await section('Last installation backup').getByText('just now').waitFor()
   })
 

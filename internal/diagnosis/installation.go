@@ -21,6 +21,9 @@ type InstallationFacts struct {
 	BackedUpElsewhere bool
 	NotAdopted        bool      // records need no proofs
 	Now               time.Time // of the machine, as for clients that verify a certificate
+
+	Exposure    Exposure
+	ClockOffset time.Duration // how far the installation's clock is ahead of Now
 }
 
 // Process is what a server has found out about itself. Nodes store it as JSON.
@@ -103,6 +106,8 @@ type Check struct {
 	Code string `json:"code,omitempty"`
 	// Ending is the expiration that the check reports, if any.
 	Ending *Ending `json:"ending,omitempty"`
+	// Exposure is set in CheckExposure.
+	Exposure *ExposureSummary `json:"exposure,omitempty"`
 }
 
 // CodeNoTLS is the Check.Code of an endpoint that serves plain HTTP.
@@ -136,6 +141,7 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 	if f.Damage != nil {
 		all = append(all, f.checkDamage())
 	}
+	all = append(all, f.checkContinuousBackups()...)
 	all = append(all, f.checkProofs()...)
 	for _, p := range f.Processes {
 		if !p.CertificateEnd.IsZero() {

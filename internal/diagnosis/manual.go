@@ -116,6 +116,7 @@ func (f found) manual(c *chain) string {
 var CheckManuals = map[string]string{
 	CheckStart:       "docs/operations/seals.md#recovery",
 	CheckBackup:      "docs/operations/backup.md#make-backups",
+	CheckExposure:    manualContinuousBackups,
 	CheckCertificate: "docs/operations/tls.md",
 	CheckLogin:       "docs/high-availability/multi-node.md#rotate-the-database-password-or-ca",
 	CheckDisk:        "docs/operations/siem-export.md#when-the-disk-is-full",

@@ -79,7 +79,7 @@ func ExamineProduction(f InstallationFacts, production ProductionFacts) []Check 
 	if !f.BackedUpElsewhere {
 		all = append(all, unchecked(CheckTimer, "whether backups are scheduled; to check, run the doctor as root on the server"))
 	}
-	all = slices.Concat(all, f.checkNightly(), seals, []Check{
+	all = slices.Concat(all, f.checkNightly(), f.recommendContinuousBackups(), seals, []Check{
 		f.checkEvents(),
 		production.checkPeople(),
 		unchecked(CheckByHand, "whether the recovery passphrase is on paper, backups are stored on another host, "+
@@ -100,6 +100,9 @@ func Remarks(f InstallationFacts) (all []Check) {
 	}
 	if f.Backup == nil && !f.BackedUpElsewhere {
 		all = append(all, remark(CheckNightly, "there is no backup file; before production use, run keyward doctor --production"))
+	}
+	if f.Backup != nil || f.Exposure.Keys > 0 {
+		all = append(all, f.recommendContinuousBackups()...)
 	}
 	return all
 }

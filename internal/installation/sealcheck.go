@@ -164,6 +164,12 @@ func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f di
 	if err := i.readJSON(ctx, damageSetting, &f.Damage); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}
+	if f.Exposure, err = i.Exposure(ctx); err != nil {
+		return f, err
+	}
+	if f.ClockOffset, err = i.ClockOffset(ctx); fault.UnlessNoProof(err) != nil {
+		return f, err
+	}
 	added, err := i.SealDates(ctx)
 	delete(added, 1)                                         // a restore begins again at 1, which is noticed only at the next start
 	if seals, unread := i.CurrentSeals(ctx); unread == nil { // otherwise the checks have the cause

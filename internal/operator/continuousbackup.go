@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
@@ -48,6 +49,28 @@ type EndContinuousBackupInput struct {
 type ReportContinuousBackupsInput struct {
 	Expected *bool   // nil keeps the current value
 	Error    *string // nil or empty clears the error
+}
+
+// BackupExposure describes the keys that are in no backup (see diagnosis.Exposure).
+type BackupExposure struct {
+	Keys       *int64
+	Since      *time.Time
+	Continuous *bool
+	Behind     *bool
+}
+
+func (s *InstallationService) describeExposure(ctx context.Context, elsewhere bool) (*BackupExposure, error) {
+	e, err := s.Exposure.Exposure(ctx)
+	if err != nil || !e.Tracked(elsewhere) {
+		return nil, err
+	}
+
+	return &BackupExposure{
+		Keys:       new(int64(e.Keys)),
+		Since:      optionalTime(e.Since),
+		Continuous: &e.Continuous,
+		Behind:     new(e.Behind(s.Clock.Now())),
+	}, nil
 }
 
 func continuousRef(run string, number int64) BackupRef {

@@ -18,6 +18,7 @@ type DescribeInstallationOutput struct {
 	BackupOverdue     *bool // ListWarnings says so, too, unless the installation has secrets that people know
 	HasNodes          *bool // of `keyward serve`
 	Machines          []Machine
+	Exposure          *BackupExposure // missing if it is not tracked
 }
 
 func (s *InstallationService) describeInstallation(ctx context.Context, c *operation.Call, _ *DescribeInstallationInput) (*DescribeInstallationOutput, error) {
@@ -39,7 +40,8 @@ func (s *InstallationService) describeInstallation(ctx context.Context, c *opera
 	if !last.New {
 		out.LastBackupTime = optionalTime(last.Time)
 	}
-	return out, nil
+	out.Exposure, err = s.describeExposure(ctx, last.Elsewhere)
+	return out, err
 }
 
 // optionalTime returns nil for the zero time.

@@ -176,7 +176,11 @@ func (g *gate) dump() (all []string) {
 			if slices.Contains(volatileTables, table) {
 				continue
 			}
-			rows, err := column(db, `SELECT '`+table+` ' || json_group_array(json_array(`+columns(db, table)+`)) FROM `+table)
+			from := table
+			if table == "setting" {
+				from += ` WHERE name NOT LIKE 'backup exposure%'` // updated in the background
+			}
+			rows, err := column(db, `SELECT '`+table+` ' || json_group_array(json_array(`+columns(db, table)+`)) FROM `+from)
 			if err != nil {
 				return fmt.Errorf("%s: %w", table, err)
 			}

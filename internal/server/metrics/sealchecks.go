@@ -17,10 +17,11 @@ var (
 		"Reset by the next complete backup.")
 )
 
-// AddSealChecks registers the metrics of seals. own returns this process's last check, and all the facts of the whole installation.
+// AddSealChecks registers the metrics of seals and backups. own returns this process's last check, and all the facts of the whole installation.
 // A scrape makes no check.
 func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context.Context) (diagnosis.InstallationFacts, error)) {
-	m.addCollector([]*prometheus.Desc{startUnlocks, backupOpens, foundDamage}, func(ctx context.Context, to chan<- prometheus.Metric) {
+	described := []*prometheus.Desc{startUnlocks, backupOpens, foundDamage, unsavedKeys, unsavedAge, continuousExpected}
+	m.addCollector(described, func(ctx context.Context, to chan<- prometheus.Metric) {
 		if check := own(); check.Untried == "" {
 			to <- gauge(startUnlocks, oneIf(!check.Failed()))
 		}
@@ -29,6 +30,7 @@ func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context
 			return // warnings.collect logs that the database cannot be read
 		}
 		to <- gauge(foundDamage, oneIf(facts.Damage != nil))
+		collectExposure(facts, to)
 		for _, c := range diagnosis.ExamineInstallation(facts) {
 			if c.Name == diagnosis.CheckBackup && c.State != diagnosis.StateUnknown {
 				to <- gauge(backupOpens, oneIf(c.State == diagnosis.StateWell))

@@ -24,7 +24,7 @@ export function Facts() {
             <strong><a href=${href('keys')}>${keys.Total.toLocaleString('en')} ${keys.Total === 1 ? 'key' : 'keys'}</a></strong>
             <small>in this account and Region${keys.Hidden > 0 && `, and ${keys.Hidden.toLocaleString('en')} that you do not have permission to view`}</small>
           <//>`}
-        ${output && html`<${LastBackup} of=${output} /><${Machines} of=${output} />`}
+        ${output && html`<${LastBackup} of=${output} /><${Exposure} of=${output} /><${Machines} of=${output} />`}
       </div>`}`
 }
 
@@ -41,6 +41,22 @@ function LastBackup({ of: { LastBackupTime: at, BackedUpElsewhere, BackupOverdue
         ${BackedUpElsewhere ? 'An operator has marked backups as managed outside keyward.'
     : at ? html`<${Time} at=${at} /><br />Restoring the installation from a backup also updates this time.` : html`Create one with <code>keyward admin backup <span>--to .</span> <span>--passphrase-file</span> passphrase.txt${HasNodes && html` <span>--database-from-env</span>`}</code>`}
       </small>
+    <//>`
+}
+
+/** @param {Props} props */
+function Exposure({ of: { Exposure: exposure } }) {
+  if (!exposure) return null
+
+  const { Keys, Since, Continuous, Behind } = exposure
+  const count = Keys ? `${Keys.toLocaleString('en')} ${Keys === 1 ? 'key' : 'keys'}` : 'None'
+  const advice = Behind ? html`Continuous backups have fallen behind. Run <code>keyward doctor</code>.`
+    : Continuous ? 'Continuous backups are enabled.'
+      : html`Enable continuous backups with <code>keyward setup</code>.`
+  return html`
+    <${Fact} title="Keys not backed up">
+      <strong>${Behind ? html`<${Status} is="atRisk">${count}<//>` : count}</strong>
+      <small>${Since && html`Since <${Time} at=${Since} /><br />`}${advice}</small>
     <//>`
 }
 
