@@ -56,6 +56,15 @@ func Open(_ context.Context, url, configFile string) (*Bucket, error) {
 	return &Bucket{name: name, prefix: prefix, config: c, client: client}, nil
 }
 
+// At returns another bucket or prefix on the same server, with the same credentials.
+func (b *Bucket) At(url string) (*Bucket, error) {
+	name, prefix, err := parseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	return &Bucket{name: name, prefix: prefix, config: b.config, client: b.client}, nil
+}
+
 // parseURL omits the URL from its errors, because other tools accept credentials in it.
 func parseURL(url string) (name, prefix string, err error) {
 	invalid := errors.New("the S3 URL must have the form s3://BUCKET or s3://BUCKET/PREFIX")

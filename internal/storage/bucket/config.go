@@ -23,7 +23,7 @@ import (
 )
 
 // ErrNoConfig means that no configuration file was specified, or that it contains no settings.
-var ErrNoConfig = errors.New("no S3 credentials are configured")
+var ErrNoConfig = errors.New("no S3 credentials are configured; specify a file that contains them with --s3-config")
 
 // maxConfigSize leaves room for a long session token.
 const maxConfigSize = 64 << 10

@@ -27,6 +27,9 @@ func (s Source) Copy(ctx context.Context, to string, since time.Time) (salvage.D
 	var survey salvage.Survey
 	err := s.copy(ctx, to, &survey.Damage, func(tx *sql.Tx, copied *sql.DB, t sqlite.Table) error {
 		survey.Database = surveyed{tx, s.Nodes}
+		if salvage.Skipped(t.Name, since) {
+			return nil
+		}
 		kept, err := salvage.Kept(ctx, copied, t.Name, since)
 		if err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"keyward/internal/services/cloudtrail"
@@ -12,6 +13,14 @@ import (
 // Queryer is a database or a transaction.
 type Queryer interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
+// NoEvents is the time for a copy without the audit log. Its cost does not depend on the log's size.
+var NoEvents = time.Date(9000, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// Skipped reports whether a copy with the events since a time does not even read a table.
+func Skipped(table string, since time.Time) bool {
+	return since.Equal(NoEvents) && (slices.Contains(Originals, table) || slices.Contains(Derived, table))
 }
 
 // Kept returns the condition for the rows of a table that a copy with the events since a time needs. Zero means all. The events of a log file

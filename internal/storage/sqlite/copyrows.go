@@ -86,6 +86,9 @@ func (c *copier) execute(ctx context.Context, statements []string) error {
 }
 
 func (c *copier) copyTable(ctx context.Context, table, columns string) error {
+	if salvage.Skipped(table, c.since) {
+		return nil
+	}
 	kept, err := salvage.Kept(ctx, c.conn, table, c.since)
 	if err != nil {
 		return err

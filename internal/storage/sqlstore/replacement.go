@@ -99,6 +99,13 @@ func (tx ReplacementTx) NewestDigests(ctx context.Context) (seq int64, end time.
 	return seq, fromMillis(ms), err
 }
 
+// HasCredentials reports whether the database has an access key, or temporary credentials, with this ID.
+func (db *DB) HasCredentials(ctx context.Context, id string) (has bool, err error) {
+	const query = `SELECT EXISTS (SELECT 1 FROM access_key WHERE id = ? UNION ALL SELECT 1 FROM session WHERE id = ?)`
+	err = db.read.QueryRowContext(ctx, query, id, id).Scan(&has)
+	return has, err
+}
+
 // AllAccessKeys is like DB.AllAccessKeys.
 func (tx ReplacementTx) AllAccessKeys() ([]*identity.AccessKey, error) {
 	return allAccessKeys.proved(tx.t.ctx, tx.t)

@@ -1,0 +1,60 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+)
+
+// trailSources says which file of an earlier copy has each table of the audit log.
+var trailSources = map[string]string{
+	"audit_batch":   "earlier",
+	"audit_packed":  "earlier",
+	"trail_file":    "earlier",
+	"trail_minute":  "earlier",
+	"trail_segment": "events",
+	"trail_term":    "events",
+	"kms_key_use":   "events",
+}
+
+const (
+	sameSchema = `SELECT (SELECT max(version_id) FROM main.goose_db_version) =
+		(SELECT max(version_id) FROM earlier.goose_db_version)`
+
+	replaceTable = `DELETE FROM main.%[1]s;
+		INSERT INTO main.%[1]s SELECT * FROM %[2]s.%[1]s;
+		DELETE FROM main.sqlite_sequence WHERE name = '%[1]s';
+		INSERT INTO main.sqlite_sequence SELECT * FROM earlier.sqlite_sequence WHERE name = '%[1]s';`
+
+	// This setting refers to the numbers of segments, and has no integrity tag.
+	replacePruned = `DELETE FROM main.setting WHERE name = 'trail pruned';
+		INSERT INTO main.setting SELECT * FROM earlier.setting WHERE name = 'trail pruned';`
+)
+
+// ReplaceTrail replaces the audit log in the copy at path with that of an earlier copy of the same
+// database, which SplitEvents has divided. After an error, the copy is unchanged.
+func ReplaceTrail(ctx context.Context, path, earlier, events string) error {
+	return using(path, "", func(db *sql.DB) error {
+		_, err := db.ExecContext(ctx, `ATTACH :earlier AS earlier; ATTACH :events AS events`,
+			sql.Named("earlier", URI(earlier, "mode=ro")), sql.Named("events", URI(events, "mode=ro")))
+		if err != nil {
+			return err
+		}
+
+		var same bool
+		if err := db.QueryRowContext(ctx, sameSchema).Scan(&same); err != nil {
+			return err
+		}
+		if !same {
+			return errors.New("the events are in the format of another keyward version")
+		}
+
+		script := replacePruned
+		for table, source := range trailSources {
+			script += fmt.Sprintf(replaceTable, table, source)
+		}
+		_, err = db.ExecContext(ctx, `BEGIN; `+script+` COMMIT`) // closing rolls back after an error
+		return err
+	})
+}
