@@ -26,9 +26,11 @@ var packaged = strings.Fields(`
 	usr/lib/keyward/libkeyward-pkcs11.so
 	usr/lib/systemd/system/keyward-backup.service
 	usr/lib/systemd/system/keyward-backup.timer
+	usr/lib/systemd/system/keyward-continuous-backup.service
 	usr/lib/systemd/system/keyward-events.service
 	usr/lib/systemd/system/keyward-node-backup.service
 	usr/lib/systemd/system/keyward-node-backup.timer
+	usr/lib/systemd/system/keyward-node-continuous-backup.service
 	usr/lib/systemd/system/keyward-node-events.service
 	usr/lib/systemd/system/keyward-node.service
 	usr/lib/systemd/system/keyward-xks-proxy.service
