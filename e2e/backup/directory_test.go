@@ -51,12 +51,15 @@ func TestRestoreFromDirectory(t *testing.T) {
 	expect(`truncate -s 3000 all/x.kwb; fails; rm all/x.kwb`, "unreadable", "cannot choose")
 	expect(`echo 'another passphrase' >paper; fails`, "does not open")
 
-	// A restored installation and an empty one each add a series.
-	for _, data := range []string{"restored", "empty"} {
+	// A restored installation continues its original, but an empty one adds an unrelated series.
+	restart := func(data string) {
 		i.Stop()
 		i = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}, Data: filepath.Join(dir, data)})
-		expect(`backup >`+data+`.name; fails`, "  2  all/", "cannot choose")
 	}
+	restart("restored")
+	expect(`backup >restored.name; restore --check --json | grep -F "\"file\": \"$(cat restored.name)"`)
+	restart("empty")
+	expect(`backup; fails`, "  2  all/", "cannot choose")
 	expect(`rm "$(cat restored.name)"`)
 
 	screen := interact(t, i, dir, "keyward admin restore all --data chosen",

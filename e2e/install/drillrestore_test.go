@@ -24,11 +24,20 @@ new_hsm_key() {
 	new_key "$1" "$(kms DescribeCustomKeyStores '{"CustomKeyStoreName": "ExampleKeyStore"}' |
 		jq '.CustomKeyStores[0] | {CustomKeyStoreId, Origin: "AWS_CLOUDHSM"}')"
 }
+rotate() {
+	local key; key=$(jq '{KeyId}' "$1.json")
+	kms RotateKeyOnDemand "$key"
+	until kms ListKeyRotations "$key" | jq -e '.Rotations[0]' >/dev/null; do sleep 0.1; done
+	encrypt_with "$1" "$(jq -r .KeyId <<<"$key")"
+}
 decrypts() { kms Decrypt "@$1.json" | jq -e '.Plaintext == "c2VjcmV0" or error' >/dev/null; }
 `
 
 // unattendedSetup keeps the initial access key, which drills and kmsFunctions use.
 const unattendedSetup = "keyward setup --yes --passphrase-file paper"
+
+// onlyNightly prepares a host on which the test decides what is backed up.
+const onlyNightly = "systemctl mask keyward-continuous-backup"
 
 // startProxy serves an external key from SoftHSM2, which survives the loss of the installation.
 const startProxy = `
@@ -88,7 +97,7 @@ done
 
 func TestRestoreDuringEveryDrill(t *testing.T) {
 	needRoot(t, "softhsm2-util", "jq")
-	h := newHost(t, newNetwork(t), "")
+	h := newHost(t, newNetwork(t), onlyNightly)
 	h.sh(writePaper + startProxy + unattendedSetup + " --config settings.yaml" + kmsFunctions + createExternalKey)
 
 	var situations []*drill.Situation

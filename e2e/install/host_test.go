@@ -95,8 +95,8 @@ func (h host) wantRisks(script string, risks ...string) {
 func (h host) unchanged(f func()) {
 	h.t.Helper()
 	const state = `find /etc/keyward /etc/default/keyward* /var/backups/keyward /var/lib/keyward*/{root.key,env} \
-		/root/*.env -type f -printf '%p %i %T@ %u %m\n' 2>&1 | sort || true
-		systemctl show --property=MainPID,UnitFileState keyward keyward-events keyward-backup.timer`
+		/root/*.env -name continuous -prune -o -type f -printf '%p %i %T@ %u %m\n' 2>&1 | sort || true
+		systemctl show --property=MainPID,UnitFileState keyward keyward-events keyward-backup.timer keyward-continuous-backup`
 
 	before := h.sh(state)
 	f()

@@ -8,17 +8,13 @@ import (
 )
 
 func TestRestoreOverLiveInstallation(t *testing.T) {
-	h := newHost(t, newNetwork(t), "")
+	h := newHost(t, newNetwork(t), onlyNightly)
 	h.sh(writePaper + unattendedSetup + kmsFunctions + `
 		sed -i 's/--keep 14/--keep 1/' /etc/default/keyward-backup
 		new_key saved; new_key rotated
 		systemctl start keyward-backup
 
-		new_key standard; new_hsm_key hsm
-		key=$(jq '{KeyId}' rotated.json)
-		kms RotateKeyOnDemand "$key"
-		until kms ListKeyRotations "$key" | jq -e '.Rotations[0]'; do sleep 0.1; done
-		encrypt_with rotated "$(jq -r .KeyId <<<"$key")"`)
+		new_key standard; new_hsm_key hsm; rotate rotated`)
 
 	h.unchanged(func() {
 		declined := h.onTerminal("! keyward setup --restore /var/backups/keyward --passphrase-file paper")
@@ -47,7 +43,7 @@ func TestRestoreOverLiveInstallation(t *testing.T) {
 // TestRestoreOfImperfectBackups restores the newest keys from an incomplete file whose events are
 // corrupted too.
 func TestRestoreOfImperfectBackups(t *testing.T) {
-	h := newHost(t, newNetwork(t), "")
+	h := newHost(t, newNetwork(t), onlyNightly)
 	h.sh(writePaper + unattendedSetup + kmsFunctions + `
 		sed -i 's/--keep 14/--keep 1/' /etc/default/keyward-backup
 		complete=$(ls /var/backups/keyward/*)

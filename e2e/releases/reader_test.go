@@ -67,7 +67,15 @@ func TestReaderOnCurrentVersion(t *testing.T) {
 	f.i.Shell("", "keyward admin rotate-root-key", "")
 	f.createUsed("later", nil)
 	f.createUsed("later in the key store", f.inStore())
-	checkReader(t, backup(), f.saved, append(kinds, "later", "later in the key store")...)
+	kinds = append(kinds, "later", "later in the key store")
+	dir := backup()
+	checkReader(t, dir, f.saved, kinds...)
+
+	f.createUsed("continuous", f.inStore()) // only a checkpoint has its key material
+	f.i.Shell(dir, `coproc { exec keyward admin backup --continuous --to . --passphrase-file passphrase; }
+		trap 'kill $!; wait' EXIT
+		read -r -t 300 file <&"${COPROC[0]}"; cp "$file" backup.kwb`, "")
+	checkReader(t, dir, f.saved, append(kinds, "continuous")...)
 }
 
 func TestReaderInputs(t *testing.T) {

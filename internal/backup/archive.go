@@ -56,7 +56,7 @@ func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.
 		return err
 	}
 	err = w.writeSection(ctx, sealed, nil, func(add addFunc) error {
-		if err := add.file(w.work.Path(eventsFile), eventsFile); err != nil {
+		if err := add.file(w.work.Path(eventsFile), eventsFile); err != nil || w.continuous() {
 			return err
 		}
 		return w.addHsmLogs(ctx, add)
@@ -106,8 +106,9 @@ func (add addFunc) file(path, name string) error {
 
 // archive is a backup file that is open for reading.
 type archive struct {
-	seals *rootkey.Seals     // of the installation's root key
-	data  *backupfile.Reader // decrypted
+	storage *Storage           // for withKeys
+	seals   *rootkey.Seals     // of the installation's root key
+	data    *backupfile.Reader // decrypted
 
 	// Extracting sets these from the headers.
 	made       time.Time
@@ -115,15 +116,16 @@ type archive struct {
 	record     record
 	hasHsmLogs bool
 
-	closedSince string // set by openDatabase
+	closedSince string   // set by openDatabase
+	history     *History // set by borrowEvents
 }
 
 // openArchive opens a file with one of its seals.
-func openArchive(file *os.File, seal rootkey.Sealer) (a *archive, err error) {
+func openArchive(file io.Reader, path string, seal rootkey.Sealer) (a *archive, err error) {
 	a = new(archive)
 	a.seals, a.data, err = backupfile.Open(file, seal)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file.Name(), err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return a, nil
 }
@@ -147,10 +149,7 @@ func (a *archive) extractEvents(ctx context.Context, dir installation.Dir, tempo
 	if !a.data.NextSection() {
 		return nil
 	}
-	err := a.readSection(ctx, func(head *tar.Header, content io.Reader) error {
-		a.hasHsmLogs = a.hasHsmLogs || strings.HasPrefix(head.Name, HsmLogsDir+"/")
-		return extractFile(dir, temporary, head, content)
-	})
+	err := a.extractSection(ctx, dir, temporary)
 	failed, _ := errors.AsType[*os.PathError](err)
 	if errors.Is(err, backupfile.ErrDamaged) || failed != nil && failed.Op == "read" {
 		return fmt.Errorf("%w: %w", ErrEventsDamaged, err)
@@ -159,6 +158,13 @@ func (a *archive) extractEvents(ctx context.Context, dir installation.Dir, tempo
 		return err
 	}
 	return sqlite.JoinEvents(ctx, dir.Path(installation.SQLiteFile), dir.Path(eventsFile))
+}
+
+func (a *archive) extractSection(ctx context.Context, dir installation.Dir, temporary bool) error {
+	return a.readSection(ctx, func(head *tar.Header, content io.Reader) error {
+		a.hasHsmLogs = a.hasHsmLogs || strings.HasPrefix(head.Name, HsmLogsDir+"/")
+		return extractFile(dir, temporary, head, content)
+	})
 }
 
 // readSection calls read with each entry of the current section.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/salvage"
 	"keyward/internal/storage/sqlite"
 )
@@ -32,6 +32,7 @@ type Request struct {
 	installation.Config        // the running installation
 	To                  string // a directory, in which the file gets a name, or the file
 	Keep                int    // how many of the installation's files stay in the directory To; 0 means all
+	Storage             *Storage
 	// Close closes the installation before, so that it can move. It stays closed if the backup fails.
 	Close bool
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
@@ -48,7 +49,11 @@ type Request struct {
 	// Call calls an operation of the running installation, with the access key that has the ID AccessKeyID.
 	Call        func(ctx context.Context, operation string, in, out any) error
 	AccessKeyID string
+
+	sequence sequence // zero for a full backup
 }
+
+func (r Request) continuous() bool { return r.sequence != sequence{} }
 
 // Export moves a finished backup to a place that the installation's user cannot write to.
 type Export struct {
@@ -65,6 +70,9 @@ type Written struct {
 	Warnings []error        // about other parts that the file lacks
 	Damage   salvage.Damage // that the copying has met; it is among the Faults
 	Unpacked bool           // see operator.BeginBackupOutput
+
+	record record
+	root   *rootkey.Ring
 }
 
 // Complete reports whether the file counts as the installation's last backup.
@@ -80,7 +88,6 @@ type writer struct {
 	place    string           // Request.To as an absolute path
 	began    time.Time
 	own      ownFiles
-	record   record
 	removed  []string // IDs of the files that this one has replaced
 	hsms     []string // IDs
 
@@ -98,7 +105,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err != nil {
 		return Written{}, err
 	}
-	if err := w.checkTarget(); err != nil {
+	if err := w.checkTarget(ctx); err != nil {
 		return Written{}, err
 	}
 	seals, err := w.seals(ctx)
@@ -109,22 +116,25 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err != nil {
 		return Written{}, err
 	}
-	w.own, err = readOwnFiles(ctx, w.Config, seals.Key())
-	if err != nil {
+	if err := w.readOwnFiles(ctx, seals.Key()); err != nil {
 		return Written{}, err
 	}
-	if !isDir(w.To) { // before the installation is closed
-		if err := w.own.requireReplaceable(w.To); err != nil {
+	if !IsDirectory(w.To) { // before the installation is closed
+		if err := w.own.requireReplaceable(ctx, w.To); err != nil {
 			return Written{}, err
 		}
 	}
-	w.warnOfChangedPassphrase(seals)
+	workDir := scratchDir // a continuous backup must neither wait for a full one nor block it
+	if !w.continuous() {
+		workDir = w.origin.workDir
+		w.warnOfChangedPassphrase(ctx, seals)
+	}
 	size, err := w.database.Size(ctx, w.EventsSince)
 	if err != nil {
 		return Written{}, err
 	}
 	var release func() error
-	w.work, release, err = w.origin.workDir(size)
+	w.work, release, err = workDir(size)
 	if err != nil {
 		return Written{}, err
 	}
@@ -133,7 +143,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	if w.Close {
-		if err := w.checkBeforeClosing(size); err != nil {
+		if err := w.checkBeforeClosing(ctx, size); err != nil {
 			return Written{}, err
 		}
 	}
@@ -148,17 +158,30 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	w.savedFiles = w.readAuxiliary(savedDirs...)
-	w.earlierLogs = w.readAuxiliary(HsmLogsDir)
+	if !w.continuous() {
+		w.earlierLogs = w.readAuxiliary(HsmLogsDir)
+	}
+	w.root = seals.Key()
 	err = w.writeFile(ctx, seals)
 	if err == nil && w.Export != nil {
 		w.Path, err = w.Export.Move(w.Path)
 	}
 	if w.Path != "" && w.record.complete() { // even if an old one could not be removed
-		if unnoted := w.Call(ctx, "EndBackup", w.ending(seals), nil); unnoted != nil {
+		if unnoted := w.end(ctx, seals); unnoted != nil {
 			err = errors.Join(err, fmt.Errorf("%s is complete, but could not be recorded as the installation's latest backup: %w", w.Path, unnoted))
 		}
 	}
 	return w.Written, err
+}
+
+// end tells the installation that the file is complete.
+func (w *writer) end(ctx context.Context, seals *rootkey.Seals) error {
+	if !w.continuous() {
+		return w.Call(ctx, "EndBackup", w.ending(seals), nil)
+	}
+
+	in := operator.EndContinuousBackupInput{Run: &w.sequence.run, Number: &w.sequence.number}
+	return w.Call(ctx, "EndContinuousBackup", &in, nil)
 }
 
 // ending describes the seals of the file, so that the installation notices when none of them works any more. It also names the removed files.
@@ -174,6 +197,7 @@ func (w *writer) ending(seals *rootkey.Seals) *operator.EndBackupInput {
 		Seals: new(strings.Join(fingerprints, " ")), OwnPassphrase: new(w.record.OwnSeal != 0), Proved: new(true), Checked: &w.Check,
 		RemovedFiles: operation.Optional(strings.Join(removed[:min(len(removed), operator.MaxRemovedFiles)], " ")), // others count as missing
 		BesideData:   w.besideData(),
+		FileId:       operation.Optional(w.record.ID),
 	}
 }
 
@@ -181,6 +205,9 @@ func (w *writer) ending(seals *rootkey.Seals) *operator.EndBackupInput {
 func (w *writer) besideData() *bool {
 	if w.Database != "" {
 		return nil
+	}
+	if bucket.IsURL(w.Path) {
+		return new(false)
 	}
 	shares, err := installation.Dir(w.Data).SharesFileSystem(w.Path)
 	if err != nil {
@@ -244,7 +271,7 @@ func (w *writer) copyPath() string { return w.work.Path(installation.SQLiteFile)
 // begin tells the installation about the file, and closes the installation if the request says so.
 func (w *writer) begin(ctx context.Context) error {
 	w.Progress("preparing the backup", 0)
-	place, err := filepath.Abs(w.To)
+	place, err := Abs(w.To)
 	if err != nil {
 		return err
 	}
@@ -252,13 +279,10 @@ func (w *writer) begin(ctx context.Context) error {
 		place = w.Export.Place
 	}
 	w.place = place
-	machine, _ := os.Hostname() // only for messages
-	// The file is listed before it exists. Otherwise a crash after the rename would leave a file that no later backup may replace.
-	var begun operator.BeginBackupOutput
-	if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{FileId: aws.String(rand.Text()), Place: &place, Machine: &machine}, &begun); err != nil {
+	begun, err := w.register(ctx)
+	if err != nil {
 		return err
 	}
-	w.record.ID = aws.ToString(begun.FileId)
 	if begun.Settings != nil {
 		w.record.Settings = &Settings{Command: "up", Flags: begun.Settings}
 		if w.Database != "" {
@@ -289,6 +313,27 @@ func (w *writer) begin(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// register lists the file before it exists, and sets its ID. Otherwise a crash after the rename would leave a file that no later backup may
+// replace.
+func (w *writer) register(ctx context.Context) (begun operator.BeginBackupOutput, err error) {
+	machine, _ := os.Hostname() // only for messages
+
+	if w.continuous() {
+		w.record.ID = w.sequence.String()
+		err = w.Call(ctx, "BeginContinuousBackup", &operator.BeginContinuousBackupInput{
+			Run:     &w.sequence.run,
+			Number:  &w.sequence.number,
+			Place:   new(Join(w.place, ContinuousDir)),
+			Machine: &machine,
+		}, &begun)
+		return begun, err
+	}
+
+	err = w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{FileId: aws.String(rand.Text()), Place: &w.place, Machine: &machine}, &begun)
+	w.record.ID = aws.ToString(begun.FileId)
+	return begun, err
 }
 
 // copyDatabase makes the copy, and returns a root key that fits it. That has the copy's secret, but was read before the copy: a later one may
@@ -346,7 +391,7 @@ func (w *writer) addClusterBackups(ctx context.Context) (err error) {
 	for stale := true; stale; {
 		w.Progress("backing up the clusters", 0)
 		var made operator.BackUpClustersOutput
-		if err := w.Call(ctx, "BackUpClusters", &operator.BackUpClustersInput{}, &made); err != nil {
+		if err := w.Call(ctx, "BackUpClusters", &operator.BackUpClustersInput{Checkpoints: new(w.continuous())}, &made); err != nil {
 			return err
 		}
 		if stale, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {

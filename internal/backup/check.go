@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 	"slices"
@@ -47,7 +48,30 @@ type Report struct {
 	Settings *Settings // nil if the server ran a release up to 0.6.0
 	Damaged  error     // wraps ErrEventsDamaged, or is nil
 
-	ClosedAt string // the time of the closing in a final backup, and otherwise ""
+	ClosedAt string   // the time of the closing in a final backup, and otherwise ""
+	History  *History // nil for a full backup
+}
+
+// Findings describes the problems that the installation had when it was backed up.
+func (r *Report) Findings() []string {
+	found := describeProblems(r.Gaps, r.Faults, r.Omitted)
+	if r.Events != "" {
+		found = append(found, "the backup "+r.Events)
+	}
+	return found
+}
+
+func describeProblems(gaps []Gap, faults []Fault, omitted []Omission) (found []string) {
+	for _, gap := range gaps {
+		found = append(found, gap.ClusterID+": the backup may lack its newest keys")
+	}
+	for _, fault := range faults {
+		found = append(found, fault.String())
+	}
+	for _, omission := range omitted {
+		found = append(found, omission.String())
+	}
+	return found
 }
 
 // CheckedStore is a key store in a backup.
@@ -73,7 +97,7 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	if err := hardening.Process(); err != nil {
 		return nil, err
 	}
-	file, err := os.Open(r.File)
+	file, err := r.Storage.open(ctx, r.File)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +105,7 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	return checkFile(ctx, file, r)
 }
 
-func checkFile(ctx context.Context, file *os.File, r Restoration) (result *Report, err error) {
+func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Report, err error) {
 	defer r.Progress("", 0)
 	r.Progress("opening the backup", 0)
 	original, err := readOriginal(ctx, r.Original)
@@ -96,7 +120,7 @@ func checkFile(ctx context.Context, file *os.File, r Restoration) (result *Repor
 	if err != nil {
 		return nil, err
 	}
-	from, err := openArchive(file, opener)
+	from, err := openArchive(file, r.File, opener)
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +135,8 @@ func checkFile(ctx context.Context, file *os.File, r Restoration) (result *Repor
 	if err == nil && !r.WithoutEvents {
 		if err = from.extractEvents(ctx, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
 			damaged, err = err, nil
+		} else if err == nil {
+			from.borrowEvents(ctx, r, private.dir(), true)
 		}
 	}
 	if err != nil {
@@ -130,6 +156,7 @@ func checkFile(ctx context.Context, file *os.File, r Restoration) (result *Repor
 	}
 	c.Settings = from.record.Settings
 	c.Omitted = from.record.Omitted
+	c.History = from.history
 	c.ClosedAt = from.closedSince
 	c.addDamagedTables(from.record.Tables)
 	c.Undone, err = original.compare(ctx, from, i)

@@ -12,6 +12,13 @@
 //	verify.go    the check of a new file
 //	series.go    the file's name and place
 //	ownfiles.go  the files that a backup may replace or remove
+//	storage.go   directories and buckets
+//	upload.go    writing to a bucket
+//	continuous.go Job: a backup after every change
+//	schedule.go  when a continuous backup is due
+//	retention.go which continuous backups are kept
+//	lineage.go   the order of files
+//	history.go   the audit events for a restored continuous backup
 //	record.go    the description of a file in its first header
 //	hsmlogs.go   the audit logs of the HSMs
 //	archive.go   the file's content: writing and extracting

@@ -18,17 +18,19 @@ type File struct {
 	// Readable is false if only Path and Problem are known.
 	Readable bool
 
-	id      string   // record.ID
-	history []string // the IDs of the installation's earlier backups, oldest first
+	id      string // record.ID
+	lineage lineage
 }
 
 // Listing is the result of ListDirectory.
 type Listing struct {
 	// Candidates are the files that may contain the newest keys, with the latest date first: the
-	// newest good backup of each series, and the files with problems that may be newer.
+	// good backups from which no other descends, and the files with problems that may be newer.
 	Candidates []File
 	// Skipped are the other files with problems.
 	Skipped []File
+
+	files []File // including superseded ones, which may connect two series
 }
 
 // Choice returns the file to restore, or false if the operator must choose.
@@ -42,7 +44,10 @@ func (l *Listing) Choice() (File, bool) {
 // Newest returns the candidate that descends from all others, even if it has a problem.
 func (l *Listing) Newest() (File, bool) {
 	for _, file := range l.Candidates {
-		mayBeNewer := func(other File) bool { return other.Path != file.Path && !file.follows(other) }
+		older := l.ancestors(file)
+		mayBeNewer := func(other File) bool {
+			return other.Path != file.Path && !older[other.Path] && !file.lineage.includes(other.id)
+		}
 		if file.Readable && !slices.ContainsFunc(l.Candidates, mayBeNewer) {
 			return file, true
 		}
@@ -52,10 +57,12 @@ func (l *Listing) Newest() (File, bool) {
 
 // add sorts files into the listing. Good backups that are superseded are left out.
 func (l *Listing) add(files []File) {
+	l.files = files
+	superseded := l.ancestors(slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Problem != "" })...)
+
 	for _, file := range files {
-		superseded := slices.ContainsFunc(files, func(other File) bool { return other.Problem == "" && other.follows(file) })
 		switch {
-		case !superseded:
+		case !superseded[file.Path]:
 			l.Candidates = append(l.Candidates, file)
 		case file.Problem != "":
 			l.Skipped = append(l.Skipped, file)
@@ -64,18 +71,31 @@ func (l *Listing) add(files []File) {
 	slices.SortStableFunc(l.Candidates, func(a, b File) int { return b.Made.Compare(a.Made) })
 }
 
+// ancestors returns the paths of the files from which any of the given ones descends.
+func (l *Listing) ancestors(queue ...File) map[string]bool {
+	found := make(map[string]bool)
+	for ; len(queue) > 0; queue = queue[1:] {
+		for _, other := range l.files {
+			if !found[other.Path] && queue[0].follows(other) {
+				found[other.Path] = true
+				queue = append(queue, other)
+			}
+		}
+	}
+	return found
+}
+
 // follows reports whether f is a backup of a later state than other. It relies on the
 // history rather than on dates. So a wrong clock does not matter, and the backups of a copied or
-// rolled-back data directory do not hide those of the original.
+// rolled-back data directory do not hide those of the original. Concurrent backups include each
+// other: neither is later, and either has all keys from before both.
 func (f File) follows(other File) bool {
 	switch {
-	case f.Series != other.Series:
-		return false
 	case other.id == "": // releases before 0.4.0 kept no history
-		return f.Made.After(other.Made)
+		return other.Readable && f.Series == other.Series && f.Made.After(other.Made)
 	case other.id == f.id: // the file itself, or a renamed copy
-		return other.Problem != ""
+		return f.Problem == "" && other.Problem != ""
 	default:
-		return slices.Contains(f.history, other.id)
+		return f.lineage.includes(other.id) && !other.lineage.includes(f.id)
 	}
 }

@@ -1,13 +1,14 @@
 package backup
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
 
 func TestChoice(t *testing.T) {
 	file := func(id string, day int64, problem string, history ...string) File {
-		return File{Path: id, Made: time.Unix(day*86400, 0), Problem: problem, id: id, history: history}
+		return File{Path: fmt.Sprint(id, day), Readable: true, Made: time.Unix(day*86400, 0), Problem: problem, id: id, lineage: lineage{History: history}}
 	}
 
 	for name, c := range map[string]struct {
@@ -24,7 +25,7 @@ func TestChoice(t *testing.T) {
 	} {
 		var listing Listing
 		listing.add(c.files)
-		if got, ok := listing.Choice(); got.Path != c.want || ok != (c.want != "") {
+		if got, ok := listing.Choice(); got.id != c.want || ok != (c.want != "") {
 			t.Errorf("%s: chose %q (%v), want %q", name, got.Path, ok, c.want)
 		}
 	}
@@ -32,7 +33,7 @@ func TestChoice(t *testing.T) {
 
 func TestNewest(t *testing.T) {
 	file := func(id, problem string, history ...string) File {
-		return File{Path: id, Series: "s", Readable: true, Problem: problem, id: id, history: history}
+		return File{Path: id, Series: "s", Readable: true, Problem: problem, id: id, lineage: lineage{History: history}}
 	}
 	unreadable := File{Path: "x", Problem: "unreadable"}
 
@@ -46,8 +47,38 @@ func TestNewest(t *testing.T) {
 	} {
 		var listing Listing
 		listing.add(c.files)
-		if got, ok := listing.Newest(); got.Path != c.want || ok != (c.want != "") {
+		if got, ok := listing.Newest(); got.id != c.want || ok != (c.want != "") {
 			t.Errorf("%s: chose %q (%v), want %q", name, got.Path, ok, c.want)
+		}
+	}
+}
+
+func TestChoiceAcrossSeries(t *testing.T) {
+	file := func(id, series string, continuous int64, history ...string) File {
+		known := lineage{History: history, Runs: map[string]int64{"RUN": continuous}}
+		return File{Path: id, Series: series, Readable: true, id: id, lineage: known}
+	}
+	full := file("a", "original", 1)
+	later := file("RUN-20000", "original", 20000, "a")
+	restored := file("b", "restored", 20000, "RUN-20000")
+
+	for name, c := range map[string]struct {
+		files []File
+		want  string
+	}{
+		"continuous":     {[]File{full, file("RUN-1", "original", 1), later}, "RUN-20000"},
+		"restored":       {[]File{full, later, restored}, "b"},
+		"restored twice": {[]File{full, later, restored, file("c", "third", 20000, "b")}, "c"},
+		"rehearsal":      {[]File{full, later, file("b", "rehearsal", 1, "a")}, ""},
+		"original lives": {[]File{later, restored, file("RUN-20001", "original", 20001, "a")}, ""},
+		"unrelated":      {[]File{full, file("b", "empty", 0)}, ""},
+	} {
+		var listing Listing
+		listing.add(c.files)
+		for _, choose := range []func() (File, bool){listing.Choice, listing.Newest} {
+			if got, _ := choose(); got.id != c.want {
+				t.Errorf("%s: chose %q, want %q", name, got.id, c.want)
+			}
 		}
 	}
 }

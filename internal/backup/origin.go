@@ -173,7 +173,10 @@ func (n nodes) database(ctx context.Context) (database, error) {
 	return postgresDatabase{n.source}, err
 }
 
-func (nodes) workDir(int64) (installation.Dir, func() error, error) {
+func (nodes) workDir(size int64) (installation.Dir, func() error, error) { return scratchDir(size) }
+
+// scratchDir is origin.workDir in a temporary directory.
+func scratchDir(int64) (installation.Dir, func() error, error) {
 	s, err := newScratch()
 	if err != nil {
 		return "", nil, err

@@ -78,7 +78,7 @@ func readOriginal(ctx context.Context, where string) (o original, err error) {
 	case where == "":
 	case strings.Contains(where, "://"):
 		err = o.readPostgres(ctx, where)
-	case isDir(installation.Dir(where).Path("AWSLogs")):
+	case IsDirectory(installation.Dir(where).Path("AWSLogs")):
 		o.trail = where
 	default:
 		err = o.readDirectory(ctx, installation.Dir(where))
@@ -104,7 +104,7 @@ func (o *original) readDirectory(ctx context.Context, dir installation.Dir) erro
 	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w", dir.DatabasePath(), err)
-		if o.trail = dir.Path(installation.TrailDir); !isDir(dir.Path(installation.TrailDir, "AWSLogs")) {
+		if o.trail = dir.Path(installation.TrailDir); !IsDirectory(dir.Path(installation.TrailDir, "AWSLogs")) {
 			return err
 		}
 		o.warnings = append(o.warnings, err)

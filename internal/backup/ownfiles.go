@@ -15,6 +15,7 @@ import (
 	"keyward/internal/base/backupfile"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
 )
 
 // ErrNotReplaced is returned by Write if Request.To is a file that the installation did not write under this name.
@@ -23,17 +24,17 @@ var ErrNotReplaced = errors.New("already exists and will not be overwritten")
 // ownFiles identifies the files that a backup may replace or remove. Any other file may have the last copy of a key. The root key alone does
 // not identify them, because copies of the installation and older states of its database have the same one.
 type ownFiles struct {
-	root *rootkey.Ring
-	ids  []string // oldest first
+	root    *rootkey.Ring
+	ids     []string // oldest first
+	storage *Storage
 }
 
-func readOwnFiles(ctx context.Context, c installation.Config, root *rootkey.Ring) (ownFiles, error) {
-	i, err := installation.Open(ctx, c, installation.Options{Mode: installation.Read})
-	if err != nil {
-		return ownFiles{}, err
-	}
-	ids, err := i.BackupFiles(ctx)
-	return ownFiles{root, ids}, errors.Join(err, i.Close())
+func (w *writer) readOwnFiles(ctx context.Context, root *rootkey.Ring) error {
+	return inspect(ctx, w.Config, func(i *installation.Installation) error {
+		ids, err := i.BackupFiles(ctx)
+		w.own = ownFiles{root: root, ids: ids, storage: w.Storage}
+		return err
+	})
 }
 
 // ownFile is a file of the installation.
@@ -44,8 +45,8 @@ type ownFile struct {
 }
 
 // identify returns an error with the reason if a file is not the installation's.
-func (o ownFiles) identify(path string) (ownFile, error) {
-	r, err := readRecord(path, o.root)
+func (o ownFiles) identify(ctx context.Context, path string) (ownFile, error) {
+	r, err := o.storage.readRecord(ctx, path, o.root)
 	f := ownFile{path, r.ID, slices.Index(o.ids, r.ID), r.complete()}
 	switch {
 	case errors.Is(err, backupfile.ErrDamaged):
@@ -60,13 +61,13 @@ func (o ownFiles) identify(path string) (ownFile, error) {
 }
 
 // newest returns the path of the installation's newest matching file in a place, or "".
-func (o ownFiles) newest(place string, matches func(ownFile) bool) string {
+func (o ownFiles) newest(ctx context.Context, place string, matches func(ownFile) bool) string {
 	paths := make(map[string]bool)
-	_ = addFiles(paths, place) // a file that cannot be read is no candidate
+	_ = o.storage.addFiles(ctx, paths, place) // a file that cannot be read is no candidate
 
 	var last ownFile
 	for _, path := range slices.Backward(slices.Sorted(maps.Keys(paths))) {
-		f, err := o.identify(path)
+		f, err := o.identify(ctx, path)
 		if err != nil || !matches(f) || last.path != "" && f.position <= last.position {
 			continue
 		}
@@ -78,11 +79,11 @@ func (o ownFiles) newest(place string, matches func(ownFile) bool) string {
 }
 
 // requireReplaceable returns ErrNotReplaced if path exists and is not one of the installation's files.
-func (o ownFiles) requireReplaceable(path string) error {
-	if there, err := installation.Exists(path); !there || err != nil {
+func (o ownFiles) requireReplaceable(ctx context.Context, path string) error {
+	if there, err := o.storage.Exists(ctx, path); !there || err != nil {
 		return err
 	}
-	if _, err := o.identify(path); err != nil {
+	if _, err := o.identify(ctx, path); err != nil {
 		return fmt.Errorf("%s %w: %w", path, ErrNotReplaced, err)
 	}
 	return nil
@@ -90,20 +91,20 @@ func (o ownFiles) requireReplaceable(path string) error {
 
 // removeOld removes the installation's files of a series that are older than its newest keep complete ones, counted from the file made.
 // The list orders the files, because the times in their names may be wrong. It returns the IDs of the removed files.
-func (o ownFiles) removeOld(dir, series string, made record, keep int) (removed []string, err error) {
+func (o ownFiles) removeOld(ctx context.Context, dir, series string, made record, keep int) (removed []string, err error) {
 	if i := slices.Index(o.ids, made.ID); i >= 0 {
 		o.ids = o.ids[:i] // another node's backup may have begun later and ended earlier
 	}
-	entries, err := os.ReadDir(dir) // sorted by name, which is the order of the files of earlier releases
+	paths, err := o.storage.List(ctx, dir) // sorted by name, which is the order of the files of earlier releases
 	if err != nil {
 		return nil, err
 	}
 	var files []ownFile
-	for _, e := range entries {
-		if e.Name() == made.Name || !e.Type().IsRegular() || !inSeries(e.Name(), series) {
+	for _, path := range paths {
+		if name := filepath.Base(path); name == made.Name || isLink(path) || !inSeries(name, series) {
 			continue
 		}
-		if f, err := o.identify(filepath.Join(dir, e.Name())); err == nil {
+		if f, err := o.identify(ctx, path); err == nil {
 			files = append(files, f)
 		}
 	}
@@ -111,7 +112,10 @@ func (o ownFiles) removeOld(dir, series string, made record, keep int) (removed 
 	kept := 1
 	for _, f := range slices.Backward(files) {
 		if kept == keep {
-			failed := os.Remove(f.path)
+			failed := o.storage.remove(ctx, f.path)
+			if failed != nil && bucket.IsURL(dir) { // the others would fail in the same way
+				return removed, failed
+			}
 			if err = errors.Join(err, failed); failed == nil {
 				removed = append(removed, f.id)
 			}
@@ -120,6 +124,11 @@ func (o ownFiles) removeOld(dir, series string, made record, keep int) (removed 
 		}
 	}
 	return removed, err
+}
+
+func isLink(path string) bool {
+	_, err := os.Readlink(path)
+	return err == nil
 }
 
 // inSeries reports whether freeName can return this name.

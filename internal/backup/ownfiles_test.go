@@ -32,7 +32,7 @@ func newSeals(t *testing.T) *rootkey.Seals {
 // writeEmpty writes a backup with an empty database.
 func writeEmpty(t *testing.T, path string, seals *rootkey.Seals, r record) {
 	t.Helper()
-	w := writer{origin: nodes{}, work: installation.Dir(t.TempDir()), record: r, Written: Written{Gaps: r.Gaps}}
+	w := writer{origin: nodes{}, work: installation.Dir(t.TempDir()), Written: Written{record: r, Gaps: r.Gaps}}
 	file, err := os.Create(path)
 	if err == nil {
 		err = errors.Join(os.WriteFile(w.copyPath(), nil, 0o600), os.WriteFile(w.work.Path(eventsFile), nil, 0o600),
@@ -45,7 +45,7 @@ func writeEmpty(t *testing.T, path string, seals *rootkey.Seals, r record) {
 
 func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 	dir, seals := t.TempDir(), newSeals(t)
-	own := ownFiles{seals.Key(), []string{"ahead", "renamed", "old gap", "kept", "gap", "made", "later", "latest"}}
+	own := ownFiles{root: seals.Key(), ids: []string{"ahead", "renamed", "old gap", "kept", "gap", "made", "later", "latest"}}
 	name := func(year string) string { return "keyward-" + year + "0101T000000Z.kwb" }
 	gaps := []Gap{{ClusterID: "cluster-abcdefghijk"}}
 	files := []struct {
@@ -70,7 +70,7 @@ func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 	for _, f := range files {
 		writeEmpty(t, filepath.Join(dir, f.name), f.seals, f.record)
 	}
-	if _, err := own.removeOld(dir, "keyward-", record{ID: "made", Name: name("2000")}, 2); err != nil {
+	if _, err := own.removeOld(t.Context(), dir, "keyward-", record{ID: "made", Name: name("2000")}, 2); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "*"))

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"keyward/internal/base/rootkey"
@@ -49,27 +47,29 @@ func (r Restoration) opener(ctx context.Context, seal rootkey.Sealer) (rootkey.S
 
 // warnOfChangedPassphrase tries the passphrase on the previous backup in the same place. If its
 // file was overwritten by accident, the operator's copy on paper would not open new backups.
-func (w *writer) warnOfChangedPassphrase(seals *rootkey.Seals) {
+func (w *writer) warnOfChangedPassphrase(ctx context.Context, seals *rootkey.Seals) {
 	sealer, err := rootkey.Passphrase(w.Passphrase)
 	if err != nil {
 		return // the backup has no passphrase
 	}
 
-	place := w.To
-	if _, err := os.Stat(place); err != nil {
-		place = filepath.Dir(place)
+	anyFile := func(ownFile) bool { return true }
+	path := w.own.newest(ctx, w.To, anyFile)
+	if path == "" && !IsDirectory(w.To) {
+		path = w.own.newest(ctx, parent(w.To), anyFile)
 	}
-	previous, err := os.Open(w.own.newest(place, func(ownFile) bool { return true }))
+
+	previous, err := w.Storage.open(ctx, path)
 	if err != nil {
 		return
 	}
 	defer func() { _ = previous.Close() }() // it was only read
 
-	if _, err := openArchive(previous, sealer); !errors.Is(err, rootkey.ErrWrongSeal) {
+	if _, err := openArchive(previous, path, sealer); !errors.Is(err, rootkey.ErrWrongSeal) {
 		return
 	}
 	w.Warnings = append(w.Warnings, fmt.Errorf("this passphrase does not open the previous backup %s: "+
-		"store it off this host, and keep the earlier one for earlier backups", previous.Name()))
+		"store it off this host, and keep the earlier one for earlier backups", path))
 
 	isOther := func(s rootkey.Seal) bool { return s.IsRecoveryPassphrase() && s.ID != w.record.OwnSeal }
 	if w.record.OwnSeal != 0 && slices.ContainsFunc(seals.List(), isOther) {

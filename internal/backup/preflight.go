@@ -1,18 +1,43 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
 )
 
 // checkBeforeClosing finds the predictable failures of a backup while requests are still served.
-func (w *writer) checkBeforeClosing(size int64) error {
+func (w *writer) checkBeforeClosing(ctx context.Context, size int64) error {
+	if err := w.probeDestination(ctx, size); err != nil {
+		return err
+	}
+
+	if !w.Check && !bucket.IsURL(w.To) {
+		return nil
+	}
+	temporary, err := newScratch()
+	if err != nil {
+		return err
+	}
+	return errors.Join(requireFree(temporary.dir(), size), temporary.remove())
+}
+
+func (w *writer) probeDestination(ctx context.Context, size int64) error {
+	if bucket.IsURL(w.To) {
+		b, err := w.Storage.Bucket(ctx, w.directory())
+		if err == nil {
+			_, err = ProbeBucket(ctx, b, w.Config)
+		}
+		return err
+	}
+
 	dir, name := w.To, "keyward"
-	if !isDir(dir) {
+	if !IsDirectory(dir) {
 		dir = filepath.Dir(w.To)
 		name = filepath.Base(w.To)
 	}
@@ -31,13 +56,5 @@ func (w *writer) checkBeforeClosing(size int64) error {
 	if total, free := installation.Dir(dir).Space(); total > 0 && free < float64(size) {
 		return fmt.Errorf("%s has %.0f bytes of free space, and the backup may need %d", dir, free, size)
 	}
-
-	if !w.Check {
-		return nil
-	}
-	temporary, err := newScratch()
-	if err != nil {
-		return err
-	}
-	return errors.Join(requireFree(temporary.dir(), size), temporary.remove())
+	return nil
 }

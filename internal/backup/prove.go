@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -23,6 +24,7 @@ import (
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/keyspec"
 	"keyward/internal/services/kms/material"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlite"
 	"keyward/internal/storage/sqlstore"
 )
@@ -52,6 +54,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	if unread != nil { // the file is written all the same, because it may have the only copy of other keys
 		c.addFault("the installation", "some records cannot be read: "+unread.Error())
 	}
+	w.record.Lineage, _ = readLineage(ctx, c.Installation, w.record.ID) // without it, readers try the database
 	w.record.Missing, w.record.Tables = w.Damage.Missing, w.Damage.Others
 	c.addDamagedTables(w.record.Tables)
 	w.record.Proved = c.DB.DemandsProofs()
@@ -61,7 +64,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	}
 	w.Faults = c.Faults
 	if len(w.Faults) > 0 && ctx.Err() == nil {
-		if err := w.Call(ctx, "BeginBackup", w.describeFaults(), nil); err != nil {
+		if err := w.Call(ctx, "BeginBackup", w.describeFaults(ctx), nil); err != nil {
 			w.Warnings = append(w.Warnings, fmt.Errorf("reporting the corruption to the doctor and the alerts: %w", err))
 		}
 	}
@@ -113,7 +116,7 @@ func (w *writer) openCopy(ctx context.Context, root *rootkey.Ring) (_ *sqlstore.
 }
 
 // describeFaults describes the first faults for the doctor.
-func (w *writer) describeFaults() *operator.BeginBackupInput {
+func (w *writer) describeFaults(ctx context.Context) *operator.BeginBackupInput {
 	var sentences, arns []string
 	for _, f := range w.Faults[:min(len(w.Faults), maxNamedFaults)] {
 		sentences, arns = append(sentences, f.Name+": "+f.What), append(arns, f.Key)
@@ -121,12 +124,16 @@ func (w *writer) describeFaults() *operator.BeginBackupInput {
 	if more := len(w.Faults) - maxNamedFaults; more > 0 {
 		sentences = append(sentences, "and "+strconv.Itoa(more)+" more")
 	}
-	return &operator.BeginBackupInput{Place: new(w.lastComplete()), Damage: new(strings.Join(sentences, "; ")), DamagedKeys: new(strings.Join(arns, " "))}
+	return &operator.BeginBackupInput{Place: new(w.lastComplete(ctx)), Damage: new(strings.Join(sentences, "; ")), DamagedKeys: new(strings.Join(arns, " "))}
 }
 
 // lastComplete returns the newest complete file in the backup's place, or a placeholder.
-func (w *writer) lastComplete() string {
-	return cmp.Or(w.own.newest(w.place, func(f ownFile) bool { return f.complete }), "OLDER-BACKUP")
+func (w *writer) lastComplete(ctx context.Context) string {
+	last := w.own.newest(ctx, w.place, func(f ownFile) bool { return f.complete })
+	if bucket.IsURL(last) { // repairs need a downloaded file
+		last = filepath.Base(last)
+	}
+	return cmp.Or(last, "OLDER-BACKUP")
 }
 
 // proveKeys reads the keys in one pass, and examines them on all CPUs.

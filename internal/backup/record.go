@@ -2,9 +2,9 @@ package backup
 
 import (
 	"archive/tar"
+	"context"
 	"encoding/json"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -36,6 +36,10 @@ type record struct {
 	// Settings is nil if the server ran a release up to 0.6.0.
 	Settings *Settings  `json:"settings,omitempty"`
 	Omitted  []Omission `json:"omitted,omitempty"`
+	// Lineage is nil up to 0.7.0. It can then be read from the database.
+	Lineage *lineage `json:"lineage,omitempty"`
+
+	made time.Time // from the header
 }
 
 func (r record) complete() bool { return len(r.Gaps) == 0 && !r.Damaged && len(r.Omitted) == 0 }
@@ -59,6 +63,7 @@ type Gap struct {
 }
 
 func recordOf(head *tar.Header) (r record, err error) {
+	r.made = head.ModTime
 	if text, ok := head.PAXRecords[fileRecord]; ok {
 		err = json.Unmarshal([]byte(text), &r)
 	}
@@ -66,8 +71,8 @@ func recordOf(head *tar.Header) (r record, err error) {
 }
 
 // readRecord returns the record of a file that was written with this root key. It reads only the beginning of the file.
-func readRecord(path string, root *rootkey.Ring) (_ record, err error) {
-	file, err := os.Open(path)
+func (s *Storage) readRecord(ctx context.Context, path string, root *rootkey.Ring) (_ record, err error) {
+	file, err := s.open(ctx, path)
 	if err != nil {
 		return record{}, err
 	}

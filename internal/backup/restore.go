@@ -25,8 +25,9 @@ const BadFileHint = "look for another copy of this file; an older backup is the 
 
 // Restoration is the input of Restore and Check.
 type Restoration struct {
-	File string // the backup
-	Data string // the data directory of the new installation; empty for `keyward serve`
+	File    string // the backup
+	Storage *Storage
+	Data    string // the data directory of the new installation; empty for `keyward serve`
 	// Database is the URL of an empty PostgreSQL database. If it is empty, the installation has SQLite.
 	Database string
 	// PassphraseFile has the passphrase that the backup was made with. If it is empty, the seal opens the backup.
@@ -46,6 +47,8 @@ type Restoration struct {
 	DryRun bool
 	// Progress is as in installation.Config.
 	Progress func(step string, usual time.Duration)
+
+	standalone bool // a continuous backup gets no events from a full one
 }
 
 // Restored describes an installation that was made from a backup.
@@ -62,6 +65,7 @@ type Restored struct {
 	Undone         Undone
 	Warnings       []error   // about damage, and parts other than keys that are not restored
 	Settings       *Settings // nil if the server ran a release up to 0.6.0
+	History        *History  // nil for a full backup
 	HasClusters    bool
 	HasHsmLogs     bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
@@ -74,7 +78,7 @@ func (r Restoration) sealer(ctx context.Context, dir installation.Dir) (rootkey.
 // Restore makes an installation from a backup. If it fails, it leaves the directory empty, or marked for a repetition if there is a database,
 // too. If the process is killed, no installation starts there until a repetition has succeeded.
 func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
-	file, err := os.Open(r.File)
+	file, err := r.Storage.open(ctx, r.File)
 	if err != nil {
 		return made, err
 	}
@@ -105,7 +109,7 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 	if err != nil {
 		return made, err
 	}
-	from, err := openArchive(file, opener)
+	from, err := openArchive(file, r.File, opener)
 	if err != nil {
 		return made, err
 	}
@@ -234,6 +238,7 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 		if err := from.extractEvents(ctx, t.dir, t.nodes); err != nil {
 			return made, err
 		}
+		from.borrowEvents(ctx, t.Restoration, t.dir, t.nodes)
 	}
 	i, err := from.openDatabase(ctx, t.dir)
 	if err != nil {
@@ -245,6 +250,7 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err := errors.Join(err, i.Close()); err != nil {
 		return made, err
 	}
+	made.History = from.history
 	made.Omitted = from.record.Omitted
 	sealed, err := t.sealRootKey(from, seal, &made)
 	if err != nil {

@@ -20,7 +20,7 @@ func RootKey(ctx context.Context, c installation.Config, path string) (_ *rootke
 	if err != nil {
 		return nil, err
 	}
-	from, err := openArchive(file, seal)
+	from, err := openArchive(file, path, seal)
 	if err != nil {
 		return nil, err
 	}

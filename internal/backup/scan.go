@@ -5,18 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"keyward/internal/base/backupfile"
-	"keyward/internal/base/fault"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
-	"keyward/internal/storage/sqlstore"
 )
 
 // ErrNoBackups is returned by ListDirectory for a directory without backup files.
@@ -36,7 +34,7 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	defer r.Progress("", 0)
 	r.Progress("reading the backups", 0)
 
-	names, err := fileNames(r.File)
+	paths, err := r.Storage.listAll(ctx, r.File)
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +47,9 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 		return nil, err
 	}
 
-	s := scanner{opener: opener, failures: make(map[string][]error), superseded: make(map[string]bool)}
-	for _, name := range names {
-		if err := s.scan(ctx, filepath.Join(r.File, name)); err != nil {
+	s := scanner{opener: opener, failures: make(map[string][]error), storage: r.Storage}
+	for _, path := range paths {
+		if err := s.scan(ctx, path); err != nil {
 			return nil, err
 		}
 	}
@@ -64,25 +62,30 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	return &s.listing, nil
 }
 
-// fileNames lists a directory without subdirectories and special files. The order, which is usually
-// newest first, only saves work.
-func fileNames(dir string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
-	for _, entry := range slices.Backward(entries) {
-		info, err := os.Stat(filepath.Join(dir, entry.Name()))
-		if err != nil || info.Mode().IsRegular() { // the scan reports the error
-			names = append(names, entry.Name())
-		}
+// listAll lists the full backups and then the continuous ones. So a full backup wins over a
+// concurrent continuous one. Otherwise the order, which is usually newest first, only saves work.
+func (s *Storage) listAll(ctx context.Context, dir string) ([]string, error) {
+	full, err := s.List(ctx, dir)
+	if err != nil {
+		return nil, err
 	}
-	return names, err
+
+	var continuous []string
+	if dir := Join(dir, ContinuousDir); IsDirectory(dir) {
+		continuous, err = s.List(ctx, dir)
+	}
+
+	paths := slices.Concat(continuous, full)
+	slices.Reverse(paths)
+	return paths, err
 }
 
 // scanner reads the files of a directory.
 type scanner struct {
-	opener     rootkey.Sealer
-	roots      []*rootkey.Ring    // unlocked so far
-	failures   map[string][]error // of unlocking, by file name without the time
-	superseded map[string]bool    // IDs of files whose databases need not be read
+	opener   rootkey.Sealer
+	roots    []*rootkey.Ring    // unlocked so far
+	failures map[string][]error // of unlocking, by file name without the time
+	storage  *Storage
 
 	files      []File
 	listing    Listing
@@ -92,7 +95,7 @@ type scanner struct {
 // scan adds a file. It returns only errors that must stop the whole scan.
 func (s *scanner) scan(ctx context.Context, path string) error {
 	name := filepath.Base(path)
-	if strings.HasPrefix(name, ".") && strings.HasSuffix(name, "unfinished") {
+	if isUnfinished(name) {
 		s.listing.Skipped = append(s.listing.Skipped, File{Path: path, Problem: "unfinished"})
 		return nil
 	}
@@ -109,7 +112,7 @@ func (s *scanner) scan(ctx context.Context, path string) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err == nil || unrelated:
+	case err == nil || unrelated, errors.Is(err, fs.ErrNotExist) && continuousID(path) != "": // pruned meanwhile
 		return nil
 	case errors.Is(err, ErrNoRoom), device.CauseOf(err) == device.LoginRefused: // never retry a PIN
 		return err
@@ -131,46 +134,49 @@ func (s *scanner) readLocked(ctx context.Context) {
 		if file.Problem != locked {
 			continue
 		}
-		if root, rec := s.knownRoot(file.Path); root != nil {
-			file.id = rec.ID
-			if file.read(ctx, root) == nil {
-				s.files[n] = file
-			}
+		if root, rec := s.knownRoot(ctx, file.Path); root != nil {
+			_ = s.describe(ctx, &s.files[n], root, rec) // otherwise it remains a candidate
 		}
 	}
 }
 
 func (s *scanner) read(ctx context.Context, path string) error {
-	root, rec, err := s.unlock(path)
+	if id := continuousID(path); id != "" && s.isSuperseded(path, id) { // there may be thousands
+		return nil
+	}
+
+	root, rec, err := s.unlock(ctx, path)
 	if err != nil {
 		return err
 	}
 
-	file := File{Path: path, Problem: rec.problem(filepath.Base(path)), id: rec.ID}
-	if s.superseded[file.id] {
+	file := File{Path: path, Problem: rec.problem(filepath.Base(path))}
+	if s.isSuperseded(path, rec.ID) {
 		if file.Problem != "" {
 			s.listing.Skipped = append(s.listing.Skipped, file)
 		}
 		return nil
 	}
 
-	if err := file.read(ctx, root); err != nil {
+	if err := s.describe(ctx, &file, root, rec); err != nil {
 		return err
 	}
 	s.files = append(s.files, file)
-
-	if file.Problem == "" && len(file.history) > 0 {
-		for _, id := range file.history[1:] { // after a restore, the first is of another series
-			s.superseded[id] = true
-		}
-	}
 	return nil
 }
 
+// isSuperseded reports whether a good file of the same series includes a backup, and so also all
+// that backup's ancestors.
+func (s *scanner) isSuperseded(path, id string) bool {
+	return slices.ContainsFunc(s.files, func(f File) bool {
+		return f.Problem == "" && strings.HasPrefix(filepath.Base(path), seriesPrefix(f.Series)) && f.lineage.includes(id)
+	})
+}
+
 // knownRoot returns nil unless the root key of another file opens this one.
-func (s *scanner) knownRoot(path string) (*rootkey.Ring, record) {
+func (s *scanner) knownRoot(ctx context.Context, path string) (*rootkey.Ring, record) {
 	for _, root := range s.roots {
-		if rec, err := readRecord(path, root); err == nil {
+		if rec, err := s.storage.readRecord(ctx, path, root); err == nil {
 			return root, rec
 		}
 	}
@@ -178,20 +184,20 @@ func (s *scanner) knownRoot(path string) (*rootkey.Ring, record) {
 }
 
 // unlock returns a file's root key and record. It uses the seal only for a new root key.
-func (s *scanner) unlock(path string) (*rootkey.Ring, record, error) {
-	if root, rec := s.knownRoot(path); root != nil {
+func (s *scanner) unlock(ctx context.Context, path string) (*rootkey.Ring, record, error) {
+	if root, rec := s.knownRoot(ctx, path); root != nil {
 		return root, rec, nil
 	}
 
-	group := filepath.Base(path)
-	if i := strings.LastIndex(group, "-"); i >= 0 {
+	group := strings.Replace(path, "-"+continuousID(path)+".", ".", 1)
+	if i := strings.LastIndex(group, "-"); i > strings.LastIndex(group, "/") {
 		group = group[:i]
 	}
 	if failures := s.failures[group]; len(failures) >= maxUnlockFailures {
 		return nil, record{}, failures[0]
 	}
 
-	file, err := os.Open(path)
+	file, err := s.storage.open(ctx, path)
 	if err != nil {
 		return nil, record{}, err
 	}
@@ -206,7 +212,7 @@ func (s *scanner) unlock(path string) (*rootkey.Ring, record, error) {
 	}
 	s.roots = append(s.roots, seals.Key())
 
-	rec, err := readRecord(path, seals.Key())
+	rec, err := s.storage.readRecord(ctx, path, seals.Key())
 	return seals.Key(), rec, err
 }
 
@@ -228,36 +234,24 @@ func (r record) problem(name string) string {
 	}
 }
 
-// read sets the fields that come from the file's content.
-func (f *File) read(ctx context.Context, root *rootkey.Ring) error {
-	var from archive
-	err := from.withDatabase(ctx, f.Path, root, func(i *installation.Installation) error {
-		return f.describe(ctx, i)
-	})
-
-	f.Made = from.made
-	f.Readable = err == nil
-	return err
-}
-
-// describe sets the fields that come from the file's database.
-func (f *File) describe(ctx context.Context, i *installation.Installation) error {
-	ctx = sqlstore.WithoutChecks(ctx) // i.Root may be from after a rotation
-
-	restore, err := i.DB.Setting(ctx, installation.RestoreSetting)
-	if err != nil && !errors.Is(err, fault.ErrNotFound) {
-		return err
+// describe sets the fields that come from the file's content.
+func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec record) error {
+	if rec.Lineage == nil {
+		from := archive{storage: s.storage}
+		err := from.withDatabase(ctx, f.Path, root, func(i *installation.Installation) (err error) {
+			rec.Lineage, err = readLineage(ctx, i, rec.ID)
+			return err
+		})
+		if err != nil {
+			return err
+		}
 	}
-	f.Series = seriesID(i.Root, restore)
 
-	keys, err := i.DB.AllKeys(ctx)
-	if err != nil {
-		return err
-	}
-	f.Keys = len(keys)
-
-	// Later entries are concurrent backups of other nodes.
-	ids, err := i.BackupFiles(ctx)
-	f.history = ids[:max(slices.Index(ids, f.id), 0)]
-	return err
+	f.Series = rec.Lineage.Series
+	f.Keys = rec.Lineage.Keys
+	f.Made = rec.made
+	f.Readable = true
+	f.id = rec.ID
+	f.lineage = *rec.Lineage
+	return nil
 }

@@ -1,13 +1,13 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +21,7 @@ import (
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -28,6 +29,7 @@ import (
 type Search struct {
 	installation.Config // its root key opens the files
 	Key                 cloudhsm.KeyQuery
+	Storage             *Storage
 	Known               []operator.BackupFile
 	More                []string // other files, or directories with files
 	// Forget is called with the IDs of the known files that were not found, which then get no place, and with their descriptions. It may be nil.
@@ -37,12 +39,12 @@ type Search struct {
 // SearchFiles opens each backup file that this machine can reach, and looks for a key in it. It also returns a place for the known files that it
 // has not found. A file that cannot be read does not end the search.
 func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err error) {
-	paths, err := s.paths()
+	paths, unlisted, err := s.paths(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer s.Progress("", 0)
-	places = s.workCopy()
+	places = append(s.workCopy(), unlisted...)
 	// The copy that a killed command has left may outlast the last backup file.
 	if err := removeScratches(scratchParent()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		places = append(places, operator.KeyPlace{
@@ -63,7 +65,7 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 	found := make(map[string]bool) // IDs
 	for n, path := range paths {
 		s.Progress(fmt.Sprintf("searching backup file %d of %d", n+1, len(paths)), 0)
-		file := searchedFile{path: path}
+		file := searchedFile{path: path, archive: archive{storage: s.Storage}}
 		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -99,46 +101,51 @@ func (s Search) rootKey(ctx context.Context) (*rootkey.Ring, error) {
 }
 
 // paths returns the files to search, sorted. It reads whole directories, so it also finds renamed files and those of earlier releases.
-func (s Search) paths() ([]string, error) {
+func (s Search) paths(ctx context.Context) (_ []string, unlisted []operator.KeyPlace, _ error) {
 	paths, read := make(map[string]bool), make(map[string]bool)
 	for _, f := range s.Known {
 		if f.Place != "" && !read[f.Place] {
 			read[f.Place] = true
-			_ = addFiles(paths, f.Place) // its files are reported as missing
-			if !isDir(f.Place) {
-				_ = addFiles(paths, filepath.Dir(f.Place))
+			err := s.Storage.addFiles(ctx, paths, f.Place) // its full backups are reported as missing
+			if err != nil && bucket.IsURL(f.Place) && s.Forget == nil {
+				unlisted = append(unlisted, operator.KeyPlace{
+					Kind: operator.PlaceBackupFile, Name: "backup files in " + f.Place, Finding: operator.NotSearched, Detail: err.Error(),
+				})
+			}
+			if !IsDirectory(f.Place) {
+				_ = s.Storage.addFiles(ctx, paths, parent(f.Place))
 			}
 		}
 	}
 	for _, path := range s.More {
-		absolute, err := filepath.Abs(path)
+		absolute, err := Abs(path)
 		if err == nil {
-			err = addFiles(paths, absolute)
+			err = s.Storage.addFiles(ctx, paths, absolute)
+		}
+		if continuous := Join(absolute, ContinuousDir); err == nil && IsDirectory(continuous) {
+			err = s.Storage.addFiles(ctx, paths, continuous)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("listing backup files: %w", err)
+			return nil, nil, fmt.Errorf("listing backup files: %w", err)
 		}
 	}
-	return slices.Sorted(maps.Keys(paths)), nil
+	return slices.Sorted(maps.Keys(paths)), unlisted, nil
 }
 
 // addFiles adds a file, or the backup files in a directory including those of interrupted backups.
-func addFiles(paths map[string]bool, path string) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if !info.IsDir() {
+func (s *Storage) addFiles(ctx context.Context, paths map[string]bool, path string) error {
+	if !IsDirectory(path) {
+		there, err := s.Exists(ctx, path)
+		if !there {
+			return cmp.Or(err, fmt.Errorf("%s: %w", path, fs.ErrNotExist))
+		}
 		paths[path] = true
 		return nil
 	}
-	entries, err := os.ReadDir(path)
-	for _, e := range entries {
-		name := e.Name()
-		unfinished := strings.HasPrefix(name, ".") && strings.HasSuffix(name, "unfinished")
-		isBackup := unfinished || IsFileName(name)
-		if isBackup && (e.Type().IsRegular() || e.Type() == fs.ModeSymlink) {
-			paths[filepath.Join(path, name)] = true
+	listed, err := s.List(ctx, path)
+	for _, path := range listed {
+		if isUnfinished(path) || IsFileName(path) {
+			paths[path] = true
 		}
 	}
 	return err
@@ -195,8 +202,19 @@ type searchedFile struct {
 }
 
 // withDatabase opens a file with the root key, extracts its database into a temporary directory, and calls read with it.
-func (a *archive) withDatabase(ctx context.Context, path string, root *rootkey.Ring, read func(*installation.Installation) error) (err error) {
-	file, err := os.Open(path)
+func (a *archive) withDatabase(ctx context.Context, path string, root *rootkey.Ring, read func(*installation.Installation) error) error {
+	return a.withKeys(ctx, path, root, func(dir installation.Dir) error {
+		i, err := installation.OpenCopy(ctx, dir, root)
+		if err != nil {
+			return err
+		}
+		return errors.Join(read(i), i.Close())
+	})
+}
+
+// withKeys is withDatabase without opening the database.
+func (a *archive) withKeys(ctx context.Context, path string, root *rootkey.Ring, read func(installation.Dir) error) (err error) {
+	file, err := a.storage.open(ctx, path)
 	if err != nil {
 		return err
 	}
@@ -213,11 +231,7 @@ func (a *archive) withDatabase(ctx context.Context, path string, root *rootkey.R
 	if err := a.extractKeys(ctx, private.dir(), true); err != nil {
 		return err
 	}
-	i, err := installation.OpenCopy(ctx, private.dir(), root)
-	if err != nil {
-		return err
-	}
-	return errors.Join(read(i), i.Close())
+	return read(private.dir())
 }
 
 // read looks for the key among the KMS keys and in the manifests.
@@ -262,6 +276,9 @@ func (f *searchedFile) place(err error) operator.KeyPlace {
 		p.Until = "you remove it, or \"keyward admin backup\" removes it with --keep or --to. " +
 			"It may contain the last copies of other keys"
 		p.Command = terminal.Command("rm", f.path)
+		if bucket.IsURL(f.path) {
+			p.Command = "aws s3 " + p.Command
+		}
 	case errors.Is(err, backupfile.ErrDamaged):
 		p.Detail = "it is incomplete, corrupted, or a backup of another installation"
 	case err != nil:

@@ -15,6 +15,7 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/servicedir"
 	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlite"
 )
 
@@ -35,14 +36,42 @@ func IsFileName(name string) bool {
 	return strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)
 }
 
+func isUnfinished(path string) bool {
+	return strings.HasPrefix(filepath.Base(path), ".") && strings.HasSuffix(path, "unfinished")
+}
+
+var errBusy = errors.New("another backup is being written")
+
+// directory returns the directory of the new file.
+func (w *writer) directory() string {
+	switch {
+	case w.continuous():
+		return Join(w.To, ContinuousDir)
+	case IsDirectory(w.To):
+		return w.To
+	default:
+		return parent(w.To)
+	}
+}
+
 // checkTarget returns an error if the directory of Request.To is no place for the file.
-func (w *writer) checkTarget() error {
+func (w *writer) checkTarget(ctx context.Context) error {
 	dir := w.To
-	if !isDir(w.To) {
+	if !IsDirectory(w.To) {
+		if w.continuous() {
+			return fmt.Errorf("--continuous requires --to to be an existing directory, and %s is not", w.To)
+		}
 		if w.Keep > 0 {
 			return fmt.Errorf("--keep requires --to to be an existing directory, and %s is not", w.To)
 		}
-		dir = filepath.Dir(w.To)
+		dir = parent(w.To)
+	}
+	if bucket.IsURL(dir) {
+		b, err := w.Storage.Bucket(ctx, dir)
+		if err != nil {
+			return err
+		}
+		return checkBucket(ctx, b, w.Config)
 	}
 	in, err := w.origin.contains(dir)
 	switch {
@@ -55,32 +84,30 @@ func (w *writer) checkTarget() error {
 	}
 }
 
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
-}
-
-// writeFile writes the file under another name, which the next backup uses again. Then it renames the file, and sets w.Path.
+// writeFile writes the file under another name, which the next backup uses again. Then it renames or uploads the file, and sets w.Path.
 func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error) {
 	w.Progress("writing the backup", 0)
-	dir, series := filepath.Dir(w.To), ""
-	unfinished := filepath.Join(dir, "."+filepath.Base(w.To)+".unfinished")
-	if isDir(w.To) {
+
+	var series string
+	unfinished := "." + filepath.Base(w.To) + ".unfinished"
+	if w.continuous() || IsDirectory(w.To) {
 		if series, err = w.series(ctx, seals.Key()); err != nil {
 			return err
 		}
-		dir = w.To
-		unfinished = filepath.Join(dir, "."+series+"unfinished")
+		unfinished = "." + series + "unfinished"
 	}
-	file, err := openUnfinished(unfinished)
+
+	dir := w.directory()
+	file, release, err := w.createFile(dir, unfinished)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, file.Close()) }()
+	defer func() { err = errors.Join(err, release()) }()
+
 	// Until the lock was taken, other nodes could write files.
-	w.own, err = readOwnFiles(ctx, w.Config, seals.Key())
+	err = w.readOwnFiles(ctx, seals.Key())
 	if err == nil {
-		w.record.Name, err = w.chooseName(dir, series)
+		w.record.Name, err = w.chooseName(ctx, dir, series)
 	}
 	if err == nil {
 		err = w.writeArchive(ctx, file, seals)
@@ -89,50 +116,95 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 		err = file.Sync()
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(unfinished))
+		return errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(file.Name()))
 	}
-	path := filepath.Join(dir, w.record.Name)
+
+	path := Join(dir, w.record.Name)
 	if w.Check && len(w.Gaps)+len(w.Faults) == 0 {
 		if failed := w.verify(ctx, file); failed != nil { // the file may still have the only copy of some keys
 			failed.Path = path + "." + w.began.Format(timeLayout) + failedSuffix
-			if err := errors.Join(os.Rename(unfinished, failed.Path), durable.SyncDir(dir)); err != nil {
+			if err := w.publish(ctx, file, failed.Path); err != nil {
 				return errors.Join(failed.Cause, err)
 			}
 			return failed
 		}
 	}
-	replaced, absent := w.own.identify(path)
-	if err := errors.Join(os.Rename(unfinished, path), durable.SyncDir(dir), durable.Adopt(dir)); err != nil { // while the file is locked
+
+	replaced, absent := w.own.identify(ctx, path)
+	if err := w.publish(ctx, file, path); err != nil {
 		return err
 	}
 	w.Path = path
 	if absent == nil {
 		w.removed = append(w.removed, replaced.id)
 	}
-	if w.Keep == 0 || !w.record.complete() {
+
+	if w.Keep == 0 || w.continuous() || !w.record.complete() {
 		return nil
 	}
-	w.removed, err = w.own.removeOld(dir, series, w.record, w.Keep)
+	w.removed, err = w.own.removeOld(ctx, dir, series, w.record, w.Keep)
+	if err != nil && bucket.IsURL(dir) {
+		w.Warnings = append(w.Warnings, notPruned(err))
+		return nil
+	}
 	return err
 }
 
+// createFile opens the unfinished file. For a bucket, that is a temporary file.
+func (w *writer) createFile(dir, name string) (_ *os.File, release func() error, err error) {
+	if !bucket.IsURL(dir) {
+		if w.continuous() {
+			if err := servicedir.Change(dir, func() error { return durable.Mkdir(dir) }); err != nil {
+				return nil, nil, err
+			}
+		}
+		file, err := openUnfinished(filepath.Join(dir, name))
+		return file, file.Close, err
+	}
+
+	staging, err := newScratch()
+	if err != nil {
+		return nil, nil, err
+	}
+
+	var file *os.File
+	if err = requireFree(staging.dir(), w.work.FileSize(installation.SQLiteFile)+w.work.FileSize(eventsFile)); err == nil {
+		file, err = openUnfinished(staging.dir().Path(name))
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, staging.remove())
+	}
+	return file, func() error { return errors.Join(file.Close(), staging.remove()) }, nil
+}
+
+// publish gives the finished file its path, while it is still locked.
+func (w *writer) publish(ctx context.Context, file *os.File, path string) error {
+	if bucket.IsURL(path) {
+		return w.upload(ctx, file, path)
+	}
+	return errors.Join(os.Rename(file.Name(), path), durable.SyncDir(parent(path)), durable.Adopt(parent(path)))
+}
+
 // chooseName returns the name of the file in dir. An incomplete file gets a name beside an existing Request.To.
-func (w *writer) chooseName(dir, series string) (string, error) {
+func (w *writer) chooseName(ctx context.Context, dir, series string) (string, error) {
+	if w.continuous() {
+		return series + w.began.Format(timeLayout) + "-" + w.record.ID + fileSuffix, nil
+	}
 	if series != "" {
-		return freeName(dir, series, w.began)
+		return w.Storage.freeName(ctx, dir, series, w.began)
 	}
 	name := filepath.Base(w.To)
-	there, err := installation.Exists(w.To)
+	there, err := w.Storage.Exists(ctx, w.To)
 	if err != nil {
 		return "", err
 	}
 	if there && len(w.Faults) > 0 { // an earlier damaged file may have the last good copy of another key
-		return freeName(dir, strings.TrimSuffix(name, fileSuffix)+"-damaged-", w.began)
+		return w.Storage.freeName(ctx, dir, strings.TrimSuffix(name, fileSuffix)+"-damaged-", w.began)
 	}
 	if there && !w.Complete() {
 		name = strings.TrimSuffix(name, fileSuffix) + "-incomplete" + fileSuffix
 	}
-	return name, w.own.requireReplaceable(filepath.Join(dir, name))
+	return name, w.own.requireReplaceable(ctx, Join(dir, name))
 }
 
 // openUnfinished opens and locks the file that becomes the backup. Timers of several nodes may start backups at the same time.
@@ -144,7 +216,7 @@ func openUnfinished(path string) (*os.File, error) {
 		}
 		// Some network file systems have no locks.
 		if err := filelock.TryLock(file); errors.Is(err, filelock.ErrLocked) {
-			return nil, errors.Join(fmt.Errorf("another backup is being written to %s", filepath.Dir(path)), file.Close())
+			return nil, errors.Join(fmt.Errorf("%w to %s", errBusy, filepath.Dir(path)), file.Close())
 		}
 		locked, err := file.Stat()
 		if err != nil {
@@ -160,10 +232,10 @@ func openUnfinished(path string) (*os.File, error) {
 }
 
 // freeName returns a name for a backup of this time, or of one of the next seconds if there are others.
-func freeName(dir, series string, at time.Time) (string, error) {
+func (s *Storage) freeName(ctx context.Context, dir, series string, at time.Time) (string, error) {
 	for {
 		name := series + at.Format(nameLayout)
-		if there, err := installation.Exists(filepath.Join(dir, name)); !there || err != nil {
+		if there, err := s.Exists(ctx, Join(dir, name)); !there || err != nil {
 			return name, err
 		}
 		at = at.Add(time.Second)
@@ -174,8 +246,10 @@ func freeName(dir, series string, at time.Time) (string, error) {
 // not remove the backups of its original.
 func (w *writer) series(ctx context.Context, root rootkey.Key) (string, error) {
 	restore, err := sqlite.ReadSetting(ctx, w.copyPath(), installation.RestoreSetting) // empty if the installation was never restored
-	return "keyward-" + seriesID(root, restore) + "-", err
+	return seriesPrefix(seriesID(root, restore)), err
 }
+
+func seriesPrefix(id string) string { return "keyward-" + id + "-" }
 
 // seriesID returns File.Series for a value of installation.RestoreSetting.
 func seriesID(root rootkey.Key, restore []byte) string {

@@ -19,7 +19,7 @@ func TestBackupsInOneSecond(t *testing.T) {
 		t.Error("two backups write the same file")
 	}
 	for _, want := range []string{"keyward-20261231T235959Z.kwb", "keyward-20270101T000000Z.kwb"} {
-		name, err := freeName(dir, "keyward-", now)
+		name, err := new(Storage).freeName(t.Context(), dir, "keyward-", now)
 		if err != nil || name != want {
 			t.Errorf("the name %q, %v, want %q", name, err, want)
 		}

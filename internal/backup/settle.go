@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"slices"
@@ -131,6 +132,9 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		i.ResetBackupFiles(ctx, from.record.ID),
 	); err != nil {
 		return made, err
+	}
+	if err := i.ResetExposure(ctx); err != nil {
+		made.Warnings = append(made.Warnings, fmt.Errorf("recording which keys are backed up: %w", err))
 	}
 	clusters, err := i.DB.CloudHSM().AllClusters(ctx)
 	if fault.UnlessNoProof(err) != nil {

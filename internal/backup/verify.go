@@ -41,6 +41,7 @@ func (w *writer) verify(ctx context.Context, file *os.File) *FailedCheck {
 		Passphrase: w.Passphrase,
 		SealConfig: w.SealConfig,
 		Progress:   w.Progress,
+		standalone: true,
 	})
 	if err != nil {
 		return &FailedCheck{Cause: err}

@@ -26,12 +26,14 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string  `help:"The backup file to write, or a directory in which to create a timestamped file. Optional if keyward runs as the installed systemd service." absent:"the service's nightly backup directory" placeholder:"PATH"`
+	To             string  `help:"The backup file to write, or a directory or s3://BUCKET/PREFIX in which to create a timestamped file. Optional if keyward runs as the installed systemd service." absent:"the service's nightly backup destination" placeholder:"PATH" s3:""`
+	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each new key, and within an hour after other changes. The files go to the subdirectory \"continuous\"."`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal key file, which unlocks the root key, is in the data directory." placeholder:"FILE"`
 	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
 	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"include all 90 days" placeholder:"DAYS"`
+	s3Flag
 	rootKeyFlags
 	export *backup.Export
 
@@ -56,6 +58,9 @@ func (c *backupCommand) Validate() error {
 	if c.Keep < 0 {
 		return errors.New("--keep must not be negative")
 	}
+	if c.Continuous && c.Close {
+		return errors.New("--continuous cannot be combined with --close")
+	}
 	return c.rootKeyFlags.Validate()
 }
 
@@ -69,12 +74,10 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if c.Database == "" {
 		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
 	}
-	i, err := c.connect(ctx, env)
-	notOfShell := err == nil && i.shell == nil
-	namesNoNode := errors.Is(err, fs.ErrNotExist) || notOfShell
-	if c.Database != "" && namesNoNode {
-		return hinted{errors.New("no keyward node endpoint is configured in this shell"), callNode}
+	if c.Continuous {
+		return c.runContinuously(ctx, env)
 	}
+	i, err := c.connectToOrigin(ctx, env)
 	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) {
 		return hinted{fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, " +
 			"or a multi-node installation's database with --database URL"}
@@ -151,6 +154,32 @@ func (c *backupCommand) installation(env Env) installation.Config {
 	}
 }
 
+// connectToOrigin is connect, but never takes a data directory's server for a node.
+func (c *backupCommand) connectToOrigin(ctx context.Context, env Env) (*connection, error) {
+	i, err := c.connect(ctx, env)
+	notOfShell := err == nil && i.shell == nil
+	if c.Database != "" && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
+		return nil, hinted{errors.New("no keyward node endpoint is configured in this shell"), callNode}
+	}
+	return i, err
+}
+
+func (c *backupCommand) request(env Env, i *connection, accessKeyID string) backup.Request {
+	var since time.Time
+	if c.EventDays != nil {
+		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
+	}
+	return backup.Request{
+		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
+		EventsSince: since, Release: "keyward " + Release, AccessKeyID: accessKeyID, Export: c.export,
+		Call: func(ctx context.Context, operation string, in, out any) error {
+			return c.call(ctx, env, i, operation, in, out)
+		},
+		Passphrase: c.typed,
+		Storage:    c.storage(),
+	}
+}
+
 // write makes the backup with the credentials of i.
 func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (backup.Written, error) {
 	if i.noKey != nil {
@@ -160,18 +189,7 @@ func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (back
 	if err != nil {
 		return backup.Written{}, err
 	}
-	var since time.Time
-	if c.EventDays != nil {
-		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
-	}
-	request := backup.Request{
-		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
-		EventsSince: since, Release: "keyward " + Release, AccessKeyID: key.AccessKeyID, Export: c.export,
-		Call: func(ctx context.Context, operation string, in, out any) error {
-			return c.call(ctx, env, i, operation, in, out)
-		},
-		Passphrase: c.typed,
-	}
+	request := c.request(env, i, key.AccessKeyID)
 	written, err := backup.Write(ctx, request)
 	needsPassphrase := errors.Is(err, backup.ErrSealWithin) || errors.Is(err, backup.ErrNeedsTPM)
 	if !needsPassphrase || c.PassphraseFile != "" {
@@ -301,7 +319,7 @@ func reportFaults(env Env, faults []backup.Fault) error {
 
 // restoreCommand is `keyward admin restore`.
 type restoreCommand struct {
-	File     string `arg:"" help:"The backup file, or a directory from which to choose the newest backup."`
+	File     string `arg:"" help:"The backup file, or a directory or s3://BUCKET/PREFIX from which to choose the newest backup."`
 	Data     string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
 	Database string `help:"Restore into this empty PostgreSQL database. For a single-host installation (\"up\"), also specify --data. Omit --data for a multi-node installation (\"serve\")." placeholder:"URL"`
 	databaseFromEnv
@@ -309,6 +327,7 @@ type restoreCommand struct {
 	Check          bool   `help:"Only verify the backup, by restoring it to a temporary directory and decrypting each key."`
 	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, for example because they are corrupted."`
 	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`
+	s3Flag
 	jsonFlag
 	sealFlags
 }
@@ -323,7 +342,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 		c.Data = given.dir(env)
 	}
 	from := backup.Restoration{
-		File: c.File, Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
+		File: c.File, Storage: c.storage(), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
 		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: commandProgress(env.Stderr).begin,
 	}
 	if err := chooseBackup(ctx, env, &from, (*backup.Listing).Choice); err != nil {
@@ -349,6 +368,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 			terminal.Visible(s.Name), terminal.Visible(s.Proxy.Endpoint), terminal.Visible(s.Proxy.AccessKeyID))
 	}
 	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
+	reportHistory(env, made.History)
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
 	reportSavedSettings(env, made.Settings)

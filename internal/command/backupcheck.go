@@ -36,6 +36,7 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	describeBackup(&text, found)
 	describeUndone(&text, found.Undone)
 	reportWarnings(env, found.Undone.Warnings)
+	reportHistory(env, found.History)
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
 	}
@@ -52,6 +53,14 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 		}
 	}
 	return cmp.Or(found.Damaged, status)
+}
+
+// reportHistory says which audit events a continuous backup has been given.
+func reportHistory(env Env, history *backup.History) {
+	if history != nil {
+		reportWarnings(env, history.Warnings)
+		_, _ = fmt.Fprintln(env.Stderr, terminal.Visible(history.String()))
+	}
 }
 
 func describeBackup(text *strings.Builder, b *backup.Report) {

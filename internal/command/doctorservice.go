@@ -3,14 +3,15 @@ package command
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"keyward/internal/backup"
 	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/systemd"
 )
 
@@ -64,7 +65,7 @@ func (e *serviceExaminer) refine(
 
 	if dir := s.Backup.Flag("to"); production && !s.IsNode() && s.Backup.Err == nil && dir != "" {
 		if strings.HasSuffix(dir, ".kwb") {
-			dir = filepath.Dir(dir)
+			dir = backup.DestinationOf(dir)
 		}
 		e.facts.BackupDir = dir
 		e.facts.BesideData, e.facts.BackupDirError = sharesFileSystem(installation.Dir(s.Data()), dir)
@@ -90,6 +91,10 @@ func tryNextSeal(ctx context.Context, s *systemd.Service) error {
 
 // sharesFileSystem returns in time even if a file server hangs.
 func sharesFileSystem(data installation.Dir, path string) (bool, error) {
+	if bucket.IsURL(path) {
+		return false, nil
+	}
+
 	var shares bool
 	done := make(chan error, 1)
 	go func() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
@@ -18,7 +17,7 @@ import (
 func chooseBackup(
 	ctx context.Context, env Env, from *backup.Restoration, choose func(*backup.Listing) (backup.File, bool),
 ) error {
-	if info, err := os.Stat(from.File); err != nil || !info.IsDir() {
+	if !backup.IsDirectory(from.File) {
 		return nil // the restore reports a missing file
 	}
 

@@ -17,6 +17,7 @@ import (
 	"keyward/internal/base/durable"
 	"keyward/internal/base/runas"
 	"keyward/internal/base/terminal"
+	"keyward/internal/storage/bucket"
 )
 
 var errClosedDirectory = errors.New("the service's user cannot read this directory")
@@ -69,8 +70,8 @@ func typedPaths(line commandLine) (values []*kong.Value) {
 }
 
 func (f *operatorFiles) usable(line commandLine, flag, typed string) (string, error) {
-	if typed == "" {
-		return "", nil
+	if typed == "" || bucket.IsURL(typed) {
+		return typed, nil
 	}
 	path, err := filepath.Abs(typed)
 	if err != nil || f.account.Controls(path) { // root must not follow the service's links

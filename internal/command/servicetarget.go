@@ -120,6 +120,7 @@ func (t *serviceTarget) supplyFlags(line commandLine) error {
 		c.AsOwner = false // chooseCredentials has taken care of it
 	}
 
+	line.supply("s3-config", t.Backup.Flag("s3-config"))
 	if t.connect != nil {
 		line.supply("data", t.Data())
 	}

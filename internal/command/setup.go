@@ -19,27 +19,29 @@ type setupCommand struct {
 	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
 	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
-	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory. Existing data is moved aside." placeholder:"PATH"`
+	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH"`
 	WithoutEvents  bool     `help:"With --restore, skip audit events and HSM audit logs, for example because they are corrupted."`
 	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
+	BackupTo       string   `help:"Write backups to this directory or s3://BUCKET/PREFIX." absent:"the configured destination, or the bucket of --restore" placeholder:"PATH" s3:""`
 	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
 	Node           bool     `help:"Make this host a node of a multi-node installation. If the host has its own installation, its data is migrated to the PostgreSQL database specified in the --config file. To add a new host to existing nodes, first copy /etc/keyward from one of them."`
 	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
+	s3Flag
 
 	ChangePassphrase bool `help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
 }
 
 // Help implements kong.HelpProvider.
 func (*setupCommand) Help() string {
-	return "Configures the seal, TLS, a recovery passphrase, nightly backups and the audit log exporter. " +
+	return "Configures the seal, TLS, a recovery passphrase, nightly and continuous backups and the audit log exporter. " +
 		"Requires root, systemd and the Debian package. " +
 		"An existing installation keeps its keys, and it is safe to repeat the command."
 }
 
 // Validate is called by the parser. An unset variable must not turn a restore into a new installation.
 func (c *setupCommand) Validate() error {
-	setsUp := c.Node || c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.Config != "" || c.LocalBackups
+	setsUp := c.Node || c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.Config+c.BackupTo+c.S3Config != "" || c.LocalBackups
 	if c.ChangePassphrase && setsUp {
 		return errors.New("--change-passphrase can only be combined with --passphrase-file and --yes")
 	}
@@ -66,6 +68,8 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Config:         c.Config,
 		PassphraseFile: c.PassphraseFile,
 		WithoutEvents:  c.WithoutEvents,
+		BackupTo:       c.BackupTo,
+		S3Config:       c.S3Config,
 		LocalBackups:   c.LocalBackups,
 		Yes:            c.Yes,
 		Node:           c.Node,
@@ -80,7 +84,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		ChangePassphrase: c.ChangePassphrase,
 	}
 	if c.Restore != nil {
-		if options.Restore, err = readPath(*c.Restore); err != nil {
+		if options.Restore, err = readBackupPath(*c.Restore); err != nil {
 			return err
 		}
 	}

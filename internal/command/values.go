@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/usertext"
+	"keyward/internal/storage/bucket"
 )
 
 // dataVariable is the variable that names the data folder if --data is not given.
@@ -101,6 +102,9 @@ func readValue(v *kong.Value) error {
 	case "NAME", "ID|NAME", "NAME=VALUE": // may contain any character
 		return nil
 	}
+	if v.Tag.Has("s3") {
+		read = readBackupPath
+	}
 	switch v.Name {
 	case "account":
 		read = usertext.Account
@@ -168,6 +172,14 @@ func readPath(given string) (string, error) {
 		return "", errors.New("the path contains backslashes: specify it without escapes, such as /srv/my data")
 	}
 	return path, nil
+}
+
+// readBackupPath is readPath for a flag that also accepts an S3 URL.
+func readBackupPath(given string) (string, error) {
+	if url, err := usertext.Value(given); err == nil && bucket.IsURL(url) {
+		return url, nil
+	}
+	return readPath(given)
 }
 
 func exists(path string) bool {

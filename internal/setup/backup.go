@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -26,22 +24,12 @@ func (h *host) backupOptions() []string {
 	return flags
 }
 
-func (h *host) listBackups() (paths []string, err error) {
+func (h *host) listBackups(ctx context.Context, dir string) (paths []string, err error) {
 	err = h.service.Account.Run(func() (err error) {
-		paths, err = backupsIn(h.backupDirectory())
+		paths, err = h.storage().List(ctx, dir)
 		return err
 	})
-	return paths, err
-}
-
-func backupsIn(dir string) (paths []string, err error) {
-	entries, err := os.ReadDir(dir)
-	for _, entry := range entries {
-		if backup.IsFileName(entry.Name()) {
-			paths = append(paths, filepath.Join(dir, entry.Name()))
-		}
-	}
-	return paths, err
+	return slices.DeleteFunc(paths, func(path string) bool { return !backup.IsFileName(path) }), err
 }
 
 func (h *host) lastBackup(ctx context.Context) (last *diagnosis.LastFile, err error) {
@@ -59,7 +47,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 		_ = control(ctx, h.service.Backup, "start") // the next job reports a lasting failure
 	}
 
-	before, err := h.listBackups()
+	before, err := h.listBackups(ctx, h.backupDirectory())
 	if err != nil {
 		return "", err
 	}
@@ -73,7 +61,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 	}
 
 	failed := control(ctx, h.service.Backup, "start")
-	after, err := h.listBackups()
+	after, err := h.listBackups(ctx, h.backupDirectory())
 	if err != nil {
 		return "", err
 	}
@@ -95,7 +83,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 
 	// A restored installation has its original's problems, and needs nightly backups all the more.
 	// Such problems do not concern a passphrase change either.
-	found := findings(report)
+	found := report.Findings()
 	switch {
 	case len(found) == 0:
 		return fmt.Sprintf("wrote %s, and verified it with %s", from.File, opener), failed
@@ -134,7 +122,13 @@ func (h *host) hasCurrentBackup(ctx context.Context) (bool, error) {
 
 // restoration opens a backup with the recovery passphrase alone.
 func (h *host) restoration(path string) backup.Restoration {
-	return backup.Restoration{File: path, Data: string(h.data), Passphrase: h.passphrase.text, Progress: h.Progress}
+	return backup.Restoration{
+		File:       path,
+		Storage:    h.storage(),
+		Data:       string(h.data),
+		Passphrase: h.passphrase.text,
+		Progress:   h.Progress,
+	}
 }
 
 // verifyBackup restores a backup to a temporary directory and opens every key. It fails only for
@@ -152,21 +146,4 @@ func (h *host) verifyBackup(ctx context.Context, from backup.Restoration) (repor
 		return nil, fmt.Errorf("verifying the backup %s: %w", from.File, err)
 	}
 	return report, nil
-}
-
-// findings describes the problems that an installation had when it was backed up.
-func findings(report *backup.Report) (found []string) {
-	for _, gap := range report.Gaps {
-		found = append(found, gap.ClusterID+": the backup may lack its newest keys")
-	}
-	for _, fault := range report.Faults {
-		found = append(found, fault.String())
-	}
-	for _, omission := range report.Omitted {
-		found = append(found, omission.String())
-	}
-	if report.Events != "" {
-		found = append(found, "the backup "+report.Events)
-	}
-	return found
 }

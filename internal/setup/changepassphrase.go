@@ -48,6 +48,13 @@ func (h *host) changePassphrase(ctx context.Context) error {
 		return err
 	}
 
+	// A continuous backup that is in progress still has the old passphrase.
+	if c.service.Continuous.Running {
+		if err := control(ctx, c.service.Continuous, "restart"); err != nil {
+			return err
+		}
+	}
+
 	// The backup comes last, because it contains all seals. If it fails, the service's seal and
 	// the earlier backups still work.
 	err := c.apply(ctx, step{"backup", c.backUp})

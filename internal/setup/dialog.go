@@ -114,7 +114,7 @@ func (h *host) printPlan() {
 	seal := h.seal.target
 	uri, _, _ := strings.Cut(seal.Seal, "?")
 	h.row("seal", cmp.Or(uri, seal.SealPassphraseFile, seal.SealKey, rootkey.PassphraseVariable))
-	h.row("nightly backups", h.backupDirectory())
+	h.row("backups", h.backupDirectory())
 	if h.Admin != "" {
 		h.row("administrator", h.Admin)
 		if h.existing && h.hasInitialKey() {
@@ -155,6 +155,7 @@ func (h *host) printNextSteps() error {
 	}
 	h.printf("      static_configs: [{targets: ['%s']}]\n", public.Host)
 
+	h.printBucketNote()
 	h.printf("\nShip /var/log/keyward/events.json to your SIEM.\n")
 	if h.Admin != "" && exists(h.credentialsFile()) {
 		h.printf("Your credentials are in %s. Move that file to your password manager.\n", h.credentialsFile())

@@ -33,7 +33,7 @@ func (h *host) runNode(ctx context.Context) error {
 	n := &nodeSetup{host: h}
 	for _, stage := range []func(context.Context) error{
 		n.findServices, n.planNodeSettings, n.checkDropIns, n.checkNodeSettings, n.checkNodeDatabase,
-		n.checkNodeBackups, n.checkNodePort, n.rehearse, n.confirmNode,
+		n.planDestination, n.checkNodeBackups, n.checkNodePort, n.rehearse, n.confirmNode,
 	} {
 		if err := stage(ctx); err != nil {
 			return fmt.Errorf("%w\nThe service and its configuration were not changed", err)
@@ -53,6 +53,7 @@ func (h *host) runNode(ctx context.Context) error {
 		step{"HSMs", n.awaitHSMs},
 		step{"backup", n.backUp},
 		step{"backup timer", n.startTimer},
+		step{"continuous", n.startContinuous},
 	)
 
 	for _, step := range steps {
@@ -60,6 +61,7 @@ func (h *host) runNode(ctx context.Context) error {
 			return err
 		}
 	}
+	n.printBucketNote()
 	n.printf("\nThis host is a node. Continue with %s, and then run: keyward doctor --production\n", nodeGuide)
 	return nil
 }
@@ -110,8 +112,7 @@ func (n *nodeSetup) checkDropIns(context.Context) error {
 		n.single.Timer:  n.service.Timer,
 	} {
 		for _, path := range old.DropIns {
-			name := filepath.Base(path)
-			if slices.ContainsFunc(unit.DropIns, func(other string) bool { return filepath.Base(other) == name }) {
+			if hasDropIn(unit, path) {
 				continue
 			}
 			return &Error{
@@ -201,7 +202,7 @@ func (n *nodeSetup) confirmNode(ctx context.Context) error {
 	for pair := range slices.Chunk(n.settings.config.Content, 2) {
 		n.row(pair[0].Value, strings.Join(systemd.Scalars(pair[1]), " "))
 	}
-	n.row("nightly backups", n.backupDirectory())
+	n.row("backups", n.backupDirectory())
 	n.printWarnings()
 
 	if n.Check {
@@ -230,10 +231,10 @@ func (n *nodeSetup) startNode(ctx context.Context) (string, error) {
 
 func (n *nodeSetup) disableSingleHost(ctx context.Context) error {
 	s := n.single
-	if _, err := systemd.Systemctl(ctx, "disable", s.Timer.Name, s.Events.Name, s.Name); err != nil {
+	if _, err := systemd.Systemctl(ctx, "disable", s.Timer.Name, s.Continuous.Name, s.Events.Name, s.Name); err != nil {
 		return err
 	}
-	_, err := systemd.Systemctl(ctx, "stop", s.Timer.Name, s.Backup.Name, s.Events.Name, s.Name)
+	_, err := systemd.Systemctl(ctx, "stop", s.Timer.Name, s.Continuous.Name, s.Backup.Name, s.Events.Name, s.Name)
 	return err
 }
 

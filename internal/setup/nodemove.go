@@ -134,6 +134,7 @@ func (n *nodeSetup) copyToDatabase(ctx context.Context, from backup.Restoration)
 	from.Database = n.nodes().Database
 	from.SealConfig = n.single.Seal()
 	from.Progress = n.Progress
+	from.Storage = n.storage()
 	from.Move = true
 
 	return n.planned.Run(func() error {

@@ -196,7 +196,10 @@ func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
 }
 
 func (n *nodeSetup) writeNodeSettings(context.Context) (string, error) {
-	var written []string
+	written, err := n.writeDestination()
+	if err != nil {
+		return "", err
+	}
 
 	if len(n.settings.changed) > 0 {
 		content, err := yaml.Marshal(n.settings.config)

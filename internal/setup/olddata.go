@@ -25,12 +25,20 @@ func (h *host) setDataAside(ctx context.Context) (string, error) {
 	if err := h.backUpReplaced(ctx); err != nil {
 		return "", err
 	}
+	if err := h.requireSource(ctx); err != nil {
+		return "", err
+	}
 
 	// From here on, a reboot must not create an empty installation.
 	if err := h.mark(); err != nil {
 		return "", err
 	}
 	s := h.service
+	if s.Continuous.Enabled { // it must not start with the service, before the passphrase is in place
+		if _, err := systemd.Systemctl(ctx, "disable", "--now", s.Continuous.Name); err != nil {
+			return "", err
+		}
+	}
 	if _, err := systemd.Systemctl(ctx, "stop", s.Timer.Name, s.Backup.Name, s.Events.Name, s.Name); err != nil {
 		return "", err
 	}

@@ -14,6 +14,7 @@ import (
 	"keyward/internal/base/runas"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/systemd"
 )
 
@@ -79,14 +80,29 @@ func (h *host) checkHost(ctx context.Context) error {
 	return nil
 }
 
-func (h *host) backupDirectory() string { return h.service.Backup.Flag("to") }
+func (h *host) checkBackupDirectory(ctx context.Context) error {
+	dir := h.backupDirectory()
+	check := h.checkMount
+	if bucket.IsURL(dir) {
+		check = h.checkBucket
+	}
+	if err := check(ctx); err != nil {
+		return err
+	}
 
-func (h *host) checkBackupDirectory(context.Context) error {
+	files, err := h.listBackups(ctx, dir)
+	if len(files) > 0 && !h.existing && h.Restore == "" && !h.Node {
+		h.warn("%s contains backups, but this creates a NEW installation. To recover their keys, use --restore.", dir)
+	}
+	return err
+}
+
+func (h *host) checkMount(context.Context) error {
 	dir := h.backupDirectory()
 	if info, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) || err == nil && !info.IsDir() {
 		return &Error{
 			fmt.Errorf("the backup directory %q does not exist", dir),
-			"create and mount it, or change --to in " + backupOptionsFile,
+			"create and mount it, or choose another destination with --backup-to",
 		}
 	}
 
@@ -107,15 +123,11 @@ func (h *host) checkBackupDirectory(context.Context) error {
 	if !h.LocalBackups && h.onDataFileSystem(backups) {
 		return &Error{
 			fmt.Errorf("%s is on the same file system as the data, so one disk failure would destroy both", dir),
-			terminal.Command("mount", dir) + "; if you copy backups to another host yourself, add --local-backups",
+			terminal.Command("mount", dir) + ", or use --backup-to s3://BUCKET/PREFIX; " +
+				"if you copy backups to another host yourself, add --local-backups",
 		}
 	}
-
-	files, err := h.listBackups()
-	if len(files) > 0 && !h.existing && h.Restore == "" && !h.Node {
-		h.warn("%s contains backups, but this creates a NEW installation. To recover their keys, use --restore.", dir)
-	}
-	return err
+	return nil
 }
 
 func (h *host) onDataFileSystem(file os.FileInfo) bool {

@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -110,7 +109,7 @@ func (h *host) writeLastBackup(ctx context.Context) (string, error) {
 	}
 
 	written, err := h.backUpService(ctx, h.service, backup.Request{
-		To:         filepath.Join(h.backupDirectory(), backup.ReplacedName(time.Now())),
+		To:         backup.Join(h.backupDirectory(), backup.ReplacedName(time.Now())),
 		Passphrase: passphrase,
 		Check:      true,
 	})
@@ -134,6 +133,7 @@ func (h *host) backUpService(
 	}
 
 	request.Config = source.withSeal(source.seal.target)
+	request.Storage = h.storage()
 	request.Progress = h.Progress
 	request.Release = h.Release
 	request.Call = operatorclient.New(owner).Call

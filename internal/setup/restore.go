@@ -14,6 +14,7 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/postgres"
 )
 
@@ -50,11 +51,11 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	if h.Restore == "" {
 		return nil
 	}
-	if h.restore.file, err = filepath.Abs(h.Restore); err != nil {
+	if h.restore.file, err = backup.Abs(h.Restore); err != nil {
 		return err
 	}
 
-	if origin := h.restoredFrom(ctx); origin == h.restore.file || filepath.Dir(origin) == h.restore.file {
+	if origin := h.restoredFrom(ctx); origin == h.restore.file || backup.DestinationOf(origin) == h.restore.file {
 		h.restore.file = origin
 		h.restore.done = true
 		h.warn("This installation was already restored from that backup, and is NOT restored again. " +
@@ -66,7 +67,7 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		h.announceReplacement()
 	}
 
-	err = h.makeReadable()
+	err = h.makeReadable(ctx)
 	if h.restore.done && errors.Is(err, os.ErrNotExist) {
 		return &Error{
 			fmt.Errorf("this installation was already restored from %s, which no longer exists", h.restore.file),
@@ -98,9 +99,15 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	if report.Settings == nil {
 		h.warn("The backup contains no settings. Supply the original's with --name and --config.")
 	}
-	if found := findings(report); len(found) > 0 {
+	if found := report.Findings(); len(found) > 0 {
 		h.warn("The file is intact, but the installation had problems when it was backed up:%s\n"+
 			"Restore it anyway to get the newest keys. Keep the older backups and disks for the repair.", list(found))
+	}
+	if history := report.History; history != nil {
+		for _, warning := range history.Warnings {
+			h.warn("%v", warning)
+		}
+		h.warn("%v", history)
 	}
 	if h.restore.replaces {
 		h.warnOfLostKeys(report.Undone)
@@ -169,11 +176,15 @@ func (h *host) awaitsFirstBackup(ctx context.Context) bool {
 }
 
 // makeReadable copies a backup file that the service's user cannot read, such as one in /root.
-func (h *host) makeReadable() error {
+func (h *host) makeReadable(ctx context.Context) error {
 	p := &h.restore
 	account := h.service.Account
 
-	denied := h.checkReadable(p.file)
+	if bucket.IsURL(p.file) {
+		return nil
+	}
+
+	denied := h.checkReadable(ctx, p.file)
 	if !errors.Is(denied, os.ErrPermission) || p.file == filepath.Clean(h.backupDirectory()) {
 		return denied
 	}
@@ -197,10 +208,10 @@ func (h *host) makeReadable() error {
 }
 
 // checkReadable covers all files of a directory, because an unreadable one may be the newest.
-func (h *host) checkReadable(source string) error {
+func (h *host) checkReadable(ctx context.Context, source string) error {
 	path := source
 	err := h.service.Account.Run(func() error {
-		files, _ := backupsIn(source) // opening source reports any error
+		files, _ := h.listBackups(ctx, source) // opening source reports any error
 		for _, path = range append([]string{source}, files...) {
 			file, err := os.Open(path)
 			if err != nil {
@@ -216,6 +227,17 @@ func (h *host) checkReadable(source string) error {
 		return h.explainAccess(path, fmt.Errorf("reading the backup: %w", err))
 	}
 	return nil
+}
+
+// requireSource notices if retention has removed the backup while setup waited for confirmation.
+func (h *host) requireSource(ctx context.Context) error {
+	return h.service.Account.Run(func() error {
+		found, err := h.storage().Exists(ctx, h.restore.source())
+		if err == nil && !found {
+			err = fmt.Errorf("%s was removed after setup verified it", h.restore.file)
+		}
+		return err
+	})
 }
 
 func (h *host) askRecoveryPassphrase(ctx context.Context) (err error) {
@@ -282,6 +304,9 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 
 	for _, warning := range restored.Warnings {
 		h.printf("warning: %v\n", warning)
+	}
+	if planned := h.restore.report.History; planned != nil && planned.File != restored.History.File {
+		h.printf("warning: %v %v\n", restored.History, errors.Join(restored.History.Warnings...))
 	}
 	for _, seal := range restored.DroppedSeals {
 		if !seal.Opener {

@@ -334,6 +334,12 @@ func (h *host) writeSettings(context.Context) (string, error) {
 		written = append(written, backupOptionsFile)
 	}
 
+	destination, err := h.writeDestination()
+	if err != nil {
+		return "", err
+	}
+	written = append(written, destination...)
+
 	if written == nil {
 		return "", nil
 	}

@@ -27,6 +27,8 @@ type Options struct {
 	PassphraseFile string
 	Restore        string // a backup file or a directory of backups
 	WithoutEvents  bool   // as in backup.Restoration
+	BackupTo       string // a new destination: a directory or an S3 URL
+	S3Config       string // a file with the bucket's endpoint and credentials
 	LocalBackups   bool   // accept backups on the data's file system
 	Yes            bool   // do not ask for confirmation
 	Node           bool   // set up keyward-node.service
@@ -73,10 +75,11 @@ type host struct {
 	repeated bool // an earlier run has marked the data directory
 	warnings []string
 
-	restore    restorePlan
-	settings   settingsPlan
-	seal       sealPlan
-	passphrase passphrasePlan
+	restore     restorePlan
+	destination destinationPlan
+	settings    settingsPlan
+	seal        sealPlan
+	passphrase  passphrasePlan
 }
 
 // step returns a description of what it changed, or "" if there was nothing to do.
@@ -98,7 +101,7 @@ func Run(ctx context.Context, options Options) (err error) {
 	}
 
 	h := &host{Options: options}
-	defer func() { err = errors.Join(err, h.restore.close()) }()
+	defer func() { err = errors.Join(err, h.restore.close(), h.destination.close()) }()
 	defer func() { h.passphrase.text.Wipe() }()
 	if h.ChangePassphrase {
 		return h.changePassphrase(ctx)
@@ -121,7 +124,8 @@ func Run(ctx context.Context, options Options) (err error) {
 
 func (h *host) plan(ctx context.Context) error {
 	for _, stage := range []func(context.Context) error{
-		h.checkHost, h.checkBackupDirectory, h.planRestore, h.checkFormerNodes, h.askNames, h.planSettings, h.planSeal,
+		h.checkHost, h.planDestination, h.checkBackupDirectory, h.planRestore, h.checkFormerNodes,
+		h.askNames, h.planSettings, h.planSeal,
 		h.checkSettings, h.checkPort, h.checkDatabase, h.planPassphrase, h.confirm, h.askPassphrase,
 	} {
 		if err := stage(ctx); err != nil {
@@ -153,7 +157,7 @@ func (h *host) steps() []step {
 	if h.seal.exposed != "" {
 		steps = append(steps, step{"old seal", h.retireSeal})
 	}
-	return steps
+	return append(steps, step{"continuous", h.startContinuous})
 }
 
 func (h *host) apply(ctx context.Context, s step) error {

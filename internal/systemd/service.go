@@ -31,8 +31,8 @@ var (
 // Service is a server's unit together with its companion units.
 type Service struct {
 	*Unit
-	Backup, Timer, Events *Unit
-	Account               runas.Account
+	Backup, Timer, Continuous, Events *Unit
+	Account                           runas.Account
 }
 
 // Installed reports whether systemd manages this host and the package is installed.
@@ -68,6 +68,9 @@ func Find(ctx context.Context, name string) (*Service, error) {
 		return nil, err
 	}
 	if s.Timer, err = LoadUnit(ctx, s.ShortName()+"-backup.timer"); err != nil {
+		return nil, err
+	}
+	if s.Continuous, err = LoadUnit(ctx, s.ShortName()+"-continuous-backup.service"); err != nil {
 		return nil, err
 	}
 	if s.Events, err = LoadUnit(ctx, s.ShortName()+"-events.service"); err != nil {

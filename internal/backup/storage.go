@@ -1,0 +1,143 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"keyward/internal/installation"
+	"keyward/internal/storage/bucket"
+)
+
+// Storage accesses backups by their paths, which are either local or S3 URLs. A nil Storage
+// supports only local paths. It is not safe for concurrent use.
+type Storage struct {
+	S3Config string // the file with the endpoint and the credentials; it is read once
+
+	client *bucket.Bucket
+}
+
+// IsDirectory reports whether a path is an existing directory, or a prefix in a bucket.
+func IsDirectory(path string) bool {
+	if bucket.IsURL(path) {
+		return !IsFileName(path)
+	}
+
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// Join is like filepath.Join, but preserves a URL.
+func Join(dir, name string) string {
+	if bucket.IsURL(dir) {
+		return strings.TrimRight(dir, "/") + "/" + name
+	}
+	return filepath.Join(dir, name)
+}
+
+// Abs is like filepath.Abs, but preserves a URL.
+func Abs(path string) (string, error) {
+	if bucket.IsURL(path) {
+		return strings.TrimRight(path, "/"), nil
+	}
+	return filepath.Abs(path)
+}
+
+// parent is like filepath.Dir, but preserves a URL.
+func parent(path string) string {
+	if bucket.IsURL(path) {
+		return path[:strings.LastIndex(path, "/")]
+	}
+	return filepath.Dir(path)
+}
+
+// DestinationOf returns the value of --to for the series to which a file belongs.
+func DestinationOf(path string) string {
+	dir := parent(path)
+	if filepath.Base(dir) == ContinuousDir && continuousID(path) != "" {
+		return parent(dir)
+	}
+	return dir
+}
+
+// Bucket returns the client for a prefix in a bucket.
+func (s *Storage) Bucket(ctx context.Context, url string) (_ *bucket.Bucket, err error) {
+	switch {
+	case s == nil:
+		return nil, bucket.ErrNoConfig
+	case s.client != nil:
+		return s.client.At(url)
+	}
+
+	s.client, err = bucket.Open(ctx, url, s.S3Config)
+	return s.client, err
+}
+
+// List returns the sorted paths in a directory, without subdirectories and special files.
+func (s *Storage) List(ctx context.Context, dir string) (paths []string, err error) {
+	if bucket.IsURL(dir) {
+		b, err := s.Bucket(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+
+		names, err := b.List(ctx)
+		for _, name := range names {
+			paths = append(paths, Join(dir, name))
+		}
+		return paths, err
+	}
+
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		path := Join(dir, entry.Name())
+		if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() { // opening reports the error
+			paths = append(paths, path)
+		}
+	}
+	return paths, err
+}
+
+func (s *Storage) open(ctx context.Context, path string) (io.ReadCloser, error) {
+	if !bucket.IsURL(path) {
+		return os.Open(path)
+	}
+
+	b, err := s.Bucket(ctx, parent(path))
+	if err != nil {
+		return nil, err
+	}
+	return b.Read(ctx, filepath.Base(path))
+}
+
+// Exists reports whether there is a file at a path.
+func (s *Storage) Exists(ctx context.Context, path string) (bool, error) {
+	if !bucket.IsURL(path) {
+		return installation.Exists(path)
+	}
+
+	b, err := s.Bucket(ctx, parent(path))
+	if err != nil {
+		return false, err
+	}
+	if _, err = b.Stat(ctx, filepath.Base(path)); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (s *Storage) remove(ctx context.Context, path string) error {
+	if !bucket.IsURL(path) {
+		return os.Remove(path)
+	}
+
+	b, err := s.Bucket(ctx, parent(path))
+	if err != nil {
+		return err
+	}
+	return b.Remove(ctx, filepath.Base(path))
+}

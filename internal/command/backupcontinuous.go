@@ -1,0 +1,81 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/backup"
+	"keyward/internal/installation"
+)
+
+// s3Flag is the flag of the commands that can use backups in a bucket.
+type s3Flag struct {
+	S3Config string `name:"s3-config" help:"For s3:// URLs, read the bucket's AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL from this file." placeholder:"FILE"`
+}
+
+func (f s3Flag) storage() *backup.Storage { return &backup.Storage{S3Config: f.S3Config} }
+
+// continuousBackup is `keyward admin backup --continuous`. It signs with an owner session, because
+// it must outlive the access keys of people.
+type continuousBackup struct {
+	*backupCommand
+	env     Env
+	session aws.Credentials
+}
+
+func (c *backupCommand) runContinuously(ctx context.Context, env Env) error {
+	if c.export != nil {
+		return errors.New("--continuous requires a directory to which the service's user can write")
+	}
+
+	continuous := &continuousBackup{backupCommand: c, env: env}
+	job := backup.Job{
+		Installation: continuous.quietInstallation(),
+		Connect:      continuous.nextRequest,
+		Wrote:        func(path string) { _, _ = fmt.Fprintln(env.Stdout, path) },
+		Warn:         func(err error) { reportWarnings(env, []error{err}) },
+	}
+	return job.Run(ctx)
+}
+
+func (c *continuousBackup) quietInstallation() installation.Config {
+	config := c.installation(c.env)
+	config.Progress = func(string, time.Duration) {}
+	return config
+}
+
+// nextRequest starts afresh for each backup, because the endpoint, the passphrase and the bucket's
+// credentials may have changed. Only the session is reused.
+func (c *continuousBackup) nextRequest(ctx context.Context) (backup.Request, error) {
+	i, err := c.connectToOrigin(ctx, c.env)
+	if err != nil {
+		return backup.Request{}, err
+	}
+
+	if time.Now().After(c.session.Expires) {
+		c.session, err = installation.OwnerSession(ctx, c.quietInstallation())
+		if errors.Is(err, installation.ErrNoListener) {
+			err = i.notRunning(err)
+		}
+		if err != nil {
+			return backup.Request{}, err
+		}
+		c.session.Expires = time.Now().Add(installation.OwnerSessionLength / 2)
+	}
+	i.signWith(c.session)
+
+	request := c.request(c.env, i, c.session.AccessKeyID)
+	request.Config = c.quietInstallation()
+	request.Call = func(ctx context.Context, operation string, in, out any) error {
+		err := c.call(ctx, c.env, i, operation, in, out)
+		if err != nil { // the session may have been revoked
+			c.session = aws.Credentials{}
+		}
+		return err
+	}
+	return request, nil
+}

@@ -1,0 +1,153 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"keyward/internal/backup"
+	"keyward/internal/storage/bucket"
+	"keyward/internal/systemd"
+)
+
+// The destination has a file of its own, which the units of 0.7.0 do not read. After a rollback,
+// they back up to the directory in backupOptionsFile.
+const (
+	destinationFile     = "/etc/keyward/backup-destination"
+	destinationVariable = "KEYWARD_BACKUP_DESTINATION"
+	s3ConfigFile        = "/etc/keyward/backup-s3"
+)
+
+type destinationPlan struct {
+	to       string // a new directory or S3 URL, or ""
+	storage  *backup.Storage
+	endpoint string // of a bucket that was tested
+
+	removeShared func() error // removes the service's copy of Options.S3Config
+}
+
+func (p *destinationPlan) close() error {
+	if p.removeShared == nil {
+		return nil
+	}
+	return p.removeShared()
+}
+
+// backupDirectory returns the planned destination of backups, which may be an S3 URL.
+func (h *host) backupDirectory() string { return cmp.Or(h.destination.to, h.service.Backup.Flag("to")) }
+
+// storage accesses backups with the planned credentials. Use it as the service's user.
+func (h *host) storage() *backup.Storage {
+	if h.destination.storage == nil {
+		h.destination.storage = &backup.Storage{S3Config: h.service.Backup.Flag("s3-config")}
+	}
+	return h.destination.storage
+}
+
+// planDestination lets an installation that is restored from a bucket keep using that bucket.
+func (h *host) planDestination(context.Context) (err error) {
+	p := &h.destination
+
+	to := h.BackupTo
+	if to == "" && bucket.IsURL(h.Restore) && !exists(destinationFile) {
+		if to = h.Restore; !backup.IsDirectory(to) {
+			to = backup.DestinationOf(to)
+		}
+	}
+	if to != "" {
+		if p.to, err = backup.Abs(to); err != nil {
+			return err
+		}
+	}
+
+	if h.S3Config == "" {
+		return nil
+	}
+	if !bucket.IsURL(h.backupDirectory()) && !bucket.IsURL(h.Restore) {
+		return &Error{errors.New("--s3-config requires a bucket"), "add --backup-to s3://BUCKET/PREFIX"}
+	}
+
+	p.storage = new(backup.Storage)
+	if p.storage.S3Config, p.removeShared, err = h.service.Account.Share(h.S3Config); err != nil {
+		return fmt.Errorf("reading --s3-config: %w", err)
+	}
+	return nil
+}
+
+// checkBucket writes, reads and deletes an object as the service's user.
+func (h *host) checkBucket(ctx context.Context) error {
+	if !backup.IsDirectory(h.backupDirectory()) {
+		return errors.New("the backup destination must be s3://BUCKET/PREFIX, without a file name")
+	}
+	h.Progress("testing the bucket", 0)
+	defer h.Progress("", 0)
+
+	return h.service.Run(func() error {
+		b, err := h.storage().Bucket(ctx, h.backupDirectory())
+		if err != nil {
+			return err
+		}
+		h.destination.endpoint = b.Endpoint()
+
+		warnings, err := backup.ProbeBucket(ctx, b, h.service.Installation())
+		for _, warning := range warnings {
+			h.warn("%v", warning)
+		}
+		return err
+	})
+}
+
+// writeDestination returns the files that it has changed.
+func (h *host) writeDestination() (written []string, err error) {
+	if h.destination.to == "" && h.S3Config == "" {
+		return nil, nil
+	}
+	flags := []string{"--to", h.backupDirectory()}
+
+	if bucket.IsURL(h.backupDirectory()) {
+		config := h.service.Backup.Flag("s3-config")
+		if h.S3Config != "" {
+			config = s3ConfigFile
+			if written, err = h.storeS3Config(); err != nil {
+				return nil, err
+			}
+		}
+		flags = append(flags, "--s3-config", config)
+	}
+
+	if slices.Equal(flags, systemd.SplitWords(h.service.Backup.Environment[destinationVariable])) {
+		return written, nil
+	}
+	return append(written, destinationFile), h.setOptions(destinationFile, destinationVariable, flags)
+}
+
+func (h *host) storeS3Config() (written []string, err error) {
+	content, err := os.ReadFile(h.storage().S3Config)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(content)
+
+	stored, _ := os.ReadFile(s3ConfigFile) // an unreadable file is replaced
+	defer clear(stored)
+	if bytes.Equal(stored, content) {
+		return nil, nil
+	}
+	return []string{s3ConfigFile}, h.writeConfig(s3ConfigFile, 0o640, content)
+}
+
+// printBucketNote lists what a restore needs besides the recovery passphrase.
+func (h *host) printBucketNote() {
+	if h.destination.endpoint == "" {
+		return
+	}
+
+	h.printf("\nStore these with the recovery passphrase:\n")
+	h.row("endpoint", h.destination.endpoint)
+	h.row("bucket", h.backupDirectory())
+	h.row("credentials", "how to get an access key for the bucket while keyward is down")
+}
