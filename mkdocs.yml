@@ -74,6 +74,7 @@ nav:
       - docs/operations/seals.md
       - docs/operations/hardware-seals.md
       - docs/operations/backup.md
+      - docs/operations/backup-s3.md
       - docs/operations/change-passphrase.md
       - docs/operations/monitoring.md
       - docs/operations/upgrading.md
