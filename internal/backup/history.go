@@ -18,6 +18,7 @@ import (
 type History struct {
 	File     string    // a full backup, or "" if none could be used
 	From, To time.Time // the period whose events are missing; From is zero without File
+	Since    time.Time // if not zero, File also lacks the events before this
 	Warnings []error   // about newer full backups that could not be used
 }
 
@@ -33,7 +34,12 @@ func (h *History) gap() string {
 	if h.File == "" {
 		return "the events before " + to
 	}
-	return "the events from " + h.From.UTC().Format(minuteLayout) + " to " + to
+
+	gap := "the events from " + h.From.UTC().Format(minuteLayout) + " to " + to
+	if !h.Since.IsZero() {
+		gap += ", and those before " + h.Since.UTC().Format(minuteLayout)
+	}
+	return gap
 }
 
 // borrowEvents gives the continuous backup that was extracted into dir the audit log of its newest
@@ -55,6 +61,7 @@ func (a *archive) borrowEvents(ctx context.Context, r Restoration, dir installat
 
 		a.history.File = path
 		a.history.From = full.made
+		a.history.Since = full.record.EventsSince
 		a.hasHsmLogs = full.hasHsmLogs
 		a.record.Missing = full.record.Missing
 		break
@@ -85,10 +92,16 @@ func (a *archive) fullAncestors(ctx context.Context, r Restoration) (found []str
 		if err != nil && !errors.Is(err, backupfile.ErrDamaged) { // which may be another installation's
 			a.history.Warnings = append(a.history.Warnings, fmt.Errorf("%s: %w", path, err))
 		}
-		if n := slices.Index(a.record.Lineage.History, rec.ID); n >= 0 {
-			positions[path] = n
-			found = append(found, path)
+		n := slices.Index(a.record.Lineage.History, rec.ID)
+		if n < 0 {
+			continue
 		}
+
+		if rec.made.Sub(rec.EventsSince) < time.Hour { // --event-days 0 is the last choice
+			n -= len(a.record.Lineage.History)
+		}
+		positions[path] = n
+		found = append(found, path)
 	}
 
 	slices.SortFunc(found, func(x, y string) int { return cmp.Compare(positions[y], positions[x]) })

@@ -36,6 +36,8 @@ type record struct {
 	// Settings is nil if the server ran a release up to 0.6.0.
 	Settings *Settings  `json:"settings,omitempty"`
 	Omitted  []Omission `json:"omitted,omitempty"`
+	// EventsSince is Request.EventsSince of a full backup.
+	EventsSince time.Time `json:"eventsSince,omitzero"`
 	// Lineage is nil up to 0.7.0. It can then be read from the database.
 	Lineage *lineage `json:"lineage,omitempty"`
 

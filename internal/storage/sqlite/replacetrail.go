@@ -23,8 +23,9 @@ const (
 		(SELECT max(version_id) FROM earlier.goose_db_version)`
 
 	replaceTable = `DELETE FROM main.%[1]s;
-		INSERT INTO main.%[1]s SELECT * FROM %[2]s.%[1]s;
-		DELETE FROM main.sqlite_sequence WHERE name = '%[1]s';
+		INSERT INTO main.%[1]s SELECT * FROM %[2]s.%[1]s;`
+
+	replaceSequence = `DELETE FROM main.sqlite_sequence WHERE name = '%[1]s';
 		INSERT INTO main.sqlite_sequence SELECT * FROM earlier.sqlite_sequence WHERE name = '%[1]s';`
 
 	// This setting refers to the numbers of segments, and has no integrity tag.
@@ -53,6 +54,11 @@ func ReplaceTrail(ctx context.Context, path, earlier, events string) error {
 		script := replacePruned
 		for table, source := range trailSources {
 			script += fmt.Sprintf(replaceTable, table, source)
+
+			// File numbers must not go back, because they select between current and retired signing keys.
+			if table != "trail_file" {
+				script += fmt.Sprintf(replaceSequence, table)
+			}
 		}
 		_, err = db.ExecContext(ctx, `BEGIN; `+script+` COMMIT`) // closing rolls back after an error
 		return err
