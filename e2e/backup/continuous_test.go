@@ -226,6 +226,26 @@ func TestUsageWritesNoContinuousBackup(t *testing.T) {
 	restored.Shell(d.dir, "keyward admin trail deliver; keyward admin trail verify", "")
 }
 
+// TestBorrowedEvents combines files between which the audit log's signing key was replaced.
+func TestBorrowedEvents(t *testing.T) {
+	t.Parallel()
+	d := newDestination(startExposure(t, "--empty", "--dev"), nil)
+	apitest.CreateKey(t, d.Installation)
+	const digest = "keyward clock advance 2h; keyward admin trail deliver\n"
+
+	full := d.sh(d.backupCommand())
+	d.sh(digest + d.backupCommand() + " --event-days 0\n" + digest + "keyward admin replace-secrets --without-rotation")
+	continuous := d.runOnce(1)
+	keywardtest.WantTexts(t, d.sh("keyward admin restore --check "+d.to+d.flags()+" 2>&1"), full, continuous)
+
+	restored := d.restore(d.to)
+	restored.Shell(d.dir, "keyward admin trail deliver; keyward admin trail verify", "")
+
+	// A truncated file does not hide the older ones.
+	d.sh("truncate --size=-2000 " + continuous + `
+		{ keyward admin restore --check --json ` + d.to + d.flags() + ` || true; } | jq -e '.candidates | length == 2'`)
+}
+
 func TestContinuousBackupsOfNodes(t *testing.T) {
 	t.Parallel()
 	config := installation.Config{Database: postgrestest.Database(t, "")}

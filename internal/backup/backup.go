@@ -73,6 +73,7 @@ type Written struct {
 
 	record record
 	root   *rootkey.Ring
+	idle   time.Duration // spent waiting for uploads and for clusters that did not respond
 }
 
 // Complete reports whether the file counts as the installation's last backup.
@@ -127,6 +128,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	workDir := scratchDir // a continuous backup must neither wait for a full one nor block it
 	if !w.continuous() {
 		workDir = w.origin.workDir
+		w.record.EventsSince = w.EventsSince.UTC()
 		w.warnOfChangedPassphrase(ctx, seals)
 	}
 	size, err := w.database.Size(ctx, w.EventsSince)
@@ -378,8 +380,13 @@ func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 		return fmt.Errorf("a move would lose events, so run keyward admin trail repair first: %q", w.Damage.Describe())
 	}
 
+	began := time.Now()
 	err = w.addClusterBackups(ctx)
 	w.clustersFailed = err != nil
+	if w.clustersFailed || len(w.Gaps) > 0 {
+		w.idle += time.Since(began)
+	}
+
 	if err == nil || w.Close || ctx.Err() != nil {
 		return err
 	}

@@ -28,7 +28,8 @@ const (
 // Job writes a verified backup without events whenever an installation has changed.
 type Job struct {
 	Installation installation.Config
-	// Connect returns the request for the next backup. Request.To must be a directory.
+	// Connect returns the request for the next backup. Request.To must be a directory, and
+	// Request.Call safe for concurrent use.
 	Connect func(context.Context) (Request, error)
 	// Wrote is called with the path of each new file, and Warn with each new problem.
 	Wrote func(path string)
@@ -37,6 +38,7 @@ type Job struct {
 	schedule  schedule
 	sequence  sequence // of the last attempt
 	retention retention
+	mount     mountWatch
 	warned    map[string]time.Time // by message
 }
 
@@ -79,10 +81,10 @@ func (j *Job) poll(ctx context.Context) error {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 
-	request, err := j.Connect(ctx)
+	request, err := j.Connect(attempt)
 	if err == nil && !o.Continuous {
 		err = report(ctx, request, nil)
 	}
@@ -92,12 +94,14 @@ func (j *Job) poll(ctx context.Context) error {
 	}
 
 	slow := time.AfterFunc(slowAttempt, func() {
-		j.Warn(fmt.Errorf("the backup has not finished after %v: check whether %s responds", slowAttempt, request.To))
+		err := fmt.Errorf("the backup has not finished after %v: check whether %s responds", slowAttempt, request.To)
+		j.Warn(err)
+		_ = report(attempt, request, err)
 	})
 	defer slow.Stop()
 
-	written, result, err := j.write(ctx, request, o)
-	j.schedule.finish(time.Now(), time.Since(began), v, result)
+	written, result, err := j.write(attempt, request, o)
+	j.schedule.finish(time.Now(), time.Since(began)-written.idle, v, result)
 
 	switch {
 	case errors.Is(err, errBusy): // another node is saving the same keys
@@ -107,7 +111,7 @@ func (j *Job) poll(ctx context.Context) error {
 		return err
 	}
 
-	if err := j.retention.prune(ctx, request, written); err != nil && ctx.Err() == nil {
+	if err := j.retention.prune(attempt, request, written); err != nil && ctx.Err() == nil {
 		j.warn(notPruned(err))
 	}
 	return nil
@@ -133,6 +137,10 @@ func (j *Job) observe(ctx context.Context) (o observation, err error) {
 
 // write makes one attempt. It returns an error unless the outcome is complete.
 func (j *Job) write(ctx context.Context, r Request, o observation) (Written, outcome, error) {
+	if err := j.mount.check(r.To); err != nil {
+		return Written{}, notWritten, err
+	}
+
 	// A database that was rolled back must not claim the files of its lost state as ancestors.
 	if j.sequence.run == "" || o.runs[j.sequence.run] != j.sequence.number {
 		j.sequence = sequence{run: rand.Text()[:runLength]}

@@ -104,6 +104,9 @@ func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, ke
 
 		if n >= keptContinuous && (expired || p.isRedundant(ctx, file, covered)) {
 			if err := p.storage.remove(ctx, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				for _, older := range paths[n+1:] { // if no deletion ever works, the cache must not grow
+					delete(p.files, older)
+				}
 				return err
 			}
 		} else if file.sound() {

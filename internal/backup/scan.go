@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -236,15 +237,20 @@ func (r record) problem(name string) string {
 
 // describe sets the fields that come from the file's content.
 func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec record) error {
+	hasDescendant := slices.ContainsFunc(s.files, func(other File) bool { return other.lineage.includes(rec.ID) })
+
+	var err error
 	if rec.Lineage == nil {
 		from := archive{storage: s.storage}
-		err := from.withDatabase(ctx, f.Path, root, func(i *installation.Installation) (err error) {
+		err = from.withDatabase(ctx, f.Path, root, func(i *installation.Installation) (err error) {
 			rec.Lineage, err = readLineage(ctx, i, rec.ID)
 			return err
 		})
-		if err != nil {
-			return err
-		}
+	} else if f.Problem == "" || !hasDescendant { // a corrupted file must not hide older ones
+		err = s.authenticateKeys(ctx, f.Path, root)
+	}
+	if err != nil {
+		return err
 	}
 
 	f.Series = rec.Lineage.Series
@@ -254,4 +260,18 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 	f.id = rec.ID
 	f.lineage = *rec.Lineage
 	return nil
+}
+
+// authenticateKeys reads the first section of a file, which has everything but the events.
+func (s *scanner) authenticateKeys(ctx context.Context, path string, root *rootkey.Ring) error {
+	file, err := s.storage.open(ctx, path)
+	if err != nil {
+		return err
+	}
+
+	data, err := backupfile.OpenWithKey(file, root)
+	if err == nil {
+		_, err = io.Copy(io.Discard, data)
+	}
+	return errors.Join(err, file.Close())
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"time"
 
 	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
@@ -19,6 +20,8 @@ import (
 // ErrOwnCredentials is returned for a bucket that could not be read after the installation's loss.
 var ErrOwnCredentials = errors.New("this installation issued the bucket's access key, " +
 	"so a restore would depend on what was lost; use an access key of the S3 service")
+
+var errDiffers = errors.New("it differs from what was uploaded")
 
 // upload stores the finished file in the bucket.
 func (w *writer) upload(ctx context.Context, file *os.File, url string) error {
@@ -33,7 +36,16 @@ func (w *writer) upload(ctx context.Context, file *os.File, url string) error {
 		return err
 	}
 
+	began := time.Now()
 	object, err := store(ctx, b, path.Base(url), io.NewSectionReader(file, 0, info.Size()), w.Check)
+	w.idle += time.Since(began)
+
+	if errors.Is(err, errDiffers) {
+		// Buckets have no locks, so the object may be the good backup of another node.
+		if stored, _ := w.Storage.readRecord(ctx, url, w.root); stored.ID == w.record.ID {
+			err = errors.Join(err, b.Remove(ctx, path.Base(url)))
+		}
+	}
 	if warning := warnOfOwnKey(ctx, w.Config, object); warning != nil {
 		w.Warnings = append(w.Warnings, warning)
 	}
@@ -58,7 +70,7 @@ func store(
 		}
 	}
 	if !same {
-		return object, errors.Join(fmt.Errorf("%s differs from what was uploaded", b.URL(name)), b.Remove(ctx, name))
+		return object, fmt.Errorf("verifying %s: %w", b.URL(name), errDiffers)
 	}
 	return object, nil
 }

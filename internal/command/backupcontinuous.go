@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -25,6 +26,7 @@ type continuousBackup struct {
 	*backupCommand
 	env     Env
 	session aws.Credentials
+	failed  atomic.Bool // a call has failed, so the session may have been revoked
 }
 
 func (c *backupCommand) runContinuously(ctx context.Context, env Env) error {
@@ -56,7 +58,7 @@ func (c *continuousBackup) nextRequest(ctx context.Context) (backup.Request, err
 		return backup.Request{}, err
 	}
 
-	if time.Now().After(c.session.Expires) {
+	if c.failed.Swap(false) || time.Now().After(c.session.Expires) {
 		c.session, err = installation.OwnerSession(ctx, c.quietInstallation())
 		if errors.Is(err, installation.ErrNoListener) {
 			err = i.notRunning(err)
@@ -72,8 +74,8 @@ func (c *continuousBackup) nextRequest(ctx context.Context) (backup.Request, err
 	request.Config = c.quietInstallation()
 	request.Call = func(ctx context.Context, operation string, in, out any) error {
 		err := c.call(ctx, c.env, i, operation, in, out)
-		if err != nil { // the session may have been revoked
-			c.session = aws.Credentials{}
+		if err != nil {
+			c.failed.Store(true)
 		}
 		return err
 	}
