@@ -49,6 +49,28 @@ timeout 60 sh -c 'until systemctl is-active --quiet keyward-continuous-backup; d
 keyward admin restore --check --passphrase-file paper $backups # there are two series now
 `
 
+const breakMount = `
+umount /var/backups/keyward; sed -i /keyward/s/mode=/broken=/ /etc/fstab; systemctl daemon-reload
+`
+
+func TestContinuousBackupsWaitForTheMount(t *testing.T) {
+	const await = `
+		await() { timeout 120 bash -c "until $1; do sleep 0.5; done"; }
+	`
+	h := newHost(t, newNetwork(t), writePaper)
+	h.sh(unattendedSetup + kmsFunctions + await + breakMount + `
+		new_key standard
+		await 'journalctl --unit keyward-continuous-backup | grep -q "no longer mounted"'
+
+		# This is a boot while the file server is down.
+		if systemctl restart keyward-continuous-backup || systemctl start keyward-backup; then false; fi
+		test -z "$(ls -A /var/backups/keyward)"
+
+		sed -i s/broken=/mode=/ /etc/fstab; systemctl daemon-reload
+		await 'ls /var/backups/keyward/continuous/*.kwb'
+		mountpoint /var/backups/keyward`)
+}
+
 func TestLostHostLosesNoKey(t *testing.T) {
 	for name, backups := range map[string]string{
 		"directory": "/var/backups/keyward",
@@ -65,7 +87,7 @@ func TestLostHostLosesNoKey(t *testing.T) {
 
 				readOnly := save(strings.ReplaceAll(config, "writer", "reader"))
 				first.unchanged(func() { t.Log(first.fails(1, readOnly+unattendedSetup+" --backup-to "+backups)) })
-				first.sh(save(config) + "umount /var/backups/keyward; sed -i /keyward/d /etc/fstab; systemctl daemon-reload")
+				first.sh(save(config) + breakMount)
 			}
 
 			t.Log(first.sh(prelude + unattendedSetup + " --backup-to $backups"))

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"keyward/internal/api/operatorclient"
 	"keyward/internal/backup"
 	"keyward/internal/base/delay"
+	"keyward/internal/operator"
 	"keyward/internal/systemd"
 )
 
@@ -27,6 +29,14 @@ func (h *host) startContinuous(ctx context.Context) (string, error) {
 	linked, err := h.shareDropIns(ctx)
 	if err != nil {
 		return "", err
+	}
+	if err := h.reload(ctx); err != nil {
+		return "", err
+	}
+	if to := h.service.Continuous.Flag("to"); to != h.service.Backup.Flag("to") && !unit.Enabled {
+		h.printf("warning: continuous backups stay off, because they would go to %s, unlike the nightly ones; "+
+			"give both units the same --to with systemctl edit %s, and repeat setup\n", to, unit.ShortName())
+		return "", nil
 	}
 	if unit.Enabled && unit.Active && !linked && !lastModified(unit.Files...).After(unit.Started) {
 		return "", nil
@@ -49,9 +59,20 @@ func (h *host) startContinuous(ctx context.Context) (string, error) {
 	if !h.awaitNewBackup(ctx, dir, before) {
 		h.Progress("", 0)
 		h.printf("warning: no continuous backup was written yet; check journalctl --unit %s\n", unit.ShortName())
-		return change, ctx.Err()
+		return change, h.expectContinuous(ctx)
 	}
 	return change + ", which wrote its first backup", nil
+}
+
+// expectContinuous arms the doctor and the alert for a job that may be unable to report to them.
+func (h *host) expectContinuous(ctx context.Context) error {
+	owner, _, err := h.connect(ctx)
+	if err != nil {
+		return err
+	}
+
+	in := operator.ReportContinuousBackupsInput{Expected: new(true)}
+	return operatorclient.New(owner).Call(ctx, "ReportContinuousBackups", &in, nil)
 }
 
 func (h *host) awaitNewBackup(ctx context.Context, dir string, before []string) bool {

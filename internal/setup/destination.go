@@ -19,6 +19,7 @@ import (
 const (
 	destinationFile     = "/etc/keyward/backup-destination"
 	destinationVariable = "KEYWARD_BACKUP_DESTINATION"
+	mountVariable       = "KEYWARD_BACKUP_MOUNT"
 	s3ConfigFile        = "/etc/keyward/backup-s3"
 )
 
@@ -27,6 +28,7 @@ type destinationPlan struct {
 	storage  *backup.Storage
 	endpoint string // of a bucket that was tested
 
+	newConfig    bool         // Options.S3Config is for the destination
 	removeShared func() error // removes the service's copy of Options.S3Config
 }
 
@@ -48,12 +50,12 @@ func (h *host) storage() *backup.Storage {
 	return h.destination.storage
 }
 
-// planDestination lets an installation that is restored from a bucket keep using that bucket.
+// planDestination lets a replacement host keep using the bucket that it is restored from.
 func (h *host) planDestination(context.Context) (err error) {
 	p := &h.destination
 
 	to := h.BackupTo
-	if to == "" && bucket.IsURL(h.Restore) && !exists(destinationFile) {
+	if to == "" && bucket.IsURL(h.Restore) && !h.existing && h.service.Backup.Environment[destinationVariable] == "" {
 		if to = h.Restore; !backup.IsDirectory(to) {
 			to = backup.DestinationOf(to)
 		}
@@ -71,9 +73,15 @@ func (h *host) planDestination(context.Context) (err error) {
 		return &Error{errors.New("--s3-config requires a bucket"), "add --backup-to s3://BUCKET/PREFIX"}
 	}
 
-	p.storage = new(backup.Storage)
-	if p.storage.S3Config, p.removeShared, err = h.service.Account.Share(h.S3Config); err != nil {
+	given := new(backup.Storage)
+	if given.S3Config, p.removeShared, err = h.service.Account.Share(h.S3Config); err != nil {
 		return fmt.Errorf("reading --s3-config: %w", err)
+	}
+
+	h.restore.storage = given
+	if p.to != "" || !bucket.IsURL(h.Restore) { // otherwise the destination may have other credentials
+		p.storage = given
+		p.newConfig = true
 	}
 	return nil
 }
@@ -103,14 +111,16 @@ func (h *host) checkBucket(ctx context.Context) error {
 
 // writeDestination returns the files that it has changed.
 func (h *host) writeDestination() (written []string, err error) {
-	if h.destination.to == "" && h.S3Config == "" {
+	if h.destination.to == "" && !h.destination.newConfig {
 		return nil, nil
 	}
 	flags := []string{"--to", h.backupDirectory()}
+	mount := h.backupDirectory()
 
 	if bucket.IsURL(h.backupDirectory()) {
+		mount = "/"
 		config := h.service.Backup.Flag("s3-config")
-		if h.S3Config != "" {
+		if h.destination.newConfig {
 			config = s3ConfigFile
 			if written, err = h.storeS3Config(); err != nil {
 				return nil, err
@@ -121,6 +131,9 @@ func (h *host) writeDestination() (written []string, err error) {
 
 	if slices.Equal(flags, systemd.SplitWords(h.service.Backup.Environment[destinationVariable])) {
 		return written, nil
+	}
+	if err := h.setOptions(destinationFile, mountVariable, []string{mount}); err != nil {
+		return nil, err
 	}
 	return append(written, destinationFile), h.setOptions(destinationFile, destinationVariable, flags)
 }

@@ -22,10 +22,7 @@ func (h *host) setDataAside(ctx context.Context) (string, error) {
 		return "", nil
 	}
 
-	if err := h.backUpReplaced(ctx); err != nil {
-		return "", err
-	}
-	if err := h.requireSource(ctx); err != nil {
+	if err := h.secureBackups(ctx); err != nil {
 		return "", err
 	}
 
@@ -35,7 +32,7 @@ func (h *host) setDataAside(ctx context.Context) (string, error) {
 	}
 	s := h.service
 	if s.Continuous.Enabled { // it must not start with the service, before the passphrase is in place
-		if _, err := systemd.Systemctl(ctx, "disable", "--now", s.Continuous.Name); err != nil {
+		if _, err := systemd.Systemctl(ctx, "disable", s.Continuous.Name); err != nil {
 			return "", err
 		}
 	}
@@ -56,6 +53,23 @@ func (h *host) setDataAside(ctx context.Context) (string, error) {
 
 	kept, err := h.moveData(names)
 	return "stopped keyward, and moved its data to " + kept, err
+}
+
+// secureBackups saves the existing installation, while no retention can remove the file to restore.
+func (h *host) secureBackups(ctx context.Context) error {
+	job := h.service.Continuous
+	if _, err := systemd.Systemctl(ctx, "stop", job.Name); err != nil {
+		return err
+	}
+
+	err := h.backUpReplaced(ctx)
+	if err == nil {
+		err = h.requireSource(ctx)
+	}
+	if err != nil && job.Running { // the installation stays
+		err = errors.Join(err, control(context.WithoutCancel(ctx), job, "start"))
+	}
+	return err
 }
 
 // makeDataDirectory also takes over the root of a newly formatted disk, as systemd would.

@@ -23,6 +23,7 @@ const originFile = "restored-from"
 
 type restorePlan struct {
 	file     string
+	storage  *backup.Storage // nil without Options.S3Config
 	report   *backup.Report
 	settings *backup.Settings
 	done     bool // an earlier run has restored this file
@@ -32,8 +33,12 @@ type restorePlan struct {
 	removeShared func() error
 }
 
-// source returns the path at which the service's user reads the backup.
-func (p *restorePlan) source() string { return cmp.Or(p.shared, p.file) }
+// source returns the backup to restore, as the service's user reads it.
+func (h *host) source() backup.Restoration {
+	from := h.restoration(cmp.Or(h.restore.shared, h.restore.file))
+	from.Storage = cmp.Or(h.restore.storage, from.Storage)
+	return from
+}
 
 func (p *restorePlan) close() error {
 	if p.removeShared == nil {
@@ -81,7 +86,7 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		return err
 	}
 
-	from := h.restoration(h.restore.source())
+	from := h.source()
 	if err := h.service.Run(func() error { return h.ChooseBackup(&from) }); err != nil {
 		return explainPassphrase(err)
 	}
@@ -103,7 +108,9 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		h.warn("The file is intact, but the installation had problems when it was backed up:%s\n"+
 			"Restore it anyway to get the newest keys. Keep the older backups and disks for the repair.", list(found))
 	}
-	if history := report.History; history != nil {
+	if history := report.History; history != nil && h.restore.shared != "" {
+		h.warn("This continuous backup has no audit events. To add those of a full backup, %s.", h.readableHint())
+	} else if history != nil {
 		for _, warning := range history.Warnings {
 			h.warn("%v", warning)
 		}
@@ -196,7 +203,7 @@ func (h *host) makeReadable(ctx context.Context) error {
 		return denied
 	}
 	if info.IsDir() {
-		return &Error{denied, "specify one of its files; to find the newest: " +
+		return &Error{denied, h.readableHint() + ", or specify one of its files; to find the newest: " +
 			terminal.Command("keyward", "admin", "restore", "--check", p.file)}
 	}
 
@@ -205,6 +212,10 @@ func (h *host) makeReadable(ctx context.Context) error {
 		return denied
 	}
 	return err
+}
+
+func (h *host) readableHint() string {
+	return "restore from a copy of the whole backup directory that user " + h.service.Account.Name + " can read"
 }
 
 // checkReadable covers all files of a directory, because an unreadable one may be the newest.
@@ -232,7 +243,8 @@ func (h *host) checkReadable(ctx context.Context, source string) error {
 // requireSource notices if retention has removed the backup while setup waited for confirmation.
 func (h *host) requireSource(ctx context.Context) error {
 	return h.service.Account.Run(func() error {
-		found, err := h.storage().Exists(ctx, h.restore.source())
+		from := h.source()
+		found, err := from.Storage.Exists(ctx, from.File)
 		if err == nil && !found {
 			err = fmt.Errorf("%s was removed after setup verified it", h.restore.file)
 		}
@@ -278,7 +290,7 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 		return "", nil
 	}
 
-	from := h.restoration(h.restore.source())
+	from := h.source()
 	from.SealConfig = h.seal.target
 	from.Database = h.database()
 	from.WithoutEvents = h.WithoutEvents
