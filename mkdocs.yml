@@ -76,6 +76,7 @@ nav:
       - docs/operations/backup.md
       - docs/operations/backup-s3.md
       - docs/operations/change-passphrase.md
+      - docs/operations/migrate.md
       - docs/operations/monitoring.md
       - docs/operations/upgrading.md
       - docs/operations/audit-log.md
