@@ -15,7 +15,7 @@ const (
 	// maxPending limits the snapshots of each kind of backup, because failed backups never end.
 	maxPending = 8
 	// trackingTimeout limits how long the tracking can delay a backup.
-	trackingTimeout = 30 * time.Second
+	trackingTimeout = 2 * time.Minute
 )
 
 // ExposureTracker records which key material each backup saves. Its state is in the database, so

@@ -54,7 +54,7 @@ type ReportContinuousBackupsInput struct {
 // BackupExposure describes the keys that are in no backup (see diagnosis.Exposure).
 type BackupExposure struct {
 	Keys       *int64
-	Since      *time.Time
+	SinceTime  *time.Time
 	Continuous *bool
 	Behind     *bool
 }
@@ -67,7 +67,7 @@ func (s *InstallationService) describeExposure(ctx context.Context, elsewhere bo
 
 	return &BackupExposure{
 		Keys:       new(int64(e.Keys)),
-		Since:      optionalTime(e.Since),
+		SinceTime:  optionalTime(e.Since),
 		Continuous: &e.Continuous,
 		Behind:     new(e.Behind(s.Clock.Now())),
 	}, nil

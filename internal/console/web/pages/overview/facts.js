@@ -48,7 +48,7 @@ function LastBackup({ of: { LastBackupTime: at, BackedUpElsewhere, BackupOverdue
 function Exposure({ of: { Exposure: exposure } }) {
   if (!exposure) return null
 
-  const { Keys, Since, Continuous, Behind } = exposure
+  const { Keys, SinceTime, Continuous, Behind } = exposure
   const count = Keys ? `${Keys.toLocaleString('en')} ${Keys === 1 ? 'key' : 'keys'}` : 'None'
   const advice = Behind ? html`Continuous backups have fallen behind. Run <code>keyward doctor</code>.`
     : Continuous ? 'Continuous backups are enabled.'
@@ -56,7 +56,7 @@ function Exposure({ of: { Exposure: exposure } }) {
   return html`
     <${Fact} title="Keys not backed up">
       <strong>${Behind ? html`<${Status} is="atRisk">${count}<//>` : count}</strong>
-      <small>${Since && html`Since <${Time} at=${Since} /><br />`}${advice}</small>
+      <small>${SinceTime && html`Since <${Time} at=${SinceTime} /><br />`}${advice}</small>
     <//>`
 }
 
