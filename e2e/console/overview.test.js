@@ -59,7 +59,7 @@ describe('overview', () => {
     const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Failed' }
     for (const [name, subject] of Object.entries(subjects)) await change(name).getByText(subject).waitFor()
     await change('CreateUser').getByText('CreateUser by admin').waitFor()
-    assert.ok(calls.length < 10, String(calls))
+    assert.ok(calls.length < 12, String(calls)) // the new keys may update the exposure twice
 
     await page.setViewportSize({ width: 320, height: 900 })
     const [long, short] = await Promise.all(['DisconnectCustomKeyStore', 'DisableKey'].map(name => change(name).getByRole('link').boundingBox()))

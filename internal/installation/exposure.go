@@ -18,7 +18,7 @@ import (
 
 // These settings track which keys are in no backup. All contain JSON, and are rebuildable.
 const (
-	exposureSetting          = "backup exposure"                    // diagnosis.Exposure
+	ExposureSetting          = "backup exposure"                    // diagnosis.Exposure
 	savedSetting             = "backup exposure/saved"              // the snapshot of all backups
 	pendingFullSetting       = "backup exposure/pending full"       // snapshots, oldest first
 	pendingContinuousSetting = "backup exposure/pending continuous" // likewise
@@ -77,7 +77,7 @@ func (s *materialSet) UnmarshalJSON(text []byte) error {
 
 // Exposure returns what the server has last published, or the zero value. It works in Read mode.
 func (i *Installation) Exposure(ctx context.Context) (diagnosis.Exposure, error) {
-	exposure, _, err := readRebuildable[diagnosis.Exposure](ctx, i, exposureSetting)
+	exposure, _, err := readRebuildable[diagnosis.Exposure](ctx, i, ExposureSetting)
 	return exposure, err
 }
 
@@ -95,7 +95,7 @@ func (i *Installation) ResetExposure(ctx context.Context) error {
 
 	return errors.Join(
 		i.DB.PutSetting(ctx, savedSetting, saved),
-		i.DB.RemoveSetting(ctx, nil, exposureSetting),
+		i.DB.RemoveSetting(ctx, nil, ExposureSetting),
 		i.DB.RemoveSetting(ctx, nil, pendingFullSetting),
 		i.DB.RemoveSetting(ctx, nil, pendingContinuousSetting),
 	)

@@ -93,7 +93,7 @@ func (t *ExposureTracker) end(ctx context.Context, setting, id string) error {
 		return err
 	}
 
-	err = updateRebuildable(ctx, t.Installation, exposureSetting, func(e *diagnosis.Exposure) error {
+	err = updateRebuildable(ctx, t.Installation, ExposureSetting, func(e *diagnosis.Exposure) error {
 		return t.count(ctx, e, current)
 	})
 	if err != nil {
@@ -179,7 +179,7 @@ func (t *ExposureTracker) count(ctx context.Context, e *diagnosis.Exposure, curr
 
 // Report implements operator.ExposureTracker.
 func (t *ExposureTracker) Report(ctx context.Context, expected *bool, failure string) error {
-	return updateRebuildable(ctx, t.Installation, exposureSetting, func(e *diagnosis.Exposure) error {
+	return updateRebuildable(ctx, t.Installation, ExposureSetting, func(e *diagnosis.Exposure) error {
 		if expected != nil {
 			e.Continuous = *expected
 		}

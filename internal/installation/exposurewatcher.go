@@ -64,7 +64,7 @@ func (w *ExposureWatcher) Changed(kind, ref string) {
 	switch {
 	case kind == keys.KeyKind:
 		w.Invalidate()
-	case kind == sqlstore.SettingKind && (ref == savedSetting || ref == exposureSetting):
+	case kind == sqlstore.SettingKind && (ref == savedSetting || ref == ExposureSetting):
 		w.recount.Store(true)
 	case kind == sqlstore.SettingKind && !isConfiguration(ref), kind == hosts.Kind:
 	default:
@@ -190,7 +190,7 @@ func (w *ExposureWatcher) publish(ctx context.Context, t *ExposureTracker) error
 	}
 
 	recount := w.recount.Swap(false)
-	err := updateRebuildable(ctx, t.Installation, exposureSetting, func(e *diagnosis.Exposure) error {
+	err := updateRebuildable(ctx, t.Installation, ExposureSetting, func(e *diagnosis.Exposure) error {
 		e.State = state.String()
 		if e.Material == material.String() && !recount {
 			return nil

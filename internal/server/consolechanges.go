@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"keyward/internal/console"
+	"keyward/internal/installation"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/services/cloudhsm/fleet"
 	"keyward/internal/services/cloudhsm/hosts"
@@ -55,6 +56,9 @@ func shownAs(kind, ref string) console.Kind {
 	case sqlstore.SettingKind:
 		if strings.HasPrefix(ref, fleet.ProgressSetting) {
 			return console.HSMs
+		}
+		if strings.HasPrefix(ref, installation.ExposureSetting) {
+			return console.Exposure
 		}
 		return console.Settings
 	case hosts.Kind:

@@ -14,7 +14,7 @@ const kinds = {
   iam: 'identity',
   sts: 'identity',
   cloudtrail: 'keys keyStores clusters network identity settings grants',
-  'keyward DescribeInstallation': 'settings hsms clusters',
+  'keyward DescribeInstallation': 'settings hsms clusters exposure',
   'keyward DiagnoseKeyStore': 'keys keyStores clusters network hsms settings',
   'keyward ExplainPermission': 'keys grants identity',
   'keyward ExplainRefusal': '',
@@ -64,7 +64,7 @@ export function isAffected({ operation, answer: { error } }, before, now) {
 }
 
 /** onlyRare returns the counts without the kinds that applications change all day. @param {Counts} counts @returns {Counts} */
-export const onlyRare = ({ keys, grants, identity, ...rare }) => rare
+export const onlyRare = ({ keys, grants, identity, exposure, ...rare }) => rare
 
 /** isOfOneKey reports whether an answer differs only after a change of one key, and not after its use. @param {AWS.AnyOperation} operation */
 export const isOfOneKey = ({ name, input }) => 'KeyId' in input && name !== 'GetKeyLastUsage' && name !== 'GetKeyUse'
