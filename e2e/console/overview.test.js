@@ -59,7 +59,8 @@ describe('overview', () => {
     const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Failed' }
     for (const [name, subject] of Object.entries(subjects)) await change(name).getByText(subject).waitFor()
     await change('CreateUser').getByText('CreateUser by admin').waitFor()
-    assert.ok(calls.length < 12, String(calls)) // the new keys may update the exposure twice
+    const refreshes = calls.filter(call => call.endsWith('.DescribeInstallation')).length - 1 // as each new key is counted
+    assert.ok(refreshes <= 2 && calls.length - refreshes < 10, String(calls))
 
     await page.setViewportSize({ width: 320, height: 900 })
     const [long, short] = await Promise.all(['DisconnectCustomKeyStore', 'DisableKey'].map(name => change(name).getByRole('link').boundingBox()))

@@ -163,7 +163,10 @@ func (o original) compare(ctx context.Context, from *archive, restored *installa
 }
 
 // routine are the events whose changes nobody needs to repeat.
-var routine = []string{"BeginBackup", "BackUpClusters", "EndBackup", "DeliverTrail"}
+var routine = []string{
+	"BeginBackup", "BackUpClusters", "EndBackup", "DeliverTrail",
+	"BeginContinuousBackup", "EndContinuousBackup", "ReportContinuousBackups",
+}
 
 // differences returns the resources that are not the same in both lists, sorted by kind and name.
 func differences(restored, original []sqlstore.Resource) (found []Difference) {

@@ -10,6 +10,9 @@ import { html, useLayoutEffect, useRef, useState } from '../../vendor/preact.js'
 
 /** A line of the history. @typedef {{ at: Date, text: string, by?: string, error?: string, href?: string, count: number, subjects: string[] }} Line */
 
+/** Continuous backups follow every new key with these events, which would displace the changes themselves. */
+const routine = ['BeginContinuousBackup', 'BackUpClusters', 'EndContinuousBackup', 'ReportContinuousBackups']
+
 /**
  * History shows the changes that concern an object: who did what, when, and whether it worked.
  *
@@ -30,7 +33,8 @@ export function History({ title = 'History', ids, marks = [], names, limit }) {
   }
   const nameOf = (/** @type {string} */ id) => names?.get(id) ?? keyNames?.find(({ KeyId }) => KeyId === id)?.Name ?? id
   const oldest = readOlder && events?.length ? events[events.length - 1].EventTime : new Date(0)
-  const lines = [...(events ?? []).map(event => lineOf(event, ids?.[0])), ...marks.filter(mark => mark.at >= oldest).map(mark => ({ ...mark, count: 1, subjects: [] }))]
+  const changes = (events ?? []).filter(event => ids || !routine.includes(event.EventName) || recordOf(event).errorCode)
+  const lines = [...changes.map(event => lineOf(event, ids?.[0])), ...marks.filter(mark => mark.at >= oldest).map(mark => ({ ...mark, count: 1, subjects: [] }))]
   return html`
     <section class="history ${open ? 'open' : ''}" aria-label=${title}>
       <h2>${title}</h2>
