@@ -85,8 +85,8 @@ func TestLostHostLosesNoKey(t *testing.T) {
 				config := string(must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile)))
 				save := func(text string) string { return "(umask 077; echo '" + text + "' >s3.env)\n" }
 
-				readOnly := save(strings.ReplaceAll(config, "writer", "reader"))
-				first.unchanged(func() { t.Log(first.fails(1, readOnly+unattendedSetup+" --backup-to "+backups)) })
+				first.sh(save(strings.ReplaceAll(config, "writer", "reader")))
+				first.unchanged(func() { t.Log(first.fails(1, unattendedSetup+" --backup-to "+backups)) })
 				first.sh(save(config) + breakMount)
 			}
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"keyward/internal/backup"
 	"keyward/internal/storage/bucket"
@@ -94,7 +95,7 @@ func (h *host) checkBucket(ctx context.Context) error {
 	h.Progress("testing the bucket", 0)
 	defer h.Progress("", 0)
 
-	return h.service.Run(func() error {
+	err := h.service.Run(func() error {
 		b, err := h.storage().Bucket(ctx, h.backupDirectory())
 		if err != nil {
 			return err
@@ -107,6 +108,10 @@ func (h *host) checkBucket(ctx context.Context) error {
 		}
 		return err
 	})
+	if err != nil && h.destination.newConfig { // the operator does not know the temporary copy
+		return errors.New(strings.ReplaceAll(err.Error(), h.storage().S3Config, h.S3Config))
+	}
+	return err
 }
 
 // writeDestination returns the files that it has changed.
