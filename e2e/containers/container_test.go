@@ -7,6 +7,7 @@ package containers
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -79,15 +81,24 @@ func (c *container) output(command *exec.Cmd) string {
 	return string(out)
 }
 
-// start runs a server until stop is called or the test ends.
+// start runs a server as PID 1 until stop is called or the test ends.
 func (c *container) start(args []string) (stop func()) {
 	server := c.command(args...)
+	server.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
 	server.Stderr = logs.Capture(c.t, "keyward")
 	must.Do(c.t, server.Start())
 
 	stop = sync.OnceFunc(func() { must.Do(c.t, server.Process.Signal(syscall.SIGTERM), server.Wait()) })
 	c.t.Cleanup(stop)
 	return stop
+}
+
+// awaitContinuousBackups waits until there are at least n files.
+func (c *container) awaitContinuousBackups(n int) {
+	c.t.Helper()
+	wait.For(c.t, "a continuous backup", func() bool {
+		return len(must.Get(filepath.Glob(c.root+"/backups/continuous/*.kwb"))) >= n
+	})
 }
 
 // documented returns the arguments of the first command on a page that begins with the given words.

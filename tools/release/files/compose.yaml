@@ -11,7 +11,7 @@ services:
     command: [up, --listen=0.0.0.0:4766, --tls-self-signed]
     hostname: keyward # clients use this name, and the certificate contains it
     ports: ["127.0.0.1:4766:4766"]
-    volumes:
+    volumes: &volumes
       - keyward-data:/keyward-data
       # Backup checks and database rewrites need a temporary copy that may not fit in memory.
       - keyward-tmp:/var/tmp
@@ -25,6 +25,22 @@ services:
       start_period: 1m
     restart: unless-stopped
     stop_grace_period: 1m
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges]
+
+  # Writes a backup after each new key: docker compose --profile backup up -d
+  # First enable the backup mounts above, and change --listen to keyward:4766. The job reads the
+  # server's address from the data volume, and 0.0.0.0 is recorded there as 127.0.0.1.
+  continuous-backup:
+    image: keyward:VERSION
+    pull_policy: never
+    profiles: [backup]
+    depends_on:
+      keyward: { condition: service_healthy }
+    command: [admin, backup, --continuous, --to=/backups, --passphrase-file=/passphrase, --keep=14]
+    volumes: *volumes
+    restart: unless-stopped
     read_only: true
     cap_drop: [ALL]
     security_opt: [no-new-privileges]
