@@ -3,9 +3,12 @@
 package containers
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -39,18 +42,36 @@ func TestKubernetesPods(t *testing.T) {
 			-keyout etc/keyward-tls/tls.key -out etc/keyward-tls/tls.crt
 		chgrp 65532 etc/keyward*/*
 		chmod 440 etc/keyward*/*`)
-	job, backup := newPod(image, keywardtest.Blocks(t, kubernetesPage, "kubernetes-backup", "yaml")[0].Text, values)
+	cronJob := keywardtest.Blocks(t, kubernetesPage, "kubernetes-backup", "yaml")[0].Text
+	job, backup := newPod(image, cronJob, values)
+	continuous, args := newPod(image, continuousDeployment(image, cronJob), values)
 
-	for _, manifest := range []string{"kubernetes.yaml", "kubernetes-hsms.yaml"} {
+	for n, manifest := range []string{"kubernetes.yaml", "kubernetes-hsms.yaml"} {
 		pod, serve := newPod(image, string(must.Value(os.ReadFile(manifests+manifest))(t)), values)
 		stop := pod.start(append(serve, "--drain=0s", "--outage-grace=2m", "--outage-dir=/var/lib/keyward/outage"))
 		job.run("admin ready --wait 2m")
 
 		keywardtest.WantTexts(t, pod.run(documented(t, kubernetesPage, "admin recover")), "AWS_SECRET_ACCESS_KEY")
 		job.output(job.command(backup...))
+
+		stopContinuous := continuous.start(args)
+		continuous.awaitContinuousBackups(n + 1)
+		stopContinuous()
+
 		pod.run("admin restore /backups --check --seal-key /etc/keyward/seal.key")
 		stop()
 	}
+}
+
+// continuousDeployment returns the manifest that the manual's command derives from the CronJob.
+func continuousDeployment(c *container, cronJob string) string {
+	var object any
+	must.Do(c.t, yaml.Unmarshal([]byte(cronJob), &object))
+
+	script := keywardtest.Blocks(c.t, kubernetesPage, "kubernetes-continuous", "sh")[0].Text
+	derive := exec.Command("bash", "-o", "pipefail", "-c", "kubectl() { cat; }\n"+script)
+	derive.Stdin = bytes.NewReader(must.Get(json.Marshal(object)))
+	return c.output(derive)
 }
 
 // attachDatabase links a new database's socket into the container, and returns its URL there.

@@ -42,8 +42,6 @@ head -c 32 /dev/urandom > seal.key
 	sed s/VERSION/new/ %q/tools/release/files/$file | kubectl apply --validate=strict --warnings-as-errors -f -
 done`, root)
 	c.shell(apply)
-	cronJob := keywardtest.Blocks(t, manual, "kubernetes-backup", "yaml")[0].Text
-	c.shell("kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f - <<'END'\n" + cronJob + "END")
 	pods := c.settle("an HSM pod to wait for a worker of its own", func(pods []pod) bool { return slices.ContainsFunc(pods, unschedulable) })
 	if workers := workersOf(pods, "keyward-hsms"); len(workers) != 2 {
 		t.Errorf("while one HSM pod waits, the others run on %v", workers)
@@ -74,6 +72,13 @@ done`, root)
 	c.awaitService("keyward", pods)
 	c.awaitService(c.shell("kubectl get statefulset keyward-hsms -o jsonpath={.spec.serviceName}"), pods)
 	c.createKeyStore(pods)
+
+	cronJob := keywardtest.Blocks(t, manual, "kubernetes-backup", "yaml")[0].Text
+	c.shell("kubectl apply --validate=strict --warnings-as-errors -f - <<'END'\n" + cronJob + "END")
+	c.shell(c.commands("kubernetes-continuous"))
+	c.await("the continuous backup's pod", func() bool {
+		return c.shell("kubectl get pods -l app=keyward-continuous-backup -o name") != ""
+	})
 }
 
 // commands returns a part of the manual.
