@@ -9,10 +9,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"keyward/internal/base/rootkey"
+	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
 	"keyward/internal/services/identity"
-	"keyward/internal/storage/sqlite"
 )
 
 // addCallers replaces the target's caller by users who may encrypt, each with an access key. It stops the installation to insert all in one
@@ -21,8 +20,8 @@ func (t *target) addCallers(b *testing.B, n int) {
 	b.Helper()
 	t.Stop()
 	t.callers = nil
-	err := changeFolder(b, t.Data, func(db *sqlite.DB, root rootkey.Key) {
-		users := identity.New(identity.Config{Store: db.Identity(), Sealer: root, Now: time.Now})
+	err := changeFolder(b, t.Data, func(data *installation.Installation) {
+		users := identity.New(identity.Config{Store: data.DB.Identity(), Sealer: data.Root, Now: time.Now})
 		err := users.Change(b.Context(), nil, func(tx identity.Tx) error {
 			for i := range n {
 				user := &identity.Entity{

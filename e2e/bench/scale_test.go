@@ -5,19 +5,18 @@ package bench
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
-	"path/filepath"
 	"testing"
 	"time"
 
 	awskms "github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/uuid"
 
-	"keyward/internal/base/rootkey"
+	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/material"
-	"keyward/internal/storage/sqlite"
 )
 
 // fill copies the only key until there are n keys, each with its own material, and returns the IDs of the copies. It bypasses
@@ -123,21 +122,20 @@ func BenchmarkStart(b *testing.B) {
 
 // fillFolder is fill for the database of a stopped installation.
 func fillFolder(b *testing.B, dir, key string, n int) (ids []string, err error) {
-	err = changeFolder(b, dir, func(db *sqlite.DB, root rootkey.Key) { ids = fill(b, db.KMS(), material.NewDefaultStore(root), key, n) })
+	err = changeFolder(b, dir, func(i *installation.Installation) {
+		ids = fill(b, i.DB.KMS(), material.NewDefaultStore(i.Root), key, n)
+	})
 	return ids, err
 }
 
 // changeFolder opens the database of a stopped installation.
-func changeFolder(b *testing.B, dir string, change func(*sqlite.DB, rootkey.Key)) (err error) {
-	root, err := rootkey.Open(filepath.Join(dir, "root.key"), rootkey.KeyFile(filepath.Join(dir, "seal.key")))
+func changeFolder(b *testing.B, dir string, change func(*installation.Installation)) (err error) {
+	config := installation.Config{Data: dir, Log: slog.New(slog.DiscardHandler), Progress: func(string, time.Duration) {}}
+	i, err := installation.Open(b.Context(), config, installation.Options{Mode: installation.Change})
 	if err != nil {
 		return err
 	}
-	db, err := sqlite.Open(b.Context(), filepath.Join(dir, "keyward.db"), sqlite.Options{})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	change(db, root)
+	defer func() { err = errors.Join(err, i.Close()) }()
+	change(i)
 	return nil
 }
