@@ -111,6 +111,18 @@ func TestBackupWithCorruptedRows(t *testing.T) {
 	}
 }
 
+func TestBackupWithCorruptedAccessKey(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}}), "")
+	s.Stop()
+	s.garble(cells{"access_key", "proof", everyRow})
+	s.Up()
+
+	if status := s.status(backUp + `new.kwb`); status != "75" {
+		t.Errorf("the backup exited with status %s", status)
+	}
+}
+
 // TestBackupOfCorruptedPostgres has values that only a failing disk could get past the schema.
 func TestBackupOfCorruptedPostgres(t *testing.T) {
 	t.Parallel()

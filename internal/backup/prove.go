@@ -76,10 +76,10 @@ const noProof = "its record failed the integrity check"
 // checkProofs adds a fault for each bad row. A bad row of a key is only noted, because the key's other faults say more.
 func (c *checker) checkProofs(ctx context.Context) error {
 	c.unproved = make(map[string]bool)
-	if !c.DB.DemandsProofs() {
-		return nil
-	}
 	return c.DB.CheckRows(ctx, func(bad sqlstore.BadRow) {
+		if !c.DB.DemandsProofs() && !bad.Undecodable {
+			return
+		}
 		if key := bad.KeyARN(); key != "" {
 			c.unproved[key] = true
 		} else {

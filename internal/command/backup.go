@@ -86,7 +86,8 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	written, err := c.write(ctx, env, i)
-	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, backup.ErrOtherDatabase)
+	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, errInternal) ||
+		errors.Is(err, backup.ErrOtherDatabase)
 	personal := env.service != nil && !i.administrator && i.noKey == nil
 	if written.Path == "" && lacksAccess && !personal {
 		written, err = c.writeAsOwner(ctx, env, i)

@@ -125,6 +125,9 @@ func retiredKey(dir string) error {
 // errUnknownKey marks refusals of an access key that is inactive or does not exist.
 var errUnknownKey = errors.New("UnrecognizedClientException")
 
+// errInternal marks failures of the server, such as a corrupted record of the caller's access key.
+var errInternal = errors.New("InternalFailure")
+
 // connection is a running installation as a command calls it.
 type connection struct {
 	*operatorclient.Client
@@ -309,8 +312,10 @@ func (i *connection) explain(doing, operation string, err error) error {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	said := fmt.Errorf("%s: %s: %s", doing, refused.ErrorCode(), refused.ErrorMessage())
-	if refused.ErrorCode() == errUnknownKey.Error() {
-		said = fmt.Errorf("%s: %w: %s", doing, errUnknownKey, refused.ErrorMessage())
+	for _, marker := range []error{errUnknownKey, errInternal} {
+		if refused.ErrorCode() == marker.Error() {
+			said = fmt.Errorf("%s: %w: %s", doing, marker, refused.ErrorMessage())
+		}
 	}
 	return addHint(said, i.hint(operation, refused.ErrorCode()))
 }
