@@ -8,7 +8,8 @@ const (
 	stateDelay    = 45 * time.Minute // with the time to notice and write it, less than an hour
 
 	// pacing is the pause after a backup as a multiple of its duration. It leaves the CPUs to requests.
-	pacing = 5
+	pacing   = 5
+	maxPause = 75 * time.Second // unless the backup itself takes longer
 
 	minRetry           = 5 * time.Second
 	maxRetry           = time.Minute
@@ -84,7 +85,7 @@ func (s *schedule) finish(now time.Time, took time.Duration, v version, result o
 	switch result {
 	case notWritten:
 		s.backoff = min(max(2*s.backoff, minRetry), maxRetry)
-		s.retry = now.Add(max(s.backoff, pacing*min(took, s.took)))
+		s.retry = now.Add(max(s.backoff, s.pause(took)))
 		s.pausedUntil = s.retry
 		return
 	case incomplete:
@@ -99,7 +100,12 @@ func (s *schedule) finish(now time.Time, took time.Duration, v version, result o
 	s.materialSince = time.Time{}
 	s.stateSince = time.Time{}
 
-	// The shorter of two durations counts, so that a destination that hung once causes no long pause.
-	s.pausedUntil = now.Add(pacing * min(took, s.took))
+	s.pausedUntil = now.Add(s.pause(took))
 	s.took = took
+}
+
+// pause uses the shorter of two durations, so that a destination that hung once causes no long pause.
+func (s *schedule) pause(took time.Duration) time.Duration {
+	took = min(took, s.took)
+	return max(took, min(pacing*took, maxPause))
 }

@@ -28,7 +28,7 @@ func TestSchedule(t *testing.T) {
 			length:  7200, want: []int{0, 2800},
 		},
 		"constant creation":  {version: newKeys, length: 100, want: []int{0, 31, 62, 93}},
-		"large installation": {version: newKeys, took: 20, length: 300, want: []int{0, 51, 171, 291}},
+		"large installation": {version: newKeys, took: 20, length: 300, want: []int{0, 51, 146, 241}},
 		"not recorded":       {version: func(int) version { return version{exposed: true} }, length: 700, want: []int{0, 300, 600}},
 		"outage": {
 			version: unchanged, failure: notWritten, failsUntil: 150,
