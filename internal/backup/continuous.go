@@ -164,7 +164,7 @@ func (j *Job) write(ctx context.Context, r Request, o observation) (Written, out
 
 	j.Wrote(written.Path)
 	if found := describeProblems(written.Gaps, written.Faults, written.Omitted); len(found) > 0 {
-		err = errors.Join(err, fmt.Errorf("%s is incomplete: %s", written.Path, found[0]))
+		err = errors.Join(err, fmt.Errorf("the backup is incomplete, so run keyward doctor; problem 1 of %d: %s", len(found), found[0]))
 	}
 	if err != nil {
 		return written, incomplete, err

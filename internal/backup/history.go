@@ -14,6 +14,9 @@ import (
 	"keyward/internal/storage/sqlite"
 )
 
+// NotBackedUp begins the audit log's note about the events that a continuous backup lacked.
+const NotBackedUp = "no backup had "
+
 // History says where the audit events of a continuous backup come from.
 type History struct {
 	File     string    // a full backup, or "" if none could be used
@@ -30,14 +33,16 @@ func (h *History) String() string {
 }
 
 func (h *History) gap() string {
-	to := h.To.UTC().Format(minuteLayout)
+	const layout = time.DateTime + " UTC"
+
+	to := h.To.UTC().Format(layout)
 	if h.File == "" {
 		return "the events before " + to
 	}
 
-	gap := "the events from " + h.From.UTC().Format(minuteLayout) + " to " + to
+	gap := "the events from " + h.From.UTC().Format(layout) + " to " + to
 	if !h.Since.IsZero() {
-		gap += ", and those before " + h.Since.UTC().Format(minuteLayout)
+		gap += ", and those before " + h.Since.UTC().Format(layout)
 	}
 	return gap
 }
@@ -66,7 +71,7 @@ func (a *archive) borrowEvents(ctx context.Context, r Restoration, dir installat
 		a.record.Missing = full.record.Missing
 		break
 	}
-	a.record.Missing = append(a.record.Missing, a.history.gap())
+	a.record.Missing = append(a.record.Missing, NotBackedUp+a.history.gap())
 }
 
 // fullAncestors returns the paths of the newest full backups before the file, newest first.

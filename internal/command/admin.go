@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
@@ -42,7 +43,7 @@ type adminCommand struct {
 
 	Backup    backupCommand   `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`
 	Restore   restoreCommand  `cmd:"" group:"backup" help:"Restore or verify a backup."`
-	RootKey   restoreRootKey  `cmd:"" group:"backup" name:"restore-root-key" help:"Restore only a lost or outdated root.key file."`
+	RootKey   restoreRootKey  `cmd:"" group:"backup" name:"restore-root-key" help:"Restore only a lost or outdated root key."`
 	Reopen    reopenCommand   `cmd:"" group:"backup" help:"Accept requests again after \"admin backup --close\"."`
 	Where     whereCommand    `cmd:"" group:"backup" help:"Show where copies of a key remain, and until when."`
 	Elsewhere backupElsewhere `cmd:"" group:"backup" name:"backup-elsewhere" help:"Turn off warnings about missing backups."`
@@ -137,7 +138,11 @@ func (c *trailVerify) Run(ctx context.Context, env Env) error {
 		fmt.Fprintf(&text, "%s: %s\n", filepath.Join(files.Dir(), f.Path), f.What)
 	}
 	for _, r := range report.Repairs {
-		fmt.Fprintf(&text, "corrupted events removed at %s: %s\n", r.Time, terminal.Visible(strings.Join(r.Missing, "; ")))
+		cause := "corrupted events removed"
+		if strings.HasPrefix(r.Missing[0], backup.NotBackedUp) { // corruption would be listed first
+			cause = "restored"
+		}
+		fmt.Fprintf(&text, "%s at %s: %s\n", cause, r.Time, terminal.Visible(strings.Join(r.Missing, "; ")))
 	}
 	if before := report.RemovedBefore; !before.IsZero() {
 		fmt.Fprintf(&text, "removed by admin trail remove: the events before %s\n", before.Format(time.RFC3339))

@@ -47,7 +47,7 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 		reportOmissions(env, found.Omitted, "an older backup may contain it"))
 	if len(found.Faults) > 0 {
 		return hinted{
-			errors.Join(errors.New("the installation had these problems when it was backed up"), found.Damaged),
+			errors.Join(errors.New("the installation had problems when it was backed up"), found.Damaged),
 			`its other keys can be restored; "Verify a backup" in docs/operations/backup.md explains each problem. ` +
 				"If the installation is still running, fix them before you restart it",
 		}

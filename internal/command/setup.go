@@ -19,17 +19,17 @@ type setupCommand struct {
 	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
 	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
-	Restore        *string  `help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH"`
-	WithoutEvents  bool     `help:"With --restore, skip audit events and HSM audit logs, for example because they are corrupted."`
-	PassphraseFile string   `help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
-	BackupTo       string   `help:"Write backups to this directory or s3://BUCKET/PREFIX." absent:"the configured destination, or the bucket of --restore" placeholder:"PATH" s3:""`
-	LocalBackups   bool     `help:"Accept a backup directory on the same file system as the data."`
+	Restore        *string  `group:"backup" help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH"`
+	WithoutEvents  bool     `group:"backup" help:"With --restore, skip audit events and HSM audit logs, for example because they are corrupted."`
+	PassphraseFile string   `group:"backup" help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
+	BackupTo       string   `group:"backup" help:"Write backups to this directory or s3://BUCKET/PREFIX." absent:"the configured destination, or the bucket of --restore" placeholder:"PATH" s3:""`
+	LocalBackups   bool     `group:"backup" help:"Accept a backup directory on the same file system as the data."`
 	Node           bool     `help:"Make this host a node of a multi-node installation. If the host has its own installation, its data is migrated to the PostgreSQL database specified in the --config file. To add a new host to existing nodes, first copy /etc/keyward from one of them."`
 	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
-	s3Flag
+	s3Flag         `group:"backup"`
 
-	ChangePassphrase bool `help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
+	ChangePassphrase bool `group:"backup" help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
 }
 
 // Help implements kong.HelpProvider.
