@@ -34,7 +34,7 @@ const (
 func BenchmarkContinuous(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
 		b.Run(fmt.Sprintf("keys=%d", n), func(b *testing.B) {
-			i, _ := withKeys(b, keywardtest.Options{Args: []string{"--empty"}}, n-1)
+			i, _ := withKeys(b, keywardtest.Options{Args: []string{"--empty", "--quota=keys=200000"}}, n-1)
 			i.Up()
 			t := newTarget(b, i, false) // creates the last key
 
