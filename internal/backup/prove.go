@@ -45,7 +45,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 	}
 	defer func() { err = errors.Join(err, release()) }()
 	c := checker{Installation: &installation.Installation{DB: db, Root: root}, records: db.KMS(), material: material.NewDefaultStore(root)}
-	unread := db.UseRootKey(ctx, root)
+	unread := c.ApplyRootKey(ctx)
 	if unread == nil {
 		unchecked := sqlstore.WithoutChecks(ctx)
 		unread = errors.Join(c.checkProofs(ctx), c.proveKeys(unchecked), c.proveIdentities(unchecked))

@@ -44,7 +44,7 @@ func openVerified(ctx context.Context, c Config) (*Installation, error) {
 
 	i.Root = seals.Key()
 	i.Root.Follow(func() ([]byte, error) { return i.place.readSeals(ctx) })
-	if err := i.DB.UseRootKey(ctx, i.Root); err != nil {
+	if err := i.ApplyRootKey(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("opening the database with the root key: %w", err), i.Close())
 	}
 	return i, nil

@@ -37,7 +37,7 @@ func (i *Installation) useRootKey(ctx context.Context) error {
 		lasting := context.WithoutCancel(ctx) // the database limits the time of each read
 		i.Root.Follow(func() ([]byte, error) { return i.storedSeals(lasting) })
 	}
-	if err := i.DB.UseRootKey(ctx, i.Root); err != nil {
+	if err := i.ApplyRootKey(ctx); err != nil {
 		return fmt.Errorf("opening the database with the root key: %w", err)
 	}
 	return nil
@@ -257,4 +257,10 @@ func CurrentSecret(ctx context.Context, c Config) (rootkey.SecretID, error) {
 	}
 	r, err := i.DB.Rotation(ctx)
 	return r.Current, errors.Join(err, i.Close())
+}
+
+// ApplyRootKey makes i.DB use i.Root. See sqlstore.DB.UseRootKey.
+func (i *Installation) ApplyRootKey(ctx context.Context) error {
+	i.DB.CheckShares = func(shares []byte) error { return fleet.CheckShare(i.PlatformSecret, shares) }
+	return i.DB.UseRootKey(ctx, i.Root)
 }

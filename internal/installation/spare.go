@@ -135,7 +135,7 @@ func (i *Installation) reseal(ctx context.Context, earlier *rootkey.Seals, seale
 // switchRootKey replaces i.Root, also if it fails. It fails unless the key has the database's current secret, and opens a sealed value in it.
 func (i *Installation) switchRootKey(ctx context.Context, seals *rootkey.Seals) error {
 	i.Root = seals.Key()
-	if err := i.DB.UseRootKey(ctx, i.Root); err != nil {
+	if err := i.ApplyRootKey(ctx); err != nil {
 		return err
 	}
 	ctx = sqlstore.WithoutChecks(ctx) // the database may be older than the root key

@@ -9,7 +9,6 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/sealedsetting"
-	"keyward/internal/services/cloudhsm/fleet"
 )
 
 // CorruptedSettingError explains how to correct a setting that is needed to open the database at
@@ -38,8 +37,8 @@ func (db *DB) isUndecryptable(l *layout, r row) bool {
 	sealed, _ := r.values[1].([]byte)
 	if name == sealedsetting.ManufacturerShares {
 		shares, err := db.root.Uncover(sealed)
-		if err == nil {
-			return fleet.CheckShare(db.root.PlatformSecret, shares) != nil
+		if err == nil && db.CheckShares != nil {
+			return db.CheckShares(shares) != nil
 		}
 		return errors.Is(err, rootkey.ErrNotSealedHere)
 	}

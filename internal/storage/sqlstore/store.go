@@ -112,6 +112,9 @@ type Config struct {
 
 // DB is an open database.
 type DB struct {
+	// CheckShares, if set, verifies the inner encryption of sealedsetting.ManufacturerShares.
+	CheckShares func(shares []byte) error
+
 	write   *sql.DB
 	read    reader
 	limits  Limits
