@@ -90,10 +90,10 @@ func (l *Listing) ancestors(queue ...File) map[string]bool {
 // rolled-back data directory do not hide those of the original. Concurrent backups include each
 // other: neither is later, and either has all keys from before both.
 func (f File) follows(other File) bool {
-	switch {
-	case other.id == "": // releases before 0.4.0 kept no history
+	switch other.id {
+	case "": // releases before 0.4.0 kept no history
 		return other.Readable && f.Series == other.Series && f.Made.After(other.Made)
-	case other.id == f.id: // the file itself, or a renamed copy
+	case f.id: // the file itself, or a renamed copy
 		return f.Problem == "" && other.Problem != ""
 	default:
 		return f.lineage.includes(other.id) && !other.lineage.includes(f.id)
