@@ -176,6 +176,7 @@ func (s surface) accepts(command, flag string) bool {
 // flags adds the flags in a command's help. Those in its usage line are required.
 func (s surface) flags(command string) {
 	help, _ := s.keyward(command + " --help")
+	help, _, _ = strings.Cut(help, "\nExamples:") // their continuation lines look like flags
 	for _, m := range matches(`^ {2,6}(?:(-\w), )?(--[\w-]+)(=?)`, help) {
 		s.add("flag %s: %s%s", command, m[2], m[3])
 		if m[1] != "" {
