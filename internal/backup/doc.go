@@ -17,6 +17,7 @@
 //	continuous.go Job: a backup after every change
 //	schedule.go  when a continuous backup is due
 //	retention.go which continuous backups are kept
+//	mount.go     noticing an unmounted destination
 //	lineage.go   the order of files
 //	history.go   the audit events for a restored continuous backup
 //	record.go    the description of a file in its first header

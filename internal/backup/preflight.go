@@ -29,7 +29,7 @@ func (w *writer) checkBeforeClosing(ctx context.Context, size int64) error {
 
 func (w *writer) probeDestination(ctx context.Context, size int64) error {
 	if bucket.IsURL(w.To) {
-		b, err := w.Storage.Bucket(ctx, w.directory())
+		b, err := w.Storage.Bucket(w.directory())
 		if err == nil {
 			_, err = ProbeBucket(ctx, b, w.Config)
 		}

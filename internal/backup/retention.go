@@ -201,7 +201,8 @@ func (p *pruning) material(ctx context.Context, file *retained) materialSet {
 	return file.material
 }
 
-// readMaterial lists the key material that would be usable after a restore.
+// readMaterial lists the key material that would be usable after a restore. Unlike the server's
+// estimate of unsaved keys, it fails on anything unreadable, because files are deleted on its word.
 func readMaterial(ctx context.Context, i *installation.Installation) (materialSet, error) {
 	all := make(materialSet)
 	var unreadable error

@@ -67,7 +67,7 @@ func (w *writer) checkTarget(ctx context.Context) error {
 		dir = parent(w.To)
 	}
 	if bucket.IsURL(dir) {
-		b, err := w.Storage.Bucket(ctx, dir)
+		b, err := w.Storage.Bucket(dir)
 		if err != nil {
 			return err
 		}

@@ -65,7 +65,7 @@ func DestinationOf(path string) string {
 }
 
 // Bucket returns the client for a prefix in a bucket.
-func (s *Storage) Bucket(ctx context.Context, url string) (_ *bucket.Bucket, err error) {
+func (s *Storage) Bucket(url string) (_ *bucket.Bucket, err error) {
 	switch {
 	case s == nil:
 		return nil, bucket.ErrNoConfig
@@ -73,14 +73,14 @@ func (s *Storage) Bucket(ctx context.Context, url string) (_ *bucket.Bucket, err
 		return s.client.At(url)
 	}
 
-	s.client, err = bucket.Open(ctx, url, s.S3Config)
+	s.client, err = bucket.Open(url, s.S3Config)
 	return s.client, err
 }
 
 // List returns the sorted paths in a directory, without subdirectories and special files.
 func (s *Storage) List(ctx context.Context, dir string) (paths []string, err error) {
 	if bucket.IsURL(dir) {
-		b, err := s.Bucket(ctx, dir)
+		b, err := s.Bucket(dir)
 		if err != nil {
 			return nil, err
 		}
@@ -107,7 +107,7 @@ func (s *Storage) open(ctx context.Context, path string) (io.ReadCloser, error) 
 		return os.Open(path)
 	}
 
-	b, err := s.Bucket(ctx, parent(path))
+	b, err := s.Bucket(parent(path))
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (s *Storage) Exists(ctx context.Context, path string) (bool, error) {
 		return installation.Exists(path)
 	}
 
-	b, err := s.Bucket(ctx, parent(path))
+	b, err := s.Bucket(parent(path))
 	if err != nil {
 		return false, err
 	}
@@ -135,7 +135,7 @@ func (s *Storage) remove(ctx context.Context, path string) error {
 		return os.Remove(path)
 	}
 
-	b, err := s.Bucket(ctx, parent(path))
+	b, err := s.Bucket(parent(path))
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ var errDiffers = errors.New("it differs from what was uploaded")
 func (w *writer) upload(ctx context.Context, file *os.File, url string) error {
 	w.Progress("uploading the backup", 0)
 
-	b, err := w.Storage.Bucket(ctx, parent(url))
+	b, err := w.Storage.Bucket(parent(url))
 	if err != nil {
 		return err
 	}
@@ -119,21 +119,16 @@ func notPruned(cause error) error {
 
 // checkBucket rejects a bucket that is unavailable, or whose credentials are the installation's.
 func checkBucket(ctx context.Context, b *bucket.Bucket, c installation.Config) error {
-	id, err := b.AccessKeyID(ctx)
-	if err != nil {
-		return err
-	}
-
 	var issued bool
-	_ = inspect(ctx, c, func(i *installation.Installation) (err error) { // an unreadable record stops no backup
-		issued, err = i.DB.HasCredentials(ctx, id)
+	_ = inspect(ctx, c, func(i *installation.Installation) (err error) { // an error must not stop the backup
+		issued, err = i.DB.HasCredentials(ctx, b.AccessKeyID())
 		return err
 	})
 	if issued {
 		return ErrOwnCredentials
 	}
 
-	_, err = b.List(ctx)
+	_, err := b.List(ctx)
 	return err
 }
 

@@ -228,5 +228,5 @@ func (i *Installation) Event(name string) *audit.Event {
 
 // PlatformSecret implements fleet.Config.PlatformSecret. A rotation of the root key does not change it.
 func (i *Installation) PlatformSecret(name string) ([]byte, error) {
-	return i.Root.PlatformSecret(name)
+	return i.Root.Derive("hsm platform " + name).Expose(), nil
 }

@@ -168,7 +168,7 @@ func (s shared) unseal(ctx context.Context, db *sqlstore.DB) (*rootkey.Ring, err
 func (s shared) readSeals(ctx context.Context) (content []byte, err error) {
 	err = s.readServed(ctx, func(db *sqlstore.DB) error {
 		content, err = db.Setting(ctx, RootKeySetting)
-		if errors.Is(err, fault.ErrNotFound) { // only then, so that a corrupted user stops no backup
+		if errors.Is(err, fault.ErrNotFound) { // a corrupted "database user" must not stop backups
 			return cmp.Or(requireUser(ctx, db, UsedByServe), err)
 		}
 		return err

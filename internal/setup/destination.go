@@ -96,7 +96,7 @@ func (h *host) checkBucket(ctx context.Context) error {
 	defer h.Progress("", 0)
 
 	err := h.service.Run(func() error {
-		b, err := h.storage().Bucket(ctx, h.backupDirectory())
+		b, err := h.storage().Bucket(h.backupDirectory())
 		if err != nil {
 			return err
 		}

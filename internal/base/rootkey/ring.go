@@ -113,11 +113,6 @@ func (r *Ring) Open(purpose string, sealed []byte) ([]byte, error) {
 // Derive implements Key. A rotation does not change the result.
 func (r *Ring) Derive(purpose string) secret.Bytes { return r.all()[0].Derive(purpose) }
 
-// PlatformSecret derives a secret of the HSM platform.
-func (r *Ring) PlatformSecret(name string) ([]byte, error) {
-	return r.Derive("hsm platform " + name).Expose(), nil
-}
-
 // DeriveFor is like Derive, but uses the newest secret in the content of a root key file. That may be an earlier state of this root key.
 func (r *Ring) DeriveFor(content []byte, purpose string) (secret.Bytes, error) {
 	f, err := parse(content)

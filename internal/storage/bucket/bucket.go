@@ -10,6 +10,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"keyward/internal/api/operation"
 )
 
 const scheme = "s3://"
@@ -37,7 +39,7 @@ func IsURL(s string) bool { return strings.HasPrefix(strings.ToLower(s), scheme)
 
 // Open returns the bucket at s3://BUCKET[/PREFIX] without contacting the server. All settings come
 // from configFile, because the AWS variables and profiles of this process refer to keyward itself.
-func Open(_ context.Context, url, configFile string) (*Bucket, error) {
+func Open(url, configFile string) (*Bucket, error) {
 	name, prefix, err := parseURL(url)
 	if err != nil {
 		return nil, err
@@ -95,7 +97,7 @@ func (b *Bucket) URL(name string) string {
 func (b *Bucket) Endpoint() string { return b.config.endpoint }
 
 // AccessKeyID returns the ID of the access key that signs the requests.
-func (b *Bucket) AccessKeyID(context.Context) (string, error) { return b.config.accessKeyID, nil }
+func (b *Bucket) AccessKeyID() string { return b.config.accessKeyID }
 
 // List returns the sorted names of the objects directly under the prefix.
 func (b *Bucket) List(ctx context.Context) ([]string, error) {
@@ -152,12 +154,4 @@ func (b *Bucket) Remove(ctx context.Context, name string) error {
 
 func (b *Bucket) key(name string) *string { return new(b.prefix + name) }
 
-func (b *Bucket) owner() *string { return optional(b.config.owner) }
-
-// optional returns nil for an empty string, so that the SDK omits the header.
-func optional(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
-}
+func (b *Bucket) owner() *string { return operation.Optional(b.config.owner) }

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 
 func open(t *testing.T, endpoint, settings string) *Bucket {
 	file := writeFile(t, keys+"AWS_ENDPOINT_URL="+endpoint+"\n"+settings)
-	return must.Value(Open(t.Context(), "s3://backups/prod", file))(t)
+	return must.Value(Open("s3://backups/prod", file))(t)
 }
 
 // serve returns a bucket whose requests go to handler over TLS, and checks their headers.

@@ -70,14 +70,14 @@ func TestInvalidConfig(t *testing.T) {
 func TestURLs(t *testing.T) {
 	file := writeFile(t, keys)
 	for url, want := range map[string]string{"s3://b": "s3://b", "S3://b/c/d/": "s3://b/c/d"} {
-		b := must.Value(Open(t.Context(), url, file))(t)
+		b := must.Value(Open(url, file))(t)
 		if b.URL("") != want || b.URL("x") != want+"/x" {
 			t.Errorf("%s: got %s and %s", url, b.URL(""), b.URL("x"))
 		}
 	}
 
 	for _, url := range []string{"b", "s3://", "s3://b//c", "s3://b/../c", "s3://id:hunter2@b"} {
-		_, err := Open(t.Context(), url, file)
+		_, err := Open(url, file)
 		checkError(t, err, "s3://BUCKET/PREFIX")
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/services/cloudtrail"
 )
 
@@ -133,7 +134,7 @@ func (c *TrailClient) call(ctx context.Context, bucket string, send func(context
 		return err
 	}
 
-	err = send(ctx, optional(owner))
+	err = send(ctx, operation.Optional(owner))
 	cause := networkCause(err)
 	if r := asResponse(err); r != nil {
 		r.Bucket = bucket

@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/storage/salvage"
 	"keyward/internal/storage/sqlite"
+	"keyward/internal/storage/sqlstore"
 )
 
 // Source is the database of a running installation, of which backups are made.
@@ -100,7 +101,7 @@ func (s Source) Size(ctx context.Context, since time.Time) (size int64, err erro
 // HasCredentials reports whether the database has an access key, or temporary credentials, with this ID.
 func (s Source) HasCredentials(ctx context.Context, id string) (has bool, err error) {
 	err = s.read(ctx, func(tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM access_key WHERE id = $1 UNION ALL SELECT FROM session WHERE id = $1)`, id).Scan(&has)
+		return tx.QueryRowContext(ctx, sqlstore.HasCredentialsSQL, id).Scan(&has)
 	})
 	return has, err
 }

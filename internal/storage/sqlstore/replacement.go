@@ -99,10 +99,12 @@ func (tx ReplacementTx) NewestDigests(ctx context.Context) (seq int64, end time.
 	return seq, fromMillis(ms), err
 }
 
+// HasCredentialsSQL is the query of HasCredentials, for both SQLite and PostgreSQL.
+const HasCredentialsSQL = `SELECT EXISTS (SELECT 1 FROM access_key WHERE id = $1 UNION ALL SELECT 1 FROM session WHERE id = $1)`
+
 // HasCredentials reports whether the database has an access key, or temporary credentials, with this ID.
 func (db *DB) HasCredentials(ctx context.Context, id string) (has bool, err error) {
-	const query = `SELECT EXISTS (SELECT 1 FROM access_key WHERE id = ? UNION ALL SELECT 1 FROM session WHERE id = ?)`
-	err = db.read.QueryRowContext(ctx, query, id, id).Scan(&has)
+	err = db.read.QueryRowContext(ctx, HasCredentialsSQL, id).Scan(&has)
 	return has, err
 }
 
