@@ -277,6 +277,7 @@ func (f *searchedFile) place(err error) operator.KeyPlace {
 			"It may contain the last copies of other keys"
 		p.Command = terminal.Command("rm", f.path)
 		if bucket.IsURL(f.path) {
+			p.Until += ". The command needs the bucket's credentials and endpoint, and leaves older object versions"
 			p.Command = "aws s3 " + p.Command
 		}
 	case errors.Is(err, backupfile.ErrDamaged):

@@ -126,8 +126,13 @@ func (f InstallationFacts) recommendContinuousBackups() []Check {
 		return nil
 	}
 
+	setup := "keyward setup"
+	if f.Data == "" {
+		setup += " --node"
+	}
+
 	c := remark(CheckExposure, e.describe()+"; new keys can be lost until the next backup, "+
-		"so enable continuous backups with keyward setup")
+		"so enable continuous backups with "+setup+" or keyward admin backup --continuous")
 	c.Manual = manualContinuousBackups
 	c.Exposure = e.summary()
 	return []Check{c}

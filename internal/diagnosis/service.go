@@ -111,7 +111,7 @@ func (s ServiceFacts) failedBackup() Check {
 func (s ServiceFacts) checkStorage() Check {
 	mount := Step{Purpose: "Mount another host's storage at " + s.BackupDir + ", writable by the service's user. " +
 		"Before you mount it, copy any existing backups to that storage, because the mount hides the " +
-		"directory's current contents."}
+		"directory's current contents. To use a bucket instead, see docs/operations/backup-s3.md."}
 
 	switch {
 	case s.BackupDirError != nil:

@@ -121,7 +121,7 @@ func (n *nodeSetup) writeBackup(ctx context.Context, request backup.Request) (st
 	for _, warning := range written.Warnings {
 		n.printf("warning: %v\n", warning)
 	}
-	if len(written.Gaps) > 0 || len(written.Faults) > 0 || written.Unpacked {
+	if !written.Complete() || written.Unpacked {
 		return "", &Error{
 			fmt.Errorf("the backup %s is incomplete, so a move could lose keys or events", written.Path),
 			"keyward admin backup prints the cause",

@@ -45,14 +45,14 @@ function LastBackup({ of: { LastBackupTime: at, BackedUpElsewhere, BackupOverdue
 }
 
 /** @param {Props} props */
-function Exposure({ of: { Exposure: exposure } }) {
+function Exposure({ of: { Exposure: exposure, HasNodes } }) {
   if (!exposure) return null
 
   const { Keys, SinceTime, Continuous, Behind } = exposure
   const count = Keys ? `${Keys.toLocaleString('en')} ${Keys === 1 ? 'key' : 'keys'}` : 'None'
   const advice = Behind ? html`Continuous backups have fallen behind. Run <code>keyward doctor</code>.`
     : Continuous ? 'Continuous backups are enabled.'
-      : html`Enable continuous backups with <code>keyward setup</code>.`
+      : html`Enable continuous backups with <code>keyward setup${HasNodes ? ' --node' : ''}</code>.`
   return html`
     <${Fact} title="Keys not backed up">
       <strong>${Behind ? html`<${Status} is="atRisk">${count}<//>` : count}</strong>
