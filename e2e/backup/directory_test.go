@@ -46,7 +46,7 @@ func TestRestoreFromDirectory(t *testing.T) {
 		"1 key, series", "Skipping all/zzz.kwb", "(unfinished)", `tls-name: "kms.example.com"`, "Restored the backup")
 	expect(`restore --check --json`, `"file": "all/keyward-`, `"command": "up"`)
 
-	expect(`mv "$(backup)" all/x.kwb.failed; fails; mv all/x.kwb.failed all/x.kwb`, "x.kwb.failed instead of the directory")
+	expect(`mv "$(backup)" all/x.kwb.failed; fails; mv all/x.kwb.failed all/x.kwb`, "found problems", "x.kwb.failed instead of the directory")
 	expect(`fails`, "renamed from keyward-", "cannot choose")
 	expect(`truncate -s 3000 all/x.kwb; fails; rm all/x.kwb`, "unreadable", "cannot choose")
 	expect(`echo 'another passphrase' >paper; fails`, "does not open")

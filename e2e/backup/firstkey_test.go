@@ -58,7 +58,7 @@ func TestFailedCheckReplacesNoFile(t *testing.T) {
 		aws kms disconnect-custom-key-store --custom-key-store-id "$store"
 		until aws kms update-custom-key-store --custom-key-store-id "$store" --key-store-password wrong-password; do sleep 0.1; done
 		backUp || echo status $?
-		cmp nightly.kwb good; ls nightly.kwb.*.failed`, ""), "status 1")
+		cmp nightly.kwb good; ls nightly.kwb.*.failed`, ""), "the installation has a problem", "status 1")
 }
 
 func TestBackupOfNodesWithoutAnAccessKey(t *testing.T) {

@@ -35,8 +35,8 @@ func TestBackupWarning(t *testing.T) {
 	apitest.CreateKey(t, i)
 	warns := func(when, want string) {
 		t.Helper()
-		said := doctor(t, i)
-		if found := strings.Contains(said, "been backed up"); found != (want != "") || !strings.Contains(said, want) {
+		said := strings.Replace(doctor(t, i), "all keys are backed up", "", 1) // that is no warning
+		if found := strings.Contains(said, "backed up"); found != (want != "") || !strings.Contains(said, want) {
 			t.Errorf("%s, the doctor says %q, want %q", when, said, want)
 		}
 	}

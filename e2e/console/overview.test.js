@@ -49,6 +49,11 @@ describe('overview', () => {
     for (let n = 0; n < 3; n++) await aws('kms', 'Encrypt', { KeyId, Plaintext })
     await assert.rejects(aws('kms', 'Encrypt', { KeyId: disabled, Plaintext }))
 
+    // The server counts the new keys in the background, which would refresh the page.
+    const other = await signedIn('')
+    await section('Keys not backed up', other).getByText('2 keys').waitFor()
+    await other.context().close()
+
     const calls = callsOf(page)
     await page.goto(`${start}#/${region}/`)
     await section('Customer managed keys').getByRole('link', { name: '2 keys' }).waitFor()
@@ -59,8 +64,7 @@ describe('overview', () => {
     const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Failed' }
     for (const [name, subject] of Object.entries(subjects)) await change(name).getByText(subject).waitFor()
     await change('CreateUser').getByText('CreateUser by admin').waitFor()
-    const refreshes = calls.filter(call => call.endsWith('.DescribeInstallation')).length - 1 // as each new key is counted
-    assert.ok(refreshes <= 2 && calls.length - refreshes < 10, String(calls))
+    assert.ok(calls.length < 10, String(calls))
 
     await page.setViewportSize({ width: 320, height: 900 })
     const [long, short] = await Promise.all(['DisconnectCustomKeyStore', 'DisableKey'].map(name => change(name).getByRole('link').boundingBox()))

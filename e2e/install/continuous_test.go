@@ -49,6 +49,15 @@ timeout 60 sh -c 'until systemctl is-active --quiet keyward-continuous-backup; d
 keyward admin restore --check --passphrase-file paper $backups # there are two series now
 `
 
+// restoreWithOtherCredentials must not change where and how a live host backs up.
+const restoreWithOtherCredentials = `
+keyward admin backup --to s3://backups/other
+(umask 077; sed s/writer/reader/ s3.env >read-only.env)
+sha256sum /etc/keyward/backup-{s3,destination} >sums
+` + unattendedSetup + ` --restore s3://backups/other --s3-config read-only.env
+sha256sum --check sums
+`
+
 const breakMount = `
 umount /var/backups/keyward; sed -i /keyward/s/mode=/broken=/ /etc/fstab; systemctl daemon-reload
 `
@@ -102,6 +111,9 @@ func TestLostHostLosesNoKey(t *testing.T) {
 			run(t, exec.Command("cp", first.files+"/root/saved.tar", "/proc/"+second.leader+"/root/root/"))
 			t.Log(second.sh(prelude + "tar -xPf saved.tar\n" + unattendedSetup + " --restore $backups"))
 			t.Log(second.sh(prelude + checkRestoredHost))
+			if name == "bucket" {
+				second.sh(restoreWithOtherCredentials)
+			}
 		})
 	}
 }

@@ -88,7 +88,8 @@ keyward admin restore "$(cat made)" --data restored --seal "$CARD"`,
 		apitest.CheckDecrypts(t, started, sealed)
 		if data == i.Data {
 			script := strings.ReplaceAll(page("device-only"), "keyward-data", `"$KEYWARD_DATA"`)
-			started.Shell(dir, "export "+env[0]+" HSM='"+uri(label)+"'\n"+script, "")
+			out := started.Shell(dir, "exec 2>&1; export "+env[0]+" HSM='"+uri(label)+"'\n"+script, "")
+			keywardtest.WantTexts(t, out, "removed seal 1 (key file)")
 			apitest.CheckDecrypts(t, started, sealed)
 		}
 		started.Stop()
