@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -250,5 +251,24 @@ func TestFailedUploadIsAborted(t *testing.T) {
 			t.Errorf("%s: the upload was not aborted", cause)
 		}
 		cancel()
+	}
+}
+
+// TestUploadWaitsForTheServer checks that no data is sent before the server has accepted an upload.
+// Otherwise a rejection races with the reset of the connection.
+func TestUploadWaitsForTheServer(t *testing.T) {
+	b := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		refuse(w, http.StatusForbidden, "QuotaExceeded")
+	})
+
+	var waited atomic.Bool
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+		Wait100Continue: func() { waited.Store(true) },
+	})
+
+	content := make([]byte, 1<<20)
+	checkError(t, b.Write(ctx, "f", bytes.NewReader(content), int64(len(content))), "is full")
+	if !waited.Load() {
+		t.Error("the client did not wait for 100 Continue")
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
 const (
@@ -86,7 +87,7 @@ func isUntrusted(err error) bool {
 }
 
 // newHTTPClient returns a client that detects stalled transfers and does not follow redirects.
-func newHTTPClient(roots *x509.CertPool) *http.Client {
+func newHTTPClient(roots *x509.CertPool) aws.HTTPClient {
 	timeout := stallTimeout
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
@@ -96,7 +97,7 @@ func newHTTPClient(roots *x509.CertPool) *http.Client {
 		return &timeoutConn{Conn: conn, timeout: timeout}, nil
 	}
 
-	return &http.Client{
+	client := &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			Proxy:                 http.ProxyFromEnvironment,
@@ -106,6 +107,13 @@ func newHTTPClient(roots *x509.CertPool) *http.Client {
 			DisableKeepAlives:     true, // net/http retries a timeout on a reused connection
 		},
 	}
+
+	return smithyhttp.ClientDoFunc(func(r *http.Request) (*http.Response, error) {
+		// The SDK leaves the version at 0.0, for which net/http does not wait for 100 Continue.
+		r.ProtoMajor = 1
+		r.ProtoMinor = 1
+		return client.Do(r)
+	})
 }
 
 // timeoutConn fails if no data moves in either direction for the duration of the timeout.
