@@ -110,6 +110,8 @@ func TestOperatorsCalls(t *testing.T) {
 		{"AcceptHsmLoss", &api.AcceptHsmLossInput{HsmId: hsm}, "NotFoundException"},
 		{"RestoreKeys", &api.RestoreKeysInput{ClusterId: aws.String("cluster-abcdefghijk"), Username: aws.String("admin"), Password: aws.String("password")}, "NotFoundException"},
 		{"FindLostKeys", &api.FindLostKeysInput{ClusterId: aws.String("cluster-abcdefghijk")}, "NotFoundException"},
+		{"ListOrphanedKeyMaterial", &api.ListOrphanedKeyMaterialInput{CustomKeyStoreId: aws.String("cks-1")}, "CustomKeyStoreNotFoundException"},
+		{"DeleteOrphanedKeyMaterial", &api.DeleteOrphanedKeyMaterialInput{CustomKeyStoreId: aws.String("cks-1"), KeyArn: aws.String("none")}, "ValidationException"},
 		{"InspectHsmKeys", &api.InspectHsmKeysInput{ClusterId: aws.String("cluster-abcdefghijk")}, "NotFoundException"},
 		{"LocateKey", &api.LocateKeyInput{Label: aws.String("tls")}, "AccessDeniedException"},
 		{"ForgetBackupFiles", &api.ForgetBackupFilesInput{FileIds: aws.String(strings.Repeat("A", 26))}, "AccessDeniedException"},

@@ -172,6 +172,10 @@ type Stores interface {
 	Usage(scope arn.Scope, storeID string) (u hsmclient.Usage, connected bool)
 	// LastError returns why a store could not connect, until something has changed.
 	LastError(ctx context.Context, scope arn.Scope, storeID string) (kmstypes.ConnectionErrorCodeType, error)
+	// UnusedKeys lists the keys of kmsuser in a store's cluster that no KMS key uses.
+	UnusedKeys(ctx context.Context, call *operation.Call, storeID string) ([]keystore.UnusedKey, error)
+	// DeleteOrphan deletes the key material of a deleted KMS key, if the store's cluster contains it.
+	DeleteOrphan(ctx context.Context, call *operation.Call, storeID, keyARN string) (deleted bool, err error)
 	// CheckProxy checks the proxy of an external key store, if it is connected.
 	CheckProxy(ctx context.Context, scope arn.Scope, storeID string) (h keystore.ProxyHealth, connected bool)
 	// AcceptKey lets a key of an external key store encrypt with its present external key.
@@ -316,6 +320,9 @@ func (g *Groups) table() []operation.Row {
 		inAccount(g.HSMs.onHsm(operation.Write("AcceptHsmLoss", g.HSMs.acceptHsmLoss, "HsmId"))),
 		inAccount(operation.Read("GetKeyStoreSessions", g.HSMs.getKeyStoreSessions, "CustomKeyStoreId")),
 		inAccount(operation.Read("GetLastConnectionError", g.HSMs.getLastConnectionError, "CustomKeyStoreId")),
+		inAccount(operation.Read("ListOrphanedKeyMaterial", g.HSMs.listOrphanedKeyMaterial, "CustomKeyStoreId")),
+		inAccount(operation.Write("DeleteOrphanedKeyMaterial", g.HSMs.deleteOrphanedKeyMaterial,
+			"CustomKeyStoreId", "KeyArn")),
 		inAccount(operation.Read("GetProxyHealth", g.HSMs.getProxyHealth, "CustomKeyStoreId")),
 		inAccount(setCurrent(operation.Write("AcceptExternalKey", g.Keys.acceptExternalKey, "KeyId"))),
 		inAccount(operation.Read("DiagnoseKeyStore", g.Doctor.diagnoseKeyStore, "CustomKeyStoreId")),

@@ -241,6 +241,7 @@ func (i *core) openKeyStores(ctx context.Context) error {
 		Store: i.data.DB.KeyStores(), Sealer: i.data.Root,
 		Clusters: keystore.ClustersOf(i.clusters), Network: keystore.NetworkOf(i.clusters, i.network),
 		Supervisor: i.hsms.Addresses().SupervisorAt, ClientCertificate: i.hsms.Addresses().ClientCertificate,
+		Dial: i.hsms.Addresses().DialIn,
 		// The console shows these although no record has changed.
 		Refused: func() { i.changes.Note(console.HSMs) }, KeysChanged: func() { i.changes.Note(console.Keys) },
 		Now: i.clock.Now, Log: i.common.Log,

@@ -68,6 +68,15 @@ func (s *Service) countHsms(c *Cluster, in *Condition) {
 	in.Zones = len(zones)
 }
 
+// FailedLoginsOf returns the highest count of a user's consecutive failed logins in the latest
+// reports of a cluster's active HSMs.
+func (s *Service) FailedLoginsOf(c *Cluster, user string) (count int) {
+	for _, h := range c.ActiveHsms() {
+		count = max(count, s.fleet.Health(h.ID).Status.WrongPasswords[user])
+	}
+	return count
+}
+
 // Chain returns the cluster certificate and the trust anchor. Both were parsed when the cluster was initialized.
 func (c *Cluster) Chain() (chain []*x509.Certificate) {
 	for _, text := range []string{c.ClusterCertificate, c.TrustAnchor} {

@@ -75,6 +75,7 @@ var targetMembers = map[string]map[string]string{
 		"userName": userType, "userArn": userType, "accessKeyId": accessKeyType, "roleName": roleType, "providerId": providerType, "issuer": providerType,
 		"person": personType, "keyId": keyType, "keyIds": keyType, "restoredKeys": byForm, "clusterId": byForm, "clusterIds": byForm, "hsmId": byForm,
 		"backupId": byForm, "backupIds": byForm, "accountId": "Keyward::Account", "machine": "Keyward::Machine", "deletedAccessKeyIds": accessKeyType,
+		"keyArn": keyType, "customKeyStoreId": keyStoreType, "customKeyStoreName": keyStoreType,
 	},
 }
 

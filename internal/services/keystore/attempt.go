@@ -32,7 +32,7 @@ type attempt struct {
 func (a *attempt) run(ctx context.Context) error {
 	defer a.wipe()
 	steps := []func(context.Context) error{
-		a.checkCluster, a.attachNetwork, a.connectPool, a.findUser, a.openPasswords, a.firstLogin, a.rotate,
+		a.checkHsms, a.checkSubnets, a.attachNetwork, a.connectPool, a.findUser, a.openPasswords, a.firstLogin, a.rotate,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -47,8 +47,8 @@ func (a *attempt) wipe() {
 	a.candidate.Wipe()
 }
 
-// checkCluster requires an existing cluster with an active HSM and all its subnets.
-func (a *attempt) checkCluster(ctx context.Context) error {
+// checkHsms requires an existing cluster with an active HSM.
+func (a *attempt) checkHsms(ctx context.Context) error {
 	c, err := a.m.clusters.Cluster(ctx, a.record.Scope, a.record.ClusterID)
 	switch {
 	case errors.Is(err, fault.ErrNotFound):
@@ -58,6 +58,10 @@ func (a *attempt) checkCluster(ctx context.Context) error {
 	case !c.Serving || len(c.Hsms) == 0:
 		return connection.Failure(types.ConnectionErrorCodeTypeInsufficientCloudhsmHsms, "the cluster has no active HSM")
 	}
+	return nil
+}
+
+func (a *attempt) checkSubnets(ctx context.Context) error {
 	return a.m.clusters.Subnets(ctx, a.record.Scope, a.record.ClusterID)
 }
 

@@ -93,6 +93,12 @@ type Store interface {
 	// UnclaimedKeys returns the unclaimed keys of a store, oldest first. It returns a
 	// *fault.IntegrityError instead of abandoned keys that a corrupted KMS key may be using.
 	UnclaimedKeys(ctx context.Context, storeID string) ([]UnclaimedKey, error)
+	// BackingKeysInUse returns the backing key IDs of the KMS keys and unclaimed keys of all scopes
+	// and stores. It returns a *fault.IntegrityError if a corrupted record may hide one.
+	BackingKeysInUse(ctx context.Context) (map[string]bool, error)
+	// Tombstone returns the backing key ID that a KMS key had when KMS deleted it. It returns
+	// fault.ErrNotFound if no deletion was recorded, or if the KMS key exists again.
+	Tombstone(ctx context.Context, scope arn.Scope, keyID string) (string, error)
 	// UsesExternalKey reports whether a KMS key of an external key store has the external key.
 	UsesExternalKey(ctx context.Context, storeID, xksKeyID string) (bool, error)
 	// EnabledExternalKeys returns the enabled KMS keys of an external key store.
@@ -129,6 +135,10 @@ type Tx interface {
 	// AbandonAll marks all unclaimed keys as abandoned that were requested before a time.
 	AbandonAll(before time.Time) error
 	DeleteUnclaimed(backingKeyID string) error // fault.ErrNotFound
+	// LoginGuard returns the zero value if the store has no guard.
+	LoginGuard(storeID string) (LoginGuard, error)
+	PutLoginGuard(storeID string, guard LoginGuard) error
+	DeleteLoginGuard(storeID string) error
 	// AddTestCiphertext does nothing if the key has one.
 	AddTestCiphertext(ExternalKey, xks.Ciphertext) error
 	ReplaceTestCiphertext(ExternalKey, xks.Ciphertext) error
@@ -148,6 +158,8 @@ type Cluster struct {
 	Hsms []Hsm
 	// Zones holds the Availability Zones of the cluster's subnets, without duplicates.
 	Zones []string
+	// FailedLogins is the highest count of kmsuser's consecutive failed logins that an HSM reported.
+	FailedLogins int
 }
 
 // Hsm is an active HSM.

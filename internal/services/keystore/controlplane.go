@@ -23,6 +23,7 @@ type ControlPlane interface {
 	SecurityGroupIntact(ctx context.Context, c *cloudhsm.Cluster) (bool, error)
 	MissingSubnets(ctx context.Context, c *cloudhsm.Cluster) ([]string, error)
 	AwaitStart(ctx context.Context, c *cloudhsm.Cluster)
+	FailedLoginsOf(c *cloudhsm.Cluster, user string) int
 }
 
 // ClustersOf returns a Clusters that reads from the control plane.
@@ -54,6 +55,7 @@ func (c clusters) Cluster(ctx context.Context, scope arn.Scope, id string) (*Clu
 		Certificate: []byte(found.ClusterCertificate),
 		Zones:       slices.Sorted(maps.Keys(found.SubnetMapping)),
 	}
+	seen.FailedLogins = c.plane.FailedLoginsOf(found, kmsuser)
 	for _, h := range found.ActiveHsms() {
 		seen.Hsms = append(seen.Hsms, Hsm{ID: h.ID, Address: h.EniIP, Zone: h.Zone})
 	}

@@ -91,6 +91,8 @@ func newOneCluster(t *testing.T) *oneCluster {
 	return o
 }
 
+func (*oneCluster) FailedLoginsOf(*cloudhsm.Cluster, string) int { return 0 }
+
 func TestClustersOf(t *testing.T) {
 	o := newOneCluster(t)
 	clusters := keystore.ClustersOf(o)

@@ -96,26 +96,43 @@ func (m *Manager) StartInventories() {
 	}
 }
 
-// readInventory reads all keys of kmsuser, page by page. If the total changes, it starts again: a key deleted in
-// between may have moved another one to a page that was already read.
 func readInventory(ctx context.Context, pool Pool) (*inventory, error) {
+	held, err := ownKeys(ctx, pool, hsmproto.FindKeysRequest{})
+	if err != nil {
+		return nil, err
+	}
+
 	v := &inventory{held: make(map[string]string)}
-	class := hsmproto.ClassSecret // kmsuser also sees the public keys of all users
+	for _, key := range held {
+		v.held[hex.EncodeToString(key.ID)] = key.Label
+	}
+	return v, nil
+}
+
+// ownKeys reads the references, IDs and labels of kmsuser's matching secret keys, page by page. If
+// the total changes, it starts again: a key deleted in between may have moved another one to a page
+// that was already read.
+func ownKeys(ctx context.Context, pool Pool, filter hsmproto.FindKeysRequest) ([]hsmproto.Key, error) {
+	filter.Class = new(hsmproto.ClassSecret) // kmsuser also sees the public keys of all users
+	filter.Max = pageSize
+
+	var held []hsmproto.Key
 	total := -1
 	for offset := 0; offset < maxHeld; {
-		page, err := pool.FindKeys(ctx, hsmproto.FindKeysRequest{Class: &class, Offset: offset, Max: pageSize})
+		filter.Offset = offset
+		page, err := pool.FindKeys(ctx, filter)
 		if err != nil {
 			return nil, err
 		}
 		if total >= 0 && page.Total != total {
-			clear(v.held)
+			held = nil
 			offset, total = 0, -1
 			continue
 		}
 		total = page.Total
 		for _, key := range page.Keys {
 			if key.Owner == kmsuser {
-				v.held[hex.EncodeToString(key.ID)] = key.Label
+				held = append(held, hsmproto.Key{Reference: key.Reference, ID: key.ID, Label: key.Label})
 			}
 		}
 		offset += len(page.Keys)
@@ -123,7 +140,7 @@ func readInventory(ctx context.Context, pool Pool) (*inventory, error) {
 			break
 		}
 	}
-	return v, nil
+	return held, nil
 }
 
 // Labels lists the labels of all keys that KMS has in a cluster. Each is the ARN of a KMS key. KMS only sees them while a key store is

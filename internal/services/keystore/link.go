@@ -276,20 +276,24 @@ func (l *link) logOut(pool Pool) {
 }
 
 // open creates the pool without connecting it.
-func (l *link) open() (Pool, error) {
+func (l *link) open() (Pool, error) { return l.openAs(l.m.instance, l.dialler()) }
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+func (l *link) openAs(instance []byte, dial dialFunc) (Pool, error) {
 	client, err := l.m.sealer.Open(purposeClient(l.record.ID), l.record.Client)
 	if err != nil {
 		return nil, damaged(l.record, fmt.Errorf("opening its client identity: %w", err))
 	}
 	pool, err := l.m.open(hsmclient.Config{
 		Addresses:          l.addresses,
-		Dial:               l.dialler(),
+		Dial:               dial,
 		TrustAnchor:        l.record.anchors(),
 		ClusterCertificate: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: l.record.ClusterCertificate}),
 		Supervisor:         func(address string) string { return l.m.supervisor(l.record.ClusterID, address) },
 		ClientCertificate:  l.m.identity,
 		Client:             client,
-		Instance:           l.m.instance,
+		Instance:           instance,
 		MayLogIn:           l.mayLogIn,
 		Now:                l.m.now,
 		Refused:            l.m.refused,
@@ -303,7 +307,7 @@ func (l *link) open() (Pool, error) {
 
 // dialler returns a function that connects through the cluster's VPC, or nil for the default dialler if stores have no
 // network interfaces.
-func (l *link) dialler() func(ctx context.Context, network, address string) (net.Conn, error) {
+func (l *link) dialler() dialFunc {
 	if l.m.network == nil {
 		return nil
 	}

@@ -9,7 +9,7 @@
 // Stores of type EXTERNAL_KEY_STORE have a proxy in place of a cluster. What differs for them is in the files external*.go.
 // So a key with a key store is not always in a cluster: code that needs a cluster must test the key's origin or the store's type.
 //
-// The password of kmsuser is unsealed only during an attempt to connect and in package hsmclient.
+// The password of kmsuser is unsealed only during an attempt to connect, for a maintenance session (maintenance.go), and in package hsmclient.
 package keystore
 
 import (
@@ -21,6 +21,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,8 @@ type Config struct {
 	Clusters Clusters
 	Network  Network // nil: stores have no network interfaces in the VPC
 	Sealer   rootkey.Key
+	// Dial connects maintenance sessions to an HSM without the store's network interfaces. It may be nil.
+	Dial func(ctx context.Context, clusterID, address string) (net.Conn, error)
 	// Supervisor names the supervisor of the HSM at an address in a cluster, for hsmclient.Config; nil accepts any.
 	Supervisor func(clusterID, address string) string
 	// ClientCertificate is that of hsmclient.Config.
@@ -114,6 +117,7 @@ type Manager struct {
 	store       Store
 	clusters    Clusters
 	network     Network
+	dial        func(ctx context.Context, clusterID, address string) (net.Conn, error)
 	sealer      rootkey.Key
 	supervisor  func(clusterID, address string) string
 	identity    func() *tls.Certificate
@@ -175,7 +179,7 @@ type entry struct {
 func New(c Config) *Manager {
 	m := &Manager{
 		store: c.Store, clusters: c.Clusters, network: c.Network, sealer: c.Sealer, supervisor: c.Supervisor, refused: c.Refused, open: c.Open,
-		identity: c.ClientCertificate, keysChanged: c.KeysChanged,
+		identity: c.ClientCertificate, keysChanged: c.KeysChanged, dial: c.Dial,
 		now: c.Now, log: c.Log, rate: c.OperationsPerSecond, maximum: cmp.Or(c.MaxStores, maxStores), timing: c.Timing,
 		proxies: c.Proxies, observer: c.Observer, probeLog: quota.NewLimiter(probeLines), shared: c.Shared,
 		noticed: make(chan *time.Time, 1), reloads: make(chan struct{}, 1),

@@ -58,8 +58,10 @@ type BadRow struct {
 // Acceptable reports whether keyward could use the row if it had a valid tag.
 func (b BadRow) Acceptable() bool { return !b.Undecryptable && !b.Undecodable }
 
-// Erases reports whether the row is an order to erase a key from the HSMs.
-func (b BadRow) Erases() bool { return b.Table == discardTable.name || b.Table == unclaimedTable.name }
+// Erases reports whether the row orders or permits erasing a key from the HSMs.
+func (b BadRow) Erases() bool {
+	return b.Table == discardTable.name || b.Table == unclaimedTable.name || b.isTombstone()
+}
 
 // KeyARN returns the ARN of the KMS key whose row it is, or "".
 func (b BadRow) KeyARN() string {

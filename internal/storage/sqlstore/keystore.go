@@ -97,6 +97,9 @@ func (t keyStoreTx) Delete(r *keystore.Record) error {
 	if err := t.swap(deleteKeyStore, r.Scope.Account, r.Scope.Region, r.ID, r.Version); err != nil {
 		return err
 	}
+	if err := t.DeleteLoginGuard(r.ID); err != nil {
+		return err
+	}
 	if err := t.exec(`DELETE FROM unclaimed_backing_key WHERE store_id = ?`, r.ID); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ var rebuildableSettings = []string{
 	"damage",
 	"backup exposure",    // estimated from the last backup
 	"continuous backups", // the next continuous backup records its run
+	"key store login",    // see loginGuardPrefix; costs at most another failed login
 	HSMs04Setting,        // reported by the HSMs
 	HSMs05Setting,
 }

@@ -30,12 +30,17 @@ func verifyReferences(ctx context.Context, from source) (map[reference]bool, err
 		return nil, err
 	}
 
+	return readReferences(ctx, from)
+}
+
+// readReferences is like verifyReferences, but reads only keys, and also without integrity protection.
+func readReferences(ctx context.Context, from source) (map[reference]bool, error) {
 	storeID := slices.Index(keyTable.columns, "store_id")
 	backingKeyID := slices.Index(keyTable.columns, "backing_key_id")
 	inUse := make(map[reference]bool)
 	var corrupted []fault.Record
 
-	err = keyTable.walk(ctx, from, mayBeInCluster, false, func(v verifier, page []row) error {
+	err := keyTable.walk(ctx, from, mayBeInCluster, false, func(v verifier, page []row) error {
 		for _, r := range page {
 			err := v.require(keyTable.layout, r)
 			if fault.UnlessNoProof(err) != nil {
@@ -52,6 +57,28 @@ func verifyReferences(ctx context.Context, from source) (map[reference]bool, err
 
 	if len(corrupted) > 0 {
 		return nil, &fault.IntegrityError{Records: corrupted}
+	}
+	return inUse, nil
+}
+
+// BackingKeysInUse implements keystore.Store. It reads the unclaimed keys first, so that it cannot
+// miss a backing key that CreateKey claims between the two reads.
+func (s keyStores) BackingKeysInUse(ctx context.Context) (map[string]bool, error) {
+	unclaimed, err := unclaimedTable.by("", "").all(ctx, s.db.read)
+	if err != nil {
+		return nil, err
+	}
+	references, err := readReferences(ctx, s.db.read)
+	if err != nil {
+		return nil, err
+	}
+
+	inUse := make(map[string]bool)
+	for _, u := range unclaimed {
+		inUse[u.BackingKeyID] = true
+	}
+	for r := range references {
+		inUse[r.backingKeyID] = true
 	}
 	return inUse, nil
 }

@@ -109,6 +109,9 @@ type Tx interface {
 	InsertDiscard(*Key) error
 	// DeleteDiscard deletes such a record, or returns fault.ErrNotFound.
 	DeleteDiscard(scope arn.Scope, keyID string) error
+	// InsertTombstone records that KMS deleted a key in a cluster, and which backing key it had. The
+	// record is permanent, because a cluster backup can bring the key material back at any time.
+	InsertTombstone(*Key) error
 	// Replaces names a record that the transaction creates, replaces or deletes, if other processes may have cached it. They pass
 	// it to Records.Forget.
 	Replaces(kind, ref string) error

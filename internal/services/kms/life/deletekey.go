@@ -138,6 +138,9 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 			return err
 		}
 		if k.InCluster() {
+			if err := tx.InsertTombstone(current); err != nil {
+				return err
+			}
 			return tx.InsertDiscard(k)
 		}
 		left := slices.DeleteFunc(family, func(member *keys.Key) bool { return member == current })
