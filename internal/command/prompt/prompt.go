@@ -1,4 +1,4 @@
-// Package prompt asks the operator questions on a terminal.
+// Package prompt asks the operator questions, and reads passwords.
 package prompt
 
 import (
@@ -71,22 +71,28 @@ func (t *Terminal) ask(ctx context.Context, read func(*term.Terminal) (string, e
 		}
 	}
 
-	var answer string
+	answer, err := cancellable(ctx, func() (string, error) { return read(editor) })
+	if errors.Is(err, io.EOF) {
+		_, _ = io.WriteString(t.out, "\r\n")
+		return "", ErrCancelled
+	}
+	return answer, err
+}
+
+// cancellable stops waiting for read when ctx ends. The read itself cannot be interrupted.
+func cancellable[T any](ctx context.Context, read func() (T, error)) (none T, _ error) {
+	var answer T
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		answer, err = read(editor)
+		answer, err = read()
 		done <- err
 	}()
 
 	select {
 	case <-ctx.Done():
-		return "", ErrCancelled
+		return none, ErrCancelled
 	case err := <-done:
-		if errors.Is(err, io.EOF) {
-			_, _ = io.WriteString(t.out, "\r\n")
-			return "", ErrCancelled
-		}
 		return answer, err
 	}
 }
