@@ -14,7 +14,7 @@ func (a *activateCommand) run(ctx context.Context, s *session) (any, error) {
 	if err := s.checkNotActivated(ctx); err != nil {
 		return nil, err
 	}
-	password, err := s.newPassword(a.Password)
+	password, err := s.newPassword(ctx, a.Password)
 	if err != nil {
 		return nil, err
 	}

@@ -49,14 +49,14 @@ func (c *changeMFACommand) run(ctx context.Context, s *session) (any, error) {
 	}
 	var sign hsmclient.Signer
 	if !c.Deregister {
-		sign = func(digests [][]byte) (hsmclient.Proof, error) { return s.askNewKey(c.Token, digests) }
+		sign = func(digests [][]byte) (hsmclient.Proof, error) { return s.askNewKey(ctx, c.Token, digests) }
 	}
 	return s.changeMFA(ctx, hsmproto.ChangeMFARequest{UserRequest: request, ChangeQuorum: c.ChangeQuorum}, c.ChangePassword, sign)
 }
 
 // changeMFA sends a request with the new password from an option or the prompts. Without sign, it removes MFA.
 func (s *session) changeMFA(ctx context.Context, request hsmproto.ChangeMFARequest, option *string, sign hsmclient.Signer) (any, error) {
-	password, err := s.newPassword(option)
+	password, err := s.newPassword(ctx, option)
 	if err != nil {
 		return nil, err
 	}
@@ -91,19 +91,23 @@ func (l *loginCommand) signer(ctx context.Context, s *session) (hsmclient.Signer
 	if !slices.Contains(listed.MFA, strings.ToLower(l.Username)) {
 		return nil, failure("Login failed: The user has no MFA, or does not exist. Log in without " + mfaLogin)
 	}
-	return func(digests [][]byte) (hsmclient.Proof, error) { return s.askSignatures(l.Token, digests) }, nil
+	return func(digests [][]byte) (hsmclient.Proof, error) { return s.askSignatures(ctx, l.Token, digests) }, nil
 }
 
 // askSignatures writes a token file, and reads the signatures when the user has added them.
-func (s *session) askSignatures(path string, digests [][]byte) (proof hsmclient.Proof, err error) {
-	if err := writeTokenFile(path, newChallengeFile(digests)); err != nil {
+func (s *session) askSignatures(ctx context.Context, path string, digests [][]byte) (proof hsmclient.Proof, err error) {
+	if err := WriteChallenges(path, digests); err != nil {
 		return proof, err
 	}
-	answer, err := s.askPath(promptSignedFile)
+	answer, err := s.askPath(ctx, promptSignedFile)
 	if err != nil {
 		return proof, err
 	}
-	path = cmp.Or(answer, path)
+	return ReadProof(cmp.Or(answer, path), digests)
+}
+
+// ReadProof reads the signatures that a user has added to the file of WriteChallenges.
+func ReadProof(path string, digests [][]byte) (proof hsmclient.Proof, err error) {
 	var file challengeFile
 	if err := readTokenFile(path, &file); err != nil {
 		return proof, err
@@ -122,21 +126,22 @@ func (s *session) askSignatures(path string, digests [][]byte) (proof hsmclient.
 	return proof, nil
 }
 
-func newChallengeFile(digests [][]byte) challengeFile {
+// WriteChallenges writes the token file of a login with MFA.
+func WriteChallenges(path string, digests [][]byte) error {
 	file := challengeFile{Version: tokenFileVersion}
 	for _, digest := range digests {
 		file.Tokens = append(file.Tokens, challenge{Unsigned: digest})
 	}
-	return file
+	return writeTokenFile(path, file)
 }
 
 // askNewKey is askSignatures for a key that the HSMs do not have yet.
-func (s *session) askNewKey(path string, digests [][]byte) (hsmclient.Proof, error) {
-	proof, err := s.askSignatures(path, digests)
+func (s *session) askNewKey(ctx context.Context, path string, digests [][]byte) (hsmclient.Proof, error) {
+	proof, err := s.askSignatures(ctx, path, digests)
 	if err != nil {
 		return proof, err
 	}
-	if path, err = s.askPath(promptPublicKey); err != nil {
+	if path, err = s.askPath(ctx, promptPublicKey); err != nil {
 		return proof, err
 	}
 	if path == "" {
@@ -147,14 +152,13 @@ func (s *session) askNewKey(path string, digests [][]byte) (hsmclient.Proof, err
 }
 
 // askPath prompts for the path of a file, which may be empty.
-func (s *session) askPath(prompt string) (line string, err error) {
+func (s *session) askPath(ctx context.Context, prompt string) (line string, err error) {
 	switch {
 	case s.line != nil: // the editor needs room after its prompt
 		s.writePrompt(prompt + "\n")
 		line, err = s.line.read(continuation)
 	case s.env.IsTerminal(s.env.Stdin):
-		s.writePrompt(prompt)
-		line, err = readLine(s.input)
+		line, err = s.dialog().Line(ctx, prompt)
 	default:
 		s.writePrompt(prompt + "\n")
 		line, err = readLine(s.input)

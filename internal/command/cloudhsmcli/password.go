@@ -3,15 +3,14 @@ package cloudhsmcli
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-
-	"golang.org/x/term"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/usertext"
+	"keyward/internal/command/prompt"
 	"keyward/internal/hsm/hsmclient"
 )
 
@@ -27,35 +26,35 @@ const maxLine = 64 << 10
 var (
 	errLineTooLong   = failure("The line is too long")
 	errInputEnded    = failure("The input ended where a password was expected")
-	errPromptAborted = errors.New("aborted")
+	errPromptAborted = prompt.ErrCancelled
 )
 
 // password returns the given password or asks for it.
-func (s *session) password(given *string) (secret.Bytes, error) {
+func (s *session) password(ctx context.Context, given *string) (secret.Bytes, error) {
 	if given != nil {
 		return typedSecret(*given), nil
 	}
-	return s.ask(promptPassword)
+	return s.ask(ctx, promptPassword)
 }
 
 // typedSecret returns a password without what editors and shells add to it.
 func typedSecret(text string) secret.Bytes { return secret.New(usertext.Secret([]byte(text))) }
 
 // newPassword returns the given password or asks for it twice. It checks the password.
-func (s *session) newPassword(given *string) (secret.Bytes, error) {
-	password, err := s.choosePassword(given)
+func (s *session) newPassword(ctx context.Context, given *string) (secret.Bytes, error) {
+	password, err := s.choosePassword(ctx, given)
 	if err == nil {
 		err = hsmclient.CheckPassword(password)
 	}
 	return password, err
 }
 
-func (s *session) choosePassword(given *string) (secret.Bytes, error) {
-	first, err := s.password(given)
+func (s *session) choosePassword(ctx context.Context, given *string) (secret.Bytes, error) {
+	first, err := s.password(ctx, given)
 	if err != nil || given != nil {
 		return first, err
 	}
-	second, err := s.ask(promptConfirm)
+	second, err := s.ask(ctx, promptConfirm)
 	if err != nil {
 		first.Wipe()
 		return secret.Bytes{}, err
@@ -69,12 +68,12 @@ func (s *session) choosePassword(given *string) (secret.Bytes, error) {
 }
 
 // ask prompts for a password. On a terminal there is no echo.
-func (s *session) ask(prompt string) (secret.Bytes, error) {
+func (s *session) ask(ctx context.Context, prompt string) (secret.Bytes, error) {
 	switch {
 	case s.line != nil:
 		return s.line.password(prompt)
 	case s.env.IsTerminal(s.env.Stdin):
-		return s.askTerminal(prompt)
+		return s.askTerminal(ctx, prompt)
 	}
 	s.writePrompt(prompt + "\n")
 	line, err := readLine(s.input)
@@ -84,33 +83,23 @@ func (s *session) ask(prompt string) (secret.Bytes, error) {
 	return typedSecret(line), err
 }
 
-func (s *session) askTerminal(prompt string) (secret.Bytes, error) {
-	file, ok := s.env.Stdin.(*os.File)
-	if !ok {
-		return secret.Bytes{}, errors.New("cloudhsmcli: the terminal is not a file")
+func (s *session) askTerminal(ctx context.Context, question string) (secret.Bytes, error) {
+	password, err := s.dialog().Password(ctx, question)
+	if errors.Is(err, prompt.ErrCancelled) {
+		err = textInterrupted
 	}
-	restore, err := disableEcho(int(file.Fd()))
-	if err != nil {
-		return secret.Bytes{}, err
-	}
-	defer restore()
-	s.writePrompt(prompt)
-	defer s.writePrompt("\n")
-	typed, err := term.ReadPassword(int(file.Fd()))
-	if err == io.EOF {
-		err = errInputEnded
-	}
-	return secret.New(usertext.Secret(typed)), err
+	return password, err
 }
 
-// writePrompt writes a prompt to the terminal, but never into the standard output that a script reads.
-func (s *session) writePrompt(prompt string) {
-	out := s.env.Stderr
+// dialog writes prompts to the terminal, but never into the standard output that a script reads.
+func (s *session) dialog() prompt.Dialog {
 	if s.env.IsTerminal(s.env.Stdout) {
-		out = s.env.Stdout
+		return prompt.Dialog{In: s.env.Stdin, Out: s.env.Stdout}
 	}
-	_, _ = fmt.Fprint(out, prompt)
+	return prompt.Dialog{In: s.env.Stdin, Out: s.env.Stderr}
 }
+
+func (s *session) writePrompt(text string) { _, _ = fmt.Fprint(s.dialog().Out, text) }
 
 // readLine reads one line without its line break, up to maxLine bytes. It returns io.EOF at the end of the input.
 func readLine(r *bufio.Reader) (string, error) {

@@ -58,7 +58,7 @@ func (g *generateTokenCommand) run(ctx context.Context, s *session) (any, error)
 }
 
 func (g *generateTokenCommand) generate(ctx context.Context, s *session, service hsmproto.Service) (err error) {
-	file := approvalFile{Version: tokenFileVersion, Service: g.Service + "-management", Signatures: []fileSignature{}}
+	file := newApprovalFile(service)
 	var key hsmproto.Key
 	if service.ForKeys() {
 		if key, err = s.findOne(ctx, g.Filter); err != nil {

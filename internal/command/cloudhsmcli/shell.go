@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	prompt       = "aws-cloudhsm > "
+	shellPrompt  = "aws-cloudhsm > "
 	continuation = "> "
 	// minWidth is the number of columns that a terminal needs for editing after the longest prompt (user, cluster id).
 	minWidth = 72
@@ -135,7 +135,7 @@ func (s *session) prompt() string {
 	if at := s.last; at != nil && at.user != nil && at.target.Others {
 		return at.user.User + "@" + at.target.ClusterID + " > "
 	}
-	return prompt
+	return shellPrompt
 }
 
 // sessionFor returns the session for a cluster. A shell has one session, with its own login, for each cluster.

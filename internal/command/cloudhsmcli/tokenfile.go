@@ -28,6 +28,10 @@ type approvalFile struct {
 	Signatures   []fileSignature `json:"signatures"`
 }
 
+func newApprovalFile(service hsmproto.Service) approvalFile {
+	return approvalFile{Version: tokenFileVersion, Service: string(service) + "-management", Signatures: []fileSignature{}}
+}
+
 type fileSignature struct {
 	Username  string        `json:"username"`
 	Role      hsmproto.Role `json:"role"`
@@ -100,10 +104,10 @@ type approvalOption struct {
 	Approval string `type:"value" placeholder:"FILE" help:"The token file with the approvers' signatures, if the command needs a quorum."`
 }
 
-func (o approvalOption) approval() (*hsmproto.Approval, error) { return readApproval(o.Approval) }
+func (o approvalOption) approval() (*hsmproto.Approval, error) { return ReadApproval(o.Approval) }
 
-// readApproval reads a signed token file. It returns nil for an empty path.
-func readApproval(path string) (*hsmproto.Approval, error) {
+// ReadApproval reads a signed token file. It returns nil for an empty path.
+func ReadApproval(path string) (*hsmproto.Approval, error) {
 	if path == "" {
 		return nil, nil
 	}

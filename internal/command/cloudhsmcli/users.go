@@ -28,7 +28,7 @@ type loginCommand struct {
 }
 
 func (l *loginCommand) run(ctx context.Context, s *session) (any, error) {
-	password, err := s.password(l.Password)
+	password, err := s.password(ctx, l.Password)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (i identity) request(o approvalOption) (hsmproto.UserRequest, error) {
 
 // setPassword sends a request with the new password from an option or the prompts.
 func (s *session) setPassword(ctx context.Context, op hsmproto.Op, request hsmproto.UserRequest, option *string) (any, error) {
-	password, err := s.newPassword(option)
+	password, err := s.newPassword(ctx, option)
 	if err != nil {
 		return nil, err
 	}

@@ -112,10 +112,10 @@ func (o *wrapOptions) wrap(ctx context.Context, s *session, complete func(*hsmpr
 	if err := complete(&q.Wrapping); err != nil {
 		return nil, err
 	}
-	if q.Approval, err = readApproval(o.PayloadApproval); err != nil {
+	if q.Approval, err = ReadApproval(o.PayloadApproval); err != nil {
 		return nil, err
 	}
-	if q.Wrapping.Approval, err = readApproval(o.WrappingApproval); err != nil {
+	if q.Wrapping.Approval, err = ReadApproval(o.WrappingApproval); err != nil {
 		return nil, err
 	}
 	wrapped, err := s.cluster.WrapKey(ctx, q)
