@@ -19,6 +19,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/prompt"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
 )
@@ -47,6 +48,9 @@ func (e Env) with(name, value string) Env {
 	return e
 }
 
+// dialog asks its questions on standard error.
+func (e Env) dialog() prompt.Dialog { return prompt.Dialog{In: e.Stdin, Out: e.Stderr} }
+
 // Process returns the environment of this process. Links to the program with the names of AWS's tools, cloudhsm-cli, configure-cli and
 // configure-pkcs11, run these. The last two configure the same clusters.
 func Process() Env {
@@ -74,6 +78,7 @@ type commands struct {
 	Login  loginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
 	Logout logoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
 
+	KeyStore    keyStoreCommand    `cmd:"" group:"hsms" meant:"keystore,store,repair" help:"Connect, repair or move a custom key store."`
 	CloudhsmCli cloudhsmCliCommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage HSM users and keys with AWS CloudHSM CLI commands." passthrough:""`
 	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Connect PKCS #11 applications to the software HSMs."`
 	XksProxy    xksProxyCommand    `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run an external key store (XKS) proxy for keyward or AWS KMS."`

@@ -143,7 +143,6 @@ func confirms(ctx context.Context, env Env, question string, args ...any) bool {
 	if !isTerminal(env.Stdin) {
 		return false
 	}
-	_, _ = fmt.Fprintf(env.Stderr, question, args...)
-	answer, _ := readLine(ctx, env) // an error is no yes
+	answer, _ := env.dialog().Line(ctx, fmt.Sprintf(question, args...)) // an error is no yes
 	return answer == "yes"
 }

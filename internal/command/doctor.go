@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -19,8 +17,8 @@ import (
 
 	"keyward/internal/api/loginsession"
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/doctor"
+	"keyward/internal/command/hsmadmin"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 	"keyward/internal/provision"
@@ -34,12 +32,13 @@ type doctorCommand struct {
 	Production  bool   `help:"Also check production readiness, including TLS, backups, alerts and seals (the ways to unlock the root key)."`
 	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, such as those of certificates, even if they are far in the future. Alias: --endings."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
-	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never performs deletions."`
+	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never deletes anything, except an HSM that it has replaced."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
 	CloudhsmCli string `name:"cloudhsm-cli" help:"Query the HSMs with this CloudHSM CLI binary, such as the one from AWS." absent:"keyward cloudhsm-cli" placeholder:"PATH"`
 	installationFlags
 
 	adopted bool // the data directory has replaced the shell's AWS environment
+	fixed   bool // --fix has run
 	host    serviceExaminer
 
 	promptedStore string // the ID of the key store whose admin password the operator has typed
@@ -78,51 +77,58 @@ func (c *doctorCommand) Run(ctx context.Context, env Env) error {
 	return c.once(ctx, env, account)
 }
 
-// account returns the endpoint, Region and credentials. A shell that is set up for AWS, even in part, uses a data directory only with --data:
-// a report on another installation could hide an outage.
-func (c *doctorCommand) account(ctx context.Context, env *Env) (aws.Config, error) {
+func (c *doctorCommand) account(ctx context.Context, env *Env) (account aws.Config, err error) {
 	if c.serviceErr != nil {
-		return aws.Config{}, c.serviceErr
+		return account, c.serviceErr
 	}
+
+	dir := c.dir(*env)
+	if account, c.adopted, err = c.findAccount(ctx, env); c.adopted {
+		_, _ = fmt.Fprintf(env.Stderr, "Examining Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
+	}
+	return account, err
+}
+
+// findAccount returns the endpoint, Region and credentials, and whether they come from the data directory. A shell that is set up for AWS,
+// even in part, uses a data directory only with --data: a report on another installation could hide an outage.
+func (f installationFlags) findAccount(ctx context.Context, env *Env) (account aws.Config, adopted bool, err error) {
 	if env.signsAsOwner() {
-		return adoptService(ctx, env)
+		account, err = adoptService(ctx, env)
+		return account, false, err
 	}
-	if c.Data == "" {
-		account, err := awsEnvironment(ctx)
+	if f.Data == "" {
+		account, err = awsEnvironment(ctx)
 		blank := account.Region == "" && account.BaseEndpoint == nil && env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") == ""
-		if !blank || !exists(filepath.Join(c.dir(*env), "env")) {
-			return account, err
+		if !blank || !exists(filepath.Join(f.dir(*env), "env")) {
+			return account, false, err
 		}
 	}
-	dir, region := c.dir(*env), env.Getenv("AWS_REGION")
-	if err := c.adopt(ctx, env); err != nil {
-		return aws.Config{}, err
+	region := env.Getenv("AWS_REGION")
+	if err := f.adopt(ctx, env); err != nil {
+		return aws.Config{}, false, err
 	}
-	c.adopted = true
 	if region != "" { // also for CloudHSM CLI
 		if err := os.Setenv("AWS_REGION", region); err != nil {
-			return aws.Config{}, err
+			return aws.Config{}, false, err
 		}
 	}
-	account, err := awsEnvironment(ctx)
-	_, _ = fmt.Fprintf(env.Stderr, "Examining Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
-	return account, err
+	account, err = awsEnvironment(ctx)
+	return account, true, err
 }
 
 // once examines the key stores, and repairs them on demand.
 func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) error {
 	hsms := c.hsms(env, account)
 	found, err := c.examine(ctx, account, hsms)
-	if err == nil && c.askLogin(&env, found) {
-		hsms = c.hsms(env, account)
-		found, err = c.examine(ctx, account, hsms)
-	}
 	if err != nil {
 		c.printFailure(env, found, err)
 		return exitStatus(statusUnexamined)
 	}
 	if err := c.print(env, found); err != nil {
 		return err
+	}
+	if c.askLogin(ctx, &env, found) {
+		return c.once(ctx, env, account)
 	}
 	switch {
 	case !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 }):
@@ -207,8 +213,8 @@ func outcome(found diagnosis.Report) error {
 }
 
 // hsms asks the HSMs with the login in the environment.
-func (c *doctorCommand) hsms(env Env, account aws.Config) *doctor.HSMs {
-	hsms := hsmCLI{env, c.CloudhsmCli}.with(env.Getenv(roleVariable), env.Getenv(pinVariable))
+func (c *doctorCommand) hsms(env Env, account aws.Config) *hsmadmin.HSMs {
+	hsms := env.hsmCLI(c.CloudhsmCli).HSMs()
 	hsms.Administrator = !c.NoHsmLogin && hasAdminLogin(env)
 	hsms.CheckLoginScope = func(ctx context.Context, cluster string) error {
 		return c.checkLoginScope(ctx, env, account, cluster)
@@ -217,7 +223,7 @@ func (c *doctorCommand) hsms(env Env, account aws.Config) *doctor.HSMs {
 }
 
 // examine diagnoses the key stores and checks the installation.
-func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *doctor.HSMs) (diagnosis.Report, error) {
+func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs) (diagnosis.Report, error) {
 	found, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: c.KeyStore, Key: c.Key})
 	if err != nil {
 		found.Region = account.Region
@@ -241,7 +247,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *d
 	return found, nil
 }
 
-func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *doctor.HSMs, about gather.Subject) (diagnosis.Report, error) {
+func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs, about gather.Subject) (diagnosis.Report, error) {
 	if found, err := requireDatabase(ctx, account); err != nil {
 		return found, err
 	}
@@ -302,15 +308,6 @@ func (c *doctorCommand) explain(err error, account aws.Config) error {
 		return hinted{err, "aws kms describe-custom-key-stores"}
 	}
 	return err
-}
-
-// ownShell runs keyward's CloudHSM CLI in this process.
-func ownShell(env Env) func(context.Context, ...string) ([]byte, error) {
-	return func(ctx context.Context, args ...string) ([]byte, error) {
-		var out bytes.Buffer
-		cloudhsmcli.Run(ctx, cloudhsmcli.Env{Args: args, Stdin: strings.NewReader(""), Stdout: &out, Stderr: io.Discard, Getenv: env.Getenv})
-		return out.Bytes(), nil // the output has the error
-	}
 }
 
 // tool returns the command that runs the CloudHSM CLI in the shell that called this program.

@@ -54,6 +54,17 @@ keyward doctor --key-store Payments --fix
 keyward doctor --production
 `,
 
+	"key-store": `
+# Connect a key store after fixing its network
+keyward key-store connect Payments
+
+# See how a locked kmsuser would be repaired
+keyward key-store reset-password Payments --dry-run
+
+# List the keys in the HSMs as kmsuser
+keyward key-store exec Payments -- key list
+`,
+
 	"login": `
 # Sign in with your browser
 keyward login https://kms.example.com

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/x509"
@@ -16,6 +15,7 @@ import (
 
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/login"
+	"keyward/internal/command/prompt"
 )
 
 // loginCommand is `keyward login`.
@@ -185,22 +185,7 @@ func choose[T any](ctx context.Context, env Env, flag, given string, options []T
 	}
 }
 
-// readLine reads a line that a person types at a terminal, until ctx ends.
+// readLine reads the answer to a question that has already been printed.
 func readLine(ctx context.Context, env Env) (string, error) {
-	var line string
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		line, err = bufio.NewReader(env.Stdin).ReadString('\n')
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		if line != "" && errors.Is(err, io.EOF) {
-			err = nil
-		}
-		return strings.TrimSpace(line), err
-	case <-ctx.Done():
-		return "", ctx.Err()
-	}
+	return prompt.Dialog{In: env.Stdin, Out: io.Discard}.Line(ctx, "")
 }

@@ -5,33 +5,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"golang.org/x/term"
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
-	"keyward/internal/base/usertext"
-	"keyward/internal/command/cloudhsmcli"
+	"keyward/internal/command/hsmadmin"
 	"keyward/internal/operator"
 )
 
 // restoreKeys is `keyward admin restore-keys`.
 type restoreKeys struct {
-	Cluster      string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
-	File         string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE"`
-	Force        bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
-	Key          []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
-	Label        []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
-	Backup       string   `help:"Restore from this cluster backup only. By default, the missing keys of every HSM user are restored. To select specific keys, add --key or --label." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
-	PasswordFile string   `help:"Read the HSM admin password from this file." absent:"use the admin credentials in CLOUDHSM_PIN, or prompt" placeholder:"FILE"`
-	DryRun       bool     `help:"List the keys without restoring them."`
+	Cluster string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
+	File    string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE"`
+	Force   bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
+	Key     []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
+	Label   []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
+	Backup  string   `help:"Restore from this cluster backup only. By default, the missing keys of every HSM user are restored. To select specific keys, add --key or --label." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
+	DryRun  bool     `help:"List the keys without restoring them."`
 
 	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`
+	hsmAdminFlags
 	rootKeyFlags
 }
 
@@ -44,7 +42,7 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	user, password, err := c.login(env)
+	user, password, err := c.login(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -174,25 +172,17 @@ func (c *restoreKeys) conclude(text *strings.Builder, keys int, out operator.Res
 	}
 }
 
-// login returns the name and password of an admin of the HSMs. It does not try a crypto user's CLOUDHSM_PIN.
-func (c *restoreKeys) login(env Env) (user string, password secret.Bytes, err error) {
-	var typed []byte
-	in, ok := env.Stdin.(*os.File)
-	switch {
-	case c.PasswordFile != "":
-		typed, err = os.ReadFile(c.PasswordFile)
-	case env.Getenv(pinVariable) != "" && strings.TrimSpace(env.Getenv(roleVariable)) != "crypto-user":
-		return cloudhsmcli.ReadPin(env.Getenv)
-	case ok && isTerminal(in):
-		fmt.Fprint(env.Stderr, "HSM admin password: ")
-		typed, err = term.ReadPassword(int(in.Fd()))
-		fmt.Fprintln(env.Stderr)
+// login returns the name and password of an admin of the HSMs.
+func (c *restoreKeys) login(ctx context.Context, env Env) (string, secret.Bytes, error) {
+	login, err := c.givenLogin(env)
+	user := cmp.Or(login.User, "admin")
+	if err != nil || !login.Password.Empty() {
+		return user, login.Password, err
 	}
-	if err != nil {
-		return "", password, fmt.Errorf("reading the HSM admin password: %w", err)
+
+	password, err := env.dialog().Password(ctx, "HSM admin password: ")
+	if errors.Is(err, io.EOF) || err == nil && password.Empty() {
+		err = hinted{hsmadmin.ErrNoPassword, adminPasswordHint}
 	}
-	if password = secret.New(usertext.Secret(typed)); password.Empty() {
-		err = hinted{errors.New("the HSM admin password is missing"), "add --password-file FILE, or: export " + roleVariable + "=admin " + pinVariable + "=admin:PASSWORD"}
-	}
-	return "admin", password, err
+	return user, password, err
 }

@@ -32,6 +32,13 @@ var serviceRules = map[string]serviceRule{
 	"clock advance": {destructive: true},
 	"clock confirm": {destructive: true},
 
+	// These ask for confirmation themselves.
+	"key-store connect":        {},
+	"key-store reset-password": {},
+	"key-store delete-orphans": {},
+	"key-store move":           {},
+	"key-store exec":           {},
+
 	"admin create-key-store":    {},
 	"admin machines":            {},
 	"admin copies":              {},

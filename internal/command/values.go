@@ -99,7 +99,7 @@ func readValue(v *kong.Value) error {
 			return nil
 		}
 		read = readPath
-	case "NAME", "ID|NAME", "NAME=VALUE": // may contain any character
+	case "NAME", "ID|NAME", "NAME=VALUE", "COMMAND": // may contain any character
 		return nil
 	}
 	if v.Tag.Has("s3") {

@@ -11,7 +11,7 @@ import (
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/performer"
+	"keyward/internal/diagnosis/performer"
 )
 
 // waitCommand is `keyward wait`. It uses only AWS's APIs, which define no waiters for these states.

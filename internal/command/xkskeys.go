@@ -5,19 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"golang.org/x/term"
-
 	"keyward/internal/api/xks"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
-	"keyward/internal/base/usertext"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/clusters"
 	"keyward/internal/hsm/hsmclient"
@@ -115,7 +111,7 @@ func checkProxyDevice(text string) error {
 }
 
 // cluster returns the settings for --cluster-id.
-func (c *xksInit) cluster(env Env) (*xksproxy.Cluster, error) {
+func (c *xksInit) cluster(ctx context.Context, env Env) (*xksproxy.Cluster, error) {
 	if strings.EqualFold(c.User, "kmsuser") { // HSMs ignore the case
 		return nil, hinted{errors.New("kmsuser is reserved for KMS: the proxy would expose all of its keys"),
 			"keyward cloudhsm-cli user create --role crypto-user --username xks"}
@@ -129,28 +125,25 @@ func (c *xksInit) cluster(env Env) (*xksproxy.Cluster, error) {
 			return nil, err
 		}
 	}
-	password, err := c.password(env)
+	password, err := c.password(ctx, env)
 	return &xksproxy.Cluster{ID: c.ClusterID, User: c.User, Password: xksproxy.Secret{Bytes: password}, Configurations: where}, err
 }
 
 // password does not try the CLOUDHSM_PIN of another user.
-func (c *xksInit) password(env Env) (password secret.Bytes, err error) {
-	var typed []byte
+func (c *xksInit) password(ctx context.Context, env Env) (password secret.Bytes, err error) {
 	user, ofVariable, unset := cloudhsmcli.ReadPin(env.Getenv)
 	switch {
 	case c.PasswordFile != "":
-		typed, err = os.ReadFile(c.PasswordFile)
+		password, err = readPasswordFile(c.PasswordFile)
 	case unset == nil && user == c.User:
 		return ofVariable, nil
 	case isTerminal(env.Stdin):
-		fmt.Fprintf(env.Stderr, "Password of the crypto user %s: ", terminal.Visible(c.User))
-		typed, err = term.ReadPassword(int(env.Stdin.(*os.File).Fd()))
-		fmt.Fprintln(env.Stderr)
+		password, err = env.dialog().Password(ctx, "Password of the crypto user "+terminal.Visible(c.User)+": ")
 	}
 	if err != nil {
 		return password, fmt.Errorf("reading the crypto user's password: %w", err)
 	}
-	if password = secret.New(usertext.Secret(typed)); password.Empty() {
+	if password.Empty() {
 		err = hinted{errors.New("the crypto user's password is missing"), "add --password-file FILE, or: export " + pinVariable + "=USER:PASSWORD"}
 	}
 	return password, err

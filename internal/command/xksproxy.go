@@ -106,7 +106,7 @@ func (c *xksInit) Run(ctx context.Context, env Env) (err error) {
 	if c.Device != "" {
 		s.Device, err = c.Device, checkProxyDevice(c.Device)
 	} else {
-		s.Cluster, err = c.cluster(env)
+		s.Cluster, err = c.cluster(ctx, env)
 	}
 	if err != nil {
 		return err

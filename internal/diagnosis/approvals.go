@@ -73,9 +73,9 @@ func (c *chain) performCeremony(s Step, y ceremony) Step {
 		s = s.costs("If the HSMs require a client certificate, you are also prompted for the certificate and key files.")
 	}
 	if n := c.approvals(y.service); n > 0 {
-		s.Approve = signToken(tokenFile(y.service))
+		s.Approve = c.program() + " key-store sign " + tokenFile(y.service)
 		s = s.costs(fmt.Sprintf("Each change requires approval from %d HSM admins%s. "+
-			"Generate the token file %s, and stay logged in while they sign it.", n, c.approvers(), tokenFile(y.service)))
+			"Generate the token file %s, and stay logged in while they sign it.", n, ListApprovers(c.Users.Value), tokenFile(y.service)))
 		if s.Interrupts {
 			s = s.costs("The key store is disconnected first, so begin only when the approvers are ready.")
 		}
@@ -137,10 +137,10 @@ func (one change) call(program string, first ...any) Call {
 
 func tokenFile(service string) string { return service + ".token" }
 
-// approvers returns the names of the administrators who have registered a public key, in parentheses, or "".
-func (c *chain) approvers() string {
+// ListApprovers returns the names of the administrators who have registered a public key, in parentheses, or "".
+func ListApprovers(users []User) string {
 	var names []string
-	for _, u := range c.Users.Value {
+	for _, u := range users {
 		if u.Role == "admin" && u.Approves {
 			names = append(names, u.Name)
 		}
@@ -149,17 +149,6 @@ func (c *chain) approvers() string {
 		return ""
 	}
 	return " (eligible: " + strings.Join(names, ", ") + ")"
-}
-
-// signToken returns the commands with which an administrator reads a token file and adds a signature. They do not sign the digest in the
-// file, because the requester could put another one there, such as that of a login with MFA.
-func signToken(file string) string {
-	return Step{}.
-		line(`jq -r .approval_data ` + file + ` | base64 -d > request.txt && cat -v request.txt && echo`).
-		line(`printf 'To approve this, type your user name: ' && read -r APPROVER && printf 'Private key file: ' && read -r PRIVATE`).
-		line(`openssl dgst -sha256 -sign "$PRIVATE" -out token.sig request.txt`).
-		line(`jq --arg username "$APPROVER" --arg signature "$(openssl base64 -A -in token.sig)" '.signatures += [{$username, role: "admin", $signature}]' ` + file + ` > token.new`).
-		line(`mv token.new ` + file).Command
 }
 
 // costs adds a sentence to what the reader must know before a step.

@@ -110,3 +110,10 @@ func (s Step) line(command string) Step {
 	s.Command += command
 	return s
 }
+
+// orElse lets a failed call count as a success if another command succeeds. It makes a step
+// repeatable, for example by confirming that the target of a deletion is already gone.
+func (c Call) orElse(command string) Call {
+	c.command = "{ " + c.command + " ||\n  " + command + "; }"
+	return c
+}

@@ -262,7 +262,7 @@ func (p *planner) planExternal() {
 		p.add(Step{Purpose: text})
 	}
 	if p.reconnect {
-		p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes a few seconds (about five minutes on " +
+		p.add(p.connectStep(Step{Purpose: "Connect the key store.", Cost: "This takes a few seconds (about five minutes on " +
 			"AWS). The keys are then usable."}))
 	}
 	p.addOnce(p.steps...)

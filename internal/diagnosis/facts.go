@@ -43,6 +43,8 @@ type Facts struct {
 	Usage  Usage
 	// Tool is the command that runs CloudHSM CLI, such as "keyward cloudhsm-cli", with quotes where a shell needs them. Repairs contain it.
 	Tool string
+	// OnAWS is set if the endpoint is AWS itself.
+	OnAWS bool
 	// Program is the command that runs keyward if Tool is another program. The default is "keyward".
 	Program string
 	// Environment is the command that sets up a shell for the steps. See KeyStore.Environment.
@@ -83,6 +85,8 @@ type Missing struct {
 	Uncertified bool
 	// NoLogin is set if the doctor was not given the password of the HSMs' administrator.
 	NoLogin bool
+	// LoginRejected is set if the HSMs rejected the login that it was given.
+	LoginRejected bool
 	// Throttled is set if the service throttled the call, which says nothing about the fact.
 	Throttled bool
 }
@@ -141,6 +145,9 @@ type Store struct {
 	FullLog Fact[[]LogEntry] // like Log, but about all users
 	Key     *Key             // nil if the diagnosis is about the whole store
 	Unseen  []Unknown        // what else could not be read
+
+	// FailedLogins is the highest count of kmsuser's consecutive wrong passwords on any HSM. It is read with Log.
+	FailedLogins int
 }
 
 // Key is the KMS key that a diagnosis is about.
@@ -194,8 +201,9 @@ type Failure struct{ Code, Message string }
 // User is a user of the HSMs, as `user list` of CloudHSM CLI shows it.
 type User struct {
 	Name     string
-	Role     string // "crypto-user", "admin", …
-	Locked   string // "true", "false" or "inconsistent": on some HSMs only
+	Role     string   // "crypto-user", "admin", …
+	Locked   string   // "true", "false" or "inconsistent": on some HSMs only
+	LockedOn []string // the IDs of those HSMs, if they are known
 	MFA      bool
 	Approves bool   // the user has registered a public key for approvals
 	Coverage string // "full" if all HSMs have the user

@@ -2,10 +2,8 @@ package diagnosis
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-
-	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"time"
 
 	"keyward/internal/hsm/hsmproto"
 )
@@ -58,37 +56,68 @@ func (c *chain) openSession() *LogEntry {
 const warnFailures = 3
 
 func nearLockOut(c *chain) []found {
-	f := found{needs: needs{reconnect: true}}
-	if user := c.kmsuser(); user != nil && user.Locked != lockedNowhere {
-		f.sentence = "kmsuser is locked out on some HSMs. KMS can log in only to the remaining HSMs."
-		f.evidence = []Evidence{c.Users.evidence("kmsuser is locked: " + user.Locked)}
-		f.needs.password = true
-		return []found{f}
-	}
-	if c.failed(kmstypes.ConnectionErrorCodeTypeUserLoggedIn) {
-		return nil // the attempts of KMS failed, but not because of a wrong password
-	}
-	failures := make(map[string]LogEntry) // by HSM: the last failure, with the sum since the last success
-	for _, e := range c.Log.Value {
-		switch {
-		case e.Failed > 0:
-			e.Failed += failures[e.HsmId].Failed
-			failures[e.HsmId] = e
-		case e.Opcode == hsmproto.AuditLogin || e.Opcode == hsmproto.AuditChangePswd:
-			delete(failures, e.HsmId)
+	all := otherClient(c)
+
+	switch {
+	case c.HasLockout():
+		f := found{
+			sentence: "kmsuser is locked out on some HSMs. KMS can log in only to the remaining HSMs.",
+			evidence: []Evidence{c.Users.evidence("kmsuser is locked: " + c.kmsuser().Locked)},
+			needs:    needs{reconnect: true, password: true},
 		}
-	}
-	var worst LogEntry
-	for _, id := range slices.Sorted(maps.Keys(failures)) {
-		if failures[id].Failed > worst.Failed {
-			worst = failures[id]
+		if c.connected() && c.hasProcedures() {
+			f.needs = needs{unlock: true}
 		}
+		return append(all, f)
+
+	case c.FailedLogins >= warnFailures && c.Log.Known() && (!c.connected() || c.Use.Value != nil):
+		// KMS's next login resets the count. A working store is logged in, so no more failures are counted.
+		return append(all, found{
+			sentence: fmt.Sprintf("%d consecutive kmsuser logins have failed. The HSM locks the user after %d.",
+				c.FailedLogins, hsmproto.MaxWrongPasswords),
+			evidence: []Evidence{c.Log.evidence(fmt.Sprint("KmsuserFailedLogins ", c.FailedLogins))},
+			needs:    needs{reconnect: !c.connected()},
+		})
+
+	default:
+		return all
 	}
-	if worst.Failed < warnFailures {
+}
+
+// retryWindow is how long after its last failed login a client is assumed to be still retrying.
+const retryWindow = 2 * time.Minute
+
+// otherClient finds a client that keeps trying to log in as kmsuser while KMS is logged in. The HSMs
+// log these attempts, but count them only once KMS has logged out.
+func otherClient(c *chain) []found {
+	if !c.connected() || c.Use.Value != nil {
 		return nil
 	}
-	f.sentence = fmt.Sprintf("%d consecutive kmsuser logins have failed. The HSM locks the user after %d.",
-		worst.Failed, hsmproto.MaxWrongPasswords)
-	f.evidence = []Evidence{c.logEvidence(&worst, "the login failed")}
-	return []found{f}
+
+	// An HSM on which kmsuser is locked never logs a success, so the others' logins count for it.
+	since := c.Log.At.Add(-retryWindow)
+	if login := c.lastEntry(hsmproto.AuditLogin); login != nil && login.Time.After(since) {
+		since = login.Time
+	}
+
+	var last LogEntry
+	attempts := 0
+	for _, e := range c.Log.Value {
+		if e.Opcode == hsmproto.AuditLogin && e.Failed > 0 && e.Time.After(since) {
+			attempts += e.Failed
+			last = e
+		}
+	}
+	if attempts < warnFailures {
+		return nil
+	}
+
+	return []found{{
+		sentence: "Another client has repeatedly tried to log in as kmsuser in the last two minutes. " +
+			"It can lock the user as soon as KMS logs out.",
+		evidence: []Evidence{c.logEvidence(&last, "the login was rejected, but not counted")},
+		needs: needs{advice: []string{
+			"Stop the client that logs in as kmsuser. Until then, do not disconnect the key store or restart keyward.",
+		}},
+	}}
 }

@@ -211,7 +211,11 @@ func (c *chain) unknown() []Unknown {
 			if u.link == LinkUser && c.unconfigured() {
 				one.Remedy = c.trust(c.clusterID())
 			}
-			if name := c.admin().Name; strings.HasPrefix(missing.Remedy, ExportLogin) && name != "admin" {
+			needsLogin := missing.NoLogin || missing.LoginRejected
+			if needsLogin && len(c.Deleted.Value) > 0 {
+				one.HsmAdmin = c.admin().Name
+			}
+			if name := c.admin().Name; needsLogin && name != "admin" {
 				one.Remedy = ExportLogin + name + ":PASSWORD"
 			} else if missing.NoLogin && c.AdminPassword != "" {
 				one.Remedy = ExportLogin + terminal.Commandf(`admin:"$(cat %s)"`, c.AdminPassword)
@@ -229,6 +233,4 @@ func (c *chain) unknown() []Unknown {
 const ExportLogin = "export CLOUDHSM_ROLE=admin CLOUDHSM_PIN="
 
 // NeedsLogin reports whether the login of the HSMs' administrator could confirm or rule out an orphan.
-func (u Unknown) NeedsLogin() bool {
-	return strings.HasPrefix(u.Why, unverifiedOrphans) && strings.HasPrefix(u.Remedy, ExportLogin)
-}
+func (u Unknown) NeedsLogin() bool { return u.HsmAdmin != "" }

@@ -73,11 +73,12 @@ func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
 	s := Step{Purpose: purpose, Cost: c.askPassword(), Calls: []Call{newCall("", "keyward", "RestoreKeys", input)}}
 	s.PasswordFile = c.AdminPassword
 	if c.admin().MFA {
-		s = s.costs("This command cannot log in as " + c.admin().Name +
-			", who has MFA enabled. In CLOUDHSM_PIN, specify an admin without MFA, and enter that user's password.")
+		s = s.costs("This command cannot log in as " + c.admin().Name + ", who has MFA enabled. With --admin, specify an admin without MFA.")
 	}
-	return s.line(c.readAdminPassword()).
-		line(c.asAdmin() + c.program() + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
+	if c.admin().Name != "admin" {
+		options = append(options, "--admin", c.admin().Name)
+	}
+	return s.line(c.program() + " " + terminal.Command(append([]string{"admin", "restore-keys", "--cluster", c.clusterID()}, options...)...))
 }
 
 // forks finds keys of programs that only the backup of a former HSM has. They are lost when that backup expires.

@@ -81,7 +81,7 @@ var manualSections = map[string]string{
 	"user-mfa":               troubleshooting + "kmsuser.md#kmsuser-has-mfa",
 	"user-not-found":         troubleshooting + "kmsuser.md#kmsuser-does-not-exist",
 	"user-logged-in":         troubleshooting + "kmsuser.md#kmsuser-is-logged-in",
-	"near-lock-out":          troubleshooting + "alerts.md#kmsusernearlockout",
+	"near-lock-out":          troubleshooting + "kmsuser.md",
 
 	"no-backup":        ManualNoBackup,
 	"old-backup":       ManualNoBackup,

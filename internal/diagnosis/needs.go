@@ -13,6 +13,7 @@ type needs struct {
 	password  bool           // set a new password of kmsuser, in the cluster and in KMS
 	user      bool           // create kmsuser on the HSMs that lack it, and give KMS its password
 	mfa       bool           // end the multi-factor authentication of kmsuser
+	unlock    bool           // replace the HSMs on which kmsuser is locked
 	logout    bool           // end other sessions of kmsuser
 	hsm       bool           // an active HSM
 	secondHsm bool           // an active HSM in another zone
@@ -41,6 +42,7 @@ func (n *needs) add(more needs) {
 	n.password = n.password || more.password
 	n.user = n.user || more.user
 	n.mfa = n.mfa || more.mfa
+	n.unlock = n.unlock || more.unlock
 	n.logout = n.logout || more.logout
 	n.hsm = n.hsm || more.hsm
 	n.secondHsm = n.secondHsm || more.secondHsm

@@ -8,12 +8,13 @@ import "slices"
 //
 // The rules for each part of the chain are in repairnetwork.go, repaircluster.go, repairhsms.go, repairuser.go, repairbackups.go and
 // repairstore.go. quotas.go makes room for new clusters and HSMs. tidy.go and repairorphans.go have the steps
-// that can be done at any time. repairoutage.go protects a store that is in service.
+// that can be done at any time. procedure.go turns a step into a `keyward key-store` command.
 type planner struct {
 	*chain
 	needs
 	target  any            // the cluster to which the store will be connected: its ID, or newCluster
 	moved   bool           // this is not the store's cluster yet
+	partial bool           // that cluster may lack some of the store's keys
 	freed   map[string]int // planned deletions of network interfaces, by subnet
 	emptied []string       // related clusters whose HSMs are deleted for the quota
 	planned []Step
@@ -48,6 +49,9 @@ func (n needs) plan(c *chain) *planner {
 		p.addHsms()
 	}
 	p.reconnectStore()
+	if n.unlock && !p.password && !p.moved {
+		p.replaceLockedHSMs()
+	}
 	if urgent {
 		p.addHsms()
 		p.freeAddresses(false)

@@ -1,8 +1,6 @@
 package diagnosis
 
 import (
-	"strings"
-
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/terminal"
@@ -11,56 +9,41 @@ import (
 // deleteOrphans deletes the key material of deleted KMS keys. It is planned for a connected store,
 // because the steps before it connect the store.
 func (p *planner) deleteOrphans() {
-	after := *p.Store
-	after.Entry.ConnectionState = kmstypes.ConnectionStateTypeConnected
-	then := &planner{chain: &chain{&after, p.Facts}, target: p.target}
+	s := Step{Deletes: true, Tidies: true}
+	if !p.hasProcedures() {
+		after := *p.Store
+		after.Entry.ConnectionState = kmstypes.ConnectionStateTypeConnected
+		then := &planner{chain: &chain{&after, p.Facts}, target: p.target}
 
-	p.add(then.orphanDeletion(p.orphans))
-}
-
-func (p *planner) orphanDeletion(labels []string) Step {
-	outage := "for a few seconds (up to 20 minutes on AWS)"
-	if p.needsShell(userService) {
-		outage = "until you leave the CloudHSM CLI shell, and on AWS for up to 20 minutes more"
+		p.add(then.deleteAsKmsuser(s, p.orphans))
+		return
 	}
 
-	s := p.preparePasswordReset(Step{
-		Purpose: "Delete the orphaned key material as its owner, kmsuser. " +
-			"The commands first confirm that each KMS key no longer exists.",
-		Cost: "This disconnects the key store " + outage + ". Data encrypted under the deleted keys is already lost. " +
-			"However, keep the key material if the KMS database was restored from an older copy, because the KMS " +
-			"keys may only be missing from that copy.",
-		Deletes: true,
-		Tidies:  true,
-	})
+	s.Purpose = "Delete the orphaned key material. The key store stays connected."
+	for _, key := range p.orphans {
+		input := []any{"CustomKeyStoreId", p.id(), "KeyArn", key}
+		s.Calls = append(s.Calls, newCall("", "keyward", "DeleteOrphanedKeyMaterial", input))
+	}
+	p.add(p.performedBy(s, Procedure{Name: ProcedureDeleteOrphans, confirms: true}))
+}
+
+// deleteAsKmsuser adds the commands of AWS's guide.
+func (p *planner) deleteAsKmsuser(s Step, labels []string) Step {
+	s.Purpose = "Delete the orphaned key material as its owner, kmsuser. " +
+		"The commands first confirm that each KMS key no longer exists."
+	s = p.preparePasswordReset(s)
 
 	var deletions []Call
-	var absent []string
 	for _, label := range labels {
-		deletions = append(deletions, p.deleteMaterial(label))
-		absent = append(absent, p.materialIsAbsent(terminal.Shell(p.asAdmin()), label))
+		filter := "attr.label=" + label
+		s = s.line(terminal.Commandf("aws kms describe-key --key-id %s 2>&1 | grep 'NotFoundException.*does not exist'", label))
+		if !p.needsShell(userService) {
+			s = s.line(terminal.Commandf("%s key list --cluster-id %s --filter %s | grep key-reference",
+				terminal.Shell(p.asAdmin())+p.tool(), p.target, filter))
+		}
+
+		deletion := change{"key delete", []any{"Filter", filter}}
+		deletions = append(deletions, deletion.call(string(asUser+p.tool()), "ClusterId", p.target))
 	}
-
-	remove := func(s Step) Step { return p.resetPassword(s, deletions...) }
-	if p.admin().MFA { // no single command can list keys before the disconnect
-		return remove(s)
-	}
-
-	head := "if " + strings.Join(absent, " &&\n  ") + "; then\n  echo 'The key material is already deleted.'\nelse"
-	return s.block(head, remove, "fi")
-}
-
-// deleteMaterial returns the call that deletes key material. Its command first asks KMS.
-func (p *planner) deleteMaterial(label string) Call {
-	c := change{"key delete", []any{"Filter", "attr.label=" + label}}.call(string(asUser+p.tool()), "ClusterId", p.target)
-
-	orphaned := terminal.Commandf("aws kms describe-key --key-id %s 2>&1 | grep 'NotFoundException.*does not exist'", label)
-	c.command = "if " + orphaned + "; then\n  " + p.materialIsAbsent(asUser, label) + " ||\n  " + c.command + "\nfi"
-	return c
-}
-
-// materialIsAbsent returns a command that succeeds only if the HSMs report no key with the label.
-func (p *planner) materialIsAbsent(login terminal.Shell, label string) string {
-	return terminal.Commandf(`%s key list --cluster-id %s --filter %s | grep -q '"total_key_count": 0'`,
-		login+p.tool(), p.target, "attr.label="+label)
+	return p.resetPassword(s, deletions...)
 }

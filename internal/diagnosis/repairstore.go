@@ -28,35 +28,54 @@ func (p *planner) reconnectStore() {
 	p.requireFreeUserName()
 
 	switch {
-	case p.password || p.user:
-		p.add(p.resetPassword(p.preparePasswordReset(Step{Purpose: p.purposeOfPassword()})))
 	case p.moved:
 		p.add(p.moveStore())
-	case p.inService():
-		s := p.warnOfOutage(Step{Purpose: "Disconnect and reconnect the key store."})
-		p.add(p.whileDisconnected(s, func(s Step) Step { return s }, nil))
-	case p.is(kmstypes.ConnectionStateTypeDisconnecting):
-		p.add(p.disconnect(Step{Purpose: "Wait until the key store is disconnected.", Waits: true}))
-	case !p.is(kmstypes.ConnectionStateTypeDisconnected):
-		p.add(p.disconnect(Step{Purpose: "Disconnect the key store."}))
-	}
-	if p.inService() {
-		return // the step has reconnected the store
+	case p.password || p.user:
+		s := p.resetPassword(p.preparePasswordReset(Step{Purpose: p.purposeOfPassword()}))
+		reset := Procedure{Name: ProcedureResetPassword, Force: s.Interrupts, confirms: s.Interrupts, logsIn: true}
+		p.add(p.performedBy(s, reset))
+	case p.is(kmstypes.ConnectionStateTypeDisconnected):
+		p.add(p.connectStep(Step{Purpose: "Connect the key store.", Cost: costOfConnecting}))
+	case !p.connected():
+		p.add(p.connectStep(p.disconnect(Step{Purpose: "Disconnect and reconnect the key store.", Cost: costOfConnecting})))
 	}
 
 	if e := p.lastEvent("ConnectCustomKeyStore", "UpdateCustomKeyStore"); e != nil && e.Name == "UpdateCustomKeyStore" && p.is(kmstypes.ConnectionStateTypeDisconnected) {
 		p.reached = append(p.reached, newEvidence(p.Events.Source, e.Time, "The key store was changed by "+e.By+"."))
 	}
-	p.add(p.connect(Step{Purpose: "Connect the key store.", Cost: "This takes a few seconds (up to 20 minutes on AWS). " +
-		"The keys are then usable."}))
+}
+
+const costOfConnecting = "On AWS, connecting takes up to 20 minutes."
+
+func (p *planner) connectStep(s Step) Step {
+	return p.performedBy(p.connect(s), Procedure{Name: ProcedureConnect})
 }
 
 // moveStore returns the step that switches the store to the restored cluster.
 func (p *planner) moveStore() Step {
-	s := p.configure(p.warnOfOutage(Step{Purpose: fmt.Sprintf("Switch the key store to %s.", p.targetName())}))
-	return p.whileDisconnected(p.verifyTarget(s), func(s Step) Step {
-		return s.with(AWSCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target))
-	}, nil)
+	move := Procedure{
+		Name:             ProcedureMove,
+		KeepPassword:     !p.password,
+		AllowMissingKeys: p.partial,
+		confirms:         true,
+		logsIn:           p.password,
+	}
+	move.Cluster, _ = p.target.(string)
+
+	if p.password {
+		return p.performedBy(p.resetPassword(p.preparePasswordReset(Step{Purpose: p.purposeOfPassword()})), move)
+	}
+
+	s := p.configure(Step{Purpose: fmt.Sprintf("Switch the key store to %s.", p.targetName())})
+	update := AWSCall("kms", "UpdateCustomKeyStore", "CustomKeyStoreId", p.id(), "CloudHsmClusterId", p.target)
+	return p.performedBy(p.connect(p.disconnect(s).with(update)), move)
+}
+
+// replaceLockedHSMs adds a step without calls, because a deletion is safe only after a wait.
+func (p *planner) replaceLockedHSMs() {
+	s := Step{Purpose: "Replace the HSMs on which kmsuser is locked. Each new HSM is added before the old one is " +
+		"deleted, and the key store stays connected."}
+	p.add(p.performedBy(s, Procedure{Name: ProcedureResetPassword, confirms: true}))
 }
 
 // verifyTarget lets a step check that KMS will accept the restored cluster before it disconnects.
@@ -76,7 +95,8 @@ func (p *planner) warnOfOutage(s Step) Step {
 	switch {
 	case s.Cost != "":
 	case s.Interrupts:
-		s.Cost = "The key store's keys are unavailable until it reconnects. On AWS, connecting takes up to 20 minutes."
+		s.Cost = "The key store's keys are unavailable until it reconnects. " + costOfConnecting +
+			" If a command fails, the key store may stay disconnected: run the doctor again."
 	default:
 		s.Cost = "The key store's keys are already unavailable, so this causes no further downtime."
 	}

@@ -83,10 +83,18 @@ func (p *planner) preparePasswordReset(s Step) Step {
 	}
 
 	s = p.prepareCeremony(p.verifyTarget(s), p.passwordCeremony())
-	return p.verifyAdmin(s)
+	if p.needsShell(userService) {
+		return s
+	}
+	return s.line(p.tryLogin(terminal.Shell(p.asAdmin())))
 }
 
-// resetPassword lets a step give kmsuser a random password, which also unlocks the user, and then
+// tryLogin returns a command that succeeds if the HSMs accept a login.
+func (p *planner) tryLogin(login terminal.Shell) string {
+	return terminal.Commandf("%s key list --cluster-id %s --max-items 1", login+p.tool(), p.target)
+}
+
+// resetPassword adds the commands of AWS's guide that give kmsuser a random password, and then
 // make further calls as kmsuser. KMS replaces the password when it connects. It gets the password
 // only if the HSMs have accepted it: otherwise it would lose the one that works.
 func (p *planner) resetPassword(s Step, further ...Call) Step {
@@ -96,35 +104,20 @@ func (p *planner) resetPassword(s Step, further ...Call) Step {
 	}
 	update := AWSCall("kms", "UpdateCustomKeyStore", append(changed, "KeyStorePassword", newPassword)...)
 
-	work := func(s Step) Step {
-		s = p.performCeremony(s, p.passwordCeremony())
-		if p.needsShell(userService) { // its exit status does not show whether the changes succeeded
-			s = s.line(p.tryLogin(asUser))
-		}
-		return s.with(update).with(further...)
+	s = p.performCeremony(p.disconnect(s), p.passwordCeremony())
+	if p.needsShell(userService) { // its exit status does not show whether the changes succeeded
+		s = s.line(p.tryLogin(asUser))
 	}
-
-	// The HSMs may have applied a change whose response was lost.
-	cleanup := func(s Step) Step { return s.line(p.tryLogin(asUser)).with(update) }
-
-	return p.whileDisconnected(s, work, cleanup)
-}
-
-var changePassword = change{
-	"user change-password", []any{"Username", "kmsuser", "Role", "crypto-user", "Password", newPassword},
+	return p.connect(s.with(update).with(further...))
 }
 
 func (p *planner) passwordCeremony() ceremony {
-	y := ceremony{
+	return ceremony{
 		cluster: p.target,
 		service: userService,
 		setup:   `NEW=$(openssl rand -hex 16)`,
 		changes: p.kmsuserChanges(),
 	}
-	if p.user || p.mfa {
-		y.fallback = changePassword.call(p.asAdmin()+p.Tool, "ClusterId", p.target).command
-	}
-	return y
 }
 
 // kmsuserChanges returns the commands of CloudHSM CLI after which kmsuser can log in with the new password alone.
@@ -139,7 +132,7 @@ func (p *planner) kmsuserChanges() (all []change) {
 	case p.mfa:
 		add("change-mfa token-sign", "Deregister", true, "ChangeQuorum", true, "ChangePassword", newPassword)
 	case p.password || !p.user:
-		all = append(all, changePassword)
+		add("change-password", "Password", newPassword)
 	}
 	return all
 }

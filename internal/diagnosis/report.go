@@ -197,15 +197,19 @@ type Step struct {
 	// Calls are the changes that Command makes, in this order. They do not wait for their effects, and lack the conditions of steps that
 	// delete something.
 	Calls []Call `json:"calls,omitempty"`
-	// Fixable is set if `keyward doctor --fix` makes the calls. Only the repairs of KeyStore and Clients have it.
+	// Fixable is set if `keyward doctor --fix` performs the step. Only the repairs of KeyStore and Clients have it.
 	Fixable bool `json:"fixable,omitempty"`
-	// Configure is the part of Command that gives CloudHSM CLI the CA certificate of a cluster. No call can do that for the reader's shell.
+	// Configure is a command that, like Command, gives CloudHSM CLI the CA certificate of a cluster. No call can do that for the reader's shell.
 	Configure string `json:"configure,omitempty"`
-	// Approve has the commands with which each approver signs the token while Command waits. It is empty if the step needs no approvals.
+	// Approve is the command with which each approver signs the token while Command waits. It is empty if the step needs no approvals.
 	Approve string `json:"approve,omitempty"`
 
-	typed []string
+	typed     []string
+	procedure Procedure
 }
+
+// Procedure returns the procedure that performs the step. Its name is empty if there is none.
+func (s Step) Procedure() Procedure { return s.procedure }
 
 // Typed returns the lines that the operator types into the shell of CloudHSM CLI, if single commands cannot make the step's calls.
 func (s Step) Typed() []string { return s.typed }
@@ -232,6 +236,8 @@ type Unknown struct {
 	Remedy string `json:"remedy,omitempty"`
 	// Optional is set if the links can be judged without it.
 	Optional bool `json:"optional,omitempty"`
+	// HsmAdmin is the HSM admin whose login could confirm or rule out orphaned key material.
+	HsmAdmin string `json:"hsmAdmin,omitempty"`
 }
 
 // BeforeCommand separates a warning from a command that is too long for its last sentence.

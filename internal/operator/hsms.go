@@ -93,6 +93,7 @@ func (s *HSMService) getHsmAuditLog(ctx context.Context, c *operation.Call, in *
 		return nil, hsmFault(err, "HSM %s is not responding. See the cluster's StateMessage for the cause.", *in.HsmId)
 	}
 	out := &GetHsmAuditLogOutput{Records: make([]string, len(page.Records)), Entries: make([]diagnosis.LogEntry, len(page.Records))}
+	out.KmsuserFailedLogins = s.HSMs.Health(*in.HsmId).Status.WrongPasswords["kmsuser"]
 	for n := range page.Records {
 		out.Records[n], out.Entries[n] = page.Records[n].String(), diagnosis.NewLogEntry(*in.HsmId, &page.Records[n])
 	}

@@ -186,6 +186,8 @@ type Stores interface {
 type HSMs interface {
 	// AuditLog reads a page of an HSM's own log of management commands, from a sequence number on.
 	AuditLog(ctx context.Context, hsmID string, from uint64) (hsmproto.AuditLogReply, error)
+	// Health returns the status that an HSM reported last.
+	Health(hsmID string) cloudhsm.Health
 	// Strays returns the directories of former HSMs that cannot become backups.
 	Strays(ctx context.Context) ([]cloudhsm.Stray, error)
 	// Directories returns the directories of all HSMs on all machines, including retired ones.

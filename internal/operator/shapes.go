@@ -189,6 +189,10 @@ type GetHsmAuditLogOutput struct {
 	Records   []string
 	Entries   []diagnosis.LogEntry
 	NextToken *string // nil at the end of the log
+
+	// KmsuserFailedLogins is the highest count of consecutive wrong passwords on any HSM of the cluster. The log also
+	// has logins that the HSMs rejected without counting them.
+	KmsuserFailedLogins int
 }
 
 // DiagnoseKeyStoreInput names the key store to examine. Without an ID, all of the account in the Region are examined.

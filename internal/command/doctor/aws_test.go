@@ -20,7 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/google/go-cmp/cmp"
 
-	"keyward/internal/command/doctor"
+	"keyward/internal/command/hsmadmin"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 )
@@ -109,7 +109,7 @@ func (r *recorded) diagnose() diagnosis.KeyStore {
 	r.t.Helper()
 	server := httptest.NewServer(r)
 	defer server.Close()
-	hsms := &doctor.HSMs{Administrator: r.keys != "", Run: func(_ context.Context, args ...string) ([]byte, error) {
+	hsms := &hsmadmin.HSMs{Administrator: r.keys != "", Run: func(_ context.Context, args ...string) ([]byte, error) {
 		switch got := strings.Join(args, " "); got {
 		case "key list --max-items 1000 --cluster-id cluster-1a23b4cdefg":
 			return []byte(r.keys), nil
@@ -339,7 +339,7 @@ func TestAttachedInterfaces(t *testing.T) {
 // The HSMs lock a user after five wrong passwords, so a refused login is not tried again.
 func TestRefusedLogin(t *testing.T) {
 	logins := 0
-	hsms := doctor.HSMs{Administrator: true, Run: func(context.Context, ...string) ([]byte, error) {
+	hsms := hsmadmin.HSMs{Administrator: true, Run: func(context.Context, ...string) ([]byte, error) {
 		logins++
 		return []byte(`{"error_code":1,"data":"Login failed: Incorrect authentication credentials"}`), nil
 	}}

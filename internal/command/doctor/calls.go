@@ -9,44 +9,32 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"keyward/internal/command/performer"
+	"keyward/internal/command/hsmadmin"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/performer"
 	"keyward/internal/operator"
 )
 
 // Tools make the calls of repairs.
 type Tools struct {
-	AWS aws.Config
-	CLI CLI
+	AWS  aws.Config
+	HSMs hsmadmin.Access
 	// RestoreKeys calls the operation for all pages, and prints the keys.
 	RestoreKeys func(context.Context, operator.RestoreKeysInput) error
-	// KnownAdmin returns the operator's login, or the stored one of name in the clusters with the trust anchor. source names its origin, or is empty.
-	KnownAdmin func(name, trustAnchor string) (login Login, source string)
 }
 
 // perform makes the calls of a step, and waits for the effect of each.
 func (r *Repair) perform(ctx context.Context, step diagnosis.Step) error {
-	if reconnects(step) {
-		if err := r.checkPermissions(ctx, step); err != nil {
-			return err
-		}
+	if step.Procedure().Name != "" {
+		return r.runProcedure(ctx, step)
 	}
 
 	values, err := r.prepare(ctx, step)
-	defer values.wipe()
+	defer values.admin.Password.Wipe()
 	if err != nil {
 		return err
 	}
-
-	failed, err := r.makeCalls(ctx, step, values)
-	if err == nil || !reconnects(step) || connectionFailed(err) {
-		return err
-	}
-
-	if cleanupErr := r.reconnect(ctx, step, failed, values); cleanupErr != nil {
-		return fmt.Errorf("%w; reconnecting the key store also failed: %w", err, cleanupErr)
-	}
-	return fmt.Errorf("%w; the key store is CONNECTED", err)
+	return r.makeCalls(ctx, step, values)
 }
 
 // connectionFailed reports whether KMS has tried to connect the key store, and failed.
@@ -55,10 +43,10 @@ func connectionFailed(err error) bool {
 	return ok && result.Code != ""
 }
 
-// makeCalls stops at the first call that fails, and returns its index.
-func (r *Repair) makeCalls(ctx context.Context, step diagnosis.Step, values *variables) (failed int, err error) {
+// makeCalls stops at the first call that fails.
+func (r *Repair) makeCalls(ctx context.Context, step diagnosis.Step, values *variables) (err error) {
 	typed := false
-	for n, call := range step.Calls {
+	for _, call := range step.Calls {
 		switch {
 		case call.Operation == "RestoreKeys":
 			err = r.restoreKeys(ctx, call, values.admin)
@@ -70,14 +58,14 @@ func (r *Repair) makeCalls(ctx context.Context, step diagnosis.Step, values *var
 			typed, err = true, r.openShell(ctx, step, values)
 		}
 		if err != nil {
-			return n, fmt.Errorf("%s: %w", call.Operation, err)
+			return fmt.Errorf("%s: %w", call.Operation, err)
 		}
 	}
-	return 0, nil
+	return nil
 }
 
 // restoreKeys makes a call of RestoreKeys as the administrator.
-func (r *Repair) restoreKeys(ctx context.Context, c diagnosis.Call, admin Login) error {
+func (r *Repair) restoreKeys(ctx context.Context, c diagnosis.Call, admin hsmadmin.Login) error {
 	var in operator.RestoreKeysInput
 	if err := json.Unmarshal(c.Input, &in); err != nil {
 		return err

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"keyward/internal/command/performer"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/performer"
 )
 
 // ErrStopped is returned if the operator declines a step.
@@ -89,21 +89,21 @@ func followUps(steps []diagnosis.Step) []diagnosis.Step {
 func (r *Repair) do(ctx context.Context, step diagnosis.Step, last bool) ([]diagnosis.Step, error) {
 	// A key may have been disabled after a leak, so a script that always agrees must not enable it, and a refusal must not end the repair.
 	enables := slices.ContainsFunc(step.Calls, func(c diagnosis.Call) bool { return c.Operation == "EnableKey" })
-	if enables && !r.KeyNamed && !r.Operator.atTerminal() {
+	if enables && !r.KeyNamed && !r.Operator.Interactive() {
 		r.Operator.say("Skipped: in non-interactive mode, the doctor enables a key only if you specify it with --key.")
 		return r.pass(ctx, step)
 	}
-	answer, err := r.Operator.ask(ctx, "Do it? [y/N] ")
-	switch answer = strings.ToLower(answer); {
+	agreed, err := r.Operator.Confirm(ctx, "Do it?")
+	switch {
 	case err != nil:
-		return nil, err
-	case answer == "y", answer == "yes":
+		return nil, stopped(err)
+	case agreed:
 	case enables:
 		return r.pass(ctx, step)
 	default:
 		return nil, ErrStopped
 	}
-	err = r.perform(ctx, step)
+	err = stopped(r.perform(ctx, step))
 	if connectionFailed(err) && len(r.done) == 0 && !r.replanned {
 		// Some faults, such as a wrong password in KMS, show only in a failed connection.
 		r.replanned = true
@@ -157,7 +157,7 @@ func (r *Repair) leave(ctx context.Context, step diagnosis.Step, planned bool) (
 			}
 			r.passed = append(r.passed, step)
 			return r.without(left), nil
-		case !r.Operator.atTerminal():
+		case !r.Operator.Interactive():
 			return nil, fmt.Errorf("a manual step has not been completed: %s", step.Purpose)
 		}
 		r.Operator.say("This step is still required.")

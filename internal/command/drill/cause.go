@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"keyward/internal/command/performer"
+	"keyward/internal/diagnosis/performer"
 )
 
 // Cause causes situations, which must combine with each other. Record must have been called.

@@ -11,8 +11,8 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/performer"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/performer"
 	"keyward/internal/operator"
 )
 
@@ -75,6 +75,11 @@ var performs = map[string]func(context.Context, *repair, input) error{
 	"login":                         logIn,
 	"key delete": func(ctx context.Context, r *repair, in input) error {
 		return r.cli.mustShell(ctx, in.ClusterId, loginKmsuser(r.password), line{text: "key delete --filter " + in.Filter})
+	},
+	"DeleteOrphanedKeyMaterial": func(ctx context.Context, r *repair, in input) error {
+		r.report("keyward key-store delete-orphans %s --key %s --yes", r.Before.Store, in.KeyArn)
+		orphan := &operator.DeleteOrphanedKeyMaterialInput{CustomKeyStoreId: &r.Before.Store, KeyArn: &in.KeyArn}
+		return r.operator.Call(ctx, "DeleteOrphanedKeyMaterial", orphan, nil)
 	},
 }
 

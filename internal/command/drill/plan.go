@@ -23,6 +23,7 @@ type finding struct {
 
 type step struct {
 	Deletes bool
+	Fixable bool
 	Calls   []call
 }
 
@@ -34,7 +35,7 @@ type call struct {
 
 // input has the members of all inputs.
 type input struct {
-	ClusterId, CloudHsmClusterId, AvailabilityZone, SourceBackupId, BackupId, KeyStorePassword, Password, Filter string
+	ClusterId, CloudHsmClusterId, AvailabilityZone, SourceBackupId, BackupId, KeyStorePassword, Password, Filter, KeyArn string
 
 	SubnetIds            []string
 	EveryHsm, Deregister bool
@@ -85,7 +86,15 @@ func (s *Site) plan(ctx context.Context, deleteOrphans bool) (all []call, err er
 		steps = ours[0].Repair // the next plan is for the others
 	}
 	for _, one := range steps {
-		if !one.Deletes || deleteOrphans && slices.ContainsFunc(one.Calls, func(c call) bool { return c.Operation == "key delete" }) {
+		if one.Fixable && len(one.Calls) == 0 { // it replaces locked HSMs to avoid an outage, which a drill can afford
+			one.Calls = []call{
+				{Operation: "DisconnectCustomKeyStore"},
+				{Operation: "user change-password"},
+				{Operation: "UpdateCustomKeyStore", Input: input{KeyStorePassword: "$NEW"}},
+				{Operation: "ConnectCustomKeyStore"},
+			}
+		}
+		if !one.Deletes || deleteOrphans && slices.ContainsFunc(one.Calls, func(c call) bool { return c.Operation == "DeleteOrphanedKeyMaterial" }) {
 			all = append(all, one.Calls...)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/performer"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/performer"
 )
 
 // Repair makes the key store work as before, whatever an operator has changed since. It reports every command, even if an

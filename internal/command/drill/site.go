@@ -12,8 +12,8 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/performer"
 	"keyward/internal/diagnosis"
+	"keyward/internal/diagnosis/performer"
 	"keyward/internal/provision"
 	"keyward/internal/services/network/ec2client"
 )

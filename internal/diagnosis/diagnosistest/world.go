@@ -328,7 +328,7 @@ func (w *World) network() diagnosis.Network {
 // input has the members of all inputs in repairs.
 type input struct {
 	ClusterId, CloudHsmClusterId, AvailabilityZone, SourceBackupId, BackupId, NetworkInterfaceId, CidrBlock string
-	KeyStorePassword, Password, ChangePassword, Filter                                                      string
+	KeyStorePassword, Password, ChangePassword, KeyArn                                                      string
 	RuleNumber                                                                                              int
 	Egress, EveryHsm, Deregister                                                                            bool
 	PortRange                                                                                               network.Ports
@@ -423,8 +423,8 @@ var effects = map[string]func(*World, input){
 		at := slices.IndexFunc(w.backups, func(b backup) bool { return b.id == in.BackupId })
 		w.backups[at].state = "READY"
 	},
-	"key delete": func(w *World, in input) {
-		c, label := w.clusters[in.ClusterId], strings.TrimPrefix(in.Filter, "attr.label=")
+	"DeleteOrphanedKeyMaterial": func(w *World, in input) {
+		c, label := w.clusters[in.ClusterId], in.KeyArn
 		c.material = slices.DeleteFunc(c.material, func(m string) bool { return m == label })
 	},
 }
@@ -436,6 +436,9 @@ func (w *World) Do(s diagnosis.Step) {
 	w.T.Helper()
 	if strings.Contains(s.Purpose, "type logout") {
 		w.Cluster().session = false
+	}
+	if s.Procedure().Name == diagnosis.ProcedureResetPassword && len(s.Calls) == 0 { // replaces the locked HSMs
+		w.Cluster().Locked = "false"
 	}
 	for _, c := range s.Calls {
 		text := variable.ReplaceAllStringFunc(string(c.Input), func(v string) string { return strconv.Quote(w.variables[strings.Trim(v, `"$`)]) })

@@ -101,6 +101,12 @@ type gatherer struct {
 	skipped   skipList
 }
 
+func newGatherer(c Config) *gatherer {
+	return &gatherer{
+		Config: c, kms: kms.NewFromConfig(c.AWS), hsm: cloudhsmv2.NewFromConfig(c.AWS), trail: NewTrail(c.AWS), ec2: ec2client.New(c.AWS),
+	}
+}
+
 // Subject is what a diagnosis is about. Without any, it is about all key stores of the account in the Region.
 type Subject struct {
 	Store string // an ID or a name
@@ -109,10 +115,8 @@ type Subject struct {
 
 // readFacts implements Facts, once the clients are configured for the load of the server.
 func readFacts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error) {
-	g := &gatherer{
-		Config: c, kms: kms.NewFromConfig(c.AWS), hsm: cloudhsmv2.NewFromConfig(c.AWS), trail: NewTrail(c.AWS), ec2: ec2client.New(c.AWS),
-	}
-	f := diagnosis.Facts{Tool: c.Tool, Environment: c.Environment, Scope: arn.Scope{Region: c.AWS.Region}}
+	g := newGatherer(c)
+	f := diagnosis.Facts{Tool: c.Tool, Environment: c.Environment, Scope: arn.Scope{Region: c.AWS.Region}, OnAWS: c.AWS.BaseEndpoint == nil}
 	var key *diagnosis.Key
 	if about.Key != "" {
 		var err error

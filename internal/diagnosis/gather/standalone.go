@@ -93,7 +93,7 @@ func (g *gatherer) standaloneCluster(ctx context.Context, id string) diagnosis.S
 		s.Users = derive(listed, listed.Value.users())
 		s.Rules = derive(listed, listed.Value.rules())
 	}
-	s.FullLog = g.readLogs(ctx, cluster)
+	s.FullLog = g.readOptionalLogs(ctx, &s)
 
 	return s
 }

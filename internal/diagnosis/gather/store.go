@@ -46,9 +46,7 @@ func (g *gatherer) readClusters(ctx context.Context) {
 // store combines the shared facts for a key store, and reads its own.
 func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresListEntry) diagnosis.Store {
 	s := diagnosis.Store{Entry: entry, Read: g.now, Keys: g.keys}
-	s.Keys.Value = slices.DeleteFunc(slices.Clone(g.keys.Value), func(k kmstypes.KeyMetadata) bool {
-		return aws.ToString(k.CustomKeyStoreId) != aws.ToString(entry.CustomKeyStoreId)
-	})
+	s.Keys.Value = g.keysOf(aws.ToString(entry.CustomKeyStoreId))
 	s.Events = g.storeEvents(&s)
 	if g.hidden > 0 {
 		s.Unseen = []diagnosis.Unknown{{
@@ -69,11 +67,7 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 		}
 		return s
 	}
-	s.Cluster = diagnosis.Fact[*hsmtypes.Cluster]{Source: g.clusters.Source, At: g.clusters.At, Missing: g.clusters.Missing}
-	s.Cluster.Value = find(g.clusters.Value, aws.ToString(entry.CloudHsmClusterId))
-	s.Backups = g.backups
-	s.Backups.Value = relatives(g.backups.Value, entry, s.Cluster.Value)
-	s.Relatives = related(g.clusters.Value, s.Cluster.Value, s.Backups.Value, entry)
+	g.selectCluster(&s)
 	if g.AdminPassword != nil {
 		s.AdminPassword = g.AdminPassword(aws.ToString(entry.TrustAnchorCertificate))
 	}
@@ -102,6 +96,19 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 		s.Aliases = g.listAliases(ctx, nil)
 	}
 	return s
+}
+
+func (g *gatherer) keysOf(store string) []kmstypes.KeyMetadata {
+	return slices.DeleteFunc(slices.Clone(g.keys.Value), func(k kmstypes.KeyMetadata) bool { return aws.ToString(k.CustomKeyStoreId) != store })
+}
+
+// selectCluster finds the store's cluster, with its backups and relatives, among those of the account.
+func (g *gatherer) selectCluster(s *diagnosis.Store) {
+	s.Cluster = diagnosis.Fact[*hsmtypes.Cluster]{Source: g.clusters.Source, At: g.clusters.At, Missing: g.clusters.Missing}
+	s.Cluster.Value = find(g.clusters.Value, aws.ToString(s.Entry.CloudHsmClusterId))
+	s.Backups = g.backups
+	s.Backups.Value = relatives(g.backups.Value, s.Entry, s.Cluster.Value)
+	s.Relatives = related(g.clusters.Value, s.Cluster.Value, s.Backups.Value, s.Entry)
 }
 
 // exists reports whether a cluster is neither deleted nor being deleted. The API shows deleted clusters for a while.
@@ -201,9 +208,8 @@ func (g *gatherer) askHsms(ctx context.Context, s *diagnosis.Store) {
 		s.Material = read(ctx, "cloudhsm-cli key list", func(ctx context.Context) ([]string, error) { return g.HSMs.Labels(ctx, s.Cluster.Value) })
 	})
 	reads.Go(func() {
-		s.FullLog = g.readLogs(ctx, s.Cluster.Value)
-		otherUser := func(e diagnosis.LogEntry) bool { return e.User != "kmsuser" }
-		s.Log = derive(s.FullLog, slices.DeleteFunc(slices.Clone(s.FullLog.Value), otherUser))
+		s.FullLog = g.readOptionalLogs(ctx, s)
+		s.Log = kmsuserLog(s.FullLog)
 	})
 	reads.Wait()
 }

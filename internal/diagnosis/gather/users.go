@@ -30,6 +30,7 @@ func (g *gatherer) readUsers(ctx context.Context, s *diagnosis.Store) {
 type hsmUsers struct {
 	Users []struct {
 		Username, Role, Locked string
+		LockedOn               []string
 		Mfa, Approves          bool
 	}
 	QuorumValues     struct{ User, Quorum, Cluster int }
@@ -44,7 +45,7 @@ func (g *gatherer) listHsmUsers(ctx context.Context, c *hsmtypes.Cluster) diagno
 
 func (h hsmUsers) users() (all []diagnosis.User) {
 	for _, u := range h.Users {
-		all = append(all, diagnosis.User{Name: u.Username, Role: u.Role, Locked: u.Locked, MFA: u.Mfa, Approves: u.Approves, Coverage: "full"})
+		all = append(all, diagnosis.User{Name: u.Username, Role: u.Role, Locked: u.Locked, LockedOn: u.LockedOn, MFA: u.Mfa, Approves: u.Approves, Coverage: "full"})
 	}
 	return all
 }

@@ -167,8 +167,11 @@ func (r *Reader) typeCommands(m *terminal, s step) {
 			return m.running || reading()
 		})
 
+		if m.screen.current() == confirmation {
+			m.await("the end of "+line, m.enter("y"))
+		}
 		if prompt := userPrompt.FindStringSubmatch(m.screen.current()); prompt != nil {
-			m.await("the end of "+line, m.enter(r.Passwords[prompt[1]]))
+			m.await("the end of "+line, m.enter(r.Passwords[prompt[1]+prompt[2]]))
 		}
 	}
 }
@@ -198,10 +201,13 @@ func (r *Reader) adminPassword(m *terminal) string {
 	return ""
 }
 
+// confirmation is a question that the reader answers with yes.
+const confirmation = "Continue? [y/N] "
+
 var (
 	operatorPrompt = regexp.MustCompile(`^(aws-cloudhsm|\S+@cluster-\S+) > $`)
 	passwordPrompt = regexp.MustCompile(`^(Enter|Confirm) password: ?$`)
-	userPrompt     = regexp.MustCompile(`^Password of (\w+): $`)
+	userPrompt     = regexp.MustCompile(`^(?:Password of (\w+)|HSM (admin) password): $`)
 	clusterPrompt  = regexp.MustCompile(`(?m)^\S+@cluster-\S+ > `)
 	// dialogue matches the lines of a page that the reader types into the operator's shell.
 	dialogue = regexp.MustCompile(`(?m)^(?:aws-cloudhsm > (.+)|(?:Enter|Confirm) password: (.+))$`)

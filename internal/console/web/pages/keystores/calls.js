@@ -4,22 +4,21 @@ import { services } from '../../aws/services.js'
 import { later } from '../../later.js'
 
 /**
- * reconnects reports whether calls take a key store out of service and bring it back. They get no
- * button, because closing the tab would leave the key store disconnected.
- *
- * @param {AWS.Call[]} calls
- */
-const reconnects = calls => ['DisconnectCustomKeyStore', 'ConnectCustomKeyStore']
-  .every(name => calls.some(({ Operation }) => Operation === name))
-
-/**
  * operationsOf returns what a button can do for a step. There is nothing if one of its calls is not for an API of AWS, or if an earlier step must
- * first create what a variable stands for.
+ * first create what a variable stands for. A step that takes a key store out of service gets no button, because closing the tab would leave it
+ * disconnected. A connection after other calls is left to the next diagnosis, which waits until the key store is ready for it.
  *
  * @param {AWS.Step} step
  */
-export const operationsOf = ({ Calls = [] }) => (reconnects(Calls) || Calls.some(({ Service, Input }) => !(Service in services) || Service === 'keyward' || Object.values(Input).some(value => String(value).startsWith('$')))
-  ? [] : Calls.map(({ Service, Operation, Input }) => operation(/** @type {any} */ (Service), /** @type {never} */ (Operation), /** @type {never} */ (Input))))
+export function operationsOf({ Calls = [], Interrupts }) {
+  const needsTerminal = Calls.some(({ Service, Input }) =>
+    !(Service in services) || Service === 'keyward' || Object.values(Input).some(value => String(value).startsWith('$')))
+  if (Interrupts || needsTerminal) return []
+
+  return Calls
+    .filter(({ Operation }, n) => n === 0 || Operation !== 'ConnectCustomKeyStore')
+    .map(({ Service, Operation, Input }) => operation(/** @type {any} */ (Service), /** @type {never} */ (Operation), /** @type {never} */ (Input)))
+}
 
 /** restoresMaterial reports whether a step restores the material of KMS keys, and not the keys of a fork. @param {AWS.Step} step */
 export const restoresMaterial = ({ Calls = [] }) => Calls.length === 1 && Calls[0].Operation === 'RestoreKeys' && !Calls[0].Input.BackupId

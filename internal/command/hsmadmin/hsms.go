@@ -1,12 +1,10 @@
-package doctor
+package hsmadmin
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -33,25 +31,13 @@ type HSMs struct {
 
 // errRefused is returned for a login that the HSMs have refused. It is not tried again, because five wrong passwords lock the user.
 var errRefused = &diagnosis.Missing{
-	Why:    "the HSMs rejected the admin credentials in CLOUDHSM_PIN; five failed logins lock the user",
-	Remedy: gather.LoginRemedy,
+	Why:           "the HSMs rejected the admin credentials in CLOUDHSM_PIN; five failed logins lock the user",
+	Remedy:        gather.LoginRemedy,
+	LoginRejected: true,
 }
 
-// Program returns a Run that starts a program, such as AWS's cloudhsm-cli, with additional environment variables.
-func Program(path string, variables ...string) func(context.Context, ...string) ([]byte, error) {
-	return func(ctx context.Context, args ...string) ([]byte, error) {
-		command := exec.CommandContext(ctx, path, args...)
-		command.Env = append(os.Environ(), variables...)
-		out, err := command.Output()
-		if _, ended := errors.AsType[*exec.ExitError](err); ended && len(out) > 0 {
-			err = nil // the output has the error
-		}
-		return out, err
-	}
-}
-
-// ask runs a command on a cluster and decodes "data" into out.
-func (h *HSMs) ask(ctx context.Context, cluster string, out any, args ...string) error {
+// Call runs a command on a cluster and decodes "data" into out.
+func (h *HSMs) Call(ctx context.Context, cluster string, out any, args ...string) error {
 	text, err := h.Run(ctx, append(args, "--cluster-id", cluster)...)
 	if err != nil {
 		return err
@@ -95,7 +81,7 @@ func (h *HSMs) Users(ctx context.Context, c *types.Cluster) ([]diagnosis.User, e
 			Coverage string            `json:"cluster-coverage"`
 		} `json:"users"`
 	}
-	if err := h.ask(ctx, aws.ToString(c.ClusterId), &list, "user", "list"); err != nil {
+	if err := h.Call(ctx, aws.ToString(c.ClusterId), &list, "user", "list"); err != nil {
 		return nil, err
 	}
 	var all []diagnosis.User
@@ -107,12 +93,12 @@ func (h *HSMs) Users(ctx context.Context, c *types.Cluster) ([]diagnosis.User, e
 
 // Rules implements gather.HSMs. The level of enforcement needs a login, and does not matter to a CLI that the HSMs accept.
 func (h *HSMs) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.Rules, err error) {
-	if err := h.ask(ctx, aws.ToString(c.ClusterId), &rules.Quorums, "quorum", "token-sign", "list-quorum-values"); err != nil {
+	if err := h.Call(ctx, aws.ToString(c.ClusterId), &rules.Quorums, "quorum", "token-sign", "list-quorum-values"); err != nil {
 		return rules, err
 	}
 	if h.Own {
 		var listed struct{ Quorums []diagnosis.KeyQuorum }
-		rules.KeysError = h.ask(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers")
+		rules.KeysError = h.Call(ctx, aws.ToString(c.ClusterId), &listed, "quorum", "token-sign", "list-approvers")
 		rules.Keys = slices.DeleteFunc(listed.Quorums, func(q diagnosis.KeyQuorum) bool { return q.Key == "" })
 	}
 	if aws.ToString(c.HsmType) == "hsm1.medium" { // it has no mTLS
@@ -124,7 +110,7 @@ func (h *HSMs) Rules(ctx context.Context, c *types.Cluster) (rules diagnosis.Rul
 			Certificate string `json:"certificate"`
 		} `json:"trust_anchors"`
 	}
-	err = h.ask(ctx, aws.ToString(c.ClusterId), &list, "cluster", "mtls", "list-trust-anchors")
+	err = h.Call(ctx, aws.ToString(c.ClusterId), &list, "cluster", "mtls", "list-trust-anchors")
 	for _, a := range list.Anchors {
 		rules.Anchors = append(rules.Anchors, diagnosis.Anchor(a))
 	}
@@ -157,7 +143,7 @@ func (h *HSMs) Labels(ctx context.Context, c *types.Cluster) (labels []string, e
 			} `json:"matched_keys"`
 			Next string `json:"next_token"`
 		}
-		err := h.ask(ctx, aws.ToString(c.ClusterId), &page, args...)
+		err := h.Call(ctx, aws.ToString(c.ClusterId), &page, args...)
 		if errors.Is(err, errRefused) {
 			h.refused.Store(aws.ToString(c.ClusterId), true)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
@@ -64,7 +65,7 @@ func (p Performer) await(ctx context.Context, goal string, observe observer) (st
 				return "", fmt.Errorf("waiting for %s: %w", goal, seen.failure)
 			}
 		case ctx.Err() != nil: // reported below
-		case responded && isTransient(err):
+		case responded && IsTransient(err):
 			last = "last error: " + err.Error()
 			lastProgress = time.Now()
 		default:
@@ -84,9 +85,11 @@ func observeOnce(ctx context.Context, observe observer) (observation, error) {
 	return observe(ctx)
 }
 
-func isTransient(err error) bool {
+// IsTransient reports whether a call may succeed if it is repeated.
+func IsTransient(err error) bool {
 	retryable := retry.IsErrorRetryables(retry.DefaultRetryables).IsErrorRetryable(err)
-	return retryable.Bool() || errors.Is(err, context.DeadlineExceeded)
+	cutOff := errors.Is(err, io.ErrUnexpectedEOF)
+	return retryable.Bool() || cutOff || errors.Is(err, context.DeadlineExceeded)
 }
 
 // ErrLate is returned if a state is not reached in time.

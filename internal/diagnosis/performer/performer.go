@@ -1,5 +1,5 @@
 // Package performer makes the calls of package diagnosis, and waits for their effects.
-// `keyward doctor --fix`, `keyward wait` and drills use it.
+// `keyward doctor --fix`, `keyward wait`, repairs and drills use it.
 package performer
 
 import (

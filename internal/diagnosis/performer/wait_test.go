@@ -12,7 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"keyward/internal/command/performer"
+	"keyward/internal/diagnosis/performer"
 )
 
 // Responses other than JSON documents.

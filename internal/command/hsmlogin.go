@@ -1,0 +1,86 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strings"
+
+	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
+	"keyward/internal/base/usertext"
+	"keyward/internal/command/cloudhsmcli"
+	"keyward/internal/command/hsmadmin"
+)
+
+// Variables with the login for CloudHSM CLI.
+const (
+	roleVariable = hsmadmin.RoleVariable
+	pinVariable  = hsmadmin.PinVariable
+)
+
+const adminPasswordHint = "add --password-file FILE, or: export " +
+	roleVariable + "=admin " + pinVariable + "=admin:PASSWORD"
+
+// hsmAdminFlags select the login of an HSM admin.
+type hsmAdminFlags struct {
+	Admin        string `help:"Log in to the HSMs as this admin." absent:"the user in CLOUDHSM_PIN, or admin" placeholder:"NAME"`
+	PasswordFile string `help:"Read the HSM admin password from this file." absent:"use the admin credentials in CLOUDHSM_PIN, or prompt" placeholder:"FILE"`
+}
+
+// givenLogin returns as much of the login as the flags and the environment specify. It ignores the
+// CLOUDHSM_PIN of another user.
+func (f hsmAdminFlags) givenLogin(env Env) (login hsmadmin.Login, err error) {
+	login = hsmadmin.Login{Role: "admin", User: f.Admin}
+
+	if f.PasswordFile != "" {
+		login.User = cmp.Or(f.Admin, "admin")
+		if login.Password, err = readPasswordFile(f.PasswordFile); err != nil {
+			return login, fmt.Errorf("reading the HSM admin password: %w", err)
+		}
+		if login.Password.Empty() {
+			return login, fmt.Errorf("%w: %s is empty", hsmadmin.ErrNoPassword, f.PasswordFile)
+		}
+		return login, nil
+	}
+
+	if strings.TrimSpace(env.Getenv(roleVariable)) == "crypto-user" {
+		return login, nil
+	}
+	user, password, err := cloudhsmcli.ReadPin(env.Getenv)
+	if f.Admin == "" || strings.EqualFold(f.Admin, user) {
+		login.User = user
+		login.Password = password
+	}
+	return login, err
+}
+
+func readPasswordFile(path string) (secret.Bytes, error) {
+	text, err := os.ReadFile(path)
+	return secret.New(usertext.Secret(text)), err
+}
+
+// hasAdminLogin reports whether the environment has the login of an HSM admin.
+func hasAdminLogin(env Env) bool {
+	role, _ := usertext.Value(env.Getenv(roleVariable)) // an unreadable role is no administrator
+	return role == "admin" && env.Getenv(pinVariable) != ""
+}
+
+// storedAdmin returns the login that keyward generated for the clusters with a trust anchor, and
+// its source. The source is empty if there is none for this user.
+func storedAdmin(name, trustAnchor string) (login hsmadmin.Login, source string) {
+	file := adminPassword(trustAnchor)
+	text, err := servicedir.ReadFile(file)
+	if err != nil || name != "admin" {
+		return login, ""
+	}
+
+	password := secret.New(usertext.Secret(text))
+	return hsmadmin.Login{Role: "admin", User: name, Password: password}, "the file " + file
+}
+
+// hsmCLI returns a CloudHSM CLI. An empty program selects keyward's own.
+func (e Env) hsmCLI(program string) hsmadmin.CLI {
+	streams := cloudhsmcli.Env{Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv}
+	return hsmadmin.CLI{Program: program, Env: streams}
+}
