@@ -55,6 +55,7 @@ nav:
       - docs/testing/drills.md
       - docs/testing/failure-scenarios.md
       - docs/testing/xks-scenarios.md
+      - docs/testing/aws-procedures.md
   - Keys and integrations:
       - docs/keys/use-keys.md
       - docs/keys/key-lifecycle.md

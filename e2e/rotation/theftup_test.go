@@ -66,7 +66,7 @@ func TestStolenDirectory(t *testing.T) {
 	must.Do(s, whoAmI(t, s.as(s.user)))
 	s.owner.Shell(s.dir, step(t, "access-keys"), "")
 	fill := strings.NewReplacer("STORE-ID", *s.store.CustomKeyStoreId, "CLUSTER-ID", *s.store.CloudHsmClusterId, "OLD-PASSWORD", string(s.password.Expose()),
-		"KMSUSER-PASSWORD", "newForKMS1", "ADMIN-PASSWORD", "newForAdmin1")
+		"ADMIN-PASSWORD", "newForAdmin1")
 	disconnect := func() {
 		s.awaitStore(s.owner, types.ConnectionStateTypeConnected)
 		s.owner.Shell(s.dir, ". keyward-data/env\n"+fill.Replace(step(t, "disconnect")), "")

@@ -153,7 +153,7 @@ func (in *incident) mistype(page string, markers ...string) {
 		in.operator.Passwords[user] = "mistyped1"
 	}
 
-	in.wantNoDisconnect("Incorrect authentication credentials", page, markers...)
+	in.wantNoDisconnect("rejected the password", page, markers...)
 	in.operator.Passwords = correct
 }
 

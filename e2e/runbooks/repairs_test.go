@@ -3,7 +3,6 @@
 package runbooks
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -25,7 +24,7 @@ func TestKmsuserRepairs(t *testing.T) {
 		in.trainer.Env = append(in.trainer.Env, "NO_KEY=1")
 		in.cause("user-not-found")
 		in.wantLink(page + "#kmsuser-does-not-exist")
-		in.followRepeatedly(page, "select", "create")
+		in.follow(page, "reset")
 	})
 
 	s.run(t, "invalid-credentials", func(in *incident) {
@@ -34,25 +33,27 @@ func TestKmsuserRepairs(t *testing.T) {
 		keywardtest.WantTexts(in.t, in.try("key-stores.md", "list"), storeName+"\tFAILED\tINVALID_CREDENTIALS")
 
 		in.fill("KEY-STORE-ID", "KEY-STORE-ID") // the operator forgets to replace it
-		in.wantNoDisconnect("CLUSTER: parameter null", page, "select", "reset")
+		in.wantNoDisconnect("does not exist", page, "reset")
 
 		in.fill("KEY-STORE-ID", in.storeID)
-		in.followRepeatedly(page, "select", "reset")
+		in.mistype(page, "reset")
+		in.follow(page, "reset")
+		in.wantNoDisconnect("CONNECTED", page, "reset")
 	})
 
 	s.run(t, "known password", func(in *incident) {
 		in.cause("invalid-credentials")
 		in.operator.Passwords["kmsuser"] = "changedByHand1"
-		in.mistype(page, "select", "known")
+		in.mistype(page, "known")
 		in.follow(page, "known")
-		in.wantNoDisconnect("exclusive use", page, "known")
+		in.wantNoDisconnect("CONNECTED", page, "known")
 	})
 
 	for _, drill := range []string{"user-locked-out", "locked-while-connected"} {
 		s.run(t, drill, func(in *incident) {
 			in.cause(drill)
 			in.wantLink(wrongPassword)
-			in.follow(page, "select", "reset")
+			in.follow(page, "reset")
 		})
 	}
 
@@ -67,14 +68,14 @@ func TestKmsuserRepairs(t *testing.T) {
 		in.cause("internal-error")
 		in.wantLink("connection.md#the-connection-fails-with-internal_error")
 		keywardtest.WantTexts(in.t, in.Log(), "code=INTERNAL_ERROR", "not sealed under this root key")
-		in.follow(page, "select", "reset")
+		in.follow(page, "reset")
 		in.sh("keyward drill check")
 	})
 
 	s.run(t, "user-mfa", func(in *incident) {
 		in.cause("user-mfa")
 		in.wantLink(page + "#kmsuser-has-mfa")
-		in.followRepeatedly(page, "select", "remove-mfa")
+		in.follow(page, "reset")
 		in.sh("keyward drill check")
 	})
 
@@ -82,15 +83,14 @@ func TestKmsuserRepairs(t *testing.T) {
 		in.cause("locked-with-quorum")
 		in.wantLink(page + "#the-password-reset-requires-a-quorum")
 
-		in.follow(page, "select", "token")
-		for _, approver := range []string{"drill_alice", "drill_bob"} {
-			in.fill("APPROVER-NAME", approver)
-			in.fill("PRIVATE-KEY-FILE", filepath.Join(in.Data, "drill", approver+".key"))
-			in.follow(page, "approve")
-		}
-
-		// The repetition fails after it has disconnected, because the token is spent.
-		in.followRepeatedly(page, "select", "approved-reset")
+		in.Shell(in.operator.Dir, `{
+			echo # uses the stored password
+			until test -s user.token; do sleep 0.1; done
+			for name in drill_alice drill_bob; do
+				keyward key-store sign user.token --admin $name --private-key "$KEYWARD_DATA/drill/$name.key" >&2
+			done
+			echo
+		} | keyward key-store reset-password `+in.storeID, "")
 		in.sh("keyward drill check")
 	})
 }
@@ -108,18 +108,21 @@ func TestKeyRepairs(t *testing.T) {
 
 	s.run(t, "log in as kmsuser", func(in *incident) {
 		in.fill("HSM-COMMAND", "key list")
-		in.followRepeatedly("kmsuser.md", "select", "log-in")
+		in.followRepeatedly("kmsuser.md", "log-in")
 
 		// This fails after the password has changed.
 		in.fill("HSM-COMMAND", "key delete --filter attr.label=missing")
-		keywardtest.WantTexts(in.t, in.try("kmsuser.md", "log-in"), `"error_code": 1`, "\nCONNECTED")
+		keywardtest.WantTexts(in.t, in.try("kmsuser.md", "log-in"), `"error_code": 1`, "is CONNECTED")
 	})
 
-	s.run(t, "lost response", func(in *incident) {
-		// The HSMs apply the password change, but the command reports a failure.
-		in.operator.Prepare = `keyward() { command keyward "$@" && [[ "$*" != *change-password* ]]; }`
-		in.fill("HSM-COMMAND", "key list")
-		in.follow("kmsuser.md", "select", "log-in")
+	s.run(t, "modified key material", func(in *incident) {
+		in.cause("disconnected") // creates a key
+		key := in.keyARN()
+		in.sh("keyward key-store exec " + in.storeID + " -- key set-attribute --name decrypt --value false --filter attr.label=" + key)
+		in.follow("connection.md", "connect")
+
+		in.fill("KEY-ARN", key)
+		in.follow("key-material.md", "attribute")
 	})
 
 	s.run(t, "key-disabled", func(in *incident) {
@@ -150,27 +153,31 @@ func TestKeyRepairs(t *testing.T) {
 	s.run(t, "material-deleted", func(in *incident) {
 		in.cause("material-deleted")
 		in.wantLink("key-material.md#key-material-was-deleted")
-		in.follow("key-material.md", "select", "restore")
+		in.fill("CLUSTER-ID", in.cluster("ClusterId"))
+		in.follow("key-material.md", "restore")
 	})
 
 	s.run(t, "material-deleted as on AWS", func(in *incident) {
 		in.cause("material-deleted")
-		in.moveToRestoredCluster()
+		in.moveByHand()
+	})
+
+	s.run(t, "orphans as on AWS", func(in *incident) {
+		in.cause("orphans")
+		in.wantLink("key-material.md#orphaned-key-material")
+
+		in.follow(byHand, "select")
+		in.fill("KEY-ARN", strings.TrimSpace(in.try(byHand, "find-orphans")))
+		in.follow(byHand, "disconnect", "reset", "delete-orphan", "connect")
 	})
 
 	s.run(t, "orphans", func(in *incident) {
 		const page = "key-material.md"
 		in.cause("orphans")
 		in.wantLink(page + "#orphaned-key-material")
-		in.follow(page, "select")
 
-		in.fill("KEY-ARN", in.sh("aws kms describe-key --query KeyMetadata.Arn --output text --key-id "+in.keyID()))
-		in.wantNoDisconnect("KMS did not confirm", page, "delete-orphan")
-
-		in.fill("KEY-ARN", strings.TrimSpace(in.try(page, "find-orphans")))
-		in.mistype(page, "select", "delete-orphan")
-		in.follow(page, "select", "delete-orphan")
-		in.wantNoDisconnect("does not contain this key material", page, "delete-orphan")
+		in.follow(page, "delete-orphans")
+		in.wantNoDisconnect("Nothing to delete", page, "delete-orphans")
 	})
 }
 
@@ -294,7 +301,22 @@ func (in *incident) selectNewestBackup() {
 	in.fill("BACKUP-ID", in.firstID("backup", in.try("cluster-backups.md", "select")))
 }
 
+func (in *incident) keyARN() string {
+	return in.sh("aws kms describe-key --query KeyMetadata.Arn --output text --key-id " + in.keyID())
+}
+
 func (in *incident) moveToRestoredCluster() {
+	in.t.Helper()
+
+	in.selectNewestBackup()
+	in.mistype("cluster-backups.md", "move")
+	in.follow("cluster-backups.md", "move")
+	in.wantNoDisconnect("CONNECTED", "cluster-backups.md", "move")
+}
+
+const byHand = "../testing/aws-procedures.md"
+
+func (in *incident) moveByHand() {
 	in.t.Helper()
 
 	in.selectNewestBackup()
@@ -304,8 +326,7 @@ func (in *incident) moveToRestoredCluster() {
 			"--filters Name=default-for-az,Values=true Name=availability-zone,Values="+zone))
 	}
 
-	in.follow("cluster-backups.md", "restore")
-	in.followRepeatedly("cluster-backups.md", "move")
+	in.follow(byHand, "select", "restore", "disconnect", "move", "reset", "connect")
 }
 
 // firstID returns the first resource ID with a prefix in the output of a command.
