@@ -1,11 +1,10 @@
 // Weeks later: what a deleted key left in the HSMs, and time ranges. These tests move the clock of the installation.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { fromNow } from '../../internal/console/web/kit/time.js'
 import { look } from './look.js'
-import { aws, data, keyward, region, scripts, signedIn, start } from './setup.js'
+import { aws, keyward, region, scripts, signedIn, start } from './setup.js'
 
 /** @type {import('playwright-core').Page} */
 let page
@@ -19,7 +18,7 @@ describe('weeks later', () => {
 
   test('key material that a deleted key left in the HSMs', async () => {
     const [{ CustomKeyStoreId }] = (await aws('kms', 'DescribeCustomKeyStores', {})).CustomKeyStores
-    const { KeyMetadata: { KeyId } } = await aws('kms', 'CreateKey', { Origin: 'AWS_CLOUDHSM', CustomKeyStoreId })
+    const { KeyMetadata: { KeyId, Arn } } = await aws('kms', 'CreateKey', { Origin: 'AWS_CLOUDHSM', CustomKeyStoreId })
     await aws('kms', 'ScheduleKeyDeletion', { KeyId, PendingWindowInDays: 7 })
     await aws('kms', 'DisconnectCustomKeyStore', { CustomKeyStoreId })
     await open(`key-stores/${CustomKeyStoreId}`)
@@ -29,17 +28,21 @@ describe('weeks later', () => {
     await open('events/EventName/DeleteKey')
     await page.getByRole('link', { name: 'DeleteKey', exact: true }).press('Enter')
     await page.getByText('The key material was not deleted from the HSMs').waitFor()
-    await page.getByText('Only kmsuser can delete the material').waitFor()
-    const [shell, ...lines] = await page.getByRole('main').locator('pre').allInnerTexts()
-    assert.match(lines[4], /^key delete --filter attr\.id=0x[0-9a-f]+$/)
-    const admin = readFileSync(`${data}/ExampleKeyStore/admin-password`, 'utf8').trim()
-    const [asAdmin, change, asUser, list, remove, logout, update, connect] = lines
-    const answers = execFileSync('bash', ['-ec', shell], {
-      encoding: 'utf8', input: [asAdmin, admin, change, 'temporary1', 'temporary1', asUser, 'temporary1', list, remove, logout].join('\n'), stdio: ['pipe', 'pipe', 'ignore'],
-    })
-    assert.match(answers, /"total_key_count": 1,[^]*Key deleted successfully/)
+    await page.getByText('It may have been deleted since').waitFor()
+    await page.getByRole('button', { name: 'Check the HSMs' }).click()
+    await page.getByText('It is still in the HSMs').waitFor()
+    const command = await page.locator('pre', { hasText: 'key-store' }).innerText()
+    assert.equal(command, `keyward key-store delete-orphans ${CustomKeyStoreId} --key ${Arn}`)
+    await look(page, 'event-orphan')
 
-    execFileSync('bash', ['-ec', `${update}\n${connect}`], { input: 'temporary1\n' })
+    await aws('kms', 'ConnectCustomKeyStore', { CustomKeyStoreId })
+    await page.getByRole('button', { name: 'Check the HSMs' }).waitFor({ state: 'detached' })
+    await page.getByText('It is still in the HSMs').waitFor()
+    execFileSync('bash', ['-ec', `${command} --yes`])
+    await page.getByText('The key material is no longer in').waitFor()
+    assert.equal(await page.locator('pre', { hasText: 'key-store' }).count(), 0)
+    await look(page, 'event-orphan-gone')
+
     await open(`key-stores/${CustomKeyStoreId}`)
     await page.getByText('Everything is healthy').waitFor()
   })

@@ -17,7 +17,8 @@ async function run(step) {
     [one instanceof HTMLElement ? one.innerText : '', one?.querySelector('pre')?.textContent ?? ''])
   if (!commands.includes('source')) return false
   const [, file] = /in the file (\S+)\.\s/.exec(text) ?? []
-  execFileSync('bash', ['--norc', '-c', commands], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
+  const confirmed = commands.replace(/ key-store [a-z-]+/g, '$& --yes') // there is no terminal
+  execFileSync('bash', ['--norc', '-c', confirmed], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
   return true
 }
 
@@ -46,7 +47,7 @@ export async function followRepair(page, between) {
   const well = page.getByRole('heading', { name: 'Everything is healthy' })
   const button = next.locator('.button').getByRole('button')
   for (;;) {
-    await button.and(page.locator(':not([aria-disabled])')).or(next.filter({ hasNot: page.locator('.do') }).locator('.folded, .command').filter({ hasText: 'source' })).or(well).first().waitFor()
+    await button.and(page.locator(':not([aria-disabled])')).or(next.filter({ hasNot: page.locator('.do') }).locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
     if (await well.count()) return
     const command = await next.locator('pre').last().textContent() ?? '' // steps can have the same purpose
     if (await button.count()) {

@@ -23,8 +23,8 @@ describe('approvals and client certificates', () => {
   test('the repair of a key store names the approvers, and has their commands', async () => {
     const step = page.locator('.repair li[aria-current=step]')
     await step.getByText('2 HSM admins (eligible: drill_alice, drill_bob, drill_carol)').waitFor()
-    const [requester, approver] = await step.locator('pre').allTextContents() // they are collapsed
-    assert.match(requester, /user change-password .* --approval user\.token/)
+    const [requester, approver] = await step.locator('pre').allTextContents()
+    assert.match(requester, /key-store reset-password /)
     assert.match(approver, /\.signatures \+=/)
     await look(page, 'key-store-approvals')
   })

@@ -36,6 +36,7 @@ declare global {
         ListEndings: [{}, { Endings: Ending[]; Problem?: string }]
         InspectHsmKeys: [{ ClusterId: string; Text?: string; MaxResults?: number }, { Keys: HsmKey[]; Matching: number; Time: Date; FromBackup: boolean }]
         FindLostKeys: [{ ClusterId: string }, { Material: LostMaterial[] }]
+        ListOrphanedKeyMaterial: [{ CustomKeyStoreId: string }, { KeyArns: string[]; Kept: { Label: string; Reason: string; BackingKeyId: string }[] }]
         RestoreKeys: [{ ClusterId: string; KeyIds: string[]; Username: string; Password: string }, { Keys: LostMaterial[] }]
         ListHsmUsers: [{ ClusterId: string }, HsmUsers]
         ListHsmMachines: [{}, { Machines: Machine[] }]

@@ -34,6 +34,7 @@ const kinds = {
   'keyward ListHsmUsers': 'hsms clusters',
   'keyward ListKeyAccess': 'keys grants identity',
   'keyward ListHsmMachines': 'hsms clusters',
+  'keyward ListOrphanedKeyMaterial': 'keys keyStores',
   'keyward ListRevokedPeople': 'identity',
   'keyward ListSeals': 'settings',
   'keyward ListSignInClients': 'identity',

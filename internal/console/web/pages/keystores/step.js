@@ -45,10 +45,8 @@ export function StepAction({ step, store, onRestore }) {
       ${inTerminal('Or in', step.Command ?? '')}`
   }
   if (!operations.length) {
-    const commands = inTerminal('In', step.Command ?? '')
-    const folded = step.Fixable && !step.Tidies // the page offers doctor --fix instead
     return step.Command && html`
-      ${folded ? html`<details class="folded"><summary>Show the manual commands</summary>${commands}</details>` : commands}
+      ${inTerminal('In', step.Command)}
       ${step.Approve && html`<p><small>While the repair waits for approval, pass the token file to each approver in turn. Each approver signs the file by running this command in another terminal:</small></p><${Command}>${step.Approve}<//>`}`
   }
 

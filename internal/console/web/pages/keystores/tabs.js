@@ -10,6 +10,7 @@ import { Problem } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
 import { keyStates, StatusOf } from '../keys/status.js'
 import { useKeysOf } from './keysof.js'
+import { Procedure } from './procedure.js'
 import { isExternal } from './state.js'
 
 /** @typedef {{ store: AWS.KeyStore }} Props */
@@ -67,18 +68,25 @@ export function StoreCommands({ store }) {
     <section class="commands">
       <h2>Equivalent CLI commands</h2>
       ${reads.map(read => html`<${CommandFor} operation=${read} />`)}
-      ${isExternal(store) ? html`<${ProxyCommands} />` : html`<${HsmCommands} cluster=${cluster} />`}
+      ${isExternal(store) ? html`<${ProxyCommands} />` : html`<${HsmCommands} id=${store.CustomKeyStoreId} cluster=${cluster} />`}
     </section>`
 }
 
-/** @param {{ cluster: string }} props */
-const HsmCommands = ({ cluster }) => html`
+/** @param {{ id: string, cluster: string }} props */
+const HsmCommands = ({ id, cluster }) => html`
+  <h2>Repairs</h2>
+  <p>Connect the key store, even after a failed connection:</p>
+  <${Procedure} args=${['connect', id]} />
+  <p>Reset the <code>kmsuser</code> password, or unlock the user:</p>
+  <${Procedure} args=${['reset-password', id]} />
+  <p>Delete key material that deleted KMS keys left in the HSMs:</p>
+  <${Procedure} args=${['delete-orphans', id]} />
+  <p>Move the key store to a cluster restored from a backup:</p>
+  <${Procedure} args=${['move', id, '--backup', 'BACKUP_ID']} />
   <h2>HSM users and keys</h2>
-  <p>Disconnect the key store before you log in as <code>kmsuser</code>, and log out before you connect it again.</p>
-  <${Command}>${`keyward cloudhsm-cli --cluster-id ${quote(cluster)} interactive`}<//>
-  <p>In this shell:</p>
-  ${['login --username admin --role admin', 'user list', 'user change-password --username kmsuser --role crypto-user', 'login --username kmsuser --role crypto-user', 'key list --verbose', 'logout']
-    .map(line => html`<${Command}>${line}<//>`)}`
+  <${Command}>${`keyward cloudhsm-cli --cluster-id ${quote(cluster)} user list`}<//>
+  <p>Run a CloudHSM CLI command as <code>kmsuser</code>. The KMS keys are unavailable while it runs:</p>
+  <${Procedure} args=${['exec', id, '--', 'key', 'list']} />`
 
 const ProxyCommands = () => html`
   <h2>External keys and credentials</h2>
