@@ -36,7 +36,7 @@ func TestDemo(t *testing.T) {
 		`"ConnectionState": "CONNECTED"`, "aws kms create-key --origin AWS_CLOUDHSM", "attack at dawn",
 		"(KMSInvalidStateException)", `"ConnectionErrorCode": "INVALID_CREDENTIALS"`,
 		"Login failed: Incorrect authentication credentials", `"locked": "inconsistent"`,
-		`"ConnectionErrorCode": "USER_LOCKED_OUT"`, "$ keyward doctor", "✗ calls", "✗ key store", "✗ kmsuser", "\nDo ", `"ConnectionState": "CONNECTED"`, "attack at dawn",
+		`"ConnectionErrorCode": "USER_LOCKED_OUT"`, "$ keyward doctor", "✗ key store", "✗ kmsuser", "✗ calls", "\nDo ", `"ConnectionState": "CONNECTED"`, "attack at dawn",
 		"$ keyward doctor", "✓ key store", "✓ kmsuser", "✓ keys",
 	} {
 		_, after, found := strings.Cut(rest, want)

@@ -130,7 +130,7 @@ func (c clinic) deletedMaterial(t *testing.T) {
 	must.Value(c.KMS().ImportKeyMaterial(t.Context(), material))(t)
 	must.Value(kms.NewFromConfig(c.guard).DeleteImportedKeyMaterial(t.Context(), &kms.DeleteImportedKeyMaterialInput{KeyId: &key}))(t)
 	encrypt(t, c.Config(), key, "a", 1, "KMSInvalidStateException")
-	c.expect(t, 1, nil, nil, "1 call using "+key, "has no key material", "user/guard deleted the key material", "Do 1. Import")
+	c.expect(t, 1, nil, nil, "has no key material", "1 call using "+key, "user/guard deleted the key material", "Do 1. Import")
 	must.Value(c.KMS().ImportKeyMaterial(t.Context(), material))(t)
 }
 
@@ -146,7 +146,7 @@ func (c clinic) lostPermission(t *testing.T) {
 	must.Value(guard.DeleteUserPolicy(t.Context(), &iam.DeleteUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p")}))(t)
 	encrypt(t, app, key, "a", 2, "AccessDenied")
 	encrypt(t, c.Config(), key, "a", 300, "")
-	c.expect(t, 3, nil, nil, "2 calls using "+key+" failed with AccessDenied", "user/app is no longer allowed to call Encrypt", "first denial, user/guard called DeleteUserPolicy", "Do 1.", "user/guard")
+	c.expect(t, 3, nil, nil, "user/app is no longer allowed to call Encrypt", "2 calls using "+key+" failed with AccessDenied", "first denial, user/guard called DeleteUserPolicy", "Do 1.", "user/guard")
 	must.Value(guard.PutUserPolicy(t.Context(), &iam.PutUserPolicyInput{UserName: aws.String("app"), PolicyName: aws.String("p"), PolicyDocument: aws.String(onlyTenantA)}))(t)
 	c.expect(t, 0, nil, []string{"--key", key}, "✓ KMS key", "· calls no longer failing:")
 }
@@ -177,7 +177,7 @@ func (c clinic) inactiveAccessKey(t *testing.T) {
 	must.Value(guard.UpdateAccessKey(t.Context(), &iam.UpdateAccessKeyInput{UserName: new("web"), AccessKeyId: &id, Status: "Inactive"}))(t)
 	c.expect(t, 0, nil, nil) // no client uses it
 	encrypt(t, web, key, "a", 3, "UnrecognizedClientException")
-	c.expect(t, 3, nil, nil, "3 calls failed with UnrecognizedClientException", "inactive access key "+id+", which belongs to user/web",
+	c.expect(t, 3, nil, nil, "inactive access key "+id+", which belongs to user/web", "3 calls failed with UnrecognizedClientException",
 		"Do 1. user/guard deactivated "+id+" on", "leave it inactive", "aws iam update-access-key")
 	c.undo(t)
 	c.expect(t, 0, nil, nil, "no longer failing: At least 3 calls")
@@ -215,7 +215,7 @@ func (c clinic) changedAlias(t *testing.T) {
 	if _, err := c.KMS().Decrypt(t.Context(), old); err == nil {
 		t.Fatal("another key decrypts")
 	}
-	c.expect(t, 3, nil, nil, "IncorrectKeyException", "Encrypt by user/till", "stopped pointing to", "Do 1. user/guard moved "+name+" on", "aws kms update-alias")
+	c.expect(t, 3, nil, nil, "stopped pointing to", "IncorrectKeyException", "Encrypt by user/till", "Do 1. user/guard moved "+name+" on", "aws kms update-alias")
 	c.undo(t)
 	encrypt(t, till, name, "a", 1, "")
 

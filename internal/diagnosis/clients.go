@@ -98,6 +98,7 @@ func (k *FailingKey) summarize(streaks []*streak) (all []FailedCalls) {
 	for rest := slices.Clone(streaks); len(rest) > 0; {
 		last := rest[0]
 		one := FailedCalls{Key: k.ARN, State: outcomes[last.cause].state, ErrorCode: last.ErrorCode, Message: last.ErrorMessage, Since: last.first, Last: last.Time}
+		one.KeyStoreId = k.store()
 		one.AtLeast = last.ErrorCode == "ThrottlingException" // one event can stand for many throttled calls
 		rest = slices.DeleteFunc(rest, func(s *streak) bool {
 			if s.ErrorCode != last.ErrorCode || s.cause != last.cause {

@@ -77,6 +77,8 @@ type FailedCalls struct {
 	Since      time.Time `json:"since"`
 	Last       time.Time `json:"last"`
 	AtLeast    bool      `json:"atLeast,omitempty"` // there may be more calls, and earlier ones
+
+	KeyStoreId string `json:"keyStoreId,omitempty"` // of the key's custom key store, if any
 }
 
 // States of failed calls that need no repair.

@@ -152,12 +152,16 @@ func (p *printer) failures(all []diagnosis.FailedCalls) {
 		p.paragraph()
 	}
 	for _, f := range all {
-		p.heading(diagnosis.LinkCalls, f.State, withState(f.State, f.Text))
+		p.failure(f)
 	}
 }
 
+func (p *printer) failure(f diagnosis.FailedCalls) {
+	p.heading(diagnosis.LinkCalls, f.State, withState(f.State, f.Text))
+}
+
 // clients prints the diagnosis of keys that are in no key store.
-func (p *printer) clients(c *diagnosis.Clients) {
+func (p *printer) clients(c *diagnosis.Clients, failures []diagnosis.FailedCalls) {
 	if c.Key != nil {
 		p.heading(c.Key.Name, c.Key.State, c.Key.Text)
 	}
@@ -165,6 +169,9 @@ func (p *printer) clients(c *diagnosis.Clients) {
 		if f.Link != diagnosis.LinkKey {
 			p.heading(f.Link, f.Severity, f.Severity+": "+f.Sentence)
 		}
+	}
+	for _, f := range failures {
+		p.failure(f)
 	}
 	p.evidence(c.Findings, nil)
 	p.manual(c.Findings)
@@ -187,7 +194,7 @@ func (p *printer) unseen(u diagnosis.Unknown) {
 	p.commands("    ", u.Remedy)
 }
 
-func (p *printer) keyStore(k diagnosis.KeyStore) {
+func (p *printer) keyStore(k diagnosis.KeyStore, failures []diagnosis.FailedCalls) {
 	for _, l := range k.Links {
 		if l.Name == diagnosis.LinkKey {
 			p.heading(l.Name, l.State, l.Text)
@@ -204,6 +211,9 @@ func (p *printer) keyStore(k diagnosis.KeyStore) {
 			l.State = cmp.Or(l.Label, l.State)
 		}
 		p.line(l.Name, l.State, l.Text)
+	}
+	for _, f := range failures {
+		p.line(diagnosis.LinkCalls, f.State, f.Text)
 	}
 	for _, u := range k.Unknown {
 		// Without findings, the link's own line already shows the unknown part.

@@ -43,17 +43,21 @@ type section struct {
 // sections splits a report into its parts, the most urgent first.
 func (p *printer) sections(r diagnosis.Report) []section {
 	clients := cmp.Or(r.Clients, &diagnosis.Clients{})
-	minor, major := partition(clients.Failures, func(f diagnosis.FailedCalls) bool {
+	failures := diagnosis.MergeFailures(clients.Failures)
+	minor, major := partition(failures, func(f diagnosis.FailedCalls) bool {
 		return f.State == diagnosis.StateRefused || f.State == diagnosis.StateEnded
 	})
 	expirations, installation := partition(r.Installation, func(c diagnosis.Check) bool {
 		return c.Name == diagnosis.CheckEnding
 	})
 
-	all := []section{p.clientSection(clients, major)}
+	var all []section
 	for _, k := range r.KeyStores {
-		all = append(all, p.keyStoreSection(k))
+		var own []diagnosis.FailedCalls
+		own, major = partition(major, func(f diagnosis.FailedCalls) bool { return f.KeyStoreId == k.Id })
+		all = append(all, p.keyStoreSection(k, own))
 	}
+	all = append(all, p.clientSection(clients, major))
 	if len(r.KeyStores) == 0 && clients.Key == nil {
 		all = append(all, section{state: diagnosis.StateWell, print: func() {
 			p.printf("\nThere is no custom key store in this account and Region.\n")
@@ -93,16 +97,15 @@ func (p *printer) clientSection(clients *diagnosis.Clients, failures []diagnosis
 	}
 
 	s.print = func() {
-		p.failures(failures)
-		if len(failures) == 0 && (clients.Key != nil || len(clients.Findings) > 0) {
+		if len(failures) > 0 || clients.Key != nil || len(clients.Findings) > 0 {
 			p.paragraph()
 		}
-		p.clients(clients)
+		p.clients(clients, failures)
 	}
 	return s
 }
 
-func (p *printer) keyStoreSection(k diagnosis.KeyStore) section {
+func (p *printer) keyStoreSection(k diagnosis.KeyStore, failures []diagnosis.FailedCalls) section {
 	s := section{name: "key store " + k.Name, state: storeState(k)}
 	for _, f := range k.Findings {
 		if f.Link == diagnosis.LinkKey && rank(f.Severity) < rank(s.state) {
@@ -113,7 +116,7 @@ func (p *printer) keyStoreSection(k diagnosis.KeyStore) section {
 
 	s.print = func() {
 		p.paragraph()
-		p.keyStore(k)
+		p.keyStore(k, failures)
 	}
 	return s
 }

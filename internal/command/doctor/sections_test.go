@@ -1,6 +1,7 @@
 package doctor_test
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -102,4 +103,26 @@ func TestDeletionOfUsedKeyIsProminent(t *testing.T) {
 	if status := r.OverallStatus(); status != diagnosis.StateWell {
 		t.Errorf("a scheduled deletion changed the status to %s", status)
 	}
+}
+
+func TestCausePrecedesOneSymptom(t *testing.T) {
+	f := diagnosistest.Healthy(t).Facts()
+	store := &f.Stores[0].Entry
+	store.ConnectionState = "DISCONNECTED"
+
+	for n := range 20 {
+		key := diagnosis.FailingKey{ARN: f.Scope.Key(strconv.Itoa(n))}
+		key.Metadata.CustomKeyStoreId = store.CustomKeyStoreId
+		key.Uses = []diagnosis.Event{{Name: "Encrypt", Time: f.Now, ErrorCode: "KMSInvalidStateException"}}
+		f.Failing = append(f.Failing, key)
+	}
+
+	r := diagnosis.Diagnose(f)
+	out := wantInOrder(t, r, doctor.PrintOptions{}, "Broken: key store", "DISCONNECTED", "20 calls", "Do 1.")
+	if strings.Count(out, "KMSInvalidStateException") != 1 || len(r.Clients.Failures) != 20 {
+		t.Errorf("want one printed symptom and 20 entries, got %d entries and:\n%s", len(r.Clients.Failures), out)
+	}
+
+	store.ConnectionState = "CONNECTED"
+	wantInOrder(t, diagnosis.Diagnose(f), doctor.PrintOptions{}, "no longer failing: At least 20 calls")
 }

@@ -154,12 +154,12 @@ function Attention({ diagnosis }) {
       <h2>${count ? 'Needs attention' : diagnosis.error ? 'KMS keys' : failures ? 'Some calls failed, but no ongoing problem was found' : 'Everything is healthy'}</h2>
       ${!count && html`<p>${!diagnosis.error && stores.length > 0 && 'All key stores are connected and passed their health checks. '}No KMS keys are pending deletion.</p>`}
       <ul>
-        ${failures && html`<li><${Status} is=${harmless ? 'unknown' : 'broken'}>Failed calls<//> <${Failures} of=${failures} /></li>`}
         ${findings.map(({ about, finding }) => html`
           <li>
             <${Status} is=${isChosen(finding) ? 'cutOff' : finding.Severity === 'broken' ? 'broken' : 'atRisk'}>${about}<//> ${withWholeDates(finding.Sentence)}
             ${causeOf(finding) && html`<small class="cause">${withWholeDates(causeOf(finding))}</small>`}
           </li>`)}
+        ${failures && html`<li><${Status} is=${harmless ? 'unknown' : 'broken'}>Failed calls<//> <${Failures} of=${failures} /></li>`}
         ${keyItems(true)}
         ${warnings.map(warning => html`<li key=${warning}><${Status} is="atRisk">Installation<//> ${withWholeDates(warning.replaceAll('https://ADDRESS', location.origin))}</li>`)}
         ${due.slice(0, maxEndings).map(one => html`
