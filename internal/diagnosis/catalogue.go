@@ -100,8 +100,9 @@ var Catalogue = []Kind{
 	{"material-deleted", SeverityBroken, LinkKeys, guideMaterial, "recovery.md", materialDeleted, nil},
 	{keyFailsID, SeverityBroken, LinkKey, guideFailing, "key-refused.md", keyFails, nil},
 	{"calls-refused", SeverityBroken, LinkKeys, guideStates, "key-refused.md", callsRefused, nil},
-	{"calls-deleted-key", SeverityBroken, LinkCalls, guideStates, "key-refused.md", deletedKeys, nil},
+	{"calls-deleted-key", SeverityBroken, LinkCalls, guideStates, "key-refused.md", deletedKeysInUse, nil},
 
+	{"calls-deleted-key-unverified", SeverityAtRisk, LinkCalls, guideStates, "key-refused.md", deletedKeysPossiblyInUse, nil},
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
 	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},
 	{"calls-alias", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedAliases, nil},

@@ -38,10 +38,9 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"key-fails":            aboutKey(diagnosis.Key{Use: diagnosis.Fact[*diagnosis.Failure]{Source: "kms:Decrypt", Value: &diagnosis.Failure{Message: "…"}}}),
 	"sessions-exhausted":   failedUse("KMSInternalException", "… PKCS #11 …"),
 	"keys-fail":            failedUse("KMSInvalidStateException", "…"),
-	"calls-deleted-key": func(_ *testing.T, f *diagnosis.Facts) {
-		call := diagnosis.Event{Name: "Encrypt", Time: f.Now, ErrorCode: "NotFoundException"}
-		f.DeletedKeys = []diagnosis.DeletedKey{{ARN: f.Scope.Key("3"), Deleted: f.Now, Calls: []diagnosis.Event{call}}}
-	},
+
+	"calls-deleted-key":            callToDeletedKey("app"),
+	"calls-deleted-key-unverified": callToDeletedKey("another app"),
 	"network-errors": func(_ *testing.T, f *diagnosis.Facts) {
 		failedConnection(kmstypes.ConnectionErrorCodeTypeNetworkErrors)(nil, f)
 		f.Stores[0].Users = diagnosis.Fact[[]diagnosis.User]{Missing: &diagnosis.Missing{Why: "no HSM answers"}}
@@ -225,5 +224,14 @@ func TestRefusedOperations(t *testing.T) {
 		if got := ids(diagnosis.Diagnose(f).KeyStores[0]); !slices.Equal(got, want) {
 			t.Errorf("%v ago: %v, want %v", ago, got, want)
 		}
+	}
+}
+
+func callToDeletedKey(formerUser string) func(*testing.T, *diagnosis.Facts) {
+	return func(_ *testing.T, f *diagnosis.Facts) {
+		call := diagnosis.Event{Name: "Encrypt", Principal: "app", Time: f.Now, ErrorCode: "NotFoundException"}
+		f.DeletedKeys = []diagnosis.DeletedKey{{
+			ARN: f.Scope.Key("3"), Deleted: f.Now, Calls: []diagnosis.Event{call}, Users: []string{formerUser},
+		}}
 	}
 }

@@ -90,6 +90,8 @@ var outcomes = map[cause]struct{ state, text string }{
 	storeFault:  {StateBroken, "The cause is a key store problem."},
 	noSessions:  {StateAtRisk, "All HSM sessions were in use."},
 	cutOff:      {StateAtRisk, ""},
+	neverUsed:   {StateRefused, "The key was deleted, and these callers never used it."},
+	unknownUse:  {StateAtRisk, "It is unknown whether these callers ever used the key."},
 	unexplained: {StateAtRisk, ""},
 }
 

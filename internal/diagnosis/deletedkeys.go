@@ -17,6 +17,37 @@ type DeletedKey struct {
 	Scheduled *Event    // the last ScheduleKeyDeletion, or nil
 	Calls     []Event   // that failed in the FailureWindow, newest first
 	Files     Fact[[]BackupFile]
+
+	// Users are the principals that are known to have been allowed to use the key.
+	Users []string
+	// AllUsers is set if Users is based on the events of the key's whole lifetime.
+	AllUsers bool
+}
+
+// judge returns the cause of a principal's failed calls. KMS cannot authorize a call to a deleted
+// key, so its error is the same for a client of the key and for a caller without permissions.
+func (k *DeletedKey) judge(principal string) cause {
+	switch {
+	case slices.Contains(k.Users, principal):
+		return keyState
+	case k.AllUsers:
+		return neverUsed
+	default:
+		return unknownUse
+	}
+}
+
+// worstCall returns the most serious cause among Calls, with its newest call. A key without calls is
+// the subject of the diagnosis, and counts as needed.
+func (k *DeletedKey) worstCall() (cause, *Event) {
+	for _, wanted := range []cause{keyState, unknownUse, neverUsed} {
+		for _, call := range k.Calls {
+			if k.judge(call.Principal) == wanted {
+				return wanted, &call
+			}
+		}
+	}
+	return keyState, nil
 }
 
 // BackupFile is the installation's record of a file that `keyward admin backup` wrote.
@@ -31,7 +62,7 @@ func (k *DeletedKey) summarize(now time.Time) []FailedCalls {
 
 	streaks := failing.streaks(now)
 	for _, s := range streaks {
-		s.cause = keyState
+		s.cause = k.judge(s.Principal)
 	}
 	return failing.summarize(streaks)
 }
@@ -47,17 +78,26 @@ func (f *Facts) withoutDeletedKeyCalls(k FailingKey) *FailingKey {
 	return &k
 }
 
+func deletedKeysInUse(c *chain) []found { return c.deletedKeys(keyState) }
+
+func deletedKeysPossiblyInUse(c *chain) []found { return c.deletedKeys(unknownUse) }
+
 // deletedKeys reports who deleted each key, and whether a backup can recover it.
-func deletedKeys(c *chain) (all []found) {
+func (c *chain) deletedKeys(wanted cause) (all []found) {
 	if !c.storeless() {
 		return nil
 	}
 
 	for _, k := range c.DeletedKeys {
+		worst, call := k.worstCall()
+		if worst != wanted {
+			continue
+		}
+
 		f := found{sentence: fmt.Sprintf("KMS key %s was deleted on %s.", keyID(k.ARN), date(k.Deleted))}
-		if len(k.Calls) > 0 {
+		if call != nil {
 			f.sentence += " Clients are still trying to use it."
-			f.evidence = append(f.evidence, (&streak{Event: k.Calls[0]}).evidence())
+			f.evidence = append(f.evidence, (&streak{Event: *call}).evidence())
 		}
 
 		author := "The audit log does not show who scheduled the key's deletion."

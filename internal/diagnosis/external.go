@@ -162,6 +162,7 @@ func (c *chain) recentSightings() (all []sighting) {
 		key := aws.ToString(c.Key.Metadata.KeyId)
 		encrypts[key], decrypts[key] = true, c.Key.OnlyEncrypted == nil
 	}
+	var newCallers []sighting // last, because a fault's first sighting decides its severity
 	for _, e := range c.recentUses() {
 		key, works := keyID(e.Key), encrypts
 		if e.Name == "Decrypt" {
@@ -182,11 +183,28 @@ func (c *chain) recentSightings() (all []sighting) {
 			}
 		case c.Proxy.Value.Failure != nil: // which explains the failures of all keys
 		case s.shows == inTrials && c.Proxy.Known(): // which has a newer result
+		case s.id == "proxy-denies" && !works[key] && !c.hadAccess(e):
+			s.severity = SeverityAtRisk
+			s.remark = " No earlier successful request by this caller was found."
+			newCallers = append(newCallers, s)
 		case (s.shows == inOneKey || s.shows == inTrials) && !encrypts[key] && !decrypts[key], s.shows == inOneDirection && !works[key]:
 			all = append(all, s)
 		}
 	}
-	return all
+	return append(all, newCallers...)
+}
+
+// hadAccess reports whether a call like this one, by the same principal, is known to have succeeded.
+func (c *chain) hadAccess(call Event) bool {
+	for _, k := range c.Failing {
+		if k.ARN == call.Key && k.Worked(call.Principal, call.Name) {
+			return true
+		}
+	}
+
+	return slices.ContainsFunc(c.Events.Value, func(e Event) bool {
+		return e.ErrorCode == "" && e.Key == call.Key && e.Principal == call.Principal && e.Name == call.Name
+	})
 }
 
 // proxyFindings makes one finding of all sightings of a fault.

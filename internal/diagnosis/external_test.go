@@ -171,3 +171,20 @@ func TestExternalChecksThatWereNotMade(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyDenialIsAnOutageOnlyForFormerUsers(t *testing.T) {
+	for caller, want := range map[string]string{"app": diagnosis.StateBroken, "intern": diagnosis.StateAtRisk} {
+		f := externalStore()
+		success := diagnosis.Event{Name: "Decrypt", Key: "key/a", Principal: "app", Time: f.Now}
+
+		denial := success
+		denial.Principal = caller
+		denial.ErrorCode = "KMSInvalidStateException"
+		denial.ErrorMessage = "The external key store proxy denied access to the operation."
+
+		f.Stores[0].Events.Value = []diagnosis.Event{denial, success}
+		if got := diagnosis.Diagnose(f).Status; got != want {
+			t.Errorf("%s: got %q, want %q", caller, got, want)
+		}
+	}
+}

@@ -61,6 +61,12 @@ type Decision struct {
 // Denied reports whether the call was refused for a lack of permission.
 func (e *Event) Denied() bool { return strings.HasPrefix(e.ErrorCode, "AccessDenied") }
 
+// Authorized reports whether the event proves that the caller had access to the key. KMS checks
+// permissions before the key's state.
+func (e *Event) Authorized() bool {
+	return slices.Contains([]string{"", "DisabledException", "KMSInvalidStateException"}, e.ErrorCode)
+}
+
 // Failed reports whether the call failed. Dry runs, such as the doctor's own, do not count.
 func (e *Event) Failed() bool {
 	return e.ErrorCode != "" && e.ErrorCode != "DryRunOperationException" && !strings.Contains(e.Request, `"dryRun":true`)
@@ -92,6 +98,8 @@ const (
 	storeFault       // the key store has a finding that explains it
 	noSessions       // sessionsExhausted reports it
 	cutOff           // an access key or alias was changed
+	neverUsed        // the key is deleted, and the caller never used it
+	unknownUse       // the key is deleted, and the caller may have used it
 	unexplained
 )
 

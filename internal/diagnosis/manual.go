@@ -44,6 +44,8 @@ var manualSections = map[string]string{
 	"calls-alias":          troubleshooting + "request-errors.md#notfoundexception",
 	"calls-deleted-key":    troubleshooting + "doctor.md#deleted-kms-keys",
 
+	"calls-deleted-key-unverified": troubleshooting + "doctor.md#deleted-kms-keys",
+
 	"disconnected":   ManualNotConnected,
 	"reconnect":      ManualNotConnected,
 	"internal-error": ManualInternalError,

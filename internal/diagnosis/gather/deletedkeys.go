@@ -46,6 +46,10 @@ func (s *search) readDeletedKeys(ctx context.Context, scope arn.Scope) (all []di
 		all[at].Calls = append(all[at].Calls, callsByName[name]...)
 		slices.SortStableFunc(all[at].Calls, func(a, b diagnosis.Event) int { return b.Time.Compare(a.Time) })
 	}
+
+	for i := range all {
+		s.readFormerUsers(ctx, &all[i])
+	}
 	return all
 }
 
