@@ -8,7 +8,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
@@ -70,4 +73,53 @@ func TestCallerWithoutAccessIsNoOutage(t *testing.T) {
 	encrypt(t, i.Config(), key, "a", 1, "NotFoundException")
 	encrypt(t, intern, key, "a", 1, "NotFoundException")
 	wantFindings(t, i, 1, "calls-deleted-key")
+}
+
+func TestChangedTrustPolicy(t *testing.T) {
+	t.Parallel()
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	ctx := t.Context()
+	admin := iam.NewFromConfig(i.Config())
+
+	batch, _ := user(t, i, "batch", onlyTenantA)
+	shop, _ := user(t, i, "shop", onlyTenantA)
+	intern, _ := user(t, i, "intern", onlyTenantA)
+
+	policy := func(name string) *string {
+		return new(`{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole",
+			"Principal": {"AWS": "arn:aws:iam::111122223333:user/` + name + `"}}]}`)
+	}
+	role := must.Value(admin.CreateRole(ctx, &iam.CreateRoleInput{
+		RoleName: new("payroll"), Path: new("/jobs/"), AssumeRolePolicyDocument: policy("batch"),
+	}))(t).Role
+
+	trust := func(name string) {
+		in := &iam.UpdateAssumeRolePolicyInput{RoleName: role.RoleName, PolicyDocument: policy(name)}
+		must.Value(admin.UpdateAssumeRolePolicy(ctx, in))(t)
+	}
+	assume := func(caller aws.Config, allowed bool) {
+		in := &sts.AssumeRoleInput{RoleArn: role.Arn, RoleSessionName: new("job")}
+		if _, err := sts.NewFromConfig(caller).AssumeRole(ctx, in); (err == nil) != allowed {
+			t.Fatalf("got %v, want allowed = %t", err, allowed)
+		}
+	}
+
+	assume(batch, true)
+	trust("shop")
+	assume(intern, false)
+	wantFindings(t, i, 0)
+
+	for range 60 { // more than a page of events
+		assume(shop, true)
+	}
+	assume(batch, false)
+	wantFindings(t, i, 3, "calls-role")
+
+	trust("batch")
+	wantFindings(t, i, 0)
+
+	assume(batch, true)
+	must.Value(admin.DeleteRole(ctx, &iam.DeleteRoleInput{RoleName: role.RoleName}))(t)
+	assume(batch, false)
+	wantFindings(t, i, 3, "calls-role")
 }

@@ -106,6 +106,7 @@ var Catalogue = []Kind{
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
 	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},
 	{"calls-alias", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedAliases, nil},
+	{"calls-role", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedRoles, nil},
 	{callsFailID, SeverityAtRisk, LinkKeys, guideFailing, "key-refused.md", callsFail, nil},
 	{"machine-fault", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", machineFault, []string{"one-hsm", "one-zone"}},
 	{"missing-rule", SeverityAtRisk, LinkNetwork, guideRequirements, "network-cut.md", missingRule, nil},

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// Cutoff is an access key or alias whose change keeps clients from their KMS keys. Either AccessKey or Alias is set.
+// Cutoff is an access key, alias or role whose change keeps clients from their KMS keys. One of the three is set.
 type Cutoff struct {
 	AccessKey, Alias string
+	Role             string        // its ARN; all Calls then have the same principal
 	Calls            []Event       // that failed in the FailureWindow, newest first; at least one
-	Changes          Fact[[]Event] // of the access key or alias, newest first
+	Changes          Fact[[]Event] // newest first; for a role, those since the caller last assumed it
 }
 
 // Removal returns the last change that took the alias from a key, or nil.
@@ -30,7 +31,7 @@ func (o *Cutoff) deactivation() *Event {
 	return nil
 }
 
-// ended reports whether the access key was activated or deleted after the last call.
+// ended reports whether a change after the last call may have removed the cause.
 func (o *Cutoff) ended() bool {
 	changedSince := len(o.Changes.Value) > 0 && o.Changes.Value[0].Time.After(o.Calls[0].Time)
 	return changedSince && o.deactivation() == nil
@@ -102,4 +103,34 @@ func changedAliases(c *chain) (all []found) {
 			AWSCall("kms", undo, "AliasName", o.Alias, "TargetKeyId", removal.FormerKey)))
 	}
 	return all
+}
+
+// changedRoles finds callers that cannot assume a role since it was deleted or its trust policy changed.
+func changedRoles(c *chain) (all []found) {
+	for _, o := range c.Cutoffs {
+		if !c.storeless() || o.Role == "" || o.ended() {
+			continue
+		}
+
+		role := caller(o.Role)
+		var acts []string
+		for _, e := range slices.Backward(o.Changes.Value) {
+			acts = append(acts, e.did(RoleChanges[e.Name]+" "+role))
+		}
+
+		who := caller(o.Calls[0].Principal)
+		all = append(all, o.finding(
+			fmt.Sprintf("%s can no longer assume %s.", who, role), list(acts)+"."+askFirst,
+			fmt.Sprintf("If the change was intended, stop the client. Otherwise, make sure that the role "+
+				"exists, and allow %s in its trust policy with aws iam update-assume-role-policy.", who),
+			Call{}))
+	}
+	return all
+}
+
+// RoleChanges describes the events that change who can assume a role.
+var RoleChanges = map[string]string{
+	"UpdateAssumeRolePolicy": "changed the trust policy of",
+	"DeleteRole":             "deleted",
+	"CreateRole":             "recreated",
 }

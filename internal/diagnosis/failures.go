@@ -97,7 +97,7 @@ const (
 	lostRights       // the caller had the permission
 	storeFault       // the key store has a finding that explains it
 	noSessions       // sessionsExhausted reports it
-	cutOff           // an access key or alias was changed
+	cutOff           // an access key, alias or role was changed
 	neverUsed        // the key is deleted, and the caller never used it
 	unknownUse       // the key is deleted, and the caller may have used it
 	unexplained

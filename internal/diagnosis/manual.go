@@ -42,6 +42,7 @@ var manualSections = map[string]string{
 	"calls-denied":         troubleshooting + "request-errors.md#accessdeniedexception",
 	"calls-inactive-key":   troubleshooting + "request-errors.md#authentication-errors",
 	"calls-alias":          troubleshooting + "request-errors.md#notfoundexception",
+	"calls-role":           troubleshooting + "doctor.md#failed-requests",
 	"calls-deleted-key":    troubleshooting + "doctor.md#deleted-kms-keys",
 
 	"calls-deleted-key-unverified": troubleshooting + "doctor.md#deleted-kms-keys",

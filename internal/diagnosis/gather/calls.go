@@ -98,10 +98,10 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 	f.Failing = s.examine(ctx, f.Stores, key)
 	if counts.Known() && s.wholeRegion() {
 		failed.Value = slices.DeleteFunc(failed.Value, func(r record) bool { return f.CallsDeletedKey(r.exact()) })
-		f.Cutoffs = s.readCutoffs(ctx, f.Scope, failed)
+		f.Cutoffs = append(s.readCutoffs(ctx, f.Scope, failed), s.readRoleCutoffs(ctx)...)
 		s.noteDeletedAccessKeys(ctx)
 	} else if s.wholeRegion() {
-		s.skipped.add(diagnosis.LinkCalls, "inactive access keys and changed aliases", "call counts are unavailable")
+		s.skipped.add(diagnosis.LinkCalls, "inactive access keys, changed aliases and changed roles", "call counts are unavailable")
 	}
 	f.UnseenCalls = s.unseen
 }

@@ -6,13 +6,10 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/arn"
-	"keyward/internal/base/delay"
 	"keyward/internal/diagnosis"
 )
 
@@ -51,7 +48,7 @@ func (s *search) group(all []record, nameOf func(*record) string) map[string][]d
 		groups[name] = append(groups[name], r.exact())
 	}
 	if leftOut {
-		s.miss("failed calls with additional access keys, aliases or missing KMS keys")
+		s.miss("failed calls with additional access keys, aliases, roles or missing KMS keys")
 	}
 	return groups
 }
@@ -85,26 +82,14 @@ func (s *search) readAccessKeyChanges(ctx context.Context, id string) diagnosis.
 	})
 }
 
-// findFailures returns the newest failed calls, if cryptographic calls have failed lately. FindEvents shares the rate limit of lookups.
-func (s *search) findFailures(ctx context.Context) (all []record, err error) {
+// findFailures returns the newest failed calls, if cryptographic calls have failed lately.
+func (s *search) findFailures(ctx context.Context) ([]record, error) {
 	if !s.failing {
 		return nil, nil
 	}
-	in := struct {
-		OnlyRefused bool
-		StartTime   time.Time
-	}{true, s.now.Add(-diagnosis.FailureWindow)}
-	var page struct {
-		Events    []types.Event
-		NextToken *string
-	}
-	for again := true; again; again = Throttled(err) && delay.Sleep(ctx, time.Second/2) {
-		err = operatorclient.New(s.AWS).Call(ctx, "FindEvents", &in, &page)
-	}
-	for _, e := range page.Events {
-		all = append(all, parseEvent(e))
-	}
-	if page.NextToken != nil {
+
+	all, more, err := s.findEvents(ctx, s.recentFailures())
+	if more {
 		s.skipped.add(diagnosis.LinkCalls, "deleted keys and changed aliases in older failed calls", "only the newest 50 were read")
 	}
 	return all, err

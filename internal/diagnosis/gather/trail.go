@@ -160,6 +160,7 @@ func (g *gatherer) traceKeys(ctx context.Context, s *diagnosis.Store) {
 func parseEvent(e types.Event) record {
 	var body struct {
 		UserIdentity struct {
+			Type, UserName                         string
 			ARN, AccountID, AccessKeyID, InvokedBy string
 			SessionContext                         struct{ SessionIssuer struct{ ARN string } }
 		}
@@ -184,6 +185,8 @@ func parseEvent(e types.Event) record {
 	r.Principal = cmp.Or(who.SessionContext.SessionIssuer.ARN, who.ARN, who.InvokedBy)
 	if caller, err := arn.Parse(who.ARN); err == nil {
 		r.By = caller.Resource
+	} else if who.Type == "WebIdentityUser" {
+		r.Principal = who.UserName // the token's subject
 	} else if r.Principal == "" && who.AccountID != "" {
 		key, _ := arn.Parse(keyInMessage.FindString(*e.CloudTrailEvent)) // without a key, it is empty
 		r.By, r.Principal = "a caller in the account "+who.AccountID, "arn:"+cmp.Or(key.Partition, arn.Partition)+":iam::"+who.AccountID+":root"
