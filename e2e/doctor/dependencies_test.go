@@ -134,7 +134,7 @@ as web key generate-symmetric aes --label tickets --key-length-bytes 32`)
 	term.Expect("as web key list", "tickets")
 
 	clone := term.Clone(backup) // serves no key store
-	c.expect(t, 0, nil, nil, clone+" has only one active HSM")
+	c.expect(t, 3, nil, nil, clone+" has only one active HSM")
 	term.Run(`export CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=web:incorrect1
 for n in 1 2 3 4 5; do keyward cloudhsm-cli key list --cluster-id ` + clone + " || true; done")
 	c.expect(t, 3, nil, nil, "web is locked on all HSMs of "+clone)

@@ -137,8 +137,11 @@ func oneHsm(c *chain) []found {
 	}
 	f := found{
 		sentence: "The cluster has only one active HSM, so it has no redundancy. " +
-			"Existing keys work, but you cannot create new keys.",
+			"Existing KMS keys work, but you cannot create new keys.",
 		evidence: []Evidence{c.Cluster.evidence("ACTIVE: " + aws.ToString(active[0].HsmId))}, needs: needs{secondHsm: true},
+	}
+	if len(c.applicationUsers()) > 0 {
+		f.sentence += " " + applicationKeysFail
 	}
 	c.blameHsm(&f)
 	return []found{f}

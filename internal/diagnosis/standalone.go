@@ -2,10 +2,13 @@ package diagnosis
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
+	"keyward/internal/base/terminal"
 )
 
 // examineClusters adds what matters to PKCS #11 applications: the crypto users of every cluster,
@@ -18,8 +21,8 @@ func (r *Report) examineClusters(f *Facts) {
 
 	for i := range f.Standalone {
 		c := &chain{Store: &f.Standalone[i], Facts: f}
-		if degraded := c.checkDegraded(); len(degraded) > 0 {
-			r.Clusters = append(r.Clusters, degraded...)
+		if risks := c.checkHsms(); len(risks) > 0 {
+			r.Clusters = append(r.Clusters, risks...)
 		} else {
 			r.ClusterSummaries = append(r.ClusterSummaries, c.summarizeHsms())
 		}
@@ -36,6 +39,51 @@ func (r *Report) examineClusters(f *Facts) {
 func (r *Report) examineApplications(c *chain) {
 	r.Clusters = append(r.Clusters, c.checkApplicationUsers()...)
 	r.ClusterSummaries = slices.Concat(r.ClusterSummaries, c.summarizeApplicationUsers(), c.noteKeyDeletion())
+}
+
+// CodeOneHsm is the Check.Code of an application's cluster that has only one active HSM.
+const CodeOneHsm = "one-hsm"
+
+const applicationKeysFail = "Applications that use PKCS #11 or CloudHSM CLI cannot use their keys, " +
+	"unless they have disabled the key availability check."
+
+func (c *chain) checkHsms() []Check {
+	if degraded := c.checkDegraded(); len(degraded) > 0 {
+		return degraded
+	}
+	return c.checkSecondHsm()
+}
+
+// checkSecondHsm ignores clusters without application users, such as one that a key store has left.
+func (c *chain) checkSecondHsm() []Check {
+	if len(c.activeHsms()) != 1 || len(c.applicationUsers()) == 0 {
+		return nil
+	}
+
+	repair := Step{
+		Purpose: "Add a second HSM to " + c.clusterID() + ".",
+		Command: terminal.Command("aws", "cloudhsmv2", "create-hsm",
+			"--cluster-id", c.clusterID(), "--availability-zone", c.zoneForSecondHsm()),
+	}
+	if len(c.hsms(hsmtypes.HsmStateCreateInProgress)) > 0 {
+		repair = Step{Purpose: "Wait until the new HSM in " + c.clusterID() + " is ACTIVE."}
+	}
+
+	text := c.clusterID() + " has only one active HSM. " + applicationKeysFail
+	check := atRisk(LinkHsms, text+c.lastAuthor("DeleteHsm", "deleted an HSM"), repair)
+	check.Code = CodeOneHsm
+	check.Manual = CheckManuals[CheckUsers]
+	return []Check{check}
+}
+
+func (c *chain) zoneForSecondHsm() string {
+	used := zones(c.activeHsms())[0]
+	for _, zone := range slices.Sorted(maps.Keys(c.cluster().SubnetMapping)) {
+		if zone != used {
+			return zone
+		}
+	}
+	return used
 }
 
 func (c *chain) checkDegraded() (all []Check) {

@@ -91,6 +91,11 @@ func TestStatusOfClustersWithoutAKeyStore(t *testing.T) {
 		"no backup":    {func(s *diagnosis.Store) { s.Backups.Value = nil }, "well"},
 		"unreadable":   {func(s *diagnosis.Store) { s.Users.Missing = &diagnosis.Missing{Why: "denied"} }, "well"},
 		"degraded HSM": {func(s *diagnosis.Store) { s.Cluster.Value.Hsms[0].State = "DEGRADED" }, "at risk"},
+		"one HSM":      {func(s *diagnosis.Store) { s.Cluster.Value.Hsms = s.Cluster.Value.Hsms[:1] }, "well"},
+		"one HSM with an application": {func(s *diagnosis.Store) {
+			s.Cluster.Value.Hsms = s.Cluster.Value.Hsms[:1]
+			s.Users.Value = append(s.Users.Value, diagnosis.User{Name: "web", Role: "crypto-user", Locked: "false"})
+		}, "at risk"},
 	} {
 		f := diagnosistest.Healthy(t).Facts()
 		f.Standalone = f.Stores

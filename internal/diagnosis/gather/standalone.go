@@ -86,6 +86,10 @@ func (g *gatherer) standaloneCluster(ctx context.Context, id string) diagnosis.S
 		return s
 	}
 
+	if len(cluster.Hsms) == 1 {
+		s.Changes = g.readChanges(ctx, []string{id}, []string{"DeleteHsm"})
+	}
+
 	// The server is asked first, because CloudHSM CLI may not be configured for this cluster.
 	if listed := g.listHsmUsers(ctx, cluster); unsupported(listed) {
 		g.readUsers(ctx, &s)
