@@ -59,6 +59,20 @@ describe('custom key stores', () => {
     await page.unroute(`${endpoint}/`)
   })
 
+  test('nothing stays healthy once the server stops responding', async () => {
+    await page.route(`${endpoint}/`, route => {
+      const fails = /GenerateRandom|DiagnoseKeyStore/.test(route.request().headers()['x-amz-target'] ?? '')
+      return fails ? route.fulfill({ status: 500, json: { __type: 'InternalFailure', message: 'down' } }) : route.continue()
+    })
+    await page.getByRole('button', { name: 'Generate random bytes in the HSMs' }).click()
+    await link('HSMs').getByText('Not checked', { exact: true }).waitFor()
+    assert.equal(await page.getByText('healthy').count(), 0)
+
+    await page.unroute(`${endpoint}/`)
+    await page.reload()
+    await link('HSMs').getByText('Healthy', { exact: true }).waitFor()
+  })
+
   test('FAILED with INVALID_CREDENTIALS, repaired by following the page', async () => {
     keyward('drill', 'start', 'invalid-credentials')
     await connection('Failed')
@@ -83,7 +97,9 @@ describe('custom key stores', () => {
     keyward('drill', 'start', 'network-cut')
     await link('Network').getByText('Broken', { exact: true }).waitFor()
     await connection('Connected')
-    await link('Key store').getByText('Healthy', { exact: true }).waitFor()
+    await link('Key store').getByText('Broken', { exact: true }).waitFor()
+    await link('HSMs').getByText('Unavailable', { exact: true }).waitFor()
+    await look(page, 'key-store-network-cut')
     await followRepair(page)
     assert.match(keyward('drill', 'check'), /Everything works again/)
   })

@@ -115,6 +115,7 @@ var Catalogue = []Kind{
 	{"machine-away", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", machineAway, []string{"one-hsm", "one-zone"}},
 	{"wrong-zone", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", wrongZone, []string{"hsm-degraded", "one-hsm", "one-zone"}},
 	{"hsm-degraded", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", hsmDegraded, []string{"one-hsm", "one-zone"}},
+	{CodeUnresponsiveHsm, SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", hsmUnresponsive, nil},
 	{"one-hsm", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", oneHsm, nil},
 	{"one-zone", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", oneZone, nil},
 	{"shared-machine", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", sharedMachine, nil},

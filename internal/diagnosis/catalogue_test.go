@@ -42,6 +42,9 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 
 	"calls-deleted-key":            callToDeletedKey("app"),
 	"calls-deleted-key-unverified": callToDeletedKey("another app"),
+	"hsm-unresponsive": func(_ *testing.T, f *diagnosis.Facts) {
+		f.Stores[0].FullLog.Missing = &diagnosis.Missing{Code: "HsmUnavailableException", Why: "…"}
+	},
 	"network-errors": func(_ *testing.T, f *diagnosis.Facts) {
 		failedConnection(kmstypes.ConnectionErrorCodeTypeNetworkErrors)(nil, f)
 		f.Stores[0].Users = diagnosis.Fact[[]diagnosis.User]{Missing: &diagnosis.Missing{Why: "no HSM answers"}}

@@ -185,7 +185,8 @@ func keysFail(c *chain) []found {
 		return nil
 	}
 	return []found{{
-		sentence: "The key store is CONNECTED, but KMS cannot use its HSMs.", evidence: c.failedUse(),
+		sentence: "The key store is CONNECTED, but KMS cannot use its HSMs.",
+		evidence: append(c.unansweredReads(), c.failedUse()...),
 		needs: needs{advice: []string{
 			"Run the doctor again in a minute: the HSMs may be starting, or KMS may be reconnecting to them.",
 			"If the problem persists, disconnect and reconnect the key store. " +

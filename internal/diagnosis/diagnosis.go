@@ -63,6 +63,7 @@ func examine(c *chain) KeyStore {
 		}
 	}
 	k.Links = c.links(found)
+	c.markAffected(k.Links)
 	labelUnchecked(k.Links, unfiltered)
 	p := all.plan(c)
 	if len(c.Records.CorruptedKeyStoreIds) == 0 { // a cluster that looks unused may serve a corrupted store
@@ -106,6 +107,10 @@ func rootCauses(all []found) []found {
 func (f found) explains(other found) bool {
 	if other.kind.ID == callsFailID {
 		return f.kind.Severity == SeverityBroken && !ownCause(f.kind.ID)
+	}
+	if other.kind.ID == CodeUnresponsiveHsm {
+		return f.kind.Link == LinkHsms && f.kind.Severity == SeverityBroken ||
+			slices.Contains([]string{"machine-fault", "machine-away", "hsm-degraded"}, f.kind.ID)
 	}
 	if other.kind.ID == keyFailsID && f.kind.Link != LinkKey && f.kind.Link != LinkKeys {
 		return f.kind.Severity == SeverityBroken || slices.Contains(f.kind.explains, "keys-fail")

@@ -101,7 +101,7 @@ func TestConnectedExternalStore(t *testing.T) {
 		"only health checks fail":  {onlyHealthFails, nil, "manager-unavailable: well, at risk, well"},
 		"long ago":                 {nil, []diagnosis.Event{old}, ": well, well, well"},
 		"not the proxy's fault":    {nil, []diagnosis.Event{use("a", "key/a is unavailable.")}, ": well, well, well"},
-		"some calls fail":          {nil, []diagnosis.Event{use("a", ""), use("a", tooMany)}, "proxy-throttles: at risk, well, well"},
+		"some calls fail":          {nil, []diagnosis.Event{use("a", ""), use("a", tooMany)}, "proxy-throttles: at risk, well, at risk"},
 		"AWS, unused":              {onAWS, nil, ": unknown, unknown, well"},
 		"AWS, used":                {onAWS, []diagnosis.Event{use("b", ""), use("a", unreachable)}, ": well, well, well"},
 		"AWS, failing":             {onAWS, []diagnosis.Event{use("a", unreachable), use("b", unreachable)}, "proxy-unreachable: broken, cut off, cut off"},

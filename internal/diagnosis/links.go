@@ -206,7 +206,7 @@ func (c *chain) unknown() []Unknown {
 		{LinkBackups, c.Lost, true}, {LinkStore, c.Use, c.Use.Missing == nil || !c.Use.Missing.Throttled}, {LinkCluster, c.Rules, true},
 		{LinkHsms, c.Machines, true}, {LinkStore, c.LastError, true}, {LinkStore, c.Refused, true},
 	} {
-		if _, _, missing := u.fact.origin(); missing != nil {
+		if _, _, missing := u.fact.origin(); missing != nil && !missing.HsmUnresponsive() {
 			one := Unknown{Link: u.link, Why: missing.Why, Remedy: missing.Remedy, Optional: u.optional}
 			if u.link == LinkUser && c.unconfigured() {
 				one.Remedy = c.trust(c.clusterID())

@@ -70,6 +70,7 @@ var manualSections = map[string]string{
 	"one-hsm":            ManualTooFewHSMs,
 	"one-zone":           ManualTooFewHSMs,
 	"hsm-degraded":       ManualDegradedHSM,
+	"hsm-unresponsive":   ManualDegradedHSM,
 	"sessions-exhausted": ManualSessions,
 	"shared-machine":     troubleshooting + "hsms.md#hsms-share-a-host",
 	"machines-fail":      "docs/high-availability/hsm-hosts.md#when-an-hsm-cannot-start-or-join",

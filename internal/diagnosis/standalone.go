@@ -51,7 +51,7 @@ func (c *chain) checkHsms() []Check {
 	if degraded := c.checkDegraded(); len(degraded) > 0 {
 		return degraded
 	}
-	return c.checkSecondHsm()
+	return append(c.checkUnresponsive(), c.checkSecondHsm()...)
 }
 
 // checkSecondHsm ignores clusters without application users, such as one that a key store has left.
@@ -120,6 +120,8 @@ func (c *chain) summarizeHsms() Check {
 			c.lastAuthor("DeleteHsm", "deleted the last HSM")+" Creating an HSM restores the cluster from its backup.")
 	case active == 1:
 		return remark(LinkHsms, id+" has only one active HSM; by default, PKCS #11 applications require two")
+	case c.hsmsUnverified():
+		return unchecked(LinkHsms, id+": "+hsmsText(c)+", but they could not be queried")
 	default:
 		return well(LinkHsms, id+": "+hsmsText(c))
 	}

@@ -92,6 +92,9 @@ func TestStatusOfClustersWithoutAKeyStore(t *testing.T) {
 		"unreadable":   {func(s *diagnosis.Store) { s.Users.Missing = &diagnosis.Missing{Why: "denied"} }, "well"},
 		"degraded HSM": {func(s *diagnosis.Store) { s.Cluster.Value.Hsms[0].State = "DEGRADED" }, "at risk"},
 		"one HSM":      {func(s *diagnosis.Store) { s.Cluster.Value.Hsms = s.Cluster.Value.Hsms[:1] }, "well"},
+		"unresponsive HSM": {func(s *diagnosis.Store) {
+			s.FullLog.Missing = &diagnosis.Missing{Code: "HsmUnavailableException"}
+		}, "at risk"},
 		"one HSM with an application": {func(s *diagnosis.Store) {
 			s.Cluster.Value.Hsms = s.Cluster.Value.Hsms[:1]
 			s.Users.Value = append(s.Users.Value, diagnosis.User{Name: "web", Role: "crypto-user", Locked: "false"})

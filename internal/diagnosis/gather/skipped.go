@@ -40,7 +40,8 @@ func unsupported[T any](f diagnosis.Fact[T]) bool {
 }
 
 // optional handles a fact that only some servers and callers can provide. If it is unknown, the check
-// is listed as skipped. Only throttling remains in the fact, because a retry can fix that.
+// is listed as skipped. Throttling remains in the fact, because a retry can fix that. So does an
+// unresponsive HSM, which is a finding.
 func optional[T any](g *gatherer, link, what string, f diagnosis.Fact[T]) diagnosis.Fact[T] {
 	switch {
 	case f.Known():
@@ -51,7 +52,7 @@ func optional[T any](g *gatherer, link, what string, f diagnosis.Fact[T]) diagno
 		g.skipped.add(link, what, f.Missing.Why)
 	}
 
-	if f.Missing != nil && !f.Missing.Throttled {
+	if f.Missing != nil && !f.Missing.Throttled && !f.Missing.HsmUnresponsive() {
 		f.Missing = nil
 	}
 	return f

@@ -18,6 +18,24 @@ function stateOf({ Name, State, Label }, { Findings }) {
   return { is: states[State], word: State === 'well' ? 'Healthy' : State[0].toUpperCase() + State.slice(1) }
 }
 
+/**
+ * diagnosisOf returns the diagnosis of a key store. After a failed refresh, the previous report no
+ * longer proves that anything is healthy.
+ *
+ * @param {import('../../live.js').Answer<AWS.Output<'keyward', 'DiagnoseKeyStore'>>} answer
+ * @param {string} id @returns {AWS.Diagnosis | undefined}
+ */
+export function diagnosisOf({ output, error }, id) {
+  const diagnosis = output?.KeyStores.find(({ Id }) => Id === id)
+  if (!diagnosis || !error) return diagnosis
+
+  return {
+    ...diagnosis,
+    Links: diagnosis.Links.map(link => (link.State === 'well' ? { ...link, State: 'unknown' } : link)),
+    Unknown: [...diagnosis.Unknown, { Link: 'key store', Why: 'the latest check could not be completed' }],
+  }
+}
+
 /** LinkState shows the state of a link. @param {{ link: AWS.Link, diagnosis: AWS.Diagnosis }} props */
 export function LinkState({ link, diagnosis }) {
   const { is, word } = stateOf(link, diagnosis)

@@ -5,7 +5,7 @@ import { Tabs } from '../../kit/tabs.js'
 import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
-import { Chain } from './chain.js'
+import { Chain, diagnosisOf } from './chain.js'
 import { ClusterHistory } from '../clusters/history.js'
 import { History } from '../events/history.js'
 import { KeyStoreActions } from './actions.js'
@@ -26,14 +26,14 @@ export function KeyStore({ id, tab = 'keys' }) {
   const diagnosis = useRead(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: id }))
   const store = output?.CustomKeyStores[0]
   if (!store) return html`<h1 tabindex="-1">${id}</h1><${Problem} error=${error} />`
-  const examined = diagnosis.output?.KeyStores[0]
+  const examined = diagnosisOf(diagnosis, id)
   const examining = !examined && !diagnosis.error // takes seconds if something does not answer
   const Try = isExternal(store) ? TryProxy : TryStore
   const { content: Content } = tabs.find(one => one.id === tab) ?? tabs[0]
   return html`
     <header class="title">
       <h1 tabindex="-1">${store.CustomKeyStoreName}</h1>
-      <${ConnectionState} store=${store} />
+      <${ConnectionState} store=${store} diagnosis=${examined} />
       <div class="actions"><${KeyStoreActions} stores=${[store]} onDeleted=${() => go('key-stores')} /></div>
     </header>
     <${Problem} error=${error ?? diagnosis.error} />

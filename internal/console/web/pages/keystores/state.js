@@ -13,8 +13,15 @@ const states = {
 /** isExternal reports whether a key store has a proxy instead of a cluster. @param {AWS.KeyStore} store */
 export const isExternal = store => store.CustomKeyStoreType === 'EXTERNAL_KEY_STORE'
 
-/** ConnectionState shows the connection state of a key store, and why its connection failed. @param {{ store: AWS.KeyStore }} props */
-export function ConnectionState({ store }) {
-  const { is, word } = states[store.ConnectionState]
+/**
+ * ConnectionState shows the connection state of a key store, and why its connection failed.
+ *
+ * @param {{ store: AWS.KeyStore, diagnosis?: AWS.Diagnosis }} props
+ */
+export function ConnectionState({ store, diagnosis }) {
+  const { is: usual, word } = states[store.ConnectionState]
+  const failing = diagnosis?.ConnectionState === 'CONNECTED' &&
+    diagnosis.Links.some(({ Name, State }) => Name === 'key store' && State !== 'well')
+  const is = usual === 'well' && failing ? 'atRisk' : usual
   return html`<span><${Status} is=${is}>${word}<//>${store.ConnectionErrorCode && html` <code class="flows">${store.ConnectionErrorCode}</code>`}</span>`
 }

@@ -4,7 +4,7 @@ import { Button } from '../../kit/button.js'
 import { Notice } from '../../kit/notice.js'
 import { refresh } from '../../live.js'
 import { Problem } from '../../problem.js'
-import { html, useRef, useState } from '../../vendor/preact.js'
+import { html, useEffect, useRef, useState } from '../../vendor/preact.js'
 
 /** TryStore proves that KMS reaches the HSMs: it lets them make random bytes, which needs no key. @param {{ store: AWS.KeyStore }} props */
 export function TryStore({ store }) {
@@ -14,6 +14,9 @@ export function TryStore({ store }) {
     const bytes = Array.from(/** @type {Uint8Array} */ (Plaintext), byte => byte.toString(16).padStart(2, '0')).join(' ')
     setResult(`${bytes}, in ${Math.round(performance.now() - began.current)} ms`)
   })
+  useEffect(() => {
+    if (error) refresh(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: store.CustomKeyStoreId }))
+  }, [error])
   const random = operation('kms', 'GenerateRandom', { NumberOfBytes: 16, CustomKeyStoreId: store.CustomKeyStoreId })
   const start = () => {
     setResult('')

@@ -8,7 +8,7 @@ import { Status } from '../../kit/status.js'
 import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useLayoutEffect, useRef, useState } from '../../vendor/preact.js'
-import { LinkState } from '../keystores/chain.js'
+import { diagnosisOf, LinkState } from '../keystores/chain.js'
 
 /** @typedef {{ store: AWS.Diagnosis, finding: AWS.Finding }} Fault */
 
@@ -33,11 +33,11 @@ export function Faults({ of }) {
 /** Connections shows whether key stores reach the HSMs of clusters. @param {{ clusters: AWS.Cluster[] }} props */
 export function Connections({ clusters }) {
   const stores = useRead(operation('kms', 'DescribeCustomKeyStores')).output?.CustomKeyStores.filter(store => clusters.some(one => one.ClusterId === store.CloudHsmClusterId))
-  const diagnoses = useRead(operation('keyward', 'DiagnoseKeyStore')).output?.KeyStores
+  const report = useRead(operation('keyward', 'DiagnoseKeyStore'))
   return !!stores?.length && html`
     <div class="wide"><dt>Custom key stores</dt>
       ${stores.map(({ CustomKeyStoreId: id, CustomKeyStoreName }) => {
-        const diagnosis = diagnoses?.find(one => one.Id === id)
+        const diagnosis = diagnosisOf(report, id)
         const link = diagnosis?.Links.find(({ Name }) => Name === 'network')
         return html`
           <dd><a href=${href('key-stores', id)}>${CustomKeyStoreName}</a> ${diagnosis && link && html`<${LinkState} link=${link} diagnosis=${diagnosis} /> ${link.State !== 'broken' && html`<small>${link.Text}</small>`}`}</dd>`

@@ -8,7 +8,7 @@ import { Problem, missingAction } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
 import { useEndings } from '../endings/read.js'
 import { History } from '../events/history.js'
-import { isChosen, LinkState, NotChecked, Unseen } from '../keystores/chain.js'
+import { diagnosisOf, isChosen, LinkState, NotChecked, Unseen } from '../keystores/chain.js'
 import { ConnectionState, isExternal } from '../keystores/state.js'
 import { OwnKeys } from '../keys/own.js'
 import { EndingKey, FurtherKeys, isRiskyDeletion, useEndingKeys } from './endingkeys.js'
@@ -32,7 +32,7 @@ export function Overview() {
   const { output, error } = useRead(operation('keyward', 'DiagnoseKeyStore'))
   const described = useRead(operation('kms', 'DescribeCustomKeyStores'))
   const known = described.output?.CustomKeyStores // at once, while the doctor still examines them
-  const stores = known?.map(store => ({ store, diagnosis: output?.KeyStores.find(({ Id }) => Id === store.CustomKeyStoreId) }))
+  const stores = known?.map(store => ({ store, diagnosis: diagnosisOf({ output, error }, store.CustomKeyStoreId) }))
   if (missingAction(error) && missingAction(described.error)) return html`<${OwnOverview} error=${error} />`
   return html`
     <header class="title">
