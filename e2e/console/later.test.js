@@ -76,12 +76,14 @@ describe('weeks later', () => {
     const added = [
       { ...end(-2), Kind: 'database-password', What: 'The password of the database', Node: 'b', Fails: 'New connections fail.', Advice: 'Give it a later date.' },
       { ...end(5), Kind: 'mtls-anchor', What: 'The mTLS trust anchor', Fails: 'The HSMs refuse clients.', Advice: 'Register a new CA.' },
+      { ...end(5), Kind: 'enclave-root', What: 'An unrelated certificate', Fails: 'Requests fail.', Advice: 'Trust a new one.' },
     ]
     await page.route('**/', async (route, request) => {
       const name = request.headers()['x-amz-target']?.split('.').at(-1)
       if (name !== 'ListEndings' && name !== 'DiagnoseKeyStore') return route.continue()
       const json = await (await route.fetch()).json()
       json.Endings?.unshift(...added)
+      json.ReportedEndings = [{ Kind: added[1].Kind, End: added[1].End }]
       await route.fulfill({ json: { ...json, Warnings: [`The mTLS trust anchor ends on ${new Date(added[1].End * 1000).toISOString().slice(0, 10)}.`] } })
     })
     await page.reload()
@@ -91,6 +93,7 @@ describe('weeks later', () => {
     const health = page.getByRole('region', { name: 'Health' }).getByRole('listitem')
     await health.filter({ hasText: /The password of the database Expired 2 days ago/ }).waitFor()
     await health.filter({ hasText: 'The mTLS trust anchor ends on' }).waitFor()
+    await health.filter({ hasText: 'An unrelated certificate' }).waitFor() // it expires on the same day
     assert.equal(await health.filter({ hasText: /mTLS trust anchor|KMS key/ }).count(), 2, 'the anchor or the key is named twice')
     await look(page, 'overview-end-dates')
     await page.unrouteAll({ behavior: 'ignoreErrors' })

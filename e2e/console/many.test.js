@@ -149,7 +149,7 @@ test('a diagnosis that timed out is repeated without a change', async () => {
 test('a diagnosis whose calls were throttled is repeated without a change', async () => {
   const tab = await withSlowCall('DiagnoseKeyStore', async route => {
     const json = await (await route.fetch()).json()
-    json.KeyStores[0].Unknown = [{ Link: 'key store', Why: 'kms:GenerateRandom: ThrottlingException: the call was throttled, because too many calls arrive' }]
+    json.KeyStores[0].Unknown = [{ Link: 'key store', Code: 'throttled', Why: 'kms:GenerateRandom: ThrottlingException: the call was throttled, because too many calls arrive' }]
     await route.fulfill({ json })
   }, 0)
   await tab.getByText('the call was throttled').waitFor()

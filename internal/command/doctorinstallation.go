@@ -54,7 +54,7 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 	var checked operator.CheckInstallationOutput
 	var listed operator.ListWarningsOutput
 	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{Production: &production}, &checked)
-	unlisted := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{}, &listed)
+	unlisted := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{OmitChecks: new(err == nil)}, &listed)
 	mayBeKeyward := unlisted == nil || errors.Is(err, context.DeadlineExceeded) || gather.Throttled(err)
 	if err != nil && !isUnavailable(err) && mayBeKeyward {
 		checked.Checks = []diagnosis.Check{{Name: diagnosis.CheckStart, State: diagnosis.StateUnknown, Text: err.Error()}}
@@ -74,8 +74,16 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 			listed.Warnings[n] = strings.ReplaceAll(warning, operator.UnknownAddress, address)
 		}
 	}
-	return checked.Checks, slices.DeleteFunc(listed.Warnings, func(warning string) bool {
-		return slices.ContainsFunc(checked.Checks, func(c diagnosis.Check) bool { return c.Warning() == warning })
+	return checked.Checks, withoutLegacyDuplicates(listed.Warnings, checked.Checks)
+}
+
+// withoutLegacyDuplicates is for servers up to 0.7.0, which ignore OmitChecks and repeat the text of
+// each failing check in a warning.
+func withoutLegacyDuplicates(warnings []string, checks []diagnosis.Check) []string {
+	return slices.DeleteFunc(warnings, func(warning string) bool {
+		return slices.ContainsFunc(checks, func(c diagnosis.Check) bool {
+			return c.State == diagnosis.StateAtRisk && strings.HasPrefix(warning, strings.TrimSuffix(c.Sentence(), "."))
+		})
 	})
 }
 

@@ -20,6 +20,7 @@ type found struct {
 	evidence []Evidence
 	needs    needs
 	key      *FailingKey // whose calls fail, or nil
+	ending   *EndingRef  // the expiration that it reports, or nil
 	// resources and changes select the events that can show its author.
 	resources, changes []string
 }
@@ -28,6 +29,7 @@ func (f found) finding(c *chain) Finding {
 	finding := Finding{
 		Id: f.kind.ID, Severity: f.kind.Severity, Link: f.kind.Link, Sentence: f.sentence, Evidence: f.evidence,
 		Repair: f.needs.plan(c).planned, Guide: f.kind.Guide, Runbook: f.runbook(c), Manual: f.manual(c),
+		ending: f.ending,
 	}
 	if len(finding.Repair) == 0 { // the schema requires a step
 		finding.Repair = []Step{{Purpose: "Complete any other repairs, then run the doctor again."}}

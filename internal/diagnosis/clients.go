@@ -184,6 +184,9 @@ func callsRefused(c *chain) (all []found) {
 		if !c.examines(k) {
 			f := k.withdrawal()
 			f.key = k
+			if when := k.Metadata.DeletionDate; when != nil {
+				f.ending = &EndingRef{Kind: "key-deletion", End: *when, KeyId: keyID(k.ARN)}
+			}
 			f.sentence += " Clients are still trying to use it."
 			f.evidence = append([]Evidence{streaks[0].evidence()}, f.evidence...)
 			all = append(all, f)

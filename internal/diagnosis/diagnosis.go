@@ -32,6 +32,7 @@ func Diagnose(f Facts) Report {
 		}
 	}
 
+	r.ReportedEndings = append(r.findingEndings(), f.anchorEndings()...)
 	r.Account = f.Scope.Account
 	r.Region = f.Scope.Region
 	r.OtherRegions = f.OtherRegions

@@ -2,9 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"slices"
-	"strings"
-	"time"
 
 	"keyward/internal/base/terminal"
 )
@@ -68,30 +65,4 @@ func (e Ending) usedKeyDeletion() Check {
 			terminal.Command("aws", "kms", "enable-key", "--key-id", e.KeyId),
 	}}
 	return c
-}
-
-// mentions reports whether a finding, a warning or a check already covers the entry.
-func (r Report) mentions(e Ending) bool {
-	for _, c := range r.Installation {
-		if c.Ending != nil && c.Ending.Kind == e.Kind && c.Ending.End.Equal(e.End) {
-			return true
-		}
-	}
-
-	// The remaining sentences are the doctor's own, or come from a 0.6.0 server.
-	texts := slices.Clone(r.Warnings)
-	for _, k := range r.Parts() {
-		for _, f := range k.Findings {
-			if e.KeyId == "" || f.KeyId == e.KeyId {
-				texts = append(texts, f.Sentence)
-			}
-		}
-	}
-	for _, c := range r.Installation {
-		texts = append(texts, c.Text)
-	}
-	said := EndingKinds[e.Kind].said
-	return said != "" && slices.ContainsFunc(texts, func(text string) bool {
-		return strings.Contains(text, said) && strings.Contains(text, e.End.UTC().Format(time.DateOnly))
-	})
 }

@@ -15,8 +15,7 @@ type EndingKind struct {
 	Advice string
 	// Moves is set if the installation's clock decides, which a rehearsal can move. Otherwise the machine's clock does.
 	Moves  bool
-	Remark bool   // the warning changes no exit status
-	said   string // words of the finding, warning or check that reports the same
+	Remark bool // the warning changes no exit status
 }
 
 const (
@@ -30,14 +29,12 @@ var EndingKinds = map[string]EndingKind{
 	"endpoint-certificate": {
 		Notice: fortnight, Needs: ofInstallation,
 		Fails: "Clients cannot connect.",
-		said:  "The endpoint's certificate",
 		Advice: "Replace the --tls-cert and --tls-key files; no restart is required. " +
 			"If you use ACME, check the server log for renewal errors.",
 	},
 	"endpoint-authority": {
 		Notice: fortnight, Needs: ofInstallation,
 		Fails: "Clients cannot connect.",
-		said:  "The endpoint's certificate",
 		Advice: "Get a certificate from a renewed CA. If you use --tls-self-signed, restart keyward and then give " +
 			"all clients the new endpoint.crt.",
 	},
@@ -60,7 +57,6 @@ var EndingKinds = map[string]EndingKind{
 	"mtls-anchor": {
 		Notice: certificateWarning, Needs: "keyward:ListHsmUsers",
 		Fails: "The HSMs reject client certificates issued by this CA.",
-		said:  "The mTLS trust anchor",
 		Advice: "Register a new CA as a trust anchor, issue new client certificates, and deregister the old CA " +
 			"(docs/hsms/quorum-mfa-mtls.md#mutual-tls-mtls).",
 	},
@@ -78,7 +74,6 @@ var EndingKinds = map[string]EndingKind{
 	"proxy-certificate": {
 		Notice: proxyCertificateWarning, Needs: "kms:DescribeCustomKeyStores",
 		Fails:  "All keys in the key store are unusable.",
-		said:   "The proxy's certificate",
 		Advice: "Renew the proxy's certificate.",
 	},
 	"proxy-authority": {
@@ -128,7 +123,6 @@ var EndingKinds = map[string]EndingKind{
 	"key-deletion": { // the notice exceeds the longest waiting period
 		Notice: 3 * fortnight, Needs: "kms:ListKeys", Moves: true, Remark: true,
 		Fails:  "Data encrypted with the key becomes permanently unrecoverable.",
-		said:   "will be deleted",
 		Advice: "If the key is still needed, run aws kms cancel-key-deletion and aws kms enable-key.",
 	},
 }

@@ -47,7 +47,7 @@ func TestEndingChecksRepeatNothing(t *testing.T) {
 	for range 20 {
 		all = append(all, ending("key-deletion", 30*day))
 	}
-	report := diagnosis.Report{Warnings: []string{"The mTLS trust anchor 0x01 is valid only until " + all[0].End.UTC().Format(time.DateOnly)}}
+	report := diagnosis.Report{ReportedEndings: []diagnosis.EndingRef{all[0].Ref()}}
 	checks := report.EndingChecks(all, false)
 	if len(checks) != 7 || checks[0].State != diagnosis.StateAtRisk || !checks[1].Optional || !strings.Contains(checks[6].Text, "--expirations") {
 		t.Errorf("%+v", checks)

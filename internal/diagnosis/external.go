@@ -255,6 +255,7 @@ func proxyCertificate(c *chain) []found {
 	}
 	return []found{{
 		sentence: fmt.Sprintf(format, date(ends)),
+		ending:   &EndingRef{Kind: "proxy-certificate", End: ends},
 		evidence: []Evidence{c.Proxy.evidence("CertificateExpiry " + date(ends))}, needs: needs{advice: []string{"Renew the proxy's certificate."}},
 	}}
 }
@@ -333,7 +334,7 @@ func (c *chain) externalUnknown() (all []Unknown) {
 	if unseen := c.proxyUnseen(); unseen != nil {
 		all = append(all, *unseen)
 	} else if m := c.Proxy.Missing; m != nil {
-		all = append(all, Unknown{Link: LinkProxy, Why: "the proxy's health and certificate: " + m.Why, Remedy: m.Remedy, Optional: true})
+		all = append(all, Unknown{Link: LinkProxy, Why: "the proxy's health and certificate: " + m.Why, Remedy: m.Remedy, Code: m.UnknownCode(), Optional: true})
 	}
 	return append(all, c.unprovenKeys()...)
 }
@@ -345,7 +346,7 @@ func (c *chain) proxyUnseen() *Unknown {
 		return nil
 	}
 	if m := c.Proxy.Missing; m != nil {
-		return &Unknown{Link: LinkProxy, Why: "whether the proxy is responding: " + m.Why, Remedy: m.Remedy}
+		return &Unknown{Link: LinkProxy, Why: "whether the proxy is responding: " + m.Why, Remedy: m.Remedy, Code: m.UnknownCode()}
 	}
 	u := &Unknown{Link: LinkProxy, Why: "whether the proxy is responding: no key was used in the last ten minutes"}
 	if enabled := c.keysIn(kmstypes.KeyStateEnabled); len(enabled) > 0 {

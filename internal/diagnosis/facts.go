@@ -94,6 +94,14 @@ type Missing struct {
 // Error lets a source of facts return the reason as an error.
 func (m *Missing) Error() string { return m.Why }
 
+// UnknownCode returns the value for Unknown.Code.
+func (m *Missing) UnknownCode() string {
+	if m.Throttled {
+		return CodeThrottled
+	}
+	return ""
+}
+
 // Known reports whether the value is known.
 func (f Fact[T]) Known() bool { return f.Missing == nil && f.Source != "" }
 

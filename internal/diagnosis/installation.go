@@ -233,10 +233,11 @@ func (f InstallationFacts) command(words ...string) string {
 // checkBackup counts only seals that were tried. A seal in the list proves nothing: a TPM stays there after it was cleared.
 func (f InstallationFacts) checkBackup() Check {
 	b := f.Backup
-	last := "the last backup (" + b.Time.UTC().Format("2006-01-02 15:04 UTC") + ")"
+	last := "the last backup"
 	if b.Seals == nil {
-		last = strings.Replace(last, "backup", "backup or restore", 1)
+		last += " or restore"
 	}
+	last += " (" + date(b.Time) + ")"
 	tried, listed := b.sealsOf(f.TriedSeals()), b.sealsOf(f.Seals)
 	allTried := !slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Late || p.Untried != "" })
 	c := Check{Name: CheckBackup, State: StateUnknown, Optional: true}
@@ -329,7 +330,6 @@ func (c Check) Sentence() string {
 }
 
 // Warning returns the check as one of Report.Warnings, for programs that do not show checks.
-// Do not reword it: doctors of other releases compare it with the server's warnings to omit duplicates.
 func (c Check) Warning() string {
 	return strings.TrimSuffix(c.Sentence(), ".") + ". Run keyward doctor for the repair steps."
 }

@@ -195,10 +195,10 @@ func (c *chain) keyUnknown() (all []Unknown) {
 		if c.storeless() && c.Key.Metadata.KeySpec != kmstypes.KeySpecSymmetricDefault {
 			again = ""
 		}
-		all = append(all, Unknown{Link: LinkKey, Why: subject + "works: " + m.Why, Remedy: cmp.Or(m.Remedy, again)})
+		all = append(all, Unknown{Link: LinkKey, Why: subject + "works: " + m.Why, Remedy: cmp.Or(m.Remedy, again), Code: m.UnknownCode()})
 	}
 	if m := c.Key.OnlyEncrypted; m != nil {
-		all = append(all, Unknown{Link: LinkKey, Why: subject + "decrypts: " + m.Why, Remedy: m.Remedy, Optional: true})
+		all = append(all, Unknown{Link: LinkKey, Why: subject + "decrypts: " + m.Why, Remedy: m.Remedy, Code: m.UnknownCode(), Optional: true})
 	}
 	return all
 }

@@ -208,6 +208,10 @@ func (c *chain) unknown() []Unknown {
 	} {
 		if _, _, missing := u.fact.origin(); missing != nil && !missing.HsmUnresponsive() {
 			one := Unknown{Link: u.link, Why: missing.Why, Remedy: missing.Remedy, Optional: u.optional}
+			one.Code = missing.UnknownCode()
+			if missing.NoLogin && len(c.Deleted.Value) == 0 {
+				one.Code = CodeNoLogin
+			}
 			if u.link == LinkUser && c.unconfigured() {
 				one.Remedy = c.trust(c.clusterID())
 			}

@@ -37,6 +37,8 @@ type Report struct {
 	Endings []Ending `json:"endings,omitempty"`
 	// Warnings has a sentence for each danger of the whole installation.
 	Warnings []string `json:"warnings,omitempty"`
+	// ReportedEndings identifies the expirations that findings and Warnings already cover.
+	ReportedEndings []EndingRef `json:"reportedEndings,omitempty"`
 }
 
 // FailingRegion counts the cryptographic calls that failed in a Region during the FailureWindow.
@@ -156,6 +158,8 @@ type Finding struct {
 	Guide    string     `json:"guide"`             // the section of AWS's guide "Troubleshooting a custom key store", or another page
 	Runbook  string     `json:"runbook,omitempty"` // a stable name for related findings; not a link
 	Manual   string     `json:"manual,omitempty"`  // the section of the manual with the repair
+
+	ending *EndingRef
 }
 
 // Severities of findings.
@@ -240,7 +244,15 @@ type Unknown struct {
 	Optional bool `json:"optional,omitempty"`
 	// HsmAdmin is the HSM admin whose login could confirm or rule out orphaned key material.
 	HsmAdmin string `json:"hsmAdmin,omitempty"`
+	// Code is CodeThrottled, CodeNoLogin or empty.
+	Code string `json:"code,omitempty"`
 }
+
+// Values of Unknown.Code.
+const (
+	CodeThrottled = "throttled" // a later diagnosis may succeed
+	CodeNoLogin   = "no-login"  // a routine check requires an HSM admin login; nothing suggests a problem
+)
 
 // BeforeCommand separates a warning from a command that is too long for its last sentence.
 const BeforeCommand = "\n$ "

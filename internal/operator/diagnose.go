@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -39,14 +40,20 @@ func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call,
 	if err != nil {
 		return nil, err
 	}
+	checks, err := s.lastChecks(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
 	report := diagnosis.Diagnose(facts)
-	for _, check := range report.Clusters {
-		if check.State == diagnosis.StateAtRisk {
-			report.Warnings = append(report.Warnings, check.Warning())
+	for _, check := range checks {
+		if check.Ending != nil {
+			report.ReportedEndings = append(report.ReportedEndings, check.Ending.Ref())
 		}
 	}
-	warnings, err := s.warnings(ctx, c)
-	report.Warnings = append(report.Warnings, warnings...)
+
+	warnings, err := s.warnings(ctx, c, checkWarnings(checks))
+	report.Warnings = slices.Concat(report.Warnings, checkWarnings(report.Clusters), warnings)
 	return &report, err
 }
 

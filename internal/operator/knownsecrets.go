@@ -64,8 +64,16 @@ func SecretsWarning(since time.Time) string {
 		". Anyone who knows them can decrypt data or sign requests, so use the installation for tests only."
 }
 
-func (s *DoctorService) listWarnings(ctx context.Context, c *operation.Call, _ *ListWarningsInput) (*ListWarningsOutput, error) {
-	warnings, err := s.warnings(ctx, c)
+func (s *DoctorService) listWarnings(ctx context.Context, c *operation.Call, in *ListWarningsInput) (*ListWarningsOutput, error) {
+	checks, err := s.lastChecks(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if in.OmitChecks != nil && *in.OmitChecks {
+		checks = nil
+	}
+
+	warnings, err := s.warnings(ctx, c, checkWarnings(checks))
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +82,7 @@ func (s *DoctorService) listWarnings(ctx context.Context, c *operation.Call, _ *
 
 // warnings returns the dangers of the installation. One with secrets that people know is for tests, and needs no backup. Users of other accounts
 // cannot make one.
-func (s *DoctorService) warnings(ctx context.Context, c *operation.Call) ([]string, error) {
+func (s *DoctorService) warnings(ctx context.Context, c *operation.Call, failingChecks []string) ([]string, error) {
 	since, err := s.Secrets.Since(ctx)
 	if err != nil {
 		return nil, err
@@ -92,11 +100,7 @@ func (s *DoctorService) warnings(ctx context.Context, c *operation.Call) ([]stri
 		return all, err
 	}
 	all = append(append(all, s.groups.People.signInWarnings(ctx)...), s.ProxyWarnings()...)
-	failing, err := s.selfCheckWarnings(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all = append(all, failing...)
+	all = append(all, failingChecks...)
 	clock, _, err := s.groups.Installation.heldBack(ctx, c)
 	if clock != "" {
 		all = append(all, clock)

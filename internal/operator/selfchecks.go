@@ -69,19 +69,27 @@ func (s *DoctorService) checkInstallation(ctx context.Context, c *operation.Call
 	return out, nil
 }
 
-// selfCheckWarnings returns a warning for each check that was at risk in the last self-checks.
-func (s *DoctorService) selfCheckWarnings(ctx context.Context) (all []string, err error) {
+// lastChecks returns the results of the last self-checks, which only the management account may see.
+func (s *DoctorService) lastChecks(ctx context.Context, c *operation.Call) ([]diagnosis.Check, error) {
+	if !s.inFirstAccount(c) {
+		return nil, nil
+	}
+
 	facts, err := s.SelfChecks.Last(ctx)
 	if err != nil {
 		return nil, err
 	}
-	checks, err := s.checks(ctx, facts)
+	return s.checks(ctx, facts)
+}
+
+// checkWarnings returns a warning for each check that is at risk.
+func checkWarnings(checks []diagnosis.Check) (all []string) {
 	for _, c := range checks {
 		if c.State == diagnosis.StateAtRisk {
 			all = append(all, c.Warning())
 		}
 	}
-	return all, err
+	return all
 }
 
 func (s *DoctorService) checks(ctx context.Context, facts diagnosis.InstallationFacts) ([]diagnosis.Check, error) {

@@ -310,8 +310,10 @@ type CreateAccessKeyInput struct {
 	SecretAccessKey *string
 }
 
-// ListWarningsInput is empty.
-type ListWarningsInput struct{}
+// ListWarningsInput selects warnings.
+type ListWarningsInput struct {
+	OmitChecks *bool // omit the problems that CheckInstallation reports
+}
 
 // ListWarningsOutput has a sentence for each danger of the whole installation.
 type ListWarningsOutput struct{ Warnings []string }

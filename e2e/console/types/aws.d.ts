@@ -74,7 +74,7 @@ declare global {
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]
         ListKeyAccess: [{ KeyId: string; PrincipalArns?: string[]; MaxResults?: number; NextToken?: string }, { Principals: KeyAccess[]; NextToken?: string }]
         DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[]
-          Overloaded?: boolean
+          Overloaded?: boolean; ReportedEndings?: EndingRef[]
           ClusterSummaries?: Check[]; Unchecked?: Unknown[]; OtherRegions?: { Region: string; Count: number; Last: Date }[] }]
       }
       // AWS's SDKs for the following have types of tens of megabytes. These are the parts that the console uses.
@@ -143,6 +143,7 @@ declare global {
     type SignInClient = { ProviderId: string; ClientId: string; Url: string; RedirectUri: string; HasSecret: boolean }
     type SignInRole = { RoleArn: string; RoleName: string; MaxSessionDuration: number }
     /** A KMS key that will be deleted, or whose imported material expires. Without EndDate, it is deleted after its replicas. */
+    type EndingRef = { Kind: string; End: Date }
     type Ending = {
       Kind: string; What: string; Node?: string; Account?: string; Region?: string; End: Date; RemainingSeconds: number
       State: 'well' | 'at risk' | 'remark'; Fails: string; Advice: string
@@ -193,7 +194,7 @@ declare global {
     }
     type Clients = { Failures: { State: 'broken' | 'at risk' | 'refused' | 'ended' }[]; Findings: Finding[]; Unknown?: Unknown[] }
     type Link = { Name: string; State: 'well' | 'at risk' | 'broken' | 'cut off' | 'busy' | 'unknown'; Label?: string; Text: string; Source?: string; At?: Date }
-    type Unknown = { Link: string; Why: string; Remedy?: string; Optional?: boolean }
+    type Unknown = { Link: string; Why: string; Remedy?: string; Optional?: boolean; Code?: string }
     type Finding = {
       Id: string; Severity: 'broken' | 'at risk'; Link: string; Sentence: string; KeyId?: string; KeyAlias?: string; Evidence: Evidence[]
       Repair: Step[]; Guide: string; Runbook?: string; Manual?: string

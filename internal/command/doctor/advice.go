@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"keyward/internal/diagnosis"
-	"keyward/internal/diagnosis/gather"
 )
 
 // collapseAdvice removes the advice that every new installation gets, and returns a summary of it.
@@ -45,5 +44,5 @@ func isAdvice(c diagnosis.Check) bool {
 
 // lacksOnlyLogin does not match if the audit log suggests that there is orphaned key material.
 func lacksOnlyLogin(u diagnosis.Unknown) bool {
-	return u.Optional && u.Why == gather.ErrNoLogin.Error()
+	return u.Optional && u.Code == diagnosis.CodeNoLogin
 }

@@ -91,9 +91,9 @@ func TestDeletionOfUsedKeyIsProminent(t *testing.T) {
 	for range 10 {
 		all = append(all, unused)
 	}
-	another := diagnosis.Report{Clients: &diagnosis.Clients{
-		Findings: []diagnosis.Finding{{KeyId: "5678", Sentence: "5678 will be deleted on 2030-01-08"}},
-	}}
+	another := diagnosis.Report{
+		ReportedEndings: []diagnosis.EndingRef{{Kind: used.Kind, End: used.End, KeyId: "5678"}},
+	}
 
 	r := diagnosis.Diagnose(diagnosistest.Healthy(t).Facts())
 	r.Installation = another.EndingChecks(append(all, used), false)

@@ -32,7 +32,7 @@ const maxRetryRest = 60_000
 const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable|Throttling/.test(error.code))
 
 /** wasThrottled reports whether a diagnosis lacks facts because its own calls were throttled. @param {AWS.Output<'keyward', 'DiagnoseKeyStore'>} [report] */
-const wasThrottled = report => !!report && [...report.KeyStores, report.Clients].some(part => part?.Unknown?.some(({ Why }) => Why.includes('throttled')))
+const wasThrottled = report => !!report && [...report.KeyStores, report.Clients].some(part => part?.Unknown?.some(({ Code }) => Code === 'throttled'))
 
 /** isEndless reports whether a list is too long to read all its pages: events, and the keys of a whole Region. @param {AWS.AnyOperation} operation */
 const isEndless = ({ name, input }) => ['LookupEvents', 'FindEvents', 'GetHistory'].includes(name) || (name === 'FindKeys' && !('CustomKeyStoreId' in input))

@@ -60,7 +60,7 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 	counts := read(ctx, "keyward:GetKeyUse", func(ctx context.Context) (any, error) { return nil, s.readCounts(ctx) })
 	if !counts.Known() {
 		if m := read(ctx, "cloudtrail:LookupEvents", func(ctx context.Context) (any, error) { return nil, s.takeSample(ctx) }).Missing; m != nil {
-			f.UnseenCalls = []diagnosis.Unknown{{Link: diagnosis.LinkCalls, Optional: true, Why: "whether client requests are failing: " + m.Why, Remedy: m.Remedy}}
+			f.UnseenCalls = []diagnosis.Unknown{unreadCalls("whether client requests are failing", m)}
 			return
 		}
 		s.miss("failed calls that were not retrieved. The doctor reads only the newest 50 events for Decrypt, " +
@@ -111,6 +111,14 @@ func (s *search) wholeRegion() bool { return s.store == "" && s.key == "" }
 
 func (s *search) miss(why string) {
 	s.unseen = append(s.unseen, diagnosis.Unknown{Link: diagnosis.LinkCalls, Optional: true, Why: why})
+}
+
+// unreadCalls describes calls that are unknown because a read failed.
+func unreadCalls(what string, m *diagnosis.Missing) diagnosis.Unknown {
+	u := diagnosis.Skipped(diagnosis.LinkCalls, what, m.Why)
+	u.Remedy = m.Remedy
+	u.Code = m.UnknownCode()
+	return u
 }
 
 // suspect adds a key to those whose events are read, if the diagnosis concerns it.

@@ -21,7 +21,7 @@ func (s *search) readCutoffs(ctx context.Context, scope arn.Scope, failed diagno
 		return s.lookUp(ctx, types.LookupAttributeKeyResourceType, "Keyward::InactiveAccessKey")
 	})
 	if m := cmp.Or(refused.Missing, failed.Missing); m != nil {
-		s.miss("calls with an inactive access key, a changed alias or a deleted KMS key: " + m.Why)
+		s.unseen = append(s.unseen, unreadCalls("calls with an inactive access key, a changed alias or a deleted KMS key", m))
 	}
 	for id, calls := range s.group(refused.Value, accessKeyOf) {
 		all = append(all, diagnosis.Cutoff{AccessKey: id, Calls: calls, Changes: s.readAccessKeyChanges(ctx, id)})

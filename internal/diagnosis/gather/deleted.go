@@ -48,6 +48,7 @@ func (g *gatherer) readDeleted(ctx context.Context, scope arn.Scope, s *diagnosi
 	if unknown != nil {
 		s.Unseen = append(s.Unseen, diagnosis.Unknown{
 			Link: diagnosis.LinkKeys, Optional: true, Why: "whether other keys in the HSMs belong to deleted KMS keys: " + unknown.Why, Remedy: unknown.Remedy,
+			Code: unknown.UnknownCode(),
 		})
 	}
 }

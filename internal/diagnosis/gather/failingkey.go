@@ -40,7 +40,7 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 	for n := range s.suspects {
 		k := &s.suspects[n]
 		if err := s.readUses(ctx, k); err != nil {
-			s.miss(fmt.Sprintf("the failed calls with %s: %s", k.ARN, missing("cloudtrail:LookupEvents", err).Why))
+			s.unseen = append(s.unseen, unreadCalls("the failed calls with "+k.ARN, missing("cloudtrail:LookupEvents", err)))
 		}
 		k.Name = k.ARN
 		if about != nil {

@@ -105,15 +105,15 @@ const maxKeys = 20 // that are seen at once
 const maxEndings = 5 // their page has the others
 
 /**
- * dueEndings returns the endings that need attention. It leaves out keys, whose own lines also have their last use, and endings whose day is
- * in a sentence of the doctor.
+ * dueEndings returns the endings that need attention. It leaves out keys, whose own lines also have their last use, and endings that
+ * the doctor already reports.
  *
- * @param {AWS.Ending[]} endings @param {string[]} sentences
+ * @param {AWS.Ending[]} endings @param {AWS.EndingRef[]} reported
  */
-const dueEndings = (endings, sentences) => endings
+const dueEndings = (endings, reported) => endings
   .filter(({ State, Kind }) => State === 'at risk' && Kind !== 'imported-material')
   .filter(ending => !('LastUsed' in ending))
-  .filter(({ End }) => !sentences.some(text => text.includes(End.toISOString().slice(0, 10))))
+  .filter(({ Kind, End }) => !reported.some(one => one.Kind === Kind && Number(one.End) === Number(End)))
 
 /** skippedChecks describes the optional checks that a report lacks. @param {import('./failures.js').Report} report */
 const skippedChecks = ({ KeyStores, Clients, Clusters = [], ClusterSummaries = [], Unchecked = [] }) => [
@@ -144,7 +144,7 @@ function Attention({ diagnosis }) {
   ]
   const unseen = stores.flatMap(store => store.Unknown.filter(one => !one.Optional).map(one => ({ store, one })))
   const changing = stores.filter(store => !store.Findings.length && ['CONNECTING', 'DISCONNECTING'].includes(store.ConnectionState))
-  const due = dueEndings(endings.output?.Endings ?? [], [...findings.map(({ finding }) => finding.Sentence), ...warnings])
+  const due = dueEndings(endings.output?.Endings ?? [], diagnosis.output?.ReportedEndings ?? [])
   const unseenEndings = !missingAction(endings.error) && endings.error
   const count = [findings, unseen, changing, keys, warnings, due].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
   const known = output && [diagnosis, activity, endings].every(answer => answer.output || answer.error)
