@@ -17,8 +17,7 @@ async function run(step) {
     [one instanceof HTMLElement ? one.innerText : '', one?.querySelector('pre')?.textContent ?? ''])
   if (!commands.includes('source')) return false
   const [, file] = /in the file (\S+)\.\s/.exec(text) ?? []
-  const confirmed = commands.replace(/ key-store [a-z-]+/g, '$& --yes') // there is no terminal
-  execFileSync('bash', ['--norc', '-c', confirmed], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
+  execFileSync('bash', ['--norc', '-c', commands], { cwd: data, env: { PATH: process.env.PATH }, input: file && readFileSync(file), stdio: ['pipe', 'ignore', 'inherit'] })
   return true
 }
 

@@ -25,7 +25,7 @@ describe('approvals and client certificates', () => {
     await step.getByText('2 HSM admins (eligible: drill_alice, drill_bob, drill_carol)').waitFor()
     const [requester, approver] = await step.locator('pre').allTextContents()
     assert.match(requester, /key-store reset-password /)
-    assert.match(approver, /\.signatures \+=/)
+    assert.match(approver, /key-store sign user\.token$/)
     await look(page, 'key-store-approvals')
   })
 

@@ -217,7 +217,7 @@ func (r *run) restoreOldPassword() {
 	r.awaitHsms()
 	r.until("the doctor to name the password", func() error {
 		k, err := r.examine()
-		if err == nil && (len(k.Findings) == 0 || k.Findings[0].Id != "invalid-credentials" || !strings.Contains(k.Repair[0].Command, "change-password")) {
+		if err == nil && (len(k.Findings) == 0 || k.Findings[0].Id != "invalid-credentials" || !strings.Contains(k.Repair[0].Command, "reset-password")) {
 			return errors.New("it is not the first finding with the first step")
 		}
 		return err

@@ -272,7 +272,7 @@ func reconnect(t *testing.T, i *keywardtest.Installation) {
 	start(t, i, "user-logged-in")
 	endProcesses(t, i)
 	k, status := examine(t, i)
-	if status != 1 || !slices.Equal(ids(k), []string{"reconnect"}) || !strings.Contains(k.Repair[0].Command, "disconnect-custom-key-store") {
+	if status != 1 || !slices.Equal(ids(k), []string{"reconnect"}) || !strings.Contains(k.Repair[0].Command, "key-store connect") {
 		t.Errorf("status %d, %v, %v", status, ids(k), k.Repair)
 	}
 	paste(t, i, k.Repair)

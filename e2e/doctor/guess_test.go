@@ -21,7 +21,7 @@ import (
 	"keyward/internal/operator"
 )
 
-// guess tries wrong passwords of kmsuser on one HSM, which only its audit log shows, and then connects the key store.
+// guess tries wrong passwords of kmsuser on one HSM, and then connects the key store.
 func guess(t *testing.T, i *keywardtest.Installation) {
 	exampleShell(t, i, t.TempDir(), `
 aws kms disconnect-custom-key-store --custom-key-store-id $STORE
@@ -34,10 +34,11 @@ done`)
 	warns := func(k diagnosis.KeyStore) bool {
 		return slices.ContainsFunc(k.Findings, func(f diagnosis.Finding) bool { return f.Id == "near-lock-out" && f.Sentence == sentence })
 	}
-	k, _ := examine(t, i)
-	if !warns(k) {
-		t.Errorf("the doctor reports %+v", k.Findings)
-	}
+	var k diagnosis.KeyStore
+	i.Await("the HSMs to report the failures", func() bool {
+		k, _ = examine(t, i)
+		return warns(k)
+	})
 	var report struct {
 		KeyStores []struct{ Findings []struct{ Sentence string } }
 	}

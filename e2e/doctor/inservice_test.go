@@ -39,35 +39,31 @@ type repairRun struct {
 	succeeds    bool
 }
 
-// TestWorkingStoreEndsConnected runs the repairs that disconnect a working key store: repeatedly,
-// with a wrong password, and with a failure after the disconnect. TestMove has one more.
+// TestWorkingStoreEndsConnected uses another CloudHSM CLI, as on AWS, where some repairs must
+// disconnect a working key store. e2e/repairs tests those with keyward's own.
 func TestWorkingStoreEndsConnected(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("zsh"); err != nil {
 		t.Skip("zsh is not installed")
 	}
 	w := newWorkingStore(t, exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota))
-	twice := []repairRun{
-		{name: "first run", disconnects: true, succeeds: true},
-		{name: "second run", disconnects: true, succeeds: true},
+
+	for _, shell := range []string{"bash", "zsh"} {
+		w.paste(t, shell, w.interruptingStep(t, "locked"),
+			repairRun{name: "wrong password", mistyped: true},
+			repairRun{name: "success", disconnects: true, succeeds: true})
 	}
 
 	for _, run := range []repairRun{
 		{name: "wrong password", faults: "locked", mistyped: true},
 		{name: "change fails", faults: "locked change-fails", disconnects: true},
-		{name: "response lost", faults: "locked response-lost", disconnects: true},
-		{name: "update fails", faults: "locked update-fails", disconnects: true},
+		{name: "response lost", faults: "locked response-lost", disconnects: true, succeeds: true},
+		{name: "update fails", faults: "locked update-fails", disconnects: true, succeeds: true},
 		{name: "success", faults: "locked", disconnects: true, succeeds: true},
-		{name: "quorum, wrong password", faults: "locked quorum", mistyped: true},
-		{name: "quorum, no approvals", faults: "locked quorum", disconnects: true},
-		{name: "MFA, login fails", faults: "locked mfa"},
+		{name: "quorum", faults: "locked quorum"},
+		{name: "MFA", faults: "locked mfa"},
 	} {
-		t.Run("unlock kmsuser", func(t *testing.T) {
-			step := w.interruptingStep(t, run.faults)
-			w.paste(t, "bash", step, run)
-			w.paste(t, "zsh", step, run)
-			w.fix(t, run)
-		})
+		w.fix(t, run)
 	}
 
 	w.fix(t, repairRun{name: "Ctrl-C", faults: "locked interrupt", disconnects: true})
@@ -77,27 +73,13 @@ func TestWorkingStoreEndsConnected(t *testing.T) {
 		w.fix(t, repairRun{name: action + " denied", faults: "locked"}, login...)
 	}
 
-	t.Run("create kmsuser", func(t *testing.T) {
-		step := w.interruptingStep(t, "partial")
-		w.paste(t, "bash", step, repairRun{name: "wrong password", mistyped: true})
-		w.paste(t, "zsh", step, twice...)
-	})
-
-	t.Run("reset failed logins", func(t *testing.T) {
-		exampleShell(t, w.i, t.TempDir(), `for attempt in 1 2 3; do
-  CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=kmsuser:notThePassword hsm_cli key list || true
-done`)
-		w.paste(t, "bash", w.interruptingStep(t, ""), twice...)
-	})
-
 	t.Run("delete an orphan", func(t *testing.T) {
 		start(t, w.i, "orphans")
 		step := w.interruptingStep(t, "")
-		w.paste(t, "bash", step, repairRun{name: "deletion fails", faults: "delete-fails", disconnects: true})
 		w.paste(t, "zsh", step,
 			repairRun{name: "wrong password", mistyped: true},
 			repairRun{name: "first run", disconnects: true, succeeds: true},
-			repairRun{name: "already deleted", succeeds: true})
+			repairRun{name: "already deleted"})
 		end(t, w.i, "check", "orphans")
 	})
 }
@@ -197,12 +179,7 @@ func (w *workingStore) check(t *testing.T, command *exec.Cmd, script string, run
 	if run.mistyped {
 		password = mistypedPassword
 	}
-	answers := map[string]string{
-		doIt:                            "y",
-		"Password of admin: ":           password,
-		"aws-cloudhsm > ":               "quit",
-		"Did the login succeed? [y/N] ": "n",
-	}
+	answers := map[string]string{doIt: "y", "Password of admin: ": password}
 
 	pasted := false
 	shown, err := talk(t, w.i, command, func(shown string) (string, bool) {

@@ -52,7 +52,7 @@ aws kms connect-custom-key-store ` + store)
 	newWorkingStore(t, i).paste(t, "bash", k.Repair[slices.IndexFunc(k.Repair, interrupts)],
 		repairRun{name: "wrong password", mistyped: true},
 		repairRun{name: "first run", disconnects: true, succeeds: true},
-		repairRun{name: "second run", disconnects: true, succeeds: true})
+		repairRun{name: "second run", succeeds: true})
 	shell("aws kms generate-data-key --number-of-bytes 32 --key-id " + key)
 
 	current := cluster()

@@ -15,6 +15,7 @@ import (
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/must"
 )
 
 // TestRules follows the doctor in clusters that require more than a password.
@@ -24,10 +25,11 @@ func TestRules(t *testing.T) {
 	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
 	t.Run("approvals", func(t *testing.T) { approvals(t, i) })
 	t.Run("approvals with --fix", func(t *testing.T) { fixWithApprovals(t, i) })
+	t.Run("approvals in another CloudHSM CLI", func(t *testing.T) { fixInShell(t, i) })
 	t.Run("client certificates", func(t *testing.T) { clientCertificates(t, i) })
 }
 
-// approvals unlocks kmsuser with the doctor's commands. The script types the lines that they print into the shell that they open.
+// approvals unlocks kmsuser with the doctor's commands.
 func approvals(t *testing.T, i *keywardtest.Installation) {
 	start(t, i, "locked-with-quorum")
 	k, _ := examine(t, i)
@@ -39,16 +41,14 @@ func approvals(t *testing.T, i *keywardtest.Installation) {
 ` + step.Approve + `
 }
 operate() {
-  until grep -qs ^quit screen; do sleep 0.1; done
-  grep ^login screen; cat "$KEYWARD_DATA/ExampleKeyStore/admin-password" | head -1 | tr -d '\n'; echo
-  grep ^quorum screen
-  until grep -qs '"path"' screen; do sleep 0.1; done
+  echo # uses the stored password
+  until test -s user.token; do sleep 0.1; done
   for name in drill_alice drill_bob; do printf '%s\n' $name "` + drill.Dir(i.Data) + `/$name.key" | approve >&2; done
-  grep '^user\|^quit' screen
+  echo
 }
 operate | { ` + step.Command + `
 } > screen`
-	shown, err := i.Paste(t.TempDir(), "", script, k.Repair[1].Command)
+	shown, err := i.Paste(t.TempDir(), "", script)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,18 +61,46 @@ operate | { ` + step.Command + `
 	}
 }
 
-// fixWithApprovals types the lines that `doctor --fix` prints into the shell that it opens. The first time, it quits without a change, so
-// KMS must not get the new password.
+// fixWithApprovals presses Enter after each signature. The first one is not enough.
 func fixWithApprovals(t *testing.T, i *keywardtest.Installation) {
 	start(t, i, "locked-with-quorum")
+	doctor := doctorCommand(t, i, "--fix")
+	doctor.Dir = t.TempDir()
+
+	approvers := []string{"drill_alice", "drill_bob"}
+	shown, err := talk(t, i, doctor, func(shown string) (string, bool) {
+		switch {
+		case strings.HasSuffix(shown, doIt):
+			return "y", true
+		case strings.HasSuffix(shown, "signed copy: "):
+			key := filepath.Join(drill.Dir(i.Data), approvers[0]+".key")
+			i.Shell(doctor.Dir, "keyward key-store sign user.token", approvers[0]+"\n"+key+"\n")
+			approvers = approvers[1:]
+			return "", true
+		default:
+			return "", strings.HasSuffix(shown, "Password of admin: ")
+		}
+	})
+	if err != nil || len(approvers) > 0 {
+		t.Errorf("%v:\n%s", err, shown)
+	}
+	end(t, i, "check", "locked-with-quorum")
+}
+
+// fixInShell types the lines that `doctor --fix` prints into the shell that it opens. The first time, it quits without a change, so
+// KMS must not get the new password.
+func fixInShell(t *testing.T, i *keywardtest.Installation) {
+	cli := filepath.Join(t.TempDir(), "cloudhsm-cli")
+	must.Do(t, os.Symlink(i.Binary, cli))
+	start(t, i, "locked-with-quorum")
 	const prompt = "aws-cloudhsm > "
-	shown, err := converse(t, i, map[string]string{doIt: "y", "quit\r\n" + prompt: "quit"}, "--fix")
+	shown, err := converse(t, i, map[string]string{doIt: "y", "quit\r\n" + prompt: "quit"}, "--fix", "--cloudhsm-cli", cli)
 	if err == nil || !strings.Contains(shown, "the new password does not work") {
 		t.Errorf("%v after a shell without changes:\n%s", err, shown)
 	}
 
 	k, _ := examine(t, i)
-	doctor := doctorCommand(t, i, "--fix")
+	doctor := doctorCommand(t, i, "--fix", "--cloudhsm-cli", cli)
 	doctor.Dir = t.TempDir()
 	printed := regexp.MustCompile(`(?m)^(login |quorum |user |quit)[^\r]*`)
 	loggedIn := regexp.MustCompile(`admin@cluster-\w+ > `) // the prompt if several clusters are configured

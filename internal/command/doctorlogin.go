@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/hsmadmin"
 	"keyward/internal/command/prompt"
 	"keyward/internal/diagnosis"
 )
@@ -39,6 +40,6 @@ func (c *doctorCommand) askLogin(ctx context.Context, env *Env, found diagnosis.
 	_, _ = fmt.Fprintln(env.Stdout)
 
 	c.promptedStore = store.Id
-	*env = env.with(roleVariable, "admin").with(pinVariable, admin+":"+string(password.Expose()))
+	*env = env.with(hsmadmin.RoleVariable, "admin").with(hsmadmin.PinVariable, admin+":"+string(password.Expose()))
 	return true
 }

@@ -13,14 +13,8 @@ import (
 	"keyward/internal/command/hsmadmin"
 )
 
-// Variables with the login for CloudHSM CLI.
-const (
-	roleVariable = hsmadmin.RoleVariable
-	pinVariable  = hsmadmin.PinVariable
-)
-
 const adminPasswordHint = "add --password-file FILE, or: export " +
-	roleVariable + "=admin " + pinVariable + "=admin:PASSWORD"
+	hsmadmin.RoleVariable + "=admin " + hsmadmin.PinVariable + "=admin:PASSWORD"
 
 // hsmAdminFlags select the login of an HSM admin.
 type hsmAdminFlags struct {
@@ -44,7 +38,7 @@ func (f hsmAdminFlags) givenLogin(env Env) (login hsmadmin.Login, err error) {
 		return login, nil
 	}
 
-	if strings.TrimSpace(env.Getenv(roleVariable)) == "crypto-user" {
+	if strings.TrimSpace(env.Getenv(hsmadmin.RoleVariable)) == "crypto-user" {
 		return login, nil
 	}
 	user, password, err := cloudhsmcli.ReadPin(env.Getenv)
@@ -62,8 +56,8 @@ func readPasswordFile(path string) (secret.Bytes, error) {
 
 // hasAdminLogin reports whether the environment has the login of an HSM admin.
 func hasAdminLogin(env Env) bool {
-	role, _ := usertext.Value(env.Getenv(roleVariable)) // an unreadable role is no administrator
-	return role == "admin" && env.Getenv(pinVariable) != ""
+	role, _ := usertext.Value(env.Getenv(hsmadmin.RoleVariable)) // an unreadable role is no administrator
+	return role == "admin" && env.Getenv(hsmadmin.PinVariable) != ""
 }
 
 // storedAdmin returns the login that keyward generated for the clusters with a trust anchor, and

@@ -10,10 +10,11 @@ import (
 // withoutJSON has the commands that neither list nor check something, and those whose output is JSON without a flag.
 var withoutJSON = []string{
 	"admin seed-schema", "admin trail follow", "admin trail keys", // always JSON
-	"cloudhsm-cli", // JSON as in AWS's tool
+	"cloudhsm-cli", "key-store exec", // JSON as in AWS's tool
 
 	"setup", "demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
 	"clock advance", "clock confirm", "drill start", "drill hint",
+	"key-store connect", "key-store reset-password", "key-store delete-orphans", "key-store move", "key-store sign",
 	"wait key-store", "wait cluster", "wait hsm", "wait hsms", "wait backup",
 	"xks-proxy init", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",
 	"xks-proxy credential add", "xks-proxy credential remove",

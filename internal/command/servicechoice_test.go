@@ -48,8 +48,8 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 	for _, leaf := range parser.Model.Leaves(false) {
 		words := strings.Fields(commandPath(leaf))
 		rule, listed := serviceRules[commandPath(leaf)]
-		if listed != slices.Contains([]string{"admin", "doctor", "status", "console", "clock"}, words[0]) {
-			t.Errorf("%s: serviceRules must list exactly the commands of admin, doctor, console and clock", commandPath(leaf))
+		if listed != slices.Contains([]string{"admin", "doctor", "status", "console", "clock", "key-store"}, words[0]) {
+			t.Errorf("%s: serviceRules must list exactly the commands of admin, doctor, console, clock and key-store", commandPath(leaf))
 		}
 		if !listed {
 			continue

@@ -37,6 +37,7 @@ var serviceRules = map[string]serviceRule{
 	"key-store reset-password": {},
 	"key-store delete-orphans": {},
 	"key-store move":           {},
+	"key-store sign":           {exempt: "it needs no installation"},
 	"key-store exec":           {},
 
 	"admin create-key-store":    {},

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/clusters"
+	"keyward/internal/command/hsmadmin"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/pkcs11/device"
@@ -144,7 +145,7 @@ func (c *xksInit) password(ctx context.Context, env Env) (password secret.Bytes,
 		return password, fmt.Errorf("reading the crypto user's password: %w", err)
 	}
 	if password.Empty() {
-		err = hinted{errors.New("the crypto user's password is missing"), "add --password-file FILE, or: export " + pinVariable + "=USER:PASSWORD"}
+		err = hinted{errors.New("the crypto user's password is missing"), "add --password-file FILE, or: export " + hsmadmin.PinVariable + "=USER:PASSWORD"}
 	}
 	return password, err
 }

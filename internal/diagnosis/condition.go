@@ -50,9 +50,6 @@ func (s Store) Condition() Condition {
 func (c *chain) doubts() []string {
 	all := c.sentences(otherClient, (*chain).obstacles)
 
-	if c.Use.Value != nil && !noSession(c.Use.Value.Code, c.Use.Value.Message) && !c.Users.Known() {
-		all = append(all, "The HSMs are not responding.")
-	}
 	for _, missing := range []*Missing{c.Cluster.Missing, c.Network.Missing, c.Log.Missing} {
 		if missing != nil {
 			all = append(all, fmt.Sprintf("A check failed (%s).", missing.Why))

@@ -106,7 +106,7 @@ func TestStepByStep(t *testing.T) {
 			w.Arise(first(s.State(s)), s)
 			var done []diagnosis.Step
 			for k := diagnose(w); !isDone(w, k) || len(k.Findings) > 0; k = diagnose(w) {
-				at := slices.IndexFunc(k.Repair, func(s diagnosis.Step) bool { return len(s.Calls) > 0 })
+				at := slices.IndexFunc(k.Repair, func(s diagnosis.Step) bool { return len(s.Calls) > 0 || s.Fixable })
 				if at < 0 || len(done) > 10 {
 					t.Fatalf("%v remains after\n%s\nThen:\n%s", ids(k), show(done), show(k.Repair))
 				}
@@ -149,7 +149,7 @@ func TestOnlyReconnectionMissing(t *testing.T) {
 	w.Connect()
 	w.Entries = w.Entries[:len(w.Entries)-1]
 	f := finding(t, diagnose(w), "reconnect")
-	if !strings.HasPrefix(f.Repair[0].Command, "aws kms disconnect-custom-key-store") || !strings.Contains(f.Sentence, "still needs to be reconnected") {
+	if f.Repair[0].Calls[0].Operation != "DisconnectCustomKeyStore" || !strings.Contains(f.Sentence, "still needs to be reconnected") {
 		t.Errorf("%+v", f)
 	}
 	checkRepair(w, "reconnect")
@@ -307,7 +307,8 @@ func TestUnconfiguredShell(t *testing.T) {
 	if len(k.Unknown) != 1 || !strings.Contains(k.Unknown[0].Remedy, configure) {
 		t.Errorf("%+v", k.Unknown)
 	}
-	if all := show(k.Repair); !strings.Contains(all, configure) || strings.Index(all, configure) > strings.Index(all, "change-password") {
+	f.OnAWS = true // keyward key-store configures the client itself
+	if all := show(diagnosis.Diagnose(f).KeyStores[0].Repair); !strings.Contains(all, configure) || strings.Index(all, configure) > strings.Index(all, "change-password") {
 		t.Error(all)
 	}
 }
@@ -326,7 +327,7 @@ func TestCommandsQuoteNames(t *testing.T) {
 			t.Errorf("%v: %d steps, with odd names %d", ids(plain), len(plain.Repair), len(odd.Repair))
 		}
 		commands := []string{odd.Unknown[0].Remedy}
-		for _, s := range odd.Repair {
+		for _, s := range append(odd.Repair, diagnosis.Diagnose(onAWS(diagnosistest.WithOddNames(f))).KeyStores[0].Repair...) {
 			commands = append(commands, s.Command)
 		}
 		for _, command := range commands {
@@ -344,15 +345,15 @@ func TestRefusedPassword(t *testing.T) {
 	w.Cluster().Locked = "true"
 	w.Connect()
 	script := `aws() { printf '<%s>' "$@" >&2; case $2 in connect*) state=CONNECTED;; disconnect*) state=DISCONNECTED;; esac; echo $state; }
-openssl() { echo random; }; keyward() { test "$3" != change-password || return ` + "$REFUSED; }\n"
-	for _, s := range diagnose(w).Repair {
+openssl() { echo random; }; keyward() { :; }; cloudhsm-cli() { test "$2" != change-password || return ` + "$REFUSED; }\n"
+	for _, s := range diagnosis.Diagnose(onAWS(w.Facts())).KeyStores[0].Repair {
 		script += s.Command + "\n"
 	}
 	for refused, want := range map[string]bool{"0": true, "1": false} {
 		bash := exec.Command("bash", "-c", script)
 		bash.Env, bash.Stdin = append(os.Environ(), "REFUSED="+refused), strings.NewReader("password\n")
 		out, err := bash.CombinedOutput()
-		if err != nil || strings.Contains(string(out), "<--key-store-password>") != want {
+		if (err == nil) != want || strings.Contains(string(out), "<--key-store-password>") != want {
 			t.Errorf("refused: %s, %v\n%s", refused, err, out)
 		}
 	}
@@ -362,7 +363,7 @@ openssl() { echo random; }; keyward() { test "$3" != change-password || return `
 func TestWrongPasswordOfAConnectedStore(t *testing.T) {
 	w := diagnosistest.Healthy(t)
 	w.Cluster().Password = "of another day"
-	if first := diagnose(w).Repair[0].Command; !strings.Contains(first, "change-password") {
+	if first := diagnose(w).Repair[0].Command; !strings.Contains(first, "reset-password") {
 		t.Error(first)
 	}
 	checkRepair(w, "invalid-credentials")

@@ -330,6 +330,7 @@ func (c Check) Sentence() string {
 }
 
 // Warning returns the check as one of Report.Warnings, for programs that do not show checks.
+// Do not reword it: doctors up to 0.7.0 compare it with the server's warnings to omit duplicates.
 func (c Check) Warning() string {
 	return strings.TrimSuffix(c.Sentence(), ".") + ". Run keyward doctor for the repair steps."
 }

@@ -24,14 +24,14 @@ func TestRepairsNameAnAdminWhoCanLogIn(t *testing.T) {
 		w.Disconnect()
 		w.Cluster().Locked = "true"
 		w.Connect()
-		f := w.Facts()
+		f := onAWS(w.Facts())
 		store := &f.Stores[0]
 		store.Users.Value, store.AdminPassword = append(admins, store.Users.Value[1]), "admin-password"
 		steps := diagnosis.Diagnose(f).KeyStores[0].Repair
 		if allLocked := want == `PIN="dave:`; steps[0].Fixable == allLocked {
 			t.Errorf("%s: the first step is: %s", want, steps[0].Purpose)
 		}
-		step := steps[len(steps)-2]
+		step := steps[len(steps)-1]
 		if !strings.Contains(step.Command, want) || strings.Contains(step.Cost, store.AdminPassword) != (want == `PIN="admin:`) {
 			t.Errorf("want %s:\n%s\n%s", want, step.Cost, step.Command)
 		}
@@ -44,7 +44,7 @@ func TestRefusedLoginNamesAnotherAdmin(t *testing.T) {
 	store := &f.Stores[0]
 	store.Users.Value[0].Locked = "true"
 	store.Users.Value = append(store.Users.Value, diagnosis.User{Name: "alice", Role: "admin", Locked: "false", Coverage: "full"})
-	store.Material = diagnosis.Fact[[]string]{Missing: &diagnosis.Missing{Why: "refused", Remedy: diagnosis.ExportLogin + "admin:PASSWORD"}}
+	store.Material = diagnosis.Fact[[]string]{Missing: &diagnosis.Missing{Why: "refused", LoginRejected: true, Remedy: diagnosis.ExportLogin + "admin:PASSWORD"}}
 	unknown := diagnosis.Diagnose(f).KeyStores[0].Unknown
 	if len(unknown) != 1 || unknown[0].Remedy != diagnosis.ExportLogin+"alice:PASSWORD" {
 		t.Errorf("%+v", unknown)

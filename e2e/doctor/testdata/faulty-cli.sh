@@ -10,7 +10,6 @@ filter=.
 case "$1 $2 $3" in
 'user list '*)
   has locked && filter="$(user kmsuser).locked = \"inconsistent\""
-  has partial && filter="$(user kmsuser).\"cluster-coverage\" = \"inconsistent\""
   has mfa && filter="$filter | $(user admin).mfa = [{}]"
   ;;
 'quorum token-sign list-quorum-values')
@@ -20,12 +19,9 @@ case "$1 $2 $3" in
   has change-fails && fail
   response=$(keyward cloudhsm-cli "$@") || { echo "$response"; exit 1; }
   sed -i 's/locked//' "$faults"
-  has interrupt && kill -INT $PPID && exec sleep 60
+  has interrupt && kill -INT $PPID && exit 130
   has response-lost && fail
   exec echo "$response"
-  ;;
-'key delete '*)
-  has delete-fails && fail
   ;;
 esac
 

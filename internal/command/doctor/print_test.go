@@ -75,7 +75,9 @@ func TestFixIsOffered(t *testing.T) {
 	offers := 0
 	for _, w := range append(diagnosistest.All(t), diagnosistest.Healthy(t)) {
 		r, text := printed(t, w.Facts(), false)
-		want := slices.ContainsFunc(r.KeyStores[0].Repair, func(s diagnosis.Step) bool { return len(s.Calls) > 0 && !s.Deletes })
+		want := slices.ContainsFunc(r.KeyStores[0].Repair, func(s diagnosis.Step) bool {
+			return (len(s.Calls) > 0 || s.Procedure().Name != "") && !s.Deletes
+		})
 		_, rest, offered := strings.Cut(text, "keyward doctor --fix")
 		if offered != want || offered != (want && strings.Contains(rest, "\nDo ")) {
 			t.Errorf("want an offer: %v\n%s", want, text)

@@ -75,10 +75,9 @@ func (c CLI) Run(ctx context.Context, args ...string) error {
 	command.Stdin = c.Env.Stdin
 	command.Stdout = c.Env.Stdout
 	command.Stderr = c.Env.Stderr
-	command.Env = os.Environ()
-	for _, name := range []string{RoleVariable, PinVariable} {
-		command.Env = append(command.Env, name+"="+c.Env.Getenv(name))
-	}
+	command.Env = append(os.Environ(),
+		RoleVariable+"="+c.Env.Getenv(RoleVariable),
+		PinVariable+"="+c.Env.Getenv(PinVariable))
 	return command.Run()
 }
 
