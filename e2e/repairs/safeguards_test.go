@@ -5,6 +5,7 @@ package repairs
 import (
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -50,6 +51,7 @@ func TestWorkingStoreStaysConnected(t *testing.T) {
 
 	s.subtest("unsuitable command", func() {
 		s.refuse(keyStore("exec", "--", "key", "lsit"))
+		s.refuse(keyStore("exec", "--", "key", "list", "--filter", "lable=x"))
 		s.refuse(keyStore("exec", "--", "key", "list", "--cluster-id", "cluster-aaaaaaaaaaa"))
 		s.refuse(keyStore("exec", "--", "user", "change-password", "--username", "kmsuser", "--role", "crypto-user"))
 	})
@@ -67,6 +69,21 @@ func TestWorkingStoreStaysConnected(t *testing.T) {
 		v := listKeys()
 		v.onPrompt = func(*os.Process) { s.disconnect() }
 		s.refuse(v)
+		s.connect(connected)
+	})
+
+	s.subtest("an administrator disconnects after the last check", func() {
+		v := listKeys()
+		descriptions := 0
+		v.onDescribed = func(string) {
+			if descriptions++; descriptions == 3 { // the plan, the recheck, and the disconnection
+				s.disconnect()
+			}
+		}
+		if s.try(v) {
+			s.t.Error("exec succeeded")
+		}
+		s.expect(disconnected)
 		s.connect(connected)
 	})
 
@@ -93,6 +110,10 @@ func TestApprovalsComeFirst(t *testing.T) {
 			s.refuse(v)
 		}
 
+		revoked := listKeys()
+		revoked.onPrompt = func(*os.Process) { s.sh("CLOUDHSM_PIN=bob:bobsPassword hsm quorum token-sign delete --scope all") }
+		s.refuse(revoked)
+
 		// The prompts ask for the password, the MFA signature and the approvals.
 		for prompt, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 			v := listKeys()
@@ -104,6 +125,11 @@ func TestApprovalsComeFirst(t *testing.T) {
 			s.refuse(v)
 		}
 	})
+
+	s.sh("cp bob.key bbo.key")
+	mistyped := listKeys()
+	mistyped.approvers = []string{"bbo", "bob", "admin"}
+	s.succeed(mistyped)
 
 	if users := s.sh("hsm user list | jq '.data.users | length'"); users != "4" {
 		t.Errorf("got %s users, want admin, app_user, kmsuser and bob", users)
@@ -155,6 +181,10 @@ func TestRepairsWithoutDowntime(t *testing.T) {
 
 	s.subtest("orphan", func() {
 		orphan := s.createOrphans(1)[0]
+		for _, mistake := range []string{"", "nope", *s.createKey()} {
+			s.refuse(keyStore("delete-orphans", "--key", mistake))
+		}
+
 		s.underTraffic(func() { s.sh(s.doctor(".repair[].command")) })
 
 		if s.hasMaterial(orphan) {
@@ -173,6 +203,7 @@ func TestRepairsWithoutDowntime(t *testing.T) {
 		s.subtest("lockout, "+name, func() {
 			s.lockOnOneHSM()
 			s.underTraffic(func() {
+				s.refuse(listKeys())
 				repair()
 				s.sh("keyward wait hsms")
 			})
@@ -254,7 +285,34 @@ func TestMoveToBackup(t *testing.T) {
 		s.refuse(v)
 
 		s.refuse(keyStore("move", "--cluster", original, "--allow-missing-keys", "--keep-password"))
+	})
+
+	s.subtest("a killed move cannot be finished", func() {
+		v := keyStore("move", "--cluster", original, "--allow-missing-keys")
+		v.interruption = interruption{step: 1, signal: syscall.SIGKILL}
+		if s.try(v) || s.try(keyStore("move", "--cluster", original)) {
+			s.t.Fatal("the move succeeded")
+		}
+		s.expect(connected)
+
 		s.succeed(keyStore("move", "--cluster", original, "--allow-missing-keys"))
 		s.expect(connected)
 	})
+}
+
+// TestMoveFromDeletedCluster accepts only the backup that has every key.
+func TestMoveFromDeletedCluster(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	cluster := *s.cluster().ClusterId
+
+	outdated := s.backUp()
+	s.createKey()
+	s.sh("keyward drill start cluster-deleted")
+	last := strings.TrimSpace(s.Shell(s.dir, "keyward wait backup "+cluster, ""))
+
+	s.refuse(keyStore("move", "--backup", outdated))
+	s.refuse(keyStore("move", "--backup", last, "--subnet", "subnet-12345678,subnet-12345679"))
+	s.succeed(keyStore("move", "--backup", last, "--keep-password"))
+	s.expect(connected)
 }

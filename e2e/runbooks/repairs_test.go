@@ -83,14 +83,17 @@ func TestKmsuserRepairs(t *testing.T) {
 		in.cause("locked-with-quorum")
 		in.wantLink(page + "#the-password-reset-requires-a-quorum")
 
-		in.Shell(in.operator.Dir, `{
+		output := in.Shell(in.operator.Dir, `{
 			echo # uses the stored password
 			until test -s user.token; do sleep 0.1; done
 			for name in drill_alice drill_bob; do
 				keyward key-store sign user.token --admin $name --private-key "$KEYWARD_DATA/drill/$name.key" >&2
 			done
 			echo
-		} | keyward key-store reset-password `+in.storeID, "")
+		} | keyward key-store reset-password 2>&1 `+in.storeID, "")
+
+		shown := keywardtest.Blocks(in.t, docs+"troubleshooting/"+page, "approvals", "text")[0].Text
+		keywardtest.WantTexts(in.t, output, strings.TrimSpace(shown))
 		in.sh("keyward drill check")
 	})
 }

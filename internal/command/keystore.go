@@ -133,7 +133,7 @@ func (c *keyStoreReset) Run(ctx context.Context, env Env) error {
 
 type keyStoreOrphans struct {
 	repairFlags
-	Key []string `help:"Delete only the key material of this deleted KMS key. Can be repeated." absent:"all orphans" placeholder:"ID|ARN"`
+	Key []string `sep:"none" help:"Delete only the key material of this deleted KMS key. Can be repeated." absent:"all orphans" placeholder:"ID|ARN"`
 }
 
 // Run prints a line for each deleted key.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
@@ -64,8 +65,8 @@ func askUnlessGiven(ctx context.Context, env Env, value *string, question string
 	if *value == "" {
 		*value, _ = env.dialog().Line(ctx, question) // an error is no answer
 	}
-	if *value == "" {
-		return errors.New("nothing was signed, because the question was not answered")
+	if *value == "" || strings.EqualFold(*value, "no") {
+		return errors.New("nothing was signed")
 	}
 	return nil
 }

@@ -29,6 +29,7 @@ type restoreKeys struct {
 	DryRun  bool     `help:"List the keys without restoring them."`
 
 	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`
+	AskPassword          bool `help:"Ask for the HSM admin password even without a terminal, and ignore CLOUDHSM_PIN."`
 	hsmAdminFlags
 	rootKeyFlags
 }
@@ -174,13 +175,19 @@ func (c *restoreKeys) conclude(text *strings.Builder, keys int, out operator.Res
 
 // login returns the name and password of an admin of the HSMs.
 func (c *restoreKeys) login(ctx context.Context, env Env) (string, secret.Bytes, error) {
+	if c.AskPassword {
+		env = env.with(hsmadmin.PinVariable, "")
+	}
 	login, err := c.givenLogin(env)
 	user := cmp.Or(login.User, "admin")
 	if err != nil || !login.Password.Empty() {
 		return user, login.Password, err
 	}
 
-	password, err := env.dialog().Password(ctx, "HSM admin password: ")
+	var password secret.Bytes
+	if c.AskPassword || isTerminal(env.Stdin) {
+		password, err = env.dialog().Password(ctx, "HSM admin password: ")
+	}
 	if errors.Is(err, io.EOF) || err == nil && password.Empty() {
 		err = hinted{hsmadmin.ErrNoPassword, adminPasswordHint}
 	}

@@ -32,13 +32,13 @@ var serviceRules = map[string]serviceRule{
 	"clock advance": {destructive: true},
 	"clock confirm": {destructive: true},
 
-	// These ask for confirmation themselves.
+	// Like doctor --fix, the repairs cannot destroy a key. exec can.
 	"key-store connect":        {},
 	"key-store reset-password": {},
 	"key-store delete-orphans": {},
 	"key-store move":           {},
 	"key-store sign":           {exempt: "it needs no installation"},
-	"key-store exec":           {},
+	"key-store exec":           {destructive: true},
 
 	"admin create-key-store":    {},
 	"admin machines":            {},

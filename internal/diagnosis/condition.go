@@ -79,6 +79,13 @@ func (s Store) HasLockout() bool {
 	return user != nil && user.Locked != lockedNowhere
 }
 
+// MayWorkElsewhere reports whether other nodes may be serving requests, even if the examined one is
+// not. A lockout on some HSMs stops only the nodes that have restarted since.
+func (s Store) MayWorkElsewhere() bool {
+	c := &chain{Store: &s}
+	return c.connected() && s.HasLockout() && c.kmsuser().Locked != lockedOnAll
+}
+
 // LockedHSMs returns the HSMs on which kmsuser is locked.
 func (s Store) LockedHSMs() (locked []hsmtypes.Hsm, known bool) {
 	user := (&chain{Store: &s}).kmsuser()
@@ -93,6 +100,12 @@ func (s Store) LockedHSMs() (locked []hsmtypes.Hsm, known bool) {
 	}
 	return locked, true
 }
+
+// LacksSubnet reports whether a subnet is known not to exist in the account.
+func (s Store) LacksSubnet(id string) bool { return (&chain{Store: &s}).lacksSubnet(id) }
+
+// Approvals returns how many admins must approve a change of kmsuser, or 0.
+func (s Store) Approvals() int { return (&chain{Store: &s}).approvals(userService) }
 
 // SubnetsForRestore returns the IDs of up to two subnets for a cluster that replaces the store's.
 func (s Store) SubnetsForRestore() (ids []string) {

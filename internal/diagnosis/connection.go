@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/base/terminal"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
@@ -184,14 +186,19 @@ func keysFail(c *chain) []found {
 	if c.Use.Value == nil {
 		return nil
 	}
+	reconnect := "disconnect and reconnect the key store. If the connection fails, KMS reports the cause, " +
+		"such as a changed kmsuser password. " + costOfConnecting
+	if c.hasProcedures() {
+		reconnect = "reconnect with a new kmsuser password: " +
+			terminal.Command("keyward", "key-store", ProcedureResetPassword, c.id(), "--force")
+	}
+
 	return []found{{
 		sentence: "The key store is CONNECTED, but KMS cannot use its HSMs.",
 		evidence: append(c.unansweredReads(), c.failedUse()...),
 		needs: needs{advice: []string{
 			"Run the doctor again in a minute: the HSMs may be starting, or KMS may be reconnecting to them.",
-			"If the problem persists, disconnect and reconnect the key store. " +
-				"If the connection fails, KMS reports the cause, such as a changed kmsuser password. " +
-				"On AWS, connecting takes up to 20 minutes.",
+			"If the problem persists, " + reconnect,
 		}},
 	}}
 }

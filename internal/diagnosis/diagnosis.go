@@ -28,7 +28,7 @@ func Diagnose(f Facts) Report {
 	r.KeyStores = append(r.KeyStores, f.corruptedStores()...)
 	for _, part := range r.Parts() {
 		for n, s := range part.Repair {
-			part.Repair[n].Fixable = (len(s.Calls) > 0 || s.procedure.Name != "") && !s.Deletes
+			part.Repair[n].Fixable = len(s.Calls) > 0 && !s.Deletes || s.replacesHSMs()
 		}
 	}
 

@@ -75,6 +75,7 @@ func (c *chain) restoreKeys(purpose, backup string, options ...string) Step {
 	if c.admin().MFA {
 		s = s.costs("This command cannot log in as " + c.admin().Name + ", who has MFA enabled. With --admin, specify an admin without MFA.")
 	}
+	options = append(options, "--ask-password")
 	if c.admin().Name != "admin" {
 		options = append(options, "--admin", c.admin().Name)
 	}

@@ -23,10 +23,10 @@ func TestRestoreKeysInsteadOfMove(t *testing.T) {
 		steps int
 		want  string
 	}{
-		"both in a backup": {known(kept("1"), kept("2")), 1, command + "\n"},
-		"one in a backup":  {known(gone("1"), kept("2")), 2, command + " --key 2\nThe key material for 1 cannot be restored"},
+		"both in a backup": {known(kept("1"), kept("2")), 1, command + " --ask-password\n"},
+		"one in a backup":  {known(gone("1"), kept("2")), 2, command + " --key 2 --ask-password\nThe key material for 1 cannot be restored"},
 		"none in a backup": {known(gone("1"), gone("2")), 1, "key material for 1, 2 cannot be restored"},
-		"no permission":    {diagnosis.Fact[diagnosis.LostKeys]{Missing: &diagnosis.Missing{Why: "no permission"}}, 1, command + "\n"},
+		"no permission":    {diagnosis.Fact[diagnosis.LostKeys]{Missing: &diagnosis.Missing{Why: "no permission"}}, 1, command + " --ask-password\n"},
 	} {
 		w := diagnosistest.Healthy(t)
 		w.DeleteMaterial()

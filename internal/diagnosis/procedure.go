@@ -21,9 +21,13 @@ type Procedure struct {
 
 	Force, KeepPassword, AllowMissingKeys bool
 
-	confirms bool // it would ask for confirmation
-	logsIn   bool // as an HSM admin
+	keys     []string // ARNs of orphans
+	confirms bool     // it would ask for confirmation
+	logsIn   bool     // as an HSM admin
 }
+
+// replacesHSMs reports whether a step adds HSMs and then deletes as many, which loses no data.
+func (s Step) replacesHSMs() bool { return s.Deletes && s.procedure.Name == ProcedureResetPassword }
 
 // hasProcedures reports whether steps use `keyward key-store`, which needs keyward's HSMs. Otherwise
 // they have the commands of AWS's guide.
@@ -43,6 +47,9 @@ func (p *planner) performedBy(s Step, procedure Procedure) Step {
 		}
 	}
 	flag(procedure.Name == ProcedureMove, "--cluster %s", p.target)
+	for _, key := range procedure.keys {
+		flag(true, "--key %s", keyID(key))
+	}
 	flag(procedure.KeepPassword, "--keep-password")
 	flag(procedure.AllowMissingKeys, "--allow-missing-keys")
 	flag(procedure.Force, "--force")

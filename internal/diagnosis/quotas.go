@@ -21,10 +21,10 @@ func (p *planner) respectQuotas() {
 		if used.Clusters += calls("CreateCluster", s); calls("CreateCluster", s) > 0 && used.Clusters > quotas.Clusters {
 			p.raiseQuota("cluster", "clusters", quotas.Clusters, used.Clusters)
 		}
-		if calls("CreateHsm", s) > 0 && used.Hsms >= quotas.Hsms {
+		if (calls("CreateHsm", s) > 0 || s.replacesHSMs()) && used.Hsms >= quotas.Hsms {
 			used = p.freeHsms(used, quotas.Hsms)
 			if used.Hsms >= quotas.Hsms {
-				needed := used.Hsms + calls("CreateHsm", steps[n:]...)
+				needed := used.Hsms + max(calls("CreateHsm", steps[n:]...), 1)
 				p.raiseQuota("HSM", "hsms", quotas.Hsms, needed)
 				quotas.Hsms = needed
 			}

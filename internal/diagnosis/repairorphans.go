@@ -24,7 +24,7 @@ func (p *planner) deleteOrphans() {
 		input := []any{"CustomKeyStoreId", p.id(), "KeyArn", key}
 		s.Calls = append(s.Calls, newCall("", "keyward", "DeleteOrphanedKeyMaterial", input))
 	}
-	p.add(p.performedBy(s, Procedure{Name: ProcedureDeleteOrphans, confirms: true}))
+	p.add(p.performedBy(s, Procedure{Name: ProcedureDeleteOrphans, keys: p.orphans, confirms: true}))
 }
 
 // deleteAsKmsuser adds the commands of AWS's guide.

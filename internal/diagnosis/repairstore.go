@@ -32,7 +32,8 @@ func (p *planner) reconnectStore() {
 		p.add(p.moveStore())
 	case p.password || p.user:
 		s := p.resetPassword(p.preparePasswordReset(Step{Purpose: p.purposeOfPassword()}))
-		reset := Procedure{Name: ProcedureResetPassword, Force: s.Interrupts, confirms: s.Interrupts, logsIn: true}
+		reset := Procedure{Name: ProcedureResetPassword, Force: s.Interrupts, logsIn: true}
+		reset.confirms = s.Interrupts || p.MayWorkElsewhere()
 		p.add(p.performedBy(s, reset))
 	case p.is(kmstypes.ConnectionStateTypeDisconnected):
 		p.add(p.connectStep(Step{Purpose: "Connect the key store.", Cost: costOfConnecting}))
@@ -74,7 +75,7 @@ func (p *planner) moveStore() Step {
 // replaceLockedHSMs adds a step without calls, because a deletion is safe only after a wait.
 func (p *planner) replaceLockedHSMs() {
 	s := Step{Purpose: "Replace the HSMs on which kmsuser is locked. Each new HSM is added before the old one is " +
-		"deleted, and the key store stays connected."}
+		"deleted, and the key store stays connected.", Deletes: true}
 	p.add(p.performedBy(s, Procedure{Name: ProcedureResetPassword, confirms: true}))
 }
 

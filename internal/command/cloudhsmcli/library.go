@@ -54,8 +54,19 @@ func CheckUserCommand(args []string) error {
 	case *interactiveCommand, *loginCommand, *logoutCommand, twoClusters:
 		return errors.New("it manages its own login")
 	case loginNeeded:
-		return nil
+		return checkFilter(parsed.command)
 	default:
 		return errors.New("it does not need a login, so run it with keyward cloudhsm-cli")
 	}
+}
+
+// checkFilter parses --filter, which commands themselves do only after the login.
+func checkFilter(command any) error {
+	terms := reflect.ValueOf(command).Elem().FieldByName("Filter")
+	if !terms.IsValid() {
+		return nil
+	}
+
+	_, err := parseFilter(terms.Interface().([]string))
+	return err
 }

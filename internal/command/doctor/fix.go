@@ -103,6 +103,12 @@ func (r *Repair) do(ctx context.Context, step diagnosis.Step, last bool) ([]diag
 	default:
 		return nil, ErrStopped
 	}
+	if step.Procedure().Name == diagnosis.ProcedureMove || step.Procedure().Force {
+		// These do as they are told, even if a colleague has repaired the key store during the prompt.
+		if left, err := r.Plan(ctx); err != nil || !has(left, step) {
+			return r.without(left), err
+		}
+	}
 	err = stopped(r.perform(ctx, step))
 	if connectionFailed(err) && len(r.done) == 0 && !r.replanned {
 		// Some faults, such as a wrong password in KMS, show only in a failed connection.

@@ -76,7 +76,7 @@ func TestFixIsOffered(t *testing.T) {
 	for _, w := range append(diagnosistest.All(t), diagnosistest.Healthy(t)) {
 		r, text := printed(t, w.Facts(), false)
 		want := slices.ContainsFunc(r.KeyStores[0].Repair, func(s diagnosis.Step) bool {
-			return (len(s.Calls) > 0 || s.Procedure().Name != "") && !s.Deletes
+			return len(s.Calls) > 0 && !s.Deletes || s.Procedure().Name == diagnosis.ProcedureResetPassword
 		})
 		_, rest, offered := strings.Cut(text, "keyward doctor --fix")
 		if offered != want || offered != (want && strings.Contains(rest, "\nDo ")) {

@@ -87,6 +87,7 @@ func (s *Site) plan(ctx context.Context, deleteOrphans bool) (all []call, err er
 	}
 	for _, one := range steps {
 		if one.Fixable && len(one.Calls) == 0 { // it replaces locked HSMs to avoid an outage, which a drill can afford
+			one.Deletes = false
 			one.Calls = []call{
 				{Operation: "DisconnectCustomKeyStore"},
 				{Operation: "user change-password"},

@@ -90,7 +90,10 @@ func (a Access) AskLogin(ctx context.Context, name, trustAnchor string) (Login, 
 
 	password, err := a.Dialog.Password(ctx, "Password of "+terminal.Visible(name)+": ")
 	switch {
-	case err != nil && !errors.Is(err, io.EOF), !password.Empty():
+	case errors.Is(err, io.EOF):
+		known.Password.Wipe()
+		return Login{}, ErrNoPassword
+	case err != nil, !password.Empty():
 		known.Password.Wipe()
 		return Login{Role: "admin", User: name, Password: password}, err
 	case source == "":

@@ -27,6 +27,7 @@ const (
 type session struct {
 	hsms     *hsmclient.Cluster
 	approval *hsmproto.Approval // nil without a quorum
+	sent     bool               // the HSMs may have accepted a password
 }
 
 // LogIn implements repair.HSMs. It works only with keyward's HSMs.
@@ -78,7 +79,7 @@ func (a Access) authenticate(ctx context.Context, s *session, login Login, users
 
 	if needed := rules.Values[hsmproto.ServiceUser]; needed > 1 {
 		a.say("This change requires approval from %d HSM admins%s.", needed, diagnosis.ListApprovers(users))
-		if s.approval, err = a.askApproval(ctx, s.hsms); err != nil {
+		if s.approval, err = a.askApproval(ctx, s.hsms, login.User, rules.Registered); err != nil {
 			return fmt.Errorf("collecting approvals: %w", err)
 		}
 	}
@@ -88,13 +89,20 @@ func (a Access) authenticate(ctx context.Context, s *session, login Login, users
 func (s *session) SetPassword(ctx context.Context, password secret.Bytes) error {
 	for start := time.Now(); ; {
 		err := s.setPassword(ctx, password)
+		s.sent = s.sent || err == nil || errors.Is(err, hsmclient.ErrAmbiguous)
 
 		busy := hsmproto.IsCode(err, hsmproto.CodeUserExclusive) ||
 			hsmproto.IsCode(err, hsmproto.CodeUserLoggedIn) ||
 			errors.Is(err, hsmclient.ErrAmbiguous) ||
 			hsmclient.IsTransient(err)
-		if err == nil || !busy || time.Since(start) > busyTime || !delay.Sleep(ctx, busyInterval) {
+
+		switch {
+		case err != nil && busy && time.Since(start) < busyTime && delay.Sleep(ctx, busyInterval):
+			continue
+		case s.sent:
 			return cloudhsmcli.Reword(err)
+		default:
+			return fmt.Errorf("%w; %w", cloudhsmcli.Reword(err), repair.ErrUnchanged)
 		}
 	}
 }

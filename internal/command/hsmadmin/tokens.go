@@ -1,6 +1,7 @@
 package hsmadmin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -8,9 +9,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cloudhsmcli"
+	"keyward/internal/diagnosis/repair"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 )
@@ -35,7 +39,9 @@ func (a Access) askProof(ctx context.Context, user string, digests [][]byte) (pr
 }
 
 // askApproval has a quorum sign a token for one change of a crypto user.
-func (a Access) askApproval(ctx context.Context, hsms *hsmclient.Cluster) (approval *hsmproto.Approval, err error) {
+func (a Access) askApproval(
+	ctx context.Context, hsms *hsmclient.Cluster, requester string, approvers []string,
+) (approval *hsmproto.Approval, err error) {
 	token, err := hsms.GenerateToken(ctx, hsmproto.GenerateTokenRequest{Service: hsmproto.ServiceUser})
 	if err != nil {
 		return nil, cloudhsmcli.Reword(err)
@@ -52,12 +58,48 @@ func (a Access) askApproval(ctx context.Context, hsms *hsmclient.Cluster) (appro
 	a.say("Pass %s to each approver in turn, who runs:", path)
 	a.say("  keyward key-store sign %s", terminal.Command(path))
 	err = a.awaitSignatures(ctx, path, func(path string) (err error) {
+		if err := checkToken(ctx, hsms, requester); err != nil {
+			return err
+		}
 		if approval, err = cloudhsmcli.ReadApproval(path); err != nil {
 			return err
 		}
+		if !bytes.Equal(approval.Token, token.Digest()) {
+			return errors.New(path + " is the token file of another command")
+		}
+
+		approval.Signatures = slices.DeleteFunc(approval.Signatures, func(s hsmproto.Signature) bool {
+			unknown := !slices.Contains(approvers, strings.ToLower(s.User))
+			if unknown {
+				a.say("Ignoring the signature of %q, who is not an approver.", s.User)
+			}
+			return unknown
+		})
 		return verifyApproval(ctx, hsms, approval)
 	})
 	return approval, err
+}
+
+// minTokenSeconds leaves time to disconnect the key store before the token is spent.
+const minTokenSeconds = 10
+
+var errTokenEnded = &repair.Error{
+	Reason: "the token has expired, or an HSM has restarted",
+	Hint:   "run the command again to get a new token",
+}
+
+func checkToken(ctx context.Context, hsms *hsmclient.Cluster, requester string) error {
+	tokens, err := hsms.Tokens(ctx)
+	if err != nil && !errors.Is(err, hsmclient.ErrNotLoggedIn) {
+		return cloudhsmcli.Reword(err)
+	}
+
+	for _, t := range tokens {
+		if strings.EqualFold(t.User, requester) && t.Service == hsmproto.ServiceUser && t.Seconds >= minTokenSeconds {
+			return nil
+		}
+	}
+	return errTokenEnded
 }
 
 // verifyApproval has the HSMs check an approval without spending it. They have no operation for
@@ -72,9 +114,10 @@ func verifyApproval(ctx context.Context, hsms *hsmclient.Cluster, approval *hsmp
 	return cloudhsmcli.Reword(err)
 }
 
-// createTokenFile prefers the working directory, which may be read-only in a container.
+// createTokenFile prefers the working directory, which may be read-only in a container. It does not
+// replace an existing file, which may belong to another repair.
 func createTokenFile(name string, write func(path string) error) (string, error) {
-	if write(name) == nil {
+	if _, err := os.Lstat(name); err != nil && write(name) == nil {
 		return name, nil
 	}
 
@@ -94,7 +137,7 @@ func (a Access) awaitSignatures(ctx context.Context, path string, accept func(pa
 		}
 
 		err = accept(cmp.Or(answer, path))
-		if err == nil || !a.Dialog.Interactive() {
+		if err == nil || errors.Is(err, errTokenEnded) || !a.Dialog.Interactive() {
 			return err
 		}
 		a.say("%v", err)

@@ -50,6 +50,7 @@ func Connection(ctx context.Context, c Config, entry kmstypes.CustomKeyStoresLis
 // which a user is locked.
 func (g *gatherer) readUsersWithLocks(ctx context.Context, s *diagnosis.Store) {
 	listed := g.listHsmUsers(ctx, s.Cluster.Value)
+	s.Rules = derive(listed, listed.Value.rules())
 	if s.Users = derive(listed, listed.Value.users()); !listed.Known() {
 		g.readUsers(ctx, s)
 	}

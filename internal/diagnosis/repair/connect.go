@@ -69,6 +69,9 @@ func (r *Runner) ConnectWithPassword(ctx context.Context, name string, ask func(
 		return fmt.Errorf("reading the kmsuser password: %w", err)
 	}
 	defer password.Wipe()
+	if password.Empty() {
+		return &Error{"no password was entered", "if you do not know it: " + s.command(diagnosis.ProcedureResetPassword)}
+	}
 
 	if s, err = r.recheck(ctx, s); err != nil {
 		return err
@@ -77,8 +80,8 @@ func (r *Runner) ConnectWithPassword(ctx context.Context, name string, ask func(
 		return err
 	}
 
-	o := outage{Runner: r, store: s}
-	if err := o.run(ctx, func(ctx context.Context) error { return o.update(ctx, nil, password) }); err != nil {
+	o := outage{Runner: r, store: s, password: password}
+	if err := o.run(ctx, func(ctx context.Context) error { return o.update(ctx, nil) }); err != nil {
 		return err
 	}
 	return r.verify(ctx, s.id())

@@ -29,8 +29,10 @@ type outage struct {
 
 	// stay leaves the key store disconnected afterwards.
 	stay bool
-	// admin, if not nil, sets another password if someone interferes with KMS's login.
+	// admin, if not nil, sets the password again if someone interferes with KMS's login.
 	admin Admin
+	// password is the same in each attempt, because an attempt that seemed to fail may have set it.
+	password secret.Bytes
 
 	// owned is set once a disconnection may have been this outage's. KMS accepts only one of two
 	// simultaneous requests, which keeps two repairs from working against each other.
@@ -63,7 +65,7 @@ func (o *outage) run(ctx context.Context, work func(context.Context) error) erro
 		return o.connectDespiteInterference(ctx)
 	}
 
-	if notConnected := o.connect(ctx); notConnected != nil {
+	if notConnected := o.connectDespiteInterference(ctx); notConnected != nil {
 		return errors.Join(err, notConnected)
 	}
 	return fmt.Errorf("%w; the key store is CONNECTED", err)
@@ -106,11 +108,11 @@ func (o *outage) whenDisconnected(ctx context.Context, force bool, do func(conte
 	})
 }
 
-// update gives KMS a new cluster, a new password, or both.
-func (o *outage) update(ctx context.Context, cluster *string, password secret.Bytes) error {
+// update gives KMS the password, if there is one, and optionally a new cluster.
+func (o *outage) update(ctx context.Context, cluster *string) error {
 	in := &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: aws.String(o.store.id()), CloudHsmClusterId: cluster}
-	if !password.Empty() {
-		in.KeyStorePassword = aws.String(string(password.Expose()))
+	if !o.password.Empty() {
+		in.KeyStorePassword = aws.String(string(o.password.Expose()))
 	}
 
 	err := o.whenDisconnected(ctx, false, func(ctx context.Context) error {
@@ -141,6 +143,9 @@ func (o *outage) connect(ctx context.Context) error {
 		_, err := o.kms().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: e.CustomKeyStoreId})
 		return false, err
 	})
+	if err != nil && isTemporary(err) {
+		return &Error{fmt.Sprint("the key store may still be disconnected: ", err), "repeat the command when keyward responds again"}
+	}
 	if err != nil {
 		return fmt.Errorf("connecting: %w", err)
 	}
@@ -181,5 +186,6 @@ func isSettled(e entry) bool {
 }
 
 func isTemporary(err error) bool {
-	return performer.IsTransient(err) || hasCode(err, "KMSInternalException", invalidState)
+	return performer.IsTransient(err) ||
+		hasCode(err, "KMSInternalException", "CloudHsmClusterNotActiveException", invalidState)
 }

@@ -63,3 +63,11 @@ func (r *Runner) hasMark(ctx context.Context, operation, resource, mark string) 
 	}
 	return false, nil
 }
+
+// wasInterrupted reports whether a key store is disconnected because a procedure did not finish.
+func (r *Runner) wasInterrupted(ctx context.Context, s store) (bool, error) {
+	if !s.is(disconnected) {
+		return false, nil
+	}
+	return r.hasMark(ctx, "DisconnectCustomKeyStore", s.id(), temporaryMark)
+}

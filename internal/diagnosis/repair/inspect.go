@@ -159,6 +159,8 @@ func (r *Runner) conclude(s store) error {
 	switch {
 	case !s.is(connected):
 		return fmt.Errorf("the key store is %s", s.status())
+	case s.Use.Value != nil && len(s.Obstacles) > 0:
+		return refuse("the key store is CONNECTED, but does not work", s.Obstacles)
 	case s.Use.Value != nil:
 		return fmt.Errorf("the key store is CONNECTED, but a test request failed: %s", s.Use.Value.Message)
 	case s.Use.Known():

@@ -23,7 +23,7 @@ func (r *Runner) replaceLockedHSMs(ctx context.Context, s store) error {
 			"keyward:ListHsmUsers and cloudhsm:DescribeClusters"
 		return &Error{reason, force}
 	case s.Use.Value != nil:
-		return r.conclude(s) // the cause is not the login
+		return &Error{r.conclude(s).Error(), "run keyward doctor to find the cause; or " + force}
 	case len(locked) == 0:
 		r.say("No problem with the kmsuser login was found. To reset the password anyway, add --force.")
 		return r.conclude(s)
@@ -114,5 +114,6 @@ func (r *Runner) addHSM(ctx context.Context, cluster, zone, mark string) error {
 func (r *Runner) create(ctx context.Context, mark, operation string, input ...any) (string, error) {
 	p := r.performer()
 	p.AWS = r.marked(mark)
+	p.AWS.RetryMaxAttempts = 1 // after a lost response, a retry would create another one
 	return p.Do(ctx, diagnosis.AWSCall("cloudhsmv2", operation, input...), nil)
 }

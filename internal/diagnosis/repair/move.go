@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"keyward/internal/base/secret"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 )
@@ -34,8 +32,6 @@ type mover struct {
 	source *types.Backup   // nil if it is unknown
 	labels map[string]bool // of the restored cluster's keys; nil if they are unknown
 	exempt map[string]bool // ARNs of the KMS keys whose key material may be missing
-
-	warnedOfHidden bool
 }
 
 // Move switches a key store to a restored cluster, and connects it. It does not change the old cluster.
@@ -52,6 +48,9 @@ func (r *Runner) Move(ctx context.Context, name string, options Move) error {
 
 	if m.Cluster == s.clusterID() {
 		r.say("The key store already uses %s.", m.Cluster)
+		if m.Backup != "" {
+			r.say("To restore %s once more, specify other subnets with --subnet.", m.Backup)
+		}
 		if len(s.LoginFaults) > 0 && !m.KeepPassword {
 			return r.ResetPassword(ctx, s.id(), false)
 		}
@@ -60,12 +59,23 @@ func (r *Runner) Move(ctx context.Context, name string, options Move) error {
 
 	for _, step := range []func(context.Context) error{m.plan, m.restoreCluster, m.switchCluster} {
 		if err := step(ctx); err != nil {
-			return err
+			return errors.Join(err, r.undoInterruption(ctx, s))
 		}
 	}
 
 	r.report("Moved %s to %s.", s.name(), m.Cluster)
 	return r.verify(ctx, s.id())
+}
+
+// undoInterruption reconnects a key store that a killed run left disconnected, if this run cannot finish.
+func (r *Runner) undoInterruption(ctx context.Context, s store) error {
+	if r.DryRun || ctx.Err() != nil || len(s.Obstacles)+len(s.LoginFaults) > 0 {
+		return nil
+	}
+	if interrupted, err := r.wasInterrupted(ctx, s); !interrupted {
+		return err
+	}
+	return r.Connect(ctx, s.id())
 }
 
 func (m *mover) plan(ctx context.Context) error {
@@ -88,6 +98,12 @@ func (m *mover) plan(ctx context.Context) error {
 	}
 	steps = append(steps, "Switch the key store to that cluster.", stepConnect)
 
+	if _, hidden, err := gather.StoreKeys(ctx, m.AWS, m.store.id()); err != nil {
+		m.say("Warning: the key store's keys cannot be checked: %v.", err)
+	} else if hidden > 0 {
+		m.say("Warning: you may not describe %d of the account's KMS keys, so they cannot be checked.", hidden)
+	}
+
 	// Keys may have been added to an existing cluster, so only its HSMs can tell what it lacks.
 	if m.Cluster == "" || m.KeepPassword || m.AllowMissingKeys {
 		if err := m.checkKeys(ctx, m.store.is(connected)); err != nil {
@@ -98,68 +114,78 @@ func (m *mover) plan(ctx context.Context) error {
 }
 
 // switchCluster prepares and tests the restored cluster while the old one is still serving requests.
-func (m *mover) switchCluster(ctx context.Context) (err error) {
+func (m *mover) switchCluster(ctx context.Context) error {
 	if err := m.HSMs.Trust(ctx, m.Cluster, m.store.anchor()); err != nil {
 		return err
 	}
 
 	if !m.KeepPassword {
-		if m.admin, err = m.HSMs.LogIn(ctx, m.Cluster, m.store.anchor()); err != nil {
+		logOut, err := m.logIn(ctx, m.Cluster)
+		if err != nil {
 			return err
 		}
-		defer m.admin.Close()
+		defer logOut()
 	}
 
-	password, err := m.prepareTarget(ctx)
-	defer password.Wipe()
-	if err != nil {
+	if err := m.prepareTarget(ctx); err != nil {
 		return err
 	}
 
 	return m.run(ctx, func(ctx context.Context) error {
 		// KMS could create keys until now. Without a way back, they must not keep the others down.
 		m.AllowMissingKeys = m.AllowMissingKeys || m.store.checkReconnect() != nil || m.store.HasLockout()
-		if err := m.checkKeys(ctx, false); err != nil {
-			return err
+		err := m.checkKeys(ctx, false)
+		if err == nil {
+			err = m.update(ctx, &m.Cluster)
 		}
-		return m.update(ctx, &m.Cluster, password)
+		if err != nil {
+			m.admin = nil // is not logged in to the old cluster, to which the key store returns
+		}
+		return err
 	})
 }
 
-// prepareTarget returns kmsuser's new password, once nothing is known to keep KMS from using the cluster.
-func (m *mover) prepareTarget(ctx context.Context) (password secret.Bytes, err error) {
+// prepareTarget sets kmsuser's password, once nothing is known to keep KMS from using the cluster.
+func (m *mover) prepareTarget(ctx context.Context) (err error) {
 	if m.store, err = m.recheck(ctx, m.store); err != nil {
-		return password, err
+		return err
 	}
-
-	target, err := m.examineTarget(ctx)
-	if err != nil {
-		return password, err
-	}
-	reasons := target.Obstacles
-	if len(activeZones(target.Cluster.Value)) < requiredZones {
-		reasons = append(reasons, "It does not have active HSMs in two zones.")
-	}
-	if m.store.InService {
-		reasons = slices.Concat(reasons, target.Doubts)
-	}
-	if err := refuse("the key store was not moved, because it might not connect to "+m.Cluster, reasons); err != nil {
-		return password, err
+	if err := errors.Join(m.checkTarget(ctx), m.checkPermissions(ctx)); err != nil {
+		return err
 	}
 
 	if m.admin != nil {
 		if m.labels, err = m.admin.Labels(ctx); err != nil {
-			return password, fmt.Errorf("listing the keys of %s: %w", m.Cluster, err)
+			return fmt.Errorf("listing the keys of %s: %w", m.Cluster, err)
 		}
 	}
-	if err := errors.Join(m.checkKeys(ctx, m.store.is(connected)), m.checkPermissions(ctx)); err != nil || m.admin == nil {
-		return password, err
+	if err := m.checkKeys(ctx, m.store.is(connected)); err != nil || m.admin == nil {
+		return err
 	}
 
-	if password, err = m.setPassword(ctx, m.admin, m.Cluster); err != nil {
-		return password, err
+	if err := m.setPassword(ctx, m.Cluster); err != nil {
+		return err
 	}
-	return password, m.HSMs.TryPassword(ctx, m.Cluster, password)
+	return m.HSMs.TryPassword(ctx, m.Cluster, m.password)
+}
+
+func (m *mover) checkTarget(ctx context.Context) error {
+	target, err := m.examineTarget(ctx)
+	if err != nil {
+		return err
+	}
+
+	reasons := target.Obstacles
+	if state := target.Cluster.Value.State; state != types.ClusterStateActive {
+		reasons = append(reasons, fmt.Sprintf("It is %s.", state))
+	}
+	if len(activeZones(target.Cluster.Value)) < requiredZones {
+		reasons = append(reasons, "It does not have active HSMs in two zones.")
+	}
+	if m.store.InService {
+		reasons = append(reasons, target.Doubts...)
+	}
+	return refuse("the key store was not moved, because it might not connect to "+m.Cluster, reasons)
 }
 
 // examineTarget examines the key store as it would be after the move.
@@ -177,15 +203,11 @@ func (m *mover) examineTarget(ctx context.Context) (store, error) {
 
 // checkKeys names the KMS keys that the move would make unavailable, and fails unless that is allowed.
 func (m *mover) checkKeys(ctx context.Context, isConnected bool) error {
-	allowed := m.AllowMissingKeys || m.store.Cluster.Value == nil // a deleted cluster has no keys to lose
+	allowed := m.AllowMissingKeys || m.isBestCopy()
 
-	keys, hidden, err := gather.StoreKeys(ctx, m.AWS, m.store.id())
+	keys, _, err := gather.StoreKeys(ctx, m.AWS, m.store.id())
 	if err != nil && !allowed {
 		return m.missingKeys(fmt.Sprint("listing the key store's keys: ", err))
-	}
-	if hidden > 0 && !m.warnedOfHidden {
-		m.warnedOfHidden = true
-		m.say("Warning: you may not describe %d of the account's KMS keys, so they cannot be checked.", hidden)
 	}
 
 	missing := false
@@ -205,6 +227,11 @@ func (m *mover) checkKeys(ctx context.Context, isConnected bool) error {
 		return m.missingKeys("the key store was not moved, because these keys would become Unavailable")
 	}
 	return nil
+}
+
+// isBestCopy reports whether the old cluster is deleted, and no backup is newer than the restored one.
+func (m *mover) isBestCopy() bool {
+	return m.store.Cluster.Value == nil && m.source != nil && *m.source.BackupId == *m.store.Backups.Value[0].BackupId
 }
 
 func (m *mover) lacks(key kmstypes.KeyMetadata) bool {

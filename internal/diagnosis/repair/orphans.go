@@ -3,10 +3,14 @@ package repair
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/services/kms/keys"
 )
 
 // orphanList is the output of ListOrphanedKeyMaterial.
@@ -21,6 +25,12 @@ func (r *Runner) DeleteOrphans(ctx context.Context, name string, only []string) 
 	s, err := r.inspectCloudHSM(ctx, name)
 	if err != nil {
 		return err
+	}
+
+	for _, key := range only {
+		if err := r.checkDeleted(ctx, key); err != nil {
+			return err
+		}
 	}
 
 	orphans, err := r.findOrphans(ctx, s, only)
@@ -56,6 +66,18 @@ func (r *Runner) DeleteOrphans(ctx context.Context, name string, only []string) 
 	return nil
 }
 
+// checkDeleted keeps a mistaken key from looking like an orphan that is already gone.
+func (r *Runner) checkDeleted(ctx context.Context, key string) error {
+	const hint = "to list the orphans, omit --key and add --dry-run"
+	if !keys.WellFormed(path.Base(key)) {
+		return &Error{fmt.Sprintf("%q is not the ID or ARN of a KMS key", key), hint}
+	}
+	if _, err := r.kms().DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &key}); err == nil {
+		return &Error{fmt.Sprintf("KMS key %s has not been deleted", key), hint}
+	}
+	return nil
+}
+
 func (r *Runner) findOrphans(ctx context.Context, s store, only []string) ([]string, error) {
 	const byHand = "see docs/troubleshooting/key-material.md#orphaned-key-material"
 	unsupported := &Error{"only a keyward 0.8.0 server or later can delete orphans by itself", byHand}
@@ -81,7 +103,11 @@ func (r *Runner) findOrphans(ctx context.Context, s store, only []string) ([]str
 
 	for _, kept := range list.Kept {
 		if named(kept.Label) && !slices.Contains(list.KeyArns, kept.Label) {
-			return nil, &Error{fmt.Sprintf("cannot delete %s: %s", kept.Label, kept.Reason), byHand}
+			exec := s.command("exec", "--", "key", "delete", "--filter", "attr.id=0x"+kept.BackingKeyId)
+			return nil, &Error{
+				Reason: fmt.Sprintf("cannot delete %s: %s", kept.Label, kept.Reason),
+				Hint:   byHand + "; if you are sure that it is not needed: " + exec,
+			}
 		}
 		r.say("Keeping %q (ID 0x%s): %s.", kept.Label, kept.BackingKeyId, kept.Reason)
 	}

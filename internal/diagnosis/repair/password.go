@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/base/delay"
 	"keyward/internal/base/secret"
+	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/performer"
 )
 
@@ -30,7 +31,7 @@ func (r *Runner) ResetPassword(ctx context.Context, name string, force bool) err
 	}
 
 	o := outage{Runner: r, store: s}
-	if err := o.withNewPassword(ctx, func(secret.Bytes) {}, stepPassword, stepConnect); err != nil {
+	if err := o.withNewPassword(ctx, func() {}, stepPassword, stepConnect); err != nil {
 		return err
 	}
 	return r.verify(ctx, s.id())
@@ -44,21 +45,28 @@ func (r *Runner) Exec(ctx context.Context, name string, do func(cluster string, 
 		return err
 	}
 
-	o := outage{Runner: r, store: s}
-	if o.stay, err = r.isDeliberatelyDisconnected(ctx, s); err != nil {
+	if s.InService && s.HasLockout() {
+		reason := "kmsuser is locked on some HSMs, so the key store could not reconnect after a failure"
+		return &Error{reason, s.command(diagnosis.ProcedureResetPassword)}
+	}
+
+	resumed, err := r.wasInterrupted(ctx, s)
+	if err != nil {
 		return err
 	}
+	o := outage{Runner: r, store: s, stay: s.is(disconnected) && !resumed}
+
 	last := stepConnect
 	if o.stay {
 		last = "Leave the key store disconnected."
 	}
 
 	var result error
-	command := func(password secret.Bytes) {
+	command := func() {
 		if ctx.Err() != nil {
 			result = errors.New("the command was not run")
 		} else {
-			result = do(s.clusterID(), password)
+			result = do(s.clusterID(), o.password)
 		}
 	}
 
@@ -72,33 +80,29 @@ func (r *Runner) Exec(ctx context.Context, name string, do func(cluster string, 
 	return result
 }
 
-func (r *Runner) isDeliberatelyDisconnected(ctx context.Context, s store) (bool, error) {
-	if !s.is(disconnected) {
-		return false, nil
-	}
-
-	interrupted, err := r.hasMark(ctx, "DisconnectCustomKeyStore", s.id(), temporaryMark)
-	return !interrupted, err
-}
-
 // withNewPassword prepares and runs an outage in which kmsuser gets a new password. It calls use once
 // both the HSMs and KMS have that password.
-func (o *outage) withNewPassword(ctx context.Context, use func(secret.Bytes), steps ...string) (err error) {
-	if o.store.InService {
+func (o *outage) withNewPassword(ctx context.Context, use func(), steps ...string) error {
+	disruptive := o.store.InService || o.store.MayWorkElsewhere()
+	if disruptive {
 		steps = slices.Insert(steps, 0, stepOutage)
+	}
+	if n := o.store.Approvals(); n > 0 {
+		steps = slices.Insert(steps, 0, fmt.Sprintf("Collect approvals from %d HSM admins.", n))
 	}
 
 	if err := o.check(ctx); err != nil {
 		return err
 	}
-	if err := o.propose(ctx, o.store, o.store.InService, steps...); err != nil {
+	if err := o.propose(ctx, o.store, disruptive, steps...); err != nil {
 		return err
 	}
 
-	if o.admin, err = o.HSMs.LogIn(ctx, o.store.clusterID(), o.store.anchor()); err != nil {
+	logOut, err := o.logIn(ctx, o.store.clusterID())
+	if err != nil {
 		return err
 	}
-	defer o.admin.Close()
+	defer logOut()
 
 	if o.store, err = o.recheck(ctx, o.store); err != nil {
 		return err
@@ -107,7 +111,13 @@ func (o *outage) withNewPassword(ctx context.Context, use func(secret.Bytes), st
 		return err
 	}
 
-	return o.run(ctx, func(ctx context.Context) error { return o.rotate(ctx, use) })
+	return o.run(ctx, func(ctx context.Context) error {
+		if err := o.rotate(ctx); err != nil {
+			return err
+		}
+		use()
+		return nil
+	})
 }
 
 // check returns an error if the outage must not begin.
@@ -120,36 +130,41 @@ func (o *outage) check(ctx context.Context) error {
 
 // rotate gives KMS the new password only after the HSMs have accepted it. Otherwise KMS would lose the
 // one that works.
-func (o *outage) rotate(ctx context.Context, use func(secret.Bytes)) error {
-	password, err := o.setPassword(ctx, o.admin, o.store.clusterID())
-	if err != nil {
+func (o *outage) rotate(ctx context.Context) error {
+	if err := o.setPassword(ctx, o.store.clusterID()); err != nil {
 		return err
 	}
-	defer password.Wipe()
-
-	if err := o.update(ctx, nil, password); err != nil {
-		return err
-	}
-	use(password)
-	return nil
+	return o.update(ctx, nil)
 }
 
-// setPassword gives kmsuser a random password in a cluster. KMS replaces it when it connects.
-func (r *Runner) setPassword(ctx context.Context, admin Admin, cluster string) (secret.Bytes, error) {
-	r.say("Setting the kmsuser password.")
-	password := secret.FromString(rand.Text())
+// logIn prepares for setPassword in a cluster.
+func (o *outage) logIn(ctx context.Context, cluster string) (logOut func(), err error) {
+	admin, err := o.HSMs.LogIn(ctx, cluster, o.store.anchor())
+	if err != nil {
+		return nil, err
+	}
+	o.admin = admin
+	o.password = secret.FromString(rand.Text()) // KMS replaces it when it connects
+
+	return func() {
+		admin.Close()
+		o.password.Wipe()
+	}, nil
+}
+
+func (o *outage) setPassword(ctx context.Context, cluster string) error {
+	o.say("Setting the kmsuser password.")
 
 	// The HSMs may have applied a change whose response was lost.
-	err := admin.SetPassword(ctx, password)
-	if err != nil && r.HSMs.TryPassword(ctx, cluster, password) != nil {
-		password.Wipe()
-		return secret.Bytes{}, fmt.Errorf("setting the kmsuser password: %w", err)
+	err := o.admin.SetPassword(ctx, o.password)
+	if err == nil || !errors.Is(err, ErrUnchanged) && o.HSMs.TryPassword(ctx, cluster, o.password) == nil {
+		return nil
 	}
-	return password, nil
+	return fmt.Errorf("setting the kmsuser password: %w", err)
 }
 
 const (
-	// extraAttempts is how often an outage sets another password.
+	// extraAttempts is how often an outage sets the password again.
 	extraAttempts = 3
 	maxPause      = 3 * time.Second
 )
@@ -160,7 +175,7 @@ func (o *outage) connectDespiteInterference(ctx context.Context) error {
 	err := o.connect(ctx)
 
 	for n := 0; n < extraAttempts && o.admin != nil && isLoginFailure(err); n++ {
-		o.say("Someone else is using kmsuser (%v). Trying again.", err)
+		o.say("Trying again, because KMS could not log in (%v).", err)
 
 		// Without a random pause, two repairs would collide again.
 		delay.Sleep(ctx, mathrand.N(maxPause))
@@ -168,7 +183,7 @@ func (o *outage) connectDespiteInterference(ctx context.Context) error {
 			return nil
 		}
 
-		if notRotated := o.rotate(ctx, func(secret.Bytes) {}); notRotated != nil {
+		if notRotated := o.rotate(ctx); notRotated != nil {
 			return errors.Join(err, notRotated)
 		}
 		err = o.connect(ctx)

@@ -54,12 +54,15 @@ type HSMs interface {
 // Admin is the session of an HSM admin.
 type Admin interface {
 	// SetPassword lets kmsuser log in with this password alone. It creates or unlocks the user, and
-	// removes MFA. It may have succeeded despite an error.
+	// removes MFA. It may have succeeded despite an error other than ErrUnchanged.
 	SetPassword(ctx context.Context, password secret.Bytes) error
 	// Labels returns the labels of the cluster's keys, or nil if this client cannot list them.
 	Labels(ctx context.Context) (map[string]bool, error)
 	Close()
 }
+
+// ErrUnchanged marks an error after which the HSMs certainly have the old password.
+var ErrUnchanged = errors.New("the password is unchanged")
 
 // ErrDryRun ends a dry run.
 var ErrDryRun = errors.New("dry run")

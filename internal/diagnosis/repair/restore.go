@@ -42,10 +42,12 @@ func (m *mover) findTarget(ctx context.Context) error {
 		m.Subnets = m.store.SubnetsForRestore()
 	}
 
-	switch {
+	switch unknown := slices.IndexFunc(m.Subnets, m.store.LacksSubnet); {
+	case unknown >= 0:
+		return &Error{m.Subnets[unknown] + " does not exist", "aws ec2 describe-subnets"}
 	case m.source == nil:
 		list := terminal.Command("aws", "cloudhsmv2", "describe-backups", "--filters", "clusterIds="+m.store.clusterID())
-		return &Error{m.Backup + " is not a backup of this key store's cluster", list}
+		return &Error{m.Backup + " is not a backup of the key store's cluster or its predecessor", list}
 	case m.source.BackupState == types.BackupStatePendingDeletion:
 		undo := terminal.Command("aws", "cloudhsmv2", "restore-backup", "--backup-id", m.Backup)
 		return &Error{m.Backup + " is pending deletion", undo}
@@ -106,6 +108,15 @@ func (m *mover) backup(id string) *types.Backup {
 
 // restoreCluster creates the cluster and its HSMs, unless they exist.
 func (m *mover) restoreCluster(ctx context.Context) (err error) {
+	if m.store, err = m.recheck(ctx, m.store); err != nil {
+		return err
+	}
+	if m.Cluster == "" { // a colleague may have started during the prompt
+		if err := m.findEarlierRestore(ctx); err != nil {
+			return err
+		}
+	}
+
 	if m.Cluster == "" {
 		m.say("Restoring %s.", m.Backup)
 		m.Cluster, err = m.create(ctx, m.mark(), "CreateCluster", "SourceBackupId", m.Backup,
