@@ -48,7 +48,7 @@ keyward wait key-store ExampleKeyStore --state DISCONNECTED
 			shown, err := converse(t, i, map[string]string{doIt: "y", "Password of admin: ": ""}, "--fix")
 
 			connections := strings.Count(shown, "Connecting the key store.")
-			resets := strings.Count(shown, "key-store reset-password")
+			resets := strings.Count(shown, "Setting the kmsuser password.")
 			if err != nil || connections != test.connections || resets != test.resets {
 				t.Errorf("%v after %d connections and %d password resets:\n%s", err, connections, resets, shown)
 			}
