@@ -52,6 +52,8 @@ func TestCommandsFindTheService(t *testing.T) {
 	h.runEverydayCommands("keyward.service")
 	h.sh("keyward doctor --data /var/lib/keyward; source /var/lib/keyward/env; keyward admin list-accounts")
 	h.sh(asAlice + "keyward admin create-key-store Second --to second")
+	h.sh("keyward key-store reset-password Second --force --yes --password-file second/admin-password")
+	h.fails(1, "keyward key-store exec Second --yes -- key list", "requires confirmation")
 	h.sh(`install -d -o keyward -g adm /var/log/keyward
 		keyward admin trail follow --once --output /var/log/keyward/events.json
 		stat -c %U:%G /var/log/keyward/events.json`, "keyward:adm")

@@ -4,6 +4,7 @@ package repairs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"log"
@@ -36,7 +37,7 @@ type invocation struct {
 	interruption
 	args []string
 
-	password    string            // empty for the stored one
+	password    string            // empty for the right one
 	approvers   []string          // nil for a full quorum
 	onPrompt    func(*os.Process) // is called before each answer
 	onDescribed func(response string)
@@ -101,7 +102,7 @@ func (s *site) try(v *invocation) bool {
 
 	command := exec.CommandContext(ctx, s.Binary, v.args...)
 	command.Dir = s.t.TempDir()
-	command.Env = append(s.Env(), "AWS_ENDPOINT_URL="+proxy.URL, "AWS_MAX_ATTEMPTS=1")
+	command.Env = append(s.Env(), "AWS_ENDPOINT_URL="+proxy.URL, "AWS_MAX_ATTEMPTS=1", "HOME="+s.dir)
 	command.Stdout = &v.stdout
 	keyboard := must.Value(command.StdinPipe())(s.t)
 	screen := must.Value(command.StderrPipe())(s.t)
@@ -128,7 +129,7 @@ func (s *site) answerPrompts(v *invocation, command *exec.Cmd, screen io.Reader,
 			continue
 		}
 
-		answer := v.password
+		answer := cmp.Or(v.password, s.password)
 		if s.signTokens(command.Dir, v.approvers) {
 			answer = ""
 		}

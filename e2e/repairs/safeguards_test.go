@@ -3,6 +3,7 @@
 package repairs
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -24,7 +25,10 @@ const (
 func listKeys() *invocation { return keyStore("exec", "--", "key", "list") }
 
 func (s *site) awaitRecovery() {
-	wait.For(s.t, "the key store to work", func() bool { return s.decrypt(s.t.Context()) == nil })
+	wait.For(s.t, "the key store to work on up to three nodes", func() bool {
+		ctx := s.t.Context()
+		return errors.Join(s.decrypt(ctx), s.decrypt(ctx), s.decrypt(ctx)) == nil
+	})
 }
 
 // doctor applies a jq filter to the doctor's report on the key store.

@@ -6,7 +6,6 @@ package repairs
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -26,13 +25,10 @@ import (
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
+	"keyward/internal/storage/postgrestest"
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	keywardtest.Cleanup()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 
 type state = types.ConnectionStateType
 
@@ -51,12 +47,20 @@ type site struct {
 	*keywardtest.Installation
 	t          *testing.T
 	dir        string
+	password   string // of the HSM admin
 	id         *string
 	ciphertext []byte
 }
 
 func newSite(t *testing.T) *site {
-	s := &site{Installation: exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota), t: t, dir: t.TempDir()}
+	i := exampletest.StartBesideOlderStore(t, exampletest.DefaultHsmQuota)
+	return openSite(t, i, t.TempDir(), i.Data)
+}
+
+// openSite uses dir as the home directory. The key store's files are in a subdirectory of data.
+func openSite(t *testing.T, i *keywardtest.Installation, dir, data string) *site {
+	password := must.Value(provision.ReadAdminPassword(data))(t)
+	s := &site{Installation: i, t: t, dir: dir, password: string(password.Expose())}
 	s.id = s.store().CustomKeyStoreId
 
 	in := &kms.EncryptInput{KeyId: s.createKey(), Plaintext: []byte("text")}
@@ -105,9 +109,9 @@ func (s *site) sh(script string) string {
 
 	cluster := s.cluster()
 	prelude := fmt.Sprintf(`STORE=%s CLUSTER=%s GROUP=%s
-export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
+export HOME=$PWD CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:%s
 hsm() { keyward cloudhsm-cli --cluster-id $CLUSTER "$@"; }
-`, *s.id, *cluster.ClusterId, *cluster.SecurityGroup)
+`, *s.id, *cluster.ClusterId, *cluster.SecurityGroup, s.password)
 	return strings.TrimSpace(s.Shell(s.dir, prelude+script, ""))
 }
 

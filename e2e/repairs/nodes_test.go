@@ -1,0 +1,68 @@
+//go:build long
+
+package repairs
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/storage/postgrestest"
+)
+
+// TestNodes sends each request of the repairs to a different node.
+func TestNodes(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+
+	options := keywardtest.Options{Machines: t.TempDir(), Args: []string{"--dev"}}
+	all := keywardtest.Balance(t, keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, options))
+	dir := t.TempDir()
+	all.Await("three hosts", func() bool { return strings.Count(all.Shell(dir, "keyward admin machines", ""), " ready ") == 3 })
+	all.Shell(dir, "HOME=$PWD keyward admin create-key-store "+storeName+" --hsms 3 --to "+storeName, "")
+	s := openSite(t, all, dir, dir)
+
+	s.subtest("reset-password", func() {
+		s.failWithWrongPassword()
+		s.succeed(keyStore("reset-password"))
+		s.expect(connected)
+	})
+
+	s.subtest("exec is killed", func() {
+		v := listKeys()
+		v.interruption = interruption{step: 2, before: true, signal: syscall.SIGKILL}
+		s.try(v)
+		s.expect(disconnected)
+
+		s.succeed(listKeys())
+		s.expect(connected)
+	})
+
+	s.subtest("delete-orphans", func() {
+		orphans := s.createOrphans(2)
+		s.underTraffic(func() { s.succeed(keyStore("delete-orphans", "--key", orphans[0])) })
+
+		s.disconnect()
+		s.succeed(keyStore("delete-orphans"))
+		s.succeed(keyStore("connect"))
+
+		if s.hasMaterial(orphans[0]) || s.hasMaterial(orphans[1]) {
+			s.t.Error("an orphan still exists")
+		}
+	})
+
+	s.subtest("lockout", func() {
+		s.lockOnOneHSM()
+		s.underTraffic(func() { s.succeed(keyStore("reset-password")) })
+
+		if locked := s.lockState(); locked != "false" {
+			s.t.Errorf("got locked %q", locked)
+		}
+	})
+
+	s.subtest("move", func() {
+		s.succeed(keyStore("move", "--backup", s.backUp()))
+		s.expect(connected)
+	})
+}
