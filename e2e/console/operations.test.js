@@ -185,7 +185,7 @@ test('a known kmsuser password repairs the key store', async () => {
 
   await see('Enter the password')
   const text = await page.locator('.repair').innerText()
-  assert.match(text, /Enter the password.*doctor --fix.*key-store reset-password/s)
+  assert.match(text, /Enter the password.*key-store reset-password.*doctor --fix/s)
   assert.doesNotMatch(text, /change-password/)
   await look(page, 'key-store-password')
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { commandOf } from '../../internal/console/web/command.js'
-import { hasButton, operationsOf } from '../../internal/console/web/pages/keystores/calls.js'
+import { operationsOf } from '../../internal/console/web/pages/keystores/calls.js'
 import { look } from './look.js'
 import { region, scripts, signedIn } from './setup.js'
 
@@ -64,9 +64,7 @@ test('each finding stands at its link, with its repair', async () => {
     for (const { Purpose } of Repair) assert.ok(text.includes(Purpose), Purpose)
     const offer = text.indexOf('keyward doctor --fix')
     const fixable = Repair.find(step => step.Fixable && !step.Tidies)
-    const next = Repair.find(step => !step.Tidies && (step.Command || step.Waits))
-    const needsTerminal = !!next?.Fixable && !hasButton(next) // otherwise the steps come first
-    assert.ok(fixable ? offer >= 0 && (offer < text.indexOf(fixable.Purpose)) === needsTerminal : offer < 0, `the offer of --fix in: ${text}`)
+    assert.ok(fixable ? offer > text.indexOf(fixable.Purpose) : offer < 0, `the offer of --fix in: ${text}`)
     if (!Findings.length) assert.ok(text.includes('Everything is healthy'))
   }
   await look(page, 'key-store-reports')
@@ -85,8 +83,17 @@ test('skipped checks are shown as not checked', async () => {
   await page.context().close()
 })
 
+/** The calls that the button of a `keyward key-store` step may make, by subcommand. @type {Record<string, RegExp>} */
+const procedureCalls = {
+  connect: /^(Connect|Disconnect)CustomKeyStore$/,
+  move: /^(DisconnectCustomKeyStore,)?UpdateCustomKeyStore$/,
+}
+
+/** @param {AWS.Step} step */
+const procedureOf = ({ Command = '' }) => /^keyward key-store (\S+) (\S+)/.exec(Command)?.slice(1)
+
 test('a step that has a button shows the commands that the button cannot run', () => {
-  for (const step of reports.flatMap(({ Repair }) => Repair).filter(step => operationsOf(step).length > 0)) {
+  for (const step of reports.flatMap(({ Repair }) => Repair).filter(step => operationsOf(step).length > 0 && !procedureOf(step))) {
     const rest = (step.Command ?? '').replace(step.Configure ?? '', '').split(' &&\n').filter(line => line && !/^(BACKUP=\$\()?keyward wait /.test(line))
     assert.equal(rest.length, operationsOf(step).length, step.Command)
   }
@@ -102,10 +109,17 @@ const shorter = {
 }
 
 test('buttons of repairs do what their commands do', () => {
-  const buttons = reports.flatMap(({ Repair }) => Repair).map(step => ({ lines: (step.Command ?? '').split(' &&\n'), operations: operationsOf(step) }))
+  const buttons = reports.flatMap(({ Repair }) => Repair).map(step => ({ procedure: procedureOf(step), lines: (step.Command ?? '').split(' &&\n'), operations: operationsOf(step) }))
   const names = new Set(buttons.flatMap(({ operations }) => operations.map(({ name }) => name)))
   assert.ok(names.size > 8, [...names].join())
-  for (const { lines, operations } of buttons) {
+  for (const { procedure, lines, operations } of buttons) {
+    if (procedure && operations.length) {
+      const [subcommand, store] = procedure
+      assert.match(operations.map(({ name }) => name).join(), procedureCalls[subcommand])
+      for (const call of operations) assert.ok(commandOf(call, region).includes(store), call.name)
+      continue
+    }
+
     const commands = lines.map(line => line.replace(/^\w+=\$\((.+) --query .+\)$/, '$1').replace(/^\{ (.+) \|\|\n.+; \}$/, '$1'))
     for (const call of operations) assert.ok(commands.includes(shorter[call.name]?.(call.input) ?? commandOf(call, region)), `${call.name}\n${commands.join('\n')}`)
   }

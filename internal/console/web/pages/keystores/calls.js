@@ -26,9 +26,6 @@ export const restoresMaterial = ({ Calls = [] }) => Calls.length === 1 && Calls[
 /** RestoreMaterial is the dialog of such a step. */
 export const RestoreMaterial = later(async () => (await import('./restore.js')).RestoreDialog)
 
-/** hasButton reports whether the console can perform a step. @param {AWS.Step} step */
-export const hasButton = step => restoresMaterial(step) || operationsOf(step).length > 0
-
 /** needsOnlyPassword reports whether the current kmsuser password would repair a key store. @param {AWS.Diagnosis} store */
 export function needsOnlyPassword({ ConnectionState, Findings }) {
   const faults = Findings.filter(({ Id, Link, Severity }) =>

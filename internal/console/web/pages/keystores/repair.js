@@ -3,14 +3,14 @@ import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
 import { commandOf } from '../../command.js'
 import { Button } from '../../kit/button.js'
-import { Command, FoldedCommand } from '../../kit/copy.js'
+import { FoldedCommand } from '../../kit/copy.js'
 import { Icon } from '../../kit/icon.js'
 import { Notice } from '../../kit/notice.js'
 import { Status } from '../../kit/status.js'
 import { fromNow, Time } from '../../kit/time.js'
 import * as session from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
-import { hasButton, needsOnlyPassword, RestoreMaterial, UpdatePassword } from './calls.js'
+import { needsOnlyPassword, RestoreMaterial, UpdatePassword } from './calls.js'
 import { NotChecked, Unseen } from './chain.js'
 import { StepAction, WithLinks } from './step.js'
 
@@ -28,8 +28,6 @@ export function Repair({ diagnosis, checks = [], skipped = [], children }) {
   const risks = checks.filter(({ State }) => State === 'at risk')
   const urgent = steps.filter(step => !step.Tidies)
   const fixable = urgent.some(step => step.Fixable)
-  const next = urgent.find(isAction)
-  const needsTerminal = !!next?.Fixable && !hasButton(next)
   const tidying = steps.filter(step => step.Tidies)
   const works = diagnosis.ConnectionState === 'CONNECTED' && !findings.some(({ Severity }) => Severity === 'broken')
   const changing = links.find(({ State }) => State === 'busy')
@@ -49,9 +47,8 @@ export function Repair({ diagnosis, checks = [], skipped = [], children }) {
             <div><${Button} primary onClick=${() => setUpdating(true)}>Enter the password<//></div>
             <p>Otherwise, reset the password as follows.</p>
           </div>`}
-        ${needsTerminal && html`<${Fix} store=${diagnosis} />`}
         <${Steps} steps=${urgent} reached=${reached} store=${diagnosis} onRestore=${setRestoring} />
-        ${fixable && !needsTerminal && html`<${Fix} store=${diagnosis} folded />`}`}
+        ${fixable && html`<${Fix} store=${diagnosis} />`}`}
       ${tidying.length > 0 && html`
         <h2 class="apart">Clean up</h2>
         ${tidying.map(step => html`
@@ -78,14 +75,13 @@ const isAction = step => !!(step.Command || step.Waits)
 /** Instructions names a page of the manual. @param {{ page: string | undefined }} props */
 const Instructions = ({ page }) => page && html`<p><small>Repair instructions: <code>${page}</code></small></p>`
 
-/** Fix offers the doctor's own repair. @param {{ store: AWS.Diagnosis, folded?: boolean }} props */
-function Fix({ store: { Id, Environment }, folded }) {
-  const Shell = folded ? FoldedCommand : Command
+/** Fix offers the doctor's own repair. @param {{ store: AWS.Diagnosis }} props */
+function Fix({ store: { Id, Environment } }) {
   const doctor = commandOf(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: Id }), address.region, session.session?.region)
   return html`
     <div class="fix">
       <p>In a terminal${Environment && " on the keyward host"}, <code>keyward doctor --fix</code> runs these steps for you, and asks you to confirm each one.</p>
-      <${Shell}>${[Environment, `${doctor} --fix`].filter(Boolean).join(' && ')}<//>
+      <${FoldedCommand}>${[Environment, `${doctor} --fix`].filter(Boolean).join(' && ')}<//>
     </div>`
 }
 
