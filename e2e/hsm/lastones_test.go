@@ -73,8 +73,8 @@ cli key generate-symmetric aes --label ca --key-length-bytes 32 --share-crypto-u
 		"the admins' quorum needs 2 approvers, and has ann, ben. There is no spare approver", "doctor: 3", "only ann, ben can approve")
 	expect("login admin cy; register cy; doctor", "has ann, ben, cy (before this command: ann, ben).", "doctor: 0")
 	expect("admin cloudhsm-cli user delete --username carol --role crypto-user", gone)
-	l.Clone(l.BackUp()) // it has no key store
-	expect("keyward doctor --json | jq '.clusters | length' || true", "2\n")
+	l.Clone(l.BackUp()) // it has no key store, and only one HSM
+	expect("keyward doctor --json | jq -c '[.clusters[].code]' || true", `[null,null,"one-hsm"]`)
 }
 
 // TestLockedLastAdmin follows the doctor's advice.
