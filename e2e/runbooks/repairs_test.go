@@ -121,7 +121,7 @@ func TestKeyRepairs(t *testing.T) {
 	s.run(t, "modified key material", func(in *incident) {
 		in.cause("disconnected") // creates a key
 		key := in.keyARN()
-		in.sh("keyward key-store exec " + in.storeID + " -- key set-attribute --name decrypt --value false --filter attr.label=" + key)
+		in.sh("echo | keyward key-store exec " + in.storeID + " -- key set-attribute --name decrypt --value false --filter attr.label=" + key)
 		in.follow("connection.md", "connect")
 
 		in.fill("KEY-ARN", key)

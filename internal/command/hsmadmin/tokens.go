@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -30,7 +31,7 @@ func (a Access) askProof(ctx context.Context, user string, digests [][]byte) (pr
 	defer func() { _ = os.Remove(path) }() // it is useless after this login
 
 	a.say("%s has MFA. In another terminal, run:", user)
-	a.say("  keyward key-store sign %s --mfa", terminal.Command(path))
+	a.showSignCommand(path, "--mfa")
 	err = a.awaitSignatures(ctx, path, func(path string) (err error) {
 		proof, err = cloudhsmcli.ReadProof(path, digests)
 		return err
@@ -56,7 +57,7 @@ func (a Access) askApproval(
 	defer func() { _ = os.Remove(path) }() // it is useless outside this session
 
 	a.say("Pass %s to each approver in turn, who runs:", path)
-	a.say("  keyward key-store sign %s", terminal.Command(path))
+	a.showSignCommand(path)
 	err = a.awaitSignatures(ctx, path, func(path string) (err error) {
 		if err := checkToken(ctx, hsms, requester); err != nil {
 			return err
@@ -112,6 +113,10 @@ func verifyApproval(ctx context.Context, hsms *hsmclient.Cluster, approval *hsmp
 		return nil
 	}
 	return cloudhsmcli.Reword(err)
+}
+
+func (a Access) showSignCommand(args ...string) {
+	_, _ = fmt.Fprintln(a.Dialog.Out, "  keyward key-store sign", terminal.Command(args...))
 }
 
 // createTokenFile prefers the working directory, which may be read-only in a container. It does not

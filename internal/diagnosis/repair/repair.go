@@ -81,7 +81,7 @@ func (r *Runner) propose(ctx context.Context, s store, disruptive bool, steps ..
 
 	printLine(out, "Key store %s (%s) is %s. Plan:", s.name(), s.id(), s.status())
 	for _, step := range steps {
-		printLine(out, "  - %s", step)
+		_, _ = fmt.Fprintln(out, "  -", terminal.Visible(step))
 	}
 
 	switch {
