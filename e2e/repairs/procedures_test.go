@@ -187,7 +187,7 @@ func (r *trial) holdUntilSeen(transitional state, v *invocation) {
 	resume := r.pauseHSMs()
 	v.onDescribed = func(response string) {
 		if !strings.Contains(response, `"`+string(transitional)+`"`) {
-			r.t.Logf("the command started too late to see %s", transitional)
+			r.t.Errorf("the command started too late to see %s", transitional)
 		}
 		v.onDescribed = nil
 		resume()
