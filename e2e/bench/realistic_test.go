@@ -130,15 +130,19 @@ func (s *site) deliver(b *testing.B) error {
 	if s.admin == nil {
 		return nil
 	}
-	r, body := post(s.address, "/", map[string]any{})
-	r.URL.Scheme = "https"
+	return deliverTrail(b, s.client, "https", s.address, *s.admin)
+}
+
+func deliverTrail(b *testing.B, client *http.Client, scheme, address string, admin aws.Config) error {
+	r, body := post(address, "/", map[string]any{})
+	r.URL.Scheme = scheme
 	r.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	r.Header.Set("X-Amz-Target", operatorclient.Target+".DeliverTrail")
-	credentials, hash := must.Get(s.admin.Credentials.Retrieve(b.Context())), fmt.Sprintf("%x", sha256.Sum256(body))
-	if err := v4.NewSigner().SignHTTP(b.Context(), credentials, r, hash, operatorclient.SigningName, s.admin.Region, time.Now()); err != nil {
+	credentials, hash := must.Get(admin.Credentials.Retrieve(b.Context())), fmt.Sprintf("%x", sha256.Sum256(body))
+	if err := v4.NewSigner().SignHTTP(b.Context(), credentials, r, hash, operatorclient.SigningName, admin.Region, time.Now()); err != nil {
 		return err
 	}
-	_, err := send(s.client, r)
+	_, err := send(client, r)
 	return err
 }
 
