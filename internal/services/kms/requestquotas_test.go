@@ -10,6 +10,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/access"
 )
@@ -57,6 +58,17 @@ func (w *world) admits(n int, name string, in any) {
 		}
 	}
 	w.isFault(name, w.send(w.call(name), name, in), "ThrottlingException", throttled)
+}
+
+func TestIdleQuotaAdmitsADelayedRequest(t *testing.T) {
+	w := bounded(t, true, nil)
+	describe := &awskms.DescribeKeyInput{KeyId: w.createKey().KeyId}
+
+	delayed := w.call("DescribeKey")
+	w.advance(1500 * time.Millisecond)
+
+	must.Do(t, w.send(w.call("DescribeKey"), "DescribeKey", describe))
+	must.Do(t, w.send(delayed, "DescribeKey", describe))
 }
 
 func TestRequestQuotasCountOperations(t *testing.T) {

@@ -83,6 +83,7 @@ func New(c Config) *Service {
 	if c.WaitFrom == nil {
 		c.WaitFrom = func(context.Context) (time.Time, error) { return c.Now(), nil }
 	}
+	c.Requests.UseClock(c.Now)
 	records, limits := keys.NewRecords(c.Store, c.Stores, c.Now), c.Limits.withDefaults()
 	stores := material.Stores{Default: c.Default, Custom: c.Stores}
 	a := &access.Service{

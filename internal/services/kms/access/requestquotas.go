@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
@@ -78,6 +79,7 @@ const maxThrottled = 65_536
 // RequestQuotas limits the request rates of each account in each Region. Requests count for the calling account, not
 // for the owner of the key, and only if policies allow them. A nil RequestQuotas admits every request.
 type RequestQuotas struct {
+	now     func() time.Time
 	aws     bool
 	rates   map[string]float64
 	buckets *quota.Buckets[quotaOf]
@@ -98,7 +100,7 @@ func NewRequestQuotas(aws bool, rates map[string]float64) (*RequestQuotas, error
 	if !aws && len(rates) == 0 {
 		return nil, nil
 	}
-	q := &RequestQuotas{aws: aws, rates: map[string]float64{}, buckets: quota.NewBuckets[quotaOf](maxThrottled)}
+	q := &RequestQuotas{now: time.Now, aws: aws, rates: map[string]float64{}, buckets: quota.NewBuckets[quotaOf](maxThrottled)}
 	names := quotaNames()
 	for name, rate := range rates {
 		short := strings.TrimSuffix(strings.TrimSuffix(name, " request rate"), " request quota")
@@ -194,10 +196,18 @@ func (q *RequestQuotas) take(call *operation.Call, scope arn.Scope, name string,
 		return nil
 	}
 	rate := quota.Every(perSecond / float64(max(1, q.nodes.Load())))
-	if !q.buckets.Take(quotaOf{scope, name}, min(n, int(rate.Burst)), rate, call.Time) {
+	if !q.buckets.Take(quotaOf{scope, name}, min(n, int(rate.Burst)), rate, q.now()) {
 		return exception.Throttled
 	}
 	return nil
+}
+
+// UseClock must be called before the first request. A request counts when it is checked, because
+// its own time may be long past by then, and a bucket looks empty at a time before its last use.
+func (q *RequestQuotas) UseClock(now func() time.Time) {
+	if q != nil {
+		q.now = now
+	}
 }
 
 // SetupAppID is in the user agent of calls that apply a seed file or build the example.
