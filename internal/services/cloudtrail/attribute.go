@@ -121,7 +121,7 @@ func appendIDPrefix(b []byte, eventID string) []byte {
 	if _, ok := audit.IDTime(eventID); ok {
 		return b
 	}
-	var digits [16]byte // the first half of a UUID, 8 bytes
+	var digits [2 * idPrefixSize]byte // the first half of a UUID
 	n := 0
 	for i := 0; i < len(eventID) && n < len(digits); i++ {
 		if eventID[i] != '-' {

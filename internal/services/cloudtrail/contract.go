@@ -29,13 +29,22 @@ type Store interface {
 	// Prune deletes segments and their terms, which must be set. It also deletes the uses of keys before the day of the newest one and the
 	// minutes up to each one, and raises View.Pruned.
 	Prune(ctx context.Context, segments []*Segment) error
+	// RemoveTerms deletes further terms of pruned segments, in many transactions.
+	RemoveTerms(ctx context.Context, pruned []*Segment) error
 
 	// Settled returns the last number that a segment got, and waits until no transaction can add a segment with this or a smaller number.
 	Settled(ctx context.Context) (int64, error)
 	// View calls read with the present state of the segments.
 	View(ctx context.Context, read func(View) error) error
 
-	// Unindexed returns at most limit segments whose uses of keys are not counted, the newest first. Earlier releases have packed them.
+	// Deferred describes the segments with a Summary. Search, KeyUses and DayTotal include them.
+	Deferred(ctx context.Context) (Deferred, error)
+	// IndexDeferred moves all summaries into the index, in many transactions. It may be interrupted
+	// between any two, and readers get the same results throughout.
+	IndexDeferred(ctx context.Context) error
+
+	// Unindexed returns at most limit segments whose uses of keys are neither counted nor deferred,
+	// the newest first. Earlier releases have packed them.
 	Unindexed(ctx context.Context, limit int) ([]*Segment, error)
 	// Uncounted is like Unindexed, but also returns the segments that release 0.4.0 has packed or merged. They may lack terms and minutes.
 	Uncounted(ctx context.Context, limit int) ([]*Segment, error)
@@ -152,6 +161,16 @@ type Search struct {
 	Terms      []int64
 	ID         []byte // prefix of an event ID that must be in Segment.IDs; nil for any
 	Start, End time.Time
+
+	// InSummary, unless it is empty, also selects the deferred segments of Scope whose summary contains it.
+	InSummary []byte
+	Scope     arn.Scope
+}
+
+// Deferred describes the segments whose indexing is deferred.
+type Deferred struct {
+	Events       int64
+	EarlierNodes bool // a node of a release that does not read summaries uses the database
 }
 
 // Undigested describes the log files of a scope that are in no digest. The times are zero if there are none.

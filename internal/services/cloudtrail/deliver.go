@@ -104,6 +104,7 @@ var errWrongClock = fault.New("ValidationException", "This node does not deliver
 	"wrong: correct the clock, or send the request to another node.")
 
 // Deliver writes the events of all calls answered before into log files, and digests for log files without one.
+// It also calls FlushIndex, so that no work is left for these events.
 func (s *Service) Deliver(ctx context.Context) error {
 	if s.config.Dir == "" {
 		return errNoFolder
@@ -114,6 +115,10 @@ func (s *Service) Deliver(ctx context.Context) error {
 	if err := s.CatchUp(ctx); err != nil {
 		return err
 	}
+	return errors.Join(s.FlushIndex(ctx), s.deliverAll(ctx))
+}
+
+func (s *Service) deliverAll(ctx context.Context) error {
 	s.delivering.Lock()
 	defer s.delivering.Unlock()
 	if s.config.Shared {

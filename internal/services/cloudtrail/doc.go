@@ -6,6 +6,8 @@
 // once. Finally, the records are written to log files, whose hashes are listed in signed digests. Each digest contains
 // the signature of the previous one. Segments can be searched for 90 days. Files remain for ever, or for Config.Days.
 //
+// Segments with many keys or callers are indexed later, in batches (deferred.go).
+//
 // Small segments are merged later (merge.go), but only up to a size: a search reads whole segments, and one for a rare event should not
 // read a thousand others. Merging is not a part of delivery, because a node may deliver no files, and the files of earlier releases are
 // already written. Instead, it keeps the order of the records in each file. The time in event IDs replaces an index of them, which would have

@@ -166,7 +166,7 @@ func (s *Service) indexEarlier(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	for _, segment := range found {
-		if err := segment.index(); err != nil { // it must not keep the others from being indexed
+		if err := segment.ReadRecords(); err != nil { // it must not keep the others from being indexed
 			s.config.Log.Error("a part of the audit trail cannot be read; searches and counts lack its events", "segment", segment.Seq, "error", err)
 		}
 	}

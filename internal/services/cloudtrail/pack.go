@@ -9,29 +9,32 @@ import (
 	"keyward/internal/base/memory"
 )
 
-// Limits of the events that one transaction packs. The last batch can exceed them. A transaction rewrites the counts and the last use of each
+// Limits of the events that one transaction packs. The last batch can exceed them. A transaction rewrites the last use of each
 // key once, so larger ones are cheaper. But changes of other calls wait for it.
 const (
 	packSegments = shapeParts / 2 // complete ones
 	packBytes    = 48 << 20
 	packPercent  = 5       // of a limited memory, if that is less than packBytes
 	retryBytes   = 2 << 20 // after a failure, because a slow database may have run out of time
-	packTerms    = 20_000
+	packTerms    = 20_000  // unless they are deferred
 )
 
 // packer builds the segments of one transaction. It keeps the text of one segment for each scope.
 type packer struct {
-	segments             []*Segment // those of open builders are set by finish
-	open                 map[arn.Scope]*builder
-	reader               recordReader
-	size, maxSize, terms int
-	compressing          errgroup.Group // complete segments, beside the reading of further events
+	segments          []*Segment // those of open builders are set by finish
+	open              map[arn.Scope]*builder
+	reader            recordReader
+	size, maxSize     int
+	terms, deferrable int
+	compressing       errgroup.Group // complete segments, beside the reading of further events
+	mayDefer          func() bool    // must always return the same
 }
 
 // newPacker returns a packer that is full at maxSize bytes, or at the limits. It compresses on up to helpers further CPUs.
 func newPacker(maxSize, helpers int) *packer {
 	p := &packer{open: map[arn.Scope]*builder{}, maxSize: min(maxSize, int(memory.Part(packPercent, packBytes)))}
 	p.compressing.SetLimit(helpers)
+	p.mayDefer = func() bool { return false }
 	return p
 }
 
@@ -69,15 +72,17 @@ func (p *packer) addLine(line []byte) error {
 		p.open[f.scope] = b
 		p.segments = append(p.segments, &b.segment)
 	}
-	before := len(b.terms)
+	terms, deferrable := len(b.terms), len(b.segment.Deferrable)
 	b.add(e.ms, &f, line)
-	p.terms += len(b.terms) - before
+	p.terms += len(b.terms) - terms
+	p.deferrable += len(b.segment.Deferrable) - deferrable
 	return nil
 }
 
 // full reports whether further events need another transaction.
 func (p *packer) full() bool {
-	return len(p.segments)-len(p.open) >= packSegments || p.size >= p.maxSize || p.terms >= packTerms
+	return len(p.segments)-len(p.open) >= packSegments || p.size >= p.maxSize ||
+		p.terms >= packTerms && (p.terms-p.deferrable >= packTerms || !p.mayDefer())
 }
 
 // finish returns the segments.
@@ -87,5 +92,16 @@ func (p *packer) finish() ([]*Segment, error) {
 			return nil, err
 		}
 	}
-	return p.segments, p.compressing.Wait()
+	if err := p.compressing.Wait(); err != nil {
+		return nil, err
+	}
+
+	if worthDeferring(p.segments) && p.mayDefer() {
+		for _, s := range p.segments {
+			if len(s.IDs) == 0 {
+				s.summarize()
+			}
+		}
+	}
+	return p.segments, nil
 }

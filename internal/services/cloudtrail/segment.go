@@ -50,6 +50,11 @@ type Segment struct {
 	Parts []byte // see parts; empty for a small segment that may be merged with others
 
 	Minutes []Minute
+
+	// Summary is set if indexing is deferred; see deferred.go. Such a segment has no IDs, and the
+	// length of a summary is never that of a list of IDs.
+	Summary    []byte
+	Deferrable []int64 // the Terms that a summary would have
 }
 
 // extend extends the time between First and Last.
@@ -166,7 +171,11 @@ func (b *builder) index(ms int64, f *facts) {
 	b.last = *f
 	for _, a := range appendAttributes(make([]attribute, 1, 1+usualAttributes), f) { // the zero attribute matches all records
 		if a = a.termKey(); !b.indexed[a] {
-			b.indexed[a], b.terms[a.term(b.segment.Scope)] = true, true
+			term := a.term(b.segment.Scope)
+			b.indexed[a], b.terms[term] = true, true
+			if a.deferrable() {
+				b.segment.Deferrable = append(b.segment.Deferrable, term)
+			}
 		}
 	}
 }
@@ -208,15 +217,14 @@ func (b *builder) sortedTerms() []int64 {
 	return all
 }
 
-// next finishes the segment and returns a builder for the following one. That takes over the counts, so that they are stored once, with
+// next finishes the segment and returns a builder for the following one. That takes over the minutes, so that they are stored once, with
 // the last segment. If background has room, the segment is finished there.
 func (b *builder) next(background *errgroup.Group) (*builder, error) {
 	next := newBuilder(b.segment.Scope)
-	next.uses, b.uses = b.uses, next.uses
 	next.minutes, b.minutes = b.minutes, nil
 	finish := func() error {
 		_, err := b.finish()
-		b.terms, b.indexed = nil, nil
+		b.terms, b.indexed, b.uses = nil, nil, useCounter{}
 		return err
 	}
 	if background.TryGo(finish) {
@@ -250,11 +258,12 @@ func (s *Segment) entriesIn(buffer *bytes.Buffer) ([]entry, error) {
 	return all, nil
 }
 
-// index computes the segment's Terms, Uses and Minutes from its records.
-func (s *Segment) index() error {
+// ReadRecords computes the segment's Terms, Uses and Minutes from its records.
+func (s *Segment) ReadRecords() error {
 	b, err := s.read()
 	if err == nil {
 		s.Terms, s.Uses, s.Minutes = b.sortedTerms(), b.uses.all(), b.minutes
+		s.Deferrable = b.segment.Deferrable
 	}
 	return err
 }

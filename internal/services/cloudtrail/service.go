@@ -59,6 +59,9 @@ type Config struct {
 	Regions func(ctx context.Context, caller arn.Scope) ([]string, error)
 	// Shared is set if other processes have the same Store. Then Dir also gets the files that they deliver.
 	Shared bool
+	// DeferIndexing requires that some process calls RunIndexing, and that this one calls FlushIndex
+	// before it exits.
+	DeferIndexing bool
 	// Days is how many days with files stay in Dir, besides the present one. Older files are removed; see removal.go. 0 keeps all.
 	Days int
 	Now  func() time.Time
@@ -77,6 +80,7 @@ type Service struct {
 	moved   chan struct{} // for RunRemoval; capacity 1
 	totals  keptTotals
 	bound   backlogBound
+	stale   staleTerms
 
 	maxSearched int // events for a page of Find
 
@@ -192,6 +196,9 @@ func (s *Service) round(ctx context.Context) (more bool, took time.Duration, err
 		if !more || s.logsDue() {
 			err = s.deliverDue(ctx)
 		}
+		if s.stale.due() {
+			err = errors.Join(err, s.removeStaleTerms(ctx))
+		}
 	})
 	began = time.Now()
 	old, notPruned := s.prune(ctx)
@@ -253,6 +260,7 @@ func (s *Service) packNext(ctx context.Context) (progress, error) {
 func (s *Service) packOldest(ctx context.Context) (progress, error) {
 	var unread error
 	p := newPacker(s.packSize, runtime.GOMAXPROCS(0)/4)
+	p.mayDefer = sync.OnceValue(func() bool { return s.mayDefer(ctx) })
 	upTo, more, err := s.config.Store.Waiting(ctx, func(lines []byte) bool {
 		unread = p.add(lines)
 		return unread == nil && !p.full()

@@ -1,7 +1,6 @@
 package cloudtrail
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -34,15 +33,19 @@ const dayLength = int64(24 * time.Hour / time.Millisecond)
 // DayOf returns the day of a time, as in KeyUse.
 func DayOf(t time.Time) int64 { return t.UnixMilli() / dayLength }
 
+// DayRange returns the first and the last millisecond of a day.
+func DayRange(day int64) (first, last int64) { return day * dayLength, (day+1)*dayLength - 1 }
+
 // useCounter counts the uses of the keys in a scope.
 type useCounter struct {
 	keys   string // what the ARNs of the scope's keys begin with
-	counts map[KeyUse]*KeyUse
-	last   []*KeyUse // of the latest record
+	counts []KeyUse
+	places map[KeyUse]int // in counts, by a KeyUse without counts
+	last   []int          // the places of the latest record
 }
 
 func newUseCounter(scope arn.Scope) useCounter {
-	return useCounter{keys: scope.Key(""), counts: make(map[KeyUse]*KeyUse)}
+	return useCounter{keys: scope.Key(""), places: make(map[KeyUse]int)}
 }
 
 // counted are the operations that count as uses, as for GetKeyLastUsage.
@@ -55,13 +58,14 @@ func (f *facts) isUse() bool {
 
 // add counts a record, whose time is in milliseconds since 1970. same is set if the previous record had the same caller, operation and keys.
 func (c *useCounter) add(ms int64, f *facts, same bool) {
-	if !same || len(c.last) > 0 && c.last[0].Day != ms/dayLength {
+	if !same || len(c.last) > 0 && c.counts[c.last[0]].Day != ms/dayLength {
 		c.last = c.find(ms/dayLength, f)
 	}
 	if f.errorCode == "DryRunOperationException" {
 		return
 	}
-	for _, use := range c.last {
+	for _, n := range c.last {
+		use := &c.counts[n]
 		if f.errorCode == "" {
 			use.Succeeded++
 		} else {
@@ -71,8 +75,8 @@ func (c *useCounter) add(ms int64, f *facts, same bool) {
 	}
 }
 
-// find returns the counts to which a record belongs.
-func (c *useCounter) find(day int64, f *facts) (all []*KeyUse) {
+// find returns the places of the counts to which a record belongs.
+func (c *useCounter) find(day int64, f *facts) (all []int) {
 	if !f.isUse() {
 		return nil
 	}
@@ -82,26 +86,17 @@ func (c *useCounter) find(day int64, f *facts) (all []*KeyUse) {
 			continue
 		}
 		of := KeyUse{KeyID: id, Day: day, Principal: f.principal, Operation: f.eventName}
-		use := c.counts[of]
-		if use == nil {
-			use = &KeyUse{KeyID: id, Day: day, Principal: f.principal, Operation: f.eventName}
-			c.counts[of] = use
+		n, known := c.places[of]
+		if !known {
+			n = len(c.counts)
+			c.places[of], c.counts = n, append(c.counts, of)
 		}
-		all = append(all, use)
+		all = append(all, n)
 	}
 	return all
 }
 
-// all returns the uses in one order, so that two nodes cannot block each other.
+// all returns the uses, except those with only dry runs.
 func (c *useCounter) all() []KeyUse {
-	all := make([]KeyUse, 0, len(c.counts))
-	for _, use := range c.counts {
-		if use.Last > 0 { // there were not only dry runs
-			all = append(all, *use)
-		}
-	}
-	slices.SortFunc(all, func(a, b KeyUse) int {
-		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.KeyID, b.KeyID), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation))
-	})
-	return all
+	return slices.DeleteFunc(slices.Clone(c.counts), func(use KeyUse) bool { return use.Last == 0 })
 }

@@ -178,9 +178,9 @@ func (l *JournalLog) AddToChange(ctx context.Context, tx *sql.Tx, e *audit.Event
 }
 
 // Pack implements Log.
-func (l *JournalLog) Pack(mark cloudtrail.Mark, store func(Remove) error) error {
+func (l *JournalLog) Pack(mark cloudtrail.Mark, store func(LastUses, Remove) error) error {
 	err := l.unsaved.save(func(uses LastUses) error {
-		return store(func(ctx context.Context, tx *sql.Tx) (LastUses, error) { return uses, remove(ctx, tx, mark) })
+		return store(uses, func(ctx context.Context, tx *sql.Tx) (LastUses, error) { return nil, remove(ctx, tx, mark) })
 	})
 	if err != nil {
 		return err

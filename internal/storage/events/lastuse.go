@@ -2,6 +2,8 @@ package events
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,16 +48,31 @@ type storedUse struct {
 	RequestID string                              `json:"requestId"`
 }
 
+// UseList is a list of last uses.
+type UseList []storedUse
+
 // JSON returns an array without line feeds. Its objects have the members account, region, keyId, operation, used
 // (milliseconds since 1970), eventId and requestId.
-func (u LastUses) JSON() ([]byte, error) {
-	all := make([]storedUse, 0, len(u))
+func (l UseList) JSON() ([]byte, error) { return json.Marshal(l, jsontext.AllowInvalidUTF8(true)) }
+
+// JSON is UseList.JSON, in any order.
+func (u LastUses) JSON() ([]byte, error) { return u.list().JSON() }
+
+// Sorted returns the uses by key ID, so that successive ones share database pages.
+func (u LastUses) Sorted() UseList {
+	all := u.list()
+	slices.SortFunc(all, func(a, b storedUse) int { return strings.Compare(a.KeyID, b.KeyID) })
+	return all
+}
+
+func (u LastUses) list() UseList {
+	all := make(UseList, 0, len(u))
 	for key, last := range u {
 		all = append(all, storedUse{
 			key.Scope.Account, key.Scope.Region, key.KeyID, last.Operation, last.Time.UnixMilli(), last.EventID, last.RequestID,
 		})
 	}
-	return json.Marshal(all, jsontext.AllowInvalidUTF8(true))
+	return all
 }
 
 func parseLastUses(text []byte) (LastUses, error) {

@@ -20,8 +20,8 @@ type Log interface {
 	Waiting(ctx context.Context, yield func(lines []byte) bool) (upTo cloudtrail.Mark, more bool, err error)
 	// Pack removes events that Waiting has yielded. It calls store, which must call remove in the transaction that adds the events'
 	// segments, and save the returned last uses of keys in the same transaction. remove returns fault.ErrConflict if another node has
-	// removed some of the events.
-	Pack(mark cloudtrail.Mark, store func(remove Remove) error) error
+	// removed some of the events. store must also save the known last uses, in that transaction or before it.
+	Pack(mark cloudtrail.Mark, store func(known LastUses, remove Remove) error) error
 	// AwaitDelivery waits briefly until the events in a node's outage directory have reached the database.
 	AwaitDelivery(ctx context.Context) error
 	// LastUse returns the last use of a key that no Pack has saved, or the zero value. It includes all calls answered before, except

@@ -28,14 +28,17 @@ var dialect = sqlstore.Dialect{
 			event_id = excluded.event_id, request_id = excluded.request_id
 		WHERE excluded.used_ms >= kms_last_usage.used_ms`,
 	CountUses: `INSERT INTO kms_key_use AS k (day, account, region, key_id, principal, operation, succeeded, refused, last_ms)
-		SELECT u.day, ?1, ?2, u."keyId", u.principal, u.operation, u.succeeded, u.refused, u.last
-		FROM jsonb_to_recordset(?3::jsonb)
-			AS u (day BIGINT, "keyId" TEXT, principal TEXT, operation TEXT, succeeded BIGINT, refused BIGINT, last BIGINT)
+		SELECT u.day, u.account, u.region, u."keyId", u.principal, u.operation, u.succeeded, u.refused, u.last
+		FROM jsonb_to_recordset(?::jsonb)
+			AS u (day BIGINT, account TEXT, region TEXT, "keyId" TEXT, principal TEXT, operation TEXT,
+				succeeded BIGINT, refused BIGINT, last BIGINT)
 		ON CONFLICT (day, account, region, key_id, principal, operation) DO UPDATE SET succeeded = k.succeeded + excluded.succeeded,
 			refused = k.refused + excluded.refused, last_ms = greatest(k.last_ms, excluded.last_ms)`,
-	Numbers: `SELECT value::BIGINT AS number FROM jsonb_array_elements_text(?::jsonb)`,
-	Texts:   `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
-	Find:    "pg_catalog.position",
+	Triples: `SELECT (value -> 0)::BIGINT, (value -> 1)::BIGINT, (value -> 2)::BIGINT
+		FROM jsonb_array_elements(?::jsonb)`,
+	EarlierNodes: earlierNodes,
+	Texts:        `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
+	Find:         "pg_catalog.position",
 	// Each transaction locks its own virtual ID, even before it writes. Autovacuum has no user.
 	OpenTransactions: `SELECT l.virtualxid FROM pg_locks l JOIN pg_stat_activity a USING (pid)
 		WHERE l.virtualxid = l.virtualtransaction AND a.datname = current_database() AND a.usesysid IS NOT NULL AND pid <> pg_backend_pid()`,

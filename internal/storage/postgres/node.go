@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/nodes/follow"
@@ -106,7 +105,7 @@ func Join(ctx context.Context, url string, o NodeOptions) (_ *Node, err error) {
 	}
 	reading.OnPgError = config.OnPgError // its connections are lent for changes, too
 	shared := &lender{servers: servers, share: lentConnections}
-	e := nodeEngine{id: uuid.NewString(), lender: shared, control: shared.pool(config, 1, forBriefWrites), log: o.Log}
+	e := nodeEngine{id: newNodeID(), lender: shared, control: shared.pool(config, 1, forBriefWrites), log: o.Log}
 	err = migrateTogether(ctx, config, e.leases(), o.Log)
 	ctx, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()

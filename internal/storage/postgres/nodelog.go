@@ -203,8 +203,8 @@ func (l *nodeLog) estimate(ctx context.Context, after int64, ratio float64) (new
 func (l *nodeLog) Size() int64 { return l.size.Load() }
 
 // Pack implements events.Log.
-func (l *nodeLog) Pack(mark cloudtrail.Mark, store func(events.Remove) error) error {
-	return store(func(ctx context.Context, tx *sql.Tx) (uses events.LastUses, err error) {
+func (l *nodeLog) Pack(mark cloudtrail.Mark, store func(events.LastUses, events.Remove) error) error {
+	return store(nil, func(ctx context.Context, tx *sql.Tx) (uses events.LastUses, err error) {
 		for _, n := range mark.Changes {
 			if err := removeBatches(ctx, tx, n, &uses); err != nil {
 				return nil, fmt.Errorf("removing packed events: %w", err)

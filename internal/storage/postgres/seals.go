@@ -32,7 +32,7 @@ func (n *Node) CannotRotate(ctx context.Context, seals []int) (earlier, unsealed
 		2*nodeLimits.Change.Seconds())
 	if err == nil {
 		err = n.read.QueryRowContext(ctx, `SELECT count(*) FILTER (WHERE seal IS NULL),
-			count(*) FILTER (WHERE seal > 0 AND seal NOT IN (`+dialect.Numbers+`) AND seen > clock_timestamp() - interval '5 s') FROM node`,
+			count(*) FILTER (WHERE seal > 0 AND seal NOT IN (SELECT jsonb_array_elements_text(?::jsonb)::BIGINT) AND seen > clock_timestamp() - interval '5 s') FROM node`,
 			string(list)).Scan(&earlier, &unsealed)
 	}
 	return earlier, unsealed, err

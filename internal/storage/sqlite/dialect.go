@@ -16,13 +16,17 @@ var Dialect = sqlstore.Dialect{
 			event_id = excluded.event_id, request_id = excluded.request_id
 		WHERE excluded.used_ms >= used_ms`,
 	CountUses: `INSERT INTO kms_key_use (day, account, region, key_id, principal, operation, succeeded, refused, last_ms)
-		SELECT u.value ->> 'day', ?1, ?2, u.value ->> 'keyId', u.value ->> 'principal', u.value ->> 'operation',
+		SELECT u.value ->> 'day', u.value ->> 'account', u.value ->> 'region', u.value ->> 'keyId',
+			u.value ->> 'principal', u.value ->> 'operation',
 			u.value ->> 'succeeded', u.value ->> 'refused', u.value ->> 'last'
-		FROM jsonb_each(?3) u WHERE true
+		FROM jsonb_each(?) u WHERE true
 		ON CONFLICT DO UPDATE SET succeeded = succeeded + excluded.succeeded, refused = refused + excluded.refused,
 			last_ms = max(last_ms, excluded.last_ms)`,
-	Numbers:     `SELECT value AS number FROM json_each(?)`,
-	Texts:       `SELECT value FROM json_each(?)`,
-	LastSegment: `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'trail_segment'`,
-	Find:        "instr",
+	Triples: `SELECT CAST(value ->> 0 AS INTEGER), CAST(value ->> 1 AS INTEGER), CAST(value ->> 2 AS INTEGER)
+		FROM jsonb_each(?)`,
+	EarlierNodes: `false`,
+	SingleWriter: true,
+	Texts:        `SELECT value FROM json_each(?)`,
+	LastSegment:  `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'trail_segment'`,
+	Find:         "instr",
 }

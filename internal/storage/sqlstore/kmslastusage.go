@@ -14,7 +14,18 @@ import (
 // lostUsesSetting holds the time of the last NoteLostUses.
 const lostUsesSetting = "lost uses"
 
-func (t transaction) saveUses(uses events.LastUses) error {
+// saveMostUses saves sorted uses in short transactions, until the rest fits into the caller's.
+//
+// Unlike the index, last uses are never deferred beyond the packing of their events. Policies depend
+// on them, and neither a backup without events nor an earlier release could compute them again.
+func (db *DB) saveMostUses(ctx context.Context, uses events.UseList) (rest events.UseList, err error) {
+	for ; len(uses) > rowsPerStep && err == nil; uses = uses[rowsPerStep:] {
+		err = db.change(ctx, nil, func(tx transaction) error { return tx.saveUses(uses[:rowsPerStep]) })
+	}
+	return uses, err
+}
+
+func (t transaction) saveUses(uses events.UseList) error {
 	if len(uses) == 0 {
 		return nil
 	}

@@ -58,13 +58,17 @@ func (noChangeLog) Close()                                                     {
 
 // Dialect has the statements that differ between databases.
 type Dialect struct {
-	// SaveUses stores last uses of keys; its parameter is events.LastUses.JSON. It skips keys that no longer exist and uses that are
+	// SaveUses stores last uses of keys; its parameter is events.UseList.JSON. It skips keys that no longer exist and uses that are
 	// older than the stored one. Storing a use again changes nothing.
 	SaveUses string
-	// CountUses adds to the counts of uses of keys; its parameters are the account, the Region and an array of cloudtrail.KeyUse as JSON.
+	// CountUses adds to the counts of uses of keys; its parameter is an array of useRow as JSON.
 	CountUses string
-	// Numbers selects the numbers in its parameter, an array as JSON.
-	Numbers string
+	// Triples selects three columns from its parameter, a JSON array of arrays with three numbers.
+	Triples string
+	// EarlierNodes is the expression for cloudtrail.Deferred.EarlierNodes.
+	EarlierNodes string
+	// SingleWriter is set if one change runs at a time.
+	SingleWriter bool
 	// Texts selects the strings in its parameter, an array as JSON.
 	Texts string
 	// Find is the name of the function that returns the position of bytes in other bytes, or 0. The second argument is searched for.
@@ -130,6 +134,8 @@ type DB struct {
 	refused func(RowName) // see OnRefusal
 	// alone is locked by changes that conflicted repeatedly, and read-locked by all others.
 	alone sync.RWMutex
+	// indexing has a capacity of 1, and is full while Trail.IndexDeferred runs.
+	indexing chan struct{}
 }
 
 // New returns the stores in a database whose schema is up to date.
@@ -143,6 +149,7 @@ func New(c Config) *DB {
 	db := &DB{
 		write: c.Write, limits: c.Limits, events: c.Events, engine: c.Engine,
 		dialect: c.Dialect, log: c.ChangeLog, changed: c.Changed, purge: c.Purge, pieces: c.LeavesPieces, refused: func(RowName) {},
+		indexing: make(chan struct{}, 1),
 	}
 	db.read = reader{c.Read, db, c.Limits.Read, c.Limits.Hold}
 	return db

@@ -2,13 +2,10 @@ package sqlstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
-	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/storage/events"
@@ -30,80 +27,54 @@ func (t Trail) Backlog() int64 { return t.events.Size() }
 
 // Pack implements cloudtrail.Store.
 func (t Trail) Pack(ctx context.Context, segments []*cloudtrail.Segment, mark cloudtrail.Mark) error {
-	return t.events.Pack(mark, func(remove events.Remove) error {
+	return t.events.Pack(mark, func(known events.LastUses, remove events.Remove) error {
+		rest, err := t.saveMostUses(ctx, known.Sorted())
+		if err != nil {
+			return err
+		}
+
 		return t.change(ctx, nil, func(tx transaction) error {
-			uses, err := remove(tx.ctx, tx.tx)
+			removed, err := remove(tx.ctx, tx.tx)
 			if err != nil {
 				return err
 			}
-			if err := tx.saveUses(uses); err != nil {
+			if err := tx.saveUses(slices.Concat(rest, removed.Sorted())); err != nil {
 				return err
 			}
-			if err := tx.prepare(insertSegment, t.dialect.insertTerms()); err != nil {
-				return err
-			}
-			for _, s := range segments {
-				if err := tx.insertSegment(s); err != nil {
-					return err
-				}
-			}
-			return nil
+			return tx.insertSegments(segments)
 		})
 	})
 }
 
 const insertSegment = `INSERT INTO trail_segment (account, region, first_ms, last_ms, count, file, ids, data, indexed, parts, counted)
-	VALUES (?, ?, ?, ?, ?, 0, ?, ?, 1, ?, ?) RETURNING seq`
+	VALUES (?, ?, ?, ?, ?, 0, ?, ?, ?, ?, ?) RETURNING seq`
 
-func (t transaction) insertSegment(s *cloudtrail.Segment) error {
-	var seq int64
-	err := t.QueryRowContext(t.ctx, insertSegment,
-		s.Scope.Account, s.Scope.Region, millis(s.First), millis(s.Last), s.Count, blob(s.IDs), s.Data, blob(s.Parts), s.Count).Scan(&seq)
-	if err != nil {
+// insertSegments also sets the segments' Seq.
+func (t transaction) insertSegments(segments []*cloudtrail.Segment) error {
+	if err := t.prepare(insertSegment); err != nil {
 		return err
 	}
-	if err := t.insertTerms(s, seq); err != nil {
+
+	for _, s := range segments {
+		ids, indexed, counted := s.IDs, 1, s.Count
+		if s.Summary != nil {
+			ids, indexed, counted = s.Summary, 0, deferredCounted
+		}
+
+		err := t.QueryRowContext(t.ctx, insertSegment, s.Scope.Account, s.Scope.Region, millis(s.First),
+			millis(s.Last), s.Count, blob(ids), s.Data, indexed, blob(s.Parts), counted).Scan(&s.Seq)
+		if err != nil {
+			return err
+		}
+		if err := t.countMinutes(s); err != nil {
+			return err
+		}
+	}
+
+	if err := t.insertTerms(segments...); err != nil {
 		return err
 	}
-	if err := t.countUses(s); err != nil {
-		return err
-	}
-	return t.countMinutes(s)
-}
-
-func (t transaction) countUses(s *cloudtrail.Segment) error {
-	if len(s.Uses) == 0 {
-		return nil
-	}
-	uses, err := json.Marshal(s.Uses)
-	if err != nil {
-		return err
-	}
-	return t.exec(t.db.dialect.CountUses, s.Scope.Account, s.Scope.Region, string(uses))
-}
-
-func (t transaction) insertTerms(s *cloudtrail.Segment, seq int64) error {
-	return t.changeTerms(s, t.db.dialect.insertTerms(), seq)
-}
-
-func (d *Dialect) insertTerms() string {
-	return `INSERT INTO trail_term (last_ms, segment, term) SELECT CAST(? AS BIGINT), CAST(? AS BIGINT), number
-		FROM (` + d.Numbers + `) AS terms WHERE true ON CONFLICT DO NOTHING`
-}
-
-func (t transaction) deleteTerms(s *cloudtrail.Segment) error {
-	return t.changeTerms(s, `DELETE FROM trail_term WHERE last_ms = ? AND segment = ? AND term IN (`+t.db.dialect.Numbers+`)`, s.Seq)
-}
-
-func (t transaction) changeTerms(s *cloudtrail.Segment, statement string, seq int64) error {
-	if len(s.Terms) == 0 {
-		return nil
-	}
-	terms, err := json.Marshal(s.Terms)
-	if err != nil {
-		return err
-	}
-	return t.exec(statement, millis(s.Last), seq, string(terms))
+	return t.countUses(segments...)
 }
 
 const (
@@ -176,7 +147,8 @@ func (t Trail) Prune(ctx context.Context, segments []*cloudtrail.Segment) error 
 	})
 }
 
-const unindexedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s WHERE s.indexed = 0 ORDER BY s.last_ms DESC LIMIT ?`
+const unindexedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s
+	WHERE NOT (` + hasSummary + `) AND s.indexed = 0 ORDER BY s.last_ms DESC LIMIT ?`
 
 // Unindexed implements cloudtrail.Store.
 func (t Trail) Unindexed(ctx context.Context, limit int) ([]*cloudtrail.Segment, error) {
@@ -212,34 +184,10 @@ func (t transaction) indexSegment(s *cloudtrail.Segment) error {
 		err = t.countMinutes(s)
 	}
 	if err == nil {
-		err = t.insertTerms(s, s.Seq)
+		err = t.insertTerms(s)
 	}
 	if err != nil {
 		return err
 	}
 	return t.exec(`UPDATE trail_segment SET indexed = 1, counted = count WHERE seq = ?`, s.Seq)
-}
-
-const dayTotal = `SELECT count(CASE WHEN s > 0 THEN 1 END), CAST(coalesce(sum(s), 0) AS BIGINT), CAST(coalesce(sum(r), 0) AS BIGINT) FROM (
-	SELECT sum(succeeded) AS s, sum(refused) AS r FROM kms_key_use WHERE day = ? AND account = ? AND region = ? GROUP BY key_id) AS by_key`
-
-// DayTotal implements cloudtrail.Store.
-func (t Trail) DayTotal(ctx context.Context, scope arn.Scope, day int64) (cloudtrail.DayTotal, error) {
-	total := cloudtrail.DayTotal{Day: day}
-	err := t.read.QueryRowContext(ctx, dayTotal, day, scope.Account, scope.Region).Scan(&total.Keys, &total.Succeeded, &total.Refused)
-	return total, err
-}
-
-// KeyUses implements cloudtrail.Store. The days come first in the index, so it needs all of them.
-func (t Trail) KeyUses(ctx context.Context, scope arn.Scope, keyID string, first, last int64) ([]cloudtrail.KeyUse, error) {
-	days := []string{"NULL"}
-	for day := first; day <= last; day++ {
-		days = append(days, strconv.FormatInt(day, 10))
-	}
-	rows, err := t.read.QueryContext(ctx, `SELECT key_id, day, principal, operation, succeeded, refused, last_ms FROM kms_key_use
-		WHERE day IN (`+strings.Join(days, ", ")+`) AND account = ? AND region = ? AND key_id = ? ORDER BY day DESC, principal, operation`,
-		scope.Account, scope.Region, keyID)
-	return collect(rows, err, func(row scanner) (u cloudtrail.KeyUse, err error) {
-		return u, row.Scan(&u.KeyID, &u.Day, &u.Principal, &u.Operation, &u.Succeeded, &u.Refused, &u.Last)
-	})
 }

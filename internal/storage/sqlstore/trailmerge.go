@@ -57,16 +57,16 @@ func (t Trail) Merge(ctx context.Context, parts []*cloudtrail.Segment, merged *c
 					return err
 				}
 			}
-			if err := tx.deleteTerms(s); err != nil {
-				return err
-			}
 		}
 		err := tx.swap(`UPDATE trail_segment SET first_ms = ?, last_ms = ?, count = ?, counted = ?, ids = ?, data = ?, parts = ?
 			WHERE seq = ? AND file = ? AND length(parts) = 0`, millis(merged.First), millis(merged.Last), merged.Count, merged.Count,
 			blob(merged.IDs), merged.Data, merged.Parts, merged.Seq, merged.File)
-		if err != nil {
+		if err != nil || len(parts) == 1 { // a single part keeps its terms
 			return err
 		}
-		return tx.insertTerms(merged, merged.Seq)
+		if err := tx.deleteTerms(parts...); err != nil {
+			return err
+		}
+		return tx.insertTerms(merged)
 	})
 }

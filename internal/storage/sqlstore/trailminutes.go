@@ -40,7 +40,8 @@ func (t Trail) Minutes(ctx context.Context, scope arn.Scope, first, last int64) 
 	})
 }
 
-const uncountedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s WHERE s.counted < s.count ORDER BY s.last_ms DESC LIMIT ?`
+const uncountedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s
+	WHERE NOT (` + hasSummary + `) AND s.counted < s.count ORDER BY s.last_ms DESC LIMIT ?`
 
 // Uncounted implements cloudtrail.Store.
 func (t Trail) Uncounted(ctx context.Context, limit int) ([]*cloudtrail.Segment, error) {

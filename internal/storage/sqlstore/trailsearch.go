@@ -63,8 +63,11 @@ func (r reader) snapshot(ctx context.Context, read func(*snapshot) error) (err e
 }
 
 // limited starts the time limit of a query. The caller may take its time between queries.
-func (s *snapshot) limited() (end func()) {
-	s.timer.Reset(s.limit)
+func (s *snapshot) limited() (end func()) { return s.limitedTo(0) }
+
+// limitedTo is limited for a query that may need more than the usual time.
+func (s *snapshot) limitedTo(limit time.Duration) (end func()) {
+	s.timer.Reset(max(s.limit, limit))
 	return func() { s.timer.Stop() }
 }
 
@@ -83,29 +86,44 @@ func scanFound(row scanner) (*cloudtrail.Segment, error) {
 // maxPage is how many segments Search reads at once, at most.
 const maxPage = 16
 
-// Search implements cloudtrail.Store. It reads pages, because PostgreSQL sends all rows even if only the first are needed. Segments can
-// be large, and most searches need one, so the first page has one and each further page twice as many.
+// Search implements cloudtrail.Store.
 func (t Trail) Search(ctx context.Context, q cloudtrail.Search, yield func(*cloudtrail.Segment) (bool, error)) error {
 	return t.read.snapshot(ctx, func(s *snapshot) error {
-		first, err := t.searchFirst(s, q)
+		deferred, err := t.searchSummaries(s, q)
 		if err != nil {
 			return err
 		}
-		if more, err := yieldAll(first, yield); err != nil || !more || len(q.ID) > 0 {
+
+		matches := deferredMatches{view: trailView{s}, waiting: deferred, yield: yield}
+		if err := t.searchIndex(s, q, matches.add); err != nil {
 			return err
 		}
-		lastMs, seq := millis(q.End.Add(shortSpan)), int64(math.MaxInt64)
-		for size := 1; ; size = min(2*size, maxPage) {
-			page, err := t.searchPage(s, q, lastMs, seq, size)
-			if err != nil {
-				return err
-			}
-			if more, err := yieldAll(page, yield); err != nil || !more || len(page) < size {
-				return err
-			}
-			lastMs, seq = millis(page[size-1].Last), page[size-1].Seq
-		}
+		_, err = matches.add(nil)
+		return err
 	})
+}
+
+// searchIndex reads pages, because PostgreSQL sends all rows even if only the first are needed. Segments can
+// be large, and most searches need one, so the first page has one and each further page twice as many.
+func (t Trail) searchIndex(s *snapshot, q cloudtrail.Search, yield func(*cloudtrail.Segment) (bool, error)) error {
+	first, err := t.searchFirst(s, q)
+	if err != nil {
+		return err
+	}
+	if more, err := yieldAll(first, yield); err != nil || !more || len(q.ID) > 0 {
+		return err
+	}
+	lastMs, seq := millis(q.End.Add(shortSpan)), int64(math.MaxInt64)
+	for size := 1; ; size = min(2*size, maxPage) {
+		page, err := t.searchPage(s, q, lastMs, seq, size)
+		if err != nil {
+			return err
+		}
+		if more, err := yieldAll(page, yield); err != nil || !more || len(page) < size {
+			return err
+		}
+		lastMs, seq = millis(page[size-1].Last), page[size-1].Seq
+	}
 }
 
 func yieldAll(found []*cloudtrail.Segment, yield func(*cloudtrail.Segment) (bool, error)) (more bool, err error) {

@@ -1,0 +1,194 @@
+//go:build long
+
+package trail
+
+import (
+	"database/sql"
+	"path/filepath"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
+	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
+	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	_ "github.com/jackc/pgx/v5/stdlib" // the driver "pgx"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/storage/postgrestest"
+	"keyward/internal/storage/sqlite"
+)
+
+// withoutSummaries is 0.7.0, the last release that cannot read deferred segments.
+const withoutSummaries = "5bf31325"
+
+func TestRollbackWithDeferredEvents(t *testing.T) {
+	t.Parallel()
+	earlier := keywardtest.BinaryOfCommit(t, withoutSummaries)
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	current := i.Binary
+
+	path := sqlite.URI(filepath.Join(i.Data, "keyward.db"), "mode=ro&_pragma=busy_timeout(10000)")
+	u := newKeyUser(t, i, must.Get(sql.Open("sqlite", path)))
+
+	startAs := func(binary string) {
+		i.Binary = binary
+		i.Up()
+	}
+
+	u.useUntilDeferred(i)
+	i.Stop()
+	if u.deferred() {
+		t.Error("a clean shutdown left deferred events")
+	}
+	startAs(earlier)
+	u.check(i)
+
+	i.Stop()
+	startAs(current)
+	u.useUntilDeferred(i)
+	i.Kill()
+	startAs(earlier)
+	u.checkLastUse(i)
+	i.Await("the earlier release to index the events", func() bool { return !u.deferred() })
+	u.check(i)
+
+	i.Stop()
+	startAs(current)
+	u.check(i)
+}
+
+func TestNothingIsDeferredBesideAnEarlierNode(t *testing.T) {
+	t.Parallel()
+	earlier := keywardtest.BinaryOfCommit(t, withoutSummaries)
+	url := postgrestest.Database(t, "")
+	node := keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0]
+	u := newKeyUser(t, node, must.Get(sql.Open("pgx", url)))
+
+	u.useUntilDeferred(node)
+	old := node.Join(url, keywardtest.Options{Binary: earlier})
+	u.checkLastUse(old)
+	node.Await("the events to be indexed", func() bool { return !u.deferred() })
+
+	for range 3 {
+		u.use(node)
+		if u.deferred() {
+			t.Error("events were deferred")
+		}
+		u.check(old)
+	}
+
+	old.Stop()
+	u.useUntilDeferred(node)
+}
+
+func TestBackupHasDeferredEvents(t *testing.T) {
+	t.Parallel()
+	url, restoredURL := postgrestest.Database(t, ""), postgrestest.Database(t, "")
+	node := keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0]
+	u := newKeyUser(t, node, must.Get(sql.Open("pgx", url)))
+
+	u.useUntilDeferred(node)
+	node.Shell(t.TempDir(), `set -e
+		echo 'the passphrase of this backup' >passphrase
+		flags="--passphrase-file passphrase --seal-key $SEAL_KEY"
+		keyward admin backup --to all.kwb --database "$DATABASE" $flags
+		keyward admin restore all.kwb --database '`+restoredURL+`' $flags`, "")
+
+	must.Do(t, u.db.Close())
+	u.db = must.Get(sql.Open("pgx", restoredURL))
+	restored := node.Join(restoredURL, keywardtest.Options{})
+	restored.Await("the events to be indexed", func() bool { return !u.deferred() })
+	u.check(restored)
+}
+
+// keyUser uses enough keys at a time that indexing is deferred.
+type keyUser struct {
+	t           *testing.T
+	db          *sql.DB
+	keys        []string
+	rounds      int
+	lastRequest string
+}
+
+func newKeyUser(t *testing.T, i *keywardtest.Installation, db *sql.DB) *keyUser {
+	u := &keyUser{t: t, db: db}
+	t.Cleanup(func() { must.Do(t, u.db.Close()) })
+
+	for range 60 {
+		u.keys = append(u.keys, createKey(t, i))
+	}
+	return u
+}
+
+func (u *keyUser) lastKey() *string { return &u.keys[len(u.keys)-1] }
+
+func (u *keyUser) number(query string) (n int) {
+	must.Do(u.t, u.db.QueryRow(query).Scan(&n))
+	return n
+}
+
+func (u *keyUser) deferred() bool {
+	return u.number(`SELECT count(*) FROM trail_segment WHERE indexed = 0`) > 0
+}
+
+// use encrypts with each key, and packs the events with a lookup.
+func (u *keyUser) use(i *keywardtest.Installation) {
+	client := i.KMS()
+	for _, key := range u.keys {
+		out := must.Get(client.Encrypt(u.t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte{1}}))
+		u.lastRequest, _ = middleware.GetRequestIDMetadata(out.ResultMetadata)
+	}
+	u.rounds++
+	u.checkLookup(i)
+}
+
+func (u *keyUser) useUntilDeferred(i *keywardtest.Installation) {
+	i.Await("deferred events", func() bool {
+		u.use(i)
+		return u.deferred()
+	})
+}
+
+// check requires that no events are deferred.
+func (u *keyUser) check(i *keywardtest.Installation) {
+	u.t.Helper()
+	u.checkLastUse(i)
+	u.checkLookup(i)
+
+	for _, table := range []string{"kms_key_use", "trail_minute"} {
+		if got, want := u.number(`SELECT sum(succeeded) FROM `+table), u.rounds*len(u.keys); got != want {
+			u.t.Errorf("%s has %d calls, want %d", table, got, want)
+		}
+	}
+}
+
+func (u *keyUser) checkLastUse(i *keywardtest.Installation) {
+	u.t.Helper()
+	out := must.Get(i.KMS().GetKeyLastUsage(u.t.Context(), &kms.GetKeyLastUsageInput{KeyId: u.lastKey()}))
+	if got := aws.ToString(out.KeyLastUsage.KmsRequestId); got != u.lastRequest {
+		u.t.Errorf("the last use is request %q, want %q", got, u.lastRequest)
+	}
+}
+
+func (u *keyUser) checkLookup(i *keywardtest.Installation) {
+	u.t.Helper()
+	client := cloudtrail.NewFromConfig(i.Config(), func(o *cloudtrail.Options) {
+		o.Retryer = retry.AddWithMaxAttempts(retry.NewStandard(), 10) // two lookups per second are allowed
+	})
+	out := must.Get(client.LookupEvents(u.t.Context(), &cloudtrail.LookupEventsInput{
+		LookupAttributes: []types.LookupAttribute{{AttributeKey: "ResourceName", AttributeValue: u.lastKey()}},
+	}))
+
+	found := 0
+	for _, e := range out.Events {
+		if *e.EventName == "Encrypt" {
+			found++
+		}
+	}
+	if found != u.rounds {
+		u.t.Errorf("found %d of the key's %d events", found, u.rounds)
+	}
+}

@@ -1,0 +1,115 @@
+package cloudtrail
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
+
+	"keyward/internal/base/delay"
+)
+
+// The index and the usage counts are sorted by key, so indexing each transaction's events would
+// rewrite a database page for every key in them. Events with many keys or callers are therefore
+// stored as deferred segments, each with a summary that readers consult. RunIndexing moves the
+// summaries into the tables in large, sorted batches.
+
+const (
+	// fewTerms is the number of deferrable terms that are still indexed immediately. A key has two,
+	// and so does a caller.
+	fewTerms = 32
+
+	// A batch is indexed when it has batchEvents, is batchAge old, or has not grown for batchIdle.
+	// Larger batches write less, but take more memory, and slow down lookups and shutdown.
+	batchEvents = 250_000
+	batchAge    = 5 * time.Minute
+	batchIdle   = 30 * time.Second
+
+	// maxDeferred is the number of deferred events beyond which new ones are indexed immediately.
+	// That slows down packing, and finally throttles callers.
+	maxDeferred = 2 * batchEvents
+)
+
+// deferrable reports whether an attribute can have thousands of values.
+func (a attribute) deferrable() bool {
+	return a.key == types.LookupAttributeKeyResourceName ||
+		a.key == types.LookupAttributeKeyUsername ||
+		a.key == types.LookupAttributeKeyAccessKeyId
+}
+
+// worthDeferring reports whether segments have more than fewTerms different deferrable terms.
+func worthDeferring(segments []*Segment) bool {
+	seen := make(map[int64]bool)
+	for _, s := range segments {
+		for _, term := range s.Deferrable {
+			seen[term] = true
+			if len(seen) > fewTerms {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayDefer reports whether new segments may be deferred. Indexing them immediately is always
+// correct, so an error means no.
+func (s *Service) mayDefer(ctx context.Context) bool {
+	if !s.config.DeferIndexing {
+		return false
+	}
+
+	deferred, err := s.config.Store.Deferred(ctx)
+	return err == nil && !deferred.EarlierNodes && deferred.Events < maxDeferred
+}
+
+// RunIndexing indexes deferred segments until ctx ends. Only one node needs to do this.
+func (s *Service) RunIndexing(ctx context.Context) {
+	var batch batchTimer
+
+	for pause := time.Duration(0); delay.Sleep(ctx, pause); {
+		deferred, err := s.config.Store.Deferred(ctx)
+		if err == nil && batch.due(deferred, time.Now()) {
+			err = s.config.Store.IndexDeferred(ctx)
+			batch.restart(time.Now())
+		}
+
+		pause = packInterval
+		if err != nil && ctx.Err() == nil {
+			s.config.Log.Error("indexing the audit log failed and will be retried; no event is lost",
+				"error", err)
+			pause *= 5
+		}
+	}
+}
+
+// batchTimer decides when deferred segments are indexed. With the zero value, they are due.
+type batchTimer struct {
+	began, grew time.Time
+	events      int64
+}
+
+func (b *batchTimer) restart(now time.Time) { *b = batchTimer{began: now, grew: now} }
+
+func (b *batchTimer) due(deferred Deferred, now time.Time) bool {
+	if deferred.Events == 0 {
+		b.restart(now)
+		return false
+	}
+	if deferred.Events != b.events {
+		b.events, b.grew = deferred.Events, now
+	}
+
+	return deferred.EarlierNodes || deferred.Events >= batchEvents ||
+		now.Sub(b.began) >= batchAge || now.Sub(b.grew) >= batchIdle
+}
+
+// FlushIndex completes all deferred work on the index. A process calls it before it exits, because
+// the next one may be of a release that does not read summaries.
+func (s *Service) FlushIndex(ctx context.Context) error {
+	if err := errors.Join(s.config.Store.IndexDeferred(ctx), s.removeStaleTerms(ctx)); err != nil {
+		return fmt.Errorf("cloudtrail: indexing events: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,26 @@
+//go:build long
+
+package cloudtrail_test
+
+import (
+	"database/sql"
+	"log/slog"
+	"testing"
+
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/storage/postgres"
+	"keyward/internal/storage/postgrestest"
+	"keyward/internal/storage/sqlstore"
+)
+
+func TestIndexMatchesModelOnNodes(t *testing.T) {
+	simulate(t, func(t *testing.T, seed uint64) *simulation {
+		url := postgrestest.Database(t, "")
+		options := postgres.NodeOptions{Log: slog.New(slog.DiscardHandler)}
+
+		return newSimulation(t, seed, must.Get(sql.Open("pgx", url)), 2, func() (*sqlstore.DB, func() error) {
+			node := must.Get(postgres.Join(t.Context(), url, options))
+			return node.DB, node.Close
+		})
+	})
+}
