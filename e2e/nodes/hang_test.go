@@ -15,8 +15,8 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// endTime is three times the limit for a call that begins while the database hangs.
-const endTime = 3 * 2 * time.Second
+// endTime is twice the limit for a call that begins while the database hangs.
+const endTime = 2 * 3 * time.Second
 
 // TestHangingDatabase stops all processes of the database. No call may hang, and all succeed when it goes on.
 func TestHangingDatabase(t *testing.T) {

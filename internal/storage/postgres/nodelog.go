@@ -22,7 +22,7 @@ var ErrGivenUp = errors.New("this node was evicted by the other nodes and has no
 const (
 	// recordTime limits how long a call waits for its event. With a spool, the limit is spooledRecordTime, because only a slow disk can
 	// use it up.
-	recordTime        = time.Second
+	recordTime        = batchTime
 	spooledRecordTime = 10 * time.Second
 	// batchTime limits how long a batch is sent again after its connection broke, and sendTime each attempt.
 	batchTime = 2 * time.Second

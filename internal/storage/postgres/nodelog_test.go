@@ -39,6 +39,22 @@ func TestLostAnswersOfEvents(t *testing.T) {
 	}
 }
 
+// TestCallWaitsForASecondAttempt stalls the first attempt to store an event until it times out.
+func TestCallWaitsForASecondAttempt(t *testing.T) {
+	db := join(t, postgrestest.Database(t, ""))
+	must(db.log.write.Exec(`CREATE SEQUENCE attempts;
+		CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF nextval('attempts') = 1 THEN PERFORM pg_sleep(1.1); END IF;
+			RETURN NEW;
+		END $$;
+		CREATE TRIGGER stall BEFORE INSERT ON audit_batch FOR EACH ROW EXECUTE FUNCTION stall()`))
+
+	noError(t, db.Record(t.Context(), &audit.Event{ID: "slow", Name: "Test"}))
+	if got := storagetest.EventIDs(t, db.DB); !slices.Equal(got, []string{"slow"}) {
+		t.Errorf("events %q", got)
+	}
+}
+
 // TestEventsSentAgain sends a batch again after another node has packed it, and after a later one.
 func TestEventsSentAgain(t *testing.T) {
 	url := postgrestest.Database(t, "")
