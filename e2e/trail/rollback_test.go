@@ -92,6 +92,7 @@ func TestBackupHasDeferredEvents(t *testing.T) {
 
 	u.useUntilDeferred(node)
 	node.Shell(t.TempDir(), `set -e
+		umask 077
 		echo 'the passphrase of this backup' >passphrase
 		flags="--passphrase-file passphrase --seal-key $SEAL_KEY"
 		keyward admin backup --to all.kwb --database "$DATABASE" $flags

@@ -10,8 +10,8 @@ import (
 	"keyward/internal/services/cloudtrail"
 )
 
-// finishTimeout limits the indexing of events, and then the delivery of the trail's files, when the installation closes.
-const finishTimeout = 20 * time.Second
+// lastDeliveryTimeout limits the indexing of events and the delivery of the trail's files when the installation closes.
+const lastDeliveryTimeout = 20 * time.Second
 
 // openTrail starts the audit trail, whose files are delivered to a directory. An empty dir means that this process delivers none. shared is
 // set if other processes use the database. openTrail runs before the services are opened, so that the trail is closed after them and also
@@ -33,15 +33,16 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 		},
 	})
 	i.onClose(func() error {
-		if i.work.IsClosed() {
-			return nil
+		finish := i.trail.Deliver
+		if dir == "" || i.work.IsClosed() || i.horizon.Outvoted() {
+			finish = i.trail.FlushIndex
 		}
 
-		// The events are in the database, so the next start can do the rest.
-		i.finishTrail(i.trail.FlushIndex, "indexing the audit log failed; "+
-			"before a rollback, start and stop this version once more")
-		if dir != "" && !i.horizon.Outvoted() {
-			i.finishTrail(i.trail.Deliver, "delivering the audit trail failed; the next start delivers the rest")
+		ctx, cancel := context.WithTimeout(context.Background(), lastDeliveryTimeout)
+		defer cancel()
+		if err := finish(ctx); err != nil { // the events are in the database
+			i.common.Log.Error("indexing or delivering the audit trail failed; the next start does the rest",
+				"error", err)
 		}
 		return nil
 	})
@@ -51,13 +52,4 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 	i.kind.alone("segments", i.work.WhileOpen(i.trail.MergeSegments))
 	i.kind.alone("index", lease.Unfenced(i.work.WhileOpen(i.trail.RunIndexing)))
 	return nil
-}
-
-func (i *core) finishTrail(step func(context.Context) error, failure string) {
-	ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
-	defer cancel()
-
-	if err := step(ctx); err != nil {
-		i.common.Log.Error(failure, "error", err)
-	}
 }

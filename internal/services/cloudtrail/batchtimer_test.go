@@ -19,7 +19,7 @@ func TestBatchTimer(t *testing.T) {
 		"growing":      {batchAge - time.Second, Deferred{Events: 2}, false},
 		"old":          {batchAge, Deferred{Events: 2}, true},
 		"idle":         {batchIdle, Deferred{Events: 1}, true},
-		"full":         {time.Second, Deferred{Events: batchEvents}, true},
+		"full":         {time.Second, Deferred{Events: batchEvents()}, true},
 		"earlier node": {time.Second, Deferred{Events: 2, EarlierNodes: true}, true},
 		"empty":        {batchAge, Deferred{EarlierNodes: true}, false},
 	} {

@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 
 	"keyward/internal/base/delay"
+	"keyward/internal/base/memory"
 )
 
 // The index and the usage counts are sorted by key, so indexing each transaction's events would
@@ -22,15 +23,20 @@ const (
 	fewTerms = 32
 
 	// A batch is indexed when it has batchEvents, is batchAge old, or has not grown for batchIdle.
-	// Larger batches write less, but take more memory, and slow down lookups and shutdown.
-	batchEvents = 250_000
-	batchAge    = 5 * time.Minute
-	batchIdle   = 30 * time.Second
-
-	// maxDeferred is the number of deferred events beyond which new ones are indexed immediately.
-	// That slows down packing, and finally throttles callers.
-	maxDeferred = 2 * batchEvents
+	batchAge  = 5 * time.Minute
+	batchIdle = 30 * time.Second
 )
+
+// batchEvents returns the size of a full batch. Larger batches write less, but take more memory,
+// and slow down lookups and shutdown.
+func batchEvents() int64 {
+	const most, bytesPerEvent, percentOfLimit = 250_000, 400, 8
+	return memory.Part(percentOfLimit, most*bytesPerEvent) / bytesPerEvent
+}
+
+// maxDeferred returns the number of waiting events beyond which work is no longer deferred. That
+// slows down packing, and finally throttles callers.
+func maxDeferred() int64 { return 2 * batchEvents() }
 
 // deferrable reports whether an attribute can have thousands of values.
 func (a attribute) deferrable() bool {
@@ -61,7 +67,7 @@ func (s *Service) mayDefer(ctx context.Context) bool {
 	}
 
 	deferred, err := s.config.Store.Deferred(ctx)
-	return err == nil && !deferred.EarlierNodes && deferred.Events < maxDeferred
+	return err == nil && !deferred.EarlierNodes && deferred.Events < maxDeferred()
 }
 
 // RunIndexing indexes deferred segments until ctx ends. Only one node needs to do this.
@@ -71,8 +77,9 @@ func (s *Service) RunIndexing(ctx context.Context) {
 	for pause := time.Duration(0); delay.Sleep(ctx, pause); {
 		deferred, err := s.config.Store.Deferred(ctx)
 		if err == nil && batch.due(deferred, time.Now()) {
-			err = s.config.Store.IndexDeferred(ctx)
-			batch.restart(time.Now())
+			if err = s.config.Store.IndexDeferred(ctx); err == nil {
+				batch.restart(time.Now())
+			}
 		}
 
 		pause = packInterval
@@ -101,7 +108,7 @@ func (b *batchTimer) due(deferred Deferred, now time.Time) bool {
 		b.events, b.grew = deferred.Events, now
 	}
 
-	return deferred.EarlierNodes || deferred.Events >= batchEvents ||
+	return deferred.EarlierNodes || deferred.Events >= batchEvents() ||
 		now.Sub(b.began) >= batchAge || now.Sub(b.grew) >= batchIdle
 }
 

@@ -113,7 +113,7 @@ func (s *Service) Deliver(ctx context.Context) error {
 		return errWrongClock
 	}
 	if err := s.CatchUp(ctx); err != nil {
-		return err
+		return errors.Join(err, s.FlushIndex(ctx))
 	}
 	return errors.Join(s.FlushIndex(ctx), s.deliverAll(ctx))
 }

@@ -51,8 +51,8 @@ type Segment struct {
 
 	Minutes []Minute
 
-	// Summary is set if indexing is deferred; see deferred.go. Such a segment has no IDs, and the
-	// length of a summary is never that of a list of IDs.
+	// Summary is set if indexing is deferred; see deferred.go. Storage keeps it in place of IDs, and
+	// returns it there. Its length is never that of a list of IDs.
 	Summary    []byte
 	Deferrable []int64 // the Terms that a summary would have
 }

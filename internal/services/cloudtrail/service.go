@@ -79,6 +79,7 @@ type Service struct {
 	wake    chan struct{} // for Run; capacity 1
 	moved   chan struct{} // for RunRemoval; capacity 1
 	totals  keptTotals
+	summing sync.Mutex // keeps the long queries of DayTotals from taking all database connections
 	bound   backlogBound
 	stale   staleTerms
 

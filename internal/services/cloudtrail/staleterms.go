@@ -12,7 +12,7 @@ import (
 type staleTerms struct {
 	mu       sync.Mutex
 	segments []*Segment // only Seq, Last, Count and Terms are set
-	events   int
+	events   int64
 	since    time.Time
 }
 
@@ -25,7 +25,7 @@ func (t *staleTerms) add(segments []*Segment) {
 	}
 	t.segments = append(t.segments, segments...)
 	for _, s := range segments {
-		t.events += s.Count
+		t.events += int64(s.Count)
 	}
 }
 
@@ -33,7 +33,14 @@ func (t *staleTerms) due() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	return t.events >= batchEvents || t.events > 0 && time.Since(t.since) >= batchAge
+	return t.events >= batchEvents() || t.events > 0 && time.Since(t.since) >= batchAge
+}
+
+func (t *staleTerms) full() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	return t.events >= maxDeferred()
 }
 
 func (t *staleTerms) take() []*Segment {
@@ -47,7 +54,7 @@ func (t *staleTerms) take() []*Segment {
 
 // withholdTerms takes the terms that staleTerms should collect from segments.
 func (s *Service) withholdTerms(segments []*Segment) (withheld []*Segment) {
-	if !s.config.DeferIndexing || !worthDeferring(segments) {
+	if !s.config.DeferIndexing || s.stale.full() || !worthDeferring(segments) {
 		return nil
 	}
 

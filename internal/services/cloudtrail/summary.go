@@ -47,7 +47,7 @@ func (s *Segment) summarize() {
 		w.number(use.Last)
 	}
 
-	if (len(w.data)+crc32.Size)%idPrefixSize == 0 {
+	if (len(w.data)+crc32.Size)%idPrefixSize == 0 { // see Segment.Summary
 		w.data = append(w.data, 0)
 	}
 	s.Summary = binary.BigEndian.AppendUint32(w.data, crc32.ChecksumIEEE(w.data))

@@ -22,6 +22,10 @@ func (s *Service) DayTotals(ctx context.Context, scope arn.Scope, first, last in
 	if since, err = s.countedSince(ctx); err != nil {
 		return nil, since, err
 	}
+
+	s.summing.Lock()
+	defer s.summing.Unlock()
+
 	kept := s.totals.at(now)
 	for day := first; day <= last; day++ { // a query for each day keeps them short, also with many keys
 		key := scopedDay{scope, day}

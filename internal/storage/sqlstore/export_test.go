@@ -38,6 +38,8 @@ var (
 	SegmentsWithID      = segmentsWithID + latestFirst
 	SmallSegments       = smallSegments
 	Successors          = successors
+	DeferredSegments    = `SELECT s.seq` + deferredSegments + ofScope + during + latestFirst
+	DeleteTerms         = (*Dialect).deleteTerms
 )
 
 // ListGrants returns the statement for a page of a key's grants.

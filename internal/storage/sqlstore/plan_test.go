@@ -44,6 +44,8 @@ func TestQueriesAreServedByIndexes(t *testing.T) {
 		{sqlstore.LongSegments, "s USING INDEX trail_segment_long (last_ms>?)"},
 		{sqlstore.MediumSegments, "s USING INDEX trail_segment_medium (last_ms>? AND last_ms<?)"},
 		{sqlstore.SegmentsWithID, "s USING INDEX trail_segment_ids (last_ms>?)"},
+		{sqlstore.DeferredSegments, "s USING INDEX trail_segment_ids (last_ms>?)"},
+		{sqlstore.DeleteTerms(&sqlite.Dialect), "trail_term USING PRIMARY KEY (term=? AND last_ms=? AND segment=?)"},
 		{sqlstore.SmallSegments, "s USING INDEX trail_segment_small (file=? AND account=? AND region=?)"},
 		{sqlstore.Successors, "trail_segment USING COVERING INDEX trail_segment_file (file=? AND account=? AND region=? AND seq>?)"},
 		{sqlstore.TrailAccounts, "f USING COVERING INDEX trail_file_scope (account>?)"},

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -45,8 +46,8 @@ func (t Trail) Deferred(ctx context.Context) (d cloudtrail.Deferred, err error) 
 	return d, err
 }
 
-// deferred calls yield with the deferred segments that meet a condition. Their Terms are those of
-// the summary, and their Uses those that kms_key_use lacks. They have no Data.
+// deferred calls yield with the deferred segments that meet a condition, by Seq. Their Terms are
+// those of the summary, and their Uses those that kms_key_use lacks. They have no Data.
 func (s *snapshot) deferred(yield func(*cloudtrail.Segment), condition string, args ...any) error {
 	progress, err := s.progress()
 	if err != nil {
@@ -57,6 +58,7 @@ func (s *snapshot) deferred(yield func(*cloudtrail.Segment), condition string, a
 	if err != nil {
 		return err
 	}
+	slices.SortFunc(found, func(a, b *cloudtrail.Segment) int { return cmp.Compare(a.Seq, b.Seq) })
 
 	for _, segment := range found {
 		if segment.ReadSummary() != nil {
@@ -123,6 +125,10 @@ func (t transaction) saveProgress(p indexProgress) error {
 	return t.exec(`INSERT INTO kms_key_use
 		(day, last_ms, key_id, account, region, principal, operation, succeeded, refused)
 		VALUES (`+progressDay+`, ?, ?, '', '', '', '', 0, 0)`, p.segment, p.keyID)
+}
+
+func (t Trail) forgetProgress(ctx context.Context) error {
+	return t.change(ctx, nil, func(tx transaction) error { return tx.exec(deleteProgress) })
 }
 
 // deferredMatches merges deferred segments into the results of a search in the index.

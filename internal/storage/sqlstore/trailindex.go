@@ -1,7 +1,6 @@
 package sqlstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -13,7 +12,7 @@ import (
 
 const (
 	// usesPerGroup and segmentsPerGroup limit a transaction of countAtomically.
-	usesPerGroup     = 20_000
+	usesPerGroup     = 10_000
 	segmentsPerGroup = 500
 
 	// segmentsPerStep limits a transaction of countInSteps, because SQLite rewrites each row whole.
@@ -44,48 +43,60 @@ func (t Trail) IndexDeferred(ctx context.Context) error {
 		return ctx.Err()
 	}
 
-	for {
-		resumed, err := t.indexBatch(ctx)
-		if errors.Is(err, fault.ErrConflict) { // another node has indexed or pruned some segments
-			continue
-		}
-		if err != nil || !resumed {
-			return err
+	var interrupted indexProgress
+	err := t.read.snapshot(ctx, func(s *snapshot) (err error) {
+		interrupted, err = s.progress()
+		return err
+	})
+	if err == nil && interrupted.segment != 0 { // its progress does not apply to newer segments
+		err = t.indexBatch(ctx, interrupted.segment)
+		if err == nil {
+			err = t.forgetProgress(ctx)
 		}
 	}
+	if err != nil {
+		return err
+	}
+	return t.indexBatch(ctx, math.MaxInt64)
 }
 
-// indexBatch finishes an interrupted batch, or else indexes all deferred segments.
-func (t Trail) indexBatch(ctx context.Context) (resumed bool, _ error) {
-	groups, resumed, err := t.readBatch(ctx)
-	if err != nil || len(groups) == 0 && !resumed {
-		return false, err
+// indexBatch indexes the deferred segments up to a Seq.
+func (t Trail) indexBatch(ctx context.Context, newest int64) error {
+	groups, err := t.readBatch(ctx, newest)
+	if err != nil || len(groups) == 0 {
+		return err
 	}
 
-	// Terms come first. Unlike counts, they can be added twice.
 	var segments []*cloudtrail.Segment
 	for _, g := range groups {
 		segments = append(segments, g.segments...)
 	}
+	newest = segments[len(segments)-1].Seq
+
+	// Terms come first. Unlike counts, they can be added twice.
 	if err := t.changeTermsInSteps(ctx, t.dialect.insertTerms(), termRows(segments...)); err != nil {
-		return false, err
+		return err
+	}
+	if t.dialect.SingleWriter {
+		return t.countInSteps(ctx, groups[0])
 	}
 
-	count := t.countAtomically
-	if t.dialect.SingleWriter {
-		count = t.countInSteps
-	}
+	overtaken := false // another node has indexed or pruned a part of a group
 	for _, g := range groups {
-		if err := count(ctx, g); err != nil {
-			return false, err
+		if err := t.countAtomically(ctx, g); errors.Is(err, fault.ErrConflict) {
+			overtaken = true
+		} else if err != nil {
+			return err
 		}
 	}
-
-	return resumed, t.change(ctx, nil, func(tx transaction) error { return tx.exec(deleteProgress) })
+	if overtaken {
+		return t.indexBatch(ctx, newest)
+	}
+	return nil
 }
 
-// readBatch returns a single group if the database has a single writer.
-func (t Trail) readBatch(ctx context.Context) (groups []*indexGroup, resumed bool, err error) {
+// readBatch returns the segments in order, and in a single group if the database has a single writer.
+func (t Trail) readBatch(ctx context.Context, newest int64) (groups []*indexGroup, err error) {
 	var last *indexGroup
 	add := func(segment *cloudtrail.Segment) {
 		if last == nil || last.full() && !t.dialect.SingleWriter {
@@ -96,15 +107,8 @@ func (t Trail) readBatch(ctx context.Context) (groups []*indexGroup, resumed boo
 		last.uses.add(segment)
 	}
 
-	err = t.read.snapshot(ctx, func(s *snapshot) error {
-		progress, err := s.progress()
-		if err != nil {
-			return err
-		}
-		resumed = progress.segment != 0
-		return s.deferred(add, ` AND s.seq <= ?`, cmp.Or(progress.segment, math.MaxInt64))
-	})
-	return groups, resumed, err
+	err = t.read.snapshot(ctx, func(s *snapshot) error { return s.deferred(add, ` AND s.seq <= ?`, newest) })
+	return groups, err
 }
 
 // countAtomically counts the uses of a group and marks its segments in one transaction, because
@@ -124,11 +128,9 @@ func (t Trail) countAtomically(ctx context.Context, g *indexGroup) error {
 
 // countInSteps does the work of countAtomically in short transactions, for a database where all
 // other changes wait for them. Each stores its indexProgress, so that no use is counted twice.
+// Release 0.7.0 ignores the progress, and would count the uses of an interrupted batch again.
 func (t Trail) countInSteps(ctx context.Context, g *indexGroup) error {
-	var newest int64
-	for _, s := range g.segments {
-		newest = max(newest, s.Seq)
-	}
+	newest := g.segments[len(g.segments)-1].Seq
 
 	for uses := g.uses.sorted(); len(uses) > 0; {
 		n := min(rowsPerStep, len(uses))
@@ -161,5 +163,5 @@ func (t Trail) countInSteps(ctx context.Context, g *indexGroup) error {
 			return err
 		}
 	}
-	return nil
+	return t.forgetProgress(ctx)
 }

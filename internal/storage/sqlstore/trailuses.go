@@ -48,8 +48,8 @@ func (sums useSums) addUse(scope arn.Scope, use cloudtrail.KeyUse) {
 	sum.Last = max(sum.Last, use.Last)
 }
 
-// sorted returns the rows by key ID, and then the newest day first. All nodes use this order, so
-// that they cannot deadlock.
+// sorted returns the rows by key ID, and then the newest day first. A fixed order also avoids
+// deadlocks between nodes.
 func (sums useSums) sorted() []*useRow {
 	return slices.SortedFunc(maps.Values(sums), func(a, b *useRow) int {
 		if order := strings.Compare(a.KeyID, b.KeyID); order != 0 {
