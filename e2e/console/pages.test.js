@@ -129,18 +129,42 @@ test('the sign-in page', async () => {
 
 test('pages', t => examine(t, pages))
 
+/**
+ * watchReads returns a function that lets the reads finish which a page has already planned. Lists of
+ * keys are read again up to 20 seconds after a change. The clock does not jump during calls, because a
+ * slow diagnosis would be repeated.
+ *
+ * @param {import('playwright-core').Page} page
+ */
+function watchReads(page) {
+  const responses = /** @type {Promise<unknown>[]} */ ([])
+  page.on('request', request => {
+    if (request.method() === 'POST') responses.push(request.response().then(response => response?.finished()))
+  })
+
+  return async () => {
+    for (let second = 0; second <= 20; second++) {
+      await page.clock.runFor(1000)
+      await callIn(page, 'sts', 'GetCallerIdentity', {})
+      await Promise.all(responses)
+    }
+  }
+}
+
 test('a page at rest makes no calls, and its times age', async () => {
   const page = await (await newContext()).newPage()
   await page.clock.install()
   await page.goto(link)
   await page.getByText('Everything is healthy').waitFor()
   const calls = callsOf(page)
+  const finishReads = watchReads(page)
   await page.goto(`${start}#/${region}/key-stores/${store}`)
   await page.getByText('This key store has no KMS keys yet.').waitFor()
   await page.locator('.repair').getByRole('heading', { name: 'Everything is healthy' }).waitFor()
   // The history shows backups before it has asked for its events.
   await page.getByRole('region', { name: 'History' }).getByRole('link', { name: 'ConnectCustomKeyStore' }).waitFor()
   assert.ok(calls.length <= 12, String(calls))
+  await finishReads()
   calls.length = 0
   // keyward sends a message every 15 seconds, even if nothing has changed. This is how another tab passes it on.
   const stream = await page.evaluateHandle(scripts => import(scripts + 'changes.js'), scripts)
