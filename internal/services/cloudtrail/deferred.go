@@ -25,6 +25,9 @@ const (
 	// A batch is indexed when it has batchEvents, is batchAge old, or has not grown for batchIdle.
 	batchAge  = 5 * time.Minute
 	batchIdle = 30 * time.Second
+
+	// gatherTime is short enough for lookups, which first pack all waiting events.
+	gatherTime = 3 * packInterval
 )
 
 // batchEvents returns the size of a full batch. Larger batches write less, but take more memory,
@@ -68,6 +71,14 @@ func (s *Service) mayDefer(ctx context.Context) bool {
 
 	deferred, err := s.config.Store.Deferred(ctx)
 	return err == nil && !deferred.EarlierNodes && deferred.Events < maxDeferred()
+}
+
+// gathering reports whether the background should skip a round after it has deferred segments.
+// Packing still saves the last use of each key, and in SQLite, more keys at a time share more pages.
+// Nodes do not wait, because each query for a last use reads all their waiting events.
+func (s *Service) gathering(idleSince time.Time) bool {
+	return s.deferring.Load() && !s.config.Shared &&
+		time.Since(idleSince) < gatherTime && s.config.Store.Backlog() < maxBacklog
 }
 
 // RunIndexing indexes deferred segments until ctx ends. Only one node needs to do this.

@@ -88,6 +88,7 @@ type Service struct {
 	packing    sync.Mutex              // held while events are packed
 	packSize   int                     // for the next packer; guarded by packing
 	overtaken  atomic.Bool             // another node has packed the same events
+	deferring  atomic.Bool             // the last transaction has deferred segments
 	attempts   atomic.Int64            // to pack events; counted when they begin
 	unpacked   atomic.Pointer[failure] // the newest one
 	complete   atomic.Int64            // when the directory last had all events that were due, in milliseconds since 1970
@@ -148,17 +149,25 @@ func (s *Service) Wake() {
 func (s *Service) Run(ctx context.Context) {
 	rest := time.NewTimer(0)
 	defer rest.Stop()
+	var idleSince time.Time // zero while there is more to do
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-rest.C:
+			if s.gathering(idleSince) {
+				rest.Reset(packInterval)
+				continue
+			}
 		case <-s.wake:
 		}
 		more, took, err := s.round(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.config.Log.Error("keeping the audit trail; nothing is lost, and it is tried again", "error", err)
 			more = false
+		}
+		if idleSince = time.Now(); more {
+			idleSince = time.Time{}
 		}
 		rest.Reset(s.pauseAfter(more, took))
 	}
@@ -259,6 +268,7 @@ func (s *Service) packNext(ctx context.Context) (progress, error) {
 }
 
 func (s *Service) packOldest(ctx context.Context) (progress, error) {
+	s.deferring.Store(false)
 	var unread error
 	p := newPacker(s.packSize, runtime.GOMAXPROCS(0)/4)
 	p.mayDefer = sync.OnceValue(func() bool { return s.mayDefer(ctx) })
@@ -282,5 +292,6 @@ func (s *Service) packOldest(ctx context.Context) (progress, error) {
 	if err != nil {
 		return progress{}, fmt.Errorf("cloudtrail: packing %d bytes of events: %w", p.size, err)
 	}
+	s.deferring.Store(segments[0].Summary != nil)
 	return progress{upTo, more, oldest}, nil
 }
