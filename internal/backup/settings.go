@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"keyward/internal/base/settings"
 )
 
 // Settings are the flags that the server was running with during a backup. They contain neither
@@ -18,28 +20,25 @@ type Settings struct {
 	Flags map[string][]string `json:"flags"`
 }
 
-// Unsaved are the flags that backups omit: the URL may contain a password, and the others apply to
-// a single startup.
-var Unsaved = []string{"database", "database-from-env", "config", "accept-loss", "temporary"}
-
 var flagName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 
-// unportable are the flags that a restored installation must not inherit. The restore chooses the
-// data directory and the seal, and a seed file could undo changes that the backup contains.
-var unportable = []string{
-	"data", "seal", "seal-key", "seal-passphrase-file", "seed", "hsm-address", "hsm-zone", "endpoint-dir",
-}
-
-// Portable returns the settings that also apply to a restored installation. s may be nil.
-func (s *Settings) Portable() *Settings {
+// Portable returns the settings that also apply to a restored installation. The restore chooses
+// the data directory and the seal, and a seed file could undo changes that the backup contains.
+// s may be nil.
+func (s *Settings) Portable(schema settings.Schema) *Settings {
 	if s == nil {
 		return nil
 	}
 
+	declared := schema("up")
+	maps.Copy(declared, schema("serve"))
+
 	flags := make(map[string][]string)
 	for name, values := range s.Flags {
+		local := declared[name].Is(settings.Unsaved, settings.Unportable, settings.PerHost)
+
 		// A compromised server may have saved anything, including names that are YAML syntax.
-		if flagName.MatchString(name) && !slices.Contains(Unsaved, name) && !slices.Contains(unportable, name) {
+		if flagName.MatchString(name) && !local {
 			flags[name] = slices.Clone(values)
 		}
 	}

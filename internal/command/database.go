@@ -9,7 +9,7 @@ import (
 // databaseFromEnv stands beside every flag --database. For the commands of admin, KEYWARD_DATABASE alone selects nothing, because "up" reads it
 // too, and its installation needs the data directory.
 type databaseFromEnv struct {
-	DatabaseFromEnv bool `help:"Read --database from KEYWARD_DATABASE, so that the password does not appear in the process list."`
+	DatabaseFromEnv bool `help:"Read --database from KEYWARD_DATABASE, so that the password does not appear in the process list." setting:"unsaved"`
 }
 
 // databaseToRead returns the flag --database if --database-from-env is set, and otherwise nil.

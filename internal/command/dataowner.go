@@ -9,6 +9,7 @@ import (
 	"keyward/internal/base/durable"
 	"keyward/internal/base/runas"
 	"keyward/internal/base/servicedir"
+	"keyward/internal/base/settings"
 	"keyward/internal/command/drill"
 	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/installation"
@@ -77,10 +78,13 @@ func (c *serveCommand) guardDirectories(env Env, log *slog.Logger) error {
 	if c.HSMs != "" {
 		evidence = append(evidence, filepath.Join(c.HSMs, "host"))
 	}
-	dirs := []string{c.HSMs, c.Trail, c.OutageDir, c.EndpointDir}
+	var dirs []string
+	for _, s := range c.settings.effective.With(settings.Writable) {
+		dirs = append(dirs, s.Values...)
+	}
 	for _, dir := range dirs {
 		parent := filepath.Dir(filepath.Clean(dir))
-		if dir != "" && (isPackagedData(dir) || isPackagedData(parent)) {
+		if isPackagedData(dir) || isPackagedData(parent) {
 			evidence = append(evidence, dir+"/", parent+"/")
 		}
 	}

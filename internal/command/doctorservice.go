@@ -36,7 +36,7 @@ func (e *serviceExaminer) refine(
 		return checks
 	}
 	if e.facts != nil {
-		if unit, err := systemd.LoadUnit(ctx, s.Backup.Name); err == nil { // it may have run again
+		if unit, err := s.Backup.Reload(ctx); err == nil { // it may have run again
 			e.noteBackup(unit)
 		}
 		return diagnosis.ExamineService(checks, *e.facts)

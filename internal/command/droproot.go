@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"keyward/internal/base/runas"
+	"keyward/internal/base/settings"
 )
 
 // resources are what a command uses after it has dropped root. Empty paths are ignored.
@@ -29,19 +29,22 @@ var databaseFiles = regexp.MustCompile(`(?:host|file|cert|key)=([^&\s]+)`)
 
 // resources lists what a server's settings refer to. dirs are the directories that it writes to.
 func (c *configuration) resources(env Env, dirs ...string) resources {
-	r := resources{writes: dirs, config: c.text}
+	r := resources{writes: dirs}
+	if c.file != nil {
+		r.config = c.file.Text
+	}
 
 	for name, s := range c.effective {
 		switch {
-		case len(s.values) == 0 || name == "config":
-		case s.flag.PlaceHolder == "FILE":
-			r.reads = append(r.reads, s.values...)
-		case strings.HasSuffix(name, "listen"):
-			r.listen = append(r.listen, s.values...)
+		case len(s.Values) == 0 || name == "config":
+		case s.Is(settings.FilePath):
+			r.reads = append(r.reads, s.Values...)
+		case s.Is(settings.Address):
+			r.listen = append(r.listen, s.Values...)
 		case name == "seal":
 			r.device = true
 		case name == "database":
-			for _, match := range databaseFiles.FindAllStringSubmatch(s.values[0], -1) {
+			for _, match := range databaseFiles.FindAllStringSubmatch(s.Values[0], -1) {
 				r.reads = append(r.reads, match[1])
 			}
 			for _, variable := range []string{"PGPASSFILE", "PGSSLKEY", "PGSSLCERT", "PGSSLROOTCERT"} {

@@ -24,17 +24,17 @@ import (
 
 // endpointFlags are the flags that `keyward up` and `keyward serve` share.
 type endpointFlags struct {
-	Listen       string        `group:"network" help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR"`
-	Dev          bool          `group:"test" help:"Enable test features: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack tags, fixed secrets in \"admin seed\", and policies that refer to nonexistent accounts."`
-	Region       string        `group:"accounts" help:"The Region for the example key store and the env file. Clients can use any Region. Cannot be changed after the first startup." absent:"us-east-1" placeholder:"REGION"`
-	Account      string        `group:"accounts" help:"The 12-digit ID of the management account. Cannot be changed after the first startup." absent:"111122223333" placeholder:"NUMBER"`
+	Listen       string        `group:"network" help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR" setting:"address"`
+	Dev          bool          `group:"test" help:"Enable test features: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack tags, fixed secrets in \"admin seed\", and policies that refer to nonexistent accounts." setting:"test-only"`
+	Region       string        `group:"accounts" help:"The Region for the example key store and the env file. Clients can use any Region. Cannot be changed after the first startup." absent:"us-east-1" placeholder:"REGION" setting:"permanent"`
+	Account      string        `group:"accounts" help:"The 12-digit ID of the management account. Cannot be changed after the first startup." absent:"111122223333" placeholder:"NUMBER" setting:"permanent"`
 	Organization string        `group:"accounts" help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. The ID is stored and applies to all nodes." absent:"generated on first startup" placeholder:"ID"`
 	SettleTime   time.Duration `group:"test" help:"How long multi-Region keys stay in the Creating and Updating states. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
 	sealFlags
 	RequireProofs bool `group:"seals" help:"Start only if the database has integrity protection (see \"admin rotate-root-key --adopt\"). New installations do not need this flag."`
 
 	Audit       string   `group:"trail" help:"The audit logging mode. In durable mode, each response waits until its audit event is on disk. In relaxed mode, read-only requests do not wait, so a crash can lose about the last 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
-	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit log. The bucket name is recorded in signed digest files, so it cannot be changed after the first startup." absent:"trail" placeholder:"BUCKET"`
+	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit log. The bucket name is recorded in signed digest files, so it cannot be changed after the first startup." absent:"trail" placeholder:"BUCKET" setting:"permanent"`
 	TrailDays   dayCount `group:"trail" help:"Keep audit log files only for today and the previous N days. Days without log files are not counted." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
 
 	Quota          map[string]int     `group:"limits" help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
@@ -54,7 +54,7 @@ type endpointFlags struct {
 
 	ConsoleHost string `group:"network" help:"The host name of a TLS proxy in front of /console/ and /metrics." placeholder:"HOST"`
 	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
-	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE"`
+	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE" setting:"secret-file"`
 
 	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients must trust the CA certificate, endpoint.crt, which is written to the data directory (or to a node's --endpoint-dir)."`
 	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST"`
@@ -64,7 +64,7 @@ type endpointFlags struct {
 	ACMECA         string   `group:"tls" name:"acme-ca" help:"The PEM file with the root certificate of a private ACME CA." placeholder:"FILE"`
 	ACMEEmail      string   `group:"tls" name:"acme-email" help:"The contact address of the ACME account." placeholder:"ADDRESS"`
 	ACMEBindingID  string   `group:"tls" name:"acme-eab-id" help:"The key ID, if the ACME CA requires an external account binding." placeholder:"ID"`
-	ACMEBindingKey string   `group:"tls" name:"acme-eab-key-file" help:"The file with the HMAC key of --acme-eab-id." placeholder:"FILE"`
+	ACMEBindingKey string   `group:"tls" name:"acme-eab-key-file" help:"The file with the HMAC key of --acme-eab-id." placeholder:"FILE" setting:"secret-file"`
 }
 
 // common returns the configuration that the flags set.

@@ -97,7 +97,7 @@ func summarizeBackup(file backup.File) string {
 
 // reportSavedSettings prints the original's settings in the format of --config.
 func reportSavedSettings(env Env, saved *backup.Settings) {
-	settings := saved.Portable()
+	settings := saved.Portable(schemaOf(newParser(env)))
 	switch {
 	case settings == nil:
 		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. Start the restored "+

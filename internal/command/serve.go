@@ -18,20 +18,20 @@ import (
 // serveCommand is `keyward serve`.
 type serveCommand struct {
 	configFlag
-	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL"`
+	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL" setting:"storage permanent unsaved"`
 	databaseFromEnv
-	Trail      string `group:"trail" help:"Write audit log files to this directory. Each node's directory receives the files from all nodes." placeholder:"DIR"`
-	HSMs       string `group:"hsms" name:"hsms" help:"Run software HSMs on this host, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR"`
-	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other hosts reach this host's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP"`
-	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this host's Availability Zone." absent:"the zone with the fewest hosts, or a zone with a pending HSM" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER"`
+	Trail      string `group:"trail" help:"Write audit log files to this directory. Each node's directory receives the files from all nodes." placeholder:"DIR" setting:"writable"`
+	HSMs       string `group:"hsms" name:"hsms" help:"Run software HSMs on this host, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR" setting:"storage writable"`
+	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other hosts reach this host's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP" setting:"per-host address"`
+	HSMZone    string `group:"hsms" name:"hsm-zone" help:"The letter of this host's Availability Zone." absent:"the zone with the fewest hosts, or a zone with a pending HSM" env:"KEYWARD_HSM_ZONE" placeholder:"LETTER" setting:"per-host"`
 	endpointFlags
-	EndpointDir string `group:"tls" help:"Write the node's local address and certificate to this directory. If you specify --tls-self-signed, the CA certificate (endpoint.crt) is also written there." env:"KEYWARD_ENDPOINT_DIR" placeholder:"DIR"`
+	EndpointDir string `group:"tls" help:"Write the node's local address and certificate to this directory. If you specify --tls-self-signed, the CA certificate (endpoint.crt) is also written there." env:"KEYWARD_ENDPOINT_DIR" placeholder:"DIR" setting:"writable unportable"`
 
-	Seed  string        `hidden:"" help:"Not supported by this command. Use \"admin seed\" instead."`
+	Seed  string        `hidden:"" help:"Not supported by this command. Use \"admin seed\" instead." setting:"unportable"`
 	Drain time.Duration `group:"network" help:"How long to keep serving after SIGTERM. Meanwhile /readyz returns 503, so that load balancers switch to healthy nodes." default:"5s" placeholder:"DURATION"`
 
 	OutageGrace time.Duration `group:"outages" help:"How long to keep serving cryptographic requests during a database outage, at most 10m. During this grace period, a partitioned node may still accept revoked keys and credentials. Requires --outage-dir." absent:"no grace period" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
-	OutageDir   string        `group:"outages" help:"Buffer audit events in this directory during a database outage. Each node requires its own directory." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR"`
+	OutageDir   string        `group:"outages" help:"Buffer audit events in this directory during a database outage. Each node requires its own directory." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR" setting:"writable"`
 	logFlags
 }
 

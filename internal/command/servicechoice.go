@@ -22,7 +22,7 @@ import (
 // serviceVariable selects a service explicitly, or turns discovery off with the value "none".
 const serviceVariable = "KEYWARD_SERVICE"
 
-// findService has the signature of systemd.Find.
+// findService is systemd.Find with the schema filled in.
 type findService func(ctx context.Context, unit string) (*systemd.Service, error)
 
 // selection is what the operator has specified about the installation.

@@ -29,8 +29,10 @@ func newShell(t *testing.T) (Env, findService) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 
+	flags := schemaOf(newParser(Env{}))("up")
+	args := []string{"--data=/service", "--seal-key=/service.key"}
 	service := &systemd.Service{
-		Unit:    &systemd.Unit{Name: systemd.SingleHost, Args: []string{"--data=/service", "--seal-key=/service.key"}},
+		Unit:    &systemd.Unit{Name: systemd.SingleHost, Settings: flags.Load(args, nil, nil)},
 		Backup:  &systemd.Unit{},
 		Account: runas.Account{UID: os.Geteuid()},
 	}

@@ -53,7 +53,7 @@ func runCommand(ctx context.Context, parsed *kong.Context, env Env) error {
 	}
 
 	line := commandLine{parsed}
-	target, err := chooseService(ctx, line, env, systemd.Find)
+	target, err := chooseService(ctx, line, env, line.findService)
 	if doctor, ok := line.command().(*doctorCommand); ok {
 		doctor.serviceErr = err // the doctor has its own exit status and JSON for failures
 	} else if err != nil {
@@ -67,6 +67,10 @@ func runCommand(ctx context.Context, parsed *kong.Context, env Env) error {
 		return err
 	}
 	return target.explain(target.run(ctx, line, env), env)
+}
+
+func (c commandLine) findService(ctx context.Context, unit string) (*systemd.Service, error) {
+	return systemd.Find(ctx, schemaOf(c.Kong), unit)
 }
 
 func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err error) {

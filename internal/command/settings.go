@@ -8,42 +8,14 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"keyward/internal/backup"
+	"keyward/internal/base/settings"
 )
-
-// source is where the value of a setting comes from. The values are part of the JSON output.
-type source string
-
-const (
-	fromDefault     source = "default"
-	fromFile        source = "file"
-	fromEnvironment source = "environment"
-	fromCommandLine source = "command line"
-)
-
-// setting is the effective value of one of a server's flags.
-type setting struct {
-	flag     *kong.Flag
-	values   []string // as they would be typed; they may contain a password
-	source   source
-	location string // FILE:LINE, or the name of the variable
-}
-
-// origin describes the source for messages.
-func (s setting) origin() string {
-	if s.location != "" {
-		return s.location
-	}
-	return string(s.source)
-}
-
-func (s setting) isPath() bool { return s.flag.PlaceHolder == "FILE" || s.flag.PlaceHolder == "DIR" }
 
 // configuration records how a server's flags got their values.
 type configuration struct {
-	text      []byte             // the content of --config
-	file      map[string]setting // all settings of --config, even overridden ones
-	effective map[string]setting
+	flags     []*kong.Flag
+	file      *settings.File // nil without --config
+	effective settings.Set
 	warnings  []string
 }
 
@@ -66,46 +38,20 @@ func traceSettings(parsed *kong.Context, env Env) {
 		return
 	}
 
-	c.effective = make(map[string]setting)
-	for _, flag := range parsed.Selected().Flags {
+	c.flags = parsed.Selected().Flags
+	c.effective = loadSettings(parsed, env.Getenv, c.file)
+	for _, flag := range c.flags {
 		if isAction(flag) || flag.Hidden {
+			delete(c.effective, flag.Name)
 			continue
 		}
 
-		s := c.trace(flag, isTyped(parsed, flag), env)
-		c.effective[flag.Name] = s
-		c.checkOverrides(s, env)
-		c.checkValue(s)
+		s := c.effective[flag.Name]
+		c.checkOverrides(s, flag, parsed.Args)
+		c.checkValue(s, flag.PlaceHolder)
 		c.checkVariable(s)
 	}
 	c.checkSeals(env)
-}
-
-func (c *configuration) trace(flag *kong.Flag, typed bool, env Env) setting {
-	s := setting{flag: flag, values: flagValues(flag.Target), source: fromDefault}
-	variable := variableOf(flag.Value)
-
-	// The parser does not read KEYWARD_DATA, which also replaces an empty --data.
-	if variable == dataVariable && len(s.values) == 0 && env.Getenv(variable) != "" {
-		if typed {
-			c.warnf("data (%s) is empty", fromCommandLine)
-		}
-		s.values = []string{env.Getenv(variable)}
-		typed = false
-	}
-
-	inFile, ok := c.file[flag.Name]
-	switch {
-	case typed:
-		s.source = fromCommandLine
-	case env.Getenv(variable) != "":
-		s.source = fromEnvironment
-		s.location = variable
-	case ok:
-		s.source = fromFile
-		s.location = inFile.location
-	}
-	return s
 }
 
 // flagValues returns a flag's value as it would be typed, with one string for each repetition.
@@ -136,12 +82,12 @@ func flagValues(v reflect.Value) (values []string) {
 func (c *configuration) forBackups() map[string][]string {
 	saved := make(map[string][]string)
 	for name, s := range c.effective {
-		if s.source == fromDefault || slices.Contains(backup.Unsaved, name) {
+		if s.Source == settings.FromDefault || s.Is(settings.Unsaved) {
 			continue
 		}
 
-		for _, value := range s.redacted() {
-			if path, err := filepath.Abs(value); err == nil && s.isPath() {
+		for _, value := range redacted(s) {
+			if path, err := filepath.Abs(value); err == nil && s.IsPath() {
 				value = path
 			}
 			saved[name] = append(saved[name], value)

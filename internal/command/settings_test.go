@@ -129,7 +129,7 @@ func TestSavedSettingsCannotRedirectARestore(t *testing.T) {
 		"empty: true\nseed": {"/seed.yaml"},
 		"tls-name":          {"kms"},
 	}}
-	if got := saved.Portable().YAML(); got != "tls-name: \"kms\"\n" {
+	if got := saved.Portable(schemaOf(newParser(Env{}))).YAML(); got != "tls-name: \"kms\"\n" {
 		t.Errorf("a restore would apply:\n%s", got)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/settings"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/storage/postgres"
@@ -17,18 +18,15 @@ import (
 
 const hiddenValue = "(hidden)"
 
-// secretFiles are the flags in which operators sometimes put the secret instead of its file name.
-var secretFiles = []string{"seal-key", "seal-passphrase-file", "tls-key", "acme-eab-key-file"}
-
 // redacted returns the values without secrets.
-func (s setting) redacted() (values []string) {
-	for _, value := range s.values {
-		switch name := s.flag.Name; {
+func redacted(s settings.Setting) (values []string) {
+	for _, value := range s.Values {
+		switch name := s.Name; {
 		case name == "database":
 			value = postgres.Redact(value)
 		case name == "seal" && installation.CheckSealURI(value) != nil:
 			value = hiddenValue
-		case slices.Contains(secretFiles, name) && !exists(value) && !strings.HasSuffix(value, ".key"):
+		case s.Is(settings.SecretFile) && !exists(value) && !strings.HasSuffix(value, ".key"):
 			value = hiddenValue
 		case strings.Contains(value, "://"):
 			value = withoutUserinfo(value)
@@ -51,7 +49,7 @@ func withoutUserinfo(text string) string {
 type reportedSetting struct {
 	Name     string
 	Values   []string
-	Source   source
+	Source   settings.Source
 	Location string
 }
 
@@ -63,17 +61,17 @@ func (c *configuration) report(env Env, invalid error) error {
 
 	for _, name := range slices.Sorted(maps.Keys(c.effective)) {
 		s := c.effective[name]
-		values := s.redacted()
-		rows = append(rows, reportedSetting{name, values, s.source, s.location})
+		values := redacted(s)
+		rows = append(rows, reportedSetting{name, values, s.Source, s.Location})
 
 		text := cmp.Or(strings.Join(values, ", "), "-")
-		if absent := s.flag.Tag.Get("absent"); absent != "" && (s.source == fromDefault || len(values) == 0) {
+		if absent := flagNamed(c.flags, name).Tag.Get("absent"); absent != "" && (s.Source == settings.FromDefault || len(values) == 0) {
 			text = "(" + absent + ")"
 		}
-		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\n", name, terminal.Visible(s.origin()), terminal.Visible(text))
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\n", name, terminal.Visible(s.Origin()), terminal.Visible(text))
 
 		if variable := rootkey.PassphraseVariable; name == "seal" && env.Getenv(variable) != "" {
-			rows = append(rows, reportedSetting{"seal-passphrase", []string{hiddenValue}, fromEnvironment, variable})
+			rows = append(rows, reportedSetting{"seal-passphrase", []string{hiddenValue}, settings.FromEnvironment, variable})
 			_, _ = fmt.Fprintf(table, "seal-passphrase\t%s\t%s\n", variable, hiddenValue)
 		}
 	}

@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/alecthomas/kong"
+
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/settings"
 )
 
 // warnf adds a warning. Warnings name settings but never quote values, which may be secrets.
@@ -25,43 +27,33 @@ func (c *configuration) logWarnings(log *slog.Logger) {
 }
 
 // checkOverrides warns about each value that the effective setting has replaced.
-func (c *configuration) checkOverrides(s setting, env Env) {
-	name := s.flag.Name
-	overridden := func(origin string) {
-		note := ""
-		if s.flag.IsCumulative() {
-			note = ", and values from different sources are not merged"
-		}
-		c.warnf("%s (%s) is ignored: %s (%s) takes precedence%s", name, origin, name, s.origin(), note)
+func (c *configuration) checkOverrides(s settings.Setting, flag *kong.Flag, args []string) {
+	note := ""
+	if flag.IsCumulative() {
+		note = ", and values from different sources are not merged"
 	}
-
-	if inFile := c.file[name]; !s.includes(inFile.values) {
-		overridden(inFile.location)
-	}
-	if s.source != fromCommandLine {
-		return
-	}
-
-	// A shell has KEYWARD_DATA in order to call an installation, so --data is no surprise there.
-	if variable := variableOf(s.flag.Value); variable != dataVariable && env.Getenv(variable) != "" {
-		value := *s.flag.Value
-		value.Target = reflect.New(s.flag.Target.Type()).Elem()
-		if !parseAll(&value, []string{env.Getenv(variable)}) || !s.includes(flagValues(value.Target)) {
-			overridden(variable)
+	for _, ignored := range s.Overridden {
+		// A shell has KEYWARD_DATA in order to call an installation, so --data is no surprise there.
+		if ignored.Location != dataVariable && !includes(s, ignored.Values) {
+			c.warnf("%s (%s) is ignored: %s (%s) takes precedence%s", s.Name, ignored.Origin(), s.Name, s.Origin(), note)
 		}
 	}
 
-	takesOneValue := !s.flag.IsCumulative() && !s.flag.IsBool()
-	if takesOneValue && len(slices.Compact(typedValues(env.Args, name))) > 1 {
-		c.warnf("--%s is specified more than once: only the last value is used", name)
+	typed := settings.Typed(args, s.Name)
+	takesOneValue := !flag.IsCumulative() && !flag.IsBool()
+	switch {
+	case typed != nil && s.Source != settings.FromCommandLine:
+		c.warnf("%s (%s) is empty", s.Name, settings.FromCommandLine)
+	case takesOneValue && len(slices.Compact(typed)) > 1:
+		c.warnf("--%s is specified more than once: only the last value is used", s.Name)
 	}
 }
 
 // includes reports whether all values are in effect.
-func (s setting) includes(values []string) bool {
+func includes(s settings.Setting, values []string) bool {
 	for _, value := range values {
-		same := func(own string) bool { return own == value || s.isPath() && samePath(own, value) }
-		if !slices.ContainsFunc(s.values, same) {
+		same := func(own string) bool { return own == value || s.IsPath() && samePath(own, value) }
+		if !slices.ContainsFunc(s.Values, same) {
 			return false
 		}
 	}
@@ -75,47 +67,35 @@ func samePath(a, b string) bool {
 	return errA == nil && errB == nil && first == second || sameFile(a, b)
 }
 
-// typedValues returns every value of a flag on the command line. The parser keeps only the last.
-func typedValues(args []string, name string) (values []string) {
-	for i, arg := range args {
-		if value, ok := strings.CutPrefix(arg, "--"+name+"="); ok {
-			values = append(values, value)
-		} else if arg == "--"+name && i+1 < len(args) {
-			values = append(values, args[i+1])
-		}
-	}
-	return values
-}
-
 // unfilledTemplate matches the placeholders of shells, Kubernetes, Helm, Jinja, ERB and examples.
 var unfilledTemplate = regexp.MustCompile(
 	`\$[{(]|\$[A-Z_]{3,}\b|\{\{|<%|<[\w -]+>|%[A-Z_]{4,}%|@[A-Z_]{3,}@|__[A-Z_]+__|(?i:\b(change|replace)[-_]?me\b)`)
 
 // checkValue warns about a value that the operator probably did not intend.
-func (c *configuration) checkValue(s setting) {
+func (c *configuration) checkValue(s settings.Setting, placeholder string) {
 	switch {
-	case s.source == fromDefault:
-	case len(s.values) == 0:
-		c.warnf("%s (%s) is empty", s.flag.Name, s.origin())
-	case slices.ContainsFunc(s.values, unfilledTemplate.MatchString), slices.Contains(s.values, s.flag.PlaceHolder):
-		c.warnf("%s (%s) looks like an unfilled template: keyward uses the value literally", s.flag.Name, s.origin())
+	case s.Source == settings.FromDefault:
+	case len(s.Values) == 0:
+		c.warnf("%s (%s) is empty", s.Name, s.Origin())
+	case slices.ContainsFunc(s.Values, unfilledTemplate.MatchString), slices.Contains(s.Values, placeholder):
+		c.warnf("%s (%s) looks like an unfilled template: keyward uses the value literally", s.Name, s.Origin())
 	}
 }
 
 // checkVariable warns about an empty variable, and about a guessed one such as KEYWARD_LISTEN.
-func (c *configuration) checkVariable(s setting) {
-	if s.source != fromDefault {
+func (c *configuration) checkVariable(s settings.Setting) {
+	if s.Source != settings.FromDefault {
 		return
 	}
-	if variable := variableOf(s.flag.Value); variable != "" {
-		c.checkEmptyVariable(variable)
+	if s.Variable != "" {
+		c.checkEmptyVariable(s.Variable)
 		return
 	}
 
-	guessed := strings.ToUpper(strings.ReplaceAll("keyward-"+s.flag.Name, "-", "_"))
+	guessed := strings.ToUpper(strings.ReplaceAll("keyward-"+s.Name, "-", "_"))
 	isGuessed := func(entry string) bool { return strings.HasPrefix(entry, guessed+"=") }
 	if guessed != dataVariable && slices.ContainsFunc(os.Environ(), isGuessed) {
-		c.warnf("%s is ignored: use --%s", guessed, s.flag.Name)
+		c.warnf("%s is ignored: use --%s", guessed, s.Name)
 	}
 }
 
@@ -131,11 +111,11 @@ func (c *configuration) checkSeals(env Env) {
 		return
 	}
 
-	typed := c.seals(fromCommandLine)
-	inFile := c.seals(fromFile)
+	typed := c.seals(settings.FromCommandLine)
+	inFile := c.seals(settings.FromFile)
 	if len(typed) > 0 && len(inFile) > 0 {
 		c.warnf("both --%s and %s (%s) specify a seal: a new installation ignores the seal in the configuration "+
-			"file, and an existing installation accepts either; remove the unused setting", typed[0], inFile[0], c.file[inFile[0]].location)
+			"file, and an existing installation accepts either; remove the unused setting", typed[0], inFile[0], c.effective[inFile[0]].Location)
 	} else if len(inFile) > 1 {
 		c.warnf("both %s and %s specify a seal: a new installation uses only %[1]s", inFile[0], inFile[1])
 	}
@@ -156,9 +136,9 @@ func (c *configuration) checkSeals(env Env) {
 }
 
 // seals returns the seal flags that a source sets, beginning with the one that seals a new root key.
-func (c *configuration) seals(from source) (names []string) {
+func (c *configuration) seals(from settings.Source) (names []string) {
 	for _, name := range []string{"seal", "seal-passphrase-file", "seal-key"} {
-		if s := c.effective[name]; s.source == from && len(s.values) > 0 {
+		if s := c.effective[name]; s.Source == from && len(s.Values) > 0 {
 			names = append(names, name)
 		}
 	}

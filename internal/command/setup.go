@@ -8,7 +8,6 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/backup"
-	"keyward/internal/command/completion"
 	"keyward/internal/command/prompt"
 	"keyward/internal/installation"
 	"keyward/internal/setup"
@@ -75,6 +74,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Node:           c.Node,
 		Check:          c.Check,
 		Release:        "keyward " + Release,
+		Schema:         schemaOf(parsed.Kong),
 		Out:            env.Stdout,
 		Progress:       commandProgress(env.Stderr).begin,
 		ChooseBackup: func(from *backup.Restoration) error {
@@ -90,15 +90,6 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 	}
 	if operator := prompt.New(env.Stdin, env.Stderr); operator != nil {
 		options.Terminal = operator
-	}
-
-	name := "up"
-	if c.Node {
-		name = "serve"
-	}
-	server, _ := completion.Descend(parsed.Model.Node, []string{name})
-	for _, flag := range server.Flags {
-		options.ServerFlags = append(options.ServerFlags, flag.Name)
 	}
 
 	err = setup.Run(ctx, options)

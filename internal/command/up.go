@@ -24,16 +24,16 @@ import (
 // upCommand is `keyward up`.
 type upCommand struct {
 	configFlag
-	Data      string `help:"The data directory. It is created with mode 0700 on first startup." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
-	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it and all keys on exit. For tests."`
-	Database  string `help:"Store the data in this PostgreSQL database. Cannot be changed after the first startup." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL"`
+	Data      string `help:"The data directory. It is created with mode 0700 on first startup." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR" setting:"storage unportable"`
+	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it and all keys on exit. For tests." setting:"unsaved test-only"`
+	Database  string `help:"Store the data in this PostgreSQL database. Cannot be changed after the first startup." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL" setting:"storage permanent unsaved"`
 	databaseFromEnv
 	Empty         bool   `help:"Do not create the example cluster and key store on first startup."`
-	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
+	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE" setting:"unportable"`
 	SingleAddress bool   `group:"hsms" help:"Run all HSMs on 127.0.0.1, each on its own port. This mode is always enabled on operating systems other than Linux."`
-	AcceptLoss    string `help:"Start even though recent database changes were lost. Copy the value from the startup error." placeholder:"FOUND/NEWEST"`
+	AcceptLoss    string `help:"Start even though recent database changes were lost. Copy the value from the startup error." placeholder:"FOUND/NEWEST" setting:"unsaved"`
 	endpointFlags
-	PlainHTTP bool `group:"test" name:"plain-http" help:"Allow plain HTTP on any address, so that containers do not need a certificate. Requires --dev."`
+	PlainHTTP bool `group:"test" name:"plain-http" help:"Allow plain HTTP on any address, so that containers do not need a certificate. Requires --dev." setting:"test-only"`
 	logFlags
 
 	forTests bool // dropTestSettings has accepted the file's seed or dev

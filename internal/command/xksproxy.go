@@ -126,10 +126,10 @@ func (c *xksInit) Run(ctx context.Context, env Env) (err error) {
 type xksRun struct {
 	configFlag
 	proxyFolder
-	Listen         string        `group:"network" default:":8443" placeholder:"ADDR" help:"The address for HTTPS. AWS KMS calls only port 443."`
+	Listen         string        `group:"network" default:":8443" placeholder:"ADDR" help:"The address for HTTPS. AWS KMS calls only port 443." setting:"address"`
 	TLSCert        string        `group:"tls" required:"" name:"tls-cert" placeholder:"FILE" help:"The certificate for the endpoint's host name, with its chain. Renewed certificates are loaded without a restart."`
-	TLSKey         string        `group:"tls" required:"" name:"tls-key" placeholder:"FILE" help:"The certificate's private key."`
-	MetricsListen  string        `group:"network" placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443."`
+	TLSKey         string        `group:"tls" required:"" name:"tls-key" placeholder:"FILE" help:"The certificate's private key." setting:"secret-file"`
+	MetricsListen  string        `group:"network" placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443." setting:"address"`
 	Timeout        time.Duration `group:"limits" default:"200ms" placeholder:"DURATION" help:"The timeout for HSM requests. AWS KMS times out after 250 ms."`
 	MaxConnections int           `group:"limits" default:"2000" placeholder:"N" help:"The maximum number of open connections. At the limit, each new connection replaces an idle one."`
 	logFlags

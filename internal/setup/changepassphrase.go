@@ -73,7 +73,7 @@ func (c *passphraseChange) findService(ctx context.Context) (err error) {
 		return &Error{errors.New("setup has no terminal for its questions"), "add --yes --passphrase-file FILE"}
 	}
 
-	if c.service, err = systemd.Find(ctx, ""); err == nil {
+	if c.service, err = systemd.Find(ctx, c.Schema, ""); err == nil {
 		err = c.service.Backup.Err
 	}
 	if err != nil {

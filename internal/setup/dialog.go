@@ -13,10 +13,10 @@ import (
 	"strings"
 
 	"keyward/internal/base/rootkey"
+	"keyward/internal/base/settings"
 	"keyward/internal/base/terminal"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
-	"keyward/internal/systemd"
 )
 
 // userName is IAM's pattern, which also makes the name safe in a file name.
@@ -95,7 +95,7 @@ func (h *host) printPlan() {
 		h.row("region", cmp.Or(h.setting("region"), installation.DefaultRegion)+" (permanent)")
 		h.row("trail-bucket", cmp.Or(h.setting("trail-bucket"), "trail")+" (permanent)")
 		h.row("database", database+" (permanent)")
-		if !systemd.IsTrue(h.setting("empty")) {
+		if !h.effective().Bool("empty") {
 			h.row("key store", `ExampleKeyStore with two HSMs ("empty: true" omits it)`)
 		}
 	}
@@ -105,9 +105,9 @@ func (h *host) printPlan() {
 		h.row("made", report.Made.UTC().Format("2006-01-02 15:04 UTC"))
 		h.row("KMS keys", fmt.Sprint(report.Keys))
 	}
-	for _, name := range h.settings.changed {
-		if !slices.Contains(fixedSettings, name) {
-			h.row(name, strings.Join(h.settings.values(name), " "))
+	for _, name := range h.settings.config.Changed {
+		if !h.service.Settings[name].Is(settings.Permanent) {
+			h.row(name, strings.Join(h.settings.config.Values(name), " "))
 		}
 	}
 

@@ -78,6 +78,14 @@ func (h *host) setOptions(path, variable string, flags []string) error {
 	return h.writeConfig(path, 0o640, []byte(systemd.SetVariable(string(text), variable, systemd.JoinWords(flags))))
 }
 
+// optionsFileOf returns the environment file with the server's KEYWARD_OPTIONS.
+func optionsFileOf(service *systemd.Service) string {
+	if service.IsNode() {
+		return nodeOptionsFile
+	}
+	return optionsFile
+}
+
 func options(unit *systemd.Unit) []string {
 	return systemd.SplitWords(unit.Environment[optionsVariable])
 }

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"keyward/internal/base/servicedir"
+	"keyward/internal/base/settings"
 	"keyward/internal/installation"
 	"keyward/internal/storage/postgres"
 	"keyward/internal/systemd"
@@ -22,8 +22,6 @@ const nodeGuide = "docs/high-availability/scale-out.md"
 type nodeSetup struct {
 	*host
 	single *systemd.Service
-	// planned is the node's service with the environment that setup will write.
-	planned *systemd.Service
 
 	moving   bool // the installation is not in PostgreSQL yet
 	retiring bool // the single host's files are still in place
@@ -70,7 +68,7 @@ func (n *nodeSetup) findServices(ctx context.Context) (err error) {
 	if n.Terminal == nil && !n.Yes && !n.Check {
 		return &Error{errors.New("setup has no terminal for its confirmation"), "add --yes"}
 	}
-	if n.single, err = systemd.Find(ctx, systemd.SingleHost); err != nil {
+	if n.single, err = systemd.Find(ctx, n.Schema, systemd.SingleHost); err != nil {
 		return err
 	}
 	if err := n.reload(ctx); err != nil {
@@ -124,17 +122,17 @@ func (n *nodeSetup) checkDropIns(context.Context) error {
 	return nil
 }
 
-// nodes returns the planned database and seal. Use it inside planned.Run.
+// nodes returns the planned database and seal. Use it inside planned().Run.
 func (n *nodeSetup) nodes() installation.Config {
 	config := n.withSeal(n.seal.target)
-	config.Database = n.planned.Environment[databaseVariable]
+	config.Database = n.settings.environment[databaseVariable]
 	return config
 }
 
 func (n *nodeSetup) checkNodeDatabase(ctx context.Context) error {
 	var server postgres.Inspection
 	var empty bool
-	err := n.planned.Run(func() (err error) {
+	err := n.planned().Run(func() (err error) {
 		if server, err = postgres.Inspect(ctx, n.nodes().Database); err != nil {
 			return err
 		}
@@ -152,7 +150,7 @@ func (n *nodeSetup) checkNodeDatabase(ctx context.Context) error {
 	}
 	n.warnings = append(n.warnings, server.Warnings...)
 
-	if server.Loopback && n.setting("hsm-address")+n.planned.Environment["KEYWARD_HSM_ADDRESS"] == "" {
+	if server.Loopback && n.setting("hsm-address") == "" {
 		return &Error{
 			errors.New("the database connection is local, so this host's address for other nodes is unknown"),
 			"add hsm-address: IP to the --config file",
@@ -199,8 +197,10 @@ func (n *nodeSetup) confirmNode(ctx context.Context) error {
 		n.printf("Running a node of the installation in PostgreSQL. Changed settings restart the node.\n")
 	}
 
-	for pair := range slices.Chunk(n.settings.config.Content, 2) {
-		n.row(pair[0].Value, strings.Join(systemd.Scalars(pair[1]), " "))
+	for key := range n.settings.config.All() {
+		if s := n.effective()[key.Value]; !s.Is(settings.Unsaved) {
+			n.row(s.Name, strings.Join(s.Values, " "))
+		}
 	}
 	n.row("backups", n.backupDirectory())
 	n.printWarnings()

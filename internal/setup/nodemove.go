@@ -89,7 +89,7 @@ func (n *nodeSetup) rehearse(ctx context.Context) error {
 		return nil
 	}
 
-	if err := n.planned.Run(func() error { return postgres.ProbeCommit(ctx, n.nodes().Database) }); err != nil {
+	if err := n.planned().Run(func() error { return postgres.ProbeCommit(ctx, n.nodes().Database) }); err != nil {
 		return &Error{
 			fmt.Errorf("writing to the nodes' database: %w", err),
 			"make the URL's user the owner of the database, and check that the synchronous standby is running",
@@ -137,7 +137,7 @@ func (n *nodeSetup) copyToDatabase(ctx context.Context, from backup.Restoration)
 	from.Storage = n.storage()
 	from.Move = true
 
-	return n.planned.Run(func() error {
+	return n.planned().Run(func() error {
 		_, err := backup.Restore(ctx, from)
 		return err
 	})

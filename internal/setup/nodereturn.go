@@ -19,7 +19,7 @@ func (h *host) checkFormerNodes(ctx context.Context) error {
 		return nil
 	}
 
-	closed, err := nodesClosedSince(ctx)
+	closed, err := h.nodesClosedSince(ctx)
 	override := "; to accept the loss instead, stop all nodes and run: rm " + h.data.Path(installation.NodeEnvFile)
 
 	switch {
@@ -39,11 +39,11 @@ func (h *host) checkFormerNodes(ctx context.Context) error {
 	return nil
 }
 
-func nodesClosedSince(ctx context.Context) (string, error) {
+func (h *host) nodesClosedSince(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, nodesTimeout)
 	defer cancel()
 
-	node, err := systemd.Find(ctx, systemd.Node)
+	node, err := systemd.Find(ctx, h.Schema, systemd.Node)
 	if err != nil {
 		return "", err
 	}

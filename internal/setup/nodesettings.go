@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
-
+	"keyward/internal/base/settings"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
 	"keyward/internal/systemd"
@@ -22,43 +21,11 @@ const (
 	databaseVariable = "KEYWARD_DATABASE"
 )
 
-var (
-	// notInNodeConfig are the settings that the companion units need too, or that nodes reject.
-	notInNodeConfig = []string{
-		"config", "database", "database-from-env", "endpoint-dir", "seed", "seal", "seal-key", "seal-passphrase-file",
-	}
-	// unitFlags are on the command line of keyward-node.service, where only KEYWARD_OPTIONS can
-	// override them.
-	unitFlags = []string{"listen", "tls-cert", "tls-key"}
-)
-
-func (p *settingsPlan) remove(name string) {
-	for i := 0; i < len(p.config.Content); i += 2 {
-		if p.config.Content[i].Value == name {
-			p.config.Content = slices.Delete(p.config.Content, i, i+2)
-			p.changed = append(p.changed, name)
-			return
-		}
-	}
-}
-
-func (p *settingsPlan) setValues(name string, values ...string) {
-	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
-	for _, value := range values {
-		list.Content = append(list.Content, scalar(value))
-	}
-
-	if len(values) == 1 {
-		list = list.Content[0]
-	}
-	p.set(name, list)
-}
+// inNodeConfig excludes the settings that the companion units need too, or that nodes reject.
+func inNodeConfig(s settings.Setting) bool { return !s.Is(settings.Unsaved, settings.Unportable) }
 
 func (n *nodeSetup) planNodeSettings(ctx context.Context) (err error) {
-	unit := *n.service.Unit
-	unit.Environment = maps.Clone(unit.Environment)
-	n.planned = &systemd.Service{Unit: &unit, Account: n.service.Account}
-
+	n.settings.environment = maps.Clone(n.service.Environment)
 	if n.existing {
 		err = n.inheritSettings(ctx)
 	} else {
@@ -67,132 +34,144 @@ func (n *nodeSetup) planNodeSettings(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := n.mergeNodeConfig(); err != nil {
+
+	requested, err := n.mergeNodeConfig()
+	if err != nil {
 		return err
 	}
-	if unit.Environment[databaseVariable] == "" {
+	if n.settings.environment[databaseVariable] == "" {
 		return &Error{errors.New("nodes require a PostgreSQL database"), "add --config FILE with the line database: URL"}
 	}
+	n.planNodeOptions()
 
-	flags := withoutFlag(options(&unit), "config")
-	for _, name := range unitFlags {
-		flags = withoutFlag(flags, name)
-	}
-	for _, name := range unitFlags {
-		value := n.setting(name)
-		if name == "listen" {
-			value = cmp.Or(value, installation.DefaultListen)
+	for _, name := range requested {
+		if s := n.effective()[name]; ignoresFile(s) {
+			return n.overridden(s)
 		}
-		flags = append(flags, "--"+name+"="+value)
 	}
-
-	n.settings.options = append(flags, "--config", nodeConfigFile)
-	unit.Environment[optionsVariable] = systemd.JoinWords(n.settings.options)
 	return nil
+}
+
+// planNodeOptions repeats in KEYWARD_OPTIONS the settings that the unit's own command line would
+// override, such as listen.
+func (n *nodeSetup) planNodeOptions() {
+	flags := withoutFlag(options(n.service.Unit), "config")
+	inFile := n.Schema("serve").Load(nil, nil, n.settings.config)
+
+	for _, s := range n.service.With(nil, nil).Settings.Sorted() {
+		if s.Source == settings.FromCommandLine && inNodeConfig(s) {
+			flags = append(withoutFlag(flags, s.Name), "--"+s.Name+"="+strings.Join(inFile[s.Name].Values, ","))
+		}
+	}
+	n.settings.options = append(flags, "--config", nodeConfigFile)
 }
 
 func (n *nodeSetup) readNodeSettings() (err error) {
 	n.seal.target = n.service.Seal()
-	if n.settings.config, err = readConfig(nodeConfigFile); err != nil {
+	if n.settings.config, err = settings.ReadFile(nodeConfigFile); err != nil {
 		return err
 	}
 
 	if joining := !n.repeated && !exists(n.data.Path(installation.LockFile)); joining {
-		n.settings.remove("hsm-address") // these describe the host from which the file was copied
-		n.settings.remove("hsm-zone")
+		// These describe the host from which the file was copied.
+		for _, s := range n.effective().With(settings.PerHost) {
+			n.settings.config.Remove(s.Name)
+		}
 	}
 	return nil
 }
 
 // inheritSettings gives the node the single host's settings, environment and seal.
 func (n *nodeSetup) inheritSettings(ctx context.Context) error {
-	old, err := readConfig(cmp.Or(n.single.Flag("config"), configFile))
+	old, err := settings.ReadFile(cmp.Or(n.single.ConfigPath(), configFile))
 	if err != nil {
 		return err
 	}
 	applies := func(name string) bool {
-		return slices.Contains(n.ServerFlags, name) && !slices.Contains(notInNodeConfig, name)
+		s, known := n.service.Settings[name]
+		return known && inNodeConfig(s)
 	}
 
-	n.settings.config = &yaml.Node{
-		Kind:        yaml.MappingNode,
-		HeadComment: `Flags of "keyward serve". Apply changes with: keyward setup --node`,
-	}
-	for pair := range slices.Chunk(old.Content, 2) {
-		if applies(pair[0].Value) {
-			n.settings.set(pair[0].Value, pair[1])
-		}
-	}
-	for _, name := range n.ServerFlags {
-		if applies(name) && n.single.Overrides(name) {
-			n.settings.setValues(name, n.single.Values(name)...)
+	n.settings.config = settings.NewFile(nodeConfigFile,
+		`Flags of "keyward serve". Apply changes with: keyward setup --node`)
+	for key, value := range old.All() {
+		if applies(key.Value) {
+			n.settings.config.SetNode(key.Value, value)
 		}
 	}
 
-	n.settings.setValues("hsms", n.data.Path(hsmsDir))
-	n.settings.setValues("trail", n.data.Path(installation.TrailDir))
-	if systemd.IsTrue(n.setting("tls-self-signed")) {
+	inherited := maps.Clone(n.single.Environment)
+	for _, s := range n.single.Settings.Sorted() {
+		if applies(s.Name) && s.OverridesFile() {
+			n.settings.config.Set(s.Name, s.Values...)
+		}
+		delete(inherited, s.Variable)
+	}
+	maps.Copy(n.settings.environment, inherited)
+
+	n.settings.config.Set("hsms", n.data.Path(hsmsDir))
+	n.settings.config.Set("trail", n.data.Path(installation.TrailDir))
+	if n.effective().Bool("tls-self-signed") {
 		// Clients may use this host's name, which a node's certificate does not contain by default.
 		n.addNames(endpointcert.HostNames(ctx))
 	}
 
-	for name, value := range n.single.Environment {
-		if !slices.Contains([]string{optionsVariable, databaseVariable, "KEYWARD_DATA", "KEYWARD_SEED"}, name) {
-			n.planned.Environment[name] = value
-		}
-	}
 	n.seal.target = n.single.Seal()
 	n.seal.target.SealKey = cmp.Or(n.seal.target.SealKey, sealKeyFile) // as in the unit
-	n.planned.Environment[sealOptionsVariable] = systemd.JoinWords(sealFlags(n.single.Seal()))
+	n.settings.environment[sealOptionsVariable] = systemd.JoinWords(sealFlags(n.single.Seal()))
 	return nil
 }
 
 // addNames never removes a name, because clients may use it.
 func (n *nodeSetup) addNames(added []string) {
-	names := n.settings.values("tls-name")
+	names := n.settings.config.Values("tls-name")
 	for _, name := range added {
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
-	n.settings.setValues("tls-name", names...)
+	n.settings.config.Set("tls-name", names...)
 }
 
-func (n *nodeSetup) mergeNodeConfig() error {
+// mergeNodeConfig returns the names of the settings in Options.Config.
+func (n *nodeSetup) mergeNodeConfig() (names []string, err error) {
 	if n.Config == "" {
-		return nil
+		return nil, nil
 	}
-	requested, err := readConfig(n.Config)
+	requested, err := settings.ReadFile(n.Config)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	for pair := range slices.Chunk(requested.Content, 2) {
-		switch name := pair[0].Value; {
+	for key, value := range requested.All() {
+		name := key.Value
+		names = append(names, name)
+
+		switch s := n.service.Settings[name]; {
 		case name == "database":
-			n.planned.Environment[databaseVariable] = pair[1].Value
+			n.settings.environment[databaseVariable] = value.Value
 		case name == "tls-name":
-			n.addNames(systemd.Scalars(pair[1]))
-		case slices.Contains(notInNodeConfig, name), slices.Contains(fixedSettings, name):
-			return &Error{fmt.Errorf("%s sets %s, which setup --node cannot change", n.Config, name), "remove that line"}
+			n.addNames(settings.Texts(value))
+		case !inNodeConfig(s), s.Is(settings.Permanent):
+			return nil, &Error{fmt.Errorf("%s sets %s, which setup --node cannot change", n.Config, name), "remove that line"}
 		default:
-			n.settings.set(name, pair[1])
+			n.settings.config.SetNode(name, value)
 		}
 	}
-	return nil
+	return names, nil
 }
 
 func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
-	for _, name := range []string{"hsms", "trail", "outage-dir"} {
-		dir := n.setting(name)
-		if dir != "" && !strings.HasPrefix(dir, string(n.data)+"/") && len(n.service.DropIns) == 0 {
+	for _, s := range n.effective().With(settings.Writable) {
+		dir := s.Values[0]
+		if !strings.HasPrefix(dir+"/", string(n.data)+"/") && len(n.service.DropIns) == 0 {
 			return &Error{
-				fmt.Errorf("the setting %s is %s, but %s can only write below %s", name, dir, systemd.Node, n.data),
+				fmt.Errorf("the setting %s is %s, but %s can only write below %s", s.Name, dir, systemd.Node, n.data),
 				"choose a directory there, or add ReadWritePaths with systemctl edit keyward-node",
 			}
 		}
 	}
-	return n.checkSettingsOf(ctx, n.planned)
+	return n.checkSettings(ctx)
 }
 
 func (n *nodeSetup) writeNodeSettings(context.Context) (string, error) {
@@ -201,8 +180,8 @@ func (n *nodeSetup) writeNodeSettings(context.Context) (string, error) {
 		return "", err
 	}
 
-	if len(n.settings.changed) > 0 {
-		content, err := yaml.Marshal(n.settings.config)
+	if len(n.settings.config.Changed) > 0 {
+		content, err := n.settings.config.Marshal()
 		if err != nil {
 			return "", err
 		}
@@ -212,13 +191,13 @@ func (n *nodeSetup) writeNodeSettings(context.Context) (string, error) {
 		written = append(written, nodeConfigFile)
 	}
 
-	if !maps.Equal(n.planned.Environment, n.service.Environment) {
+	if planned := n.planned().Environment; !maps.Equal(planned, n.service.Environment) {
 		text, err := readOptional(nodeOptionsFile)
 		if err != nil {
 			return "", err
 		}
-		for _, name := range slices.Sorted(maps.Keys(n.planned.Environment)) {
-			if value := n.planned.Environment[name]; value != n.service.Environment[name] {
+		for _, name := range slices.Sorted(maps.Keys(planned)) {
+			if value := planned[name]; value != n.service.Environment[name] {
 				text = systemd.SetVariable(text, name, value)
 			}
 		}

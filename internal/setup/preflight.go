@@ -44,7 +44,7 @@ func (h *host) checkHost(ctx context.Context) error {
 		return &Error{errors.New("setup has no terminal for its questions"), "add --yes --passphrase-file FILE"}
 	}
 
-	node, err := systemd.LoadUnit(ctx, systemd.Node)
+	node, err := systemd.LoadUnit(ctx, h.Schema, systemd.Node)
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		h.restore.file = from.File
 	}
 	h.restore.report = report
-	h.restore.settings = report.Settings.Portable()
+	h.restore.settings = report.Settings.Portable(h.Schema)
 
 	if report.Settings == nil {
 		h.warn("The backup contains no settings. Supply the original's with --name and --config.")

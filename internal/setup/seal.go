@@ -17,6 +17,7 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/runas"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/settings"
 	"keyward/internal/installation"
 	"keyward/internal/systemd"
 )
@@ -45,14 +46,14 @@ func (h *host) planSeal(ctx context.Context) error {
 	}
 
 	// Such a job would pass setup's own backup, and then fail every night without the retired key.
-	if slices.ContainsFunc(systemd.FlagValues(options(h.service.Backup), "seal-key"), h.inData) {
+	if slices.ContainsFunc(settings.Typed(options(h.service.Backup), "seal-key"), h.inData) {
 		return overriddenSeal(backupOptionsFile)
 	}
 
 	keyFileOnly := variable == "" && configured == installation.SealConfig{SealKey: configured.SealKey}
 	replaceable := keyFileOnly && (configured.SealKey == "" || h.inData(configured.SealKey))
 	if replaceable {
-		if systemd.FlagValues(h.settings.options, "seal-key") != nil {
+		if settings.Typed(h.settings.options, "seal-key") != nil {
 			return overriddenSeal(optionsFile)
 		}
 		h.seal.target = installation.SealConfig{SealKey: sealKeyFile}

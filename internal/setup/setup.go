@@ -14,6 +14,7 @@ import (
 	"keyward/internal/backup"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/settings"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/systemd"
@@ -41,7 +42,7 @@ type Options struct {
 	Terminal Terminal // nil in scripts
 	Progress func(step string, usual time.Duration)
 
-	ServerFlags []string // the names of the flags of "keyward up", or with Node of "keyward serve"
+	Schema settings.Schema
 	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
 	ChooseBackup func(*backup.Restoration) error
 }
@@ -189,7 +190,7 @@ func (h *host) reload(ctx context.Context) (err error) {
 		unit = systemd.Node
 	}
 
-	h.service, err = systemd.Find(ctx, unit)
+	h.service, err = systemd.Find(ctx, h.Schema, unit)
 	return err
 }
 

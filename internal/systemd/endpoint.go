@@ -128,9 +128,7 @@ func (s *Service) listener() (host, port string) {
 // Names returns the host names and addresses that are configured for the service's certificate.
 // This host's name replaces a wildcard.
 func (s *Service) Names() (names []string, err error) {
-	for _, list := range slices.Concat(s.Values("tls-name"), s.Values("acme-name")) {
-		names = append(names, strings.Split(list, ",")...)
-	}
+	names = slices.Concat(s.Settings.Values("tls-name"), s.Settings.Values("acme-name"))
 	if s.Flag("tls-cert") == "" {
 		return names, nil
 	}

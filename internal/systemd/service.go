@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"keyward/internal/base/runas"
+	"keyward/internal/base/settings"
 	"keyward/internal/installation"
 )
 
@@ -44,12 +45,12 @@ func Installed() bool {
 
 // Find returns the service with the given unit name. Without a name, it returns the only one that
 // is enabled or running.
-func Find(ctx context.Context, name string) (*Service, error) {
+func Find(ctx context.Context, schema settings.Schema, name string) (*Service, error) {
 	if !Installed() {
 		return nil, ErrNotFound
 	}
 
-	unit, err := findUnit(ctx, name)
+	unit, err := findUnit(ctx, schema, name)
 	if err != nil {
 		return nil, err
 	}
@@ -64,29 +65,29 @@ func Find(ctx context.Context, name string) (*Service, error) {
 	if s.Account, err = runas.Lookup(cmp.Or(unit.user, "root"), unit.groups...); err != nil {
 		return nil, fmt.Errorf("looking up the user of %s: %w", unit.Name, err)
 	}
-	if s.Backup, err = LoadUnit(ctx, s.ShortName()+"-backup.service"); err != nil {
+	if s.Backup, err = LoadUnit(ctx, schema, s.ShortName()+"-backup.service"); err != nil {
 		return nil, err
 	}
-	if s.Timer, err = LoadUnit(ctx, s.ShortName()+"-backup.timer"); err != nil {
+	if s.Timer, err = LoadUnit(ctx, schema, s.ShortName()+"-backup.timer"); err != nil {
 		return nil, err
 	}
-	if s.Continuous, err = LoadUnit(ctx, s.ShortName()+"-continuous-backup.service"); err != nil {
+	if s.Continuous, err = LoadUnit(ctx, schema, s.ShortName()+"-continuous-backup.service"); err != nil {
 		return nil, err
 	}
-	if s.Events, err = LoadUnit(ctx, s.ShortName()+"-events.service"); err != nil {
+	if s.Events, err = LoadUnit(ctx, schema, s.ShortName()+"-events.service"); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-func findUnit(ctx context.Context, name string) (*Unit, error) {
+func findUnit(ctx context.Context, schema settings.Schema, name string) (*Unit, error) {
 	if name != "" {
-		return LoadUnit(ctx, name)
+		return LoadUnit(ctx, schema, name)
 	}
 
 	var inUse []*Unit
 	for _, candidate := range []string{SingleHost, Node} {
-		unit, err := LoadUnit(ctx, candidate)
+		unit, err := LoadUnit(ctx, schema, candidate)
 		if err != nil {
 			return nil, err
 		}
@@ -109,11 +110,14 @@ func findUnit(ctx context.Context, name string) (*Unit, error) {
 func (u *Unit) ShortName() string { return strings.TrimSuffix(u.Name, ".service") }
 
 // Seal returns the seal that the unit's flags specify.
-func (u *Unit) Seal() installation.SealConfig {
+func (u *Unit) Seal() installation.SealConfig { return SealOf(u.Settings) }
+
+// SealOf returns the seal that the settings specify.
+func SealOf(set settings.Set) installation.SealConfig {
 	return installation.SealConfig{
-		SealKey:            u.Flag("seal-key"),
-		SealPassphraseFile: u.Flag("seal-passphrase-file"),
-		Seal:               u.Flag("seal"),
+		SealKey:            set.Value("seal-key"),
+		SealPassphraseFile: set.Value("seal-passphrase-file"),
+		Seal:               set.Value("seal"),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"keyward/internal/base/settings"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/systemd"
 )
@@ -54,6 +55,15 @@ func FuzzSetVariable(f *testing.F) {
 	})
 }
 
+func schema(...string) settings.Flags {
+	flags := make(settings.Flags)
+	for _, name := range []string{"config", "data", "database", "seal", "empty", "dev"} {
+		variable := "KEYWARD_" + strings.ToUpper(name)
+		flags[name] = settings.Flag{Name: name, Variable: variable, Normalize: slices.Clone[[]string]}
+	}
+	return flags
+}
+
 func TestUnitFlags(t *testing.T) {
 	write := func(text string) string {
 		path := filepath.Join(t.TempDir(), "file")
@@ -66,7 +76,7 @@ func TestUnitFlags(t *testing.T) {
 		"EnvironmentFiles=" + write(`OPTIONS="--empty --data='/my data' --config `+config+`"`) + " (ignore_errors=no)\n" +
 		"EnvironmentFiles=/nonexistent (ignore_errors=yes)\n"
 
-	unit := systemd.ParseUnit(shown)
+	unit := systemd.ParseUnit(schema, shown)
 	must.Do(t, unit.Err)
 	want := map[string]string{"data": "/my data", "database": "variable", "seal": "tpm", "empty": "true", "dev": ""}
 	for name, value := range want {
@@ -75,7 +85,7 @@ func TestUnitFlags(t *testing.T) {
 		}
 	}
 
-	if systemd.ParseUnit(shown+"DropInPaths="+write("[Service]\nExecStart=\nExecStart=wrapper\n")).Err == nil {
+	if systemd.ParseUnit(schema, shown+"DropInPaths="+write("[Service]\nExecStart=\nExecStart=wrapper\n")).Err == nil {
 		t.Error("a replaced ExecStart was accepted")
 	}
 }

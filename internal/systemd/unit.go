@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"keyward/internal/base/settings"
 )
 
 // queryTimeout limits the wait for an unresponsive systemd.
@@ -29,13 +31,17 @@ type Unit struct {
 
 	Args        []string // the command line, with variables expanded
 	Environment map[string]string
+	Config      *settings.File // nil without --config
+	Settings    settings.Set
 	Files       []string // the environment files and the file of --config
 	DropIns     []string
 	Err         error // why the configuration is unknown, or nil
 
-	user     string
-	groups   []string
-	settings map[string][]string // from --config
+	user       string
+	groups     []string
+	command    []string // as in the unit file
+	schema     settings.Schema
+	properties map[string]string // of "systemctl show"
 }
 
 // Systemctl runs systemctl and returns its standard output.
@@ -51,7 +57,7 @@ func Systemctl(ctx context.Context, args ...string) (string, error) {
 }
 
 // LoadUnit queries systemd about a unit, and reads the unit's configuration files.
-func LoadUnit(ctx context.Context, name string) (*Unit, error) {
+func LoadUnit(ctx context.Context, schema settings.Schema, name string) (*Unit, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 
@@ -59,11 +65,14 @@ func LoadUnit(ctx context.Context, name string) (*Unit, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ParseUnit(out), nil
+	return ParseUnit(schema, out), nil
 }
 
+// Reload returns the unit's current state and configuration.
+func (u *Unit) Reload(ctx context.Context) (*Unit, error) { return LoadUnit(ctx, u.schema, u.Name) }
+
 // ParseUnit is LoadUnit for the output of "systemctl show".
-func ParseUnit(shown string) *Unit {
+func ParseUnit(schema settings.Schema, shown string) *Unit {
 	properties := map[string]string{}
 	var environmentFiles []string
 	for line := range strings.SplitSeq(shown, "\n") {
@@ -84,12 +93,15 @@ func ParseUnit(shown string) *Unit {
 		Started:     wallTime(properties["ExecMainStartTimestampMonotonic"]),
 		Environment: map[string]string{},
 		DropIns:     SplitWords(properties["DropInPaths"]),
+		command:     parseCommand(properties["ExecStart"]),
+		schema:      schema,
+		properties:  properties,
 		user:        properties["User"],
 		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
 	}
 	u.ExitStatus, _ = strconv.Atoi(properties["ExecMainStatus"]) // timers have none
 	u.Err = u.readEnvironment(properties["Environment"], environmentFiles)
-	u.expand(properties["ExecStart"])
+	u.loadSettings()
 	u.Err = errors.Join(u.Err, requirePackagedCommand(properties), u.readConfig())
 	return u
 }
@@ -126,17 +138,10 @@ func (u *Unit) readEnvironment(assignments string, files []string) error {
 	return nil
 }
 
-func (u *Unit) expand(execStart string) {
+func parseCommand(execStart string) []string {
 	_, command, _ := strings.Cut(execStart, "argv[]=")
 	command, _, _ = strings.Cut(command, " ; ")
-
-	for arg := range strings.FieldsSeq(command) {
-		if name, ok := strings.CutPrefix(arg, "$"); ok {
-			u.Args = append(u.Args, SplitWords(u.Environment[name])...)
-		} else {
-			u.Args = append(u.Args, arg)
-		}
-	}
+	return strings.Fields(command)
 }
 
 var setsCommand = regexp.MustCompile(`(?m)^\s*ExecStart\s*=`)
