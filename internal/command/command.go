@@ -96,6 +96,7 @@ type commands struct {
 	Status           doctorCommand    `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
 	Hsm              hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
 	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
+	RecordStartup    recordStartup    `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
 	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 }

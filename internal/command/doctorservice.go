@@ -17,8 +17,9 @@ import (
 
 // Time limits of the doctor's checks on the service's host.
 const (
-	nextSealTimeout  = 20 * time.Second
-	backupDirTimeout = 10 * time.Second
+	nextSealTimeout     = 20 * time.Second
+	nextSettingsTimeout = time.Minute
+	backupDirTimeout    = 10 * time.Second
 )
 
 // serviceExaminer adds what only the host of the installed service can observe to the checks.
@@ -61,6 +62,7 @@ func (e *serviceExaminer) refine(
 
 	if !diagnosis.StartAtRisk(checks) { // the server may already have spent an attempt on the PIN
 		e.facts.SealError = tryNextSeal(ctx, s)
+		e.facts.SettingsError = checkNextSettings(ctx, s)
 	}
 
 	if dir := s.Backup.Flag("to"); production && !s.IsNode() && s.Backup.Err == nil && dir != "" {
@@ -87,6 +89,18 @@ func tryNextSeal(ctx context.Context, s *systemd.Service) error {
 		_, err := installation.ReadSeals(ctx, s.Installation())
 		return err
 	})
+}
+
+// checkNextSettings validates the settings of the next startup, as setup does.
+func checkNextSettings(ctx context.Context, s *systemd.Service) error {
+	ctx, cancel := context.WithTimeout(ctx, nextSettingsTimeout)
+	defer cancel()
+
+	err := s.CheckSettings(ctx)
+	if err == nil && s.LacksPortCapability() {
+		return fmt.Errorf("listen: the unit lacks CAP_NET_BIND_SERVICE, which %s requires", s.Flag("listen"))
+	}
+	return err
 }
 
 // sharesFileSystem returns in time even if a file server hangs.

@@ -11,6 +11,7 @@ import (
 	"keyward/internal/base/runas"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
+	"keyward/internal/setup"
 	"keyward/internal/systemd"
 )
 
@@ -70,7 +71,16 @@ func runCommand(ctx context.Context, parsed *kong.Context, env Env) error {
 }
 
 func (c commandLine) findService(ctx context.Context, unit string) (*systemd.Service, error) {
-	return systemd.Find(ctx, schemaOf(c.Kong), unit)
+	service, err := systemd.Find(ctx, schemaOf(c.Kong), unit)
+
+	// The doctor reports an unreadable configuration file as a finding.
+	_, isDoctor := c.command().(*doctorCommand)
+	if unreadable, ok := errors.AsType[*systemd.ConfigError](err); ok && isDoctor {
+		if started, err := setup.AsLastStarted(unreadable.Service); err == nil {
+			return started, nil
+		}
+	}
+	return service, err
 }
 
 func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err error) {

@@ -15,6 +15,8 @@ type ServiceFacts struct {
 	Files []string // that configure the service
 	// SealError says why the seal of the next startup does not unlock the root key, or is nil.
 	SealError error
+	// SettingsError says why the next startup would reject its settings, or is nil.
+	SettingsError error
 
 	TimerEnabled bool  // and active
 	BackupError  error // why the backup unit's configuration cannot be read
@@ -55,7 +57,7 @@ func ExamineService(checks []Check, s ServiceFacts) []Check {
 	}
 
 	alreadyReported := !s.Node && StartAtRisk(checks)
-	if s.SealError == nil || alreadyReported {
+	if s.SealError == nil && s.SettingsError == nil || alreadyReported {
 		return checks
 	}
 	if !s.Node {
@@ -70,11 +72,26 @@ func StartAtRisk(checks []Check) bool {
 }
 
 func (s ServiceFacts) failedStart() Check {
+	if s.SealError == nil {
+		return s.invalidSettings()
+	}
 	return atRisk(CheckStart,
 		"Do not restart "+s.Name+": the seal configured for its next startup does not unlock the root key: "+
 			s.SealError.Error(),
 		Step{Purpose: "Revert the seal setting to the one that the running service uses. Look for the setting in: " + strings.Join(s.Files, ", ") +
 			". To switch seals, run keyward admin seal add before you change the setting (docs/operations/seals.md)."})
+}
+
+func (s ServiceFacts) invalidSettings() Check {
+	setup := "keyward setup"
+	if s.Node {
+		setup += " --node"
+	}
+
+	return atRisk(CheckStart,
+		"Do not restart "+s.Name+": its next startup would fail: "+s.SettingsError.Error(),
+		Step{Purpose: "Correct the setting in: " + strings.Join(s.Files, ", ") + ". " +
+			"Then apply it with " + setup + ", which also permits a port below 1024."})
 }
 
 func (s ServiceFacts) checkTimer() Check {

@@ -94,7 +94,7 @@ var runsCommand = regexp.MustCompile(`(?m)^\s*Exec\w+\s*=`)
 // a required mount. Those that run commands expect a job that finishes, and are left out.
 func (h *host) shareDropIns(ctx context.Context) (linked bool, err error) {
 	unit := h.service.Continuous
-	dir := "/etc/systemd/system/" + unit.Name + ".d"
+	dir := dropInDir(unit)
 
 	for _, path := range h.service.Backup.DropIns {
 		link := filepath.Join(dir, filepath.Base(path))

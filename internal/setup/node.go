@@ -34,7 +34,7 @@ func (h *host) runNode(ctx context.Context) error {
 		n.planDestination, n.checkNodeBackups, n.checkNodePort, n.rehearse, n.confirmNode,
 	} {
 		if err := stage(ctx); err != nil {
-			return fmt.Errorf("%w\nThe service and its configuration were not changed", err)
+			return n.rejectPlan(ctx, err, "The service and its configuration were not changed")
 		}
 	}
 	if n.Check {
@@ -97,7 +97,7 @@ func (n *nodeSetup) findServices(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkDropIns finds permissions that only the old units have, such as access to a TPM or port 443.
+// checkDropIns finds permissions that only the old units have, such as access to a TPM.
 func (n *nodeSetup) checkDropIns(context.Context) error {
 	if !n.existing {
 		return nil
@@ -110,7 +110,7 @@ func (n *nodeSetup) checkDropIns(context.Context) error {
 		n.single.Timer:  n.service.Timer,
 	} {
 		for _, path := range old.DropIns {
-			if hasDropIn(unit, path) {
+			if hasDropIn(unit, path) || filepath.Base(path) == lowPortDropIn {
 				continue
 			}
 			return &Error{
@@ -223,10 +223,10 @@ func (n *nodeSetup) startNode(ctx context.Context) (string, error) {
 	}
 
 	change, err := n.startService(ctx)
-	if err != nil {
+	if _, hinted := errors.AsType[*Error](err); err != nil && !hinted {
 		return "", &Error{err, "fix the cause and repeat the command, or see \"Go back\" in " + nodeGuide}
 	}
-	return change, nil
+	return change, err
 }
 
 func (n *nodeSetup) disableSingleHost(ctx context.Context) error {

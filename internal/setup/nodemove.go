@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/signal"
 	"slices"
-	"syscall"
 	"time"
 
 	"keyward/internal/backup"
@@ -146,7 +144,7 @@ func (n *nodeSetup) copyToDatabase(ctx context.Context, from backup.Restoration)
 // move closes the installation and copies it. No node has served the copy yet, so reopening after
 // a failure loses nothing.
 func (n *nodeSetup) move(ctx context.Context) (string, error) {
-	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a lost SSH session must not prolong the outage
+	ignoreHangup()
 	if !n.moving {
 		return "", nil
 	}

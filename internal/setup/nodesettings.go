@@ -165,8 +165,9 @@ func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
 	for _, s := range n.effective().With(settings.Writable) {
 		dir := s.Values[0]
 		if !strings.HasPrefix(dir+"/", string(n.data)+"/") && len(n.service.DropIns) == 0 {
+			err := fmt.Errorf("the setting %s is %s, but %s can only write below %s", s.Name, dir, systemd.Node, n.data)
 			return &Error{
-				fmt.Errorf("the setting %s is %s, but %s can only write below %s", s.Name, dir, systemd.Node, n.data),
+				settingsError{err},
 				"choose a directory there, or add ReadWritePaths with systemctl edit keyward-node",
 			}
 		}
@@ -174,11 +175,22 @@ func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
 	return n.checkSettings(ctx)
 }
 
-func (n *nodeSetup) writeNodeSettings(context.Context) (string, error) {
-	written, err := n.writeDestination()
+func (n *nodeSetup) writeNodeSettings(ctx context.Context) (string, error) {
+	if !n.service.Enabled && !n.service.Running { // a snapshot would be from before the move
+		if err := removeSnapshot(n.service); err != nil {
+			return "", err
+		}
+	}
+
+	written, err := n.allowLowPort(ctx)
 	if err != nil {
 		return "", err
 	}
+	destination, err := n.writeDestination()
+	if err != nil {
+		return "", err
+	}
+	written = append(written, destination...)
 
 	if len(n.settings.config.Changed) > 0 {
 		content, err := n.settings.config.Marshal()

@@ -174,7 +174,7 @@ func (h *host) checkPortOf(ctx context.Context, service *systemd.Service) error 
 
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
-		return &Error{err, "stop the program that uses the port, or set listen in a file for --config"}
+		return &Error{settingsError{err}, "stop the program that uses the port, or set listen in a file for --config"}
 	}
 	return listener.Close()
 }

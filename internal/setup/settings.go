@@ -191,8 +191,17 @@ func withoutFlag(args []string, name string) (rest []string) {
 	return rest
 }
 
-func (h *host) writeSettings(context.Context) (string, error) {
-	var written []string
+func (h *host) writeSettings(ctx context.Context) (string, error) {
+	if !h.existing { // a snapshot would be another installation's
+		if err := removeSnapshot(h.service); err != nil {
+			return "", err
+		}
+	}
+
+	written, err := h.allowLowPort(ctx)
+	if err != nil {
+		return "", err
+	}
 
 	if len(h.settings.config.Changed) > 0 || !exists(h.settings.config.Path) {
 		content, err := h.settings.config.Marshal()

@@ -2,6 +2,7 @@
 //
 // Planning examines the host, asks the operator and changes nothing. Each step then compares the
 // host with the plan before it acts, so an interrupted run can simply be repeated.
+// Settings with which the service cannot start are reverted, even if planning finds the problem.
 package setup
 
 import (
@@ -112,7 +113,7 @@ func Run(ctx context.Context, options Options) (err error) {
 	}
 
 	if err := h.plan(ctx); err != nil {
-		return fmt.Errorf("%w\nNothing was changed", err)
+		return h.rejectPlan(ctx, err, "Nothing was changed")
 	}
 
 	for _, step := range h.steps() {
@@ -127,7 +128,8 @@ func (h *host) plan(ctx context.Context) error {
 	for _, stage := range []func(context.Context) error{
 		h.checkHost, h.planDestination, h.checkBackupDirectory, h.planRestore, h.checkFormerNodes,
 		h.askNames, h.planSettings, h.planSeal,
-		h.checkSettings, h.checkPort, h.checkDatabase, h.planPassphrase, h.confirm, h.askPassphrase,
+		h.checkSettings, h.checkPort, h.checkDatabase, h.checkDatabaseChange,
+		h.planPassphrase, h.confirm, h.askPassphrase,
 	} {
 		if err := stage(ctx); err != nil {
 			return err

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"keyward/internal/base/settings"
+	"keyward/internal/installation"
+	"keyward/internal/storage/postgres"
 	"keyward/internal/systemd"
 )
 
@@ -51,8 +53,9 @@ func (h *host) checkSettings(ctx context.Context) (err error) {
 	}
 
 	if err := planned.CheckSettings(ctx, flags...); err != nil {
+		err = fmt.Errorf("the planned settings are invalid: %s", strings.ReplaceAll(err.Error(), dir+"/", ""))
 		return &Error{
-			fmt.Errorf("the planned settings are invalid: %s", strings.ReplaceAll(err.Error(), dir+"/", "")),
+			settingsError{err},
 			"correct or override the setting with --config FILE; files that settings refer to are not in backups, " +
 				"and must be readable by user " + h.service.Account.Name,
 		}
@@ -77,4 +80,22 @@ func (h *host) writeDraft(dir string) (string, error) {
 	}
 	draft := filepath.Join(dir, "planned.yaml")
 	return draft, h.service.Account.CreateFile(draft, 0o400, bytes.NewReader(content))
+}
+
+// checkDatabaseChange tests a single host's database before a restart, because that setting cannot
+// be reverted.
+func (h *host) checkDatabaseChange(ctx context.Context) error {
+	if !h.existing || h.database() == "" || isInForce(h.planned()) {
+		return nil
+	}
+	if exists(h.data.Path(installation.SQLiteFile)) {
+		return &Error{installation.ErrHasSQLite, "remove the setting database; to move to PostgreSQL, see " + nodeGuide}
+	}
+
+	return h.service.Run(func() error {
+		if _, err := postgres.Inspect(ctx, h.database()); err != nil {
+			return &Error{err, "correct the setting database before the service restarts"}
+		}
+		return nil
+	})
 }

@@ -71,6 +71,16 @@ func SetVariable(text, name, value string) string {
 	return text + assignment + "\n"
 }
 
+// UnsetVariable returns an environment file without any assignment to a variable.
+func UnsetVariable(text, name string) string {
+	return statement.ReplaceAllStringFunc(text, func(match string) string {
+		if _, assigns := ParseEnvironment(match)[name]; assigns {
+			return ""
+		}
+		return match
+	})
+}
+
 // SplitWords splits a value into arguments, as systemd does for $NAME in a command line.
 func SplitWords(value string) []string {
 	words := word.FindAllString(value, -1)

@@ -29,6 +29,15 @@ var (
 	ErrAmbiguous = errors.New("both " + SingleHost + " and " + Node + " are enabled or running")
 )
 
+// ConfigError is returned by Find if the file of --config cannot be read.
+type ConfigError struct {
+	Service *Service // without the file's settings
+}
+
+func (e *ConfigError) Error() string {
+	return fmt.Sprintf("reading the configuration of %s: %v", e.Service.Name, e.Service.Err)
+}
+
 // Service is a server's unit together with its companion units.
 type Service struct {
 	*Unit
@@ -57,7 +66,7 @@ func Find(ctx context.Context, schema settings.Schema, name string) (*Service, e
 	if len(unit.Args) == 0 {
 		return nil, fmt.Errorf("%s is masked or cannot be loaded", unit.Name)
 	}
-	if unit.Err != nil {
+	if unit.Err != nil && !unit.badConfig {
 		return nil, fmt.Errorf("reading the configuration of %s: %w", unit.Name, unit.Err)
 	}
 
@@ -76,6 +85,10 @@ func Find(ctx context.Context, schema settings.Schema, name string) (*Service, e
 	}
 	if s.Events, err = LoadUnit(ctx, schema, s.ShortName()+"-events.service"); err != nil {
 		return nil, err
+	}
+
+	if unit.badConfig {
+		return nil, &ConfigError{s}
 	}
 	return s, nil
 }

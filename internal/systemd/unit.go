@@ -8,8 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +27,8 @@ type Unit struct {
 	Name                    string
 	Enabled, Active, Failed bool
 	Masked                  bool
+	Stopped                 bool      // deliberately, or it was never started
+	RestartPrevented        bool      // by its exit status: another attempt could lock a device's PIN
 	Running                 bool      // it has a process, which may still be starting
 	Started                 time.Time // of that process
 	ExitStatus              int       // of the last process
@@ -38,6 +42,7 @@ type Unit struct {
 	Err         error // why the configuration is unknown, or nil
 
 	user       string
+	badConfig  bool // Err concerns only the file of --config
 	groups     []string
 	command    []string // as in the unit file
 	schema     settings.Schema
@@ -46,7 +51,10 @@ type Unit struct {
 
 // Systemctl runs systemctl and returns its standard output.
 func Systemctl(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, "systemctl", args...).Output()
+	cmd := exec.CommandContext(ctx, "systemctl", args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must act only through ctx
+
+	out, err := cmd.Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok && len(failed.Stderr) > 0 {
 		err = errors.New(strings.TrimSpace(string(failed.Stderr)))
 	}
@@ -88,6 +96,7 @@ func ParseUnit(schema settings.Schema, shown string) *Unit {
 		Enabled:     properties["UnitFileState"] == "enabled",
 		Active:      properties["ActiveState"] == "active",
 		Failed:      properties["ActiveState"] == "failed",
+		Stopped:     properties["ActiveState"] == "inactive",
 		Masked:      properties["LoadState"] == "masked",
 		Running:     properties["MainPID"] != "" && properties["MainPID"] != "0",
 		Started:     wallTime(properties["ExecMainStartTimestampMonotonic"]),
@@ -100,9 +109,15 @@ func ParseUnit(schema settings.Schema, shown string) *Unit {
 		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
 	}
 	u.ExitStatus, _ = strconv.Atoi(properties["ExecMainStatus"]) // timers have none
+	u.RestartPrevented = slices.Contains(strings.Fields(properties["RestartPreventExitStatus"]), properties["ExecMainStatus"])
+
 	u.Err = u.readEnvironment(properties["Environment"], environmentFiles)
 	u.loadSettings()
-	u.Err = errors.Join(u.Err, requirePackagedCommand(properties), u.readConfig())
+	u.Err = errors.Join(u.Err, requirePackagedCommand(properties))
+	if err := u.readConfig(); err != nil && u.Err == nil {
+		u.Err = err
+		u.badConfig = true
+	}
 	return u
 }
 

@@ -1,0 +1,29 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/alecthomas/kong"
+
+	"keyward/internal/setup"
+)
+
+// recordStartup is `keyward record-startup`.
+type recordStartup struct {
+	Unit string `arg:"" help:"The name of the systemd unit."`
+}
+
+// Run runs as root, but inherits the service's environment.
+func (c *recordStartup) Run(ctx context.Context, parsed *kong.Context) error {
+	os.Clearenv() // HOME and LD_LIBRARY_PATH may lead to files that the service can write
+	if err := os.Setenv("PATH", "/usr/bin:/bin"); err != nil {
+		return err
+	}
+
+	if err := setup.RecordStartup(ctx, schemaOf(parsed.Kong), c.Unit); err != nil {
+		return fmt.Errorf("saving the settings for keyward setup: %w", err)
+	}
+	return nil
+}

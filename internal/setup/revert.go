@@ -1,0 +1,213 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"keyward/internal/base/runas"
+	"keyward/internal/base/settings"
+	"keyward/internal/systemd"
+)
+
+const rejectedSuffix = ".rejected"
+
+// settingsError is a planning error that shows that the service cannot start with its settings.
+type settingsError struct{ error }
+
+func (e settingsError) Unwrap() error { return e.error }
+
+// isPinned reports whether a setting must never be reverted. The previous seal may have been
+// removed, and the previous database may lack keys.
+func isPinned(s settings.Setting) bool { return s.Is(settings.Seal, settings.Storage) }
+
+// revertibleVariables omits variables that are not settings, because a seal may depend on them.
+func revertibleVariables(service *systemd.Service) []string {
+	names := []string{optionsVariable}
+	for _, s := range service.Settings.Sorted() {
+		if s.Variable != "" && !isPinned(s) {
+			names = append(names, s.Variable)
+		}
+	}
+	return names
+}
+
+// rejectPlan returns the error for a failed plan. If the operator's edit is the cause, it reverts
+// that edit, which would otherwise prevent the next startup.
+func (h *host) rejectPlan(ctx context.Context, cause error, unchanged string) error {
+	_, invalid := errors.AsType[settingsError](cause)
+	if unreadable, ok := errors.AsType[*systemd.ConfigError](cause); ok && unreadable.Service.IsNode() == h.Node {
+		h.service = unreadable.Service
+		invalid = true
+	}
+
+	mayRevert := invalid && !h.Check && h.Restore == "" && (h.service.Enabled || h.service.Running)
+	if mayRevert && (h.Config != "" || len(h.Names) > 0) { // the flags may be the only cause
+		mayRevert = h.service.CheckSettings(ctx) != nil
+	}
+
+	if mayRevert && ctx.Err() == nil {
+		if outcome := h.revert(uninterruptible(ctx), cause); outcome != nil {
+			return outcome
+		}
+	}
+	return fmt.Errorf("%w\n%s", cause, unchanged)
+}
+
+// revert puts back the last settings that started. It returns cause together with the outcome, or
+// nil if there is nothing to put back.
+func (h *host) revert(ctx context.Context, cause error) error {
+	files, err := planRevert(h.service)
+	if err != nil {
+		return fmt.Errorf("%w\nThe previous settings were not put back: %w", cause, err)
+	}
+	if len(files) == 0 {
+		return nil
+	}
+
+	report := "Put back the last settings that started."
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		if exists(path) {
+			report += "\nThe rejected version is in " + path + rejectedSuffix + "."
+		}
+		if err := h.replaceRejected(path, files[path]); err != nil {
+			return fmt.Errorf("%w\nPutting back %s failed: %w", cause, path, err)
+		}
+	}
+
+	if err := h.resume(ctx); err != nil {
+		return &Error{
+			fmt.Errorf("%w\n%s\nThose settings now fail too: %w", cause, report, err),
+			"fix the cause and repeat the command",
+		}
+	}
+	return &Error{
+		fmt.Errorf("%w\n%s\n%s", cause, report, describeState(h.service)),
+		"make the change again with a corrected value, and repeat the command",
+	}
+}
+
+// planRevert returns the new content of each file that differs from the snapshot.
+func planRevert(service *systemd.Service) (map[string][]byte, error) {
+	saved, err := readSnapshot(service)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	files := make(map[string][]byte)
+	if path := saved.ConfigPath; path != "" {
+		if current, err := os.ReadFile(path); err != nil || !bytes.Equal(current, saved.Config) {
+			files[path] = saved.Config
+		}
+	}
+
+	text, err := readOptional(optionsFileOf(service))
+	if err != nil {
+		return nil, err
+	}
+	environment := maps.Clone(service.Environment)
+	if reverted := saved.revertVariables(service, text, environment); reverted != text {
+		files[optionsFileOf(service)] = []byte(reverted)
+	}
+
+	for path := range files {
+		if !mayCopy(service, path) {
+			return nil, fmt.Errorf("%s now leads to /run or to a directory of the service", path)
+		}
+	}
+
+	previous, err := saved.withConfig(service, environment)
+	if err != nil {
+		return nil, err
+	}
+	return files, requireSamePinned(service, previous)
+}
+
+// revertVariables returns the new text of the options file, and updates environment to match.
+func (saved snapshot) revertVariables(service *systemd.Service, text string, environment map[string]string) string {
+	current := systemd.ParseEnvironment(text)
+
+	for _, name := range revertibleVariables(service) {
+		value, isSet := current[name]
+		switch previous, wasSet := saved.Variables[name]; {
+		case isSet && !wasSet:
+			text = systemd.UnsetVariable(text, name)
+			delete(environment, name)
+		case value != previous:
+			text = systemd.SetVariable(text, name, previous)
+			environment[name] = previous
+		}
+	}
+	return text
+}
+
+func requireSamePinned(current, previous *systemd.Service) error {
+	for _, s := range current.Settings.Sorted() {
+		unknown := current.Err != nil && !s.OverridesFile() // the file is unreadable
+		if isPinned(s) && !unknown && !slices.Equal(s.Values, previous.Settings[s.Name].Values) {
+			return fmt.Errorf("the setting %s has changed, and setup never reverts a seal or a data location", s.Name)
+		}
+	}
+	return nil
+}
+
+// replaceRejected keeps a copy of a file before it replaces its content.
+func (h *host) replaceRejected(path string, content []byte) error {
+	rejected, err := os.ReadFile(path)
+	if err == nil {
+		err = runas.Root.ReplaceFile(path+rejectedSuffix, 0o600, bytes.NewReader(rejected))
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return h.writeConfig(path, 0o640, content)
+}
+
+// resume starts a service that is failing. One that is serving, or that was stopped, stays as it is.
+func (h *host) resume(ctx context.Context) error {
+	if err := h.reload(ctx); err != nil {
+		return err
+	}
+	if h.service.Active || h.service.Stopped || h.service.RestartPrevented {
+		return h.service.CheckSettings(ctx)
+	}
+
+	if _, err := h.applySettings(ctx); err != nil {
+		return err
+	}
+
+	for _, unit := range []*systemd.Unit{h.service.Events, h.service.Continuous} {
+		if unit.Enabled && !unit.Active {
+			if err := control(ctx, unit, "start"); err != nil {
+				h.printf("warning: %v\n", err)
+			}
+		}
+	}
+	return nil
+}
+
+// describeState lists the settings in force, except those that may contain a secret.
+func describeState(service *systemd.Service) string {
+	if !service.Active {
+		return service.ShortName() + " is not running"
+	}
+	if !isInForce(service) {
+		return service.ShortName() + " is running, but other changes await its next restart"
+	}
+
+	text := service.ShortName() + " is running with these settings:"
+	for _, s := range service.Settings.Sorted() {
+		if !slices.Equal(s.Values, s.Default) && !s.Is(settings.Unsaved, settings.Seal) {
+			text += fmt.Sprintf("\n  %-16s %s", s.Name, strings.Join(s.Values, " "))
+		}
+	}
+	return text
+}
