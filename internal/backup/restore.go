@@ -39,7 +39,8 @@ type Restoration struct {
 	// Original is optional: the data directory, the directory of the trail or the URL of the database that the backup is compared with.
 	Original string
 	// Move keeps all seals, HSMs and key store connections. The file must be the final backup of its
-	// installation, without a passphrase of its own, and the nodes must run HSMs.
+	// installation, without a passphrase of its own, and the nodes must run HSMs. The copy
+	// stays closed, so that no node serves it until the caller has retired the original.
 	Move bool
 	// KeepPassphrase keeps the passphrase that opens the backup as a seal, if it was one of the original.
 	KeepPassphrase bool

@@ -31,6 +31,19 @@ const (
 // that file, and ListDirectory skips it: a repeated restore must not undo itself.
 func ReplacedName(at time.Time) string { return replacedPrefix + at.UTC().Format(nameLayout) }
 
+// Latest returns the file with the latest date in its name, or "".
+func Latest(paths []string) (latest string) {
+	var newest time.Time
+	for _, path := range paths {
+		made, err := time.Parse(nameLayout, path[max(0, len(path)-len(nameLayout)):])
+		if err == nil && made.After(newest) {
+			newest = made
+			latest = path
+		}
+	}
+	return latest
+}
+
 // IsFileName reports whether a name has the suffix of a finished backup.
 func IsFileName(name string) bool {
 	return strings.HasSuffix(name, fileSuffix) || strings.HasSuffix(name, failedSuffix)

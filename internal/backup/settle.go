@@ -147,6 +147,9 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 	}
 	made.External = slices.DeleteFunc(stores, func(s *keystore.Record) bool { return s.Proxy == nil })
 	if t.nodes && t.Move {
+		if err := i.DB.PutSetting(ctx, installation.ClosedSetting, []byte(from.closedSince)); err != nil {
+			return made, err
+		}
 		return made, packEvents(ctx, i)
 	}
 	if t.nodes {

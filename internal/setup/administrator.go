@@ -15,8 +15,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 
+	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
+	"keyward/internal/operator"
 	"keyward/internal/setup/handover"
 )
 
@@ -40,17 +42,15 @@ func (h *host) handOver(ctx context.Context) (string, error) {
 		initialActive = err == nil && handover.IsShared(aws.ToString(caller.Arn))
 	}
 
-	// After a hand-over or a restore, the administrator's key is in a password manager.
-	hasKey, err := hasActiveKey(ctx, owner, h.Admin)
+	changes, err := h.promote(ctx, owner)
 	if err != nil {
 		return "", err
 	}
-	var changes []string
-	if initialActive || !hasKey {
-		if changes, err = h.createAdministrator(ctx, owner, env); err != nil {
-			return "", err
-		}
+	issued, err := h.ensureCredentials(ctx, owner, env, initialActive || changes != nil)
+	if err != nil {
+		return "", err
 	}
+	changes = append(changes, issued...)
 
 	if initialActive {
 		if err := handover.Deactivate(ctx, initial); err != nil {
@@ -63,7 +63,63 @@ func (h *host) handOver(ctx context.Context) (string, error) {
 		}
 		changes = append(changes, "retired the initial access key")
 	}
+
+	if changes == nil && !exists(h.credentialsFile()) {
+		return "", skipped(h.Admin + " is an administrator with an active access key, which setup cannot test; " +
+			"if that key is lost, choose another --admin")
+	}
 	return strings.Join(changes, ", "), nil
+}
+
+// promote makes the user an administrator, unless it is one.
+func (h *host) promote(ctx context.Context, owner aws.Config) (changes []string, err error) {
+	if done, err := isAdministrator(ctx, owner, h.Admin); done || err != nil {
+		return nil, err
+	}
+	if err := handover.Promote(ctx, owner, h.Admin); err != nil {
+		return nil, err
+	}
+
+	done, err := isAdministrator(ctx, owner, h.Admin)
+	if err == nil && !done {
+		err = &Error{
+			fmt.Errorf("%s now has AdministratorAccess, but a Deny or a permissions boundary restricts it", h.Admin),
+			"remove that restriction, or detach the policy and choose another --admin",
+		}
+	}
+	return []string{"made " + h.Admin + " an administrator"}, err
+}
+
+// isAdministrator lets the server evaluate the user's policies, groups and boundary.
+func isAdministrator(ctx context.Context, owner aws.Config, name string) (bool, error) {
+	var in operator.ListUserActivityInput
+	for {
+		var page operator.ListUserActivityOutput
+		if err := operatorclient.New(owner).Call(ctx, "ListUserActivity", &in, &page); err != nil {
+			return false, err
+		}
+
+		for _, user := range page.Users {
+			if strings.EqualFold(aws.ToString(user.UserName), name) {
+				return aws.ToBool(user.Administrator), nil
+			}
+		}
+		if in.NextToken = page.NextToken; in.NextToken == nil {
+			return false, nil
+		}
+	}
+}
+
+// ensureCredentials verifies or creates the credentials file. Unless the file is required, an
+// active key suffices: after a hand-over or a restore, its secret is in a password manager.
+func (h *host) ensureCredentials(ctx context.Context, owner aws.Config, env installation.Environment, required bool,
+) (changes []string, err error) {
+	if !required && !exists(h.credentialsFile()) {
+		if hasKey, err := hasActiveKey(ctx, owner, h.Admin); hasKey || err != nil {
+			return nil, err
+		}
+	}
+	return h.createAdministrator(ctx, owner, env)
 }
 
 // connect returns the configuration of an owner session, and the content of the env file.

@@ -55,7 +55,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 	// A seal is only removed on the strength of a backup that this very run has verified.
 	required := len(before) == 0 || h.seal.exposed != "" || !h.repeated || h.service.Backup.Running
 	if !required {
-		if current, err := h.hasCurrentBackup(ctx); current || err != nil {
+		if current, err := h.hasCurrentBackup(ctx, before); current || err != nil {
 			return "", err
 		}
 	}
@@ -70,12 +70,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 		return "", cmp.Or(failed, fmt.Errorf("%s wrote no file to %s", h.service.Backup.Name, h.backupDirectory()))
 	}
 
-	from := h.restoration(written[0])
-	opener := "the recovery passphrase"
-	if from.Passphrase.Empty() {
-		from.SealConfig = h.seal.target
-		opener = "the seal"
-	}
+	from, opener := h.withRecoverySecret(written[0])
 	report, err := h.verifyBackup(ctx, from)
 	if err != nil {
 		return "", err
@@ -95,7 +90,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 }
 
 // hasCurrentBackup reports whether a recent backup has the current settings, credentials and seals.
-func (h *host) hasCurrentBackup(ctx context.Context) (bool, error) {
+func (h *host) hasCurrentBackup(ctx context.Context, files []string) (bool, error) {
 	last, err := h.lastBackup(ctx)
 	if err != nil || last == nil {
 		return false, err
@@ -117,7 +112,25 @@ func (h *host) hasCurrentBackup(ctx context.Context) (bool, error) {
 			return false, nil
 		}
 	}
-	return true, nil
+
+	// The recorded backup may have been deleted or corrupted since, or written elsewhere.
+	from, _ := h.withRecoverySecret(backup.Latest(files))
+	report, invalid := h.verifyBackup(ctx, from)
+	if invalid != nil {
+		return false, nil
+	}
+	return !report.Made.Before(changed.Truncate(time.Second)) && time.Since(report.Made) <= diagnosis.MaxBackupAge, nil
+}
+
+// withRecoverySecret opens a backup with the recovery passphrase if setup knows it.
+func (h *host) withRecoverySecret(path string) (from backup.Restoration, opener string) {
+	from = h.restoration(path)
+	if !from.Passphrase.Empty() {
+		return from, "the recovery passphrase"
+	}
+
+	from.SealConfig = h.seal.target
+	return from, "the seal"
 }
 
 // restoration opens a backup with the recovery passphrase alone.

@@ -23,7 +23,7 @@ const firstBackupTimeout = 2 * time.Minute
 func (h *host) startContinuous(ctx context.Context) (string, error) {
 	unit := h.service.Continuous
 	if unit.Masked {
-		return "", nil
+		return "", skipped(unit.Name + " is masked")
 	}
 
 	linked, err := h.shareDropIns(ctx)
@@ -36,9 +36,13 @@ func (h *host) startContinuous(ctx context.Context) (string, error) {
 	if to := h.service.Continuous.Flag("to"); to != h.service.Backup.Flag("to") && !unit.Enabled {
 		h.printf("warning: continuous backups stay off, because they would go to %s, unlike the nightly ones; "+
 			"give both units the same --to with systemctl edit %s, and repeat setup\n", to, unit.ShortName())
-		return "", nil
+		return "", skipped("the destinations differ")
 	}
-	if unit.Enabled && unit.Active && !linked && !lastModified(unit.Files...).After(unit.Started) {
+
+	dir := backup.Join(h.backupDirectory(), backup.ContinuousDir)
+	files, _ := h.listBackups(ctx, dir) // the job creates the directory
+	works := unit.Enabled && unit.Active && len(files) > 0
+	if works && !linked && !lastModified(unit.Files...).After(unit.Started) {
 		return "", nil
 	}
 
@@ -48,8 +52,7 @@ func (h *host) startContinuous(ctx context.Context) (string, error) {
 	}
 	unit.Active = false
 
-	dir := backup.Join(h.backupDirectory(), backup.ContinuousDir)
-	before, _ := h.listBackups(ctx, dir) // the job creates the directory
+	before, _ := h.listBackups(ctx, dir)
 	change, err := enable(ctx, unit)
 	if err != nil {
 		return "", err

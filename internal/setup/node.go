@@ -165,7 +165,7 @@ func (n *nodeSetup) checkNodeDatabase(ctx context.Context) error {
 			"first run keyward setup --node on the host that has the keys",
 		}
 	}
-	return nil
+	return n.checkMoveCompleted(ctx)
 }
 
 func (n *nodeSetup) checkNodeBackups(ctx context.Context) (err error) {

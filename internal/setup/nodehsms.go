@@ -69,7 +69,7 @@ func (n *nodeSetup) warnAboutZones(ctx context.Context) error {
 // awaitHSMs waits until the HSMs in this host's zone are active.
 func (n *nodeSetup) awaitHSMs(ctx context.Context) (string, error) {
 	if n.service.Flag("hsms") == "" {
-		return "", nil
+		return "", skipped("this node does not run HSMs")
 	}
 	n.Progress("waiting for this host's HSMs", 0)
 

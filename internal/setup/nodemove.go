@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -32,7 +33,7 @@ var singleHostFiles = []string{
 	installation.EnvFile,
 	installation.URLFile, installation.SQLiteFile, installation.SQLiteFile + "-wal", installation.SQLiteFile + "-shm",
 	installation.RootKeyFile, installation.ServedFile, installation.EventsDir,
-	installation.BackupDir, hsmsDir, originFile, movedFile,
+	installation.BackupDir, hsmsDir, originFile,
 }
 
 // closedSince returns "" if the service's installation is open.
@@ -205,6 +206,39 @@ func (n *nodeSetup) retireSingleHost(ctx context.Context) (string, error) {
 	names := slices.DeleteFunc(slices.Clone(singleHostFiles), func(name string) bool {
 		return !exists(n.data.Path(name))
 	})
-	kept, err := moveInside(string(n.data), names)
-	return "disabled keyward, and moved its data to " + kept, err
+	change := "disabled keyward"
+	if len(names) > 0 || exists(n.data.Path(partialDir)) {
+		kept, err := moveInside(string(n.data), names)
+		if err != nil {
+			return "", err
+		}
+		change += ", and moved its data to " + kept
+	}
+	return change, n.openCopy(ctx)
+}
+
+// openCopy completes the move. Until then, the single host can resume service and outdate the copy.
+func (n *nodeSetup) openCopy(ctx context.Context) error {
+	return n.planned().Run(func() error {
+		if _, err := installation.Reopen(ctx, n.nodes()); err != nil {
+			return err
+		}
+		return errors.Join(os.Remove(n.data.Path(movedFile)), durable.SyncDir(string(n.data)))
+	})
+}
+
+// checkMoveCompleted rejects a closed database, unless this host has yet to open it.
+func (n *nodeSetup) checkMoveCompleted(ctx context.Context) error {
+	closed, err := closedSince(ctx, n.planned())
+	if err != nil || closed == "" {
+		return err
+	}
+	if moved, err := readOptional(n.data.Path(movedFile)); err != nil || moved == closed {
+		return err
+	}
+
+	return &Error{
+		fmt.Errorf("the database was closed at %s for a move, and may lack the newest keys", closed),
+		"complete keyward setup --node on the host that has the keys, and copy its " + configDir + " again; see " + nodeGuide,
+	}
 }

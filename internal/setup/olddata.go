@@ -120,23 +120,23 @@ func (h *host) moveData(names []string) (string, error) {
 	return kept, h.makeDataDirectory(dir)
 }
 
+const partialDir = replacedPrefix + "partial"
+
 // moveInside moves the content of a mount point to a subdirectory. That gets its dated name last, so
 // an interrupted move continues in the same place.
 func moveInside(dir string, names []string) (_ string, err error) {
-	const partial = replacedPrefix + "partial"
-
 	root, err := os.OpenRoot(dir) // the service's symbolic links must not lead root elsewhere
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
 
-	err = servicedir.Change(filepath.Join(dir, partial), func() error { return root.MkdirAll(partial, 0o700) })
+	err = servicedir.Change(filepath.Join(dir, partialDir), func() error { return root.MkdirAll(partialDir, 0o700) })
 	if err != nil {
 		return "", err
 	}
 	for _, name := range names {
-		target := filepath.Join(partial, name)
+		target := filepath.Join(partialDir, name)
 		if _, err := root.Lstat(target); err == nil {
 			target += "." + replacedName()
 		}
@@ -146,7 +146,7 @@ func moveInside(dir string, names []string) (_ string, err error) {
 	}
 
 	kept := filepath.Join(dir, replacedName())
-	if err := root.Rename(partial, filepath.Base(kept)); err != nil {
+	if err := root.Rename(partialDir, filepath.Base(kept)); err != nil {
 		return "", err
 	}
 	return kept, errors.Join(durable.SyncDir(kept), durable.SyncDir(dir))

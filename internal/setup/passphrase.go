@@ -198,7 +198,11 @@ func (h *host) addPassphrase(ctx context.Context) (string, error) {
 	if p.text.Empty() {
 		p.text = p.stored
 	}
-	if p.text.Empty() || h.hasExternalSeal() && p.file != "" {
+	bypassesSeal := h.hasExternalSeal() && p.file != ""
+	if bypassesSeal && changes == nil {
+		return "", skipped("as a seal, " + p.file + " would bypass the TPM, HSM or KMS")
+	}
+	if p.text.Empty() || bypassesSeal {
 		return strings.Join(changes, ", "), nil
 	}
 

@@ -84,11 +84,16 @@ type host struct {
 	passphrase  passphrasePlan
 }
 
-// step returns a description of what it changed, or "" if there was nothing to do.
+// step returns a description of what it changed, or "" if its result already exists.
 type step struct {
 	name string
 	run  func(context.Context) (string, error)
 }
+
+// skipped is returned by a step that deliberately does not produce its result. It is the reason.
+type skipped string
+
+func (s skipped) Error() string { return string(s) }
 
 // Run sets up the service.
 func Run(ctx context.Context, options Options) (err error) {
@@ -170,6 +175,10 @@ func (h *host) apply(ctx context.Context, s step) error {
 
 	change, err := s.run(ctx)
 	h.Progress("", 0)
+	if reason, ok := errors.AsType[skipped](err); ok {
+		h.printf("· %-14s skipped: %s\n", s.name, reason)
+		return nil
+	}
 	if err != nil {
 		if _, ok := errors.AsType[*Error](err); !ok {
 			err = &Error{err, "fix the cause and repeat the command; it continues at this step"}

@@ -112,7 +112,12 @@ func uninterruptible(ctx context.Context) context.Context {
 // ignoreHangup keeps a lost SSH session from prolonging an outage.
 func ignoreHangup() { signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) }
 
-func (h *host) startTimer(ctx context.Context) (string, error) { return enable(ctx, h.service.Timer) }
+func (h *host) startTimer(ctx context.Context) (string, error) {
+	if h.service.Timer.Masked {
+		return "", skipped(h.service.Timer.Name + " is masked")
+	}
+	return enable(ctx, h.service.Timer)
+}
 
 // enable starts a unit now and at every boot, unless the operator has masked it.
 func enable(ctx context.Context, unit *systemd.Unit) (string, error) {

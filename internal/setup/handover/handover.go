@@ -29,11 +29,8 @@ func Signing(config aws.Config, e installation.Environment) aws.Config {
 	return config
 }
 
-// CreateAdministrator gives a new or existing user all permissions and a new access key. It writes
-// shell with that key to path.
-func CreateAdministrator(ctx context.Context, config aws.Config, user string, shell installation.Environment,
-	path string,
-) error {
+// Promote attaches AdministratorAccess to a new or existing user.
+func Promote(ctx context.Context, config aws.Config, user string) error {
 	client := iam.NewFromConfig(config)
 
 	_, err := client.CreateUser(ctx, &iam.CreateUserInput{UserName: &user})
@@ -44,10 +41,19 @@ func CreateAdministrator(ctx context.Context, config aws.Config, user string, sh
 		UserName:  &user,
 		PolicyArn: new("arn:aws:iam::aws:policy/AdministratorAccess"),
 	})
-	if err != nil {
+	return err
+}
+
+// CreateAdministrator gives a new or existing user all permissions and a new access key. It writes
+// shell with that key to path.
+func CreateAdministrator(ctx context.Context, config aws.Config, user string, shell installation.Environment,
+	path string,
+) error {
+	if err := Promote(ctx, config, user); err != nil {
 		return err
 	}
 
+	client := iam.NewFromConfig(config)
 	created, err := client.CreateAccessKey(ctx, &iam.CreateAccessKeyInput{UserName: &user})
 	if err != nil {
 		return err
