@@ -24,7 +24,7 @@
 //	pkcs11        PKCS #11 for programs that use keys in HSMs, and for keys in hardware devices
 //	hsm           a software HSM: its state, its process, its protocol, and the client
 //	api           the steps of every call: HTTP, signature, validation, policies, event
-//	base          ARNs, errors, secrets, the clock, files that survive a crash; cryptographic primitives in base/crypto
+//	base          ARNs, errors, secrets, the clock, settings, files that survive a crash; cryptographic primitives in base/crypto
 //	keywardtest   runs installations for tests
 //
 // A request passes through wire/httpserver → wire → sigv4 → identity → kms (or cloudhsm, network) → keystore → hsm/hsmclient →

@@ -68,6 +68,9 @@ func TestScaleOutFailures(t *testing.T) {
 	h.killAfter("move")
 	h.sh("export KEYWARD_SERVICE=keyward; " + reopen)
 	h.fails(1, setUpNode, "may lack this host's newest keys")
+
+	// With an empty data directory, the host looks like a second one that has copied /etc/keyward.
+	h.fails(1, "unshare --mount sh -c 'mount -t tmpfs tmpfs /var/lib/keyward; keyward setup --node --check'", "closed")
 	h.sh(asPostgres + "createdb --host=/tmp second; sed -i s,/keyward,/second, nodes.yaml")
 
 	h.killAfter("move")

@@ -5,10 +5,12 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/settings"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -131,5 +133,27 @@ func TestSavedSettingsCannotRedirectARestore(t *testing.T) {
 	}}
 	if got := saved.Portable(schemaOf(newParser(Env{}))).YAML(); got != "tls-name: \"kms\"\n" {
 		t.Errorf("a restore would apply:\n%s", got)
+	}
+}
+
+// TestLoadedSettingsMatchTheParser compares what setup sees with what a server runs with.
+func TestLoadedSettingsMatchTheParser(t *testing.T) {
+	writeConfig(t, "trail-days: 400\nmax-connections: 1\ndev: yes\nquota: {keys: 7}\ntls-name: a,b\ndatabase: file\n")
+	t.Setenv("KEYWARD_TRAIL_DAYS", "30d")
+	t.Setenv("KEYWARD_MAX_CONNECTIONS", "2")
+	t.Setenv("KEYWARD_DATABASE", "")
+	t.Setenv("KEYWARD_DATA", "")
+
+	for _, command := range []string{"up", "serve"} {
+		args := strings.Fields(command + " --config k.yaml --max-connections 3 --require-proofs " +
+			"--listen a:1 --listen=b:2 --issuer-hosts a,b --issuer-hosts c --xks-timeout 90s")
+		parsed := must.Get(newParser(Env{}).Parse(args))
+		loaded := loadSettings(parsed, os.Getenv, must.Get(settings.ReadFile("k.yaml")))
+
+		for _, flag := range parsed.Selected().Flags {
+			if got, want := loaded[flag.Name].Values, flagValues(flag.Target); !slices.Equal(got, want) {
+				t.Errorf("%s --%s is loaded as %q, but parsed as %q", command, flag.Name, got, want)
+			}
+		}
 	}
 }

@@ -36,6 +36,15 @@ func BinaryOfCommit(t testing.TB, commit string) string {
 	return path
 }
 
+// BinaryForContainer is Binary without the preloaded AWS CLI, which would run commands outside
+// the caller's namespaces.
+func BinaryForContainer(t testing.TB) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "keyward")
+	must.Do(t, compileOnce(ModuleRoot(t), "./cmd/keyward", path, "-tags", quickHashes(t)))
+	return path
+}
+
 // quickHashes returns the build tag for passwords that are quickly hashed, except in benchmarks.
 func quickHashes(t testing.TB) (tag string) {
 	if _, measured := t.(*testing.B); measured {

@@ -194,7 +194,8 @@ func (h *host) resume(ctx context.Context) error {
 	return nil
 }
 
-// describeState lists the settings in force, except those that may contain a secret.
+// describeState lists the settings in force, except those that may contain a secret, and those
+// for which the database has the last word.
 func describeState(service *systemd.Service) string {
 	if !service.Active {
 		return service.ShortName() + " is not running"
@@ -205,7 +206,7 @@ func describeState(service *systemd.Service) string {
 
 	text := service.ShortName() + " is running with these settings:"
 	for _, s := range service.Settings.Sorted() {
-		if !slices.Equal(s.Values, s.Default) && !s.Is(settings.Unsaved, settings.Seal) {
+		if !slices.Equal(s.Values, s.Default) && !s.Is(settings.Unsaved, settings.Seal, settings.Permanent) {
 			text += fmt.Sprintf("\n  %-16s %s", s.Name, strings.Join(s.Values, " "))
 		}
 	}
