@@ -19,6 +19,13 @@ type editor struct {
 	shell string
 }
 
+type mistake struct {
+	edit     string // for sed
+	cause    string
+	doctor   bool // the doctor finds it on both kinds of host
+	restarts bool // only a real startup finds it
+}
+
 // TestChangeSettings makes the same mistakes on a single host, and after its move to PostgreSQL.
 func TestChangeSettings(t *testing.T) {
 	needRoot(t, "curl", "jq", "/usr/lib/postgresql/15/bin/postgres")
@@ -30,16 +37,20 @@ func TestChangeSettings(t *testing.T) {
 
 	single := editor{h, app, `unit=keyward config=/etc/keyward/keyward.yaml options=/etc/default/keyward
 		setup='keyward setup --yes'; `}
-	single.changeSettings()
+	single.changeSettings(mistake{edit: "s/:4766/:4767/", cause: "address already in use", restarts: true})
 
 	h.sh(setUpNode)
 	node := editor{h, app, `unit=keyward-node config=/etc/keyward/node.yaml options=/etc/keyward/node
 		setup='keyward setup --yes --node'; `}
-	node.changeSettings()
+	node.changeSettings(mistake{
+		edit:     `$a outage-grace: 1m\noutage-dir: /var/lib/keyward/endpoint.crt/outage`,
+		cause:    "not a directory",
+		restarts: true,
+	})
 }
 
-func (e editor) changeSettings() {
-	e.rejectMistakes()
+func (e editor) changeSettings(atStartup mistake) {
+	e.rejectMistakes(atStartup)
 	e.recoverFromRestartLoop()
 	e.restartOnlyForChanges()
 	e.usePort443()
@@ -49,18 +60,15 @@ func (e editor) process() string {
 	return e.sh(e.shell + "systemctl show --property=InvocationID $unit")
 }
 
-func (e editor) rejectMistakes() {
+func (e editor) rejectMistakes(atStartup mistake) {
 	const certificate = `/^tls-/d; 1i tls-cert: /home/tls.crt\ntls-key: /home/tls.key`
 
-	for _, mistake := range []struct {
-		edit, cause      string
-		doctor, restarts bool
-	}{
+	for _, mistake := range []mistake{
 		{edit: certificate, cause: "ProtectHome"},
 		{edit: "s/0.0.0.0/192.0.2.99/", cause: "cannot assign requested address"},
 		{edit: "$a log-levle: debug", cause: `"log-level"`, doctor: true},
 		{edit: "$a quota: {", cause: "invalid YAML", doctor: true},
-		{edit: "s/:4766/:4767/", cause: "address already in use", restarts: true},
+		atStartup,
 	} {
 		before := e.process()
 		outage := e.app.watch("standard.bin")
@@ -69,7 +77,7 @@ func (e editor) rejectMistakes() {
 			e.sh(startupFinding, mistake.cause)
 		}
 
-		e.t.Log(e.fails(1, e.shell+"$setup", mistake.cause, "0.0.0.0:4766"))
+		e.fails(1, e.shell+"$setup", mistake.cause, "0.0.0.0:4766")
 		e.sh(e.shell + `cmp good $config; cmp edited $config.rejected
 			systemctl is-active $unit-events; systemctl is-active $unit-continuous-backup`)
 
@@ -99,7 +107,8 @@ func (e editor) recoverFromRestartLoop() {
 
 func (e editor) restartOnlyForChanges() {
 	before := e.process()
-	e.sh(e.shell + "sed -i /TRAIL_DAYS/d $options; sed -i '/^trail-days/d' $config; echo trail-days: 30d >>$config; $setup")
+	e.sh(e.shell + `sed -i '/TRAIL_DAYS/d; /^trail-days/d' $options $config
+		echo trail-days: 30d >>$config; $setup`)
 	if e.process() != before {
 		e.t.Error("setup restarted the service, although the effective settings are the same")
 	}

@@ -131,6 +131,11 @@ func TestSavedSettingsCannotRedirectARestore(t *testing.T) {
 		"empty: true\nseed": {"/seed.yaml"},
 		"tls-name":          {"kms"},
 	}}
+	for name := range strings.FieldsSeq(`database-from-env config accept-loss temporary data seed
+		seal seal-key seal-passphrase-file hsm-address hsm-zone endpoint-dir`) {
+		saved.Flags[name] = []string{"x"}
+	}
+
 	if got := saved.Portable(schemaOf(newParser(Env{}))).YAML(); got != "tls-name: \"kms\"\n" {
 		t.Errorf("a restore would apply:\n%s", got)
 	}

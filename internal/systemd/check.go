@@ -23,7 +23,7 @@ import (
 func (s *Service) CheckSettings(ctx context.Context, flags ...string) error {
 	for _, file := range s.Settings.With(settings.FilePath) {
 		// A seal's file may be an unused fallback.
-		if option := s.hiddenBy(file.Values[0]); option != "" && !file.Is(settings.Seal) {
+		if option := s.hiddenBy(ctx, file.Values[0]); option != "" && !file.Is(settings.Seal) {
 			return fmt.Errorf("%s: %s cannot read %s because of %s; move the file to /etc/keyward",
 				file.Name, s.Name, file.Values[0], option)
 		}
@@ -82,25 +82,25 @@ var hiddenDirectories = map[string][]string{
 }
 
 // hiddenBy returns the sandbox option that hides an existing file from the unit, or "".
-func (u *Unit) hiddenBy(path string) string {
+func (u *Unit) hiddenBy(ctx context.Context, path string) string {
 	path, err := filepath.EvalSymlinks(path)
-	if err != nil || !u.Active || u.mentionsPrivatePath(path) {
+	if err != nil || u.mentionsPrivatePath(path) {
 		return ""
 	}
-
-	// In some containers, systemd silently runs services without their sandbox.
-	err = runas.Root.Run(func() error {
-		_, err := os.Stat(filepath.Join("/proc", u.properties["MainPID"], "root", path))
-		return err
-	})
-	if !errors.Is(err, os.ErrNotExist) {
-		return ""
-	}
-
 	contains := func(dir string) bool { return strings.HasPrefix(path, dir) }
-	for option, dirs := range hiddenDirectories {
-		if u.properties[option] == "yes" && slices.ContainsFunc(dirs, contains) {
-			return option + "=yes"
+
+	for name, dirs := range hiddenDirectories {
+		if !slices.ContainsFunc(dirs, contains) {
+			continue
+		}
+
+		// In some containers, systemd silently ignores the option.
+		option := name + "=" + u.properties[name]
+		probe := exec.CommandContext(ctx, "/usr/bin/systemd-run", "--quiet", "--collect",
+			"--service-type=oneshot", "--property="+option, "/usr/bin/test", "!", "-e", path)
+		probe.Env = []string{} // the caller may have the service's environment
+		if runas.Root.Run(probe.Run) == nil {
+			return option
 		}
 	}
 	return ""
