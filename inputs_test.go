@@ -13,7 +13,8 @@ var noUserText = []string{
 	"command/drill/", "command/login/cache.go", "command/login/profile.go", "command/pkcs11check.go", "hsm/addressbook/", "hsm/hsmnode/",
 	"installation/knownseals.go", "installation/socket_linux.go", "server/machines.go",
 	"services/cloudhsm/", "storage/", "xksproxy/audit.go", "xksproxy/stamp.go", "xksproxy/xkskeys/counts.go",
-	"base/runas/", "base/servicedir/", "command/servicefiles.go", "setup/", "services/cloudtrail/conflict.go", "systemd/check.go",
+	"base/runas/", "base/servicedir/", "command/servicefiles.go", "setup/", "services/cloudtrail/conflict.go",
+	"systemd/check.go",
 	"systemd/unit.go", // environment files must be read exactly as systemd reads them
 }
 

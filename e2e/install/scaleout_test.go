@@ -70,7 +70,8 @@ func TestScaleOutFailures(t *testing.T) {
 	h.fails(1, setUpNode, "may lack this host's newest keys")
 
 	// With an empty data directory, the host looks like a second one that has copied /etc/keyward.
-	h.fails(1, "unshare --mount sh -c 'mount -t tmpfs tmpfs /var/lib/keyward; keyward setup --node --check'", "closed")
+	h.fails(1, "unshare --mount sh -c 'mount -t tmpfs tmpfs /var/lib/keyward; "+setUpNode+" --check'",
+		"closed")
 	h.sh(asPostgres + "createdb --host=/tmp second; sed -i s,/keyward,/second, nodes.yaml")
 
 	h.killAfter("move")

@@ -65,7 +65,8 @@ func (c *configuration) report(env Env, invalid error) error {
 		rows = append(rows, reportedSetting{name, values, s.Source, s.Location})
 
 		text := cmp.Or(strings.Join(values, ", "), "-")
-		if absent := flagNamed(c.flags, name).Tag.Get("absent"); absent != "" && (s.Source == settings.FromDefault || len(values) == 0) {
+		absent := flagNamed(c.flags, name).Tag.Get("absent")
+		if absent != "" && (s.Source == settings.FromDefault || len(values) == 0) {
 			text = "(" + absent + ")"
 		}
 		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\n", name, terminal.Visible(s.Origin()), terminal.Visible(text))

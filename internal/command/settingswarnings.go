@@ -35,7 +35,8 @@ func (c *configuration) checkOverrides(s settings.Setting, flag *kong.Flag, args
 	for _, ignored := range s.Overridden {
 		// A shell has KEYWARD_DATA in order to call an installation, so --data is no surprise there.
 		if ignored.Location != dataVariable && !includes(s, ignored.Values) {
-			c.warnf("%s (%s) is ignored: %s (%s) takes precedence%s", s.Name, ignored.Origin(), s.Name, s.Origin(), note)
+			c.warnf("%s (%s) is ignored: %s (%s) takes precedence%s",
+				s.Name, ignored.Origin(), s.Name, s.Origin(), note)
 		}
 	}
 
@@ -115,7 +116,8 @@ func (c *configuration) checkSeals(env Env) {
 	inFile := c.seals(settings.FromFile)
 	if len(typed) > 0 && len(inFile) > 0 {
 		c.warnf("both --%s and %s (%s) specify a seal: a new installation ignores the seal in the configuration "+
-			"file, and an existing installation accepts either; remove the unused setting", typed[0], inFile[0], c.effective[inFile[0]].Location)
+			"file, and an existing installation accepts either; remove the unused setting",
+			typed[0], inFile[0], c.effective[inFile[0]].Location)
 	} else if len(inFile) > 1 {
 		c.warnf("both %s and %s specify a seal: a new installation uses only %[1]s", inFile[0], inFile[1])
 	}

@@ -83,7 +83,7 @@ func (h *host) promote(ctx context.Context, owner aws.Config) (changes []string,
 	done, err := isAdministrator(ctx, owner, h.Admin)
 	if err == nil && !done {
 		err = &Error{
-			fmt.Errorf("%s now has AdministratorAccess, but a Deny or a permissions boundary restricts it", h.Admin),
+			fmt.Errorf("%s now has AdministratorAccess, but a Deny or a boundary restricts it", h.Admin),
 			"remove that restriction, or detach the policy and choose another --admin",
 		}
 	}
@@ -112,7 +112,8 @@ func isAdministrator(ctx context.Context, owner aws.Config, name string) (bool, 
 
 // ensureCredentials verifies or creates the credentials file. Unless the file is required, an
 // active key suffices: after a hand-over or a restore, its secret is in a password manager.
-func (h *host) ensureCredentials(ctx context.Context, owner aws.Config, env installation.Environment, required bool,
+func (h *host) ensureCredentials(ctx context.Context, owner aws.Config, env installation.Environment,
+	required bool,
 ) (changes []string, err error) {
 	if !required && !exists(h.credentialsFile()) {
 		if hasKey, err := hasActiveKey(ctx, owner, h.Admin); hasKey || err != nil {

@@ -119,7 +119,8 @@ func (h *host) hasCurrentBackup(ctx context.Context, files []string) (bool, erro
 	if invalid != nil {
 		return false, nil
 	}
-	return !report.Made.Before(changed.Truncate(time.Second)) && time.Since(report.Made) <= diagnosis.MaxBackupAge, nil
+	recent := time.Since(report.Made) <= diagnosis.MaxBackupAge
+	return recent && !report.Made.Before(changed.Truncate(time.Second)), nil
 }
 
 // withRecoverySecret opens a backup with the recovery passphrase if setup knows it.

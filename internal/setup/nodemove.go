@@ -239,6 +239,7 @@ func (n *nodeSetup) checkMoveCompleted(ctx context.Context) error {
 
 	return &Error{
 		fmt.Errorf("the database was closed at %s for a move, and may lack the newest keys", closed),
-		"complete keyward setup --node on the host that has the keys, and copy its " + configDir + " again; see " + nodeGuide,
+		"complete keyward setup --node on the host that has the keys, " +
+			"and copy its " + configDir + " again; see " + nodeGuide,
 	}
 }

@@ -153,7 +153,10 @@ func (n *nodeSetup) mergeNodeConfig() (names []string, err error) {
 		case name == "tls-name":
 			n.addNames(settings.Texts(value))
 		case !inNodeConfig(s), s.Is(settings.Permanent):
-			return nil, &Error{fmt.Errorf("%s sets %s, which setup --node cannot change", n.Config, name), "remove that line"}
+			return nil, &Error{
+				fmt.Errorf("%s sets %s, which setup --node cannot change", n.Config, name),
+				"remove that line",
+			}
 		default:
 			n.settings.config.SetNode(name, value)
 		}
@@ -165,7 +168,8 @@ func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
 	for _, s := range n.effective().With(settings.Writable) {
 		dir := s.Values[0]
 		if !strings.HasPrefix(dir+"/", string(n.data)+"/") && len(n.service.DropIns) == 0 {
-			err := fmt.Errorf("the setting %s is %s, but %s can only write below %s", s.Name, dir, systemd.Node, n.data)
+			err := fmt.Errorf("the setting %s is %s, but %s can only write below %s",
+				s.Name, dir, systemd.Node, n.data)
 			return &Error{
 				settingsError{err},
 				"choose a directory there, or add ReadWritePaths with systemctl edit keyward-node",

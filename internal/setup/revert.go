@@ -132,7 +132,9 @@ func planRevert(service *systemd.Service) (map[string][]byte, error) {
 }
 
 // revertVariables returns the new text of the options file, and updates environment to match.
-func (saved snapshot) revertVariables(service *systemd.Service, text string, environment map[string]string) string {
+func (saved snapshot) revertVariables(service *systemd.Service, text string,
+	environment map[string]string,
+) string {
 	current := systemd.ParseEnvironment(text)
 
 	for _, name := range revertibleVariables(service) {
@@ -153,7 +155,7 @@ func requireSamePinned(current, previous *systemd.Service) error {
 	for _, s := range current.Settings.Sorted() {
 		unknown := current.Err != nil && !s.OverridesFile() // the file is unreadable
 		if isPinned(s) && !unknown && !slices.Equal(s.Values, previous.Settings[s.Name].Values) {
-			return fmt.Errorf("the setting %s has changed, and setup never reverts a seal or a data location", s.Name)
+			return fmt.Errorf("%s has changed, and setup never reverts that setting", s.Name)
 		}
 	}
 	return nil

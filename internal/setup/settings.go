@@ -163,7 +163,8 @@ func (h *host) mergeNames() {
 		flag = "acme-name"
 	} else if !h.effective().Bool("tls-self-signed") {
 		if len(h.Names) > 0 && h.setting("tls-cert") == "" {
-			h.warn("--name has no effect without TLS. To enable TLS, add \"tls-self-signed: true\" to %s.", h.settings.config.Path)
+			h.warn("--name has no effect without TLS. To enable TLS, add \"tls-self-signed: true\" to %s.",
+				h.settings.config.Path)
 		}
 		return
 	}

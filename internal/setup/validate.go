@@ -56,8 +56,8 @@ func (h *host) checkSettings(ctx context.Context) (err error) {
 		err = fmt.Errorf("the planned settings are invalid: %s", strings.ReplaceAll(err.Error(), dir+"/", ""))
 		return &Error{
 			settingsError{err},
-			"correct or override the setting with --config FILE; files that settings refer to are not in backups, " +
-				"and must be readable by user " + h.service.Account.Name,
+			"correct or override the setting with --config FILE; files that settings refer to " +
+				"are not in backups, and must be readable by user " + h.service.Account.Name,
 		}
 	}
 	return nil
@@ -89,7 +89,10 @@ func (h *host) checkDatabaseChange(ctx context.Context) error {
 		return nil
 	}
 	if exists(h.data.Path(installation.SQLiteFile)) {
-		return &Error{installation.ErrHasSQLite, "remove the setting database; to move to PostgreSQL, see " + nodeGuide}
+		return &Error{
+			installation.ErrHasSQLite,
+			"remove the setting database; to move to PostgreSQL, see " + nodeGuide,
+		}
 	}
 
 	return h.service.Run(func() error {

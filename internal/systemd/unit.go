@@ -109,7 +109,8 @@ func ParseUnit(schema settings.Schema, shown string) *Unit {
 		groups:      strings.Fields(properties["Group"] + " " + properties["SupplementaryGroups"]),
 	}
 	u.ExitStatus, _ = strconv.Atoi(properties["ExecMainStatus"]) // timers have none
-	u.RestartPrevented = slices.Contains(strings.Fields(properties["RestartPreventExitStatus"]), properties["ExecMainStatus"])
+	final := strings.Fields(properties["RestartPreventExitStatus"])
+	u.RestartPrevented = slices.Contains(final, properties["ExecMainStatus"])
 
 	u.Err = u.readEnvironment(properties["Environment"], environmentFiles)
 	u.loadSettings()
