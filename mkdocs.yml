@@ -80,6 +80,7 @@ nav:
       - docs/operations/migrate.md
       - docs/operations/monitoring.md
       - docs/operations/upgrading.md
+      - docs/operations/decommission.md
       - docs/operations/audit-log.md
       - docs/operations/siem-export.md
   - High availability:
