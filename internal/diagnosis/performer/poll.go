@@ -65,7 +65,8 @@ func (p Performer) await(ctx context.Context, goal string, observe observer) (st
 				return "", fmt.Errorf("waiting for %s: %w", goal, seen.failure)
 			}
 		case ctx.Err() != nil: // reported below
-		case responded && IsTransient(err):
+		case responded && IsTransient(err), isCutOff(err):
+			responded = true
 			last = "last error: " + err.Error()
 			lastProgress = time.Now()
 		default:
@@ -88,9 +89,11 @@ func observeOnce(ctx context.Context, observe observer) (observation, error) {
 // IsTransient reports whether a call may succeed if it is repeated.
 func IsTransient(err error) bool {
 	retryable := retry.IsErrorRetryables(retry.DefaultRetryables).IsErrorRetryable(err)
-	cutOff := errors.Is(err, io.ErrUnexpectedEOF)
-	return retryable.Bool() || cutOff || errors.Is(err, context.DeadlineExceeded)
+	return retryable.Bool() || isCutOff(err) || errors.Is(err, context.DeadlineExceeded)
 }
+
+// isCutOff reports whether a response began but did not finish. The SDK does not retry that.
+func isCutOff(err error) bool { return errors.Is(err, io.ErrUnexpectedEOF) }
 
 // ErrLate is returned if a state is not reached in time.
 var ErrLate = errors.New("gave up waiting")
