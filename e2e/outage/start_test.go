@@ -101,9 +101,9 @@ func TestMistakesEndTheStart(t *testing.T) {
 	server := postgrestest.Shared(t)
 	database := server.Database(t, "")
 	for said, wrong := range map[string]string{
-		`database "other" does not exist`:        strings.Replace(database, postgrestest.Name(t, database), "other", 1),
-		`role "nobody" does not exist`:           strings.Replace(database, "user=postgres", "user=nobody", 1),
-		"does not recognize one of the settings": database + "&colour=red",
+		`database "other" does not exist`: strings.Replace(database, postgrestest.Name(t, database), "other", 1),
+		`role "nobody" does not exist`:    strings.Replace(database, "user=postgres", "user=nobody", 1),
+		`parameter "colour"`:              database + "&colour=red",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		serve := exec.CommandContext(ctx, keywardtest.Binary(t), "serve", "--database", wrong, "--seal-key", "unread", "--listen", "127.0.0.1:0")

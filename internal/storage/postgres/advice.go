@@ -54,17 +54,18 @@ func (a advisor) Advice(ctx context.Context) (all []Advice, err error) {
 	defer cancel()
 	var columns strings.Builder
 	values := make([]string, len(risks))
-	var free, nodes int
-	into := []any{&free, &nodes}
+	var version, free, nodes int
+	into := []any{&version, &free, &nodes}
 	for n, r := range risks {
 		fmt.Fprintf(&columns, ", current_setting('%s')", r.setting)
 		into = append(into, &values[n])
 	}
-	err = a.db.QueryRowContext(ctx, `SELECT `+allowedConnections+`,
+	err = a.db.QueryRowContext(ctx, `SELECT `+majorVersion+`, `+allowedConnections+`,
 		(SELECT count(*) FROM node WHERE seen > clock_timestamp() - interval '5 s')`+columns.String()).Scan(into...)
 	if err != nil {
 		return nil, fmt.Errorf("reading the database server settings: %w", err)
 	}
+	all = append(all, versionAdvice(version))
 	for n, r := range risks {
 		advice := Advice{Setting: r.setting}
 		if values[n] == r.value {

@@ -104,6 +104,9 @@ func (s anyServer) logIn(ctx context.Context) (driver.Conn, error) {
 	if isFull(err) {
 		err = fmt.Errorf("no connection is free; increase max_connections or the user's CONNECTION LIMIT, or stop other clients: %w", err)
 	}
+	if rejected, ok := errors.AsType[*pgconn.PgError](err); ok && rejected.Code == undefinedObject {
+		err = explainParameter(given, rejected.Message)
+	}
 	return conn, err
 }
 
@@ -142,10 +145,6 @@ func (s anyServer) connectTo(ctx context.Context, address pgx.ConnConfig) (drive
 // open returns a connection that belongs to no pool.
 func (s anyServer) open(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := s.Connect(ctx)
-	if sqlState(err) == undefinedObject { // the error has its name, which may be a part of a password
-		err = errors.New("the server does not recognize one of the settings after the password; " +
-			"a password with spaces needs quotation marks (')")
-	}
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the database: %w", explainExpiry(err))
 	}

@@ -11,7 +11,7 @@ import (
 // Inspection describes a database server as seen from this host.
 type Inspection struct {
 	Loopback bool     // the connection does not reveal an address that other hosts can reach
-	Warnings []string // about settings that can lose acknowledged changes
+	Warnings []string // about an unsupported version, and settings that can lose acknowledged changes
 }
 
 // Inspect examines a server without writing to it. The database may be empty.
@@ -31,6 +31,14 @@ func Inspect(ctx context.Context, url string) (found Inspection, err error) {
 
 	local, isTCP := conn.PgConn().Conn().LocalAddr().(*net.TCPAddr)
 	found.Loopback = !isTCP || local.IP.IsLoopback()
+
+	var version int
+	if err := conn.QueryRow(ctx, `SELECT `+majorVersion).Scan(&version); err != nil {
+		return found, fmt.Errorf("reading the server's version: %w", err)
+	}
+	if warning := versionAdvice(version).Warning; warning != "" {
+		found.Warnings = append(found.Warnings, warning)
+	}
 
 	for _, risk := range risks {
 		var value string

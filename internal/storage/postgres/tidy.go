@@ -21,7 +21,8 @@ func (n *Node) Tidy(ctx context.Context) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM lease WHERE name LIKE 'clock:%' AND holder NOT IN (SELECT id FROM node)`); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM change_log WHERE xid < (SELECT min(horizon) FROM node)`)
+		// PostgreSQL 14 has no min(xid8).
+		_, err := tx.ExecContext(ctx, `DELETE FROM change_log WHERE xid < (SELECT horizon FROM node ORDER BY horizon LIMIT 1)`)
 		return err
 	})
 }
