@@ -208,14 +208,15 @@ func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (back
 
 // writeAsOwner makes the backup without an access key.
 func (c *backupCommand) writeAsOwner(ctx context.Context, env Env, i *connection) (backup.Written, error) {
-	session, err := installation.OwnerSession(ctx, c.installation(env))
+	owner := ownerCredentials(c.installation(env))
+	_, err := owner.Retrieve(ctx)
 	if errors.Is(err, installation.ErrNoListener) {
 		err = i.notRunning(err)
 	}
 	if err != nil {
 		return backup.Written{}, err
 	}
-	i.signWith(session)
+	i.signWith(owner)
 	written, err := c.write(ctx, env, i)
 	if errors.Is(err, errUnknownKey) { // the endpoint does not know the session that was just stored
 		err = backup.ErrRunsElsewhere

@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-
 	"keyward/internal/backup"
 	"keyward/internal/installation"
 )
@@ -24,9 +22,9 @@ func (f s3Flag) storage() *backup.Storage { return &backup.Storage{S3Config: f.S
 // it must outlive the access keys of people.
 type continuousBackup struct {
 	*backupCommand
-	env     Env
-	session aws.Credentials
-	failed  atomic.Bool // a call has failed, so the session may have been revoked
+	env    Env
+	owner  *installation.OwnerCredentials
+	failed atomic.Bool // a call has failed, so the session may have been revoked
 }
 
 func (c *backupCommand) runContinuously(ctx context.Context, env Env) error {
@@ -58,19 +56,19 @@ func (c *continuousBackup) nextRequest(ctx context.Context) (backup.Request, err
 		return backup.Request{}, err
 	}
 
-	if c.failed.Swap(false) || time.Now().After(c.session.Expires) {
-		c.session, err = installation.OwnerSession(ctx, c.quietInstallation())
-		if errors.Is(err, installation.ErrNoListener) {
-			err = i.notRunning(err)
-		}
-		if err != nil {
-			return backup.Request{}, err
-		}
-		c.session.Expires = time.Now().Add(installation.OwnerSessionLength / 2)
+	if c.failed.Swap(false) || c.owner == nil {
+		c.owner = ownerCredentials(c.quietInstallation())
 	}
-	i.signWith(c.session)
+	session, err := c.owner.Retrieve(ctx)
+	if errors.Is(err, installation.ErrNoListener) {
+		err = i.notRunning(err)
+	}
+	if err != nil {
+		return backup.Request{}, err
+	}
+	i.signWith(c.owner)
 
-	request := c.request(c.env, i, c.session.AccessKeyID)
+	request := c.request(c.env, i, session.AccessKeyID)
 	request.Config = c.quietInstallation()
 	request.Call = func(ctx context.Context, operation string, in, out any) error {
 		err := c.call(ctx, c.env, i, operation, in, out)

@@ -242,9 +242,9 @@ func (i *connection) signAsAdministrator(ctx context.Context) {
 	i.noKey = retiredKey(i.dir)
 }
 
-// signWith lets a result of installation.OwnerSession sign all requests.
-func (i *connection) signWith(session aws.Credentials) {
-	i.config.Credentials, i.administrator, i.noKey = credentials.StaticCredentialsProvider{Value: session}, false, nil
+// signWith lets owner sessions sign all requests.
+func (i *connection) signWith(owner *installation.OwnerCredentials) {
+	i.config.Credentials, i.administrator, i.noKey = owner, false, nil
 	i.Client = operatorclient.New(i.config)
 }
 

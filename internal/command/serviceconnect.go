@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
@@ -17,6 +16,7 @@ import (
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
+	"keyward/internal/command/clusters"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/setup"
@@ -44,7 +44,7 @@ func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine,
 	}
 
 	if t.asOwner {
-		sessions := aws.NewCredentialsCache(aws.CredentialsProviderFunc(t.ownerSession))
+		sessions := &installation.OwnerCredentials{Open: t.ownerSession}
 		t.connect = func() (*connection, error) { return t.connectAsOwner(ctx, env, sessions) }
 	}
 }
@@ -60,8 +60,6 @@ func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentia
 		session, err = installation.OwnerSession(ctx, config)
 		return err
 	})
-	session.CanExpire = true
-	session.Expires = time.Now().Add(installation.OwnerSessionLength - time.Minute)
 	return session, err
 }
 
@@ -146,6 +144,7 @@ func adoptService(ctx context.Context, env *Env) (aws.Config, error) {
 		return aws.Config{}, err
 	}
 
+	clusters.UseCredentials(i.config.Credentials)
 	i.local.Region = i.config.Region
 	i.config.BaseEndpoint = &endpoint.LocalURL
 	return i.config, exportEnvironment(env, withKey(i.local, key), key.SessionToken)

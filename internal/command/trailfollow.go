@@ -89,17 +89,16 @@ func (f *follower) start(ctx context.Context) error {
 		if f.Database == "" {
 			f.Data = f.dir(f.env) // the directory and the endpoint must belong to the same installation
 		}
-		session, err := installation.OwnerSession(ctx, installation.Config{
+		f.owner = ownerCredentials(installation.Config{
 			Data:       f.Data,
 			Database:   f.Database,
 			SealConfig: f.config(),
 			Log:        slog.New(slog.DiscardHandler),
 			Progress:   commandProgress(f.env.Stderr).begin,
 		})
-		if err != nil {
+		if _, err := f.owner.Retrieve(ctx); err != nil {
 			return fmt.Errorf("opening a session with the seal: %w", err)
 		}
-		f.session, f.renew = &session, time.Now().Add(installation.OwnerSessionLength-time.Hour)
 	}
 	return f.reconnect(ctx)
 }
@@ -110,8 +109,8 @@ func (f *follower) reconnect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if f.session != nil {
-		i.signWith(*f.session)
+	if f.owner != nil {
+		i.signWith(f.owner)
 	}
 	if i.noKey == nil {
 		f.connection = i
@@ -139,10 +138,9 @@ type follower struct {
 	*trailFollow
 	env        Env
 	connection *connection
-	session    *aws.Credentials // for --as-owner
-	renew      time.Time        // when that needs a successor
-	answered   bool             // a call has succeeded
-	patience   time.Duration    // for the next answer
+	owner      *installation.OwnerCredentials // for --as-owner
+	answered   bool                           // a call has succeeded
+	patience   time.Duration                  // for the next answer
 }
 
 // follow prints pages. It lets the server wait only as long as there has been no news: a long wait saves events of ReadTrail, but cannot be
@@ -203,11 +201,21 @@ func (f *follower) rewind(ctx context.Context, out *checkpoint.Writer, since *ti
 	return f.read(ctx, operator.ReadTrailInput{Since: since}, 0)
 }
 
-var errHangs = errors.New("the endpoint did not respond in time")
+var (
+	errHangs   = errors.New("the endpoint did not respond in time")
+	errRenewal = errors.New("renewing the session with the seal")
+)
 
 // call calls ReadTrail once. Patience is short while answers are quick, so that another node soon replaces one that hangs. It grows with
 // slow answers and failures, so that a slow installation can be read, too.
 func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait time.Duration) (*operator.ReadTrailOutput, error) {
+	// Opening the seal may take longer than the request is allowed to.
+	if owner, ok := f.connection.config.Credentials.(*installation.OwnerCredentials); ok {
+		if _, err := owner.Retrieve(ctx); err != nil {
+			return nil, fmt.Errorf("%w: %w", errRenewal, err)
+		}
+	}
+
 	due := time.Now().Add(wait)
 	ctx, cancel := context.WithDeadline(ctx, due.Add(f.patience))
 	defer cancel()
@@ -232,11 +240,6 @@ func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait ti
 func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait time.Duration) (*operator.ReadTrailOutput, error) {
 	pause := delay.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 	for reported := map[string]time.Time{}; ; wait = 0 {
-		if f.session != nil && time.Now().After(f.renew) {
-			if err := f.start(ctx); err != nil {
-				return nil, err
-			}
-		}
 		page, err := f.call(ctx, in, wait)
 		if err == nil {
 			f.answered = true
@@ -244,6 +247,9 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 				f.note("resumed reading the audit log")
 			}
 			return page, nil
+		}
+		if errors.Is(err, errRenewal) && !isOutage(err) { // a restart picks up a changed seal
+			return nil, err
 		}
 		var code string
 		if refused, ok := errors.AsType[smithy.APIError](err); ok {

@@ -15,8 +15,9 @@ import (
 // People rotate and delete their access keys, and the installation's own work must go on: seeds, backups and the reader of events. Whoever has
 // the data and a seal can get a key of the root user anyway (Recover). So that work gets a session of the root user, which ends by itself.
 
-// OwnerSessionLength is how long the result of OwnerSession lasts.
-const OwnerSessionLength = 12 * time.Hour
+// ownerSessionLength is short, because no IAM policy can restrict the root user. OwnerCredentials
+// serves longer work.
+const ownerSessionLength = time.Hour
 
 // OwnerSession returns a session of the first account's root user. It needs a seal. `keyward up` must be running.
 func OwnerSession(ctx context.Context, c Config) (session aws.Credentials, err error) {
@@ -56,7 +57,7 @@ func (i *Installation) OwnerSession(ctx context.Context, accounts *identity.Serv
 	now := accounts.Now()
 	s := &identity.Session{
 		AccessKeyID: identity.NewID(identity.SessionPrefix), Account: i.Home.Account, PrincipalID: i.Home.Account,
-		Created: now, Expires: now.Add(OwnerSessionLength), SessionFacts: identity.SessionFacts{Kind: identity.OwnerSession},
+		Created: now, Expires: now.Add(ownerSessionLength), SessionFacts: identity.SessionFacts{Kind: identity.OwnerSession},
 	}
 	s.Name = user.sessionName()
 

@@ -272,9 +272,9 @@ func (i *standalone) environment(ctx context.Context) installation.Environment {
 func (i *standalone) asAdministrator() aws.Config {
 	var signer aws.CredentialsProvider = credentials.NewStaticCredentialsProvider(i.accessKeyID, string(i.secretKey.Expose()), "")
 	if i.accessKeyID == "" {
-		signer = aws.NewCredentialsCache(aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
+		signer = &installation.OwnerCredentials{Open: func(ctx context.Context) (aws.Credentials, error) {
 			return i.data.OwnerSession(ctx, i.identity, installation.HostUser{})
-		}))
+		}}
 	}
 	return aws.Config{
 		Region:       i.data.Home.Region,
