@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
@@ -54,7 +55,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return fmt.Errorf("account %s was created, but its access key could not be saved: %w", c.Account, err)
 	}
-	_, err = fmt.Fprintln(env.Stdout, terminal.Command(".", path))
+	_, err = fmt.Fprintln(env.Stdout, servicedir.LoadCommand(".", path))
 	return err
 }
 

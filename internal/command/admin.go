@@ -40,6 +40,7 @@ type adminCommand struct {
 	Key           keyCommand     `cmd:"" group:"accounts" help:"Show who can use a KMS key, and who has used it."`
 	HandOver      handOver       `cmd:"" group:"accounts" name:"hand-over" help:"Replace the initial access key with your own admin user."`
 	Recover       recoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`
+	Env           envCommand     `cmd:"" group:"accounts" help:"Print the variables of an env file for a shell."`
 
 	Backup    backupCommand   `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`
 	Restore   restoreCommand  `cmd:"" group:"backup" help:"Restore or verify a backup."`

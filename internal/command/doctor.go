@@ -16,6 +16,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/loginsession"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/doctor"
 	"keyward/internal/command/hsmadmin"
@@ -137,7 +138,7 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 	case env.signsAsOwner() && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint: run keyward doctor --fix, or load your credentials before you paste the commands")
 	case c.adopted && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", terminal.Command("source", filepath.Join(c.dir(env), "env")))
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", servicedir.LoadCommand("source", filepath.Join(c.dir(env), "env")))
 	}
 	return outcome(found)
 }

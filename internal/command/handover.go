@@ -7,6 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/setup/handover"
@@ -73,7 +74,7 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 		}
 	}
 
-	_, err = fmt.Fprintf(env.Stdout, "%s To make requests as %s:\n%s\n", result, terminal.Visible(c.User), terminal.Command("source", c.To))
+	_, err = fmt.Fprintf(env.Stdout, "%s To make requests as %s:\n%s\n", result, terminal.Visible(c.User), servicedir.LoadCommand("source", c.To))
 	return err
 }
 

@@ -22,6 +22,7 @@ import (
 
 	"keyward/internal/api/loginsession"
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 	"keyward/internal/installation"
@@ -355,7 +356,7 @@ func (i *connection) hint(operation, code string) string {
 		return terminal.Command("keyward", "up", "--dev", "--data", i.dir)
 	case "UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException", "AccessDeniedException":
 		if elsewhere {
-			return "to use the administrator's credentials: " + terminal.Command(".", filepath.Join(i.dir, "env"))
+			return "to use the administrator's credentials: " + servicedir.LoadCommand(".", filepath.Join(i.dir, "env"))
 		}
 		if i.administrator && code == "UnrecognizedClientException" { // the key in DIR/env was deleted
 			return terminal.Command("keyward", "admin", "recover", "--data", i.dir)

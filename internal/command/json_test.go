@@ -20,7 +20,7 @@ var withoutJSON = []string{
 	"xks-proxy credential add", "xks-proxy credential remove",
 	"admin create-key-store", "admin forget-machine", "admin accept-loss", "admin accept-external-key", "admin restore-keys",
 	"admin records accept", "admin records remove", "admin records restore", "admin create-account", "admin recover", "admin hand-over",
-	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin sign-in readmit",
+	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin sign-in readmit", "admin env",
 	"admin backup", "admin restore-root-key", "admin reopen", "admin backup-elsewhere",
 	"admin seal add", "admin seal remove", "admin seal renew", "admin rotate-root-key", "admin replace-secrets",
 	"admin trail deliver", "admin trail repair", "admin trail remove", "admin trail upload",

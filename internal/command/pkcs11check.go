@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/clusters"
@@ -143,7 +144,7 @@ func checkVariable(env Env) finding {
 		next = terminal.Command("export", installation.ServerVariable+"=|"+self+" pkcs11")
 	}
 	if data := env.Getenv(dataVariable); data != "" && !setup.HasMoved(data) {
-		next = terminal.Command("source", data+"/env")
+		next = servicedir.LoadCommand("source", data+"/env")
 	}
 	command, starts := strings.CutPrefix(value, "|")
 	program, arguments, _ := strings.Cut(command, " ")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 )
@@ -38,7 +39,7 @@ func (c *recoverCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return c.explain(env, "recovering access", err)
 	}
-	_, err = fmt.Fprintln(env.Stdout, terminal.Command(".", path))
+	_, err = fmt.Fprintln(env.Stdout, servicedir.LoadCommand(".", path))
 	return err
 }
 

@@ -65,6 +65,7 @@ var serviceRules = map[string]serviceRule{
 	"admin enclave-roots":   {destructiveWith: []string{"file", "remove"}},
 	"admin seed":            {destructive: true, exemptWith: "check"},
 	"admin seed-schema":     {exempt: "it needs no installation"},
+	"admin env":             {exempt: "it only reads the specified file"},
 	"admin explain":         {},
 	"admin key access":      {},
 	"admin hand-over":       {destructive: true},

@@ -47,7 +47,7 @@ func configuredCluster(c *xksproxy.Cluster) (*clusters.Target, error) {
 	n := slices.IndexFunc(configured, func(t *clusters.Target) bool { return t.ClusterID == c.ID })
 	if n < 0 {
 		err = errors.Join(fmt.Errorf("%s is not configured in %s", terminal.Visible(c.ID), strings.Join(c.Configurations, " or ")), err)
-		return nil, hinted{err, "source DIR/env, where DIR is keyward's data directory, or: " +
+		return nil, hinted{err, clusters.LoadEnvHint + ", or: " +
 			terminal.Commandf("keyward cloudhsm-cli configure-cli --cluster-id %s", c.ID)}
 	}
 	return configured[n], nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 )
 
@@ -16,7 +17,7 @@ func (f InstallationFacts) enableTLS() Step {
 	return Step{
 		Purpose: "Restart keyward with --tls-self-signed, with --tls-cert and --tls-key, or with --acme-directory. " +
 			"Then load the new endpoint settings into this shell.",
-		Command: terminal.Command("source", f.Data+"/env"),
+		Command: servicedir.LoadCommand("source", f.Data+"/env"),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
@@ -105,7 +106,7 @@ func open(ctx context.Context, c Config) (_ *standalone, err error) {
 	i.files = operator.Files{
 		Tool: terminal.Command(c.Executable[0], "cloudhsm-cli"),
 		Environment: func(region string) string {
-			command := terminal.Command("source", c.path(installation.EnvFile))
+			command := servicedir.LoadCommand("source", c.path(installation.EnvFile))
 			if region != i.data.Home.Region {
 				command += terminal.Commandf(" && export AWS_REGION=%s AWS_DEFAULT_REGION=%[1]s", region)
 			}

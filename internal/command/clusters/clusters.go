@@ -23,15 +23,17 @@ func (f Failure) Error() string { return string(f) }
 
 func failf(format string, args ...any) error { return Failure(fmt.Sprintf(format, args...)) }
 
+// LoadEnvHint tells the operator how to load an installation's endpoint and credentials.
+// It avoids quotation marks, which CloudHSM CLI's JSON output would escape.
+const LoadEnvHint = "run the output of keyward admin env DIR/env, where DIR is keyward's data directory"
+
 // Errors of more than one function.
 const (
 	// ErrNoEndpoint ends commands that would otherwise ask AWS.
-	ErrNoEndpoint = Failure("No endpoint is set: run source DIR/env, where DIR is keyward's data directory, " +
-		"or configure-cli -a IP")
+	ErrNoEndpoint = Failure("No endpoint is set: " + LoadEnvHint + ", or configure-cli -a IP")
 	// ErrNoCredentials means that only the control plane knows the HSMs, and nothing can sign the request.
-	ErrNoCredentials = Failure("No AWS credentials are set, so the HSM addresses cannot be looked up: run source " +
-		"DIR/env, where DIR is keyward's data directory, " +
-		"or keyward cloudhsm-cli configure-cli --cluster-id ID -a IP")
+	ErrNoCredentials = Failure("No AWS credentials are set, so the HSM addresses cannot be looked up: " +
+		LoadEnvHint + ", or keyward cloudhsm-cli configure-cli --cluster-id ID -a IP")
 	// ErrNoHsm means that the cluster has no active HSM at the moment.
 	ErrNoHsm = Failure("Unable to connect to the cluster")
 )
