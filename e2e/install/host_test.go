@@ -39,8 +39,13 @@ func newNetwork(t *testing.T) machines {
 // newHost runs prepare before it installs the package. A tmpfs stands in for the file server.
 func newHost(t *testing.T, network machines, prepare string) host {
 	t.Helper()
+	return newHostWith(t, network, artefact(t, "*.deb"), prepare)
+}
+
+func newHostWith(t *testing.T, network machines, deb, prepare string) host {
+	t.Helper()
 	dir := t.TempDir()
-	h := host{bootMachine(t, network, dir, artefact(t, "*.deb"), "the machine is running"), dir + "/changes"}
+	h := host{bootMachine(t, network, dir, deb, "the machine is running"), dir + "/changes"}
 
 	h.sh(prepare + "\n" + guide(t, "install") +
 		`echo "tmpfs /var/backups/keyward tmpfs uid=$(id -u keyward),mode=0700,nofail 0 0" >>/etc/fstab` + "\n" +

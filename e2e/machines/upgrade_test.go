@@ -137,14 +137,11 @@ func (s *site) interfaces() []string {
 	return slices.Sorted(slices.Values(found.IDs))
 }
 
-// lastRelease is the commit of the newest release.
-const lastRelease = "5bf31325"
-
 // TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store. One of its
 // HSMs runs on the old node's machine, which is upgraded at the end.
 func TestLastRelease(t *testing.T) {
 	t.Parallel()
-	t.Run(lastRelease, func(t *testing.T) { upgradeFrom(t, lastRelease, func(*site, *node) string { return "" }) })
+	t.Run(keywardtest.LastRelease, func(t *testing.T) { upgradeFrom(t, keywardtest.LastRelease, func(*site, *node) string { return "" }) })
 	t.Run("bc560dc", func(t *testing.T) { upgradeFrom(t, "bc560dc", (*site).besideOldHsm) })
 }
 

@@ -22,6 +22,9 @@ func Binary(t testing.TB) string { return build(t, false, quickHashes(t)) }
 // ReleasedBinary is Binary without build tags, for tests in which the cost of a password's hash matters.
 func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 
+// LastRelease is the commit of the newest release.
+const LastRelease = "5bf31325"
+
 // BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
 func BinaryOfCommit(t testing.TB, commit string) string {
 	t.Helper()

@@ -1,0 +1,159 @@
+//go:build long
+
+package install
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/s3test"
+)
+
+const upgradePackage = "dpkg --install new/*.deb; keyward admin ready --hsms --wait 3m\n"
+
+// keyFunctions extends kmsFunctions to nodes, which have no env file, and to any port.
+var keyFunctions = strings.Replace(kmsFunctions, "source /var/lib/keyward/env", "", 1) + asAlice +
+	"export AWS_ENDPOINT_URL=https://kms.example.com:$(cat port)\n"
+
+const resolveToSelf = "echo 4766 >port; echo 127.0.0.1 kms.example.com >>/etc/hosts\n"
+
+const createOldKeys = "new_key old; new_hsm_key old-hsm; new_key disabled"
+
+// changeKeys ends with a call that nothing else makes, so that its event is easy to recognize.
+const changeKeys = `
+new_key new; new_hsm_key new-hsm
+cp old.json rotated.json; rotate rotated
+kms DisableKey "$(jq '{KeyId}' disabled.json)"
+kms GenerateDataKey "$(jq '{KeyId, NumberOfBytes: 32}' old.json)"
+`
+
+const checkKeys = `set -x
+kms GetKeyLastUsage "$(jq '{KeyId}' old.json)" | tee usage
+jq -e '.KeyLastUsage.Operation == "GenerateDataKey"' usage
+arn=$(jq -r .KeyId old.json)
+for name in "${arn##*/}" "$arn"; do
+	aws cloudtrail lookup-events --output json \
+		--lookup-attributes "AttributeKey=ResourceName,AttributeValue=$name" |
+		jq -e --slurpfile usage usage 'any(.Events[]; .EventId == $usage[0].KeyLastUsage.CloudTrailEventId)'
+done
+
+for key in old old-hsm new new-hsm rotated; do decrypts $key; done
+kms DescribeKey "$(jq '{KeyId}' disabled.json)" | jq -e '.KeyMetadata.KeyState == "Disabled"'
+kms EnableKey "$(jq '{KeyId}' disabled.json)"; decrypts disabled
+keyward admin trail deliver; keyward admin trail verify
+`
+
+// TestRollback also uses the features that the last release lacks.
+func TestRollback(t *testing.T) {
+	network := newNetwork(t)
+	h := newHostOfLastRelease(t, network, resolveToSelf)
+	h.sh(scriptedSetup + keyFunctions + createOldKeys)
+
+	h.feed(must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile)), "umask 077; cat >s3.env")
+	h.sh(upgradePackage + `echo 443 >port; echo 'listen: 0.0.0.0:443' >port.yaml
+		keyward setup --yes --config port.yaml --backup-to s3://backups/keyward --s3-config s3.env
+		keyward admin rotate-root-key`)
+	h.sh(keyFunctions + changeKeys)
+
+	h.rollBack()
+	h.sh(keyFunctions + checkKeys)
+	h.wantVerifiedBackup("keyward-backup")
+	h.awaitExport()
+	h.sh("keyward setup --yes; systemctl restart keyward")
+
+	h.sh(upgradePackage + "systemctl is-active keyward-continuous-backup")
+	h.sh("keyward setup --yes" + keyFunctions + "decrypts rotated; decrypts new-hsm")
+}
+
+func TestRollbackOfNodes(t *testing.T) {
+	needRoot(t, "/usr/lib/postgresql/15/bin/postgres")
+	network := newSwitchedNetwork(t)
+	database := startPostgres(t, network.attach(t, "services", servicesAddress))
+	first := newHostOfLastRelease(t, network, resolveToSelf+"hostname kms1"+resolveDatabase)
+	second := newHostOfLastRelease(t, network.attach(t, "second", secondAddress), "hostname kms2"+resolveDatabase)
+	nodes := []host{first, second}
+
+	first.feed(database.output("cat db-ca.crt"), "cat >db-ca.crt")
+	first.sh(scriptedSetup + "\n" + scaleOut(t, "settings") + setUpNode)
+	second.feed(first.output("tar -C /etc -c keyward default/keyward-backup"), "tar -C /etc -x")
+	second.sh("keyward setup --node --yes")
+	first.sh("keyward admin ready --hsms --wait 3m" + keyFunctions + createOldKeys)
+
+	for _, node := range nodes {
+		node.sh(upgradePackage)
+	}
+	first.sh("echo 443 >port")
+	for _, node := range nodes {
+		node.sh(`echo 'listen: 0.0.0.0:443' >port.yaml; keyward setup --node --yes --config port.yaml
+			systemctl is-active keyward-node-continuous-backup; keyward admin ready --hsms --wait 3m`)
+	}
+	first.sh(keyFunctions + changeKeys)
+
+	for _, node := range nodes {
+		node.rollBack()
+		first.sh(keyFunctions + "decrypts new; decrypts new-hsm")
+	}
+	first.sh(keyFunctions + checkKeys)
+	for _, node := range nodes {
+		node.wantVerifiedBackup("keyward-node-backup")
+	}
+	first.awaitExport()
+	first.sh("keyward setup --node --yes")
+}
+
+// TestRollbackToTheCopy runs setup only after the upgrade, so the copy has another seal.
+func TestRollbackToTheCopy(t *testing.T) {
+	h := newHostOfLastRelease(t, newNetwork(t), "")
+	h.sh(`echo 'KEYWARD_OPTIONS="--empty --tls-self-signed"' >/etc/default/keyward
+		systemctl enable --now keyward` + kmsFunctions + "new_key old")
+
+	h.sh(upgradeGuide(t, "copy") + upgradePackage + scriptedSetup)
+	h.sh(upgradeGuide(t, "restore-copy"))
+	h.rollBack()
+	h.sh(kmsFunctions + "decrypts old")
+}
+
+func upgradeGuide(t *testing.T, name string) string {
+	t.Helper()
+	return commands(t, "operations/upgrading.md", name)
+}
+
+// newHostOfLastRelease is newHost with the last release. The current package is in /root/new.
+func newHostOfLastRelease(t *testing.T, network machines, prepare string) host {
+	t.Helper()
+	dir := release + "-" + keywardtest.LastRelease
+	if _, err := os.Stat(dir); err != nil {
+		clone := cloneSource(t)
+		run(t, exec.Command("git", "-C", clone, "checkout", "--quiet", keywardtest.LastRelease))
+		build(t, clone, dir)
+	}
+
+	h := newHostWith(t, network, must.Get(filepath.Glob(dir + "/*.deb"))[0], writePaper+prepare)
+	h.feed(must.Get(os.ReadFile(artefact(t, "*.deb"))), "mkdir new; cat >new/keyward.deb")
+	return h
+}
+
+// rollBack follows the guide. No process of the newer binary may remain.
+func (h host) rollBack() {
+	h.t.Helper()
+	h.sh(upgradeGuide(h.t, "roll-back"))
+	h.sh("keyward version", keywardtest.LastRelease)
+	if left := h.sh("find /proc/*/exe -lname '*/keyward* (deleted)' 2>/dev/null || true"); left != "" {
+		h.t.Errorf("the newer version still runs:\n%s", left)
+	}
+}
+
+// wantVerifiedBackup requires a new backup in which the recovery passphrase opens all five keys.
+func (h host) wantVerifiedBackup(unit string) {
+	h.t.Helper()
+	h.sh("touch before; systemctl is-active " + unit + ".timer")
+	h.sh(strings.ReplaceAll(upgradeGuide(h.t, "back-up"), "keyward-backup", unit))
+	h.sh("file=" + newestBackup + `; test "$file" -nt before
+		keyward admin restore --check --json --passphrase-file paper "$file" | tee report
+		jq -e '.open == 5' report`)
+}
