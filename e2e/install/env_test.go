@@ -20,8 +20,8 @@ func TestLoadingCredentials(t *testing.T) {
 
 	// The printed commands must not run what the service appends to its files.
 	for command, account := range map[string]string{
-		"recover":                               "111122223333",
-		"create-account --account 444455556666": "444455556666",
+		"recover --exports": "111122223333",
+		"create-account --exports --account 444455556666": "444455556666",
 	} {
 		h.sh(`load=$(keyward admin `+command+`)
 			echo 'exit 9' | runuser -u keyward -- tee --append /var/lib/keyward/env*

@@ -11,7 +11,6 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
@@ -19,6 +18,7 @@ import (
 
 // createAccount is `keyward admin create-account`.
 type createAccount struct {
+	exportsFlag
 	Account string `help:"The 12-digit account ID." required:"" placeholder:"NUMBER"`
 	Name    string `help:"A display name for the account." placeholder:"NAME"`
 	RootKey bool   `help:"Create the access key for the account's root user instead of the user \"admin\"."`
@@ -55,8 +55,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return fmt.Errorf("account %s was created, but its access key could not be saved: %w", c.Account, err)
 	}
-	_, err = fmt.Fprintln(env.Stdout, servicedir.LoadCommand(".", path))
-	return err
+	return c.printLoad(env, path)
 }
 
 // listAccounts is `keyward admin list-accounts`.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"keyward/internal/base/servicedir"
+	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 )
 
@@ -41,5 +43,24 @@ func (c *envCommand) Run(env Env) error {
 	}
 
 	_, err = fmt.Fprint(env.Stdout, local.Script())
+	return err
+}
+
+// exportsFlag belongs to the commands that write an env file.
+type exportsFlag struct {
+	Exports bool `help:"Print the variables as \"admin env\" does, instead of a command that loads their file."`
+}
+
+// printLoad prints how to load an env file. Scripts get ". FILE", from which some take the path.
+func (f exportsFlag) printLoad(env Env, path string) error {
+	if f.Exports {
+		return (&envCommand{File: path}).Run(env)
+	}
+
+	command := terminal.Command(".", path)
+	if isTerminal(env.Stdout) {
+		command = servicedir.LoadCommand(".", path)
+	}
+	_, err := fmt.Fprintln(env.Stdout, command)
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 )
@@ -14,6 +13,7 @@ import (
 type recoverCommand struct {
 	Account string `help:"The account ID." absent:"the management account" placeholder:"NUMBER"`
 	Replace bool   `help:"Delete the root user's other access keys, such as those from earlier recoveries."`
+	exportsFlag
 	rootKeyFlags
 }
 
@@ -39,8 +39,7 @@ func (c *recoverCommand) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return c.explain(env, "recovering access", err)
 	}
-	_, err = fmt.Fprintln(env.Stdout, servicedir.LoadCommand(".", path))
-	return err
+	return c.printLoad(env, path)
 }
 
 func (c *recoverCommand) request() installation.RecoveryRequest {
