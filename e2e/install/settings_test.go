@@ -136,6 +136,7 @@ func TestLimitsOfRevert(t *testing.T) {
 
 	for _, edit := range []string{
 		`seal-passphrase-file: /etc/keyward/backup-passphrase\nlissen: x`,
+		`seal-passphrase-file: /etc/keyward/backup-passphrase\nlissen: [`,
 		`database: postgres://127.0.0.1/keyward`,
 	} {
 		h.sh("sed '$a " + edit + "' good >" + config)

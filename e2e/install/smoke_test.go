@@ -24,6 +24,7 @@ func TestSetupAndRestore(t *testing.T) {
 	h.sh(occupyPort + "cp /etc/keyward/keyward.yaml good; sed -i s/:4766/:4767/ /etc/keyward/keyward.yaml")
 	h.fails(1, scriptedSetup)
 	h.sh(client + "decrypts first; cmp good /etc/keyward/keyward.yaml")
+	h.sh("grep :4767 /etc/keyward/keyward.yaml.rejected")
 
 	h.sh(`systemctl disable --now keyward-backup.timer keyward-continuous-backup
 		systemctl start keyward-backup

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
@@ -64,7 +63,7 @@ func (h *host) handOver(ctx context.Context) (string, error) {
 		changes = append(changes, "retired the initial access key")
 	}
 
-	if changes == nil && !exists(h.credentialsFile()) {
+	if changes == nil && handover.Verify(ctx, owner, h.Admin, h.credentialsFile()) != nil {
 		return "", skipped(h.Admin + " is an administrator with an active access key, which setup cannot test; " +
 			"if that key is lost, choose another --admin")
 	}
@@ -115,7 +114,7 @@ func isAdministrator(ctx context.Context, owner aws.Config, name string) (bool, 
 func (h *host) ensureCredentials(ctx context.Context, owner aws.Config, env installation.Environment,
 	required bool,
 ) (changes []string, err error) {
-	if !required && !exists(h.credentialsFile()) {
+	if !required {
 		if hasKey, err := hasActiveKey(ctx, owner, h.Admin); hasKey || err != nil {
 			return nil, err
 		}
@@ -130,17 +129,22 @@ func (h *host) connect(ctx context.Context) (aws.Config, installation.Environmen
 		return aws.Config{}, installation.Environment{}, err
 	}
 
-	var session credentials.StaticCredentialsProvider
-	err = h.service.Run(func() (err error) {
-		session.Value, err = installation.OwnerSession(ctx, h.withSeal(h.seal.target))
-		return err
-	})
+	session := &installation.OwnerCredentials{Open: h.openSession}
+	_, err = session.Retrieve(ctx)
 	return aws.Config{
 		BaseEndpoint: &endpoint.Endpoint,
 		Region:       endpoint.Region,
 		Credentials:  session,
 		HTTPClient:   endpoint.Client,
 	}, endpoint.Environment, err
+}
+
+func (h *host) openSession(ctx context.Context) (session aws.Credentials, err error) {
+	err = h.service.Run(func() (err error) {
+		session, err = installation.OwnerSession(ctx, h.withSeal(h.seal.target))
+		return err
+	})
+	return session, err
 }
 
 func isUnknownKey(err error) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -165,9 +166,13 @@ func (n *nodeSetup) mergeNodeConfig() (names []string, err error) {
 }
 
 func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
+	customized := slices.ContainsFunc(n.service.DropIns, func(path string) bool {
+		return filepath.Base(path) != lowPortDropIn
+	})
+
 	for _, s := range n.effective().With(settings.Writable) {
 		dir := s.Values[0]
-		if !strings.HasPrefix(dir+"/", string(n.data)+"/") && len(n.service.DropIns) == 0 {
+		if !strings.HasPrefix(dir+"/", string(n.data)+"/") && !customized {
 			err := fmt.Errorf("the setting %s is %s, but %s can only write below %s",
 				s.Name, dir, systemd.Node, n.data)
 			return &Error{
@@ -180,6 +185,9 @@ func (n *nodeSetup) checkNodeSettings(ctx context.Context) error {
 }
 
 func (n *nodeSetup) writeNodeSettings(ctx context.Context) (string, error) {
+	if err := n.awaitStartup(ctx); err != nil { // an edit would prevent its snapshot
+		return "", err
+	}
 	if !n.service.Enabled && !n.service.Running { // a snapshot would be from before the move
 		if err := removeSnapshot(n.service); err != nil {
 			return "", err

@@ -174,6 +174,10 @@ func (h *host) checkPortOf(ctx context.Context, service *systemd.Service) error 
 
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
+		// systemd may have restarted a failing service in the meantime.
+		if unit, err := service.Reload(ctx); err == nil && unit.Running && port == current {
+			return nil
+		}
 		return &Error{settingsError{err}, "stop the program that uses the port, or set listen in a file for --config"}
 	}
 	return listener.Close()

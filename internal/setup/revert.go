@@ -12,6 +12,7 @@ import (
 
 	"keyward/internal/base/runas"
 	"keyward/internal/base/settings"
+	"keyward/internal/base/usertext"
 	"keyward/internal/systemd"
 )
 
@@ -83,7 +84,7 @@ func (h *host) revert(ctx context.Context, cause error) error {
 	if err := h.resume(ctx); err != nil {
 		return &Error{
 			fmt.Errorf("%w\n%s\nThose settings now fail too: %w", cause, report, err),
-			"fix the cause and repeat the command",
+			"fix the cause, copy your edit back from the rejected version, and repeat the command",
 		}
 	}
 	return &Error{
@@ -152,13 +153,35 @@ func (saved snapshot) revertVariables(service *systemd.Service, text string,
 }
 
 func requireSamePinned(current, previous *systemd.Service) error {
+	text, unread := os.ReadFile(current.ConfigPath())
+
 	for _, s := range current.Settings.Sorted() {
-		unknown := current.Err != nil && !s.OverridesFile() // the file is unreadable
-		if isPinned(s) && !unknown && !slices.Equal(s.Values, previous.Settings[s.Name].Values) {
+		same := slices.Equal(s.Values, previous.Settings[s.Name].Values)
+		if current.Err != nil && !s.OverridesFile() { // the file is missing, or is not valid YAML
+			same = unread != nil || slices.Equal(linesOf(s.Name, text), linesOf(s.Name, previous.Config.Text))
+		}
+
+		if isPinned(s) && !same {
 			return fmt.Errorf("%s has changed, and setup never reverts that setting", s.Name)
 		}
 	}
 	return nil
+}
+
+// linesOf returns the lines that appear to set a setting.
+func linesOf(name string, file []byte) (lines []string) {
+	text, err := usertext.Decode(file)
+	if err != nil {
+		text = file
+	}
+
+	for line := range strings.Lines(string(text)) {
+		words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t:=\"'", r) })
+		if len(words) > 0 && words[0] == name {
+			lines = append(lines, strings.TrimSpace(line))
+		}
+	}
+	return lines
 }
 
 // replaceRejected keeps a copy of a file before it replaces its content.
@@ -178,14 +201,23 @@ func (h *host) resume(ctx context.Context) error {
 	if err := h.reload(ctx); err != nil {
 		return err
 	}
-	if h.service.Active || h.service.Stopped || h.service.RestartPrevented {
+	if h.service.Stopped || h.service.RestartPrevented {
+		return h.service.CheckSettings(ctx)
+	}
+
+	if h.service.Active { // systemd's own retry may have been faster
+		h.startCompanions(ctx)
 		return h.service.CheckSettings(ctx)
 	}
 
 	if _, err := h.applySettings(ctx); err != nil {
 		return err
 	}
+	h.startCompanions(ctx)
+	return nil
+}
 
+func (h *host) startCompanions(ctx context.Context) {
 	for _, unit := range []*systemd.Unit{h.service.Events, h.service.Continuous} {
 		if unit.Enabled && !unit.Active {
 			if err := control(ctx, unit, "start"); err != nil {
@@ -193,7 +225,6 @@ func (h *host) resume(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
 }
 
 // describeState lists the settings in force, except those that may contain a secret, and those
@@ -208,8 +239,12 @@ func describeState(service *systemd.Service) string {
 
 	text := service.ShortName() + " is running with these settings:"
 	for _, s := range service.Settings.Sorted() {
-		if !slices.Equal(s.Values, s.Default) && !s.Is(settings.Unsaved, settings.Seal, settings.Permanent) {
-			text += fmt.Sprintf("\n  %-16s %s", s.Name, strings.Join(s.Values, " "))
+		value := strings.Join(s.Values, " ")
+		hasUserinfo := strings.Contains(value, "://") && strings.Contains(value, "@")
+		omitted := hasUserinfo || s.Is(settings.Unsaved, settings.Seal, settings.Permanent)
+
+		if !omitted && !slices.Equal(s.Values, s.Default) {
+			text += fmt.Sprintf("\n  %-16s %s", s.Name, value)
 		}
 	}
 	return text

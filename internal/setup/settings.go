@@ -193,6 +193,9 @@ func withoutFlag(args []string, name string) (rest []string) {
 }
 
 func (h *host) writeSettings(ctx context.Context) (string, error) {
+	if err := h.awaitStartup(ctx); err != nil { // an edit would prevent its snapshot
+		return "", err
+	}
 	if !h.existing { // a snapshot would be another installation's
 		if err := removeSnapshot(h.service); err != nil {
 			return "", err

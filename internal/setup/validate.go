@@ -82,13 +82,13 @@ func (h *host) writeDraft(dir string) (string, error) {
 	return draft, h.service.Account.CreateFile(draft, 0o400, bytes.NewReader(content))
 }
 
-// checkDatabaseChange tests a single host's database before a restart, because that setting cannot
+// checkDatabaseChange tests a single host's database before a startup, because that setting cannot
 // be reverted.
 func (h *host) checkDatabaseChange(ctx context.Context) error {
-	if !h.existing || h.database() == "" || isInForce(h.planned()) {
+	if h.database() == "" || isInForce(h.planned()) {
 		return nil
 	}
-	if exists(h.data.Path(installation.SQLiteFile)) {
+	if h.existing && exists(h.data.Path(installation.SQLiteFile)) {
 		return &Error{
 			installation.ErrHasSQLite,
 			"remove the setting database; to move to PostgreSQL, see " + nodeGuide,
@@ -96,9 +96,11 @@ func (h *host) checkDatabaseChange(ctx context.Context) error {
 	}
 
 	return h.service.Run(func() error {
-		if _, err := postgres.Inspect(ctx, h.database()); err != nil {
-			return &Error{err, "correct the setting database before the service restarts"}
+		server, err := postgres.Inspect(ctx, h.database())
+		if err != nil {
+			return &Error{err, "correct the setting database before the service starts"}
 		}
+		h.warnings = append(h.warnings, server.Warnings...)
 		return nil
 	})
 }

@@ -43,7 +43,23 @@ func (u *Unit) loadSettings() {
 			u.Args = append(u.Args, arg)
 		}
 	}
-	u.Settings = u.schema(u.command...).Load(u.Args, u.Environment, u.Config)
+
+	flags := make(settings.Flags)
+	for name, flag := range u.schema(u.command...) {
+		flag.Normalize = keepingTilde(flag.Normalize)
+		flags[name] = flag
+	}
+	u.Settings = flags.Load(u.Args, u.Environment, u.Config)
+}
+
+// keepingTilde leaves ~ for the service to expand, because this process has another home directory.
+func keepingTilde(normalize func([]string) []string) func([]string) []string {
+	return func(texts []string) []string {
+		if last := len(texts) - 1; last >= 0 && strings.HasPrefix(texts[last], "~") {
+			return texts[last:]
+		}
+		return normalize(texts)
+	}
 }
 
 func (u *Unit) readConfig() (err error) {

@@ -58,7 +58,7 @@ func migrate(ctx context.Context, config *pgx.ConnConfig, log *slog.Logger) (err
 			err = buildIndexes(ctx, db, applied, log)
 		}
 		if state := sqlState(err); state != lockNotAvailable && state != deadlockDetected {
-			return err
+			return explainVersion(ctx, db, err)
 		}
 		if time.Since(reported) >= blockerLogInterval { // logBlockers misses sessions that keep changing
 			log.Warn("the update of the database's schema gets no lock, and keeps trying", "error", err)

@@ -1,6 +1,10 @@
 package postgres
 
-import "fmt"
+import (
+	"context"
+	"database/sql"
+	"fmt"
+)
 
 // minVersion is the oldest supported major version. Older servers cause a warning and not an error,
 // because installations that run on one must still start and be restored.
@@ -16,4 +20,17 @@ func versionAdvice(major int) Advice {
 			"support; upgrade it to PostgreSQL %d or later", major, minVersion)
 	}
 	return advice
+}
+
+// explainVersion adds the advice to the error of a statement that an old server has rejected.
+func explainVersion(ctx context.Context, db *sql.DB, err error) error {
+	var major int
+	if sqlState(err) == "" || db.QueryRowContext(ctx, `SELECT `+majorVersion).Scan(&major) != nil {
+		return err
+	}
+
+	if warning := versionAdvice(major).Warning; warning != "" {
+		return fmt.Errorf("%s: %w", warning, err)
+	}
+	return err
 }
