@@ -31,7 +31,7 @@ const (
 
 var (
 	agedEvents = flag.Int("aged-events", 1_000_000, "events that BenchmarkAged stores first")
-	steadyTime = flag.Duration("steady", 2*time.Minute, "duration of BenchmarkAged's steady loads")
+	steadyTime = flag.Duration("steady", 3*time.Minute, "duration of BenchmarkAged's steady loads")
 )
 
 // BenchmarkAged measures GenerateDataKey on random keys of an installation that has 100,000 keys

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +25,8 @@ const (
 	watchInterval = 2 * time.Second
 	// rescanInterval catches changes without a notification, such as repairs with SQL.
 	rescanInterval = time.Hour
+	// maxChangedKeys is the number of changed keys beyond which all keys are scanned.
+	maxChangedKeys = 500
 )
 
 // ExposureWatcher keeps the published exposure up to date. Notifications only tell it when to scan
@@ -30,6 +34,9 @@ const (
 type ExposureWatcher struct {
 	keyScan, stateScan pacedScan
 	recount            atomic.Bool
+
+	mu          sync.Mutex
+	changedKeys map[keys.KeyRef]bool // guarded by mu
 
 	// The results of the last successful scans belong to Run.
 	scanned            bool // inDatabase is valid
@@ -63,12 +70,42 @@ func (p *pacedScan) run(factor int, maxPause time.Duration, scan func() error) e
 func (w *ExposureWatcher) Changed(kind, ref string) {
 	switch {
 	case kind == keys.KeyKind:
-		w.Invalidate()
+		w.noteKey(ref)
+		w.stateScan.current.Store(false)
 	case kind == sqlstore.SettingKind && (ref == savedSetting || ref == ExposureSetting):
 		w.recount.Store(true)
 	case kind == sqlstore.SettingKind && !isConfiguration(ref), kind == hosts.Kind:
 	default:
 		w.stateScan.current.Store(false)
+	}
+}
+
+func (w *ExposureWatcher) noteKey(ref string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	key, ok := keys.ParseKeyRef(ref)
+	if !ok || len(w.changedKeys) >= maxChangedKeys {
+		w.keyScan.current.Store(false)
+		return
+	}
+
+	if w.changedKeys == nil {
+		w.changedKeys = make(map[keys.KeyRef]bool)
+	}
+	w.changedKeys[key] = true
+}
+
+// checkChangedKeys requests a scan only if material has changed, and not for a new policy or tag.
+// With 100,000 keys, a scan takes seconds.
+func (w *ExposureWatcher) checkChangedKeys(ctx context.Context, t *ExposureTracker) {
+	w.mu.Lock()
+	changed := slices.Collect(maps.Keys(w.changedKeys))
+	w.changedKeys = nil
+	w.mu.Unlock()
+
+	if len(changed) > 0 && w.keyScan.current.Load() && !t.DB.SameMaterials(ctx, w.inDatabase, changed) {
+		w.keyScan.current.Store(false)
 	}
 }
 
@@ -93,6 +130,8 @@ func (w *ExposureWatcher) Run(ctx context.Context, t *ExposureTracker, flags map
 
 	var logged string
 	for {
+		w.checkChangedKeys(ctx, t)
+
 		// A failed scan keeps its previous result, so that other changes are still published.
 		err := errors.Join(
 			w.keyScan.run(10, 15*time.Second, func() error { return w.scanKeys(ctx, t) }),

@@ -35,6 +35,8 @@ type KeyMaterial struct {
 	ID Fingerprint
 	// Key is the same for all versions. For a key in HSMs, it is the hash of the backing key ID.
 	Key Fingerprint
+	// Record is the hash of the KMS key's ARN.
+	Record Fingerprint
 	// Added is when the material was added. It is only a lower bound unless Exact is set.
 	Added time.Time
 	Exact bool
@@ -56,13 +58,44 @@ func (db *DB) KeyMaterials(ctx context.Context) (all []KeyMaterial, err error) {
 		var k keys.Key
 		_ = materialColumns.decode(r, &k) // a corrupted key counts with its readable columns
 
-		for _, m := range materialsOf(&k) {
-			if len(m.Wrapped) > 0 || m.BackingKeyID != "" {
-				all = append(all, db.identifyMaterial(&k, m))
-			}
-		}
+		all = append(all, db.identifyMaterials(&k)...)
 	})
 	return all, err
+}
+
+// SameMaterials reports whether some keys still have the material that KeyMaterials has listed. It
+// returns false if one of them cannot be read.
+func (db *DB) SameMaterials(ctx context.Context, listed []KeyMaterial, some []keys.KeyRef) bool {
+	var difference Fingerprint
+	records := make(map[Fingerprint]bool)
+
+	for _, ref := range some {
+		k, err := selectKey.one(WithoutChecks(ctx), db.read, ref.Scope.Account, ref.Scope.Region, ref.ID)
+		if err != nil {
+			return false
+		}
+
+		records[FingerprintOf(ref.Scope.Key(ref.ID))] = true
+		for _, m := range db.identifyMaterials(k) {
+			difference += m.ID
+		}
+	}
+
+	for _, m := range listed {
+		if records[m.Record] {
+			difference -= m.ID
+		}
+	}
+	return difference == 0
+}
+
+func (db *DB) identifyMaterials(k *keys.Key) (all []KeyMaterial) {
+	for _, m := range materialsOf(k) {
+		if len(m.Wrapped) > 0 || m.BackingKeyID != "" {
+			all = append(all, db.identifyMaterial(k, m))
+		}
+	}
+	return all
 }
 
 func (db *DB) identifyMaterial(k *keys.Key, m *keys.MaterialRecord) KeyMaterial {
@@ -77,9 +110,10 @@ func (db *DB) identifyMaterial(k *keys.Key, m *keys.MaterialRecord) KeyMaterial 
 	}
 
 	return KeyMaterial{
-		ID:    FingerprintOf(name, wrapped),
-		Key:   FingerprintOf(name),
-		Added: slices.MaxFunc([]time.Time{k.Created, m.Rotated, m.Imported}, time.Time.Compare),
+		ID:     FingerprintOf(name, wrapped),
+		Key:    FingerprintOf(name),
+		Record: FingerprintOf(k.Scope.Key(k.ID)),
+		Added:  slices.MaxFunc([]time.Time{k.Created, m.Rotated, m.Imported}, time.Time.Compare),
 		// Most imports and pending rotations have no date.
 		Exact: k.Origin != types.OriginTypeExternal && (len(k.Others) == 0 || !m.Rotated.IsZero()),
 	}

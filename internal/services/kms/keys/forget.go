@@ -137,3 +137,12 @@ func (s *Records) Reload() {
 	}
 	s.preloader.startOver()
 }
+
+// ParseKeyRef reads a reference of KeyKind.
+func ParseKeyRef(ref string) (KeyRef, bool) {
+	scope, rest, ok := split(ref, 1)
+	if !ok {
+		return KeyRef{}, false
+	}
+	return KeyRef{scope, rest[0]}, true
+}
