@@ -111,12 +111,14 @@ func (a *aged) startNode(b *testing.B) {
 
 	a.Installation = keywardtest.Nodes(b, url, 1, keywardtest.Options{Seal: seal, Trails: b.TempDir()})[0]
 	key := createKey(b, a.Installation, false)
+	a.Stop()
 
 	config := installation.Config{Database: url, Log: slog.New(slog.DiscardHandler)}
 	config.SealKey = seal
 	opened := must.Get(installation.Open(b.Context(), config, installation.Options{Mode: installation.Change}))
 	a.keys = append(fill(b, opened.DB.KMS(), material.NewDefaultStore(opened.Root), key, agedKeys), key)
 	must.Do(b, opened.Close())
+	a.Up()
 }
 
 func (a *aged) restart(binary string) {

@@ -137,6 +137,7 @@ func (a *aged) changeKey(b *testing.B, key string) error {
 func (a *aged) lookUpKey(b *testing.B, key string) error {
 	byKey := types.LookupAttribute{AttributeKey: "ResourceName", AttributeValue: &key}
 	in := &cloudtrail.LookupEventsInput{LookupAttributes: []types.LookupAttribute{byKey}}
+	in.MaxResults = aws.Int32(5) // a longer page would depend on the workloads before
 	_, err := cloudtrail.NewFromConfig(a.Config()).LookupEvents(b.Context(), in)
 	return err
 }

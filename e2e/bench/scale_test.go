@@ -27,7 +27,7 @@ func fill(b *testing.B, store keys.Store, material *material.DefaultStore, like 
 	if err != nil {
 		b.Fatal(err)
 	}
-	const atOnce = 10_000
+	const atOnce = 1000 // a node limits the time of a transaction
 	ids := make([]string, 0, n-1)
 	for len(ids) < n-1 {
 		err := store.Change(b.Context(), nil, func(tx keys.Tx) error {
