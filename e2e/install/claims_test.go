@@ -12,6 +12,11 @@ func TestSetupVerifiesEarlierResults(t *testing.T) {
 	const asBob = "keyward setup --yes --admin bob; source bob.env; aws iam list-users\n"
 	h.sh(asAlice + "aws iam create-user --user-name bob; aws iam create-access-key --user-name bob")
 	h.sh(asBob + "aws iam delete-access-key --access-key-id $AWS_ACCESS_KEY_ID")
+
+	// An outdated file is replaced only if the user has no other key, as after a rotation.
+	h.sh("cp bob.env outdated; keyward setup --yes --admin bob; cmp bob.env outdated")
+	h.sh(asAlice + `aws iam delete-access-key --user-name bob --access-key-id \
+		"$(aws iam list-access-keys --user-name bob --query 'AccessKeyMetadata[0].AccessKeyId' --output text)"`)
 	h.sh(asBob)
 
 	h.sh(asAlice + `aws iam put-user-policy --user-name bob --policy-name deny --policy-document \
