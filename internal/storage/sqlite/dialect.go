@@ -24,9 +24,12 @@ var Dialect = sqlstore.Dialect{
 			last_ms = max(last_ms, excluded.last_ms)`,
 	Triples: `SELECT CAST(value ->> 0 AS INTEGER), CAST(value ->> 1 AS INTEGER), CAST(value ->> 2 AS INTEGER)
 		FROM jsonb_each(?)`,
-	EarlierNodes: `false`,
-	SingleWriter: true,
-	Texts:        `SELECT value FROM json_each(?)`,
-	LastSegment:  `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'trail_segment'`,
-	Find:         "instr",
+	// With 16 MiB of write-ahead log, the pages with last uses are copied to the database less often.
+	// Other processes keep the default of 4 MiB, because they may have to work on a full disk.
+	TuneForManyKeys: `PRAGMA wal_autocheckpoint = 4096`,
+	EarlierNodes:    `false`,
+	SingleWriter:    true,
+	Texts:           `SELECT value FROM json_each(?)`,
+	LastSegment:     `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'trail_segment'`,
+	Find:            "instr",
 }

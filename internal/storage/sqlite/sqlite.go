@@ -96,10 +96,6 @@ func Open(ctx context.Context, path string, o Options) (*DB, error) {
 	return db, nil
 }
 
-// checkpoints lets the write-ahead log reach 16 MiB, four times the default. Pages that change
-// every few seconds, such as the last uses of keys, are then copied to the database less often.
-const checkpoints = "_pragma=wal_autocheckpoint(4096)"
-
 // openWriter opens the connection for changes and updates the schema. SQLite allows one writer at a time, and waiting in Go is
 // cheaper than in SQLite.
 func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) {
@@ -114,7 +110,7 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 	if err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
-	db, err := sql.Open("sqlite", dsn(path, "_txlock=immediate&"+checkpoints))
+	db, err := sql.Open("sqlite", dsn(path, "_txlock=immediate"))
 	if err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}

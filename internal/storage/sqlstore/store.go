@@ -67,6 +67,8 @@ type Dialect struct {
 	Triples string
 	// EarlierNodes is the expression for cloudtrail.Deferred.EarlierNodes.
 	EarlierNodes string
+	// TuneForManyKeys runs in each transaction that adds deferred segments. It may be empty.
+	TuneForManyKeys string
 	// SingleWriter is set if one change runs at a time.
 	SingleWriter bool
 	// Texts selects the strings in its parameter, an array as JSON.

@@ -54,6 +54,11 @@ func (t transaction) insertSegments(segments []*cloudtrail.Segment) error {
 	if err := t.prepare(insertSegment); err != nil {
 		return err
 	}
+	if tune := t.db.dialect.TuneForManyKeys; tune != "" && len(segments) > 0 && segments[0].Summary != nil {
+		if err := t.exec(tune); err != nil {
+			return err
+		}
+	}
 
 	for _, s := range segments {
 		ids, indexed, counted := s.IDs, 1, s.Count
