@@ -29,8 +29,8 @@ const (
 const (
 	answering = iota
 	packing   // all of keyward's time outside its turns and deliveries
-	delivery
-	database // PostgreSQL's processes
+	delivery  // includes deferred indexing
+	database  // PostgreSQL's processes
 	parts
 )
 
