@@ -130,16 +130,23 @@ func TestDevIgnoresOtherInstallations(t *testing.T) {
 	}
 }
 
-func TestUpIgnoresTheDirectoryOfDev(t *testing.T) {
+func TestLastingKeysAvoidTheDirectoryOfDev(t *testing.T) {
 	dev := startDev(t)
 	data := strings.TrimSpace(dev.shell(t, "", `echo "$KEYWARD_DATA"`))
 	dev.stop(t, syscall.SIGINT)
 
 	up := newTemporary(t, "up", "--empty", "--listen=127.0.0.1:0")
 	up.Dir, up.Env = t.TempDir(), append(up.Env, "KEYWARD_DATA="+data)
-	startServer(t, up).stop(t, syscall.SIGINT)
+	lasting := startServer(t, up)
+	lasting.exports = "source keyward-data/env\n"
+	lasting.shell(t, up.Dir, `umask 077
+		echo 'a long enough passphrase' > passphrase
+		keyward admin backup --to backup.age --passphrase-file passphrase`)
+	lasting.stop(t, syscall.SIGINT)
 
-	must.Value(os.Stat(filepath.Join(up.Dir, "keyward-data", "env")))(t)
+	dev.shell(t, up.Dir, `mv keyward-data lost
+		keyward admin restore backup.age --passphrase-file passphrase
+		test -d keyward-data`)
 }
 
 func TestDevWithHTTPSAndKeyStore(t *testing.T) {

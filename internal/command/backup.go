@@ -339,6 +339,9 @@ func (c *restoreCommand) Validate() error { return c.onlyWithCheck(c.Check) }
 
 // Run prints how to start the installation.
 func (c *restoreCommand) Run(ctx context.Context, env Env) error {
+	if !c.Check {
+		env = env.withoutDevDir()
+	}
 	given := installationFlags{c.Data}
 	if c.Database == "" || c.Check {
 		c.Data = given.dir(env)

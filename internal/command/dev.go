@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"keyward/internal/base/rootkey"
@@ -134,4 +135,13 @@ func announceDev(stdout io.Writer, at server.Endpoint, client installation.Envir
 	text.WriteString(client.Script())
 
 	_, _ = io.WriteString(stdout, text.String())
+}
+
+// withoutDevDir unsets KEYWARD_DATA if it comes from the output of "dev". Commands that create
+// an installation call it, because lasting keys do not belong in a temporary directory.
+func (e Env) withoutDevDir() Env {
+	if strings.HasPrefix(filepath.Base(e.Getenv(dataVariable)), devDirPrefix) {
+		return e.with(dataVariable, "")
+	}
+	return e
 }

@@ -58,9 +58,7 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 	if c.Temporary {
 		return c.serveTemporarily(ctx, env, log, progress)
 	}
-	if strings.HasPrefix(filepath.Base(env.Getenv(dataVariable)), devDirPrefix) {
-		env = env.with(dataVariable, "") // from the output of "dev"; lasting keys do not belong in TMPDIR
-	}
+	env = env.withoutDevDir()
 	chosen := c.Data != "" || c.Config != "" // the file may name another directory than the default one
 	c.Data = installationFlags{c.Data}.dir(env)
 	err := c.serve(ctx, env, log, progress)
