@@ -28,7 +28,10 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
+func TestMain(m *testing.M) {
+	keywardtest.DeliverHangups()
+	postgrestest.Main(m, keywardtest.Cleanup)
+}
 
 type state = types.ConnectionStateType
 

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -119,9 +118,7 @@ func (r *temporary) stop(t *testing.T, signals ...syscall.Signal) {
 
 // Nobody reads the log, and the terminal closes during the start.
 func TestTemporaryAfterHangup(t *testing.T) {
-	if signal.Ignored(syscall.SIGHUP) { // children would inherit that
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
+	keywardtest.DeliverHangups()
 	r := newTemporary(t, "up", "--temporary", "--listen=127.0.0.1:0", "--dev", "--plain-http") // which logs a warning at once
 	reader, log, err := os.Pipe()
 	if err != nil {
