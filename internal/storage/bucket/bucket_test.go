@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -268,7 +269,7 @@ func TestUploadWaitsForTheServer(t *testing.T) {
 
 	content := make([]byte, 1<<20)
 	checkError(t, b.Write(ctx, "f", bytes.NewReader(content), int64(len(content))), "is full")
-	if !waited.Load() {
-		t.Error("the client did not wait for 100 Continue")
-	}
+
+	// The rejection can arrive before the goroutine that sent the headers has called the hook.
+	wait.For(t, "the client to expect 100 Continue", waited.Load)
 }
