@@ -47,7 +47,7 @@ func (f InstallationFacts) checkStorage() Check {
 			Purpose: "Mount a directory from another host, and write future backups to that directory.",
 		})
 	default:
-		return well(CheckStorage, "the last backup is on a different file system from the data directory")
+		return well(CheckStorage, "the last backup is not on the data directory's file system")
 	}
 }
 

@@ -136,7 +136,7 @@ func (s ServiceFacts) checkStorage() Check {
 	case s.BesideData:
 		return atRisk(CheckStorage, s.BackupDir+" is "+besideData, mount)
 	default:
-		return well(CheckStorage, s.BackupDir+" is on a different file system from the data directory")
+		return well(CheckStorage, s.BackupDir+" is not on the data directory's file system")
 	}
 }
 
