@@ -15,6 +15,8 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/typist"
 )
 
 // TestDisasterRecoveryPage follows docs/troubleshooting/disaster-recovery.md and docs/operations/seals.md after each loss that needs only `keyward up`.
@@ -74,4 +76,27 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 	follow("troubleshooting/disaster-recovery.md", "installation")
 	start()
 	l.Expect("gzip -dc keyward-data/hsm-audit/*.log.gz", "CN_CREATE_USER")
+}
+
+// TestKeyRepairPage follows the manual's repair of a corrupted key.
+func TestKeyRepairPage(t *testing.T) {
+	t.Parallel()
+	const page = "../../docs/troubleshooting/disaster-recovery.md"
+
+	dir := t.TempDir()
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	key := apitest.CreateKey(t, i)
+	ciphertext := apitest.EncryptText(t, i, key)
+	i.Shell(dir, `umask 077; cat >passphrase
+		keyward admin backup --to backup.kwb --passphrase-file passphrase`, "a long enough passphrase\n")
+
+	i.Stop()
+	backups{t: t, i: i}.change(`UPDATE kms_key SET policy = substr(policy, 2) WHERE id = ?`, key)
+	i.Up()
+
+	repair := keywardtest.Script(keywardtest.Blocks(t, page, "repair-key", "sh"))
+	output := i.Shell(dir, strings.ReplaceAll(repair, "KEY-ID", *key), "")
+	typist.WantSample(t, output, page, "repair-key")
+
+	must.Get(i.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: ciphertext}))
 }

@@ -22,7 +22,10 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
+	"keyward/internal/keywardtest/typist"
 )
+
+const ssoPage = "../../docs/access/sso.md"
 
 // office is an installation whose administrator follows docs/access/sso.md.
 type office struct {
@@ -37,7 +40,7 @@ func newOffice(t *testing.T) *office {
 }
 
 func manual(t testing.TB, name, language string) string {
-	return keywardtest.Blocks(t, "../../docs/access/sso.md", name, language)[0].Text
+	return keywardtest.Blocks(t, ssoPage, name, language)[0].Text
 }
 
 // typed returns a block of the manual with the office's addresses.
@@ -50,6 +53,7 @@ func (o *office) register(issuer string, pages providerPages, clientID, secret s
 	o.issuer, o.pages = issuer, pages
 	add := strings.Replace(o.typed("register", "sh"), "--client-id keyward", "--client-id "+clientID, 1)
 	printed := o.Shell(o.T.TempDir(), "cat >client-secret\n"+add+allowPayroll, secret+"\n")
+	typist.WantSample(o.T, strings.ReplaceAll(printed, o.Endpoint, "https://"+hostName), ssoPage, "register")
 	return regexp.MustCompile(`https://\S+/v1/callback/\w+`).FindString(printed)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/typist"
 )
 
 const (
@@ -19,6 +20,8 @@ const (
 	servicesAddress = "192.0.2.4" // PostgreSQL and HAProxy
 
 	resolveDatabase = "; echo " + servicesAddress + " db.example.com >>/etc/hosts"
+
+	scaleOutPage = "high-availability/scale-out.md"
 )
 
 var exampleAddresses = strings.NewReplacer(
@@ -32,7 +35,7 @@ func commands(t *testing.T, page, name string) string {
 
 func scaleOut(t *testing.T, name string) string {
 	t.Helper()
-	return commands(t, "high-availability/scale-out.md", name)
+	return commands(t, scaleOutPage, name)
 }
 
 // TestLifecycle follows one installation through the manual's pages.
@@ -102,12 +105,14 @@ func TestLifecycle(t *testing.T) {
 func moveToNodes(app application, first, second, services host) {
 	t := app.t
 	first.feed(services.output("cat db-ca.crt"), "cat >db-ca.crt")
-	first.sh(scaleOut(t, "settings")+scaleOut(t, "rehearse"), "All checks passed", "no synchronous standby")
+	rehearsal := first.sh(scaleOut(t, "settings")+scaleOut(t, "rehearse"), "no synchronous standby")
+	typist.WantSample(t, rehearsal, "../../docs/"+scaleOutPage, "rehearse")
 	app.decryptsAfter("the rehearsal")
 
 	standard := app.watch("standard.bin")
 	hsm := app.watch("hsm.bin")
-	first.confirm(scaleOut(t, "move"))
+	move := first.confirm(scaleOut(t, "move"))
+	typist.WantSample(t, move, "../../docs/"+scaleOutPage, "move")
 	t.Logf("requests failed for %v in the standard key store, and for %v in HSMs", standard(), hsm())
 	app.decryptsAfter("the move")
 
@@ -209,13 +214,14 @@ func (h host) bootAgain(network machines) host {
 	return h
 }
 
-// confirm runs setup on a terminal, and requires success and the texts.
-func (h host) confirm(script string, texts ...string) {
+// confirm runs setup on a terminal, requires success and the texts, and returns the output.
+func (h host) confirm(script string, texts ...string) string {
 	h.t.Helper()
 	setup := h.onTerminal(script)
 	out := setup.answer("Continue?", "yes") + setup.finish()
 	h.t.Log(out)
 	keywardtest.WantTexts(h.t, out, texts...)
+	return out
 }
 
 // output returns a script's standard output.

@@ -21,9 +21,12 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
+	"keyward/internal/keywardtest/typist"
 	"keyward/internal/operator"
 	"keyward/internal/storage/postgrestest"
 )
+
+const ssoPage = "../../docs/access/sso.md"
 
 // addRoles lets the group "ops" assume the role Ops, and that role assume Next, which may assume itself.
 func (c *company) addRoles(flags ...string) string {
@@ -49,7 +52,7 @@ func works(t testing.TB, session aws.Config) bool {
 
 // follow runs a recipe of the manual, after replacing pairs of old and new texts in it.
 func (c *company) follow(name string, replacements ...string) string {
-	script := keywardtest.Script(keywardtest.Blocks(c.T, "../../docs/access/sso.md", name, "sh"))
+	script := keywardtest.Script(keywardtest.Blocks(c.T, ssoPage, name, "sh"))
 	return c.Shell(c.T.TempDir(), strings.NewReplacer(replacements...).Replace(script), "")
 }
 
@@ -143,7 +146,9 @@ func TestLeaverWithOtherNames(t *testing.T) {
 	assumed := must.Get(next(c.Installation, user))
 	chained := must.Get(next(c.Installation, assumed))
 
-	contains(t, c.follow("end-sessions"), "sourceIdentity in the audit log: sub,ada\n")
+	revoked := c.follow("end-sessions")
+	typist.WantSample(t, revoked, ssoPage, "end-sessions")
+	contains(t, revoked, "sourceIdentity in the audit log: sub,ada\n")
 	contains(t, c.follow("trail-names"), `"sourceIdentity":"sub,ada"`)
 	contains(t, c.follow("left-behind", "ada@example.com", "sub,ada"), `"eventName":"CreateAccessKey"`)
 

@@ -4,7 +4,26 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 )
+
+// WantSample requires that output ends with the first sample after a marker in a page. It is for
+// tests that run the page's commands without a Reader.
+func WantSample(t testing.TB, output, path, name string) {
+	t.Helper()
+
+	steps := read(t, path, name)
+	first := slices.IndexFunc(steps, func(s step) bool { return s.shown != "" })
+	if first < 0 {
+		t.Fatalf("%s has no sample output after the marker %q", path, name)
+	}
+	sample := strings.TrimSpace(steps[first].shown)
+
+	output = strings.TrimSpace(strings.ReplaceAll(output, "\r\n", "\n"))
+	if !regexp.MustCompile(`(?m)^` + pattern(sample) + `\z`).MatchString(output) {
+		t.Errorf("%s shows:\n%s\nbut the output is:\n%s", path, sample, output)
+	}
+}
 
 // wildcard stands for any text within a line of expected output.
 const wildcard = "…"
