@@ -137,6 +137,21 @@ func (t tracked) SetOrganization(path string) error {
 	return t.changing(everything).SetOrganization(path)
 }
 
+// No principal depends on these records, but continuous backups must notice their changes.
+
+func (t tracked) SetAlias(account, alias string) error {
+	return t.changing(account).SetAlias(account, alias)
+}
+func (t tracked) InsertInstanceProfile(p *InstanceProfile) error {
+	return t.changing(p.ID).InsertInstanceProfile(p)
+}
+func (t tracked) UpdateInstanceProfile(p *InstanceProfile) error {
+	return t.changing(p.ID).UpdateInstanceProfile(p)
+}
+func (t tracked) DeleteInstanceProfile(p *InstanceProfile) error {
+	return t.changing(p.ID).DeleteInstanceProfile(p)
+}
+
 // No principal depends on these records.
 
 func (t tracked) LockSessions() ([]*Session, error)     { return t.tx.LockSessions() }
@@ -146,13 +161,3 @@ func (t tracked) DeleteSignIns(ids ...string) error     { return t.tx.DeleteSign
 func (t tracked) InsertDeletion(d *Deletion) error      { return t.tx.InsertDeletion(d) }
 func (t tracked) NoteKnownSecret(since time.Time) error { return t.tx.NoteKnownSecret(since) }
 func (t tracked) Replaces(kind, ref string) error       { return t.tx.Replaces(kind, ref) }
-func (t tracked) SetAlias(account, alias string) error  { return t.tx.SetAlias(account, alias) }
-func (t tracked) InsertInstanceProfile(p *InstanceProfile) error {
-	return t.tx.InsertInstanceProfile(p)
-}
-func (t tracked) UpdateInstanceProfile(p *InstanceProfile) error {
-	return t.tx.UpdateInstanceProfile(p)
-}
-func (t tracked) DeleteInstanceProfile(p *InstanceProfile) error {
-	return t.tx.DeleteInstanceProfile(p)
-}
