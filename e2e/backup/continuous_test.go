@@ -3,7 +3,6 @@
 package backup
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
@@ -33,7 +33,8 @@ type destination struct {
 	dir     string // the working directory
 	to      string
 	storage *backup.Storage
-	origin  string // the flags that select a multi-node installation
+	origin  string   // the flags that select a multi-node installation
+	written []string // by runOnce
 }
 
 func newDestination(c exposureClient, server *s3test.Server) *destination {
@@ -91,15 +92,29 @@ func (d *destination) saves(change func()) string {
 	return d.newest()
 }
 
-// runOnce writes a continuous backup without the usual delay, and waits for the pruning to leave a
-// number of files.
-func (d *destination) runOnce(files int) string {
+// runOnce writes a continuous backup without the usual delay. It waits until the pruning has left
+// only the usual files, and those in unique.
+func (d *destination) runOnce(unique ...string) string {
 	d.t.Helper()
 	var kill func()
 	path := d.saves(func() { kill = d.startJob() })
-	d.Await(fmt.Sprint(files, " files"), func() bool { return len(d.files(backup.ContinuousDir)) <= files })
+	d.written = append(d.written, path)
+
+	isOutdated := func(path string) bool { return !d.isUsuallyKept(path) && !slices.Contains(unique, path) }
+	d.Await("the pruning", func() bool { return !slices.ContainsFunc(d.files(backup.ContinuousDir), isOutdated) })
 	kill()
 	return path
+}
+
+// isUsuallyKept reports whether a file of runOnce is among the newest three, or can undo an accident.
+func (d *destination) isUsuallyKept(path string) bool {
+	quarterHour := func(path string) time.Time {
+		made := must.Get(time.Parse("20060102T150405Z", strings.Split(filepath.Base(path), "-")[2]))
+		return made.Truncate(15 * time.Minute)
+	}
+
+	n := slices.Index(d.written, path)
+	return n <= 0 || n >= len(d.written)-3 || !quarterHour(path).Equal(quarterHour(d.written[n+1]))
 }
 
 func (d *destination) restore(from string) *keywardtest.Installation {
@@ -175,13 +190,14 @@ func TestContinuousRetention(t *testing.T) {
 	}
 	before := clusterBackups()
 
+	first := d.runOnce()
 	term.Run("as app key generate-symmetric aes --key-length-bytes 32 --label brief")
-	only := d.runOnce(1)
+	only := d.runOnce()
 	term.Run("as app key delete --filter attr.label=brief")
 
 	for n := 1; n <= 100; n++ {
 		if exampletest.CreateKey(t, d.Installation); n%20 == 0 {
-			d.runOnce(4)
+			d.runOnce(only)
 		}
 	}
 	if after := clusterBackups(); after != before {
@@ -190,13 +206,14 @@ func TestContinuousRetention(t *testing.T) {
 	must.Value(os.Stat(full))(t)
 
 	d.sh(d.backupCommand())
-	d.runOnce(4)
+	d.runOnce(only)
 	restored := d.restore(only)
 	exampletest.AwaitBothHSMs(t, restored)
 	exampletest.NewTerminal(t, restored, t.TempDir()).Expect("as app key list", "brief")
 
 	d.sh(d.backupCommand()) // with two newer full backups, the file expires
-	d.runOnce(3)
+	d.runOnce()
+	must.Value(os.Stat(first))(t)
 }
 
 func TestUsageWritesNoContinuousBackup(t *testing.T) {
@@ -235,7 +252,7 @@ func TestBorrowedEvents(t *testing.T) {
 
 	full := d.sh(d.backupCommand())
 	d.sh(digest + d.backupCommand() + " --event-days 0\n" + digest + "keyward admin replace-secrets --without-rotation")
-	continuous := d.runOnce(1)
+	continuous := d.runOnce()
 	keywardtest.WantTexts(t, d.sh("keyward admin restore --check "+d.to+d.flags()+" 2>&1"), full, continuous)
 
 	restored := d.restore(d.to)
@@ -277,7 +294,7 @@ func TestRollbackWithContinuousBackups(t *testing.T) {
 	d := newDestination(startExposure(t, "--empty"), nil)
 	d.sh(d.backupCommand())
 	sealed := apitest.EncryptText(t, d.Installation, apitest.CreateKey(t, d.Installation))
-	continuous := d.runOnce(1)
+	continuous := d.runOnce()
 	d.Stop()
 
 	previous := keywardtest.Options{Binary: keywardtest.BinaryOfCommit(t, "5bf31325"), Data: d.Data}

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// keptContinuous is the number of continuous backups that are always kept.
+	// keptContinuous is the number of the newest continuous backups that are always kept.
 	keptContinuous = 3
 	// maxExamined limits the files that one pruning reads, so that it does not delay the next backup.
 	maxExamined = 8
@@ -92,6 +92,8 @@ func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, ke
 		maps.Copy(covered, p.material(ctx, full[0]))
 	}
 
+	undo := p.undoPoints(ctx, paths)
+
 	for n, path := range paths {
 		file, err := p.read(ctx, path)
 		if err != nil || file.record.ID != continuousID(path) {
@@ -102,7 +104,8 @@ func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, ke
 		older := func(f *retained) bool { return f.record.Lineage == nil || !f.record.Lineage.includes(file.record.ID) }
 		expired := keep > 0 && len(full) == keep && !slices.ContainsFunc(full, older)
 
-		if n >= keptContinuous && (expired || p.isRedundant(ctx, file, covered)) {
+		outdated := n >= keptContinuous && (expired || p.isRedundant(ctx, file, covered))
+		if outdated && !undo[path] {
 			if err := p.storage.remove(ctx, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				for _, older := range paths[n+1:] { // if no deletion ever works, the cache must not grow
 					delete(p.files, older)
