@@ -42,6 +42,11 @@ var lives = []struct{ alert, states, metrics string }{
 	{"ContinuousBackupsBehind", "firing 2m, ended 4m", `
 		keyward_backup_unsaved_age_seconds 780+60x3 0 3600x2
 		keyward_continuous_backups_expected 1x4 0x2`},
+	{"ContinuousBackupsBehind", "firing 1m, ended 2m, firing 4m, ended 5m", `
+		keyward_backup_unsaved_age_seconds 0x5
+		keyward_backup_unsaved_changes_age_seconds 840 900 0 1140 1200 0
+		keyward_continuous_backups_delay_seconds 0x1 600x3
+		keyward_continuous_backups_expected 1x5`},
 	{"NextStartWouldFail", "pending 1m, ended 3m, pending 4m, firing 7m, ended 8m", `keyward_next_start_unlocks 1 0 0 1 0x3 1`},
 	{"LastBackupDoesNotOpen", "pending 1m, firing 16m, ended 17m", `keyward_last_backup_opens 1 0x15 1`},
 	{"BackupFoundDamage", "firing 1m, ended 3m", `keyward_backup_found_damage 0 1 1 0`},

@@ -106,10 +106,14 @@ groups:
           summary: '{{ $labels.instance }} has not been backed up for {{ $value | humanizeDuration }}.'
           runbook: docs/troubleshooting/alerts.md#installationnotbackedup
       - alert: ContinuousBackupsBehind
-        expr: keyward_backup_unsaved_age_seconds >= 15 * 60 and keyward_continuous_backups_expected == 1
+        expr: |
+          (
+            keyward_backup_unsaved_age_seconds >= 15 * 60
+            or (keyward_backup_unsaved_changes_age_seconds >= 15 * 60) >= 2 * keyward_continuous_backups_delay_seconds
+          ) and keyward_continuous_backups_expected == 1
         labels: {severity: page}
         annotations:
-          summary: New keys on {{ $labels.instance }} have been waiting for a backup for {{ $value | humanizeDuration }}. Run keyward doctor for the cause.
+          summary: Changes on {{ $labels.instance }} have been waiting for a backup for {{ $value | humanizeDuration }}. Run keyward doctor for the cause.
           runbook: docs/troubleshooting/alerts.md#continuousbackupsbehind
       - alert: NextStartWouldFail
         expr: keyward_next_start_unlocks == 0

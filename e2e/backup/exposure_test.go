@@ -338,8 +338,8 @@ func TestExposureIsReported(t *testing.T) {
 		"keyward_backup_unsaved_keys 1", "keyward_continuous_backups_expected 1")
 
 	c.backUp(1)
-	if _, check := c.doctor(""); check.State != diagnosis.StateWell {
-		t.Errorf("after a backup: %+v", check)
+	if status, check := c.doctor(""); status != diagnosis.StateWell || check.Exposure.ChangesSince != "" {
+		t.Errorf("after a backup: %s, %+v", status, check)
 	}
 
 	c.Shell(t.TempDir(), "keyward admin backup-elsewhere --continuous; keyward admin backup-elsewhere", "")

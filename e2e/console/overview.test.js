@@ -51,7 +51,7 @@ describe('overview', () => {
 
     // The server counts the new keys in the background, which would refresh the page.
     const other = await signedIn('')
-    await section('Keys not backed up', other).getByText('2 keys').waitFor()
+    await section('Changes not backed up', other).getByText('2 keys').waitFor()
     await other.context().close()
 
     const calls = callsOf(page)
@@ -72,11 +72,15 @@ describe('overview', () => {
     await look(page, 'overview-numbers')
 
     await section('Last installation backup').getByText('None yet').waitFor()
-    await section('Keys not backed up').getByText(/^\d+ keys$/).waitFor()
+    await section('Changes not backed up').getByText(/^\d+ keys$/).waitFor()
     await callIn(page, 'keyward', 'BeginBackup', { FileId: 'A'.repeat(26) })
     await callIn(page, 'keyward', 'EndBackup', {})
-    await section('Keys not backed up').getByText('None').waitFor()
+    await section('Changes not backed up').getByText('None').waitFor()
     await section('Last installation backup').getByText('just now').waitFor()
+
+    await aws('kms', 'EnableKey', { KeyId: disabled })
+    await section('Changes not backed up').getByText('Some changes').waitFor()
+    await look(page, 'overview-unsaved')
   })
 
   test('refused calls in the event history', async () => {

@@ -19,7 +19,7 @@ import (
 var rebuiltSettings = []string{
 	"cloudhsm/progress", "damage", "disk space", "hsms need 0.4.0", "hsms need 0.5.0", "last backup",
 	"last backup file", "recorded seals", "restored keys", "root key rotation", "spare root key", "trail pruned",
-	"trial round", "backup exposure", "backup exposure/saved", "continuous backups",
+	"trial round", "backup exposure", "backup exposure/saved", "backup exposure/newest", "continuous backups",
 }
 
 // rareSettings exist only after events such as a failover or a restore.

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
+	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
@@ -72,6 +73,7 @@ type Written struct {
 	Unpacked bool           // see operator.BeginBackupOutput
 
 	record record
+	size   int64
 	root   *rootkey.Ring
 	idle   time.Duration // spent waiting for uploads and for clusters that did not respond
 }
@@ -91,6 +93,7 @@ type writer struct {
 	own      ownFiles
 	removed  []string // IDs of the files that this one has replaced
 	hsms     []string // IDs
+	records  string   // the fingerprint of the copy, or "" if it cannot be read
 
 	savedFiles  []auxiliaryFile
 	earlierLogs []auxiliaryFile // the HSM audit logs that restores have left
@@ -178,12 +181,31 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 
 // end tells the installation that the file is complete.
 func (w *writer) end(ctx context.Context, seals *rootkey.Seals) error {
+	file := w.stored()
 	if !w.continuous() {
-		return w.Call(ctx, "EndBackup", w.ending(seals), nil)
+		in := w.ending(seals)
+		in.File = &file.Path
+		in.Size = &file.Size
+		in.Machine = &file.Machine
+		in.Records = operation.Optional(w.records)
+		return w.Call(ctx, "EndBackup", in, nil)
 	}
 
-	in := operator.EndContinuousBackupInput{Run: &w.sequence.run, Number: &w.sequence.number}
-	return w.Call(ctx, "EndContinuousBackup", &in, nil)
+	return w.Call(ctx, "EndContinuousBackup", &operator.EndContinuousBackupInput{
+		Run:     &w.sequence.run,
+		Number:  &w.sequence.number,
+		File:    &file.Path,
+		Size:    &file.Size,
+		Machine: &file.Machine,
+		Records: operation.Optional(w.records),
+	}, nil)
+}
+
+// stored describes the finished file. After an error, the job merely cannot confirm that it exists.
+func (w Written) stored() diagnosis.StoredFile {
+	path, _ := Abs(w.Path)
+	machine, _ := os.Hostname()
+	return diagnosis.StoredFile{Path: path, Size: w.size, Machine: machine}
 }
 
 // ending describes the seals of the file, so that the installation notices when none of them works any more. It also names the removed files.

@@ -25,9 +25,13 @@ const (
 	attemptTimeout = time.Hour
 )
 
-// Job writes a verified backup without events whenever an installation has changed.
+// Job writes a verified backup without events whenever an installation has changed, or the
+// destination has lost the newest one.
 type Job struct {
 	Installation installation.Config
+	// Destination returns Request.To and Request.Storage for the next request. Unlike Connect, it
+	// does not contact the installation.
+	Destination func() (string, *Storage)
 	// Connect returns the request for the next backup. Request.To must be a directory, and
 	// Request.Call safe for concurrent use.
 	Connect func(context.Context) (Request, error)
@@ -39,12 +43,15 @@ type Job struct {
 	sequence  sequence // of the last attempt
 	retention retention
 	mount     mountWatch
+	files     fileWatch
 	warned    map[string]time.Time // by message
 }
 
 // observation is what the job reads from the database. An API call would fill the audit log.
 type observation struct {
 	diagnosis.Exposure
+	newest installation.NewestBackup
+	full   *diagnosis.LastFile // may be nil
 	runs   map[string]int64
 	closed bool
 }
@@ -75,11 +82,28 @@ func (j *Job) poll(ctx context.Context) error {
 		return err
 	}
 
-	began := time.Now()
-	v := version{material: o.Material, state: o.State, exposed: o.Keys > 0}
-	if !j.schedule.due(began, v) {
-		return nil
+	if j.schedule.attempted() { // the first backup is due anyway
+		err = j.checkFiles(ctx, o)
+		if device.CauseOf(err) == device.LoginRefused {
+			return err
+		}
 	}
+
+	v := version{
+		material: o.Material,
+		state:    o.State,
+		exposed:  o.Keys > 0 || !o.ChangedSince.IsZero() || j.files.doubtful,
+	}
+	if !j.schedule.due(time.Now(), v) {
+		return err
+	}
+	return j.backUp(ctx, o, v)
+}
+
+// backUp makes one attempt, and then removes outdated files.
+func (j *Job) backUp(ctx context.Context, o observation, v version) error {
+	began := time.Now()
+	meter := startMeter()
 
 	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -89,32 +113,31 @@ func (j *Job) poll(ctx context.Context) error {
 		err = report(ctx, request, nil)
 	}
 	if err != nil {
-		j.schedule.finish(time.Now(), 0, v, notWritten)
+		j.schedule.finish(time.Now(), effort{}, v, notWritten)
 		return err
 	}
+	request.Call = meter.timing(request.Call)
 
-	slow := time.AfterFunc(slowAttempt, func() {
-		err := fmt.Errorf("the backup has not finished after %v: check whether %s responds", slowAttempt, request.To)
-		j.Warn(err)
-		_ = report(attempt, request, err)
-	})
+	slow := time.AfterFunc(slowAttempt, func() { j.reportSlow(attempt, request) })
 	defer slow.Stop()
 
 	written, result, err := j.write(attempt, request, o)
-	j.schedule.finish(time.Now(), time.Since(began)-written.idle, v, result)
+	took := time.Since(began) - written.idle
 
 	switch {
-	case errors.Is(err, errBusy): // another node is saving the same keys
-		return nil
+	case errors.Is(err, errBusy): // another node is saving the same changes
+		err = nil
 	case err != nil:
 		_ = report(ctx, request, err) // the installation may be what has failed
-		return err
+	default:
+		j.files.wrote(written.stored())
+		if err := j.retention.prune(attempt, request, written); err != nil && ctx.Err() == nil {
+			j.warn(notPruned(err))
+		}
 	}
 
-	if err := j.retention.prune(attempt, request, written); err != nil && ctx.Err() == nil {
-		j.warn(notPruned(err))
-	}
-	return nil
+	j.schedule.finish(time.Now(), effort{took: took, cpu: meter.cpu()}, v, result)
+	return err
 }
 
 func (j *Job) observe(ctx context.Context) (o observation, err error) {
@@ -129,6 +152,10 @@ func (j *Job) observe(ctx context.Context) (o observation, err error) {
 		o.closed = closed != ""
 
 		o.runs, _ = i.ContinuousRuns(ctx) // without them, a new run begins
+		o.full, _ = i.LastFile(ctx)       // the doctor reports a corrupted record
+		if o.newest, err = i.NewestBackup(ctx); err != nil {
+			return err
+		}
 		o.Exposure, err = i.Exposure(ctx)
 		return err
 	})
@@ -183,6 +210,13 @@ func report(ctx context.Context, r Request, failure error) error {
 		in.Error = new(strings.ToValidUTF8(text[:min(len(text), operator.MaxBackupError)], ""))
 	}
 	return r.Call(ctx, "ReportContinuousBackups", &in, nil)
+}
+
+// reportSlow runs beside an attempt that has not finished.
+func (j *Job) reportSlow(ctx context.Context, r Request) {
+	err := fmt.Errorf("the backup has not finished after %v: check whether %s responds", slowAttempt, r.To)
+	j.Warn(err)
+	_ = report(ctx, r, err)
 }
 
 // warn repeats a message only after a while.

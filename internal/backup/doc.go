@@ -16,7 +16,10 @@
 //	upload.go    writing to a bucket
 //	continuous.go Job: a backup after every change
 //	schedule.go  when a continuous backup is due
+//	cost.go      the CPU time of a continuous backup
+//	filewatch.go noticing that the destination has lost a file
 //	retention.go which continuous backups are kept
+//	undo.go      the older ones that can undo an accident
 //	mount.go     noticing an unmounted destination
 //	lineage.go   the order of files
 //	history.go   the audit events for a restored continuous backup

@@ -55,6 +55,9 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 		c.addFault("the installation", "some records cannot be read: "+unread.Error())
 	}
 	w.record.Lineage, _ = readLineage(ctx, c.Installation, w.record.ID) // without it, readers try the database
+	if records, err := c.RecordsFingerprint(ctx); err == nil {
+		w.records = records.String()
+	}
 	w.record.Missing, w.record.Tables = w.Damage.Missing, w.Damage.Others
 	c.addDamagedTables(w.record.Tables)
 	w.record.Proved = c.DB.DemandsProofs()

@@ -3,19 +3,23 @@ package backup
 import "time"
 
 const (
-	quietTime     = 10 * time.Second // new key material waits this long for more,
-	materialDelay = 30 * time.Second // but no longer than this
-	stateDelay    = 45 * time.Minute // with the time to notice and write it, less than an hour
+	quietTime   = 10 * time.Second // a change waits this long for more,
+	changeDelay = 30 * time.Second // but no longer than this
+	// recoveryPoint is the loss that the manual promises, except in very large installations.
+	recoveryPoint = 2 * time.Minute
 
 	// pacing is the pause after a backup as a multiple of its duration. It leaves the CPUs to requests.
 	pacing   = 5
 	maxPause = 75 * time.Second // unless the backup itself takes longer
+	// restFactor is the pause before a backup without new key material, as a multiple of the last
+	// one's CPU time. That leaves room for the server's scans within a sixth of one core.
+	restFactor = 7
 
 	minRetry           = 5 * time.Second
 	maxRetry           = time.Minute
 	minIncompleteRetry = time.Minute
 	maxIncompleteRetry = time.Hour // each attempt leaves a file
-	exposedRetry       = 5 * time.Minute
+	maxExposedRetry    = 5 * time.Minute
 )
 
 // outcome is the result of an attempt to write a backup.
@@ -31,7 +35,17 @@ const (
 type version struct {
 	material string
 	state    string
-	exposed  bool // the installation reports keys that are in no backup
+	exposed  bool // the installation reports unsaved changes, or the newest backup was not found
+}
+
+func (v version) sameData(other version) bool {
+	return v.material == other.material && v.state == other.state
+}
+
+// effort is the cost of an attempt.
+type effort struct {
+	took time.Duration // without waiting for uploads and unresponsive clusters
+	cpu  time.Duration
 }
 
 // schedule decides when a continuous backup is due. The first one is due immediately, so a restart
@@ -40,21 +54,22 @@ type schedule struct {
 	saved   version // in the newest file
 	current bool    // the last attempt has written a complete file
 
-	material      string    // as last observed,
-	changed       time.Time // and since when
+	observed      version
+	changed       time.Time // when the observed data last changed
 	materialSince time.Time // of the oldest unsaved change, or zero
 	stateSince    time.Time
 
-	took        time.Duration // the last backup
+	last        effort // of the last attempt that wrote a file
 	pausedUntil time.Time
+	restedAt    time.Time // when the CPU limit allows a backup without new key material
 	backoff     time.Duration
 	retry       time.Time
 }
 
 // due observes the installation's version, and reports whether to back it up now.
 func (s *schedule) due(now time.Time, v version) bool {
-	if v.material != s.material {
-		s.material = v.material
+	if !v.sameData(s.observed) {
+		s.observed = v
 		s.changed = now
 	}
 	if v.material != s.saved.material && s.materialSince.IsZero() {
@@ -64,48 +79,80 @@ func (s *schedule) due(now time.Time, v version) bool {
 		s.stateSince = now
 	}
 
+	settled := func(since time.Time) bool {
+		return now.Sub(s.changed) >= quietTime || now.Sub(since) >= changeDelay
+	}
+
 	switch {
 	case now.Before(s.pausedUntil):
 		return false
 	case !s.current && !now.Before(s.retry):
 		return true
 	case !s.materialSince.IsZero():
-		return now.Sub(s.changed) >= quietTime || now.Sub(s.materialSince) >= materialDelay
-	case v.exposed && !now.Before(s.retry): // the installation has failed to record the last backup
-		return true
+		return settled(s.materialSince) || s.stateDue(now, settled)
+	case !s.stateSince.IsZero():
+		return s.stateDue(now, settled)
 	default:
-		return !s.stateSince.IsZero() && now.Sub(s.stateSince) >= stateDelay
+		return v.exposed && !now.Before(s.retry) && !now.Before(s.restedAt)
 	}
 }
 
+// stateDue reports whether changes other than key material are due. While backups are incomplete,
+// they wait for the next retry, because retention removes none of those files.
+func (s *schedule) stateDue(now time.Time, settled func(since time.Time) bool) bool {
+	return s.current && !s.stateSince.IsZero() && !now.Before(s.restedAt) && settled(s.stateSince)
+}
+
 // finish records an attempt. v was observed before it began.
-func (s *schedule) finish(now time.Time, took time.Duration, v version, result outcome) {
+func (s *schedule) finish(now time.Time, e effort, v version, result outcome) {
+	repeated := s.current && v.sameData(s.saved)
+	if s.current != (result == complete) {
+		s.backoff = 0
+	}
 	s.current = result == complete
 
-	switch result {
-	case notWritten:
+	switch {
+	case result == notWritten:
 		s.backoff = min(max(2*s.backoff, minRetry), maxRetry)
-		s.retry = now.Add(max(s.backoff, s.pause(took)))
+		s.retry = now.Add(max(s.backoff, s.pause(e.took)))
 		s.pausedUntil = s.retry
 		return
-	case incomplete:
+	case result == incomplete:
 		s.backoff = min(max(2*s.backoff, minIncompleteRetry), maxIncompleteRetry)
-		s.retry = now.Add(s.backoff)
-	case complete:
-		s.backoff = 0
-		s.retry = now.Add(exposedRetry)
+	case repeated: // the destination keeps losing files, or the installation fails to record them
+		s.backoff = min(2*s.backoff, maxExposedRetry)
+	default:
+		s.backoff = quietTime
 	}
+	s.retry = now.Add(s.backoff)
 
 	s.saved = v
 	s.materialSince = time.Time{}
 	s.stateSince = time.Time{}
 
-	s.pausedUntil = now.Add(s.pause(took))
-	s.took = took
+	s.pausedUntil = now.Add(s.pause(e.took))
+	s.restedAt = now.Add(restFactor * e.cpu)
+	s.last = e
 }
 
 // pause uses the shorter of two durations, so that a destination that hung once causes no long pause.
 func (s *schedule) pause(took time.Duration) time.Duration {
-	took = min(took, s.took)
+	took = min(took, s.last.took)
 	return max(took, min(pacing*took, maxPause))
+}
+
+// attempted reports whether the first attempt has finished.
+func (s *schedule) attempted() bool { return !s.retry.IsZero() }
+
+// repeat makes another backup due, even if nothing has changed.
+func (s *schedule) repeat() { s.current = false }
+
+// delay returns diagnosis.BackupStatus.Delay. In the worst case, a change just misses one backup,
+// and then waits for the pause and the next backup.
+func (s *schedule) delay() time.Duration {
+	worst := 2*s.last.took + restFactor*s.last.cpu
+	if worst <= recoveryPoint {
+		return 0
+	}
+	return min(worst.Truncate(time.Minute)+time.Minute, 24*time.Hour)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -127,6 +128,9 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	}
 	if err == nil {
 		err = file.Sync()
+	}
+	if err == nil {
+		w.size, err = file.Seek(0, io.SeekEnd)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("writing the backup: %w", err), os.Remove(file.Name()))

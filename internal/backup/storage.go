@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
@@ -128,6 +129,29 @@ func (s *Storage) Exists(ctx context.Context, path string) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// size returns fs.ErrNotExist if there is no file at a path.
+func (s *Storage) size(ctx context.Context, path string) (int64, error) {
+	if bucket.IsURL(path) {
+		b, err := s.Bucket(parent(path))
+		if err != nil {
+			return 0, err
+		}
+		object, err := b.Stat(ctx, filepath.Base(path))
+		return object.Size, err
+	}
+
+	// Opening a file makes an NFS client revalidate its cached attributes (nfs(5), close-to-open).
+	file, err := os.Open(path)
+	if errors.Is(err, syscall.ENOTDIR) {
+		err = fs.ErrNotExist
+	}
+	if err != nil {
+		return 0, err
+	}
+	size, err := file.Seek(0, io.SeekEnd)
+	return size, errors.Join(err, file.Close())
 }
 
 func (s *Storage) remove(ctx context.Context, path string) error {

@@ -35,6 +35,7 @@ func (c *backupCommand) runContinuously(ctx context.Context, env Env) error {
 	continuous := &continuousBackup{backupCommand: c, env: env}
 	job := backup.Job{
 		Installation: continuous.quietInstallation(),
+		Destination:  func() (string, *backup.Storage) { return c.To, c.storage() },
 		Connect:      continuous.nextRequest,
 		Wrote:        func(path string) { _, _ = fmt.Fprintln(env.Stdout, path) },
 		Warn:         func(err error) { reportWarnings(env, []error{err}) },

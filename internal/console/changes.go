@@ -36,7 +36,7 @@ const (
 	Network   Kind = "network"
 	Identity  Kind = "identity" // users, roles, policies and access keys, but no sessions
 	Settings  Kind = "settings"
-	Exposure  Kind = "exposure" // the keys that are in no backup
+	Exposure  Kind = "exposure" // the changes that are in no backup
 	Anything  Kind = "anything"
 )
 

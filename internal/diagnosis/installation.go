@@ -87,6 +87,8 @@ type LastFile struct {
 	Checked       bool `json:",omitempty"` // it was restored as a test
 	// BesideData reports whether it is on the data directory's file system. It is nil if unknown.
 	BesideData *bool `json:",omitempty"`
+	// File is zero after a restore, and if 0.8.0 or an earlier release made the file.
+	File StoredFile `json:",omitzero"`
 }
 
 // Check is the answer to one question about the installation.
@@ -242,6 +244,8 @@ func (f InstallationFacts) checkBackup() Check {
 	allTried := !slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Late || p.Untried != "" })
 	c := Check{Name: CheckBackup, State: StateUnknown, Optional: true}
 	switch {
+	case tried != "" && f.lastFileMissing():
+		return f.missingFile(CheckBackup)
 	case tried != "" && b.Seals != nil:
 		c.State, c.Optional, c.Text = StateWell, false, "seal "+tried+" can unlock "+last
 	case tried != "":

@@ -193,6 +193,8 @@ func (f InstallationFacts) checkNightly() []Check {
 		return []Check{atRisk(CheckNightly, "The last backup file is "+span(f.Now.Sub(b.Time))+" old.", backUp)}
 	case !b.Checked:
 		return []Check{atRisk(CheckRestore, "The last backup was made without --check, so restoring it has not been tested.", backUp)}
+	case f.lastFileMissing():
+		return []Check{f.missingFile(CheckNightly)}
 	default:
 		return []Check{
 			well(CheckNightly, "the last backup file is from "+b.Time.UTC().Format("2006-01-02 15:04 UTC")),

@@ -16,12 +16,13 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// These settings track which keys are in no backup. All contain JSON, and are rebuildable.
+// These settings track which keys and changes are in no backup. All contain JSON, and are rebuildable.
 const (
 	ExposureSetting          = "backup exposure"                    // diagnosis.Exposure
 	savedSetting             = "backup exposure/saved"              // the snapshot of all backups
 	pendingFullSetting       = "backup exposure/pending full"       // snapshots, oldest first
 	pendingContinuousSetting = "backup exposure/pending continuous" // likewise
+	newestSetting            = "backup exposure/newest"             // NewestBackup
 )
 
 // snapshot is a set of key material. For a pending backup, it is the material that was in no backup
@@ -30,6 +31,7 @@ type snapshot struct {
 	ID       string `json:",omitempty"`
 	Time     time.Time
 	Material materialSet
+	Version  version `json:",omitzero"` // of the installation when a pending backup began
 }
 
 // materialSet is a sorted list of material IDs. It is stored with eight bytes per member.
@@ -78,6 +80,12 @@ func (s *materialSet) UnmarshalJSON(text []byte) error {
 // Exposure returns what the server has last published, or the zero value. It works in Read mode.
 func (i *Installation) Exposure(ctx context.Context) (diagnosis.Exposure, error) {
 	exposure, _, err := readRebuildable[diagnosis.Exposure](ctx, i, ExposureSetting)
+	if err != nil {
+		return exposure, err
+	}
+
+	newest, err := i.NewestBackup(ctx)
+	exposure.BackupStatus = newest.BackupStatus
 	return exposure, err
 }
 
@@ -96,6 +104,7 @@ func (i *Installation) ResetExposure(ctx context.Context) error {
 	return errors.Join(
 		i.DB.PutSetting(ctx, savedSetting, saved),
 		i.DB.RemoveSetting(ctx, nil, ExposureSetting),
+		i.DB.RemoveSetting(ctx, nil, newestSetting),
 		i.DB.RemoveSetting(ctx, nil, pendingFullSetting),
 		i.DB.RemoveSetting(ctx, nil, pendingContinuousSetting),
 	)

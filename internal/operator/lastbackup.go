@@ -27,6 +27,7 @@ type LastBackup struct {
 	Seals                  []string
 	OwnPassphrase, Checked bool
 	BesideData             *bool
+	File                   diagnosis.StoredFile
 }
 
 // Backups remembers the backups of the whole installation.
@@ -72,13 +73,14 @@ func (s *InstallationService) forgetBackupFiles(ctx context.Context, _ *operatio
 func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, in *EndBackupInput) (*operation.Void, error) {
 	b := LastBackup{Time: s.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase), Checked: aws.ToBool(in.Checked)}
 	b.BesideData = in.BesideData
+	b.File = storedFile(in.File, in.Size, in.Machine)
 	if in.Seals != nil {
 		b.Seals = strings.Fields(*in.Seals)
 	}
 	if aws.ToBool(in.Elsewhere) {
 		b = LastBackup{Elsewhere: true}
 	} else {
-		s.Exposure.End(ctx, BackupRef{ID: aws.ToString(in.FileId)})
+		s.Exposure.End(ctx, BackupRef{ID: aws.ToString(in.FileId)}, b.File, aws.ToString(in.Records))
 	}
 	if in.RemovedFiles != nil {
 		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); fault.UnlessNoProof(err) != nil {

@@ -139,6 +139,7 @@ type DoctorService struct {
 	Secrets     KnownSecrets
 	Disks       Disks
 	SelfChecks  SelfChecks
+	Exposure    ExposureTracker
 	LostChanges LostChanges
 	Files       Files
 	// HardwareRisk returns a warning if only TPMs and devices unlock the root key, or "".
@@ -284,7 +285,7 @@ func (g *Groups) table() []operation.Row {
 		whileClosed(operation.Write("EndBackup", g.Installation.endBackup, "Elsewhere", "FileId")),
 		operation.Write("BeginContinuousBackup", g.Installation.beginContinuousBackup, "Run", "Number"),
 		whileClosed(operation.Write("EndContinuousBackup", g.Installation.endContinuousBackup, "Run", "Number")),
-		whileClosed(operation.Write("ReportContinuousBackups", g.Installation.reportContinuousBackups, "Expected")),
+		whileClosed(operation.Write("ReportContinuousBackups", g.Installation.reportContinuousBackups, "Expected", "Request")),
 		operation.Write("RotateRootKey", g.Installation.rotateRootKey),
 		operation.Write("AdoptRecords", g.Installation.adoptRecords),
 		operation.Read("GetRootKeyRotation", g.Installation.getRootKeyRotation),

@@ -49,6 +49,9 @@ func (s *DoctorService) checkInstallation(ctx context.Context, c *operation.Call
 	if err != nil {
 		return nil, err
 	}
+	if facts.Exposure, err = s.Exposure.Verify(ctx); err != nil {
+		return nil, err
+	}
 	checks, err := s.checks(ctx, facts)
 	if err != nil {
 		return nil, err

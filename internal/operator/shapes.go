@@ -135,6 +135,9 @@ type EndBackupInput struct {
 	RemovedFiles *string
 	// FileId is that of BeginBackupInput. Releases up to 0.7.0 send none.
 	FileId *string
+	// These are as in EndContinuousBackupInput.
+	File, Machine, Records *string
+	Size                   *int64
 }
 
 // AdvanceClockInput says how far to move the clock.

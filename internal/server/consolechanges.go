@@ -14,9 +14,9 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// noteChange notifies the console and the exposure watcher that a record was replaced (sqlstore.Config.Changed).
+// noteChange notifies the console and the exposure scanner that a record was replaced (sqlstore.Config.Changed).
 func (i *core) noteChange(kind, ref string) {
-	i.exposureWatcher.Changed(kind, ref)
+	i.exposureScanner.Changed(kind, ref)
 	if kind != hosts.Kind || ref == hosts.StateRef { // the console shows no requests to the machines of HSMs
 		i.changes.Note(shownAs(kind, ref))
 	}
@@ -25,7 +25,7 @@ func (i *core) noteChange(kind, ref string) {
 // noteAll notifies the console of the changes of all nodes (follow.Config.Changed).
 func (i *core) noteAll(all []follow.Change) {
 	if all == nil {
-		i.exposureWatcher.Invalidate()
+		i.exposureScanner.Invalidate()
 		i.changes.Note(console.Anything)
 	}
 	for _, c := range all {

@@ -106,7 +106,7 @@ type core struct {
 	files operator.Files
 
 	exposure        *installation.ExposureTracker
-	exposureWatcher installation.ExposureWatcher
+	exposureScanner installation.ExposureScanner
 
 	endpoint   Endpoint
 	servedFile string             // the path of installation.ServedFile or NodeServedFile; may be empty
@@ -340,7 +340,8 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 			Settings: i.common.Settings, Exposure: i.exposure,
 		},
 		Doctor: operator.DoctorService{
-			Secrets: secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,
+			Exposure: i.exposure,
+			Secrets:  secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,
 			HardwareRisk: i.data.HardwareRisk, ProxyWarnings: i.proxyWarnings, OwnEndings: i.ownEndings,
 			Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
 		},

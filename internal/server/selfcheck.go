@@ -20,7 +20,7 @@ func (i *core) openSelfCheck(ctx context.Context) (err error) {
 	if i.selfCheck, err = selfcheck.Open(ctx, config); err != nil {
 		return err
 	}
-	i.metrics.AddSealChecks(func() diagnosis.SealCheck { return i.selfCheck.Own().SealCheck }, i.selfCheck.Last)
+	i.metrics.AddSealChecks(func() diagnosis.SealCheck { return i.selfCheck.Own().SealCheck }, i.currentFacts)
 	i.metrics.AddAuditExport(i.selfCheck.ExportPaused, i.selfCheck.ExportHadGap)
 	if i.data.TryLogin != nil {
 		i.metrics.AddDatabaseLogin(func() bool { return i.selfCheck.Own().LoginError != "" })

@@ -48,6 +48,7 @@ func (i *core) forgetRecords(ctx context.Context) error {
 	i.identity.ForgetAll()
 	i.keys.ForgetAll()
 	i.enclaves.ForgetAll()
+	i.exposureScanner.Invalidate()
 	i.clusters.Wake()
 	return i.stores.ReadRecords(ctx)
 }

@@ -20,7 +20,8 @@ var (
 // AddSealChecks registers the metrics of seals and backups. own returns this process's last check, and all the facts of the whole installation.
 // A scrape makes no check.
 func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context.Context) (diagnosis.InstallationFacts, error)) {
-	described := []*prometheus.Desc{startUnlocks, backupOpens, foundDamage, unsavedKeys, unsavedAge, continuousExpected}
+	described := []*prometheus.Desc{startUnlocks, backupOpens, foundDamage}
+	described = append(described, exposureMetrics...)
 	m.addCollector(described, func(ctx context.Context, to chan<- prometheus.Metric) {
 		if check := own(); check.Untried == "" {
 			to <- gauge(startUnlocks, oneIf(!check.Failed()))

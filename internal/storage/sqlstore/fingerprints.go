@@ -119,22 +119,39 @@ func (db *DB) identifyMaterial(k *keys.Key, m *keys.MaterialRecord) KeyMaterial 
 	}
 }
 
-// StateFingerprint covers the records of KMS, IAM and networks, and the selected settings. It
-// omits sessions, events and usage data, and does not verify integrity tags.
+// KeysFingerprint covers KMS keys, aliases and grants, of which there can be very many. It does not
+// verify integrity tags.
+func (db *DB) KeysFingerprint(ctx context.Context) (Fingerprint, error) {
+	tables := []*layout{versionColumns("kms_key"), aliasTable.layout, grantTable.layout}
+	return db.fingerprint(ctx, tables, nil)
+}
+
+// StateFingerprint covers IAM, key stores, networks and the selected settings. It omits sessions,
+// events and usage data, and does not verify integrity tags.
 func (db *DB) StateFingerprint(ctx context.Context, selected func(setting string) bool) (Fingerprint, error) {
 	tables := []*layout{
 		settingTable.layout, accountTable.layout, accountAliasTable.layout, entityTable.layout,
 		policyTable.layout, providerTable.layout, profileTable.layout, revocationTable.layout,
-		accessKeyTable.layout, keyStoreTable.layout, aliasTable.layout, grantTable.layout,
-		testTable.layout,
+		accessKeyTable.layout, keyStoreTable.layout, testTable.layout,
 	}
-	for _, name := range []string{
-		"kms_key", "vpc", "subnet", "security_group", "network_acl", "network_interface",
-	} {
-		columns := []string{"account", "region", "id", "version", "tags"}
-		tables = append(tables, &layout{name: name, key: 3, columns: columns})
+	for _, name := range []string{"vpc", "subnet", "security_group", "network_acl", "network_interface"} {
+		tables = append(tables, versionColumns(name))
 	}
 
+	return db.fingerprint(ctx, tables, func(setting string) bool {
+		return setting == organizationSetting || selected(setting)
+	})
+}
+
+// versionColumns is the part of a table that changes with every change of a record.
+func versionColumns(table string) *layout {
+	return &layout{name: table, key: 3, columns: []string{"account", "region", "id", "version", "tags"}}
+}
+
+// fingerprint is the same for a database and its copy, even if they use different engines.
+func (db *DB) fingerprint(
+	ctx context.Context, tables []*layout, selected func(setting string) bool,
+) (Fingerprint, error) {
 	var sum Fingerprint
 	for _, l := range tables {
 		err := db.scan(ctx, l, func(r row) {

@@ -48,15 +48,25 @@ function LastBackup({ of: { LastBackupTime: at, BackedUpElsewhere, BackupOverdue
 function Exposure({ of: { Exposure: exposure, HasNodes } }) {
   if (!exposure) return null
 
-  const { Keys, SinceTime, Continuous, Behind } = exposure
-  const count = Keys ? `${Keys.toLocaleString('en')} ${Keys === 1 ? 'key' : 'keys'}` : 'None'
-  const advice = Behind ? html`Continuous backups have fallen behind. Run <code>keyward doctor</code>.`
-    : Continuous ? 'Continuous backups are enabled.'
-      : html`Enable continuous backups with <code>keyward setup${HasNodes ? ' --node' : ''}</code>.`
+  const { Keys, ChangesSinceTime: since, Continuous, Behind, FileMissing, FileConfirmed, DelaySeconds } = exposure
+  const unconfirmed = Continuous && !since && !FileConfirmed
+  const doctor = html`Run <code>keyward doctor</code>.`
+
+  const unsaved = FileMissing ? 'Backup missing'
+    : Keys ? `${Keys.toLocaleString('en')} ${Keys === 1 ? 'key' : 'keys'}`
+      : since ? 'Some changes'
+        : unconfirmed ? 'Unknown' : 'None'
+  const advice = Behind ? html`Continuous backups have fallen behind. ${doctor}`
+    : FileMissing ? 'The destination has lost the newest backup. The job will try to write another.'
+      : unconfirmed ? html`The backup job has not confirmed that its file still exists. ${doctor}`
+        : !Continuous ? html`Enable continuous backups with <code>keyward setup${HasNodes ? ' --node' : ''}</code>.`
+          : DelaySeconds ? `At this size, changes other than new keys are saved within ${DelaySeconds / 60} minutes.`
+            : 'Continuous backups are enabled.'
+
   return html`
-    <${Fact} title="Keys not backed up">
-      <strong>${Behind ? html`<${Status} is="atRisk">${count}<//>` : count}</strong>
-      <small>${SinceTime && html`Since <${Time} at=${SinceTime} /><br />`}${advice}</small>
+    <${Fact} title="Changes not backed up">
+      <strong>${Behind ? html`<${Status} is="atRisk">${unsaved}<//>` : unsaved}</strong>
+      <small>${since && html`Since <${Time} at=${since} /><br />`}${advice}</small>
     <//>`
 }
 
