@@ -54,6 +54,9 @@ func (d directory) openDatabase(ctx context.Context, i *Installation) error {
 	if errors.Is(err, sqlstore.ErrEmpty) {
 		return d.lostDatabase(later, err)
 	}
+	if errors.Is(err, sqlite.ErrOrphanedLog) {
+		return fmt.Errorf("%w: %w", ErrDatabaseLost, err)
+	}
 	return err
 }
 

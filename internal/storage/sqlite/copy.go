@@ -27,7 +27,7 @@ func using(path, parameters string, do func(*sql.DB) error) error {
 // backups may be older than the password, and a checkpoint or interim backup may have been replaced already.
 func Renew(ctx context.Context, path, from string, backups []string) (stale bool, err error) {
 	err = using(path, ignoreChecks, func(db *sql.DB) error {
-		if _, err := db.ExecContext(ctx, `ATTACH ? AS origin`, URI(from, "mode=ro")); err != nil {
+		if err := attachOrigin(ctx, db, from); err != nil {
 			return err
 		}
 		tx, err := db.BeginTx(ctx, nil)

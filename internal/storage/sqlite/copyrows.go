@@ -30,7 +30,7 @@ func Copy(ctx context.Context, from, to string, since time.Time) (salvage.Damage
 			return err
 		}
 		defer func() { err = errors.Join(err, c.conn.Close()) }()
-		if _, err := c.conn.ExecContext(ctx, `ATTACH ? AS origin`, URI(from, "mode=ro")); err != nil {
+		if err := attachOrigin(ctx, c.conn, from); err != nil {
 			return err
 		}
 		// While this query is open, all statements see one state of the origin. A transaction could not write after it has read a damaged page.

@@ -49,11 +49,14 @@ type Options struct {
 	Changed func(kind, ref string)
 }
 
-// Open opens the database at path and updates its schema. It returns a *Loss if committed changes are missing, and
-// sqlstore.ErrEmpty for a file without tables that it may not create.
+// Open opens the database at path and updates its schema. It returns a *Loss if committed changes are missing,
+// ErrOrphanedLog if only the write-ahead log is left, and sqlstore.ErrEmpty for a file without tables that it may not create.
 func Open(ctx context.Context, path string, o Options) (*DB, error) {
 	journal := filepath.Join(filepath.Dir(path), journalFolder)
 	o.Witnesses = append([]string{journal}, o.Witnesses...)
+	if err := protectLog(path); err != nil {
+		return nil, fmt.Errorf("opening the database: %w", err)
+	}
 	if err := adopt(path); err != nil {
 		return nil, fmt.Errorf("opening the database: %w", explain(err))
 	}
@@ -69,7 +72,7 @@ func Open(ctx context.Context, path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	read, err := openReaders(path)
+	read, err := openReaders(dsn(path, "_pragma=query_only(1)"))
 	if err != nil {
 		return nil, errors.Join(err, write.Close())
 	}
@@ -127,8 +130,8 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 	return db, nil
 }
 
-func openReaders(path string) (*sql.DB, error) {
-	db, err := sql.Open("sqlite", dsn(path, "_pragma=query_only(1)"))
+func openReaders(uri string) (*sql.DB, error) {
+	db, err := sql.Open("sqlite", uri)
 	if err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
@@ -140,21 +143,25 @@ func openReaders(path string) (*sql.DB, error) {
 // journalFolder is the name of the journal's directory, next to the database.
 const journalFolder = "events"
 
-// OpenReadOnly opens the database at path, whether or not another process uses it. It does not update the schema. Only methods
-// that read may be called.
+// OpenReadOnly opens the database at path, whether or not another process uses it. It changes neither the database nor its
+// write-ahead log, but may leave an empty log where there was none. Only methods that read may be called.
 func OpenReadOnly(path string) (*DB, error) {
 	if _, err := os.Stat(path); err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
-	read, err := openReaders(path)
+	if err := protectLog(path); err != nil {
+		return nil, fmt.Errorf("opening the database: %w", err)
+	}
+
+	// query_only is not enough: the last connection to close would checkpoint and delete the log.
+	read, err := openReaders(URI(path, "mode=ro&_pragma=busy_timeout(10000)&_pragma=temp_store(memory)"))
 	if err != nil {
 		return nil, err
 	}
 	return &DB{DB: sqlstore.New(sqlstore.Config{Read: read, Dialect: Dialect})}, nil
 }
 
-// OpenUnchanged is OpenReadOnly for a copy that no other process uses. It does not even change the file's journal mode. It returns nil if
-// the schema is that of an earlier release.
+// OpenUnchanged is OpenReadOnly for a copy that no other process uses. It returns nil if the schema is that of an earlier release.
 func OpenUnchanged(ctx context.Context, path string) (*sqlstore.DB, error) {
 	read, err := sql.Open("sqlite", URI(path, "mode=ro"))
 	if err != nil {

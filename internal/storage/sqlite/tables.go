@@ -110,15 +110,20 @@ func withLenientTriggers(ctx context.Context, db *sql.DB, fill func(*sql.DB) err
 	return err
 }
 
-// Read calls read with a database that no installation uses.
-func Read(path string, read func(*sql.DB) error) error { return using(path, "mode=ro", read) }
+// Read calls read with a database, and changes neither the database nor its write-ahead log.
+func Read(path string, read func(*sql.DB) error) error {
+	if err := protectLog(path); err != nil {
+		return err
+	}
+	return using(path, "mode=ro", read)
+}
 
 // Inspect is like Read, but creates no files beside a database that was closed, so that may be on a read-only disk.
 func Inspect(path string, read func(*sql.DB) error) error {
 	if _, err := os.Stat(path); err != nil {
 		return err
 	}
-	if _, err := os.Stat(path + "-wal"); errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(logPath(path)); errors.Is(err, os.ErrNotExist) {
 		return using(path, "mode=ro&immutable=1", read)
 	}
 	return Read(path, read)
