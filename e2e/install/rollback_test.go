@@ -48,7 +48,7 @@ kms EnableKey "$(jq '{KeyId}' disabled.json)"; decrypts disabled
 keyward admin trail deliver; keyward admin trail verify
 `
 
-// TestRollback also uses the features that the last release lacks.
+// TestRollback also changes the port and the backup destination after the upgrade.
 func TestRollback(t *testing.T) {
 	network := newNetwork(t)
 	h := newHostOfLastRelease(t, network, resolveToSelf)
@@ -62,8 +62,9 @@ func TestRollback(t *testing.T) {
 
 	h.rollBack()
 	h.sh(keyFunctions + checkKeys)
-	h.wantVerifiedBackup("keyward-backup")
+	h.wantVerifiedBackup("keyward-backup", "s3://backups/keyward")
 	h.awaitExport()
+	h.sh("systemctl is-active keyward-continuous-backup")
 	h.sh("keyward setup --yes; systemctl restart keyward")
 
 	h.sh(upgradePackage + "systemctl is-active keyward-continuous-backup")
@@ -100,7 +101,7 @@ func TestRollbackOfNodes(t *testing.T) {
 	}
 	first.sh(keyFunctions + checkKeys)
 	for _, node := range nodes {
-		node.wantVerifiedBackup("keyward-node-backup")
+		node.wantVerifiedBackup("keyward-node-backup", "/var/backups/keyward")
 	}
 	first.awaitExport()
 	first.sh("keyward setup --node --yes")
@@ -148,12 +149,18 @@ func (h host) rollBack() {
 	}
 }
 
-// wantVerifiedBackup requires a new backup in which the recovery passphrase opens all five keys.
-func (h host) wantVerifiedBackup(unit string) {
+// wantVerifiedBackup requires a new full backup in which the recovery passphrase opens all five keys.
+func (h host) wantVerifiedBackup(unit, destination string) {
 	h.t.Helper()
-	h.sh("touch before; systemctl is-active " + unit + ".timer")
+	h.sh("date +%s >before; systemctl is-active " + unit + ".timer")
 	h.sh(strings.ReplaceAll(upgradeGuide(h.t, "back-up"), "keyward-backup", unit))
-	h.sh("file=" + newestBackup + `; test "$file" -nt before
-		keyward admin restore --check --json --passphrase-file paper "$file" | tee report
+
+	h.sh("destination=" + destination + `
+		set -- keyward admin restore --check --json --passphrase-file paper
+		if [ -e s3.env ]; then set -- "$@" --s3-config s3.env; fi
+
+		file=$("$@" "$destination" | jq -r '.history.file // .file')
+		"$@" "$file" | tee report
+		test "$(date +%s --date "$(jq -r .made report)")" -ge "$(cat before)"
 		jq -e '.open == 5' report`)
 }

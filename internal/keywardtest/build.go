@@ -23,7 +23,7 @@ func Binary(t testing.TB) string { return build(t, false, quickHashes(t)) }
 func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "5bf31325"
+const LastRelease = "c079bb5e"
 
 // BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
 func BinaryOfCommit(t testing.TB, commit string) string {
