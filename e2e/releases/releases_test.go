@@ -35,6 +35,10 @@ func TestDataOfReleases(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, archive)
+			if exists(filepath.Join(dir, backupsDir)) {
+				checkContinuous(t, dir)
+				return
+			}
 			checkHardwareSeals(t, dir)
 			i, saved := openTwice(t, dir)
 			saved.check(t, i)

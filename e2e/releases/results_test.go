@@ -36,6 +36,8 @@ type results struct {
 	Refill  restore        `json:",omitzero"` // a cluster without HSMs
 	Lists   map[string]any // see readLists
 
+	Deferred []deferredUse `json:",omitempty"`
+
 	provider *provider
 }
 

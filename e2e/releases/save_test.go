@@ -15,7 +15,7 @@ import (
 
 var (
 	save = flag.String("save", "", "write testdata/NAME.tar.gz in TestSave, and testdata/surface-NAME.txt in TestSurface")
-	kind = flag.String("kind", "sqlite", "with -save: sqlite or postgres for an installation of `keyward up`, backup for a backup of one, or serve")
+	kind = flag.String("kind", "sqlite", "with -save: sqlite or postgres for an installation of `keyward up`, backup for a backup of one, continuous, or serve")
 	from = flag.String("from", "", "with -save: use the installation in testdata/NAME.tar.gz instead of a new one")
 )
 
@@ -25,6 +25,11 @@ func TestSave(t *testing.T) {
 		t.Skip("needed once per release")
 	}
 	dir := t.TempDir()
+	if *kind == "continuous" {
+		saveContinuous(t, dir)
+		pack(t, dir)
+		return
+	}
 	f := filler{t: t, saved: new(results)}
 	if *from != "" {
 		run(t, "tar", "-xzf", archive(*from), "-C", dir, "--exclude=./data", "--exclude=./"+dumpFile) // further seals, and the proxy
@@ -66,6 +71,12 @@ if [ -n "${DATABASE:-}" ]; then pg_dump --file=database.sql "$DATABASE"; fi`, ""
 	if err := os.WriteFile(filepath.Join(dir, "results.json"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	pack(t, dir)
+}
+
+// pack writes the archive that -save names.
+func pack(t *testing.T, dir string) {
+	t.Helper()
 	run(t, "tar", "-czf", archive(*save), "--owner=0", "--group=0", "--exclude=*.spare", "--exclude=hsm.log", "-C", dir, ".")
 }
 
