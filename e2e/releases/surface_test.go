@@ -35,7 +35,7 @@ import (
 // and responses, and the operations of iam-toolbox, have no lines.
 func TestSurface(t *testing.T) {
 	t.Parallel()
-	s := surface{filler{t: t, i: keywardtest.Start(t, keywardtest.Options{})}, map[string]bool{}}
+	s := surface{filler{t: t, i: keywardtest.Start(t, keywardtest.Options{})}, map[string]bool{}, map[string]bool{}}
 	s.commands(nil, "help --all")
 	s.probeReleased()
 	s.flags("cloudhsm-cli configure-cli")
@@ -69,7 +69,8 @@ func TestSurface(t *testing.T) {
 // surface collects the lines of the current version.
 type surface struct {
 	filler
-	lines map[string]bool
+	lines   map[string]bool
+	hasHelp map[string]bool // the commands whose help was read
 }
 
 func (s surface) add(format string, args ...any) { s.lines[fmt.Sprintf(format, args...)] = true }
@@ -131,51 +132,14 @@ func (s surface) savedFiles() []string {
 	return files
 }
 
-// probeReleased passes each released command and flag to the parser, because the help does not list
-// aliases as entries. cloudhsm-cli has its own parser, whose help lists everything.
-func (s surface) probeReleased() {
-	probed := map[string]bool{}
-	for _, file := range s.savedFiles() {
-		for _, m := range matches(`^(?:command|flag) ([\w -]+)(?:: (\S+))?$`, s.read(file)) {
-			line, command, flag := m[0], m[1], m[2]
-			if _, done := probed[line]; done || strings.HasPrefix(command, "cloudhsm-cli") {
-				continue
-			}
-
-			probed[line] = s.accepts(command, flag)
-			if flag == "" {
-				s.flags(command) // finds newly required flags
-			}
-		}
-	}
-
-	maps.Copy(s.lines, probed)
-	maps.DeleteFunc(s.lines, func(_ string, exists bool) bool { return !exists })
-
-	for _, wrong := range [][2]string{{"admin nonsense", ""}, {"up", "--nonsense="}, {"up", "--data"}, {"up", "--dev="}} {
-		if s.accepts(wrong[0], wrong[1]) {
-			s.t.Errorf("the probe accepts %q", wrong)
-		}
-	}
-}
-
-// accepts reports whether the parser knows a command and an optional flag, without running the
-// command. A flag that ends in "=" must require a value, and other flags must not.
-func (s surface) accepts(command, flag string) bool {
-	name, takesValue := strings.CutSuffix(flag, "=")
-	probe := exec.CommandContext(s.t.Context(), s.i.Binary, strings.Fields(command+" --help "+name)...)
-	probe.Env = s.i.Env()
-
-	out, err := probe.CombinedOutput()
-	if takesValue {
-		return err != nil && strings.HasPrefix(string(out), "keyward: --")
-	}
-	return err == nil
-}
-
 // flags adds the flags in a command's help. Those in its usage line are required.
-func (s surface) flags(command string) {
-	help, _ := s.keyward(command + " --help")
+// It reports whether the command exists.
+func (s surface) flags(command string) bool {
+	if s.hasHelp[command] {
+		return true
+	}
+	help, status := s.keyward(command + " --help")
+	s.hasHelp[command] = status == 0
 	help, _, _ = strings.Cut(help, "\nExamples:") // their continuation lines look like flags
 	for _, m := range matches(`^ {2,6}(?:(-\w), )?(--[\w-]+)(=?)`, help) {
 		s.add("flag %s: %s%s", command, m[2], m[3])
@@ -187,6 +151,7 @@ func (s surface) flags(command string) {
 	for _, m := range matches(` (--[\w-]+)`, usage) {
 		s.add("needs %s: %s", command, m[1])
 	}
+	return status == 0
 }
 
 // installation adds variables, files, routes and exit statuses.
