@@ -24,14 +24,34 @@ import (
 
 func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 
-// TestDataOfReleases opens the folders in testdata, kills all processes while they import data and afterwards, and starts again. Everything that the releases returned must still be
+// TestDataOfFirstAndLastRelease belongs to the core, whose time must not grow with each release.
+func TestDataOfFirstAndLastRelease(t *testing.T) {
+	if !exists(archive(keywardtest.LastRelease)) {
+		t.Fatalf("%s is missing; see README.md", archive(keywardtest.LastRelease))
+	}
+	checkArchives(t, ofFirstOrLastRelease)
+}
+
+func TestDataOfOtherReleases(t *testing.T) {
+	checkArchives(t, func(path string) bool { return !ofFirstOrLastRelease(path) })
+}
+
+func ofFirstOrLastRelease(path string) bool {
+	ofFirst := path == archive("9e2a7bb") || path == archive("v0.1.0-backup")
+	return ofFirst || strings.Contains(path, keywardtest.LastRelease)
+}
+
+// checkArchives opens the selected folders in testdata, kills all processes while they import data and afterwards, and starts again. Everything that the releases returned must still be
 // usable. "A-then-B" is a folder of release A that release B has used.
-func TestDataOfReleases(t *testing.T) {
+func checkArchives(t *testing.T, selected func(path string) bool) {
 	archives, err := filepath.Glob("testdata/*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("%d archives, %v", len(archives), err)
 	}
 	for _, archive := range archives {
+		if !selected(archive) {
+			continue
+		}
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, archive)

@@ -19,7 +19,7 @@ var (
 	from = flag.String("from", "", "with -save: use the installation in testdata/NAME.tar.gz instead of a new one")
 )
 
-// TestSave makes an archive for TestDataOfReleases.
+// TestSave makes an archive for checkArchives.
 func TestSave(t *testing.T) {
 	if *save == "" {
 		t.Skip("needed once per release")
