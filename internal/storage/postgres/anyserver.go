@@ -146,7 +146,7 @@ func (s anyServer) connectTo(ctx context.Context, address pgx.ConnConfig) (drive
 func (s anyServer) open(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := s.Connect(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("connecting to the database: %w", explainExpiry(err))
+		return nil, fmt.Errorf("connecting to the database: %w", explainHostName(explainExpiry(err)))
 	}
 	return conn.(*stdlib.Conn).Conn(), nil
 }
