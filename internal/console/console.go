@@ -152,5 +152,13 @@ func serveFile(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Encoding", "gzip")
 		content = f.compressed
 	}
-	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))
+	http.ServeContent(w, withoutRange(r), "", time.Time{}, bytes.NewReader(content))
+}
+
+// withoutRange returns a request for the whole file. Browsers need no ranges of these files, and an
+// unauthenticated client could list enough of them to keep Go 1.26.8 busy (GO-2026-6609).
+func withoutRange(r *http.Request) *http.Request {
+	whole := r.Clone(r.Context())
+	whole.Header.Del("Range")
+	return whole
 }

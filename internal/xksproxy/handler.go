@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/api/sigv4"
+	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/api/xks"
 )
 
@@ -71,7 +72,7 @@ func (p *Proxy) serveOther(w http.ResponseWriter, r *http.Request) {
 
 // readBody copies at most xks.MaxBody bytes.
 func readBody(w http.ResponseWriter, r *http.Request, to io.Writer) error {
-	if _, err := io.Copy(to, http.MaxBytesReader(w, r.Body, xks.MaxBody)); err != nil {
+	if _, err := io.Copy(to, httpserver.LimitBody(r.Body, xks.MaxBody)); err != nil {
 		w.Header().Set("Connection", "close")
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // otherwise the usual time limit applies
 		return xks.Errorf(xks.Validation, "The body is incomplete, or has more than %d bytes.", xks.MaxBody)

@@ -127,6 +127,9 @@ func (c trial) send(t *testing.T, p *Proxy, s *Settings) (name xks.ErrorName, an
 	if (refusal.Name == "") != (w.Code == http.StatusOK) || refusal.Name != "" && w.Code != refusal.Name.Status() {
 		t.Errorf("status %d with %s", w.Code, w.Body)
 	}
+	if len(body) > xks.MaxBody && w.Header().Get("Connection") != "close" {
+		t.Error("the connection stays open after a body that is too large")
+	}
 	return refusal.Name, w.Body.String()
 }
 

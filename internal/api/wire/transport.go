@@ -4,12 +4,14 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"io"
 	"maps"
 	"net/http"
 	"strconv"
 	"sync"
 	"time"
 
+	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/base/fault"
 )
 
@@ -59,9 +61,9 @@ func (h *Handler) readBody(w http.ResponseWriter, r *http.Request, a *arrival, b
 	}
 	setReadDeadline(w, time.Now().Add(readTimeout))
 	a.begin(&h.arrivals, w)
-	body := r.Body
+	var body io.Reader = r.Body
 	if r.ContentLength < 0 {
-		body = http.MaxBytesReader(w, body, maxBody)
+		body = httpserver.LimitBody(body, maxBody)
 	}
 	err := a.read(body, r.ContentLength, buffer)
 	interrupted := a.received()
@@ -70,7 +72,7 @@ func (h *Handler) readBody(w http.ResponseWriter, r *http.Request, a *arrival, b
 	}
 	if err != nil {
 		// Keep the deadline: the server may still read the rest of the body to discard it.
-		if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		if errors.Is(err, httpserver.ErrBodyTooLarge) {
 			return errTooLarge
 		}
 		if interrupted {

@@ -41,6 +41,9 @@ func exchange(t *testing.T, r *http.Request) (int, string) {
 	if !uuidForm.MatchString(resp.Header.Get("x-amzn-RequestId")) {
 		t.Errorf("request id %q", resp.Header.Get("x-amzn-RequestId"))
 	}
+	if resp.StatusCode == http.StatusRequestEntityTooLarge && !resp.Close {
+		t.Error("the connection stays open after a body that is too large")
+	}
 	return resp.StatusCode, string(body)
 }
 
