@@ -13,6 +13,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # With check-latest, this selects the newest patch release. go.mod names the oldest one that builds keyward.
+  GO_VERSION: '1.26'
+
 jobs:
   check:
     runs-on: ubuntu-latest
@@ -21,7 +25,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - run: make check
 
   lint:
@@ -33,7 +38,8 @@ jobs:
           fetch-depth: 0 # the history determines which files are new
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/install lint
       - run: .ci/lint
@@ -49,7 +55,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - id: list
         shell: bash
         run: .ci/gate list | jq --raw-input --null-input --raw-output '"suites=\([inputs])"' >>"$GITHUB_OUTPUT"
@@ -74,7 +81,8 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - uses: mamba-org/setup-micromamba@v2
       - if: matrix.suite == 'core'
         run: .ci/run
@@ -89,5 +97,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - run: make vulncheck
