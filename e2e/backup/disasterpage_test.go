@@ -33,7 +33,7 @@ func TestDisasterRecoveryPage(t *testing.T) {
 keyward admin seal add --new-seal-passphrase-file paper.txt
 keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 	login := l.Run(`echo "export CLOUDHSM_ROLE=admin CLOUDHSM_PIN='admin:$(cat keyward-data/ExampleKeyStore/admin-password)'"`)
-	values := strings.NewReplacer("CLUSTER-ID", l.ClusterID, "HSM-ID", *hsm.HsmId, "ZONE", *hsm.AvailabilityZone, "/mnt/backups/FILE", "backup.kwb")
+	values := strings.NewReplacer("CLUSTER-ID", l.ClusterID, "HSM-ID", *hsm.HsmId, "ZONE", *hsm.AvailabilityZone, "/mnt/backups", "backup.kwb")
 	follow := func(page, name string) {
 		t.Helper()
 		l.Run(login + values.Replace(keywardtest.Script(keywardtest.Blocks(t, "../../docs/"+page, name, "sh"))))

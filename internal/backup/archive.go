@@ -107,6 +107,7 @@ func (add addFunc) file(path, name string) error {
 // archive is a backup file that is open for reading.
 type archive struct {
 	storage *Storage           // for withKeys
+	opener  rootkey.Sealer     // nil after withKeys
 	seals   *rootkey.Seals     // of the installation's root key
 	data    *backupfile.Reader // decrypted
 
@@ -117,12 +118,13 @@ type archive struct {
 	hasHsmLogs bool
 
 	closedSince string   // set by openDatabase
+	neighbours  *survey  // set by examineNeighbours
 	history     *History // set by borrowEvents
 }
 
 // openArchive opens a file with one of its seals.
 func openArchive(file io.Reader, path string, seal rootkey.Sealer) (a *archive, err error) {
-	a = new(archive)
+	a = &archive{opener: seal}
 	a.seals, a.data, err = backupfile.Open(file, seal)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

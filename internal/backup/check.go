@@ -50,6 +50,11 @@ type Report struct {
 
 	ClosedAt string   // the time of the closing in a final backup, and otherwise ""
 	History  *History // nil for a full backup
+
+	EventsSince time.Time  // if not zero, this full backup lacks the earlier events
+	LeftBehind  LeftBehind // see Restoration.Place
+	// Unusable are the earlier full backups beside the file that turned out to be unreadable.
+	Unusable []string
 }
 
 // Findings describes the problems that the installation had when it was backed up.
@@ -135,12 +140,14 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 	if err == nil && !r.WithoutEvents {
 		if err = from.extractEvents(ctx, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
 			damaged, err = err, nil
-		} else if err == nil {
-			from.borrowEvents(ctx, r, private.dir(), true)
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
+	}
+	from.examineNeighbours(ctx, r)
+	if !r.WithoutEvents && damaged == nil {
+		from.borrowEvents(ctx, r, private.dir(), true)
 	}
 	i, err := from.openDatabase(ctx, private.dir())
 	if err != nil {
@@ -157,6 +164,9 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 	c.Settings = from.record.Settings
 	c.Omitted = from.record.Omitted
 	c.History = from.history
+	c.EventsSince = from.record.EventsSince
+	c.LeftBehind = from.neighbours.leftBehind()
+	c.Unusable = from.unusableFiles()
 	c.ClosedAt = from.closedSince
 	c.addDamagedTables(from.record.Tables)
 	c.Undone, err = original.compare(ctx, from, i)

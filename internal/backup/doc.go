@@ -30,6 +30,8 @@
 //	passphrase.go the passphrase of a file
 //	scan.go      ListDirectory: reading a directory of backups
 //	listing.go   which of its files is the newest
+//	neighbours.go the backups beside a restored file that it lacks
+//	lacking.go   FindLacking: the same for an existing installation
 //	restore.go   Restore: the steps of a restore
 //	settle.go    the changes to a restored database
 //	original.go  the changes since a backup, in what is left of its installation

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"keyward/internal/base/backupfile"
 	"keyward/internal/installation"
 	"keyward/internal/storage/sqlite"
 )
@@ -23,6 +22,8 @@ type History struct {
 	From, To time.Time // the period whose events are missing; From is zero without File
 	Since    time.Time // if not zero, File also lacks the events before this
 	Warnings []error   // about newer full backups that could not be used
+
+	unusable []string // the paths of those backups
 }
 
 func (h *History) String() string {
@@ -50,17 +51,18 @@ func (h *History) gap() string {
 // borrowEvents gives the continuous backup that was extracted into dir the audit log of its newest
 // full ancestor, including the chain of digests. A failure is a warning, because it costs no key.
 func (a *archive) borrowEvents(ctx context.Context, r Restoration, dir installation.Dir, temporary bool) {
-	if _, continuous := parseSequence(a.record.ID); !continuous || a.record.Lineage == nil || r.standalone {
+	if !a.record.isContinuous() || a.record.Lineage == nil || r.standalone {
 		return
 	}
 	r.Progress("restoring the audit events", 0)
 
 	a.history = &History{To: a.made}
-	for _, path := range a.fullAncestors(ctx, r) {
+	for _, path := range a.fullAncestors() {
 		full := archive{storage: r.Storage, seals: a.seals}
 		if err := full.lendEvents(ctx, path, dir, temporary); err != nil {
 			a.history.Warnings = append(a.history.Warnings, fmt.Errorf("using the audit events of %s: %w; "+
 				"to read them, restore that file into another directory with keyward admin restore", path, err))
+			a.history.unusable = append(a.history.unusable, path)
 			continue
 		}
 
@@ -75,42 +77,34 @@ func (a *archive) borrowEvents(ctx context.Context, r Restoration, dir installat
 }
 
 // fullAncestors returns the paths of the newest full backups before the file, newest first.
-func (a *archive) fullAncestors(ctx context.Context, r Restoration) (found []string) {
+func (a *archive) fullAncestors() (found []string) {
 	const maxAncestors = 3
 
-	path, err := Abs(r.File)
-	var paths []string
-	if err == nil {
-		paths, err = r.Storage.List(ctx, DestinationOf(path))
-	}
-	if err != nil {
-		a.history.Warnings = append(a.history.Warnings, err)
-	}
-
 	positions := make(map[string]int)
-	for _, path := range paths {
-		if !IsFileName(path) || continuousID(path) != "" {
+	for _, file := range a.neighbours.files {
+		n := slices.Index(a.record.Lineage.History, file.id)
+		if _, continuous := parseSequence(file.id); n < 0 || continuous || !IsFileName(file.Path) {
 			continue
 		}
 
-		rec, err := r.Storage.readRecord(ctx, path, a.seals.Key())
-		if err != nil && !errors.Is(err, backupfile.ErrDamaged) { // which may be another installation's
-			a.history.Warnings = append(a.history.Warnings, fmt.Errorf("%s: %w", path, err))
-		}
-		n := slices.Index(a.record.Lineage.History, rec.ID)
-		if n < 0 {
-			continue
-		}
-
-		if rec.made.Sub(rec.EventsSince) < time.Hour { // --event-days 0 is the last choice
+		if file.Made.Sub(file.eventsSince) < time.Hour { // --event-days 0 is the last choice
 			n -= len(a.record.Lineage.History)
 		}
-		positions[path] = n
-		found = append(found, path)
+		positions[file.Path] = n
+		found = append(found, file.Path)
 	}
 
 	slices.SortFunc(found, func(x, y string) int { return cmp.Compare(positions[y], positions[x]) })
 	return found[:min(len(found), maxAncestors)]
+}
+
+// unusableFiles returns the full backups that should have supplied the events or preceded the file,
+// but cannot be read.
+func (a *archive) unusableFiles() []string {
+	if a.history == nil {
+		return a.neighbours.corrupted()
+	}
+	return slices.Concat(a.history.unusable, a.neighbours.corrupted())
 }
 
 // lendEvents copies the audit log of the file at path into the database in dir, or changes nothing.

@@ -69,6 +69,18 @@ func (l lineage) includes(id string) bool {
 	return slices.Contains(l.History, id)
 }
 
+// endsWith reports whether a continuous backup is the last known one of its run.
+func (l lineage) endsWith(id string) bool {
+	s, ok := parseSequence(id)
+	return ok && l.Runs[s.run] == s.number
+}
+
+// isContinuous reports whether a record is that of a continuous backup.
+func (r record) isContinuous() bool {
+	_, continuous := parseSequence(r.ID)
+	return continuous
+}
+
 // readLineage reads the copy of the database in the file with an ID.
 func readLineage(ctx context.Context, i *installation.Installation, id string) (*lineage, error) {
 	ctx = sqlstore.WithoutChecks(ctx) // i.Root may be from after a rotation

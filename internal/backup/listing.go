@@ -1,7 +1,10 @@
 package backup
 
 import (
+	"cmp"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -18,9 +21,18 @@ type File struct {
 	// Readable is false if only Path and Problem are known.
 	Readable bool
 
-	id      string // record.ID
-	lineage lineage
+	id          string // record.ID
+	lineage     lineage
+	eventsSince time.Time // record.EventsSince
+	// undecryptable is set if the content of an unreadable file is at fault, and not the access to it.
+	undecryptable bool
 }
+
+// Identity distinguishes a backup from a later one under the same path, if it is readable.
+func (f File) Identity() string { return cmp.Or(f.id, f.Path) }
+
+// IsReplaced reports whether the file is the last backup of an installation that a restore replaced.
+func (f File) IsReplaced() bool { return strings.HasPrefix(filepath.Base(f.Path), replacedPrefix) }
 
 // Listing is the result of ListDirectory.
 type Listing struct {
@@ -35,20 +47,30 @@ type Listing struct {
 
 // Choice returns the file to restore, or false if the operator must choose.
 func (l *Listing) Choice() (File, bool) {
-	if len(l.Candidates) != 1 || l.Candidates[0].Problem != "" {
+	files := l.contenders()
+	if len(files) != 1 || files[0].Problem != "" {
 		return File{}, false
 	}
-	return l.Candidates[0], true
+	return files[0], true
+}
+
+// contenders returns the candidates without the corrupted files that seem to precede one of them.
+// Those cannot be restored, and must not keep a newer backup from being restored.
+func (l *Listing) contenders() []File {
+	return slices.DeleteFunc(slices.Clone(l.Candidates), func(file File) bool {
+		return slices.ContainsFunc(l.Candidates, file.isCorruptedAncestorOf)
+	})
 }
 
 // Newest returns the candidate that descends from all others, even if it has a problem.
 func (l *Listing) Newest() (File, bool) {
-	for _, file := range l.Candidates {
+	files := l.contenders()
+	for _, file := range files {
 		older := l.ancestors(file)
 		mayBeNewer := func(other File) bool {
 			return other.Path != file.Path && !older[other.Path] && !file.lineage.includes(other.id)
 		}
-		if file.Readable && !slices.ContainsFunc(l.Candidates, mayBeNewer) {
+		if file.Readable && !slices.ContainsFunc(files, mayBeNewer) {
 			return file, true
 		}
 	}
@@ -83,6 +105,24 @@ func (l *Listing) ancestors(queue ...File) map[string]bool {
 		}
 	}
 	return found
+}
+
+// isCorruptedAncestorOf reports whether f is a corrupted full backup whose name puts it before other
+// in the same series. That is only a guess, because its lineage is lost, so callers report the file.
+func (f File) isCorruptedAncestorOf(other File) bool {
+	date, sameSeries := strings.CutPrefix(filepath.Base(f.Path), seriesPrefix(other.Series))
+	made, err := time.Parse(nameLayout, date)
+
+	return f.undecryptable && !f.Readable && sameSeries && err == nil &&
+		len(other.lineage.History) > 0 && !made.After(other.Made)
+}
+
+// isCopyOf reports whether both files are the same backup.
+func (f File) isCopyOf(other File) bool {
+	if f.id == "" && other.id == "" { // releases before 0.4.0
+		return f.Readable && f.Series == other.Series && f.Made.Equal(other.Made)
+	}
+	return f.id == other.id
 }
 
 // follows reports whether f is a backup of a later state than other. It relies on the

@@ -29,6 +29,16 @@ func ReadPassphrase(file string) (secret.Bytes, error) {
 	return passphrase, nil
 }
 
+// IsMistyped reports whether a typed passphrase is the reason why a backup could not be opened.
+func IsMistyped(typed secret.Bytes, failure error) bool {
+	if typed.Empty() || failure == nil {
+		return false
+	}
+
+	_, invalid := rootkey.Passphrase(typed)
+	return isLocked(failure) || errors.Is(failure, invalid)
+}
+
 // opener returns what opens the backup: its passphrase if one is specified, and otherwise the seal.
 func (r Restoration) opener(ctx context.Context, seal rootkey.Sealer) (rootkey.Sealer, error) {
 	if !r.Passphrase.Empty() {
@@ -43,6 +53,20 @@ func (r Restoration) opener(ctx context.Context, seal rootkey.Sealer) (rootkey.S
 		return nil, err
 	}
 	return rootkey.Passphrase(passphrase)
+}
+
+// quietOpener returns the part of an opener that asks no question and logs in to no device.
+func (r Restoration) quietOpener(opener rootkey.Sealer) rootkey.Sealer {
+	if r.Seal != "" && r.Passphrase.Empty() && r.PassphraseFile == "" {
+		opener = rootkey.Unavailable(rootkey.ErrWrongSeal)
+	}
+
+	return rootkey.OrPassphrase(opener, func() (typed secret.Bytes, _ error) {
+		if r.Typed != nil {
+			typed = *r.Typed
+		}
+		return typed, nil
+	})
 }
 
 // warnOfChangedPassphrase tries the passphrase on the previous backup in the same place. If its

@@ -27,7 +27,12 @@ const BadFileHint = "look for another copy of this file; an older backup is the 
 type Restoration struct {
 	File    string // the backup
 	Storage *Storage
-	Data    string // the data directory of the new installation; empty for `keyward serve`
+	// Place is optional: the path of the backup at its destination, which is searched for newer
+	// backups. File may be a temporary copy.
+	Place string
+	// Typed is optional: the answer to the context's passphrase prompt, once there is one.
+	Typed *secret.Bytes
+	Data  string // the data directory of the new installation; empty for `keyward serve`
 	// Database is the URL of an empty PostgreSQL database. If it is empty, the installation has SQLite.
 	Database string
 	// PassphraseFile has the passphrase that the backup was made with. If it is empty, the seal opens the backup.
@@ -64,9 +69,11 @@ type Restored struct {
 	KeptPassphrase bool               // see Restoration.KeepPassphrase
 	Omitted        []Omission
 	Undone         Undone
-	Warnings       []error   // about damage, and parts other than keys that are not restored
-	Settings       *Settings // nil if the server ran a release up to 0.6.0
-	History        *History  // nil for a full backup
+	Warnings       []error    // about damage, and parts other than keys that are not restored
+	Settings       *Settings  // nil if the server ran a release up to 0.6.0
+	History        *History   // nil for a full backup
+	EventsSince    time.Time  // if not zero, this full backup lacks the earlier events
+	LeftBehind     LeftBehind // see Restoration.Place
 	HasClusters    bool
 	HasHsmLogs     bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
@@ -239,8 +246,12 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 		if err := from.extractEvents(ctx, t.dir, t.nodes); err != nil {
 			return made, err
 		}
+	}
+	from.examineNeighbours(ctx, t.Restoration)
+	if !t.WithoutEvents {
 		from.borrowEvents(ctx, t.Restoration, t.dir, t.nodes)
 	}
+	t.Progress("restoring the database", 0)
 	i, err := from.openDatabase(ctx, t.dir)
 	if err != nil {
 		return made, err
@@ -252,6 +263,8 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 		return made, err
 	}
 	made.History = from.history
+	made.EventsSince = from.record.EventsSince
+	made.LeftBehind = from.neighbours.leftBehind()
 	made.Omitted = from.record.Omitted
 	sealed, err := t.sealRootKey(from, seal, &made)
 	if err != nil {

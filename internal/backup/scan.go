@@ -87,6 +87,8 @@ type scanner struct {
 	roots    []*rootkey.Ring    // unlocked so far
 	failures map[string][]error // of unlocking, by file name without the time
 	storage  *Storage
+	// headersOnly trusts the authenticated header of a file, and does not read its keys.
+	headersOnly bool
 
 	files      []File
 	listing    Listing
@@ -119,13 +121,33 @@ func (s *scanner) scan(ctx context.Context, path string) error {
 		return err
 	}
 
-	problem := "unreadable: " + err.Error()
-	if errors.Is(err, rootkey.ErrWrongSeal) {
-		problem = locked
+	s.files = append(s.files, unreadable(path, err))
+
+	// The operator can correct a passphrase, so that error takes precedence.
+	if s.firstError == nil || isLocked(err) && !isLocked(s.firstError) {
+		s.firstError = fmt.Errorf("%s: %w", path, err)
 	}
-	s.files = append(s.files, File{Path: path, Problem: problem})
-	s.firstError = cmp.Or(s.firstError, fmt.Errorf("%s: %w", path, err))
 	return nil
+}
+
+func isLocked(err error) bool { return errors.Is(err, rootkey.ErrWrongSeal) }
+
+// hasBackupHeader reports whether an error is about the content of a file that begins like a backup.
+func hasBackupHeader(err error) bool {
+	return isLocked(err) || errors.Is(err, backupfile.ErrDamaged) || errors.Is(err, rootkey.ErrDamaged)
+}
+
+func unreadable(path string, cause error) File {
+	file := File{
+		Path:          path,
+		Problem:       "unreadable: " + cause.Error(),
+		id:            continuousID(path),
+		undecryptable: hasBackupHeader(cause) || errors.Is(cause, backupfile.ErrForeign),
+	}
+	if isLocked(cause) {
+		file.Problem = locked
+	}
+	return file
 }
 
 // readLocked tries the root keys of the other files on those that the passphrase did not open.
@@ -246,7 +268,7 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 			rec.Lineage, err = readLineage(ctx, i, rec.ID)
 			return err
 		})
-	} else if f.Problem == "" || !hasDescendant { // a corrupted file must not hide older ones
+	} else if !s.headersOnly && (f.Problem == "" || !hasDescendant) { // a corrupted file must not hide older ones
 		err = s.authenticateKeys(ctx, f.Path, root)
 	}
 	if err != nil {
@@ -259,6 +281,7 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 	f.Readable = true
 	f.id = rec.ID
 	f.lineage = *rec.Lineage
+	f.eventsSince = rec.EventsSince
 	return nil
 }
 

@@ -350,17 +350,37 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 		File: c.File, Storage: c.storage(), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
 		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: commandProgress(env.Stderr).begin,
 	}
+
+	err := retryMistyped(ctx, env, func(ctx context.Context, typed *secret.Bytes) error {
+		from.Typed = typed
+		return c.restore(ctx, env, from)
+	})
+	return c.explain(given, env, err)
+}
+
+// restore chooses the backup, and then restores or checks it.
+func (c *restoreCommand) restore(ctx context.Context, env Env, from backup.Restoration) error {
+	isDirectory := backup.IsDirectory(from.File)
 	if err := chooseBackup(ctx, env, &from, (*backup.Listing).Choice); err != nil {
-		return c.explain(given, env, err)
+		return err
 	}
 	c.File = from.File
+	from.Place = from.File
+
 	if c.Check {
-		return c.explain(given, env, checkBackup(ctx, env, from))
+		return checkBackup(ctx, env, from, isDirectory)
 	}
+
 	made, err := backup.Restore(ctx, from)
 	if err != nil {
-		return c.explain(given, env, err)
+		return err
 	}
+	return c.report(env, made)
+}
+
+// report ends with the result, after the warnings about what the installation lacks. The last line
+// is the command that starts the installation.
+func (c *restoreCommand) report(env Env, made backup.Restored) error {
 	for _, s := range made.Unusable {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: the key store %s with %d KMS keys is disconnected, because its cluster needs new HSMs. Start nodes with --hsms DIR, then run\n"+
 			"  aws cloudhsmv2 create-hsm --cluster-id %s --availability-zone ZONE # for two zones\n"+
@@ -372,22 +392,29 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 			"If the proxy's access key ID is no longer %s, update it with aws kms update-custom-key-store\n",
 			terminal.Visible(s.Name), terminal.Visible(s.Proxy.Endpoint), terminal.Visible(s.Proxy.AccessKeyID))
 	}
-	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
-	reportHistory(env, made.History)
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
 	reportSavedSettings(env, made.Settings)
+	if _, err := fmt.Fprintln(env.Stdout, c.summary(made)); err != nil {
+		return err
+	}
+
+	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
+	reportHistory(env, made.History, made.EventsSince)
 	status := cmp.Or(reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies"),
 		reportOmissions(env, made.Omitted, "an older backup may contain it"))
-	_, err = fmt.Fprint(env.Stdout, c.summary(env, made))
+	reportLeftBehind(env, made.LeftBehind, "To restore another backup instead, "+
+		"repeat the command with that file, and a new data directory or database.")
+
+	_, err := fmt.Fprintf(env.Stdout,
+		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n"+
+			"To start the installation:\n%s\n", made.Made.UTC().Format("2006-01-02 15:04 UTC"), c.start(env))
 	return cmp.Or(err, status)
 }
 
-// summary says what the restore has undone. Its last line is the command that starts the installation.
-func (c *restoreCommand) summary(env Env, made backup.Restored) string {
+// summary says what the restore has undone.
+func (c *restoreCommand) summary(made backup.Restored) string {
 	var text strings.Builder
-	_, _ = fmt.Fprintf(&text, "Restored the backup from %s. Its keys were not verified; use --check to verify them.\n",
-		made.Made.UTC().Format("2006-01-02 15:04 UTC"))
 	text.WriteString(kindsUndone)
 	describeUndone(&text, made.Undone)
 	if c.Original == "" {
@@ -402,7 +429,7 @@ func (c *restoreCommand) summary(env Env, made backup.Restored) string {
 	if made.KeptPassphrase {
 		text.WriteString("The recovery passphrase is still a seal. If you changed it after the backup, change it again.\n")
 	}
-	return text.String() + "To start the installation:\n" + c.start(env) + "\n"
+	return text.String()
 }
 
 // replaceSeal returns the lines with the commands that replace the only seal of the restored installation.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
@@ -16,7 +17,8 @@ import (
 const maxFaults = 20
 
 // checkBackup is `keyward admin restore --check`. It prints each fault, and then a summary.
-func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
+// isDirectory says that the operator has asked about the file's whole directory.
+func checkBackup(ctx context.Context, env Env, from backup.Restoration, isDirectory bool) error {
 	found, err := backup.Check(ctx, from)
 	if err != nil {
 		return err
@@ -35,14 +37,15 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 	}
 	describeBackup(&text, found)
 	describeUndone(&text, found.Undone)
-	reportWarnings(env, found.Undone.Warnings)
-	reportHistory(env, found.History)
-	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
-		return err
-	}
 	if found.Settings != nil {
 		reportSavedSettings(env, found.Settings)
 	}
+	reportWarnings(env, found.Undone.Warnings)
+	reportHistory(env, found.History, found.EventsSince)
+	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
+		return err
+	}
+	reportLeftBehind(env, found.LeftBehind, "To verify another backup, repeat the command with that file.")
 	status := cmp.Or(reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE"),
 		reportOmissions(env, found.Omitted, "an older backup may contain it"))
 	if len(found.Faults) > 0 {
@@ -52,11 +55,22 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration) error {
 				"If the installation is still running, fix them before you restart it",
 		}
 	}
+	if isDirectory && len(found.Unusable) > 0 {
+		status = hinted{
+			fmt.Errorf("the keys can be restored, but a full backup with audit events cannot be read: %s",
+				terminal.Visible(strings.Join(found.Unusable, ", "))),
+			"replace the file with an intact copy; or run keyward admin backup, and then remove the file",
+		}
+	}
 	return cmp.Or(found.Damaged, status)
 }
 
-// reportHistory says which audit events a continuous backup has been given.
-func reportHistory(env Env, history *backup.History) {
+// reportHistory says which audit events a continuous backup has been given, or a full one lacks.
+func reportHistory(env Env, history *backup.History, since time.Time) {
+	if !since.IsZero() {
+		_, _ = fmt.Fprintf(env.Stderr, "This backup was made with --event-days. It lacks the audit events "+
+			"before %s, which an older backup may contain.\n", since.UTC().Format("2006-01-02 15:04 UTC"))
+	}
 	if history != nil {
 		reportWarnings(env, history.Warnings)
 		_, _ = fmt.Fprintln(env.Stderr, terminal.Visible(history.String()))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/backup"
 	"keyward/internal/base/secret"
 	"keyward/internal/command/prompt"
 	"keyward/internal/installation"
@@ -22,8 +23,38 @@ func withPassphrasePrompt(ctx context.Context, parsed *kong.Context, env Env) co
 	}
 
 	return installation.WithPrompt(ctx, func() (secret.Bytes, error) {
-		return operator.Passphrase(ctx, "Passphrase (or Enter if you have none): ")
+		return operator.Passphrase(ctx, passphraseQuestion)
 	})
+}
+
+const passphraseQuestion = "Passphrase (or Enter if you have none): "
+
+// retryMistyped calls open again while a passphrase from the prompt is the cause of its failure.
+// open must change nothing until it has used the passphrase. typed receives the answer.
+func retryMistyped(
+	ctx context.Context, env Env, open func(ctx context.Context, typed *secret.Bytes) error,
+) error {
+	const maxAttempts = 3
+
+	operator := prompt.New(env.Stdin, env.Stderr)
+	if operator == nil {
+		return open(ctx, nil)
+	}
+
+	for attempt := 1; ; attempt++ {
+		var typed secret.Bytes
+		ask := func() (_ secret.Bytes, err error) {
+			typed, err = operator.Passphrase(ctx, passphraseQuestion)
+			return typed, err
+		}
+
+		err := open(installation.WithPrompt(ctx, ask), &typed)
+		if !backup.IsMistyped(typed, err) || attempt == maxAttempts {
+			return err
+		}
+		_, _ = fmt.Fprintln(env.Stderr, "That passphrase does not decrypt the backup. "+
+			"Check your copy, including hyphens and spaces.")
+	}
 }
 
 // askBackupPassphrase asks twice for the passphrase of a new backup. It returns an empty one if

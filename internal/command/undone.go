@@ -12,7 +12,7 @@ import (
 )
 
 // kindsUndone lists what every restore undoes.
-const kindsUndone = `Every change since then is undone:
+const kindsUndone = `A restore undoes every change since the backup:
   - Keys that were disabled, scheduled for deletion or deleted return to their earlier state, as does deleted imported key material.
   - Keys and key material that were created or rotated since then are lost, along with all data encrypted with them.
   - Access keys, grants and permissions that were revoked are valid again.
