@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 
 	"github.com/alecthomas/kong"
@@ -80,6 +81,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		ChooseBackup: func(from *backup.Restoration) error {
 			return chooseBackup(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
 		},
+		DescribeLeftBehind: describeLeftBehind,
 
 		ChangePassphrase: c.ChangePassphrase,
 	}
@@ -92,7 +94,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		options.Terminal = operator
 	}
 
-	err = setup.Run(ctx, options)
+	result, err := setup.Run(ctx, options)
 	if problem, ok := errors.AsType[*setup.Error](err); ok {
 		return hinted{err, problem.Hint}
 	}
@@ -100,7 +102,10 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 	if err != nil || c.Node || c.ChangePassphrase {
 		return err
 	}
-	return examineService(ctx, env)
+
+	err = examineService(ctx, env)
+	_, _ = io.WriteString(env.Stdout, result) // like all of setup's output, it ignores a closed terminal
+	return err
 }
 
 // examineService runs the doctor without the shell's credentials, which setup may just have retired.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/terminal"
 	"keyward/internal/storage/bucket"
 	"keyward/internal/systemd"
 )
@@ -28,6 +29,7 @@ type destinationPlan struct {
 	to       string // a new directory or S3 URL, or ""
 	storage  *backup.Storage
 	endpoint string // of a bucket that was tested
+	unusable error  // why a restored host cannot make backups, or nil
 
 	newConfig    bool         // Options.S3Config is for the destination
 	removeShared func() error // removes the service's copy of Options.S3Config
@@ -57,9 +59,7 @@ func (h *host) planDestination(context.Context) (err error) {
 
 	to := h.BackupTo
 	if to == "" && bucket.IsURL(h.Restore) && !h.existing && h.service.Backup.Environment[destinationVariable] == "" {
-		if to = h.Restore; !backup.IsDirectory(to) {
-			to = backup.DestinationOf(to)
-		}
+		to = h.sourceDirectory()
 	}
 	if to != "" {
 		if p.to, err = backup.Abs(to); err != nil {
@@ -87,6 +87,83 @@ func (h *host) planDestination(context.Context) (err error) {
 	return nil
 }
 
+// sourceDirectory returns the destination to which the backup of Options.Restore was written.
+func (h *host) sourceDirectory() string {
+	if backup.IsDirectory(h.Restore) {
+		return h.Restore
+	}
+	return backup.DestinationOf(h.Restore)
+}
+
+// checkDestination lets a restore proceed without a destination, unless the operator has specified
+// one: the keys are needed first, and the backups may be on read-only storage.
+func (h *host) checkDestination(ctx context.Context) error {
+	p := &h.destination
+
+	err := h.checkBackupDirectory(ctx)
+	if err == nil || h.Restore == "" || h.BackupTo != "" || ctx.Err() != nil {
+		return err
+	}
+
+	if p.to != "" { // the bucket of --restore
+		h.warn("This host cannot back up to %s: %v", p.to, err)
+		*p = destinationPlan{removeShared: p.removeShared}
+
+		if err = h.checkBackupDirectory(ctx); err == nil {
+			return nil
+		}
+	}
+
+	p.unusable = err
+	p.endpoint = ""
+	h.warn("%s", h.describeMissingBackups())
+	return nil
+}
+
+// describeMissingBackups says why the host makes no backups, and what to type.
+func (h *host) describeMissingBackups() string {
+	text := fmt.Sprintf("This host makes NO BACKUPS: %v\n", h.destination.unusable)
+	if problem, ok := errors.AsType[*Error](h.destination.unusable); ok {
+		text += "To use that directory: " + problem.Hint + ". Then run keyward setup.\n"
+	}
+
+	url := "s3://BUCKET/PREFIX"
+	if bucket.IsURL(h.Restore) {
+		url = h.sourceDirectory()
+	}
+
+	return text + "To start them, specify a bucket with credentials that can write, or a writable directory:\n" +
+		"  " + terminal.Command("keyward", "setup", "--backup-to", url, "--s3-config", "FILE") + "\n" +
+		"  keyward setup --backup-to DIR"
+}
+
+func skipBackups(context.Context) (string, error) {
+	return "", skipped("there is no writable destination")
+}
+
+// renamedError has another message than its cause.
+type renamedError struct {
+	error
+	text string
+}
+
+func (e renamedError) Error() string { return e.text }
+
+func (e renamedError) Unwrap() error { return e.error }
+
+// withGivenConfig is givenConfigIn for an error.
+func (h *host) withGivenConfig(err error) error {
+	return renamedError{err, h.givenConfigIn(err.Error())}
+}
+
+// givenConfigIn replaces the temporary copy of Options.S3Config, which the operator does not know.
+func (h *host) givenConfigIn(message string) string {
+	if h.restore.storage == nil {
+		return message
+	}
+	return strings.ReplaceAll(message, h.restore.storage.S3Config, h.S3Config)
+}
+
 // checkBucket writes, reads and deletes an object as the service's user.
 func (h *host) checkBucket(ctx context.Context) error {
 	if !backup.IsDirectory(h.backupDirectory()) {
@@ -108,10 +185,10 @@ func (h *host) checkBucket(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil && h.destination.newConfig { // the operator does not know the temporary copy
-		return errors.New(strings.ReplaceAll(err.Error(), h.storage().S3Config, h.S3Config))
+	if err != nil {
+		return h.withGivenConfig(err)
 	}
-	return err
+	return nil
 }
 
 // writeDestination returns the files that it has changed.

@@ -101,7 +101,7 @@ func (h *host) printPlan() {
 	}
 
 	if report := h.restore.report; report != nil {
-		h.row("verified backup", h.restore.file)
+		h.row("verified backup", h.restore.verified)
 		h.row("made", report.Made.UTC().Format("2006-01-02 15:04 UTC"))
 		h.row("KMS keys", fmt.Sprint(report.Keys))
 	}
@@ -114,7 +114,11 @@ func (h *host) printPlan() {
 	seal := h.seal.target
 	uri, _, _ := strings.Cut(seal.Seal, "?")
 	h.row("seal", cmp.Or(uri, seal.SealPassphraseFile, seal.SealKey, rootkey.PassphraseVariable))
-	h.row("backups", h.backupDirectory())
+	if h.destination.unusable == nil {
+		h.row("backups", h.backupDirectory())
+	} else {
+		h.row("backups", "none")
+	}
 	if h.Admin != "" {
 		h.row("administrator", h.Admin)
 		if h.existing && h.hasInitialKey() {
@@ -159,9 +163,6 @@ func (h *host) printNextSteps() error {
 	h.printf("\nShip /var/log/keyward/events.json to your SIEM.\n")
 	if h.Admin != "" && exists(h.credentialsFile()) {
 		h.printf("Your credentials are in %s. Move that file to your password manager.\n", h.credentialsFile())
-	}
-	if h.Restore != "" {
-		h.printf("Point %s to this host, and keep the original host switched off.\n", public.Hostname())
 	}
 	h.printf("\n")
 	return nil

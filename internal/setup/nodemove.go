@@ -33,7 +33,7 @@ var singleHostFiles = []string{
 	installation.EnvFile,
 	installation.URLFile, installation.SQLiteFile, installation.SQLiteFile + "-wal", installation.SQLiteFile + "-shm",
 	installation.RootKeyFile, installation.ServedFile, installation.EventsDir,
-	installation.BackupDir, hsmsDir, originFile,
+	installation.BackupDir, hsmsDir, originFile, choiceFile,
 }
 
 // closedSince returns "" if the service's installation is open.

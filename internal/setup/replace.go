@@ -75,6 +75,10 @@ func (h *host) backUpReplaced(ctx context.Context) error {
 	if !h.restore.replaces || !h.service.Active {
 		return nil
 	}
+	if h.destination.unusable != nil {
+		h.printf("warning: the existing installation is not backed up first, so keep its old data\n")
+		return nil
+	}
 
 	file, err := h.writeLastBackup(ctx)
 	h.Progress("", 0)

@@ -18,16 +18,18 @@ import (
 	"keyward/internal/storage/postgres"
 )
 
-// originFile, in the data directory, contains the path of the backup that setup restored.
-const originFile = "restored-from"
-
 type restorePlan struct {
-	file     string
+	place    string          // Options.Restore as an absolute path
+	file     string          // the backup that is or was restored; at first, it may be a directory
+	verified string          // the file of the report
 	storage  *backup.Storage // nil without Options.S3Config
 	report   *backup.Report
 	settings *backup.Settings
 	done     bool // an earlier run has restored this file
 	replaces bool // the data directory has another installation
+
+	leftBehind backup.LeftBehind
+	events     []string // warnings about the audit events that this run has restored
 
 	shared       string // a temporary copy of a file that only root can read, or ""
 	removeShared func() error
@@ -37,6 +39,7 @@ type restorePlan struct {
 func (h *host) source() backup.Restoration {
 	from := h.restoration(cmp.Or(h.restore.shared, h.restore.file))
 	from.Storage = cmp.Or(h.restore.storage, from.Storage)
+	from.Place = h.restore.file
 	return from
 }
 
@@ -56,50 +59,102 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	if h.Restore == "" {
 		return nil
 	}
-	if h.restore.file, err = backup.Abs(h.Restore); err != nil {
+	if h.restore.place, err = backup.Abs(h.Restore); err != nil {
 		return err
 	}
 
-	if origin := h.restoredFrom(ctx); origin == h.restore.file || backup.DestinationOf(origin) == h.restore.file {
-		h.restore.file = origin
-		h.restore.done = true
-		h.warn("This installation was already restored from that backup, and is NOT restored again. " +
-			"To repeat the restore, first run: systemctl stop keyward")
-	}
+	origin := h.restoredFrom(ctx, h.restore.place)
+	h.restore.file = cmp.Or(origin, h.restore.place)
+	h.restore.done = origin != ""
 	h.restore.replaces = h.existing && !h.restore.done && !exists(h.data.Path(installation.RestoringFile))
 	h.existing = h.restore.done
 	if h.restore.replaces {
 		h.announceReplacement()
 	}
 
-	err = h.makeReadable(ctx)
-	if h.restore.done && errors.Is(err, os.ErrNotExist) {
-		return &Error{
-			fmt.Errorf("this installation was already restored from %s, which no longer exists", h.restore.file),
-			"to replace the installation with another backup, specify that file; otherwise omit --restore",
-		}
+	if err := h.requireReadable(ctx); err != nil {
+		return err
 	}
+	report, err := h.openBackup(ctx)
 	if err != nil {
-		return err
-	}
-	if err := h.askRecoveryPassphrase(ctx); err != nil {
-		return err
-	}
-
-	from := h.source()
-	if err := h.service.Run(func() error { return h.ChooseBackup(&from) }); err != nil {
-		return explainPassphrase(err)
-	}
-	report, err := h.examineBackup(ctx, from)
-	if err != nil {
-		return err
-	}
-
-	if h.restore.shared == "" {
-		h.restore.file = from.File
+		return h.withGivenConfig(err)
 	}
 	h.restore.report = report
 	h.restore.settings = report.Settings.Portable(h.Schema)
+
+	h.warnOfBackup(report)
+	return nil
+}
+
+// requireReadable accepts a directory in which the backup of an earlier restore has expired.
+func (h *host) requireReadable(ctx context.Context) error {
+	err := h.makeReadable(ctx)
+	if !h.restore.done || !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if backup.IsDirectory(h.restore.place) {
+		return nil
+	}
+
+	return &Error{
+		fmt.Errorf("this installation was already restored from %s, which no longer exists", h.restore.file),
+		"to replace the installation with another backup, specify that file; otherwise omit --restore",
+	}
+}
+
+// openBackup verifies the backup with the recovery passphrase, and asks again for a mistyped one.
+func (h *host) openBackup(ctx context.Context) (*backup.Report, error) {
+	verify := h.verifyChoice
+	if h.restore.done {
+		verify = h.verifyRepetition
+	}
+
+	for attempt := 1; ; attempt++ {
+		if err := h.askRecoveryPassphrase(ctx); err != nil {
+			return nil, err
+		}
+
+		report, err := verify(ctx)
+		if h.PassphraseFile != "" || attempt == maxAttempts || !backup.IsMistyped(h.passphrase.text, err) {
+			return report, err
+		}
+
+		h.passphrase.text.Wipe()
+		h.printf("That passphrase does not decrypt the backup. Check your paper, including hyphens and spaces.\n")
+	}
+}
+
+// verifyChoice chooses the backup of a new restore, and verifies it.
+func (h *host) verifyChoice(ctx context.Context) (*backup.Report, error) {
+	p := &h.restore
+
+	from := h.source()
+	if err := h.service.Run(func() error { return h.ChooseBackup(&from) }); err != nil {
+		return nil, explainPassphrase(err)
+	}
+	if p.shared == "" {
+		from.Place = from.File
+	}
+
+	report, err := h.examineBackup(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+
+	p.file = from.Place
+	p.verified = from.Place
+	p.leftBehind = report.LeftBehind
+	return report, nil
+}
+
+// warnOfBackup adds what the installation is going to lack to the plan.
+func (h *host) warnOfBackup(report *backup.Report) {
+	if h.restore.done {
+		h.warn("This installation was already restored from %s, and is NOT restored again. "+
+			"To roll it back, %s", h.restore.file, h.forgetOriginHint())
+		h.warnings = append(h.warnings, h.describeLeftBehind()...)
+		return
+	}
 
 	if report.Settings == nil {
 		h.warn("The backup contains no settings. Supply the original's with --name and --config.")
@@ -108,18 +163,12 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 		h.warn("The file is intact, but the installation had problems when it was backed up:%s\n"+
 			"Restore it anyway to get the newest keys. Keep the older backups and disks for the repair.", list(found))
 	}
-	if history := report.History; history != nil && h.restore.shared != "" {
-		h.warn("This continuous backup has no audit events. To add those of a full backup, %s.", h.readableHint())
-	} else if history != nil {
-		for _, warning := range history.Warnings {
-			h.warn("%v", warning)
-		}
-		h.warn("%v", history)
-	}
+
+	h.warnings = append(h.warnings, h.describeEvents(report.History, report.EventsSince)...)
+	h.warnings = append(h.warnings, h.describeLeftBehind()...)
 	if h.restore.replaces {
 		h.warnOfLostKeys(report.Undone)
 	}
-	return nil
 }
 
 // examineBackup verifies the backup, and compares it with the installation that it replaces.
@@ -153,34 +202,6 @@ func explainPassphrase(err error) error {
 		"type it exactly as it was shown, including hyphens and spaces; " +
 			"if it was changed, use the one from the time of this backup",
 	}
-}
-
-// restoredFrom returns the backup of an earlier restore whose result is serving, or has not reached
-// its first backup yet. Repeating the command must not roll that installation back.
-func (h *host) restoredFrom(ctx context.Context) string {
-	origin, err := h.readSecret(h.data.Path(originFile))
-	if err != nil || !h.existing || exists(h.data.Path(installation.RestoringFile)) {
-		return ""
-	}
-
-	if !h.service.Active && !h.awaitsFirstBackup(ctx) {
-		return ""
-	}
-	return string(origin.Expose())
-}
-
-// awaitsFirstBackup reports whether the backup history has nothing but the restored file.
-func (h *host) awaitsFirstBackup(ctx context.Context) bool {
-	var history []string
-	err := h.service.Run(func() error {
-		i, err := installation.Open(ctx, h.service.Installation(), installation.Options{Mode: installation.Read})
-		if err != nil {
-			return err
-		}
-		history, err = i.BackupFiles(ctx)
-		return errors.Join(err, i.Close())
-	})
-	return err == nil && len(history) <= 1
 }
 
 // makeReadable copies a backup file that the service's user cannot read, such as one in /root.
@@ -298,13 +319,13 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 
 	var restored backup.Restored
 	err := h.service.Run(func() (err error) {
-		// With this file, the restore tolerates originFile and the old data in a mount point.
+		// With this file, the restore tolerates those of recordOrigin, and the old data in a mount point.
 		if restoring := h.data.Path(installation.RestoringFile); !exists(restoring) {
 			if err := durable.WriteFile(restoring, nil); err != nil {
 				return err
 			}
 		}
-		if err := durable.WriteFile(h.data.Path(originFile), []byte(h.restore.file)); err != nil {
+		if err := h.recordOrigin(); err != nil {
 			return err
 		}
 
@@ -318,9 +339,9 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 	for _, warning := range restored.Warnings {
 		h.printf("warning: %v\n", warning)
 	}
-	if planned := h.restore.report.History; planned != nil && planned.File != restored.History.File {
-		h.printf("warning: %v %v\n", restored.History, errors.Join(restored.History.Warnings...))
-	}
+	h.restore.leftBehind = restored.LeftBehind // the destination may have changed since the plan
+	h.restore.events = h.describeEvents(restored.History, restored.EventsSince)
+
 	for _, seal := range restored.DroppedSeals {
 		if !seal.Opener {
 			h.printf("note: this host has its own seals, so the original's seal %v is not used\n", seal)

@@ -46,6 +46,8 @@ type Options struct {
 	Schema settings.Schema
 	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
 	ChooseBackup func(*backup.Restoration) error
+	// DescribeLeftBehind returns a line for each file.
+	DescribeLeftBehind func(backup.LeftBehind) []string
 }
 
 // Terminal asks the operator questions.
@@ -95,43 +97,47 @@ type skipped string
 
 func (s skipped) Error() string { return string(s) }
 
-// Run sets up the service.
-func Run(ctx context.Context, options Options) (err error) {
+// Run sets up the service. After a restore, it returns the result, which the caller prints last.
+func Run(ctx context.Context, options Options) (result string, err error) {
 	lock, err := lockHost()
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 
 	if err := hardening.Process(); err != nil {
-		return err
+		return "", err
 	}
 
 	h := &host{Options: options}
 	defer func() { err = errors.Join(err, h.restore.close(), h.destination.close()) }()
 	defer func() { h.passphrase.text.Wipe() }()
 	if h.ChangePassphrase {
-		return h.changePassphrase(ctx)
+		return "", h.changePassphrase(ctx)
 	}
 	if h.Node {
-		return h.runNode(ctx)
+		return "", h.runNode(ctx)
 	}
 
 	if err := h.plan(ctx); err != nil {
-		return h.rejectPlan(ctx, err, "Nothing was changed")
+		return "", h.rejectPlan(ctx, err, "Nothing was changed")
 	}
 
 	for _, step := range h.steps() {
 		if err := h.apply(ctx, step); err != nil {
-			return err
+			return "", err
 		}
 	}
-	return h.printNextSteps()
+
+	if err := h.printNextSteps(); err != nil || h.Restore == "" {
+		return "", err
+	}
+	return h.restoreResult()
 }
 
 func (h *host) plan(ctx context.Context) error {
 	for _, stage := range []func(context.Context) error{
-		h.checkHost, h.planDestination, h.checkBackupDirectory, h.planRestore, h.checkFormerNodes,
+		h.checkHost, h.planDestination, h.checkDestination, h.planRestore, h.checkFormerNodes,
 		h.askNames, h.planSettings, h.planSeal,
 		h.checkSettings, h.checkPort, h.checkDatabase, h.checkDatabaseChange,
 		h.planPassphrase, h.confirm, h.askPassphrase,
@@ -159,6 +165,10 @@ func (h *host) steps() []step {
 	steps = append(steps, step{"service", h.startService}, step{"passphrase", h.addPassphrase})
 	if h.Admin != "" {
 		steps = append(steps, step{"administrator", h.handOver})
+	}
+
+	if h.destination.unusable != nil {
+		return append(steps, step{"backup", skipBackups})
 	}
 
 	steps = append(steps, step{"backup", h.backUp}, step{"backup timer", h.startTimer})
