@@ -112,6 +112,10 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err := w.checkTarget(ctx); err != nil {
 		return Written{}, err
 	}
+	var mount mountWatch
+	if err := mount.check(w.directory()); err != nil {
+		return Written{}, err
+	}
 	seals, err := w.seals(ctx)
 	if err != nil {
 		return Written{}, err
@@ -165,6 +169,9 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	w.savedFiles = w.readAuxiliary(savedDirs...)
 	if !w.continuous() {
 		w.earlierLogs = w.readAuxiliary(HsmLogsDir)
+	}
+	if err := mount.check(w.directory()); err != nil { // copying the database may have taken long
+		return Written{}, err
 	}
 	w.root = seals.Key()
 	err = w.writeFile(ctx, seals)

@@ -97,7 +97,7 @@ func (o *original) readDirectory(ctx context.Context, dir installation.Dir) erro
 	case url != "":
 		err = o.readPostgres(ctx, url)
 	default:
-		err = sqlite.Inspect(dir.Path(installation.SQLiteFile), func(db *sql.DB) (err error) { // unlike other readers, it leaves a damaged log as it is
+		err = sqlite.Inspect(dir.Path(installation.SQLiteFile), func(db *sql.DB) (err error) {
 			o.resources, err = sqlstore.New(sqlstore.Config{Read: db, Dialect: sqlite.Dialect}).Resources(ctx)
 			return err
 		})
