@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,7 @@ func BenchmarkContinuous(b *testing.B) {
 			t := newTarget(b, i, false) // creates the last key
 
 			measureSingleKey(b, t, n)
+			measureConstantChanges(b, t)
 			measureConstantCreation(b, t, n+1)
 			b.ReportMetric(0, "ns/op")
 		})
@@ -59,6 +61,39 @@ func measureSingleKey(b *testing.B, t *target, existing int) {
 	job.stop()
 
 	b.ReportMetric(file.finished.Sub(created).Seconds(), "s-single-key")
+}
+
+// measureConstantChanges reports the CPU time of the job and the server, as a share of one core,
+// and the worst recovery point of a change without new key material.
+func measureConstantChanges(b *testing.B, t *target) {
+	ctx, cancel := context.WithCancel(b.Context())
+	var changing sync.WaitGroup
+	defer changing.Wait()
+	defer cancel()
+
+	changing.Go(func() {
+		for client := t.KMS(); delay.Sleep(ctx, keyInterval); {
+			in := kms.UpdateKeyDescriptionInput{KeyId: &t.key, Description: new(time.Now().String())}
+			if _, err := client.UpdateKeyDescription(b.Context(), &in); err != nil {
+				b.Error(err)
+			}
+		}
+	})
+
+	job := startBackupJob(b, t)
+	defer job.stop()
+	pids := []int{t.PID(), job.pid}
+
+	job.next()
+	first := job.next()
+	before := cpuTime(b, pids)
+	second := job.next()
+	used := cpuTime(b, pids) - before
+
+	// The file's name has the time at which its backup began.
+	began := must.Get(time.Parse("20060102T150405Z", strings.Split(filepath.Base(first.path), "-")[2]))
+	b.ReportMetric(second.finished.Sub(began).Seconds(), "s-worst-change")
+	b.ReportMetric(used.Seconds()/second.finished.Sub(first.finished).Seconds(), "cores-changes")
 }
 
 func measureConstantCreation(b *testing.B, t *target, existing int) {
@@ -141,6 +176,7 @@ type backupJob struct {
 	dir   string
 	files chan backupFile
 	stop  func()
+	pid   int
 }
 
 type backupFile struct {
@@ -159,6 +195,7 @@ func startBackupJob(b *testing.B, t *target) *backupJob {
 	command.Stderr = logs.Capture(b, "the continuous backup")
 	lines := bufio.NewScanner(must.Value(command.StdoutPipe())(b))
 	start(b, command)
+	j.pid = command.Process.Pid
 
 	go func() {
 		for lines.Scan() {
