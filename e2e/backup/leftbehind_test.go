@@ -70,9 +70,9 @@ func TestRestoreReportsNewerBackups(t *testing.T) {
 			d := newDestination(startExposure(t, "--empty"), server)
 
 			first := d.sh(d.backupCommand())
-			d.runOnce(1)
+			d.runOnce()
 			apitest.CreateKey(t, d.Installation)
-			continuous := d.runOnce(2)
+			continuous := d.runOnce()
 
 			d.wantLeftBehind(first, []listedBackup{{continuous, 1}}, nil, nil)
 			d.wantLeftBehind(continuous, nil, nil, nil)
@@ -147,7 +147,7 @@ func TestCorruptedFullBackup(t *testing.T) {
 	full := d.sh(d.backupCommand())
 	d.Await("the next second", laterSecond())
 	sealed := apitest.EncryptText(t, d.Installation, apitest.CreateKey(t, d.Installation))
-	continuous := d.runOnce(1)
+	continuous := d.runOnce()
 
 	if got := d.check(d.to); got.Status != 0 {
 		t.Fatalf("the intact directory: %+v", got)
@@ -212,7 +212,7 @@ func TestOlderFileSample(t *testing.T) {
 	for range 4 {
 		apitest.CreateKey(t, d.Installation)
 	}
-	d.runOnce(1)
+	d.runOnce()
 
 	script := keywardtest.Script(keywardtest.Blocks(t, page, "restore-older", "sh"))
 	script = strings.NewReplacer("/mnt/backups/FILE", full, "backup-passphrase", "paper").Replace(script)
