@@ -27,7 +27,7 @@ import (
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
 	To             string  `help:"The backup file to write, or a directory or s3://BUCKET/PREFIX in which to create a timestamped file. Optional if keyward runs as the installed systemd service." absent:"the service's nightly backup destination" placeholder:"PATH" s3:""`
-	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each new key, and within an hour after other changes. The files go to the subdirectory \"continuous\"."`
+	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each change. The files go to the subdirectory \"continuous\"."`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal is a TPM or a file in the data directory, unless the installation also has a recovery passphrase, a PKCS #11 seal or a KMS seal." placeholder:"FILE"`
 	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
