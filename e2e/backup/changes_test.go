@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/backup"
@@ -125,6 +126,23 @@ func TestEveryTableOfNodesCountsAsSaved(t *testing.T) {
 
 	d.startJob()
 	d.awaitSaved()
+}
+
+// TestRotationAndSessionsLeaveNothingUnsaved asks as the console does, without a scan of its own.
+func TestRotationAndSessionsLeaveNothingUnsaved(t *testing.T) {
+	t.Parallel()
+	c := startExposure(t, "--empty")
+
+	c.Shell(t.TempDir(), "keyward admin rotate-root-key", "")
+	c.backUp(1)
+	c.Await("no unsaved changes", func() bool { return !c.showsChanges() })
+
+	for range 20 {
+		must.Get(sts.NewFromConfig(c.Config()).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{}))
+		if c.showsChanges() {
+			t.Fatal("a session counts as a change")
+		}
+	}
 }
 
 func TestHSMUserIsBackedUp(t *testing.T) {

@@ -55,10 +55,11 @@ func (j *Job) checkFiles(ctx context.Context, o observation) error {
 
 	found, err := j.findFiles(ctx, o)
 	w.doubtful = err != nil || found.newest == ""
-	if err != nil { // the next backup reports the cause to the doctor
+	if err != nil { // if the cause lasts, the next backup fails and reports it
 		return fmt.Errorf("looking for the newest backup: %w", err)
 	}
 	if w.doubtful && w.own.Path != "" {
+		j.retention = retention{} // its cache assumes that files keep their contents
 		j.warn(fmt.Errorf("%s is missing or truncated, so another backup will be written", w.own.Path))
 	}
 

@@ -104,8 +104,7 @@ func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, ke
 		older := func(f *retained) bool { return f.record.Lineage == nil || !f.record.Lineage.includes(file.record.ID) }
 		expired := keep > 0 && len(full) == keep && !slices.ContainsFunc(full, older)
 
-		outdated := n >= keptContinuous && (expired || p.isRedundant(ctx, file, covered))
-		if outdated && !undo[path] {
+		if n >= keptContinuous && !undo[path] && (expired || p.isRedundant(ctx, file, covered)) {
 			if err := p.storage.remove(ctx, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				for _, older := range paths[n+1:] { // if no deletion ever works, the cache must not grow
 					delete(p.files, older)

@@ -18,7 +18,8 @@ const (
 	minRetry           = 5 * time.Second
 	maxRetry           = time.Minute
 	minIncompleteRetry = time.Minute
-	maxIncompleteRetry = time.Hour // each attempt leaves a file
+	maxIncompleteRetry = time.Hour       // each attempt leaves a file
+	incompleteRest     = 5 * time.Minute // likewise
 	maxExposedRetry    = 5 * time.Minute
 )
 
@@ -80,27 +81,20 @@ func (s *schedule) due(now time.Time, v version) bool {
 	}
 
 	settled := func(since time.Time) bool {
-		return now.Sub(s.changed) >= quietTime || now.Sub(since) >= changeDelay
+		return !since.IsZero() && (now.Sub(s.changed) >= quietTime || now.Sub(since) >= changeDelay)
 	}
+	rested := !now.Before(s.restedAt)
 
 	switch {
 	case now.Before(s.pausedUntil):
 		return false
 	case !s.current && !now.Before(s.retry):
 		return true
-	case !s.materialSince.IsZero():
-		return settled(s.materialSince) || s.stateDue(now, settled)
-	case !s.stateSince.IsZero():
-		return s.stateDue(now, settled)
+	case !s.materialSince.IsZero() || !s.stateSince.IsZero():
+		return settled(s.materialSince) || rested && settled(s.stateSince)
 	default:
-		return v.exposed && !now.Before(s.retry) && !now.Before(s.restedAt)
+		return v.exposed && rested && !now.Before(s.retry)
 	}
-}
-
-// stateDue reports whether changes other than key material are due. While backups are incomplete,
-// they wait for the next retry, because retention removes none of those files.
-func (s *schedule) stateDue(now time.Time, settled func(since time.Time) bool) bool {
-	return s.current && !s.stateSince.IsZero() && !now.Before(s.restedAt) && settled(s.stateSince)
 }
 
 // finish records an attempt. v was observed before it began.
@@ -131,8 +125,13 @@ func (s *schedule) finish(now time.Time, e effort, v version, result outcome) {
 	s.stateSince = time.Time{}
 
 	s.pausedUntil = now.Add(s.pause(e.took))
-	s.restedAt = now.Add(restFactor * e.cpu)
 	s.last = e
+
+	rest := restFactor * e.cpu
+	if result == incomplete {
+		rest = max(rest, incompleteRest)
+	}
+	s.restedAt = now.Add(rest)
 }
 
 // pause uses the shorter of two durations, so that a destination that hung once causes no long pause.
@@ -148,9 +147,10 @@ func (s *schedule) attempted() bool { return !s.retry.IsZero() }
 func (s *schedule) repeat() { s.current = false }
 
 // delay returns diagnosis.BackupStatus.Delay. In the worst case, a change just misses one backup,
-// and then waits for the pause and the next backup.
+// and then waits for the pause and the next backup. It uses CPU time, so that a destination that
+// hung once does not postpone the alert.
 func (s *schedule) delay() time.Duration {
-	worst := 2*s.last.took + restFactor*s.last.cpu
+	worst := (restFactor + 2) * s.last.cpu
 	if worst <= recoveryPoint {
 		return 0
 	}

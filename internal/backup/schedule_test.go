@@ -48,7 +48,7 @@ func TestSchedule(t *testing.T) {
 		},
 		"changes during a lasting problem": {
 			version: newState, failure: incomplete, failsUntil: 7200,
-			length: 1000, want: []int{0, 60, 180, 420, 900},
+			length: 1100, want: []int{0, 60, 180, 420, 720, 1020},
 		},
 		"outage": {
 			version: unchanged, failure: notWritten, failsUntil: 150,
@@ -93,7 +93,7 @@ func TestScheduleReportsDelay(t *testing.T) {
 		54 * time.Second: 9 * time.Minute,
 	} {
 		var s schedule
-		s.finish(time.Now(), effort{took: took, cpu: took}, version{}, complete)
+		s.finish(time.Now(), effort{took: time.Hour, cpu: took}, version{}, complete)
 
 		if got := s.delay(); got != want {
 			t.Errorf("backups that take %v report a delay of %v, want %v", took, got, want)

@@ -26,6 +26,9 @@ type Exposure struct {
 	Continuous bool   `json:",omitempty"`
 	Error      string `json:",omitempty"`
 
+	// Paused is set if the doctor has not asked the job, because the installation is closed.
+	Paused bool `json:"-"`
+
 	// BackupStatus is stored separately, because a node of 0.8.0 would drop it.
 	BackupStatus `json:"-"`
 }
@@ -103,5 +106,5 @@ func (e Exposure) Behind(now time.Time) bool {
 // Saved reports whether a restore from the continuous backup job's destination would lose nothing
 // but sessions and audit events.
 func (e Exposure) Saved(now time.Time) bool {
-	return e.Continuous && e.Error == "" && e.UnsavedSince().IsZero() && e.FileConfirmed(now)
+	return e.Continuous && !e.Paused && e.Error == "" && e.UnsavedSince().IsZero() && e.FileConfirmed(now)
 }

@@ -79,6 +79,8 @@ func (f InstallationFacts) checkContinuousBackups() []Check {
 			"the last continuous backup failed: "+e.errorLine())
 	case unsaved != "":
 		c = remark(CheckExposure, unsaved+e.describeDelay())
+	case e.Paused:
+		c = remark(CheckExposure, "continuous backups are paused while the installation is closed")
 	case !e.Saved(now):
 		c = unchecked(CheckExposure, "whether the newest backup still exists, because the continuous "+
 			"backup job is not responding; check journalctl --unit "+f.continuousUnit())

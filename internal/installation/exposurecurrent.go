@@ -128,6 +128,12 @@ func (t *ExposureTracker) Verify(ctx context.Context) (diagnosis.Exposure, error
 		return e, err // the job's answer could not make it a success
 	}
 
+	closed, err := t.ClosedSince(ctx)
+	if err != nil || closed != "" {
+		e.Paused = true
+		return e, err
+	}
+
 	answered := t.askJob(ctx)
 	e, err = t.current(ctx, true)
 	if !answered {

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm/hosts"
+	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/life"
 	"keyward/internal/storage/sqlstore"
@@ -68,9 +70,11 @@ func sumOfIDs(all []sqlstore.KeyMaterial) (sum sqlstore.Fingerprint) {
 type pacedScan struct {
 	current atomic.Bool
 	next    time.Time
+	took    time.Duration
 }
 
 // run calls scan if it is due. The next scan waits for factor times its duration, up to maxPause.
+// The shorter of the last two durations counts, so that one stall does not hide changes for minutes.
 func (p *pacedScan) run(factor int, maxPause time.Duration, scan func() error) error {
 	start := time.Now()
 	if start.Before(p.next) || p.current.Swap(true) && start.Sub(p.next) < rescanInterval {
@@ -78,11 +82,16 @@ func (p *pacedScan) run(factor int, maxPause time.Duration, scan func() error) e
 	}
 
 	err := scan()
+	took := time.Since(start)
 	if err != nil {
 		p.current.Store(false)
+		p.next = time.Now().Add(took)
+		return err
 	}
-	p.next = time.Now().Add(min(time.Duration(factor)*time.Since(start), maxPause))
-	return err
+
+	p.next = time.Now().Add(min(time.Duration(factor)*min(took, p.took), maxPause))
+	p.took = took
+	return nil
 }
 
 // Changed notes that a record was replaced (sqlstore.Config.Changed). It does not block.
@@ -96,7 +105,11 @@ func (s *ExposureScanner) Changed(kind, ref string) {
 	case sqlstore.SettingKind:
 		if ref == savedSetting || ref == ExposureSetting {
 			s.recount.Store(true)
-		} else if isConfiguration(ref) {
+		} else if isConfiguration(ref) || ref == sqlstore.RotationSetting { // which re-encrypts rows
+			s.stateScan.current.Store(false)
+		}
+	case identity.CacheKind:
+		if !strings.HasPrefix(ref, identity.SessionPrefix) {
 			s.stateScan.current.Store(false)
 		}
 	case sqlstore.AnyKind:
@@ -129,12 +142,13 @@ func (s *ExposureScanner) noteKey(ref string) {
 	s.changedKeys[key] = true
 }
 
-// scan repeats the scans that are due. A thorough one also calls every cluster, and does not
-// postpone the scan of the small tables. A failed scan keeps its previous result, so that other
+// scan repeats the scans that are due. A thorough one also calls every cluster, and always
+// scans the small tables. A failed scan keeps its previous result, so that other
 // changes are still noticed.
 func (s *ExposureScanner) scan(ctx context.Context, t *ExposureTracker, thorough bool) contents {
 	if thorough {
-		s.stateScan.next = time.Now()
+		s.stateScan.current.Store(false)
+		s.stateScan.next = time.Time{}
 	}
 	s.checkChangedKeys(ctx, t)
 

@@ -12,6 +12,7 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -160,7 +161,11 @@ func (t *ExposureTracker) counts(ctx context.Context, b operator.BackupRef, file
 	if err != nil || len(runs.Places) == 0 {
 		return false, err
 	}
-	return path.Dir(file.Path) == path.Dir(runs.Places[len(runs.Places)-1].Place), nil
+	job := runs.Places[len(runs.Places)-1]
+
+	// On nodes, the same path may be a different directory on each host.
+	sameHost := t.Node == nil || bucket.IsURL(file.Path) || file.Machine == job.Machine
+	return sameHost && path.Dir(file.Path) == path.Dir(job.Place), nil
 }
 
 func (t *ExposureTracker) markSaved(ctx context.Context, backup snapshot, file diagnosis.StoredFile) error {

@@ -18,7 +18,7 @@ var (
 )
 
 // AddSealChecks registers the metrics of seals and backups. own returns this process's last check, and all the facts of the whole installation.
-// A scrape makes no check.
+// A scrape tests no seal.
 func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context.Context) (diagnosis.InstallationFacts, error)) {
 	described := []*prometheus.Desc{startUnlocks, backupOpens, foundDamage}
 	described = append(described, exposureMetrics...)
