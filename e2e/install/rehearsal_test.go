@@ -113,7 +113,9 @@ func TestRestoreWithReadOnlyAccess(t *testing.T) {
 		for unit in keyward-backup.timer keyward-continuous-backup; do
 			if systemctl is-active --quiet $unit; then false; fi
 		done`
-	const hasBackupJobs = "\nsystemctl is-active keyward-backup.timer; systemctl is-active keyward-continuous-backup"
+	const hasBackupJobs = `
+		systemctl is-active keyward-backup.timer
+		systemctl is-active keyward-continuous-backup`
 
 	t.Run("directory", func(t *testing.T) {
 		h := newUnpackagedHost(t, newNetwork(t))

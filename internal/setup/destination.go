@@ -132,7 +132,8 @@ func (h *host) describeMissingBackups() string {
 		url = h.sourceDirectory()
 	}
 
-	return text + "To start them, specify a bucket with credentials that can write, or a writable directory:\n" +
+	return text +
+		"To start them, specify a bucket with credentials that can write, or a writable directory:\n" +
 		"  " + terminal.Command("keyward", "setup", "--backup-to", url, "--s3-config", "FILE") + "\n" +
 		"  keyward setup --backup-to DIR"
 }

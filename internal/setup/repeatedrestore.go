@@ -188,7 +188,8 @@ func (h *host) rejectRepetition(lacking backup.LeftBehind, problem string) error
 }
 
 func (h *host) forgetOriginHint() string {
-	return "run:\n  " + terminal.Command("rm", h.data.Path(originFile)) + " && " + h.restoreCommand(h.restore.place)
+	forget := terminal.Command("rm", h.data.Path(originFile))
+	return "run:\n  " + forget + " && " + h.restoreCommand(h.restore.place)
 }
 
 // restoreCommand has the flags of this run that concern the backups. The host has the settings.

@@ -120,7 +120,8 @@ func (h *host) openBackup(ctx context.Context) (*backup.Report, error) {
 		}
 
 		h.passphrase.text.Wipe()
-		h.printf("That passphrase does not decrypt the backup. Check your paper, including hyphens and spaces.\n")
+		h.printf("That passphrase does not decrypt the backup. " +
+			"Check your paper, including hyphens and spaces.\n")
 	}
 }
 

@@ -53,8 +53,8 @@ func (h *host) describeLeftBehind() []string {
 		warnings[n] = h.givenConfigIn(warnings[n])
 	}
 
-	if len(left.Newer) > 0 {
-		warnings[len(warnings)-1] += "\nTo restore it instead: " + h.restoreCommand(left.Newer[len(left.Newer)-1].Path)
+	if len(left.Newer) == 1 { // it has the last line
+		warnings[len(warnings)-1] += "\nTo restore it instead: " + h.restoreCommand(left.Newer[0].Path)
 	}
 	return warnings
 }
