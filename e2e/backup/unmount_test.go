@@ -1,21 +1,25 @@
-//go:build long && linux
+//go:build long
 
 package backup
 
 import (
 	"os"
-	"syscall"
 	"testing"
-	"time"
 
-	"keyward/internal/api/operatorclient"
-	"keyward/internal/backup"
-	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
-	"keyward/internal/keywardtest/must"
 )
 
-// TestUnmountDuringBackup requires that no file lands in the directory under the mount point.
+// unmountDuringBackup pauses the backup with a named pipe, from which it reads its passphrase.
+const unmountDuringBackup = `
+mount -t tmpfs tmpfs backups
+mkfifo -m 0600 paper
+keyward admin backup --to backups --passphrase-file paper &
+
+{ umount backups; openssl rand -hex 16; } >paper
+if wait $!; then echo "the backup has succeeded" >&2; exit 1; fi
+test -z "$(ls -A backups)"
+`
+
 func TestUnmountDuringBackup(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
@@ -23,26 +27,5 @@ func TestUnmountDuringBackup(t *testing.T) {
 	}
 
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	dir := t.TempDir()
-	i.Shell(dir, "umask 077; openssl rand -hex 16 >paper", "")
-
-	to := t.TempDir()
-	must.Do(t, syscall.Mount("tmpfs", to, "tmpfs", 0, ""))
-	unmount := func() { _ = syscall.Unmount(to, syscall.MNT_DETACH) } // it is called twice
-	t.Cleanup(unmount)
-
-	_, err := backup.Write(t.Context(), backup.Request{
-		Config: installation.Config{Data: i.Data, Progress: func(step string, _ time.Duration) {
-			if step == "copying the database" {
-				unmount()
-			}
-		}},
-		To:             to,
-		PassphraseFile: dir + "/paper",
-		Call:           operatorclient.New(i.Config()).Call,
-	})
-
-	if files := must.Get(os.ReadDir(to)); err == nil || len(files) > 0 {
-		t.Errorf("got %v, and the files %v", err, files)
-	}
+	i.Shell(t.TempDir(), "mkdir backups; unshare --mount bash -eu", unmountDuringBackup)
 }
