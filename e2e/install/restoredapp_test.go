@@ -16,7 +16,11 @@ import (
 const applicationFunctions = `
 source /var/lib/keyward/env
 as() (read -r AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY <"$1.key"; "${@:2}")
-decrypt() { aws kms decrypt --key-id "$1" --ciphertext-blob "$(cat "$2")"; }
+encrypt() {
+	aws kms encrypt --key-id "$1" --plaintext fileb:///etc/os-release \
+		--query CiphertextBlob --output text | base64 -d >"$2"
+}
+decrypt() { aws kms decrypt --key-id "$1" --ciphertext-blob "fileb://$2" --query KeyId; }
 
 await_saved() {
 	SECONDS=0
@@ -31,13 +35,13 @@ await_saved() {
 // addLeaver gives access to a user whom the backups then know.
 const addLeaver = `
 old=$(aws kms create-key --query KeyMetadata.Arn --output text); echo "$old" >old.key
-aws kms encrypt --key-id "$old" --plaintext c2VjcmV0 --query CiphertextBlob --output text >old.txt
+encrypt "$old" old.bin
 
 user=$(aws iam create-user --user-name leaver --query User.Arn --output text)
 aws kms create-grant --key-id "$old" --grantee-principal "$user" --operations Decrypt >/dev/null
 aws iam create-access-key --user-name leaver \
 	--query 'AccessKey.[AccessKeyId,SecretAccessKey]' --output text >leaver.key
-as leaver decrypt "$old" old.txt >/dev/null
+as leaver decrypt "$old" old.bin >/dev/null
 await_saved
 `
 
@@ -51,15 +55,14 @@ func TestRestoreBringsBackTheApplication(t *testing.T) {
 	first.sh(saveConfig + unattendedSetup + " --backup-to s3://backups/keyward --s3-config s3.env")
 	t.Log(first.sh(applicationFunctions + addLeaver + "{\n" + guide + `
 		} | tail -n 1 >payroll.key
-		as payroll aws kms encrypt --key-id alias/payroll --plaintext c2VjcmV0 \
-			--query CiphertextBlob --output text >salary.txt
+		as payroll encrypt alias/payroll salary.bin
 		await_saved
 
 		aws iam delete-access-key --user-name leaver --access-key-id "$(cut -f 1 leaver.key)"
 		await_saved`))
 
 	first.sh(`systemctl kill --signal=KILL keyward-continuous-backup keyward; systemctl stop keyward
-		tar -cf clients.tar {payroll,leaver,old}.key {salary,old}.txt`)
+		tar -cf clients.tar {payroll,leaver,old}.key {salary,old}.bin`)
 	first.stop()
 
 	second := newHost(t, network, writePaper)
@@ -67,9 +70,9 @@ func TestRestoreBringsBackTheApplication(t *testing.T) {
 	t.Log(second.sh(saveConfig + unattendedSetup + " --restore s3://backups/keyward --s3-config s3.env"))
 
 	t.Log(second.sh(applicationFunctions + `tar -xf clients.tar
-		as payroll decrypt alias/payroll salary.txt
-		decrypt "$(cat old.key)" old.txt
+		as payroll decrypt alias/payroll salary.bin
+		decrypt "$(cat old.key)" old.bin
 
-		if as leaver decrypt "$(cat old.key)" old.txt 2>error; then false; fi
+		if as leaver decrypt "$(cat old.key)" old.bin 2>error; then false; fi
 		grep UnrecognizedClientException error`))
 }
