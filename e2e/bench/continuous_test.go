@@ -84,7 +84,6 @@ func measureConstantChanges(b *testing.B, t *target) {
 	defer job.stop()
 	pids := []int{t.PID(), job.pid}
 
-	job.next()
 	first := job.next()
 	before := cpuTime(b, pids)
 	second := job.next()
