@@ -62,7 +62,7 @@ func TestExternalKeyStore(t *testing.T) {
 	fails("requires the example key store", "start", "disconnected")
 
 	for _, c := range []struct{ situation, finding, repair string }{
-		{"external-disconnected", "disconnected", "aws kms connect-custom-key-store"},
+		{"external-disconnected", "disconnected", "keyward key-store connect"},
 		{"external-kms-key-disabled", "key-disabled", "aws kms enable-key"},
 	} {
 		s.must("start", c.situation)

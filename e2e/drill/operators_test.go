@@ -123,6 +123,15 @@ as() { CLOUDHSM_ROLE=$1 CLOUDHSM_PIN=$2 keyward cloudhsm-cli --cluster-id $CLUST
 as admin "admin:$ADMIN" user create --username auditor --role crypto-user --password auditor12
 as crypto-user auditor:auditor12 key generate-symmetric aes --key-length-bytes 32 \
   --label arn:aws:kms:us-east-1:111122223333:key/0987dcba-09fe-87dc-65ba-ab0987654321`},
+	{"admin has MFA", "invalid-credentials", `
+openssl genrsa -out admin.key 2048
+openssl rsa -in admin.key -pubout -out admin.pub
+{
+  until grep -qs unsigned mfa.json; do sleep 0.1; done
+  keyward key-store sign mfa.json --mfa --private-key admin.key >&2
+  printf '\nadmin.pub\n'
+} | CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$ADMIN keyward cloudhsm-cli --cluster-id $CLUSTER \
+  user change-mfa token-sign --username admin --role admin --token mfa.json --change-password "$ADMIN"`},
 	{"nobody knows the password of admin", "invalid-credentials", `
 CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$ADMIN keyward cloudhsm-cli --cluster-id $CLUSTER \
   user change-password --username admin --role admin --password forgotten1`},

@@ -73,10 +73,7 @@ func (s *Site) repairExternal(ctx context.Context) error {
 		return err
 	}
 	if store.ConnectionState != types.ConnectionStateTypeConnected {
-		if err := s.disconnect(ctx); err != nil {
-			return err
-		}
-		if err := s.connect(ctx); err != nil {
+		if err := s.cli.runProcedure(ctx, diagnosis.ProcedureConnect, s.Before.Store); err != nil {
 			return s.proxyFails(err)
 		}
 	}

@@ -70,7 +70,7 @@ func (s *Site) reconnect(ctx context.Context, calls ...call) error {
 		return err
 	}
 	plan := append([]call{{Operation: "user change-password"}}, calls...)
-	if err := s.follow(ctx, append(plan, call{"UpdateCustomKeyStore", input{KeyStorePassword: "$NEW"}})...); err != nil {
+	if err := s.follow(ctx, append(plan, call{Operation: "UpdateCustomKeyStore"})...); err != nil {
 		return err
 	}
 	return s.connect(ctx)

@@ -10,13 +10,10 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// changeMfa sets the password of kmsuser, and gives the user MFA or removes it.
+// changeMfa sets the password of kmsuser, and gives the user MFA.
 func changeMfa(ctx context.Context, r *repair, in input) error {
 	const command = "user change-mfa token-sign --username kmsuser --role crypto-user"
 	typed := []secret.Bytes{r.password, r.password}
-	if in.Deregister {
-		return r.cli.changeUser(ctx, in.ClusterId, line{text: command + " --deregister --change-quorum", typed: typed, option: "--change-password"})
-	}
 	user := r.cli.signer("kmsuser")
 	if err := os.Remove(user.file("token")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

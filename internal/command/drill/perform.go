@@ -2,9 +2,8 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
@@ -12,7 +11,6 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
-	"keyward/internal/diagnosis/performer"
 	"keyward/internal/operator"
 )
 
@@ -28,12 +26,12 @@ type repair struct {
 // performs maps the operations of plans and causes to functions that perform them and wait for the effect. They complete the
 // inputs, which causes leave out, and use package performer for the calls that the doctor makes too.
 var performs = map[string]func(context.Context, *repair, input) error{
-	"DisconnectCustomKeyStore": func(ctx context.Context, r *repair, _ input) error { return r.disconnect(ctx) },
-	"ConnectCustomKeyStore": func(ctx context.Context, r *repair, _ input) error {
-		if err := r.connect(ctx); !errors.As(err, new(performer.StateError)) {
-			return err
+	keyStoreCommand: func(ctx context.Context, r *repair, in input) error {
+		args := slices.Clone(in.Args)
+		if at := slices.Index(args, "$CLUSTER"); at >= 0 {
+			args[at] = r.cluster
 		}
-		return nil // the next diagnosis sees the failure
+		return r.cli.runProcedure(ctx, args...)
 	},
 	"UpdateCustomKeyStore": updateStore,
 	"CreateHsm": func(ctx context.Context, r *repair, in input) error {
@@ -52,10 +50,8 @@ var performs = map[string]func(context.Context, *repair, input) error{
 			}
 		}
 		c := diagnosis.AWSCall("cloudhsmv2", "CreateCluster", "HsmType", "hsm2m.medium", "Mode", "FIPS", "SourceBackupId", in.SourceBackupId, "SubnetIds", in.SubnetIds)
-		if r.cluster, err = r.create(ctx, c); err != nil {
-			return err
-		}
-		return r.cli.configureShell(ctx, r.cluster)
+		r.cluster, err = r.create(ctx, c)
+		return err
 	},
 	"RestoreBackup": func(ctx context.Context, r *repair, in input) error {
 		return r.clusters.restoreBackup(ctx, in.BackupId)
@@ -68,7 +64,6 @@ var performs = map[string]func(context.Context, *repair, input) error{
 	"RevokeSecurityGroupIngress":    func(ctx context.Context, r *repair, _ input) error { return r.vpc.cutGroup(ctx, r.before) },
 	"AuthorizeSecurityGroupIngress": openGroup("AuthorizeSecurityGroupIngress"),
 	"AuthorizeSecurityGroupEgress":  openGroup("AuthorizeSecurityGroupEgress"),
-	"user create":                   onKmsuser("user create"),
 	"user change-password":          onKmsuser("user change-password"),
 	"user delete":                   onKmsuser("user delete"),
 	"user change-mfa token-sign":    changeMfa,
@@ -76,23 +71,12 @@ var performs = map[string]func(context.Context, *repair, input) error{
 	"key delete": func(ctx context.Context, r *repair, in input) error {
 		return r.cli.mustShell(ctx, in.ClusterId, loginKmsuser(r.password), line{text: "key delete --filter " + in.Filter})
 	},
-	"DeleteOrphanedKeyMaterial": func(ctx context.Context, r *repair, in input) error {
-		r.report("keyward key-store delete-orphans %s --key %s --yes", r.Before.Store, in.KeyArn)
-		orphan := &operator.DeleteOrphanedKeyMaterialInput{CustomKeyStoreId: &r.Before.Store, KeyArn: &in.KeyArn}
-		return r.operator.Call(ctx, "DeleteOrphanedKeyMaterial", orphan, nil)
-	},
 }
 
-// updateStore gives the key store the cluster and the password that the input names.
-func updateStore(ctx context.Context, r *repair, in input) error {
-	members := []any{"CustomKeyStoreId", r.Before.Store}
-	if in.CloudHsmClusterId != "" {
-		members = append(members, "CloudHsmClusterId", strings.ReplaceAll(in.CloudHsmClusterId, "$CLUSTER", r.cluster))
-	}
-	if in.KeyStorePassword != "" {
-		members = append(members, "KeyStorePassword", terminal.Shell("$PASSWORD"))
-	}
-	c := diagnosis.AWSCall("kms", "UpdateCustomKeyStore", members...)
+// updateStore gives the key store the new password.
+func updateStore(ctx context.Context, r *repair, _ input) error {
+	c := diagnosis.AWSCall("kms", "UpdateCustomKeyStore",
+		"CustomKeyStoreId", r.Before.Store, "KeyStorePassword", terminal.Shell("$PASSWORD"))
 	r.Report(c.Command())
 	_, err := r.performer().Do(ctx, c, map[string]string{"$PASSWORD": string(r.password.Expose())})
 	return err
@@ -112,7 +96,7 @@ func onKmsuser(command string) func(context.Context, *repair, input) error {
 		if command != "user delete" {
 			l.typed = []secret.Bytes{r.password, r.password}
 		}
-		return r.cli.changeUser(ctx, in.ClusterId, l)
+		return r.cli.mustShell(ctx, in.ClusterId, r.cli.loginAdmin(), l)
 	}
 }
 

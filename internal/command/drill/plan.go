@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"keyward/internal/diagnosis"
 	"keyward/internal/operator"
 )
 
@@ -22,8 +23,8 @@ type finding struct {
 }
 
 type step struct {
+	Command string
 	Deletes bool
-	Fixable bool
 	Calls   []call
 }
 
@@ -35,10 +36,10 @@ type call struct {
 
 // input has the members of all inputs.
 type input struct {
-	ClusterId, CloudHsmClusterId, AvailabilityZone, SourceBackupId, BackupId, KeyStorePassword, Password, Filter, KeyArn string
+	ClusterId, AvailabilityZone, SourceBackupId, BackupId, Password, Filter string
 
-	SubnetIds            []string
-	EveryHsm, Deregister bool
+	SubnetIds, Args []string
+	EveryHsm        bool
 }
 
 func (s *Site) diagnose(ctx context.Context) (d examination, err error) {
@@ -65,7 +66,7 @@ func finds(id, problem string) func(context.Context, *Site) (string, error) {
 
 // plan returns the next calls with which the doctor repairs the key store. It ignores findings that are older than the drill: material of
 // deleted keys, unless that is part of the drill, keys that had lost their material before, trust anchors that end soon, and failed calls
-// of clients. The calls delete nothing but the first.
+// of clients. The calls delete nothing but the first, and locked HSMs that they have replaced.
 func (s *Site) plan(ctx context.Context, deleteOrphans bool) (all []call, err error) {
 	d, err := s.diagnose(ctx)
 	if err != nil {
@@ -86,16 +87,10 @@ func (s *Site) plan(ctx context.Context, deleteOrphans bool) (all []call, err er
 		steps = ours[0].Repair // the next plan is for the others
 	}
 	for _, one := range steps {
-		if one.Fixable && len(one.Calls) == 0 { // it replaces locked HSMs to avoid an outage, which a drill can afford
-			one.Deletes = false
-			one.Calls = []call{
-				{Operation: "DisconnectCustomKeyStore"},
-				{Operation: "user change-password"},
-				{Operation: "UpdateCustomKeyStore", Input: input{KeyStorePassword: "$NEW"}},
-				{Operation: "ConnectCustomKeyStore"},
-			}
-		}
-		if !one.Deletes || deleteOrphans && slices.ContainsFunc(one.Calls, func(c call) bool { return c.Operation == "DeleteOrphanedKeyMaterial" }) {
+		switch args := one.procedure(); {
+		case args != nil && (deleteOrphans || args[0] != diagnosis.ProcedureDeleteOrphans):
+			all = append(all, call{keyStoreCommand, input{Args: args}})
+		case !one.Deletes:
 			all = append(all, one.Calls...)
 		}
 	}

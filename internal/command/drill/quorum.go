@@ -125,18 +125,6 @@ func dismissApprovers(ctx context.Context, s *Site, c types.Cluster) error {
 	return nil
 }
 
-// changeUser runs a command of the service user, with approvals if it needs them.
-func (s *cli) changeUser(ctx context.Context, clusterID string, l line) error {
-	r, err := s.rules(ctx, clusterID)
-	if err != nil {
-		return err
-	}
-	if r.quorums["user"] > 1 {
-		return s.approved(ctx, clusterID, "user", l)
-	}
-	return s.mustShell(ctx, clusterID, s.loginAdmin(), l)
-}
-
 // approved runs a command with the approvals of the drill's approvers.
 func (s *cli) approved(ctx context.Context, clusterID, service string, l line) error {
 	token := filepath.Join(Dir(s.Data), service+".token")
@@ -145,17 +133,26 @@ func (s *cli) approved(ctx context.Context, clusterID, service string, l line) e
 	s.report("keyward cloudhsm-cli --cluster-id %s interactive", clusterID)
 	s.report("  %s", terminal.Shell(s.loginAdmin().text))
 	s.report("  %s", terminal.Shell(generate.text))
-	s.report("  # %s and %s sign the token", approvers[0], approvers[1])
-	s.report("  %s", terminal.Shell(l.text))
 	return s.asAdmin(ctx, clusterID, func(open *session) error {
 		if err := open.do(generate); err != nil {
 			return err
 		}
-		for _, name := range approvers[:2] {
-			if err := s.signer(name).approve(token); err != nil {
-				return err
-			}
+		if err := s.approveToken(token); err != nil {
+			return err
 		}
+		s.report("  %s", terminal.Shell(l.text))
 		return open.do(l)
 	})
+}
+
+// approveToken lets two of the drill's approvers sign a token file.
+func (s *cli) approveToken(path string) error {
+	for _, name := range approvers[:2] {
+		if err := s.signer(name).approve(path); err != nil {
+			return err
+		}
+	}
+
+	s.report("  # %s and %s sign the token", approvers[0], approvers[1])
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/diagnosis"
 	"keyward/internal/services/network/ec2client"
 )
 
@@ -41,15 +42,11 @@ func (s *Site) rebuild(ctx context.Context, backup string, subnets []ec2client.S
 	}
 	err = s.follow(ctx,
 		call{"CreateCluster", input{SourceBackupId: backup, SubnetIds: ids}},
-		call{"CreateHsm", input{ClusterId: "$CLUSTER", AvailabilityZone: subnets[0].Zone}},
-		call{"CreateHsm", input{ClusterId: "$CLUSTER", AvailabilityZone: subnets[1].Zone}},
-		call{"user change-password", input{ClusterId: "$CLUSTER"}},
-		call{"UpdateCustomKeyStore", input{CloudHsmClusterId: "$CLUSTER", KeyStorePassword: "$NEW"}},
+		call{keyStoreCommand, input{Args: []string{
+			diagnosis.ProcedureMove, s.Before.Store, "--cluster", "$CLUSTER", "--allow-missing-keys", "--yes",
+		}}},
 	)
 	if err != nil {
-		return err
-	}
-	if err := s.connect(ctx); err != nil {
 		return err
 	}
 	return s.clusters.deleteCluster(ctx, *old.ClusterId)

@@ -103,8 +103,8 @@ func (s *Site) heal(ctx context.Context, deleteOrphans bool) error {
 		}
 		if len(plan) > 0 && !done[text] {
 			done[text] = true
-			if failed = s.follow(ctx, plan...); failed == nil {
-				continue
+			if failed = s.follow(ctx, plan...); failed == nil || errors.Is(failed, errProcedure) {
+				continue // a failed connection may have revealed another fault
 			}
 		} else if problem, err := s.recover(ctx); problem == "" || err != nil {
 			return err

@@ -2,7 +2,6 @@ package drill
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
@@ -25,9 +26,8 @@ type cli struct {
 
 // line is a command in the operator's shell.
 type line struct {
-	text   string
-	typed  []secret.Bytes // input for its password prompts
-	option string         // gives a single command the typed password (default: --password)
+	text  string
+	typed []secret.Bytes // input for its password prompts
 	// credentials are the variables that log in a single command. They are set if the line is a login.
 	credentials string
 }
@@ -55,13 +55,25 @@ func (a answer) err(command string) error {
 
 // shellCommand returns the operator's shell for a cluster, which need not be configured.
 func (s *cli) shellCommand(ctx context.Context, clusterID string, options ...string) (*exec.Cmd, error) {
+	args := append([]string{"cloudhsm-cli", "--cluster-id", clusterID, "--hsm-ca-cert", s.anchorFile()}, options...)
+	return s.command(ctx, append(args, "interactive")...)
+}
+
+// command returns a keyward command for the drill's installation.
+func (s *cli) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	environment, err := installation.ReadEnvironment(filepath.Join(s.Data, "env"))
 	if err != nil {
 		return nil, err
 	}
-	args := append([]string{"cloudhsm-cli", "--cluster-id", clusterID, "--hsm-ca-cert", s.anchorFile()}, options...)
-	command := exec.CommandContext(ctx, s.Program, append(args, "interactive")...)
-	command.Env = append(append(os.Environ(), environment.Variables()...), "AWS_SDK_UA_APP_ID="+AppID)
+
+	inherited := os.Environ()
+	if environment.AccessKeyID != "" { // a session token or a service's endpoint would still apply
+		inherited = slices.DeleteFunc(inherited, func(v string) bool { return strings.HasPrefix(v, "AWS_") })
+		inherited = append(inherited, "AWS_CONFIG_FILE="+os.DevNull)
+	}
+
+	command := exec.CommandContext(ctx, s.Program, args...)
+	command.Env = append(append(inherited, environment.Variables()...), "AWS_SDK_UA_APP_ID="+AppID)
 	return command, nil
 }
 
@@ -104,7 +116,7 @@ func (s *cli) mustShell(ctx context.Context, clusterID string, lines ...line) er
 			continue
 		}
 		if l.typed != nil {
-			text += " " + cmp.Or(l.option, "--password") + " $PASSWORD"
+			text += " --password $PASSWORD"
 		}
 		s.report("%s keyward cloudhsm-cli --cluster-id %s %s", terminal.Shell(credentials), clusterID, terminal.Shell(text))
 	}
@@ -125,15 +137,4 @@ func script(lines []line) []byte {
 		}
 	}
 	return input
-}
-
-// configureShell lets the operator's shell use a cluster that was restored from a backup.
-func (s *cli) configureShell(ctx context.Context, clusterID string) error {
-	s.report("keyward cloudhsm-cli configure --cluster-id %s --hsm-ca-cert %s", clusterID, s.anchorFile())
-	command := exec.CommandContext(ctx, s.Program, "cloudhsm-cli", "configure", "--cluster-id", clusterID, "--hsm-ca-cert", s.anchorFile())
-	command.Env = append(os.Environ(), "KEYWARD_DATA="+s.Data)
-	if out, err := command.Output(); err != nil {
-		return fmt.Errorf("configuring CloudHSM CLI: %w: %s", err, out)
-	}
-	return nil
 }
