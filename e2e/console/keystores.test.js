@@ -93,6 +93,19 @@ describe('custom key stores', () => {
     assert.match(keyward('drill', 'check'), /Everything works again/) // it decrypts what was encrypted before
   })
 
+  test('FAILED after its cause is gone, the page shows one command', async () => {
+    keyward('drill', 'start', 'user-logged-in')
+    process.kill(parseInt(readFileSync(`${data}/drill/shell.pid`, 'utf8')))
+    try {
+      await connection('Failed')
+      await page.locator('.repair').getByText(`key-store connect ${store}`).waitFor()
+      await look(page, 'key-store-reconnect')
+    } finally {
+      await followRepair(page)
+      assert.match(keyward('drill', 'check'), /Everything works again/)
+    }
+  })
+
   test('CONNECTED, but the network is cut', async () => {
     keyward('drill', 'start', 'network-cut')
     await link('Network').getByText('Broken', { exact: true }).waitFor()
@@ -131,6 +144,7 @@ describe('custom key stores', () => {
     await followRepair(page)
     await page.locator('.tidy').getByRole('link', { name: old }).click()
     await page.getByRole('button', { name: 'Use in ExampleKeyStore' }).waitFor()
+    await page.getByText(`keyward key-store move ${store} --cluster ${old}`).waitFor()
     assert.equal(await page.getByText('Create the crypto user').count(), 0)
     await look(page, 'cluster-left')
 

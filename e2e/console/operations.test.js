@@ -190,6 +190,7 @@ test('a known kmsuser password repairs the key store', async () => {
   await look(page, 'key-store-password')
 
   await press('Enter the password')
+  await dialog().getByText(`keyward key-store connect ${CustomKeyStoreId} --ask-password`).waitFor()
   await press('Disconnect', dialog())
   await dialog().getByLabel('kmsuser password', { exact: true }).fill(password)
   await look(page, 'key-store-password-dialog')

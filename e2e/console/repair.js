@@ -47,9 +47,15 @@ export async function followRepair(page, between) {
   const button = next.locator('.button').getByRole('button')
   for (;;) {
     await button.and(page.locator(':not([aria-disabled])')).or(next.filter({ hasNot: page.locator('.do') }).locator('.command').filter({ hasText: 'source' })).or(well).first().waitFor()
+
+    // Two steps can have the same purpose, or the same command. The page can move on at any time.
+    const [purpose, command] = await next.evaluateAll(([one]) =>
+      [one?.querySelector('p'), [...one?.querySelectorAll('pre') ?? []].at(-1)].map(part => part?.textContent ?? ''))
     if (await well.count()) return
-    const command = await next.locator('pre').last().textContent() ?? '' // steps can have the same purpose
-    if (await button.count()) {
+    if (!command) continue
+
+    const same = next.filter({ hasText: command }).filter({ hasText: purpose })
+    if (await same.locator('.do').count()) {
       if (await next.getByText('CA certificate').count()) {
         await look(page, 'key-store-move')
         await run(next)
@@ -57,13 +63,14 @@ export async function followRepair(page, between) {
       const name = await button.innerText()
       await button.click()
       const dialog = page.getByRole('dialog')
-      await dialog.or(next.locator('[aria-busy]')).or(next.filter({ hasNotText: command })).or(well).first().waitFor()
+      await dialog.or(next.locator('[aria-busy]')).or(next.filter({ hasNotText: command }))
+        .or(next.filter({ hasNotText: purpose })).or(well).first().waitFor()
       if (name === 'Restore key material') await restoreMaterial(page)
       else if (await dialog.count()) await dialog.getByRole('button', { name, exact: true }).click()
-    } else if (!await run(next)) {
+    } else if (!await run(same)) {
       continue
     }
-    await next.filter({ hasText: command }).waitFor({ state: 'detached' })
+    await same.waitFor({ state: 'detached' })
     await between?.(page)
   }
 }

@@ -68,6 +68,7 @@ export function usePerform(onDone, check) {
 /**
  * @typedef {object} ActionProps
  * @property {AWS.AnyOperation[]} operations what the button does
+ * @property {any} [command] is shown instead of the operations' commands, if one command does the whole task
  * @property {() => Promise<void>} [check] runs before the operations, and throws to prevent them
  * @property {string} submit the text of the button
  * @property {string} [cancel] the text of the button that closes the form
@@ -81,7 +82,7 @@ export function usePerform(onDone, check) {
  */
 
 /** ActionForm performs operations after the reader filled in its fields. @param {ActionProps & { title?: string }} props the title is its dialog's */
-export function ActionForm({ title, operations, check, submit, cancel = 'Cancel', onDone, onCancel, changed = false, why, confirm, beside = [], children }) {
+export function ActionForm({ title, operations, command, check, submit, cancel = 'Cancel', onDone, onCancel, changed = false, why, confirm, beside = [], children }) {
   const { perform, busy, error } = usePerform(onDone, check)
   const [typed, setTyped] = useState('')
   useUnsaved(changed && !busy)
@@ -94,7 +95,7 @@ export function ActionForm({ title, operations, check, submit, cancel = 'Cancel'
       ${typeof children === 'function' ? children(error) : children}
       <${Removals} ...${{ operations, title }} />
       ${confirm && html`<${TextField} label=${`Type ${confirm} to confirm`} value=${typed} onInput=${setTyped} autocomplete="off" />`}
-      <${FormCommands} operations=${operations} />
+      ${command ?? html`<${FormCommands} operations=${operations} />`}
       <footer>
         ${!(error instanceof Refusal && beside.includes(error.code)) && html`<${Problem} error=${error} />`}
         <${Button} onClick=${onCancel}>${cancel}<//>

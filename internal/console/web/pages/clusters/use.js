@@ -4,6 +4,7 @@ import { Button } from '../../kit/button.js'
 import { useRead } from '../../live.js'
 import { html, useState } from '../../vendor/preact.js'
 import { EditKeyStore, isRelated } from '../keystores/edit.js'
+import { Procedure } from '../keystores/procedure.js'
 
 /** @param {AWS.KeyStore} store */
 const mustDisconnect = ({ ConnectionState }) => ConnectionState !== 'DISCONNECTED'
@@ -30,7 +31,9 @@ export function UseCluster({ cluster }) {
       <p>
         <${Button} primary why=${mustDisconnect(store) && 'Disconnect the key store first.'} onClick=${() => setOpen(store)}>Use in ${store.CustomKeyStoreName}<//>
         ${mustDisconnect(store) && html` <a href=${href('key-stores', store.CustomKeyStoreId)}>Disconnect it first</a>`}
-      </p>`)}
+      </p>
+      <p><small>Or move and connect the key store in a terminal:</small></p>
+      <${Procedure} args=${['move', store.CustomKeyStoreId, '--cluster', cluster.ClusterId]} />`)}
     ${open && html`
       <${EditKeyStore} store=${open} cluster=${cluster.ClusterId} onClose=${() => setOpen(null)} onSaved=${() => go('key-stores', open.CustomKeyStoreId)} />`}`
 }

@@ -20,6 +20,9 @@ export function operationsOf({ Calls = [], Interrupts }) {
     .map(({ Service, Operation, Input }) => operation(/** @type {any} */ (Service), /** @type {never} */ (Operation), /** @type {never} */ (Input)))
 }
 
+/** isProcedure reports whether a step's command is `keyward key-store`. @param {AWS.Step} step */
+export const isProcedure = ({ Command = '' }) => / key-store [a-z-]+ cks-/.test(Command)
+
 /** restoresMaterial reports whether a step restores the material of KMS keys, and not the keys of a fork. @param {AWS.Step} step */
 export const restoresMaterial = ({ Calls = [] }) => Calls.length === 1 && Calls[0].Operation === 'RestoreKeys' && !Calls[0].Input.BackupId
 

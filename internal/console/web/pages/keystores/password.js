@@ -5,6 +5,7 @@ import { TextField } from '../../kit/fields.js'
 import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
+import { Procedure } from './procedure.js'
 
 /**
  * PasswordDialog disconnects a failed key store, stores the current kmsuser password in KMS, and
@@ -21,10 +22,14 @@ export function PasswordDialog({ id, onClose }) {
   if (!state) return html`<${Problem} error=${error} />`
 
   const title = 'Update the kmsuser password in KMS'
+  const command = html`
+    <p><small>Or run both steps in a terminal:</small></p>
+    <${Procedure} args=${['connect', id, '--ask-password']} />`
+
   if (state === 'FAILED') {
     return html`
       <${ActionDialog} key="disconnect" title=${title} submit="Disconnect" onCancel=${onClose} onDone=${() => {}}
-        operations=${[operation('kms', 'DisconnectCustomKeyStore', store)]}>
+        operations=${[operation('kms', 'DisconnectCustomKeyStore', store)]} command=${command}>
         <p>Step 1 of 2: disconnect the key store. Its keys are already unavailable, so disconnecting causes no further downtime.</p>
       <//>`
   }
@@ -35,6 +40,7 @@ export function PasswordDialog({ id, onClose }) {
   ]
   return html`
     <${ActionDialog} key="connect" title=${title} submit="Save and connect" onCancel=${onClose} onDone=${onClose}
+      command=${command}
       operations=${operations} why=${state !== 'DISCONNECTED' && `The key store is ${state.toLowerCase()}.`}>
       <p>Step 2 of 2: enter the password that is currently set in the cluster.</p>
       <${TextField} label="kmsuser password" type="password" value=${password} onInput=${setPassword}

@@ -6,7 +6,7 @@ import { Command } from '../../kit/copy.js'
 import { refresh } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
-import { operationsOf, restoresMaterial } from './calls.js'
+import { isProcedure, operationsOf, restoresMaterial } from './calls.js'
 
 /** Buttons of steps, by their last operation. @type {Record<string, string>} */
 const labels = {
@@ -60,8 +60,9 @@ export function StepAction({ step, store, onRestore }) {
     ${step.Configure && inTerminal('CloudHSM CLI needs the new cluster’s CA certificate, which the console cannot install. First run this in', step.Configure)}
     <div class="do">
       <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking(true) : perform([...operations, examine]))}>${label}<//>
-      <${CommandsFor} operations=${operations} />
+      ${!isProcedure(step) && html`<${CommandsFor} operations=${operations} />`}
     </div>
+    ${isProcedure(step) && inTerminal('Or run the whole step in', step.Command ?? '')}
     <${Problem} error=${error} />
     ${asking && html`
       <${ActionDialog} title=${`${label}?`} submit=${label} operations=${operations} onCancel=${() => setAsking(false)} onDone=${done}>
