@@ -14,6 +14,7 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/base/fault"
 	"keyward/internal/diagnosis"
+	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
 )
@@ -121,6 +122,9 @@ func (s *HSMService) acceptHsmLoss(ctx context.Context, c *operation.Call, in *A
 func (s *HSMService) getHsmAddresses(ctx context.Context, c *operation.Call, _ *GetHsmAddressesInput) (*GetHsmAddressesOutput, error) {
 	book := s.HSMs.Addresses()
 	out := &GetHsmAddressesOutput{Hsms: []HsmAddress{}, Supervisor: aws.String(book.Supervisor())}
+	if !s.hasNodes() {
+		out.LoopbackId = operation.Optional(addressbook.LoopbackID())
+	}
 	for _, e := range book.Entries() {
 		cluster, err := s.Clusters.ClusterOf(ctx, e.HsmID)
 		if errors.Is(err, fault.ErrNotFound) || errors.Is(err, fault.ErrNoProof) {

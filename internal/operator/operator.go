@@ -177,6 +177,12 @@ type Stores interface {
 	UnusedKeys(ctx context.Context, call *operation.Call, storeID string) ([]keystore.UnusedKey, error)
 	// DeleteOrphan deletes the key material of a deleted KMS key, if the store's cluster contains it.
 	DeleteOrphan(ctx context.Context, call *operation.Call, storeID, keyARN string) (deleted bool, err error)
+	// StoredCluster returns the ID of a store's cluster, or "" for an external key store.
+	StoredCluster(ctx context.Context, call *operation.Call, storeID string) (string, error)
+	// BackingKeys returns the IDs of kmsuser's secret keys that match a filter.
+	BackingKeys(ctx context.Context, call *operation.Call, storeID string, filter hsmproto.FindKeysRequest) (map[string]bool, error)
+	// RandomOf requests random bytes from a store's HSMs.
+	RandomOf(ctx context.Context, scope arn.Scope, storeID string, n int) ([]byte, error)
 	// CheckProxy checks the proxy of an external key store, if it is connected.
 	CheckProxy(ctx context.Context, scope arn.Scope, storeID string) (h keystore.ProxyHealth, connected bool)
 	// AcceptKey lets a key of an external key store encrypt with its present external key.
@@ -326,6 +332,12 @@ func (g *Groups) table() []operation.Row {
 		inAccount(operation.Read("ListOrphanedKeyMaterial", g.HSMs.listOrphanedKeyMaterial, "CustomKeyStoreId")),
 		inAccount(operation.Write("DeleteOrphanedKeyMaterial", g.HSMs.deleteOrphanedKeyMaterial,
 			"CustomKeyStoreId", "KeyArn")),
+		inAccount(likeUpdate(operation.Read("FindKeyMaterial", g.HSMs.findKeyMaterial, "CustomKeyStoreId"))),
+		inAccount(likeUpdate(operation.Write("BackUpKeyMaterial", g.HSMs.backUpKeyMaterial, "CustomKeyStoreId"))),
+		inAccount(likeUpdate(operation.Read("CompareKeyMaterial", g.HSMs.compareKeyMaterial,
+			"CustomKeyStoreId", "ClusterId", "BackupId"))),
+		inAccount(needing(operation.Read("TestKeyStore", g.HSMs.testKeyStore, "CustomKeyStoreId"),
+			"kms:ConnectCustomKeyStore")),
 		inAccount(operation.Read("GetProxyHealth", g.HSMs.getProxyHealth, "CustomKeyStoreId")),
 		inAccount(setCurrent(operation.Write("AcceptExternalKey", g.Keys.acceptExternalKey, "KeyId"))),
 		inAccount(operation.Read("DiagnoseKeyStore", g.Doctor.diagnoseKeyStore, "CustomKeyStoreId")),

@@ -5,17 +5,28 @@ import (
 	"slices"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/services/keystore"
 )
 
 // ListOrphanedKeyMaterialInput specifies a CloudHSM key store.
 type ListOrphanedKeyMaterialInput struct {
 	CustomKeyStoreId *string
+	BackingKeyIds    []string // to look up, in lowercase hexadecimal
 }
 
 // ListOrphanedKeyMaterialOutput lists the key material of kmsuser that no KMS key uses.
 type ListOrphanedKeyMaterialOutput struct {
 	KeyArns []string // of deleted KMS keys, for DeleteOrphanedKeyMaterial
 	Kept    []KeptKeyMaterial
+	// BackingKeys has an entry for each of the input's BackingKeyIds.
+	BackingKeys []BackingKey
+}
+
+// BackingKey is the result of looking up a backing key ID.
+type BackingKey struct {
+	BackingKeyId string
+	KeyArn       string // of the deleted KMS key, if the backing key is an orphan
+	InUse        bool   // by a KMS key
 }
 
 // KeptKeyMaterial is unused key material that lacks the evidence required to delete it.
@@ -56,7 +67,37 @@ func (s *HSMService) listOrphanedKeyMaterial(
 	}
 
 	slices.Sort(out.KeyArns)
-	return out, nil
+
+	if len(in.BackingKeyIds) > 0 {
+		out.BackingKeys, err = s.lookUpBackingKeys(ctx, c, in, unused)
+	}
+	return out, err
+}
+
+func (s *HSMService) lookUpBackingKeys(
+	ctx context.Context, c *operation.Call, in *ListOrphanedKeyMaterialInput, unused []keystore.UnusedKey,
+) (found []BackingKey, err error) {
+	cluster, err := s.clusterOfStore(ctx, c, *in.CustomKeyStoreId)
+	if err != nil {
+		return nil, err
+	}
+	held, err := s.Clusters.LiveMaterial(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, id := range in.BackingKeyIds {
+		key := BackingKey{BackingKeyId: id}
+
+		at := slices.IndexFunc(unused, func(k keystore.UnusedKey) bool { return k.BackingKeyID == id })
+		if at < 0 {
+			_, key.InUse = held[id]
+		} else if unused[at].KeepReason == "" {
+			key.KeyArn = unused[at].Label
+		}
+		found = append(found, key)
+	}
+	return found, nil
 }
 
 func (s *HSMService) deleteOrphanedKeyMaterial(

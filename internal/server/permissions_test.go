@@ -20,12 +20,15 @@ import (
 
 // handlerChecks describes the permissions that handlers check themselves, which their rows do not show.
 var handlerChecks = map[string]string{
-	"AcceptExternalKey": "Also needs `kms:DescribeKey` on the key.",
-	"AcceptHsmLoss":     "Callers with the installation-wide permission can specify the HSMs of all accounts.",
-	"CheckKeyMaterial":  "Also needs `kms:DescribeKey` on the key.",
-	"CheckPolicy":       "Reports nonexistent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
-	"CreateKey":         "Also needs the permissions of `CreateKey` in KMS.",
-	"ExplainPermission": "Callers with the installation-wide permission can specify the principals of all accounts.",
+	"AcceptExternalKey":  "Also needs `kms:DescribeKey` on the key.",
+	"AcceptHsmLoss":      "Callers with the installation-wide permission can specify the HSMs of all accounts.",
+	"CheckKeyMaterial":   "Also needs `kms:DescribeKey` on the key.",
+	"CheckPolicy":        "Reports nonexistent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
+	"CompareKeyMaterial": "Names only keys that the caller may describe.",
+	"FindKeyMaterial":    "Names only keys that the caller may describe.",
+	"TestKeyStore":       "Names only keys that the caller may describe.",
+	"CreateKey":          "Also needs the permissions of `CreateKey` in KMS.",
+	"ExplainPermission":  "Callers with the installation-wide permission can specify the principals of all accounts.",
 	"FindKeys": "Needs `kms:ListKeys`. Permission to describe a key is also sufficient, unless a policy denies `kms:ListKeys`. " +
 		"Lists only keys that the caller may describe.",
 	"GetHsmAuditLog": "Callers with the installation-wide permission can specify the HSMs of all accounts.",

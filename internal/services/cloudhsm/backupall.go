@@ -41,12 +41,9 @@ func (s *Service) CheckpointAll(ctx context.Context) ([]ClusterBackup, error) {
 }
 
 func (s *Service) backUpAll(ctx context.Context, kind Kind) ([]ClusterBackup, error) {
-	before, err := s.store.AllBackups(ctx)
-	if fault.UnlessNoProof(err) != nil {
+	before, err := s.knownBackups(ctx)
+	if err != nil {
 		return nil, err
-	}
-	for _, r := range fault.Corrupted(err) { // must not pass as new if it is repaired meanwhile
-		before = append(before, &Backup{ID: r.ID()})
 	}
 	clusters, err := servingClusters(ctx, s.store)
 	if err != nil {
@@ -61,6 +58,16 @@ func (s *Service) backUpAll(ctx context.Context, kind Kind) ([]ClusterBackup, er
 		})
 	}
 	return newest, all.Wait()
+}
+
+// knownBackups returns the backups that awaitBackup must not take for new ones. Corrupted backups
+// have only their ID, in case they are repaired meanwhile.
+func (s *Service) knownBackups(ctx context.Context) ([]*Backup, error) {
+	all, err := s.store.AllBackups(ctx)
+	for _, r := range fault.Corrupted(err) {
+		all = append(all, &Backup{ID: r.ID()})
+	}
+	return all, fault.UnlessNoProof(err)
 }
 
 // awaitBackup waits until a cluster has a complete backup, or cannot get one. The backups in before may lack its newest changes.

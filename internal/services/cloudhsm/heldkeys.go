@@ -22,13 +22,7 @@ const listingTime = 10 * time.Second
 // HeldKeys returns the keys of a cluster, oldest first. If no HSM answers, it reads the backup that a new first HSM would get, and
 // returns that backup as from. Refusals are faults.
 func (s *Service) HeldKeys(ctx context.Context, c *Cluster) (keys []HeldKey, from *Backup, err error) {
-	var held *hsmproto.Manifest
-	err = s.onLiveHsm(c, func(hsmID string) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, listingTime)
-		defer cancel()
-		held, err = s.fleet.Manifest(ctx, hsmID)
-		return err
-	})
+	held, err := s.liveManifest(ctx, c)
 	if err != nil {
 		if held, from, err = s.latestManifest(ctx, c); err != nil {
 			return nil, nil, err
@@ -50,6 +44,17 @@ func (s *Service) HeldKeys(ctx context.Context, c *Cluster) (keys []HeldKey, fro
 		}
 	}
 	return keys, from, nil
+}
+
+// liveManifest asks an HSM that has every acknowledged change for its keys.
+func (s *Service) liveManifest(ctx context.Context, c *Cluster) (held *hsmproto.Manifest, err error) {
+	err = s.onLiveHsm(c, func(hsmID string) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, listingTime)
+		defer cancel()
+		held, err = s.fleet.Manifest(ctx, hsmID)
+		return err
+	})
+	return held, err
 }
 
 // latestManifest returns the cluster's latest backup with its stored manifest.

@@ -114,6 +114,7 @@ func (m *Manager) AcceptKey(ctx context.Context, call *operation.Call, k *keys.K
 type KeyTrial struct {
 	ExternalKey
 	keytrial.Result
+	Denied bool // by the proxy; set only by CheckProxy
 }
 
 // tryKeys tries at most limit enabled keys of the store, those first that have waited longest. It returns the latest trials of all.
@@ -142,7 +143,7 @@ func (l *proxyLink) tryKeys(ctx context.Context, c *xks.Client, limit int, withi
 	}
 	_ = running.Wait() // the results have the errors
 	for _, k := range enabled {
-		all = append(all, KeyTrial{k, l.trials.Of(k.KeyID)})
+		all = append(all, KeyTrial{ExternalKey: k, Result: l.trials.Of(k.KeyID)})
 	}
 	return all, nil
 }

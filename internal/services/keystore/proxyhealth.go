@@ -18,6 +18,7 @@ type ProxyHealth struct {
 	CertificateStart, CertificateEnd *time.Time
 	// Unproven has the enabled keys that have not decrypted their test ciphertexts lately. It is empty if Err is set.
 	Unproven []KeyTrial
+	Keys     int // the number of enabled keys
 }
 
 // checkTime limits the trials of CheckProxy. The next check begins with the keys that this one has not reached.
@@ -42,26 +43,27 @@ func (m *Manager) CheckProxy(ctx context.Context, scope arn.Scope, storeID strin
 		h.CertificateStart = new(chain[0].NotBefore)
 	}
 	if h.Err == nil {
-		h.Unproven, h.Err = e.proxy.unprovenKeys(ctx, e.client)
+		h.Unproven, h.Keys, h.Err = e.proxy.unprovenKeys(ctx, e.client)
 	}
 	return h, true
 }
 
 // unprovenKeys tries all keys. Each result has the exception that a caller would get, and no Err if its trial did not end in time.
-func (l *proxyLink) unprovenKeys(ctx context.Context, c *xks.Client) (unproven []KeyTrial, err error) {
+func (l *proxyLink) unprovenKeys(ctx context.Context, c *xks.Client) (unproven []KeyTrial, total int, err error) {
 	all, err := l.tryKeys(ctx, c, math.MaxInt, checkTime)
 	for _, t := range all {
 		switch {
 		case t.Replaced:
 			t.Err = errKeyReplaced
 		case t.Err != nil:
+			t.Denied = xks.NameOf(t.Err) == xks.AccessDenied
 			t.Err = useError(t.Err)
 		case time.Since(t.Began) < checkTime+l.m.timing.Health:
 			continue
 		}
 		unproven = append(unproven, t)
 	}
-	return unproven, err
+	return unproven, len(all), err
 }
 
 // ProxyChains returns the certificates that this process has last seen of the proxies of CONNECTED stores.
