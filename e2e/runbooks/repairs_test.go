@@ -131,6 +131,16 @@ func TestKeyRepairs(t *testing.T) {
 		in.follow("key-material.md", "attribute")
 	})
 
+	s.run(t, "mistaken deletion", func(in *incident) {
+		in.cause("disconnected")
+		in.follow("connection.md", "connect")
+
+		in.fill("KEY-ARN", strings.TrimSpace(in.sh("aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id "+
+			in.storeID+" --query KeyMetadata.Arn --output text")))
+		in.follow("kmsuser.md", "mistake")
+		in.follow("key-material.md", "restore")
+	})
+
 	s.run(t, "key-disabled", func(in *incident) {
 		in.cause("key-disabled")
 		in.wantLink("request-errors.md#disabledexception")

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,6 +16,7 @@ import (
 	"keyward/internal/command/prompt"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
+	"keyward/internal/diagnosis/repair"
 	"keyward/internal/operator"
 )
 
@@ -34,9 +36,11 @@ func (c *doctorCommand) fix(ctx context.Context, env Env, account aws.Config, hs
 		},
 	}
 	stale := false // an earlier repair has taken time, and may have mended what key stores share
+	var repairs []*doctor.Repair
 	parts := found.Parts()
 	for _, k := range slices.Concat(found.KeyStores, parts[:len(parts)-len(found.KeyStores)]) { // keys in no key store are last
 		repair := doctor.Repair{Tools: tools, Operator: &doctor.Operator{Dialog: dialog}, Store: k.Id, KeyNamed: c.Key != ""}
+		repairs = append(repairs, &repair)
 		repair.Plan = func(ctx context.Context) ([]diagnosis.Step, error) {
 			now, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: k.Id, Key: c.Key})
 			for _, part := range now.Parts() {
@@ -63,7 +67,25 @@ func (c *doctorCommand) fix(ctx context.Context, env Env, account aws.Config, hs
 	if _, err := fmt.Fprintln(env.Stdout); err != nil {
 		return err
 	}
-	return c.once(ctx, env, account)
+	if err := c.once(ctx, env, account); err != nil {
+		return err
+	}
+	return verifyRepairs(ctx, env, repairs)
+}
+
+// verifyRepairs returns the doctor's exit status unless each repaired key store passes a test.
+func verifyRepairs(ctx context.Context, env Env, repairs []*doctor.Repair) error {
+	for _, r := range repairs {
+		err := r.Verify(ctx)
+		if errors.Is(err, repair.ErrUntested) {
+			_, _ = fmt.Fprintf(env.Stderr, "keyward: verifying %s: %s\n", r.Store, terminal.Visible(err.Error()))
+			return exitStatus(statusUnexamined)
+		}
+		if err != nil {
+			return fmt.Errorf("verifying %s: %w", r.Store, err)
+		}
+	}
+	return nil
 }
 
 // knownAdmin implements hsmadmin.Access.Default.

@@ -89,7 +89,11 @@ func (e Env) confirmRepair(ctx context.Context) error {
 	if !e.dialog().Interactive() {
 		return &repair.Error{Reason: "this change requires confirmation, but there is no terminal", Hint: "add --yes"}
 	}
-	if agreed, _ := e.dialog().Confirm(ctx, "Continue?"); !agreed { // an error is no yes
+	return e.confirmQuestion(ctx, "Continue?")
+}
+
+func (e Env) confirmQuestion(ctx context.Context, question string) error {
+	if agreed, _ := e.dialog().Confirm(ctx, question); !agreed { // an error is no yes
 		return prompt.ErrCancelled
 	}
 	return nil
@@ -133,7 +137,7 @@ func (c *keyStoreReset) Run(ctx context.Context, env Env) error {
 
 type keyStoreOrphans struct {
 	repairFlags
-	Key []string `sep:"none" help:"Delete only the key material of this deleted KMS key. Can be repeated." absent:"all orphans" placeholder:"ID|ARN"`
+	Key []string `sep:"none" help:"Delete only the key material of this deleted KMS key. Also accepts a backing key ID. Can be repeated." absent:"all orphans" placeholder:"ID|ARN"`
 }
 
 // Run prints a line for each deleted key.
@@ -172,9 +176,16 @@ type keyStoreExec struct {
 	hsmAdminFlags
 }
 
+// Help implements kong.HelpProvider.
+func (*keyStoreExec) Help() string {
+	return "Before a command deletes or changes key material, exec names the KMS key that uses it, " +
+		"and makes sure that a cluster backup contains it."
+}
+
 // Run prints only the command's response on standard output.
 func (c *keyStoreExec) Run(ctx context.Context, env Env) error {
-	if err := cloudhsmcli.CheckUserCommand(c.Command); err != nil {
+	change, err := cloudhsmcli.ParseUserCommand(c.Command)
+	if err != nil {
 		return hinted{fmt.Errorf("cannot run this command as kmsuser: %w", err), "keyward cloudhsm-cli help key"}
 	}
 
@@ -189,14 +200,19 @@ func (c *keyStoreExec) Run(ctx context.Context, env Env) error {
 		cli.Env.Stdin = strings.NewReader("")
 		cli.Env.Stdout = &response
 
-		err := r.Exec(ctx, c.Store, func(cluster string, password secret.Bytes) error {
+		command := repair.Command{Args: c.Command, Change: repair.KeyChange(change)}
+		command.Run = func(cluster string, password secret.Bytes) error {
 			args := slices.Concat([]string{"--cluster-id", cluster}, c.Command)
 			if err := cli.As(hsmadmin.Kmsuser(password)).Run(ctx, args...); err != nil {
 				return &repair.Error{Reason: err.Error(), Hint: "its response shows the cause"}
 			}
 			return nil
-		})
+		}
+		if !c.Yes && env.dialog().Interactive() {
+			command.Confirm = env.confirmQuestion
+		}
 
+		err := r.Exec(ctx, c.Store, command)
 		_, notPrinted := response.WriteTo(env.Stdout)
 		return errors.Join(err, notPrinted)
 	})

@@ -16,8 +16,10 @@ type Condition struct {
 	LoginFaults []string
 	// Obstacles would make a new connection fail, even with a valid password.
 	Obstacles []string
-	// Doubts might do so, or could not be checked.
+	// Doubts might do so.
 	Doubts []string
+	// FailedChecks may conceal an obstacle.
+	FailedChecks []string
 }
 
 // Condition judges the facts that gather.Connection has read.
@@ -43,13 +45,12 @@ func (s Store) Condition() Condition {
 	condition.InService = works || c.inService() && len(condition.LoginFaults) == 0
 	condition.Obstacles = c.sentences(clusterDeleted, subnetNotFound, insufficientAddresses, withoutHsm,
 		networkCut, networkACL, missingRule)
-	condition.Doubts = c.doubts()
+	condition.Doubts = c.sentences(otherClient, (*chain).obstacles)
+	condition.FailedChecks = c.failedChecks()
 	return condition
 }
 
-func (c *chain) doubts() []string {
-	all := c.sentences(otherClient, (*chain).obstacles)
-
+func (c *chain) failedChecks() (all []string) {
 	for _, missing := range []*Missing{c.Cluster.Missing, c.Network.Missing, c.Log.Missing} {
 		if missing != nil {
 			all = append(all, fmt.Sprintf("A check failed (%s).", missing.Why))

@@ -87,6 +87,8 @@ type Missing struct {
 	NoLogin bool
 	// LoginRejected is set if the HSMs rejected the login that it was given.
 	LoginRejected bool
+	// Denied is set if the caller lacks a permission.
+	Denied bool
 	// Throttled is set if the service throttled the call, which says nothing about the fact.
 	Throttled bool
 }
@@ -135,6 +137,11 @@ type Store struct {
 	Users   Fact[[]User]                 // of the HSMs
 	Rules   Fact[Rules]                  // of the HSMs
 	Keys    Fact[[]kmstypes.KeyMetadata] // the store's KMS keys
+	// HiddenKeys is set if the account has keys that could not be described, which Keys may lack.
+	HiddenKeys bool
+	// CompleteBackups says which backups have the key material of all keys, according to keyward. It is read
+	// only if the store needs another cluster and some keys are unknown.
+	CompleteBackups map[string]bool
 	// Aliases has an alias for IDs of KMS keys. It is read only if a finding may list keys.
 	Aliases map[string]string
 	// Material lists the labels of all keys in the HSMs. An administrator of the HSMs can see them, and KMS while the store is connected.

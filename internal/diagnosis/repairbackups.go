@@ -62,10 +62,15 @@ func (p *planner) createdAfter(b *hsmtypes.Backup) (ids []string) {
 	return ids
 }
 
-// newerKeys returns the number of the store's KMS keys that a backup cannot have. If the keys are unknown, it is 1 if KMS may have created some
+// newerKeys returns the number of the store's KMS keys that a backup cannot have. If some keys are unknown, it is 1 if KMS may have created some
 // since. Only a connected store gets new keys.
 func (p *planner) newerKeys(b *hsmtypes.Backup) int {
-	if !p.Keys.Known() {
+	if n := len(p.createdAfter(b)); n > 0 {
+		return n
+	}
+	if complete, known := p.CompleteBackups[aws.ToString(b.BackupId)]; known && !complete {
+		return 1
+	} else if !known && !p.seesAllKeys() {
 		since := p.Now.Add(-maxBackupAge)
 		if last := p.lastEvent("ConnectCustomKeyStore"); last != nil {
 			since = last.Time
@@ -74,7 +79,18 @@ func (p *planner) newerKeys(b *hsmtypes.Backup) int {
 			return 1
 		}
 	}
-	return len(p.createdAfter(b))
+	return 0
+}
+
+func (c *chain) seesAllKeys() bool { return c.Keys.Known() && !c.HiddenKeys }
+
+// acceptsMissingKeys reports whether the move to a backup must be allowed to leave keys behind.
+// Unknown keys are no reason for that, because the move has keyward check them. AWS cannot do so.
+func (p *planner) acceptsMissingKeys(b *hsmtypes.Backup) bool {
+	if p.OnAWS && !p.seesAllKeys() && !p.inService() {
+		return true
+	}
+	return len(p.createdAfter(b)) > 0 && !p.needsFresh(b)
 }
 
 // warnOfNewerKeys names the KMS keys that a move to a cluster from the backup makes unavailable.

@@ -37,7 +37,7 @@ func (p *planner) restoreCluster() bool {
 		source = backup
 	}
 	p.moved = true
-	p.partial = !p.Keys.Known() && !p.inService() || p.newerKeys(source) > 0 && !p.needsFresh(source)
+	p.partial = p.acceptsMissingKeys(source)
 	p.equip(cluster)
 	p.user = p.user && p.restore.current
 	p.password = p.password || p.user || !p.hasPassword(source) || p.inService() // KMS's password cannot be tested in advance

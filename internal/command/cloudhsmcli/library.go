@@ -3,7 +3,6 @@ package cloudhsmcli
 import (
 	"context"
 	"errors"
-	"reflect"
 
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
@@ -13,11 +12,49 @@ import (
 
 // Connect connects to a configured cluster. The caller must close it.
 func Connect(ctx context.Context, env Env, clusterID string) (*hsmclient.Cluster, error) {
-	env.setDefaults()
-	s := newSession(&env, globals{shellGlobals: shellGlobals{ClusterID: clusterID}})
-
+	s := sessionFor(env, clusterID)
 	err := s.connect(ctx)
 	return s.cluster, Reword(err)
+}
+
+// Probe connects to a cluster once, without storing its CA certificate. It returns the errors of
+// package hsmclient.
+func Probe(ctx context.Context, env Env, clusterID, trustAnchor string) error {
+	s := sessionFor(env, clusterID)
+	defer s.close(ctx)
+
+	var err error
+	if s.target, err = s.resolve(ctx); err != nil {
+		return err
+	}
+	s.target.TrustAnchor = trustAnchor
+	return s.tryConnect(ctx)
+}
+
+// FindKey logs in with the credentials in env, and returns the key that a command with this filter
+// would select. It returns nil unless exactly one key matches.
+func FindKey(ctx context.Context, env Env, clusterID string, filter []string) (*hsmproto.Key, error) {
+	wanted, err := parseFilter(filter)
+	if err != nil {
+		return nil, err
+	}
+
+	s := sessionFor(env, clusterID)
+	defer s.close(ctx)
+	if err := s.loginFromEnvironment(ctx); err != nil {
+		return nil, Reword(err)
+	}
+
+	keys, total, err := s.findKeys(ctx, wanted, 0, 1)
+	if err != nil || total != 1 || len(keys) != 1 {
+		return nil, Reword(err)
+	}
+	return &keys[0], nil
+}
+
+func sessionFor(env Env, clusterID string) *session {
+	env.setDefaults()
+	return newSession(&env, globals{shellGlobals: shellGlobals{ClusterID: clusterID}})
 }
 
 // Reword replaces an error with the message that CloudHSM CLI would print for it.
@@ -34,39 +71,4 @@ func WriteApprovalRequest(path string, service hsmproto.Service, token hsmproto.
 	file.ApprovalData = token.Data
 	file.Token = token.Digest()
 	return writeTokenFile(path, file)
-}
-
-// CheckUserCommand returns an error unless args are a valid command that needs a login, but neither
-// changes the login nor selects a cluster.
-func CheckUserCommand(args []string) error {
-	var grammar lineGrammar
-	parsed, err := parse(&grammar, args)
-	if err != nil {
-		return err
-	}
-	if !reflect.ValueOf(grammar.choice()).IsZero() {
-		return errors.New("it cannot have connection options, such as --cluster-id")
-	}
-
-	switch parsed.command.(type) {
-	case *changePasswordCommand, *changeMFACommand, *userCreateCommand, *userDeleteCommand:
-		return errors.New("it must not change users")
-	case *interactiveCommand, *loginCommand, *logoutCommand, twoClusters:
-		return errors.New("it manages its own login")
-	case loginNeeded:
-		return checkFilter(parsed.command)
-	default:
-		return errors.New("it does not need a login, so run it with keyward cloudhsm-cli")
-	}
-}
-
-// checkFilter parses --filter, which commands themselves do only after the login.
-func checkFilter(command any) error {
-	terms := reflect.ValueOf(command).Elem().FieldByName("Filter")
-	if !terms.IsValid() {
-		return nil
-	}
-
-	_, err := parseFilter(terms.Interface().([]string))
-	return err
 }

@@ -50,6 +50,9 @@ func (r *Repair) Run(ctx context.Context, plan []diagnosis.Step) error {
 		if has(r.done, step) {
 			return fmt.Errorf("this step completed, but did not fix the problem: %s", step.Purpose)
 		}
+		if err := r.checkReach(ctx, steps); err != nil {
+			return err
+		}
 		if err := r.Operator.show(fmt.Sprintf("Step %d of %d.", n, n+len(steps)-1), step); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 
 // runProcedure performs a step with the code of its `keyward key-store` command.
 func (r *Repair) runProcedure(ctx context.Context, step diagnosis.Step) error {
-	runner := repair.Runner{AWS: r.AWS, HSMs: r.HSMs, Progress: r.Operator.Out, Result: r.Operator.Out}
+	runner := r.runner()
 	if r.HSMs.Program != "" {
 		runner.HSMs = &externalCLI{Access: r.HSMs, repair: r, step: step}
 	}
@@ -33,6 +33,31 @@ func (r *Repair) runProcedure(ctx context.Context, step diagnosis.Step) error {
 	default:
 		return fmt.Errorf("the doctor does not run %s", p.Name)
 	}
+}
+
+func (r *Repair) runner() *repair.Runner {
+	return &repair.Runner{AWS: r.AWS, HSMs: r.HSMs, Progress: r.Operator.Out, Result: r.Operator.Out}
+}
+
+// checkReach keeps the first step from creating resources for a move that would fail on this host.
+func (r *Repair) checkReach(ctx context.Context, steps []diagnosis.Step) error {
+	creates := calls(steps[0], "CreateCluster") || calls(steps[0], "CreateHsm")
+	logsIn := slices.ContainsFunc(steps, func(s diagnosis.Step) bool {
+		return s.Procedure().Name == diagnosis.ProcedureMove && !s.Procedure().KeepPassword
+	})
+	if !creates || !logsIn || r.HSMs.Program != "" {
+		return nil
+	}
+	return r.runner().CheckReach(ctx, r.Store)
+}
+
+// Verify tests a key store that Run has worked on. A diagnosis is not enough for that, because it
+// skips the test request and the keys that the caller is denied.
+func (r *Repair) Verify(ctx context.Context) error {
+	if r.Store == "" || len(r.done)+len(r.passed) == 0 {
+		return nil
+	}
+	return r.runner().Test(ctx, r.Store)
 }
 
 // externalCLI changes kmsuser with another program, such as AWS's CloudHSM CLI. It implements

@@ -11,9 +11,12 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/prompt"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
+	"keyward/internal/hsm/hsmclient"
+	"keyward/internal/hsm/hsmproto"
 )
 
 // ErrNoPassword is returned if the operator has neither specified nor entered a password.
@@ -37,6 +40,23 @@ func (a Access) Reader() gather.HSMs { return a.As(Login{}).HSMs() }
 // TryPassword implements repair.HSMs.
 func (a Access) TryPassword(ctx context.Context, cluster string, password secret.Bytes) error {
 	return a.TryLogin(ctx, cluster, Kmsuser(password))
+}
+
+// FindKey implements repair.HSMs.
+func (a Access) FindKey(
+	ctx context.Context, cluster string, password secret.Bytes, filter ...string,
+) (*hsmproto.Key, error) {
+	return cloudhsmcli.FindKey(ctx, a.As(Kmsuser(password)).Env, cluster, filter)
+}
+
+// Unreachable implements repair.HSMs.
+func (a Access) Unreachable(ctx context.Context, cluster, trustAnchor string) bool {
+	if a.Program != "" {
+		return false // it has its own configuration, and may run on another host
+	}
+
+	err := cloudhsmcli.Probe(ctx, a.Env, cluster, trustAnchor)
+	return errors.Is(err, hsmclient.ErrUnreachable) && !errors.Is(err, hsmclient.ErrCertificateRefused)
 }
 
 // Reach implements repair.HSMs.

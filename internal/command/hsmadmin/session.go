@@ -141,16 +141,27 @@ func (s *session) setPassword(ctx context.Context, password secret.Bytes) error 
 
 func (s *session) Labels(ctx context.Context) (map[string]bool, error) {
 	labels := make(map[string]bool)
-	for offset := 0; ; {
-		page, err := s.hsms.FindKeys(ctx, hsmproto.FindKeysRequest{Offset: offset})
+	filter := hsmproto.FindKeysRequest{Class: new(hsmproto.ClassSecret)}
+	if err := s.eachLabel(ctx, filter, func(label string) { labels[label] = false }); err != nil {
+		return nil, err
+	}
+
+	// An admin cannot read attributes, but can search by them.
+	filter.Attributes = map[string]bool{"encrypt": true, "decrypt": true}
+	return labels, s.eachLabel(ctx, filter, func(label string) { labels[label] = true })
+}
+
+func (s *session) eachLabel(ctx context.Context, filter hsmproto.FindKeysRequest, do func(string)) error {
+	for {
+		page, err := s.hsms.FindKeys(ctx, filter)
 		if err != nil || len(page.Keys) == 0 {
-			return labels, cloudhsmcli.Reword(err)
+			return cloudhsmcli.Reword(err)
 		}
 
 		for _, key := range page.Keys {
-			labels[key.Label] = true
+			do(key.Label)
 		}
-		offset += len(page.Keys)
+		filter.Offset += len(page.Keys)
 	}
 }
 

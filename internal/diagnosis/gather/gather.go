@@ -241,7 +241,7 @@ func missing(source string, err error) *diagnosis.Missing {
 	case errors.Is(err, context.DeadlineExceeded):
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s did not respond within %v", source, readTime)}
 	case ok && isDenied(refused.ErrorCode()):
-		return &diagnosis.Missing{Why: fmt.Sprintf("no permission for %s", source), Remedy: "allow " + source + " in your IAM policy"}
+		return &diagnosis.Missing{Why: fmt.Sprintf("no permission for %s", source), Remedy: "allow " + source + " in your IAM policy", Denied: true}
 	case ok:
 		return &diagnosis.Missing{Why: fmt.Sprintf("%s: %s: %s", source, refused.ErrorCode(), refused.ErrorMessage()), Code: refused.ErrorCode()}
 	default:

@@ -45,7 +45,7 @@ func (g *gatherer) readClusters(ctx context.Context) {
 
 // store combines the shared facts for a key store, and reads its own.
 func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresListEntry) diagnosis.Store {
-	s := diagnosis.Store{Entry: entry, Read: g.now, Keys: g.keys}
+	s := diagnosis.Store{Entry: entry, Read: g.now, Keys: g.keys, HiddenKeys: g.hidden > 0}
 	s.Keys.Value = g.keysOf(aws.ToString(entry.CustomKeyStoreId))
 	s.Events = g.storeEvents(&s)
 	if g.hidden > 0 {
@@ -91,6 +91,7 @@ func (g *gatherer) store(ctx context.Context, entry kmstypes.CustomKeyStoresList
 		reads.Go(func() { s.Machines = g.readMachines(ctx) })
 	}
 	reads.Wait()
+	s.CompleteBackups = g.compareBackups(ctx, &s)
 
 	if s.Cluster.Known() && s.Cluster.Value == nil && len(s.Keys.Value) > 0 { // the repair lists keys that its backup lacks
 		s.Aliases = g.listAliases(ctx, nil)

@@ -28,7 +28,7 @@ func (r *Runner) Connect(ctx context.Context, name string) error {
 		return &Error{reason, s.command(diagnosis.ProcedureResetPassword)}
 	}
 	if s.is(connected) {
-		return r.conclude(s)
+		return r.conclude(ctx, s)
 	}
 	if err := s.checkReconnect(); err != nil {
 		return err
@@ -52,9 +52,12 @@ func (r *Runner) ConnectWithPassword(ctx context.Context, name string, ask func(
 	}
 
 	if s.InService {
-		return r.conclude(s)
+		return r.conclude(ctx, s)
 	}
 	if err := s.checkReconnect(); err != nil {
+		return err
+	}
+	if err := r.checkReach(ctx, s); err != nil {
 		return err
 	}
 	if err := r.propose(ctx, s, false, "Test the kmsuser password, and store it in KMS.", stepConnect); err != nil {

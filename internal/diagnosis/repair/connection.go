@@ -19,7 +19,9 @@ const (
 	retryTime      = 2 * time.Minute
 	requestTimeout = 30 * time.Second
 
-	invalidState = "CustomKeyStoreInvalidStateException"
+	accessDenied  = "AccessDeniedException"
+	invalidState  = "CustomKeyStoreInvalidStateException"
+	storeNotFound = "CustomKeyStoreNotFoundException"
 )
 
 // outage is a period in which a procedure keeps a key store disconnected.
@@ -29,17 +31,24 @@ type outage struct {
 
 	// stay leaves the key store disconnected afterwards.
 	stay bool
+	// avoidLockout keeps a working key store connected if kmsuser is locked on any HSM.
+	avoidLockout bool
 	// admin, if not nil, sets the password again if someone interferes with KMS's login.
 	admin Admin
 	// password is the same in each attempt, because an attempt that seemed to fail may have set it.
 	password secret.Bytes
+	// passwordStored is set once KMS has that password.
+	passwordStored bool
 
 	// owned is set once a disconnection may have been this outage's. KMS accepts only one of two
 	// simultaneous requests, which keeps two repairs from working against each other.
 	owned bool
 }
 
-var errPreempted = errors.New("someone else has just disconnected the key store")
+var (
+	errPreempted = errors.New("someone else has just disconnected the key store")
+	errConnected = errors.New("someone else has connected the key store")
+)
 
 // run disconnects the key store, calls work, and connects the key store. Cancelling ctx does not
 // interrupt it: the quickest safe way out is to finish.
@@ -51,21 +60,21 @@ func (o *outage) run(ctx context.Context, work func(context.Context) error) erro
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { o.say("Interrupted. Finishing the change to the key store first.") })()
-	ctx = context.WithoutCancel(ctx)
+	uninterrupted := context.WithoutCancel(ctx)
 
-	err := o.disconnect(ctx)
+	err := o.disconnect(uninterrupted)
 	if err == nil {
-		err = work(ctx)
+		err = work(uninterrupted)
 	}
 
 	switch {
 	case o.stay, errors.Is(err, errPreempted), err != nil && !o.store.InService:
 		return err
 	case err == nil:
-		return o.connectDespiteInterference(ctx)
+		return o.reconnect(ctx)
 	}
 
-	if notConnected := o.connectDespiteInterference(ctx); notConnected != nil {
+	if notConnected := o.reconnect(ctx); notConnected != nil {
 		return errors.Join(err, notConnected)
 	}
 	return fmt.Errorf("%w; the key store is CONNECTED", err)
@@ -92,7 +101,7 @@ func (o *outage) whenDisconnected(ctx context.Context, force bool, do func(conte
 		case e.ConnectionState == disconnected:
 			return true, do(ctx)
 		case e.ConnectionState == connected && !force:
-			return false, errors.New("someone else has connected the key store")
+			return false, errConnected
 		}
 
 		config := o.AWS
@@ -123,31 +132,9 @@ func (o *outage) update(ctx context.Context, cluster *string) error {
 		return fmt.Errorf("updating the key store: %w", err)
 	}
 
+	o.passwordStored = !o.password.Empty()
 	if cluster != nil {
 		o.store.Entry.CloudHsmClusterId = cluster
-	}
-	return nil
-}
-
-func (o *outage) connect(ctx context.Context) error {
-	o.say("Connecting the key store.")
-
-	err := o.reconcile(ctx, o.store.id(), func(ctx context.Context, e entry) (bool, error) {
-		switch e.ConnectionState {
-		case connected:
-			return true, nil
-		case failed:
-			return false, performer.StateError{State: failed, Code: e.ConnectionErrorCode}
-		}
-
-		_, err := o.kms().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: e.CustomKeyStoreId})
-		return false, err
-	})
-	if err != nil && isTemporary(err) {
-		return &Error{fmt.Sprint("the key store may still be disconnected: ", err), "repeat the command when keyward responds again"}
-	}
-	if err != nil {
-		return fmt.Errorf("connecting: %w", err)
 	}
 	return nil
 }

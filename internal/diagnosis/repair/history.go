@@ -31,8 +31,9 @@ func (r *Runner) marked(mark string) aws.Config {
 	return config
 }
 
-// maxHistoryPages limits a lookup to the last 1,000 calls of an operation.
-const maxHistoryPages = 20
+// slowHistoryPages is the number of pages after which a search is announced. It has no limit, because
+// a call that was not found would pass for an administrator's.
+const slowHistoryPages = 10
 
 // hasMark reports whether the last successful call of an operation on a resource had a mark.
 func (r *Runner) hasMark(ctx context.Context, operation, resource, mark string) (bool, error) {
@@ -40,7 +41,11 @@ func (r *Runner) hasMark(ctx context.Context, operation, resource, mark string) 
 	in := &cloudtrail.LookupEventsInput{LookupAttributes: []types.LookupAttribute{byName}}
 	pages := cloudtrail.NewLookupEventsPaginator(gather.NewTrail(r.AWS), in)
 
-	for n := 0; n < maxHistoryPages && pages.HasMorePages(); n++ {
+	for n := 0; pages.HasMorePages(); n++ {
+		if n == slowHistoryPages {
+			r.say("Searching the audit log for an interrupted repair.")
+		}
+
 		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return false, fmt.Errorf("checking the audit log for an interrupted repair: %w", err)

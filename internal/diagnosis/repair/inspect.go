@@ -54,7 +54,7 @@ func (s store) command(name string, flags ...string) string {
 // inspect waits until a key store has settled, and examines it.
 func (r *Runner) inspect(ctx context.Context, name string) (store, error) {
 	current, err := r.performer().Store(ctx, name)
-	if hasCode(err, "CustomKeyStoreNotFoundException") {
+	if hasCode(err, storeNotFound) {
 		reason := fmt.Sprintf("key store %s does not exist in this account in %s", name, r.AWS.Region)
 		return store{}, &Error{reason, "to list the key stores: keyward doctor"}
 	}
@@ -74,6 +74,12 @@ func (r *Runner) inspect(ctx context.Context, name string) (store, error) {
 
 func (r *Runner) examine(ctx context.Context, e entry) (store, error) {
 	facts := gather.Connection(ctx, gather.Config{AWS: r.AWS, HSMs: r.HSMs.Reader()}, e)
+
+	if facts.Use.Missing != nil { // the caller may not use the key store, but the server can
+		if test, err := r.testStore(ctx, *e.CustomKeyStoreId); err == nil {
+			facts.Use = diagnosis.Fact[*diagnosis.Failure]{Value: test.Failure, Source: "keyward:TestKeyStore"}
+		}
+	}
 	return store{facts, facts.Condition()}, ctx.Err()
 }
 
@@ -107,7 +113,7 @@ func (s store) checkReconnect() error {
 		return refuse("the key store cannot connect", s.Obstacles)
 	}
 	return refuse("the key store was left connected, because it might not reconnect",
-		slices.Concat(s.Obstacles, s.Doubts))
+		slices.Concat(s.Obstacles, s.Doubts, s.FailedChecks))
 }
 
 // refuse returns an error if there are any reasons, which are sentences.
@@ -121,52 +127,32 @@ func refuse(what string, reasons []string) error {
 // checkPermissions verifies that the caller may finish a procedure. These operations have neither a
 // dry run nor resource-level permissions, so it calls them for a key store that does not exist.
 func (r *Runner) checkPermissions(ctx context.Context) error {
-	const denied = "AccessDeniedException"
 	nonexistent := aws.String("cks-00000000000000000")
 
-	_, err := r.kms().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: nonexistent})
-	if !hasCode(err, denied) {
-		_, err = r.kms().UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{CustomKeyStoreId: nonexistent})
-	}
+	err := retry(ctx, requestTimeout, func(ctx context.Context) error {
+		_, err := r.kms().ConnectCustomKeyStore(ctx, &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: nonexistent})
+		if hasCode(err, storeNotFound) {
+			_, err = r.kms().UpdateCustomKeyStore(ctx, &kms.UpdateCustomKeyStoreInput{
+				CustomKeyStoreId: nonexistent, NewCustomKeyStoreName: aws.String("permission-check"),
+			})
+		}
+		return err
+	})
 
-	if hasCode(err, denied) {
+	switch {
+	case hasCode(err, storeNotFound):
+		return nil
+	case hasCode(err, accessDenied):
 		return &Error{
 			Reason: fmt.Sprint("checking your permissions: ", err),
 			Hint:   "allow kms:ConnectCustomKeyStore and kms:UpdateCustomKeyStore in your IAM policy",
 		}
+	default:
+		return fmt.Errorf("checking your permissions: %w", err)
 	}
-	return nil
 }
 
 func hasCode(err error, codes ...string) bool {
 	response, ok := errors.AsType[smithy.APIError](err)
 	return ok && slices.Contains(codes, response.ErrorCode())
-}
-
-// verify tests a key store at the end of a procedure, and reports the result.
-func (r *Runner) verify(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), retryTime)
-	defer cancel()
-
-	s, err := r.inspect(ctx, id)
-	if err != nil {
-		return err
-	}
-	return r.conclude(s)
-}
-
-func (r *Runner) conclude(s store) error {
-	switch {
-	case !s.is(connected):
-		return fmt.Errorf("the key store is %s", s.status())
-	case s.Use.Value != nil && len(s.Obstacles) > 0:
-		return refuse("the key store is CONNECTED, but does not work", s.Obstacles)
-	case s.Use.Value != nil:
-		return fmt.Errorf("the key store is CONNECTED, but a test request failed: %s", s.Use.Value.Message)
-	case s.Use.Known():
-		r.report("%s is CONNECTED, and a test request succeeded.", s.name())
-	default:
-		r.report("%s is CONNECTED. No test request was made.", s.name())
-	}
-	return nil
 }

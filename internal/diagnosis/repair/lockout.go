@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -23,10 +24,12 @@ func (r *Runner) replaceLockedHSMs(ctx context.Context, s store) error {
 			"keyward:ListHsmUsers and cloudhsm:DescribeClusters"
 		return &Error{reason, force}
 	case s.Use.Value != nil:
-		return &Error{r.conclude(s).Error(), "run keyward doctor to find the cause; or " + force}
+		return &Error{s.failure(s.Use.Value).Error(), "run keyward doctor to find the cause; or " + force}
+	case !s.Use.Known():
+		return &Error{ErrUntested.Error(), "allow kms:GenerateRandom and run the command again; or " + force}
 	case len(locked) == 0:
 		r.say("No problem with the kmsuser login was found. To reset the password anyway, add --force.")
-		return r.conclude(s)
+		return r.conclude(ctx, s)
 	}
 
 	var steps []string
@@ -43,6 +46,14 @@ func (r *Runner) replaceLockedHSMs(ctx context.Context, s store) error {
 		if err := r.replaceHSM(ctx, s, hsm); err != nil {
 			return &Error{fmt.Sprintf("replacing %s: %v", *hsm.HsmId, err), "run the command again; or " + force}
 		}
+	}
+
+	s, err := r.inspect(ctx, s.id())
+	if err != nil {
+		return err
+	}
+	if locked, known := s.LockedHSMs(); !known || len(locked) > 0 {
+		return errors.New("the HSMs were replaced, but kmsuser may still be locked on some HSMs")
 	}
 	return r.verify(ctx, s.id())
 }
@@ -81,7 +92,7 @@ func (r *Runner) isStillLocked(ctx context.Context, s store, hsm types.Hsm) (sto
 	}
 
 	locked, known := s.LockedHSMs()
-	if !known || s.Use.Value != nil {
+	if !known || !s.Use.Known() || s.Use.Value != nil {
 		return s, false, fmt.Errorf("the HSMs of %s have stopped responding", s.clusterID())
 	}
 	return s, slices.ContainsFunc(locked, func(h types.Hsm) bool { return *h.HsmId == *hsm.HsmId }), nil

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
-
-	"keyward/internal/diagnosis"
-	"keyward/internal/diagnosis/gather"
 )
 
 // Move describes the move of a key store to a restored cluster.
@@ -30,8 +26,12 @@ type mover struct {
 	Move
 
 	source *types.Backup   // nil if it is unknown
-	labels map[string]bool // of the restored cluster's keys; nil if they are unknown
-	exempt map[string]bool // ARNs of the KMS keys whose key material may be missing
+	labels map[string]bool // see Admin.Labels; nil before the login
+
+	warned       map[string]bool // the warnings that were printed
+	leavesKeys   bool            // some keys may be missing in the restored cluster
+	alreadyLost  map[string]bool // ARNs, for estimateMissingKeys
+	backupFailed bool            // of the old cluster; another attempt would prolong the outage
 }
 
 // Move switches a key store to a restored cluster, and connects it. It does not change the old cluster.
@@ -41,7 +41,12 @@ func (r *Runner) Move(ctx context.Context, name string, options Move) error {
 		return err
 	}
 
-	m := &mover{outage: outage{Runner: r, store: s}, Move: options, exempt: make(map[string]bool)}
+	m := &mover{
+		outage:      outage{Runner: r, store: s},
+		Move:        options,
+		warned:      make(map[string]bool),
+		alreadyLost: make(map[string]bool),
+	}
 	if err := m.findTarget(ctx); err != nil {
 		return err
 	}
@@ -64,6 +69,9 @@ func (r *Runner) Move(ctx context.Context, name string, options Move) error {
 	}
 
 	r.report("Moved %s to %s.", s.name(), m.Cluster)
+	if m.leavesKeys {
+		defer r.say("To copy missing key material from other backups: %s", restoreCommand(m.Cluster))
+	}
 	return r.verify(ctx, s.id())
 }
 
@@ -85,6 +93,11 @@ func (m *mover) plan(ctx context.Context) error {
 	if err := m.checkPermissions(ctx); err != nil {
 		return err
 	}
+	if !m.KeepPassword {
+		if err := m.checkReach(ctx, m.store); err != nil {
+			return err
+		}
+	}
 
 	steps := []string{fmt.Sprintf("Make sure that %s has HSMs in two zones.", m.Cluster)}
 	if m.Cluster == "" {
@@ -98,17 +111,8 @@ func (m *mover) plan(ctx context.Context) error {
 	}
 	steps = append(steps, "Switch the key store to that cluster.", stepConnect)
 
-	if _, hidden, err := gather.StoreKeys(ctx, m.AWS, m.store.id()); err != nil {
-		m.say("Warning: the key store's keys cannot be checked: %v.", err)
-	} else if hidden > 0 {
-		m.say("Warning: you may not describe %d of the account's KMS keys, so they cannot be checked.", hidden)
-	}
-
-	// Keys may have been added to an existing cluster, so only its HSMs can tell what it lacks.
-	if m.Cluster == "" || m.KeepPassword || m.AllowMissingKeys {
-		if err := m.checkKeys(ctx, m.store.is(connected)); err != nil {
-			return err
-		}
+	if err := m.checkKeys(ctx); err != nil {
+		return err
 	}
 	return m.propose(ctx, m.store, true, steps...)
 }
@@ -133,8 +137,8 @@ func (m *mover) switchCluster(ctx context.Context) error {
 
 	return m.run(ctx, func(ctx context.Context) error {
 		// KMS could create keys until now. Without a way back, they must not keep the others down.
-		m.AllowMissingKeys = m.AllowMissingKeys || m.store.checkReconnect() != nil || m.store.HasLockout()
-		err := m.checkKeys(ctx, false)
+		m.AllowMissingKeys = m.AllowMissingKeys || !m.canReturn()
+		err := m.protectKeys(ctx)
 		if err == nil {
 			err = m.update(ctx, &m.Cluster)
 		}
@@ -143,6 +147,12 @@ func (m *mover) switchCluster(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// canReturn reports whether nothing is known to keep KMS from reconnecting to the old cluster.
+func (m *mover) canReturn() bool {
+	doubtful := m.store.InService && len(m.store.Doubts) > 0
+	return len(m.store.Obstacles) == 0 && !doubtful && !m.store.HasLockout()
 }
 
 // prepareTarget sets kmsuser's password, once nothing is known to keep KMS from using the cluster.
@@ -159,7 +169,7 @@ func (m *mover) prepareTarget(ctx context.Context) (err error) {
 			return fmt.Errorf("listing the keys of %s: %w", m.Cluster, err)
 		}
 	}
-	if err := m.checkKeys(ctx, m.store.is(connected)); err != nil || m.admin == nil {
+	if err := m.protectKeys(ctx); err != nil || m.admin == nil {
 		return err
 	}
 
@@ -183,7 +193,7 @@ func (m *mover) checkTarget(ctx context.Context) error {
 		reasons = append(reasons, "It does not have active HSMs in two zones.")
 	}
 	if m.store.InService {
-		reasons = append(reasons, target.Doubts...)
+		reasons = slices.Concat(reasons, target.Doubts, target.FailedChecks)
 	}
 	return refuse("the key store was not moved, because it might not connect to "+m.Cluster, reasons)
 }
@@ -199,52 +209,4 @@ func (m *mover) examineTarget(ctx context.Context) (store, error) {
 		err = fmt.Errorf("%s cannot be described", m.Cluster)
 	}
 	return target, err
-}
-
-// checkKeys names the KMS keys that the move would make unavailable, and fails unless that is allowed.
-func (m *mover) checkKeys(ctx context.Context, isConnected bool) error {
-	allowed := m.AllowMissingKeys || m.isBestCopy()
-
-	keys, _, err := gather.StoreKeys(ctx, m.AWS, m.store.id())
-	if err != nil && !allowed {
-		return m.missingKeys(fmt.Sprint("listing the key store's keys: ", err))
-	}
-
-	missing := false
-	for _, key := range keys {
-		if m.exempt[*key.Arn] || !m.lacks(key) {
-			continue
-		}
-
-		m.exempt[*key.Arn] = true
-		if alreadyLost := isConnected && key.KeyState == kmstypes.KeyStateUnavailable; !alreadyLost {
-			missing = true
-			m.say("Warning: after the move, the key material of %s would be missing.", *key.Arn)
-		}
-	}
-
-	if missing && !allowed {
-		return m.missingKeys("the key store was not moved, because these keys would become Unavailable")
-	}
-	return nil
-}
-
-// isBestCopy reports whether the old cluster is deleted, and no backup is newer than the restored one.
-func (m *mover) isBestCopy() bool {
-	return m.store.Cluster.Value == nil && m.source != nil && *m.source.BackupId == *m.store.Backups.Value[0].BackupId
-}
-
-func (m *mover) lacks(key kmstypes.KeyMetadata) bool {
-	if m.labels != nil {
-		return !m.labels[*key.Arn]
-	}
-	return m.source == nil || aws.ToTime(key.CreationDate).After(aws.ToTime(m.source.CreateTimestamp))
-}
-
-func (m *mover) missingKeys(reason string) error {
-	flags := []string{"--cluster", m.Cluster, "--allow-missing-keys"}
-	if m.Cluster == "" {
-		flags = []string{"--backup", m.Backup, "--allow-missing-keys"}
-	}
-	return &Error{reason, "use a newer backup; or to move anyway: " + m.store.command(diagnosis.ProcedureMove, flags...)}
 }

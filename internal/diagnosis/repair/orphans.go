@@ -2,35 +2,45 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/services/kms/keys"
 )
 
 // orphanList is the output of ListOrphanedKeyMaterial.
 type orphanList struct {
-	KeyArns []string
-	Kept    []struct{ Label, Reason, BackingKeyId string }
+	KeyArns     []string
+	Kept        []keptKey
+	BackingKeys []struct {
+		BackingKeyId, KeyArn string
+		InUse                bool
+	}
 }
 
-// DeleteOrphans deletes the key material of deleted KMS keys: of all, or of those with the given IDs or
-// ARNs. The server decides what is an orphan, and checks each key again as it deletes it.
+type keptKey struct{ Label, Reason, BackingKeyId string }
+
+const (
+	byHand   = "see docs/troubleshooting/key-material.md#orphaned-key-material"
+	listHint = "to list the orphans, omit --key and add --dry-run"
+)
+
+// backingKeyID matches the ID as both the audit log and CloudHSM CLI write it.
+var backingKeyID = regexp.MustCompile(`^(?:0x)?([0-9a-f]{64})$`)
+
+// DeleteOrphans deletes the key material of deleted KMS keys: of all, or of those with the given key IDs,
+// ARNs or backing key IDs. The server decides what is an orphan, and checks each key again as it
+// deletes it.
 func (r *Runner) DeleteOrphans(ctx context.Context, name string, only []string) error {
 	s, err := r.inspectCloudHSM(ctx, name)
 	if err != nil {
 		return err
-	}
-
-	for _, key := range only {
-		if err := r.checkDeleted(ctx, key); err != nil {
-			return err
-		}
 	}
 
 	orphans, err := r.findOrphans(ctx, s, only)
@@ -54,7 +64,7 @@ func (r *Runner) DeleteOrphans(ctx context.Context, name string, only []string) 
 		in := struct{ CustomKeyStoreId, KeyArn string }{s.id(), key}
 		var out struct{ Deleted bool }
 
-		switch err := operatorclient.New(r.AWS).Call(ctx, "DeleteOrphanedKeyMaterial", &in, &out); {
+		switch err := r.call(ctx, "DeleteOrphanedKeyMaterial", &in, &out); {
 		case err != nil:
 			return fmt.Errorf("deleting the key material of %s: %w", key, err)
 		case out.Deleted:
@@ -66,54 +76,102 @@ func (r *Runner) DeleteOrphans(ctx context.Context, name string, only []string) 
 	return nil
 }
 
-// checkDeleted keeps a mistaken key from looking like an orphan that is already gone.
-func (r *Runner) checkDeleted(ctx context.Context, key string) error {
-	const hint = "to list the orphans, omit --key and add --dry-run"
-	if !keys.WellFormed(path.Base(key)) {
-		return &Error{fmt.Sprintf("%q is not the ID or ARN of a KMS key", key), hint}
-	}
-	if _, err := r.kms().DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &key}); err == nil {
-		return &Error{fmt.Sprintf("KMS key %s has not been deleted", key), hint}
-	}
-	return nil
-}
-
 func (r *Runner) findOrphans(ctx context.Context, s store, only []string) ([]string, error) {
-	const byHand = "see docs/troubleshooting/key-material.md#orphaned-key-material"
-	unsupported := &Error{"only a keyward 0.8.0 server or later can delete orphans by itself", byHand}
-	if r.AWS.BaseEndpoint == nil {
-		return nil, unsupported
+	in := struct {
+		CustomKeyStoreId string
+		BackingKeyIds    []string
+	}{CustomKeyStoreId: s.id()}
+
+	var kmsKeys []string
+	for _, key := range only {
+		if match := backingKeyID.FindStringSubmatch(strings.ToLower(key)); match != nil {
+			in.BackingKeyIds = append(in.BackingKeyIds, match[1])
+		} else if keys.WellFormed(path.Base(key)) {
+			kmsKeys = append(kmsKeys, key)
+		} else {
+			return nil, &Error{fmt.Sprintf("%q is not a key ID, key ARN or backing key ID", key), listHint}
+		}
 	}
 
 	var list orphanList
-	in := struct{ CustomKeyStoreId string }{s.id()}
-	err := operatorclient.New(r.AWS).Call(ctx, "ListOrphanedKeyMaterial", &in, &list)
-	if hasCode(err, "UnknownOperationException") {
-		return nil, unsupported
-	}
-	if err != nil {
+	switch err := r.call(ctx, "ListOrphanedKeyMaterial", &in, &list); {
+	case errors.Is(err, errUnsupported):
+		return nil, &Error{"only a keyward 0.8.0 server or later can delete orphans by itself", byHand}
+	case err != nil:
 		return nil, fmt.Errorf("listing orphaned key material: %w", err)
-	}
-
-	named := func(arn string) bool {
-		return slices.ContainsFunc(only, func(key string) bool {
-			return arn == key || strings.HasSuffix(arn, ":key/"+key)
-		})
+	case len(list.BackingKeys) != len(in.BackingKeyIds):
+		return nil, &Error{"this server cannot look up backing key IDs", listHint}
+	case len(only) > 0:
+		return r.selectOrphans(ctx, s, list, kmsKeys)
 	}
 
 	for _, kept := range list.Kept {
-		if named(kept.Label) && !slices.Contains(list.KeyArns, kept.Label) {
-			exec := s.command("exec", "--", "key", "delete", "--filter", "attr.id=0x"+kept.BackingKeyId)
-			return nil, &Error{
-				Reason: fmt.Sprintf("cannot delete %s: %s", kept.Label, kept.Reason),
-				Hint:   byHand + "; if you are sure that it is not needed: " + exec,
-			}
-		}
 		r.say("Keeping %q (ID 0x%s): %s.", kept.Label, kept.BackingKeyId, kept.Reason)
 	}
 	if len(list.Kept) > 0 {
 		r.say("To delete such key material yourself, %s", byHand)
 	}
+	return list.KeyArns, nil
+}
 
-	return slices.DeleteFunc(list.KeyArns, func(arn string) bool { return len(only) > 0 && !named(arn) }), nil
+// selectOrphans returns the orphans that the operator has named. It fails unless the other names are
+// known to have no key material, so that a mistake does not look like an orphan that is already gone.
+func (r *Runner) selectOrphans(ctx context.Context, s store, list orphanList, kmsKeys []string) ([]string, error) {
+	var selected []string
+
+	for _, key := range list.BackingKeys {
+		if key.InUse {
+			return nil, &Error{"an existing KMS key uses backing key " + key.BackingKeyId, listHint}
+		}
+		if err := list.checkKept(s, func(k keptKey) bool { return k.BackingKeyId == key.BackingKeyId }); err != nil {
+			return nil, err
+		}
+		if key.KeyArn != "" {
+			selected = append(selected, key.KeyArn)
+		}
+	}
+
+	for _, key := range kmsKeys {
+		named := func(arn string) bool { return arn == key || strings.HasSuffix(arn, ":key/"+key) }
+		if at := slices.IndexFunc(list.KeyArns, named); at >= 0 {
+			selected = append(selected, list.KeyArns[at])
+			continue
+		}
+
+		if err := r.checkDeleted(ctx, key); err != nil {
+			return nil, err
+		}
+		if err := list.checkKept(s, func(k keptKey) bool { return named(k.Label) }); err != nil {
+			return nil, err
+		}
+	}
+
+	slices.Sort(selected)
+	return slices.Compact(selected), nil
+}
+
+// checkKept returns an error if the server would keep a key that the operator has named.
+func (l orphanList) checkKept(s store, named func(keptKey) bool) error {
+	at := slices.IndexFunc(l.Kept, named)
+	if at < 0 {
+		return nil
+	}
+
+	kept := l.Kept[at]
+	exec := s.command("exec", "--", "key", "delete", "--filter", "attr.id=0x"+kept.BackingKeyId)
+	return &Error{
+		Reason: fmt.Sprintf("cannot delete %q: %s", kept.Label, kept.Reason),
+		Hint:   byHand + "; if you are sure that it is not needed: " + exec,
+	}
+}
+
+func (r *Runner) checkDeleted(ctx context.Context, key string) error {
+	switch _, err := r.kms().DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &key}); {
+	case err == nil:
+		return &Error{fmt.Sprintf("KMS key %s has not been deleted", key), listHint}
+	case !hasCode(err, "NotFoundException"):
+		return &Error{fmt.Sprintf("KMS key %s is not an orphan, and may still exist: %v", key, err), listHint}
+	default:
+		return nil
+	}
 }

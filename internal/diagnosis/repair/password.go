@@ -5,16 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	mathrand "math/rand/v2"
 	"slices"
-	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/kms/types"
-
-	"keyward/internal/base/delay"
 	"keyward/internal/base/secret"
 	"keyward/internal/diagnosis"
-	"keyward/internal/diagnosis/performer"
 )
 
 const stepPassword = "Set a random kmsuser password in the cluster and in KMS."
@@ -31,61 +25,19 @@ func (r *Runner) ResetPassword(ctx context.Context, name string, force bool) err
 	}
 
 	o := outage{Runner: r, store: s}
-	if err := o.withNewPassword(ctx, func() {}, stepPassword, stepConnect); err != nil {
+	if err := o.proposePassword(ctx, stepPassword, stepConnect); err != nil {
+		return err
+	}
+	if err := o.withNewPassword(ctx, func() {}); err != nil {
 		return err
 	}
 	return r.verify(ctx, s.id())
 }
 
-// Exec calls do with a valid kmsuser password while KMS is logged out. A key store that an
-// administrator has disconnected stays disconnected.
-func (r *Runner) Exec(ctx context.Context, name string, do func(cluster string, password secret.Bytes) error) error {
-	s, err := r.inspectCloudHSM(ctx, name)
-	if err != nil {
-		return err
-	}
-
-	if s.InService && s.HasLockout() {
-		reason := "kmsuser is locked on some HSMs, so the key store could not reconnect after a failure"
-		return &Error{reason, s.command(diagnosis.ProcedureResetPassword)}
-	}
-
-	resumed, err := r.wasInterrupted(ctx, s)
-	if err != nil {
-		return err
-	}
-	o := outage{Runner: r, store: s, stay: s.is(disconnected) && !resumed}
-
-	last := stepConnect
-	if o.stay {
-		last = "Leave the key store disconnected."
-	}
-
-	var result error
-	command := func() {
-		if ctx.Err() != nil {
-			result = errors.New("the command was not run")
-		} else {
-			result = do(s.clusterID(), o.password)
-		}
-	}
-
-	err = o.withNewPassword(ctx, command, stepPassword, "Run the command as kmsuser.", last)
-	if err == nil && !o.stay {
-		err = r.verify(ctx, s.id())
-	}
-	if err != nil {
-		return err // matters more than the command
-	}
-	return result
-}
-
-// withNewPassword prepares and runs an outage in which kmsuser gets a new password. It calls use once
-// both the HSMs and KMS have that password.
-func (o *outage) withNewPassword(ctx context.Context, use func(), steps ...string) error {
-	disruptive := o.store.InService || o.store.MayWorkElsewhere()
-	if disruptive {
-		steps = slices.Insert(steps, 0, stepOutage)
+// proposePassword checks and proposes an outage in which kmsuser gets a new password.
+func (o *outage) proposePassword(ctx context.Context, steps ...string) error {
+	if o.isDisruptive() {
+		steps = slices.Insert(steps, slices.Index(steps, stepPassword), stepOutage)
 	}
 	if n := o.store.Approvals(); n > 0 {
 		steps = slices.Insert(steps, 0, fmt.Sprintf("Collect approvals from %d HSM admins.", n))
@@ -94,10 +46,17 @@ func (o *outage) withNewPassword(ctx context.Context, use func(), steps ...strin
 	if err := o.check(ctx); err != nil {
 		return err
 	}
-	if err := o.propose(ctx, o.store, disruptive, steps...); err != nil {
+	if err := o.checkReach(ctx, o.store); err != nil {
 		return err
 	}
+	return o.propose(ctx, o.store, o.isDisruptive(), steps...)
+}
 
+func (o *outage) isDisruptive() bool { return o.store.InService || o.store.MayWorkElsewhere() }
+
+// withNewPassword runs the outage of proposePassword. It calls use once both the HSMs and KMS have
+// the new password.
+func (o *outage) withNewPassword(ctx context.Context, use func()) error {
 	logOut, err := o.logIn(ctx, o.store.clusterID())
 	if err != nil {
 		return err
@@ -109,6 +68,9 @@ func (o *outage) withNewPassword(ctx context.Context, use func(), steps ...strin
 	}
 	if err := o.check(ctx); err != nil {
 		return err
+	}
+	if o.avoidLockout && o.store.InService && o.store.Users.Missing != nil {
+		return fmt.Errorf("checking whether kmsuser is locked: %w", o.store.Users.Missing)
 	}
 
 	return o.run(ctx, func(ctx context.Context) error {
@@ -122,6 +84,10 @@ func (o *outage) withNewPassword(ctx context.Context, use func(), steps ...strin
 
 // check returns an error if the outage must not begin.
 func (o *outage) check(ctx context.Context) error {
+	if o.avoidLockout && o.store.InService && o.store.HasLockout() {
+		reason := "kmsuser is locked on some HSMs, so the key store could not reconnect after a failure"
+		return &Error{reason, o.store.command(diagnosis.ProcedureResetPassword)}
+	}
 	if err := o.store.checkReconnect(); err != nil && !o.stay {
 		return err
 	}
@@ -161,39 +127,4 @@ func (o *outage) setPassword(ctx context.Context, cluster string) error {
 		return nil
 	}
 	return fmt.Errorf("setting the kmsuser password: %w", err)
-}
-
-const (
-	// extraAttempts is how often an outage sets the password again.
-	extraAttempts = 3
-	maxPause      = 3 * time.Second
-)
-
-// connectDespiteInterference connects the key store. While KMS is logged out, a colleague's repair
-// can change the password again, and another client can lock kmsuser.
-func (o *outage) connectDespiteInterference(ctx context.Context) error {
-	err := o.connect(ctx)
-
-	for n := 0; n < extraAttempts && o.admin != nil && isLoginFailure(err); n++ {
-		o.say("Trying again, because KMS could not log in (%v).", err)
-
-		// Without a random pause, two repairs would collide again.
-		delay.Sleep(ctx, mathrand.N(maxPause))
-		if current, _ := o.performer().Store(ctx, o.store.id()); current.ConnectionState == connected {
-			return nil
-		}
-
-		if notRotated := o.rotate(ctx); notRotated != nil {
-			return errors.Join(err, notRotated)
-		}
-		err = o.connect(ctx)
-	}
-	return err
-}
-
-func isLoginFailure(err error) bool {
-	result, _ := errors.AsType[performer.StateError](err)
-	return result.Code == types.ConnectionErrorCodeTypeInvalidCredentials ||
-		result.Code == types.ConnectionErrorCodeTypeUserLockedOut ||
-		result.Code == types.ConnectionErrorCodeTypeUserLoggedIn
 }

@@ -5,6 +5,9 @@
 // again, and only then acts. Once it has disconnected the key store, it finishes even if its context
 // ends (connection.go). It keeps no files: if a repetition must know what a killed run did, it finds
 // that run's calls in the audit log (history.go).
+//
+// A check that could not be made has not passed. Because the caller may not see every key, the server
+// answers the questions about keys (server.go).
 package repair
 
 import (
@@ -22,6 +25,7 @@ import (
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 	"keyward/internal/diagnosis/performer"
+	"keyward/internal/hsm/hsmproto"
 )
 
 // Runner runs procedures in one account and Region. They take a key store's name or ID.
@@ -43,12 +47,16 @@ type HSMs interface {
 	Reader() gather.HSMs
 	// Trust configures the client with a cluster's CA certificate.
 	Trust(ctx context.Context, cluster, trustAnchor string) error
+	// Unreachable reports whether an attempt to connect from this host got no response from any HSM.
+	Unreachable(ctx context.Context, cluster, trustAnchor string) bool
 	// Reach completes the client's configuration, and lists the cluster's users.
 	Reach(ctx context.Context, cluster, trustAnchor string) ([]diagnosis.User, error)
 	// LogIn returns an admin whose password, MFA and approvals the HSMs have accepted.
 	LogIn(ctx context.Context, cluster, trustAnchor string) (Admin, error)
 	// TryPassword logs in once as kmsuser.
 	TryPassword(ctx context.Context, cluster string, password secret.Bytes) error
+	// FindKey logs in as kmsuser, and returns the only key that matches a CloudHSM CLI filter, or nil.
+	FindKey(ctx context.Context, cluster string, password secret.Bytes, filter ...string) (*hsmproto.Key, error)
 }
 
 // Admin is the session of an HSM admin.
@@ -56,7 +64,8 @@ type Admin interface {
 	// SetPassword lets kmsuser log in with this password alone. It creates or unlocks the user, and
 	// removes MFA. It may have succeeded despite an error other than ErrUnchanged.
 	SetPassword(ctx context.Context, password secret.Bytes) error
-	// Labels returns the labels of the cluster's keys, or nil if this client cannot list them.
+	// Labels maps the labels of the cluster's secret keys to whether they may encrypt and decrypt. It
+	// returns nil if this client cannot list them.
 	Labels(ctx context.Context) (map[string]bool, error)
 	Close()
 }

@@ -101,7 +101,7 @@ func (m *terminal) enter(line string) (reading func() bool) {
 	m.send(line + enter)
 	return func() bool {
 		current := m.screen.current()
-		asks := m.inOperatorShell() || passwordPrompt.MatchString(current) || userPrompt.MatchString(current) || current == confirmation
+		asks := m.inOperatorShell() || passwordPrompt.MatchString(current) || userPrompt.MatchString(current) || confirmation.MatchString(current)
 		asksAgain := m.screen.row() > row && asks
 		return m.screen.prompts > prompts || asksAgain
 	}

@@ -167,7 +167,7 @@ func (r *Reader) typeCommands(m *terminal, s step) {
 			return m.running || reading()
 		})
 
-		if m.screen.current() == confirmation {
+		for confirmation.MatchString(m.screen.current()) {
 			m.await("the end of "+line, m.enter("y"))
 		}
 		if prompt := userPrompt.FindStringSubmatch(m.screen.current()); prompt != nil {
@@ -201,8 +201,8 @@ func (r *Reader) adminPassword(m *terminal) string {
 	return ""
 }
 
-// confirmation is a question that the reader answers with yes.
-const confirmation = "Continue? [y/N] "
+// confirmation matches the questions that the reader answers with yes.
+var confirmation = regexp.MustCompile(`(^Continue|(Change|Delete) it)\? \[y/N\] $`)
 
 var (
 	operatorPrompt = regexp.MustCompile(`^(aws-cloudhsm|\S+@cluster-\S+) > $`)
