@@ -3,6 +3,7 @@
 package repairs
 
 import (
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -61,8 +62,28 @@ func TestNodes(t *testing.T) {
 		}
 	})
 
-	s.subtest("move", func() {
-		s.succeed(keyStore("move", "--backup", s.backUp()))
+	s.subtest("exec deletes a new key", func() {
+		v := s.succeed(keyStore("exec", deleteKey(job{}, s.newKey(false).arn)...))
+		s.expectNoLoss(v, true)
+	})
+
+	original := *s.cluster().ClusterId
+	s.subtest("move to a backup is killed at each step", func() {
+		if changes := s.killRepeatedly("move", "--backup", s.backUp()); !slices.Equal(changes, stepsOfMove) {
+			s.t.Errorf("got the calls %v, want %v", changes, stepsOfMove)
+		}
 		s.expect(connected)
+	})
+
+	r := &trial{site: s, procedure: procedure{command: "move"}, next: movesBack(s, original)}
+	steps := 0
+	s.subtest("move", func() { steps = r.run(connected, interruption{}) })
+	r.interruptEachStep(connected, steps)
+
+	s.subtest("move without a hidden key", func() {
+		s.newKey(true)
+		v := keyStore("move", r.next().args...)
+		v.env = s.newOperator()
+		s.refuse(v)
 	})
 }

@@ -25,6 +25,8 @@ type procedure struct {
 	fail    func(*site) // a failure that the subcommand can handle
 	keeps   []state     // the states that it leaves unchanged; it connects in all others
 	prepare func(*site) (next func() job)
+	// harm returns the arguments with which the subcommand makes a key unusable, if it can.
+	harm func(j job, key string) []string
 }
 
 func always(args ...string) func(*site) func() job {
@@ -39,7 +41,7 @@ func listings(*site) func() job {
 }
 
 func deletions(s *site) func() job {
-	orphans := s.createOrphans(30)
+	orphans := s.createOrphans(50)
 	return func() job {
 		key := orphans[0]
 		orphans = orphans[1:]
@@ -49,29 +51,43 @@ func deletions(s *site) func() job {
 
 // moves alternates between the original cluster and a restored one.
 func moves(s *site) func() job {
-	other := *s.cluster().ClusterId
+	original := *s.cluster().ClusterId
 	s.succeed(keyStore("move", "--backup", s.backUp()))
+	return movesBack(s, original)
+}
+
+func movesBack(s *site, original string) func() job {
+	restored := *s.cluster().ClusterId
 
 	return func() job {
-		target := other
-		other = *s.cluster().ClusterId
+		target := original
+		if *s.cluster().ClusterId == original {
+			target = restored
+		}
 		return job{[]string{"--cluster", target}, func(string) bool { return *s.cluster().ClusterId == target }}
 	}
 }
 
+func deleteKey(_ job, key string) []string {
+	return []string{"--", "key", "delete", "--filter", "attr.label=" + key}
+}
+
+func leaveKey(j job, _ string) []string { return append(j.args, "--allow-missing-keys") }
+
 var procedures = []procedure{
-	{"move", false, (*site).failWithWrongPassword, nil, moves},
-	{"exec", false, (*site).failWithWrongPassword, []state{disconnected}, listings},
-	{"reset-password", false, (*site).failWithWrongPassword, nil, always("--force")},
-	{"move", true, (*site).failWithWrongPassword, nil, moves},
-	{"exec", true, (*site).failWithWrongPassword, []state{disconnected}, listings},
-	{"reset-password", true, (*site).failWithWrongPassword, nil, always("--force")},
-	{"connect", false, (*site).failTemporarily, nil, always()},
-	{"delete-orphans", false, (*site).failTemporarily, []state{disconnected, failed}, deletions},
+	{"move", false, (*site).failWithWrongPassword, nil, moves, leaveKey},
+	{"exec", false, (*site).failWithWrongPassword, []state{disconnected}, listings, deleteKey},
+	{"reset-password", false, (*site).failWithWrongPassword, nil, always("--force"), nil},
+	{"move", true, (*site).failWithWrongPassword, nil, moves, leaveKey},
+	{"exec", true, (*site).failWithWrongPassword, []state{disconnected}, listings, deleteKey},
+	{"reset-password", true, (*site).failWithWrongPassword, nil, always("--force"), nil},
+	{"connect", false, (*site).failTemporarily, nil, always(), nil},
+	{"delete-orphans", false, (*site).failTemporarily, []state{disconnected, failed}, deletions, nil},
 }
 
 // TestProcedures runs each subcommand twice from each connection state, and interrupts it at each
 // step. A command waits until a transitional state has ended, so those states have no steps of their own.
+// Then it varies the caller, the keys and the faults (endangerKeys).
 func TestProcedures(t *testing.T) {
 	t.Parallel()
 
@@ -94,6 +110,9 @@ func TestProcedures(t *testing.T) {
 			}
 			for _, from := range []state{connecting, disconnecting} {
 				s.subtest(string(from), func() { r.run(from, interruption{}) })
+			}
+			if !p.secured {
+				r.endangerKeys()
 			}
 		})
 	}

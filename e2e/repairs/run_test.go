@@ -22,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -36,16 +37,22 @@ type interruption struct {
 type invocation struct {
 	interruption
 	args []string
+	env  []string // for example, another caller's access key
 
 	password    string            // empty for the right one
 	approvers   []string          // nil for a full quorum
 	onPrompt    func(*os.Process) // is called before each answer
 	onDescribed func(response string)
+	// onCall precedes each call. If it returns an error code, the call fails with it.
+	onCall   func(operation string) string
+	onChange func(step int) // precedes each call that changes something
+	onExit   func()
 
 	mu      sync.Mutex
 	process *os.Process
 	changes []string // the operations that the command called
 	stdout  strings.Builder
+	stderr  string
 }
 
 func keyStore(command string, args ...string) *invocation {
@@ -64,10 +71,20 @@ func (v *invocation) serve(server http.Handler, w http.ResponseWriter, r *http.R
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
+	if v.onCall != nil {
+		if code := v.onCall(operation); code != "" {
+			http.Error(w, `{"__type": "`+code+`"}`, http.StatusBadRequest)
+			return
+		}
+	}
+
 	due := false
 	if checksPermission := bytes.Contains(body, []byte("cks-00000000000000000")); !checksPermission && changing.MatchString(operation) {
 		v.changes = append(v.changes, operation)
 		due = len(v.changes) == v.step
+		if v.onChange != nil {
+			v.onChange(len(v.changes))
+		}
 	}
 
 	response := httptest.NewRecorder()
@@ -100,9 +117,10 @@ func (s *site) try(v *invocation) bool {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
 	defer cancel()
 
-	command := exec.CommandContext(ctx, s.Binary, v.args...)
+	command := exec.CommandContext(ctx, keywardtest.Binary(s.t), v.args...)
 	command.Dir = s.t.TempDir()
 	command.Env = append(s.Env(), "AWS_ENDPOINT_URL="+proxy.URL, "AWS_MAX_ATTEMPTS=1", "HOME="+s.dir)
+	command.Env = append(command.Env, v.env...)
 	command.Stdout = &v.stdout
 	keyboard := must.Value(command.StdinPipe())(s.t)
 	screen := must.Value(command.StderrPipe())(s.t)
@@ -113,9 +131,13 @@ func (s *site) try(v *invocation) bool {
 	v.mu.Unlock()
 	must.Do(s.t, err)
 
-	shown := s.answerPrompts(v, command, screen, keyboard)
+	v.stderr = s.answerPrompts(v, command, screen, keyboard)
 	err = command.Wait()
-	s.t.Logf("keyward %s: %v\n%s%s", strings.Join(v.args, " "), command.ProcessState, shown, &v.stdout)
+	s.t.Logf("keyward %s: %v\n%s%s", strings.Join(v.args, " "), command.ProcessState, v.stderr, &v.stdout)
+
+	if v.onExit != nil {
+		v.onExit()
+	}
 	return err == nil
 }
 

@@ -253,6 +253,11 @@ func (s *site) killRepeatedly(command string, args ...string) (changes []string)
 	return nil
 }
 
+var stepsOfMove = []string{
+	"CreateCluster", "CreateHsm", "CreateHsm",
+	"DisconnectCustomKeyStore", "UpdateCustomKeyStore", "ConnectCustomKeyStore",
+}
+
 func TestMoveToBackup(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -273,12 +278,8 @@ func TestMoveToBackup(t *testing.T) {
 	})
 
 	s.subtest("killed at each step", func() {
-		want := []string{
-			"CreateCluster", "CreateHsm", "CreateHsm",
-			"DisconnectCustomKeyStore", "UpdateCustomKeyStore", "ConnectCustomKeyStore",
-		}
-		if changes := s.killRepeatedly("move", "--backup", s.backUp()); !slices.Equal(changes, want) {
-			s.t.Errorf("got the calls %v, want %v", changes, want)
+		if changes := s.killRepeatedly("move", "--backup", s.backUp()); !slices.Equal(changes, stepsOfMove) {
+			s.t.Errorf("got the calls %v, want %v", changes, stepsOfMove)
 		}
 		s.expect(connected)
 	})

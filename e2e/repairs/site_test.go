@@ -53,6 +53,7 @@ type site struct {
 	password   string // of the HSM admin
 	id         *string
 	ciphertext []byte
+	keys       []testKey // see newKey
 }
 
 func newSite(t *testing.T) *site {
