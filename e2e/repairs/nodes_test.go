@@ -12,17 +12,21 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestNodes sends each request of the repairs to a different node.
-func TestNodes(t *testing.T) {
-	t.Parallel()
+// newNodes sends each request to a different one of three nodes.
+func newNodes(t *testing.T, flags ...string) *site {
 	keywardtest.NeedTools(t)
 
-	options := keywardtest.Options{Machines: t.TempDir(), Args: []string{"--dev"}}
+	options := keywardtest.Options{Machines: t.TempDir(), Args: append(flags, "--dev")}
 	all := keywardtest.Balance(t, keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, options))
 	dir := t.TempDir()
 	all.Await("three hosts", func() bool { return strings.Count(all.Shell(dir, "keyward admin machines", ""), " ready ") == 3 })
 	all.Shell(dir, "HOME=$PWD keyward admin create-key-store "+storeName+" --hsms 3 --to "+storeName, "")
-	s := openSite(t, all, dir, dir)
+	return openSite(t, all, dir, dir)
+}
+
+func TestNodes(t *testing.T) {
+	t.Parallel()
+	s := newNodes(t)
 
 	s.subtest("reset-password", func() {
 		s.failWithWrongPassword()

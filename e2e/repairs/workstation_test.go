@@ -42,6 +42,40 @@ ip link set here up
 	return there + " env -u KEYWARD_DATA AWS_ENDPOINT_URL=" + proxy.URL + " keyward "
 }
 
+// expectReferral checks that a command fails and names a host, without creating a cluster.
+func (s *site) expectReferral(command, host string) {
+	s.t.Helper()
+
+	output := s.Shell(s.dir, "export HOME=$PWD; if "+command+" 2>&1; then exit 1; fi", "")
+	s.t.Log(output)
+	if _, hint, _ := strings.Cut(output, "hint:"); !strings.Contains(hint, host) || len(s.clusters()) > 1 {
+		s.t.Errorf("%s did not name %s before it created a cluster", command, host)
+	}
+}
+
+func TestNodesFromWorkstation(t *testing.T) {
+	t.Parallel()
+	if !keywardtest.InOwnNetwork(t) {
+		return
+	}
+
+	const hsmAddress = "198.51.100.1" // the workstation has no route to it
+	must.Do(t, exec.Command("ip", "address", "add", hsmAddress+"/32", "dev", "lo").Run())
+	s := newNodes(t, "--hsm-address", hsmAddress)
+
+	backup := s.backUp()
+	move := s.workstation() + "key-store move " + storeName + " --yes --backup " + backup
+	s.expectReferral(move, hsmAddress)
+
+	for _, hsm := range s.cluster().Hsms {
+		s.sh("aws cloudhsmv2 delete-hsm --cluster-id $CLUSTER --hsm-id " + *hsm.HsmId + "; keyward wait hsms")
+	}
+	s.expectReferral(move, hsmAddress)
+
+	s.succeed(keyStore("move", "--backup", backup))
+	s.expect(connected)
+}
+
 func TestFromWorkstation(t *testing.T) {
 	t.Parallel()
 	if !keywardtest.InOwnNetwork(t) {
@@ -52,15 +86,7 @@ func TestFromWorkstation(t *testing.T) {
 	keyward := s.workstation()
 	cluster := *s.cluster().ClusterId
 
-	namesServer := func(command string) {
-		t.Helper()
-
-		output := s.Shell(s.dir, "export HOME=$PWD; "+command+" 2>&1 && echo succeeded || true", "")
-		t.Log(output)
-		if _, hint, _ := strings.Cut(output, "hint:"); !strings.Contains(hint, serverAddress) || len(s.clusters()) > 1 {
-			t.Errorf("%s did not name the server before it created a cluster", command)
-		}
-	}
+	namesServer := func(command string) { s.expectReferral(command, serverAddress) }
 
 	s.sh(keyward + "key-store connect $STORE")
 	namesServer(keyward + "key-store move " + storeName + " --yes --backup " + s.backUp())
@@ -68,6 +94,16 @@ func TestFromWorkstation(t *testing.T) {
 	namesServer(keyward + "key-store exec " + storeName + " --dry-run -- key list")
 	s.expect(connected)
 
+	s.sh(keyward + `cloudhsm-cli configure --cluster-id $CLUSTER --hsm-ca-cert "$KEYWARD_DATA/ExampleKeyStore/customerCA.crt"`)
+	if report := s.sh(keyward + "doctor --json || true"); strings.Contains(report, "--machines") {
+		t.Errorf("the doctor gives advice for multiple nodes:\n%s", report)
+	}
+
 	s.sh("keyward drill start cluster-deleted") // no HSM is left to try
 	namesServer(keyward + "key-store move " + storeName + " --yes --backup $(keyward wait backup " + cluster + ")")
+
+	// After an update, the doctor cannot assume that the backup has KMS's password.
+	s.disconnect()
+	s.Shell(s.dir, "aws kms update-custom-key-store --key-store-password unknown1 --custom-key-store-id "+*s.id, "")
+	namesServer(keyward + "doctor --fix < <(yes)")
 }

@@ -86,6 +86,10 @@ func errorText(err error) string {
 	}
 }
 
+// MachinesAdvice is for clients that cannot ask the server where the HSMs listen.
+const MachinesAdvice = "For a multi-node installation, specify the HSM hosts: " +
+	"configure-cli --cluster-id ID --machines NAME,NAME"
+
 // unreachableText names the addresses that were tried. Those of a VPC lead to HSMs of `keyward serve` only with the control plane's help.
 func unreachableText(tried []string) string {
 	if len(tried) == 0 {
@@ -93,7 +97,7 @@ func unreachableText(tried []string) string {
 	}
 	text := fmt.Sprintf("%s. Tried %s.", textUnreachable, strings.Join(tried, ", "))
 	if strings.Contains(text, fmt.Sprintf(":%d ", hsmproto.ClientPort)) {
-		text += " For a multi-node installation, specify the HSM hosts: configure-cli --cluster-id ID --machines NAME,NAME"
+		text += " " + MachinesAdvice
 	}
 	return text
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
+	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 )
@@ -65,7 +66,8 @@ func classify(message string) error {
 	case strings.Contains(message, "certificate") && !strings.Contains(message, "client certificate"):
 		return gather.Untrusted(message)
 	default:
-		return errors.New(message)
+		const advice = "If the HSMs run on another host, run the command there."
+		return errors.New(strings.Replace(message, cloudhsmcli.MachinesAdvice, advice, 1))
 	}
 }
 
