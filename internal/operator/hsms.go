@@ -123,7 +123,7 @@ func (s *HSMService) getHsmAddresses(ctx context.Context, c *operation.Call, _ *
 	book := s.HSMs.Addresses()
 	out := &GetHsmAddressesOutput{Hsms: []HsmAddress{}, Supervisor: aws.String(book.Supervisor())}
 	if !s.hasNodes() {
-		out.LoopbackId = operation.Optional(addressbook.LoopbackID())
+		out.LoopbackIds = addressbook.LoopbackIDs()
 	}
 	for _, e := range book.Entries() {
 		cluster, err := s.Clusters.ClusterOf(ctx, e.HsmID)

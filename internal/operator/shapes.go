@@ -272,8 +272,8 @@ type GetHsmAddressesOutput struct {
 	Hsms []HsmAddress
 	// Supervisor is that of all HSMs. It is missing if they run on several machines.
 	Supervisor *string
-	// LoopbackId is the server's addressbook.LoopbackID. It is missing with nodes, whose HSMs accept other hosts.
-	LoopbackId *string
+	// LoopbackIds are the server's addressbook.LoopbackIDs. They are missing with nodes, whose HSMs accept other hosts.
+	LoopbackIds []string
 }
 
 // CreateKeyInput asks for a KMS key with a given ID and, optionally, given material. The prefix "mrk-" makes a multi-Region key. The

@@ -19,8 +19,8 @@ const dialTimeout = 3 * time.Second
 
 // hsmLocations is the output of GetHsmAddresses.
 type hsmLocations struct {
-	Hsms       []struct{ ClusterId, Address string }
-	LoopbackId string
+	Hsms        []struct{ ClusterId, Address string }
+	LoopbackIds []string
 }
 
 // CheckReach returns an error if this host cannot reach a key store's HSMs, or those of a new cluster.
@@ -47,8 +47,8 @@ func (r *Runner) checkReach(ctx context.Context, s store) error {
 		return fmt.Errorf("locating the HSMs: %w", err)
 	}
 
-	if own := addressbook.LoopbackID(); where.LoopbackId != "" && own != "" {
-		if own == where.LoopbackId {
+	if own := addressbook.LoopbackIDs(); len(own) > 0 && len(where.LoopbackIds) > 0 {
+		if slices.ContainsFunc(own, func(id string) bool { return slices.Contains(where.LoopbackIds, id) }) {
 			return nil
 		}
 		return r.runOnServer()
