@@ -191,6 +191,7 @@ func (w *writer) end(ctx context.Context, seals *rootkey.Seals) error {
 	file := w.stored()
 	if !w.continuous() {
 		in := w.ending(seals)
+		in.Versioned = w.versioned(ctx)
 		in.File = &file.Path
 		in.Size = &file.Size
 		in.Machine = &file.Machine

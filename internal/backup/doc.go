@@ -13,6 +13,9 @@
 //	series.go    the file's name and place
 //	ownfiles.go  the files that a backup may replace or remove
 //	storage.go   directories and buckets
+//	versions.go  a bucket as it was at an earlier time
+//	losses.go    backups that were deleted or overwritten in a bucket
+//	archived.go  backups in a storage class that cannot be read
 //	upload.go    writing to a bucket
 //	continuous.go Job: a backup after every change
 //	schedule.go  when a continuous backup is due
@@ -40,5 +43,7 @@
 //	check.go     Check: a trial restore that opens every key
 //	manifests.go the keys of clusters in a check
 //	restorekeys.go RestoreKeys: the repair of single keys
+//	search.go    SearchFiles: the files that contain a key
+//	searchversions.go the same for earlier versions in a bucket
 //	scratch.go   temporary directories
 package backup

@@ -25,6 +25,7 @@ func FindLacking(ctx context.Context, r Restoration, c installation.Config) (Lef
 	}
 
 	s := newSurvey(r.Storage, opener)
+	s.hidden = r.Storage.FindHidden(ctx, r.Place)
 	paths := s.listAround(ctx, r.Place)
 	if !IsDirectory(r.Place) {
 		paths = append(paths, r.File)

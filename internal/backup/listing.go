@@ -20,12 +20,16 @@ type File struct {
 	Problem string
 	// Readable is false if only Path and Problem are known.
 	Readable bool
+	// Archived is set if the file is unreadable because of its storage class.
+	Archived bool
 
 	id          string // record.ID
 	lineage     lineage
 	eventsSince time.Time // record.EventsSince
 	// undecryptable is set if the content of an unreadable file is at fault, and not the access to it.
 	undecryptable bool
+	archivedDate  time.Time // an estimate of Made, if the file is Archived
+	afterRestore  bool      // a restore has begun the series
 }
 
 // Identity distinguishes a backup from a later one under the same path, if it is readable.
@@ -54,11 +58,12 @@ func (l *Listing) Choice() (File, bool) {
 	return files[0], true
 }
 
-// contenders returns the candidates without the corrupted files that seem to precede one of them.
-// Those cannot be restored, and must not keep a newer backup from being restored.
+// contenders returns the candidates without the corrupted or archived files that seem to precede one of
+// them. Those cannot be restored, and must not keep a newer backup from being restored.
 func (l *Listing) contenders() []File {
 	return slices.DeleteFunc(slices.Clone(l.Candidates), func(file File) bool {
-		return slices.ContainsFunc(l.Candidates, file.isCorruptedAncestorOf)
+		return slices.ContainsFunc(l.Candidates, file.isCorruptedAncestorOf) ||
+			slices.ContainsFunc(l.Candidates, file.mayBeArchivedAncestorOf)
 	})
 }
 
@@ -130,6 +135,10 @@ func (f File) isCopyOf(other File) bool {
 // rolled-back data directory do not hide those of the original. Concurrent backups include each
 // other: neither is later, and either has all keys from before both.
 func (f File) follows(other File) bool {
+	if other.Archived && other.id == "" {
+		return other.isArchivedAncestorOf(f)
+	}
+
 	switch other.id {
 	case "": // releases before 0.4.0 kept no history
 		return other.Readable && f.Series == other.Series && f.Made.After(other.Made)

@@ -25,6 +25,8 @@ type LeftBehind struct {
 	Unexamined []File
 	// Unlisted are the directories that could not be listed.
 	Unlisted []File
+	// Hidden describes the other versions in a bucket.
+	Hidden Hidden
 }
 
 // Readable returns the newer files, and then the diverged ones.
@@ -43,6 +45,7 @@ type survey struct {
 	scanner
 	own      File // what the files are compared with
 	unlisted []File
+	hidden   Hidden
 }
 
 func newSurvey(storage *Storage, opener rootkey.Sealer) *survey {
@@ -65,6 +68,8 @@ func (a *archive) examineNeighbours(ctx context.Context, r Restoration) {
 		return
 	}
 	r.Progress("looking for newer backups", 0)
+
+	s.hidden = r.Storage.FindHidden(ctx, r.Place)
 
 	place := cmp.Or(r.Place, r.File)
 	paths := s.listAround(ctx, place)
@@ -153,9 +158,8 @@ func (s *survey) compare(ctx context.Context, own File, paths []string) {
 func (s *survey) examine(ctx context.Context, path string) (File, bool) {
 	root, rec, err := s.unlock(ctx, path)
 	if err != nil {
-		pruned := errors.Is(err, fs.ErrNotExist) && continuousID(path) != ""
 		isBackup := strings.Contains(filepath.Base(path), fileSuffix) || hasBackupHeader(err)
-		return unreadable(path, err), isBackup && !pruned
+		return s.unreadable(ctx, path, err), isBackup && !s.isGone(path, err)
 	}
 	if rec.Lineage == nil && s.isSuperseded(path, rec.ID) {
 		rec.Lineage = new(lineage) // saves extracting the database of a release up to 0.7.0
@@ -163,7 +167,7 @@ func (s *survey) examine(ctx context.Context, path string) (File, bool) {
 
 	file := File{Path: path, Problem: rec.problem(filepath.Base(path))}
 	if err := s.describe(ctx, &file, root, rec); err != nil {
-		file = unreadable(path, err)
+		file = s.unreadable(ctx, path, err)
 		file.id = rec.ID
 	}
 	return file, true
@@ -171,7 +175,7 @@ func (s *survey) examine(ctx context.Context, path string) (File, bool) {
 
 // leftBehind sorts the files that may have what s.own lacks.
 func (s *survey) leftBehind() LeftBehind {
-	left := LeftBehind{Unlisted: s.unlisted}
+	left := LeftBehind{Unlisted: s.unlisted, Hidden: s.hidden}
 
 	for _, file := range s.listing.Candidates {
 		switch {

@@ -75,7 +75,7 @@ func TestChoiceBesideUnreadableFile(t *testing.T) {
 		{"keyward-5f0c21ab-20261104T030000Z.kwb", os.ErrPermission, false},
 	} {
 		var listing Listing
-		listing.add([]File{good, unreadable(c.name, c.cause)})
+		listing.add([]File{good, new(scanner).unreadable(t.Context(), c.name, c.cause)})
 
 		for _, choose := range []func() (File, bool){listing.Choice, listing.Newest} {
 			if _, chosen := choose(); chosen != c.chosen {

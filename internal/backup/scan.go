@@ -16,10 +16,14 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
+	"keyward/internal/storage/bucket"
 )
 
 // ErrNoBackups is returned by ListDirectory for a directory without backup files.
 var ErrNoBackups = errors.New("the directory contains no backup files")
+
+// ErrNotListed is returned by ListDirectory, with the cause, if it cannot get the names of the files.
+var ErrNotListed = errors.New("looking for backups")
 
 // maxUnlockFailures limits the failed attempts on similarly named files, because a wrong passphrase
 // takes seconds for each. The remaining files still make the choice ambiguous.
@@ -37,7 +41,7 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 
 	paths, err := r.Storage.listAll(ctx, r.File)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", ErrNotListed, err)
 	}
 	seal, err := r.sealer(ctx, installation.Dir(r.Data))
 	if err != nil {
@@ -115,19 +119,28 @@ func (s *scanner) scan(ctx context.Context, path string) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err == nil || unrelated, errors.Is(err, fs.ErrNotExist) && continuousID(path) != "": // pruned meanwhile
+	case err == nil || unrelated, s.isGone(path, err):
 		return nil
 	case errors.Is(err, ErrNoRoom), device.CauseOf(err) == device.LoginRefused: // never retry a PIN
 		return err
 	}
 
-	s.files = append(s.files, unreadable(path, err))
+	s.files = append(s.files, s.unreadable(ctx, path, err))
 
 	// The operator can correct a passphrase, so that error takes precedence.
 	if s.firstError == nil || isLocked(err) && !isLocked(s.firstError) {
 		s.firstError = fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
+}
+
+// isGone reports whether a listed file has been removed. The job may have pruned it meanwhile, and
+// SeaweedFS keeps listing a deleted object that was written before versioning was enabled.
+func (s *scanner) isGone(path string, err error) bool {
+	if bucket.IsURL(path) {
+		return errors.Is(err, fs.ErrNotExist) && s.storage.asOf.IsZero()
+	}
+	return errors.Is(err, fs.ErrNotExist) && continuousID(path) != ""
 }
 
 func isLocked(err error) bool { return errors.Is(err, rootkey.ErrWrongSeal) }
@@ -137,7 +150,7 @@ func hasBackupHeader(err error) bool {
 	return isLocked(err) || errors.Is(err, backupfile.ErrDamaged) || errors.Is(err, rootkey.ErrDamaged)
 }
 
-func unreadable(path string, cause error) File {
+func (s *scanner) unreadable(ctx context.Context, path string, cause error) File {
 	file := File{
 		Path:          path,
 		Problem:       "unreadable: " + cause.Error(),
@@ -146,6 +159,11 @@ func unreadable(path string, cause error) File {
 	}
 	if isLocked(cause) {
 		file.Problem = locked
+	}
+	if errors.Is(cause, bucket.ErrArchived) {
+		file.Problem = bucket.ErrArchived.Error()
+		file.Archived = true
+		file.archivedDate = s.storage.dateArchived(ctx, path)
 	}
 	return file
 }
@@ -281,6 +299,7 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 	f.Readable = true
 	f.id = rec.ID
 	f.lineage = *rec.Lineage
+	f.afterRestore = f.Series != seriesID(root, nil)
 	f.eventsSince = rec.EventsSince
 	return nil
 }

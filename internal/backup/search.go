@@ -44,14 +44,15 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 		return nil, err
 	}
 	defer s.Progress("", 0)
-	places = append(s.workCopy(), unlisted...)
+	versions, unsearched := s.earlierVersions(ctx)
+	places = slices.Concat(s.workCopy(), unlisted, unsearched)
 	// The copy that a killed command has left may outlast the last backup file.
 	if err := removeScratches(scratchParent()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		places = append(places, operator.KeyPlace{
 			Kind: operator.PlaceBackupFile, Name: "temporary copies in " + scratchParent(), Finding: operator.NotSearched, Detail: err.Error(),
 		})
 	}
-	if len(paths) == 0 {
+	if len(paths)+len(versions) == 0 {
 		return s.addMissing(places, nil)
 	}
 	root, err := s.rootKey(ctx)
@@ -63,15 +64,27 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 		}), ctx.Err()
 	}
 	found := make(map[string]bool) // IDs
-	for n, path := range paths {
-		s.Progress(fmt.Sprintf("searching backup file %d of %d", n+1, len(paths)), 0)
-		file := searchedFile{path: path, archive: archive{storage: s.Storage}}
+	searched := 0
+	search := func(storage *Storage, path string) operator.KeyPlace {
+		searched++
+		s.Progress(fmt.Sprintf("searching backup file %d of %d", searched, len(paths)+len(versions)), 0)
+
+		file := searchedFile{path: path, archive: archive{storage: storage}}
 		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
 		found[file.record.ID] = true
-		places = append(places, file.place(failed))
+		return file.place(failed)
+	}
+
+	for _, path := range paths {
+		if !s.Storage.isDeleted(path) {
+			places = append(places, search(s.Storage, path))
+		}
+	}
+	for _, v := range versions {
+		places = append(places, v.describe(search(s.Storage.pinnedTo(v), v.path)))
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
 	}
 	return s.addMissing(places, found)
 }

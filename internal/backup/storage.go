@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
@@ -18,8 +19,14 @@ import (
 // supports only local paths. It is not safe for concurrent use.
 type Storage struct {
 	S3Config string // the file with the endpoint and the credentials; it is read once
+	// Environment has the proxy variables of a service. If it is nil, those of this process apply.
+	Environment map[string]string
 
 	client *bucket.Bucket
+
+	asOf           time.Time                  // see AsOf
+	pinned         string                     // see pinnedTo
+	listedVersions map[string][]storedVersion // by directory
 }
 
 // IsDirectory reports whether a path is an existing directory, or a prefix in a bucket.
@@ -74,7 +81,12 @@ func (s *Storage) Bucket(url string) (_ *bucket.Bucket, err error) {
 		return s.client.At(url)
 	}
 
-	s.client, err = bucket.Open(url, s.S3Config)
+	getenv := os.Getenv
+	if s.Environment != nil {
+		getenv = func(name string) string { return s.Environment[name] }
+	}
+
+	s.client, err = bucket.Open(url, s.S3Config, getenv)
 	return s.client, err
 }
 
@@ -84,6 +96,10 @@ func (s *Storage) List(ctx context.Context, dir string) (paths []string, err err
 		b, err := s.Bucket(dir)
 		if err != nil {
 			return nil, err
+		}
+
+		if !s.asOf.IsZero() {
+			return s.listEarlier(ctx, dir)
 		}
 
 		names, err := b.List(ctx)
@@ -112,7 +128,11 @@ func (s *Storage) open(ctx context.Context, path string) (io.ReadCloser, error) 
 	if err != nil {
 		return nil, err
 	}
-	return b.Read(ctx, filepath.Base(path))
+	id, err := s.versionID(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	return b.ReadVersion(ctx, filepath.Base(path), id)
 }
 
 // Exists reports whether there is a file at a path.
@@ -121,14 +141,14 @@ func (s *Storage) Exists(ctx context.Context, path string) (bool, error) {
 		return installation.Exists(path)
 	}
 
-	b, err := s.Bucket(parent(path))
+	object, err := s.open(ctx, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
-	if _, err = b.Stat(ctx, filepath.Base(path)); errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
+	return true, object.Close()
 }
 
 // size returns fs.ErrNotExist if there is no file at a path.

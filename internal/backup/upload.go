@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
 )
@@ -50,6 +51,19 @@ func (w *writer) upload(ctx context.Context, file *os.File, url string) error {
 		w.Warnings = append(w.Warnings, warning)
 	}
 	return err
+}
+
+// versioned returns diagnosis.LastFile.Versioned for the finished file.
+func (w *writer) versioned(ctx context.Context) *bool {
+	if !bucket.IsURL(w.Path) {
+		return nil
+	}
+
+	setting, err := w.Storage.Versioning(ctx, parent(w.Path))
+	if err != nil {
+		return nil
+	}
+	return new(setting == bucket.VersioningEnabled)
 }
 
 // store writes an object. With readBack, it also compares the stored content.
@@ -106,13 +120,18 @@ func ProbeBucket(ctx context.Context, b *bucket.Bucket, c installation.Config) (
 	if warning := warnOfOwnKey(ctx, c, object); warning != nil {
 		warnings = append(warnings, warning)
 	}
+	if setting, err := b.Versioning(ctx, name); err != nil {
+		warnings = append(warnings, err)
+	} else if setting != bucket.VersioningEnabled {
+		warnings = append(warnings, errors.New(b.URL("")+" "+diagnosis.NoVersioning))
+	}
 	if err := b.Remove(ctx, name); err != nil {
 		warnings = append(warnings, notPruned(err))
 	}
 	return warnings, nil
 }
 
-// notPruned is only a warning, because credentials that cannot delete are good practice.
+// notPruned is only a warning, because the credentials may deliberately lack that permission.
 func notPruned(cause error) error {
 	return fmt.Errorf("old backups are kept, so remove them yourself or with a lifecycle rule: %w", cause)
 }

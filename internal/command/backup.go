@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -330,15 +331,21 @@ type restoreCommand struct {
 	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, for example because they are corrupted."`
 	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`
 	s3Flag
+	asOfFlag
 	jsonFlag
 	sealFlags
 }
 
 // Validate is called by the parser.
-func (c *restoreCommand) Validate() error { return c.onlyWithCheck(c.Check) }
+func (c *restoreCommand) Validate() error {
+	return cmp.Or(c.onlyWithCheck(c.Check), c.requireBucket(c.File))
+}
 
 // Run prints how to start the installation.
 func (c *restoreCommand) Run(ctx context.Context, env Env) error {
+	if err := rejectOtherURL(c.File); err != nil {
+		return err
+	}
 	if !c.Check {
 		env = env.withoutDevDir()
 	}
@@ -347,7 +354,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 		c.Data = given.dir(env)
 	}
 	from := backup.Restoration{
-		File: c.File, Storage: c.storage(), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
+		File: c.File, Storage: c.storage().AsOf(c.asOf()), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
 		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: commandProgress(env.Stderr).begin,
 	}
 
@@ -412,6 +419,12 @@ func (c *restoreCommand) report(env Env, made backup.Restored) error {
 	return cmp.Or(err, status)
 }
 
+// again returns a command for the same backup. Without --as-of, its URL may refer to a forged one.
+func (c *restoreCommand) again(flags ...string) string {
+	words := []string{"keyward", "admin", "restore", c.File}
+	return terminal.Command(slices.Concat(words, backup.AsOfArgs(c.asOf()), flags)...)
+}
+
 // summary says what the restore has undone.
 func (c *restoreCommand) summary(made backup.Restored) string {
 	var text strings.Builder
@@ -420,11 +433,14 @@ func (c *restoreCommand) summary(made backup.Restored) string {
 	if c.Original == "" {
 		text.WriteString("To list these changes, specify the original installation's " +
 			"data directory, audit log directory or database:\n  " +
-			terminal.Command("keyward", "admin", "restore", c.File, "--check", "--original") + " PATH # add the passphrase or seal flag\n")
+			c.again("--check", "--original") + " PATH # add the passphrase or seal flag\n")
 	}
 	if made.Kept != 0 && !made.Undone.SealsCompared {
 		_, _ = fmt.Fprintf(&text, "Seal %d of the original installation also unlocks this one. "+
 			"If you removed that seal after the backup, replace it again:\n%s", made.Kept, c.replaceSeal())
+	}
+	if !c.asOf().IsZero() {
+		text.WriteString(backup.CompromiseAdvice + "\n")
 	}
 	if made.KeptPassphrase {
 		text.WriteString("The recovery passphrase is still a seal. If you changed it after the backup, change it again.\n")
@@ -520,10 +536,12 @@ func (c *restoreCommand) explain(given installationFlags, env Env, err error) er
 			"or a database URL; or omit the flag"}
 	case errors.Is(err, backup.ErrEventsDamaged):
 		return hinted{err, "use another copy of the file, or skip the audit events by rerunning the command with --without-events"}
+	case backup.MayHaveEarlierVersion(c.File, err):
+		return hinted{err, backup.EarlierVersionHint}
 	case errors.Is(err, backupfile.ErrDamaged):
 		return hinted{err, backup.BadFileHint}
 	case errors.Is(err, backup.ErrNotEmpty):
-		return hinted{err, terminal.Command("keyward", "admin", "restore", c.File, "--data") + " DIR"}
+		return hinted{err, c.again("--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):
 		return hinted{err, "choose an empty database; if an earlier restore into this database reported an error " +
 			"at the last step, the data was fully restored and you can start keyward"}

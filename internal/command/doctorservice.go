@@ -72,7 +72,33 @@ func (e *serviceExaminer) refine(
 		e.facts.BackupDir = dir
 		e.facts.BesideData, e.facts.BackupDirError = sharesFileSystem(installation.Dir(s.Data()), dir)
 	}
+	if url := s.Backup.Flag("to"); production && s.Backup.Err == nil && bucket.IsURL(url) {
+		e.facts.Bucket = examineBucket(ctx, s, url)
+	}
 	return diagnosis.ExamineService(checks, *e.facts)
+}
+
+// examineBucket uses the credentials and the proxy of the nightly backup.
+func examineBucket(ctx context.Context, s *systemd.Service, url string) *diagnosis.BucketFacts {
+	ctx, cancel := context.WithTimeout(ctx, backupDirTimeout)
+	defer cancel()
+
+	if !backup.IsDirectory(url) {
+		url = backup.DestinationOf(url)
+	}
+	facts := &diagnosis.BucketFacts{URL: url}
+
+	storage := backup.Storage{S3Config: s.Backup.Flag("s3-config")}
+	if storage.Environment, facts.Err = s.Backup.FullEnvironment(ctx); facts.Err != nil {
+		return facts
+	}
+
+	facts.Err = s.Run(func() error {
+		setting, err := storage.Versioning(ctx, url)
+		facts.Versioned = setting == bucket.VersioningEnabled
+		return err
+	})
+	return facts
 }
 
 func (e *serviceExaminer) noteBackup(unit *systemd.Unit) {

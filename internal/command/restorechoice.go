@@ -10,6 +10,7 @@ import (
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/prompt"
+	"keyward/internal/storage/bucket"
 )
 
 // chooseBackup replaces a directory in from.File with the backup to restore. If choose finds none,
@@ -29,19 +30,15 @@ func chooseBackup(
 	}
 
 	listing, err := backup.ListDirectory(ctx, *from)
-	if errors.Is(err, backup.ErrNoBackups) {
-		return hinted{err, "check that the backup file system is mounted, or specify another directory"}
-	}
 	if err != nil {
-		return err
+		return explainListing(ctx, env, *from, err)
 	}
 	env.record(object{"candidates": listing.Candidates})
-	for _, file := range listing.Skipped {
-		_, _ = fmt.Fprintf(env.Stderr, "Skipping %s (%s).\n", terminal.Visible(file.Path), summarizeBackup(file))
-	}
+	reportSkipped(env, listing.Skipped)
 
 	chosen, ok := choose(listing)
 	if !ok {
+		reportHidden(env, from.Storage.FindHidden(ctx, from.File))
 		if chosen, err = askForBackup(ctx, env, listing); err != nil {
 			return err
 		}
@@ -50,6 +47,55 @@ func chooseBackup(
 	from.File = chosen.Path
 	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", terminal.Visible(chosen.Path), summarizeBackup(chosen))
 	return nil
+}
+
+// explainListing takes the error for a directory without any readable backup.
+func explainListing(ctx context.Context, env Env, from backup.Restoration, err error) error {
+	if !bucket.IsURL(from.File) {
+		if errors.Is(err, backup.ErrNoBackups) {
+			return hinted{err, "check that the backup file system is mounted, or specify another directory"}
+		}
+		return err
+	}
+	if errors.Is(err, backup.ErrNotListed) {
+		return err
+	}
+
+	hidden := from.Storage.FindHidden(ctx, from.File)
+	reportHidden(env, hidden)
+
+	switch {
+	case !errors.Is(err, backup.ErrNoBackups):
+		return err
+	case hidden.Later > 0 && len(hidden.Lost) == 0:
+		return hinted{err, "the bucket has no backup from that time; choose a time after " +
+			instant(hidden.FirstLater)}
+	default:
+		return hinted{err, backup.EarlierVersionHint}
+	}
+}
+
+// reportHidden is for a command that may end before it has a backup to report on.
+func reportHidden(env Env, hidden backup.Hidden) {
+	left := backup.LeftBehind{Hidden: hidden}
+	env.record(object{"leftBehind": left})
+	reportLeftBehind(env, left, "")
+}
+
+// reportSkipped only counts archived files, because a bucket may have those of years.
+func reportSkipped(env Env, files []backup.File) {
+	archived := 0
+	for _, file := range files {
+		if file.Archived {
+			archived++
+			continue
+		}
+		_, _ = fmt.Fprintf(env.Stderr, "Skipping %s (%s).\n", terminal.Visible(file.Path), summarizeBackup(file))
+	}
+
+	if archived > 0 {
+		_, _ = fmt.Fprintf(env.Stderr, "Skipping older backups in an archive storage class: %s.\n", thousands(archived))
+	}
 }
 
 // askForBackup has no default answer: after a data loss, the latest file may be the backup of an

@@ -32,6 +32,7 @@ func describeLeftBehind(left backup.LeftBehind) (lines []string) {
 	add(left.Unlisted, "could not look for newer backups in %s (%s)")
 	add(left.Unexamined, "could not check whether %s is newer (%s)")
 	add(left.Diverged, "a backup of another installation or copy may have other keys: %s (%s)")
+	lines = append(lines, describeHidden(left.Hidden)...)
 	add(left.Newer, "there is a newer backup: %s (%s)")
 	return lines
 }

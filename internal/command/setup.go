@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/alecthomas/kong"
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/backup"
 	"keyward/internal/command/prompt"
@@ -28,6 +29,7 @@ type setupCommand struct {
 	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
 	s3Flag         `group:"backup"`
+	asOfFlag       `group:"backup"`
 
 	ChangePassphrase bool `group:"backup" help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
 }
@@ -57,7 +59,7 @@ func (c *setupCommand) Validate() error {
 	if c.Restore != nil && *c.Restore == "" {
 		return errors.New("--restore requires a backup file or directory")
 	}
-	return nil
+	return c.requireBucket(aws.ToString(c.Restore))
 }
 
 // Run sets up the service, and then lists what is still open.
@@ -68,6 +70,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Config:         c.Config,
 		PassphraseFile: c.PassphraseFile,
 		WithoutEvents:  c.WithoutEvents,
+		AsOf:           c.asOf(),
 		BackupTo:       c.BackupTo,
 		S3Config:       c.S3Config,
 		LocalBackups:   c.LocalBackups,

@@ -19,6 +19,7 @@ type trailUpload struct {
 	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
 	Trail    string `help:"The audit log directory, as passed to \"serve --trail\"." absent:"trail in the data directory" placeholder:"DIR"`
 	Endpoint string `name:"s3-endpoint" help:"The S3 endpoint, such as https://s3.eu-west-1.amazonaws.com." env:"AWS_ENDPOINT_URL_S3" placeholder:"URL"`
+	Style    string `name:"s3-addressing-style" help:"Send requests to HOST/BUCKET (path) or to BUCKET.HOST (virtual)." absent:"path" placeholder:"STYLE"`
 	Owner    string `name:"bucket-owner" help:"The account that must own the bucket." absent:"the caller's account for the default bucket on AWS, otherwise any account" placeholder:"ACCOUNT"`
 }
 
@@ -41,10 +42,11 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	const ownerHint = "keyward admin trail upload --bucket-owner ACCOUNT"
-	server, err := bucket.NewTrailClient(ctx, c.Endpoint, c.Owner, config)
+	endpoint, err := bucket.ParseEndpoint(c.Endpoint, c.Style)
 	if err != nil {
 		return err
 	}
+	server := bucket.NewTrailClient(ctx, endpoint, c.Owner, config)
 	var files int
 	err = env.asDiscoveredService(func() (err error) {
 		files, err = cloudtrail.Upload(ctx, folder, server)

@@ -179,7 +179,20 @@ func readBackupPath(given string) (string, error) {
 	if url, err := usertext.Value(given); err == nil && bucket.IsURL(url) {
 		return url, nil
 	}
+	if err := rejectOtherURL(given); err != nil {
+		return "", err
+	}
 	return readPath(given)
+}
+
+// rejectOtherURL explains a bucket's address as its provider shows it. The error omits the URL, which
+// may be presigned.
+func rejectOtherURL(given string) error {
+	if !strings.Contains(given, "://") || bucket.IsURL(given) || exists(given) {
+		return nil
+	}
+	return errors.New("the only supported URL is s3://BUCKET/PREFIX; " +
+		"put the server's https:// address in the --s3-config file, as AWS_ENDPOINT_URL")
 }
 
 func exists(path string) bool {

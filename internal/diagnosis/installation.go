@@ -87,6 +87,8 @@ type LastFile struct {
 	Checked       bool `json:",omitempty"` // it was restored as a test
 	// BesideData reports whether it is on the data directory's file system. It is nil if unknown.
 	BesideData *bool `json:",omitempty"`
+	// Versioned reports whether its bucket had versioning. It is nil if unknown, and for a directory.
+	Versioned *bool `json:",omitempty"`
 	// File is zero after a restore, and if 0.8.0 or an earlier release made the file.
 	File StoredFile `json:",omitzero"`
 }

@@ -61,6 +61,7 @@ func ExamineProduction(f InstallationFacts, production ProductionFacts) []Check 
 	all := f.checkDurability(production)
 	if !f.BackedUpElsewhere {
 		all = append(all, f.checkStorage())
+		all = append(all, f.checkVersions()...)
 	}
 
 	var seals []Check

@@ -29,6 +29,7 @@ type ServiceFacts struct {
 	BackupDir      string
 	BackupDirError error
 	BesideData     bool
+	Bucket         *BucketFacts // nil if no bucket was examined
 
 	OwnerSession bool // the doctor runs without personal credentials
 	HandedOver   bool // the env file contains no access key that setup could retire
@@ -48,6 +49,12 @@ func ExamineService(checks []Check, s ServiceFacts) []Check {
 		case c.State == StateAtRisk:
 			checks[i].Repair = s.repair(c)
 		}
+	}
+
+	if s.Bucket != nil {
+		checks = slices.DeleteFunc(checks, func(c Check) bool { return c.Name == CheckVersions })
+		storage := slices.IndexFunc(checks, func(c Check) bool { return c.Name == CheckStorage })
+		checks = slices.Insert(checks, storage+1, s.Bucket.check())
 	}
 
 	// The server lists the timer only for --production.

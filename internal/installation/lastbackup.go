@@ -53,6 +53,7 @@ func (b backups) Note(ctx context.Context, event *audit.Event, last operator.Las
 			OwnPassphrase: last.OwnPassphrase,
 			Checked:       last.Checked,
 			BesideData:    last.BesideData,
+			Versioned:     last.Versioned,
 			File:          last.File,
 		})
 		if err == nil {

@@ -26,7 +26,7 @@ type LastBackup struct {
 	// These are as in diagnosis.LastFile. Only Backups.Note uses them.
 	Seals                  []string
 	OwnPassphrase, Checked bool
-	BesideData             *bool
+	BesideData, Versioned  *bool
 	File                   diagnosis.StoredFile
 }
 
@@ -73,6 +73,7 @@ func (s *InstallationService) forgetBackupFiles(ctx context.Context, _ *operatio
 func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, in *EndBackupInput) (*operation.Void, error) {
 	b := LastBackup{Time: s.Clock.Now(), OwnPassphrase: aws.ToBool(in.OwnPassphrase), Checked: aws.ToBool(in.Checked)}
 	b.BesideData = in.BesideData
+	b.Versioned = in.Versioned
 	b.File = storedFile(in.File, in.Size, in.Machine)
 	if in.Seals != nil {
 		b.Seals = strings.Fields(*in.Seals)

@@ -131,6 +131,7 @@ type EndBackupInput struct {
 	Proved        *bool   // the backup has opened all keys, and found no damage
 	Checked       *bool   // the file was restored as a test
 	BesideData    *bool   // the file is on the data directory's file system
+	Versioned     *bool   // its bucket has versioning
 	// RemovedFiles has the FileId of each file that the backup has replaced or removed, separated by spaces.
 	RemovedFiles *string
 	// FileId is that of BeginBackupInput. Releases up to 0.7.0 send none.

@@ -31,8 +31,9 @@ type destinationPlan struct {
 	endpoint string // of a bucket that was tested
 	unusable error  // why a restored host cannot make backups, or nil
 
-	newConfig    bool         // Options.S3Config is for the destination
-	removeShared func() error // removes the service's copy of Options.S3Config
+	newConfig    bool   // Options.S3Config is for the destination
+	sharedConfig string // the service's copy of Options.S3Config
+	removeShared func() error
 }
 
 func (p *destinationPlan) close() error {
@@ -45,10 +46,14 @@ func (p *destinationPlan) close() error {
 // backupDirectory returns the planned destination of backups, which may be an S3 URL.
 func (h *host) backupDirectory() string { return cmp.Or(h.destination.to, h.service.Backup.Flag("to")) }
 
-// storage accesses backups with the planned credentials. Use it as the service's user.
+// storage accesses backups with the planned credentials and the backup jobs' proxy. Use it as the
+// service's user.
 func (h *host) storage() *backup.Storage {
 	if h.destination.storage == nil {
-		h.destination.storage = &backup.Storage{S3Config: h.service.Backup.Flag("s3-config")}
+		h.destination.storage = &backup.Storage{
+			S3Config:    h.service.Backup.Flag("s3-config"),
+			Environment: h.backupEnvironment,
+		}
 	}
 	return h.destination.storage
 }
@@ -74,14 +79,12 @@ func (h *host) planDestination(context.Context) (err error) {
 		return &Error{errors.New("--s3-config requires a bucket"), "add --backup-to s3://BUCKET/PREFIX"}
 	}
 
-	given := new(backup.Storage)
-	if given.S3Config, p.removeShared, err = h.service.Account.Share(h.S3Config); err != nil {
+	if p.sharedConfig, p.removeShared, err = h.service.Account.Share(h.S3Config); err != nil {
 		return fmt.Errorf("reading --s3-config: %w", err)
 	}
 
-	h.restore.storage = given
 	if p.to != "" || !bucket.IsURL(h.Restore) { // otherwise the destination may have other credentials
-		p.storage = given
+		p.storage = &backup.Storage{S3Config: p.sharedConfig, Environment: h.backupEnvironment}
 		p.newConfig = true
 	}
 	return nil
@@ -107,7 +110,7 @@ func (h *host) checkDestination(ctx context.Context) error {
 
 	if p.to != "" { // the bucket of --restore
 		h.warn("This host cannot back up to %s: %v", p.to, err)
-		*p = destinationPlan{removeShared: p.removeShared}
+		*p = destinationPlan{sharedConfig: p.sharedConfig, removeShared: p.removeShared}
 
 		if err = h.checkBackupDirectory(ctx); err == nil {
 			return nil
@@ -159,10 +162,10 @@ func (h *host) withGivenConfig(err error) error {
 
 // givenConfigIn replaces the temporary copy of Options.S3Config, which the operator does not know.
 func (h *host) givenConfigIn(message string) string {
-	if h.restore.storage == nil {
+	if h.destination.sharedConfig == "" {
 		return message
 	}
-	return strings.ReplaceAll(message, h.restore.storage.S3Config, h.S3Config)
+	return strings.ReplaceAll(message, h.destination.sharedConfig, h.S3Config)
 }
 
 // checkBucket writes, reads and deletes an object as the service's user.
@@ -186,10 +189,16 @@ func (h *host) checkBucket(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil {
-		return h.withGivenConfig(err)
+	if err == nil {
+		return nil
 	}
-	return nil
+
+	err = h.withGivenConfig(err)
+	if cmp.Or(os.Getenv("HTTPS_PROXY"), os.Getenv("https_proxy"), os.Getenv("HTTP_PROXY"), os.Getenv("http_proxy")) != "" {
+		return fmt.Errorf("%w\nThe backup jobs do not use this shell's proxy. "+
+			"If they need it, add its variables to the --s3-config file", err)
+	}
+	return err
 }
 
 // writeDestination returns the files that it has changed.

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/settings"
@@ -102,6 +103,9 @@ func (h *host) printPlan() {
 
 	if report := h.restore.report; report != nil {
 		h.row("verified backup", h.restore.verified)
+		if !h.AsOf.IsZero() {
+			h.row("bucket as of", h.AsOf.UTC().Format(time.DateTime+" UTC"))
+		}
 		h.row("made", report.Made.UTC().Format("2006-01-02 15:04 UTC"))
 		h.row("KMS keys", fmt.Sprint(report.Keys))
 	}

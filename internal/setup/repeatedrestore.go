@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/durable"
@@ -25,8 +26,9 @@ const (
 // restoreChoice records the backups that the operator knowingly did not restore. They do not make a
 // repetition of the same command fail.
 type restoreChoice struct {
-	Source   string   `json:"source"`   // the value of --restore
-	Declined []string `json:"declined"` // see backup.File.Identity
+	Source   string    `json:"source"` // the value of --restore
+	AsOf     time.Time `json:"asOf,omitzero"`
+	Declined []string  `json:"declined"` // see backup.File.Identity
 }
 
 // recordOrigin runs as the service's user before the restore, so that no interruption separates
@@ -34,7 +36,7 @@ type restoreChoice struct {
 func (h *host) recordOrigin() error {
 	p := &h.restore
 
-	choice := restoreChoice{Source: p.place}
+	choice := restoreChoice{Source: p.place, AsOf: h.AsOf}
 	for _, file := range slices.Concat(p.leftBehind.Readable(), p.leftBehind.Unexamined) {
 		choice.Declined = append(choice.Declined, file.Identity())
 	}
@@ -49,16 +51,20 @@ func (h *host) recordOrigin() error {
 	return durable.WriteFile(h.data.Path(originFile), []byte(p.file))
 }
 
-// isAccepted returns a test for the backups that the same command has already left behind.
-func (h *host) isAccepted() func(backup.File) bool {
-	var choice restoreChoice
-	err := h.service.Account.Run(func() error {
+func (h *host) readChoice() (choice restoreChoice, err error) {
+	err = h.service.Account.Run(func() error {
 		text, err := os.ReadFile(h.data.Path(choiceFile))
 		if err != nil {
 			return err
 		}
 		return json.Unmarshal(text, &choice)
 	})
+	return choice, err
+}
+
+// isAccepted returns a test for the backups that the same command has already left behind.
+func (h *host) isAccepted() func(backup.File) bool {
+	choice, err := h.readChoice()
 	sameCommand := err != nil || choice.Source == h.restore.place // 0.8.0 did not write the file
 
 	return func(file backup.File) bool {
@@ -73,6 +79,11 @@ func (h *host) isAccepted() func(backup.File) bool {
 func (h *host) restoredFrom(ctx context.Context, place string) string {
 	text, err := h.readSecret(h.data.Path(originFile))
 	if err != nil || !h.existing || exists(h.data.Path(installation.RestoringFile)) {
+		return ""
+	}
+
+	// Another time is a new restore. The earlier one may have used a forged backup.
+	if choice, _ := h.readChoice(); !h.AsOf.IsZero() && !h.AsOf.Equal(choice.AsOf) {
 		return ""
 	}
 
@@ -194,7 +205,7 @@ func (h *host) forgetOriginHint() string {
 
 // restoreCommand has the flags of this run that concern the backups. The host has the settings.
 func (h *host) restoreCommand(source string) string {
-	words := []string{"keyward", "setup", "--restore", source}
+	words := append([]string{"keyward", "setup", "--restore", source}, backup.AsOfArgs(h.AsOf)...)
 	for _, flag := range [][]string{
 		{"--s3-config", h.S3Config}, {"--backup-to", h.BackupTo}, {"--passphrase-file", h.PassphraseFile},
 	} {

@@ -50,8 +50,8 @@ func (h *host) warnOfLostKeys(undone backup.Undone) {
 		h.warn("The backup lacks %d of this host's KMS keys. They stop working:%s", len(lost), list(lost))
 	}
 	if len(lost) > maxListed {
-		h.warn("To list all of them: %s", terminal.Command(
-			"keyward", "admin", "restore", "--check", h.restore.file, "--original", string(h.data)))
+		check := []string{"keyward", "admin", "restore", "--check", h.restore.file, "--original", string(h.data)}
+		h.warn("To list all of them: %s", terminal.Command(append(check, backup.AsOfArgs(h.AsOf)...)...))
 	}
 	if len(h.restore.report.Clusters) > 0 {
 		h.warn("Keys that applications created directly in HSMs were not compared with the backup.")

@@ -22,7 +22,7 @@ type restorePlan struct {
 	place    string          // Options.Restore as an absolute path
 	file     string          // the backup that is or was restored; at first, it may be a directory
 	verified string          // the file of the report
-	storage  *backup.Storage // nil without Options.S3Config
+	storage  *backup.Storage // for reading the backup
 	report   *backup.Report
 	settings *backup.Settings
 	done     bool // an earlier run has restored this file
@@ -38,7 +38,7 @@ type restorePlan struct {
 // source returns the backup to restore, as the service's user reads it.
 func (h *host) source() backup.Restoration {
 	from := h.restoration(cmp.Or(h.restore.shared, h.restore.file))
-	from.Storage = cmp.Or(h.restore.storage, from.Storage)
+	from.Storage = h.restore.storage
 	from.Place = h.restore.file
 	return from
 }
@@ -62,6 +62,10 @@ func (h *host) planRestore(ctx context.Context) (err error) {
 	if h.restore.place, err = backup.Abs(h.Restore); err != nil {
 		return err
 	}
+
+	// Only this process reads the backup, so the shell's proxy applies.
+	storage := &backup.Storage{S3Config: cmp.Or(h.destination.sharedConfig, h.service.Backup.Flag("s3-config"))}
+	h.restore.storage = storage.AsOf(h.AsOf)
 
 	origin := h.restoredFrom(ctx, h.restore.place)
 	h.restore.file = cmp.Or(origin, h.restore.place)
@@ -170,6 +174,14 @@ func (h *host) warnOfBackup(report *backup.Report) {
 	if h.restore.replaces {
 		h.warnOfLostKeys(report.Undone)
 	}
+	if !h.AsOf.IsZero() && h.destination.unusable == nil && h.backupDirectory() == backup.DestinationOf(h.restore.file) {
+		h.warn("New backups go beside the later files, which may be forged. " +
+			"After an attack, choose another prefix with --backup-to.")
+	}
+	if h.restore.replaces && !h.AsOf.IsZero() {
+		h.warn("This host keeps its seal and settings. If it was attacked, or restored from a backup " +
+			"that may be forged, use a new host instead.")
+	}
 }
 
 // examineBackup verifies the backup, and compares it with the installation that it replaces.
@@ -188,6 +200,8 @@ func (h *host) examineBackup(ctx context.Context, from backup.Restoration) (*bac
 	switch {
 	case errors.Is(err, backup.ErrEventsDamaged):
 		return nil, &Error{err, "use another copy of this file, or restore all its keys with --without-events"}
+	case backup.MayHaveEarlierVersion(from.File, err):
+		return nil, &Error{err, backup.EarlierVersionHint}
 	case errors.Is(err, backupfile.ErrDamaged):
 		return nil, &Error{err, backup.BadFileHint}
 	}

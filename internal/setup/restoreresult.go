@@ -40,6 +40,10 @@ func (h *host) restoreResult() (string, error) {
 		lines = append(lines, "This host backs up to "+h.backupDirectory()+".")
 	}
 
+	if !h.AsOf.IsZero() {
+		lines = append(lines, backup.CompromiseAdvice)
+	}
+
 	lines = append(lines, "Point "+public.Hostname()+" to this host, and keep the original host switched off.")
 	return terminal.VisibleLines("\n" + strings.Join(lines, "\n") + "\n"), nil
 }

@@ -27,15 +27,16 @@ type Options struct {
 	Admin          string   // the IAM user who replaces the initial access key
 	Config         string   // a file with further settings of "keyward up"
 	PassphraseFile string
-	Restore        string // a backup file or a directory of backups
-	WithoutEvents  bool   // as in backup.Restoration
-	BackupTo       string // a new destination: a directory or an S3 URL
-	S3Config       string // a file with the bucket's endpoint and credentials
-	LocalBackups   bool   // accept backups on the data's file system
-	Yes            bool   // do not ask for confirmation
-	Node           bool   // set up keyward-node.service
-	Check          bool   // with Node: stop after the checks
-	Release        string // as in backup.Request
+	Restore        string    // a backup file or a directory of backups
+	AsOf           time.Time // see backup.Storage.AsOf
+	WithoutEvents  bool      // as in backup.Restoration
+	BackupTo       string    // a new destination: a directory or an S3 URL
+	S3Config       string    // a file with the bucket's endpoint and credentials
+	LocalBackups   bool      // accept backups on the data's file system
+	Yes            bool      // do not ask for confirmation
+	Node           bool      // set up keyward-node.service
+	Check          bool      // with Node: stop after the checks
+	Release        string    // as in backup.Request
 
 	ChangePassphrase bool // only replace the recovery passphrase
 
@@ -78,6 +79,8 @@ type host struct {
 	existing bool // the installation in the data directory stays
 	repeated bool // an earlier run has marked the data directory
 	warnings []string
+
+	backupEnvironment map[string]string // all variables of the nightly backup
 
 	restore     restorePlan
 	destination destinationPlan
@@ -212,6 +215,9 @@ func (h *host) reload(ctx context.Context) (err error) {
 	}
 
 	h.service, err = systemd.Find(ctx, h.Schema, unit)
+	if err == nil && h.backupEnvironment == nil {
+		h.backupEnvironment, err = h.service.Backup.FullEnvironment(ctx)
+	}
 	return err
 }
 

@@ -79,6 +79,22 @@ func LoadUnit(ctx context.Context, schema settings.Schema, name string) (*Unit, 
 // Reload returns the unit's current state and configuration.
 func (u *Unit) Reload(ctx context.Context) (*Unit, error) { return LoadUnit(ctx, u.schema, u.Name) }
 
+// FullEnvironment adds the variables that systemd gives to all units, as with DefaultEnvironment=.
+func (u *Unit) FullEnvironment(ctx context.Context) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+
+	assignments, err := Systemctl(ctx, "show", "--property=Environment", "--value")
+	if err != nil {
+		return nil, err
+	}
+
+	manager := Unit{Environment: make(map[string]string)}
+	err = manager.readEnvironment(assignments, nil)
+	maps.Copy(manager.Environment, u.Environment)
+	return manager.Environment, err
+}
+
 // ParseUnit is LoadUnit for the output of "systemctl show".
 func ParseUnit(schema settings.Schema, shown string) *Unit {
 	properties := map[string]string{}

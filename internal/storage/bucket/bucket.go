@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -30,8 +31,9 @@ type Bucket struct {
 
 // Object describes a stored object.
 type Object struct {
-	Size     int64
-	KMSKeyID string // empty unless the server encrypts the object with SSE-KMS
+	Size      int64
+	VersionID string // empty if the bucket has never had versioning
+	KMSKeyID  string // empty unless the server encrypts the object with SSE-KMS
 }
 
 // IsURL reports whether s is an S3 URL rather than a path.
@@ -39,13 +41,14 @@ func IsURL(s string) bool { return strings.HasPrefix(strings.ToLower(s), scheme)
 
 // Open returns the bucket at s3://BUCKET[/PREFIX] without contacting the server. All settings come
 // from configFile, because the AWS variables and profiles of this process refer to keyward itself.
-func Open(url, configFile string) (*Bucket, error) {
+// Only proxy variables that the file does not set are read with getenv.
+func Open(url, configFile string, getenv func(string) string) (*Bucket, error) {
 	name, prefix, err := parseURL(url)
 	if err != nil {
 		return nil, err
 	}
 
-	c, err := readConfig(configFile)
+	c, err := readConfig(configFile, getenv)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +56,7 @@ func Open(url, configFile string) (*Bucket, error) {
 	client := newClient(c.endpoint, attempts, isRetryable, aws.Config{
 		Region:      c.region,
 		Credentials: c,
-		HTTPClient:  newHTTPClient(c.roots),
+		HTTPClient:  newHTTPClient(c.roots, c.proxy),
 	})
 	return &Bucket{name: name, prefix: prefix, config: c, client: client}, nil
 }
@@ -94,7 +97,7 @@ func (b *Bucket) URL(name string) string {
 }
 
 // Endpoint returns the URL of the server.
-func (b *Bucket) Endpoint() string { return b.config.endpoint }
+func (b *Bucket) Endpoint() string { return b.config.endpoint.String() }
 
 // AccessKeyID returns the ID of the access key that signs the requests.
 func (b *Bucket) AccessKeyID() string { return b.config.accessKeyID }
@@ -112,7 +115,7 @@ func (b *Bucket) List(ctx context.Context) ([]string, error) {
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err == nil && aws.ToBool(page.IsTruncated) && !pages.HasMorePages() {
-			err = errors.New("the server returned an incomplete list")
+			err = errIncompleteList
 		}
 		if err != nil {
 			return nil, b.failure(ctx, "listing", "", err)
@@ -127,19 +130,36 @@ func (b *Bucket) List(ctx context.Context) ([]string, error) {
 	}
 
 	slices.Sort(names)
-	return names, nil
+	return slices.Compact(names), nil
 }
 
 // Stat describes an object.
 func (b *Bucket) Stat(ctx context.Context, name string) (Object, error) {
 	// An error response to HEAD has no body, so a missing bucket would look like a missing object.
-	out, err := b.get(ctx, name, nil, nil)
+	out, err := b.get(ctx, &s3.GetObjectInput{Key: b.key(name)})
 	if err != nil {
 		return Object{}, b.failure(ctx, "checking", name, err)
 	}
 	_ = out.Body.Close() // only the headers are needed
 
-	return Object{Size: *out.ContentLength, KMSKeyID: aws.ToString(out.SSEKMSKeyId)}, nil
+	return Object{
+		Size:      *out.ContentLength,
+		VersionID: aws.ToString(out.VersionId),
+		KMSKeyID:  aws.ToString(out.SSEKMSKeyId),
+	}, nil
+}
+
+// LastModified returns when an object was written. Unlike Stat, it works for an archived object.
+func (b *Bucket) LastModified(ctx context.Context, name string) (time.Time, error) {
+	out, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{
+		Bucket:              &b.name,
+		Key:                 b.key(name),
+		ExpectedBucketOwner: b.owner(),
+	})
+	if err != nil {
+		return time.Time{}, b.failure(ctx, "checking", name, err)
+	}
+	return aws.ToTime(out.LastModified), nil
 }
 
 // Remove deletes an object. S3 also reports success if the object does not exist.

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 
 func open(t *testing.T, endpoint, settings string) *Bucket {
 	file := writeFile(t, keys+"AWS_ENDPOINT_URL="+endpoint+"\n"+settings)
-	return must.Value(Open("s3://backups/prod", file))(t)
+	return must.Value(Open("s3://backups/prod", file, noEnv))(t)
 }
 
 // serve returns a bucket whose requests go to handler over TLS, and checks their headers.
@@ -162,7 +162,7 @@ func TestStat(t *testing.T) {
 		w.Header().Set("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "key")
 		w.Header().Set("Content-Length", "5000000000")
 	})
-	if got := must.Value(b.Stat(t.Context(), "f"))(t); got != (Object{5e9, "key"}) {
+	if got := must.Value(b.Stat(t.Context(), "f"))(t); got != (Object{Size: 5e9, KMSKeyID: "key"}) {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -32,7 +32,7 @@ var (
 )
 
 // newClient returns a client that uses only the Region, credentials and HTTP client of c.
-func newClient(endpoint string, maxAttempts int, retryable func(error) bool, c aws.Config) *s3.Client {
+func newClient(endpoint Endpoint, maxAttempts int, retryable func(error) bool, c aws.Config) *s3.Client {
 	retryer := retry.NewStandard(func(o *retry.StandardOptions) {
 		o.MaxAttempts = maxAttempts
 		o.RateLimiter = ratelimit.None // its errors would hide the cause of a long outage
@@ -47,8 +47,8 @@ func newClient(endpoint string, maxAttempts int, retryable func(error) bool, c a
 	})
 
 	return s3.New(s3.Options{
-		BaseEndpoint: &endpoint,
-		UsePathStyle: true,
+		BaseEndpoint: new(endpoint.String()),
+		UsePathStyle: !endpoint.virtual,
 		Region:       c.Region,
 		Credentials:  c.Credentials,
 		HTTPClient:   c.HTTPClient,
@@ -60,7 +60,7 @@ func newClient(endpoint string, maxAttempts int, retryable func(error) bool, c a
 
 		// Without "Expect: 100-continue", a rejected upload can look like a broken connection.
 		ContinueHeaderThresholdBytes: 64 << 10,
-	})
+	}, withPortableSigner)
 }
 
 // isTemporary reports whether err is a network failure, or a response that AWS's SDKs retry.
@@ -87,7 +87,7 @@ func isUntrusted(err error) bool {
 }
 
 // newHTTPClient returns a client that detects stalled transfers and does not follow redirects.
-func newHTTPClient(roots *x509.CertPool) aws.HTTPClient {
+func newHTTPClient(roots *x509.CertPool, proxy proxyFunc) aws.HTTPClient {
 	timeout := stallTimeout
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
@@ -100,7 +100,7 @@ func newHTTPClient(roots *x509.CertPool) aws.HTTPClient {
 	client := &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			Proxy:                 http.ProxyFromEnvironment,
+			Proxy:                 proxy,
 			DialContext:           dial,
 			TLSClientConfig:       &tls.Config{RootCAs: roots},
 			ExpectContinueTimeout: time.Second,

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -31,10 +30,14 @@ const maxConfigSize = 64 << 10
 // minFIPSSecret, with SigV4's prefix "AWS4", gives the 112 bits below which crypto/hmac panics.
 const minFIPSSecret = 10
 
-var settingNames = []string{
+var settingNames = append([]string{
 	"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION",
-	"AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_CA_BUNDLE", "BUCKET_OWNER",
-}
+	"AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_S3_ADDRESSING_STYLE",
+	"AWS_CA_BUNDLE", "BUCKET_OWNER",
+}, proxyVariables...)
+
+// awsFile matches a line of ~/.aws/credentials, and the heading of the console's CSV download.
+var awsFile = regexp.MustCompile(`^(\[.+\]|aws_(access_key_id|secret_access_key)\b|[^=]*Access key ID)`)
 
 // assignment matches a name, a value with optional quotes, and an optional comment.
 var assignment = regexp.MustCompile(
@@ -42,7 +45,8 @@ var assignment = regexp.MustCompile(
 
 type config struct {
 	path     string
-	endpoint string
+	endpoint Endpoint
+	proxy    proxyFunc
 	region   string
 	owner    string
 	roots    *x509.CertPool // nil for the system's certificate authorities
@@ -52,7 +56,7 @@ type config struct {
 	sessionToken secret.Bytes
 }
 
-func readConfig(path string) (*config, error) {
+func readConfig(path string, getenv func(string) string) (*config, error) {
 	if path == "" {
 		return nil, ErrNoConfig
 	}
@@ -63,14 +67,14 @@ func readConfig(path string) (*config, error) {
 		return nil, fmt.Errorf("reading the S3 configuration: %w", err)
 	}
 
-	c, err := parseConfig(path, data)
+	c, err := parseConfig(path, data, getenv)
 	if err != nil {
 		return nil, fmt.Errorf("reading the S3 configuration %s: %w", path, err)
 	}
 	return c, nil
 }
 
-func parseConfig(path string, data secret.Bytes) (*config, error) {
+func parseConfig(path string, data secret.Bytes, getenv func(string) string) (*config, error) {
 	settings, err := parseSettings(data)
 	if err != nil {
 		return nil, err
@@ -78,8 +82,7 @@ func parseConfig(path string, data secret.Bytes) (*config, error) {
 
 	c := &config{
 		path:         path,
-		endpoint:     cmp.Or(settings["AWS_ENDPOINT_URL_S3"], settings["AWS_ENDPOINT_URL"]),
-		region:       cmp.Or(settings["AWS_REGION"], "us-east-1"),
+		region:       cmp.Or(settings["AWS_REGION"], settings["AWS_DEFAULT_REGION"], "us-east-1"),
 		accessKeyID:  settings["AWS_ACCESS_KEY_ID"],
 		secretKey:    secret.FromString(settings["AWS_SECRET_ACCESS_KEY"]),
 		sessionToken: secret.FromString(settings["AWS_SESSION_TOKEN"]),
@@ -97,10 +100,14 @@ func parseConfig(path string, data secret.Bytes) (*config, error) {
 	regional, err := s3.NewDefaultEndpointResolverV2().ResolveEndpoint(context.Background(),
 		s3.EndpointParameters{Region: &c.region})
 	if err != nil {
-		return nil, errors.New("AWS_REGION is not a Region name like eu-west-1")
+		return nil, errors.New("AWS_REGION or AWS_DEFAULT_REGION is not a Region name like eu-west-1")
 	}
-	c.endpoint = strings.TrimRight(cmp.Or(c.endpoint, regional.URI.String()), "/")
-	if _, err := parseEndpoint(c.endpoint); err != nil {
+
+	address := cmp.Or(settings["AWS_ENDPOINT_URL_S3"], settings["AWS_ENDPOINT_URL"], regional.URI.String())
+	if c.endpoint, err = ParseEndpoint(address, settings["AWS_S3_ADDRESSING_STYLE"]); err != nil {
+		return nil, err
+	}
+	if c.proxy, err = chooseProxy(settings, getenv); err != nil {
 		return nil, err
 	}
 
@@ -128,12 +135,20 @@ func parseSettings(data secret.Bytes) (map[string]string, error) {
 			continue
 		}
 
+		if awsFile.MatchString(line) {
+			return nil, fmt.Errorf("line %d: this looks like an AWS credentials file; copy its values "+
+				"to a file with the lines AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…", i+1)
+		}
+
 		match := assignment.FindStringSubmatch(line)
 		if match == nil {
 			return nil, fmt.Errorf("line %d: expected NAME=value", i+1)
 		}
 
 		name := match[1]
+		if upper := strings.ToUpper(name); slices.Contains(proxyVariables, upper) {
+			name = upper
+		}
 		if !slices.Contains(settingNames, name) {
 			return nil, fmt.Errorf("line %d: unknown setting; the supported settings are %s",
 				i+1, strings.Join(settingNames, ", "))
@@ -143,15 +158,6 @@ func parseSettings(data secret.Bytes) (map[string]string, error) {
 		}
 	}
 	return settings, nil
-}
-
-func parseEndpoint(endpoint string) (*url.URL, error) {
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" ||
-		strings.ContainsAny(endpoint, "@?#") {
-		return nil, errors.New("the S3 endpoint is not a URL like https://s3.example.com")
-	}
-	return u, nil
 }
 
 // readRoots reads an optional CA bundle, whose path may be relative to dir.

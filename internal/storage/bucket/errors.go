@@ -15,6 +15,11 @@ import (
 	"keyward/internal/base/terminal"
 )
 
+// ErrArchived means that an object is in a storage class such as Glacier.
+var ErrArchived = errors.New("the object is archived; make it readable with aws s3api restore-object")
+
+var errIncompleteList = errors.New("the server returned an incomplete list")
+
 // ResponseError is an error response from the server.
 type ResponseError struct {
 	Status        int
@@ -75,13 +80,22 @@ func (b *Bucket) failure(ctx context.Context, operation, name string, err error)
 		return nil
 	}
 
+	mistake := b.config.endpoint.explain(b.name, "set AWS_S3_ADDRESSING_STYLE=virtual", err)
+
 	switch r := asResponse(err); {
 	case ctx.Err() != nil:
 		err = ctx.Err()
-	case r != nil && r.Code == "NoSuchKey":
+		mistake = ""
+	case r != nil && name != "" && (r.Code == "NoSuchKey" || r.Code == "NoSuchVersion"):
 		err = fs.ErrNotExist
+	case r != nil && r.Code == "InvalidObjectState":
+		err = ErrArchived
 	default:
 		err = errors.New(terminal.Visible(b.config.redact(b.explain(err))))
+	}
+
+	if mistake != "" {
+		err = fmt.Errorf("%w (%s)", err, mistake)
 	}
 	return fmt.Errorf("%s %s: %w", operation, b.URL(name), err)
 }

@@ -8,35 +8,41 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"keyward/internal/api/operation"
 )
 
 // Read streams an object, and resumes the download if the connection breaks. Closing the reader
 // stops the download. Network failures never match io.EOF or io.ErrUnexpectedEOF.
 func (b *Bucket) Read(ctx context.Context, name string) (io.ReadCloser, error) {
-	out, err := b.get(ctx, name, nil, nil)
+	return b.ReadVersion(ctx, name, "")
+}
+
+// ReadVersion is Read for a Version.ID, or for the current version if id is empty.
+func (b *Bucket) ReadVersion(ctx context.Context, name, id string) (io.ReadCloser, error) {
+	version := operation.Optional(id)
+	out, err := b.get(ctx, &s3.GetObjectInput{Key: b.key(name), VersionId: version})
 	if err != nil {
 		return nil, b.failure(ctx, "reading", name, err)
 	}
 
 	return &download{
-		ctx:    ctx,
-		bucket: b,
-		name:   name,
-		etag:   aws.ToString(out.ETag),
-		size:   *out.ContentLength,
-		body:   out.Body,
+		ctx:     ctx,
+		bucket:  b,
+		name:    name,
+		version: version,
+		etag:    aws.ToString(out.ETag),
+		size:    *out.ContentLength,
+		body:    out.Body,
 	}, nil
 }
 
 // get requires a Content-Length, without which a truncated response could look complete.
-func (b *Bucket) get(ctx context.Context, name string, span, etag *string) (*s3.GetObjectOutput, error) {
-	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{
-		Bucket:              &b.name,
-		Key:                 b.key(name),
-		ExpectedBucketOwner: b.owner(),
-		Range:               span,
-		IfMatch:             etag,
-	})
+func (b *Bucket) get(ctx context.Context, in *s3.GetObjectInput) (*s3.GetObjectOutput, error) {
+	in.Bucket = &b.name
+	in.ExpectedBucketOwner = b.owner()
+
+	out, err := b.client.GetObject(ctx, in)
 	if err == nil && out.ContentLength == nil {
 		return nil, errors.Join(errors.New("the response has no Content-Length"), out.Body.Close())
 	}
@@ -44,11 +50,12 @@ func (b *Bucket) get(ctx context.Context, name string, span, etag *string) (*s3.
 }
 
 type download struct {
-	ctx    context.Context
-	bucket *Bucket
-	name   string
-	etag   string
-	size   int64
+	ctx     context.Context
+	bucket  *Bucket
+	name    string
+	version *string
+	etag    string
+	size    int64
 
 	body     io.ReadCloser
 	offset   int64
@@ -80,7 +87,12 @@ func (d *download) resume(cause error) error {
 		return cause
 	}
 
-	out, err := d.bucket.get(d.ctx, d.name, new(fmt.Sprintf("bytes=%d-", d.offset)), &d.etag)
+	out, err := d.bucket.get(d.ctx, &s3.GetObjectInput{
+		Key:       d.bucket.key(d.name),
+		VersionId: d.version,
+		Range:     new(fmt.Sprintf("bytes=%d-", d.offset)),
+		IfMatch:   &d.etag,
+	})
 	if err != nil {
 		return err
 	}

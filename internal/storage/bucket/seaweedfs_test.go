@@ -21,7 +21,7 @@ import (
 func TestSeaweedFS(t *testing.T) {
 	ctx := t.Context()
 	server := s3test.Start(t)
-	b := must.Value(Open("s3://backups/site a+é/prod", server.ConfigFile))(t)
+	b := must.Value(Open("s3://backups/site a+é/prod", server.ConfigFile, noEnv))(t)
 
 	large := make([]byte, 2*minPartSize+1)
 	must.Get(rand.Read(large))
@@ -45,7 +45,7 @@ func TestSeaweedFS(t *testing.T) {
 	t.Run("Object Lock", func(t *testing.T) {
 		create := &s3.CreateBucketInput{Bucket: new("locked"), ObjectLockEnabledForBucket: new(true)}
 		must.Value(b.client.CreateBucket(ctx, create))(t)
-		roundTrip(t, must.Get(Open("s3://locked", server.ConfigFile)))
+		roundTrip(t, must.Get(Open("s3://locked", server.ConfigFile, noEnv)))
 	})
 
 	t.Run("missing", func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestSeaweedFS(t *testing.T) {
 			}
 		}
 
-		missing := must.Get(Open("s3://missing", server.ConfigFile))
+		missing := must.Get(Open("s3://missing", server.ConfigFile, noEnv))
 		_, err := missing.List(ctx)
 		checkError(t, err, "the bucket does not exist")
 		_, err = missing.Stat(ctx, "f")
@@ -65,7 +65,7 @@ func TestSeaweedFS(t *testing.T) {
 	})
 
 	t.Run("credentials", func(t *testing.T) {
-		reader := must.Get(Open(b.URL(""), server.ReadOnlyConfigFile))
+		reader := must.Get(Open(b.URL(""), server.ReadOnlyConfigFile, noEnv))
 		must.Value(reader.List(ctx))(t)
 		must.Value(readAll(t, reader, "sub/f"))(t)
 		checkError(t, reader.Write(ctx, "f", strings.NewReader("a"), 1), "permission denied")

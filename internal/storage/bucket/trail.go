@@ -36,8 +36,9 @@ var awsHost = regexp.MustCompile(`(?i)\.(amazonaws\.com(\.cn)?|api\.aws)\.?$`)
 
 // TrailClient uploads audit log files. It implements cloudtrail.Objects.
 type TrailClient struct {
-	client  *s3.Client
-	ownerOf func(bucket string) (string, error) // empty for any owner
+	client   *s3.Client
+	endpoint Endpoint
+	ownerOf  func(bucket string) (string, error) // empty for any owner
 }
 
 // NewTrailClient returns a client with the Region and credentials of config. The server denies its
@@ -46,20 +47,15 @@ type TrailClient struct {
 // On AWS, anyone can own the default bucket name, so without an owner that bucket must belong to
 // the caller's account. A bucket that the operator chose may be in any account, and other servers
 // identify owners differently.
-func NewTrailClient(ctx context.Context, endpoint, owner string, config aws.Config) (*TrailClient, error) {
-	address, err := parseEndpoint(endpoint)
-	if err != nil {
-		return nil, err
-	}
-
+func NewTrailClient(ctx context.Context, endpoint Endpoint, owner string, config aws.Config) *TrailClient {
 	account := sync.OnceValues(func() (string, error) { return accountOf(ctx, config) })
 	ownerOf := func(bucket string) (string, error) {
-		if owner == "" && bucket == cloudtrail.DefaultBucket && awsHost.MatchString(address.Hostname()) {
+		if owner == "" && bucket == cloudtrail.DefaultBucket && awsHost.MatchString(endpoint.url.Hostname()) {
 			return account()
 		}
 		return owner, nil
 	}
-	return &TrailClient{newClient(endpoint, trailAttempts, isTemporary, config), ownerOf}, nil
+	return &TrailClient{newClient(endpoint, trailAttempts, isTemporary, config), endpoint, ownerOf}
 }
 
 // accountOf asks AWS STS for the caller's account. It ignores config's endpoint, which is keyward's.
@@ -135,6 +131,10 @@ func (c *TrailClient) call(ctx context.Context, bucket string, send func(context
 	}
 
 	err = send(ctx, operation.Optional(owner))
+	if err == nil {
+		return nil
+	}
+
 	cause := networkCause(err)
 	if r := asResponse(err); r != nil {
 		r.Bucket = bucket
@@ -142,6 +142,9 @@ func (c *TrailClient) call(ctx context.Context, bucket string, send func(context
 		cause = r
 	}
 
+	if mistake := c.endpoint.explain(bucket, "add --s3-addressing-style virtual", err); mistake != "" {
+		cause = fmt.Errorf("%w (%s)", cause, mistake)
+	}
 	if last, ok := errors.AsType[*retry.MaxAttemptsError](err); ok {
 		cause = fmt.Errorf("%w (attempt %d)", cause, last.Attempt)
 	}

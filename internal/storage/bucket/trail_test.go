@@ -30,10 +30,14 @@ func connect(t *testing.T, endpoint, owner string, handler http.HandlerFunc) (*T
 	t.Helper()
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
-	return NewTrailClient(t.Context(), endpoint, owner, aws.Config{
+	parsed, err := ParseEndpoint(endpoint, "")
+	if err != nil {
+		return nil, err
+	}
+	return NewTrailClient(t.Context(), parsed, owner, aws.Config{
 		Region: "eu-west-1", Credentials: credentials.NewStaticCredentialsProvider("a", "hunter2-secret", ""), HTTPClient: redirected{server},
 		BaseEndpoint: aws.String("https://keyward.example.com"),
-	})
+	}), nil
 }
 
 func refuse(w http.ResponseWriter, status int, code string) {
@@ -123,12 +127,9 @@ func TestTrailOwner(t *testing.T) {
 func TestUntrustedCertificateIsNoOutage(t *testing.T) {
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()
-	client, err := NewTrailClient(t.Context(), server.URL, "", aws.Config{
+	client := NewTrailClient(t.Context(), must.Get(ParseEndpoint(server.URL, "")), "", aws.Config{
 		Region: "eu-west-1", Credentials: credentials.NewStaticCredentialsProvider("a", "hunter2-secret", ""),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	if err := client.Put(t.Context(), "logs", "file", nil, nil); err == nil || errors.Is(err, ErrOutage) {
 		t.Errorf("got %v", err)
 	}
