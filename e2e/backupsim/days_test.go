@@ -3,7 +3,6 @@
 package backupsim
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -56,7 +55,7 @@ func (h *host) changeEverything() {
 
 func (h *host) loseFiles() {
 	for _, path := range h.files() {
-		must.Do(h.t, os.Remove(path))
+		h.remove(path)
 	}
 	h.judge()
 }
@@ -67,19 +66,12 @@ func (h *host) truncateNewest() {
 	h.judge()
 }
 
-func (h *host) truncate(path string) {
-	must.Do(h.t, os.Truncate(path, must.Get(os.Stat(path)).Size()-100))
-	h.truncated = append(h.truncated, path)
-}
-
-// breakDestination takes the directory away for a while.
 func (h *host) breakDestination() {
-	away := h.destination + ".away"
-	must.Do(h.t, os.Rename(h.destination, away))
+	reconnect := h.disconnect()
 	h.judge()
 
 	h.fallBehind()
-	must.Do(h.t, os.Rename(away, h.destination))
+	reconnect()
 }
 
 func (h *host) forgetJob() {
@@ -129,7 +121,7 @@ func (h *host) corruptNightly() {
 	h.compare(data, h.model)
 
 	h.backUp(h.destination)
-	must.Do(h.t, os.RemoveAll(nightly))
+	h.remove(nightly)
 }
 
 // undoAccident goes back to before more changes than the newest files cover.
@@ -165,6 +157,7 @@ func (h *host) rehearse() {
 	h.settle()
 
 	from := backup.Restoration{
+		Storage:    h.storage,
 		Place:      h.destination,
 		Passphrase: must.Get(backup.ReadPassphrase(h.passphrase)),
 		Progress:   func(string, time.Duration) {},

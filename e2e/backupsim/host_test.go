@@ -14,11 +14,13 @@ import (
 	"strings"
 	"testing"
 
+	"keyward/internal/backup"
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/exampletest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/s3test"
 )
 
 // host is an installation with its backup jobs and its model.
@@ -30,19 +32,29 @@ type host struct {
 
 	dir         string // the working directory
 	destination string
+	server      *s3test.Server // nil if the destination is a directory
+	storage     *backup.Storage
 	passphrase  string // the file that the jobs read
 	stopJob     func()
 
 	model     model
 	proofs    []proof // oldest first
+	moments   []moment
 	truncated []string
+	tampered  bool // files at the destination were deleted or overwritten
 }
 
-func startHost(t *testing.T, random *mathrand.Rand, args []string) *host {
+func startHost(t *testing.T, random *mathrand.Rand, server *s3test.Server, args []string) *host {
 	h := &host{t: t, random: random, args: append(args, "--dev"), dir: t.TempDir()}
 	h.destination = filepath.Join(h.dir, "backups")
 	h.passphrase = h.newPassphrase()
 	must.Do(t, os.Mkdir(h.destination, 0o700))
+
+	if server != nil {
+		h.server = server
+		h.storage = &backup.Storage{S3Config: server.ConfigFile}
+		h.destination = "s3://backups/keyward"
+	}
 
 	h.model = model{
 		hasHSMs: !slices.Contains(args, "--empty"),
@@ -78,6 +90,14 @@ func (h *host) newPassphrase() string {
 }
 
 func (h *host) command(args ...string) *exec.Cmd {
+	switch {
+	case h.server == nil:
+	case slices.Contains(args, "backup"):
+		args = append(args, "--s3-config", h.server.ConfigFile)
+	case slices.Contains(args, "restore"):
+		args = append(args, "--s3-config", h.server.ReadOnlyConfigFile)
+	}
+
 	command := exec.CommandContext(h.t.Context(), h.Binary, args...)
 	command.Dir = h.dir
 	command.Env = append(h.Env(), "TMPDIR="+h.dir)
@@ -136,12 +156,12 @@ func (h *host) startJob() {
 
 // files returns the backups at the destination. The continuous ones come last, oldest first.
 func (h *host) files() []string {
-	full := must.Get(filepath.Glob(h.destination + "/*.kwb"))
+	full := h.list(h.destination)
 	return append(full, h.continuousFiles()...)
 }
 
 func (h *host) continuousFiles() []string {
-	paths := must.Get(filepath.Glob(h.destination + "/continuous/*.kwb"))
+	paths := h.list(backup.Join(h.destination, backup.ContinuousDir))
 	written := func(path string) string { return strings.Split(filepath.Base(path), "-")[2] }
 
 	slices.SortFunc(paths, func(a, b string) int { return strings.Compare(written(a), written(b)) })

@@ -92,15 +92,20 @@ func (h *host) prove() {
 	data, _ := h.restore(h.destination, h.passphrase)
 	h.compare(data, h.model)
 	h.proofs = append(h.proofs, p)
+	h.noteMoment()
 }
 
 func (h *host) lastProof() proof { return h.proofs[len(h.proofs)-1] }
 
 // restore returns the new data directory, and what the command has printed.
-func (h *host) restore(from, passphrase string) (data, said string) {
+func (h *host) restore(from, passphrase string, flags ...string) (data, said string) {
 	h.t.Helper()
 	data = filepath.Join(h.t.TempDir(), "data")
-	r := h.run("admin", "restore", from, "--data", data, "--passphrase-file", passphrase)
+	r := h.run(append([]string{"admin", "restore", from, "--data", data, "--passphrase-file", passphrase}, flags...)...)
+
+	if !h.tampered && len(flags) == 0 && strings.Contains(r.stderr, "--as-of") {
+		h.t.Fatalf("routine retention causes a warning:\n%s", r.stderr)
+	}
 	return data, r.stderr
 }
 

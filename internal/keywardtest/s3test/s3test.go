@@ -1,4 +1,4 @@
-// Package s3test runs SeaweedFS as a real S3 server for long tests.
+// Package s3test runs SeaweedFS or MinIO as a real S3 server for long tests.
 package s3test
 
 import (
@@ -59,7 +59,16 @@ func StartIn(t testing.TB, netns string) *Server {
 
 func start(t testing.TB, netns, address, backend string) *Server {
 	t.Helper()
-	for _, tool := range []string{"weed", "curl"} {
+	s := newServer(t, netns, address, backend, "weed")
+	s.runSeaweedFS()
+
+	wait.Success(t, 3*time.Minute, "SeaweedFS to create the bucket", s.createBucket)
+	return s
+}
+
+func newServer(t testing.TB, netns, address, backend string, tools ...string) *Server {
+	t.Helper()
+	for _, tool := range append(tools, "curl") {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed; make long-tests installs it", tool)
 		}
@@ -69,9 +78,6 @@ func start(t testing.TB, netns, address, backend string) *Server {
 	s.Endpoint = "http://" + address
 	s.ConfigFile = s.writeConfig("writer")
 	s.ReadOnlyConfigFile = s.writeConfig("reader")
-	s.runSeaweedFS()
-
-	wait.Success(t, 3*time.Minute, "SeaweedFS to create the bucket", s.createBucket)
 	return s
 }
 
@@ -102,11 +108,20 @@ func (s *Server) runSeaweedFS() {
 	s.t.Cleanup(func() { _ = weed.Wait() }) // the test's context has killed it
 }
 
-// createBucket uses curl, which can run in the server's network namespace.
-func (s *Server) createBucket() error {
+func (s *Server) createBucket() error { return s.put("/backups", "") }
+
+// EnableVersioning makes the bucket keep deleted and overwritten objects.
+func (s *Server) EnableVersioning() {
+	const enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+	must.Do(s.t, s.put("/backups?versioning=", enabled))
+}
+
+// put uses curl, which can run in the server's network namespace.
+func (s *Server) put(path, body string) error {
 	out, err := s.command("curl", "-sS", "--fail-with-body", "--max-time", "60", "-X", "PUT",
 		"--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "writer:example-secret-writer",
-		"-H", "X-Amz-Content-Sha256: UNSIGNED-PAYLOAD", "http://"+s.backend+"/backups").CombinedOutput()
+		"-H", "X-Amz-Content-Sha256: UNSIGNED-PAYLOAD", "-H", "Content-Type: application/xml",
+		"--data-binary", body, "http://"+s.backend+path).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
