@@ -33,10 +33,14 @@ const (
 // workload is a number of calls on random keys.
 type workload struct {
 	keys, calls int
-	perSecond   int // 0 means as fast as possible
+	perSecond   int  // 0 means as fast as possible
+	expiring    bool // a day with as many events expires meanwhile
 }
 
 func (w workload) String() string {
+	if w.expiring {
+		return fmt.Sprintf("%d-keys-full-expiring", w.keys)
+	}
 	if w.perSecond == 0 {
 		return fmt.Sprintf("%d-keys-full", w.keys)
 	}
@@ -94,6 +98,7 @@ type agedResult struct {
 	written          int64         // bytes per successful call
 	peak             int64         // bytes of resident memory
 	changes, lookups []time.Duration
+	laterPages       []time.Duration // of lookups
 }
 
 func (a *aged) measure(b *testing.B, w workload) (r agedResult) {
@@ -108,19 +113,28 @@ func (a *aged) measure(b *testing.B, w workload) (r agedResult) {
 	must.Do(b, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", a.PID()), []byte("5"), 0))
 	cpu, written, began := a.cpu(b), a.written(b), time.Now()
 
-	var changes, lookups probe
+	if w.expiring {
+		a.expireDay(b)
+	}
+
+	var changes, lookups, laterPages probe
 	r.throttled = a.run(b, w, requests, func(n int) {
 		if n%(w.calls/keyChanges) == 0 {
 			changes.start(func() error { return a.changeKey(b, a.keys[rand.IntN(w.keys)]) })
 		}
 		if n%(w.calls/keyLookups) == 0 {
-			lookups.start(func() error { return a.lookUpKey(b, a.keys[rand.IntN(w.keys)]) })
+			lookups.start(func() error { return a.lookUpKey(b, a.keys[rand.IntN(w.keys)], &laterPages) })
 		}
 	})
 	succeeded := int64(w.calls - r.throttled)
 	r.perSecond = float64(succeeded) / time.Since(began).Seconds()
 	r.changes, r.lookups = changes.sorted(b), lookups.sorted(b)
+	r.laterPages = laterPages.sorted(b)
 
+	if w.expiring {
+		a.awaitPruning(b)
+		defer a.requirePruned(b)
+	}
 	a.settle(b)
 	r.cpu = (a.cpu(b) - cpu) / time.Duration(succeeded)
 	r.written = (a.written(b) - written) / succeeded
@@ -134,12 +148,24 @@ func (a *aged) changeKey(b *testing.B, key string) error {
 	return err
 }
 
-func (a *aged) lookUpKey(b *testing.B, key string) error {
+// lookUpKey reads the first page, and starts the request for the second.
+func (a *aged) lookUpKey(b *testing.B, key string, laterPages *probe) error {
 	byKey := types.LookupAttribute{AttributeKey: "ResourceName", AttributeValue: &key}
 	in := &cloudtrail.LookupEventsInput{LookupAttributes: []types.LookupAttribute{byKey}}
 	in.MaxResults = aws.Int32(5) // a longer page would depend on the workloads before
-	_, err := cloudtrail.NewFromConfig(a.Config()).LookupEvents(b.Context(), in)
-	return err
+
+	api := cloudtrail.NewFromConfig(a.Config())
+	first, err := api.LookupEvents(b.Context(), in)
+	if err != nil || first.NextToken == nil {
+		return err
+	}
+
+	in.NextToken = first.NextToken
+	laterPages.start(func() error {
+		_, err := api.LookupEvents(b.Context(), in)
+		return err
+	})
+	return nil
 }
 
 func (r agedResult) report(b *testing.B, baseline agedResult) {
@@ -156,6 +182,11 @@ func (r agedResult) report(b *testing.B, baseline agedResult) {
 	b.ReportMetric(slices.Max(r.changes).Seconds(), "change-max-s")
 	b.ReportMetric(median(r.lookups), "lookup-p50-s")
 	b.ReportMetric(median(r.lookups)/median(baseline.lookups), "lookup-ratio")
+
+	if len(r.laterPages) > 0 && len(baseline.laterPages) > 0 { // a short log has none
+		b.ReportMetric(median(r.laterPages), "page2-p50-s")
+		b.ReportMetric(median(r.laterPages)/median(baseline.laterPages), "page2-ratio")
+	}
 }
 
 // probe times requests that run beside a workload.

@@ -9,11 +9,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
+	"strings"
 	"testing"
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -90,14 +91,27 @@ func measureBackups(b *testing.B, name string, i *keywardtest.Installation, ids 
 	}
 }
 
+// peakMemory returns 0 for a process that has exited. Its resource usage would not do, because that
+// includes the peak of its parent.
+func peakMemory(pid int) int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, value, _ := strings.Cut(string(status), "VmHWM:")
+
+	var kibibytes int64
+	_, _ = fmt.Sscan(value, &kibibytes)
+	return kibibytes << 10
+}
+
 // backUp makes a backup, and returns the highest resident memory of both processes in that time, in bytes.
 func backUp(b *testing.B, i *keywardtest.Installation, flags []string) (node, command int64) {
 	var output bytes.Buffer
 	backup := exec.CommandContext(b.Context(), i.Binary, append([]string{"admin", "backup"}, flags...)...)
 	backup.Env, backup.Stderr = i.Env(), &output
 	ended := make(chan error, 1)
-	go func() { ended <- backup.Run() }()
+	must.Do(b, backup.Start())
+	go func() { ended <- backup.Wait() }()
 	for {
+		command = max(command, peakMemory(backup.Process.Pid))
 		node = max(node, keywardtest.ResidentMemory(b, i.PID()).Now) // its Peak may be from before the backup
 		select {
 		case <-time.After(10 * time.Millisecond):
@@ -105,7 +119,7 @@ func backUp(b *testing.B, i *keywardtest.Installation, flags []string) (node, co
 			if err != nil {
 				b.Fatalf("%v: %s", err, &output)
 			}
-			return node, backup.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10
+			return node, command
 		}
 	}
 }

@@ -184,12 +184,18 @@ type backupFile struct {
 }
 
 func startBackupJob(b *testing.B, t *target) *backupJob {
-	ctx, cancel := context.WithCancel(b.Context())
-	j := &backupJob{target: t, dir: b.TempDir(), files: make(chan backupFile, 100), stop: cancel}
-	t.Shell(j.dir, "umask 077; openssl rand -hex 16 >passphrase", "")
+	dir := b.TempDir()
+	t.Shell(dir, "umask 077; openssl rand -hex 16 >passphrase", "")
+	return startJobOf(b, t, t.Binary, dir, "--to", dir, "--passphrase-file", "passphrase")
+}
 
-	command := exec.CommandContext(ctx, t.Binary, "admin", "backup", "--continuous",
-		"--to", j.dir, "--passphrase-file", "passphrase")
+// startJobOf runs the job of any version, in a working directory.
+func startJobOf(b *testing.B, t *target, binary, dir string, flags ...string) *backupJob {
+	ctx, cancel := context.WithCancel(b.Context())
+	j := &backupJob{target: t, dir: dir, files: make(chan backupFile, 100), stop: cancel}
+
+	command := exec.CommandContext(ctx, binary, "admin", "backup", "--continuous")
+	command.Args = append(command.Args, flags...)
 	command.Dir, command.Env = j.dir, append(t.Env(), "TMPDIR="+j.dir)
 	command.Stderr = logs.Capture(b, "the continuous backup")
 	lines := bufio.NewScanner(must.Value(command.StdoutPipe())(b))
