@@ -29,8 +29,13 @@ type Store interface {
 	// Prune deletes segments and their terms, which must be set. It also deletes the uses of keys before the day of the newest one and the
 	// minutes up to each one, and raises View.Pruned.
 	Prune(ctx context.Context, segments []*Segment) error
-	// RemoveTerms deletes further terms of pruned segments, in many transactions.
-	RemoveTerms(ctx context.Context, pruned []*Segment) error
+	// PruneForSweep is like Prune, but leaves the terms and uses to Sweep.
+	PruneForSweep(ctx context.Context, segments []*Segment) error
+	// Unswept returns the latest day before a given one for which PruneForSweep has left work.
+	Unswept(ctx context.Context, before int64) (day int64, found bool, err error)
+	// Sweep deletes all terms and uses up to the end of a day, in many transactions. If it is
+	// interrupted, Unswept still returns the day.
+	Sweep(ctx context.Context, day int64) error
 
 	// Settled returns the last number that a segment got, and waits until no transaction can add a segment with this or a smaller number.
 	Settled(ctx context.Context) (int64, error)

@@ -2,8 +2,8 @@ package cloudtrail
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
@@ -81,8 +81,13 @@ func (s *Service) gathering(idleSince time.Time) bool {
 		time.Since(idleSince) < gatherTime && s.config.Store.Backlog() < maxBacklog
 }
 
-// RunIndexing indexes deferred segments until ctx ends. Only one node needs to do this.
+// RunIndexing indexes deferred segments, and sweeps expired ones from the index, until ctx ends.
+// Only one node needs to do this.
 func (s *Service) RunIndexing(ctx context.Context) {
+	var sweeping sync.WaitGroup // a sweep can take longer than a batch may wait
+	defer sweeping.Wait()
+	sweeping.Go(func() { s.runSweeps(ctx) })
+
 	var batch batchTimer
 
 	for pause := time.Duration(0); delay.Sleep(ctx, pause); {
@@ -123,10 +128,10 @@ func (b *batchTimer) due(deferred Deferred, now time.Time) bool {
 		now.Sub(b.began) >= batchAge || now.Sub(b.grew) >= batchIdle
 }
 
-// FlushIndex completes all deferred work on the index. A process calls it before it exits, because
+// FlushIndex indexes all deferred segments. A process calls it before it exits, because
 // the next one may be of a release that does not read summaries.
 func (s *Service) FlushIndex(ctx context.Context) error {
-	if err := errors.Join(s.config.Store.IndexDeferred(ctx), s.removeStaleTerms(ctx)); err != nil {
+	if err := s.config.Store.IndexDeferred(ctx); err != nil {
 		return fmt.Errorf("cloudtrail: indexing events: %w", err)
 	}
 	return nil

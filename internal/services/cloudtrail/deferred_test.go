@@ -86,6 +86,6 @@ func TestPruningRemovesTermsInBatches(t *testing.T) {
 		t.Error("the terms were deleted together with their segments")
 	}
 
-	s.index()
+	s.sweep()
 	s.equal("terms", 0, s.count(`trail_term`))
 }

@@ -12,6 +12,9 @@ var DeliverDue = (*Service).deliverDue
 // Prune runs the periodic pruning.
 var Prune = (*Service).prune
 
+// Sweep runs the daily sweep of the index, if it is due.
+var Sweep = (*Service).sweep
+
 // Pack builds segments.
 func Pack(lines [][]byte) ([]*Segment, error) { return PackOn(1, lines) }
 

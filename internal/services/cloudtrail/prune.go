@@ -33,18 +33,17 @@ func (s *Service) prune(ctx context.Context) (more bool, err error) {
 }
 
 func (s *Service) pruneSegments(ctx context.Context, old []*Segment) error {
+	if s.config.DeferIndexing {
+		return s.config.Store.PruneForSweep(ctx, old)
+	}
+
 	for _, segment := range old {
 		if err := segment.ReadRecords(); err != nil { // its terms stay, but no search finds them without the segment
 			s.config.Log.Error("an expired part of the audit trail cannot be read; it is removed", "segment", segment.Seq, "error", err)
 		}
 	}
 
-	withheld := s.withholdTerms(old)
-	if err := s.config.Store.Prune(ctx, old); err != nil {
-		return err
-	}
-	s.stale.add(withheld)
-	return nil
+	return s.config.Store.Prune(ctx, old)
 }
 
 // expired returns the oldest segments that may be pruned now.

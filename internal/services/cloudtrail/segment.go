@@ -263,7 +263,6 @@ func (s *Segment) ReadRecords() error {
 	b, err := s.read()
 	if err == nil {
 		s.Terms, s.Uses, s.Minutes = b.sortedTerms(), b.uses.all(), b.minutes
-		s.Deferrable = b.segment.Deferrable
 	}
 	return err
 }

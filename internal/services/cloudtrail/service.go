@@ -81,7 +81,6 @@ type Service struct {
 	totals  keptTotals
 	summing sync.Mutex // keeps the long queries of DayTotals from taking all database connections
 	bound   backlogBound
-	stale   staleTerms
 
 	useReaders chan struct{} // a semaphore for KeyUses
 
@@ -208,9 +207,6 @@ func (s *Service) round(ctx context.Context) (more bool, took time.Duration, err
 	s.packDuring(ctx, func() {
 		if !more || s.logsDue() {
 			err = s.deliverDue(ctx)
-		}
-		if s.stale.due() {
-			err = errors.Join(err, s.removeStaleTerms(ctx))
 		}
 	})
 	began = time.Now()

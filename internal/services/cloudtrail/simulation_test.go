@@ -54,7 +54,7 @@ func simulate(t *testing.T, start func(*testing.T, uint64) *simulation) {
 			s := start(t, *firstSeed+n)
 			steps := slices.Repeat([]func(){
 				s.burst, s.trickle, s.trickle, s.index, s.crashWhileIndexing, s.crashWhileIndexing,
-				s.crashWhilePacking, s.merge, s.age,
+				s.crashWhilePacking, s.merge, s.age, s.sweep, s.crashWhileSweeping,
 			}, 2)
 
 			s.burst()
@@ -66,6 +66,14 @@ func simulate(t *testing.T, start func(*testing.T, uint64) *simulation) {
 			s.index()
 			s.check()
 			s.equal("summaries", 0, s.count(`trail_segment WHERE length(ids) > 0 OR counted < count`))
+
+			s.trickle()
+			s.check()
+			s.index()
+			s.age()
+			s.age()
+			s.sweep()
+			s.equal("rows after all events have expired", 0, s.count(`trail_term`)+s.count(`kms_key_use`))
 		})
 	}
 }
@@ -208,10 +216,25 @@ func (s *simulation) merge() {
 
 func (s *simulation) age() {
 	s.now = s.now.Add(trail.Retention * 2 / 3)
+	s.prune()
+}
+
+func (s *simulation) prune() {
 	for more := true; more; {
 		more = must.Get(trail.Prune(s.process().Service, s.Context()))
 	}
 }
+
+// sweep lets all processes sweep at the same time, as if a lease had just moved.
+func (s *simulation) sweep() {
+	var all errgroup.Group
+	for _, p := range s.processes {
+		all.Go(func() error { return trail.Sweep(p.Service, s.Context()) })
+	}
+	must.Do(s, all.Wait())
+}
+
+func (s *simulation) crashWhileSweeping() { s.crash(s.random.IntN(300), trail.Sweep) }
 
 func (s *simulation) crashWhilePacking() {
 	s.burst()

@@ -13,14 +13,16 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-func TestIndexMatchesModelOnNodes(t *testing.T) {
-	simulate(t, func(t *testing.T, seed uint64) *simulation {
-		url := postgrestest.Database(t, "")
-		options := postgres.NodeOptions{Log: slog.New(slog.DiscardHandler)}
+func TestIndexMatchesModelOnNodes(t *testing.T) { simulate(t, newNodesSimulation) }
 
-		return newSimulation(t, seed, must.Get(sql.Open("pgx", url)), 2, func() (*sqlstore.DB, func() error) {
-			node := must.Get(postgres.Join(t.Context(), url, options))
-			return node.DB, node.Close
-		})
+func TestSweepOnNodes(t *testing.T) { testSweep(newNodesSimulation(t, *firstSeed)) }
+
+func newNodesSimulation(t *testing.T, seed uint64) *simulation {
+	url := postgrestest.Database(t, "")
+	options := postgres.NodeOptions{Log: slog.New(slog.DiscardHandler)}
+
+	return newSimulation(t, seed, must.Get(sql.Open("pgx", url)), 2, func() (*sqlstore.DB, func() error) {
+		node := must.Get(postgres.Join(t.Context(), url, options))
+		return node.DB, node.Close
 	})
 }

@@ -37,6 +37,7 @@ var dialect = sqlstore.Dialect{
 	Triples: `SELECT (value -> 0)::BIGINT, (value -> 1)::BIGINT, (value -> 2)::BIGINT
 		FROM jsonb_array_elements(?::jsonb)`,
 	EarlierNodes: earlierNodes,
+	InNumbers:    `= ANY (ARRAY(SELECT value::BIGINT FROM jsonb_array_elements(?::jsonb)))`,
 	Texts:        `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
 	Find:         "pg_catalog.position",
 	// Each transaction locks its own virtual ID, even before it writes. Autovacuum has no user.

@@ -29,6 +29,7 @@ var Dialect = sqlstore.Dialect{
 	TuneForManyKeys: `PRAGMA wal_autocheckpoint = 4096`,
 	EarlierNodes:    `false`,
 	SingleWriter:    true,
+	InNumbers:       `IN (SELECT value FROM json_each(?))`,
 	Texts:           `SELECT value FROM json_each(?)`,
 	LastSegment:     `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'trail_segment'`,
 	Find:            "instr",

@@ -40,6 +40,7 @@ var (
 	Successors          = successors
 	DeferredSegments    = `SELECT s.seq` + deferredSegments + ofScope + during + latestFirst
 	DeleteTerms         = (*Dialect).deleteTerms
+	SweepTerms          = (*Dialect).sweepTerms
 )
 
 // ListGrants returns the statement for a page of a key's grants.

@@ -46,6 +46,7 @@ func TestQueriesAreServedByIndexes(t *testing.T) {
 		{sqlstore.SegmentsWithID, "s USING INDEX trail_segment_ids (last_ms>?)"},
 		{sqlstore.DeferredSegments, "s USING INDEX trail_segment_ids (last_ms>?)"},
 		{sqlstore.DeleteTerms(&sqlite.Dialect), "trail_term USING PRIMARY KEY (term=? AND last_ms=? AND segment=?)"},
+		{sqlstore.SweepTerms(&sqlite.Dialect), "trail_term USING PRIMARY KEY (term=? AND last_ms<?)"},
 		{sqlstore.SmallSegments, "s USING INDEX trail_segment_small (file=? AND account=? AND region=?)"},
 		{sqlstore.Successors, "trail_segment USING COVERING INDEX trail_segment_file (file=? AND account=? AND region=? AND seq>?)"},
 		{sqlstore.TrailAccounts, "f USING COVERING INDEX trail_file_scope (account>?)"},

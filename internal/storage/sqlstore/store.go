@@ -65,6 +65,8 @@ type Dialect struct {
 	CountUses string
 	// Triples selects three columns from its parameter, a JSON array of arrays with three numbers.
 	Triples string
+	// InNumbers follows a value, and tests whether it is in its parameter, a JSON array of numbers.
+	InNumbers string
 	// EarlierNodes is the expression for cloudtrail.Deferred.EarlierNodes.
 	EarlierNodes string
 	// TuneForManyKeys runs in each transaction that adds deferred segments. It may be empty.

@@ -129,27 +129,54 @@ func (t Trail) Newest(ctx context.Context) (time.Time, error) {
 
 // Prune implements cloudtrail.Store.
 func (t Trail) Prune(ctx context.Context, segments []*cloudtrail.Segment) error {
+	var newestDay int64
+	for _, s := range segments {
+		newestDay = max(newestDay, cloudtrail.DayOf(s.Last))
+	}
+	if err := t.deleteUses(ctx, newestDay-1); err != nil { // first, so that a retry finishes it
+		return err
+	}
+
 	return t.change(ctx, nil, func(tx transaction) error {
-		for _, s := range segments {
-			err := tx.modify(`DELETE FROM trail_segment WHERE seq = ? AND count = ? AND file = ?`, s.Seq, s.Count, s.File)
-			if err == nil {
-				err = tx.deleteTerms(s)
-			}
-			if err == nil {
-				err = tx.notePruned(s.LastPart())
-			}
-			if err != nil && !errors.Is(err, fault.ErrNotFound) { // since it was read, it may have been merged or got a file
-				return err
-			}
-			if err := tx.exec(`DELETE FROM kms_key_use WHERE day < ?`, cloudtrail.DayOf(s.Last)); err != nil {
-				return err
-			}
-			if err := tx.pruneMinutes(s); err != nil {
-				return err
-			}
+		deleted, err := tx.deleteSegments(segments)
+		if err != nil {
+			return err
 		}
-		return nil
+		return tx.deleteTerms(deleted...)
 	})
+}
+
+// PruneForSweep implements cloudtrail.Store.
+func (t Trail) PruneForSweep(ctx context.Context, segments []*cloudtrail.Segment) error {
+	return t.change(ctx, nil, func(tx transaction) error {
+		deleted, err := tx.deleteSegments(segments)
+		if err != nil {
+			return err
+		}
+		return tx.markUnswept(deleted...)
+	})
+}
+
+// deleteSegments also deletes their minutes. It skips a segment that was merged or got a file since
+// it was read.
+func (t transaction) deleteSegments(all []*cloudtrail.Segment) (deleted []*cloudtrail.Segment, _ error) {
+	const statement = `DELETE FROM trail_segment WHERE seq = ? AND count = ? AND file = ?`
+	var lastPart int64
+
+	for _, s := range all {
+		if err := t.modify(statement, s.Seq, s.Count, s.File); errors.Is(err, fault.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		deleted = append(deleted, s)
+		lastPart = max(lastPart, s.LastPart())
+	}
+
+	if err := t.notePruned(lastPart); err != nil {
+		return nil, err
+	}
+	return deleted, t.pruneMinutes(all)
 }
 
 const unindexedSegments = `SELECT ` + segmentColumns + ` FROM trail_segment s

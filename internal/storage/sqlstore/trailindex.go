@@ -74,7 +74,7 @@ func (t Trail) indexBatch(ctx context.Context, newest int64) error {
 	newest = segments[len(segments)-1].Seq
 
 	// Terms come first. Unlike counts, they can be added twice.
-	if err := t.changeTermsInSteps(ctx, t.dialect.insertTerms(), termRows(segments...)); err != nil {
+	if err := t.insertTermsInSteps(ctx, segments); err != nil {
 		return err
 	}
 	if t.dialect.SingleWriter {

@@ -24,9 +24,20 @@ func (t transaction) countMinutes(s *cloudtrail.Segment) error {
 	return nil
 }
 
-// pruneMinutes deletes the counts of an expired segment's scope, up to its last minute.
-func (t transaction) pruneMinutes(s *cloudtrail.Segment) error {
-	return t.exec(`DELETE FROM trail_minute WHERE account = ? AND region = ? AND minute <= ?`, s.Scope.Account, s.Scope.Region, cloudtrail.MinuteOf(s.Last))
+// pruneMinutes deletes the counts of each expired segment's scope, up to its last minute.
+func (t transaction) pruneMinutes(segments []*cloudtrail.Segment) error {
+	last := make(map[arn.Scope]int64)
+	for _, s := range segments {
+		last[s.Scope] = max(last[s.Scope], cloudtrail.MinuteOf(s.Last))
+	}
+
+	const statement = `DELETE FROM trail_minute WHERE account = ? AND region = ? AND minute <= ?`
+	for scope, minute := range last {
+		if err := t.exec(statement, scope.Account, scope.Region, minute); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 const selectMinutes = `SELECT minute, succeeded, failed, first_failure_ms, last_failure_ms FROM trail_minute

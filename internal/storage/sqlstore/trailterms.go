@@ -13,6 +13,9 @@ import (
 // each row may be on a page of its own.
 const rowsPerStep = 1000
 
+// termsPerStep is rowsPerStep for the very small rows of trail_term.
+const termsPerStep = 2 * rowsPerStep
+
 // termRow is a row of trail_term: term, last_ms and segment.
 type termRow [3]int64
 
@@ -67,18 +70,15 @@ func (t transaction) changeTerms(statement string, rows []termRow) error {
 	return t.exec(statement, string(text))
 }
 
-// changeTermsInSteps is changeTerms in short transactions.
-func (t Trail) changeTermsInSteps(ctx context.Context, statement string, rows []termRow) error {
-	for step := range slices.Chunk(rows, 2*rowsPerStep) { // these rows are very small
+// insertTermsInSteps is insertTerms in short transactions.
+func (t Trail) insertTermsInSteps(ctx context.Context, segments []*cloudtrail.Segment) error {
+	statement := t.dialect.insertTerms()
+
+	for step := range slices.Chunk(termRows(segments...), termsPerStep) {
 		err := t.change(ctx, nil, func(tx transaction) error { return tx.changeTerms(statement, step) })
 		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// RemoveTerms implements cloudtrail.Store.
-func (t Trail) RemoveTerms(ctx context.Context, pruned []*cloudtrail.Segment) error {
-	return t.changeTermsInSteps(ctx, t.dialect.deleteTerms(), termRows(pruned...))
 }

@@ -1,0 +1,49 @@
+package cloudtrail
+
+import (
+	"context"
+	"time"
+
+	"keyward/internal/base/delay"
+)
+
+// Deleting a segment's terms would mean parsing its records again, and rewriting a database page for
+// each key in them. So a server prunes only the segments. No search reads their terms any more, and
+// once a day, a sweep deletes all terms and key uses that are old enough, whoever has left them.
+
+const (
+	sweepCheckInterval = 10 * time.Second
+	sweepRetryInterval = time.Minute
+)
+
+func (s *Service) runSweeps(ctx context.Context) {
+	for pause := time.Duration(0); delay.Sleep(ctx, pause); {
+		pause = sweepCheckInterval
+
+		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
+			s.config.Log.Error("removing expired events from the audit log's index failed and will be retried",
+				"error", err)
+			pause = sweepRetryInterval
+		}
+	}
+}
+
+// sweep does nothing unless another day has been pruned completely.
+func (s *Service) sweep(ctx context.Context) error {
+	expiry := s.config.Now().Add(-Retention)
+	day, found, err := s.config.Store.Unswept(ctx, DayOf(expiry))
+	if err != nil || !found {
+		return err
+	}
+
+	// While the day has segments, pruning would ask for another sweep.
+	oldest, err := s.config.Store.Expired(ctx, expiry, s.config.Dir == "", 1)
+	if err != nil || len(oldest) > 0 && DayOf(oldest[0].Last) <= day {
+		return err
+	}
+
+	if DayOf(s.config.Horizon(ctx).Add(-Retention)) <= day {
+		return nil
+	}
+	return s.config.Store.Sweep(ctx, day)
+}
