@@ -93,7 +93,7 @@ func (f *facts) denied() bool {
 	return f.errorCode == audit.Denied || f.errorCode == "Client.UnauthorizedOperation"
 }
 
-// Find returns a page of events. It includes all calls answered before, and shares the rate limit of LookupEvents.
+// Find returns a page of events. It includes all calls answered before the first page, and shares the rate limit of LookupEvents.
 func (s *Service) Find(ctx context.Context, f Filter) (page Found, err error) {
 	now := s.config.Now()
 	if !f.Inner && !s.lookups.Take(f.Scope, 1, lookupRate, now) {
@@ -101,6 +101,9 @@ func (s *Service) Find(ctx context.Context, f Filter) (page Found, err error) {
 	}
 	q, err := f.query(now)
 	if err != nil {
+		return page, err
+	}
+	if err := s.catchUpFor(ctx, q); err != nil {
 		return page, err
 	}
 	uncounted, err := s.uncountedUntil(ctx)

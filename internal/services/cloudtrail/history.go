@@ -26,7 +26,8 @@ type History struct {
 	Token     string // of the previous page; empty for the first
 }
 
-// History returns successful and failed changes, newest first, and the token of the next page or "". It includes all calls answered before.
+// History returns successful and failed changes, newest first, and the token of the next page or "". It includes all calls answered before
+// the first page.
 func (s *Service) History(ctx context.Context, h History) (all []types.Event, token string, err error) {
 	now := s.config.Now()
 	q := &query{scope: h.Scope, attribute: onlyChanges, start: now.Add(-Retention), end: endOfSecond(now), limit: h.Limit}
@@ -45,7 +46,7 @@ func (s *Service) History(ctx context.Context, h History) (all []types.Event, to
 	if len(h.Resources) > 0 && q.concerns == nil {
 		return nil, "", nil // no resource has such a name
 	}
-	if err := s.CatchUp(ctx); err != nil {
+	if err := s.catchUpFor(ctx, q); err != nil {
 		return nil, "", err
 	}
 	found, err := s.find(ctx, q)

@@ -72,7 +72,7 @@ func (s *Service) lookupEvents(ctx context.Context, call *operation.Call, in *cl
 	if in.EventCategory == types.EventCategoryInsight {
 		return out, nil // keyward does not detect unusual activity
 	}
-	if err := s.CatchUp(ctx); err != nil {
+	if err := s.catchUpFor(ctx, q); err != nil {
 		return nil, err
 	}
 	found, err := s.find(ctx, q)
@@ -87,6 +87,15 @@ func (s *Service) lookupEvents(ctx context.Context, call *operation.Call, in *cl
 		out.Events = append(out.Events, found[i].event())
 	}
 	return out, nil
+}
+
+// catchUpFor calls CatchUp for a first page. Later pages have older events, and the first has packed
+// those of all calls that were answered before the search began.
+func (s *Service) catchUpFor(ctx context.Context, q *query) error {
+	if q.after != nil {
+		return nil
+	}
+	return s.CatchUp(ctx)
 }
 
 // newQuery validates the input in this order: attributes, times, number of results, token.

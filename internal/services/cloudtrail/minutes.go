@@ -56,6 +56,9 @@ func (c *minuteCounts) add(ms int64, f *facts) {
 // Minutes returns the minutes with calls among the MinutesRead that end with last, the oldest first. The counts up to uncounted may be too
 // low; it is zero if all are complete.
 func (s *Service) Minutes(ctx context.Context, scope arn.Scope, last int64) (all []Minute, uncounted time.Time, err error) {
+	if err := s.CatchUp(ctx); err != nil {
+		return nil, uncounted, err
+	}
 	if uncounted, err = s.uncountedUntil(ctx); err != nil {
 		return nil, uncounted, err
 	}
@@ -65,11 +68,8 @@ func (s *Service) Minutes(ctx context.Context, scope arn.Scope, last int64) (all
 	return all, uncounted, nil
 }
 
-// uncountedUntil packs the events of all calls answered before, and returns the time of the newest event in Store.Uncounted, or zero.
+// uncountedUntil returns the time of the newest event in Store.Uncounted, or zero.
 func (s *Service) uncountedUntil(ctx context.Context) (time.Time, error) {
-	if err := s.CatchUp(ctx); err != nil {
-		return time.Time{}, err
-	}
 	if more, err := s.indexEarlier(ctx); err != nil || !more { // a node of an earlier release may have packed a moment ago
 		return time.Time{}, err
 	}
