@@ -89,7 +89,7 @@ func readLineage(ctx context.Context, i *installation.Installation, id string) (
 	if err != nil && !errors.Is(err, fault.ErrNotFound) {
 		return nil, err
 	}
-	keys, err := i.DB.AllKeys(ctx)
+	keys, err := i.DB.CountAllKeys(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -102,5 +102,5 @@ func readLineage(ctx context.Context, i *installation.Installation, id string) (
 		history = history[:max(slices.Index(history, id), 0)]
 	}
 	runs, _ := i.ContinuousRuns(ctx) // without them, the operator has to choose between files
-	return &lineage{Series: seriesID(i.Root, restore), Keys: len(keys), History: history, Runs: runs}, nil
+	return &lineage{Series: seriesID(i.Root, restore), Keys: keys, History: history, Runs: runs}, nil
 }

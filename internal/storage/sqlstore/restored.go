@@ -43,6 +43,12 @@ func (db *DB) KeyIDsInStore(ctx context.Context, storeID string) ([]string, erro
 	return queryAll(ctx, db.read, scanValue[string], query, storeID)
 }
 
+// CountAllKeys returns the number of keys in all accounts and Regions.
+func (db *DB) CountAllKeys(ctx context.Context) (count int, err error) {
+	err = db.read.QueryRowContext(ctx, `SELECT count(*) FROM kms_key`).Scan(&count)
+	return count, err
+}
+
 // AllKeys lists the keys of all accounts and Regions. Only Scope and ID are set, so that a damaged record does not hide the others.
 func (db *DB) AllKeys(ctx context.Context) ([]keys.Key, error) {
 	rows, err := db.read.QueryContext(ctx, `SELECT account, region, id FROM kms_key ORDER BY account, region, id`)
