@@ -71,7 +71,7 @@ func TestReaderOnCurrentVersion(t *testing.T) {
 	dir := backup()
 	checkReader(t, dir, f.saved, kinds...)
 
-	f.createUsed("continuous", f.inStore()) // only a checkpoint has its key material
+	f.createUsed("continuous", f.inStore()) // only a checkpoint has its key material; the others are omitted
 	f.i.Shell(dir, `coproc { exec keyward admin backup --continuous --to . --passphrase-file passphrase; }
 		trap 'kill $!; wait' EXIT
 		read -r -t 300 file <&"${COPROC[0]}"; cp "$file" backup.kwb`, "")

@@ -35,6 +35,7 @@ var ErrEventsDamaged = errors.New("the keys in the file can be read, but its eve
 func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.Seals) error {
 	w.record.Gaps, w.record.Damaged = w.Gaps, len(w.Faults) > 0
 	w.record.Omitted = w.Omitted[:min(len(w.Omitted), maxOmissions)]
+	w.record.made = w.began
 	described, err := json.Marshal(w.record)
 	if err != nil {
 		return err
@@ -120,6 +121,9 @@ type archive struct {
 	closedSince string   // set by openDatabase
 	neighbours  *survey  // set by examineNeighbours
 	history     *History // set by borrowEvents
+	borrowed    Borrowed // set by borrowClusterBackups
+
+	hasBorrowedRecords bool // set by extractEvents
 }
 
 // openArchive opens a file with one of its seals.
@@ -159,7 +163,27 @@ func (a *archive) extractEvents(ctx context.Context, dir installation.Dir, tempo
 	if err != nil {
 		return err
 	}
-	return sqlite.JoinEvents(ctx, dir.Path(installation.SQLiteFile), dir.Path(eventsFile))
+
+	database := dir.Path(installation.SQLiteFile)
+	if err := sqlite.JoinClusterBackups(ctx, database, dir.Path(eventsFile), a.record.Borrowed); err != nil {
+		return err
+	}
+	a.hasBorrowedRecords = true
+	return sqlite.JoinEvents(ctx, database, dir.Path(eventsFile))
+}
+
+// extractRest is extractEvents unless r says otherwise. The second section of a continuous backup has
+// no events, but may have the records of borrowed cluster backups.
+func (a *archive) extractRest(ctx context.Context, r Restoration, dir installation.Dir, temporary bool) error {
+	if r.WithoutEvents && len(a.record.Borrowed) == 0 {
+		return nil
+	}
+
+	err := a.extractEvents(ctx, dir, temporary)
+	if r.WithoutEvents && errors.Is(err, ErrEventsDamaged) {
+		return os.RemoveAll(dir.Path(eventsFile))
+	}
+	return err
 }
 
 func (a *archive) extractSection(ctx context.Context, dir installation.Dir, temporary bool) error {

@@ -34,8 +34,8 @@ func (s *Storage) dateArchived(ctx context.Context, path string) time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	written, _ := b.LastModified(ctx, filepath.Base(path))
-	return written
+	object, _ := b.Stat(ctx, filepath.Base(path))
+	return object.Modified
 }
 
 // isArchivedBefore reports whether f is archived, and other is a later backup that has ancestors.

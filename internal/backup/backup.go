@@ -52,6 +52,7 @@ type Request struct {
 	AccessKeyID string
 
 	sequence sequence // zero for a full backup
+	lender   *lender  // nil for a full backup
 }
 
 func (r Request) continuous() bool { return r.sequence != sequence{} }
@@ -76,6 +77,9 @@ type Written struct {
 	size   int64
 	root   *rootkey.Ring
 	idle   time.Duration // spent waiting for uploads and for clusters that did not respond
+
+	material       materialSet // of a complete continuous backup, or nil
+	storedMaterial materialSet // of an incomplete one, or nil
 }
 
 // Complete reports whether the file counts as the installation's last backup.
@@ -94,6 +98,8 @@ type writer struct {
 	removed  []string // IDs of the files that this one has replaced
 	hsms     []string // IDs
 	records  string   // the fingerprint of the copy, or "" if it cannot be read
+
+	lendable []string // the cluster backups whose contents are not copied at first
 
 	savedFiles  []auxiliaryFile
 	earlierLogs []auxiliaryFile // the HSM audit logs that restores have left
@@ -160,12 +166,17 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err := w.begin(ctx); err != nil {
 		return Written{}, err
 	}
+	if w.lender != nil {
+		w.lendable = w.lender.find(ctx, w.Storage, w.place, seals.Key())
+	}
 	if seals, err = w.copyDatabase(ctx, seals); err != nil {
 		return Written{}, err
 	}
 	if err := w.prove(ctx, seals.Key()); err != nil {
 		return Written{}, err
 	}
+	w.root = seals.Key()
+	w.listClusterBackups(ctx)
 	w.savedFiles = w.readAuxiliary(savedDirs...)
 	if !w.continuous() {
 		w.earlierLogs = w.readAuxiliary(HsmLogsDir)
@@ -173,8 +184,8 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	if err := mount.check(w.directory()); err != nil { // copying the database may have taken long
 		return Written{}, err
 	}
-	w.root = seals.Key()
 	err = w.writeFile(ctx, seals)
+	w.listMaterial(ctx, err)
 	if err == nil && w.Export != nil {
 		w.Path, err = w.Export.Move(w.Path)
 	}
@@ -392,7 +403,12 @@ func (w *writer) copyDatabase(ctx context.Context, seals *rootkey.Seals) (*rootk
 			return nil, err
 		}
 	}
-	if err := sqlite.SplitEvents(ctx, w.copyPath(), w.work.Path(eventsFile), w.EventsSince); err != nil {
+	if err := w.chooseBorrowed(ctx, seals.Key()); err != nil { // any cluster backup may be needed
+		w.lendable = nil
+		w.record.Borrowed = nil
+		return w.copyDatabase(ctx, seals)
+	}
+	if err := sqlite.SplitEvents(ctx, w.copyPath(), w.work.Path(eventsFile), w.EventsSince, w.record.Borrowed...); err != nil {
 		return nil, err
 	}
 	return seals, sqlite.Check(ctx, w.copyPath())
@@ -402,7 +418,7 @@ func (w *writer) copyDatabase(ctx context.Context, seals *rootkey.Seals) (*rootk
 // before its record: so they have the material of every key in the copy.
 func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 	w.Progress("copying the database", 0)
-	w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince)
+	w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince, w.lendable...)
 	if err != nil {
 		return err
 	}
@@ -431,7 +447,7 @@ func (w *writer) addClusterBackups(ctx context.Context) (err error) {
 		if err := w.Call(ctx, "BackUpClusters", &operator.BackUpClustersInput{Checkpoints: new(w.continuous())}, &made); err != nil {
 			return err
 		}
-		if stale, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters)); err != nil {
+		if stale, err = w.database.renew(ctx, w.copyPath(), w.noteClusters(made.Clusters), w.lendable); err != nil {
 			return err
 		}
 	}

@@ -50,6 +50,7 @@ type Report struct {
 
 	ClosedAt string   // the time of the closing in a final backup, and otherwise ""
 	History  *History // nil for a full backup
+	Borrowed Borrowed
 
 	EventsSince time.Time  // if not zero, this full backup lacks the earlier events
 	LeftBehind  LeftBehind // see Restoration.Place
@@ -137,8 +138,8 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 	r.Progress("restoring the database", 0)
 	var damaged error
 	err = from.extractKeys(ctx, private.dir(), true)
-	if err == nil && !r.WithoutEvents {
-		if err = from.extractEvents(ctx, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
+	if err == nil {
+		if err = from.extractRest(ctx, r, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
 			damaged, err = err, nil
 		}
 	}
@@ -146,6 +147,9 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
 	from.examineNeighbours(ctx, r)
+	if err := from.borrowClusterBackups(ctx, r, private.dir()); err != nil {
+		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
+	}
 	if !r.WithoutEvents && damaged == nil {
 		from.borrowEvents(ctx, r, private.dir(), true)
 	}
@@ -163,6 +167,7 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 	}
 	c.Settings = from.record.Settings
 	c.Omitted = from.record.Omitted
+	c.Borrowed = from.borrowed
 	c.History = from.history
 	c.EventsSince = from.record.EventsSince
 	c.LeftBehind = from.neighbours.leftBehind()

@@ -39,12 +39,14 @@ type Job struct {
 	Wrote func(path string)
 	Warn  func(error)
 
-	schedule  schedule
-	sequence  sequence // of the last attempt
-	retention retention
-	mount     mountWatch
-	files     fileWatch
-	warned    map[string]time.Time // by message
+	schedule    schedule
+	sequence    sequence // of the last attempt
+	retention   retention
+	repetitions repetitions
+	lender      lender
+	mount       mountWatch
+	files       fileWatch
+	warned      map[string]time.Time // by message
 }
 
 // observation is what the job reads from the database. An API call would fill the audit log.
@@ -177,16 +179,26 @@ func (j *Job) write(ctx context.Context, r Request, o observation) (Written, out
 	r.sequence = j.sequence
 	r.Check = true
 	r.EventsSince = salvage.NoEvents
+	r.lender = &j.lender
+	if o.full != nil {
+		j.lender.last = *o.full
+	}
 
 	written, err := Write(ctx, r)
 	for _, warning := range written.Warnings {
 		j.warn(warning)
 	}
-	if _, failed := errors.AsType[*FailedCheck](err); failed {
-		return written, incomplete, err
-	}
-	if written.Path == "" {
+	failed, _ := errors.AsType[*FailedCheck](err)
+	if written.Path == "" && failed == nil {
 		return written, notWritten, err
+	}
+
+	j.lender.inUse = len(written.record.Borrowed) > 0
+	if err := j.repetitions.add(ctx, r.Storage, written, failed); err != nil && ctx.Err() == nil {
+		j.warn(notPruned(err))
+	}
+	if failed != nil {
+		return written, incomplete, err
 	}
 
 	j.Wrote(written.Path)

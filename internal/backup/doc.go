@@ -23,6 +23,10 @@
 //	filewatch.go noticing that the destination has lost a file
 //	retention.go which continuous backups are kept
 //	undo.go      the older ones that can undo an accident
+//	repetitions.go which incomplete ones are kept
+//	material.go  the key material by which both compare files
+//	lender.go    the old cluster backups that a continuous backup omits
+//	borrow.go    restoring those from a full backup
 //	mount.go     noticing an unmounted destination
 //	lineage.go   the order of files
 //	history.go   the audit events for a restored continuous backup

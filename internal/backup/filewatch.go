@@ -126,10 +126,15 @@ func (j *Job) findFiles(ctx context.Context, o observation) (found findings, err
 		return found, err
 	}
 
+	if j.lender.inUse && j.lender.hasChanged(limited, storage) {
+		j.lender.inUse = false
+		j.schedule.repeat() // with the cluster backups that the newest file has omitted
+	}
+
 	if o.full != nil && j.canSee(to, o.full.File) {
-		size, err := storage.size(limited, o.full.File.Path)
+		full, err := storage.stat(limited, o.full.File.Path)
 		switch {
-		case err == nil && size == o.full.File.Size:
+		case err == nil && full.size == o.full.File.Size:
 			found.missingFull = new("")
 		case err == nil || errors.Is(err, fs.ErrNotExist):
 			found.missingFull = &o.full.File.Path
@@ -155,10 +160,10 @@ func (w *fileWatch) findNewest(
 			continue
 		}
 
-		size, err := storage.size(ctx, file.Path)
+		found, err := storage.stat(ctx, file.Path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-		case err != nil || size != file.Size:
+		case err != nil || found.size != file.Size:
 			return "", err
 		default:
 			return file.Path, nil

@@ -101,10 +101,13 @@ func (a *archive) fullAncestors() (found []string) {
 // unusableFiles returns the full backups that should have supplied the events or preceded the file,
 // but cannot be read.
 func (a *archive) unusableFiles() []string {
-	if a.history == nil {
-		return a.neighbours.corrupted()
+	paths := slices.Concat(a.borrowed.unusable, a.neighbours.corrupted())
+	if a.history != nil {
+		paths = append(paths, a.history.unusable...)
 	}
-	return slices.Concat(a.history.unusable, a.neighbours.corrupted())
+
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 // lendEvents copies the audit log of the file at path into the database in dir, or changes nothing.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"keyward/internal/base/rootkey"
 )
 
 // File describes a file in a directory of backups. Except for Path, it comes from the file's
@@ -23,9 +25,11 @@ type File struct {
 	// Archived is set if the file is unreadable because of its storage class.
 	Archived bool
 
-	id          string // record.ID
-	lineage     lineage
-	eventsSince time.Time // record.EventsSince
+	id             string // record.ID
+	lineage        lineage
+	eventsSince    time.Time     // record.EventsSince
+	clusterBackups []string      // record.ClusterBackups
+	root           *rootkey.Ring // opens the file
 	// undecryptable is set if the content of an unreadable file is at fault, and not the access to it.
 	undecryptable bool
 	archivedDate  time.Time // an estimate of Made, if the file is Archived

@@ -40,6 +40,10 @@ type record struct {
 	EventsSince time.Time `json:"eventsSince,omitzero"`
 	// Lineage is nil up to 0.7.0. It can then be read from the database.
 	Lineage *lineage `json:"lineage,omitempty"`
+	// ClusterBackups are the IDs of the cluster backups that a full backup can lend.
+	ClusterBackups []string `json:"clusterBackups,omitempty"`
+	// Borrowed are those that a continuous backup omits, because a full one had them.
+	Borrowed []string `json:"borrowed,omitempty"`
 
 	made time.Time // from the header
 }

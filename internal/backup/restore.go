@@ -54,7 +54,7 @@ type Restoration struct {
 	// Progress is as in installation.Config.
 	Progress func(step string, usual time.Duration)
 
-	standalone bool // a continuous backup gets no events from a full one
+	standalone bool // a continuous backup gets nothing from a full one
 }
 
 // Restored describes an installation that was made from a backup.
@@ -74,6 +74,7 @@ type Restored struct {
 	History        *History   // nil for a full backup
 	EventsSince    time.Time  // if not zero, this full backup lacks the earlier events
 	LeftBehind     LeftBehind // see Restoration.Place
+	Borrowed       Borrowed
 	HasClusters    bool
 	HasHsmLogs     bool // the file has HsmLogsDir, and so has the data directory if there is one
 }
@@ -242,12 +243,13 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err := from.extractKeys(ctx, t.dir, t.nodes); err != nil {
 		return made, err
 	}
-	if !t.WithoutEvents {
-		if err := from.extractEvents(ctx, t.dir, t.nodes); err != nil {
-			return made, err
-		}
+	if err := from.extractRest(ctx, t.Restoration, t.dir, t.nodes); err != nil {
+		return made, err
 	}
 	from.examineNeighbours(ctx, t.Restoration)
+	if err := from.borrowClusterBackups(ctx, t.Restoration, t.dir); err != nil {
+		return made, err
+	}
 	if !t.WithoutEvents {
 		from.borrowEvents(ctx, t.Restoration, t.dir, t.nodes)
 	}
@@ -262,6 +264,7 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err := errors.Join(err, i.Close()); err != nil {
 		return made, err
 	}
+	made.Borrowed = from.borrowed
 	made.History = from.history
 	made.EventsSince = from.record.EventsSince
 	made.LeftBehind = from.neighbours.leftBehind()

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io/fs"
 	"maps"
@@ -12,7 +11,6 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
-	"keyward/internal/services/cloudhsm"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -22,14 +20,6 @@ const (
 	// maxExamined limits the files that one pruning reads, so that it does not delay the next backup.
 	maxExamined = 8
 )
-
-// materialSet has a fingerprint of each piece of key material in a file.
-type materialSet map[[16]byte]bool
-
-func (m materialSet) add(names ...string) {
-	sum := sha256.Sum256([]byte(strings.Join(names, " ")))
-	m[[16]byte(sum[:16])] = true
-}
 
 // retention removes outdated continuous backups, and never a full one. A file with key material
 // that no other retained file has stays as long as a full backup of its age would.
@@ -74,6 +64,11 @@ func (r *retention) prune(ctx context.Context, request Request, newest Written) 
 	}
 	r.forgetOthers(slices.Concat(full, continuous))
 
+	own := &retained{path: newest.Path, record: newest.record, material: newest.material}
+	own.examined = own.material != nil
+	own.record.Lineage = nil // see read
+	r.files[own.path] = own
+
 	// The newest file goes first even if the clock was wrong. Others count only if it descends from them.
 	continuous = slices.DeleteFunc(continuous, func(path string) bool {
 		return path == newest.Path || !newest.record.Lineage.includes(continuousID(path))
@@ -88,10 +83,6 @@ func (r *retention) prune(ctx context.Context, request Request, newest Written) 
 // thin decides about continuous backups, newest first. full are the newest sound full backups.
 func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, keep int) error {
 	covered := make(materialSet)
-	if len(full) > 0 {
-		maps.Copy(covered, p.material(ctx, full[0]))
-	}
-
 	undo := p.undoPoints(ctx, paths)
 
 	for n, path := range paths {
@@ -104,7 +95,7 @@ func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, ke
 		older := func(f *retained) bool { return f.record.Lineage == nil || !f.record.Lineage.includes(file.record.ID) }
 		expired := keep > 0 && len(full) == keep && !slices.ContainsFunc(full, older)
 
-		if n >= keptContinuous && !undo[path] && (expired || p.isRedundant(ctx, file, covered)) {
+		if n >= keptContinuous && !undo[path] && (expired || p.isRedundant(ctx, file, covered, full)) {
 			if err := p.storage.remove(ctx, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				for _, older := range paths[n+1:] { // if no deletion ever works, the cache must not grow
 					delete(p.files, older)
@@ -120,19 +111,16 @@ func (p *pruning) thin(ctx context.Context, paths []string, full []*retained, ke
 
 // isRedundant reports whether other files have all the key material of a file. It caches only the
 // rest, because those files are in turn removed only if they are redundant or have expired.
-func (p *pruning) isRedundant(ctx context.Context, file *retained, covered materialSet) bool {
+func (p *pruning) isRedundant(ctx context.Context, file *retained, covered materialSet, full []*retained) bool {
 	if p.material(ctx, file) == nil {
 		return false
 	}
 
-	unique := make(materialSet)
-	for id := range file.material {
-		if !covered[id] {
-			unique[id] = true
-		}
+	file.material = file.material.without(covered)
+	if len(file.material) > 0 && len(full) > 0 { // the newer continuous backups usually save this download
+		file.material = file.material.without(p.material(ctx, full[0]))
 	}
-	file.material = unique
-	return len(unique) == 0
+	return len(file.material) == 0
 }
 
 // list returns the files of the series in a directory, with the latest name first.
@@ -201,48 +189,4 @@ func (p *pruning) material(ctx context.Context, file *retained) materialSet {
 		return err
 	})
 	return file.material
-}
-
-// readMaterial lists the key material that would be usable after a restore. Unlike the server's
-// estimate of unsaved keys, it fails on anything unreadable, because files are deleted on its word.
-func readMaterial(ctx context.Context, i *installation.Installation) (materialSet, error) {
-	all := make(materialSet)
-	var unreadable error
-	err := i.DB.EachKey(ctx, "", func(k sqlstore.FoundKey) {
-		if !k.Readable {
-			unreadable = errors.New("a key's record cannot be read")
-		}
-		for _, m := range append(k.Others, k.Material) {
-			if len(m.Wrapped) > 0 || m.BackingKeyID != "" {
-				all.add(k.ARN(), m.ID, m.BackingKeyID)
-			}
-		}
-	})
-	if err := errors.Join(err, unreadable); err != nil {
-		return nil, err
-	}
-
-	store := i.DB.CloudHSM()
-	clusters, err := store.AllClusters(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range clusters {
-		latest, err := cloudhsm.LatestBackup(ctx, store, c)
-		if errors.Is(err, cloudhsm.ErrNoBackup) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-
-		manifest, err := cloudhsm.ReadManifest(ctx, store, i.Root, latest)
-		if err != nil {
-			return nil, err
-		}
-		for _, k := range manifest.Keys {
-			all.add(k.Hash)
-		}
-	}
-	return all, nil
 }

@@ -287,7 +287,7 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 			return err
 		})
 	} else if !s.headersOnly && (f.Problem == "" || !hasDescendant) { // a corrupted file must not hide older ones
-		err = s.authenticateKeys(ctx, f.Path, root)
+		err = s.storage.authenticateKeys(ctx, f.Path, root)
 	}
 	if err != nil {
 		return err
@@ -300,13 +300,15 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 	f.id = rec.ID
 	f.lineage = *rec.Lineage
 	f.afterRestore = f.Series != seriesID(root, nil)
+	f.root = root
+	f.clusterBackups = rec.ClusterBackups
 	f.eventsSince = rec.EventsSince
 	return nil
 }
 
 // authenticateKeys reads the first section of a file, which has everything but the events.
-func (s *scanner) authenticateKeys(ctx context.Context, path string, root *rootkey.Ring) error {
-	file, err := s.storage.open(ctx, path)
+func (s *Storage) authenticateKeys(ctx context.Context, path string, root *rootkey.Ring) error {
+	file, err := s.open(ctx, path)
 	if err != nil {
 		return err
 	}

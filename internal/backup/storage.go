@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -151,15 +152,25 @@ func (s *Storage) Exists(ctx context.Context, path string) (bool, error) {
 	return true, object.Close()
 }
 
-// size returns fs.ErrNotExist if there is no file at a path.
-func (s *Storage) size(ctx context.Context, path string) (int64, error) {
+// stamp changes if a file is modified.
+type stamp struct {
+	size     int64
+	modified int64 // in Unix nanoseconds
+}
+
+// stat returns fs.ErrNotExist if there is no file at a path, and bucket.ErrArchived if it cannot be read.
+func (s *Storage) stat(ctx context.Context, path string) (stamp, error) {
 	if bucket.IsURL(path) {
 		b, err := s.Bucket(parent(path))
 		if err != nil {
-			return 0, err
+			return stamp{}, err
 		}
+
 		object, err := b.Stat(ctx, filepath.Base(path))
-		return object.Size, err
+		if object.Archived {
+			err = fmt.Errorf("%s: %w", path, bucket.ErrArchived)
+		}
+		return stamp{object.Size, object.Modified.UnixNano()}, err
 	}
 
 	// Opening a file makes an NFS client revalidate its cached attributes (nfs(5), close-to-open).
@@ -168,10 +179,14 @@ func (s *Storage) size(ctx context.Context, path string) (int64, error) {
 		err = fs.ErrNotExist
 	}
 	if err != nil {
-		return 0, err
+		return stamp{}, err
 	}
-	size, err := file.Seek(0, io.SeekEnd)
-	return size, errors.Join(err, file.Close())
+
+	info, err := file.Stat()
+	if err := errors.Join(err, file.Close()); err != nil {
+		return stamp{}, err
+	}
+	return stamp{info.Size(), info.ModTime().UnixNano()}, nil
 }
 
 func (s *Storage) remove(ctx context.Context, path string) error {

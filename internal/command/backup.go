@@ -407,6 +407,7 @@ func (c *restoreCommand) report(env Env, made backup.Restored) error {
 	}
 
 	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
+	reportWarnings(env, made.Borrowed.Warnings())
 	reportHistory(env, made.History, made.EventsSince)
 	status := cmp.Or(reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies"),
 		reportOmissions(env, made.Omitted, "an older backup may contain it"))

@@ -41,6 +41,7 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration, isDirect
 		reportSavedSettings(env, found.Settings)
 	}
 	reportWarnings(env, found.Undone.Warnings)
+	reportWarnings(env, found.Borrowed.Warnings())
 	reportHistory(env, found.History, found.EventsSince)
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err

@@ -29,7 +29,7 @@ type restorePlan struct {
 	replaces bool // the data directory has another installation
 
 	leftBehind backup.LeftBehind
-	events     []string // warnings about the audit events that this run has restored
+	lacks      []string // warnings about the cluster backups and audit events that this run has restored
 
 	shared       string // a temporary copy of a file that only root can read, or ""
 	removeShared func() error
@@ -169,6 +169,7 @@ func (h *host) warnOfBackup(report *backup.Report) {
 			"Restore it anyway to get the newest keys. Keep the older backups and disks for the repair.", list(found))
 	}
 
+	h.warnings = append(h.warnings, h.describeBorrowed(report.Borrowed)...)
 	h.warnings = append(h.warnings, h.describeEvents(report.History, report.EventsSince)...)
 	h.warnings = append(h.warnings, h.describeLeftBehind()...)
 	if h.restore.replaces {
@@ -355,7 +356,8 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 		h.printf("warning: %v\n", warning)
 	}
 	h.restore.leftBehind = restored.LeftBehind // the destination may have changed since the plan
-	h.restore.events = h.describeEvents(restored.History, restored.EventsSince)
+	h.restore.lacks = append(h.describeBorrowed(restored.Borrowed),
+		h.describeEvents(restored.History, restored.EventsSince)...)
 
 	for _, seal := range restored.DroppedSeals {
 		if !seal.Opener {

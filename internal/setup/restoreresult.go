@@ -31,7 +31,7 @@ func (h *host) restoreResult() (string, error) {
 		lines[0] = "This installation was already restored from " + p.file + ". Its data was kept."
 	}
 
-	for _, warning := range slices.Concat(p.events, h.describeLeftBehind()) {
+	for _, warning := range slices.Concat(p.lacks, h.describeLeftBehind()) {
 		lines = append(lines, "warning: "+warning)
 	}
 	if h.destination.unusable != nil {
@@ -59,6 +59,14 @@ func (h *host) describeLeftBehind() []string {
 
 	if len(left.Newer) == 1 { // it has the last line
 		warnings[len(warnings)-1] += "\nTo restore it instead: " + h.restoreCommand(left.Newer[0].Path)
+	}
+	return warnings
+}
+
+// describeBorrowed returns the warnings about the cluster backups that a restored backup lacks.
+func (h *host) describeBorrowed(borrowed backup.Borrowed) (warnings []string) {
+	for _, warning := range borrowed.Warnings() {
+		warnings = append(warnings, h.givenConfigIn(warning.Error()))
 	}
 	return warnings
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"keyward/internal/api/operation"
 )
@@ -32,6 +33,8 @@ type Bucket struct {
 // Object describes a stored object.
 type Object struct {
 	Size      int64
+	Modified  time.Time
+	Archived  bool   // see ErrArchived
 	VersionID string // empty if the bucket has never had versioning
 	KMSKeyID  string // empty unless the server encrypts the object with SSE-KMS
 }
@@ -133,9 +136,36 @@ func (b *Bucket) List(ctx context.Context) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
-// Stat describes an object.
+// Stat describes an object without downloading it.
 func (b *Bucket) Stat(ctx context.Context, name string) (Object, error) {
+	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{
+		Bucket:              &b.name,
+		Key:                 b.key(name),
+		ExpectedBucketOwner: b.owner(),
+	})
+
 	// An error response to HEAD has no body, so a missing bucket would look like a missing object.
+	// Some proxies also turn HEAD into GET, which invalidates the signature.
+	if asResponse(err) != nil || err == nil && head.ContentLength == nil {
+		return b.statWithGet(ctx, name)
+	}
+	if err != nil {
+		return Object{}, b.failure(ctx, "checking", name, err)
+	}
+
+	archives := []types.StorageClass{types.StorageClassGlacier, types.StorageClassDeepArchive}
+	restored := strings.Contains(aws.ToString(head.Restore), `ongoing-request="false"`)
+
+	return Object{
+		Size:      *head.ContentLength,
+		Modified:  aws.ToTime(head.LastModified),
+		Archived:  head.ArchiveStatus != "" || slices.Contains(archives, head.StorageClass) && !restored,
+		VersionID: aws.ToString(head.VersionId),
+		KMSKeyID:  aws.ToString(head.SSEKMSKeyId),
+	}, nil
+}
+
+func (b *Bucket) statWithGet(ctx context.Context, name string) (Object, error) {
 	out, err := b.get(ctx, &s3.GetObjectInput{Key: b.key(name)})
 	if err != nil {
 		return Object{}, b.failure(ctx, "checking", name, err)
@@ -144,22 +174,10 @@ func (b *Bucket) Stat(ctx context.Context, name string) (Object, error) {
 
 	return Object{
 		Size:      *out.ContentLength,
+		Modified:  aws.ToTime(out.LastModified),
 		VersionID: aws.ToString(out.VersionId),
 		KMSKeyID:  aws.ToString(out.SSEKMSKeyId),
 	}, nil
-}
-
-// LastModified returns when an object was written. Unlike Stat, it works for an archived object.
-func (b *Bucket) LastModified(ctx context.Context, name string) (time.Time, error) {
-	out, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{
-		Bucket:              &b.name,
-		Key:                 b.key(name),
-		ExpectedBucketOwner: b.owner(),
-	})
-	if err != nil {
-		return time.Time{}, b.failure(ctx, "checking", name, err)
-	}
-	return aws.ToTime(out.LastModified), nil
 }
 
 // Remove deletes an object. S3 also reports success if the object does not exist.

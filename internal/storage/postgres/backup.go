@@ -23,8 +23,9 @@ type Source struct {
 // ErrOtherRelease is returned by Copy for a database with another schema than this program's.
 var ErrOtherRelease = errors.New("another version of keyward uses the database")
 
-// Copy writes a consistent copy to a new SQLite file. It leaves out damaged events, and those before since.
-func (s Source) Copy(ctx context.Context, to string, since time.Time) (salvage.Damage, error) {
+// Copy writes a consistent copy to a new SQLite file. It leaves out damaged events, those before since, and the
+// contents of the omitted cluster backups.
+func (s Source) Copy(ctx context.Context, to string, since time.Time, omitted ...string) (salvage.Damage, error) {
 	var survey salvage.Survey
 	err := s.copy(ctx, to, &survey.Damage, func(tx *sql.Tx, copied *sql.DB, t sqlite.Table) error {
 		survey.Database = surveyed{tx, s.Nodes}
@@ -37,6 +38,10 @@ func (s Source) Copy(ctx context.Context, to string, since time.Time) (salvage.D
 		}
 		condition, args := where(t), []any(nil)
 		switch {
+		case t.Name == "cluster_copy" && len(omitted) > 0:
+			return copyWithoutManifests(ctx, tx, copied, t, omitted)
+		case t.Name == "backup_part" && len(omitted) > 0:
+			condition, args = ` WHERE id <> ALL ($1)`, []any{omitted}
 		case slices.Contains(salvage.Originals, t.Name):
 			intact, err := survey.Intact(ctx, t.Name, kept)
 			if err != nil {
@@ -67,11 +72,16 @@ func (s Source) Copy(ctx context.Context, to string, since time.Time) (salvage.D
 }
 
 // CopyChanges writes what sqlite.Renew needs to a new SQLite file: the key stores, some backups of clusters, and the order of all.
-func (s Source) CopyChanges(ctx context.Context, to string, backups []string) error {
+// omitted is as for Copy, but does not apply to these backups.
+func (s Source) CopyChanges(ctx context.Context, to string, backups []string, omitted ...string) error {
+	omitted = slices.DeleteFunc(slices.Clone(omitted), func(id string) bool { return slices.Contains(backups, id) })
+
 	return s.copy(ctx, to, new(salvage.Damage), func(tx *sql.Tx, copied *sql.DB, t sqlite.Table) (err error) {
 		var rows *tableRows
 		switch t.Name {
-		case "key_store", "cluster_copy":
+		case "cluster_copy":
+			return copyWithoutManifests(ctx, tx, copied, t, omitted)
+		case "key_store":
 			rows, err = readTable(ctx, tx, t, "")
 		case "backup", "backup_part":
 			rows, err = readTable(ctx, tx, t, ` WHERE id = ANY ($1)`, backups)
@@ -83,6 +93,19 @@ func (s Source) CopyChanges(ctx context.Context, to string, backups []string) er
 		}
 		return insertAll(ctx, copied, rows)
 	})
+}
+
+// copyWithoutManifests copies the table cluster_copy, with empty manifests for the omitted backups.
+func copyWithoutManifests(ctx context.Context, tx *sql.Tx, copied *sql.DB, t sqlite.Table, omitted []string) error {
+	query := sqlite.Table{Name: t.Name, Columns: slices.Clone(t.Columns)}
+	query.Columns[slices.Index(t.Columns, "manifest")] = `CASE WHEN id = ANY ($1) THEN '' ELSE manifest END`
+
+	rows, err := readTable(ctx, tx, query, "", omitted)
+	if err != nil {
+		return err
+	}
+	rows.table = t
+	return insertAll(ctx, copied, rows)
 }
 
 // Size returns about how many bytes a copy has. Tables of other roles do not count.

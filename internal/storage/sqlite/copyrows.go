@@ -17,13 +17,13 @@ import (
 	"keyward/internal/storage/salvage"
 )
 
-// Copy writes a consistent copy of the database at from, which another process may use, to a new file. It leaves out damaged events, and
-// those before since.
-func Copy(ctx context.Context, from, to string, since time.Time) (salvage.Damage, error) {
+// Copy writes a consistent copy of the database at from, which another process may use, to a new file. It leaves out damaged events,
+// those before since, and the contents of the omitted cluster backups.
+func Copy(ctx context.Context, from, to string, since time.Time, omitted ...string) (salvage.Damage, error) {
 	if err := durable.WriteFile(to, nil); err != nil { // SQLite would create a file that others can read
 		return salvage.Damage{}, err
 	}
-	c := copier{since: since}
+	c := copier{since: since, omitted: omitted}
 	err := using(to, unsynced+"&_pragma=temp_store(memory)", func(db *sql.DB) (err error) {
 		c.conn, err = db.Conn(ctx)
 		if err != nil {
@@ -48,9 +48,10 @@ func Copy(ctx context.Context, from, to string, since time.Time) (salvage.Damage
 
 // copier fills an empty database from the attached origin.
 type copier struct {
-	conn   *sql.Conn
-	since  time.Time
-	survey salvage.Survey
+	conn    *sql.Conn
+	since   time.Time
+	omitted []string
+	survey  salvage.Survey
 }
 
 // copyAll takes the schema from the origin, which an earlier release may run. Triggers come after the rows, so that they do not fire.
@@ -88,6 +89,9 @@ func (c *copier) execute(ctx context.Context, statements []string) error {
 func (c *copier) copyTable(ctx context.Context, table, columns string) error {
 	if salvage.Skipped(table, c.since) {
 		return nil
+	}
+	if len(c.omitted) > 0 && (table == "backup_part" || table == "cluster_copy") {
+		return c.copyWithoutContents(ctx, table, columns)
 	}
 	kept, err := salvage.Kept(ctx, c.conn, table, c.since)
 	if err != nil {
@@ -146,7 +150,9 @@ func Size(ctx context.Context, path string, whole int64, since time.Time) (size 
 	}
 	err = Read(path, func(db *sql.DB) error {
 		err := db.QueryRowContext(ctx, `SELECT sum(s.pgsize) FROM sqlite_schema t CROSS JOIN dbstat('main', true) s
-			WHERE s.name = t.name AND t.rootpage > 0 AND t.tbl_name NOT IN `+salvage.Large+` AND t.tbl_name NOT IN (?, ?)`, salvage.Batches, salvage.Files).Scan(&size)
+			WHERE s.name = t.name AND t.rootpage > 0 AND t.tbl_name NOT IN `+salvage.Large+`
+			AND t.tbl_name NOT IN (?, ?, 'backup_part', 'cluster_copy')`, salvage.Batches, salvage.Files).Scan(&size)
+		size += contentsSize(ctx, db)
 		size += salvage.Size(ctx, db, since, whole-size)
 		return err
 	})

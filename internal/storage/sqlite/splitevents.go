@@ -15,8 +15,8 @@ const unsynced = "_pragma=journal_mode(off)&_pragma=synchronous(off)"
 
 // SplitEvents moves the packed events of a copy into a new file, and drops those before since. It keeps or drops the events of a log file
 // together. The list of the trail's files stays in the copy, because the chain of digests continues from it. So do the last day's counts by
-// minute.
-func SplitEvents(ctx context.Context, path, events string, since time.Time) error {
+// minute. The records of the omitted cluster backups move with the events.
+func SplitEvents(ctx context.Context, path, events string, since time.Time, omitted ...string) error {
 	rest := path + "-rest"
 	for _, file := range []string{events, rest} {
 		if err := durable.WriteFile(file, nil); err != nil { // SQLite would create a file that others can read
@@ -27,7 +27,12 @@ func SplitEvents(ctx context.Context, path, events string, since time.Time) erro
 		if err := dropOldMinutes(ctx, db); err != nil {
 			return err
 		}
-		_, err := db.ExecContext(ctx, `ATTACH :events AS events;
+
+		script := `ATTACH :events AS events;`
+		if len(omitted) > 0 {
+			script += splitClusterBackups
+		}
+		_, err := db.ExecContext(ctx, script+`
 			CREATE TABLE events.trail_segment AS SELECT * FROM main.trail_segment
 				WHERE last_ms >= :ms OR file IN (SELECT seq FROM trail_file WHERE newest_ms >= :ms OR written = 0);
 			CREATE TABLE events.trail_term AS SELECT * FROM main.trail_term WHERE segment IN (SELECT seq FROM events.trail_segment);
@@ -35,7 +40,7 @@ func SplitEvents(ctx context.Context, path, events string, since time.Time) erro
 			DELETE FROM main.trail_segment;
 			DELETE FROM main.trail_term;
 			DELETE FROM main.kms_key_use;
-			VACUUM main INTO :rest`,
+			VACUUM main INTO :rest`, selecting(omitted),
 			sql.Named("events", events), sql.Named("rest", rest), sql.Named("ms", since.UnixMilli()), sql.Named("day", cloudtrail.DayOf(since)))
 		return err
 	})
