@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"syscall"
@@ -168,10 +167,6 @@ func withPort(address string) string {
 	return net.JoinHostPort(strings.Trim(address, "[]"), port)
 }
 
-// gcPercent replaces Go's default of 100 unless GOGC is set. The live heap is small compared with the garbage of requests, so
-// the default would collect ten times per second or more under load.
-const gcPercent = 200
-
 // waitingThreads is added to GOMAXPROCS unless it is set. A thread that waits for the disk keeps its share of the processors
 // for up to 10 ms, and while many requests are recorded, there is always one.
 const waitingThreads = 2
@@ -181,7 +176,7 @@ func tuneRuntime(log *slog.Logger) {
 		log.Warn("the container may end keyward when its memory is full; set GOMEMLIMIT", "error", err)
 	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+		memory.TuneCollector()
 	}
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + waitingThreads)

@@ -77,6 +77,9 @@ type recordReader struct {
 	subject   []byte
 }
 
+// maxDecoded limits the memory of a decoded. Among more values than this, few repeat in a transaction.
+const maxDecoded = 10_000
+
 // decoded has values by their JSON.
 type decoded[T any] map[string]T
 
@@ -90,6 +93,9 @@ func (d *decoded[T]) read(text []byte) (T, error) {
 	}
 	if *d == nil {
 		*d = decoded[T]{}
+	}
+	if len(*d) >= maxDecoded {
+		return value, nil
 	}
 	(*d)[string(text)] = value
 	return value, nil

@@ -17,6 +17,17 @@ func TestIndexMatchesModelOnNodes(t *testing.T) { simulate(t, newNodesSimulation
 
 func TestSweepOnNodes(t *testing.T) { testSweep(newNodesSimulation(t, *firstSeed)) }
 
+// TestLargeBatchOnNodes indexes more usage counts than one transaction adds.
+func TestLargeBatchOnNodes(t *testing.T) {
+	s := newNodesSimulation(t, *firstSeed)
+	s.record(13_000)
+	s.check()
+
+	s.index()
+	s.check()
+	s.equal("deferred segments", 0, s.count(deferredRows))
+}
+
 func newNodesSimulation(t *testing.T, seed uint64) *simulation {
 	url := postgrestest.Database(t, "")
 	options := postgres.NodeOptions{Log: slog.New(slog.DiscardHandler)}

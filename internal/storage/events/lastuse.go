@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,10 +59,17 @@ func (l UseList) JSON() ([]byte, error) { return json.Marshal(l, jsontext.AllowI
 // JSON is UseList.JSON, in any order.
 func (u LastUses) JSON() ([]byte, error) { return u.list().JSON() }
 
-// Sorted returns the uses by key ID, so that successive ones share database pages.
+// Sorted returns the uses in the order of their table's primary key, so that successive ones share
+// database pages, and nodes lock their rows in the same order.
 func (u LastUses) Sorted() UseList {
 	all := u.list()
-	slices.SortFunc(all, func(a, b storedUse) int { return strings.Compare(a.KeyID, b.KeyID) })
+	slices.SortFunc(all, func(a, b storedUse) int {
+		return cmp.Or(
+			strings.Compare(a.Account, b.Account),
+			strings.Compare(a.Region, b.Region),
+			strings.Compare(a.KeyID, b.KeyID),
+		)
+	})
 	return all
 }
 

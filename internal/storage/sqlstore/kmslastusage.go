@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"keyward/internal/api/audit"
@@ -26,15 +27,14 @@ func (db *DB) saveMostUses(ctx context.Context, uses events.UseList) (rest event
 }
 
 func (t transaction) saveUses(uses events.UseList) error {
-	if len(uses) == 0 {
-		return nil
-	}
-	text, err := uses.JSON()
-	if err == nil {
-		err = t.exec(t.db.dialect.SaveUses, string(text))
-	}
-	if err != nil {
-		return fmt.Errorf("saving the last uses of keys: %w", err)
+	for some := range slices.Chunk(uses, rowsPerStatement) {
+		text, err := some.JSON()
+		if err == nil {
+			err = t.exec(t.db.dialect.SaveUses, string(text))
+		}
+		if err != nil {
+			return fmt.Errorf("saving the last uses of keys: %w", err)
+		}
 	}
 	return nil
 }

@@ -27,7 +27,12 @@ const (
 // indexGroup is a group of deferred segments whose uses are counted together.
 type indexGroup struct {
 	segments []*cloudtrail.Segment
-	uses     useSums
+	uses     useSums // nil if they must be read again
+}
+
+func (g *indexGroup) add(s *cloudtrail.Segment) {
+	g.segments = append(g.segments, s)
+	g.uses.add(s)
 }
 
 func (g *indexGroup) full() bool {
@@ -100,20 +105,41 @@ func (t Trail) readBatch(ctx context.Context, newest int64) (groups []*indexGrou
 	var last *indexGroup
 	add := func(segment *cloudtrail.Segment) {
 		if last == nil || last.full() && !t.dialect.SingleWriter {
+			if last != nil {
+				last.uses = nil // with many keys, all groups together would take a hundred megabytes
+			}
 			last = &indexGroup{uses: useSums{}}
 			groups = append(groups, last)
 		}
-		last.segments = append(last.segments, segment)
-		last.uses.add(segment)
+		last.add(segment)
 	}
 
 	err = t.read.snapshot(ctx, func(s *snapshot) error { return s.deferred(add, ` AND s.seq <= ?`, newest) })
 	return groups, err
 }
 
+// rereadGroup returns the segments of a group that are still deferred, with their uses. It skips
+// segments that were committed between them meanwhile, because their terms are not in the index.
+func (t Trail) rereadGroup(ctx context.Context, old *indexGroup) (*indexGroup, error) {
+	var numbers []int64
+	for _, s := range old.segments {
+		numbers = append(numbers, s.Seq)
+	}
+
+	g := &indexGroup{uses: useSums{}}
+	return g, t.read.snapshot(ctx, func(s *snapshot) error {
+		return s.deferred(g.add, ` AND s.seq `+t.dialect.InNumbers, asJSON(&numbers))
+	})
+}
+
 // countAtomically counts the uses of a group and marks its segments in one transaction, because
 // another node, of any release, may be doing the same.
-func (t Trail) countAtomically(ctx context.Context, g *indexGroup) error {
+func (t Trail) countAtomically(ctx context.Context, g *indexGroup) (err error) {
+	if g.uses == nil {
+		if g, err = t.rereadGroup(ctx, g); err != nil {
+			return err
+		}
+	}
 	uses := g.uses.sorted()
 
 	return t.change(ctx, nil, func(tx transaction) error {

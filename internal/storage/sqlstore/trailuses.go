@@ -13,6 +13,10 @@ import (
 	"keyward/internal/services/cloudtrail"
 )
 
+// rowsPerStatement limits a JSON parameter. The encoder and the driver copy it several times, and
+// keep their largest buffers.
+const rowsPerStatement = 4000
+
 // useRow is a row of kms_key_use.
 type useRow struct {
 	Account string `json:"account"`
@@ -74,15 +78,16 @@ func (t transaction) countUses(segments ...*cloudtrail.Segment) error {
 }
 
 func (t transaction) addUses(rows []*useRow) error {
-	if len(rows) == 0 {
-		return nil
+	for some := range slices.Chunk(rows, rowsPerStatement) {
+		text, err := json.Marshal(some)
+		if err == nil {
+			err = t.exec(t.db.dialect.CountUses, string(text))
+		}
+		if err != nil {
+			return err
+		}
 	}
-
-	text, err := json.Marshal(rows)
-	if err != nil {
-		return err
-	}
-	return t.exec(t.db.dialect.CountUses, string(text))
+	return nil
 }
 
 // KeyUses implements cloudtrail.Store.
