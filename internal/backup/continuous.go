@@ -39,6 +39,7 @@ type Job struct {
 	Wrote func(path string)
 	Warn  func(error)
 
+	reader      pollReader
 	schedule    schedule
 	sequence    sequence // of the last attempt
 	retention   retention
@@ -62,6 +63,7 @@ type observation struct {
 // attempts would lock the device.
 func (j *Job) Run(ctx context.Context) error {
 	j.warned = make(map[string]time.Time)
+	defer func() { _ = j.reader.close() }() // it has only read
 
 	for {
 		err := j.poll(ctx)
@@ -146,7 +148,7 @@ func (j *Job) observe(ctx context.Context) (o observation, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 
-	err = inspect(ctx, j.Installation, func(i *installation.Installation) error {
+	err = j.reader.inspect(ctx, j.Installation, func(i *installation.Installation) error {
 		closed, err := i.ClosedSince(ctx)
 		if err != nil {
 			return err

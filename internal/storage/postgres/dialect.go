@@ -40,6 +40,12 @@ var dialect = sqlstore.Dialect{
 	InNumbers:    `= ANY (ARRAY(SELECT value::BIGINT FROM jsonb_array_elements(?::jsonb)))`,
 	Texts:        `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
 	Find:         "pg_catalog.position",
+	// Nodes update their rows, and `keyward up` holds a lock.
+	ConnectedServer: fmt.Sprintf(`SELECT
+		EXISTS (SELECT FROM node WHERE seen > clock_timestamp() - interval '5 s') AND NOT pg_is_in_recovery()
+		OR EXISTS (SELECT FROM pg_locks l JOIN pg_database d ON d.oid = l.database
+			WHERE d.datname = current_database() AND l.locktype = 'advisory'
+			AND l.classid::BIGINT << 32 | l.objid::BIGINT = %d)`, int64(lockNumber)),
 	// Each transaction locks its own virtual ID, even before it writes. Autovacuum has no user.
 	OpenTransactions: `SELECT l.virtualxid FROM pg_locks l JOIN pg_stat_activity a USING (pid)
 		WHERE l.virtualxid = l.virtualtransaction AND a.datname = current_database() AND a.usesysid IS NOT NULL AND pid <> pg_backend_pid()`,

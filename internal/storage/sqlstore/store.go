@@ -69,6 +69,8 @@ type Dialect struct {
 	InNumbers string
 	// EarlierNodes is the expression for cloudtrail.Deferred.EarlierNodes.
 	EarlierNodes string
+	// ConnectedServer is the query for DB.HasConnectedServer. It is empty for a database in a file.
+	ConnectedServer string
 	// TuneForManyKeys runs in each transaction that adds deferred segments. It may be empty.
 	TuneForManyKeys string
 	// SingleWriter is set if one change runs at a time.
@@ -172,6 +174,13 @@ func (db *DB) Close() error {
 func (db *DB) Ping(ctx context.Context) error {
 	var one int
 	return db.read.QueryRowContext(ctx, "SELECT 1").Scan(&one)
+}
+
+// HasConnectedServer reports whether `keyward up` or a node is known to be connected to the
+// database. It returns false for SQLite, and after an error.
+func (db *DB) HasConnectedServer(ctx context.Context) (connected bool) {
+	query := db.dialect.ConnectedServer
+	return query != "" && db.read.QueryRowContext(ctx, query).Scan(&connected) == nil && connected
 }
 
 // Change runs fn in a transaction that also stores event. Either both are durable when Change returns nil, or neither has an
