@@ -53,6 +53,8 @@ var dialect = sqlstore.Dialect{
 		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 		AND pid IN (SELECT pid FROM pg_stat_activity WHERE usesysid IS NOT NULL)`,
 	LastSegment: `SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence('trail_segment', 'seq')::regclass), 0)`,
+
+	SnapshotIsolation: `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ`,
 }
 
 var (

@@ -67,6 +67,9 @@ type Dialect struct {
 	Triples string
 	// InNumbers follows a value, and tests whether it is in its parameter, a JSON array of numbers.
 	InNumbers string
+	// SnapshotIsolation, as the first statement of a change, lets it conflict only with changes of the
+	// same rows. It is empty if one change runs at a time.
+	SnapshotIsolation string
 	// EarlierNodes is the expression for cloudtrail.Deferred.EarlierNodes.
 	EarlierNodes string
 	// ConnectedServer is the query for DB.HasConnectedServer. It is empty for a database in a file.

@@ -148,7 +148,7 @@ func (t Trail) Prune(ctx context.Context, segments []*cloudtrail.Segment) error 
 
 // PruneForSweep implements cloudtrail.Store.
 func (t Trail) PruneForSweep(ctx context.Context, segments []*cloudtrail.Segment) error {
-	return t.change(ctx, nil, func(tx transaction) error {
+	return t.changeExpired(ctx, func(tx transaction) error {
 		deleted, err := tx.deleteSegments(segments)
 		if err != nil {
 			return err

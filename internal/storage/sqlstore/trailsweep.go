@@ -208,10 +208,24 @@ func (t Trail) deleteInSteps(ctx context.Context, rest rowRange) error {
 	}
 }
 
+// changeExpired is change for work that depends only on the rows that it writes. Expired rows share
+// index pages with new ones, so PostgreSQL would abort the packing beside a serializable change.
+// ctx must not have a lease, because checking it would fix the isolation level.
+func (t Trail) changeExpired(ctx context.Context, fn func(transaction) error) error {
+	return t.change(ctx, nil, func(tx transaction) error {
+		if statement := t.dialect.SnapshotIsolation; statement != "" {
+			if err := tx.exec(statement); err != nil {
+				return err
+			}
+		}
+		return fn(tx)
+	})
+}
+
 // deleteStep runs a statement, and then rests for as long, because requests have priority.
 func (t Trail) deleteStep(ctx context.Context, statement string, args ...any) error {
 	began := time.Now()
-	err := t.change(ctx, nil, func(tx transaction) error { return tx.exec(statement, args...) })
+	err := t.changeExpired(ctx, func(tx transaction) error { return tx.exec(statement, args...) })
 	if err == nil && !delay.Sleep(ctx, time.Since(began)) {
 		return ctx.Err()
 	}
