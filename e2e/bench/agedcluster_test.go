@@ -178,7 +178,7 @@ func (c *agedCluster) measureDirectory(b *testing.B, binary string) {
 	}
 }
 
-// measureBucket reports the traffic from a job's second file to its third. That includes the
+// measureBucket reports the traffic from a job's fifth file to its sixth. That includes the
 // removal of outdated files, but not what a job reads once after it starts.
 func (c *agedCluster) measureBucket(b *testing.B, binary string) {
 	bucket := startMeteredBucket(b)
@@ -189,7 +189,7 @@ func (c *agedCluster) measureBucket(b *testing.B, binary string) {
 	defer job.stop()
 	job.next()
 
-	for range 2 {
+	for range 5 {
 		bucket.reset()
 		c.addKeys(b, 1)
 		job.next()
