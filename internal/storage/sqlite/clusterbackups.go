@@ -92,9 +92,9 @@ func (c *copier) copyWithoutContents(ctx context.Context, table, columns string)
 	}
 
 	rows := columns + ` FROM origin.backup_part NOT INDEXED WHERE NOT` + selected
-	if table == "cluster_copy" {
-		rows = strings.Replace(columns, `"manifest"`, `iif(`+selected+`, x'', manifest)`, 1) +
-			` FROM origin.cluster_copy NOT INDEXED`
+	if table == "cluster_copy" { // the other columns come from indexClusterCopies
+		const manifest = `iif(` + selected + `, x'', (SELECT manifest FROM origin.cluster_copy WHERE rowid = c.rowid))`
+		rows = strings.Replace(columns, `"manifest"`, manifest, 1) + ` FROM origin.cluster_copy c WHERE id >= ''`
 	}
 
 	_, err = c.conn.ExecContext(ctx, `INSERT INTO main.`+table+` (`+columns+`) SELECT `+rows, selecting(c.omitted))

@@ -127,8 +127,16 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
+
+	_, _ = db.ExecContext(ctx, indexClusterCopies) // a full disk or a damaged table must not stop a repair
 	return db, nil
 }
+
+// indexClusterCopies speeds up every list of cluster backups. In the table, SQLite reaches a proof only
+// by reading the megabytes of manifest before it. This is not a migration, because no query requires
+// it, and backups can only lend their events within one schema version.
+const indexClusterCopies = `CREATE INDEX IF NOT EXISTS cluster_copy_without_manifest
+	ON cluster_copy (id, serial, kind, proof)`
 
 func openReaders(uri string) (*sql.DB, error) {
 	db, err := sql.Open("sqlite", uri)

@@ -24,8 +24,9 @@ var copyTable = describe(layout{name: "cluster_copy", key: 1, material: true}, f
 	return []field{{"id", &b.ID}, {"serial", &b.Serial}, {"kind", &b.Kind}}
 })
 
+// ofCopy uses a range, because for an equality SQLite prefers the primary key to a covering index.
 func ofCopy(column string) string {
-	return `, (SELECT c.` + column + ` FROM cluster_copy c WHERE c.id = backup.id)`
+	return `, (SELECT c.` + column + ` FROM cluster_copy c WHERE c.id BETWEEN backup.id AND backup.id)`
 }
 
 func openCopy(b *cloudhsm.Backup, v verifier, r row) error {
