@@ -40,7 +40,7 @@ func AsOfArgs(at time.Time) []string {
 }
 
 // AsOf returns a read-only view of the buckets as they were just before a time, by their servers'
-// clocks. The dates in the backups do not count, because whoever has the root key can choose them.
+// clocks. The dates in the backups do not count, because the root key can forge them.
 // With the zero time, it returns s.
 func (s *Storage) AsOf(at time.Time) *Storage {
 	if at.IsZero() {

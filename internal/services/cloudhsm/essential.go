@@ -116,7 +116,7 @@ func (s *essentialSearch) searchCluster(ctx context.Context, c *Cluster, found c
 		return nil
 	}
 
-	// What only the older lendable backups of a cluster have was found by LendableBackups.
+	// LendableBackups has compared the older ones, so the newest lendable backup of a cluster is enough.
 	var skipped []*Backup
 	compared := make(map[string]bool) // by cluster
 

@@ -9,7 +9,7 @@ import (
 
 // Deleting a segment's terms would mean parsing its records again, and rewriting a database page for
 // each key in them. So a server prunes only the segments. No search reads their terms any more, and
-// once a day, a sweep deletes all terms and key uses that are old enough, whoever has left them.
+// once a day, a sweep deletes all terms and key uses that are old enough, even those left by a crash.
 
 const (
 	sweepCheckInterval = 10 * time.Second
