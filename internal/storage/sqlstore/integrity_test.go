@@ -117,6 +117,7 @@ func TestCorruptedRotationDoesNotBlameTheRootKey(t *testing.T) {
 func TestCheckRowsWithoutTagColumns(t *testing.T) {
 	t.Parallel()
 	p := startProving(t).rotate()
+	p.exec(`DROP INDEX cluster_copy_without_manifest`)
 	for _, table := range p.ProvedTables() {
 		p.exec(`ALTER TABLE ` + table + ` DROP COLUMN proof`)
 	}
