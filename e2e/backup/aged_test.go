@@ -3,6 +3,7 @@
 package backup
 
 import (
+	"database/sql"
 	"encoding/json"
 	"maps"
 	"os"
@@ -21,6 +22,7 @@ import (
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/s3test"
 	"keyward/internal/storage/postgrestest"
+	"keyward/internal/storage/sqlite"
 )
 
 func clusterBackups(t *testing.T, i *keywardtest.Installation) map[string]hsmtypes.BackupState {
@@ -205,6 +207,30 @@ func TestOnlyIntactFullBackupsLend(t *testing.T) {
 	corrupt := func() { d.sh("dd if=/dev/zero of=" + full + " bs=1 seek=9000 count=16 conv=notrunc") }
 	if omits(d.saves(corrupt)) {
 		t.Error("the job relies on a corrupted full backup")
+	}
+}
+
+// The corrupted record may be that of the latest backup, so any other one may be needed.
+func TestNothingIsOmittedBesideCorruptedRecord(t *testing.T) {
+	t.Parallel()
+	keywardtest.EditsRecords(t)
+	d := newDestination(startExposure(t, "--dev"), nil)
+	exampletest.AwaitBothHSMs(t, d.Installation)
+	old := d.age("1d")
+	corrupted := d.age("1d")
+	d.sh(d.backupCommand())
+
+	d.restart(`UPDATE backup SET version = version + 1 WHERE id = '` + corrupted + `'`)
+	exampletest.AwaitBothHSMs(t, d.Installation)
+	d.sh("keyward admin restore --data copy " + d.alone(d.writeContinuous()) + d.flags())
+
+	var parts int
+	must.Do(t, sqlite.Read(installation.Dir(d.dir+"/copy").DatabasePath(), func(db *sql.DB) error {
+		const query = `SELECT count(DISTINCT id) FROM backup_part WHERE id IN (?, ?)`
+		return db.QueryRow(query, old, corrupted).Scan(&parts)
+	}))
+	if parts != 2 {
+		t.Errorf("the file has the contents of %d of the 2 cluster backups", parts)
 	}
 }
 

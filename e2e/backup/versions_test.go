@@ -12,6 +12,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"keyward/internal/keywardtest/apitest"
@@ -134,4 +135,23 @@ func TestArchivedBackups(t *testing.T) {
 	d.Installation = startExposure(t, "--empty").Installation // it has none of their keys
 	d.sh(d.backupCommand() + "; " + d.backupCommand())
 	wantStatus(1, named, older, newer, restored)
+}
+
+func TestLocateKeyNoticesFailedList(t *testing.T) {
+	t.Parallel()
+	server := s3test.Start(t)
+	server.EnableVersioning()
+	d := newDestination(startExposure(t, "--empty"), server)
+	key := *apitest.CreateKey(t, d.Installation)
+	d.sh(d.backupCommand())
+
+	// The bucket stops listing anything once the search has found the current files.
+	var failing atomic.Bool
+	d.deny(server, "AccessDenied", func(r *http.Request) bool {
+		failing.CompareAndSwap(false, isAboutVersions(r))
+		return failing.Load() && r.URL.RawQuery != ""
+	})
+	if status, files := d.locate(key); status != 75 || len(files) == 0 {
+		t.Errorf("without a list of versions, locate-key exits with %d and finds %v", status, files)
+	}
 }

@@ -95,6 +95,13 @@ func TestRecoverFromRansomware(t *testing.T) {
 		store=$(aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text)
 		create new --origin AWS_CLOUDHSM --custom-key-store-id "$store"
 		await_saved`)
+
+	// The last backup has a version ID, but that does not show the bucket's present setting.
+	limited := server.AddUser("limited", strings.Replace(policy, `"s3:GetBucketVersioning",`, "", 1))
+	first.saveConfig("/etc/keyward/backup-s3", limited)
+	first.wantVersioning(`["unknown","unchecked"]`)
+	first.sh("cat s3.env >/etc/keyward/backup-s3")
+
 	before := strings.TrimSpace(first.sh("date --iso-8601=ns"))
 	ciphertexts := first.output("tar -c {old,new}.{key,bin}")
 

@@ -185,7 +185,6 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	err = w.writeFile(ctx, seals)
-	w.listMaterial(ctx, err)
 	if err == nil && w.Export != nil {
 		w.Path, err = w.Export.Move(w.Path)
 	}
@@ -194,6 +193,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 			err = errors.Join(err, fmt.Errorf("%s is complete, but could not be recorded as the installation's latest backup: %w", w.Path, unnoted))
 		}
 	}
+	w.listMaterial(ctx, err)
 	return w.Written, err
 }
 

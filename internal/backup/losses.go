@@ -77,7 +77,12 @@ func (s *Storage) doubtHistory(ctx context.Context, place string, versions []sto
 	if !IsDirectory(place) {
 		place = parent(place)
 	}
-	if setting, err := s.Versioning(ctx, place); err == nil && setting != bucket.VersioningEnabled {
+
+	hasHistory := slices.ContainsFunc(versions, func(v storedVersion) bool { return !v.Current })
+	switch setting, err := s.Versioning(ctx, place); {
+	case err != nil && !hasHistory:
+		return err
+	case err == nil && setting != bucket.VersioningEnabled:
 		return errors.New("the bucket does not have versioning enabled")
 	}
 

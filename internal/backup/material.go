@@ -37,7 +37,7 @@ func (m materialSet) without(other materialSet) materialSet {
 // If the material cannot be listed, no older file is removed in favour of this one.
 func (w *writer) listMaterial(ctx context.Context, failure error) {
 	failed, _ := errors.AsType[*FailedCheck](failure)
-	if !w.continuous() || failure != nil && failed == nil {
+	if !w.continuous() || w.Path == "" && failed == nil {
 		return
 	}
 

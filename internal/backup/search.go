@@ -39,12 +39,12 @@ type Search struct {
 // SearchFiles opens each backup file that this machine can reach, and looks for a key in it. It also returns a place for the known files that it
 // has not found. A file that cannot be read does not end the search.
 func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err error) {
-	paths, unlisted, err := s.paths(ctx)
+	paths, buckets, unlisted, err := s.paths(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer s.Progress("", 0)
-	versions, unsearched := s.earlierVersions(ctx)
+	versions, unsearched := s.earlierVersions(ctx, buckets)
 	places = slices.Concat(s.workCopy(), unlisted, unsearched)
 	// The copy that a killed command has left may outlast the last backup file.
 	if err := removeScratches(scratchParent()); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -114,35 +114,47 @@ func (s Search) rootKey(ctx context.Context) (*rootkey.Ring, error) {
 }
 
 // paths returns the files to search, sorted. It reads whole directories, so it also finds renamed files and those of earlier releases.
-func (s Search) paths(ctx context.Context) (_ []string, unlisted []operator.KeyPlace, _ error) {
+// buckets are the directories that it has reached in buckets.
+func (s Search) paths(ctx context.Context) (_, buckets []string, unlisted []operator.KeyPlace, _ error) {
 	paths, read := make(map[string]bool), make(map[string]bool)
+	add := func(place string) error {
+		err := s.Storage.addFiles(ctx, paths, place)
+		if !IsDirectory(place) {
+			place = parent(place)
+		}
+		if err == nil && bucket.IsURL(place) && !slices.Contains(buckets, place) {
+			buckets = append(buckets, place)
+		}
+		return err
+	}
+
 	for _, f := range s.Known {
 		if f.Place != "" && !read[f.Place] {
 			read[f.Place] = true
-			err := s.Storage.addFiles(ctx, paths, f.Place) // its full backups are reported as missing
+			err := add(f.Place) // its full backups are reported as missing
 			if err != nil && bucket.IsURL(f.Place) && s.Forget == nil {
 				unlisted = append(unlisted, operator.KeyPlace{
 					Kind: operator.PlaceBackupFile, Name: "backup files in " + f.Place, Finding: operator.NotSearched, Detail: err.Error(),
 				})
 			}
 			if !IsDirectory(f.Place) {
-				_ = s.Storage.addFiles(ctx, paths, parent(f.Place))
+				_ = add(parent(f.Place))
 			}
 		}
 	}
 	for _, path := range s.More {
 		absolute, err := Abs(path)
 		if err == nil {
-			err = s.Storage.addFiles(ctx, paths, absolute)
+			err = add(absolute)
 		}
 		if continuous := Join(absolute, ContinuousDir); err == nil && IsDirectory(continuous) {
-			err = s.Storage.addFiles(ctx, paths, continuous)
+			err = add(continuous)
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("listing backup files: %w", err)
+			return nil, nil, nil, fmt.Errorf("listing backup files: %w", err)
 		}
 	}
-	return slices.Sorted(maps.Keys(paths)), unlisted, nil
+	return slices.Sorted(maps.Keys(paths)), buckets, unlisted, nil
 }
 
 // addFiles adds a file, or the backup files in a directory including those of interrupted backups.

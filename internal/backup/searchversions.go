@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"keyward/internal/operator"
 	"keyward/internal/storage/bucket"
@@ -16,10 +15,12 @@ const maxSearchedVersions = 200
 
 const untilExpired = "the bucket's lifecycle rule or its administrator deletes "
 
-// earlierVersions returns the deleted and overwritten backups that buckets still have, and places
+// earlierVersions returns the deleted and overwritten backups in directories of buckets, and places
 // for those that cannot be searched.
-func (s Search) earlierVersions(ctx context.Context) (found []storedVersion, unsearched []operator.KeyPlace) {
-	for _, dir := range s.bucketDirectories() {
+func (s Search) earlierVersions(
+	ctx context.Context, dirs []string,
+) (found []storedVersion, unsearched []operator.KeyPlace) {
+	for _, dir := range dirs {
 		versions, err := s.Storage.noncurrentVersions(ctx, dir)
 		if err != nil {
 			unsearched = append(unsearched, operator.KeyPlace{
@@ -49,32 +50,6 @@ func (s Search) earlierVersions(ctx context.Context) (found []storedVersion, uns
 	})
 }
 
-// bucketDirectories returns the searched directories that are in buckets.
-func (s Search) bucketDirectories() (dirs []string) {
-	places := slices.Clone(s.More)
-	for _, path := range s.More {
-		if IsDirectory(path) {
-			places = append(places, Join(path, ContinuousDir))
-		}
-	}
-	for _, f := range s.Known {
-		places = append(places, f.Place)
-	}
-
-	for _, place := range places {
-		if !bucket.IsURL(place) {
-			continue
-		}
-		if !IsDirectory(place) {
-			place = parent(place)
-		}
-		dirs = append(dirs, strings.TrimRight(place, "/"))
-	}
-
-	slices.Sort(dirs)
-	return slices.Compact(dirs)
-}
-
 // noncurrentVersions needs no permission to list versions if the bucket has never had any.
 func (s *Storage) noncurrentVersions(ctx context.Context, dir string) ([]storedVersion, error) {
 	versions, err := s.versions(ctx, dir)
@@ -82,10 +57,6 @@ func (s *Storage) noncurrentVersions(ctx context.Context, dir string) ([]storedV
 		return slices.DeleteFunc(slices.Clone(versions), func(v storedVersion) bool {
 			return v.Current || !IsFileName(v.Name)
 		}), nil
-	}
-
-	if _, unlisted := s.List(ctx, dir); unlisted != nil {
-		return nil, nil // Search.paths deals with a bucket that cannot be listed at all
 	}
 
 	if errors.Is(err, bucket.ErrNoVersions) {

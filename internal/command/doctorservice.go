@@ -94,7 +94,12 @@ func examineBucket(ctx context.Context, s *systemd.Service, url string) *diagnos
 	}
 
 	facts.Err = s.Run(func() error {
-		setting, err := storage.Versioning(ctx, url)
+		b, err := storage.Bucket(url)
+		if err != nil {
+			return err
+		}
+
+		setting, err := b.Versioning(ctx, "") // an object would show only an earlier setting
 		facts.Versioned = setting == bucket.VersioningEnabled
 		return err
 	})

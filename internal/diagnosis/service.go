@@ -52,9 +52,7 @@ func ExamineService(checks []Check, s ServiceFacts) []Check {
 	}
 
 	if s.Bucket != nil {
-		checks = slices.DeleteFunc(checks, func(c Check) bool { return c.Name == CheckVersions })
-		storage := slices.IndexFunc(checks, func(c Check) bool { return c.Name == CheckStorage })
-		checks = slices.Insert(checks, storage+1, s.Bucket.check())
+		checks = s.Bucket.refine(checks)
 	}
 
 	// The server lists the timer only for --production.

@@ -1,5 +1,7 @@
 package diagnosis
 
+import "slices"
+
 // CheckVersions exists only if backups go to a bucket. It never changes the doctor's exit status.
 const CheckVersions = "versions"
 
@@ -15,6 +17,19 @@ type BucketFacts struct {
 	URL       string
 	Versioned bool
 	Err       error // why Versioned is unknown
+}
+
+// refine replaces what the last backup has observed, unless the bucket's setting is unknown now.
+func (b BucketFacts) refine(checks []Check) []Check {
+	n := slices.IndexFunc(checks, func(c Check) bool { return c.Name == CheckVersions })
+	if n < 0 {
+		return append(checks, b.check())
+	}
+
+	if b.Err == nil {
+		checks[n] = b.check()
+	}
+	return checks
 }
 
 // check claims no more than the setting. Only a deletion would show what the credentials can do.

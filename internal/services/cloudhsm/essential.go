@@ -116,7 +116,7 @@ func (s *essentialSearch) searchCluster(ctx context.Context, c *Cluster, found c
 		return nil
 	}
 
-	// LendableBackups has compared the older ones, so the newest lendable backup of a cluster is enough.
+	// LendableBackups has compared the older ones, so each cluster needs only one more comparison.
 	var skipped []*Backup
 	compared := make(map[string]bool) // by cluster
 

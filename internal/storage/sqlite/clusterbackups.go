@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-
-	lib "modernc.org/sqlite/lib"
 )
 
 // A copy may omit the contents of cluster backups, which are their parts and their manifests. Their
@@ -76,28 +74,31 @@ func changeClusterBackups(ctx context.Context, path, origin, script string, ids 
 	})
 }
 
-// copyWithoutContents is copyTable for backup_part and cluster_copy. An integrity check would read
-// the omitted contents, so it only compares the table's rows with its index.
-func (c *copier) copyWithoutContents(ctx context.Context, table, columns string) error {
-	const agrees = `SELECT (SELECT count(*) || ' ' || total(rowid) FROM origin.%[1]s NOT INDEXED) =
-		(SELECT count(*) || ' ' || total(rowid) FROM origin.%[1]s INDEXED BY sqlite_autoindex_%[1]s_1)`
+// canOmitContents reports whether copyWithoutContents applies to a table. An integrity check would
+// read the omitted contents, so this only compares the rows with the index that the copy may use.
+// If they differ, the table is checked and copied in full.
+func (c *copier) canOmitContents(ctx context.Context, table string) bool {
+	const agrees = `SELECT (SELECT count(%[2]s) || ' ' || total(rowid) FROM origin.%[1]s NOT INDEXED) =
+		(SELECT count(%[2]s) || ' ' || total(rowid) FROM origin.%[1]s WHERE id >= '')`
+
+	indexed, hasContents := map[string]string{"backup_part": "part", "cluster_copy": "serial"}[table]
+	if !hasContents || len(c.omitted) == 0 {
+		return false
+	}
 
 	var sound bool
-	err := c.conn.QueryRowContext(ctx, fmt.Sprintf(agrees, table)).Scan(&sound)
-	if err != nil && primaryCode(err) != lib.SQLITE_CORRUPT {
-		return err
-	}
-	if !sound {
-		c.survey.Others = append(c.survey.Others, table)
-	}
+	return c.conn.QueryRowContext(ctx, fmt.Sprintf(agrees, table, indexed)).Scan(&sound) == nil && sound
+}
 
+// copyWithoutContents is copyTable for backup_part and cluster_copy.
+func (c *copier) copyWithoutContents(ctx context.Context, table, columns string) error {
 	rows := columns + ` FROM origin.backup_part NOT INDEXED WHERE NOT` + selected
 	if table == "cluster_copy" { // the other columns come from indexClusterCopies
 		const manifest = `iif(` + selected + `, x'', (SELECT manifest FROM origin.cluster_copy WHERE rowid = c.rowid))`
 		rows = strings.Replace(columns, `"manifest"`, manifest, 1) + ` FROM origin.cluster_copy c WHERE id >= ''`
 	}
 
-	_, err = c.conn.ExecContext(ctx, `INSERT INTO main.`+table+` (`+columns+`) SELECT `+rows, selecting(c.omitted))
+	_, err := c.conn.ExecContext(ctx, `INSERT INTO main.`+table+` (`+columns+`) SELECT `+rows, selecting(c.omitted))
 	return err
 }
 

@@ -69,3 +69,26 @@ func execute(t *testing.T, path, statement string) {
 		t.Fatal(err)
 	}
 }
+
+func TestCopyDistrustsDamagedIndex(t *testing.T) {
+	origin := sqlitetest.Create(t, t.TempDir())
+	copied := filepath.Join(t.TempDir(), "copy.db")
+	execute(t, origin, `INSERT INTO cluster_copy VALUES ('old', 1, '', x'01', x'01'), ('new', 2, '', x'01', x'01');
+		DROP INDEX cluster_copy_without_manifest;
+		CREATE INDEX stale ON cluster_copy (id, serial, kind, proof) WHERE serial = 1;
+		PRAGMA writable_schema = ON;
+		UPDATE sqlite_schema SET sql = replace(sql, ' WHERE serial = 1', '') WHERE name = 'stale'`)
+
+	damage, err := sqlite.Copy(t.Context(), origin, copied, time.Time{}, "old")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var rows int
+	err = sqlite.Read(copied, func(db *sql.DB) error {
+		return db.QueryRow(`SELECT count(*) FROM cluster_copy`).Scan(&rows)
+	})
+	if err != nil || rows != 2 || len(damage.Others) != 1 {
+		t.Errorf("copied %d of 2 rows (%v), and found damage in %v", rows, err, damage.Others)
+	}
+}

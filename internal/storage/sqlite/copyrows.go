@@ -90,7 +90,7 @@ func (c *copier) copyTable(ctx context.Context, table, columns string) error {
 	if salvage.Skipped(table, c.since) {
 		return nil
 	}
-	if len(c.omitted) > 0 && (table == "backup_part" || table == "cluster_copy") {
+	if c.canOmitContents(ctx, table) {
 		return c.copyWithoutContents(ctx, table, columns)
 	}
 	kept, err := salvage.Kept(ctx, c.conn, table, c.since)
