@@ -20,6 +20,8 @@ type serveCommand struct {
 	configFlag
 	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL" setting:"storage permanent unsaved"`
 	databaseFromEnv
+	NoInit bool `help:"If the database is empty, wait for a restore instead of creating a new installation." env:"KEYWARD_NO_INIT" setting:"unsaved"`
+
 	Trail      string `group:"trail" help:"Write audit log files to this directory. Each node's directory receives the files from all nodes." placeholder:"DIR" setting:"writable"`
 	HSMs       string `group:"hsms" name:"hsms" help:"Run software HSMs on this host, with their data in this directory." env:"KEYWARD_HSMS" placeholder:"DIR" setting:"storage writable"`
 	HSMAddress string `group:"hsms" name:"hsm-address" help:"The IP address at which other hosts reach this host's HSMs." absent:"the local address of the database connection" env:"KEYWARD_HSM_ADDRESS" placeholder:"IP" setting:"per-host address"`
@@ -50,7 +52,7 @@ func (c *serveCommand) Run(ctx context.Context, env Env) error {
 	config := server.NodeConfig{
 		Common: c.common(log, progress, &c.settings), Database: c.Database, Trail: c.Trail, Drain: c.Drain,
 		HSMs: c.HSMs, HSMAddress: c.HSMAddress, HSMZone: c.HSMZone, Executable: executable,
-		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir, EndpointDir: c.EndpointDir,
+		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir, EndpointDir: c.EndpointDir, NoInit: c.NoInit,
 	}
 	if c.Check {
 		return c.settings.report(env, config.Check(ctx))

@@ -82,6 +82,8 @@ type Options struct {
 	Listen string
 	// OutageDir is where a node keeps events while the database does not take them. It may be empty.
 	OutageDir string
+	// NoInit makes a node return ErrNeverServed for an empty database, which it leaves unchanged.
+	NoInit bool
 
 	// OwnDatabase is the URL of a PostgreSQL database that belongs to the data directory. The first start stores it there.
 	OwnDatabase string

@@ -84,6 +84,9 @@ func (s shared) join(ctx context.Context) (*postgres.Node, error) {
 	limited, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
 	err := readDatabase(limited, s.Database, func(db *sqlstore.DB) error { return requireUser(limited, db, UsedByServe) })
+	if errors.Is(err, sqlstore.ErrEmpty) && s.NoInit {
+		return nil, ErrNeverServed
+	}
 	if err != nil && !errors.Is(err, sqlstore.ErrEmpty) {
 		return nil, err
 	}
@@ -110,6 +113,9 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 	isNew := errors.Is(err, fault.ErrNotFound)
 	if isNew && used {
 		return nil, errRootKeyDeleted
+	}
+	if isNew && s.NoInit {
+		return nil, ErrNeverServed
 	}
 	if isNew {
 		s.SealConfig = cmp.Or(s.FirstSeal, s.SealConfig)

@@ -8,21 +8,25 @@ const ReadyCauseHeader = "Keyward-Not-Ready"
 
 // Values of ReadyCauseHeader.
 const (
-	CauseDatabase = "database"
-	CauseDiskFull = "disk-full"
-	CauseOther    = "other"
+	CauseDatabase      = "database"
+	CauseEmptyDatabase = "empty-database"
+	CauseDiskFull      = "disk-full"
+	CauseOther         = "other"
 )
 
 // These reasons must contain "the database", which the doctor of 0.6.0 searches for.
 const (
 	databaseDown       = "the database does not answer"
 	waitingForDatabase = "this node is starting and is waiting for the database"
+	databaseEmpty      = "the database is empty, and this node is waiting for a restore"
 )
 
 func setReadyCause(header http.Header, reason string) {
 	switch reason {
 	case databaseDown, waitingForDatabase:
 		header.Set(ReadyCauseHeader, CauseDatabase)
+	case databaseEmpty:
+		header.Set(ReadyCauseHeader, CauseEmptyDatabase)
 	case DiskFull:
 		header.Set(ReadyCauseHeader, CauseDiskFull)
 	default:

@@ -22,6 +22,8 @@ type NodeConfig struct {
 	Common
 	// Database is the URL of the PostgreSQL database that all nodes share.
 	Database string
+	// NoInit makes the node wait while the database is empty.
+	NoInit bool
 	// Trail is the directory for the audit trail's files. If it is empty, this node delivers none.
 	Trail string
 	// EndpointDir receives the node's local address and its certificates. It may be empty.
@@ -192,7 +194,7 @@ func (n *node) startWork() {
 }
 
 func (n *node) openData(ctx context.Context) error {
-	options := installation.Options{Listen: n.config.Listen, OutageDir: n.config.OutageDir}
+	options := installation.Options{Listen: n.config.Listen, OutageDir: n.config.OutageDir, NoInit: n.config.NoInit}
 	if err := n.core.openData(ctx, installation.Config{Database: n.config.Database}, options); err != nil {
 		return err
 	}

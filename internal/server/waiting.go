@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"keyward/internal/api/wire"
 	"keyward/internal/api/wire/httpserver"
 	"keyward/internal/base/delay"
 	"keyward/internal/endpointcert"
+	"keyward/internal/installation"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/storage/postgres"
 )
@@ -30,15 +32,21 @@ const (
 )
 
 // startNode opens a node and its endpoint, and tries again while the database is unavailable.
+// With NoInit, it also waits while the database is empty.
 func startNode(ctx context.Context, c NodeConfig) (*node, error) {
 	room := &waitingRoom{common: &c.Common}
 	defer room.close()
 	for reported := (time.Time{}); ; {
 		began := time.Now()
 		n, err := tryStart(ctx, c, room)
-		if ctx.Err() != nil || !errors.Is(err, postgres.ErrUnavailable) {
+		empty := errors.Is(err, installation.ErrNeverServed)
+		if ctx.Err() != nil || !empty && !errors.Is(err, postgres.ErrUnavailable) {
 			return n, err
 		}
+		if empty {
+			err = errors.New(databaseEmpty)
+		}
+		room.empty.Store(empty)
 		if err := room.open(ctx); err != nil {
 			return nil, err
 		}
@@ -87,6 +95,7 @@ type waitingRoom struct {
 	// port stays open between the room and the node's endpoint, so that it never refuses a connection. It is nil until one needs it.
 	port   net.Listener
 	server *httpserver.Server // nil unless the room is open
+	empty  atomic.Bool        // the database responds, but has no installation
 }
 
 // open opens the room, unless it is open.
@@ -110,7 +119,7 @@ func (r *waitingRoom) open(ctx context.Context) error {
 		l = tls.NewListener(l, config)
 	}
 	refuse := wire.Unavailable("This keyward node is starting and is waiting for its database. You can retry the request.")
-	r.server = r.common.newServer(waitingRoutes(refuse))
+	r.server = r.common.newServer(waitingRoutes(refuse, r.reason))
 	limit, _ := r.common.maxConnections() // validate has checked it
 	r.server.LimitConns(limit)
 	r.server.Drain() // no client keeps a connection to the room
@@ -135,8 +144,15 @@ func (r *waitingRoom) tlsConfig() (*tls.Config, error) {
 	return tlsConfig(func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return placeholder, nil }), err
 }
 
-func waitingRoutes(refuse http.Handler) http.Handler {
-	notReady := readiness(func(context.Context) string { return waitingForDatabase })
+func (r *waitingRoom) reason(context.Context) string {
+	if r.empty.Load() {
+		return databaseEmpty
+	}
+	return waitingForDatabase
+}
+
+func waitingRoutes(refuse http.Handler, reason func(context.Context) string) http.Handler {
+	notReady := readiness(reason)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		httpserver.MarkAnonymous(w)
 		switch r.URL.Path {
