@@ -47,6 +47,8 @@ type Restoration struct {
 	// installation, without a passphrase of its own, and the nodes must run HSMs. The copy
 	// stays closed, so that no node serves it until the caller has retired the original.
 	Move bool
+	// KeepHSMs lets nodes recreate the HSMs and reconnect the key stores, as a single host does.
+	KeepHSMs bool
 	// KeepPassphrase keeps the passphrase that opens the backup as a seal, if it was one of the original.
 	KeepPassphrase bool
 	// DryRun rolls back the copy to the nodes' database.

@@ -67,6 +67,12 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	return &s.listing, nil
 }
 
+// HasBackups reports whether a directory or bucket has files that are named like backups.
+func (s *Storage) HasBackups(ctx context.Context, dir string) (bool, error) {
+	paths, err := s.listAll(ctx, dir)
+	return slices.ContainsFunc(paths, func(path string) bool { return strings.HasSuffix(path, fileSuffix) }), err
+}
+
 // listAll lists the full backups and then the continuous ones. So a full backup wins over a
 // concurrent continuous one. Otherwise the order, which is usually newest first, only saves work.
 func (s *Storage) listAll(ctx context.Context, dir string) ([]string, error) {

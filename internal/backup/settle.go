@@ -152,6 +152,9 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		}
 		return made, packEvents(ctx, i)
 	}
+	if t.nodes && t.KeepHSMs {
+		return made, packEvents(ctx, i)
+	}
 	if t.nodes {
 		made.Unusable, err = settleForNodes(ctx, i)
 		return made, err

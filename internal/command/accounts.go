@@ -22,7 +22,7 @@ type createAccount struct {
 	Account string `help:"The 12-digit account ID." required:"" placeholder:"NUMBER"`
 	Name    string `help:"A display name for the account." placeholder:"NAME"`
 	RootKey bool   `help:"Create the access key for the account's root user instead of the user \"admin\"."`
-	EnvFile string `help:"Write the access key to this file." absent:"env-NUMBER in the data directory" placeholder:"FILE"`
+	EnvFile string `help:"Write the access key to this file." absent:"env-NUMBER in the data directory, or standard output in a pod" placeholder:"FILE"`
 	installationFlags
 }
 
@@ -48,11 +48,15 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 	if err := i.call(ctx, "creating account "+c.Account, "CreateAccount", &in, &made); err != nil {
 		return err
 	}
-	err = installation.Environment{
+	shell := installation.Environment{
 		Endpoint: *i.config.BaseEndpoint, Region: i.config.Region, Data: i.local.Data, CABundle: i.caBundle(env),
 		AccessKeyID: aws.ToString(made.AccessKey.AccessKeyId), SecretKey: secret.FromString(aws.ToString(made.AccessKey.SecretAccessKey)),
-	}.Write(path)
-	if err != nil {
+	}
+	if env.pod != nil && c.EnvFile == "" { // a file would stay in the pod
+		_, err := fmt.Fprint(env.Stdout, shell.Script())
+		return err
+	}
+	if err := shell.Write(path); err != nil {
 		return fmt.Errorf("account %s was created, but its access key could not be saved: %w", c.Account, err)
 	}
 	return c.printLoad(env, path)

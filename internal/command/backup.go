@@ -27,7 +27,7 @@ import (
 
 // backupCommand is `keyward admin backup`.
 type backupCommand struct {
-	To             string  `help:"The backup file to write, or a directory or s3://BUCKET/PREFIX in which to create a timestamped file. Optional if keyward runs as the installed systemd service." absent:"the service's nightly backup destination" placeholder:"PATH" s3:""`
+	To             string  `help:"The backup file to write, or a directory or s3://BUCKET/PREFIX in which to create a timestamped file. Optional for the installed systemd service, and with the Helm chart." absent:"the service's nightly backup destination" placeholder:"PATH" s3:""`
 	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each change. The files go to the subdirectory \"continuous\"."`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal is a TPM or a file in the data directory, unless the installation also has a recovery passphrase, a PKCS #11 seal or a KMS seal." placeholder:"FILE"`
@@ -68,8 +68,7 @@ func (c *backupCommand) Validate() error {
 // Run prints the path of the backup.
 func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if c.To == "" {
-		_ = report(env, hinted{errors.New("missing flags: --to=PATH"), "keyward admin backup --help"})
-		return exitStatus(2)
+		return missingFlag(env, "admin backup", "--to=PATH")
 	}
 	given := c.installationFlags
 	if c.Database == "" {
@@ -79,7 +78,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return c.runContinuously(ctx, env)
 	}
 	i, err := c.connectToOrigin(ctx, env)
-	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) {
+	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) && env.pod == nil {
 		return hinted{fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, " +
 			"or a multi-node installation's database with --database URL"}
 	}
@@ -89,7 +88,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	written, err := c.write(ctx, env, i)
 	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, errInternal) ||
 		errors.Is(err, backup.ErrOtherDatabase)
-	personal := env.service != nil && !i.administrator && i.noKey == nil
+	personal := (env.service != nil || env.pod != nil) && !i.administrator && i.noKey == nil
 	if written.Path == "" && lacksAccess && !personal {
 		written, err = c.writeAsOwner(ctx, env, i)
 	}
@@ -160,7 +159,7 @@ func (c *backupCommand) installation(env Env) installation.Config {
 func (c *backupCommand) connectToOrigin(ctx context.Context, env Env) (*connection, error) {
 	i, err := c.connect(ctx, env)
 	notOfShell := err == nil && i.shell == nil
-	if c.Database != "" && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
+	if c.Database != "" && env.pod == nil && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
 		return nil, hinted{errors.New("no keyward node endpoint is configured in this shell"), callNode}
 	}
 	return i, err
@@ -334,6 +333,8 @@ type restoreCommand struct {
 	asOfFlag
 	jsonFlag
 	sealFlags
+
+	forChart bool // the nodes are waiting, and some run HSMs
 }
 
 // Validate is called by the parser.
@@ -356,6 +357,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 	from := backup.Restoration{
 		File: c.File, Storage: c.storage().AsOf(c.asOf()), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
 		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: commandProgress(env.Stderr).begin,
+		KeepHSMs: c.forChart,
 	}
 
 	err := retryMistyped(ctx, env, func(ctx context.Context, typed *secret.Bytes) error {
@@ -401,7 +403,9 @@ func (c *restoreCommand) report(env Env, made backup.Restored) error {
 	}
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
-	reportSavedSettings(env, made.Settings)
+	if !c.forChart {
+		reportSavedSettings(env, made.Settings)
+	}
 	if _, err := fmt.Fprintln(env.Stdout, c.summary(made)); err != nil {
 		return err
 	}
@@ -414,9 +418,13 @@ func (c *restoreCommand) report(env Env, made backup.Restored) error {
 	reportLeftBehind(env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
 
+	next := "To start the installation:\n" + c.start(env)
+	if c.forChart {
+		next = "The nodes now start, and recreate their HSMs."
+	}
 	_, err := fmt.Fprintf(env.Stdout,
-		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n"+
-			"To start the installation:\n%s\n", made.Made.UTC().Format("2006-01-02 15:04 UTC"), c.start(env))
+		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n%s\n",
+		made.Made.UTC().Format("2006-01-02 15:04 UTC"), next)
 	return cmp.Or(err, status)
 }
 
@@ -451,7 +459,7 @@ func (c *restoreCommand) summary(made backup.Restored) string {
 
 // replaceSeal returns the lines with the commands that replace the only seal of the restored installation.
 func (c *restoreCommand) replaceSeal() string {
-	replaced := restoreCommand{Data: c.Data}
+	replaced := restoreCommand{Data: c.Data, forChart: c.forChart}
 	return "  " + c.command("admin", "seal", "add") + " --new-seal-key FILE\n  " + replaced.command("admin", "seal", "remove", "1") + " --seal-key FILE\n"
 }
 
@@ -515,6 +523,9 @@ func (c *restoreCommand) start(env Env) string {
 // command returns a command of keyward with the flags that name the restored installation and its seal.
 func (c *restoreCommand) command(words ...string) string {
 	words = append([]string{"keyward"}, words...)
+	if c.forChart { // pods supply the flags
+		return terminal.Command(words...)
+	}
 	for _, flag := range [][]string{{"--data", c.Data}, {"--seal-key", c.SealKey}, {"--seal-passphrase-file", c.SealPassphraseFile}, {"--seal", c.Seal}} {
 		if flag[1] != "" {
 			words = append(words, flag...)

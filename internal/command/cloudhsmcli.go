@@ -13,6 +13,12 @@ type cloudhsmCliCommand struct {
 
 // Run runs the shell and returns its exit status.
 func (c *cloudhsmCliCommand) Run(ctx context.Context, env Env) error {
+	if env.pod != nil {
+		if _, err := env.pod.adopt(ctx, env); err != nil { // help and --machines work without the API
+			reportWarnings(env, []error{err})
+		}
+	}
+
 	status := cloudhsmcli.Run(ctx, cloudhsmcli.Env{
 		Args: c.Args, Stdin: env.Stdin, Stdout: env.Stdout, Stderr: env.Stderr, Getenv: env.Getenv,
 		FindInstallation: func() (func(string) string, bool) {

@@ -33,6 +33,7 @@ type Env struct {
 
 	result  object         // nil without --json
 	service *serviceTarget // nil unless the command runs against the installed service
+	pod     *podTarget     // nil unless the command runs against the installation of its pod
 	listAll bool           // set by "help --all"
 }
 
@@ -98,6 +99,7 @@ type commands struct {
 	Hsm              hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
 	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
 	RecordStartup    recordStartup    `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
+	PrepareDatabase  prepareDatabase  `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
 	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 }

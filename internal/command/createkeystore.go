@@ -29,12 +29,15 @@ import (
 type createKeyStore struct {
 	Name string `arg:"" help:"The key store's name."`
 	Hsms int    `help:"The number of HSMs, 2 or 3, each in its own Availability Zone." default:"2" placeholder:"N"`
-	To   string `help:"Save the cluster's CA certificate and admin password in this directory." required:"" placeholder:"DIR"`
+	To   string `help:"Save the cluster's CA certificate and admin password in this directory. Required, except in a pod of the Helm chart." absent:"print the password" placeholder:"DIR"`
 	installationFlags
 }
 
 // Run does what a customer would do, in the default VPC, and prints what the new store can be used with.
 func (c *createKeyStore) Run(ctx context.Context, env Env) error {
+	if c.To == "" && (env.pod == nil || !env.signsAsOwner()) {
+		return missingFlag(env, "admin create-key-store", "--to=DIR")
+	}
 	if c.Hsms < 2 || c.Hsms > 3 {
 		return fmt.Errorf("--hsms is %d: a key store requires 2 or 3 HSMs, one per Availability Zone", c.Hsms)
 	}
@@ -42,21 +45,12 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	where, err := clusters.FindPlaces(env.Getenv)
-	if err != nil {
-		return err
-	}
-	err = servicedir.Change(c.To, func() error { return durable.Mkdir(c.To) })
-	if err := errors.Join(err, durable.Adopt(c.To)); err != nil {
-		return fmt.Errorf("creating the --to directory: %w", err)
-	}
 	log, progress := logFlags{}.reporting(env.Stderr)
-	state := progressFile(filepath.Join(c.To, "progress.json"))
-	err = provision.Build(ctx, provision.Config{
-		Name: c.Name, Count: c.Hsms, Dir: c.To,
+	err = c.build(ctx, env, provision.Config{
+		Name: c.Name, Count: c.Hsms,
 		KMS: kms.NewFromConfig(i.config), CloudHSM: cloudhsmv2.NewFromConfig(i.config), Endpoint: *i.config.BaseEndpoint,
 		Subnets: func(ctx context.Context) ([]string, error) { return defaultSubnets(ctx, i.config) },
-		HSMs:    &remoteHSMs{config: i.config}, Configure: where.SaveOwn, Settings: state, Sealer: state, Progress: progress.begin, Log: log,
+		HSMs:    &remoteHSMs{config: i.config}, Progress: progress.begin, Log: log,
 	})
 	if err != nil {
 		return hinted{fmt.Errorf("creating key store %s: %w", c.Name, err), "rerun the command to resume"}
@@ -74,6 +68,29 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	_, err = fmt.Fprintf(env.Stdout, "%s is connected. To create a key in it:\n%s\n", terminal.Visible(c.Name),
 		terminal.Command("aws", "kms", "create-key", "--origin", "AWS_CLOUDHSM", "--custom-key-store-id", aws.ToString(store.CustomKeyStores[0].CustomKeyStoreId)))
 	return err
+}
+
+// build decides where the secrets and the progress go.
+func (c *createKeyStore) build(ctx context.Context, env Env, config provision.Config) error {
+	if c.To == "" {
+		return env.pod.buildKeyStore(ctx, env, config)
+	}
+
+	where, err := clusters.FindPlaces(env.Getenv)
+	if err != nil {
+		return err
+	}
+	err = servicedir.Change(c.To, func() error { return durable.Mkdir(c.To) })
+	if err := errors.Join(err, durable.Adopt(c.To)); err != nil {
+		return fmt.Errorf("creating the --to directory: %w", err)
+	}
+
+	state := progressFile(filepath.Join(c.To, "progress.json"))
+	config.Dir = c.To
+	config.Configure = where.SaveOwn
+	config.Settings = state
+	config.Sealer = state
+	return provision.Build(ctx, config)
 }
 
 func defaultSubnets(ctx context.Context, c aws.Config) (ids []string, err error) {

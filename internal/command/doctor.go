@@ -71,7 +71,7 @@ func (c *doctorCommand) Run(ctx context.Context, env Env) error {
 		_ = reportEarly(c, env, err)
 		return exitStatus(statusUnexamined)
 	}
-	c.host.service = env.installed()
+	c.host = serviceExaminer{service: env.installed(), pod: env.pod}
 	if c.Watch {
 		return c.watch(ctx, env, account)
 	}
@@ -93,6 +93,10 @@ func (c *doctorCommand) account(ctx context.Context, env *Env) (account aws.Conf
 // findAccount returns the endpoint, Region and credentials, and whether they come from the data directory. A shell that is set up for AWS,
 // even in part, uses a data directory only with --data: a report on another installation could hide an outage.
 func (f installationFlags) findAccount(ctx context.Context, env *Env) (account aws.Config, adopted bool, err error) {
+	if env.pod != nil {
+		account, err = env.pod.adopt(ctx, *env)
+		return account, false, err
+	}
 	if env.signsAsOwner() {
 		account, err = adoptService(ctx, env)
 		return account, false, err
@@ -135,6 +139,9 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 	case !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 }):
 	case c.Fix:
 		return c.fix(ctx, env, account, hsms, found)
+	case env.pod != nil && !c.JSON:
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint:",
+			terminal.Command("kubectl", "exec", "-it", "deploy/"+env.pod.Name, "--", "keyward", "doctor", "--fix"))
 	case env.signsAsOwner() && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint: run keyward doctor --fix, or load your credentials before you paste the commands")
 	case c.adopted && !c.JSON:

@@ -25,6 +25,7 @@ const (
 // serviceExaminer adds what only the host of the installed service can observe to the checks.
 type serviceExaminer struct {
 	service *systemd.Service // nil if the doctor examines something else
+	pod     *podTarget       // nil outside the Helm chart
 	// facts are gathered once, so that --watch and --fix never repeat a wrong PIN.
 	facts *diagnosis.ServiceFacts
 }
@@ -32,6 +33,9 @@ type serviceExaminer struct {
 func (e *serviceExaminer) refine(
 	ctx context.Context, account aws.Config, checks []diagnosis.Check, production bool,
 ) []diagnosis.Check {
+	if e.pod != nil {
+		return diagnosis.ExaminePod(checks, e.pod.PodFacts)
+	}
 	s := e.service
 	if s == nil {
 		return checks

@@ -16,7 +16,7 @@ import (
 // handOver is `keyward admin transfer-admin`.
 type handOver struct {
 	User string `arg:"" help:"The name of your IAM user. It is created if it does not exist."`
-	To   string `help:"Write the endpoint and the user's new access key to this new file. Load the file into a shell with \"source\"." required:"" placeholder:"FILE"`
+	To   string `help:"Write the endpoint and the user's new access key to this new file. Load the file into a shell with \"source\". Required, except in a pod of the Helm chart." absent:"print the file's content" placeholder:"FILE"`
 	installationFlags
 }
 
@@ -30,6 +30,9 @@ func (*handOver) Help() string {
 
 // Run replaces the caller's access key by one of a named user.
 func (c *handOver) Run(ctx context.Context, env Env) error {
+	if c.To == "" {
+		return c.printKey(ctx, env)
+	}
 	if exists(c.To) {
 		return hinted{fmt.Errorf("%s already exists and may contain the only copy of an access key", c.To), "specify a new file with --to"}
 	}
@@ -76,6 +79,30 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 
 	_, err = fmt.Fprintf(env.Stdout, "%s To make requests as %s:\n%s\n", result, terminal.Visible(c.User), servicedir.LoadCommand("source", c.To))
 	return err
+}
+
+// printKey is for pods, which must not keep the key. Nodes have no initial key to deactivate.
+func (c *handOver) printKey(ctx context.Context, env Env) error {
+	if env.pod == nil || !env.signsAsOwner() {
+		return missingFlag(env, "admin transfer-admin", "--to=FILE")
+	}
+	i, err := c.open(ctx, env)
+	if err != nil {
+		return err
+	}
+
+	shell := installation.Environment{Endpoint: *i.config.BaseEndpoint, Region: i.config.Region}
+	err = handover.IssueKey(ctx, i.config, c.User, shell, func(issued installation.Environment) error {
+		if err := handover.VerifyKey(ctx, i.config, c.User, issued); err != nil {
+			return err
+		}
+		_, err := fmt.Fprint(env.Stdout, issued.Script())
+		return err
+	})
+	if err != nil {
+		return i.explain("creating the user", "", err)
+	}
+	return nil
 }
 
 // requireInitialKey returns the ID of the access key that config signs with, unless it is a person's.

@@ -164,6 +164,9 @@ func (f installationFlags) callOnce(ctx context.Context, env Env, doing, operati
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
 func (f installationFlags) connect(ctx context.Context, env Env) (*connection, error) {
+	if env.pod != nil {
+		return env.pod.connect(ctx, env)
+	}
 	if env.service != nil && env.service.connect != nil {
 		return env.service.connect()
 	}

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/usertext"
 	"keyward/internal/installation"
 	"keyward/internal/systemd"
 )
@@ -25,17 +28,9 @@ func connectLocalNode(dir installation.Dir) (*connection, error) {
 		return nil, hinted{err, "start the node with the same " + endpointDirVariable}
 	}
 
-	pinned := &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, // VerifyConnection replaces the check
-		VerifyConnection: func(state tls.ConnectionState) error {
-			return verifyLocalNode(dir, local.CABundle, state)
-		},
-	}
-	client := awshttp.NewBuildableClient().WithTransportOptions(
-		systemd.DialOnly(local.LocalAddress),
-		func(t *http.Transport) { t.TLSClientConfig = pinned },
-	)
+	client := pinnedClient(local.LocalAddress, func(state tls.ConnectionState) error {
+		return verifyLocalNode(dir, local.CABundle, state)
+	})
 
 	config := aws.Config{BaseEndpoint: &local.Endpoint, Region: local.Region, HTTPClient: client}
 	return &connection{
@@ -49,21 +44,45 @@ func connectLocalNode(dir installation.Dir) (*connection, error) {
 	}, nil
 }
 
+// pinnedClient connects only to address, and trusts the certificates that verify accepts.
+func pinnedClient(address string, verify func(tls.ConnectionState) error) aws.HTTPClient {
+	pinned := &tls.Config{
+		MinVersion:         tls.VersionTLS12,
+		InsecureSkipVerify: true, // VerifyConnection replaces the check
+		VerifyConnection:   verify,
+	}
+	return awshttp.NewBuildableClient().WithTransportOptions(
+		systemd.DialOnly(address),
+		func(t *http.Transport) { t.TLSClientConfig = pinned },
+	)
+}
+
 // verifyLocalNode reads the node's files for each connection, because certificates are renewed.
 func verifyLocalNode(dir installation.Dir, ownCA string, state tls.ConnectionState) error {
-	leaf := state.PeerCertificates[0]
-	if ownCA != "" {
-		authority, err := readServed(ownCA)
-		if err != nil {
-			return err
-		}
-		return leaf.CheckSignatureFrom(authority)
+	if ownCA == "" {
+		return requireCertificate(dir.Path(installation.NodeServedFile), state)
 	}
 
-	path := dir.Path(installation.NodeServedFile)
-	served, err := readServed(path)
-	if err == nil && !served.Equal(leaf) {
+	authority, err := readServed(ownCA)
+	if err != nil {
+		return err
+	}
+	return state.PeerCertificates[0].CheckSignatureFrom(authority)
+}
+
+// requireCertificate returns an error unless the server's own certificate is in a file.
+func requireCertificate(path string, state tls.ConnectionState) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	known, err := usertext.Certificates(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+
+	if !slices.ContainsFunc(known, state.PeerCertificates[0].Equal) {
 		return fmt.Errorf("the endpoint's certificate differs from the node's in %s", path)
 	}
-	return err
+	return nil
 }

@@ -49,7 +49,9 @@ func (c readyCommand) Run(ctx context.Context, env Env) error {
 func (c readyCommand) check(ctx context.Context, env Env) error {
 	i := &connection{dir: c.dir(env), service: env.installed()}
 	var endpoint string
-	if env.signsAsOwner() {
+	if env.pod != nil {
+		endpoint = env.pod.localURL()
+	} else if env.signsAsOwner() {
 		found, err := env.service.endpoint()
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/rootkey"
@@ -144,7 +145,7 @@ func adoptService(ctx context.Context, env *Env) (aws.Config, error) {
 		return aws.Config{}, err
 	}
 
-	clusters.UseCredentials(i.config.Credentials)
+	clusters.Override(func(o *cloudhsmv2.Options) { o.Credentials = i.config.Credentials })
 	i.local.Region = i.config.Region
 	i.config.BaseEndpoint = &endpoint.LocalURL
 	return i.config, exportEnvironment(env, withKey(i.local, key), key.SessionToken)

@@ -36,24 +36,39 @@ func (e Env) installed() *systemd.Service {
 	return e.service.Service
 }
 
-// hostUser returns who runs a command against the installed service.
+// hostUser returns who runs a command against the installed service, or in a pod.
 func (e Env) hostUser() installation.HostUser {
-	if e.service == nil {
+	switch {
+	case e.service != nil:
+		return e.service.user
+	case e.pod != nil:
+		return e.pod.installation.User
+	default:
 		return installation.HostUser{}
 	}
-	return e.service.user
 }
 
-// signsAsOwner reports whether the command uses the service's seal in place of credentials.
-func (e Env) signsAsOwner() bool { return e.service != nil && e.service.asOwner }
+// signsAsOwner reports whether the command uses the server's seal in place of credentials.
+func (e Env) signsAsOwner() bool {
+	return e.service != nil && e.service.asOwner || e.pod != nil && e.pod.owner != nil
+}
 
-// runCommand runs the parsed command, against the installed service if that is its target.
+// runCommand runs the parsed command, against the pod's installation or the installed service if
+// that is its target.
 func runCommand(ctx context.Context, parsed *kong.Context, env Env) error {
+	line := commandLine{parsed}
+	pod, err := choosePod(line, env)
+	if err != nil {
+		return err
+	}
+	if pod != nil {
+		return pod.run(ctx, line, env)
+	}
+
 	if !systemd.Installed() && env.Getenv(serviceVariable) == "" {
 		return parsed.Run(env)
 	}
 
-	line := commandLine{parsed}
 	target, err := chooseService(ctx, line, env, line.findService)
 	if doctor, ok := line.command().(*doctorCommand); ok {
 		doctor.serviceErr = err // the doctor has its own exit status and JSON for failures

@@ -166,3 +166,9 @@ func otherOwner(path string) string {
 	}
 	return owner.Username
 }
+
+// missingFlag reports a flag that only some installations require, as the parser would.
+func missingFlag(env Env, command, flag string) error {
+	_ = report(env, hinted{errors.New("missing flags: " + flag), "keyward " + command + " --help"})
+	return exitStatus(2)
+}

@@ -141,7 +141,7 @@ func (f waitFlags) Validate() error {
 func (f waitFlags) wait(
 	ctx context.Context, env Env, hint string, await func(performer.Performer) (string, error),
 ) error {
-	account, err := awsEnvironment(ctx)
+	account, err := podOrShell(ctx, env)
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (f InstallationFacts) checkContinuousBackups() []Check {
 		c = remark(CheckExposure, "continuous backups are paused while the installation is closed")
 	case !e.Saved(now):
 		c = unchecked(CheckExposure, "whether the newest backup still exists, because the continuous "+
-			"backup job is not responding; check journalctl --unit "+f.continuousUnit())
+			"backup job is not responding; check "+f.continuousLog())
 	default:
 		c = well(CheckExposure, "all keys are backed up, and so are all other changes"+e.describeDelay())
 	}
@@ -100,11 +100,21 @@ func (e Exposure) describeDelay() string {
 		count(int(e.Delay.Minutes()), "minute") + " to save changes other than new keys"
 }
 
-func (f InstallationFacts) continuousUnit() string {
+// continuousLog returns the command that prints the job's log.
+func (f InstallationFacts) continuousLog() string {
 	if f.Data == "" {
-		return "keyward-node-continuous-backup"
+		return "journalctl --unit keyward-node-continuous-backup"
 	}
-	return "keyward-continuous-backup"
+	return "journalctl --unit keyward-continuous-backup"
+}
+
+// enableContinuous returns the ways to enable continuous backups.
+func (f InstallationFacts) enableContinuous() string {
+	setup := "keyward setup"
+	if f.Data == "" {
+		setup += " --node"
+	}
+	return setup + " or keyward admin backup --continuous"
 }
 
 // repairContinuousBackups includes the job's error. The check's text must not, because it becomes
@@ -116,7 +126,7 @@ func (f InstallationFacts) repairContinuousBackups() []Step {
 	}
 
 	return []Step{
-		{Purpose: cause + " Check its log, and fix the cause.", Command: "journalctl --unit " + f.continuousUnit()},
+		{Purpose: cause + " Check its log, and fix the cause.", Command: f.continuousLog()},
 		{Purpose: "If you no longer use the job, run keyward admin mute-backup-warnings --continuous."},
 	}
 }
@@ -133,18 +143,12 @@ func (f InstallationFacts) recommendContinuousBackups() []Check {
 		return nil
 	}
 
-	setup := "keyward setup"
-	if f.Data == "" {
-		setup += " --node"
-	}
-
 	risk := "new keys and other changes can be lost until the next backup"
 	if unsaved := e.describeUnsaved(); unsaved != "" {
 		risk = unsaved
 	}
 
-	c := remark(CheckExposure, risk+"; enable continuous backups with "+setup+
-		" or keyward admin backup --continuous")
+	c := remark(CheckExposure, risk+"; enable continuous backups with "+f.enableContinuous())
 	c.Manual = manualContinuousBackups
 	c.Exposure = e.summary(f.Now.Add(f.ClockOffset))
 	return []Check{c}

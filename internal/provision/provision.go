@@ -69,6 +69,9 @@ type Config struct {
 	HSMs     HSMs
 	Data     string // the installation's data directory
 	Dir      string // for the operator's files; Data has a place for them if it is empty
+	// Deliver, if set, receives the password of the cluster's administrator, and no files are written.
+	Deliver func(adminPassword secret.Bytes) error
+	Again   bool // build a key store that has been built before, if it was deleted
 	// Configure lets cloudhsm-cli find the cluster.
 	Configure func(clusterconfig.Config) error
 	Settings  Settings                               // stores the progress
@@ -134,8 +137,11 @@ type state struct {
 // change a key store of this name that a user created.
 func Build(ctx context.Context, c Config) error {
 	b := &builder{Config: c}
-	if err := b.load(ctx); err != nil || b.state.Done {
+	if err := b.load(ctx); err != nil || b.state.Done && !c.Again {
 		return err
+	}
+	if b.state.Done {
+		b.state = state{}
 	}
 	if b.state.CACert == nil { // nothing has begun
 		if there, err := b.exists(ctx); err != nil || there {
@@ -237,6 +243,9 @@ func (b *builder) makeFiles(ctx context.Context, _ *string) error {
 		if err := b.save(ctx); err != nil {
 			return err
 		}
+	}
+	if b.Deliver != nil {
+		return b.Deliver(secret.New(b.state.AdminPassword))
 	}
 	return servicedir.Change(b.dir(), b.writeCredentials)
 }

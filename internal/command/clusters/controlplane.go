@@ -63,7 +63,7 @@ func newControlPlane(ctx context.Context, c clusterconfig.Config, further ...fun
 	if err != nil {
 		return nil, err
 	}
-	client := cloudhsmv2.NewFromConfig(loaded, append(further, withProcessCredentials, func(o *cloudhsmv2.Options) {
+	client := cloudhsmv2.NewFromConfig(loaded, append(further, withOverride, func(o *cloudhsmv2.Options) {
 		if o.BaseEndpoint == nil && c.Endpoint != "" {
 			o.BaseEndpoint = &c.Endpoint
 		}

@@ -3,17 +3,17 @@ package clusters
 import (
 	"sync/atomic"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 )
 
-var processCredentials atomic.Pointer[aws.CredentialsProvider]
+var override atomic.Pointer[func(*cloudhsmv2.Options)]
 
-// UseCredentials overrides the credentials in the process's environment, which cannot be renewed.
-func UseCredentials(provider aws.CredentialsProvider) { processCredentials.Store(&provider) }
+// Override changes all clients of the control plane in this process. It is for settings that the
+// environment cannot express, such as renewable credentials.
+func Override(option func(*cloudhsmv2.Options)) { override.Store(&option) }
 
-func withProcessCredentials(o *cloudhsmv2.Options) {
-	if provider := processCredentials.Load(); provider != nil {
-		o.Credentials = *provider
+func withOverride(o *cloudhsmv2.Options) {
+	if option := override.Load(); option != nil {
+		(*option)(o)
 	}
 }

@@ -49,6 +49,13 @@ func Promote(ctx context.Context, config aws.Config, user string) error {
 func CreateAdministrator(ctx context.Context, config aws.Config, user string, shell installation.Environment,
 	path string,
 ) error {
+	return IssueKey(ctx, config, user, shell, func(e installation.Environment) error { return e.Write(path) })
+}
+
+// IssueKey is CreateAdministrator with any way to save the key. It deletes the key if save fails.
+func IssueKey(ctx context.Context, config aws.Config, user string, shell installation.Environment,
+	save func(installation.Environment) error,
+) error {
 	if err := Promote(ctx, config, user); err != nil {
 		return err
 	}
@@ -62,7 +69,7 @@ func CreateAdministrator(ctx context.Context, config aws.Config, user string, sh
 	shell.SecretKey = secret.FromString(aws.ToString(created.AccessKey.SecretAccessKey))
 	shell.LocalAddress = ""
 
-	if err := shell.Write(path); err != nil {
+	if err := save(shell); err != nil {
 		// A user may have only two keys.
 		_, kept := client.DeleteAccessKey(ctx, &iam.DeleteAccessKeyInput{UserName: &user, AccessKeyId: &shell.AccessKeyID})
 		return errors.Join(err, kept)
@@ -77,7 +84,11 @@ func Verify(ctx context.Context, config aws.Config, user, path string) error {
 	if err != nil {
 		return err
 	}
+	return VerifyKey(ctx, config, user, saved)
+}
 
+// VerifyKey is Verify for a key that is not in a file.
+func VerifyKey(ctx context.Context, config aws.Config, user string, saved installation.Environment) error {
 	client := iam.NewFromConfig(Signing(config, saved))
 	listed, err := client.ListAccessKeys(ctx, &iam.ListAccessKeysInput{UserName: &user})
 	if err != nil {
@@ -88,7 +99,7 @@ func Verify(ctx context.Context, config aws.Config, user, path string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the access key in %s does not belong to %s", path, user)
+	return fmt.Errorf("the access key %s does not belong to %s", saved.AccessKeyID, user)
 }
 
 // Deactivate deactivates the access key that config signs with.

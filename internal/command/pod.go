@@ -1,0 +1,137 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"keyward/internal/base/usertext"
+	"keyward/internal/diagnosis"
+	"keyward/internal/installation"
+	"keyward/internal/pkcs11/device"
+)
+
+// podVariable contains a podConfig in JSON. The Helm chart sets it, because `kubectl exec` cannot
+// set variables, and the image has no shell.
+const podVariable = "KEYWARD_POD"
+
+// podConfig describes an installation to the commands that run in its pods.
+type podConfig struct {
+	diagnosis.PodFacts
+
+	URL         string // of the API, for clients
+	Address     string // of the API, for this pod
+	Certificate string // the file with the certificate that Address presents
+
+	UseSeal bool // commands without credentials may authenticate with Seal
+	Seal    sealFlags
+
+	Backups  string // their destination, if this pod has access to it
+	S3Config string
+}
+
+// podTarget is the pod's installation as the target of one command.
+type podTarget struct {
+	podConfig
+	installation installation.Config
+	// owner is nil if the pod's AWS credentials sign requests. The choice is final: if those are
+	// rejected, the seal does not replace them.
+	owner *installation.OwnerCredentials
+}
+
+// choosePod returns nil outside the chart's pods, and if the operator means another installation.
+func choosePod(line commandLine, env Env) (*podTarget, error) {
+	_, typedData := line.typed("data")
+	url, typedDatabase := line.typed("database")
+	database := env.Getenv("KEYWARD_DATABASE")
+
+	other := typedData || typedDatabase && url != database ||
+		env.Getenv(dataVariable) != "" || env.Getenv("AWS_ENDPOINT_URL") != ""
+	if env.Getenv(podVariable) == "" || other || !line.mayUsePod() {
+		return nil, nil
+	}
+
+	p := new(podTarget)
+	if err := usertext.JSON([]byte(env.Getenv(podVariable)), &p.podConfig); err != nil {
+		return nil, fmt.Errorf("reading %s: %w", podVariable, err)
+	}
+	name, err := os.Hostname()
+	if err != nil {
+		return nil, err
+	}
+
+	p.installation = installation.Config{
+		Database: database,
+		User:     installation.HostUser{Name: name, Command: "keyward " + line.path()},
+		Log:      slog.New(slog.DiscardHandler),
+		Progress: commandProgress(env.Stderr).begin,
+	}
+	p.chooseCredentials(line, env)
+	return p, nil
+}
+
+func (c commandLine) mayUsePod() bool {
+	switch command := c.command().(type) {
+	case *cloudhsmCliCommand, *waitKeyStore, *waitCluster, *waitHSM, *waitBackup:
+		return true
+	case *restoreCommand:
+		return command.Check // the target of a real restore must never be guessed
+	default:
+		return c.mayUseService()
+	}
+}
+
+// chooseCredentials prefers a seal on the command line, then the pod's credentials, then its seal.
+func (p *podTarget) chooseCredentials(line commandLine, env Env) {
+	seal := new(sealFlags)
+	if c, ok := line.command().(interface{ seal() *sealFlags }); ok {
+		seal = c.seal()
+	}
+
+	if *seal == (sealFlags{}) {
+		if !p.UseSeal || hasAWSCredentials(env) {
+			return
+		}
+		*seal = p.Seal
+	}
+	p.installation.SealConfig = seal.config()
+	p.owner = ownerCredentials(p.installation)
+}
+
+// hasAWSCredentials ignores web identity tokens, which EKS injects for use with AWS.
+func hasAWSCredentials(env Env) bool {
+	return env.Getenv("AWS_ACCESS_KEY_ID") != "" || env.Getenv("AWS_PROFILE") != ""
+}
+
+func (p *podTarget) run(ctx context.Context, line commandLine, env Env) error {
+	env.pod = p
+	p.supplyFlags(line)
+
+	// As in serviceTarget.recordUser, the session is opened for the sake of its audit event.
+	if line.rule().changesData && p.owner != nil {
+		if _, err := p.owner.Retrieve(ctx); device.CauseOf(err) == device.LoginRefused {
+			return err
+		}
+	}
+	return line.Run(env)
+}
+
+// supplyFlags fills in the database and the backup options.
+func (p *podTarget) supplyFlags(line commandLine) {
+	line.supply("s3-config", p.S3Config)
+
+	switch c := line.command().(type) {
+	case *restoreCommand:
+		return // a check needs no database
+	case *backupCommand:
+		c.Check = c.Check || c.To == ""
+		line.supply("to", p.Backups)
+	case *trailFollow:
+		c.AsOwner = c.AsOwner || p.owner != nil
+		if !c.AsOwner {
+			return
+		}
+	}
+	line.supply("database", p.installation.Database)
+}

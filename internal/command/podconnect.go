@@ -1,0 +1,114 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+
+	"keyward/internal/api/loginsession"
+	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/command/clusters"
+	"keyward/internal/installation"
+	"keyward/internal/storage/sqlstore"
+)
+
+const chartRestoreHint = "to restore a lost database, " +
+	"see docs/high-availability/kubernetes.md#restore-a-lost-database"
+
+// connect depends neither on the load balancer nor on the names in the certificate.
+func (p *podTarget) connect(ctx context.Context, env Env) (*connection, error) {
+	region, err := installation.HomeRegion(ctx, p.installation)
+	if err != nil {
+		return nil, explainInPod(fmt.Errorf("reading the database: %w", err))
+	}
+	credentials, err := p.credentials(ctx, env)
+	if err != nil {
+		return nil, err
+	}
+
+	account := aws.Config{
+		BaseEndpoint: &p.URL,
+		Region:       region,
+		Credentials:  credentials,
+		HTTPClient: pinnedClient(p.Address, func(state tls.ConnectionState) error {
+			return requireCertificate(p.Certificate, state)
+		}),
+	}
+	if env.Getenv("AWS_ROLE_ARN") == "" { // with a role, EKS also injects its own Region
+		account.Region = cmp.Or(env.Getenv("AWS_REGION"), region)
+	}
+	return &connection{Client: operatorclient.New(account), config: account, shell: credentials}, nil
+}
+
+func (p *podTarget) credentials(ctx context.Context, env Env) (aws.CredentialsProvider, error) {
+	if p.owner != nil {
+		if _, err := p.owner.Retrieve(ctx); err != nil {
+			return nil, explainInPod(fmt.Errorf("opening a session with the seal: %w", err))
+		}
+		return p.owner, nil
+	}
+
+	if !hasAWSCredentials(env) {
+		return nil, hinted{
+			errors.New("this pod has no credentials, and the chart does not let commands use the seal"),
+			"set exec.useSeal=true in the chart's values, or add an access key to its env value",
+		}
+	}
+	loaded, err := loginsession.LoadConfig(ctx, config.WithEC2IMDSClientEnableState(imds.ClientDisabled))
+	if err != nil {
+		return nil, fmt.Errorf("reading the AWS configuration: %w", err)
+	}
+	return loaded.Credentials, nil
+}
+
+// adopt returns the configuration of AWS clients, and also applies it to the CloudHSM CLI in this
+// process. It leaves the process's variables alone, because a seal in a KMS may need them.
+func (p *podTarget) adopt(ctx context.Context, env Env) (aws.Config, error) {
+	i, err := p.connect(ctx, env)
+	if err != nil {
+		return aws.Config{}, err
+	}
+
+	account := i.config
+	account.BaseEndpoint = new(p.localURL()) // health checks do not use HTTPClient
+	clusters.Override(func(o *cloudhsmv2.Options) {
+		o.BaseEndpoint = account.BaseEndpoint
+		o.Region = account.Region
+		o.Credentials = account.Credentials
+		o.HTTPClient = account.HTTPClient
+	})
+	return account, nil
+}
+
+// podOrShell returns the configuration of AWS clients, for commands without a data directory.
+func podOrShell(ctx context.Context, env Env) (aws.Config, error) {
+	if env.pod != nil {
+		return env.pod.adopt(ctx, env)
+	}
+	return awsEnvironment(ctx)
+}
+
+func (p *podTarget) localURL() string { return "https://" + p.Address }
+
+// explainInPod adds a hint to an error of the database or the seal.
+func explainInPod(err error) error {
+	switch {
+	case errors.Is(err, sqlstore.ErrEmpty), errors.Is(err, installation.ErrNeverServed):
+		return hinted{err, chartRestoreHint}
+	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, os.ErrNotExist):
+		return hinted{err, "do not delete any pod, because it could not start again; " +
+			"put the original files back into the Secret"}
+	default:
+		return hinted{err, "check the database and the pod's log; " +
+			"do not delete any pod meanwhile, because it may not start again"}
+	}
+}

@@ -1,0 +1,157 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"time"
+
+	"keyward/internal/base/delay"
+	"keyward/internal/installation"
+	"keyward/internal/server"
+	"keyward/internal/storage/postgres"
+)
+
+// prepareDatabase has the hooks of the Helm chart. Its nodes run with --no-init, because a pod
+// cannot tell a lost database from a new one.
+type prepareDatabase struct {
+	Init    chartInit    `cmd:"" help:"Create a new installation, unless the database has one."`
+	Restore chartRestore `cmd:"" help:"Restore a backup for nodes that wait for it."`
+}
+
+type chartInit struct {
+	Backups string `help:"Refuse to create one if this destination has backups." placeholder:"PATH" s3:""`
+	s3Flag
+	rootKeyFlags
+}
+
+// Run creates only the tables and the root key. The first node does the rest, with its settings.
+func (c *chartInit) Run(ctx context.Context, env Env) error {
+	config, err := c.selected(env)
+	if err != nil {
+		return err
+	}
+
+	_, err = installation.ReadSeals(ctx, config)
+	if err == nil {
+		_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
+		return err
+	}
+	if !errors.Is(err, installation.ErrNeverServed) {
+		return hinted{err, "check the database URL and the seal in the Secret"}
+	}
+
+	if err := c.requireNoBackups(ctx); err != nil {
+		return err
+	}
+	created, err := installation.Open(ctx, config, installation.Options{Mode: installation.Start})
+	if err != nil {
+		return err
+	}
+	if err := created.Close(); err != nil {
+		return err
+	}
+
+	_, err = fmt.Fprintln(env.Stdout, "Created a new installation.")
+	return err
+}
+
+// requireNoBackups recognizes a lost database when the chart is installed again.
+func (c *chartInit) requireNoBackups(ctx context.Context) error {
+	if c.Backups == "" {
+		return nil
+	}
+
+	found, err := c.storage().HasBackups(ctx, c.Backups)
+	switch {
+	case err != nil:
+		return hinted{fmt.Errorf("looking for earlier backups: %w", err), "check the chart's backup values"}
+	case found:
+		return hinted{
+			fmt.Errorf("the database is empty, but %s has backups; nothing was changed", c.Backups),
+			chartRestoreHint + "; for a new installation, choose another backup destination",
+		}
+	}
+	return nil
+}
+
+type chartRestore struct {
+	restoreCommand
+	Done  bool   `help:"The chart has already carried out this request." env:"KEYWARD_RESTORE_DONE"`
+	Nodes string `help:"The port and the DNS name of all nodes." required:"" placeholder:"ADDR"`
+}
+
+// Run restores the backup, unless the request is left over from an earlier restore.
+func (c *chartRestore) Run(ctx context.Context, env Env) error {
+	empty, err := installation.NeedsNewSeal(ctx, c.Database)
+	switch {
+	case err != nil:
+		return fmt.Errorf("reading the database: %w", err)
+	case c.Done && empty:
+		return hinted{
+			errors.New("the database is empty, but this restore.id was already used; nothing was restored"),
+			"to restore again, choose a new restore.id",
+		}
+	case c.Done:
+		_, err = fmt.Fprintln(env.Stdout, "This restore.id was already used, so nothing was restored.")
+		return err
+	case !empty:
+		return hinted{
+			fmt.Errorf("%w; nothing was restored", postgres.ErrNotEmpty),
+			"choose an empty database; or, if an earlier attempt has filled this one, remove restore.id",
+		}
+	}
+
+	if err := c.awaitNodes(ctx); err != nil {
+		return hinted{
+			fmt.Errorf("%w; nothing was restored", err),
+			"delete all of keyward's pods, and repeat the command",
+		}
+	}
+
+	c.forChart = true
+	return c.restoreCommand.Run(ctx, env)
+}
+
+// awaitNodes allows for the time that DNS takes to forget deleted pods.
+func (c *chartRestore) awaitNodes(ctx context.Context) error {
+	for deadline := time.Now().Add(time.Minute); ; {
+		err := requireWaitingNodes(ctx, c.Nodes)
+		if err == nil || time.Now().After(deadline) || !delay.Sleep(ctx, time.Second) {
+			return err
+		}
+	}
+}
+
+// requireWaitingNodes returns an error if a node may still have the caches and HSMs of the lost
+// database.
+func requireWaitingNodes(ctx context.Context, service string) error {
+	name, port, err := net.SplitHostPort(service)
+	if err != nil {
+		return err
+	}
+
+	addresses, err := net.DefaultResolver.LookupHost(ctx, name)
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("listing the nodes: %w", err)
+	}
+
+	for _, address := range addresses {
+		err := requestReady(ctx, "https://"+net.JoinHostPort(address, port), readyPath)
+		state, responds := errors.AsType[notReadyError](err)
+
+		switch {
+		case state.cause == server.CauseEmptyDatabase, errors.Is(err, syscall.ECONNREFUSED):
+		case err == nil, responds:
+			return fmt.Errorf("the node at %s has not restarted with the empty database", address)
+		default:
+			return fmt.Errorf("cannot tell whether a node is still running: %w", err)
+		}
+	}
+	return nil
+}
