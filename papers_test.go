@@ -31,8 +31,9 @@ func TestChangelogNamesTheRelease(t *testing.T) {
 }
 
 func TestPagesNameTheRelease(t *testing.T) {
-	version := regexp.MustCompile(`(?:keyward[:_]|Version )(\d+\.\d+\.\d+)`)
-	for _, path := range []string{"README.md", "docs/getting-started/install.md", "docs/testing/local-kms.md", "docs/testing/seed-files.md"} {
+	version := regexp.MustCompile(`(?:keyward[-:_]|Version |[vV]ersion: )(\d+\.\d+\.\d+)`)
+	for _, path := range []string{"README.md", "docs/getting-started/install.md", "docs/testing/local-kms.md", "docs/testing/seed-files.md",
+		"docs/high-availability/kubernetes.md", "charts/keyward/Chart.yaml"} {
 		names := version.FindAllStringSubmatch(strings.Join(lines(t, path), "\n"), -1)
 		if len(names) == 0 {
 			t.Errorf("%s names no version", path)

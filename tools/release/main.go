@@ -1,5 +1,5 @@
 // Command release builds everything that a release of keyward consists of: archives with the binary, Debian packages, container
-// images, bills of materials and their checksums. `make release` runs it. It needs Go, git, a C compiler for each Linux target, this
+// images, the Helm chart, bills of materials and their checksums. `make release` runs it. It needs Go, git, a C compiler for each Linux target, this
 // repository, and cosign if it signs. Once Go has the modules, only govulncheck and a key in a KMS use the network.
 //
 // The same commit and the same versions of Go, the C compiler and its glibc give the same bytes, in any folder and at any time.
@@ -154,7 +154,11 @@ func (r *release) pack(binaries []binary) (all []artefact, err error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, both)
+		chart, err := r.chart()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, both, chart)
 		for _, name := range []string{"compose.yaml", "kubernetes.yaml", "kubernetes-hsms.yaml"} { // examples of how to run the image
 			all = append(all, artefact{name, bytes.ReplaceAll(embedded(name), []byte("VERSION"), []byte(r.number))})
 		}

@@ -1,12 +1,31 @@
-# Three nodes that run HSMs for those of kubernetes.yaml, with the same secrets. docs/high-availability/kubernetes.md explains them. All nodes must reach the
-# TCP ports 2200 to 2299 of these pods.
-
-# The name keyward-hsms has the addresses of all pods, for `configure-cli --machines`.
+# Rendered from the Helm chart. docs/high-availability/kubernetes.md explains how to use it.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: keyward-hsms
+  labels:
+    app: keyward-hsms
+    app.kubernetes.io/component: hsms
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: keyward-hsms }
+---
+# The addresses of all HSM pods, for `configure-cli --machines`.
 apiVersion: v1
 kind: Service
 metadata:
   name: keyward-hsms
-  labels: { app: keyward-hsms }
+  labels:
+    app: keyward-hsms
+    app.kubernetes.io/component: hsms
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # HSMs also work while their node has no database
@@ -18,113 +37,139 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: keyward-hsms
-  labels: { app: keyward-hsms }
+  labels:
+    app: keyward-hsms
+    app.kubernetes.io/component: hsms
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
 spec:
   replicas: 3
   selector:
     matchLabels: { app: keyward-hsms }
   serviceName: keyward-hsms
-  # After an outage of all pods, each waits for the HSMs of the others. Upgrades still replace one pod after the other.
+  # After an outage of all pods, each waits for the HSMs of the others.
+  # Upgrades still replace one pod at a time.
   podManagementPolicy: Parallel
   volumeClaimTemplates:
     - metadata: { name: hsms }
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: { storage: 10Gi }
+          requests: { storage: "10Gi" }
   template:
     metadata:
-      labels: { app: keyward-hsms }
+      labels:
+        app: keyward-hsms
+        app.kubernetes.io/component: hsms
+        app.kubernetes.io/instance: keyward
+        app.kubernetes.io/name: keyward
+        app.kubernetes.io/version: VERSION
+        keyward/node-of: keyward
+      annotations:
+        kubectl.kubernetes.io/default-container: keyward
     spec:
+      restartPolicy: Always
       automountServiceAccountToken: false
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 60
-      # A pod waits rather than share a worker with another.
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app: keyward-hsms }
-      # DoNotSchedule would leave out workers without a zone, and strand pods whose volumes are in one zone already.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: { app: keyward-hsms }
+            matchLabels:
+              app: keyward-hsms
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app: keyward-hsms
+            topologyKey: kubernetes.io/hostname
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # else each start opens the HSMs' files to the group
+        fsGroupChangePolicy: OnRootMismatch # otherwise each start opens all files to the group
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: keyward
-          image: registry.example.com/keyward:VERSION
           args:
             - serve
             - --listen=0.0.0.0:4766
-            - --seal-key=/etc/keyward/seal.key
             - --tls-cert=/etc/keyward-tls/tls.crt
             - --tls-key=/etc/keyward-tls/tls.key
             - --hsms=/var/lib/keyward/hsms
+            - "--seal-key=/etc/keyward/seal.key"
+          image: registry.example.com/keyward:VERSION
+          imagePullPolicy: IfNotPresent
           env:
             - name: KEYWARD_DATABASE
               valueFrom:
-                secretKeyRef: { name: keyward, key: database }
+                secretKeyRef: { name: "keyward", key: database }
+            - name: KEYWARD_POD
+              value: |-
+                {
+                  "address": "127.0.0.1:4766",
+                  "certificate": "/tmp/endpoint/node-served.crt",
+                  "hasJobs": false,
+                  "name": "keyward",
+                  "s3Config": "/etc/keyward/s3.env",
+                  "seal": {
+                    "sealKey": "/etc/keyward/seal.key"
+                  },
+                  "url": "https://keyward",
+                  "useSeal": true
+                }
+            - { name: XDG_CONFIG_HOME, value: /tmp/config }
+            - { name: KEYWARD_ENDPOINT_DIR, value: /tmp/endpoint }
             - name: KEYWARD_HSM_ADDRESS
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }
-          ports:
-            - { name: https, containerPort: 4766 }
-          # A node is ready when its HSMs are in step with the others, so an upgrade stops one HSM of a cluster at a time.
-          readinessProbe:
-            httpGet: { path: /readyz, port: https, scheme: HTTPS }
-            periodSeconds: 1
-            # A busy node responds slowly. Removing it would overload the others.
-            timeoutSeconds: 5
-            failureThreshold: 3
-          livenessProbe:
-            httpGet: { path: /healthz, port: https, scheme: HTTPS }
-            periodSeconds: 10
-            timeoutSeconds: 10
-            failureThreshold: 6
-          # A first start, and one that changes the tables, may take long.
-          startupProbe:
-            httpGet: { path: /healthz, port: https, scheme: HTTPS }
-            periodSeconds: 2
-            failureThreshold: 300
           resources:
-            requests: { cpu: 250m, memory: 256Mi }
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: hsms, mountPath: /var/lib/keyward }
-            - { name: seal, mountPath: /etc/keyward, readOnly: true }
+            - { name: secret, mountPath: /etc/keyward, readOnly: true }
             - { name: tls, mountPath: /etc/keyward-tls, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             - { name: tmp, mountPath: /var/tmp }
+          ports:
+            - { name: https, containerPort: 4766 }
+          readinessProbe:
+            # Rollouts and drains wait until this pod's HSMs have rejoined their clusters, and stay there.
+            httpGet: { path: /readyz/hsms, port: https, scheme: HTTPS }
+            periodSeconds: 2
+            successThreshold: 5
+            # A busy node responds slowly. Removing it would overload the others.
+            timeoutSeconds: 5
+            failureThreshold: 3
+          # A restart does not help a node that has lost its database, so only one that hangs is restarted.
+          livenessProbe:
+            httpGet: { path: /healthz, port: https, scheme: HTTPS }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          startupProbe:
+            httpGet: { path: /healthz, port: https, scheme: HTTPS }
+            periodSeconds: 2
+            failureThreshold: 300
       volumes:
-        # For commands run with "kubectl exec", such as a backup check.
         - name: tmp
           emptyDir: {}
-        - name: seal
-          secret:
-            secretName: keyward
-            defaultMode: 0400
-            items: [{ key: seal.key, path: seal.key }]
+        - name: secret
+          secret: { secretName: "keyward", defaultMode: 0400 }
         - name: tls
-          secret: { secretName: keyward-tls, defaultMode: 0400 }
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: keyward-hsms
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: keyward-hsms }
+          secret:
+            secretName: "keyward-tls"
+            defaultMode: 0400

@@ -1,13 +1,63 @@
-# Three API nodes of keyward over one PostgreSQL database. docs/high-availability/kubernetes.md explains them, and how to make the two secrets:
-#
-#   keyward       database: the URL; seal.key: the file that unlocks the root key
-#   keyward-tls   a certificate for the name that clients use, for example from cert-manager
-
+# Rendered from the Helm chart. docs/high-availability/kubernetes.md explains how to use it.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: keyward
+  labels:
+    app: keyward
+    app.kubernetes.io/component: api
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: keyward }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: keyward
+  labels:
+    app: keyward
+    app.kubernetes.io/component: api
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
+spec:
+  selector: { app: keyward }
+  ports:
+    - { name: https, port: 443, targetPort: https }
+---
+# The addresses of all nodes, with or without HSMs, for monitoring and restores.
+apiVersion: v1
+kind: Service
+metadata:
+  name: keyward-nodes
+  labels:
+    app: keyward-nodes
+    app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { keyward/node-of: keyward }
+  ports:
+    - { name: https, port: 4766 }
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: keyward
-  labels: { app: keyward }
+  labels:
+    app: keyward
+    app.kubernetes.io/component: api
+    app.kubernetes.io/instance: keyward
+    app.kubernetes.io/name: keyward
+    app.kubernetes.io/version: VERSION
 spec:
   replicas: 3
   selector:
@@ -16,106 +66,115 @@ spec:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   template:
     metadata:
-      labels: { app: keyward }
+      labels:
+        app: keyward
+        app.kubernetes.io/component: api
+        app.kubernetes.io/instance: keyward
+        app.kubernetes.io/name: keyward
+        app.kubernetes.io/version: VERSION
+        keyward/node-of: keyward
+      annotations:
+        kubectl.kubernetes.io/default-container: keyward
     spec:
+      restartPolicy: Always
       automountServiceAccountToken: false
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: { app: keyward }
+            matchLabels:
+              app: keyward
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: topology.kubernetes.io/zone
-                labelSelector:
-                  matchLabels: { app: keyward }
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app: keyward
+              topologyKey: topology.kubernetes.io/zone
+            weight: 100
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch # otherwise each start opens all files to the group
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: keyward
-          image: registry.example.com/keyward:VERSION
           args:
             - serve
             - --listen=0.0.0.0:4766
-            - --seal-key=/etc/keyward/seal.key
             - --tls-cert=/etc/keyward-tls/tls.crt
             - --tls-key=/etc/keyward-tls/tls.key
+            - "--seal-key=/etc/keyward/seal.key"
+          image: registry.example.com/keyward:VERSION
+          imagePullPolicy: IfNotPresent
           env:
             - name: KEYWARD_DATABASE
               valueFrom:
-                secretKeyRef: { name: keyward, key: database }
-          ports:
-            - { name: https, containerPort: 4766 }
-          # A node that has lost its database gets no calls, or only until its grace ends. Restarting it would not help, so it is
-          # restarted only if it hangs.
-          readinessProbe:
-            httpGet: { path: /readyz, port: https, scheme: HTTPS }
-            periodSeconds: 1
-            # A busy node responds slowly. Removing it would overload the others.
-            timeoutSeconds: 5
-            failureThreshold: 3
-          livenessProbe:
-            httpGet: { path: /healthz, port: https, scheme: HTTPS }
-            periodSeconds: 10
-            timeoutSeconds: 10
-            failureThreshold: 6
-          # A first start, and one that changes the tables, may take long.
-          startupProbe:
-            httpGet: { path: /healthz, port: https, scheme: HTTPS }
-            periodSeconds: 2
-            failureThreshold: 300
+                secretKeyRef: { name: "keyward", key: database }
+            - name: KEYWARD_POD
+              value: |-
+                {
+                  "address": "127.0.0.1:4766",
+                  "certificate": "/tmp/endpoint/node-served.crt",
+                  "hasJobs": false,
+                  "name": "keyward",
+                  "s3Config": "/etc/keyward/s3.env",
+                  "seal": {
+                    "sealKey": "/etc/keyward/seal.key"
+                  },
+                  "url": "https://keyward",
+                  "useSeal": true
+                }
+            - { name: XDG_CONFIG_HOME, value: /tmp/config }
+            - { name: KEYWARD_ENDPOINT_DIR, value: /tmp/endpoint }
           resources:
-            requests: { cpu: 250m, memory: 256Mi }
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: outage, mountPath: /var/lib/keyward }
-            - { name: seal, mountPath: /etc/keyward, readOnly: true }
+            - { name: secret, mountPath: /etc/keyward, readOnly: true }
             - { name: tls, mountPath: /etc/keyward-tls, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             - { name: tmp, mountPath: /var/tmp }
+          ports:
+            - { name: https, containerPort: 4766 }
+          readinessProbe:
+            httpGet: { path: /readyz, port: https, scheme: HTTPS }
+            periodSeconds: 1
+            # A busy node responds slowly. Removing it would overload the others.
+            timeoutSeconds: 5
+            failureThreshold: 3
+          # A restart does not help a node that has lost its database, so only one that hangs is restarted.
+          livenessProbe:
+            httpGet: { path: /healthz, port: https, scheme: HTTPS }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          startupProbe:
+            httpGet: { path: /healthz, port: https, scheme: HTTPS }
+            periodSeconds: 2
+            failureThreshold: 300
       volumes:
-        # For commands run with "kubectl exec", such as a backup check.
         - name: tmp
           emptyDir: {}
-        # For the events of a grace. Those that the database does not have yet are lost with the pod.
+        - name: secret
+          secret: { secretName: "keyward", defaultMode: 0400 }
+        - name: tls
+          secret:
+            secretName: "keyward-tls"
+            defaultMode: 0400
         - name: outage
           emptyDir: {}
-        - name: seal
-          secret:
-            secretName: keyward
-            defaultMode: 0400
-            items: [{ key: seal.key, path: seal.key }]
-        - name: tls
-          secret: { secretName: keyward-tls, defaultMode: 0400 }
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: keyward
-  labels: { app: keyward }
-spec:
-  selector: { app: keyward }
-  ports:
-    - { name: https, port: 443, targetPort: https }
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: keyward
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: keyward }

@@ -1,0 +1,36 @@
+{{- $monitoring := .Values.monitoring -}}
+{{- $labels := merge (include "keyward.labels" (list . "monitoring") | fromYaml) $monitoring.labels -}}
+
+{{- if $monitoring.serviceMonitor -}}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "keyward.name" . }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec:
+  jobLabel: app.kubernetes.io/name # the alerts and the dashboard expect the job "keyward"
+  selector:
+    matchLabels: { app: {{ include "keyward.app" (list . "nodes") }} }
+  endpoints:
+    - port: https
+      scheme: https
+      honorLabels: true # keyward has its own label "service"
+      tlsConfig:
+        {{- with $monitoring.tlsConfig }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        serverName: {{ (include "keyward.url" . | urlParse).hostname | quote }}
+        ca:
+          secret: { name: {{ quote .Values.tlsSecret }}, key: tls.crt }
+        {{- end }}
+{{- end }}
+
+{{- if $monitoring.rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "keyward.name" . }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec: {{- .Files.Get "alerts.yml" | nindent 2 }}
+{{- end }}
