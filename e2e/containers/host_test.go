@@ -14,7 +14,6 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -35,32 +34,14 @@ const (
 	scriptTimeout = 3 * time.Minute
 )
 
-var buildDir string
-
 func TestMain(m *testing.M) {
 	// The suites keep temporary files in /dev/shm, which a test host replaces with its own.
 	if err := os.Setenv("TMPDIR", "/var/tmp"); err != nil {
 		panic(err)
 	}
 
-	buildDir = must.Get(os.MkdirTemp("", "keyward-containers-"))
-	postgrestest.Main(m, func() { _ = os.RemoveAll(buildDir) })
+	postgrestest.Main(m, keywardtest.Cleanup)
 }
-
-// releaseDir builds the release for this platform.
-var releaseDir = sync.OnceValues(func() (string, error) {
-	if dir := os.Getenv("KEYWARD_TEST_RELEASE"); dir != "" {
-		return dir, nil
-	}
-
-	build := exec.Command("go", "-C", "../../tools", "run", "./release",
-		"-source", must.Get(filepath.Abs("../..")), "-out", buildDir,
-		"-targets", "linux/"+runtime.GOARCH)
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building the release: %w\n%s", err, out)
-	}
-	return buildDir, nil
-})
 
 // host is a Podman installation in its own network, mount and PID namespaces. It has no route to
 // the outside, so it cannot pull images.
@@ -80,7 +61,7 @@ func newHost(t *testing.T) *host {
 
 func newEmptyHost(t *testing.T) *host {
 	requirePodman(t)
-	release := must.Value(releaseDir())(t)
+	release := keywardtest.ReleaseDir(t)
 
 	home, testdata := t.TempDir(), must.Get(filepath.Abs("testdata"))
 	h := &host{t: t, dir: t.TempDir(), env: []string{

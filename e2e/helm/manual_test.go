@@ -1,0 +1,96 @@
+//go:build long && linux
+
+package helm
+
+import (
+	"regexp"
+	"testing"
+)
+
+// TestManual follows the page from the installation to a restore.
+func TestManual(t *testing.T) {
+	c := newCluster(t, 3)
+
+	c.step("install", installForProduction)
+	c.step("key store", addKeyStore)
+	c.step("commands", runCommands)
+	c.step("upgrade", func(c *cluster) {
+		c.underTraffic(func() { c.follow("upgrade") })
+	})
+	c.step("restore", restoreDatabase)
+	c.step("leftover restore value", ignoreLeftoverRestore)
+}
+
+func installForProduction(c *cluster) {
+	c.follow("install")
+	c.follow("access")
+
+	c.wantStatus(3, "keyward doctor --production")
+	c.run("get_from_nodes /metrics")
+	c.follow("doctor")
+
+	c.follow("key")
+	c.encrypt()
+}
+
+func addKeyStore(c *cluster) {
+	password := regexp.MustCompile(`\b[A-Z2-7]{20}\b`).FindString(c.follow("key-store"))
+	c.encrypt()
+
+	c.run(`echo "$1" >admin-password
+		keyward key-store reset-password Payments --force --yes --password-file /dev/stdin <admin-password`,
+		password)
+	c.run("await bash -ec \"$1\"", decrypt)
+
+	// grep's status is 1 if no volume or log of any pod has the password.
+	c.wantStatus(1, "grep -rlFf admin-password volumes state/worker*/{lib/kubelet/pods,log}")
+}
+
+func runCommands(c *cluster) {
+	c.run(`keyward console
+		keyward wait key-store Payments
+		keyward key-store delete-orphans Payments --yes
+		keyward admin hsm-hosts
+		keyward admin records check
+		keyward admin rotate-root-key
+		keyward admin create-account --account 444455556666 | grep AWS_SECRET_ACCESS_KEY
+		kubectl exec keyward-hsms-0 -- keyward admin ready --hsms
+		kubectl exec keyward-hsms-0 -- keyward doctor
+		kubectl exec keyward-hsms-0 -- keyward cloudhsm-cli user list`)
+
+	c.await("true", `kubectl logs keyward-events-0 | jq -Rn 'any(inputs | fromjson?;
+		.additionalEventData == {hostUser: "keyward-hsms-0", command: "keyward doctor"})'`)
+
+	c.run(`kubectl create job nightly --from cronjob/keyward-backup-nightly
+		kubectl wait job/nightly --for condition=Complete --timeout 3m
+		keyward admin restore --check s3://backups/keyward`)
+}
+
+func restoreDatabase(c *cluster) {
+	c.encrypt() // only a continuous backup has this key
+	c.awaitBackup()
+	c.wantStatus(1, upgrade+"--set restore.id=over-live-data")
+
+	c.run("lose_database; kubectl delete pod keyward-hsms-0")
+	c.await("1", "get_from_nodes /readyz | grep -c empty-database")
+	c.wantStatus(4, "kubectl exec keyward-hsms-0 -- keyward doctor")
+	c.wantStatus(1, upgrade+"--set restore.id=under-running-nodes")
+	c.wantEmptyDatabase()
+
+	c.follow("restore")
+	c.run(decrypt)
+	c.encrypt()
+	c.awaitBackup()
+}
+
+func ignoreLeftoverRestore(c *cluster) {
+	c.run(upgrade)
+	c.run(decrypt)
+
+	c.run("lose_database; kubectl delete pods -l app.kubernetes.io/instance=keyward")
+	c.wantStatus(1, upgrade)
+	c.wantEmptyDatabase()
+
+	c.follow("restore")
+	c.run(decrypt)
+}

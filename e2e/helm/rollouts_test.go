@@ -1,0 +1,151 @@
+//go:build long && linux
+
+package helm
+
+import (
+	"testing"
+
+	"keyward/internal/keywardtest"
+)
+
+const createSecrets = `head -c 32 /dev/urandom >seal.key
+	kubectl create secret generic keyward --from-file=seal.key --from-file=ca.crt \
+		--from-literal=database="${1:-$KEYWARD_DATABASE}"
+	kubectl create secret tls keyward-tls --cert=tls.crt --key=tls.key`
+
+// install is the beginning of a command that installs the chart.
+const install = "helm install keyward " + chart + " --wait --set image.repository=" + repository + " "
+
+// drain is the beginning of a command that drains the worker of the first HSM pod.
+const drain = `kubectl drain "$(hsm_pods spec.nodeName | cut -d' ' -f1)" --delete-emptydir-data `
+
+// TestHSMPods checks that maintenance never takes the last working HSMs, and never gets stuck.
+func TestHSMPods(t *testing.T) {
+	c := newCluster(t, 3)
+
+	c.step("first start", func(c *cluster) {
+		c.run(createSecrets)
+		c.run(install + "--set replicas=2,hsms.replicas=3,outageGrace=5m,events.enabled=false")
+		c.run(`keyward admin transfer-admin alice >alice.env
+			keyward admin create-key-store Payments --hsms 3`)
+		c.encrypt()
+		c.awaitHSMPods("true true true")
+	})
+	c.step("drain", func(c *cluster) { c.underTraffic(c.drainWorker) })
+	c.step("drain without the database", func(c *cluster) { c.underTraffic(c.drainDuringOutage) })
+	c.step("blocked rollout", func(c *cluster) { c.underTraffic(c.blockRollout) })
+
+	c.step("all pods down", func(c *cluster) {
+		c.run("kubectl delete pods --all")
+		c.awaitHSMPods("true true true")
+		c.run("keyward doctor --watch")
+		c.run(decrypt)
+		c.encrypt()
+	})
+}
+
+func (c *cluster) drainWorker() {
+	c.run(drain + "--timeout 3m")
+	c.wantNoEviction("keyward-hsms-1")
+	c.wantStatus(1, upgrade+"--dry-run=server")
+	c.run(upgrade + "--dry-run=server --set hsms.checkBeforeUpgrade=false")
+
+	c.run("kubectl uncordon worker{1..3}")
+	c.awaitHSMPods("true true true")
+}
+
+func (c *cluster) drainDuringOutage() {
+	before := c.run("hsm_pods metadata.uid")
+	c.run("primary stop")
+	c.awaitHSMPods("false false false")
+	c.wantStatus(4, "keyward doctor")
+	c.wantStatus(1, drain+"--timeout 15s")
+
+	c.run("primary start; kubectl uncordon worker{1..3}")
+	c.awaitHSMPods("true true true")
+	c.await(before, "hsm_pods metadata.uid")
+}
+
+// blockRollout makes the HSMs of new pods unreachable, as a wrong NetworkPolicy would.
+func (c *cluster) blockRollout() {
+	const firstTwo = "hsm_pods metadata.uid | cut -d' ' -f1,2"
+	before := c.run(firstTwo)
+
+	c.run(`iptables -N hsms
+		for address in $(hsm_pods status.podIP); do iptables -A hsms -d "$address" -j RETURN; done
+		iptables -A hsms -j DROP
+		iptables -I FORWARD -p tcp --dport 2200:2299 -j hsms
+		kubectl rollout restart statefulset/keyward-hsms`)
+
+	// /readyz, which is not the probe, gives up on the HSM after a minute.
+	c.await("1", "kubectl get statefulset keyward-hsms -o jsonpath={.status.updatedReplicas}")
+	c.await("200", "get_from_nodes /readyz | sort -u")
+	c.wantStatus(1, "kubectl rollout status statefulset/keyward-hsms --timeout 20s")
+	c.wantNoEviction("keyward-hsms-0")
+	if after := c.run(firstTwo); after != before {
+		c.t.Fatal("the rollout has continued past a broken HSM")
+	}
+
+	c.run(`iptables -F hsms
+		kubectl delete pod keyward-hsms-2
+		kubectl rollout status statefulset/keyward-hsms --timeout 5m`)
+}
+
+func (c *cluster) wantNoEviction(pod string) {
+	c.t.Helper()
+
+	c.run(`jq -n --arg name "$1" '{apiVersion: "policy/v1", kind: "Eviction", metadata: {$name}}' |
+		{ ! kubectl create --raw "/api/v1/namespaces/default/pods/$1/eviction" -f - 2>&1; } |
+		grep TooManyRequests`, pod)
+}
+
+// lastWithoutChart is the commit of 0.8.0.
+const lastWithoutChart = "c079bb5e"
+
+func TestMoveFromManifests(t *testing.T) {
+	previous := keywardtest.BinaryOfCommit(t, lastWithoutChart)
+
+	t.Run("to the chart", func(t *testing.T) {
+		c := deployManifests(t, previous)
+		c.underTraffic(func() { c.follow("adopt") })
+		c.run("keyward doctor && keyward admin backup")
+	})
+
+	t.Run("to the new manifests", func(t *testing.T) {
+		c := deployManifests(t, previous)
+		c.underTraffic(func() {
+			c.run("kubectl apply --warnings-as-errors -f kubernetes.yaml -f kubernetes-hsms.yaml")
+			c.run(awaitRollouts)
+		})
+		c.run(`keyward doctor
+			kubectl set env deploy/keyward --list | grep KEYWARD_OUTAGE_GRACE=2m`)
+		c.run(recoverAccess)
+	})
+}
+
+const (
+	awaitRollouts = "kubectl rollout status deploy/keyward && kubectl rollout status statefulset/keyward-hsms"
+	recoverAccess = "keyward admin recover --database-from-env --seal-key /etc/keyward/seal.key >alice.env"
+)
+
+// deployManifests installs 0.8.0 with a grace period and a key store, as its manual describes.
+func deployManifests(t *testing.T, binary string) *cluster {
+	c := newCluster(t, 3)
+	c.run(createSecrets)
+
+	c.run(`make_image "$1:VERSION" "$2"
+		for file in kubernetes*.yaml; do
+			git -C "$3" show "$4:tools/release/files/$file" | kubectl apply -f -
+		done
+		kubectl set env deploy,statefulset -l 'app in (keyward, keyward-hsms)' \
+			KEYWARD_OUTAGE_GRACE=2m KEYWARD_OUTAGE_DIR=/var/lib/keyward/outage`,
+		repository, binary, keywardtest.ModuleRoot(t), lastWithoutChart)
+	c.run(awaitRollouts)
+
+	c.run(recoverAccess)
+	c.run(`source ./alice.env
+		export AWS_ENDPOINT_URL=https://kms.example.com
+		"$1" admin create-key-store Payments --hsms 3 --to payments`, binary)
+	c.encrypt()
+	return c
+}

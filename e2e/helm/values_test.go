@@ -1,0 +1,91 @@
+//go:build long && linux
+
+package helm
+
+import (
+	"regexp"
+	"testing"
+)
+
+// withClaim also has a user ID like OpenShift's, which the image does not know.
+const withClaim = "--set replicas=1,backup.claim=backups,userID=1000680000,settings.region=eu-west-1 "
+
+// TestOtherValues has a database with a private CA, and backs up to a claim.
+func TestOtherValues(t *testing.T) {
+	c := newCluster(t, 1)
+
+	c.step("install", func(c *cluster) {
+		c.run(createSecrets, database+"?sslmode=verify-full&sslrootcert=/etc/keyward/ca.crt")
+		c.run(`add_volume backups 5Gi ReadWriteMany
+			kubectl create -f - <<<"$1"`, `
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: backups}
+spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 5Gi}}}`)
+
+		c.run(install + withClaim)
+		c.follow("access")
+		c.run("grep eu-west-1 alice.env")
+	})
+	c.step("renewed certificate", renewCertificate)
+	c.step("lost database and seal", restoreWithPassphrase)
+	c.step("credentials", useGivenCredentials)
+}
+
+func renewCertificate(c *cluster) {
+	c.run(`certificate tls DNS:kms.example.com,DNS:new.example.com
+		kubectl create secret tls keyward-tls --cert=tls.crt --key=tls.key --dry-run=client -o yaml |
+			kubectl replace -f -
+		await curl --cacert ca.crt --connect-to ::kms.example.com: https://new.example.com/healthz`)
+
+	c.encrypt()
+	c.awaitBackup()
+}
+
+func restoreWithPassphrase(c *cluster) {
+	c.run(`helm uninstall keyward --wait --cascade foreground
+		kubectl get secret/keyward secret/keyward-tls pvc/backups pvc/position-keyward-events-0
+		lose_database`)
+
+	c.wantStatus(1, install+withClaim) // the backups show that this is not the first installation
+	c.wantEmptyDatabase()
+
+	c.run(`helm uninstall keyward
+		head -c 32 /dev/urandom >seal.key
+		kubectl create secret generic keyward --from-file=seal.key,passphrase --dry-run=client -o yaml |
+			kubectl patch secret keyward --patch-file /dev/stdin`)
+	c.run(install + withClaim + "--set 'restore.id=1,restore.args={--passphrase-file=/etc/keyward/passphrase}'")
+	c.run(decrypt)
+}
+
+func useGivenCredentials(c *cluster) {
+	reconfigure := func(values string) {
+		c.run(upgrade + values)
+		c.await("1", "kubectl get pods -l app=keyward -o name | wc -l")
+	}
+
+	c.run("kubectl delete deployment keyward-backup-continuous --cascade=foreground")
+	advice := c.wantStatus(3, "keyward doctor --production")
+	if found := regexp.MustCompile(`systemctl|journalctl|keyward setup|as root`).FindString(advice); found != "" {
+		c.t.Errorf("the doctor's advice mentions %q", found)
+	}
+
+	reconfigure("--set exec.useSeal=false")
+	c.wantStatus(4, "keyward doctor")
+	c.wantStatus(1, "keyward admin recover")
+
+	const asAlice = "source ./alice.env; aws --endpoint-url https://kms.example.com "
+	c.run(asAlice + "iam create-user --user-name nobody")
+	c.run(asAlice + `iam create-access-key --user-name nobody |
+		jq -r '.AccessKey | "AWS_ACCESS_KEY_ID=" + .AccessKeyId, "AWS_SECRET_ACCESS_KEY=" + .SecretAccessKey' |
+		kubectl create secret generic nobody --from-env-file /dev/stdin`)
+	reconfigure("--set 'exec.useSeal=true,envFrom[0].secretRef.name=nobody'")
+
+	c.run(`{ ! keyward admin list-accounts 2>&1; } | grep AccessDeniedException`)
+	c.wantStatus(1, "keyward admin backup --to /tmp")
+	c.wantStatus(1, "keyward admin recover")
+
+	// The jobs still use the seal.
+	c.await("true", `kubectl logs keyward-events-0 | jq -Rn 'any(inputs | fromjson?;
+		.eventName == "ListAccounts" and .userIdentity.userName == "nobody")'`)
+}
