@@ -58,6 +58,7 @@ func BenchmarkAged(b *testing.B) {
 			for _, binary := range binaries(b) {
 				b.Run(filepath.Base(binary), func(b *testing.B) {
 					a.restart(binary)
+					a.awaitPruning(b) // of what a baseline has left
 					a.measureAll(b, workloads, baseline)
 					b.Run("pruning", a.measurePruning)
 					b.Run("doctor", a.timeDoctor)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/base/delay"
+	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/cloudtrail"
 )
@@ -66,10 +67,15 @@ func (a *aged) expiredUntil() time.Time { return a.now().Add(-cloudtrail.Retenti
 // awaitPruning reads only indexes, and seldom, because PostgreSQL's CPU time is being measured. The
 // greatest term is deleted last.
 func (a *aged) awaitPruning(b *testing.B) {
-	for _, rows := range []string{
+	awaited := []string{
 		fmt.Sprint(`trail_segment WHERE last_ms < `, a.now().Add(-cloudtrail.Retention).UnixMilli()),
 		fmt.Sprint(`trail_term WHERE term = `, math.MaxInt64, ` AND last_ms < `, a.expiredUntil().UnixMilli()),
-	} {
+	}
+	if a.Binary != keywardtest.Binary(b) { // 0.8.0 does not know that term
+		awaited = awaited[:1]
+	}
+
+	for _, rows := range awaited {
 		for deadline := time.Now().Add(10 * time.Minute); a.count(b, rows) > 0; {
 			if !delay.Sleep(b.Context(), time.Second) || time.Now().After(deadline) {
 				b.Fatalf("rows remain in %s", rows)
@@ -81,7 +87,7 @@ func (a *aged) awaitPruning(b *testing.B) {
 // requirePruned fails if a measurement has missed some of the work.
 func (a *aged) requirePruned(b *testing.B) {
 	for _, rows := range []string{
-		fmt.Sprint(`trail_term WHERE last_ms < `, a.expiredUntil().UnixMilli()),
+		fmt.Sprint(`trail_term WHERE term < `, math.MaxInt64, ` AND last_ms < `, a.expiredUntil().UnixMilli()),
 		fmt.Sprint(`kms_key_use WHERE day < `, cloudtrail.DayOf(a.expiredUntil())),
 	} {
 		if n := a.count(b, rows); n > 0 {
