@@ -38,11 +38,6 @@ const (
 var hold = flag.Bool("hold", false, "after a failure, keep the cluster until its PID 1 is killed")
 
 func TestMain(m *testing.M) {
-	// The suites keep temporary files in /dev/shm, which cannot hold the layers of images.
-	if err := os.Setenv("TMPDIR", "/var/tmp"); err != nil {
-		panic(err)
-	}
-
 	defer keywardtest.Cleanup()
 	m.Run()
 }

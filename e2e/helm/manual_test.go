@@ -5,6 +5,8 @@ package helm
 import (
 	"regexp"
 	"testing"
+
+	"keyward/internal/command"
 )
 
 // TestManual follows the page from the installation to a restore.
@@ -14,9 +16,7 @@ func TestManual(t *testing.T) {
 	c.step("install", installForProduction)
 	c.step("key store", addKeyStore)
 	c.step("commands", runCommands)
-	c.step("upgrade", func(c *cluster) {
-		c.underTraffic(func() { c.follow("upgrade") })
-	})
+	c.step("upgrade", upgradeToNextVersion)
 	c.step("restore", restoreDatabase)
 	c.step("leftover restore value", ignoreLeftoverRestore)
 }
@@ -42,6 +42,14 @@ func addKeyStore(c *cluster) {
 		password)
 	c.run("await bash -ec \"$1\"", decrypt)
 
+	// The cluster of a deleted key store has another password.
+	c.run(`store=$(keyward admin create-key-store Trial | grep -o 'cks-.*' | jq -R '{CustomKeyStoreId: .}')
+		kms DisconnectCustomKeyStore "$store"
+		await kms DeleteCustomKeyStore "$store"`)
+	if printed := c.wantStatus(1, "keyward admin create-key-store Trial"); printed != "" {
+		c.t.Errorf("got %q for a cluster that exists", printed)
+	}
+
 	// grep's status is 1 if no volume or log of any pod has the password.
 	c.wantStatus(1, "grep -rlFf admin-password volumes state/worker*/{lib/kubelet/pods,log}")
 }
@@ -56,7 +64,8 @@ func runCommands(c *cluster) {
 		keyward admin create-account --account 444455556666 | grep AWS_SECRET_ACCESS_KEY
 		kubectl exec keyward-hsms-0 -- keyward admin ready --hsms
 		kubectl exec keyward-hsms-0 -- keyward doctor
-		kubectl exec keyward-hsms-0 -- keyward cloudhsm-cli user list`)
+		cluster=$(kms DescribeCustomKeyStores {} | jq -r '.CustomKeyStores[0].CloudHsmClusterId')
+		kubectl exec keyward-hsms-0 -- keyward cloudhsm-cli user list --cluster-id "$cluster"`)
 
 	c.await("true", `kubectl logs keyward-events-0 | jq -Rn 'any(inputs | fromjson?;
 		.additionalEventData == {hostUser: "keyward-hsms-0", command: "keyward doctor"})'`)
@@ -64,6 +73,20 @@ func runCommands(c *cluster) {
 	c.run(`kubectl create job nightly --from cronjob/keyward-backup-nightly
 		kubectl wait job/nightly --for condition=Complete --timeout 3m
 		keyward admin restore --check s3://backups/keyward`)
+
+	c.run(`mc cp "$(keyward admin backup | sed s,s3://,test/,)" backup.kwb
+		key=$(kms ListKeys {} | jq -r '.Keys[0].KeyId')
+		keyward admin restore-keys --key "$key" --file /dev/stdin <backup.kwb`)
+	c.wantStatus(1, "keyward admin seal add --new-seal-key /tmp/new.key")
+}
+
+// upgradeToNextVersion gives the chart another image name, so that every pod is replaced.
+func upgradeToNextVersion(c *cluster) {
+	c.run(`tar -xf keyward-*.tgz; helm package keyward --app-version next
+		images tag "$1:$2" "$1:next"`, repository, command.Release)
+
+	c.underTraffic(func() { c.follow("upgrade") })
+	c.await(repository+":next", `hsm_pods 'spec.containers[0].image' | tr ' ' '\n' | sort -u`)
 }
 
 func restoreDatabase(c *cluster) {
@@ -71,7 +94,7 @@ func restoreDatabase(c *cluster) {
 	c.awaitBackup()
 	c.wantStatus(1, upgrade+"--set restore.id=over-live-data")
 
-	c.run("lose_database; kubectl delete pod keyward-hsms-0")
+	c.run("lose_database; replace_pods keyward-hsms-0")
 	c.await("1", "get_from_nodes /readyz | grep -c empty-database")
 	c.wantStatus(4, "kubectl exec keyward-hsms-0 -- keyward doctor")
 	c.wantStatus(1, upgrade+"--set restore.id=under-running-nodes")
@@ -87,7 +110,7 @@ func ignoreLeftoverRestore(c *cluster) {
 	c.run(upgrade)
 	c.run(decrypt)
 
-	c.run("lose_database; kubectl delete pods -l app.kubernetes.io/instance=keyward")
+	c.run("lose_database; replace_pods -l app")
 	c.wantStatus(1, upgrade)
 	c.wantEmptyDatabase()
 

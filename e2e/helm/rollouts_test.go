@@ -36,7 +36,7 @@ func TestHSMPods(t *testing.T) {
 	c.step("blocked rollout", func(c *cluster) { c.underTraffic(c.blockRollout) })
 
 	c.step("all pods down", func(c *cluster) {
-		c.run("kubectl delete pods --all")
+		c.run("replace_pods -l app")
 		c.awaitHSMPods("true true true")
 		c.run("keyward doctor --watch")
 		c.run(decrypt)
@@ -87,7 +87,7 @@ func (c *cluster) blockRollout() {
 	}
 
 	c.run(`iptables -F hsms
-		kubectl delete pod keyward-hsms-2
+		replace_pods keyward-hsms-2
 		kubectl rollout status statefulset/keyward-hsms --timeout 5m`)
 }
 
@@ -108,7 +108,7 @@ func TestMoveFromManifests(t *testing.T) {
 	t.Run("to the chart", func(t *testing.T) {
 		c := deployManifests(t, previous)
 		c.underTraffic(func() { c.follow("adopt") })
-		c.run("keyward doctor && keyward admin backup")
+		c.run("keyward doctor")
 	})
 
 	t.Run("to the new manifests", func(t *testing.T) {

@@ -43,8 +43,9 @@ func renewCertificate(c *cluster) {
 }
 
 func restoreWithPassphrase(c *cluster) {
-	c.run(`helm uninstall keyward --wait --cascade foreground
-		kubectl get secret/keyward secret/keyward-tls pvc/backups pvc/position-keyward-events-0
+	c.run("helm uninstall keyward")
+	c.await("", "kubectl get pods -l app!=keyward-database -o name")
+	c.run(`kubectl get secret/keyward secret/keyward-tls pvc/backups pvc/position-keyward-events-0
 		lose_database`)
 
 	c.wantStatus(1, install+withClaim) // the backups show that this is not the first installation

@@ -93,7 +93,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		written, err = c.writeAsOwner(ctx, env, i)
 	}
 	if c.Close {
-		err = c.afterClosing(ctx, *i.config.BaseEndpoint, err)
+		err = c.afterClosing(ctx, env.healthURL(i), err)
 	}
 	if written.Path != "" { // also with an error: the damage may have kept the installation from noting the backup
 		c.reportDamagedEvents(env, written)

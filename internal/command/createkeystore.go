@@ -35,7 +35,7 @@ type createKeyStore struct {
 
 // Run does what a customer would do, in the default VPC, and prints what the new store can be used with.
 func (c *createKeyStore) Run(ctx context.Context, env Env) error {
-	if c.To == "" && (env.pod == nil || !env.signsAsOwner()) {
+	if c.To == "" && env.pod == nil {
 		return missingFlag(env, "admin create-key-store", "--to=DIR")
 	}
 	if c.Hsms < 2 || c.Hsms > 3 {

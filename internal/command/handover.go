@@ -83,7 +83,7 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 
 // printKey is for pods, which must not keep the key. Nodes have no initial key to deactivate.
 func (c *handOver) printKey(ctx context.Context, env Env) error {
-	if env.pod == nil || !env.signsAsOwner() {
+	if env.pod == nil {
 		return missingFlag(env, "admin transfer-admin", "--to=FILE")
 	}
 	i, err := c.open(ctx, env)

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/api/loginsession"
 	"keyward/internal/api/operatorclient"
@@ -80,13 +81,36 @@ func (p *podTarget) adopt(ctx context.Context, env Env) (aws.Config, error) {
 
 	account := i.config
 	account.BaseEndpoint = new(p.localURL()) // health checks do not use HTTPClient
-	clusters.Override(func(o *cloudhsmv2.Options) {
-		o.BaseEndpoint = account.BaseEndpoint
-		o.Region = account.Region
-		o.Credentials = account.Credentials
-		o.HTTPClient = account.HTTPClient
+	clusters.Override(clusters.Overrides{
+		ControlPlane: func(o *cloudhsmv2.Options) {
+			o.BaseEndpoint = account.BaseEndpoint
+			o.Region = account.Region
+			o.Credentials = account.Credentials
+			o.HTTPClient = account.HTTPClient
+		},
+		TrustAnchor: func(ctx context.Context, cluster string) (string, error) {
+			return keyStoreAnchor(ctx, account, cluster)
+		},
 	})
 	return account, nil
+}
+
+// keyStoreAnchor returns the CA certificate of a cluster's key store, or "" if there is none.
+func keyStoreAnchor(ctx context.Context, account aws.Config, cluster string) (string, error) {
+	pages := kms.NewDescribeCustomKeyStoresPaginator(kms.NewFromConfig(account), nil)
+	for pages.HasMorePages() {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return "", fmt.Errorf("looking up the cluster's CA certificate: %w", err)
+		}
+
+		for _, store := range page.CustomKeyStores {
+			if aws.ToString(store.CloudHsmClusterId) == cluster {
+				return aws.ToString(store.TrustAnchorCertificate), nil
+			}
+		}
+	}
+	return "", nil
 }
 
 // podOrShell returns the configuration of AWS clients, for commands without a data directory.
@@ -99,10 +123,18 @@ func podOrShell(ctx context.Context, env Env) (aws.Config, error) {
 
 func (p *podTarget) localURL() string { return "https://" + p.Address }
 
+// healthURL returns where this process reaches the health checks of a connection's server.
+func (e Env) healthURL(i *connection) string {
+	if e.pod != nil {
+		return e.pod.localURL()
+	}
+	return *i.config.BaseEndpoint
+}
+
 // explainInPod adds a hint to an error of the database or the seal.
 func explainInPod(err error) error {
 	switch {
-	case errors.Is(err, sqlstore.ErrEmpty), errors.Is(err, installation.ErrNeverServed):
+	case errors.Is(err, sqlstore.ErrEmpty):
 		return hinted{err, chartRestoreHint}
 	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, os.ErrNotExist):
 		return hinted{err, "do not delete any pod, because it could not start again; " +

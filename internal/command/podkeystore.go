@@ -2,8 +2,11 @@ package command
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"keyward/internal/base/fault"
 	"keyward/internal/base/secret"
@@ -13,16 +16,9 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// buildKeyStore writes nothing to the pod's disk. The progress is sealed in the database, so any
-// pod can resume it. The admin password is printed before a cluster depends on it.
+// buildKeyStore leaves no secret in the pod. It prints the admin password before a cluster depends
+// on it. With the seal, the progress is encrypted in the database, so any pod can resume it.
 func (p *podTarget) buildKeyStore(ctx context.Context, env Env, config provision.Config) error {
-	data, err := installation.Open(ctx, p.installation, installation.Options{Mode: installation.Change})
-	if err != nil {
-		return err
-	}
-
-	config.Settings = &sharedProgress{db: data.DB}
-	config.Sealer = data.Root
 	config.Again = true
 	config.Configure = func(clusterconfig.Config) error { return nil }
 	config.Deliver = func(password secret.Bytes) error {
@@ -31,6 +27,21 @@ func (p *podTarget) buildKeyStore(ctx context.Context, env Env, config provision
 			"Save it now. Some repairs require it, and keyward does not keep a copy.\n", password.Expose())
 		return err
 	}
+
+	if p.owner == nil { // the last step removes the passwords from this file
+		name := fmt.Sprintf("key-store-%x.json", sha256.Sum256([]byte(config.Name)))
+		state := progressFile(filepath.Join(os.TempDir(), name))
+		config.Settings = state
+		config.Sealer = state
+		return provision.Build(ctx, config)
+	}
+
+	data, err := installation.Open(ctx, p.installation, installation.Options{Mode: installation.Change})
+	if err != nil {
+		return err
+	}
+	config.Settings = &sharedProgress{db: data.DB}
+	config.Sealer = data.Root
 	return errors.Join(provision.Build(ctx, config), data.Close())
 }
 

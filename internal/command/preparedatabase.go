@@ -34,13 +34,16 @@ func (c *chartInit) Run(ctx context.Context, env Env) error {
 		return err
 	}
 
-	_, err = installation.ReadSeals(ctx, config)
-	if err == nil {
+	empty, err := installation.IsUnused(ctx, c.Database)
+	if err != nil {
+		return fmt.Errorf("reading the database: %w", err)
+	}
+	if !empty {
+		if err := installation.TrySeal(ctx, config); err != nil {
+			return hinted{err, "put the seal of this database into the Secret"}
+		}
 		_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
 		return err
-	}
-	if !errors.Is(err, installation.ErrNeverServed) {
-		return hinted{err, "check the database URL and the seal in the Secret"}
 	}
 
 	if err := c.requireNoBackups(ctx); err != nil {
@@ -85,7 +88,7 @@ type chartRestore struct {
 
 // Run restores the backup, unless the request is left over from an earlier restore.
 func (c *chartRestore) Run(ctx context.Context, env Env) error {
-	empty, err := installation.NeedsNewSeal(ctx, c.Database)
+	empty, err := installation.IsUnused(ctx, c.Database)
 	switch {
 	case err != nil:
 		return fmt.Errorf("reading the database: %w", err)
@@ -100,7 +103,7 @@ func (c *chartRestore) Run(ctx context.Context, env Env) error {
 	case !empty:
 		return hinted{
 			fmt.Errorf("%w; nothing was restored", postgres.ErrNotEmpty),
-			"choose an empty database; or, if an earlier attempt has filled this one, remove restore.id",
+			"choose an empty database; or, if an earlier attempt has filled this one, remove the restore values",
 		}
 	}
 
@@ -112,12 +115,19 @@ func (c *chartRestore) Run(ctx context.Context, env Env) error {
 	}
 
 	c.forChart = true
-	return c.restoreCommand.Run(ctx, env)
+	err = c.restoreCommand.Run(ctx, env)
+	if errors.Is(err, exitStatus(statusIncomplete)) {
+		return hinted{
+			errors.New("the database was restored, but the backup is incomplete"),
+			"read the warnings above, and then repeat the Helm command without the restore values",
+		}
+	}
+	return err
 }
 
-// awaitNodes allows for the time that DNS takes to forget deleted pods.
+// awaitNodes allows for the time that deleted pods take to stop and to leave DNS.
 func (c *chartRestore) awaitNodes(ctx context.Context) error {
-	for deadline := time.Now().Add(time.Minute); ; {
+	for deadline := time.Now().Add(90 * time.Second); ; {
 		err := requireWaitingNodes(ctx, c.Nodes)
 		if err == nil || time.Now().After(deadline) || !delay.Sleep(ctx, time.Second) {
 			return err

@@ -97,6 +97,12 @@ func (c *sealAdd) Run(ctx context.Context, env Env) error {
 		return fmt.Errorf("adding a seal: %w", err)
 	}
 	isMade := c.NewSealKey != "" && !exists(c.NewSealKey)
+	if isMade && env.pod != nil {
+		return hinted{
+			fmt.Errorf("%s does not exist, and a new key file would be lost with this pod", c.NewSealKey),
+			"add 32 random bytes to the Secret as NAME, wait a minute, and specify /etc/keyward/NAME",
+		}
+	}
 	var seal rootkey.Seal
 	var opened, isNew bool
 	add := func(s *rootkey.Seals) (err error) {

@@ -145,7 +145,9 @@ func adoptService(ctx context.Context, env *Env) (aws.Config, error) {
 		return aws.Config{}, err
 	}
 
-	clusters.Override(func(o *cloudhsmv2.Options) { o.Credentials = i.config.Credentials })
+	clusters.Override(clusters.Overrides{
+		ControlPlane: func(o *cloudhsmv2.Options) { o.Credentials = i.config.Credentials },
+	})
 	i.local.Region = i.config.Region
 	i.config.BaseEndpoint = &endpoint.LocalURL
 	return i.config, exportEnvironment(env, withKey(i.local, key), key.SessionToken)

@@ -9,8 +9,9 @@ import (
 
 // PodFacts describe an installation of the Helm chart.
 type PodFacts struct {
-	Name    string // the prefix of its Kubernetes resources
-	HasJobs bool   // the chart makes backups
+	Name    string       // the prefix of its Kubernetes resources
+	HasJobs bool         // the chart makes backups
+	Bucket  *BucketFacts `json:"-"` // nil if no bucket was examined
 }
 
 const enableChartBackups = "backup.bucket or backup.claim in the chart's values"
@@ -38,6 +39,10 @@ func ExaminePod(checks []Check, p PodFacts) []Check {
 		for n, step := range c.Repair {
 			c.Repair[n].Command = forChart.Replace(step.Command)
 		}
+	}
+
+	if p.Bucket != nil {
+		checks = p.Bucket.refine(checks)
 	}
 	return checks
 }

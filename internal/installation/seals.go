@@ -186,6 +186,26 @@ func ReadSeals(ctx context.Context, c Config) (*rootkey.Seals, error) {
 	return i.Seals, i.Close()
 }
 
+// TrySeal unlocks the root key, and checks that it is the current one for the database. The
+// installation may be running.
+func TrySeal(ctx context.Context, c Config) error {
+	seals, err := ReadSeals(ctx, c)
+	if err != nil {
+		return err
+	}
+	i, err := Open(ctx, c, Options{Mode: Read})
+	if err != nil {
+		return err
+	}
+
+	// Other errors prove nothing, because the database may still have the schema of an earlier release.
+	err = i.switchRootKey(ctx, seals)
+	if !errors.Is(err, rootkey.ErrLacksSecret) && !errors.Is(err, ErrForeignRootKey) {
+		err = nil
+	}
+	return errors.Join(err, i.Close())
+}
+
 // ChangeSeals calls change and stores the changed seals. It calls change again if another process has stored seals since they were read.
 // The installation may be running, because servers use their seal only when they start.
 func ChangeSeals(ctx context.Context, c Config, change func(*rootkey.Seals) error) error {

@@ -199,3 +199,19 @@ func NeedsNewSeal(ctx context.Context, database string) (bool, error) {
 	}
 	return false, err
 }
+
+// IsUnused is NeedsNewSeal, but returns an error for an installation that has only lost its root key.
+func IsUnused(ctx context.Context, database string) (bool, error) {
+	if missing, err := NeedsNewSeal(ctx, database); !missing {
+		return false, err
+	}
+
+	err := shared{Config: Config{Database: database}}.readServed(ctx, func(db *sqlstore.DB) error {
+		_, err := db.Setting(ctx, FirstAccountSetting)
+		return err
+	})
+	if errors.Is(err, ErrNeverServed) {
+		return true, nil
+	}
+	return false, cmp.Or(err, errRootKeyDeleted)
+}

@@ -148,6 +148,11 @@ func Build(ctx context.Context, c Config) error {
 			return err
 		}
 	}
+	if b.state.CACert == nil && c.Again { // new passwords would not fit the former cluster
+		if err := b.requireNoCluster(ctx); err != nil {
+			return err
+		}
+	}
 	defer b.Progress("", 0)
 	cluster := ""
 	for _, step := range []struct {
@@ -264,7 +269,16 @@ func (b *builder) writeCredentials() error {
 // password returns 20 random letters and digits, which both the HSMs and the key store accept as a password.
 func password() []byte { return []byte(rand.Text()[:20]) }
 
-func (b *builder) createCluster(ctx context.Context, id *string) error {
+func (b *builder) requireNoCluster(ctx context.Context) error {
+	var id string
+	if err := b.findCluster(ctx, &id); err != nil || id == "" {
+		return err
+	}
+	return fmt.Errorf("%s is left from a key store with this name: delete it, or choose another name", id)
+}
+
+// findCluster sets id if the key store's cluster exists.
+func (b *builder) findCluster(ctx context.Context, id *string) error {
 	for pages := cloudhsmv2.NewDescribeClustersPaginator(b.CloudHSM, &cloudhsmv2.DescribeClustersInput{}); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
@@ -276,6 +290,13 @@ func (b *builder) createCluster(ctx context.Context, id *string) error {
 				*id = aws.ToString(c.ClusterId)
 			}
 		}
+	}
+	return nil
+}
+
+func (b *builder) createCluster(ctx context.Context, id *string) error {
+	if err := b.findCluster(ctx, id); err != nil {
+		return err
 	}
 	if *id == "" {
 		subnets, err := b.Subnets(ctx)

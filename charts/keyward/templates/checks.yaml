@@ -39,7 +39,7 @@ replaced. If a pod with a lower number is broken, it could therefore stop the la
 {{- $broken = $name -}}
 {{- else if $broken -}}
 {{- fail (print $broken " is not ready, so restarting " $name " could stop the last working HSM. "
-  "Repair it first, or add --set hsms.checkBeforeUpgrade=false") -}}
+  "Repair it first, or set hsms.checkBeforeUpgrade=false for this upgrade and back to true afterwards") -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -63,7 +63,7 @@ start_control_plane() {
 		--authorization-mode RBAC --token-auth-file state/tokens \
 		--service-cluster-ip-range 198.51.100.0/24 --kubelet-preferred-address-types InternalIP \
 		--service-account-issuer test \
-		--service-account-key-file host.key --service-account-signing-key-file host.key
+		--service-account-key-file host.crt --service-account-signing-key-file host.key
 	await kubectl get --raw /readyz
 
 	client=(--kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0)
@@ -136,6 +136,8 @@ start_worker() {
 }
 
 mkdir logs state
+mount -t tmpfs tmpfs state # unmounting a container's overlay would wait for the whole disk
+trap '(($? == 0)) || tail -n 5 logs/*' EXIT
 protect_host
 start_network
 start_control_plane

@@ -47,7 +47,8 @@ make_image() {
 	layer=sha256:$(sha256sum <"$dir/layer.tar" | cut -c1-64)
 
 	printf '%s\n' "${2##*/}" "${@:3}" | jq -Rn --arg layer "$layer" --arg arch "$(dpkg --print-architecture)" '{
-		architecture: $arch, os: "linux", config: {Entrypoint: [inputs], User: "65532"},
+		architecture: $arch, os: "linux",
+		config: {Entrypoint: [inputs], Env: ["PATH=/usr/bin"], User: "65532"},
 		rootfs: {type: "layers", diff_ids: [$layer]}}' >"$dir/config.json"
 	jq -n --arg name "$1" '[{Config: "config.json", Layers: ["layer.tar"], RepoTags: [$name]}]' \
 		>"$dir/manifest.json"
@@ -134,6 +135,13 @@ kms() (
 		--data "$2" https://kms.example.com/
 )
 
+# replace_pods SELECTOR...: deletes pods. kubectl's own wait can miss that a name has been reused.
+replace_pods() {
+	kubectl get pods "$@" --no-headers -o custom-columns=:metadata.uid >state/replaced
+	kubectl delete pods "$@" --wait=false
+	await bash -c '! kubectl get pods -o custom-columns=:metadata.uid | grep -Ff state/replaced'
+}
+
 # hsm_pods FIELD: prints a field of each HSM pod.
 hsm_pods() { kubectl get pods -l app=keyward-hsms -o "jsonpath={.items[*].$1}"; }
 
@@ -148,5 +156,5 @@ get_from_nodes() {
 describe_cluster() {
 	kubectl get pods -o wide
 	kubectl get events --field-selector type=Warning | tail -n 20
-	kubectl logs -l 'app,app!=keyward-events' --all-containers --prefix --tail 15 --ignore-errors
+	kubectl logs -l 'app,app!=keyward-events' --all-containers --prefix --tail 8 --ignore-errors
 }

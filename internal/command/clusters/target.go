@@ -31,6 +31,9 @@ func (t *Target) TokenLabel() string { return cmp.Or(t.Label, "hsm1") }
 // Connect connects to the cluster's HSMs and follows them when HSMs are added or replaced. c has the caller's settings. Connect adds the settings
 // that select the HSMs.
 func (t *Target) Connect(ctx context.Context, c hsmclient.Config) (*hsmclient.Cluster, error) {
+	if err := t.lookUpTrustAnchor(ctx); err != nil {
+		return nil, err
+	}
 	anchor, err := t.trustAnchor()
 	if err != nil {
 		return nil, err
