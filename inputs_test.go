@@ -14,7 +14,7 @@ var noUserText = []string{
 	"installation/knownseals.go", "installation/socket_linux.go", "server/machines.go",
 	"services/cloudhsm/", "storage/", "xksproxy/audit.go", "xksproxy/stamp.go", "xksproxy/xkskeys/counts.go",
 	"base/runas/", "base/servicedir/", "command/servicefiles.go", "setup/", "services/cloudtrail/conflict.go",
-	"systemd/check.go",
+	"systemd/check.go", "systemd/upgrade.go",
 	"systemd/unit.go", // environment files must be read exactly as systemd reads them
 }
 

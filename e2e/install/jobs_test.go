@@ -147,6 +147,14 @@ func TestJobsDoNotRepeatAWrongPIN(t *testing.T) {
 			sh("spy=" + spies[0] + " variables=" + kind.variables + " flags='" + kind.flags + "'\n" +
 				createToken + countLogins + requireWorkingJobs)
 
+			t.Log("upgrades of a running server")
+			sh("sh files/prerm upgrade; sh files/postinst configure 0.8.0" + requireWorkingJobs)
+			sh(`pid=$(property $server MainPID)
+				sh files/prerm upgrade; echo wrong-pin >/etc/keyward/pin
+				fails sh files/postinst configure 0.8.0
+				is $server MainPID $pid; is $continuous ActiveState inactive
+				fails grep CKR_PIN_INCORRECT /var/lib/keyward/tokens/calls`)
+
 			t.Log("a restart")
 			sh("echo wrong-pin >/etc/keyward/pin; fails systemctl restart $server" + requireOneLogin)
 

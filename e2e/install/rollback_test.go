@@ -54,7 +54,7 @@ func TestRollback(t *testing.T) {
 	h := newHostOfLastRelease(t, network, resolveToSelf)
 	h.sh(scriptedSetup + keyFunctions + createOldKeys)
 
-	h.feed(must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile)), "umask 077; cat >s3.env")
+	h.feed(must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile)), "umask 077; sed s/AWS_REGION/AWS_DEFAULT_REGION/ >s3.env; grep DEFAULT s3.env")
 	h.sh(upgradePackage + `echo 443 >port; echo 'listen: 0.0.0.0:443' >port.yaml
 		keyward setup --yes --config port.yaml --backup-to s3://backups/keyward --s3-config s3.env
 		keyward admin rotate-root-key`)
@@ -107,16 +107,18 @@ func TestRollbackOfNodes(t *testing.T) {
 	first.sh("keyward setup --node --yes")
 }
 
-// TestRollbackToTheCopy runs setup only after the upgrade, so the copy has another seal.
-func TestRollbackToTheCopy(t *testing.T) {
-	h := newHostOfLastRelease(t, newNetwork(t), "")
-	h.sh(`echo 'KEYWARD_OPTIONS="--empty --tls-self-signed"' >/etc/default/keyward
-		systemctl enable --now keyward` + kmsFunctions + "new_key old")
+// TestRollbackToTheBackup follows the last resort, for data that the previous version cannot use.
+func TestRollbackToTheBackup(t *testing.T) {
+	h := newHostOfLastRelease(t, newNetwork(t), resolveToSelf)
+	h.sh(scriptedSetup + keyFunctions + createOldKeys)
+	h.followUpgradeGuide()
 
-	h.sh(upgradeGuide(t, "copy") + upgradePackage + scriptedSetup)
-	h.sh(upgradeGuide(t, "restore-copy"))
-	h.rollBack()
-	h.sh(kmsFunctions + "decrypts old")
+	h.sh(`ls -t /var/backups/keyward/*.kwb | sed -n 1p >last; keyward admin rotate-root-key
+		systemctl stop keyward; echo unusable >/var/lib/keyward/keyward.db`)
+	h.sh(strings.ReplaceAll(upgradeGuide(t, "last-resort"), "FILE", "$(cat last) --yes --passphrase-file paper"))
+
+	h.sh("keyward version", keywardtest.LastRelease)
+	h.sh(keyFunctions + "decrypts old; decrypts old-hsm")
 }
 
 func upgradeGuide(t *testing.T, name string) string {
@@ -135,7 +137,8 @@ func newHostOfLastRelease(t *testing.T, network machines, prepare string) host {
 	}
 
 	h := newHostWith(t, network, must.Get(filepath.Glob(dir + "/*.deb"))[0], writePaper+prepare)
-	h.feed(must.Get(os.ReadFile(artefact(t, "*.deb"))), "mkdir new; cat >new/keyward.deb")
+	deb := artefact(t, "*.deb")
+	h.feed(must.Get(os.ReadFile(deb)), "mkdir new; cat >new/"+filepath.Base(deb))
 	return h
 }
 

@@ -99,6 +99,7 @@ type commands struct {
 	Hsm              hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
 	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
 	RecordStartup    recordStartup    `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
+	CheckRestart     checkRestart     `cmd:"" hidden:"" help:"Fail if a running service would not start again. The package runs this command."`
 	PrepareDatabase  prepareDatabase  `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
 	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`

@@ -69,6 +69,10 @@ func (c *doctorCommand) Run(ctx context.Context, env Env) error {
 	account, err := c.account(ctx, &env)
 	if err != nil {
 		_ = reportEarly(c, env, err)
+		if s := env.installed(); s != nil && s.UpgradePending() {
+			upgrade := diagnosis.UnfinishedUpgrade(s.ShortName())
+			_, _ = fmt.Fprintln(env.Stderr, upgrade.Text, "After the repair, run:", upgrade.Repair[0].Command)
+		}
 		return exitStatus(statusUnexamined)
 	}
 	c.host = serviceExaminer{service: env.installed(), pod: env.pod}
@@ -239,7 +243,7 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *h
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
 	found.Installation = append(found.Installation, c.host.refine(ctx, account, checks, c.Production)...)
-	found.Warnings = append(found.Warnings, warnings...)
+	found.Warnings = append(found.Warnings, c.host.withPublicURL(warnings)...)
 	if len(checks) == 0 && account.BaseEndpoint != nil {
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",
 			"this requires keyward:CheckInstallation in the management account"))

@@ -34,7 +34,7 @@ func (e *serviceExaminer) refine(
 	ctx context.Context, account aws.Config, checks []diagnosis.Check, production bool,
 ) []diagnosis.Check {
 	if e.pod != nil {
-		return diagnosis.ExaminePod(checks, e.pod.PodFacts)
+		return diagnosis.ExaminePod(checks, e.pod.facts(ctx, production))
 	}
 	s := e.service
 	if s == nil {
@@ -56,6 +56,7 @@ func (e *serviceExaminer) refine(
 		BackupChecks: s.Backup.Bool("check"),
 		HasConfig:    s.Flag("config") != "",
 	}
+	e.facts.UpgradePending = s.UpgradePending()
 	e.noteBackup(s.Backup)
 	if endpoint, err := s.Endpoint(); err == nil {
 		e.facts.HandedOver = endpoint.AccessKeyID == ""
@@ -82,11 +83,27 @@ func (e *serviceExaminer) refine(
 	return diagnosis.ExamineService(checks, *e.facts)
 }
 
+// withPublicURL keeps a pod's own address out of the commands that warnings suggest.
+func (e *serviceExaminer) withPublicURL(warnings []string) []string {
+	if e.pod != nil {
+		for n, warning := range warnings {
+			warnings[n] = strings.ReplaceAll(warning, e.pod.localURL(), e.pod.URL)
+		}
+	}
+	return warnings
+}
+
+func (p *podTarget) facts(ctx context.Context, production bool) diagnosis.PodFacts {
+	facts := p.PodFacts
+	if production && bucket.IsURL(p.Backups) {
+		versioned, err := hasVersioning(ctx, &backup.Storage{S3Config: p.S3Config}, p.Backups)
+		facts.Bucket = &diagnosis.BucketFacts{URL: p.Backups, Versioned: versioned, Err: err}
+	}
+	return facts
+}
+
 // examineBucket uses the credentials and the proxy of the nightly backup.
 func examineBucket(ctx context.Context, s *systemd.Service, url string) *diagnosis.BucketFacts {
-	ctx, cancel := context.WithTimeout(ctx, backupDirTimeout)
-	defer cancel()
-
 	if !backup.IsDirectory(url) {
 		url = backup.DestinationOf(url)
 	}
@@ -97,17 +114,24 @@ func examineBucket(ctx context.Context, s *systemd.Service, url string) *diagnos
 		return facts
 	}
 
-	facts.Err = s.Run(func() error {
-		b, err := storage.Bucket(url)
-		if err != nil {
-			return err
-		}
-
-		setting, err := b.Versioning(ctx, "") // an object would show only an earlier setting
-		facts.Versioned = setting == bucket.VersioningEnabled
+	facts.Err = s.Run(func() (err error) {
+		facts.Versioned, err = hasVersioning(ctx, &storage, url)
 		return err
 	})
 	return facts
+}
+
+func hasVersioning(ctx context.Context, storage *backup.Storage, url string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, backupDirTimeout)
+	defer cancel()
+
+	b, err := storage.Bucket(url)
+	if err != nil {
+		return false, err
+	}
+
+	setting, err := b.Versioning(ctx, "") // an object would show only an earlier setting
+	return setting == bucket.VersioningEnabled, err
 }
 
 func (e *serviceExaminer) noteBackup(unit *systemd.Unit) {

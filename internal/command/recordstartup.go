@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"fmt"
-	"os"
 
 	"github.com/alecthomas/kong"
 
@@ -17,8 +16,8 @@ type recordStartup struct {
 
 // Run runs as root, but inherits the service's environment.
 func (c *recordStartup) Run(ctx context.Context, parsed *kong.Context) error {
-	os.Clearenv() // HOME and LD_LIBRARY_PATH may lead to files that the service can write
-	if err := os.Setenv("PATH", "/usr/bin:/bin"); err != nil {
+	// HOME and LD_LIBRARY_PATH may lead to files that the service can write.
+	if err := resetEnvironment(); err != nil {
 		return err
 	}
 

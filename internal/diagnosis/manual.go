@@ -119,6 +119,7 @@ func (f found) manual(c *chain) string {
 // CheckManuals maps the name of each Check to its section of the manual.
 var CheckManuals = map[string]string{
 	CheckStart:       "docs/operations/seals.md#recovery",
+	CheckUpgrade:     "docs/operations/upgrading.md#if-the-upgrade-stops",
 	CheckBackup:      "docs/operations/backup.md#make-backups",
 	CheckExposure:    manualContinuousBackups,
 	CheckCertificate: "docs/operations/tls.md",

@@ -17,6 +17,8 @@ type ServiceFacts struct {
 	SealError error
 	// SettingsError says why the next startup would reject its settings, or is nil.
 	SettingsError error
+	// UpgradePending is set if the package has not restarted the service.
+	UpgradePending bool
 
 	TimerEnabled bool  // and active
 	BackupError  error // why the backup unit's configuration cannot be read
@@ -61,6 +63,10 @@ func ExamineService(checks []Check, s ServiceFacts) []Check {
 		checks = append(checks, s.failedBackup())
 	}
 
+	if s.UpgradePending {
+		checks = append(checks, UnfinishedUpgrade(s.Name))
+	}
+
 	alreadyReported := !s.Node && StartAtRisk(checks)
 	if s.SealError == nil && s.SettingsError == nil || alreadyReported {
 		return checks
@@ -69,6 +75,17 @@ func ExamineService(checks []Check, s ServiceFacts) []Check {
 		checks = slices.DeleteFunc(checks, func(c Check) bool { return c.Name == CheckStart })
 	}
 	return slices.Insert(checks, 0, s.failedStart())
+}
+
+// CheckUpgrade is the name of the check that UnfinishedUpgrade returns.
+const CheckUpgrade = "upgrade"
+
+// UnfinishedUpgrade describes a service that the package has not restarted.
+func UnfinishedUpgrade(service string) Check {
+	return atRisk(CheckUpgrade, "The upgrade is not finished: "+service+" still runs the previous version.", Step{
+		Purpose: "Finish the upgrade. If " + service + " would still not start, this shows why and leaves it running.",
+		Command: "dpkg --configure keyward",
+	})
 }
 
 // StartAtRisk reports whether a server has found that its own seal no longer works.

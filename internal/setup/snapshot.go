@@ -44,7 +44,7 @@ func RecordStartup(ctx context.Context, schema settings.Schema, unit string) err
 		return err
 	}
 
-	edited := func(path string) bool { return changedSince(path, service.Started) }
+	edited := func(path string) bool { return ChangedSince(path, service.Started) }
 	if !service.Running || slices.ContainsFunc(service.Files, edited) {
 		return errors.New("the service has stopped, or its settings were edited during startup")
 	}
@@ -53,9 +53,9 @@ func RecordStartup(ctx context.Context, schema settings.Schema, unit string) err
 		writePrivate(filepath.Join(fingerprintDir, service.Name), []byte(service.Fingerprint())))
 }
 
-// changedSince uses the inode's time, which mv and cp -p cannot preserve. A time in the future only
+// ChangedSince uses the inode's time, which mv and cp -p cannot preserve. A time in the future only
 // shows that the clock was set back.
-func changedSince(path string, since time.Time) bool {
+func ChangedSince(path string, since time.Time) bool {
 	var stat unix.Stat_t
 	if unix.Stat(path, &stat) != nil {
 		return false

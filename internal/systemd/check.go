@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/runas"
 	"keyward/internal/base/settings"
 )
@@ -22,8 +23,8 @@ import (
 // It does not disturb a running service, and contacts no database or device.
 func (s *Service) CheckSettings(ctx context.Context, flags ...string) error {
 	for _, file := range s.Settings.With(settings.FilePath) {
-		// A seal's file may be an unused fallback.
-		if option := s.hiddenBy(ctx, file.Values[0]); option != "" && !file.Is(settings.Seal) {
+		mayBeUnused := file.Is(settings.Seal) && s.hasSeveralSeals()
+		if option := s.hiddenBy(ctx, file.Values[0]); option != "" && !mayBeUnused {
 			return fmt.Errorf("%s: %s cannot read %s because of %s; move the file to /etc/keyward",
 				file.Name, s.Name, file.Values[0], option)
 		}
@@ -39,6 +40,10 @@ func (s *Service) CheckSettings(ctx context.Context, flags ...string) error {
 		}
 	}
 	return nil
+}
+
+func (u *Unit) hasSeveralSeals() bool {
+	return len(u.Settings.With(settings.Seal)) > 1 || u.Environment[rootkey.PassphraseVariable] != ""
 }
 
 // runCheck runs the server's own --check with the service's user, environment and command line.
@@ -63,6 +68,9 @@ func (s *Service) runCheck(ctx context.Context, flags []string) error {
 	}
 	return errors.New(cmp.Or(result.Error, err.Error()))
 }
+
+// Conclusive reports whether the failure of a check outside the unit would also occur inside it.
+func (u *Unit) Conclusive(err error) bool { return err != nil && !u.mentionsPrivatePath(err.Error()) }
 
 // mentionsPrivatePath reports whether a text contains a path that systemd mounts only for the unit.
 // Such files cannot be checked from outside.

@@ -176,6 +176,9 @@ func parseCommand(execStart string) []string {
 	return strings.Fields(command)
 }
 
+// ErrCustomCommand is in Unit.Err if the operator has changed the command line.
+var ErrCustomCommand = errors.New("replaces ExecStart")
+
 var setsCommand = regexp.MustCompile(`(?m)^\s*ExecStart\s*=`)
 
 // requirePackagedCommand rejects a custom command line. systemctl prints it without its quoting, and
@@ -192,7 +195,7 @@ func requirePackagedCommand(properties map[string]string) error {
 			return err
 		}
 		if setsCommand.Match(text) {
-			return fmt.Errorf("%s replaces ExecStart, so the flags of %s are unknown", path, properties["Id"])
+			return fmt.Errorf("%s %w, so the flags of %s are unknown", path, ErrCustomCommand, properties["Id"])
 		}
 	}
 	return nil

@@ -45,12 +45,7 @@ func ClusterSerial(ctx context.Context, uri string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	d, err := device.Start(ctx, device.Program(), parsed)
-	if err != nil {
-		return "", err
-	}
-	defer d.Close()
-	token, err := d.FindToken(ctx)
+	token, err := findToken(ctx, parsed)
 	switch {
 	case err != nil || !token.IsKeyward():
 		return "", err
@@ -58,6 +53,31 @@ func ClusterSerial(ctx context.Context, uri string) (string, error) {
 		return "", &device.Error{Cause: device.Failed, Text: fmt.Sprintf("the HSMs of token %q are not responding", token.Label)}
 	}
 	return token.Serial, nil
+}
+
+// Probe returns the errors of a seal that show without a login.
+func Probe(ctx context.Context, uri device.URI) error {
+	pin, err := ReadPIN(uri)
+	if err != nil {
+		return err
+	}
+	pin.Wipe()
+
+	token, err := findToken(ctx, uri)
+	if err == nil && (token.Locked || token.LastTry) {
+		text := fmt.Sprintf("token %q is locked, or one wrong PIN would lock it", token.Label)
+		return &device.Error{Cause: device.LoginRefused, Text: text}
+	}
+	return err
+}
+
+func findToken(ctx context.Context, uri device.URI) (device.Token, error) {
+	d, err := device.Start(ctx, device.Program(), uri)
+	if err != nil {
+		return device.Token{}, err
+	}
+	defer d.Close()
+	return d.FindToken(ctx)
 }
 
 // sealer encrypts the seal's key in the device, and stores the ciphertext.

@@ -21,8 +21,9 @@ import (
 
 // Times of checks.
 const (
-	checkInterval = 5 * time.Minute // each check costs a login to a device, a call of another KMS, or half a second of a CPU
-	retryInterval = time.Minute     // after a check that unlocked nothing
+	// Interval separates two checks. Each costs a login to a device, a call of another KMS, or half a second of a CPU.
+	Interval      = 5 * time.Minute
+	retryInterval = time.Minute // after a check that unlocked nothing
 	// roundTimeout limits the wait for all processes. One may have to finish a check that hangs before it begins the next one.
 	roundTimeout = 45 * time.Second
 	roundPoll    = 20 * time.Millisecond // at first
@@ -85,7 +86,7 @@ func (c *Checker) Refresh(ctx context.Context) error {
 // Run makes further checks until ctx ends.
 func (c *Checker) Run(ctx context.Context) {
 	round, state := c.last.Load().Round, c.state
-	for due := time.Now().Add(checkInterval); ; {
+	for due := time.Now().Add(Interval); ; {
 		select {
 		case <-c.Changed:
 		case <-time.After(installation.RootKeyInterval):
@@ -105,7 +106,7 @@ func (c *Checker) Run(ctx context.Context) {
 		if err != nil || upToDate {
 			continue // a node without its database has nothing to unlock, and other metrics report that
 		}
-		round, state, due = newRound, newState, time.Now().Add(checkInterval)
+		round, state, due = newRound, newState, time.Now().Add(Interval)
 		check := c.Data.TryStart(ctx)
 		if ctx.Err() != nil {
 			return

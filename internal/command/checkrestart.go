@@ -1,0 +1,143 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"keyward/internal/base/rootkey"
+	"keyward/internal/installation"
+	"keyward/internal/installation/deviceseal"
+	"keyward/internal/storage/postgres"
+	"keyward/internal/systemd"
+)
+
+const (
+	restartCheckTimeout = time.Minute
+
+	lostSealHint = "put the seal back, or replace it while keyward is still running: " +
+		"docs/operations/seals.md#recover-from-a-lost-seal"
+)
+
+// checkRestart is `keyward check-restart`.
+type checkRestart struct {
+	Unit string `arg:"" help:"The name of a running systemd unit."`
+}
+
+// Run fails if the unit would not start again. The exit status is statusLoginRefused if the backup
+// job must not try the seal's PIN either.
+func (c *checkRestart) Run(ctx context.Context, parsed *kong.Context, env Env) error {
+	if err := resetEnvironment(); err != nil { // apt's proxy is not the service's
+		return err
+	}
+
+	unit, err := systemd.LoadUnit(ctx, schemaOf(parsed.Kong), c.Unit)
+	if err != nil || unit.Masked {
+		return err
+	}
+	if errors.Is(unit.Err, systemd.ErrCustomCommand) {
+		reportWarnings(env, []error{fmt.Errorf("the next startup was not checked: %w", unit.Err)})
+		return nil
+	}
+
+	// Marked first, because a check that hangs never returns to root.
+	if err := unit.SetUpgradePending(true); err != nil {
+		return err
+	}
+
+	err = withinLimit(ctx, restartCheckTimeout, func(ctx context.Context) error {
+		service, err := systemd.Find(ctx, schemaOf(parsed.Kong), c.Unit)
+		if err != nil {
+			return hinted{err, settingsHint(unit)}
+		}
+		return checkNextStartup(ctx, service)
+	})
+	if err == nil {
+		return unit.SetUpgradePending(false)
+	}
+
+	status := report(env, fmt.Errorf("not restarting %s: %w", c.Unit, err))
+	if errors.Is(err, errPINInDoubt) {
+		status = statusLoginRefused
+	}
+	return exitStatus(status)
+}
+
+// withinLimit returns in time even if check is stuck in a system call.
+func withinLimit(ctx context.Context, limit time.Duration, check func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	done := make(chan error, 1)
+	go func() { done <- check(ctx) }()
+
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(limit + time.Second): // lets ctx kill the check's processes
+		return hinted{
+			fmt.Errorf("the check did not finish within %v", limit),
+			"check that the seal, the database and the service's file systems respond",
+		}
+	}
+}
+
+func checkNextStartup(ctx context.Context, s *systemd.Service) (err error) {
+	if s.Environment, err = s.FullEnvironment(ctx); err != nil {
+		return err
+	}
+
+	// The device comes first, because its result decides whether backups can continue.
+	usesDevice := strings.HasPrefix(s.Flag("seal"), deviceseal.Prefix)
+	if usesDevice {
+		if err := checkDeviceSeal(ctx, s); err != nil {
+			return err
+		}
+	}
+
+	if url := s.Flag("database"); url != "" {
+		err := s.Run(func() error {
+			_, err := postgres.Inspect(ctx, url)
+			return err
+		})
+		if s.Conclusive(err) {
+			return hinted{err, "repair the database, or " + settingsHint(s.Unit)}
+		}
+	}
+
+	if _, hasSeal := s.Settings["seal"]; hasSeal && !usesDevice {
+		err := s.Run(func() error { return installation.TrySeal(ctx, s.Installation()) })
+		if isRootKeyError(err) {
+			return hinted{err, "keyward admin restore-root-key"}
+		}
+		if s.Conclusive(err) {
+			return hinted{fmt.Errorf("its seal does not unlock the root key: %w", err), lostSealHint}
+		}
+	}
+
+	if err := checkNextSettings(ctx, s); err != nil {
+		return hinted{err, settingsHint(s.Unit)}
+	}
+	return nil
+}
+
+// isRootKeyError reports whether the stored root key is at fault, rather than its seal.
+func isRootKeyError(err error) bool {
+	return errors.Is(err, rootkey.ErrMissing) || errors.Is(err, rootkey.ErrDamaged) ||
+		errors.Is(err, rootkey.ErrLacksSecret) || errors.Is(err, installation.ErrForeignRootKey)
+}
+
+func settingsHint(unit *systemd.Unit) string {
+	return "correct the setting in: " + strings.Join(unit.Files, ", ")
+}
+
+// resetEnvironment leaves only a safe PATH.
+func resetEnvironment() error {
+	os.Clearenv()
+	return os.Setenv("PATH", "/usr/bin:/bin")
+}

@@ -1,0 +1,115 @@
+package command
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"keyward/internal/base/settings"
+	"keyward/internal/installation"
+	"keyward/internal/installation/deviceseal"
+	"keyward/internal/installation/selfcheck"
+	"keyward/internal/pkcs11/device"
+	"keyward/internal/setup"
+	"keyward/internal/systemd"
+)
+
+var errPINInDoubt = errors.New("the device may reject its PIN")
+
+// checkDeviceSeal never logs in, because unattended upgrades would repeat a wrong PIN until the
+// device locks. It relies on the running server, which tests its seal regularly and tries a wrong
+// PIN only once.
+func checkDeviceSeal(ctx context.Context, s *systemd.Service) error {
+	uri, err := device.ParseURI(s.Flag("seal"))
+	if err != nil {
+		return hinted{err, settingsHint(s.Unit)}
+	}
+
+	if sealSettingChanged(s) {
+		return hinted{
+			fmt.Errorf("its seal setting has changed since it started, and %w", errPINInDoubt),
+			"revert the setting; or test it with keyward admin seal list, and skip the check",
+		}
+	}
+
+	tested := time.Now().Add(-selfcheck.Interval - time.Minute)
+	if setup.ChangedSince(uri.PINFile, s.Started) && setup.ChangedSince(uri.PINFile, tested) {
+		return hinted{
+			fmt.Errorf("%w: %s has just changed", errPINInDoubt, uri.PINFile),
+			"wait six minutes, so that the running server tests the PIN",
+		}
+	}
+	if reportsBrokenSeal(ctx, s) {
+		return hinted{
+			fmt.Errorf("the running server reports that its seal fails, and %w", errPINInDoubt),
+			"to see the cause: journalctl --unit " + s.ShortName(),
+		}
+	}
+
+	err = s.Run(func() error {
+		err := deviceseal.Probe(ctx, uri)
+		if err != nil && unlocksWithoutDevice(ctx, s.Installation()) {
+			return nil
+		}
+		return err
+	})
+	if s.Conclusive(err) {
+		return hinted{err, lostSealHint}
+	}
+	return nil
+}
+
+func sealSettingChanged(s *systemd.Service) bool {
+	if s.Settings["seal"].Source != settings.FromFile {
+		return !s.StartedWith(s.Flag("seal"))
+	}
+
+	started, err := setup.AsLastStarted(s) // fails before 0.8.0
+	return err == nil && started.Flag("seal") != s.Flag("seal")
+}
+
+// unlocksWithoutDevice tries the file or passphrase to which a startup would fall back.
+func unlocksWithoutDevice(ctx context.Context, config installation.Config) bool {
+	config.Seal = ""
+	if config.SealConfig == (installation.SealConfig{}) {
+		return false
+	}
+
+	_, err := installation.ReadSeals(ctx, config)
+	return err == nil
+}
+
+// reportsBrokenSeal reads a metric, which needs no credentials. A server that does not respond, or
+// is too old for the metric, reports nothing.
+func reportsBrokenSeal(ctx context.Context, s *systemd.Service) bool {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+
+	endpoint, err := s.Endpoint()
+	if err != nil {
+		return false
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint.LocalURL+"/metrics", nil)
+	if err != nil {
+		return false
+	}
+
+	// As in requestReady, nothing is secret, and the certificate may have expired.
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	response, err := client.Do(request)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = response.Body.Close() }() // only read
+
+	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
+		if lines.Text() == "keyward_next_start_unlocks 0" {
+			return true
+		}
+	}
+	return false
+}
