@@ -122,7 +122,7 @@ func TestRestoreKeysByLabel(t *testing.T) {
 	l.Expect(restore+" --label tls --allow-duplicate-labels --dry-run", `would restore private-key "tls"`, "status 0")
 	inTerminal := `echo %s | script -qec "keyward admin restore-keys --cluster $CLUSTER --label tls ` +
 		`--password-file $KEYWARD_DATA/ExampleKeyStore/admin-password" /dev/null`
-	l.Expect(fmt.Sprintf(inTerminal, "no"), "Type yes", "status 1")
+	l.Expect(fmt.Sprintf(inTerminal, "no"), "[y/N]", "status 1")
 	l.Expect(fmt.Sprintf(inTerminal, "yes"), `restored private-key "tls"`, "status 0")
 	l.Expect(sign, "status 1")
 }

@@ -45,7 +45,7 @@ func TestCommandsFindTheService(t *testing.T) {
 
 	h.fails(1, "keyward admin hand-over alice --to alice.env", "requires confirmation")
 	handOver := h.onTerminal("keyward admin hand-over alice --to alice.env")
-	handOver.answer("Type yes", "yes")
+	handOver.answer("[y/N]", "yes")
 	keywardtest.WantTexts(t, handOver.finish(), "is inactive")
 	h.fails(1, "grep ACCESS_KEY /var/lib/keyward/env")
 

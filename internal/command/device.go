@@ -83,7 +83,7 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 	if token.IsKeyward() {
 		c.printStep(env, markWarning, "token", "keyward's HSMs can seal another installation's root key, but not their own")
 	}
-	const question = "One more wrong PIN locks the token. Type yes to try the PIN in %s: "
+	const question = "One more wrong PIN locks the token. Try the PIN in %s?"
 	if err := d.Login(ctx, pin, token.LastTry && confirms(ctx, env, question, terminal.Visible(uri.PINFile))); err != nil {
 		return err
 	}
@@ -143,6 +143,6 @@ func confirms(ctx context.Context, env Env, question string, args ...any) bool {
 	if !isTerminal(env.Stdin) {
 		return false
 	}
-	answer, _ := env.dialog().Line(ctx, fmt.Sprintf(question, args...)) // an error is no yes
-	return answer == "yes"
+	agreed, _ := env.dialog().Confirm(ctx, fmt.Sprintf(question, args...)) // an error is no yes
+	return agreed
 }

@@ -55,7 +55,7 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 	in.BackupId = operation.Optional(c.Backup)
 	t, err := c.restore(ctx, env, i, in)
 	const question = "%d key(s) were skipped because their labels are in use. Restoring them can make applications " +
-		"fail or use the wrong key. Type yes to restore them: "
+		"fail or use the wrong key. Restore them?"
 	if err == nil && t.duplicates > 0 && !c.DryRun && confirms(ctx, env, question, t.duplicates) {
 		in.AllowDuplicateLabels = aws.Bool(true)
 		t, err = c.restore(ctx, env, i, in)

@@ -250,7 +250,7 @@ func (c *sealRemove) confirmIfInUse(ctx context.Context, env Env, seals *rootkey
 	_, _ = fmt.Fprintf(env.Stderr, "warning: keyward is running with seal %d; after its removal, "+
 		"startup and root key rotation fail until you restart keyward with another seal\n", c.Seal)
 	unattended := c.Yes || prompt.New(env.Stdin, env.Stderr) == nil
-	if unattended || confirms(ctx, env, "Type yes to remove it anyway: ") {
+	if unattended || confirms(ctx, env, "Remove it anyway?") {
 		return nil
 	}
 	return hinted{

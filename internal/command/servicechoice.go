@@ -137,7 +137,7 @@ func (t *serviceTarget) announce(ctx context.Context, line commandLine, env Env)
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", t.Name, terminal.Visible(cmp.Or(t.Data(), "PostgreSQL")))
 
-	const question = "Type yes to run \"keyward %s\" on this service: "
+	const question = "Run \"keyward %s\" on this service?"
 	if t.given != (selection{}) || !line.isDestructive() || confirms(ctx, env, question, line.path()) {
 		return nil
 	}

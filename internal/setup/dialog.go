@@ -68,8 +68,8 @@ func (h *host) askToContinue(ctx context.Context) error {
 		return nil
 	}
 
-	answer, err := h.Terminal.Line(ctx, "Continue? (yes/no): ")
-	if err == nil && !slices.Contains([]string{"yes", "y"}, strings.ToLower(answer)) {
+	agreed, err := h.Terminal.Confirm(ctx, "Continue?")
+	if err == nil && !agreed {
 		return errors.New("setup was not confirmed")
 	}
 	return err

@@ -54,6 +54,7 @@ type Options struct {
 // Terminal asks the operator questions.
 type Terminal interface {
 	Line(ctx context.Context, question string) (string, error)
+	Confirm(ctx context.Context, question string) (bool, error)
 	Passphrase(ctx context.Context, question string) (secret.Bytes, error)
 	// Reveal shows a secret until the operator presses Enter.
 	Reveal(ctx context.Context, instructions string, value secret.Bytes) error

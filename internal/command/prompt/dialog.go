@@ -15,6 +15,8 @@ import (
 // maxAnswer limits a line in bytes, in case the input is not text.
 const maxAnswer = 64 << 10
 
+const confirmationChoices = " [y/N] "
+
 // Dialog asks questions that either a person or a script can answer. Its methods return io.EOF at
 // the end of the input, and ErrCancelled after an interrupt.
 type Dialog struct {
@@ -33,7 +35,10 @@ func (d Dialog) Line(ctx context.Context, question string) (string, error) {
 
 // Confirm asks a question whose default answer is no.
 func (d Dialog) Confirm(ctx context.Context, question string) (bool, error) {
-	answer, err := d.Line(ctx, question+" [y/N] ")
+	return isYes(d.Line(ctx, question+confirmationChoices))
+}
+
+func isYes(answer string, err error) (bool, error) {
 	return strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes"), err
 }
 

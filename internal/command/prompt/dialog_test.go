@@ -27,6 +27,28 @@ func TestDialogReadsOneLineAtATime(t *testing.T) {
 	}
 }
 
+func TestConfirmationsAcceptTheSameAnswers(t *testing.T) {
+	answers := map[string]bool{"y": true, "yes": true, " YES ": true, "": false, "no": false}
+
+	for answer, want := range answers {
+		keyboard, tty, err := pty.Open()
+		must.Do(t, err)
+		go func() {
+			must.Get(keyboard.Read(make([]byte, 1))) // the question
+			must.Get(keyboard.WriteString(answer + "\r"))
+		}()
+		script := Dialog{In: strings.NewReader(answer + "\n"), Out: io.Discard}
+
+		typed := must.Value(New(tty, tty).Confirm(t.Context(), "?"))(t)
+		piped := must.Value(script.Confirm(t.Context(), "?"))(t)
+		if typed != want || piped != want {
+			t.Errorf("%q: got %t on a terminal and %t from a pipe", answer, typed, piped)
+		}
+
+		must.Do(t, keyboard.Close(), tty.Close())
+	}
+}
+
 func TestCancelledPasswordRestoresTheTerminal(t *testing.T) {
 	for _, way := range []string{"Ctrl-C", "signal"} {
 		keyboard, tty, err := pty.Open()

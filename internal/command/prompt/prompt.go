@@ -47,6 +47,11 @@ func (t *Terminal) Line(ctx context.Context, question string) (string, error) {
 	return strings.TrimSpace(usertext.Plain(answer)), err
 }
 
+// Confirm asks a question whose default answer is no.
+func (t *Terminal) Confirm(ctx context.Context, question string) (bool, error) {
+	return isYes(t.Line(ctx, question+confirmationChoices))
+}
+
 // Passphrase asks a question without echoing the answer, and returns the answer as it was typed.
 func (t *Terminal) Passphrase(ctx context.Context, question string) (secret.Bytes, error) {
 	answer, err := t.ask(ctx, func(editor *term.Terminal) (string, error) {
