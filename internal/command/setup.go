@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/alecthomas/kong"
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -79,6 +80,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Check:          c.Check,
 		Release:        "keyward " + Release,
 		Schema:         schemaOf(parsed.Kong),
+		Redact:         redacted,
 		Out:            env.Stdout,
 		Progress:       commandProgress(env.Stderr).begin,
 		ChooseBackup: func(from *backup.Restoration) error {
@@ -106,22 +108,43 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		return err
 	}
 
-	err = examineService(ctx, env)
-	_, _ = io.WriteString(env.Stdout, result) // like all of setup's output, it ignores a closed terminal
+	err = examineService(ctx, env, result.Brief)
+	_, _ = io.WriteString(env.Stdout, result.Restored) // like all of setup's output, it ignores a closed terminal
 	return err
 }
 
 // examineService runs the doctor without the shell's credentials, which setup may just have retired.
 // Risks are no failure, because Prometheus cannot have scraped a new installation.
-func examineService(ctx context.Context, env Env) error {
+func examineService(ctx context.Context, env Env, brief bool) error {
 	err := errors.Join(exportEnvironment(&env, installation.Environment{}, ""), os.Unsetenv("KEYWARD_SEAL_PASSPHRASE"))
 	if err != nil {
 		return err
 	}
 
 	env.Args = []string{"doctor", "--production", "--no-hsm-login"}
-	if Run(ctx, env.with(serviceVariable, "keyward")) == statusBroken {
+	run := Run
+	if brief {
+		run = runBriefDoctor
+	}
+	if run(ctx, env.with(serviceVariable, "keyward")) == statusBroken {
 		return hinted{errors.New("setup is complete, but the doctor found a failure"), "keyward doctor --fix"}
 	}
 	return nil
+}
+
+// runBriefDoctor prints only the doctor's verdict, unless something has failed.
+func runBriefDoctor(ctx context.Context, env Env) int {
+	var report strings.Builder
+	captured := env
+	captured.Stdout = &report
+	status := Run(ctx, captured)
+
+	text := report.String()
+	if status == 0 || status == statusAtRisk {
+		verdict, _, _ := strings.Cut(text, "\n\n")
+		text = verdict + "\nFor the full report, run: keyward doctor --production\n"
+	}
+
+	_, _ = io.WriteString(env.Stdout, text)
+	return status
 }

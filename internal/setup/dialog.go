@@ -58,7 +58,11 @@ func (h *host) hasInitialKey() bool {
 
 // confirm shows the plan and asks once.
 func (h *host) confirm(ctx context.Context) error {
-	h.printPlan()
+	if h.brief {
+		h.printChanges()
+	} else {
+		h.printPlan()
+	}
 	h.printWarnings()
 	return h.askToContinue(ctx)
 }
@@ -111,18 +115,26 @@ func (h *host) printPlan() {
 	}
 	for _, name := range h.settings.config.Changed {
 		if !h.service.Settings[name].Is(settings.Permanent) {
-			h.row(name, strings.Join(h.settings.config.Values(name), " "))
+			h.row(name, strings.Join(h.Redact(h.effective()[name]), " "))
 		}
 	}
 
-	seal := h.seal.target
-	uri, _, _ := strings.Cut(seal.Seal, "?")
-	h.row("seal", cmp.Or(uri, seal.SealPassphraseFile, seal.SealKey, rootkey.PassphraseVariable))
+	h.printSeal()
 	if h.destination.unusable == nil {
 		h.row("backups", h.backupDirectory())
 	} else {
 		h.row("backups", "none")
 	}
+	h.printAdministrator()
+}
+
+func (h *host) printSeal() {
+	seal := h.seal.target
+	uri, _, _ := strings.Cut(seal.Seal, "?")
+	h.row("seal", cmp.Or(uri, seal.SealPassphraseFile, seal.SealKey, rootkey.PassphraseVariable))
+}
+
+func (h *host) printAdministrator() {
 	if h.Admin != "" {
 		h.row("administrator", h.Admin)
 		if h.existing && h.hasInitialKey() {
@@ -165,11 +177,15 @@ func (h *host) printNextSteps() error {
 
 	h.printBucketNote()
 	h.printf("\nShip /var/log/keyward/events.json to your SIEM.\n")
+	h.printCredentialsNote()
+	h.printf("\n")
+	return nil
+}
+
+func (h *host) printCredentialsNote() {
 	if h.Admin != "" && exists(h.credentialsFile()) {
 		h.printf("Your credentials are in %s. Move that file to your password manager.\n", h.credentialsFile())
 	}
-	h.printf("\n")
-	return nil
 }
 
 // publicURL returns the endpoint for clients on other hosts.

@@ -59,6 +59,11 @@ func (h *host) runNode(ctx context.Context) error {
 			return err
 		}
 	}
+
+	if n.brief {
+		n.printNewAdvice()
+		return nil
+	}
 	n.printBucketNote()
 	n.printf("\nThis host is a node. Continue with %s, and then run: keyward doctor --production\n", nodeGuide)
 	return nil
@@ -79,6 +84,7 @@ func (n *nodeSetup) findServices(ctx context.Context) (err error) {
 	n.existing = hasInstallation(string(n.data))
 	n.retiring = n.existing || exists(n.data.Path(movedFile))
 	n.repeated = n.service.Enabled
+	n.brief = n.repeated && !n.retiring && !n.Check && reachedLastStep(n.service)
 
 	switch {
 	case n.existing && (n.service.Enabled || n.service.Running):
@@ -191,6 +197,20 @@ func (n *nodeSetup) checkNodePort(ctx context.Context) error {
 
 func (n *nodeSetup) confirmNode(ctx context.Context) error {
 	n.Progress("", 0)
+	if n.brief {
+		n.printChanges()
+	} else {
+		n.printNodePlan()
+	}
+	n.printWarnings()
+
+	if n.Check {
+		return nil
+	}
+	return n.askToContinue(ctx)
+}
+
+func (n *nodeSetup) printNodePlan() {
 	if n.moving {
 		n.printf("Moving the installation in %s to PostgreSQL. Requests fail until the node has started.\n", n.data)
 	} else {
@@ -199,16 +219,10 @@ func (n *nodeSetup) confirmNode(ctx context.Context) error {
 
 	for key := range n.settings.config.All() {
 		if s := n.effective()[key.Value]; !s.Is(settings.Unsaved) {
-			n.row(s.Name, strings.Join(s.Values, " "))
+			n.row(s.Name, strings.Join(n.Redact(s), " "))
 		}
 	}
 	n.row("backups", n.backupDirectory())
-	n.printWarnings()
-
-	if n.Check {
-		return nil
-	}
-	return n.askToContinue(ctx)
 }
 
 func (n *nodeSetup) startNode(ctx context.Context) (string, error) {

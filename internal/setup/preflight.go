@@ -73,6 +73,7 @@ func (h *host) checkHost(ctx context.Context) error {
 	h.data = installation.Dir(data)
 	h.existing = hasInstallation(data)
 	h.repeated = isMarked(data)
+	h.brief = h.repeated && h.Restore == "" && reachedLastStep(h.service)
 
 	if err := RequireData(data); err != nil && h.Restore == "" {
 		return &Error{err, DataLostHint}

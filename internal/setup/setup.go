@@ -45,10 +45,20 @@ type Options struct {
 	Progress func(step string, usual time.Duration)
 
 	Schema settings.Schema
+	Redact Redactor
 	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
 	ChooseBackup func(*backup.Restoration) error
 	// DescribeLeftBehind returns a line for each file.
 	DescribeLeftBehind func(backup.LeftBehind) []string
+}
+
+// Redactor returns a setting's values without their secrets.
+type Redactor func(settings.Setting) []string
+
+// Result is the output of Run.
+type Result struct {
+	Brief    bool   // the host was already set up, so only changes were reported
+	Restored string // the outcome of a restore, which the caller prints last
 }
 
 // Terminal asks the operator questions.
@@ -79,6 +89,7 @@ type host struct {
 
 	existing bool // the installation in the data directory stays
 	repeated bool // an earlier run has marked the data directory
+	brief    bool // an earlier run has finished, so this one reports only changes
 	warnings []string
 
 	backupEnvironment map[string]string // all variables of the nightly backup
@@ -101,42 +112,48 @@ type skipped string
 
 func (s skipped) Error() string { return string(s) }
 
-// Run sets up the service. After a restore, it returns the result, which the caller prints last.
-func Run(ctx context.Context, options Options) (result string, err error) {
+// Run sets up the service.
+func Run(ctx context.Context, options Options) (result Result, err error) {
 	lock, err := lockHost()
 	if err != nil {
-		return "", err
+		return result, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 
 	if err := hardening.Process(); err != nil {
-		return "", err
+		return result, err
 	}
 
 	h := &host{Options: options}
 	defer func() { err = errors.Join(err, h.restore.close(), h.destination.close()) }()
 	defer func() { h.passphrase.text.Wipe() }()
 	if h.ChangePassphrase {
-		return "", h.changePassphrase(ctx)
+		return result, h.changePassphrase(ctx)
 	}
 	if h.Node {
-		return "", h.runNode(ctx)
+		return result, h.runNode(ctx)
 	}
 
 	if err := h.plan(ctx); err != nil {
-		return "", h.rejectPlan(ctx, err, "Nothing was changed")
+		return result, h.rejectPlan(ctx, err, "Nothing was changed")
 	}
 
 	for _, step := range h.steps() {
 		if err := h.apply(ctx, step); err != nil {
-			return "", err
+			return result, err
 		}
 	}
 
-	if err := h.printNextSteps(); err != nil || h.Restore == "" {
-		return "", err
+	if h.brief {
+		h.printNewAdvice()
+		return Result{Brief: true}, nil
 	}
-	return h.restoreResult()
+	if err := h.printNextSteps(); err != nil || h.Restore == "" {
+		return result, err
+	}
+
+	result.Restored, err = h.restoreResult()
+	return result, err
 }
 
 func (h *host) plan(ctx context.Context) error {
@@ -200,10 +217,10 @@ func (h *host) apply(ctx context.Context, s step) error {
 		return fmt.Errorf("setup step %q: %w", s.name, err)
 	}
 
-	if change == "" {
-		h.printf("· %-14s done already\n", s.name)
-	} else {
+	if change != "" {
 		h.printf("✓ %-14s %s\n", s.name, change)
+	} else if !h.brief {
+		h.printf("· %-14s done already\n", s.name)
 	}
 	return nil
 }
