@@ -117,6 +117,7 @@ nav:
       - docs/troubleshooting/request-errors.md
       - docs/troubleshooting/alerts.md
       - docs/troubleshooting/disaster-recovery.md
+      - docs/troubleshooting/corruption.md
       - docs/troubleshooting/key-compromise.md
   - Reference:
       - docs/reference/threat-model.md

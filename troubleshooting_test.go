@@ -62,6 +62,18 @@ func TestFindingsAndDrillsLinkToRepairs(t *testing.T) {
 	}
 }
 
+// Released versions send operators to these sections, which now only link to the repairs.
+func TestReleasedLinksStillWork(t *testing.T) {
+	for _, target := range []string{
+		"docs/operations/backup.md#corrupted-records",
+		"docs/troubleshooting/disaster-recovery.md#corrupted-database-records",
+		"docs/troubleshooting/disaster-recovery.md#repair-a-corrupted-key",
+		"docs/troubleshooting/disaster-recovery.md#repair-a-corrupted-record",
+	} {
+		checkRepairLink(t, "a released version", target)
+	}
+}
+
 // Repairs must work without the source tree, and must not send the reader to destructive commands.
 func TestRepairsDoNotDependOnDrills(t *testing.T) {
 	for _, path := range must.Value(filepath.Glob("docs/troubleshooting/*.md"))(t) {

@@ -13,6 +13,9 @@ PAGE_WEIGHTS = {
     "docs/reference/compatibility.html#supported-operations": 0.2,
     "docs/testing/failure-scenarios.": 0.7,
     "docs/troubleshooting/alerts.": 0.6,
+    # These sections only link to the page on corruption.
+    "docs/troubleshooting/disaster-recovery.html#corrupted-": 0.2,
+    "docs/troubleshooting/disaster-recovery.html#repair-a-corrupted-": 0.2,
 }
 
 # Material scores a page's introduction about 2.5 times as high as its sections,

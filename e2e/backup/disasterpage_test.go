@@ -81,7 +81,7 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 // TestKeyRepairPage follows the manual's repair of a corrupted key.
 func TestKeyRepairPage(t *testing.T) {
 	t.Parallel()
-	const page = "../../docs/troubleshooting/disaster-recovery.md"
+	const page = "../../docs/troubleshooting/corruption.md"
 
 	dir := t.TempDir()
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})

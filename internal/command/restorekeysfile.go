@@ -66,7 +66,7 @@ func reportRepair(env Env, r installation.RepairedKey) (hint string) {
 	say := func(text string) { _, _ = fmt.Fprintln(env.Stdout, terminal.Visible(r.Scope.Key(r.ID)+": "+text)) }
 	if len(r.Damaged) > 0 {
 		say("the backup file cannot restore its " + strings.Join(r.Damaged, ", "))
-		hint = `try another backup file; if none helps, replace the key as described under "Repair a corrupted key" in docs/troubleshooting/disaster-recovery.md`
+		hint = `try another backup file; if none helps, replace the key as described under "Repair a corrupted key" in docs/troubleshooting/corruption.md`
 	}
 	switch {
 	case r.Stored:

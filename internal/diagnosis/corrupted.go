@@ -73,7 +73,7 @@ func (k KeyStore) withCorruptedRecords(records []CorruptedRecord) KeyStore {
 		Sentence: "The database record of " + cmp.Or(kind.subject, "a resource") + " failed its integrity check.",
 		Repair:   k.Repair,
 		Guide:    guideFailing,
-		Manual:   troubleshooting + "disaster-recovery.md#repair-a-corrupted-record",
+		Manual:   troubleshooting + "corruption.md#repair-a-corrupted-record",
 	}
 	for _, r := range records {
 		name := terminal.Visible(strings.TrimSpace(r.Table + " " + r.Id))

@@ -32,7 +32,7 @@ func (f InstallationFacts) checkDamage() Check {
 		}}
 	}
 	c.Repair = append(c.Repair, Step{
-		Purpose: `To repair other records, see "Repair a corrupted record" in docs/troubleshooting/disaster-recovery.md. ` +
+		Purpose: `To repair other records, see "Repair a corrupted record" in docs/troubleshooting/corruption.md. ` +
 			"Then create a new backup to clear this finding.",
 		Cost:    "Do not delete any backup files until the new backup is complete.",
 		Command: f.command(append([]string{"records", "check"}, f.sealFlag()...)...),
