@@ -81,6 +81,7 @@ nav:
       - docs/operations/hardware-seals.md
       - docs/operations/backup.md
       - docs/operations/backup-s3.md
+      - docs/operations/restore.md
       - docs/operations/change-passphrase.md
       - docs/operations/migrate.md
       - docs/operations/monitoring.md

@@ -73,7 +73,7 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 	l.Stop()
 	start("--seal-key", filepath.Join(dir, "new.key"))
 	lose(".")
-	follow("troubleshooting/disaster-recovery.md", "installation")
+	follow("operations/restore.md", "installation")
 	start()
 	l.Expect("gzip -dc keyward-data/hsm-audit/*.log.gz", "CN_CREATE_USER")
 }

@@ -205,7 +205,7 @@ func TestRestoreAsksAgainForPassphrase(t *testing.T) {
 // TestOlderFileSample compares the manual's sample with the end of the real output.
 func TestOlderFileSample(t *testing.T) {
 	t.Parallel()
-	const page = "../../docs/operations/backup.md"
+	const page = "../../docs/operations/restore.md"
 
 	d := newDestination(startExposure(t, "--empty"), nil)
 	full := d.sh(d.backupCommand())

@@ -42,7 +42,7 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 				}
 				return said
 			}
-			page := keywardtest.Script(keywardtest.Blocks(t, "../../docs/troubleshooting/disaster-recovery.md", "undone", "sh"))
+			page := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/restore.md", "undone", "sh"))
 			page = strings.ReplaceAll(page, "/mnt/backups/FILE", "old.kwb")
 			unchanged := "before=$(ls keyward-data.lost)\n" + page + "\n" + `[ "$(ls keyward-data.lost)" = "$before" ]` // it may be on a read-only disk
 			expect(unchanged, "original database: 5$",

@@ -59,6 +59,11 @@ func guide(t *testing.T, name string) string {
 	return keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/production.md", name, "sh"))
 }
 
+func restoreGuide(t *testing.T, name string) string {
+	t.Helper()
+	return keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/restore.md", name, "sh"))
+}
+
 // sh runs a script in a new root shell, and requires success and the texts.
 func (h host) sh(script string, texts ...string) string {
 	h.t.Helper()

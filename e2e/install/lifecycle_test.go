@@ -61,7 +61,7 @@ func TestLifecycle(t *testing.T) {
 	original.stop()
 	first := newHost(t, network, "hostname kms1"+resolveDatabase)
 	first.feed(offSite, "tar -C / -x")
-	restore := first.onTerminal(guide(t, "restore"))
+	restore := first.onTerminal(restoreGuide(t, "restore"))
 	restore.answer("Recovery passphrase", paper)
 	restore.answer("Continue?", "yes")
 	restore.finish()

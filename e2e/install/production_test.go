@@ -69,7 +69,7 @@ func TestProduction(t *testing.T) {
 	second.sh("chown -R keyward /var/backups/keyward")
 	second.rejectBadRestores()
 
-	restore := second.onTerminal(guide(t, "restore"))
+	restore := second.onTerminal(restoreGuide(t, "restore"))
 	restore.answer("Recovery passphrase", paper)
 	t.Log(restore.answer("Continue?", "yes"), restore.finish())
 	keywardtest.WantTexts(t, client(decryptBoth), "secretsecret")

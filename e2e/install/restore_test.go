@@ -35,7 +35,7 @@ func TestRestoreOverLiveInstallation(t *testing.T) {
 		for key in saved standard hsm rotated; do decrypts $key; done`)
 
 	// A stopped installation gets no last backup.
-	undo := strings.ReplaceAll(guide(t, "undo"), "TIME", "*")
+	undo := strings.ReplaceAll(restoreGuide(t, "undo"), "TIME", "*")
 	h.sh(kmsFunctions + `new_key unsaved; systemctl stop keyward; rm -r /var/lib/keyward.replaced-*
 		` + unattendedSetup + ` --restore "$(ls -t /var/backups/keyward/*.kwb | sed -n 1p)"
 		` + undo + undo + "decrypts unsaved") // repeating it changes nothing

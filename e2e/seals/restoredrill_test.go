@@ -24,7 +24,7 @@ func TestRestoreDrillLeavesNoCopy(t *testing.T) {
 	i.Shell(dir, `umask 077; echo correct horse battery staple >backup-passphrase
 keyward admin backup --to backup.kwb --passphrase-file backup-passphrase; touch output`, "")
 
-	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/backup.md", "restore-drill", "sh"))
+	script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/restore.md", "restore-drill", "sh"))
 	drill := exec.CommandContext(t.Context(), "bash", "-c", "exec &>output\n"+strings.ReplaceAll(script, ":4767", ":0"))
 	drill.Dir = dir
 	drill.Env = i.Env()

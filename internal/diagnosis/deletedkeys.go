@@ -135,7 +135,7 @@ func (k *DeletedKey) recovery() Step {
 	return Step{
 		Purpose: text + " Search for remaining copies of the key.",
 		Cost: "To decrypt the data, restore a backup that contains the key as a separate installation " +
-			"(docs/troubleshooting/disaster-recovery.md). If you restore over this installation, you lose all " +
+			"(docs/operations/restore.md). If you restore over this installation, you lose all " +
 			"keys created since the backup.",
 		Command: terminal.Command("keyward", "admin", "locate-key", k.ARN),
 	}
