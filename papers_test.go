@@ -141,6 +141,20 @@ func TestLoopsEnd(t *testing.T) {
 	})
 }
 
+// A block that is pasted twice must not replace the only copy of a passphrase or seal key.
+func TestBlocksKeepPassphraseFiles(t *testing.T) {
+	writesSecret := regexp.MustCompile(
+		`(openssl rand|/dev/urandom|ssss-combine).*>.*(passphrase|paper|\.key)|/dev/stdin \S*passphrase`)
+
+	walk(t, ".md", func(path string) {
+		for n, line := range lines(t, path) {
+			if writesSecret.MatchString(line) && !strings.Contains(line, "set -C") {
+				t.Errorf("%s:%d can overwrite a secret; use set -C", path, n+1)
+			}
+		}
+	})
+}
+
 // link is the target of a relative link. Its path is relative to the repository.
 type link struct{ path, anchor string }
 

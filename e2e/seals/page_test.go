@@ -62,7 +62,8 @@ func TestSplitPaperSeal(t *testing.T) {
 	s.Stop()
 	s.says(`rm paper.txt "$KEYWARD_DATA/seal.key"`, "status 0")
 	combine := func(typed ...string) string {
-		return "{\n" + page("combine") + "} <<END\n" + strings.Join(typed, "\n") + "\nEND"
+		return "rm -f paper.txt; {\n" + page("combine") + "} <<END\n" +
+			strings.Join(typed, "\n") + "\nEND"
 	}
 
 	s.says(combine(shares[0], shares[1]), "status 1")
