@@ -19,7 +19,7 @@ import (
 
 // rotateRootKey is `keyward admin rotate-root-key`.
 type rotateRootKey struct {
-	Adopt bool `help:"Also enable database integrity protection on an installation that was upgraded from an earlier release. Existing records are trusted as they are, and later tampering is detected."`
+	Adopt bool `help:"Also enable database integrity protection if it is off. Existing records are trusted as they are, and later tampering is detected."`
 	rootKeyFlags
 }
 
@@ -34,9 +34,7 @@ After a compromise, run keyward admin replace-secrets as the last step.
 // Help implements kong.HelpProvider.
 func (*rotateRootKey) Help() string {
 	return "keyward must be running, and keeps serving requests. If a seal was compromised, remove or renew it " +
-		"first. Specify a seal (and --database for a multi-node installation) only if the command asks for one. " +
-		"After the rotation, releases before 0.4.0 cannot open the installation. " +
-		"Integrity protection requires 0.6.0 or later."
+		"first. Specify a seal (and --database for a multi-node installation) only if the command asks for one."
 }
 
 // Run rotates the root key, and waits until no old secret opens anything in the database.
