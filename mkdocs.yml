@@ -46,6 +46,7 @@ markdown_extensions:
 
 nav:
   - README.md
+  - docs/README.md
   - Getting started:
       - docs/getting-started/install.md
       - docs/getting-started/tutorial.md

@@ -116,15 +116,13 @@ func TestLinksHaveTargets(t *testing.T) {
 	})
 }
 
-// TestReadmeListsAllPages checks the README's table of pages. A directory with a README lists its own pages.
-func TestReadmeListsAllPages(t *testing.T) {
-	_, table, _ := strings.Cut(prose(t, "README.md"), "\n## Documentation\n")
+func TestIndexListsAllPages(t *testing.T) {
+	const index = "docs/README.md"
+	listed := links(t, index)
+
 	walk(t, ".md", func(path string) {
-		_, err := os.Stat(filepath.Join(filepath.Dir(path), "README.md"))
-		inOwnIndex := err == nil && filepath.Base(path) != "README.md"
-		listed := strings.HasPrefix(path, "docs/") && !inOwnIndex
-		if listed && !strings.Contains(table, "]("+path+")") {
-			t.Errorf(`README.md does not list %s under "Documentation"`, path)
+		if strings.HasPrefix(path, "docs/") && path != index && !slices.Contains(listed, link{path: path}) {
+			t.Errorf("%s does not list %s", index, path)
 		}
 	})
 }

@@ -8,6 +8,7 @@ from pathlib import Path
 PAGE_WEIGHTS = {
     "CHANGELOG.html#": 0.5,
     "CONTRIBUTING": 0.6,
+    "docs/index.": 0.2,
     "docs/development/": 0.6,
     "docs/reference/cli.": 0.7,
     "docs/reference/compatibility.html#supported-operations": 0.2,

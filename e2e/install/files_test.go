@@ -79,7 +79,7 @@ func TestPackageFiles(t *testing.T) {
 	if text(t, filepath.Join(dir, "usr/share/doc/keyward/docs/backup.md")) != text(t, "../../docs/operations/backup.md") {
 		t.Error("the page that /etc/default/keyward-backup refers to is not the backup guide")
 	}
-	for _, name := range []string{"examples/node/package.json", "examples/go/go.sum"} {
+	for _, name := range []string{"docs/README.md", "examples/node/package.json", "examples/go/go.sum"} {
 		if text(t, filepath.Join(dir, "usr/share/doc/keyward", name)) != text(t, "../../"+name) {
 			t.Errorf("%s differs in the package", name)
 		}

@@ -80,7 +80,7 @@ func describe(source string) (*release, error) {
 // readPages reads the documentation. Links between the pages also work in the artefacts, because the folders are the same.
 func readPages(source string) (pages []file, err error) {
 	patterns := []string{
-		"*.md", "docs/*.yml", "docs/*.json", "docs/*/*",
+		"*.md", "docs/*.md", "docs/*.yml", "docs/*.json", "docs/*/*",
 		"examples/README.md", "examples/*/[a-z]*.*", // without caches and installed packages
 	}
 	for _, pattern := range patterns {

@@ -83,7 +83,7 @@ func (r *release) debianContent(b binary) ([]file, error) {
 	}
 	for _, page := range r.pages {
 		name := doc + page.name
-		if path.Dir(page.name) == "docs" { // alert rules, dashboards and schemas
+		if path.Dir(page.name) == "docs" && path.Ext(page.name) != ".md" { // alert rules, dashboards and schemas
 			// Programs must not need files in /usr/share/doc (Debian Policy, "Additional documentation").
 			name = "usr/share/keyward/" + path.Base(page.name)
 			content = append(content, file{name: doc + page.name, mode: 0o777, link: "../../../keyward/" + path.Base(page.name)})
