@@ -6,7 +6,7 @@ SHELL = bash
 # As in .ci/run, so that both share Go's cache, in all clones.
 export GOFLAGS += -trimpath
 
-.PHONY: build library help static test check site suite long-tests exhaustive lint newest-sdk replacements bench faults ci release
+.PHONY: build library help static test check race site suite long-tests exhaustive lint newest-sdk replacements bench faults ci release
 .PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test
 
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
@@ -30,6 +30,9 @@ test: ## the quick tests, which need only Go
 
 check: lint test ## what contributors run: lint, the quick tests and the generated pages; needs Go, GCC and no root
 	go test -tags long ./e2e/matrix ./e2e/recorded
+
+race: ## the race detector on the quick tests of the packages that the core runs with it; needs GCC and no root
+	.ci/gate race
 
 site: export PATH := $(PATH):$(CURDIR)/dist/mkdocs/bin
 site: export NO_MKDOCS_2_WARNING = 1

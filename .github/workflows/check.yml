@@ -29,6 +29,19 @@ jobs:
           check-latest: true
       - run: make check
 
+  # For other events, the core suite runs these packages with the race detector.
+  race:
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
+      - run: make race
+
   lint:
     runs-on: ubuntu-latest
     timeout-minutes: 30

@@ -14,6 +14,7 @@ const usage = `usage:
   gate run SUITE...               run suites; "all" stands for the core and all others
   gate repeat BUILD PACKAGE [TEST...]
                                   run tests of one package, with nothing beside them
+  gate race                       run the quick tests of the core's race packages with the race detector
   gate list                       print the names of the suites
   gate report                     report on the output of go test -json, which is on standard input
   gate measure PROGRAM ARG...     run a test program, and print its processor time for the report`
@@ -44,6 +45,8 @@ func execute(args []string) error {
 	case command == "list":
 		fmt.Println(strings.Join(t.suites, "\n"))
 		return nil
+	case command == "race":
+		return runQuickRace(t)
 	case command == "repeat" && len(args) >= 2:
 		if _, ok := builds[args[0]]; !ok {
 			return fmt.Errorf("there is no build %q; %s describes them", args[0], tableFile)
