@@ -74,9 +74,10 @@ func runCommands(c *cluster) {
 		kubectl wait job/nightly --for condition=Complete --timeout 3m
 		keyward admin restore --check s3://backups/keyward`)
 
-	c.run(`mc cp "$(keyward admin backup | sed s,s3://,test/,)" backup.kwb
+	c.run(`backup=$(keyward admin backup)
 		key=$(kms ListKeys {} | jq -r '.Keys[0].KeyId')
-		keyward admin restore-keys --key "$key" --file /dev/stdin <backup.kwb`)
+		keyward admin restore-keys --key "$key" --file "$backup"
+		keyward admin restore-root-key "$backup"`)
 	c.wantStatus(1, "keyward admin seal add --new-seal-key /tmp/new.key")
 }
 

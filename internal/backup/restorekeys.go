@@ -13,6 +13,7 @@ import (
 type KeyRestoration struct {
 	installation.Config // its root key opens the file
 	File                string
+	Storage             *Storage
 	Keys                []string // IDs or ARNs
 	Force               bool
 	Report              func(key string, results []installation.RepairedKey) // is called for each of Keys
@@ -24,7 +25,7 @@ func RestoreKeys(ctx context.Context, r KeyRestoration) error {
 		return err
 	}
 	return installation.RepairKeys(ctx, r.Config, func(root *rootkey.Ring, repair installation.RepairFunc) error {
-		file := new(archive)
+		file := &archive{storage: r.Storage}
 		return file.withDatabase(ctx, r.File, root, func(from *installation.Installation) error {
 			return r.restore(ctx, from, file.record.Proved && !file.record.Damaged, repair)
 		})

@@ -12,7 +12,7 @@ import (
 
 // RestoreSettings replaces corrupted settings with those in a backup file, and changes nothing
 // else. Nodes may be running, but it returns installation.ErrInUse while `keyward up` is.
-func RestoreSettings(
+func (s *Storage) RestoreSettings(
 	ctx context.Context, c installation.Config, path string, rows []sqlstore.BadRow, acceptLoss bool,
 ) (err error) {
 	if err := hardening.Process(); err != nil {
@@ -25,7 +25,7 @@ func RestoreSettings(
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 
-	file := new(archive)
+	file := &archive{storage: s}
 	return file.withDatabase(ctx, path, i.Root, func(from *installation.Installation) error {
 		if !file.record.Proved || file.record.Damaged {
 			return fmt.Errorf("%s contains corrupted or unverified records; specify the newest complete backup", path)

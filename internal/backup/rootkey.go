@@ -3,15 +3,14 @@ package backup
 import (
 	"context"
 	"errors"
-	"os"
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
 )
 
 // RootKey opens the root key at the beginning of a backup with the seal that c names. It does not read the rest, which may be damaged.
-func RootKey(ctx context.Context, c installation.Config, path string) (_ *rootkey.Seals, err error) {
-	file, err := os.Open(path)
+func (s *Storage) RootKey(ctx context.Context, c installation.Config, path string) (_ *rootkey.Seals, err error) {
+	file, err := s.open(ctx, path)
 	if err != nil {
 		return nil, err
 	}

@@ -116,7 +116,7 @@ func checkNextStartup(ctx context.Context, s *systemd.Service) (err error) {
 			return hinted{err, "keyward admin restore-root-key"}
 		}
 		if s.Conclusive(err) {
-			return hinted{fmt.Errorf("its seal does not unlock the root key: %w", err), lostSealHint}
+			return hinted{err, lostSealHint}
 		}
 	}
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/storage/sqlstore"
@@ -45,8 +44,9 @@ type recordsRemove struct {
 
 type recordsRestore struct {
 	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
-	File       string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE"`
+	File       string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE" s3:""`
 	AcceptLoss bool     `help:"Restore a setting even if a root key rotation after the backup may have changed it."`
+	s3Flag
 	recordsFlags
 }
 
@@ -234,7 +234,7 @@ func (c *recordsRestore) Run(ctx context.Context, env Env) error {
 		return err
 	}
 
-	err = backup.RestoreSettings(ctx, s.config, c.File, s.chosen, c.AcceptLoss)
+	err = c.storage().RestoreSettings(ctx, s.config, c.File, s.chosen, c.AcceptLoss)
 	if errors.Is(err, installation.ErrOutdatedSetting) {
 		return hinted{err, "specify a newer backup with --file; if there is none, add --accept-loss"}
 	}

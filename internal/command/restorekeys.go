@@ -21,7 +21,7 @@ import (
 // restoreKeys is `keyward admin restore-keys`.
 type restoreKeys struct {
 	Cluster string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
-	File    string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE"`
+	File    string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE" s3:""`
 	Force   bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
 	Key     []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
 	Label   []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
@@ -31,6 +31,7 @@ type restoreKeys struct {
 	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`
 	AskPassword          bool `help:"Ask for the HSM admin password even without a terminal, and ignore CLOUDHSM_PIN."`
 	hsmAdminFlags
+	s3Flag
 	rootKeyFlags
 }
 

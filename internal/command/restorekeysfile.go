@@ -40,7 +40,7 @@ func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
 	}
 	var hint string // for the last key that remains damaged
 	err = backup.RestoreKeys(ctx, backup.KeyRestoration{
-		Config: selected, File: c.File, Keys: c.Key, Force: c.Force,
+		Config: selected, File: c.File, Storage: c.storage(), Keys: c.Key, Force: c.Force,
 		Report: func(key string, results []installation.RepairedKey) {
 			if len(results) == 0 {
 				_, _ = fmt.Fprintln(env.Stdout, terminal.Visible(key)+": there is no such key")

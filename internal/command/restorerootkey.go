@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"strings"
 
-	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
@@ -19,6 +18,7 @@ type restoreRootKey struct {
 	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
 	OldSealKey     string `help:"The former key file. It is used to unlock the backup or the outdated root.key file." placeholder:"FILE" xor:"old"`
 	OldSeal        string `help:"The former value of --seal (a TPM, device or KMS key). It is used to unlock the backup or the outdated root.key file." placeholder:"URI" xor:"old"`
+	s3Flag
 	rootKeyFlags
 }
 
@@ -90,7 +90,7 @@ func (c *restoreRootKey) earlier(ctx context.Context, at installation.Config) (*
 	if c.File == "" {
 		return installation.ReadSeals(ctx, at)
 	}
-	return backup.RootKey(ctx, at, c.File)
+	return c.storage().RootKey(ctx, at, c.File)
 }
 
 func reportRootKey(env Env, name string, r installation.RestoredRootKey) error {

@@ -51,8 +51,9 @@ type sealAdd struct {
 	NewSealKey            string `help:"Add this key file as a seal (a way to unlock the root key). The file is created if it does not exist." placeholder:"FILE" xor:"new" required:""`
 	NewSealPassphraseFile string `help:"Add the passphrase in this file as a seal (a way to unlock the root key)." placeholder:"FILE" xor:"new" required:""`
 	NewSeal               string `help:"Add hardware or a KMS key as a way to unlock the root key. For the host's TPM, specify tpm or tpm:PATH. For a PKCS #11 device, specify a pkcs11: URI. For a KMS key in AWS or another keyward installation, specify aws-kms:ARN." placeholder:"URI" xor:"new" required:""`
-	Backup                string `help:"Recover the root key from this backup file. Use this flag if you have lost every seal (every way to unlock the root key)." placeholder:"FILE" and:"backup"`
+	Backup                string `help:"Recover the root key from this backup file. Use this flag if you have lost every seal (every way to unlock the root key)." placeholder:"FILE" s3:"" and:"backup"`
 	PassphraseFile        string `help:"Read the passphrase for --backup from this file." placeholder:"FILE" and:"backup"`
+	s3Flag
 	rootKeyFlags
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
@@ -46,7 +45,7 @@ func (c *sealAdd) changeWithBackup(ctx context.Context, env Env, change func(*ro
 		return err
 	}
 	selected.SealConfig = installation.SealConfig{SealPassphraseFile: c.PassphraseFile}
-	earlier, err := backup.RootKey(ctx, selected, c.Backup)
+	earlier, err := c.storage().RootKey(ctx, selected, c.Backup)
 	if err != nil {
 		return fmt.Errorf("adding a seal: opening the backup: %w", err)
 	}
