@@ -204,6 +204,7 @@ func (i *core) openIdentity() {
 		Store: i.data.DB.Identity(), Sealer: i.data.Root, Now: time.Now, TakesGuessable: i.common.Dev, AbsentAccounts: i.common.Dev, Log: i.common.Log,
 		FirstAccount:   func() string { return i.data.Home.Account },
 		DevAccessKeyID: i.common.DevAccessKeyID,
+		FromWebsite:    i.fromWebsite,
 	})
 	i.background(i.work.WhileOpen(func(ctx context.Context) {
 		i.identity.Run(ctx, func(err error) { i.common.Log.Error("storing the last uses of access keys failed", "error", err) })

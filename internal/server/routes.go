@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/netip"
-	"net/url"
 	"path"
 	"strings"
 	"time"
@@ -44,12 +42,8 @@ func isClean(p string) bool { return path.Clean(p) == strings.TrimSuffix(p, "/")
 // knownHost rejects plain HTTP requests for unknown host names. Otherwise a website could point its own name to this machine
 // (DNS rebinding) and read the responses. Over HTTPS the name would not match the certificate.
 func (i *core) knownHost(h http.Handler) http.Handler {
-	console := hostIn(i.common.ConsoleHost)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name := (&url.URL{Host: r.Host}).Hostname()
-		ip, _ := netip.ParseAddr(name) // the zero Addr is no loopback address
-		if !i.secure && !ip.IsLoopback() && !strings.EqualFold(name, "localhost") &&
-			(name == "" || !strings.EqualFold(name, console)) {
+		if !i.secure && !i.common.isOwnHost(r.Host) {
 			answerText(w, http.StatusMisdirectedRequest, "This host name is not served here: use localhost, "+
 				"or allow it with --console-host.\n")
 			return

@@ -53,6 +53,9 @@ func refuse(k Kind, format string, args ...any) *Error {
 // ErrUnknownKey rejects unknown and inactive access keys, and session tokens that do not belong to the access key.
 var ErrUnknownKey = &Error{UnknownKey, "The security token included in the request is invalid."}
 
+// ErrWebsite rejects dummy credentials, which every website knows. AWS has no such error.
+var ErrWebsite = &Error{UnknownKey, "A web page other than the console cannot use dummy credentials."}
+
 // ErrExpiredToken rejects expired sessions.
 var ErrExpiredToken = &Error{ExpiredToken, "The security token included in the request is expired"}
 

@@ -32,6 +32,8 @@ const (
 		"unset AWS_SESSION_TOKEN unless it belongs to that key"
 	adviceDummyKey advice = "an access key is unknown or inactive. To declare dummy credentials, run keyward dev --credentials ID:SECRET, " +
 		"or pass --seed a file with: users: [{name: app, accessKey: {id: ID, secret: SECRET}, policies: [AdministratorAccess]}]"
+	adviceWebsite advice = "a web page tried to use dummy credentials. If the page is yours, " +
+		"create an access key for it with aws iam create-access-key"
 	adviceSession advice = "a session has expired. Let the client get new credentials"
 	adviceClock   advice = "a signature is too old or too new. Set the clocks of the client and of this machine"
 	// Signatures cover the Host header and the path. If a proxy changes them, clients see the same error as after a wrong secret.
@@ -126,6 +128,8 @@ func signatureAdvice(r *http.Request, x *exchange, e *sigv4.Error) (advice, []sl
 		return adviceUnsigned, []slog.Attr{agent}
 	case err != nil:
 		return adviceForm, []slog.Attr{agent} // without e.Message, which repeats the Authorization header
+	case e == sigv4.ErrWebsite:
+		return adviceWebsite, []slog.Attr{quoted("origin", r.Header.Get("Origin")), quoted("host", r.Host), agent}
 	case e.Kind == sigv4.Mismatch:
 		return adviceMismatch, []slog.Attr{quoted("host", r.Host), quoted("path", shownPath(r))}
 	case !sigv4.ValidRegion(s.Region):

@@ -37,6 +37,9 @@ func (s *Service) Authenticate(ctx context.Context, r *sigv4.Request, service st
 	if err := e.check(signature.SessionToken, now); err != nil {
 		return nil, arn.Scope{}, err
 	}
+	if e.guessable && s.config.FromWebsite != nil && s.config.FromWebsite(r) {
+		return nil, arn.Scope{}, sigv4.ErrWebsite
+	}
 	if anyDate := e.guessable && s.config.DevAccessKeyID != ""; !anyDate {
 		if err := signature.CheckTime(now); err != nil {
 			return nil, arn.Scope{}, err

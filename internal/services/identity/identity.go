@@ -33,6 +33,9 @@ type Config struct {
 	// DevAccessKeyID is the access key that `keyward dev` prints, which counts as guessable. If it is
 	// set, requests with guessable keys can have any date, so that tests can freeze their clock.
 	DevAccessKeyID string
+	// FromWebsite reports whether a browser may have sent a request on behalf of another website.
+	// Such a request cannot use a guessable key. It may be nil.
+	FromWebsite func(*sigv4.Request) bool
 	// AbsentAccounts lets trust policies name principals of accounts that do not exist. Only installations for tests may set it.
 	AbsentAccounts bool
 }

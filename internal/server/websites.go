@@ -1,0 +1,63 @@
+package server
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+
+	"keyward/internal/api/sigv4"
+)
+
+// isOwnHost reports whether a host, with or without a port, cannot belong to another website.
+func (c *Common) isOwnHost(host string) bool {
+	name := (&url.URL{Host: host}).Hostname()
+	if ip, err := netip.ParseAddr(name); err == nil && ip.IsLoopback() {
+		return true
+	}
+	return strings.EqualFold(name, "localhost") ||
+		name != "" && strings.EqualFold(name, hostIn(c.ConsoleHost))
+}
+
+// fromWebsite implements identity.Config.FromWebsite. Clients other than browsers may use any host
+// name, such as that of a Compose service.
+func (i *core) fromWebsite(r *sigv4.Request) bool {
+	return fromBrowser(r) && !i.fromOwnPage(r)
+}
+
+// fromBrowser recognizes the headers that browsers add (https://fetch.spec.whatwg.org).
+func fromBrowser(r *sigv4.Request) bool {
+	has := func(name string) bool { return r.Header[name] != nil }
+	if has("Origin") || has("Sec-Fetch-Site") {
+		return true
+	}
+	if r.Method != http.MethodGet { // a browser's POST always has an Origin
+		return false
+	}
+
+	// A plain HTTP GET for a name other than localhost has neither header. A page can also suppress
+	// Referer, and sometimes replace User-Agent, so any one of these signs is enough.
+	agent := r.Header.Get("User-Agent")
+	return has("Referer") ||
+		strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell/") ||
+		has("Accept-Language") && !has("Sec-Fetch-Mode") // the fetch of Node.js sends both
+}
+
+// fromOwnPage reports whether a browser's request comes from the console or another local page.
+func (i *core) fromOwnPage(r *sigv4.Request) bool {
+	// Images, links and forms can only use presigned URLs. To send this header to another origin,
+	// a script needs a CORS preflight, which keyward never approves.
+	if !strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-") {
+		return false
+	}
+	if !i.secure && !i.common.isOwnHost(r.Host) { // DNS rebinding, see knownHost
+		return false
+	}
+
+	// A proxy in front of keyward may have approved the preflight.
+	origin, err := url.Parse(r.Header.Get("Origin"))
+	if err != nil || origin.Host == "" { // a referrer policy can hide the origin
+		return r.Header.Get("Sec-Fetch-Site") != "cross-site"
+	}
+	return strings.EqualFold(origin.Host, r.Host) || i.common.isOwnHost(origin.Host)
+}
