@@ -54,6 +54,7 @@ nav:
       - docs/getting-started/console.md
   - Testing and CI:
       - docs/testing/local-kms.md
+      - docs/testing/environment.md
       - examples/README.md
       - docs/testing/seed-files.md
       - docs/testing/migrate-from-localstack.md

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"keyward/internal/base/rootkey"
+	"keyward/internal/command/devrun"
 	"keyward/internal/installation"
 	"keyward/internal/seed"
 	"keyward/internal/server"
@@ -25,13 +26,15 @@ const (
 // devCommand is `keyward dev`. It shares no flags with "up", so that no flag, variable or
 // configuration file can point it at an existing installation.
 type devCommand struct {
+	Command []string `arg:"" optional:"" passthrough:"partial" help:"After --, a command to run against the server, such as \"make test\"." placeholder:"COMMAND"`
+
 	Credentials string `help:"The administrator's access key ID and secret. They are printed, so never use real credentials." absent:"test:test" env:"KEYWARD_DEV_CREDENTIALS" placeholder:"ID:SECRET"`
 	Seed        string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`
 	KeyStore    bool   `help:"Create the custom key store ExampleKeyStore, with two software HSMs."`
 	Account     string `help:"The 12-digit account ID." absent:"111122223333" placeholder:"NUMBER"`
 	Region      string `help:"The Region for the seed file and the key store. Clients can use any Region." absent:"us-east-1" placeholder:"REGION"`
 
-	Listen      string   `help:"The API's address and port. Port 0 selects a free port." default:"127.0.0.1:4766" placeholder:"ADDR"`
+	Listen      string   `help:"The API's address and port. Port 0 selects a free port." absent:"127.0.0.1:4766, or a free port with a command" placeholder:"ADDR"`
 	HTTPS       bool     `name:"https" help:"Serve HTTPS with a certificate from a temporary CA."`
 	TLSNames    []string `name:"tls-name" help:"Add a host name or IP address to the certificate. Implies --https. Can be repeated." placeholder:"HOST"`
 	ConsoleHost string   `help:"Also serve the console at this host name without HTTPS." placeholder:"HOST"`
@@ -40,33 +43,55 @@ type devCommand struct {
 
 // Help implements kong.HelpProvider.
 func (*devCommand) Help() string {
-	return "The server starts empty, prints the variables that clients need, and deletes all keys on exit. " +
+	return "The server starts empty and deletes all keys on exit. With a command, keyward runs it " +
+		"with this server's endpoint and credentials in place of your own, and returns its exit status. " +
+		"Otherwise, keyward prints the variables that clients need.\n\n" +
 		"Signatures and policies are enforced, but requests with dummy credentials can have any date, " +
 		"so tests can freeze their clock. The test features of \"up --dev\" are enabled."
 }
 
-// Run serves until the context ends.
+// Run serves until the context ends, or until the wrapped command exits.
 func (c *devCommand) Run(ctx context.Context, env Env) error {
-	log, progress := c.reporting(env.Stderr)
-	tuneRuntime(log)
-
-	// The passphrase belongs to another installation.
-	if err := os.Unsetenv(rootkey.PassphraseVariable); err != nil {
-		return err
+	if args := c.wrapped(env); len(args) > 0 {
+		return c.runWrapped(ctx, env, args)
 	}
 
-	seeds, key, err := c.readSeeds(log)
+	log, progress := c.reporting(env.Stderr)
+	dev, err := c.configure("127.0.0.1:4766", log, progress)
 	if err != nil {
 		return err
 	}
 
-	region := cmp.Or(c.Region, installation.DefaultRegion)
+	return withTemporaryDir(ctx, devDirPrefix, func(ctx context.Context, dir string) error {
+		return runService(ctx, env, log, func(ready func()) error {
+			return dev.serve(ctx, dir, func(at server.Endpoint, client installation.Environment) {
+				announceDev(env.Stdout, at, client)
+				ready()
+			})
+		})
+	})
+}
+
+// configure prepares this process and its server. listen is the default of --listen.
+func (c *devCommand) configure(listen string, log *slog.Logger, progress *progress) (*devServer, error) {
+	tuneRuntime(log)
+
+	// The passphrase belongs to another installation.
+	if err := os.Unsetenv(rootkey.PassphraseVariable); err != nil {
+		return nil, err
+	}
+
+	seeds, key, err := c.readSeeds(log)
+	if err != nil {
+		return nil, err
+	}
+
 	config := server.Config{
 		Common: server.Common{
 			Version:        number(),
-			Listen:         c.Listen,
+			Listen:         cmp.Or(c.Listen, listen),
 			Account:        c.Account,
-			Region:         region,
+			Region:         cmp.Or(c.Region, installation.DefaultRegion),
 			Dev:            true,
 			DevAccessKeyID: key.ID,
 			TLSSelfSigned:  c.HTTPS || len(c.TLSNames) > 0,
@@ -82,28 +107,9 @@ func (c *devCommand) Run(ctx context.Context, env Env) error {
 		SingleAddress: true, // leaves the usual HSM addresses to real installations
 	}
 	if config.Executable, err = hsmExecutable(c.logFlags); err != nil {
-		return err
+		return nil, err
 	}
-
-	err = withTemporaryDir(ctx, devDirPrefix, func(ctx context.Context, dir string) error {
-		config.Data = dir
-
-		return runService(ctx, env, log, func(ready func()) error {
-			return server.Run(ctx, config, func(at server.Endpoint) {
-				announceDev(env.Stdout, at, installation.Environment{
-					Endpoint:      at.URL,
-					CABundle:      at.CABundle,
-					AccessKeyID:   key.ID,
-					SecretKey:     key.Secret,
-					Region:        region,
-					Data:          dir, // or commands might select another installation
-					WithoutPKCS11: !c.KeyStore && len(seeds.KeyStores) == 0,
-				})
-				ready()
-			})
-		})
-	})
-	return addHint(err, listenHint(err, c.Listen))
+	return &devServer{config: config, key: key}, nil
 }
 
 // readSeeds returns the content of the optional seed file with the administrator added, and the
@@ -132,7 +138,7 @@ func announceDev(stdout io.Writer, at server.Endpoint, client installation.Envir
 	var text strings.Builder
 	announce(&text, at)
 	text.WriteString("All keys are deleted on exit. To connect, run this in another terminal:\n\n")
-	text.WriteString(client.Script())
+	text.WriteString(devrun.Script(client))
 
 	_, _ = io.WriteString(stdout, text.String())
 }

@@ -3,7 +3,10 @@ package command
 // examples holds the shell examples that end the help of the most common commands.
 var examples = map[string]string{
 	"dev": `
-# Start with the credentials test/test
+# Run tests against a new KMS
+keyward dev -- make test
+
+# Keep a server running, with the credentials test/test
 keyward dev
 
 # Pick a free port, and create the keys in a seed file

@@ -50,6 +50,9 @@ func withNotes(help string, notes ...string) string {
 // variableOf returns the name of a flag's environment variable, or "".
 func variableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
 
+// separatorUsage corrects the usage line of "dev". kong cannot show a required separator.
+var separatorUsage = strings.NewReplacer("dev [<command> ...] [flags]", "dev [flags] [-- <command> ...]")
+
 // helpCommand is `keyward help`, for people who do not try --help first.
 type helpCommand struct {
 	Command []string `arg:"" optional:"" help:"A command, such as \"admin backup\"."`
@@ -168,6 +171,6 @@ func printAligned(options kong.HelpOptions, parsed *kong.Context) error {
 		}
 		aligned.WriteString(line)
 	}
-	_, err = fmt.Fprint(stdout, aligned.String())
+	_, err = fmt.Fprint(stdout, separatorUsage.Replace(aligned.String()))
 	return err
 }

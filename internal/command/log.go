@@ -15,7 +15,7 @@ type logFlags struct {
 var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
 
 // logger returns the log. level applies without --log-level.
-func (f logFlags) logger(out io.Writer, level slog.Level) *slog.Logger {
+func (f logFlags) logger(out io.Writer, level slog.Leveler) *slog.Logger {
 	if f.LogLevel != nil {
 		level = logLevels[*f.LogLevel]
 	}

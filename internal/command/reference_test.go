@@ -72,12 +72,16 @@ const exitStatuses = `
 | %d | doctor | no problem was found, but some checks could not run |
 | %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |
 | %d | device check, xks-proxy, and any command that uses --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
+| %d | dev | the command after -- cannot be executed |
+| %d | dev | the command after -- was not found |
+| any | dev | the status of the command after --, or 128 plus the number of the signal that killed it |
 `
 
 // generateReference returns the generated part of the page.
 func generateReference() string {
 	var page strings.Builder
-	fmt.Fprintf(&page, exitStatuses, statusBroken, statusAtRisk, statusUnexamined, statusIncomplete, statusLoginRefused)
+	fmt.Fprintf(&page, exitStatuses, statusBroken, statusAtRisk, statusUnexamined, statusIncomplete, statusLoginRefused,
+		statusNotExecutable, statusNotFound)
 	page.WriteString("\n## Commands\n")
 	var headings []string
 	grouped := map[string][]*kong.Node{}

@@ -44,6 +44,8 @@ type Common struct {
 	Dev bool
 	// DevAccessKeyID is that of identity.Config. Only `keyward dev` sets it.
 	DevAccessKeyID string
+	// Denied is that of wire.Config.
+	Denied func(reason string)
 	// RequireProofs is that of installation.Options.
 	RequireProofs bool
 	// RelaxedAudit answers read-only calls before their events are durable.
@@ -103,6 +105,9 @@ type Config struct {
 	Data string
 	// Temporary means that the caller deletes Data afterwards.
 	Temporary bool
+	// SkipHardening omits hardening.Process, because the caller runs a user's command, which would
+	// inherit the umask and the core file limit. Only a test server in a private directory may set it.
+	SkipHardening bool
 	// Empty leaves out the example cluster and key store on the first start.
 	Empty bool
 	// Seed is a file with keys, users and key stores to create. It may be empty.

@@ -38,8 +38,10 @@ func Run(ctx context.Context, c Config, ready func(Endpoint)) (err error) {
 		c.Log.Warn("the address is not loopback: anyone who can reach it can use all keys with the dummy credentials",
 			"listen", c.Listen)
 	}
-	if err := hardening.Process(); err != nil {
-		return fmt.Errorf("hardening the process: %w", err)
+	if !c.SkipHardening {
+		if err := hardening.Process(); err != nil {
+			return fmt.Errorf("hardening the process: %w", err)
+		}
 	}
 	defer c.Progress("", 0)
 	c.Progress("opening "+c.Data, 0)

@@ -32,6 +32,9 @@ const (
 		"unset AWS_SESSION_TOKEN unless it belongs to that key"
 	adviceDummyKey advice = "an access key is unknown or inactive. To declare dummy credentials, run keyward dev --credentials ID:SECRET, " +
 		"or pass --seed a file with: users: [{name: app, accessKey: {id: ID, secret: SECRET}, policies: [AdministratorAccess]}]"
+	adviceRealKey advice = "an access key is unknown or inactive, or its session token is wrong. It looks like " +
+		"a real key, so it may belong to AWS or another server. Unset AWS_PROFILE and any leftover " +
+		"AWS_SESSION_TOKEN and use this server's credentials, or run the client with keyward dev -- COMMAND"
 	adviceWebsite advice = "a web page tried to use dummy credentials. If the page is yours, " +
 		"create an access key for it with aws iam create-access-key"
 	adviceSession advice = "a session has expired. Let the client get new credentials"
@@ -73,10 +76,7 @@ func (l *adviceLimiter) first(a advice, subject string, now time.Time) bool {
 
 // advise logs advice for a refusal, within the limits.
 func (h *Handler) advise(r *http.Request, x *exchange, refusal error) {
-	a, attrs := adviceFor(r, x, refusal)
-	if a == adviceKey && h.config.Dev {
-		a, attrs[0] = devKeyAdvice(x, attrs[0])
-	}
+	a, attrs := h.chooseAdvice(r, x, refusal)
 	if a == "" || !h.advice.first(a, attrs[0].Value.String(), time.Now()) {
 		return
 	}
@@ -89,6 +89,15 @@ func (h *Handler) advise(r *http.Request, x *exchange, refusal error) {
 		attrs = append(attrs, quoted("forwardedHost", forwarded))
 	}
 	h.config.Log.LogAttrs(r.Context(), level, string(a), attrs...)
+}
+
+// chooseAdvice is adviceFor with the variants for test servers.
+func (h *Handler) chooseAdvice(r *http.Request, x *exchange, refusal error) (advice, []slog.Attr) {
+	a, attrs := adviceFor(r, x, refusal)
+	if a == adviceKey && h.config.Dev {
+		a, attrs[0] = devKeyAdvice(x, attrs[0])
+	}
+	return a, attrs
 }
 
 var otherPartition = regexp.MustCompile(`\barn:(aws(?:-[a-z]{1,8}){1,3}):`)
@@ -148,11 +157,18 @@ func signatureAdvice(r *http.Request, x *exchange, e *sigv4.Error) (advice, []sl
 	}
 }
 
-// devKeyAdvice replaces adviceKey and its subject, unless a session token is the likelier cause.
+// devKeyAdvice replaces adviceKey and its subject. It never suggests declaring a real access key as a
+// dummy credential, because those are printed.
 func devKeyAdvice(x *exchange, subject slog.Attr) (advice, slog.Attr) {
 	s, err := sigv4.Parse(&x.request)
-	if err != nil || s.SessionToken != "" && accessKeyForm.MatchString(s.AccessKeyID) {
+	if err != nil {
 		return adviceKey, subject
+	}
+
+	// Tests often borrow AKIAIOSFODNN7EXAMPLE from AWS's documentation.
+	isExample := strings.Contains(s.AccessKeyID, "EXAMPLE") && s.SessionToken == ""
+	if accessKeyForm.MatchString(s.AccessKeyID) && !isExample {
+		return adviceRealKey, subject
 	}
 
 	if shortForm.MatchString(s.AccessKeyID) {
