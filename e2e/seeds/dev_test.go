@@ -5,6 +5,7 @@ package seeds
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -263,5 +264,20 @@ func TestKilledServerLeavesLittle(t *testing.T) {
 			t.Errorf("keyward %s left %d KiB", command, used)
 		}
 		must.Do(t, os.RemoveAll(data))
+	}
+}
+
+func TestNewDevServerIsHealthy(t *testing.T) {
+	seeds := write(t, keywardtest.Blocks(t, localKMSPage, "testing", "yaml")[0].Text)
+	out := must.Value(wrap(t, `"$0" doctor --json`, "--seed", seeds).Output())(t)
+
+	var report struct {
+		Warnings     []string
+		Installation []struct{ Name, State string }
+	}
+	must.Do(t, json.Unmarshal(out, &report))
+
+	if len(report.Warnings) > 0 || fmt.Sprint(report.Installation) != "[{start well} {mode well}]" {
+		t.Errorf("got the report %s", out)
 	}
 }

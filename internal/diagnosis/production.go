@@ -32,6 +32,7 @@ const (
 // Setup is what a process knows about the points of docs/operations/production.md.
 type Setup struct {
 	Dev        bool   `json:"dev,omitempty"`
+	Temporary  bool   `json:"temporary,omitempty"`  // it is `keyward dev`
 	Proxied    bool   `json:"proxied,omitempty"`    // it trusts a proxy, which may end TLS
 	SealBeside string `json:"sealBeside,omitempty"` // the file of a seal in the data directory
 	// EventsRead and MetricsRead are set if a program has read them lately.
@@ -89,8 +90,11 @@ func ExamineProduction(f InstallationFacts, production ProductionFacts) []Check 
 	return LinkManuals(all)
 }
 
-// Remarks returns what the plain doctor says instead of ExamineProduction. It says nothing about installations for tests.
+// Remarks returns the notes of the doctor without --production. Test servers do not get advice.
 func Remarks(f InstallationFacts) (all []Check) {
+	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Temporary }) {
+		return []Check{well(CheckMode, "temporary test server; all keys are deleted on exit")}
+	}
 	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Dev }) {
 		return nil
 	}

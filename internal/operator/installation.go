@@ -17,6 +17,7 @@ type DescribeInstallationOutput struct {
 	BackedUpElsewhere *bool
 	BackupOverdue     *bool // ListWarnings says so, too, unless the installation has secrets that people know
 	HasNodes          *bool // of `keyward serve`
+	Temporary         *bool // the server is `keyward dev`, which needs no backups
 	Machines          []Machine
 	Exposure          *BackupExposure // missing if it is not tracked
 }
@@ -36,6 +37,7 @@ func (s *InstallationService) describeInstallation(ctx context.Context, c *opera
 	}
 	out := &DescribeInstallationOutput{
 		BackedUpElsewhere: &last.Elsewhere, BackupOverdue: new(warning != ""), HasNodes: new(s.hsms.hasNodes()), Machines: machines.Machines,
+		Temporary: new(s.Temporary),
 	}
 	if !last.New {
 		out.LastBackupTime = optionalTime(last.Time)

@@ -88,7 +88,7 @@ func (s *DoctorService) warnings(ctx context.Context, c *operation.Call, failing
 		return nil, err
 	}
 	all := []string{}
-	if !since.IsZero() {
+	if !since.IsZero() && !s.Temporary {
 		all = append(all, SecretsWarning(since))
 	}
 	silent, err := s.silentWarnings(ctx, c)

@@ -61,6 +61,7 @@ type Common struct {
 	// FirstAccount is the account that the installation began with. Its administrators run the installation.
 	FirstAccount string
 	Version      string
+	Temporary    bool // the server is `keyward dev`
 	Keys         *kms.Service
 	Clock        Clock
 	Graces       Graces // nil without nodes

@@ -324,7 +324,8 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 	i.operators = &operator.Groups{
 		Common: operator.Common{
 			FirstAccount: i.data.Home.Account, Keys: i.keys, Graces: i.graces, Log: i.common.Log, Version: i.common.Version,
-			Clock: &horizon.RehearsalClock{Clock: i.clock, Horizon: i.horizon, Allowed: i.common.Dev},
+			Clock:     &horizon.RehearsalClock{Clock: i.clock, Horizon: i.horizon, Allowed: i.common.Dev},
+			Temporary: i.common.isDevCommand(),
 		},
 		Keys: operator.KeyService{
 			Identity: i.identity, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Trail: i.trail, Horizon: i.horizon,

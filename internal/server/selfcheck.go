@@ -48,7 +48,7 @@ func (i *core) describe(ctx context.Context, p *diagnosis.Process) {
 		p.CertificateEnd, p.CertificateDue = endpoint[0].End, endpoint[0].WarnFrom
 	}
 	p.Endings = i.ownEndings()
-	p.Setup = diagnosis.Setup{Dev: i.common.Dev, Proxied: len(i.common.TrustedProxies) > 0}
+	p.Setup = diagnosis.Setup{Dev: i.common.Dev, Temporary: i.common.isDevCommand(), Proxied: len(i.common.TrustedProxies) > 0}
 }
 
 func (i *core) nodeName() string {

@@ -24,7 +24,12 @@ export function Facts() {
             <strong><a href=${href('keys')}>${keys.Total.toLocaleString('en')} ${keys.Total === 1 ? 'key' : 'keys'}</a></strong>
             <small>in this account and Region${keys.Hidden > 0 && `, and ${keys.Hidden.toLocaleString('en')} that you do not have permission to view`}</small>
           <//>`}
-        ${output && html`<${LastBackup} of=${output} /><${Exposure} of=${output} /><${Machines} of=${output} />`}
+        ${output?.Temporary && html`
+          <${Fact} title="Temporary test server">
+            <strong>For tests only</strong>
+            <small>All keys are deleted when <code>keyward dev</code> exits.</small>
+          <//>`}
+        ${output && !output.Temporary && html`<${LastBackup} of=${output} /><${Exposure} of=${output} /><${Machines} of=${output} />`}
       </div>`}`
 }
 
