@@ -71,7 +71,7 @@ func (a *aged) awaitPruning(b *testing.B) {
 		fmt.Sprint(`trail_segment WHERE last_ms < `, a.now().Add(-cloudtrail.Retention).UnixMilli()),
 		fmt.Sprint(`trail_term WHERE term = `, math.MaxInt64, ` AND last_ms < `, a.expiredUntil().UnixMilli()),
 	}
-	if a.Binary != keywardtest.Binary(b) { // 0.8.0 does not know that term
+	if a.runsBaseline(b) {
 		awaited = awaited[:1]
 	}
 
@@ -84,10 +84,18 @@ func (a *aged) awaitPruning(b *testing.B) {
 	}
 }
 
+// runsBaseline reports whether the server may be 0.8.0, which ignores the rows that this version has
+// left for its daily sweep.
+func (a *aged) runsBaseline(b *testing.B) bool { return a.Binary != keywardtest.Binary(b) }
+
 // requirePruned fails if a measurement has missed some of the work.
 func (a *aged) requirePruned(b *testing.B) {
+	if a.runsBaseline(b) {
+		return
+	}
+
 	for _, rows := range []string{
-		fmt.Sprint(`trail_term WHERE term < `, math.MaxInt64, ` AND last_ms < `, a.expiredUntil().UnixMilli()),
+		fmt.Sprint(`trail_term WHERE last_ms < `, a.expiredUntil().UnixMilli()),
 		fmt.Sprint(`kms_key_use WHERE day < `, cloudtrail.DayOf(a.expiredUntil())),
 	} {
 		if n := a.count(b, rows); n > 0 {
