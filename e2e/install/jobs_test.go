@@ -3,6 +3,7 @@
 package install
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -137,7 +138,11 @@ func TestJobsDoNotRepeatAWrongPIN(t *testing.T) {
 		t.Skip("pkcs11-spy.so is not installed: apt-get install opensc")
 	}
 	needRoot(t, "softhsm2-util")
+
+	// The build adds the preloaded AWS CLI to PATH, which would run outside the hosts' namespaces.
+	path := os.Getenv("PATH")
 	device := keywardtest.BinaryWithDevice(t) + "-device"
+	must.Do(t, os.Setenv("PATH", path))
 
 	for _, kind := range serverKinds {
 		t.Run(kind.unit, func(t *testing.T) {
