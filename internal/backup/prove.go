@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -24,7 +23,6 @@ import (
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/keyspec"
 	"keyward/internal/services/kms/material"
-	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlite"
 	"keyward/internal/storage/sqlstore"
 )
@@ -133,9 +131,6 @@ func (w *writer) describeFaults(ctx context.Context) *operator.BeginBackupInput 
 // lastComplete returns the newest complete file in the backup's place, or a placeholder.
 func (w *writer) lastComplete(ctx context.Context) string {
 	last := w.own.newest(ctx, w.place, func(f ownFile) bool { return f.complete })
-	if bucket.IsURL(last) { // repairs need a downloaded file
-		last = filepath.Base(last)
-	}
 	return cmp.Or(last, "OLDER-BACKUP")
 }
 
