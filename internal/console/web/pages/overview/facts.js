@@ -61,10 +61,13 @@ function Exposure({ of: { Exposure: exposure, HasNodes } }) {
     : Keys ? `${Keys.toLocaleString('en')} ${Keys === 1 ? 'key' : 'keys'}`
       : since ? 'Some changes'
         : unconfirmed ? 'Unknown' : 'None'
+  const enabledBy = HasNodes
+    ? html`<code>keyward setup --node</code> or the Helm chart's <code>backup</code> values`
+    : html`<code>keyward setup</code>`
   const advice = Behind ? html`Continuous backups have fallen behind. ${doctor}`
     : FileMissing ? 'The destination has lost the newest backup. The job will try to write another.'
       : unconfirmed ? html`The backup job has not confirmed that its file still exists. ${doctor}`
-        : !Continuous ? html`Enable continuous backups with <code>keyward setup${HasNodes ? ' --node' : ''}</code>.`
+        : !Continuous ? html`Enable continuous backups with ${enabledBy}.`
           : DelaySeconds ? `At this size, changes other than new keys are saved within ${DelaySeconds / 60} minutes.`
             : 'Continuous backups are enabled.'
 
