@@ -55,7 +55,7 @@ func (c *checkRestart) Run(ctx context.Context, parsed *kong.Context, env Env) e
 		if err != nil {
 			return hinted{err, settingsHint(unit)}
 		}
-		return checkNextStartup(ctx, service)
+		return checkNextStartup(ctx, env, service)
 	})
 	if err == nil {
 		return unit.SetUpgradePending(false)
@@ -87,7 +87,7 @@ func withinLimit(ctx context.Context, limit time.Duration, check func(context.Co
 	}
 }
 
-func checkNextStartup(ctx context.Context, s *systemd.Service) (err error) {
+func checkNextStartup(ctx context.Context, env Env, s *systemd.Service) (err error) {
 	if s.Environment, err = s.FullEnvironment(ctx); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func checkNextStartup(ctx context.Context, s *systemd.Service) (err error) {
 	// The device comes first, because its result decides whether backups can continue.
 	usesDevice := strings.HasPrefix(s.Flag("seal"), deviceseal.Prefix)
 	if usesDevice {
-		if err := checkDeviceSeal(ctx, s); err != nil {
+		if err := checkDeviceSeal(ctx, env, s); err != nil {
 			return err
 		}
 	}

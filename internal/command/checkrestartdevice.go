@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"keyward/internal/base/settings"
@@ -23,7 +24,7 @@ var errPINInDoubt = errors.New("the device may reject its PIN")
 // checkDeviceSeal never logs in, because unattended upgrades would repeat a wrong PIN until the
 // device locks. It relies on the running server, which tests its seal regularly and tries a wrong
 // PIN only once.
-func checkDeviceSeal(ctx context.Context, s *systemd.Service) error {
+func checkDeviceSeal(ctx context.Context, env Env, s *systemd.Service) error {
 	uri, err := device.ParseURI(s.Flag("seal"))
 	if err != nil {
 		return hinted{err, settingsHint(s.Unit)}
@@ -43,7 +44,13 @@ func checkDeviceSeal(ctx context.Context, s *systemd.Service) error {
 			"wait six minutes, so that the running server tests the PIN",
 		}
 	}
-	if reportsBrokenSeal(ctx, s) {
+
+	// A server that hangs needs its restart, so that is only a warning.
+	broken, err := reportsBrokenSeal(ctx, s)
+	if err != nil {
+		reportWarnings(env, []error{fmt.Errorf("the seal's PIN was not checked: %w", err)})
+	}
+	if broken {
 		return hinted{
 			fmt.Errorf("the running server reports that its seal fails, and %w", errPINInDoubt),
 			"to see the cause: journalctl --unit " + s.ShortName(),
@@ -83,33 +90,32 @@ func unlocksWithoutDevice(ctx context.Context, config installation.Config) bool 
 	return err == nil
 }
 
-// reportsBrokenSeal reads a metric, which needs no credentials. A server that does not respond, or
-// is too old for the metric, reports nothing.
-func reportsBrokenSeal(ctx context.Context, s *systemd.Service) bool {
+// reportsBrokenSeal reads a metric, which needs no credentials.
+func reportsBrokenSeal(ctx context.Context, s *systemd.Service) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 
 	endpoint, err := s.Endpoint()
 	if err != nil {
-		return false
+		return false, err
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint.LocalURL+"/metrics", nil)
 	if err != nil {
-		return false
+		return false, err
 	}
 
 	// As in requestReady, nothing is secret, and the certificate may have expired.
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	response, err := client.Do(request)
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer func() { _ = response.Body.Close() }() // only read
 
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
-		if lines.Text() == "keyward_next_start_unlocks 0" {
-			return true
+		if value, ok := strings.CutPrefix(lines.Text(), "keyward_next_start_unlocks "); ok {
+			return value == "0", nil
 		}
 	}
-	return false
+	return false, errors.New("the running server has not reported a test of its seal")
 }
