@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,7 +22,7 @@ func (r *release) chart() (artefact, error) {
 		return err
 	})
 	if err != nil {
-		return artefact{}, err
+		return artefact{}, fmt.Errorf("reading the Helm chart: %w", err)
 	}
 
 	data, err := r.tarGz(contents)

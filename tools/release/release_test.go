@@ -50,6 +50,7 @@ func newRepository(t *testing.T) repository {
 	r.write("cmd/keyward-device/main.go", "package main\nimport \"example.com/library\"\nfunc main() { library.Used() }\n")
 	r.write(librarySource+"/compile_flags.txt", "-shared\n")
 	r.write(librarySource+"/library.c", "int answer;\n")
+	r.write("charts/keyward/Chart.yaml", r.read("../../charts/keyward/Chart.yaml"))
 	r.git("init")
 	r.setRelease("0.5.0", "not released yet")
 	return r
