@@ -6,7 +6,7 @@ from pathlib import Path
 
 # These pages touch on nearly every topic. Keys are URL prefixes.
 PAGE_WEIGHTS = {
-    "CHANGELOG.html#": 0.5,
+    "CHANGELOG.html#": 0.3,
     "CONTRIBUTING": 0.6,
     "docs/index.": 0.2,
     "docs/development/": 0.6,
