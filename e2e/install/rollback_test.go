@@ -54,9 +54,11 @@ func TestRollback(t *testing.T) {
 	h := newHostOfLastRelease(t, network, resolveToSelf)
 	h.sh(scriptedSetup + keyFunctions + createOldKeys)
 
-	h.feed(must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile)), "umask 077; sed s/AWS_REGION/AWS_DEFAULT_REGION/ >s3.env; grep DEFAULT s3.env")
+	// The last release rejects AWS_DEFAULT_REGION, so setup must not store that name.
+	config := must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile))
+	h.feed(config, "umask 077; tee s3.env >new.env; echo AWS_DEFAULT_REGION=us-east-1 >>new.env")
 	h.sh(upgradePackage + `echo 443 >port; echo 'listen: 0.0.0.0:443' >port.yaml
-		keyward setup --yes --config port.yaml --backup-to s3://backups/keyward --s3-config s3.env
+		keyward setup --yes --config port.yaml --backup-to s3://backups/keyward --s3-config new.env
 		keyward admin rotate-root-key`)
 	h.sh(keyFunctions + changeKeys)
 
