@@ -177,6 +177,7 @@ describe('clusters and backups', () => {
     await choose('Connect', 'Key store actions')
     await inDialog('Connect')
     await page.getByText('Connected', { exact: true }).first().waitFor()
+    await page.getByText('Everything is healthy').waitFor() // until then, the repair names the doctor too
     store = page.url().split('/').at(-1) ?? ''
     await open(`key-stores/${store}/commands`)
     const doctor = await page.locator('pre').filter({ hasText: 'keyward doctor' }).innerText()
