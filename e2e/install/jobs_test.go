@@ -153,9 +153,12 @@ func TestJobsDoNotRepeatAWrongPIN(t *testing.T) {
 				createToken + countLogins + requireWorkingJobs)
 
 			t.Log("a server that cannot vouch for the PIN")
-			sh(`pid=$(property $server MainPID); kill -STOP $pid
-				keyward check-restart $(property $server Id) 2>warnings
-				kill -CONT $pid; test -s warnings`)
+			sh(`check() { keyward check-restart $(property $server Id) 2>warnings; }
+				check; fails grep . warnings
+
+				pid=$(property $server MainPID)
+				kill -STOP $pid; check; kill -CONT $pid
+				test -s warnings`)
 
 			t.Log("upgrades of a running server")
 			sh("sh files/prerm upgrade; sh files/postinst configure 0.8.0" + requireWorkingJobs)
