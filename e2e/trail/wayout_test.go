@@ -40,16 +40,22 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 	}
 	must.Do(t, flood(1000))
 	i.Shell(work, "keyward admin trail deliver", "")
-	for failures := 0; failures < 5; { // after a failure, the journal may go on in an unused file
-		if failures++; flood(1) == nil {
-			failures, _ = 0, flood(size)
+	fill := func() {
+		for failures := 0; failures < 5; { // after a failure, the journal may go on in an unused file
+			if failures++; flood(1) == nil {
+				failures, _ = 0, flood(size)
+			}
 		}
+		disktest.Fill(t, dir)
 	}
-	disktest.Fill(t, dir)
+	fill()
 	unwrapped := strings.Join(strings.Fields(i.Shell(work, "! keyward doctor 2>&1", "")), " ")
 	keywardtest.WantTexts(t, unwrapped, "The disk with "+i.Data, caller, "admin trail remove")
 	i.Await("the log to name the caller", func() bool { return strings.Contains(i.Log(), caller) })
-	remote := i.Shell(work, "unset KEYWARD_DATA; ! keyward doctor 2>&1; ! keyward admin ready 2>&1", "")
+	remote := whileFull(t, i, fill, `unset KEYWARD_DATA
+keyward doctor 2>&1 || echo "doctor: status $?"
+keyward admin ready 2>&1 || echo "ready: status $?"`)
+	keywardtest.WantTexts(t, remote, "doctor: status ", "ready: status ")
 	if !strings.Contains(keywardtest.Unwrap(remote), "A disk is full") || strings.Contains(remote, caller) || strings.Contains(remote, dir) {
 		t.Errorf("without the data directory: %s", remote)
 	}
@@ -83,8 +89,41 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 keyward admin trail deliver
 keyward admin trail verify
 (umask 077; head -c 24 /dev/urandom | base64 > passphrase)
-keyward admin backup --to night.kwb --passphrase-file passphrase
+TMPDIR=$PWD keyward admin backup --to night.kwb --passphrase-file passphrase
 keyward admin restore night.kwb --data restored --passphrase-file passphrase
 keyward admin trail verify --data restored`, ""), "an operator removes them", `"eventName":"RemoveEvents"`, ": valid, but incomplete")
 	keywardtest.WantTexts(t, scrapeMetrics(t, i), "keyward_audit_export_gap 1")
+}
+
+// whileFull returns the output of a script that ran while keyward could store no event.
+//
+// A full disk does not guarantee that: keyward serves requests again whenever packing frees a journal file.
+// In that case, whileFull calls fill and repeats the script.
+func whileFull(t *testing.T, i *keywardtest.Installation, fill func(), script string) string {
+	t.Helper()
+
+	const attempts = 8 // more than the number of journal files that fit on the disk
+	for range attempts {
+		before := storedBatches(t, i)
+		out := i.Shell(t.TempDir(), script, "")
+		if storedBatches(t, i) == before {
+			return out
+		}
+
+		t.Log("keyward found room for more events")
+		fill()
+	}
+
+	t.Fatalf("keyward still stores events after its disk was filled %d times", attempts)
+	return ""
+}
+
+// storedBatches returns the number of successful writes of audit events, as text.
+func storedBatches(t *testing.T, i *keywardtest.Installation) string {
+	t.Helper()
+
+	return i.Shell(t.TempDir(), `curl --silent --fail "$AWS_ENDPOINT_URL/metrics" | awk '
+	$1 == "keyward_events_write_seconds_count" { attempted = $2 }
+	$1 == "keyward_events_write_errors_total" { failed = $2 }
+	END { print attempted - failed; exit !attempted }'`, "")
 }
