@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"keyward/internal/base/terminal"
@@ -129,7 +130,7 @@ func (k *DeletedKey) recovery() Step {
 			date(file.Begun), file.Place)
 	} else if k.Files.Missing != nil {
 		text = "Only a backup from before the deletion can recover the key. " +
-			"Backup files were not checked: " + k.Files.Missing.Why + "."
+			"Backup files were not checked: " + strings.TrimSuffix(k.Files.Missing.Why, ".") + "."
 	}
 
 	return Step{

@@ -186,7 +186,7 @@ func (p *printer) heading(name, state, text string) {
 
 func (p *printer) unseen(u diagnosis.Unknown) {
 	p.printf("\n")
-	text := "Not checked: " + u.Why + "."
+	text := "Not checked: " + strings.TrimSuffix(u.Why, ".") + "."
 	if u.Remedy != "" {
 		text += " To check it:"
 	}

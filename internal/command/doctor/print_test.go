@@ -90,3 +90,19 @@ func TestFixIsOffered(t *testing.T) {
 		t.Error("no report offers --fix")
 	}
 }
+
+// A reason may end with an error message that has its own period.
+func TestSkippedCheckEndsWithOnePeriod(t *testing.T) {
+	for _, why := range []string{"the request failed", "the request failed."} {
+		report := diagnosis.Diagnose(diagnosistest.Healthy(t).Facts())
+		report.KeyStores[0].Unknown = []diagnosis.Unknown{{Why: why, Optional: true}}
+
+		var out strings.Builder
+		if err := doctor.Print(&out, report, doctor.PrintOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(out.String(), "Not checked: the request failed.\n") {
+			t.Errorf("with the reason %q:\n%s", why, &out)
+		}
+	}
+}

@@ -43,7 +43,8 @@ export function LinkState({ link, diagnosis }) {
 }
 
 /** Unseen says what the doctor could not examine, and how it can. @param {{ what: AWS.Unknown }} props */
-export const Unseen = ({ what: { Link, Why, Remedy } }) => html`${Link}: ${Why}.${Remedy && ` To run this check, ${Remedy}.`}`
+export const Unseen = ({ what: { Link, Why = '', Remedy } }) =>
+  html`${Link}: ${Why.replace(/\.$/, '')}.${Remedy && ` To run this check, ${Remedy}.`}`
 
 /** NotChecked lists the optional checks that the doctor skipped. @param {{ reasons: string[] }} props */
 export const NotChecked = ({ reasons }) => reasons.length > 0 && html`
