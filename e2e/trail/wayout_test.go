@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -118,12 +119,15 @@ func whileFull(t *testing.T, i *keywardtest.Installation, fill func(), script st
 	return ""
 }
 
-// storedBatches returns the number of successful writes of audit events, as text.
-func storedBatches(t *testing.T, i *keywardtest.Installation) string {
+// storedBatches returns the number of successful writes of audit events.
+func storedBatches(t *testing.T, i *keywardtest.Installation) int {
 	t.Helper()
 
-	return i.Shell(t.TempDir(), `curl --silent --fail "$AWS_ENDPOINT_URL/metrics" | awk '
-	$1 == "keyward_events_write_seconds_count" { attempted = $2 }
-	$1 == "keyward_events_write_errors_total" { failed = $2 }
-	END { print attempted - failed; exit !attempted }'`, "")
+	metrics := apitest.Scrape(t, i)
+	counter := func(name string) int {
+		_, rest, _ := strings.Cut(metrics, "\n"+name+" ")
+		value, _, _ := strings.Cut(rest, "\n")
+		return must.Get(strconv.Atoi(value))
+	}
+	return counter("keyward_events_write_seconds_count") - counter("keyward_events_write_errors_total")
 }
