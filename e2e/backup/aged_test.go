@@ -15,6 +15,7 @@ import (
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/backup"
+	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
@@ -189,6 +190,7 @@ func TestOnlyIntactFullBackupsLend(t *testing.T) {
 
 	full := d.sh(d.backupCommand() + " --check")
 	sealed := apitest.EncryptText(t, d.Installation, exampletest.CreateKey(t, d.Installation))
+	d.awaitKeys(1) // a key that the job notices late would cause a second backup
 	small := d.saves(func() { d.startJob() })
 	if !omits(small) {
 		t.Error("the job copies an old cluster backup")
@@ -205,7 +207,11 @@ func TestOnlyIntactFullBackupsLend(t *testing.T) {
 	rolledBack.Stop()
 
 	corrupt := func() { d.sh("dd if=/dev/zero of=" + full + " bs=1 seek=9000 count=16 conv=notrunc") }
-	if omits(d.saves(corrupt)) {
+	next := d.saves(corrupt)
+	if omits(next) { // this backup may have begun before the corruption, but no later one has
+		d.await("a later backup", func(diagnosis.Exposure) bool { return d.newest() != next })
+	}
+	if omits(d.newest()) {
 		t.Error("the job relies on a corrupted full backup")
 	}
 }
