@@ -26,6 +26,9 @@ prepare() {
 	# Installing a package updates the index of manual pages, which takes seconds.
 	rm -f "$root/var/lib/man-db/auto-update"
 
+	# Each run of apt would parse the lists of mirrors that the machine cannot reach.
+	rm -f "$root"/var/lib/apt/lists/*_dists_*
+
 	# The test sees the log.
 	echo 'ForwardToConsole=yes' >>"$root/etc/systemd/journald.conf"
 }
