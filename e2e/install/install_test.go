@@ -5,7 +5,6 @@
 package install
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,39 +16,19 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// release is the folder with the artefacts. Set KEYWARD_TEST_RELEASE to reuse one between runs.
-var release string
-
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "keyward-install-")
-	if err != nil {
-		panic(err)
-	}
-	release = cmp.Or(os.Getenv("KEYWARD_TEST_RELEASE"), filepath.Join(dir, "release"))
-	code := m.Run()
-	_ = os.RemoveAll(dir) // leftovers in the temporary folder are harmless
-	os.Exit(code)
+	defer keywardtest.Cleanup()
+	m.Run()
 }
 
 // artefact returns the path of the release's only file that matches pattern. The first call builds the release, for this system only.
 func artefact(t *testing.T, pattern string) string {
 	t.Helper()
-	if _, err := os.Stat(release); err != nil {
-		build(t, root(t), release)
-	}
-	found, err := filepath.Glob(filepath.Join(release, pattern))
+	found, err := filepath.Glob(filepath.Join(keywardtest.ReleaseDir(t), pattern))
 	if err != nil || len(found) != 1 {
 		t.Fatalf("the release has %d files like %s: %v", len(found), pattern, err)
 	}
 	return found[0]
-}
-
-// build builds the release of a clone.
-func build(t *testing.T, clone, out string) {
-	t.Helper()
-	tool := exec.Command("go", "run", "./release", "-source", clone, "-out", out, "-targets", runtime.GOOS+"/"+runtime.GOARCH)
-	tool.Dir = filepath.Join(clone, "tools")
-	run(t, tool)
 }
 
 // root returns the repository's folder.

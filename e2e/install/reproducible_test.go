@@ -9,13 +9,16 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/must"
 )
 
 // TestReproducible builds the release again from another clone and compares the checksums.
 func TestReproducible(t *testing.T) {
 	ofClone := func() string {
 		clone := cloneSource(t)
-		build(t, clone, filepath.Join(clone, "dist/release"))
+		must.Do(t, keywardtest.BuildRelease(clone, filepath.Join(clone, "dist/release")))
 		return filepath.Join(clone, "dist/release/SHA256SUMS")
 	}
 	first := artefact(t, "SHA256SUMS")

@@ -4,7 +4,6 @@ package install
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -131,13 +130,7 @@ func upgradeGuide(t *testing.T, name string) string {
 // newHostOfLastRelease is newHost with the last release. The current package is in /root/new.
 func newHostOfLastRelease(t *testing.T, network machines, prepare string) host {
 	t.Helper()
-	dir := release + "-" + keywardtest.LastRelease
-	if _, err := os.Stat(dir); err != nil {
-		clone := cloneSource(t)
-		run(t, exec.Command("git", "-C", clone, "checkout", "--quiet", keywardtest.LastRelease))
-		build(t, clone, dir)
-	}
-
+	dir := keywardtest.LastReleaseDir(t)
 	h := newHostWith(t, network, must.Get(filepath.Glob(dir + "/*.deb"))[0], writePaper+prepare)
 	deb := artefact(t, "*.deb")
 	h.feed(must.Get(os.ReadFile(deb)), "mkdir new; cat >new/"+filepath.Base(deb))

@@ -60,7 +60,6 @@ keyward admin hand-over alice --data /var/lib/keyward --to /root/alice.env
 
 func TestSetupAdopts(t *testing.T) {
 	network := newNetwork(t)
-	t.Cleanup(keywardtest.Cleanup)
 	previous := keywardtest.BinaryOfCommit(t, "bb227f59") // 0.6.0
 
 	// upgraded runs a script with the binary of 0.6.0, and then upgrades the package.

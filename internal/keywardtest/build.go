@@ -28,14 +28,19 @@ const LastRelease = "c079bb5e"
 // BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
 func BinaryOfCommit(t testing.TB, commit string) string {
 	t.Helper()
-	source := t.TempDir()
-	unpack := exec.Command("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -xC "$1"`, commit, source)
-	unpack.Dir = ModuleRoot(t)
-	if out, err := unpack.CombinedOutput(); err != nil {
-		t.Fatalf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %v\n%s", commit, err, out)
-	}
 	path := filepath.Join(t.TempDir(), "keyward")
-	must.Do(t, compile(source, "./cmd/keyward", path, "-trimpath", "-tags", quickHashes(t)))
+	tag := quickHashes(t)
+
+	must.Do(t, buildOnce(commit+" "+tag, path, func(path string) error {
+		source := t.TempDir()
+		unpack := exec.Command("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -xC "$1"`, commit, source)
+		unpack.Dir = ModuleRoot(t)
+		if out, err := unpack.CombinedOutput(); err != nil {
+			return fmt.Errorf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %w\n%s", commit, err, out)
+		}
+
+		return compile(source, "./cmd/keyward", path, "-trimpath", "-tags", tag)
+	}))
 	return path
 }
 
@@ -90,14 +95,21 @@ func build(t testing.TB, race bool, tag string) string {
 	return path
 }
 
-// compileOnce is compile, but test processes share their programs if KEYWARD_PROGRAMS names a folder. That must be emptied when the sources
-// change. Go needs most of a second to find out that they have not.
-func compileOnce(root, program, path string, flags ...string) (err error) {
+// compileOnce is compile with a shared result. Go needs most of a second to find out that the sources have not changed.
+func compileOnce(root, program, path string, flags ...string) error {
+	return buildOnce(fmt.Sprint(program, flags), path, func(path string) error {
+		return compile(root, program, path, flags...)
+	})
+}
+
+// buildOnce puts the file or directory that create writes at path. If KEYWARD_PROGRAMS names a directory, test
+// processes share their results there, by name. It must be emptied when the sources change.
+func buildOnce(name, path string, create func(path string) error) (err error) {
 	dir := os.Getenv("KEYWARD_PROGRAMS")
 	if dir == "" {
-		return compile(root, program, path, flags...)
+		return create(path)
 	}
-	kept := filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, program, flags))))
+	kept := filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256([]byte(name))))
 	lock, err := os.Create(kept + ".lock")
 	if err != nil {
 		return err
@@ -107,7 +119,7 @@ func compileOnce(root, program, path string, flags ...string) (err error) {
 		return err
 	}
 	if _, err := os.Stat(kept); err != nil {
-		if err := compile(root, program, kept+".new", flags...); err != nil {
+		if err := create(kept + ".new"); err != nil {
 			return err
 		}
 		if err := os.Rename(kept+".new", kept); err != nil {
@@ -115,8 +127,8 @@ func compileOnce(root, program, path string, flags ...string) (err error) {
 		}
 	}
 	// Linux refuses to run a file that is open for writing, as it would be in each child that this process starts meanwhile.
-	if out, err := exec.Command("cp", kept, path).CombinedOutput(); err != nil {
-		return fmt.Errorf("copying %s: %w\n%s", program, err, out)
+	if out, err := exec.Command("cp", "-R", kept, path).CombinedOutput(); err != nil {
+		return fmt.Errorf("copying %s: %w\n%s", name, err, out)
 	}
 	return nil
 }
