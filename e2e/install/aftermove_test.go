@@ -7,7 +7,7 @@ import "testing"
 // TestAfterMove makes an operator's likely mistakes on a host that has become a node.
 func TestAfterMove(t *testing.T) {
 	needRoot(t, "/usr/lib/postgresql/15/bin/postgres")
-	h := newHost(t, newNetwork(t), "hostname kms1")
+	h := newQuickHost(t, newNetwork(t), "hostname kms1")
 	h.sh(createDatabase + writeNodeConfig + writePaper)
 	h.sh(scriptedSetup)
 	h.sh(setUpNode)

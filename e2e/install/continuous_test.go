@@ -66,7 +66,7 @@ func TestContinuousBackupsWaitForTheMount(t *testing.T) {
 	const await = `
 		await() { timeout 120 bash -c "until $1; do sleep 0.5; done"; }
 	`
-	h := newHost(t, newNetwork(t), writePaper)
+	h := newQuickHost(t, newNetwork(t), writePaper)
 	h.sh(unattendedSetup + kmsFunctions + await + breakMount + `
 		new_key standard
 		await 'journalctl --unit keyward-continuous-backup | grep -q "no longer mounted"'
@@ -88,7 +88,7 @@ func TestLostHostLosesNoKey(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			network := newNetwork(t)
 			prelude := "backups='" + backups + "'" + kmsFunctions
-			first := newHost(t, network, writePaper)
+			first := newQuickHost(t, network, writePaper)
 
 			if name == "bucket" {
 				config := string(must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile)))
@@ -107,7 +107,7 @@ func TestLostHostLosesNoKey(t *testing.T) {
 				shopt -s nullglob; tar -cPf saved.tar /var/backups/keyward *.json *.env`)
 			first.stop()
 
-			second := newHost(t, network, writePaper)
+			second := newQuickHost(t, network, writePaper)
 			run(t, exec.Command("cp", first.files+"/root/saved.tar", "/proc/"+second.leader+"/root/root/"))
 			t.Log(second.sh(prelude + "tar -xPf saved.tar\n" + unattendedSetup + " --restore $backups"))
 			t.Log(second.sh(prelude + checkRestoredHost))

@@ -40,7 +40,7 @@ func (h host) runEverydayCommands(unit string) {
 
 func TestCommandsFindTheService(t *testing.T) {
 	needRoot(t, "/usr/lib/postgresql/15/bin/postgres")
-	h := newHost(t, newNetwork(t), "")
+	h := newQuickHost(t, newNetwork(t), "")
 	h.sh(writePaper + oldGuideSeal + "systemctl enable --now keyward")
 
 	h.fails(1, "keyward admin hand-over alice --to alice.env", "requires confirmation")

@@ -15,7 +15,7 @@ import (
 // TestDoctorExaminesTheService checks what only the service's host shows, and runs the printed
 // repairs in their order.
 func TestDoctorExaminesTheService(t *testing.T) {
-	h := newHost(t, newNetwork(t), "")
+	h := newQuickHost(t, newNetwork(t), "")
 	h.sh(writePaper + "echo KEYWARD_OPTIONS=--empty >/etc/default/keyward; systemctl enable --now keyward")
 
 	h.fails(3, `install -d /etc/keyward

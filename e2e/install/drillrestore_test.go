@@ -97,7 +97,7 @@ done
 
 func TestRestoreDuringEveryDrill(t *testing.T) {
 	needRoot(t, "softhsm2-util", "jq")
-	h := newHost(t, newNetwork(t), onlyNightly)
+	h := newQuickHost(t, newNetwork(t), onlyNightly)
 	h.sh(writePaper + startProxy + unattendedSetup + " --config settings.yaml" + kmsFunctions + createExternalKey)
 
 	var situations []*drill.Situation

@@ -6,7 +6,7 @@ import "testing"
 
 // TestSetupOnAnEditedHost covers hosts that differ from the production guide.
 func TestSetupOnAnEditedHost(t *testing.T) {
-	h := newHost(t, newNetwork(t), "")
+	h := newQuickHost(t, newNetwork(t), "")
 	h.sh(writePaper + "echo KEYWARD_OPTIONS=--empty >/etc/default/keyward; systemctl enable --now keyward")
 
 	// Nightly backups must not depend on secrets in the data directory.

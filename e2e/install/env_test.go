@@ -12,7 +12,7 @@ aws() { HOME=/srv setpriv --reuid=65534 --regid=65534 --clear-groups keyward wai
 `
 
 func TestLoadingCredentials(t *testing.T) {
-	h := newHost(t, newNetwork(t), "")
+	h := newQuickHost(t, newNetwork(t), "")
 	for _, options := range []string{"--empty", "--empty --tls-self-signed"} {
 		h.sh("systemctl stop keyward; echo KEYWARD_OPTIONS=" + options + " >/etc/default/keyward")
 		h.sh(awsAsNobody + typed(t, "start-package"))

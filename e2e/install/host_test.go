@@ -42,6 +42,21 @@ func newHost(t *testing.T, network machines, prepare string) host {
 	return newHostWith(t, network, artefact(t, "*.deb"), prepare)
 }
 
+// newQuickHost is newHost with a binary that hashes quickly. Do not use it to test the package itself,
+// to open backups in the test process, or to kill setup between two particular steps.
+func newQuickHost(t *testing.T, network machines, prepare string) host {
+	t.Helper()
+	h := newHost(t, network, prepare)
+	h.replaceBinary(keywardtest.BinaryForContainer(t))
+	return h
+}
+
+// replaceBinary overwrites the package's keyward, which must not be running.
+func (h host) replaceBinary(path string) {
+	h.t.Helper()
+	run(h.t, exec.Command("cp", path, "/proc/"+h.leader+"/root/usr/bin/keyward"))
+}
+
 func newHostWith(t *testing.T, network machines, deb, prepare string) host {
 	t.Helper()
 	dir := t.TempDir()

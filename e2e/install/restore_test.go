@@ -8,7 +8,7 @@ import (
 )
 
 func TestRestoreOverLiveInstallation(t *testing.T) {
-	h := newHost(t, newNetwork(t), onlyNightly)
+	h := newQuickHost(t, newNetwork(t), onlyNightly)
 	h.sh(writePaper + unattendedSetup + kmsFunctions + `
 		sed -i 's/--keep 14/--keep 1/' /etc/default/keyward-backup
 		new_key saved; new_key rotated
@@ -44,7 +44,7 @@ func TestRestoreOverLiveInstallation(t *testing.T) {
 // TestRestoreOfImperfectBackups restores the newest keys from an incomplete file whose events are
 // corrupted too.
 func TestRestoreOfImperfectBackups(t *testing.T) {
-	h := newHost(t, newNetwork(t), onlyNightly)
+	h := newQuickHost(t, newNetwork(t), onlyNightly)
 	h.sh(writePaper + unattendedSetup + kmsFunctions + `
 		sed -i 's/--keep 14/--keep 1/' /etc/default/keyward-backup
 		complete=$(ls /var/backups/keyward/*)

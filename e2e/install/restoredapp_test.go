@@ -51,7 +51,7 @@ func TestRestoreBringsBackTheApplication(t *testing.T) {
 	saveConfig := "(umask 077; echo '" + config + "' >s3.env)\n"
 	guide := keywardtest.Script(keywardtest.Blocks(t, "../../docs/access/iam.md", "application", "sh"))
 
-	first := newHost(t, network, writePaper)
+	first := newQuickHost(t, network, writePaper)
 	first.sh(saveConfig + unattendedSetup + " --backup-to s3://backups/keyward --s3-config s3.env")
 	t.Log(first.sh(applicationFunctions + addLeaver + "{\n" + guide + `
 		} | tail -n 1 >payroll.key
@@ -65,7 +65,7 @@ func TestRestoreBringsBackTheApplication(t *testing.T) {
 		tar -cf clients.tar {payroll,leaver,old}.key {salary,old}.bin`)
 	first.stop()
 
-	second := newHost(t, network, writePaper)
+	second := newQuickHost(t, network, writePaper)
 	run(t, exec.Command("cp", first.files+"/root/clients.tar", "/proc/"+second.leader+"/root/root/"))
 	t.Log(second.sh(saveConfig + unattendedSetup + " --restore s3://backups/keyward --s3-config s3.env"))
 

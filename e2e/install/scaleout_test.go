@@ -29,7 +29,7 @@ END
 func TestScaleOutFailures(t *testing.T) {
 	needRoot(t, "curl", "/usr/lib/postgresql/15/bin/postgres")
 	network := newNetwork(t)
-	h := newHost(t, network, "hostname kms1; cp /etc/hosts hosts; echo 127.0.0.1 kms1.example.com >>/etc/hosts")
+	h := newQuickHost(t, network, "hostname kms1; cp /etc/hosts hosts; echo 127.0.0.1 kms1.example.com >>/etc/hosts")
 	h.fails(1, "keyward setup --node --yes", "neither an installation")
 
 	h.sh(createDatabase + rejectSecondCopy + writeNodeConfig + wildcardCertificate + writePaper + `

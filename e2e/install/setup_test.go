@@ -3,7 +3,6 @@
 package install
 
 import (
-	"os/exec"
 	"testing"
 
 	"keyward/internal/keywardtest"
@@ -65,7 +64,7 @@ func TestSetupAdopts(t *testing.T) {
 	// upgraded runs a script with the binary of 0.6.0, and then upgrades the package.
 	upgraded := func(t *testing.T, script string) host {
 		h := newHost(t, network, "")
-		run(t, exec.Command("cp", previous, "/proc/"+h.leader+"/root/usr/bin/keyward"))
+		h.replaceBinary(previous)
 		h.sh(writePaper + script + encryptBoth + "dpkg --install keyward_*.deb")
 		return h
 	}
@@ -105,7 +104,7 @@ func TestSetupAdopts(t *testing.T) {
 // does not resolve.
 func TestSetupWithOwnInfrastructure(t *testing.T) {
 	needRoot(t, "softhsm2-util", "/usr/lib/postgresql/15/bin/postgres")
-	h := newHost(t, newNetwork(t), "")
+	h := newQuickHost(t, newNetwork(t), "")
 	h.sh(writePaper + "install -d /etc/keyward\n" + createDatabase + wildcardCertificate + createToken + `
 mv /var/lib/keyward/tokens /var/lib/tokens; echo directories.tokendir = /var/lib/tokens >/etc/keyward/softhsm2.conf
 printf '[Service]\nReadWritePaths=/var/lib/tokens\n' |

@@ -45,11 +45,12 @@ func BinaryOfCommit(t testing.TB, commit string) string {
 }
 
 // BinaryForContainer is Binary without the preloaded AWS CLI, which would run commands outside
-// the caller's namespaces.
+// the caller's namespaces. It also hashes passphrases quickly, so no other build can open its
+// backups with a passphrase.
 func BinaryForContainer(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "keyward")
-	must.Do(t, compileOnce(ModuleRoot(t), "./cmd/keyward", path, "-tags", quickHashes(t)))
+	must.Do(t, compileOnce(ModuleRoot(t), "./cmd/keyward", path, "-tags", "quickhashes,quickpassphrases"))
 	return path
 }
 

@@ -29,10 +29,6 @@ const (
 	MaxPassphrase = 1024
 )
 
-// iterations is the PBKDF2 iteration count for new files. Sealer.Kind includes it, so a later version can detect files
-// with another count.
-const iterations = 600_000
-
 // A Sealer provides the key that seals the root key file, from what the operator holds: a key file, a passphrase or access to another KMS.
 type Sealer interface {
 	// Kind describes the sealer in the root key file and in error messages, for example "key file".
