@@ -113,7 +113,7 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 	if err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
-	db, err := sql.Open("sqlite", dsn(path, "_txlock=immediate"))
+	db, err := openPool(dsn(path, "_txlock=immediate"))
 	if err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
@@ -139,7 +139,7 @@ const indexClusterCopies = `CREATE INDEX IF NOT EXISTS cluster_copy_without_mani
 	ON cluster_copy (id, serial, kind, proof)`
 
 func openReaders(uri string) (*sql.DB, error) {
-	db, err := sql.Open("sqlite", uri)
+	db, err := openPool(uri)
 	if err != nil {
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
