@@ -11,6 +11,7 @@ import (
 
 // TestManual follows the page from the installation to a restore.
 func TestManual(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 
 	c.step("install", installForProduction)

@@ -21,6 +21,7 @@ const drain = `kubectl drain "$(hsm_pods spec.nodeName | cut -d' ' -f1)" --delet
 
 // TestHSMPods checks that maintenance never takes the last working HSMs, and never gets stuck.
 func TestHSMPods(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 
 	c.step("first start", func(c *cluster) {
@@ -103,15 +104,18 @@ func (c *cluster) wantNoEviction(pod string) {
 const lastWithoutChart = "c079bb5e"
 
 func TestMoveFromManifests(t *testing.T) {
+	t.Parallel()
 	previous := keywardtest.BinaryOfCommit(t, lastWithoutChart)
 
 	t.Run("to the chart", func(t *testing.T) {
+		t.Parallel()
 		c := deployManifests(t, previous)
 		c.underTraffic(func() { c.follow("adopt") })
 		c.run("keyward doctor")
 	})
 
 	t.Run("to the new manifests", func(t *testing.T) {
+		t.Parallel()
 		c := deployManifests(t, previous)
 		c.underTraffic(func() {
 			c.run("kubectl apply --warnings-as-errors -f kubernetes.yaml -f kubernetes-hsms.yaml")

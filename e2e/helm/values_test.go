@@ -12,6 +12,7 @@ const withClaim = "--set replicas=1,backup.claim=backups,userID=1000680000,setti
 
 // TestOtherValues has a database with a private CA, and backs up to a claim.
 func TestOtherValues(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 
 	c.step("install", func(c *cluster) {
