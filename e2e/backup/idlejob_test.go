@@ -28,7 +28,13 @@ func TestJobKeepsItsConnection(t *testing.T) {
 	d.origin = ` --database "$DATABASE&application_name=job" --seal-key "$SEAL_KEY"`
 	d.sh(d.backupCommand())
 	d.saves(func() { d.startJob() })
-	awaitReusedConnection(t, server)
+	polling := awaitReusedConnection(t, server)
+
+	// With two connections at a time, the job could block DROP DATABASE and wait for it.
+	d.saves(func() { apitest.CreateKey(t, node) })
+	if awaitReusedConnection(t, server) == polling {
+		t.Error("the connection of the polls has stayed open during a backup")
+	}
 
 	server.Shutdown(t)
 	server.Restart(t)
@@ -43,18 +49,20 @@ func TestJobKeepsItsConnection(t *testing.T) {
 	node.Up()
 	apitest.CreateKey(t, node)
 	d.Await("the key's backup", func() bool {
-		return d.sh("{ keyward admin restore --check --json "+d.to+d.flags()+" || true; } | jq .open") == "1"
+		return d.sh("{ keyward admin restore --check --json "+d.to+d.flags()+" || true; } | jq .open") == "2"
 	})
 }
 
-// awaitReusedConnection waits until one of the job's connections has served several polls.
-func awaitReusedConnection(t *testing.T, server *postgrestest.Server) {
+// awaitReusedConnection waits until one of the job's connections has served several polls,
+// and returns the ID of its server process.
+func awaitReusedConnection(t *testing.T, server *postgrestest.Server) (pid int) {
 	db := must.Get(sql.Open("pgx", postgrestest.URL(filepath.Dir(server.Socket()), "postgres")))
 	defer func() { must.Do(t, db.Close()) }()
 
-	wait.For(t, "a reused connection", func() (reused bool) {
-		must.Do(t, db.QueryRow(`SELECT count(*) > 0 FROM pg_stat_activity
-			WHERE application_name = 'job' AND query_start > backend_start + interval '5 s'`).Scan(&reused))
-		return reused
+	wait.For(t, "a reused connection", func() bool {
+		must.Do(t, db.QueryRow(`SELECT coalesce(max(pid), 0) FROM pg_stat_activity
+			WHERE application_name = 'job' AND query_start > backend_start + interval '5 s'`).Scan(&pid))
+		return pid != 0
 	})
+	return pid
 }

@@ -112,7 +112,7 @@ func (j *Job) backUp(ctx context.Context, o observation, v version) error {
 	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 
-	request, err := j.Connect(attempt)
+	request, err := j.connect(attempt)
 	if err == nil && !o.Continuous {
 		err = report(ctx, request, nil)
 	}
@@ -142,6 +142,13 @@ func (j *Job) backUp(ctx context.Context, o observation, v version) error {
 
 	j.schedule.finish(time.Now(), effort{took: took, cpu: meter.cpu()}, v, result)
 	return err
+}
+
+// connect closes the connection of the polls before the job logs in again. DROP DATABASE blocks new
+// logins while it waits for the old ones to end, so it and the job would wait for each other.
+func (j *Job) connect(ctx context.Context) (Request, error) {
+	_ = j.reader.close() // it has only read
+	return j.Connect(ctx)
 }
 
 func (j *Job) observe(ctx context.Context) (o observation, err error) {

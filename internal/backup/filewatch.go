@@ -91,7 +91,7 @@ func (j *Job) reportFiles(ctx context.Context, in *operator.ReportContinuousBack
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 
-	request, err := j.Connect(ctx)
+	request, err := j.connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (j *Job) findFiles(ctx context.Context, o observation) (found findings, err
 	reported := make(chan struct{})
 	slow := time.AfterFunc(slowAttempt, func() {
 		defer close(reported)
-		if request, err := j.Connect(ctx); err == nil {
+		if request, err := j.connect(ctx); err == nil {
 			j.reportSlow(ctx, request)
 		}
 	})
