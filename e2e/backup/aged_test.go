@@ -174,7 +174,7 @@ func testBorrowing(t *testing.T, d *destination) {
 
 func TestOnlyIntactFullBackupsLend(t *testing.T) {
 	t.Parallel()
-	d := newDestination(startExposure(t, "--dev"), nil)
+	d := newDestination(startExposureOf(t, keywardtest.CompatibleBinary(t), "--dev"), nil)
 	exampletest.AwaitBothHSMs(t, d.Installation)
 	old := d.age("1d")
 	d.age("1d")

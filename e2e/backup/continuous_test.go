@@ -291,7 +291,7 @@ func TestContinuousBackupsOfNodes(t *testing.T) {
 // TestRollbackWithContinuousBackups runs 0.7.0 on the data and the backups of this version.
 func TestRollbackWithContinuousBackups(t *testing.T) {
 	t.Parallel()
-	d := newDestination(startExposure(t, "--empty"), nil)
+	d := newDestination(startExposureOf(t, keywardtest.CompatibleBinary(t), "--empty"), nil)
 	d.sh(d.backupCommand())
 	sealed := apitest.EncryptText(t, d.Installation, apitest.CreateKey(t, d.Installation))
 	continuous := d.runOnce()

@@ -41,7 +41,12 @@ type exposureClient struct {
 
 func startExposure(t *testing.T, args ...string) exposureClient {
 	t.Helper()
-	i := keywardtest.Start(t, keywardtest.Options{Args: args})
+	return startExposureOf(t, keywardtest.Binary(t), args...)
+}
+
+func startExposureOf(t *testing.T, binary string, args ...string) exposureClient {
+	t.Helper()
+	i := keywardtest.Start(t, keywardtest.Options{Binary: binary, Args: args})
 	c := exposureClient{t, i, installation.Config{Data: i.Data}}
 	c.await("the first scan", func(e diagnosis.Exposure) bool { return e.Material != "" })
 	return c

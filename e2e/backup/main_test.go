@@ -10,4 +10,7 @@ import (
 	"keyward/internal/storage/postgrestest"
 )
 
-func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
+func TestMain(m *testing.M) {
+	keywardtest.HashPassphrasesQuickly()
+	postgrestest.Main(m, keywardtest.Cleanup)
+}

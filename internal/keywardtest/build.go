@@ -17,7 +17,18 @@ import (
 )
 
 // Binary builds keyward once per test process and returns the path. Except in benchmarks, its HSMs hash passwords quickly.
-func Binary(t testing.TB) string { return build(t, false, quickHashes(t)) }
+func Binary(t testing.TB) string { return build(t, false, binaryTags(t)) }
+
+// quickPassphrases is set by HashPassphrasesQuickly.
+var quickPassphrases bool
+
+// HashPassphrasesQuickly lets Binary hash passphrases quickly, too. No other build can then open
+// its backups with a passphrase, nor can the test process. Call it from TestMain.
+func HashPassphrasesQuickly() { quickPassphrases = true }
+
+// CompatibleBinary is Binary as it is without HashPassphrasesQuickly, for backups that a release
+// must open.
+func CompatibleBinary(t testing.TB) string { return build(t, false, quickHashes(t)) }
 
 // ReleasedBinary is Binary without build tags, for tests in which the cost of a password's hash matters.
 func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
@@ -60,6 +71,15 @@ func quickHashes(t testing.TB) (tag string) {
 		return ""
 	}
 	return "quickhashes"
+}
+
+// binaryTags returns the build tags of Binary.
+func binaryTags(t testing.TB) string {
+	tags := quickHashes(t)
+	if tags != "" && quickPassphrases {
+		tags += ",quickpassphrases"
+	}
+	return tags
 }
 
 // forgetBundle lets commands run without AWS_CA_BUNDLE, as on most machines. The SDK takes other paths with it.

@@ -97,7 +97,7 @@ func Prepare(t testing.TB, o Options) *Installation {
 	log, err := os.Create(o.Log)
 	must.Do(t, err)
 	if o.Binary == "" {
-		o.Binary = build(t, o.Race, quickHashes(t))
+		o.Binary = build(t, o.Race, binaryTags(t))
 	}
 	i := &Installation{
 		T: t, Binary: o.Binary, Data: o.Data, options: o, log: log, exited: make(chan struct{}),
