@@ -162,10 +162,14 @@ func (h *host) files() []string {
 
 func (h *host) continuousFiles() []string {
 	paths := h.list(backup.Join(h.destination, backup.ContinuousDir))
-	written := func(path string) string { return strings.Split(filepath.Base(path), "-")[2] }
-
-	slices.SortFunc(paths, func(a, b string) int { return strings.Compare(written(a), written(b)) })
+	slices.SortFunc(paths, compareWritten)
 	return paths
+}
+
+// compareWritten orders backups by the time in their names.
+func compareWritten(a, b string) int {
+	written := func(path string) string { return strings.Split(filepath.Base(path), "-")[2] }
+	return strings.Compare(written(a), written(b))
 }
 
 // doctor returns the check of the continuous backups. It is empty before the job has started.

@@ -21,7 +21,7 @@ const patience = 5 * time.Minute
 type proof struct {
 	model      model
 	files      []string // at the destination
-	file       string   // the newest continuous backup
+	file       string   // the newest of them; after a full backup, the continuous ones may lack a change
 	truncated  int      // files so far
 	passphrase string
 }
@@ -73,15 +73,15 @@ func (h *host) awaitSaved() {
 // prove restores the destination, and compares the result with the model.
 func (h *host) prove() {
 	h.t.Helper()
-	continuous := h.continuousFiles()
-	if len(continuous) == 0 {
+	if len(h.continuousFiles()) == 0 {
 		h.t.Fatal("the doctor says that everything is saved, but there is no continuous backup")
 	}
 
+	files := h.files()
 	p := proof{
 		model:      h.model.clone(),
-		files:      h.files(),
-		file:       continuous[len(continuous)-1],
+		files:      files,
+		file:       slices.MaxFunc(files, compareWritten),
 		truncated:  len(h.truncated),
 		passphrase: h.passphrase,
 	}
