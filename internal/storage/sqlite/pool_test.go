@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"keyward/internal/keywardtest/must"
 )
@@ -41,5 +42,29 @@ func TestCloseWaitsForTheCheckpoint(t *testing.T) {
 
 		close(release)
 		<-closed
+	})
+}
+
+func TestCloseDoesNotWaitForever(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "keyward.db")
+		db := must.Value(Open(t.Context(), path, Options{Create: true}))(t)
+
+		// This transaction hangs for much longer than a shutdown may take.
+		abandoned := make(chan error, 1)
+		go func() {
+			abandoned <- db.Change(t.Context(), nil, func(*sql.Tx) error {
+				time.Sleep(time.Minute)
+				return errors.New("abandoned")
+			})
+		}()
+		synctest.Wait()
+
+		start := time.Now()
+		must.Do(t, db.Close())
+		if waited := time.Since(start); waited != closeTimeout {
+			t.Errorf("Close waited for %v, want %v", waited, closeTimeout)
+		}
+		<-abandoned
 	})
 }
