@@ -1,0 +1,53 @@
+//go:build long
+
+package backup
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"keyward/internal/diagnosis"
+	"keyward/internal/keywardtest/apitest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/s3test"
+)
+
+// A pod cannot download a backup, so the doctor's repair must read it from the bucket.
+func TestDoctorRepairsKeyFromBucket(t *testing.T) {
+	t.Parallel()
+	server := s3test.Start(t)
+	seal := filepath.Join(t.TempDir(), "seal.key")
+	d := newDestination(startExposure(t, "--empty", "--seal-key", seal), server)
+	d.origin = " --seal-key " + seal
+
+	key := apitest.CreateKey(t, d.Installation)
+	sealed := apitest.EncryptText(t, d.Installation, key)
+	d.sh(d.backupCommand())
+
+	d.Stop()
+	backups{t: t, i: d.Installation}.change(`UPDATE kms_key SET wrapped = x'' WHERE id = ?`, key)
+	d.Up()
+	if _, err := d.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed}); err == nil {
+		t.Fatal("the corrupted key decrypts")
+	}
+
+	// This file is newer, but lacks the key. The repair must not choose it.
+	d.sh(d.backupCommand() + " && exit 1; test $? = 75")
+
+	var report struct{ Installation []diagnosis.Check }
+	must.Do(t, json.Unmarshal([]byte(d.sh("keyward doctor --json || true")), &report))
+	n := slices.IndexFunc(report.Installation, func(c diagnosis.Check) bool {
+		return c.Name == diagnosis.CheckRecords && len(c.Repair) > 0
+	})
+	if n < 0 {
+		t.Fatalf("the doctor has no repair: %+v", report.Installation)
+	}
+
+	// Only pods, and hosts that were set up with keyward setup, supply this flag themselves.
+	d.sh(report.Installation[n].Repair[0].Command + " --s3-config " + server.ConfigFile)
+	apitest.CheckDecrypts(t, d.Installation, sealed)
+}
