@@ -189,8 +189,14 @@ func TestDamagedEventsOfNodes(t *testing.T) {
 	var segments, terms string
 	query(t, url, `SELECT current_setting('data_directory') || '/' || pg_relation_filepath('trail_segment')`, &segments)
 	query(t, url, `SELECT current_setting('data_directory') || '/' || pg_relation_filepath('trail_term')`, &terms)
+
+	// PostgreSQL puts a row wherever there is room. The page must have segments, but not the flipped one.
+	var page int64
+	query(t, url, `WITH s AS (SELECT seq, (ctid::text::point)[0]::bigint AS page FROM trail_segment)
+		SELECT min(page) FROM s WHERE page <> (SELECT page FROM s ORDER BY seq DESC LIMIT 1)`, &page)
+
 	server.Shutdown(t)
-	overwrite(t, segments, 0, 8192)
+	overwrite(t, segments, page*8192, 8192)
 	overwrite(t, terms, 0, 8192)
 	server.Restart(t)
 	d.Up()
