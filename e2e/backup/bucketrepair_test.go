@@ -3,16 +3,13 @@
 package backup
 
 import (
-	"encoding/json"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/keywardtest/apitest"
-	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/s3test"
 )
 
@@ -38,16 +35,12 @@ func TestDoctorRepairsKeyFromBucket(t *testing.T) {
 	// This file is newer, but lacks the key. The repair must not choose it.
 	d.sh(d.backupCommand() + " && exit 1; test $? = 75")
 
-	var report struct{ Installation []diagnosis.Check }
-	must.Do(t, json.Unmarshal([]byte(d.sh("keyward doctor --json || true")), &report))
-	n := slices.IndexFunc(report.Installation, func(c diagnosis.Check) bool {
-		return c.Name == diagnosis.CheckRecords && len(c.Repair) > 0
-	})
-	if n < 0 {
-		t.Fatalf("the doctor has no repair: %+v", report.Installation)
+	_, check := d.doctorCheck(diagnosis.CheckRecords, "")
+	if len(check.Repair) == 0 {
+		t.Fatalf("the doctor has no repair: %+v", check)
 	}
 
 	// Only pods, and hosts that were set up with keyward setup, supply this flag themselves.
-	d.sh(report.Installation[n].Repair[0].Command + " --s3-config " + server.ConfigFile)
+	d.sh(check.Repair[0].Command + " --s3-config " + server.ConfigFile)
 	apitest.CheckDecrypts(t, d.Installation, sealed)
 }

@@ -124,6 +124,11 @@ func (c exposureClient) restart(statement string) diagnosis.Exposure {
 }
 
 func (c exposureClient) doctor(flags string) (status string, check diagnosis.Check) {
+	return c.doctorCheck(diagnosis.CheckExposure, flags)
+}
+
+// doctorCheck returns the doctor's status and one of its checks of the installation.
+func (c exposureClient) doctorCheck(name, flags string) (status string, check diagnosis.Check) {
 	var report struct {
 		Status       string
 		Installation []diagnosis.Check
@@ -132,7 +137,7 @@ func (c exposureClient) doctor(flags string) (status string, check diagnosis.Che
 	must.Do(c.t, json.Unmarshal([]byte(out), &report))
 
 	for _, found := range report.Installation {
-		if found.Name == diagnosis.CheckExposure {
+		if found.Name == name {
 			check = found
 		}
 	}

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"io/fs"
@@ -13,20 +14,28 @@ import (
 	"keyward/internal/keywardtest/must"
 )
 
+// hangInTransaction keeps a connection in use until release is called, or for a minute.
+func hangInTransaction(t *testing.T, db *DB) (release func()) {
+	hanging, cancel := context.WithTimeout(t.Context(), time.Minute)
+	go func() {
+		_ = db.Change(t.Context(), nil, func(*sql.Tx) error {
+			<-hanging.Done()
+			return errors.New("abandoned")
+		})
+	}()
+	synctest.Wait()
+
+	return func() {
+		cancel()
+		synctest.Wait()
+	}
+}
+
 func TestCloseWaitsForTheCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "keyward.db")
 		db := must.Value(Open(t.Context(), path, Options{Create: true}))(t)
-
-		// This transaction is still being abandoned when the database closes.
-		release := make(chan struct{})
-		go func() {
-			_ = db.Change(t.Context(), nil, func(*sql.Tx) error {
-				<-release
-				return errors.New("abandoned")
-			})
-		}()
-		synctest.Wait()
+		release := hangInTransaction(t, db)
 
 		closed := make(chan struct{})
 		go func() {
@@ -40,7 +49,7 @@ func TestCloseWaitsForTheCheckpoint(t *testing.T) {
 		}()
 		synctest.Wait()
 
-		close(release)
+		release()
 		<-closed
 	})
 }
@@ -49,22 +58,13 @@ func TestCloseDoesNotWaitForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "keyward.db")
 		db := must.Value(Open(t.Context(), path, Options{Create: true}))(t)
-
-		// This transaction hangs for much longer than a shutdown may take.
-		abandoned := make(chan error, 1)
-		go func() {
-			abandoned <- db.Change(t.Context(), nil, func(*sql.Tx) error {
-				time.Sleep(time.Minute)
-				return errors.New("abandoned")
-			})
-		}()
-		synctest.Wait()
+		release := hangInTransaction(t, db)
+		defer release()
 
 		start := time.Now()
 		must.Do(t, db.Close())
 		if waited := time.Since(start); waited != closeTimeout {
 			t.Errorf("Close waited for %v, want %v", waited, closeTimeout)
 		}
-		<-abandoned
 	})
 }
