@@ -32,8 +32,10 @@ func TestDoctorRepairsKeyFromBucket(t *testing.T) {
 		t.Fatal("the corrupted key decrypts")
 	}
 
-	// This file is newer, but lacks the key. The repair must not choose it.
-	d.sh(d.backupCommand() + " && exit 1; test $? = 75")
+	// The second of these backups finds a newer file that lacks the key, and must not choose it.
+	for range 2 {
+		d.sh(d.backupCommand() + " && exit 1; test $? = 75")
+	}
 
 	_, check := d.doctorCheck(diagnosis.CheckRecords, "")
 	if len(check.Repair) == 0 {
