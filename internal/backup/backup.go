@@ -167,7 +167,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 		return Written{}, err
 	}
 	if w.lender != nil {
-		w.lendable = w.lender.find(ctx, w.Storage, w.place, seals.Key())
+		w.lendable = w.lender.find(ctx, unlockedStorage{w.Storage, seals.Key()}, w.place)
 	}
 	if seals, err = w.copyDatabase(ctx, seals); err != nil {
 		return Written{}, err

@@ -2,11 +2,12 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"keyward/internal/base/delay"
@@ -35,19 +36,21 @@ type Job struct {
 	// Connect returns the request for the next backup. Request.To must be a directory, and
 	// Request.Call safe for concurrent use.
 	Connect func(context.Context) (Request, error)
-	// Wrote is called with the path of each new file, and Warn with each new problem.
+	// Wrote is called with the path of each new file, and Warn with each new problem. They may be
+	// called concurrently.
 	Wrote func(path string)
 	Warn  func(error)
 
-	reader      pollReader
-	schedule    schedule
-	sequence    sequence // of the last attempt
-	retention   retention
-	repetitions repetitions
-	lender      lender
-	mount       mountWatch
-	files       fileWatch
-	warned      map[string]time.Time // by message
+	reader   pollReader
+	schedule schedule
+	sequence sequence // of the last attempt
+	cleaner  *cleaner
+	lender   lender
+	mount    mountWatch
+	files    fileWatch
+
+	mu     sync.Mutex
+	warned map[string]time.Time // by message; guarded by mu
 }
 
 // observation is what the job reads from the database. An API call would fill the audit log.
@@ -59,11 +62,29 @@ type observation struct {
 	closed bool
 }
 
+// version returns the input of the schedule. lost is set if the newest backup was not found.
+func (o observation) version(lost bool) version {
+	return version{
+		material: o.Material,
+		state:    o.State,
+		exposed:  o.Keys > 0 || !o.ChangedSince.IsZero() || lost,
+	}
+}
+
 // Run retries after every failure until ctx ends. Only a rejected PIN stops it, because further
 // attempts would lock the device.
 func (j *Job) Run(ctx context.Context) error {
 	j.warned = make(map[string]time.Time)
 	defer func() { _ = j.reader.close() }() // it has only read
+
+	var cleaning sync.WaitGroup
+	defer cleaning.Wait()
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+
+	j.cleaner = newCleaner()
+	cleaning.Go(func() { j.cleaner.run(ctx, j.warn) })
 
 	for {
 		err := j.poll(ctx)
@@ -93,18 +114,14 @@ func (j *Job) poll(ctx context.Context) error {
 		}
 	}
 
-	v := version{
-		material: o.Material,
-		state:    o.State,
-		exposed:  o.Keys > 0 || !o.ChangedSince.IsZero() || j.files.doubtful,
-	}
+	v := o.version(j.files.doubtful)
 	if !j.schedule.due(time.Now(), v) {
 		return err
 	}
 	return j.backUp(ctx, o, v)
 }
 
-// backUp makes one attempt, and then removes outdated files.
+// backUp makes one attempt, and reports its result.
 func (j *Job) backUp(ctx context.Context, o observation, v version) error {
 	began := time.Now()
 	meter := startMeter()
@@ -135,9 +152,6 @@ func (j *Job) backUp(ctx context.Context, o observation, v version) error {
 		_ = report(ctx, request, err) // the installation may be what has failed
 	default:
 		j.files.wrote(written.stored())
-		if err := j.retention.prune(attempt, request, written); err != nil && ctx.Err() == nil {
-			j.warn(notPruned(err))
-		}
 	}
 
 	j.schedule.finish(time.Now(), effort{took: took, cpu: meter.cpu()}, v, result)
@@ -179,11 +193,7 @@ func (j *Job) write(ctx context.Context, r Request, o observation) (Written, out
 		return Written{}, notWritten, err
 	}
 
-	// A database that was rolled back must not claim the files of its lost state as ancestors.
-	if j.sequence.run == "" || o.runs[j.sequence.run] != j.sequence.number {
-		j.sequence = sequence{run: rand.Text()[:runLength]}
-	}
-	j.sequence.number++
+	j.sequence = j.sequence.next(o.runs)
 
 	r.sequence = j.sequence
 	r.Check = true
@@ -197,27 +207,51 @@ func (j *Job) write(ctx context.Context, r Request, o observation) (Written, out
 	for _, warning := range written.Warnings {
 		j.warn(warning)
 	}
-	failed, _ := errors.AsType[*FailedCheck](err)
-	if written.Path == "" && failed == nil {
+
+	b, err := assess(written, err)
+	if b.result == notWritten {
 		return written, notWritten, err
 	}
-
 	j.lender.inUse = len(written.record.Borrowed) > 0
-	if err := j.repetitions.add(ctx, r.Storage, written, failed); err != nil && ctx.Err() == nil {
-		j.warn(notPruned(err))
+
+	b.store = unlockedStorage{r.Storage, written.root}
+	b.keep = r.Keep
+	j.cleaner.submit(b)
+
+	if written.Path != "" {
+		j.Wrote(written.Path)
 	}
-	if failed != nil {
-		return written, incomplete, err
+	return written, b.result, err
+}
+
+// assess takes the results of Write. It returns an error unless the backup is complete.
+func assess(w Written, err error) (newBackup, error) {
+	b := newBackup{
+		result:         incomplete,
+		path:           w.Path,
+		size:           w.size,
+		record:         w.record,
+		problems:       describeProblems(w.Gaps, w.Faults, w.Omitted),
+		material:       w.material,
+		storedMaterial: w.storedMaterial,
 	}
 
-	j.Wrote(written.Path)
-	if found := describeProblems(written.Gaps, written.Faults, written.Omitted); len(found) > 0 {
-		err = errors.Join(err, fmt.Errorf("the backup is incomplete, so run keyward doctor; problem 1 of %d: %s", len(found), found[0]))
+	failed, _ := errors.AsType[*FailedCheck](err)
+	switch {
+	case failed != nil:
+		b.path = failed.Path
+		b.problems = describeProblems(w.Gaps, failed.Findings, w.Omitted)
+	case w.Path == "":
+		b.result = notWritten
+	case len(b.problems) > 0:
+		const format = "the backup is incomplete, so run keyward doctor; problem 1 of %d: %s"
+		err = errors.Join(err, fmt.Errorf(format, len(b.problems), b.problems[0]))
+	case err == nil:
+		b.result = complete
 	}
-	if err != nil {
-		return written, incomplete, err
-	}
-	return written, complete, nil
+
+	slices.Sort(b.problems)
+	return b, err
 }
 
 // report tells the doctor that continuous backups are expected, and why the last one has failed.
@@ -243,6 +277,9 @@ func (j *Job) reportSlow(ctx context.Context, r Request) {
 // warn repeats a message only after a while.
 func (j *Job) warn(problem error) {
 	const repeatAfter = 15 * time.Minute
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
 
 	maps.DeleteFunc(j.warned, func(_ string, at time.Time) bool { return time.Since(at) > repeatAfter })
 	if _, recent := j.warned[problem.Error()]; !recent {

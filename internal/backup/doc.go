@@ -23,6 +23,10 @@
 //	filewatch.go noticing that the destination has lost a file
 //	retention.go which continuous backups are kept
 //	undo.go      the older ones that can undo an accident
+//	cleaner.go   removing the others, beside the job
+//	pruner.go    the steps of that after a complete backup
+//	filecache.go what it has read, and how much it may read
+//	filestore.go its view of a destination
 //	repetitions.go which incomplete ones are kept
 //	material.go  the key material by which both compare files
 //	lender.go    the old cluster backups that a continuous backup omits

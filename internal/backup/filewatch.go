@@ -59,19 +59,11 @@ func (j *Job) checkFiles(ctx context.Context, o observation) error {
 		return fmt.Errorf("looking for the newest backup: %w", err)
 	}
 	if w.doubtful && w.own.Path != "" {
-		j.retention = retention{} // its cache assumes that files keep their contents
 		j.warn(fmt.Errorf("%s is missing or truncated, so another backup will be written", w.own.Path))
 	}
 
-	if !w.doubtful && o.newest.Index(found.newest) < 0 {
-		return nil // the job of another node has written a newer file, which this one cannot see
-	}
-
 	delay := j.schedule.delay()
-	unanswered := o.newest.Asked != o.newest.Answered
-	changed := w.doubtful != o.FileMissing() || delay != w.delay ||
-		found.missingFull != nil && *found.missingFull != o.MissingFull
-	if !o.Continuous || !unanswered && !changed {
+	if !o.needsReport(found, delay != w.delay) {
 		return nil
 	}
 
@@ -85,6 +77,18 @@ func (j *Job) checkFiles(ctx context.Context, o observation) error {
 		w.delay = delay
 	}
 	return err
+}
+
+// needsReport reports whether the server has asked for the findings, or does not know them yet.
+func (o observation) needsReport(found findings, delayChanged bool) bool {
+	lost := found.newest == ""
+	if !lost && o.newest.Index(found.newest) < 0 {
+		return false // the job of another node has written a newer file, which this one cannot see
+	}
+
+	unanswered := o.newest.Asked != o.newest.Answered
+	fullChanged := found.missingFull != nil && *found.missingFull != o.MissingFull
+	return o.Continuous && (unanswered || lost != o.FileMissing() || fullChanged || delayChanged)
 }
 
 func (j *Job) reportFiles(ctx context.Context, in *operator.ReportContinuousBackupsInput) error {

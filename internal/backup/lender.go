@@ -29,8 +29,8 @@ type lender struct {
 
 // find returns the cluster backups that the newest full backup at a destination has now. After any
 // error, there are none, so the continuous backup is merely larger.
-func (l *lender) find(ctx context.Context, storage *Storage, to string, root *rootkey.Ring) []string {
-	path, now, err := l.locate(ctx, storage, to)
+func (l *lender) find(ctx context.Context, store fileStore, to string) []string {
+	path, now, err := l.locate(ctx, store, to)
 	if err != nil {
 		return nil
 	}
@@ -38,13 +38,9 @@ func (l *lender) find(ctx context.Context, storage *Storage, to string, root *ro
 		return l.backups
 	}
 
-	// A backup with --check has read its file back. That counts if the file has just appeared.
-	isNew := l.path != "" && path != l.path
-	checked := isNew && path == l.last.File.Path && now.size == l.last.File.Size && l.last.Checked
-
-	rec, err := storage.readRecord(ctx, path, root)
-	if err == nil && len(rec.ClusterBackups) > 0 && !checked {
-		err = storage.authenticateKeys(ctx, path, root)
+	rec, err := store.record(ctx, path)
+	if err == nil && len(rec.ClusterBackups) > 0 && !l.wasJustChecked(path, now) {
+		err = store.authenticate(ctx, path)
 	}
 	if err != nil && !errors.Is(err, backupfile.ErrDamaged) {
 		return nil // the cause may be temporary
@@ -59,15 +55,22 @@ func (l *lender) find(ctx context.Context, storage *Storage, to string, root *ro
 	return l.backups
 }
 
+// wasJustChecked reports whether a backup with --check has read a file back. That counts only if the
+// file has appeared since the job last looked.
+func (l *lender) wasJustChecked(path string, now stamp) bool {
+	isNew := l.path != "" && path != l.path
+	return isNew && l.last.Checked && path == l.last.File.Path && now.size == l.last.File.Size
+}
+
 // locate relies on names only if the last full backup went elsewhere, or is gone.
-func (l *lender) locate(ctx context.Context, storage *Storage, to string) (string, stamp, error) {
+func (l *lender) locate(ctx context.Context, store fileStore, to string) (string, stamp, error) {
 	if path := l.last.File.Path; path != "" && parent(path) == to {
-		if now, err := storage.stat(ctx, path); err == nil {
+		if now, err := store.stat(ctx, path); err == nil {
 			return path, now, nil
 		}
 	}
 
-	paths, err := storage.List(ctx, to)
+	paths, err := store.List(ctx, to)
 	own, _ := parseName(l.last.File.Path)
 	path := Latest(slices.DeleteFunc(paths, func(path string) bool {
 		series, _ := parseName(path)
@@ -77,7 +80,7 @@ func (l *lender) locate(ctx context.Context, storage *Storage, to string) (strin
 		return "", stamp{}, cmp.Or(err, ErrNoBackups)
 	}
 
-	now, err := storage.stat(ctx, path)
+	now, err := store.stat(ctx, path)
 	return path, now, err
 }
 

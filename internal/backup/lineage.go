@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -42,6 +43,15 @@ const runLength = 10
 
 // String returns the file's record.ID.
 func (s sequence) String() string { return fmt.Sprintf("%s-%d", s.run, s.number) }
+
+// next returns the sequence of the following backup. runs are those in the database. If that was
+// rolled back, it must not claim the files of its lost state as ancestors, so a new run begins.
+func (s sequence) next(runs map[string]int64) sequence {
+	if s.run == "" || runs[s.run] != s.number {
+		return sequence{run: rand.Text()[:runLength], number: 1}
+	}
+	return sequence{run: s.run, number: s.number + 1}
+}
 
 // parseSequence returns false for the ID of a full backup.
 func parseSequence(id string) (sequence, bool) {

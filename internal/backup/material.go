@@ -14,23 +14,25 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// materialSet has a fingerprint of each piece of key material in a file.
-type materialSet map[[16]byte]bool
+// materialID is the fingerprint of a piece of key material.
+type materialID [16]byte
+
+// materialSet has the key material in a file.
+type materialSet map[materialID]bool
 
 func (m materialSet) add(names ...string) {
 	sum := sha256.Sum256([]byte(strings.Join(names, " ")))
-	m[[16]byte(sum[:16])] = true
+	m[materialID(sum[:16])] = true
 }
 
-// without returns the members that other lacks.
-func (m materialSet) without(other materialSet) materialSet {
-	rest := make(materialSet)
-	for id := range m {
-		if !other[id] {
-			rest[id] = true
+// contains reports whether m has all members of other.
+func (m materialSet) contains(other materialSet) bool {
+	for id := range other {
+		if !m[id] {
+			return false
 		}
 	}
-	return rest
+	return true
 }
 
 // listMaterial saves retention a download of a new continuous backup. failure is that of writing it.

@@ -108,22 +108,33 @@ func (o ownFiles) removeOld(ctx context.Context, dir, series string, made record
 			files = append(files, f)
 		}
 	}
+	for _, f := range surplus(files, keep) {
+		failed := o.storage.remove(ctx, f.path)
+		if failed != nil && bucket.IsURL(dir) { // the others would fail in the same way
+			return removed, failed
+		}
+		if err = errors.Join(err, failed); failed == nil {
+			removed = append(removed, f.id)
+		}
+	}
+	return removed, err
+}
+
+// surplus returns the full backups that --keep removes, newest first. It takes the files before a new
+// complete one, which counts as the first to keep.
+func surplus(files []ownFile, keep int) (outdated []ownFile) {
+	files = slices.Clone(files)
 	slices.SortStableFunc(files, func(a, b ownFile) int { return cmp.Compare(a.position, b.position) })
+
 	kept := 1
 	for _, f := range slices.Backward(files) {
 		if kept == keep {
-			failed := o.storage.remove(ctx, f.path)
-			if failed != nil && bucket.IsURL(dir) { // the others would fail in the same way
-				return removed, failed
-			}
-			if err = errors.Join(err, failed); failed == nil {
-				removed = append(removed, f.id)
-			}
+			outdated = append(outdated, f)
 		} else if f.complete {
 			kept++
 		}
 	}
-	return removed, err
+	return outdated
 }
 
 func isLink(path string) bool {

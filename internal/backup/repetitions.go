@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"time"
 )
@@ -23,53 +21,43 @@ type repetition struct {
 	made time.Time
 }
 
-func (r repetition) exists(ctx context.Context, storage *Storage) bool {
-	found, err := storage.stat(ctx, r.path)
+func (r repetition) exists(ctx context.Context, store fileStore) bool {
+	found, err := store.stat(ctx, r.path)
 	return err == nil && found.size == r.size
 }
 
-// add takes each new file, and removes those that it makes redundant.
-func (r *repetitions) add(ctx context.Context, storage *Storage, w Written, failed *FailedCheck) error {
-	file := repetition{path: w.Path, size: w.size, made: time.Now()}
-	faults := w.Faults
-	if failed != nil {
-		file.path = failed.Path
-		faults = failed.Findings
-	}
-
-	problems := describeProblems(w.Gaps, faults, w.Omitted)
-	slices.Sort(problems)
-
+// add takes a new file, and removes those that it makes redundant.
+func (r *repetitions) add(ctx context.Context, b newBackup, now time.Time) error {
 	// An incomplete file gets no test restore, but it must be readable to stand in for others.
-	if w.storedMaterial != nil && storage.authenticateKeys(ctx, file.path, w.root) != nil {
+	if b.storedMaterial != nil && b.store.authenticate(ctx, b.path) != nil {
 		return nil
 	}
 
 	switch {
-	case w.storedMaterial == nil || r.material == nil || !slices.Equal(problems, r.problems):
+	case b.storedMaterial == nil || r.material == nil || !slices.Equal(b.problems, r.problems):
 		r.files = nil
-	case len(r.material.without(w.storedMaterial)) == 0:
-	case r.files[0].exists(ctx, storage):
+	case b.storedMaterial.contains(r.material):
+	case r.files[0].exists(ctx, b.store):
 		r.files = r.files[1:] // it has the last copy of some material, so it stays for good
 	default:
 		r.files = nil
 	}
 
-	r.files = slices.Insert(r.files, 0, file)
-	r.problems = problems
-	r.material = w.storedMaterial
+	r.files = slices.Insert(r.files, 0, repetition{path: b.path, size: b.size, made: b.record.made})
+	r.problems = b.problems
+	r.material = b.storedMaterial
 
-	return r.thin(ctx, storage)
+	return r.thin(ctx, b.store, now)
 }
 
 // thin keeps the same files as retention would.
-func (r *repetitions) thin(ctx context.Context, storage *Storage) error {
+func (r *repetitions) thin(ctx context.Context, store fileStore, now time.Time) error {
 	if len(r.files) <= keptContinuous {
 		return nil
 	}
 
 	for _, file := range r.files[:keptContinuous] {
-		if !file.exists(ctx, storage) {
+		if !file.exists(ctx, store) {
 			return nil // later files will take its place
 		}
 	}
@@ -78,7 +66,7 @@ func (r *repetitions) thin(ctx context.Context, storage *Storage) error {
 	for _, file := range r.files {
 		made = append(made, file.made)
 	}
-	undo := spreadOverTime(made, time.Now())
+	undo := spreadOverTime(made, now, func(int) bool { return true })
 
 	for n := len(r.files) - 1; n >= keptContinuous; n-- {
 		if slices.Contains(undo, n) {
@@ -87,7 +75,7 @@ func (r *repetitions) thin(ctx context.Context, storage *Storage) error {
 
 		path := r.files[n].path
 		r.files = slices.Delete(r.files, n, n+1) // if no deletion ever works, the list must not grow
-		if err := storage.remove(ctx, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := removeIfExists(ctx, store, path); err != nil {
 			return err
 		}
 	}
