@@ -2,9 +2,12 @@ package installation
 
 import (
 	"context"
+	"path"
 	"slices"
 
+	"keyward/internal/diagnosis"
 	"keyward/internal/operator"
+	"keyward/internal/storage/bucket"
 )
 
 const (
@@ -24,6 +27,18 @@ type continuousRuns struct {
 type continuousRun struct {
 	ID      string
 	Highest int64
+}
+
+// hasDestination reports whether a full backup is at the destination of the latest continuous one.
+// On nodes, the same path may be a different directory on each host.
+func (h continuousRuns) hasDestination(file diagnosis.StoredFile, onNodes bool) bool {
+	if len(h.Places) == 0 {
+		return false
+	}
+	job := h.Places[len(h.Places)-1]
+
+	sameHost := !onNodes || bucket.IsURL(file.Path) || file.Machine == job.Machine
+	return sameHost && path.Dir(file.Path) == path.Dir(job.Place)
 }
 
 // ContinuousRuns returns the highest file number that each recent run of the continuous backup job

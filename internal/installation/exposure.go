@@ -25,15 +25,6 @@ const (
 	newestSetting            = "backup exposure/newest"             // NewestBackup
 )
 
-// snapshot is a set of key material. For a pending backup, it is the material that was in no backup
-// when that backup began. In savedSetting, it is all saved material, which is complete up to Time.
-type snapshot struct {
-	ID       string `json:",omitempty"`
-	Time     time.Time
-	Material materialSet
-	Version  version `json:",omitzero"` // of the installation when a pending backup began
-}
-
 // materialSet is a sorted list of material IDs. It is stored with eight bytes per member.
 type materialSet []sqlstore.Fingerprint
 

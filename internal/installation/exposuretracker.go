@@ -3,7 +3,6 @@ package installation
 import (
 	"context"
 	"errors"
-	"path"
 	"slices"
 	"strconv"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
-	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -158,14 +156,7 @@ func (t *ExposureTracker) counts(ctx context.Context, b operator.BackupRef, file
 	}
 
 	runs, _, err := readRebuildable[continuousRuns](ctx, t.Installation, runsSetting)
-	if err != nil || len(runs.Places) == 0 {
-		return false, err
-	}
-	job := runs.Places[len(runs.Places)-1]
-
-	// On nodes, the same path may be a different directory on each host.
-	sameHost := t.Node == nil || bucket.IsURL(file.Path) || file.Machine == job.Machine
-	return sameHost && path.Dir(file.Path) == path.Dir(job.Place), nil
+	return err == nil && runs.hasDestination(file, t.Node != nil), err
 }
 
 func (t *ExposureTracker) markSaved(ctx context.Context, backup snapshot, file diagnosis.StoredFile) error {
@@ -207,18 +198,7 @@ func (t *ExposureTracker) merge(
 		return err
 	}
 
-	// A backup also completes if a cluster is down, but then lacks that cluster's newest keys.
-	inClusterBackups := newMaterialSet(hsmMaterial(manifests), nil)
-	missed := newMaterialSet(inHSMs, func(m sqlstore.KeyMaterial) bool {
-		return backup.Material.has(m) && inClusterBackups.lacks(m)
-	})
-	if len(missed) == 0 && (backup.Time.After(saved.Time) || saved.Time.After(t.now())) {
-		saved.Time = backup.Time
-	}
-
-	saved.Material = newMaterialSet(current, func(m sqlstore.KeyMaterial) bool {
-		return saved.Material.has(m) || backup.Material.has(m) && missed.lacks(m)
-	})
+	saved.add(backup, current, backup.missed(inHSMs, hsmMaterial(manifests)), t.now())
 	return nil
 }
 
@@ -233,35 +213,14 @@ func (t *ExposureTracker) currentMaterial(ctx context.Context) ([]sqlstore.KeyMa
 	return inDatabase, manifests, err
 }
 
-// count updates e.Keys and e.Since. Material without an exact date counts from its first sighting.
+// count updates e.Keys and e.Since.
 func (t *ExposureTracker) count(ctx context.Context, e *diagnosis.Exposure, current []sqlstore.KeyMaterial) error {
 	saved, err := t.savedMaterial(ctx)
 	if err != nil {
 		return err
 	}
 
-	now := t.now().UTC()
-	if e.Since.IsZero() || e.Since.After(now) {
-		e.Since = now
-	}
-
-	unsaved := make(map[sqlstore.Fingerprint]bool)
-	for _, m := range current {
-		if saved.Material.has(m) {
-			continue
-		}
-		unsaved[m.Key] = true
-		if m.Exact && m.Added.Before(e.Since) {
-			e.Since = m.Added
-		}
-	}
-
-	e.Keys = len(unsaved)
-	if e.Keys == 0 {
-		e.Since = time.Time{}
-	} else if saved.Time.After(e.Since) && !saved.Time.After(now) {
-		e.Since = saved.Time
-	}
+	e.Keys, e.Since = saved.unsaved(current, e.Since, t.now().UTC())
 	return nil
 }
 
