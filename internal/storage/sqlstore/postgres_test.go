@@ -16,6 +16,16 @@ func TestMain(m *testing.M) { postgrestest.Main(m) }
 
 func TestEveryColumnOfPostgreSQLIsProved(t *testing.T) {
 	t.Parallel()
+	startProvingInPostgreSQL(t).editEachColumn(`SELECT table_name || '.' || column_name FROM information_schema.columns WHERE table_schema = current_schema()`)
+}
+
+func TestEveryTableOfPostgreSQLIsWatched(t *testing.T) {
+	t.Parallel()
+	startProvingInPostgreSQL(t).emptyEachTable(`SELECT tablename FROM pg_tables WHERE schemaname = current_schema()`)
+}
+
+// startProvingInPostgreSQL drops the constraints, so that any row can be edited.
+func startProvingInPostgreSQL(t *testing.T) *proving {
 	url := postgrestest.Database(t, "")
 	node := must.Get(postgres.Join(t.Context(), url, postgres.NodeOptions{Log: slog.New(slog.DiscardHandler)}))
 	t.Cleanup(func() { must.Do(t, node.Close()) })
@@ -25,5 +35,5 @@ func TestEveryColumnOfPostgreSQLIsProved(t *testing.T) {
 		p.exec(drop)
 	}
 	p.exec(`ALTER TABLE iam_entity DISABLE TRIGGER USER`)
-	p.editEachColumn(`SELECT table_name || '.' || column_name FROM information_schema.columns WHERE table_schema = current_schema()`)
+	return p
 }
