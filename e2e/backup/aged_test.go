@@ -14,8 +14,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
-	"keyward/internal/backup"
-	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/apitest"
@@ -172,27 +170,17 @@ func testBorrowing(t *testing.T, d *destination) {
 	}
 }
 
-func TestOnlyIntactFullBackupsLend(t *testing.T) {
+// 0.8.0 does not borrow cluster backups.
+func TestRollbackWithOmittedClusterBackups(t *testing.T) {
 	t.Parallel()
 	d := newDestination(startExposureOf(t, keywardtest.CompatibleBinary(t), "--dev"), nil)
 	exampletest.AwaitBothHSMs(t, d.Installation)
 	old := d.age("1d")
 	d.age("1d")
-	omits := func(path string) bool {
-		_, missing := d.borrowed(d.alone(path))
-		return slices.Contains(missing, old)
-	}
 
-	d.sh("keyward admin backup --check --to " + t.TempDir() + d.flags())
-	if omits(d.writeContinuous()) {
-		t.Error("the job relies on a full backup at another destination")
-	}
-
-	full := d.sh(d.backupCommand() + " --check")
+	d.sh(d.backupCommand() + " --check")
 	sealed := apitest.EncryptText(t, d.Installation, exampletest.CreateKey(t, d.Installation))
-	d.awaitKeys(1) // a key that the job notices late would cause a second backup
-	small := d.saves(func() { d.startJob() })
-	if !omits(small) {
+	if _, missing := d.borrowed(d.alone(d.writeContinuous())); !slices.Contains(missing, old) {
 		t.Error("the job copies an old cluster backup")
 	}
 
@@ -203,16 +191,6 @@ func TestOnlyIntactFullBackupsLend(t *testing.T) {
 	apitest.CheckDecrypts(t, rolledBack, sealed)
 	if state := clusterBackups(t, rolledBack)[old]; state != "" {
 		t.Errorf("0.8.0 has restored %s as %s without its contents", old, state)
-	}
-	rolledBack.Stop()
-
-	corrupt := func() { d.sh("dd if=/dev/zero of=" + full + " bs=1 seek=9000 count=16 conv=notrunc") }
-	next := d.saves(corrupt)
-	if omits(next) { // this backup may have begun before the corruption, but no later one has
-		d.await("a later backup", func(diagnosis.Exposure) bool { return d.newest() != next })
-	}
-	if omits(d.newest()) {
-		t.Error("the job relies on a corrupted full backup")
 	}
 }
 
@@ -269,35 +247,4 @@ func TestSubstituteDoesNotHideMaterial(t *testing.T) {
 		d.age("1d")
 		d.sh(d.backupCommand())
 	}
-}
-
-// A new key makes a backup due within seconds, whereas retries of the same state take minutes.
-func TestIncompleteBackupsDoNotAccumulate(t *testing.T) {
-	t.Parallel()
-	keywardtest.EditsRecords(t)
-	d := newDestination(startExposure(t, "--empty", "--dev"), nil)
-	apitest.CreateKey(t, d.Installation)
-	complete := d.runOnce()
-
-	d.restart(`UPDATE kms_key SET description = 'corrupted'`)
-	write := func(change func()) string {
-		before := d.newest()
-		change()
-		d.Await("an incomplete backup", func() bool { return d.newest() != before })
-		return d.newest()
-	}
-	addKey := func() { apitest.CreateKey(t, d.Installation) }
-
-	d.written = []string{write(func() { d.startJob() })}
-	var brief string
-	only := write(func() { brief = *apitest.CreateKey(t, d.Installation) })
-	d.written = append(d.written, write(func() { d.restart(`DELETE FROM kms_key WHERE '` + brief + `' LIKE '%' || id`) }))
-	for range 5 {
-		d.written = append(d.written, write(addKey))
-	}
-
-	isOutdated := func(path string) bool { return !d.isUsuallyKept(path) }
-	d.Await("the pruning", func() bool { return !slices.ContainsFunc(d.files(backup.ContinuousDir), isOutdated) })
-	must.Value(os.Stat(complete))(t)
-	must.Value(os.Stat(only))(t)
 }

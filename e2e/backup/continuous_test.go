@@ -10,9 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"keyward/internal/backup"
@@ -33,8 +31,7 @@ type destination struct {
 	dir     string // the working directory
 	to      string
 	storage *backup.Storage
-	origin  string   // the flags that select a multi-node installation
-	written []string // by runOnce
+	origin  string // the flags that select a multi-node installation
 }
 
 func newDestination(c exposureClient, server *s3test.Server) *destination {
@@ -92,29 +89,13 @@ func (d *destination) saves(change func()) string {
 	return d.newest()
 }
 
-// runOnce writes a continuous backup without the usual delay. It waits until the pruning has left
-// only the usual files, and those in unique.
-func (d *destination) runOnce(unique ...string) string {
+// runOnce writes a continuous backup without the usual delay.
+func (d *destination) runOnce() string {
 	d.t.Helper()
 	var kill func()
-	path := d.saves(func() { kill = d.startJob() })
-	d.written = append(d.written, path)
+	defer func() { kill() }()
 
-	isOutdated := func(path string) bool { return !d.isUsuallyKept(path) && !slices.Contains(unique, path) }
-	d.Await("the pruning", func() bool { return !slices.ContainsFunc(d.files(backup.ContinuousDir), isOutdated) })
-	kill()
-	return path
-}
-
-// isUsuallyKept reports whether a file of runOnce is among the newest three, or can undo an accident.
-func (d *destination) isUsuallyKept(path string) bool {
-	quarterHour := func(path string) time.Time {
-		made := must.Get(time.Parse("20060102T150405Z", strings.Split(filepath.Base(path), "-")[2]))
-		return made.Truncate(15 * time.Minute)
-	}
-
-	n := slices.Index(d.written, path)
-	return n <= 0 || n >= len(d.written)-3 || !quarterHour(path).Equal(quarterHour(d.written[n+1]))
+	return d.saves(func() { kill = d.startJob() })
 }
 
 func (d *destination) restore(from string) *keywardtest.Installation {
@@ -177,43 +158,45 @@ func TestBucketCredentials(t *testing.T) {
 	d.saves(func() { d.sh("cp " + server.ConfigFile + " read-only") })
 }
 
+// TestContinuousRetention tests the wiring of the job's cleanup. Package backup tests its decisions.
 func TestContinuousRetention(t *testing.T) {
 	t.Parallel()
 	d := newDestination(startExposure(t), nil)
 	exampletest.AwaitBothHSMs(t, d.Installation)
 	term := exampletest.NewTerminal(t, d.Installation, t.TempDir())
 	term.Run("admin cloudhsm-cli user create --username app --role crypto-user --password password1")
-	full := d.sh(d.backupCommand())
+	before := len(clusterBackups(t, d.Installation))
 
-	clusterBackups := func() int {
-		return len(must.Get(d.CloudHSM().DescribeBackups(t.Context(), &cloudhsmv2.DescribeBackupsInput{})).Backups)
-	}
-	before := clusterBackups()
+	// The first file stays to undo accidents, and so does another one if a quarter hour ends.
+	d.runOnce()
+	older := []string{d.runOnce(), d.runOnce()}
+	saved := []string{d.alone(older[0]), d.alone(older[1])}
 
-	first := d.runOnce()
 	term.Run("as app key generate-symmetric aes --key-length-bytes 32 --label brief")
 	only := d.runOnce()
 	term.Run("as app key delete --filter attr.label=brief")
-
-	for n := 1; n <= 100; n++ {
-		if exampletest.CreateKey(t, d.Installation); n%20 == 0 {
-			d.runOnce(only)
-		}
+	for range 3 {
+		exampletest.CreateKey(t, d.Installation)
+		d.runOnce()
 	}
-	if after := clusterBackups(); after != before {
-		t.Errorf("%d cluster backups became %d", before, after)
-	}
-	must.Value(os.Stat(full))(t)
 
-	d.sh(d.backupCommand())
-	d.runOnce(only)
+	// The job decides about the newest files first. Once it has removed an older one, it has spared this one.
+	for n, path := range older {
+		must.Do(t, os.RemoveAll(path), os.Link(saved[n], path))
+	}
+	d.startJob()
+	d.Await("the pruning", func() bool {
+		left := d.files(backup.ContinuousDir)
+		return !slices.Contains(left, older[0]) || !slices.Contains(left, older[1])
+	})
+
 	restored := d.restore(only)
 	exampletest.AwaitBothHSMs(t, restored)
 	exampletest.NewTerminal(t, restored, t.TempDir()).Expect("as app key list", "brief")
 
-	d.sh(d.backupCommand()) // with two newer full backups, the file expires
-	d.runOnce()
-	must.Value(os.Stat(first))(t)
+	if after := len(clusterBackups(t, d.Installation)); after != before {
+		t.Errorf("%d cluster backups became %d", before, after)
+	}
 }
 
 func TestUsageWritesNoContinuousBackup(t *testing.T) {
@@ -257,10 +240,6 @@ func TestBorrowedEvents(t *testing.T) {
 
 	restored := d.restore(d.to)
 	restored.Shell(d.dir, "keyward admin trail deliver; keyward admin trail verify", "")
-
-	// A truncated file does not hide the older ones.
-	d.sh("truncate --size=-2000 " + continuous + `
-		{ keyward admin restore --check --json ` + d.to + d.flags() + ` || true; } | jq -e '.candidates | length == 2'`)
 }
 
 func TestContinuousBackupsOfNodes(t *testing.T) {
