@@ -7,7 +7,7 @@ SHELL = bash
 export GOFLAGS += -trimpath
 
 .PHONY: build library help static test check race site suite long-tests exhaustive lint newest-sdk replacements bench faults ci release
-.PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test
+.PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test mutations
 
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
 	CGO_ENABLED=0 go build -o dist/ ./cmd/keyward ./cmd/keyward-device
@@ -50,6 +50,10 @@ suite: ## the long tests of one suite of .ci/suites.txt, as in NAME=core; instal
 
 long-tests: ## the core and all suites
 	$(MAKE) suite NAME=all
+
+ONLY =
+mutations: ## check that tests detect the broken rules in .ci/mutations; ONLY selects subjects or mutations
+	.ci/gate mutations $(ONLY)
 
 exhaustive: export PATH := $(CURDIR)/dist/conda/bin:$(PATH):/usr/sbin
 exhaustive: export CGO_ENABLED = 0

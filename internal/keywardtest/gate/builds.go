@@ -52,6 +52,8 @@ var raceFlags = []string{
 type runner struct {
 	self      string // this program
 	temporary string // a directory, in memory if possible
+
+	env []string // additional environment variables for go
 }
 
 func newRunner() (r runner, err error) {
@@ -107,7 +109,7 @@ func (r runner) goCommand(buildName, root, verb string, args ...string) *exec.Cm
 	if !b.onDisk {
 		command.Env = append(command.Env, "TMPDIR="+r.temporary)
 	}
-	command.Env = append(command.Env, b.env...)
+	command.Env = slices.Concat(command.Env, b.env, r.env)
 	return command
 }
 

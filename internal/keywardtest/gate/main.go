@@ -15,6 +15,8 @@ const usage = `usage:
   gate repeat BUILD PACKAGE [TEST...]
                                   run tests of one package, with nothing beside them
   gate race                       run the quick tests of the core's race packages with the race detector
+  gate mutations [SUBJECT[/NAME]...]
+                                  check that the tests detect the mutations in .ci/mutations
   gate list                       print the names of the suites
   gate report                     report on the output of go test -json, which is on standard input
   gate measure PROGRAM ARG...     run a test program, and print its processor time for the report`
@@ -47,6 +49,8 @@ func execute(args []string) error {
 		return nil
 	case command == "race":
 		return runQuickRace(t)
+	case command == "mutations":
+		return runMutations(os.Stdout, t, args)
 	case command == "repeat" && len(args) >= 2:
 		if _, ok := builds[args[0]]; !ok {
 			return fmt.Errorf("there is no build %q; %s describes them", args[0], tableFile)

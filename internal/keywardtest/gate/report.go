@@ -53,10 +53,7 @@ func (p *report) printResult(r *result) {
 	verdict := "ok"
 	if !r.ok {
 		verdict = "FAIL"
-		for _, t := range slices.Concat(r.ended("fail"), r.ended("")) { // the latter were interrupted by a panic or by Go's timeout
-			p.printf("%s", strings.Join(t.output, ""))
-		}
-		p.printf("%s", strings.Join(r.output, ""))
+		p.printf("%s", r.failureOutput())
 	}
 	p.printf("%-4s %5.0f s %5.0f s %7.0f s  %-12s %s\n", verdict, time.Since(p.began).Seconds(), r.wall.Seconds(), r.processor.Seconds(), r.suite, r.job)
 }

@@ -116,6 +116,16 @@ func (r *result) ended(end string) []*testResult {
 	return slices.DeleteFunc(slices.Clone(r.ran), func(t *testResult) bool { return t.end != end })
 }
 
+// failureOutput returns the output of the tests that failed or were interrupted by a panic or by
+// Go's timeout, followed by the output of the package.
+func (r *result) failureOutput() string {
+	var lines []string
+	for _, t := range slices.Concat(r.ended("fail"), r.ended("")) {
+		lines = append(lines, t.output...)
+	}
+	return strings.Join(append(lines, r.output...), "")
+}
+
 // hasFailedSubtest reports whether a test's failure may only be that of a subtest.
 func (r *result) hasFailedSubtest(t *testResult) bool {
 	return slices.ContainsFunc(r.ended("fail"), func(sub *testResult) bool { return strings.HasPrefix(sub.name, t.name+"/") })

@@ -22,10 +22,7 @@ func TestIt(t *testing.T) { %s }`
 
 // TestRuns lets the program run the real go test.
 func TestRuns(t *testing.T) {
-	gate := filepath.Join(t.TempDir(), "gate")
-	if out, err := exec.Command("go", "build", "-o", gate, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	gate := buildGate(t)
 	for _, test := range []struct {
 		name, body, rows string
 		quick, passes    bool
@@ -95,6 +92,23 @@ func TestRuns(t *testing.T) {
 			}
 		})
 	}
+}
+
+func buildGate(t *testing.T) string {
+	t.Helper()
+	gate := filepath.Join(t.TempDir(), "gate")
+	if out, err := exec.Command("go", "build", "-o", gate, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return gate
+}
+
+// runGate runs the program in the repository dir, and returns its output.
+func runGate(gate, dir string, args ...string) (string, error) {
+	command := exec.Command(gate, args...)
+	command.Dir = dir
+	out, err := command.CombinedOutput()
+	return string(out), err
 }
 
 func write(t *testing.T, path, text string) {
