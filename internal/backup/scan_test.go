@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,6 +16,12 @@ import (
 func TestWhichFileADirectoryRestores(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
+
+	// This makes the keys' section long enough to be corrupted far behind its header.
+	padding := make([]byte, 2<<20)
+	_, _ = rand.Read(padding) // it never fails
+	writeFile(t, s.path(filepath.Join(savedDirs[0], "padding")), string(padding))
+
 	first := s.backUp()
 	job := s.newJob()
 	older := job.save()
@@ -28,7 +35,7 @@ func TestWhichFileADirectoryRestores(t *testing.T) {
 	}{
 		"all files":             {want: newest, change: func(func(string) string) {}},
 		"without the newest":    {want: second, change: func(at func(string) string) { must.Do(t, os.Remove(at(newest))) }},
-		"the newest is damaged": {change: func(at func(string) string) { flipByte(t, at(newest), 3000) }},
+		"the newest is damaged": {change: func(at func(string) string) { flipByte(t, at(newest), len(padding)) }},
 		"an old one is damaged": {want: newest, change: func(at func(string) string) {
 			writeFile(t, at(older), "")
 			writeFile(t, at(first), "")
