@@ -55,6 +55,10 @@ func checkContinuous(t *testing.T, dir string) {
 		i := keywardtest.Start(t, keywardtest.Options{Data: data})
 		i.AwaitHSMs()
 		saved.checkCalls(t, i)
+
+		if saved.Restore.Backup != "" { // from 0.9.0 on, only the full backup has its contents
+			saved.Restore.check(t, i)
+		}
 	})
 }
 
