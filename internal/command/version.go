@@ -6,7 +6,7 @@ import (
 )
 
 // Release is the version that this source is, or will be, released as. CHANGELOG.md has it in its first heading.
-const Release = "0.9.0"
+const Release = "0.10.0"
 
 // builtAs and builtFrom are the version and the commit of a program that tools/release has linked.
 var builtAs, builtFrom string

@@ -158,6 +158,12 @@ func TestOrderOfVersions(t *testing.T) {
 	shallow := t.TempDir()
 	r.git("clone", "--depth=1", "file://"+r.dir, shallow)
 	r.succeeds("keyward 0.6.0-dev.0.g", "-source", shallow)
+
+	r.setRelease("0.9.0", "2026-01-01")
+	r.git("tag", "v0.9.0")
+	next("is a release.")
+	r.setRelease("0.10.0", "not released yet")
+	next("keyward 0.10.0-dev.14.g")
 }
 
 func TestMissingLicenses(t *testing.T) {
