@@ -5,6 +5,9 @@ go 1.26.8
 // raft-wal needs one function of etcd 3.3. See docs/development/dependencies.md.
 replace github.com/coreos/etcd => ./third_party/etcd
 
+// This version drops object versions from listings; see docs/development/dependencies.md.
+exclude github.com/aws/aws-sdk-go-v2/service/s3 v1.119.0
+
 require (
 	filippo.io/bigmod v0.1.0
 	filippo.io/mldsa v1.0.0

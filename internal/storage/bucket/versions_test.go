@@ -30,6 +30,8 @@ func listVersions(t *testing.T, first, second string) ([]Version, error) {
 	}).Versions(t.Context())
 }
 
+// The second page interleaves versions and delete markers, as S3 does. With version 1.119.0 of the
+// SDK's S3 module, the versions before the marker are lost.
 func TestVersionsOverTime(t *testing.T) {
 	versions := must.Value(listVersions(t,
 		entry("DeleteMarker", "a", "-", 5, true)+entry("Version", "a", "a2", 3, false)+morePages,
