@@ -53,11 +53,12 @@ func TestRollback(t *testing.T) {
 	h := newHostOfLastRelease(t, network, resolveToSelf)
 	h.sh(scriptedSetup + keyFunctions + createOldKeys)
 
-	// The last release rejects AWS_DEFAULT_REGION, so setup must not store that name.
+	// Version 0.8.0 rejects AWS_DEFAULT_REGION, so setup must not store that name.
 	config := must.Get(os.ReadFile(s3test.StartIn(t, network.server).ConfigFile))
 	h.feed(config, "umask 077; tee s3.env >new.env; echo AWS_DEFAULT_REGION=us-east-1 >>new.env")
 	h.sh(upgradePackage + `echo 443 >port; echo 'listen: 0.0.0.0:443' >port.yaml
 		keyward setup --yes --config port.yaml --backup-to s3://backups/keyward --s3-config new.env
+		test "$(grep -c ^AWS_DEFAULT_REGION /etc/keyward/backup-s3)" = 0
 		keyward admin rotate-root-key`)
 	h.sh(keyFunctions + changeKeys)
 
