@@ -55,9 +55,24 @@ func (i *core) fromOwnPage(r *sigv4.Request) bool {
 	}
 
 	// A proxy in front of keyward may have approved the preflight.
-	origin, err := url.Parse(r.Header.Get("Origin"))
-	if err != nil || origin.Host == "" { // a referrer policy can hide the origin
-		return r.Header.Get("Sec-Fetch-Site") != "cross-site"
+	if origin := hostOfURL(r.Header.Get("Origin")); origin != "" {
+		return strings.EqualFold(origin, r.Host) || i.common.isOwnHost(origin)
 	}
-	return strings.EqualFold(origin.Host, r.Host) || i.common.isOwnHost(origin.Host)
+
+	// Browser tests run Chromium with --disable-web-security, which omits Origin. Their requests
+	// from localhost to 127.0.0.1 are cross-site. A page can hide its Referer, but cannot forge it.
+	if r.Header["Origin"] == nil && i.common.isOwnHost(hostOfURL(r.Header.Get("Referer"))) {
+		return true
+	}
+
+	return r.Header.Get("Sec-Fetch-Site") != "cross-site" // a referrer policy can hide the origin
+}
+
+// hostOfURL returns the host and port of an absolute URL, or "" for any other text, such as "null".
+func hostOfURL(text string) string {
+	u, err := url.Parse(text)
+	if err != nil {
+		return ""
+	}
+	return u.Host
 }
