@@ -21,6 +21,7 @@ var packaged = strings.Fields(`
 	etc/default/keyward
 	etc/default/keyward-backup
 	etc/logrotate.d/keyward
+	etc/needrestart/conf.d/keyward.conf
 	usr/bin/keyward
 	usr/bin/keyward-device
 	usr/lib/keyward/libkeyward-pkcs11.so

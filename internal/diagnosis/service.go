@@ -83,7 +83,8 @@ const CheckUpgrade = "upgrade"
 // UnfinishedUpgrade describes a service that the package has not restarted.
 func UnfinishedUpgrade(service string) Check {
 	return atRisk(CheckUpgrade, "The upgrade is not finished: "+service+" still runs the previous version.", Step{
-		Purpose: "Finish the upgrade. If " + service + " would still not start, this shows why and leaves it running.",
+		Purpose: "Finish the upgrade, which stalls the host's other updates. If " + service +
+			" would still not start, this shows why and leaves it running.",
 		Command: "dpkg --configure keyward",
 	})
 }

@@ -24,7 +24,7 @@ func (r *release) debianPackage(b binary) (artefact, error) {
 	}
 	control, err := r.tarGz([]file{
 		{name: "control", mode: 0o644, data: r.debianControl(b, content)},
-		{name: "conffiles", mode: 0o644, data: []byte("/etc/default/keyward\n/etc/default/keyward-backup\n/etc/logrotate.d/keyward\n")},
+		{name: "conffiles", mode: 0o644, data: conffiles(content)},
 		{name: "md5sums", mode: 0o644, data: checksums(content)},
 		{name: "postinst", mode: 0o755, data: embedded("postinst")},
 		{name: "prerm", mode: 0o755, data: embedded("prerm")},
@@ -70,6 +70,7 @@ func (r *release) debianContent(b binary) ([]file, error) {
 		{name: "etc/default/keyward", mode: 0o644, data: embedded("default")},
 		{name: "etc/default/keyward-backup", mode: 0o644, data: embedded("default-backup")},
 		{name: "etc/logrotate.d/keyward", mode: 0o644, data: embedded("logrotate")},
+		{name: "etc/needrestart/conf.d/keyward.conf", mode: 0o644, data: embedded("needrestart.conf")},
 		{name: "usr/share/man/man1/keyward.1.gz", mode: 0o644, data: manual},
 		{name: "usr/share/bash-completion/completions/keyward", mode: 0o644, data: r.completions["bash"]},
 		{name: "usr/share/zsh/vendor-completions/_keyward", mode: 0o644, data: r.completions["zsh"]},
@@ -120,6 +121,17 @@ Description: key management service that is compatible with AWS KMS
 func (r *release) debianChanges() []byte {
 	return fmt.Appendf(nil, "keyward (%s) unstable; urgency=medium\n\n  * CHANGELOG.md lists the changes.\n\n -- %s  %s\n",
 		r.debianVersion(), r.author, r.made.Format(time.RFC1123Z))
+}
+
+// conffiles lists the files in /etc, whose local changes dpkg must preserve.
+func conffiles(content []file) []byte {
+	var list bytes.Buffer
+	for _, f := range content {
+		if strings.HasPrefix(f.name, "etc/") {
+			fmt.Fprintf(&list, "/%s\n", f.name)
+		}
+	}
+	return list.Bytes()
 }
 
 func checksums(content []file) []byte {
