@@ -136,11 +136,11 @@ func TestIncompleteBackupsDoNotAccumulate(t *testing.T) {
 		return job.written[len(job.written)-1]
 	}
 
+	write() // the first one stays to undo accidents
 	brief := s.createKey()
 	only := write()
 	s.edit(`DELETE FROM kms_key WHERE id = ?`, brief.id)
 
-	write()
 	repeated := write()
 	for range keptContinuous {
 		write()

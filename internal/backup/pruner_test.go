@@ -108,6 +108,14 @@ func TestPruningKeepsTheLastCopy(t *testing.T) {
 			s.fail("download", path, bucket.ErrArchived)
 			return path
 		}},
+		"there are too many files to examine": {stays: true, write: func(s *scenario) string {
+			path := s.save("ab")
+			for n := range 2 * maxExamined {
+				s.save(string(rune('A' + n)))
+			}
+			s.restart()
+			return path
+		}},
 
 		"the newest full backup has it": {write: func(s *scenario) string {
 			s.saveFull("ab")
@@ -207,10 +215,9 @@ func TestJobsDoNotRemoveFilesInFavourOfEachOther(t *testing.T) {
 	other.begin()
 	first, second := s.finish(), other.finish()
 
-	// Each job decides before the other one has removed anything.
-	s.before = func(request, _ string) error {
-		if request == "remove" {
-			s.before = nil
+	// The other job decides just before this one removes its file.
+	s.before = func(request, path string) error {
+		if request == "remove" && path == second.path {
 			return other.clean(t.Context(), second, s.now)
 		}
 		return nil
