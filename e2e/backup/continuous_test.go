@@ -89,13 +89,25 @@ func (d *destination) saves(change func()) string {
 	return d.newest()
 }
 
-// runOnce writes a continuous backup without the usual delay.
+// runOnce writes a continuous backup without the usual delay. It ends the job only after the server
+// has recorded the file.
 func (d *destination) runOnce() string {
 	d.t.Helper()
-	var kill func()
-	defer func() { kill() }()
+	before := d.recorded()
+	defer d.startJob()()
 
-	return d.saves(func() { kill = d.startJob() })
+	d.Await("a continuous backup", func() bool { return d.recorded() != before })
+	return d.recorded()
+}
+
+// recorded returns the path of the newest backup that the server knows, or "".
+func (d *destination) recorded() (path string) {
+	d.open(installation.Read, func(i *installation.Installation) {
+		for _, file := range must.Get(i.NewestBackup(d.t.Context())).Files {
+			path = file.Path
+		}
+	})
+	return path
 }
 
 func (d *destination) restore(from string) *keywardtest.Installation {
