@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
+
 	"keyward/internal/base/fault"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/hsm/hsmproto"
@@ -76,7 +78,9 @@ func (i *Installation) clustersFingerprint(ctx context.Context) (sqlstore.Finger
 		}
 	}
 	for _, b := range backups {
-		if b.NeverExpires || b.Policy != "" || len(b.Tags) > 0 || b.SourceBackup != "" {
+		// A restore that lacked a RestoreBackup would go on to delete the cluster backup.
+		pending := b.State == types.BackupStatePendingDeletion
+		if pending || b.NeverExpires || b.Policy != "" || len(b.Tags) > 0 || b.SourceBackup != "" {
 			configured = append(configured, b.ID, b.State, b.NeverExpires, b.Policy, b.Tags)
 		}
 	}
