@@ -14,8 +14,13 @@ import (
 const (
 	maxExamined = 8 // downloads of databases
 	maxFailures = 8
+)
 
-	failedReadPause = 15 * time.Minute
+// A file is not read again for a while after a failure. The pause doubles each time, so that the
+// same few files cannot use up maxFailures in every pruning.
+const (
+	minReadPause = 15 * time.Minute
+	maxReadPause = 30 * 24 * time.Hour
 )
 
 // fileCache has what earlier prunings have read, by path.
@@ -23,7 +28,8 @@ type fileCache map[string]*cachedFile
 
 type cachedFile struct {
 	header header
-	failed time.Time // of the last failed read
+	failed time.Time     // of the last failed read
+	pause  time.Duration // after it
 
 	stamp    stamp       // from before the material was read
 	material materialSet // nil if it is unknown
@@ -135,11 +141,12 @@ func (s *cachedStore) material(ctx context.Context, path string) materialSet {
 }
 
 func (s *cachedStore) mayRead(file *cachedFile) bool {
-	return s.failures < maxFailures && s.now.Sub(file.failed).Abs() >= failedReadPause
+	return s.failures < maxFailures && s.now.Sub(file.failed).Abs() >= file.pause
 }
 
 func (s *cachedStore) noteFailure(file *cachedFile) {
 	file.failed = s.now
+	file.pause = min(max(2*file.pause, minReadPause), maxReadPause)
 	s.failures++
 }
 

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// deletionProbe names a file that does not exist. Deleting it tests the permission.
-const deletionProbe = ".keyward-deletion-probe"
+// deletionProbe ends the name of a file that does not exist. Deleting it tests the permission, even
+// under a policy that applies only to the names of backups.
+const deletionProbe = "deletion-probe" + fileSuffix
 
 // pruner carries out the decisions of retention. It never removes a full backup.
 type pruner struct {
@@ -26,7 +27,8 @@ func (p *pruner) prune(ctx context.Context, b newBackup, now time.Time) error {
 	}
 
 	if p.denied { // files accumulate meanwhile, so even listing them would take ever more requests
-		if err := removeIfExists(ctx, b.store, Join(parent(b.path), deletionProbe)); err != nil {
+		probe := Join(parent(b.path), seriesPrefix(b.record.Lineage.Series)+deletionProbe)
+		if err := removeIfExists(ctx, b.store, probe); err != nil {
 			return err
 		}
 	}
@@ -78,6 +80,8 @@ func removeIfExists(ctx context.Context, store fileStore, path string) error {
 type pruning struct {
 	cachedStore
 	rules retention
+	// unconfirmed are the files behind rules.full, until they have been read again.
+	unconfirmed []string
 
 	// sources stay in any case. They are added to copies only when needed, because the first one
 	// usually has everything, which saves downloading the others.
@@ -104,6 +108,7 @@ func (p *pruning) readFullBackups(ctx context.Context, paths []string) {
 		}
 
 		p.rules.full = append(p.rules.full, h.lineage)
+		p.unconfirmed = append(p.unconfirmed, path)
 		if len(p.rules.full) >= p.rules.keep {
 			break
 		}
@@ -129,6 +134,8 @@ func (p *pruning) thin(ctx context.Context, paths []string) error {
 		case d.verdict == keepFile:
 			p.sources = append(p.sources, d.path)
 		case d.verdict == removeIfRedundant && !p.isDispensable(ctx, d.path):
+		case d.verdict == removeFile && !p.confirmFullBackups(ctx):
+			return nil // the next pruning decides without the cache
 		case p.header(ctx, d.path).id != continuousID(d.path): // it may be anything
 		default:
 			if err := removeIfExists(ctx, p.store, d.path); err != nil {
@@ -137,6 +144,20 @@ func (p *pruning) thin(ctx context.Context, paths []string) error {
 		}
 	}
 	return nil
+}
+
+// confirmFullBackups reports whether the full backups that make files expire are still readable.
+func (p *pruning) confirmFullBackups(ctx context.Context) bool {
+	for _, path := range p.unconfirmed {
+		cached := p.header(ctx, path)
+		if r, err := p.store.record(ctx, path); err != nil || r.ID != cached.id {
+			delete(p.files, path)
+			return false
+		}
+	}
+
+	p.unconfirmed = nil
+	return true
 }
 
 // isDispensable reports whether other files have a file's key material, and are still there.

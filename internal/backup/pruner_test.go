@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"keyward/internal/base/backupfile"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/bucket"
@@ -151,6 +153,15 @@ func TestPruningKeepsTheLastCopy(t *testing.T) {
 			defer s.saveFull("a", oneGap)
 			return s.save("ab")
 		}},
+		"a full backup was emptied after it was read": {stays: true, write: func(s *scenario) string {
+			path := s.save("ab")
+			emptied := s.saveFull("a")
+			s.save("a")
+
+			s.fail("record", emptied, backupfile.ErrDamaged)
+			s.saveFull("a")
+			return path
+		}},
 		"the name has another file's ID": {stays: true, write: func(s *scenario) string {
 			defer s.saveFull("a")
 			defer s.saveFull("a")
@@ -236,7 +247,7 @@ func TestRequestsDoNotGrowWithFilesThatStay(t *testing.T) {
 			_, _ = s.backUp(t.Context())
 		},
 		"files are locked": func(s *scenario) {
-			s.fail("remove", fileSuffix, fs.ErrPermission)
+			s.fail("remove", "-RUN-", fs.ErrPermission)
 			_, _ = s.backUp(t.Context())
 		},
 		"each file has a key of its own": func(s *scenario) {
@@ -299,7 +310,43 @@ func TestDeniedDeletions(t *testing.T) {
 	}
 }
 
-func TestUnreadableFilesDoNotStopPruning(t *testing.T) {
+func TestPruningResumesUnderANarrowPolicy(t *testing.T) {
+	s := newScenario(t, 0)
+	s.saveOften("a")
+	s.fail("remove", "", errors.New("503 Service Unavailable"))
+	s.requests()
+
+	s.before = func(request, path string) error {
+		if allowed, _ := filepath.Match(modelContinuousDir+"/keyward-*.kwb", path); request == "remove" && !allowed {
+			return fs.ErrPermission
+		}
+		return nil
+	}
+	s.save("a")
+}
+
+func TestUnreadableFilesDoNotHideOlderOnes(t *testing.T) {
+	s := newScenario(t, 0)
+	s.begin()
+	redundant := s.finish().path
+
+	unreadable := s.startJob()
+	for range 2 * maxFailures {
+		unreadable.begin()
+		unreadable.finish()
+	}
+	s.fail("download", "-"+unreadable.run+"-", bucket.ErrArchived)
+
+	for range 30 {
+		s.now = s.now.Add(24 * time.Hour)
+		s.save("")
+	}
+	if s.files[redundant] != nil {
+		t.Error("the job never gets to the older file")
+	}
+}
+
+func TestArchivedFullBackupsDoNotStopPruning(t *testing.T) {
 	s := newScenario(t, 0)
 	for range 3 * maxFailures {
 		s.saveFull("a")

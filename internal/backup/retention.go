@@ -43,13 +43,20 @@ type retention struct {
 // isSound is called for only a few files, because it may have to read them.
 func (r retention) apply(paths []string, isSound func(path string) bool) (decisions []decision) {
 	ordered := []string{r.newest}
+	var later []string // by another node, or by a clock that was ahead
 
 	for _, path := range slices.Backward(slices.Sorted(slices.Values(paths))) {
 		switch {
 		case !r.lineage.includes(continuousID(path)): // a copy of the installation may have written it
 		case path < r.newest:
 			ordered = append(ordered, path)
-		case path > r.newest && r.hasExpired(path):
+		case path > r.newest:
+			later = append(later, path)
+		}
+	}
+
+	for n, path := range later {
+		if n >= keptContinuous && r.hasExpired(path) {
 			decisions = append(decisions, decision{path, removeFile})
 		}
 	}

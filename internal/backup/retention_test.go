@@ -58,7 +58,7 @@ func TestRetention(t *testing.T) {
 		"another copy's file": {minutes: []int{1, 2, 3, 4, 5, 6}, foreign: 4, want: "krk.kk"},
 		"the clock was ahead": {minutes: []int{1, 2, 900, 901, 3, 4, 5}, want: "kr..kkk"},
 		"ahead and expired": {
-			minutes: []int{900, 901, 1}, keep: 1, full: fullAfter(1), want: "x.k",
+			minutes: []int{900, 901, 902, 903, 904, 1}, keep: 1, full: fullAfter(5), want: "xx...k",
 		},
 	} {
 		r := retention{keep: c.keep, full: c.full}

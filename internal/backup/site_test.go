@@ -202,13 +202,16 @@ func (j *testJob) attempt() error {
 	ctx := j.t.Context()
 
 	o := must.Value(j.observe(ctx))(j.t)
+	before := len(j.written)
 	err := j.backUp(ctx, o, o.version(false))
-
-	select {
-	case b := <-j.cleaner.waiting:
-		must.Do(j.t, j.cleaner.clean(ctx, b, time.Unix(0, 0)))
-	default:
+	if len(j.written) == before {
+		return err
 	}
+
+	if len(j.cleaner.waiting) == 0 {
+		j.t.Fatal("the job has not left the cleanup to its cleaner")
+	}
+	must.Do(j.t, j.cleaner.clean(ctx, <-j.cleaner.waiting, time.Unix(0, 0)))
 	return err
 }
 
