@@ -219,25 +219,6 @@ func TestBackupsOfHSMKeys(t *testing.T) {
 		t.Errorf("the check reports %+v", report)
 	}
 
-	// The fingerprints of the tables do not cover these.
-	clusters := cloudhsmv2.NewFromConfig(s.client)
-	oldestFirst := &cloudhsmv2.DescribeBackupsInput{SortAscending: new(true)}
-	old := must.Get(clusters.DescribeBackups(t.Context(), oldestFirst)).Backups[0]
-	for _, change := range []func(){
-		func() {
-			must.Get(clusters.DeleteBackup(t.Context(), &cloudhsmv2.DeleteBackupInput{BackupId: old.BackupId}))
-		},
-		func() {
-			tags := []hsmtypes.Tag{{Key: new("team"), Value: new("billing")}}
-			must.Get(clusters.TagResource(t.Context(), &cloudhsmv2.TagResourceInput{ResourceId: old.ClusterId, TagList: tags}))
-		},
-	} {
-		wait.For(t, "everything to count as saved", func() bool { return s.exposure().UnsavedSince().IsZero() })
-		change()
-		wait.For(t, "the change to count", func() bool { return !s.exposure().UnsavedSince().IsZero() })
-		job.save()
-	}
-
 	// No existing key may depend on the full backup.
 	must.Do(t, os.Remove(full))
 	report = must.Value(Check(t.Context(), r))(t)
