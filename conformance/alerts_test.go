@@ -260,7 +260,7 @@ func TestAlertsOfSeals(t *testing.T) {
 		alerts []string
 	}{
 		{backup, nil},
-		{"rm key; ! keyward doctor", []string{"NextStartWouldFail", "LastBackupDoesNotOpen"}},
+		{"rm key; fails keyward doctor", []string{"NextStartWouldFail", "LastBackupDoesNotOpen"}},
 		{"keyward admin seal add --new-seal-key key", []string{"LastBackupDoesNotOpen"}},
 		{backup, nil},
 	} {

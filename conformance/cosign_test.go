@@ -36,10 +36,10 @@ const offline = `
 func (h installation) cosignRefusals(t *testing.T, dir string) {
 	t.Helper()
 	printed := h.shell(t, dir, offline+`
-		! cosign verify-blob --key awskms:///alias/release-signing --bundle artifact.bundle --insecure-ignore-tlog artifact.tar 2> kms.log
+		fails cosign verify-blob --key awskms:///alias/release-signing --bundle artifact.bundle --insecure-ignore-tlog artifact.tar 2> kms.log
 		grep -o 'get credentials' kms.log | uniq
 		echo changed >> artifact.tar
-		! cosign verify-blob --key cosign.pub --bundle artifact.bundle --insecure-ignore-tlog artifact.tar 2> changed.log
+		fails cosign verify-blob --key cosign.pub --bundle artifact.bundle --insecure-ignore-tlog artifact.tar 2> changed.log
 		grep -o 'invalid signature' changed.log | uniq`)
 	if want := "get credentials\ninvalid signature\n"; printed != want {
 		t.Errorf("printed %q, want %q", printed, want)
@@ -73,7 +73,7 @@ func (h installation) cosignImage(t *testing.T, dir string) {
 			--signing-config no-services.json --trusted-root no-roots.json -a build=7 "$IMAGE" 2> sign.log || { cat sign.log; exit 1; }
 		`+offline+`
 		cosign verify --key cosign.pub --insecure-ignore-tlog -a build=7 "$IMAGE" 2> /dev/null
-		! cosign verify --key cosign.pub --insecure-ignore-tlog -a build=8 "$IMAGE" 2> other.log
+		fails cosign verify --key cosign.pub --insecure-ignore-tlog -a build=8 "$IMAGE" 2> other.log
 		grep -o 'missing or incorrect annotation' other.log | uniq`)
 	wants(t, printed, digest.String(), "missing or incorrect annotation")
 }

@@ -30,7 +30,7 @@ func (h installation) sopsWithoutPermission(t *testing.T, dir string) {
 	t.Helper()
 	printed := h.shell(t, dir, `
 		aws iam delete-role-policy --role-name shop-secrets --policy-name use-the-key
-		! sops decrypt token.enc.yaml 2> denied.log
+		fails sops decrypt token.enc.yaml 2> denied.log
 		tr -s ' |\n' ' ' < denied.log`)
 	wants(t, printed, "AccessDeniedException: User: arn:aws:sts::111122223333:assumed-role/shop-secrets/sops@",
 		"is not authorized to perform: kms:Decrypt on resource: arn:aws:kms:us-east-1:111122223333:key/",
@@ -45,10 +45,10 @@ func (h installation) sopsRefusals(t *testing.T, key string) {
 		sops encrypt --kms "$KEY" --encryption-context app:shop secrets.yaml > secrets.enc.yaml
 		sops decrypt secrets.enc.yaml
 		sed 's/app: shop/app: toys/' secrets.enc.yaml > other-context.enc.yaml
-		! sops decrypt other-context.enc.yaml 2> context.log
+		fails sops decrypt other-context.enc.yaml 2> context.log
 		grep -o 'InvalidCiphertextException' context.log | uniq
 		aws kms disable-key --key-id "$KEY"
-		! sops decrypt secrets.enc.yaml 2> disabled.log
+		fails sops decrypt secrets.enc.yaml 2> disabled.log
 		grep -o 'DisabledException' disabled.log | uniq
 		aws kms enable-key --key-id "$KEY"
 		sops decrypt secrets.enc.yaml`)

@@ -62,7 +62,7 @@ func TestMainJob(t *testing.T) {
 	if err := decrypt(); !errors.As(err, new(*types.KMSInvalidStateException)) {
 		t.Errorf("decrypting with a broken key store: %v", err)
 	}
-	if report := i.Shell(t.TempDir(), "! keyward doctor", ""); !strings.Contains(report, "✗ kmsuser") {
+	if report := i.Shell(t.TempDir(), "fails keyward doctor", ""); !strings.Contains(report, "✗ kmsuser") {
 		t.Errorf("the doctor does not name kmsuser:\n%s", report)
 	}
 

@@ -16,7 +16,7 @@ func TestIdentities(t *testing.T) {
 	keywardtest.NeedTools(t)
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 	out := i.Shell(t.TempDir(), `set -eu
-refused() { code=$1; shift; { ! "$@" 2>&1; } | grep -o "$code"; }
+refused() { code=$1; shift; fails "$@" 2>&1 | grep -o "$code"; }
 aws iam create-user --user-name alice --query User.Arn --output text
 aws iam put-user-policy --user-name alice --policy-name list --policy-document \
   '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:ListKeys","sts:AssumeRole"],"Resource":"*"}]}'

@@ -56,5 +56,5 @@ func TestKeyAccessCommand(t *testing.T) {
 
 	keywardtest.WantTexts(t, run("keyward admin key access alias/billing --json"),
 		`"aliases": [ "alias/billing" ]`, `"principalArn": "`+*grantee, `"operation": "Encrypt"`)
-	keywardtest.WantTexts(t, run("! keyward admin key access alias/missing 2>&1"), "NotFoundException")
+	keywardtest.WantTexts(t, run("fails keyward admin key access alias/missing 2>&1"), "NotFoundException")
 }

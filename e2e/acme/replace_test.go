@@ -18,7 +18,7 @@ func TestReplacementWithoutCA(t *testing.T) {
 	i := keywardtest.Start(t, keywardtest.Options{Args: append(ca.Flags("localhost"), "--empty", "--listen", ca.Checked)})
 	old := awaitCertificate(i, ca, "localhost")
 	ca.Stop()
-	out := i.Shell(t.TempDir(), "! keyward admin replace-secrets --without-rotation 2>&1", "")
+	out := i.Shell(t.TempDir(), "fails keyward admin replace-secrets --without-rotation 2>&1", "")
 	if !strings.Contains(out, "not replaced yet; keyward keeps trying, and logs the result: the CA cannot be reached") || strings.Contains(out, "replaced the ACME") {
 		t.Errorf("%s", out)
 	}

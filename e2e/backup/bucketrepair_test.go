@@ -34,7 +34,7 @@ func TestDoctorRepairsKeyFromBucket(t *testing.T) {
 
 	// The second of these backups finds a newer file that lacks the key, and must not choose it.
 	for range 2 {
-		d.sh(d.backupCommand() + " && exit 1; test $? = 75")
+		d.sh("fails 75 " + d.backupCommand())
 	}
 
 	_, check := d.doctorCheck(diagnosis.CheckRecords, "")

@@ -160,10 +160,10 @@ func TestBucketCredentials(t *testing.T) {
 	d.sh(`umask 077; cp ` + server.ReadOnlyConfigFile + ` read-only
 		sed "s/ID=writer/ID=$AWS_ACCESS_KEY_ID/" ` + server.ConfigFile + ` >own`)
 	d.storage.S3Config = "own"
-	keywardtest.WantTexts(t, d.sh("! "+d.backupCommand()+" 2>&1"), backup.ErrOwnCredentials.Error())
+	keywardtest.WantTexts(t, d.sh("fails "+d.backupCommand()+" 2>&1"), backup.ErrOwnCredentials.Error())
 
 	d.storage.S3Config = filepath.Join(d.dir, "read-only")
-	d.sh("if " + d.backupCommand() + " --close; then false; fi; keyward admin ready")
+	d.sh("fails " + d.backupCommand() + " --close; keyward admin ready")
 
 	d.startJob()
 	d.await("the job's error", func(e diagnosis.Exposure) bool { return e.Error != "" })

@@ -31,7 +31,6 @@ func TestDamagedKeys(t *testing.T) {
 		t.Helper()
 		const functions = `night() { keyward admin backup --to files --keep 1 --seal-key seal.key; }
 			repair() { keyward admin restore-keys --file files/$(ls files | head -1) --seal-key seal.key "$@"; }
-			fails() { want=$1; shift; "$@" && exit 1; test $? = $want; }
 			exec 2>&1; `
 		keywardtest.WantTexts(t, i.Shell(dir, functions+script, ""), parts...)
 	}
@@ -91,7 +90,7 @@ func TestDamagedKeys(t *testing.T) {
 	prints(`fails 1 keyward admin restore-keys --file files/$(ls files | head -1) --key `+*rotated, "--seal-key")
 	prints("fails 1 repair --key "+*deleted, "there is no such key")
 	prints("repair --key "+*imported, "the key is not corrupted")
-	prints(`! keyward doctor >said; fails 1 eval "$(sed -n '/admin restore-keys/,/[^\\]$/p' said)"`, *badPolicy+": restored its policy",
+	prints(`fails keyward doctor >said; fails 1 eval "$(sed -n '/admin restore-keys/,/[^\\]$/p' said)"`, *badPolicy+": restored its policy",
 		*badName+": restored its record", *olderPolicy+": nothing was changed", *olderPolicy+": the replacement policy is {", *lost+": nothing was changed")
 	prints("fails 1 repair --key "+*olderPolicy+"; repair --force --key "+*olderPolicy, "restored its policy (from before")
 	prints("fails 1 repair --force --key "+*lost, "cannot restore its material", "restored its policy (with the default one)")

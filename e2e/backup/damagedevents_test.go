@@ -88,7 +88,7 @@ func (d *damagedTrail) checkRepaired(events int, verifyFlags, verdict, status st
 	apitest.CreateKey(d.t, d.Installation)
 	d.Await("the intact events to be found", func() bool { return d.lookUp() >= events })
 	d.expect("keyward admin trail deliver && { keyward admin trail verify "+verifyFlags+"; echo status $?; }", verdict, "status "+status)
-	d.expect("keyward admin backup --to night.kwb --passphrase-file passphrase " + d.flags + " 2>said && ! grep -e damage -e corrupt said")
+	d.expect("keyward admin backup --to night.kwb --passphrase-file passphrase " + d.flags + " 2>said && fails grep -e damage -e corrupt said")
 }
 
 // flipSegment flips a bit of the newest segment.
@@ -144,7 +144,7 @@ func TestDamagedEventsInSQLite(t *testing.T) {
 			}
 			d.Up()
 			d.backUp(c.report)
-			d.expect("! keyward admin trail repair", "stop keyward up")
+			d.expect("fails keyward admin trail repair", "stop keyward up")
 			d.Stop()
 			d.expect("mkdir disk && mv " + path + "* disk && ln -s $PWD/disk/keyward.db " + path)
 			d.expect("keyward admin trail repair --confirm && test -L "+path, c.report)
@@ -169,7 +169,7 @@ func TestDamagedEventsHideNoKey(t *testing.T) {
 	file := must.Get(os.ReadFile(path))
 	file[(page-1)*4096+4]--
 	must.Do(t, os.WriteFile(path, file, 0o600))
-	d.expect("! keyward admin trail repair --confirm", "kms_key is corrupted too")
+	d.expect("fails keyward admin trail repair --confirm", "kms_key is corrupted too")
 	d.Up()
 	d.expect("umask 077; echo correct horse battery staple >passphrase; keyward admin backup --to . --passphrase-file passphrase; echo status $?",
 		"the table kms_key", "status 75")
@@ -202,7 +202,7 @@ func TestDamagedEventsOfNodes(t *testing.T) {
 	d.Up()
 	d.backUp("unreadable rows of trail_segment")
 	d.expect("keyward doctor --json; true", "keyward admin trail repair")
-	d.expect("! keyward admin trail repair "+flags, "unreadable rows of trail_segment", "nothing was removed")
+	d.expect("fails keyward admin trail repair "+flags, "unreadable rows of trail_segment", "nothing was removed")
 	d.expect("keyward admin trail repair --confirm "+flags, "unreadable rows of trail_segment", "events of account 111122223333")
 	d.checkRepaired(15, flags+" --trail "+trail, "corrupted events removed", "1")
 }

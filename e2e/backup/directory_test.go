@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -25,7 +26,7 @@ const (
 	directoryPrelude = `umask 077; echo '` + recoveryPassphrase + `' >paper; mkdir -p all
 		backup() { keyward admin backup --to all --passphrase-file paper; }
 		restore() { cat paper | keyward admin restore all --passphrase-file /dev/stdin "$@" 2>&1; }
-		fails() { if restore --data none; then false; fi; test ! -e none; }
+		restore_fails() { fails restore --data none; test ! -e none; }
 		`
 )
 
@@ -40,16 +41,16 @@ func TestRestoreFromDirectory(t *testing.T) {
 		keywardtest.WantTexts(t, i.Shell(dir, directoryPrelude+script, ""), texts...)
 	}
 
-	expect(`echo notes >all/README; mkfifo all/pipe; fails; backup >first`, "contains no backup files")
+	expect(`echo notes >all/README; mkfifo all/pipe; restore_fails; backup >first`, "contains no backup files")
 	expect(`echo 'keys: [{aliases: [alias/app]}]' >seed.yaml; keyward admin seed seed.yaml`)
 	expect(`backup >second; cp "$(cat first)" all/zzz.kwb; touch all/.x.unfinished; restore --data restored`,
 		"1 key, series", "Skipping all/zzz.kwb", "(unfinished)", `tls-name: "kms.example.com"`, "Restored the backup")
 	expect(`restore --check --json`, `"file": "all/keyward-`, `"command": "up"`)
 
-	expect(`mv "$(backup)" all/x.kwb.failed; fails; mv all/x.kwb.failed all/x.kwb`, "found problems", "x.kwb.failed instead of the directory")
-	expect(`fails`, "renamed from keyward-", "cannot choose")
-	expect(`truncate -s 3000 all/x.kwb; fails; rm all/x.kwb`, "unreadable", "cannot choose")
-	expect(`echo 'another passphrase' >paper; fails`, "does not open")
+	expect(`mv "$(backup)" all/x.kwb.failed; restore_fails; mv all/x.kwb.failed all/x.kwb`, "found problems", "x.kwb.failed instead of the directory")
+	expect(`restore_fails`, "renamed from keyward-", "cannot choose")
+	expect(`truncate -s 3000 all/x.kwb; restore_fails; rm all/x.kwb`, "unreadable", "cannot choose")
+	expect(`echo 'another passphrase' >paper; restore_fails`, "does not open")
 
 	// A restored installation continues its original, but an empty one adds an unrelated series.
 	restart := func(data string) {
@@ -59,7 +60,7 @@ func TestRestoreFromDirectory(t *testing.T) {
 	restart("restored")
 	expect(`backup >restored.name; restore --check --json | grep -F "\"file\": \"$(cat restored.name)"`)
 	restart("empty")
-	expect(`backup; fails`, "  2  all/", "cannot choose")
+	expect(`backup; restore_fails`, "  2  all/", "cannot choose")
 	expect(`rm "$(cat restored.name)"`)
 
 	screen := interact(t, i, dir, "keyward admin restore all --data chosen",
@@ -73,7 +74,7 @@ func TestPassphrasePrompts(t *testing.T) {
 	dir := t.TempDir()
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 
-	screen := interact(t, i, dir, "! keyward admin backup --to b.kwb && test ! -e b.kwb",
+	screen := interact(t, i, dir, "fails keyward admin backup --to b.kwb && test ! -e b.kwb",
 		"New backup", recoveryPassphrase, "Repeat", "a mistyped passphrase")
 	keywardtest.WantTexts(t, screen, "do not match")
 
@@ -83,7 +84,7 @@ func TestPassphrasePrompts(t *testing.T) {
 
 	screen = interact(t, i, dir, "keyward admin seal list --data d", "Passphrase", recoveryPassphrase)
 	keywardtest.WantTexts(t, screen, "used by this command")
-	screen = interact(t, i, dir, "! keyward admin restore b.kwb --data e && test ! -e e", "Passphrase", "\x03")
+	screen = interact(t, i, dir, "fails keyward admin restore b.kwb --data e && test ! -e e", "Passphrase", "\x03")
 	keywardtest.WantTexts(t, screen, "cancelled")
 }
 
@@ -106,10 +107,10 @@ func interact(t *testing.T, i *keywardtest.Installation, dir, script string, dia
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 
-	shell := exec.CommandContext(ctx, "bash", "-c", script)
-	shell.Dir = dir
-	shell.Env = i.Env()
-	device := must.Get(pty.Start(shell))
+	bash := exec.CommandContext(ctx, "bash", "-c", shell.Prelude+script)
+	bash.Dir = dir
+	bash.Env = i.Env()
+	device := must.Get(pty.Start(bash))
 	defer func() { must.Do(t, device.Close()) }()
 
 	var screen strings.Builder
@@ -126,7 +127,7 @@ func interact(t *testing.T, i *keywardtest.Installation, dir, script string, dia
 		}
 	}
 
-	if err := shell.Wait(); err != nil || len(dialogue) > 0 || strings.Contains(screen.String(), recoveryPassphrase) {
+	if err := bash.Wait(); err != nil || len(dialogue) > 0 || strings.Contains(screen.String(), recoveryPassphrase) {
 		t.Fatalf("%s: %v, unanswered: %q\n%s", script, err, dialogue, &screen)
 	}
 	return screen.String()

@@ -46,7 +46,7 @@ keyward admin restore --check backup.kwb --passphrase-file passphrase`, "")
 	other.StartTLS()
 	defer other.Close()
 	i.Shell(dir, `echo "export AWS_ENDPOINT_URL='`+other.URL+`'" >>"$KEYWARD_DATA/env"
-AWS_CA_BUNDLE=other.pem `+backup+` && exit 1
+AWS_CA_BUNDLE=other.pem fails `+backup+`
 grep '^keyward: .*certificate has expired' said`, "")
 }
 

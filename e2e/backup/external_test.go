@@ -39,8 +39,8 @@ func TestBackupWithExternalKeyStore(t *testing.T) {
 (umask 077; echo the passphrase of these backups >passphrase)
 keyward admin backup --to before.kwb --passphrase-file passphrase
 restore
-! restore --key $KEY`, "No KMS key is missing key material.", "is not a KMS key in the key store on cluster")
-	prints(`echo "keys: [{aliases: [alias/a], keyStore: xks.test}, {id: $KEY}]" >seed.yaml; ! keyward admin seed seed.yaml`,
+fails restore --key $KEY`, "No KMS key is missing key material.", "is not a KMS key in the key store on cluster")
+	prints(`echo "keys: [{aliases: [alias/a], keyStore: xks.test}, {id: $KEY}]" >seed.yaml; fails keyward admin seed seed.yaml`,
 		"xks.test is an external key store, whose keys cannot be in a seed file", *key.KeyId+" is in an external key store")
 	prints(`keyward admin rotate-root-key
 keyward admin backup --to after.kwb --passphrase-file passphrase`)
@@ -48,7 +48,7 @@ keyward admin backup --to after.kwb --passphrase-file passphrase`)
 	change(`UPDATE kms_key SET wrapped = substr(wrapped, 1, length(wrapped) - 1) WHERE id = ?`, key.KeyId)
 	change(`UPDATE key_store SET password = substr(password, 1, length(password) - 1) WHERE id = ?`, key.CustomKeyStoreId)
 	prints(`keyward admin backup --to damaged.kwb --passphrase-file passphrase || test $? = 75
-! keyward admin restore --check damaged.kwb --passphrase-file passphrase`,
+fails keyward admin restore --check damaged.kwb --passphrase-file passphrase`,
 		"its credential cannot be decrypted", *key.KeyId+": its key material is missing or corrupted", "2 keys: 1 verified, 1 broken.\n", "xks.test: 0 of 1 keys")
 	i.Stop()
 

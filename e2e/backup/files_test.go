@@ -20,16 +20,16 @@ func TestBackupsLeaveOthersFiles(t *testing.T) {
 	dir := t.TempDir()
 	options := keywardtest.Options{Args: []string{"--empty", "--seal-key", filepath.Join(dir, "seal.key")}}
 	const functions = `backup() { keyward admin backup --seal-key seal.key "$@"; }
-		refused() { if backup --to "$1" --close 2>said; then false; fi; grep "$1 already exists and will not be overwritten: $2" said; keyward admin ready; }
+		refused() { fails backup --to "$1" --close 2>said; grep "$1 already exists and will not be overwritten: $2" said; keyward admin ready; }
 		`
 	original := keywardtest.Start(t, options)
 	original.Stop()
 	original.Shell(dir, "cp -a "+original.Data+" copy", "")
 	original.Up()
 	original.Shell(dir, functions+`mkdir all
-		backup --to all >first
+		first=$(backup --to all); test -e "$first"
 		backup --to all --keep 1 >second
-		test ! -e "$(cat first)"
+		test ! -e "$first"
 		backup --to nightly.kwb
 		backup --to nightly.kwb
 		cp nightly.kwb saved.kwb
@@ -128,7 +128,7 @@ func TestCheckCountsKeysOfHsms(t *testing.T) {
 	b.change(`UPDATE cluster_copy SET kind = ? WHERE kind = ''`, new("fork"))
 	b.change(`UPDATE kms_key SET backing_key_id = '0123' WHERE id = ?`, lost)
 	i.AcceptRecords()
-	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; ! keyward admin restore --check b.kwb --seal-key seal.key", "")
+	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; fails keyward admin restore --check b.kwb --seal-key seal.key", "")
 	if !strings.Contains(said, " contains 1 key missing from the cluster.\n") || !strings.Contains(said, " in the file has it\n") || !strings.Contains(said, " (alias/shop)") {
 		t.Errorf("the check of a file with a fork: %s", said)
 	}

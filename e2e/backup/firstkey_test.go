@@ -29,7 +29,7 @@ func TestWithoutTheFirstKey(t *testing.T) {
 		`
 	i.Shell(dir, `umask 077; echo 'a passphrase on paper' >paper
 		keyward admin hand-over alice --to alice.env
-		(. ./alice.env; ! keyward admin hand-over bob --to bob.env) # would deactivate her key
+		(. ./alice.env; fails keyward admin hand-over bob --to bob.env) # would deactivate her key
 		(. ./alice.env; . "$KEYWARD_DATA/env"; keyward admin list-accounts; keyward doctor --data "$KEYWARD_DATA")
 		`+work, "")
 	i.Stop()
@@ -38,7 +38,7 @@ func TestWithoutTheFirstKey(t *testing.T) {
 	if strings.Contains(env(), "ACCESS_KEY") {
 		t.Error("env has an access key")
 	}
-	keywardtest.WantTexts(t, i.Shell(dir, work+`! keyward doctor --data "$KEYWARD_DATA" 2>&1
+	keywardtest.WantTexts(t, i.Shell(dir, work+`fails keyward doctor --data "$KEYWARD_DATA" 2>&1
 		. ./alice.env; . "$KEYWARD_DATA/env"; aws kms list-aliases; aws iam get-user --user-name app
 		grep ACCESS_KEY alice.env >>"$KEYWARD_DATA/env"`, ""), "has no access key", "alias/second")
 	i.Stop()

@@ -173,7 +173,7 @@ func TestCorruptedFullBackup(t *testing.T) {
 	// A corrupted file with a later date may have newer keys, so the operator has to choose.
 	d.Await("the next second", laterSecond())
 	d.sh("truncate --size=3000 " + d.sh(d.backupCommand()))
-	d.sh("if keyward admin restore --data none " + d.to + d.flags() + "; then false; fi")
+	d.sh("fails keyward admin restore --data none " + d.to + d.flags())
 }
 
 // laterSecond returns a condition after which a new backup has a later date in its name.
@@ -198,7 +198,7 @@ func TestRestoreAsksAgainForPassphrase(t *testing.T) {
 	interact(t, i, dir, `mv b.kwb all; keyward admin restore all/b.kwb --check --data none --json >report &&
 		jq -e '.leftBehind.newer | length == 1' report`, question, recoveryPassphrase)
 
-	interact(t, i, dir, "! keyward admin restore all --data none && test ! -e none",
+	interact(t, i, dir, "fails keyward admin restore all --data none && test ! -e none",
 		question, "one", question, "two", question, "three")
 }
 

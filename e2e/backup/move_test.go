@@ -137,7 +137,7 @@ func (b backups) restoreWithDatabase(server *postgrestest.Server) (data string) 
 			b.t.Logf("the restore was complete before it was killed at step %d", n)
 			return b.path("copied")
 		}
-		if said := b.i.Shell(b.dir, "! keyward up --data copied --listen 127.0.0.1:0 2>&1", ""); !strings.Contains(said, "keyward admin restore") {
+		if said := b.i.Shell(b.dir, "fails keyward up --data copied --listen 127.0.0.1:0 2>&1", ""); !strings.Contains(said, "keyward admin restore") {
 			b.t.Errorf("a start after a restore that was killed at step %d: %s", n, said)
 		}
 	}

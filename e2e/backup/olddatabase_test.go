@@ -29,7 +29,7 @@ func TestAcceptingALoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	i.Shell(t.TempDir(), `
-! keyward up --data "$KEYWARD_DATA" --empty --listen 127.0.0.1:0 2>refused
+fails keyward up --data "$KEYWARD_DATA" --empty --listen 127.0.0.1:0 2>refused
 command=$(sed -n 's/^hint: .*: keyward up/keyward up/p' refused)
 mkfifo out
 eval "exec $command --empty --listen 127.0.0.1:0" >out &

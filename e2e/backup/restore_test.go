@@ -250,10 +250,10 @@ func (b backups) backUpClosed() {
 	b.t.Helper()
 	backup := append(b.command(), "--close")
 	b.killAt(filepath.Join(b.i.Data, "backup", "keyward.db"), backup...)
-	if said := b.i.Shell(b.dir, "! keyward admin ready 2>&1", ""); !strings.Contains(said, "keyward admin reopen") {
+	if said := b.i.Shell(b.dir, "fails keyward admin ready 2>&1", ""); !strings.Contains(said, "keyward admin reopen") {
 		b.t.Errorf("the health check of a closed installation: %s", said)
 	}
-	if said := b.i.Shell(b.dir, "! keyward "+strings.Join(backup, " ")+" --to /dev/null/missing 2>&1", ""); !strings.Contains(said, "keyward admin reopen") {
+	if said := b.i.Shell(b.dir, "fails keyward "+strings.Join(backup, " ")+" --to /dev/null/missing 2>&1", ""); !strings.Contains(said, "keyward admin reopen") {
 		b.t.Errorf("a backup of a closed installation that fails: %s", said)
 	}
 	b.i.Shell(b.dir, "keyward "+strings.Join(backup, " "), "")
@@ -273,7 +273,7 @@ func (b backups) stopClosed() {
 	}
 	b.i.Stop()
 	reopen := "keyward admin reopen --data " + b.i.Data
-	if said := b.i.Shell(b.dir, "! keyward up --listen 127.0.0.1:0 --data "+b.i.Data+" 2>&1", ""); !strings.Contains(said, reopen) {
+	if said := b.i.Shell(b.dir, "fails keyward up --listen 127.0.0.1:0 --data "+b.i.Data+" 2>&1", ""); !strings.Contains(said, reopen) {
 		b.t.Errorf("a start of a closed installation: %s", said)
 	}
 	b.i.Shell(b.dir, reopen, "")
@@ -293,7 +293,7 @@ func (b backups) restoreAcrossKills() {
 			}
 			continue
 		}
-		if said := b.i.Shell(b.dir, "! "+up+"new.key 2>&1", ""); !strings.Contains(said, "keyward admin restore --data restored FILE") {
+		if said := b.i.Shell(b.dir, "fails "+up+"new.key 2>&1", ""); !strings.Contains(said, "keyward admin restore --data restored FILE") {
 			b.t.Errorf("a start after a restore that was killed at %s: %s", step, said)
 		}
 	}
@@ -304,7 +304,7 @@ func (b backups) restoreAcrossKills() {
 	if strings.Count(said, "the original seal ") != 1 || !strings.Contains(said, "seal add --data restored --seal-key new.key --new-seal-key FILE") {
 		b.t.Errorf("the restore does not name the dropped seal: %s", said)
 	}
-	if said := b.i.Shell(b.dir, "! "+up+filepath.Join(b.i.Data, "seal.key")+" 2>&1", ""); !strings.Contains(said, "this seal does not open the root key") {
+	if said := b.i.Shell(b.dir, "fails "+up+filepath.Join(b.i.Data, "seal.key")+" 2>&1", ""); !strings.Contains(said, "this seal does not open the root key") {
 		b.t.Errorf("a start with the original's seal: %s", said)
 	}
 }

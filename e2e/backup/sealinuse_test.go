@@ -23,7 +23,7 @@ func TestRemoveSealInUse(t *testing.T) {
 		}
 		i.Shell(dir, add+startup+" --new-seal-key second; "+add+"second --new-seal-key third", "")
 
-		interact(t, i, dir, "! "+remove+"1", "[y/N]", "no")
+		interact(t, i, dir, "fails "+remove+"1", "[y/N]", "no")
 		interact(t, i, dir, remove+"1", "[y/N]", "yes")
 		interact(t, i, dir, remove+"3") // unused
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/shell"
 )
 
 // unmountDuringBackup pauses the backup with a named pipe, from which it reads its passphrase.
@@ -16,8 +17,8 @@ mkfifo -m 0600 paper
 keyward admin backup --to backups --passphrase-file paper &
 
 { umount backups; openssl rand -hex 16; } >paper
-if wait $!; then echo "the backup has succeeded" >&2; exit 1; fi
-test -z "$(ls -A backups)"
+fails wait $!
+ls -A backups | fails grep .
 `
 
 func TestUnmountDuringBackup(t *testing.T) {
@@ -27,5 +28,5 @@ func TestUnmountDuringBackup(t *testing.T) {
 	}
 
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	i.Shell(t.TempDir(), "mkdir backups; unshare --mount bash -eu", unmountDuringBackup)
+	i.Shell(t.TempDir(), "mkdir backups; unshare --mount bash", shell.Prelude+unmountDuringBackup)
 }

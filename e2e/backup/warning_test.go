@@ -52,7 +52,7 @@ func TestBackupWarning(t *testing.T) {
 	if err := operatorclient.New(i.Config()).Call(t.Context(), "DiagnoseKeyStore", &api.DiagnoseKeyStoreInput{}, &report); err != nil || len(report.Warnings) != 1 {
 		t.Errorf("the console shows the warnings %q, %v", report.Warnings, err)
 	}
-	if said := i.Shell(t.TempDir(), `eval "$(keyward admin create-account --account 444455556666)"; keyward doctor`, ""); strings.Contains(keywardtest.Unwrap(said), "backed up") {
+	if said := i.Shell(t.TempDir(), `account=$(keyward admin create-account --account 444455556666); eval "$account"; keyward doctor`, ""); strings.Contains(keywardtest.Unwrap(said), "backed up") {
 		t.Errorf("another account, which can make no backups, sees %s", said)
 	}
 	i.Shell(t.TempDir(), "umask 077; echo correct horse battery staple >passphrase; keyward admin backup --to . --passphrase-file passphrase", "")

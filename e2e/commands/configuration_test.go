@@ -38,7 +38,7 @@ func TestCommandLineSealBeatsTheFile(t *testing.T) {
 	run(`up --data old --config seal.yaml`)
 	log := run(`up --data old --config seal.yaml --seal-key typed.key`)
 	keywardtest.WantTexts(t, log, `seal="1 (passphrase)"`, "both --seal-key and seal-passphrase-file")
-	keywardtest.WantTexts(t, run(`! keyward up --check --data old --seal-key typed.key 2>&1`), "does not open")
+	keywardtest.WantTexts(t, run(`fails keyward up --check --data old --seal-key typed.key 2>&1`), "does not open")
 }
 
 func TestConfigFileDoesNotSeedAnotherInstallation(t *testing.T) {

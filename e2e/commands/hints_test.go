@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/exampletest"
+	"keyward/internal/keywardtest/shell"
 )
 
 // TestMistakes runs the scripts in testdata/hints on one installation. They make mistakes and check that the answer says what
@@ -34,6 +35,7 @@ func TestMistakes(t *testing.T) {
 				env.Setenv("PATH", filepath.Dir(i.Binary)+":"+env.Getenv("PATH"))
 				env.Setenv("KEYWARD_DATA", i.Data)
 				env.Setenv("ENDPOINT", strings.TrimPrefix(i.Endpoint, "http://"))
+				env.Setenv("PRELUDE", shell.Prelude)
 				return nil
 			},
 			Condition: func(name string) (bool, error) {
@@ -75,7 +77,7 @@ test -s keyward-data/env
 
 # A service must not start with an empty folder instead, and neither must the next start while this one ends.
 for endpoint in '' http://127.0.0.1:1; do
-	! AWS_ENDPOINT_URL=$endpoint keyward up --empty --listen 127.0.0.1:0 2>refused
+	AWS_ENDPOINT_URL=$endpoint fails keyward up --empty --listen 127.0.0.1:0 2>refused
 	grep -q 'another keyward is running on this data directory' refused
 done`, "")
 }

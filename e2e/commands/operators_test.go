@@ -296,14 +296,14 @@ func TestRecoverAccess(t *testing.T) {
 	dir := t.TempDir()
 	const recover = `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
 head -c 32 /dev/urandom > other.key; chmod 600 other.key
-! keyward admin recover --seal-key other.key 2> refused
+fails keyward admin recover --seal-key other.key 2> refused
 grep -q '^keyward: recovering access: the root key cannot be unlocked' refused
-! keyward admin recover --account 999999999999 2> refused
+fails keyward admin recover --account 999999999999 2> refused
 grep -q 'account 999999999999 does not exist' refused
 keyward admin recover`
 	const replace = `keyward admin recover --replace 2> replaced
 grep -q 'deleted an access key' replaced`
-	out := i.Shell(dir, `! keyward admin list-accounts 2> refused
+	out := i.Shell(dir, `fails keyward admin list-accounts 2> refused
 grep -q UnrecognizedClientException refused
 grep -q "^hint: keyward admin recover --data $KEYWARD_DATA" refused
 `+recover+`
@@ -313,7 +313,7 @@ old="env AWS_ACCESS_KEY_ID=$earlier AWS_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY
 aws iam create-access-key --user-name admin >/dev/null
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
 `+replace+`
-! $old aws sts get-caller-identity 2> refused
+fails $old aws sts get-caller-identity 2> refused
 grep -q InvalidClientTokenId refused
 grep -q "$earlier" replaced
 . "$KEYWARD_DATA/env"
@@ -352,21 +352,21 @@ func changeSeal(t *testing.T, i *keywardtest.Installation) {
 	out := i.Shell(t.TempDir(), `keyward admin seal add --new-seal-key new.key 2> made
 grep -q '^created new.key' made
 keyward admin seal add --new-seal-key new.key
-! keyward admin seal remove 1 2> refused
+fails keyward admin seal remove 1 2> refused
 grep -q '^hint: specify a seal other than the one you are removing, with --seal-key FILE' refused
 keyward admin seal remove 1 --seal-key new.key 2> copies
 grep -q '^earlier copies of root.key and backups can still be unlocked' copies
-! keyward up --data "$KEYWARD_DATA" --listen 127.0.0.1:0 2> running
+fails keyward up --data "$KEYWARD_DATA" --listen 127.0.0.1:0 2> running
 grep -q '^hint: stop the other process' running
 cp -r "$KEYWARD_DATA" copy
-! keyward up --data copy --listen 127.0.0.1:0 2> refused
+fails keyward up --data copy --listen 127.0.0.1:0 2> refused
 grep -q "the root key's seals are 2 (key file)$" refused
 grep -q '^hint: specify one of these seals: keyward up --data copy --seal-key FILE' refused
 echo 'a passphrase on paper' > paper; chmod 600 paper
 keyward admin seal add --seal-key new.key --new-seal-passphrase-file paper
 KEYWARD_SEAL_PASSPHRASE='a passphrase on paper' keyward admin seal remove 3 --seal-key new.key 2> copies
 mv new.key "$KEYWARD_DATA/seal.key"
-! keyward admin seal remove 2 2> refused
+fails keyward admin seal remove 2 2> refused
 grep -q '^hint: keyward admin seal add' refused
 keyward admin seal list`, "")
 	want := `added seal 2 (key file)

@@ -17,7 +17,7 @@ import (
 const (
 	giveToUser  = "chown -hR 54321:54321 "
 	asUser      = "setpriv --reuid 54321 --regid 54321 --clear-groups "
-	noRootFiles = `test -z "$(find data/ ! -uid 54321 | tee /dev/stderr)"`
+	noRootFiles = `find data/ ! -uid 54321 | fails grep .`
 )
 
 // userInstallation returns another user's stopped installation, in dir/data.
@@ -109,7 +109,7 @@ func TestRootCommandsInAUsersDirectory(t *testing.T) {
 		// Earlier releases have left files that belong to root.
 		"chown -R 0:0 data/cloudhsm-cli; keyward cloudhsm-cli user list" + cluster + "; " + configure,
 		"chown 0:0 data/position* data/out; " + follow,
-		"chown -R 0:0 data/drill; ! keyward drill hint",
+		"chown -R 0:0 data/drill; fails keyward drill hint",
 
 		"chmod 700 .; " + configure + "; " + follow + "; chmod 755 .",
 	} {
@@ -126,7 +126,7 @@ func TestRootCommandsInAUsersDirectory(t *testing.T) {
 	} {
 		i.Shell(dir, fmt.Sprintf(`cp -r data/%[1]s private; mv data/%[1]s saved
 			%[3]s ln -s "$PWD/private/%[1]s" data
-			if %[2]s; then exit 1; fi
+			fails %[2]s
 			diff -r saved private/%[1]s; rm data/%[1]s; mv saved data/%[1]s`, name, command, asUser), "")
 	}
 

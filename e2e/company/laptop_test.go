@@ -23,6 +23,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -57,7 +58,7 @@ func newLaptop(t *testing.T, i *keywardtest.Installation, provider *providertest
 func (l *laptop) command(script string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Minute)
 	l.t.Cleanup(cancel)
-	bash := exec.CommandContext(ctx, "bash", "-eu", "-o", "pipefail", "-c", script)
+	bash := exec.CommandContext(ctx, "bash", "-c", shell.Prelude+script)
 	bash.Dir, bash.Env, bash.Stdin = l.home, l.env, l.stdin
 	bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	bash.Cancel = func() error { return syscall.Kill(-bash.Process.Pid, syscall.SIGKILL) }

@@ -22,6 +22,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 )
@@ -122,13 +123,13 @@ func (h *host) try(script string, args ...string) (string, error) {
 	defer cancel()
 
 	var stderr bytes.Buffer
-	shell := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(h.pid),
+	bash := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(h.pid),
 		"--net", "--mount", "--pid", "env", "--chdir", h.dir,
-		"bash", "-euo", "pipefail", "-c", script, "bash")
-	shell.Args = append(shell.Args, args...)
-	shell.Env, shell.Stderr, shell.WaitDelay = h.env, &stderr, 10*time.Second
+		"bash", "-c", shell.Prelude+script, "bash")
+	bash.Args = append(bash.Args, args...)
+	bash.Env, bash.Stderr, bash.WaitDelay = h.env, &stderr, 10*time.Second
 
-	out, err := shell.Output()
+	out, err := bash.Output()
 	if err != nil {
 		err = fmt.Errorf("%s %q: %w\n%s%s", script, args, err, out, &stderr)
 	}

@@ -115,7 +115,7 @@ as web key generate-symmetric aes --label tickets --key-length-bytes 32`)
 	term.Run("admin cloudhsm-cli user change-password --password password2" + web)
 	c.expect(t, 0, nil, nil, "✓ users", "1 application user, none locked")
 
-	term.Run("! as web key list")
+	term.Run("fails as web key list")
 	c.expect(t, 3, nil, nil, "Logins as web", "HSM user admin changed its password")
 
 	term.Run("for n in 1 2 3 4 5; do as web key list || true; done")
@@ -127,7 +127,7 @@ as web key generate-symmetric aes --label tickets --key-length-bytes 32`)
 	restore := "admin restore-keys --cluster " + term.ClusterID + " --label"
 	c.expect(t, 0, nil, nil, "HSM user web deleted a key", restore)
 
-	term.Run("! as web key list")
+	term.Run("fails as web key list")
 	c.expect(t, 3, nil, nil, "HSM user admin deleted the user")
 	term.Run("admin cloudhsm-cli user create --password password1" + web)
 	term.Run("admin " + restore + " tickets")

@@ -48,7 +48,8 @@ aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
 	if out, _ := run(t, i, blind, "doctor", "--endings"); strings.Contains(out, key) {
 		t.Errorf("a user sees a key without permission:\n%s", out)
 	}
-	tenant := i.Shell("", `eval "$(keyward admin create-account --account 444455556666)"; keyward doctor --expirations`, "")
+	tenant := i.Shell("", `account=$(keyward admin create-account --account 444455556666)
+		eval "$account"; keyward doctor --expirations`, "")
 	if strings.Contains(tenant, "expirations") {
 		t.Errorf("another account sees:\n%s", tenant)
 	}
@@ -89,5 +90,5 @@ keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file client30.crt --cli
 		t.Errorf("with a kept backup and an expired client certificate: %q", got)
 	}
 	keywardtest.WantTexts(t, i.Shell("", "keyward pkcs11 check || true", ""), "client30.crt expired on")
-	keywardtest.WantTexts(t, i.Shell("", "! keyward pkcs11 check --fail-on-expiry", ""), "✗ mTLS")
+	keywardtest.WantTexts(t, i.Shell("", "fails keyward pkcs11 check --fail-on-expiry", ""), "✗ mTLS")
 }

@@ -159,7 +159,7 @@ func TestExpiredHardwareCertificates(t *testing.T) {
 
 	s.replaceHsms()
 	s.awaitOldData()
-	s.i.Shell(s.dir, `keyward doctor >report || true; grep CONNECTED report; ! grep 'hardware certificate' report`, "")
+	s.i.Shell(s.dir, `keyward doctor >report || true; grep CONNECTED report; fails grep 'hardware certificate' report`, "")
 }
 
 // removePin gives the data directory the client configuration that releases up to 0.6.0 wrote.

@@ -23,6 +23,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -139,12 +140,12 @@ func (c *cluster) try(script string, args ...string) (string, error) {
 	defer cancel()
 
 	var stderr bytes.Buffer
-	shell := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(c.pid), "--all",
-		"env", "--chdir", c.dir, "bash", "-euo", "pipefail", "-c", script, "bash")
-	shell.Args = append(shell.Args, args...)
-	shell.Env, shell.Stderr, shell.WaitDelay = c.env, &stderr, 10*time.Second
+	bash := exec.CommandContext(ctx, "nsenter", "--target", strconv.Itoa(c.pid), "--all",
+		"env", "--chdir", c.dir, "bash", "-c", shell.Prelude+script, "bash")
+	bash.Args = append(bash.Args, args...)
+	bash.Env, bash.Stderr, bash.WaitDelay = c.env, &stderr, 10*time.Second
 
-	out, err := shell.Output()
+	out, err := bash.Output()
 	if err != nil {
 		err = fmt.Errorf("%s %q: %w\n%s%s", script, args, err, out, &stderr)
 	}

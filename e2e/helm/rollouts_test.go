@@ -96,7 +96,7 @@ func (c *cluster) wantNoEviction(pod string) {
 	c.t.Helper()
 
 	c.run(`jq -n --arg name "$1" '{apiVersion: "policy/v1", kind: "Eviction", metadata: {$name}}' |
-		{ ! kubectl create --raw "/api/v1/namespaces/default/pods/$1/eviction" -f - 2>&1; } |
+		fails kubectl create --raw "/api/v1/namespaces/default/pods/$1/eviction" -f - 2>&1 |
 		grep TooManyRequests`, pod)
 }
 

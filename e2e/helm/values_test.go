@@ -83,7 +83,7 @@ func useGivenCredentials(c *cluster) {
 		kubectl create secret generic nobody --from-env-file /dev/stdin`)
 	reconfigure("--set 'exec.useSeal=true,envFrom[0].secretRef.name=nobody'")
 
-	c.run(`{ ! keyward admin list-accounts 2>&1; } | grep AccessDeniedException`)
+	c.run(`fails keyward admin list-accounts 2>&1 | grep AccessDeniedException`)
 	c.wantStatus(1, "keyward admin backup --to /tmp")
 	c.wantStatus(1, "keyward admin recover")
 

@@ -13,6 +13,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 )
 
 // application is a client with its own IAM user. Its endpoint, CA and credentials never change.
@@ -59,7 +60,7 @@ func (a application) command(script string) *exec.Cmd {
 		}
 		`
 	return exec.Command("ip", "netns", "exec", a.network,
-		"unshare", "--mount", "bash", "-euo", "pipefail", "-c", prelude+script, a.dir)
+		"unshare", "--mount", "bash", "-c", shell.Prelude+prelude+script, a.dir)
 }
 
 // decryptsAfter requires that the first ciphertexts decrypt.

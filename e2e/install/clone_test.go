@@ -12,16 +12,17 @@ import (
 
 	"keyward/internal/command"
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/shell"
 )
 
 // TestGoInstall runs the command of docs/getting-started/install.md for clones. The program must know its version and commit, and have the web console.
 func TestGoInstall(t *testing.T) {
 	clone, bin := cloneSource(t), t.TempDir()
 	install := func(prepare string) {
-		shell := exec.Command("bash", "-euc", prepare+"\n"+typed(t, "go-install"))
-		shell.Dir = clone
-		shell.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath") // to use packages that the release has compiled
-		run(t, shell)
+		bash := exec.Command("bash", "-c", shell.Prelude+prepare+"\n"+typed(t, "go-install"))
+		bash.Dir = clone
+		bash.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath") // to use packages that the release has compiled
+		run(t, bash)
 	}
 	install("git tag --list | xargs -r git tag --delete")
 

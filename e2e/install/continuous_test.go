@@ -41,7 +41,7 @@ const checkRestoredHost = `
 for key in standard hsm rotated imported; do decrypts $key; done
 source /var/lib/keyward/env
 aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=CreateKey >events
-grep -qF "$(jq -r .KeyId rotated.json)" events
+key=$(jq -er .KeyId rotated.json); grep -qF "$key" events
 keyward admin trail deliver; keyward admin trail verify
 
 systemctl stop keyward; systemctl start keyward
@@ -72,8 +72,9 @@ func TestContinuousBackupsWaitForTheMount(t *testing.T) {
 		await 'journalctl --unit keyward-continuous-backup | grep -q "no longer mounted"'
 
 		# This is a boot while the file server is down.
-		if systemctl restart keyward-continuous-backup || systemctl start keyward-backup; then false; fi
-		test -z "$(ls -A /var/backups/keyward)"
+		fails systemctl restart keyward-continuous-backup
+		fails systemctl start keyward-backup
+		ls -A /var/backups/keyward | fails grep .
 
 		sed -i s/broken=/mode=/ /etc/fstab; systemctl daemon-reload
 		await 'ls /var/backups/keyward/continuous/*.kwb'

@@ -31,7 +31,7 @@ func TestDoctorExaminesTheService(t *testing.T) {
 	h.wantRisks("systemctl stop keyward-backup.timer", "timer", "alerts")
 	h.followRepairs()
 
-	h.wantRisks("chmod 0500 /var/backups/keyward; ! systemctl start keyward-backup", "timer", "alerts")
+	h.wantRisks("chmod 0500 /var/backups/keyward; fails systemctl start keyward-backup", "timer", "alerts")
 	h.fails(3, "keyward doctor --json", `"timer"`, "systemctl start keyward-backup")
 	h.sh("chmod 0700 /var/backups/keyward")
 	h.followRepairs()

@@ -15,6 +15,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 )
 
 // newShell begins each script as a fresh root shell of the user carol.
@@ -224,6 +225,6 @@ func newClient(h host, network machines) func(script string) string {
 	return func(script string) string {
 		h.t.Helper()
 		return run(h.t, exec.Command("ip", "netns", "exec", network.client,
-			"unshare", "--mount", "bash", "-euo", "pipefail", "-c", prelude+script, dir))
+			"unshare", "--mount", "bash", "-c", shell.Prelude+prelude+script, dir))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/shell"
 )
 
 func TestMain(m *testing.M) {
@@ -86,8 +87,8 @@ func connectMachines(t *testing.T) machines {
 // administrator copied the access key and the certificate.
 func (m machines) shell(t *testing.T, data, script string) string {
 	t.Helper()
-	const prelude = `set -euo pipefail; source "$1/env"; export AWS_CA_BUNDLE=$1/endpoint.crt AWS_ENDPOINT_URL=https://$2:4766 AWS_ENDPOINT_URL_STS=https://$2:4766 AWS_PAGER=; FILE=$1/../cipher.bin`
-	return run(t, exec.Command("ip", "netns", "exec", m.client, "bash", "-c", prelude+script, "shell", data, serverAddress))
+	const prelude = `source "$1/env"; export AWS_CA_BUNDLE=$1/endpoint.crt AWS_ENDPOINT_URL=https://$2:4766 AWS_ENDPOINT_URL_STS=https://$2:4766 AWS_PAGER=; FILE=$1/../cipher.bin`
+	return run(t, exec.Command("ip", "netns", "exec", m.client, "bash", "-c", shell.Prelude+prelude+script, "shell", data, serverAddress))
 }
 
 // encrypt creates a key in the example key store and encrypts with it. decrypt needs the file that encrypt writes.

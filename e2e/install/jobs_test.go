@@ -21,8 +21,7 @@ trap 'journalctl --lines=40 --unit="keyward*" >&2' ERR
 
 property() { systemctl show --value --property="$2" "$1"; }
 is() { test "$(property "$1" "$2")" = "$3"; }
-differs() { ! is "$@"; }
-fails() { ! "$@"; }
+differs() { local value; value=$(property "$1" "$2"); test "$value" != "$3"; }
 await() {
 	local deadline=$((SECONDS + 120))
 	while ((SECONDS < deadline)); do "$@" && return; sleep 0.2; done
@@ -208,7 +207,7 @@ systemctl daemon-reload
 const requireHeldMount = `
 released() {
 	await is "$mount" ActiveState inactive
-	test -z "$(ls -A "$dir")"
+	ls -A "$dir" | fails grep .
 }
 
 systemctl start $nightly
@@ -232,7 +231,7 @@ released
 sed -i 's/^Options=.*/Type=no-such-type/' "/etc/systemd/system/$mount"; systemctl daemon-reload
 fails systemctl start $nightly
 is $nightly ActiveState failed
-test -z "$(ls -A "$dir")"
+ls -A "$dir" | fails grep .
 systemctl restart $server
 `
 

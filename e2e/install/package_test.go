@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/shell"
 )
 
 // TestPackage runs the commands of docs/getting-started/install.md for Debian on a machine with systemd, crashes keyward, upgrades the package while
@@ -93,7 +94,7 @@ func TestPackage(t *testing.T) {
 	if got := server.run("systemctl show --property=ActiveState --value keyward keyward-node keyward-xks-proxy"); got != "inactive\n\ninactive\n\ninactive\n" {
 		t.Errorf("the purged services are %s", got)
 	}
-	server.run("! ls /etc/systemd/system/*.wants/keyward*")
+	server.run("fails compgen -G '/etc/systemd/system/*.wants/keyward*'")
 	if _, err := os.Stat(filepath.Join(data, "keyward.db")); err != nil {
 		t.Errorf("purging the package deleted the keys: %v", err)
 	}
@@ -110,13 +111,14 @@ systemctl show --property=Result --value keyward-backup
 first=$(last)
 [ "$first" != "$before" ] || echo the first backup does not count
 mv /etc/keyward/backup-passphrase /root/
-! systemctl start keyward-backup 2>/dev/null
+fails systemctl start keyward-backup 2>/dev/null
 systemctl show --property=ActiveState --value keyward-backup
 [ "$(last)" = "$first" ] || echo a failed backup counts
 mv /root/backup-passphrase /etc/keyward/
 systemctl start keyward-backup
 systemctl show --property=ActiveState --value keyward-backup keyward-backup.timer
-[ "$(last)" != "$first" ] || echo the second backup does not count
+second=$(last)
+[ "$second" != "$first" ] || echo the second backup does not count
 ls /var/backups/keyward | grep --count '^keyward-.*\.kwb$'
 `)
 	if want := "success\nfailed\ninactive\n\nactive\n2\n"; !strings.HasSuffix(got, want) {
@@ -220,5 +222,5 @@ func (m machine) run(script string) string {
 
 // command returns the command that runs a script in the container.
 func (m machine) command(script string) *exec.Cmd {
-	return exec.Command("nsenter", "--target="+m.leader, "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "bash", "-euo", "pipefail", "-c", script)
+	return exec.Command("nsenter", "--target="+m.leader, "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "bash", "-c", shell.Prelude+script)
 }

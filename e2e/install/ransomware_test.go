@@ -57,11 +57,12 @@ kill $!; wait
 // destroyBackups does all that the host's credentials allow, and fails if that is too much.
 const destroyBackups = `
 s3() { aws s3api "$@" --bucket backups; }
-denied() { ("$@" 2>&1 || true) | grep AccessDenied; }
+denied() { fails "$@" 2>&1 | grep AccessDenied; }
 
 read -r key id < <(s3 list-object-versions --query 'Versions[-1].[Key,VersionId]' --output text)
 denied s3 delete-object --key "$key" --version-id "$id"
-denied s3 delete-objects --delete "Objects=[{Key=$key,VersionId=$id}]"
+s3 delete-objects --delete "Objects=[{Key=$key,VersionId=$id}]" --output json |
+	jq -e '.Errors[0].Code == "AccessDenied"' # S3 reports this error with status 200
 denied s3 put-bucket-versioning --versioning-configuration Status=Suspended
 denied s3 delete-bucket-lifecycle
 denied s3 delete-bucket
@@ -140,7 +141,7 @@ func TestRecoverFromRansomware(t *testing.T) {
 	second.sh(applicationFunctions + `
 		for name in old new; do decrypt "$(cat $name.key)" $name.bin; done
 		aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=CreateKey |
-			grep "$(cat old.key)"
+			grep --file old.key
 		keyward admin trail deliver; keyward admin trail verify`)
 }
 

@@ -111,7 +111,7 @@ func TestRepeatedRestoreOfFile(t *testing.T) {
 func TestRestoreWithReadOnlyAccess(t *testing.T) {
 	const hasNoBackupJob = `
 		for unit in keyward-backup.timer keyward-continuous-backup; do
-			if systemctl is-active --quiet $unit; then false; fi
+			fails systemctl is-active --quiet $unit
 		done`
 	const hasBackupJobs = `
 		systemctl is-active keyward-backup.timer

@@ -17,16 +17,16 @@ func TestRestoreOverLiveInstallation(t *testing.T) {
 		new_key standard; new_hsm_key hsm; rotate rotated`)
 
 	h.unchanged(func() {
-		declined := h.onTerminal("! keyward setup --restore /var/backups/keyward --passphrase-file paper")
+		declined := h.onTerminal("fails keyward setup --restore /var/backups/keyward --passphrase-file paper")
 		t.Log(declined.answer("Continue?", "no"), declined.finish())
 	})
 
 	t.Log(h.sh(kmsFunctions + unattendedSetup + ` --restore /var/backups/keyward | tee output
 		decrypts saved
-		test "$(grep -cF "$(jq -r .KeyId saved.json)" output)" = 0
+		id=$(jq -er .KeyId saved.json); fails grep -F "$id" output
 		for key in standard hsm rotated; do
-			grep -qF "$(jq -r .KeyId $key.json)" output
-			if decrypts $key 2>/dev/null; then false; fi
+			id=$(jq -er .KeyId $key.json); grep -qF "$id" output
+			fails decrypts $key 2>/dev/null
 		done`))
 
 	h.sh(kmsFunctions + `

@@ -73,6 +73,6 @@ func TestRestoreBringsBackTheApplication(t *testing.T) {
 		as payroll decrypt alias/payroll salary.bin
 		decrypt "$(cat old.key)" old.bin
 
-		if as leaver decrypt "$(cat old.key)" old.bin 2>error; then false; fi
+		fails as leaver decrypt "$(cat old.key)" old.bin 2>error
 		grep UnrecognizedClientException error`))
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/shell"
 )
 
 // TestSignature follows docs/getting-started/install.md: it signs a release with a key in keyward, and verifies it with the public key alone.
@@ -32,7 +33,7 @@ func TestSignature(t *testing.T) {
 	clone, keys := cloneSource(t), t.TempDir()
 	local := "unset no_proxy NO_PROXY; export HTTPS_PROXY=" + proxy.URL + " HTTP_PROXY=" + proxy.URL + " TUF_ROOT=" + keys + "/tuf VULNDB=off\n"
 	i.Shell(keys, local+"cosign generate-key-pair --kms awskms:///alias/release-signing", "")
-	sign := exec.Command("bash", "-euc", local+typed(t, "sign")) // a build can take longer than Shell waits
+	sign := exec.Command("bash", "-c", shell.Prelude+local+typed(t, "sign")) // a build can take longer than Shell waits
 	sign.Dir, sign.Env = clone, append(i.Env(), "MAKEFLAGS=TARGETS="+runtime.GOOS+"/"+runtime.GOARCH)
 	if printed := run(t, sign); !strings.Contains(printed, "SHA256SUMS is signed") {
 		t.Errorf("make release printed:\n%s", printed)
@@ -41,9 +42,9 @@ func TestSignature(t *testing.T) {
 
 	verify := func(change string) (string, error) {
 		// Without -e, as in a terminal.
-		shell := exec.Command("bash", "-c", local+`cp "$1"/dist/release/* "$2"/cosign.pub . && `+change+"\n"+typed(t, "verify"), "verify", clone, keys)
-		shell.Dir = t.TempDir()
-		out, err := shell.CombinedOutput()
+		bash := exec.Command("bash", "-c", local+`cp "$1"/dist/release/* "$2"/cosign.pub . || exit; `+change+"\n"+typed(t, "verify"), "verify", clone, keys)
+		bash.Dir = t.TempDir()
+		out, err := bash.CombinedOutput()
 		return string(out), err
 	}
 	if out, err := verify("rm *.tar"); err != nil || !strings.Contains(out, "Verified OK") || !strings.Contains(out, ".cdx.json: OK") {

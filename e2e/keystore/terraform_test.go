@@ -80,7 +80,7 @@ func TestStateEncryption(t *testing.T) {
 		t.Errorf("the state has %q", got)
 	}
 	exampletest.NewOwner(t, i).Disconnect()
-	if got := run("! tofu output -no-color -raw password 2>&1"); !strings.Contains(got, "Exception") || strings.Contains(got, "horse") {
+	if got := run("fails tofu output -no-color -raw password 2>&1"); !strings.Contains(got, "Exception") || strings.Contains(got, "horse") {
 		t.Errorf("without the HSMs: %s", got)
 	}
 }

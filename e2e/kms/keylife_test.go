@@ -48,7 +48,7 @@ func TestKeyLifePage(t *testing.T) {
 	if !decryptFails("DisabledException") {
 		t.Error("Decrypt with the disabled key returns no DisabledException")
 	}
-	if said := follow("exec 2>&1; ! " + page("delete")); !strings.Contains(said, "AccessDeniedException") {
+	if said := follow("exec 2>&1; fails " + page("delete")); !strings.Contains(said, "AccessDeniedException") {
 		t.Errorf("deleting a key that was used 29 days ago: %s", said)
 	}
 	follow("keyward clock advance 1d\n" + page("delete") + "keyward clock advance 29d\n" + page("cancel"))

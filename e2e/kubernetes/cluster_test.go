@@ -15,6 +15,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 )
@@ -83,7 +84,7 @@ func (c *cluster) start(args []string) {
 func (c *cluster) shell(script string) string {
 	c.Helper()
 	var stderr strings.Builder
-	bash := exec.Command("bash", "-euc", script)
+	bash := exec.Command("bash", "-c", shell.Prelude+script)
 	bash.Dir, bash.Env, bash.Stderr = c.dir, c.env, &stderr
 	out, err := bash.Output()
 	if err != nil {

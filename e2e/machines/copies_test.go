@@ -87,7 +87,7 @@ func TestSurvivorsDie(t *testing.T) {
 	c.Up()
 	s.Nodes = []*node{c}
 	s.AwaitMachines(1)
-	refusal := s.Shell(forget(a) + "\n! " + forget(b) + " 2>&1")
+	refusal := s.Shell(forget(a) + "\nfails " + forget(b) + " 2>&1")
 	if !strings.Contains(refusal, "directory of a former HSM") || !strings.Contains(refusal, late) || strings.Contains(refusal, s.Key) {
 		t.Errorf("%s is lost and %s is not, but the refusal is: %s", late, s.Key, refusal)
 	}

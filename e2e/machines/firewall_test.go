@@ -62,7 +62,7 @@ func TestFirewall(t *testing.T) {
 		})
 	}
 	s.Await("a rolling upgrade to stop at the machine, which still serves calls", func() bool {
-		said, err := walled.Paste(s.Dir, "", "keyward admin ready", "! keyward admin ready --hsms --wait 1s")
+		said, err := walled.Paste(s.Dir, "", "keyward admin ready", "fails keyward admin ready --hsms --wait 1s")
 		return err == nil && strings.Contains(said, "blocked")
 	})
 

@@ -103,7 +103,7 @@ func (s *site) loseAll() {
 	s.Shell(`
 keyward admin forget-machine "$(hostname)"
 keyward admin forget-machine "$(hostname)"
-! keyward admin forget-machine "$(hostname)" 2> refused
+fails keyward admin forget-machine "$(hostname)" 2> refused
 grep -q 'Changes since their latest backups would be lost: cluster-.* has backup-' refused
 grep -q '^hint: .*--accept-loss' refused
 keyward admin forget-machine "$(hostname)" --accept-loss`)

@@ -196,7 +196,7 @@ func (s *site) besideOldHsm(old *node) (restore string) {
 	before := old.HSMs()
 	restore = "keyward admin restore-keys --label later-private --cluster " + *s.Cluster().ClusterId
 	// The command calls the HSM with the first address, which is never that of zone c. That HSM asks the others.
-	if said := s.Shell("! " + restore + " 2>&1"); !strings.Contains(said, "HSM "+before[0].ID+" has an earlier release: upgrade its machine first") {
+	if said := s.Shell("fails " + restore + " 2>&1"); !strings.Contains(said, "HSM "+before[0].ID+" has an earlier release: upgrade its machine first") {
 		s.Errorf("restore-keys: %s", said)
 	}
 	if after := old.HSMs(); !slices.Equal(before, after) {

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 )
 
 const (
@@ -38,10 +39,10 @@ func TestEnvelopeEncryption(t *testing.T) {
 			--encryption-context app=billing >generated
 		jq -r .CiphertextBlob generated | base64 -d >data-key.aws`)
 	const decrypt = "aws --profile keyward kms decrypt --encryption-context app=billing --ciphertext-blob fileb://"
-	m.run("! " + decrypt + "data-key.aws")
+	m.run("fails " + decrypt + "data-key.aws")
 
 	// A failed repetition must not destroy the converted key.
-	m.run(m.step("envelope") + "! rewrap data-key.aws data-key.keyward '{}'")
+	m.run(m.step("envelope") + "fails rewrap data-key.aws data-key.keyward '{}'")
 
 	m.source.Stop()
 	m.run(decrypt + "data-key.keyward | jq .Plaintext | cmp - <(jq .Plaintext generated)")
@@ -60,7 +61,7 @@ func TestSops(t *testing.T) {
 		withFlags := strings.NewReplacer("--in-place", "--in-place "+flags)
 		m.run(`printf 'user: app\npassword: hunter2\n' >plain.yaml
 			AWS_PROFILE=aws sops encrypt --kms $OLD_KEY --encrypted-regex password ` + flags + ` plain.yaml >secrets.enc.yaml
-			! AWS_PROFILE=keyward sops decrypt secrets.enc.yaml`)
+			AWS_PROFILE=keyward fails sops decrypt secrets.enc.yaml`)
 
 		m.run(withFlags.Replace(m.step("sops-add")))
 		m.run("AWS_PROFILE=aws sops decrypt secrets.enc.yaml | cmp - plain.yaml")
@@ -68,7 +69,7 @@ func TestSops(t *testing.T) {
 		m.run(withFlags.Replace(m.step("sops-remove")))
 		m.run(`AWS_PROFILE=keyward sops decrypt secrets.enc.yaml | cmp - plain.yaml
 			grep 'user: app' secrets.enc.yaml
-			! grep $OLD_KEY secrets.enc.yaml`)
+			fails grep $OLD_KEY secrets.enc.yaml`)
 	}
 }
 
@@ -198,7 +199,7 @@ func (m *migration) await(command string) {
 
 // start runs a script in the background, until stop is called or the test ends.
 func (m *migration) start(log, script string) (stop func()) {
-	command := exec.Command("bash", "-ec", m.prelude+"exec &>"+log+"\n"+script)
+	command := exec.Command("bash", "-c", shell.Prelude+m.prelude+"exec &>"+log+"\n"+script)
 	command.Dir = m.dir
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must.Do(m.t, command.Start())

@@ -41,7 +41,7 @@ func TestWrongClock(t *testing.T) {
 	if text := metrics(t, ahead); !strings.Contains(text, "keyward_clock_difference_seconds 6912") {
 		t.Errorf("the metrics lack the difference:\n%s", text)
 	}
-	if said := ahead.Shell(t.TempDir(), "! keyward clock confirm 2>&1", ""); !strings.Contains(said, "Correct the wrong clock first") {
+	if said := ahead.Shell(t.TempDir(), "fails keyward clock confirm 2>&1", ""); !strings.Contains(said, "Correct the wrong clock first") {
 		t.Errorf("clock confirm: %s", said)
 	}
 

@@ -67,7 +67,7 @@ func closeAndReopen(t *testing.T, database string, nodes []*keywardtest.Installa
 			t.Errorf("a call to the closed node %d: %v", n, err)
 		}
 	}
-	said := nodes[0].Shell(t.TempDir(), `! keyward serve --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`, "")
+	said := nodes[0].Shell(t.TempDir(), `fails keyward serve --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`, "")
 	if !strings.Contains(said, "keyward admin reopen --database") {
 		t.Errorf("a start of another node: %s", said)
 	}

@@ -59,7 +59,7 @@ func TestEventsAreRemovedAtNodes(t *testing.T) {
 	deliver(t, node)
 	digestEnd := time.Now().Truncate(time.Second).Add(time.Second) // at the latest, because a digest lasts at least a second
 	disktest.Fill(t, dir)
-	keywardtest.WantTexts(t, node.Shell("", "! keyward doctor 2>&1", ""), dir, "arn:aws:iam::111122223333:root")
+	keywardtest.WantTexts(t, node.Shell("", "fails keyward doctor 2>&1", ""), dir, "arn:aws:iam::111122223333:root")
 	node.Await("the end of the digest", func() bool { return time.Now().After(digestEnd) })
 	const flags = ` --database "$DATABASE" --seal-key "$SEAL_KEY"`
 	if out := node.Shell("", "keyward admin trail remove --confirm --before "+time.Now().UTC().Format(time.RFC3339Nano)+flags+" 2>&1", ""); strings.Contains(out, "warning") {

@@ -99,11 +99,11 @@ func changeSeal(t *testing.T, nodes []*keywardtest.Installation, env, seal strin
 	out = nodes[0].Shell(t.TempDir(), env+`SEAL=`+seal+`
 keyward admin seal remove 1 --database "$DATABASE" --seal "$SEAL" 2> copies
 grep -q '^earlier copies of the database can still be unlocked' copies
-! keyward serve --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2> refused
+fails keyward serve --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2> refused
 grep -q "the root key's seals are 2 (KMS key ${SEAL#aws-kms:})$" refused
 grep -q '^hint: every node needs a copy of the same seal file' refused
-! keyward admin seal list --database "$DATABASE" --seal-key "$SEAL_KEY" 2> refused
-! keyward admin recover --database "$DATABASE" --seal-key "$SEAL_KEY" 2> refused
+fails keyward admin seal list --database "$DATABASE" --seal-key "$SEAL_KEY" 2> refused
+fails keyward admin recover --database "$DATABASE" --seal-key "$SEAL_KEY" 2> refused
 keyward admin seal list --database "$DATABASE" --seal "$SEAL"`, "")
 	if want := "removed seal 1 (key file)\n2  " + kind + " (used by this command)\n"; out != want {
 		t.Errorf("%s, want %s", out, want)

@@ -64,13 +64,13 @@ func TestMissingSeal(t *testing.T) {
 	node.Shell(t.TempDir(), `
 for file in seal.key missing.key; do
 	seal=$([ $file = seal.key ] || echo --seal-key $file)
-	! keyward serve --database "$DATABASE" $seal 2> used
+	fails keyward serve --database "$DATABASE" $seal 2> used
 	grep -q "^hint: every node needs a copy of the same seal file" used
-	! keyward serve --database '`+postgrestest.Database(t, "")+`' $seal 2> new
+	fails keyward serve --database '`+postgrestest.Database(t, "")+`' $seal 2> new
 	hint=$(sed -n 's/^hint: \((.*)\), then start every node with --seal-key '$file' .*/\1/p' new)
 	eval "$hint"
 	cp $file first
-	! eval "$hint"
+	fails eval "$hint"
 	cmp $file first
 done`, "")
 }

@@ -136,13 +136,13 @@ func TestStreamOfUpSurvivesKills(t *testing.T) {
 	t.Parallel()
 	up := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
 	s := follow(t, up, "--data", up.Data)
-	up.Shell(s.dir, `keyward admin trail follow --position position 2>refused && exit 1; grep -q 'another process is using it' refused`, "")
+	up.Shell(s.dir, `fails keyward admin trail follow --position position 2>refused; grep -q 'another process is using it' refused`, "")
 	killUnderLoad(t, s, []*keywardtest.Installation{up})
 	up.Shell(s.dir, `keyward admin trail follow --once --start oldest >all
 grep -q '"eventName":"ReadTrail".*"additionalEventData":{"records":[1-9]' all
 keyward admin trail follow --once --start oldest --position unwritten | head -n 1 || true
 test ! -e unwritten
 echo nonsense >position
-keyward admin trail follow --position position 2>refused && exit 1
+fails keyward admin trail follow --position position 2>refused
 grep -q '^hint: rm position, and start again with --start oldest' refused`, "")
 }

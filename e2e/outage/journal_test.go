@@ -227,7 +227,7 @@ func TestMoveWithJournals(t *testing.T) {
 		closed <- operatorclient.New(idle.patient()).Call(t.Context(), "BeginBackup", &operator.BeginBackupInput{Close: aws.Bool(true)}, nil)
 	}()
 	idle.Await("a node to close", func() bool { return w.rowsOf(`SELECT FROM node WHERE closed <> ''`) > 0 })
-	said := idle.Shell(shell, `! keyward serve --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 --outage-dir `+stopped.dir+` 2>&1`, "")
+	said := idle.Shell(shell, `fails keyward serve --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 --outage-dir `+stopped.dir+` 2>&1`, "")
 	if !strings.Contains(said, advice) || !strings.Contains(said, "keyward admin reopen") {
 		t.Errorf("a start at the closed installation: %s", said)
 	}

@@ -64,7 +64,7 @@ func TestLaggingFailover(t *testing.T) {
 		names("the log", n.Log())
 		n.awaitLosses(1)
 	}
-	names("the doctor", n.typed("! keyward doctor"))
+	names("the doctor", n.typed("fails keyward doctor"))
 	names("the event", n.awaitEvent("DatabaseLostChanges"))
 	list := n.typed("keyward admin lost-changes")
 	for _, command := range []string{
@@ -74,7 +74,7 @@ func TestLaggingFailover(t *testing.T) {
 			t.Errorf("the list lacks %s:\n%s", command, list)
 		}
 	}
-	n.typed("(! keyward admin lost-changes --confirm 00000000) 2>&1 | grep 'No unconfirmed loss has the ID'")
+	n.typed("fails keyward admin lost-changes --confirm 00000000 2>&1 | grep 'No unconfirmed loss has the ID'")
 	w.nodes[1].typed(regexp.MustCompile(`keyward admin lost-changes --confirm \w+`).FindString(list))
 	n.awaitLosses(0)
 	if event := n.awaitEvent("ConfirmLostChanges"); !strings.Contains(event, `"accessKeyId":"AKIA`) {

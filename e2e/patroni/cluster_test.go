@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -44,7 +45,7 @@ type cluster struct {
 // setUpCluster follows the page.
 func setUpCluster(t *testing.T) *cluster {
 	c, dir := &cluster{t: t, machines: bootMachines(t)}, t.TempDir()
-	run(t, "env", "--chdir", dir, "bash", "-ec", commands(t, "certificate"))
+	run(t, "env", "--chdir", dir, "bash", "-c", shell.Prelude+commands(t, "certificate"))
 	certificate, key := filepath.Join(dir, "db.crt"), filepath.Join(dir, "db.key")
 	c.api = newClient(t, certificate, key)
 	for _, m := range c.machines {

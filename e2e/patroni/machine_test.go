@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -81,7 +82,7 @@ const sudo = `sudo() { if [[ $1 == -iu ]]; then (cd /; runuser -u "$2" -- "${@:3
 
 // command returns a command that runs a script in root's home directory.
 func (m *machine) command(script string) *exec.Cmd {
-	c := exec.Command("nsenter", "--target="+m.systemd, "--all", "bash", "-euo", "pipefail", "-c", sudo+"cd /root\n"+script)
+	c := exec.Command("nsenter", "--target="+m.systemd, "--all", "bash", "-c", shell.Prelude+sudo+"cd /root\n"+script)
 	c.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // without a terminal, prompts read standard input
 	return c

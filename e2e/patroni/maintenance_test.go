@@ -29,7 +29,8 @@ func (s *sites) maintainStandby(standby, primary *machine) {
 
 	keywardtest.WantTexts(s.t, primary.run(siteCommands(s.t, "slot-status")), "lost")
 	for _, step := range []string{"synchronous", "stop"} {
-		keywardtest.WantTexts(s.t, primary.run("! {\n"+siteCommands(s.t, step)+"}"), "the standby has not caught up")
+		script := "step() {\n" + siteCommands(s.t, step) + "}\nfails step"
+		keywardtest.WantTexts(s.t, primary.run(script), "the standby has not caught up")
 		checkCommits()
 	}
 

@@ -90,7 +90,7 @@ func (s *sites) takeOver(m *machine, saved, unsaved ciphertext) {
 		case strings.Contains(command, "# repeat until"):
 			s.awaitOutput(m, command, `(?s)away.*away`)
 		case strings.Contains(command, "# fails"):
-			if said := s.operate(m, "! "+command); !strings.Contains(said, unsaved.key) || strings.Contains(said, saved.key) {
+			if said := s.operate(m, "fails "+command); !strings.Contains(said, unsaved.key) || strings.Contains(said, saved.key) {
 				s.t.Errorf("%s is lost and %s is not, but the refusal is: %s", unsaved.key, saved.key, said)
 			}
 		default:

@@ -18,6 +18,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -55,7 +56,7 @@ func setUpSites(t *testing.T) *sites {
 		m.run("adduser --system --group --quiet --no-create-home keyward; install -d /etc/keyward; systemctl daemon-reload")
 	}
 	// One certificate serves for the database and the API.
-	run(t, "env", "--chdir", s.dir, "bash", "-ec", commands(t, "certificate"))
+	run(t, "env", "--chdir", s.dir, "bash", "-c", shell.Prelude+commands(t, "certificate"))
 	certificate, key := filepath.Join(s.dir, "db.crt"), filepath.Join(s.dir, "db.key")
 	run(t, "cp", certificate, key, db1.path("/etc/keyward"))
 	db1.run(`cd /etc/keyward; cp db.crt tls.crt; mv db.key tls.key; head -c 32 /dev/urandom >seal.key
@@ -108,11 +109,11 @@ func (s *sites) kms(m *machine) *kms.Client {
 // operate runs a script in the operator's shell, which calls a machine's node. It returns the output.
 func (s *sites) operate(m *machine, script string) string {
 	s.t.Helper()
-	shell := exec.Command("bash", "-euo", "pipefail", "-c", s.exports+"export AWS_ENDPOINT_URL="+m.endpoint()+
+	bash := exec.Command("bash", "-c", shell.Prelude+s.exports+"export AWS_ENDPOINT_URL="+m.endpoint()+
 		" CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat payments/admin-password 2>/dev/null)\n"+script)
-	shell.Dir = s.dir
-	shell.Env = []string{"PATH=" + filepath.Dir(keywardtest.Binary(s.t)) + ":/usr/bin:/bin", "HOME=" + s.dir, "AWS_CA_BUNDLE=" + filepath.Join(s.dir, "db.crt")}
-	return output(s.t, shell)
+	bash.Dir = s.dir
+	bash.Env = []string{"PATH=" + filepath.Dir(keywardtest.Binary(s.t)) + ":/usr/bin:/bin", "HOME=" + s.dir, "AWS_CA_BUNDLE=" + filepath.Join(s.dir, "db.crt")}
+	return output(s.t, bash)
 }
 
 // awaitHSMs waits until both HSMs are active.

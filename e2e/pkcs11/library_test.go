@@ -69,10 +69,10 @@ objdump -p libkeyward-pkcs11.so | awk '$1 == "NEEDED" && $2 !~ /^ld-linux/ {prin
 			"a link":                         {"ln -s " + archive + "/*.so other.so; env -i" + list + "./other.so", "(0x0): cluster-"},
 			"a package":                      {"ln " + binary + " usr/bin; env -i KEYWARD_DATA=$KEYWARD_DATA" + list + "usr/lib/keyward/*.so", "(0x0): cluster-"},
 			"the check of a package":         {"ln " + binary + " usr/bin; env -u KEYWARD_PKCS11_MODULE usr/bin/keyward pkcs11 check", "/usr/lib/keyward/libkeyward-pkcs11.so, which starts "},
-			"a program that cannot run":      {"touch usr/bin/keyward; !" + list + "usr/lib/keyward/*.so 2>&1", "/usr/bin/keyward: Permission denied"},
-			"the check of half a library":    {"truncate -s 9000 usr/lib/*/*.so; ! KEYWARD_PKCS11_MODULE=$(echo usr/lib/*/*.so) keyward pkcs11 check", "is corrupted"},
-			"the check of another program":   {"cp /bin/true usr/bin/keyward; ! KEYWARD_PKCS11_MODULE=$(echo usr/lib/*/*.so) keyward pkcs11 check", "is not keyward"},
-			"the check of such a program":    {"touch usr/bin/keyward; ! KEYWARD_PKCS11_MODULE=$(echo usr/lib/*/*.so) keyward pkcs11 check", "cannot start keyward"},
+			"a program that cannot run":      {"touch usr/bin/keyward; fails" + list + "usr/lib/keyward/*.so 2>&1", "/usr/bin/keyward: Permission denied"},
+			"the check of half a library":    {"truncate -s 9000 usr/lib/*/*.so; KEYWARD_PKCS11_MODULE=$(echo usr/lib/*/*.so) fails keyward pkcs11 check", "is corrupted"},
+			"the check of another program":   {"cp /bin/true usr/bin/keyward; KEYWARD_PKCS11_MODULE=$(echo usr/lib/*/*.so) fails keyward pkcs11 check", "is not keyward"},
+			"the check of such a program":    {"touch usr/bin/keyward; KEYWARD_PKCS11_MODULE=$(echo usr/lib/*/*.so) fails keyward pkcs11 check", "cannot start keyward"},
 		} {
 			if printed := i.Shell(t.TempDir(), "mkdir -p usr/{bin,lib/keyward}; cp "+archive+"/*.so usr/lib/keyward\n"+c.script, ""); !strings.Contains(printed, c.want) {
 				t.Errorf("%s: %q is missing in\n%s", name, c.want, printed)

@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/p11test"
+	"keyward/internal/keywardtest/shell"
 )
 
 // TestPKCS11Programs runs programs of the table in docs/hsms/pkcs11.md.
@@ -117,7 +118,7 @@ as_admin() { CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/Example
 // run returns the standard output of a script. The test fails if the script does.
 func (u cryptoUser) run(t *testing.T, script string) string {
 	t.Helper()
-	bash := exec.CommandContext(t.Context(), "timeout", "3m", "bash", "-eu", "-o", "pipefail", "-c", u.prelude+script)
+	bash := exec.CommandContext(t.Context(), "timeout", "3m", "bash", "-c", shell.Prelude+u.prelude+script)
 	var messages strings.Builder
 	bash.Dir, bash.Env, bash.Stderr = u.dir, u.installation.Env(), &messages
 	printed, err := bash.Output()

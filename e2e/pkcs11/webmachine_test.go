@@ -19,6 +19,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/p11test"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/sitetest"
 	"keyward/internal/storage/postgrestest"
 )
@@ -46,7 +47,7 @@ func TestWebServerOnAnotherMachine(t *testing.T) {
 	dir, enter := t.TempDir(), plugIn(s, 4)
 	web := func(script string) string {
 		t.Helper()
-		return api.Shell(dir, enter+` env -i PATH="$PATH" CLUSTER=`+*cluster.ClusterId+` bash -eu -o pipefail`, "sudo() { \"$@\"; }\n"+script)
+		return api.Shell(dir, enter+` env -i PATH="$PATH" CLUSTER=`+*cluster.ClusterId+` bash`, shell.Prelude+"sudo() { \"$@\"; }\n"+script)
 	}
 	web(`cp ` + s.Dir + `/payments/{customerCA.crt,admin-password} .
 mkdir etc opt
@@ -56,7 +57,7 @@ mount --bind etc /etc
 mount --bind opt /opt`)
 
 	ip := *cluster.Hsms[0].EniIp
-	said := web("keyward cloudhsm-cli configure-cli -a " + ip + "\n! keyward cloudhsm-cli user list --hsm-ca-cert customerCA.crt")
+	said := web("keyward cloudhsm-cli configure-cli -a " + ip + "\nfails keyward cloudhsm-cli user list --hsm-ca-cert customerCA.crt")
 	if !strings.Contains(said, "Unable to connect to the cluster. Tried "+ip+":2223 (") || !strings.Contains(said, "--machines") {
 		t.Errorf("with an address of describe-clusters: %s", said)
 	}

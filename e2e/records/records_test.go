@@ -152,9 +152,9 @@ func TestEditedRows(t *testing.T) {
 		_, _ = iam.NewFromConfig(s.Config()).UpdateUser(ctx, &iam.UpdateUserInput{UserName: new("climber"), NewPath: new("/up/")})
 		s.prints(`keyward admin rotate-root-key; keyward clock advance 8d
 			keyward admin backup FLAGS --to bad.kwb --passphrase-file paper || echo status $?
-			! keyward admin restore --check bad.kwb --passphrase-file paper
+			fails keyward admin restore --check bad.kwb --passphrase-file paper
 			keyward admin restore bad.kwb --data restored --passphrase-file paper
-			! keyward admin records check --data restored`, "status 75", *opened+": its record failed the integrity check", "kms_grant", "3 record(s) failed the integrity check")
+			fails keyward admin records check --data restored`, "status 75", *opened+": its record failed the integrity check", "kms_grant", "3 record(s) failed the integrity check")
 		refused("changes and a rotation")
 		s.Await("the due deletion", func() bool { return len(must.Get(s.KMS().ListKeys(ctx, &kms.ListKeysInput{})).Keys) == 3 })
 
@@ -189,7 +189,7 @@ func TestAllProofsErased(t *testing.T) {
 			t.Fatal("keyward starts without proofs")
 		}
 		keywardtest.WantTexts(t, s.Log(), "hint: keyward admin records check")
-		s.prints(`! keyward admin records check FLAGS; keyward admin recover FLAGS >/dev/null
+		s.prints(`fails keyward admin records check FLAGS; keyward admin recover FLAGS >/dev/null
 			keyward admin records accept --older FLAGS || echo status $?; keyward admin records accept --all FLAGS`, "accept --all if", "0 record(s) accepted", "status 1", " 0 still failing")
 		s.Up()
 		apitest.CheckDecrypts(t, s.Installation, box)

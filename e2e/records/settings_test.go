@@ -126,7 +126,7 @@ func (s *site) corruptSetting(name string, ciphertexts ...[]byte) {
 	default:
 		keywardtest.WantTexts(s.t, report, "setting "+name, "keyward admin records restore HASH --file")
 		if sealedsetting.Is(name) {
-			s.prints(`! keyward admin records accept FLAGS --all`, "records restore "+hash)
+			s.prints(`fails keyward admin records accept FLAGS --all`, "records restore "+hash)
 		}
 		s.prints(`keyward admin records restore FLAGS --file good.kwb `+hash, "1 record(s) restored, 0 still failing")
 	}

@@ -176,7 +176,7 @@ func (s *site) fillTables(key *string) {
 // requireOnlyRecordRepair checks the doctor's report on the only key store.
 func (s *site) requireOnlyRecordRepair() {
 	s.t.Helper()
-	out := s.Shell(s.dir, `! keyward doctor --json`, "")
+	out := s.Shell(s.dir, `fails keyward doctor --json`, "")
 
 	var report diagnosis.Report
 	must.Do(s.t, json.Unmarshal([]byte(out), &report))
@@ -209,9 +209,9 @@ func TestCorruptedCluster(t *testing.T) {
 		if strings.Contains(out, *saved) {
 			t.Errorf("the backup reports a key that it contains:\n%s", out)
 		}
-		s.prints(`! keyward admin restore --check --passphrase-file paper `+file, *newest)
+		s.prints(`fails keyward admin restore --check --passphrase-file paper `+file, *newest)
 		s.prints(`keyward admin restore --passphrase-file paper --data `+column+` `+file, "Restored")
-		s.prints(`! `+backUp+`move.kwb --close`, "integrity check")
+		s.prints(`fails `+backUp+`move.kwb --close`, "integrity check")
 		apitest.CheckDecrypts(t, s.Installation, ciphertext)
 
 		s.edit(fmt.Sprintf(`UPDATE cluster SET %s = substr(%[1]s, 2)`, column))

@@ -67,7 +67,7 @@ done
 ` + newCertificate + `-subj /CN=client -keyout client.key -out client.crt -CA clients.crt -CAkey clients.key -addext basicConstraints=CA:FALSE
 cat clients.crt >>client.crt
 cli cluster mtls set-enforcement --level cluster`)
-	f.script(guarded+"login crypto-user quantum; ! stranger key list 2>&1", "certificate")
+	f.script(guarded+"login crypto-user quantum; fails stranger key list 2>&1", "certificate")
 	spare := strings.Split(f.saved.Files["spare.crt"], "\n")[1]
 	f.script(guarded+"login admin first; cli cluster mtls list-trust-anchors", spare)
 }
@@ -90,7 +90,7 @@ func (f *filler) mfa() {
 	const login = "login --username careful --role crypto-user --password "
 	f.shell(guarded + "with_mfa careful '" + login + `password1
 user change-mfa token-sign --username careful --role crypto-user --change-password password1 --token tokens' careful.pub`)
-	f.script(guarded+"login crypto-user careful; ! cli key list 2>&1", "MFA")
+	f.script(guarded+"login crypto-user careful; fails cli key list 2>&1", "MFA")
 	f.script(guarded+"with_mfa careful '"+login+"password1 mfa-token-sign --token tokens' 'key list'", "matched_keys")
 }
 
@@ -116,9 +116,9 @@ for service in user cluster quorum; do cli quorum token-sign set-quorum-value --
 		userToken = guarded + "login admin first; cli quorum token-sign generate --service user --token token >&2\n"
 		change    = "cli user change-password --role crypto-user --username quantum --password password1 --approval token"
 	)
-	f.script(keyToken+"approve owner; ! "+sign, "Too few quorum approvals")
+	f.script(keyToken+"approve owner; fails "+sign, "Too few quorum approvals")
 	f.script(signs, f.shell(signs))
-	f.script(userToken+"approve first; ! "+change, "Too few quorum approvals")
+	f.script(userToken+"approve first; fails "+change, "Too few quorum approvals")
 	f.script(userToken+"approve first; approve second; "+change, done)
 	f.script(guarded+"login admin first; cli quorum token-sign list-timeouts", "1234")
 	f.script(guarded+"login admin first; cli quorum token-sign list-quorum-values | jq -c '.data | [.user, .cluster, .quorum]'", "[2,2,2]")

@@ -115,9 +115,9 @@ func checkIntegrity(t *testing.T, i *keywardtest.Installation, dir string) {
 func TestRequireProofs(t *testing.T) {
 	t.Parallel()
 	i, _ := open(t, unpack(t, "testdata/fe556900-serve.tar.gz"))
-	const start = `! timeout 60 keyward serve --require-proofs --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`
+	const start = `fails timeout 60 keyward serve --require-proofs --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`
 	keywardtest.WantTexts(t, i.Shell("", start, ""), "integrity protection is not enabled")
-	adopt := `psql -q "$DATABASE" -c "INSERT INTO node (id, seal, trial) VALUES ('0.5.0', 1, '{}')"; ! keyward admin rotate-root-key --adopt 2>&1
+	adopt := `psql -q "$DATABASE" -c "INSERT INTO node (id, seal, trial) VALUES ('0.5.0', 1, '{}')"; fails keyward admin rotate-root-key --adopt 2>&1
 		psql -q "$DATABASE" -c "DELETE FROM node WHERE id = '0.5.0'"; keyward admin rotate-root-key --adopt 2>&1; keyward doctor 2>&1 || true`
 	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell("", adopt, "")), "not changed: a node with version 0.5.0 or earlier is running", "Start each node with --require-proofs")
 	i.Stop()

@@ -46,7 +46,7 @@ ip link set here up
 func (s *site) expectReferral(command, host string) {
 	s.t.Helper()
 
-	output := s.Shell(s.dir, "export HOME=$PWD; if "+command+" 2>&1; then exit 1; fi", "")
+	output := s.Shell(s.dir, "export HOME=$PWD; fails "+command+" 2>&1", "")
 	s.t.Log(output)
 	if _, hint, _ := strings.Cut(output, "hint:"); !strings.Contains(hint, host) || len(s.clusters()) > 1 {
 		s.t.Errorf("%s did not name %s before it created a cluster", command, host)

@@ -78,7 +78,7 @@ keyward admin seal add --database "$DATABASE" --seal-key "$SEAL_KEY" --new-seal-
 
 	for release, seal := range map[string]string{"0.3.0": "NULL", "0.4.0": "1"} {
 		exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")")
-		if out := a.Shell(dir, "! keyward admin rotate-root-key 2>&1", ""); !strings.Contains(out, "not changed: a node running an earlier release") {
+		if out := a.Shell(dir, "fails keyward admin rotate-root-key 2>&1", ""); !strings.Contains(out, "not changed: a node running an earlier release") {
 			t.Errorf("beside %s: %s", release, out)
 		}
 		exec("DELETE FROM node WHERE id = 'earlier'")

@@ -75,7 +75,7 @@ keyward admin seal add --new-seal-passphrase-file paper; keyward admin backup --
 	}
 
 	i.Shell(dir, `cp data/root.key new-root.key; cp old/root.key data
-keyward admin recover --data data && exit 1
+fails keyward admin recover --data data
 cp new-root.key data/root.key`, "")
 	if strings.Contains(i.Log(), "access was recovered") {
 		t.Error("the socket has executed a request under the old secret")

@@ -25,7 +25,7 @@ func sealsPage(t *testing.T, name string) string {
 
 // refusedStart is a function for scripts. It checks that the start fails with a hint.
 const refusedStart = `refused() {
-	timeout 60 keyward up --data keyward-data --listen 127.0.0.1:0 "${@:2}" 2>said && exit 1
+	fails timeout 60 keyward up --data keyward-data --listen 127.0.0.1:0 "${@:2}" 2>said
 	grep -q "^hint: $1" said || { cat said; exit 1; }
 }
 `
@@ -60,9 +60,9 @@ head -c 100 newest >keyward-data/root.key
 refused 'keyward admin restore-root-key --data keyward-data FILE'
 rm keyward-data/root.key
 refused 'keyward admin restore-root-key --data keyward-data FILE'
-keyward admin restore-root-key missing.kwb --data keyward-data 2>said && exit 1
-grep hint said && exit 1
-keyward admin restore-root-key other.kwb --data keyward-data --passphrase-file backup-passphrase && exit 1
+fails keyward admin restore-root-key missing.kwb --data keyward-data 2>said
+fails grep hint said
+fails keyward admin restore-root-key other.kwb --data keyward-data --passphrase-file backup-passphrase
 [ ! -e keyward-data/root.key ]
 `+sealsPage(t, "root-key")+`cmp newest keyward-data/root.key`, "")
 	i.Up()
@@ -75,7 +75,7 @@ keyward admin restore-root-key other.kwb --data keyward-data --passphrase-file b
 	must.Get(db.ExecContext(t.Context(), "DELETE FROM setting WHERE name = 'spare root key'"))
 	must.Do(t, db.Close())
 	i.Shell(dir, `rm keyward-data/root.key
-keyward admin restore-root-key old.kwb --passphrase-file backup-passphrase 2>said && exit 1
+fails keyward admin restore-root-key old.kwb --passphrase-file backup-passphrase 2>said
 grep -q '^hint: specify a backup of this installation from after the last rotation' said
 keyward admin restore-root-key new.kwb --passphrase-file backup-passphrase | grep 'its seals: 1 (key file)$'`, "")
 	i.Up()

@@ -89,7 +89,7 @@ func TestStolenDatabase(t *testing.T) {
 	shell(first, step(t, "rotate"))
 	for release, seal := range map[string]string{"0.3.0": "NULL", "0.4.0": "1"} {
 		must.Get(db.Exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")"))
-		if out := shell(first, "! "+step(t, "replace")); !strings.Contains(out, "Nothing was replaced: a node running an earlier release") {
+		if out := shell(first, "fails "+step(t, "replace")); !strings.Contains(out, "Nothing was replaced: a node running an earlier release") {
 			t.Errorf("beside %s: %s", release, out)
 		}
 		must.Get(db.Exec("DELETE FROM node WHERE id = 'earlier'"))
@@ -104,7 +104,7 @@ func TestStolenDatabase(t *testing.T) {
 	first.Await("the other node to serve the new certificate", func() bool { c := served(); return c != nil && !c.Equal(s.certificate.Leaf) })
 	first.Await("the other node to end the session", func() bool { return whoAmI(t, signedBy(s.config(), s.session)) != nil })
 	tryAll(t, s, nodeTries, true)
-	if out := shell(first, "! "+step(t, "replace")); !strings.Contains(out, "the root key was not rotated since") {
+	if out := shell(first, "fails "+step(t, "replace")); !strings.Contains(out, "the root key was not rotated since") {
 		t.Errorf("a second time: %s", out)
 	}
 	if out := shell(first, "keyward admin replace-secrets --without-rotation"); !strings.Contains(out, "still work: AKIA") || strings.Contains(out, "not rotated") {

@@ -58,7 +58,7 @@ keyward admin backup --to old.kwb
 keyward admin backup --to backups
 `+page("new-seal")+`
 keyward admin seal remove 1 --seal-key new.key
-keyward admin rotate-root-key 2>refused && exit 1
+fails keyward admin rotate-root-key 2>refused
 grep -q 'not changed: the seal with which this process started was removed' refused`, "")
 	i.Stop()
 	oldShares := must.Get(sqlite.ReadSetting(t.Context(), filepath.Join(data, "keyward.db"), "cloudhsm/manufacturer share"))
@@ -124,10 +124,10 @@ func TestOlderFiles(t *testing.T) {
 	i.Shell(dir, "keyward admin rotate-root-key", "")
 	i.Stop()
 	i.Shell(dir, `cp data/root.key new-root.key; cp old/root.key data
-timeout 60 keyward up --data data --listen 127.0.0.1:0 2>refused && exit 1
+fails timeout 60 keyward up --data data --listen 127.0.0.1:0 2>refused
 grep -q 'the root key is from before a rotation' refused; grep -q '^hint: keyward admin restore-root-key --data data$' refused
 rm -r data; mv old data; cp new-root.key data/root.key
-timeout 60 keyward up --data data --listen 127.0.0.1:0 2>refused && exit 1
+fails timeout 60 keyward up --data data --listen 127.0.0.1:0 2>refused
 grep -q '^hint: keyward admin records check' refused; keyward admin records accept --older --data data`, "")
 	i.Up()
 	i.Await("the rotation to finish", func() bool { return finished(t, i) == 3 })

@@ -51,7 +51,7 @@ keyward admin seal add --seal "$SEAL" --new-seal "$SEAL" | cut -c 1-10
 keyward admin seal add --seal "$SEAL" --new-seal-key second.key 2> made
 own=aws-kms:$(aws kms create-key --query KeyMetadata.Arn --output text)
 for endpoint in "$AWS_ENDPOINT_URL" "${AWS_ENDPOINT_URL/127.0.0.1/localhost}"; do
-	! AWS_ENDPOINT_URL=$endpoint KEYWARD_SEAL_PROFILE= keyward admin seal add --seal-key second.key --new-seal "$own" 2> refused
+	AWS_ENDPOINT_URL=$endpoint KEYWARD_SEAL_PROFILE= fails keyward admin seal add --seal-key second.key --new-seal "$own" 2> refused
 	grep -q 'an installation cannot unlock its own root key' refused
 	grep -q '^hint: add the other KMS.s endpoint and credentials to a profile' refused
 done

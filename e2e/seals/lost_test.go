@@ -28,7 +28,7 @@ type sealShell struct {
 // says runs a script, and checks that its output has the texts. The output ends with the script's status, and has no line breaks.
 func (s sealShell) says(script string, texts ...string) string {
 	s.t.Helper()
-	out := strings.Join(strings.Fields(s.Shell(s.dir, "exec 2>&1; umask 077; set +e\n"+script+"\necho status $?", "")), " ")
+	out := strings.Join(strings.Fields(s.Shell(s.dir, "exec 2>&1; umask 077; set +e; (set -e; "+script+"\n); echo status $?", "")), " ")
 	keywardtest.WantTexts(s.t, out, texts...)
 	return out
 }
@@ -36,7 +36,9 @@ func (s sealShell) says(script string, texts ...string) string {
 // obey runs the doctor's command that adds a seal.
 func (s sealShell) obey(texts ...string) {
 	s.t.Helper()
-	s.says(`eval "$(keyward doctor --json | jq -r '.installation[].repair[]?.command // empty' | grep -m1 'seal add')"`, texts...)
+	s.says(`fails keyward doctor --json >report
+		repair=$(jq -r '.installation[].repair[]?.command // empty' report | grep -m1 'seal add')
+		eval "$repair"`, texts...)
 }
 
 // TestClearedTPM clears the only seal of a running installation, and follows the doctor.
@@ -49,7 +51,7 @@ func TestClearedTPM(t *testing.T) {
 	ciphertext := apitest.EncryptText(t, s.Installation, apitest.CreateKey(t, s.Installation))
 	backup := "keyward admin backup --to . --passphrase-file paper --seal " + m.Seal
 	s.says("echo correct horse battery staple >paper; "+backup+"; keyward doctor", "✓ startup seal 1 (TPM", "✓ backup seal 1 (TPM", "status 0")
-	s.says("keyward admin seal add --new-seal-key thief.key; test ! -e thief.key", "does not open the root key", "status 0")
+	s.says("fails keyward admin seal add --new-seal-key thief.key; test ! -e thief.key", "does not open the root key", "status 0")
 
 	m.Clear()
 	s.says("keyward doctor", "Do not stop keyward", "has its own passphrase, which was not tested", "status 3")
@@ -85,7 +87,8 @@ func TestBackupAfterAChangeOfSeals(t *testing.T) {
 		t.Errorf("the last backup opens, but: %s", out)
 	}
 	const skipped = "not checked · the installation: this requires"
-	out := s.says(`(eval "$(keyward admin create-account --account 444455556666)"; keyward doctor)`, skipped, "status 0")
+	out := s.says(`account=$(keyward admin create-account --account 444455556666)
+		eval "$account"; keyward doctor`, skipped, "status 0")
 	if strings.Contains(strings.Replace(out, skipped, "", 1), "installation") {
 		t.Errorf("another account sees %s", out)
 	}

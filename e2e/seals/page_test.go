@@ -21,7 +21,7 @@ func TestChangeTheSealOfNodes(t *testing.T) {
 	follow := func(name string, texts ...string) {
 		t.Helper()
 		script := keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/seals.md", name, "sh"))
-		s.says("set -e; export KEYWARD_DATABASE=$DATABASE\n"+script, texts...)
+		s.says("export KEYWARD_DATABASE=$DATABASE\n"+script, append(texts, "status 0")...)
 	}
 	sealed := apitest.EncryptText(t, nodes[0], apitest.CreateKey(t, nodes[0]))
 	s.says(`cp "$SEAL_KEY" old.key && keyward admin backup --database "$DATABASE" --seal-key old.key --to earlier.kwb`, "status 0")

@@ -91,7 +91,7 @@ func TestTPMPage(t *testing.T) {
 	for _, command := range []string{"keyward admin seal remove 2 --seal $TPM", "keyward admin seal list --seal $TPM", doctor} {
 		keywardtest.WantTexts(t, shell(command), warning)
 	}
-	const refused = "mkdir -p empty; if keyward admin backup --to empty --seal $TPM; then exit 1; fi; rmdir empty"
+	const refused = "mkdir -p empty; fails keyward admin backup --to empty --seal $TPM; rmdir empty"
 	keywardtest.WantTexts(t, shell(refused), "losing its host would make the backup unusable", "--passphrase-file FILE")
 	shell("keyward admin seal add --seal $TPM --new-seal-key keyward-data/seal.key")
 	keywardtest.WantTexts(t, shell(refused), "losing its host would make the backup unusable")
@@ -99,7 +99,7 @@ func TestTPMPage(t *testing.T) {
 	m.Off()
 	shell("keyward admin restore --check own.kwb --passphrase-file paper.txt")
 	keywardtest.WantTexts(t, shell("keyward admin seal list --seal $TPM --seal-key keyward-data/seal.key"), "key file (used by this command)")
-	keywardtest.WantTexts(t, shell("! keyward admin seal list --seal $TPM --seal-key missing"), "there is no such device")
+	keywardtest.WantTexts(t, shell("fails keyward admin seal list --seal $TPM --seal-key missing"), "there is no such device")
 }
 
 // TestNodesWithTPMs starts three nodes with nothing but their own TPMs, also after a rotation of the root key and ten power cuts.
@@ -134,5 +134,5 @@ keyward admin rotate-root-key`)
 	}
 	keywardtest.WantTexts(t, nodes[2].Log(), "only TPMs unlock the root key")
 	keywardtest.WantTexts(t, keywardtest.Unwrap(shell("keyward doctor || true")), "only TPMs unlock the root key")
-	keywardtest.WantTexts(t, shell(`! keyward admin backup --to refused.kwb "${ours[@]}"`), "losing its host would make the backup unusable")
+	keywardtest.WantTexts(t, shell(`fails keyward admin backup --to refused.kwb "${ours[@]}"`), "losing its host would make the backup unusable")
 }

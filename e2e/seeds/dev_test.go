@@ -27,6 +27,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/typist"
 )
 
@@ -58,7 +59,7 @@ func (s *testServer) shell(t *testing.T, dir, script string) string {
 	t.Helper()
 	keywardtest.NeedTools(t)
 
-	cmd := exec.Command("bash", "-euo", "pipefail", "-c", offlineShell(t)+s.exports+script)
+	cmd := exec.Command("bash", "-c", shell.Prelude+offlineShell(t)+s.exports+script)
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(s.Path)+":"+os.Getenv("PATH"))
 	cmd.Dir = dir
 
@@ -246,7 +247,7 @@ func TestSeedInNewRegion(t *testing.T) {
 	if want := keywardtest.Blocks(t, localKMSPage, "regions", "text")[0].Text; out != want {
 		t.Errorf("got %q, want %q", out, want)
 	}
-	s.shell(t, dir, "! keyward admin seed seed.yaml --region nowhere")
+	s.shell(t, dir, "fails keyward admin seed seed.yaml --region nowhere")
 }
 
 func TestKilledServerLeavesLittle(t *testing.T) {

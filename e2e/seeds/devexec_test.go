@@ -128,7 +128,7 @@ func TestWrappedStartupIsInterrupted(t *testing.T) {
 func TestWrappedCommandGetsCtrlCOnce(t *testing.T) {
 	// keyward is stopped during Ctrl-C, so that a duplicate cannot merge with the original.
 	r := wrap(t, `trap 'echo interrupted' INT; trap 'trap - INT; kill -INT $$' TERM
-		test -t 0 && read -r line </dev/tty; echo "$line"; `+idle)
+		if test -t 0; then read -r line </dev/tty; fi; echo "$line"; `+idle)
 	stdout := bufio.NewReader(must.Get(r.StdoutPipe()))
 	keyboard := must.Value(pty.Start(r.Cmd))(t)
 	defer func() { must.Do(t, keyboard.Close()) }()

@@ -694,7 +694,7 @@ func TestGuardedKeyStaysEnabled(t *testing.T) {
 			{"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"},
 			{"Effect": "Deny", "Principal": "*", "Action": "kms:DisableKey", "Resource": "*"}]}'
 		echo 'keys: [{id: `+app+`, enabled: false}]' >seed.yaml
-		if keyward admin seed seed.yaml 2>error; then exit 1; fi
+		fails keyward admin seed seed.yaml 2>error
 		grep kms:DisableKey error`, "")
 }
 

@@ -43,9 +43,9 @@ func TestExportPausesAndResumes(t *testing.T) {
 	})
 	waiting := createKey(t, i)
 
-	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell(disk, "! keyward doctor", "")), "audit log export is paused", events)
+	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell(disk, "fails keyward doctor", "")), "audit log export is paused", events)
 	once := "keyward admin trail follow --once --start oldest 2>&1 >once"
-	keywardtest.WantTexts(t, i.Shell(disk, "! "+once, ""), "not enough disk space for standard output")
+	keywardtest.WantTexts(t, i.Shell(disk, "fails "+once, ""), "not enough disk space for standard output")
 	i.Shell(disk, "test ! -s once; "+once+" --keep-free-mb 0; test -s once", "")
 
 	// Rotation must continue during the pause, because compression is what frees the disk.

@@ -23,7 +23,7 @@ func TestReplacedTrailKey(t *testing.T) {
 	i.Stop()
 	i.Shell(dir, "cp -a data copy", "")
 	i.Up()
-	if out := i.Shell(dir, "! keyward admin replace-secrets 2>&1", ""); !strings.Contains(out, "Nothing was replaced: the root key was never rotated") {
+	if out := i.Shell(dir, "fails keyward admin replace-secrets 2>&1", ""); !strings.Contains(out, "Nothing was replaced: the root key was never rotated") {
 		t.Errorf("without a rotation: %s", out)
 	}
 	if out := i.Shell(dir, "keyward admin replace-secrets --without-rotation 2>&1", ""); !strings.Contains(out, "The root key was not rotated first") {
@@ -52,7 +52,7 @@ func TestReplacedTrailKey(t *testing.T) {
 	if out := validate(thief, later); !strings.Contains(out, "INVALID: public key not found") {
 		t.Errorf("a later digest of the old key: %s", out)
 	}
-	if out := i.Shell(dir, "! keyward admin trail verify --trail copy/trail", ""); !strings.Contains(out, "forged: signed with the key") {
+	if out := i.Shell(dir, "fails keyward admin trail verify --trail copy/trail", ""); !strings.Contains(out, "forged: signed with the key") {
 		t.Errorf("a later digest of the old key: %s", out)
 	}
 }

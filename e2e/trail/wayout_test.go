@@ -50,7 +50,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 		disktest.Fill(t, dir)
 	}
 	fill()
-	unwrapped := strings.Join(strings.Fields(i.Shell(work, "! keyward doctor 2>&1", "")), " ")
+	unwrapped := strings.Join(strings.Fields(i.Shell(work, "fails keyward doctor 2>&1", "")), " ")
 	keywardtest.WantTexts(t, unwrapped, "The disk with "+i.Data, caller, "admin trail remove")
 	i.Await("the log to name the caller", func() bool { return strings.Contains(i.Log(), caller) })
 	remote := whileFull(t, i, fill, `unset KEYWARD_DATA
@@ -60,7 +60,7 @@ keyward admin ready 2>&1 || echo "ready: status $?"`)
 	if !strings.Contains(keywardtest.Unwrap(remote), "A disk is full") || strings.Contains(remote, caller) || strings.Contains(remote, dir) {
 		t.Errorf("without the data directory: %s", remote)
 	}
-	keywardtest.WantTexts(t, i.Shell(work, "! keyward admin trail remove --before 2026-01-02T15:04:05Z 2>&1", ""), "stop keyward up")
+	keywardtest.WantTexts(t, i.Shell(work, "fails keyward admin trail remove --before 2026-01-02T15:04:05Z 2>&1", ""), "stop keyward up")
 
 	i.Kill()
 	disktest.Fill(t, dir)
@@ -68,10 +68,10 @@ keyward admin ready 2>&1 || echo "ready: status $?"`)
 	i.Kill()
 	disktest.Fill(t, dir)
 	keywardtest.WantTexts(t, i.Shell(work, `head -c 32 /dev/urandom > other.key
-! keyward admin trail remove --before 2026-01-02T15:04:05Z --seal-key other.key 2>&1
-! keyward admin trail remove --before 2999-01-02T15:04:05Z 2>&1`, ""), "to unlock the root key, specify", "in the future")
+fails keyward admin trail remove --before 2026-01-02T15:04:05Z --seal-key other.key 2>&1
+fails keyward admin trail remove --before 2999-01-02T15:04:05Z 2>&1`, ""), "to unlock the root key, specify", "in the future")
 	before := time.Now().UTC().Format(time.RFC3339Nano)
-	keywardtest.WantTexts(t, i.Shell(work, "! keyward admin trail remove --before "+before+" 2>&1", ""), "are not in any audit log file", "nothing was removed")
+	keywardtest.WantTexts(t, i.Shell(work, "fails keyward admin trail remove --before "+before+" 2>&1", ""), "are not in any audit log file", "nothing was removed")
 	steps := keywardtest.Script(keywardtest.Blocks(t, "../../docs/troubleshooting/disaster-recovery.md", "full-disk", "sh"))
 	out := i.Shell(work, "exec 2>&1; OTHER_DISK=. BEFORE="+before+"\n"+steps+"\nkeyward admin trail verify", "")
 	keywardtest.WantTexts(t, out, ": valid\n", "removed by admin trail remove: the events before ", ": no findings")

@@ -31,7 +31,7 @@ func TestMTLSClients(t *testing.T) {
 	c := proxyCaller{p, p.KeyStore()}
 	c.fails(remedy, "create-key", "payroll")
 	for command, want := range map[string]string{tool + " --list-objects": "the client has no certificate", "keyward pkcs11 check": remedy} {
-		if printed := i.Shell(p.Dir, "! "+command+" 2>&1", ""); !strings.Contains(printed, want) {
+		if printed := i.Shell(p.Dir, "fails "+command+" 2>&1", ""); !strings.Contains(printed, want) {
 			t.Errorf("%s lacks %q:\n%s", command, want, printed)
 		}
 	}

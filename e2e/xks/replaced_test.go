@@ -56,8 +56,8 @@ func TestReplacedExternalKey(t *testing.T) {
 	}
 	p.Up()
 	c.expect("idle", xks.InvalidKeyUsage)
-	prints("! keyward doctor", "was replaced", "keyward xks-proxy accept-key payroll", "keyward admin accept-external-key --key "+*key.KeyId)
-	prints("! keyward admin accept-external-key --key $KEY", "Nothing was changed", "keyward xks-proxy accept-key payroll")
+	prints("fails keyward doctor", "was replaced", "keyward xks-proxy accept-key payroll", "keyward admin accept-external-key --key "+*key.KeyId)
+	prints("fails keyward admin accept-external-key --key $KEY", "Nothing was changed", "keyward xks-proxy accept-key payroll")
 
 	if out := p.Command("accept-key", "payroll"); !strings.HasPrefix(out, "accepted") || !strings.Contains(p.Audit(), `"call":"AcceptKey","externalKeyId":"payroll"`) {
 		t.Errorf("accept-key printed %q, and the audit lines are:\n%s", out, p.Audit())

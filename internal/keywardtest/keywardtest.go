@@ -26,6 +26,7 @@ import (
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/operator"
 )
@@ -428,13 +429,13 @@ func (i *Installation) Supervisor() string {
 }
 
 // Shell runs a bash script in the folder dir, with the environment of Env, and returns its standard output. It fails the test
-// if the script fails.
+// if the script fails. The script starts with shell.Prelude.
 func (i *Installation) Shell(dir, script, stdin string) string {
 	i.T.Helper()
 	const scriptTime = 3 * time.Minute
 	ctx, cancel := context.WithTimeout(context.Background(), scriptTime)
 	defer cancel()
-	bash := exec.CommandContext(ctx, "bash", "-eu", "-o", "pipefail", "-c", script)
+	bash := exec.CommandContext(ctx, "bash", "-c", shell.Prelude+script)
 	bash.Dir, bash.Env, bash.Stdin = dir, i.Env(), strings.NewReader(stdin)
 	var stdout, stderr strings.Builder
 	bash.Stdout, bash.Stderr = &stdout, io.MultiWriter(&stderr)

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"keyward/internal/keywardtest/shell"
 )
 
 // Paste runs commands that keyward has printed in one bash, in the directory dir, and answers each prompt with a password. It stops at the
@@ -17,7 +19,7 @@ func (i *Installation) Paste(dir, password string, commands ...string) (output s
 	for _, command := range commands {
 		fmt.Fprintf(&script, "{ :\n%s\n} || exit\n", command) // bash -e ignores a failure before &&
 	}
-	bash := exec.CommandContext(ctx, "bash", "-c", script.String())
+	bash := exec.CommandContext(ctx, "bash", "-c", shell.Functions+script.String())
 	bash.Dir, bash.Env, bash.Stdin = dir, i.Env(), strings.NewReader(strings.Repeat(password+"\n", len(commands)))
 	bash.WaitDelay = time.Second
 	out, err := bash.CombinedOutput()

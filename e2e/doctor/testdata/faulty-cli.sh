@@ -16,11 +16,11 @@ case "$1 $2 $3" in
   has quorum && filter='.data.user = 2'
   ;;
 'user change-password '*)
-  has change-fails && fail
+  if has change-fails; then fail; fi
   response=$(keyward cloudhsm-cli "$@") || { echo "$response"; exit 1; }
   sed -i 's/locked//' "$faults"
   has interrupt && kill -INT $PPID && exit 130
-  has response-lost && fail
+  if has response-lost; then fail; fi
   exec echo "$response"
   ;;
 esac

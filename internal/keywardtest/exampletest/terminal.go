@@ -37,10 +37,11 @@ as() { CLOUDHSM_ROLE=crypto-user CLOUDHSM_PIN=$1:password1 keyward cloudhsm-cli 
 `+script, "")
 }
 
-// Expect runs a script and checks that its output has all parts.
+// Expect runs a script and checks that its output has all parts. The script stops at the first
+// command that fails, and the output ends with its status.
 func (term Terminal) Expect(script string, parts ...string) string {
 	term.T.Helper()
-	said := term.Run("{ " + script + "; } 2>&1 && echo status 0 || echo status $?")
+	said := term.Run("set +e; (set -e; " + script + "\n) 2>&1; echo status $?")
 	for _, part := range parts {
 		if !strings.Contains(said, part) {
 			term.T.Errorf("%s: the output lacks %q:\n%s", script, part, said)

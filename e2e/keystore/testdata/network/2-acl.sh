@@ -24,12 +24,12 @@ aws ec2 replace-network-acl-association --association-id $ASSOCIATION --network-
 
 # If an ACL blocks the HSMs' responses, the key store cannot connect.
 disconnect
-test -z "$(interfaces)"
+interfaces | fails grep .
 test "$(aws ec2 describe-security-groups --filters Name=group-name,Values=kms-$STORE --query 'length(SecurityGroups)')" = 0
 aws ec2 create-network-acl-entry --network-acl-id $ACL --rule-number 20 --egress --protocol tcp \
   --port-range From=1024,To=65535 --cidr-block 0.0.0.0/0 --rule-action deny
 connect_fails NETWORK_ERRORS
-test -z "$(interfaces)"
+interfaces | fails grep .
 entry delete 20 --egress
 disconnect
 connect

@@ -7,7 +7,7 @@ done
 grep -q InsufficientFreeAddressesInSubnet error
 test "$(wc -w <<<"$ENIS")" = 11
 connect_fails INSUFFICIENT_FREE_ADDRESSES_IN_SUBNET
-test -z "$(interfaces)"
+interfaces | fails grep .
 disconnect
 aws ec2 delete-network-interface --network-interface-id ${ENIS##* }
 connect

@@ -1,7 +1,7 @@
 refused() { # refused TEXT COMMAND…: the command must fail and print TEXT
   local want=$1 out
   shift
-  if out=$("$@" 2>&1); then echo "not refused: $*: $out" >&2; exit 1; fi
+  out=$(fails "$@" 2>&1) || { echo "$out" >&2; exit 1; }
   case $out in *"$want"*) ;; *) echo "$*: $out, instead of $want" >&2; exit 1 ;; esac
 }
 eventually() { # eventually COMMAND…: the command must succeed within ten seconds

@@ -18,6 +18,7 @@ import (
 	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmtest"
+	"keyward/internal/keywardtest/shell"
 )
 
 // TestMain makes the test binary also the command line and the HSM process.
@@ -68,6 +69,7 @@ func run(t *testing.T, cluster *hsmtest.Cluster, script string) {
 				env.Setenv("HSM"+strconv.Itoa(i+1), net.JoinHostPort(address, strconv.Itoa(hsmproto.ClientPort)))
 			}
 			env.Setenv("UNTRUSTED", untrusted)
+			env.Setenv("PRELUDE", shell.Prelude)
 			env.Setenv("HTTPS_PROXY", "http://"+untrusted) // no script should call AWS
 			env.Setenv("KEYWARD_DATA", filepath.Join(env.WorkDir, "data"))
 			if err := os.WriteFile(filepath.Join(env.WorkDir, "ca.pem"), cluster.CA, 0o600); err != nil {
