@@ -42,12 +42,12 @@ func (b backups) check() {
 
 	command := []string{"admin", "restore", "--check", "damaged.kwb", "--passphrase-file", "passphrase"}
 	before := b.files()
-	b.i.Shell(b.dir, "export TMPDIR=$PWD; keyward "+strings.Join(command, " ")+` & until compgen -G "keyward-temporary-*/keyward.db" || ! kill -0 $!; do :; done
+	b.i.Shell(b.dir, "export TMPDIR=$PWD; keyward "+strings.Join(command, " ")+` & until compgen -G "keyward-temporary-*/keyward.db"; do kill -0 $!; done
 		kill -TERM $! || :
 		wait $! || :
-		! compgen -G "keyward-temporary-*"`, "")
+		fails compgen -G "keyward-temporary-*"`, "")
 	b.killAt(b.path("keyward-temporary-*/keyward.db"), command...)
-	said := b.i.Shell(b.dir, "export TMPDIR=$PWD; ! keyward "+strings.Join(command, " "), "")
+	said := b.i.Shell(b.dir, "export TMPDIR=$PWD; fails keyward "+strings.Join(command, " "), "")
 	for _, want := range []string{
 		*plain + ": its key material is missing or corrupted\n", *rotated + ": its key material ", *stored + ": its backing key ",
 		" verified, 3 broken.\n",

@@ -37,6 +37,7 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	if _, err := i.KMS().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: deleted.KeyId, PendingWindowInDays: aws.Int32(7)}); err != nil {
 		t.Fatal(err)
 	}
+	l.Expect("admin cloudhsm-cli key list", *deleted.Arn)
 	l.Run("keyward clock advance 8d")
 	i.Await("the deletion", func() bool { return !strings.Contains(l.Run("admin cloudhsm-cli key list"), *deleted.Arn) })
 	l.DeleteMaterial(lost)

@@ -19,7 +19,7 @@ func TestBackupCommands(t *testing.T) {
 CLUSTER=$(aws cloudhsmv2 describe-clusters --filters states=ACTIVE --query 'Clusters[0].ClusterId' --output text)
 backups() { aws cloudhsmv2 describe-backups --query 'Backups[].BackupState' --output text "$@"; }
 until [ "$(backups --filters clusterIds=$CLUSTER,states=READY --max-items 1)" ]; do sleep 0.1; done
-until [ -z "$(backups --filters states=CREATE_IN_PROGRESS)" ]; do sleep 0.1; done
+until pending=$(backups --filters states=CREATE_IN_PROGRESS) && [ -z "$pending" ]; do sleep 0.1; done
 ID=$(aws cloudhsmv2 describe-backups --sort-ascending --query 'Backups[0].BackupId' --output text)
 aws cloudhsmv2 delete-backup --backup-id $ID --query Backup.BackupState --output text
 backups --filters backupIds=$ID,states=READY,PENDING_DELETION

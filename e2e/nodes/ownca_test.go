@@ -31,9 +31,10 @@ func TestNodesShareTheirCA(t *testing.T) {
 		call_all
 
 		cp a/endpoint.crt old.crt
+		for node in b c; do cmp old.crt $node/endpoint.crt; done
 		keyward admin rotate-root-key --database "$DATABASE" --seal-key "$SEAL_KEY"
 		keyward admin replace-secrets
-		for node in a b c; do await "! cmp -s old.crt $node/endpoint.crt"; done
+		for node in a b c; do await "cmp -s old.crt $node/endpoint.crt; test \$? = 1"; done
 		call_all
 
 		# A former data directory with the same endpoint must not override the shell's CA.
@@ -45,10 +46,10 @@ func TestNodesShareTheirCA(t *testing.T) {
 		back_up --to .
 
 		# Not even root can create files in /proc.
-		if back_up --close --to /proc/move.kwb; then exit 1; fi
+		fails back_up --close --to /proc/move.kwb
 		call_all
 
 		cp old.crt b/endpoint.crt
-		if back_up --to . 2>said; then exit 1; fi
+		fails back_up --to . 2>said
 		grep x509 said`, "")
 }

@@ -138,9 +138,15 @@ kms() (
 # replace_pods SELECTOR...: deletes pods. kubectl's own wait can miss that a name has been reused.
 replace_pods() {
 	kubectl get pods "$@" --no-headers -o custom-columns=:metadata.uid >state/replaced
+	test -s state/replaced
 	kubectl delete pods "$@" --wait=false
-	await bash -c '! kubectl get pods -o custom-columns=:metadata.uid | grep -Ff state/replaced'
+	await replaced_pods_are_gone
 }
+
+replaced_pods_are_gone() (
+	kubectl get pods -o custom-columns=:metadata.uid >state/pods &&
+		fails grep -Ff state/replaced state/pods
+)
 
 # hsm_pods FIELD: prints a field of each HSM pod.
 hsm_pods() { kubectl get pods -l app=keyward-hsms -o "jsonpath={.items[*].$1}"; }
