@@ -12,6 +12,7 @@ import (
 
 const usage = `usage:
   gate run SUITE...               run suites; "all" stands for the core and all others
+  gate resume                     run all suites, and reuse what has passed with the same sources
   gate repeat BUILD PACKAGE [TEST...]
                                   run tests of one package, with nothing beside them
   gate race                       run the quick tests of the core's race packages with the race detector
@@ -49,6 +50,8 @@ func execute(args []string) error {
 		return nil
 	case command == "race":
 		return runQuickRace(t)
+	case command == "resume" && len(args) == 0:
+		return resume(os.Stdout, t)
 	case command == "mutations":
 		return runMutations(os.Stdout, t, args)
 	case command == "repeat" && len(args) >= 2:

@@ -49,12 +49,12 @@ func overlay(dir, file, source string) (env []string, err error) {
 
 // goSettings returns the content of the file that `go env -w` writes.
 func goSettings() (string, error) {
-	name, err := exec.Command("go", "env", "GOENV").Output()
+	name, err := output("go", "env", "GOENV")
 	if err != nil {
-		return "", fmt.Errorf("go env: %w", err)
+		return "", err
 	}
 
-	content, err := os.ReadFile(strings.TrimSpace(string(name)))
+	content, err := os.ReadFile(strings.TrimSpace(name))
 	if os.IsNotExist(err) {
 		return "", nil
 	}

@@ -25,6 +25,7 @@ type report struct {
 	ticks    ticks
 	results  []*result
 	repeated []*result // failed at first, and passed alone
+	reused   []reusedJob
 }
 
 func newReport(out io.Writer, maySkip []string) *report {
@@ -62,6 +63,10 @@ func (p *report) printResult(r *result) {
 func (p *report) finish() error {
 	p.printSlowest()
 	p.printSuites()
+	reused := ""
+	if len(p.reused) > 0 {
+		reused = fmt.Sprintf(", %d reused", p.printReused())
+	}
 	skipped, forbidden := p.printSkips()
 	passed, failed := 0, 0
 	for _, r := range p.results {
@@ -75,13 +80,13 @@ func (p *report) finish() error {
 			p.printFailure("FAILED", r)
 		}
 	}
-	p.printf("\n%d passed, %d failed, %d skipped\n", passed, failed, skipped)
+	p.printf("\n%d passed, %d failed, %d skipped%s\n", passed, failed, skipped, reused)
 	switch {
 	case failed > 0:
 		return errors.New("tests failed")
 	case forbidden > 0:
 		return errors.New("tests were skipped that must run")
-	case len(p.results) == 0:
+	case len(p.results)+len(p.reused) == 0:
 		return errors.New("no test ran")
 	}
 	return nil

@@ -17,18 +17,26 @@ const maxRepeats = 2
 
 // run runs jobs and reports on them.
 func run(out io.Writer, t *table, jobs []job) error {
+	return runJobs(newReport(out, t.maySkip), t, jobs, func(*result) {})
+}
+
+// runJobs is run with a report of the caller. It calls done after the first attempt at each job.
+func runJobs(report *report, t *table, jobs []job, done func(*result)) error {
 	runner, err := newRunner()
 	if err != nil {
 		return err
 	}
-	report := newReport(out, t.maySkip)
 	if err := runner.compile(jobs); err != nil {
 		return cmp.Or(os.RemoveAll(runner.temporary), err)
 	}
-	fmt.Fprintf(out, "compiled the tests in %.0f s\n", time.Since(report.began).Seconds())
-	scheduler{processors: runtime.NumCPU(), idleShare: idleMeter()}.run(jobs, runner.runJob, report.add)
+	report.printf("compiled the tests in %.0f s\n", time.Since(report.began).Seconds())
+	s := scheduler{processors: runtime.NumCPU(), idleShare: idleMeter()}
+	s.run(jobs, runner.runJob, func(r *result) {
+		done(r)
+		report.add(r)
+	})
 	for _, first := range toRepeat(report.results, t.neverRepeat) {
-		fmt.Fprintf(out, "repeating alone what ran out of time: %s\n", strings.Join(first.failures(), " "))
+		report.printf("repeating alone what ran out of time: %s\n", strings.Join(first.failures(), " "))
 		report.addRepetition(first, runner.runJob(repetition(first.build, first.target, first.failures())))
 	}
 	if err := report.finish(); err != nil {
