@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -38,7 +39,8 @@ func runMutations(out io.Writer, t *table, names []string) (err error) {
 		took := time.Since(start).Seconds()
 
 		if err != nil {
-			fmt.Fprintf(out, "FAIL   %4.0f s\n", took)
+			reason, _, _ := strings.Cut(err.Error(), "\n")
+			fmt.Fprintf(out, "FAIL   %4.0f s\n        %.160s\n", took, reason)
 			fmt.Fprintf(&problems, "\nFAILED %s: %v\n  Rule: %s\n", m, err, m.rule)
 			fmt.Fprintf(&problems, "  To repeat it: make mutations ONLY=%s\n", m)
 			continue
