@@ -52,9 +52,7 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	// A seal is only removed on the strength of a backup that this very run has verified.
-	required := len(before) == 0 || h.seal.exposed != "" || !h.repeated || h.service.Backup.Running
-	if !required {
+	if len(before) > 0 && !h.requiresNewBackup() {
 		if current, err := h.hasCurrentBackup(ctx, before); current || err != nil {
 			return "", err
 		}
@@ -75,17 +73,27 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return h.judgeBackup(from.File, opener, report.Findings(), failed)
+}
 
+// requiresNewBackup reports whether even a current backup is insufficient. A seal is only removed
+// on the strength of a backup that this very run has verified.
+func (h *host) requiresNewBackup() bool {
+	return h.seal.exposed != "" || !h.repeated || h.service.Backup.Running
+}
+
+// judgeBackup returns the result of the backup step for an intact file. found lists the problems
+// of the installation, and failed is the error of the job that wrote the file.
+func (h *host) judgeBackup(file, opener string, found []string, failed error) (string, error) {
 	// A restored installation has its original's problems, and needs nightly backups all the more.
 	// Such problems do not concern a passphrase change either.
-	found := report.Findings()
 	switch {
 	case len(found) == 0:
-		return fmt.Sprintf("wrote %s, and verified it with %s", from.File, opener), failed
+		return fmt.Sprintf("wrote %s, and verified it with %s", file, opener), failed
 	case h.Restore != "" && h.seal.exposed == "", h.ChangePassphrase:
-		return fmt.Sprintf("wrote %s, which opens with %s but has problems:%s", from.File, opener, list(found)), nil
+		return fmt.Sprintf("wrote %s, which opens with %s but has problems:%s", file, opener, list(found)), nil
 	default:
-		return "", fmt.Errorf("the backup %s found problems in the installation:%s", from.File, list(found))
+		return "", fmt.Errorf("the backup %s found problems in the installation:%s", file, list(found))
 	}
 }
 

@@ -245,8 +245,14 @@ func (h *host) copyExposedKey() (string, error) {
 	defer key.Wipe()
 
 	path := retiredPath(key)
-	if err := runas.Root.CreateFile(path, 0o400, bytes.NewReader(key.Expose())); !errors.Is(err, os.ErrExist) {
-		return path, err
+	return path, h.ensureKeyCopy(runas.Root, path, key)
+}
+
+// ensureKeyCopy writes the old key to a new file, or verifies the file that an earlier run wrote.
+func (h *host) ensureKeyCopy(owner runas.Account, path string, key secret.Bytes) error {
+	err := owner.CreateFile(path, 0o400, bytes.NewReader(key.Expose()))
+	if !errors.Is(err, os.ErrExist) {
+		return err
 	}
 
 	copied, err := rootkey.ReadPrivate(path)
@@ -254,7 +260,7 @@ func (h *host) copyExposedKey() (string, error) {
 	if err == nil && !copied.Equal(key) {
 		err = fmt.Errorf("%s is not a copy of %s", path, h.seal.exposed)
 	}
-	return path, err
+	return err
 }
 
 func (h *host) retireSeal(ctx context.Context) (string, error) {
