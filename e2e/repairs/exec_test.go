@@ -84,6 +84,16 @@ func TestExecSafeguards(t *testing.T) {
 		s.refuse(v)
 	})
 
+	s.subtest("the backup fails after the disconnection", func() {
+		key := s.newKey(false)
+		v := asKmsuser("key delete --filter attr.label=" + key.arn)
+		v.onChange = func(int) { v.onCall = failAlways("BackUpKeyMaterial", "ConflictException") }
+
+		if s.try(v) || !s.works(key) {
+			s.t.Fatal("the command ran without a backup of its key")
+		}
+	})
+
 	s.subtest("the backups are deleted during the prompt", func() {
 		v := asKmsuser("key delete --filter attr.label=" + s.newKey(false).arn)
 		const ready = `aws cloudhsmv2 describe-backups --filters states=READY --query 'Backups[].BackupId' --output text`

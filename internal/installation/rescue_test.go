@@ -1,13 +1,17 @@
 package installation
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"testing"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgres"
 )
 
@@ -34,5 +38,26 @@ func TestRescueNeedsTheDatabase(t *testing.T) {
 	}
 	if err := <-answered; err == nil || !strings.Contains(err.Error(), "lacks the node's ID") {
 		t.Errorf("the node reports %v", err)
+	}
+}
+
+// The command asks first whether a rescue is needed, but the server must not rely on that.
+func TestRescueNeedsAFailedSeal(t *testing.T) {
+	c := Config{Data: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	i := must.Value(Open(t.Context(), c, Options{Mode: Start, Temporary: true}))(t)
+	defer func() { must.Do(t, i.Close()) }()
+
+	sealsAfterRescue := func() int {
+		must.Value(i.rescue(t.Context(), rescueRequest{Key: bytes.Repeat([]byte{0xab}, 32)}))(t)
+		return len(must.Value(i.CurrentSeals(t.Context()))(t).List())
+	}
+
+	if sealsAfterRescue() != 1 {
+		t.Fatal("a server whose seal works has added a seal")
+	}
+
+	must.Do(t, os.Remove(i.Dir.Path(SealKeyFile)))
+	if sealsAfterRescue() != 2 {
+		t.Error("a server whose seal is lost has not added a seal")
 	}
 }

@@ -110,6 +110,23 @@ func TestDirectoryAheadOfTheBackup(t *testing.T) {
 	}
 }
 
+// The cluster continues without a former HSM, so only that HSM's directory has the key.
+func TestDirectoryWithTheLastCopyBecomesAFork(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	c := must.Value(p.service.Cluster(p.Context(), scope, p.serving()))(p)
+	p.awaitManifest(c)
+
+	must.Value(p.deposit(c, manifestOf(1, "a"), nil))(p)
+	undecided := func(b *cloudhsm.Backup) bool { return b.Kind == cloudhsm.Directory }
+	copies := p.awaitCopies(c, func(copies []*cloudhsm.Backup) bool {
+		return !slices.ContainsFunc(copies, undecided)
+	})
+
+	if !slices.ContainsFunc(copies, func(b *cloudhsm.Backup) bool { return b.Kind == cloudhsm.Fork }) {
+		t.Error("the directory was discarded with the only copy of a key")
+	}
+}
+
 // TestLossesWaitForDirectories checks that no copy is chosen while a disk is being read.
 func TestLossesWaitForDirectories(t *testing.T) {
 	p := newPlane(t, cloudhsm.Quotas{})
