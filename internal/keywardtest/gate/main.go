@@ -53,7 +53,7 @@ func execute(args []string) error {
 	case command == "resume" && len(args) == 0:
 		return resume(os.Stdout, t)
 	case command == "mutations":
-		return runMutations(os.Stdout, t, args)
+		return runMutations(t, args)
 	case command == "repeat" && len(args) >= 2:
 		if _, ok := builds[args[0]]; !ok {
 			return fmt.Errorf("there is no build %q; %s describes them", args[0], tableFile)

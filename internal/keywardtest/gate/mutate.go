@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -12,7 +11,7 @@ import (
 )
 
 // runMutations runs the tests of the selected mutations. It fails unless all of them are killed.
-func runMutations(out io.Writer, t *table, names []string) (err error) {
+func runMutations(t *table, names []string) (err error) {
 	all, err := readMutations(t.repository)
 	if err != nil {
 		return err
@@ -33,24 +32,24 @@ func runMutations(out io.Writer, t *table, names []string) (err error) {
 	var problems bytes.Buffer
 	killed := 0
 	for n, m := range selected {
-		fmt.Fprintf(out, "%3d/%d %-50s ", n+1, len(selected), m)
+		fmt.Printf("%3d/%d %-50s ", n+1, len(selected), m)
 		start := time.Now()
 		failure, err := tester.test(m)
 		took := time.Since(start).Seconds()
 
 		if err != nil {
 			reason, _, _ := strings.Cut(err.Error(), "\n")
-			fmt.Fprintf(out, "FAIL   %4.0f s\n        %.160s\n", took, reason)
+			fmt.Printf("FAIL   %4.0f s\n        %.160s\n", took, reason)
 			fmt.Fprintf(&problems, "\nFAILED %s: %v\n  Rule: %s\n", m, err, m.rule)
 			fmt.Fprintf(&problems, "  To repeat it: make mutations ONLY=%s\n", m)
 			continue
 		}
 
 		killed++
-		fmt.Fprintf(out, "killed %4.0f s\n        %.160s\n", took, failure)
+		fmt.Printf("killed %4.0f s\n        %.160s\n", took, failure)
 	}
 
-	fmt.Fprintf(out, "%s\n%d of %d mutations killed in %.0f s\n",
+	fmt.Printf("%s\n%d of %d mutations killed in %.0f s\n",
 		&problems, killed, len(selected), time.Since(began).Seconds())
 	if killed < len(selected) || killed == 0 {
 		return errors.New("not all mutations were killed")
