@@ -55,7 +55,7 @@ func (h *history) plan(jobs []job) (pending []job, reused []reusedJob) {
 		var last record
 		text, err := os.ReadFile(recordFile(j))
 		intact := err == nil && json.Unmarshal(text, &last) == nil
-		if !intact || last.Fingerprint != h.table.fingerprint(h.initial, j.target) {
+		if !intact || last.Fingerprint != h.table.fingerprint(h.initial, j) {
 			pending = append(pending, j)
 			continue
 		}
@@ -113,7 +113,7 @@ func (h *history) recordOf(r *result) (passed record, ok bool) {
 		passed.Skipped = append(passed.Skipped, t.name)
 	}
 
-	passed.Fingerprint = h.table.fingerprint(h.initial, r.target)
+	passed.Fingerprint = h.table.fingerprint(h.initial, r.job)
 	passed.Time = time.Now()
 	passed.Passed = r.passed
 	return passed, true

@@ -55,7 +55,8 @@ func TestChangesThatInvalidateResults(t *testing.T) {
 			"removing": {},
 		} {
 			got := slices.DeleteFunc(slices.Clone(all), func(target string) bool {
-				return table.fingerprint(before, target) == table.fingerprint(after, target)
+				j := repetition(plain, target, nil)
+				return table.fingerprint(before, j) == table.fingerprint(after, j)
 			})
 			if !slices.Equal(got, want) {
 				t.Errorf("%s %s invalidates %v, want %v", change, name, got, want)
@@ -67,7 +68,7 @@ func TestChangesThatInvalidateResults(t *testing.T) {
 func TestDifferences(t *testing.T) {
 	a := input{digest: "a"}
 	before := inputs{"same": a, "edited": a, "undone": a, "removed": a}
-	after := inputs{"same": a, "edited": {digest: "b"}, "undone": {"a", time.Now()}, "added": a}
+	after := inputs{"same": a, "edited": {digest: "b"}, "undone": {digest: "a", modified: time.Now()}, "added": a}
 
 	got := slices.Sorted(slices.Values(before.differences(after)))
 	if want := []string{"added", "edited", "removed", "undone"}; !slices.Equal(got, want) {

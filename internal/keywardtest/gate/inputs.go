@@ -26,6 +26,8 @@ const (
 type input struct {
 	digest   string
 	modified time.Time // reveals an edit that was undone; not part of fingerprints
+
+	declarations []topLevel // of a test file
 }
 
 var (
@@ -58,14 +60,22 @@ func (t *table) owner(file string) string {
 	return dir
 }
 
-// fingerprint returns a hash of the inputs that affect the tests in the directory target.
-func (t *table) fingerprint(in inputs, target string) string {
+// fingerprint returns a hash of the inputs that affect a job.
+func (t *table) fingerprint(in inputs, j job) string {
 	hash := sha256.New()
+	var own []topLevel
+
 	for _, name := range slices.Sorted(maps.Keys(in)) {
-		if t.affects(name, target) {
+		switch declarations := in[name].declarations; {
+		case !t.affects(name, j.target):
+		case declarations != nil && path.Dir(name) == j.target && !slices.Contains(readsOtherTests, j.target):
+			own = append(own, declarations...)
+		default:
 			_, _ = fmt.Fprintf(hash, "%q %q\n", name, in[name].digest) // hashes do not fail
 		}
 	}
+
+	_, _ = fmt.Fprintln(hash, reachable(own, j))
 	return fmt.Sprintf("%x", hash.Sum(nil))
 }
 
@@ -136,7 +146,12 @@ func readInput(file string) (input, error) {
 		target, err = os.Readlink(file)
 		content = []byte(target)
 	}
-	return input{fmt.Sprintf("%v %x", info.Mode(), sha256.Sum256(content)), info.ModTime()}, err
+
+	in := input{digest: fmt.Sprintf("%v %x", info.Mode(), sha256.Sum256(content)), modified: info.ModTime()}
+	if strings.HasSuffix(file, "_test.go") {
+		in.declarations = parseTestFile(content)
+	}
+	return in, err
 }
 
 // describeEnvironment returns Go's version and settings, the variables that tests read, and the
