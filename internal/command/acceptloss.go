@@ -12,6 +12,9 @@ type acceptLoss struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*acceptLoss) Needs() Needs { return Needs{Destructive: true} }
+
 // Run accepts the loss. The HSM starts within seconds.
 func (c *acceptLoss) Run(ctx context.Context, env Env) error {
 	return c.callOnce(ctx, env, "accepting data loss on "+c.HSM, "AcceptHsmLoss", &operator.AcceptHsmLossInput{HsmId: &c.HSM}, nil)

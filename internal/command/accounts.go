@@ -26,6 +26,11 @@ type createAccount struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (c *createAccount) Needs() Needs {
+	return Needs{WritesBesideData: c.EnvFile == ""}
+}
+
 // Run prints the command that makes a shell call the new account. The access key stands in the file that it reads, and
 // nowhere else.
 func (c *createAccount) Run(ctx context.Context, env Env) error {
@@ -67,6 +72,9 @@ type listAccounts struct {
 	jsonFlag
 	installationFlags
 }
+
+// Needs implements Command.
+func (*listAccounts) Needs() Needs { return Needs{} }
 
 // Run prints a line for each account.
 func (c *listAccounts) Run(ctx context.Context, env Env) error {

@@ -105,6 +105,9 @@ type trailKeys struct {
 const sealHint = "to unlock the root key, specify the seal that keyward starts with: " +
 	"use --seal-key FILE, --seal-passphrase-file FILE or --seal URI"
 
+// Needs implements Command.
+func (*trailVerify) Needs() Needs { return Needs{OpensData: true} }
+
 // Run prints every finding, a line each, and a summary. Findings and signatures that prove nothing make the exit status 1.
 func (c *trailVerify) Run(ctx context.Context, env Env) error {
 	from, err := parseInstant(c.From)
@@ -200,10 +203,16 @@ func parseInstant(s string) (time.Time, error) {
 	return t, nil
 }
 
+// Needs implements Command.
+func (*trailDeliver) Needs() Needs { return Needs{} }
+
 // Run delivers.
 func (c *trailDeliver) Run(ctx context.Context, env Env) error {
 	return c.callOnce(ctx, env, "delivering the audit log", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
 }
+
+// Needs implements Command.
+func (*trailKeys) Needs() Needs { return Needs{OpensData: true} }
 
 // Run prints the keys.
 func (c *trailKeys) Run(ctx context.Context, env Env) error {

@@ -11,6 +11,7 @@ import (
 
 // envCommand is `keyward admin env`.
 type envCommand struct {
+	NoDiscovery
 	File string `arg:"" help:"The file, such as /var/lib/keyward/env."`
 }
 

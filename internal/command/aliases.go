@@ -11,7 +11,7 @@ import (
 
 // renames lists the commands and flags that were given a standard name after their release. The
 // parser accepts both names. Help and completion show the standard name, but the original remains
-// the identifier, because service rules and audit events refer to it.
+// the identifier, because audit events refer to it.
 var renames = []rename{
 	{command: "admin machines", standard: "hsm-hosts"},
 	{command: "admin forget-machine", standard: "remove-hsm-host"},

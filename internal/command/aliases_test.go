@@ -18,7 +18,7 @@ func TestAliasesKeepServiceRules(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", args, err)
 		}
-		if line := (commandLine{parsed}); !line.mayUseService() || !line.isDestructive() {
+		if line := (commandLine{parsed}); line.needs().Discovery != DiscoverAll || !line.needs().Destructive {
 			t.Errorf("%s does not follow its service rule", args)
 		}
 	}

@@ -45,6 +45,27 @@ type backupCommand struct {
 // sysexits.h: TEMPFAIL.
 const statusIncomplete = 75
 
+// Needs implements Command.
+func (c *backupCommand) Needs() Needs {
+	return Needs{OpensData: true, Destructive: c.Close}
+}
+
+var _ BackupWriter = (*backupCommand)(nil)
+
+// Inherit implements BackupWriter. --keep is not inherited: manual backups must not displace
+// the nightly ones.
+func (c *backupCommand) Inherit(line commandLine, scheduled BackupOptions) {
+	c.Check = c.Check || c.To == "" && scheduled.Check
+	line.supply("to", scheduled.To)
+	line.supply("passphrase-file", scheduled.PassphraseFile)
+}
+
+// Prunes implements BackupWriter.
+func (c *backupCommand) Prunes() bool { return c.Keep > 0 }
+
+// UseExport implements BackupWriter.
+func (c *backupCommand) UseExport(export *backup.Export) { c.export = export }
+
 // Help implements kong.HelpProvider.
 func (*backupCommand) Help() string {
 	return "The backup contains all keys except those held by external key managers. " +
@@ -335,6 +356,14 @@ type restoreCommand struct {
 	sealFlags
 
 	forChart bool // the nodes are waiting, and some run HSMs
+}
+
+// Needs implements Command. The target of a real restore must never be guessed.
+func (c *restoreCommand) Needs() Needs {
+	if c.Check {
+		return Needs{Discovery: DiscoverPod}
+	}
+	return Needs{Discovery: DiscoverNothing}
 }
 
 // Validate is called by the parser.

@@ -14,6 +14,9 @@ type backupElsewhere struct {
 	Continuous bool `help:"Only stop expecting continuous backups, until that job starts again."`
 }
 
+// Needs implements Command.
+func (*backupElsewhere) Needs() Needs { return Needs{Destructive: true} }
+
 // Help implements kong.HelpProvider.
 func (*backupElsewhere) Help() string {
 	return "Use this command if you back up the installation with other tools, or do not need backups. " +

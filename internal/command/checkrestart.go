@@ -26,6 +26,7 @@ const (
 
 // checkRestart is `keyward check-restart`.
 type checkRestart struct {
+	NoDiscovery
 	Unit string `arg:"" help:"The name of a running systemd unit."`
 }
 

@@ -31,6 +31,9 @@ type clockShow struct {
 
 type clockConfirm struct{ installationFlags }
 
+// Needs implements Command.
+func (*clockConfirm) Needs() Needs { return Needs{Destructive: true} }
+
 // Run names the keys that wait, and ends the wait.
 func (c *clockConfirm) Run(ctx context.Context, env Env) error {
 	i, err := c.open(ctx, env)
@@ -63,6 +66,9 @@ func printHeldBack(env Env, heading string, arns []string) error {
 	return err
 }
 
+// Needs implements Command.
+func (*clockAdvance) Needs() Needs { return Needs{Destructive: true} }
+
 // Run moves the clock.
 func (c *clockAdvance) Run(ctx context.Context, env Env) error {
 	by, err := parseSpan(c.By)
@@ -71,6 +77,9 @@ func (c *clockAdvance) Run(ctx context.Context, env Env) error {
 	}
 	return c.print(ctx, env, "advancing the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
 }
+
+// Needs implements Command.
+func (*clockShow) Needs() Needs { return Needs{} }
 
 // Run prints the time.
 func (c *clockShow) Run(ctx context.Context, env Env) error {

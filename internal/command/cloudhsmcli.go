@@ -11,6 +11,9 @@ type cloudhsmCliCommand struct {
 	Args []string `arg:"" optional:"" passthrough:""`
 }
 
+// Needs implements Command.
+func (*cloudhsmCliCommand) Needs() Needs { return Needs{Discovery: DiscoverPod} }
+
 // Run runs the shell and returns its exit status.
 func (c *cloudhsmCliCommand) Run(ctx context.Context, env Env) error {
 	if env.pod != nil {

@@ -12,6 +12,7 @@ import (
 
 // completionCommand is `keyward completion`.
 type completionCommand struct {
+	NoDiscovery
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"The shell: bash, zsh or fish."`
 }
 
@@ -53,6 +54,7 @@ func (c *completionCommand) Run(env Env) error {
 
 // proposeCommand is `keyward propose`, for the scripts of completionCommand.
 type proposeCommand struct {
+	NoDiscovery
 	Words []string `arg:"" optional:"" help:"The words of the command line up to the cursor, without the program's name."`
 }
 

@@ -22,6 +22,9 @@ type copiesCommand struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*copiesCommand) Needs() Needs { return Needs{} }
+
 // Run prints a table.
 func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 	var out operator.ListCopiesOutput

@@ -33,6 +33,9 @@ type createKeyStore struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*createKeyStore) Needs() Needs { return Needs{} }
+
 // Run does what a customer would do, in the default VPC, and prints what the new store can be used with.
 func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 	if c.To == "" && env.pod == nil {

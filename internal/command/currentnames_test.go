@@ -13,7 +13,6 @@ import (
 // mayUseFormerNames lists the files that define the aliases, or that run earlier releases.
 var mayUseFormerNames = []string{
 	"internal/command/aliases.go",
-	"internal/command/servicerules.go",
 	"internal/keywardtest",
 	"docs/operations/upgrading-older.md",
 }

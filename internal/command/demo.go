@@ -20,6 +20,7 @@ import (
 
 // demoCommand is `keyward demo`.
 type demoCommand struct {
+	NoDiscovery
 	Data string `help:"Use the running installation with this data directory." absent:"a temporary installation" env:"KEYWARD_DATA" placeholder:"DIR"`
 }
 

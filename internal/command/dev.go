@@ -26,6 +26,7 @@ const (
 // devCommand is `keyward dev`. It shares no flags with "up", so that no flag, variable or
 // configuration file can point it at an existing installation.
 type devCommand struct {
+	NoDiscovery
 	Command []string `arg:"" optional:"" passthrough:"partial" help:"After --, a command to run against the server, such as \"make test\"." placeholder:"COMMAND"`
 
 	Credentials string `help:"The administrator's access key ID and secret. They are printed, so never use real credentials." absent:"test:test" env:"KEYWARD_DEV_CREDENTIALS" placeholder:"ID:SECRET"`

@@ -40,6 +40,7 @@ type deviceCommand struct {
 }
 
 type deviceCheck struct {
+	NoDiscovery
 	URI       string `arg:"" help:"The key's URI, such as 'pkcs11:token=LABEL;object=LABEL?module-path=LIBRARY&pin-source=FILE'."`
 	CreateKey bool   `help:"Create a non-extractable AES-256 key if no key with this label exists."`
 	jsonFlag

@@ -53,6 +53,11 @@ const (
 	statusUnexamined = 4
 )
 
+// Needs implements Command.
+func (c *doctorCommand) Needs() Needs {
+	return Needs{Diagnoses: true, UsesRootFiles: c.CloudhsmCli != "" || c.Fix}
+}
+
 // Help implements kong.HelpProvider.
 func (*doctorCommand) Help() string {
 	return "The doctor finds the endpoint, Region and credentials the same way as the AWS CLI. " +

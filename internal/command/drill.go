@@ -28,9 +28,13 @@ type drillCommand struct {
 	Stop  drillStop  `cmd:"" help:"End the drill: repair the key store and print the repair commands."`
 }
 
-type drillList struct{ jsonFlag }
+type drillList struct {
+	NoDiscovery
+	jsonFlag
+}
 
 type drillStart struct {
+	NoDiscovery
 	Situation string  `arg:"" optional:"" help:"A scenario from \"drill list\"."`
 	Surprise  bool    `help:"Choose one or two scenarios at random."`
 	Seed      *uint64 `help:"The random seed for --surprise. The same seed chooses the same scenarios." placeholder:"N"`
@@ -38,14 +42,19 @@ type drillStart struct {
 	installationFlags
 }
 
-type drillHint struct{ installationFlags }
+type drillHint struct {
+	NoDiscovery
+	installationFlags
+}
 
 type drillCheck struct {
+	NoDiscovery
 	JSON string `name:"json" help:"Append the result to this file as a line of JSON." placeholder:"FILE"`
 	installationFlags
 }
 
 type drillStop struct {
+	NoDiscovery
 	JSON string `name:"json" help:"Append the result to this file as a line of JSON." placeholder:"FILE"`
 	installationFlags
 }

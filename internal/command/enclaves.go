@@ -23,6 +23,11 @@ type enclaveRoots struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (c *enclaveRoots) Needs() Needs {
+	return Needs{Destructive: c.File != "" || c.Remove}
+}
+
 // Help implements kong.HelpProvider.
 func (*enclaveRoots) Help() string {
 	return "The root certificates apply to all accounts and nodes. Anyone who has a root CA's private key can satisfy " +
@@ -81,6 +86,7 @@ func describeRoots(list *operator.ListEnclaveRootsOutput) (report string) {
 
 // attestCommand is `keyward attest`.
 type attestCommand struct {
+	NoDiscovery
 	PublicKey string        `help:"The enclave's public RSA key, in PEM or DER." required:"" placeholder:"FILE"`
 	PCR       []string      `help:"The value of a platform configuration register (PCR), usually 96 hexadecimal digits. PCR 0 is the image's digest. Repeat the flag for more registers." name:"pcr" absent:"zeros in PCR 0 to 15" placeholder:"INDEX=HEX"`
 	Age       time.Duration `help:"Backdate the document by this duration. Documents expire after 5m." absent:"0s" placeholder:"DURATION"`

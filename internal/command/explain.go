@@ -28,6 +28,9 @@ type explainCommand struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*explainCommand) Needs() Needs { return Needs{} }
+
 // Help implements kong.HelpProvider.
 func (*explainCommand) Help() string {
 	return "Prints the decision and the policy statement or grant that made it. The exit status is 1 if the request would be denied."

@@ -20,6 +20,9 @@ type handOver struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*handOver) Needs() Needs { return Needs{Destructive: true} }
+
 // Help implements kong.HelpProvider.
 func (*handOver) Help() string {
 	return "Attaches the AdministratorAccess policy to the user, and saves and verifies a new access key. Then " +

@@ -55,6 +55,7 @@ var separatorUsage = strings.NewReplacer("dev [<command> ...] [flags]", "dev [fl
 
 // helpCommand is `keyward help`, for people who do not try --help first.
 type helpCommand struct {
+	NoDiscovery
 	Command []string `arg:"" optional:"" help:"A command, such as \"admin backup\"."`
 	All     bool     `help:"List every command, including subcommands."`
 }

@@ -9,6 +9,7 @@ import (
 
 // hsmCommand is `keyward hsm`. `keyward up` starts one per HSM and sends its configuration over standard input.
 type hsmCommand struct {
+	NoDiscovery
 	Name string `arg:"" optional:"" help:"The ID of the HSM. It only labels the process in the process list."`
 	logFlags
 }

@@ -15,6 +15,9 @@ type hsmAuditCommand struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*hsmAuditCommand) Needs() Needs { return Needs{} }
+
 // Help implements kong.HelpProvider.
 func (*hsmAuditCommand) Help() string {
 	return "After \"admin restore\", the HSM starts a new audit log. " +

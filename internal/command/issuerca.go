@@ -25,6 +25,11 @@ type issuerCA struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (c *issuerCA) Needs() Needs {
+	return Needs{Destructive: c.File != "" || c.Remove}
+}
+
 // Help implements kong.HelpProvider.
 func (*issuerCA) Help() string {
 	return "Prints the provider's CAs, and fails if keyward cannot fetch the provider's signing keys. Changes take " +

@@ -39,6 +39,9 @@ type keyAccessReport struct {
 	CountedSince *time.Time
 }
 
+// Needs implements Command.
+func (*keyAccessCommand) Needs() Needs { return Needs{} }
+
 // Help implements kong.HelpProvider.
 func (*keyAccessCommand) Help() string {
 	return "Lists the principals that the key policy, IAM policies and grants allow to use the key, " +

@@ -104,6 +104,9 @@ type keyStoreConnect struct {
 	AskPassword bool `help:"First ask for the current kmsuser password, test it, and store it in KMS. Does not require an HSM admin."`
 }
 
+// Needs implements Command.
+func (*keyStoreConnect) Needs() Needs { return Needs{} }
+
 // Run connects the key store.
 func (c *keyStoreConnect) Run(ctx context.Context, env Env) error {
 	return c.run(ctx, env, nil, func(ctx context.Context, env Env, r *repair.Runner) error {
@@ -121,6 +124,9 @@ type keyStoreReset struct {
 	Force bool `help:"Reset the password even if KMS is logged in. This briefly disconnects the key store."`
 	hsmAdminFlags
 }
+
+// Needs implements Command.
+func (*keyStoreReset) Needs() Needs { return Needs{} }
 
 // Help implements kong.HelpProvider.
 func (*keyStoreReset) Help() string {
@@ -140,6 +146,9 @@ type keyStoreOrphans struct {
 	Key []string `sep:"none" help:"Delete only the key material of this deleted KMS key. Also accepts a backing key ID. Can be repeated." absent:"all orphans" placeholder:"ID|ARN"`
 }
 
+// Needs implements Command.
+func (*keyStoreOrphans) Needs() Needs { return Needs{} }
+
 // Run prints a line for each deleted key.
 func (c *keyStoreOrphans) Run(ctx context.Context, env Env) error {
 	return c.run(ctx, env, nil, func(ctx context.Context, _ Env, r *repair.Runner) error {
@@ -156,6 +165,9 @@ type keyStoreMove struct {
 	KeepPassword     bool     `help:"Keep the kmsuser password that is stored in KMS, so that no HSM admin is needed. Works only if the key store is down and has not connected since the backup."`
 	hsmAdminFlags
 }
+
+// Needs implements Command.
+func (*keyStoreMove) Needs() Needs { return Needs{} }
 
 // Run moves the key store, and connects it.
 func (c *keyStoreMove) Run(ctx context.Context, env Env) error {
@@ -175,6 +187,9 @@ type keyStoreExec struct {
 	Command []string `arg:"" sep:"none" placeholder:"COMMAND" help:"The CloudHSM CLI command, preceded by --. For example: -- key list --verbose"`
 	hsmAdminFlags
 }
+
+// Needs implements Command. Unlike the repairs, exec can destroy a key.
+func (*keyStoreExec) Needs() Needs { return Needs{Destructive: true} }
 
 // Help implements kong.HelpProvider.
 func (*keyStoreExec) Help() string {

@@ -17,6 +17,7 @@ import (
 
 // keyStoreSign is `keyward key-store sign`. It needs neither the API nor the HSMs.
 type keyStoreSign struct {
+	NoDiscovery
 	File       string `arg:"" placeholder:"FILE" help:"The token file. The signature is added to it."`
 	Admin      string `xor:"kind" help:"Approve the request as this HSM admin." absent:"show the request, then prompt" placeholder:"NAME"`
 	MFA        bool   `xor:"kind" name:"mfa" help:"Sign the tokens of your own login. Never use this flag on a file from someone else."`

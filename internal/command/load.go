@@ -9,6 +9,7 @@ import (
 
 // loadCommand is `keyward load`.
 type loadCommand struct {
+	NoDiscovery
 	KeyID   string        `required:"" help:"The key ID, ARN or alias of the KMS key." placeholder:"KEY"`
 	Clients int           `help:"The number of concurrent clients." default:"8" placeholder:"N"`
 	For     time.Duration `help:"How long to run." default:"60s" placeholder:"DURATION"`

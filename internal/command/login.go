@@ -20,6 +20,7 @@ import (
 
 // loginCommand is `keyward login`.
 type loginCommand struct {
+	NoDiscovery
 	URL string `arg:"" optional:"" help:"The installation's URL, such as https://kms.example.com. The URL is saved in the profile, so you can omit it next time."`
 	profileFlags
 	Provider string  `help:"The identity provider's name, if there are several." absent:"ask" placeholder:"NAME"`

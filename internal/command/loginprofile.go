@@ -161,6 +161,7 @@ func installedPath() (string, error) {
 
 // loginCredentials is `keyward login-credentials`, the credential_process of a profile. Users' files contain its command line.
 type loginCredentials struct {
+	NoDiscovery
 	URL string `arg:"" help:"The installation's URL."`
 	profileFlags
 }
@@ -186,7 +187,10 @@ func (c *loginCredentials) Run(ctx context.Context, env Env) error {
 }
 
 // logoutCommand is `keyward logout`.
-type logoutCommand struct{ profileFlags }
+type logoutCommand struct {
+	NoDiscovery
+	profileFlags
+}
 
 // Run deletes the session, even if it cannot be revoked. The profile stays for the next sign-in.
 func (c *logoutCommand) Run(ctx context.Context, env Env) error {

@@ -16,6 +16,9 @@ type lostChanges struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (c *lostChanges) Needs() Needs { return Needs{Destructive: c.Confirm != ""} }
+
 // Run lists the changes, or confirms their loss.
 func (c *lostChanges) Run(ctx context.Context, env Env) error {
 	i, err := c.open(ctx, env)

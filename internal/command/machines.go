@@ -20,6 +20,9 @@ type machinesCommand struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*machinesCommand) Needs() Needs { return Needs{} }
+
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
 func (c *machinesCommand) Run(ctx context.Context, env Env) error {
 	var out operator.ListMachinesOutput
@@ -57,6 +60,9 @@ type forgetMachine struct {
 	AcceptLoss bool   `help:"Continue even if the lost host held the only up-to-date copy of a cluster's users and keys. The cluster restarts from the newest remaining copy, and later changes are lost."`
 	installationFlags
 }
+
+// Needs implements Command.
+func (*forgetMachine) Needs() Needs { return Needs{Destructive: true} }
 
 // Run removes the machine. Its HSMs appear on other machines of its zone within seconds.
 func (c *forgetMachine) Run(ctx context.Context, env Env) error {

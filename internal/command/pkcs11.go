@@ -30,6 +30,7 @@ type pkcs11Command struct {
 
 // pkcs11Flags choose the clusters.
 type pkcs11Flags struct {
+	NoDiscovery
 	Config string `help:"The cluster configuration directory. Users who cannot read this directory use the system-wide configuration." placeholder:"DIR"`
 }
 

@@ -48,7 +48,7 @@ func choosePod(line commandLine, env Env) (*podTarget, error) {
 
 	other := typedData || typedDatabase && url != database ||
 		env.Getenv(dataVariable) != "" || env.Getenv("AWS_ENDPOINT_URL") != ""
-	if env.Getenv(podVariable) == "" || other || !line.mayUsePod() {
+	if env.Getenv(podVariable) == "" || other || line.needs().Discovery == DiscoverNothing {
 		return nil, nil
 	}
 
@@ -69,17 +69,6 @@ func choosePod(line commandLine, env Env) (*podTarget, error) {
 	}
 	p.chooseCredentials(line, env)
 	return p, nil
-}
-
-func (c commandLine) mayUsePod() bool {
-	switch command := c.command().(type) {
-	case *cloudhsmCliCommand, *waitKeyStore, *waitCluster, *waitHSM, *waitBackup:
-		return true
-	case *restoreCommand:
-		return command.Check // the target of a real restore must never be guessed
-	default:
-		return c.mayUseService()
-	}
 }
 
 // chooseCredentials prefers a seal on the command line, then the pod's credentials, then its seal.
@@ -109,7 +98,7 @@ func (p *podTarget) run(ctx context.Context, line commandLine, env Env) error {
 	p.supplyFlags(line)
 
 	// As in serviceTarget.recordUser, the session is opened for the sake of its audit event.
-	if line.rule().changesData && p.owner != nil {
+	if line.needs().ChangesData && p.owner != nil {
 		if _, err := p.owner.Retrieve(ctx); device.CauseOf(err) == device.LoginRefused {
 			return err
 		}
@@ -121,17 +110,13 @@ func (p *podTarget) run(ctx context.Context, line commandLine, env Env) error {
 func (p *podTarget) supplyFlags(line commandLine) {
 	line.supply("s3-config", p.S3Config)
 
-	switch c := line.command().(type) {
-	case *restoreCommand:
-		return // a check needs no database
-	case *backupCommand:
-		c.Check = c.Check || c.To == ""
-		line.supply("to", p.Backups)
-	case *trailFollow:
-		c.AsOwner = c.AsOwner || p.owner != nil
-		if !c.AsOwner {
-			return
-		}
+	if c, ok := line.command().(BackupWriter); ok {
+		c.Inherit(line, BackupOptions{To: p.Backups, Check: true})
 	}
-	line.supply("database", p.installation.Database)
+	if asOwner := flagNamed(line.Flags(), "as-owner"); asOwner != nil && p.owner != nil {
+		asOwner.Target.SetBool(true)
+	}
+	if line.needs().OpensData || line.isSet("as-owner") {
+		line.supply("database", p.installation.Database)
+	}
 }

@@ -22,6 +22,7 @@ type prepareDatabase struct {
 }
 
 type chartInit struct {
+	NoDiscovery
 	Backups string `help:"Refuse to create one if this destination has backups." placeholder:"PATH" s3:""`
 	s3Flag
 	rootKeyFlags
@@ -85,6 +86,9 @@ type chartRestore struct {
 	Done  bool   `help:"The chart has already carried out this request." env:"KEYWARD_RESTORE_DONE"`
 	Nodes string `help:"The port and the DNS name of all nodes." required:"" placeholder:"ADDR"`
 }
+
+// Needs implements Command.
+func (*chartRestore) Needs() Needs { return Needs{Discovery: DiscoverNothing} }
 
 // Run restores the backup, unless the request is left over from an earlier restore.
 func (c *chartRestore) Run(ctx context.Context, env Env) error {

@@ -34,6 +34,9 @@ type readyCommand struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (readyCommand) Needs() Needs { return Needs{} }
+
 // Run returns the result of the last check.
 func (c readyCommand) Run(ctx context.Context, env Env) error {
 	for deadline := time.Now().Add(c.Wait); ; {

@@ -67,6 +67,9 @@ func (f *recordsFlags) find(ctx context.Context, env Env) (c installation.Config
 	return c, all, demanded, f.explain(env, "checking the records", err)
 }
 
+// Needs implements Command.
+func (*recordsCheck) Needs() Needs { return Needs{OpensData: true} }
+
 // Run prints each bad record, and the commands that repair them.
 func (c *recordsCheck) Run(ctx context.Context, env Env) error {
 	_, all, demanded, err := c.find(ctx, env)
@@ -150,6 +153,11 @@ func unacceptableHint(bad sqlstore.BadRow) string {
 	}
 }
 
+// Needs implements Command.
+func (*recordsAccept) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: true}
+}
+
 // Run accepts the records.
 func (c *recordsAccept) Run(ctx context.Context, env Env) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
@@ -200,6 +208,11 @@ func requireAcceptable(rows []sqlstore.BadRow) error {
 	return nil
 }
 
+// Needs implements Command.
+func (*recordsRemove) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: true}
+}
+
 // Run removes the records.
 func (c *recordsRemove) Run(ctx context.Context, env Env) error {
 	s, err := c.choose(ctx, env, c.Hashes, nil)
@@ -225,6 +238,11 @@ func (c *recordsRemove) Run(ctx context.Context, env Env) error {
 	}
 
 	return c.change(ctx, env, s, true)
+}
+
+// Needs implements Command.
+func (*recordsRestore) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: true}
 }
 
 // Run restores the settings.

@@ -11,6 +11,7 @@ import (
 
 // recordStartup is `keyward record-startup`.
 type recordStartup struct {
+	NoDiscovery
 	Unit string `arg:"" help:"The name of the systemd unit."`
 }
 

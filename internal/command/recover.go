@@ -17,6 +17,11 @@ type recoverCommand struct {
 	rootKeyFlags
 }
 
+// Needs implements Command.
+func (c *recoverCommand) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: c.Replace}
+}
+
 // Help implements kong.HelpProvider.
 func (*recoverCommand) Help() string {
 	return "The new access key belongs to the account's root user. The command requires a seal and the data " +

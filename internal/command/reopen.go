@@ -20,6 +20,11 @@ func reopenFolder(data string) string {
 // reopenCommand is `keyward admin reopen`.
 type reopenCommand struct{ rootKeyFlags }
 
+// Needs implements Command.
+func (*reopenCommand) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true}
+}
+
 // Run opens the installation. It can be repeated.
 func (c *reopenCommand) Run(ctx context.Context, env Env) error {
 	selected, err := c.selected(env)

@@ -19,6 +19,9 @@ type replaceSecrets struct {
 	WithoutRotation bool `help:"Continue even if the root key has not been rotated since the secrets were last replaced."`
 }
 
+// Needs implements Command.
+func (*replaceSecrets) Needs() Needs { return Needs{Destructive: true} }
+
 // Help implements kong.HelpProvider.
 func (*replaceSecrets) Help() string {
 	return "Replaces the --tls-self-signed CA, the ACME account and certificate, and the audit log signing key. " +

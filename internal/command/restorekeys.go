@@ -35,6 +35,11 @@ type restoreKeys struct {
 	rootKeyFlags
 }
 
+// Needs implements Command.
+func (c *restoreKeys) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: c.Force}
+}
+
 // Run prints a line for each key. The exit status is 1 if a key remains lost.
 func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 	if c.File != "" {

@@ -22,6 +22,11 @@ type restoreRootKey struct {
 	rootKeyFlags
 }
 
+// Needs implements Command.
+func (*restoreRootKey) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true}
+}
+
 // Help implements kong.HelpProvider.
 func (*restoreRootKey) Help() string {
 	return "Restores root.key from its encrypted copy in the database. To decrypt that copy, the command needs " +

@@ -31,6 +31,11 @@ KMS keys, access keys, passwords, sessions, and the endpoint CA, ACME and audit 
 After a compromise, run keyward admin replace-secrets as the last step.
 `
 
+// Needs implements Command.
+func (c *rotateRootKey) Needs() Needs {
+	return Needs{OpensData: true, Destructive: c.Adopt}
+}
+
 // Help implements kong.HelpProvider.
 func (*rotateRootKey) Help() string {
 	return "keyward must be running, and keeps serving requests. If a seal was compromised, remove or renew it " +

@@ -77,6 +77,11 @@ func (f *rootKeyFlags) selected(env Env) (installation.Config, error) {
 	}, err
 }
 
+// Needs implements Command.
+func (c *sealAdd) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: true, LacksSeal: c.Backup != ""}
+}
+
 // Help implements kong.HelpProvider.
 func (*sealAdd) Help() string {
 	return "Requires an existing seal or a backup file. If the seal has failed but keyward is still running, run " +
@@ -163,6 +168,9 @@ func (c *sealAdd) sealer(ctx context.Context, env Env) (rootkey.Sealer, error) {
 	return selected.NamedSealer(ctx, c.NewSeal)
 }
 
+// Needs implements Command.
+func (*sealList) Needs() Needs { return Needs{OpensData: true} }
+
 // Run prints the seals, a line each.
 func (c *sealList) Run(ctx context.Context, env Env) error {
 	selected, err := c.selected(env)
@@ -199,6 +207,11 @@ func warnOfSeals(env Env, seals []rootkey.Seal) {
 	if risk := installation.SealRisk(seals); risk != "" {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: %s: add a passphrase with keyward admin seal add --new-seal-passphrase-file FILE\n", risk)
 	}
+}
+
+// Needs implements Command.
+func (*sealRemove) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: true}
 }
 
 // Run removes the seal, and says which copies of the root key still open with it.

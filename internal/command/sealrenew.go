@@ -18,6 +18,9 @@ const stepsAfterRenewal = `The old seal key can still decrypt new data until you
   3. Make a new backup. Earlier backups still restore with the same --seal.
 `
 
+// Needs implements Command.
+func (*sealRenew) Needs() Needs { return Needs{OpensData: true, ChangesData: true} }
+
 // Help implements kong.HelpProvider.
 func (*sealRenew) Help() string {
 	return "A TPM, device or KMS returns the same seal key at every startup. " +

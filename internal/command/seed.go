@@ -23,6 +23,14 @@ type seedCommand struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (c *seedCommand) Needs() Needs {
+	if c.Check {
+		return Needs{Discovery: DiscoverNothing}
+	}
+	return Needs{Destructive: true}
+}
+
 // Validate is called by the parser.
 func (c *seedCommand) Validate() error {
 	return errors.Join(c.onlyWithCheck(c.Check), c.validateStrict(c.Check))
@@ -68,7 +76,7 @@ func (c *seedCommand) Run(ctx context.Context, env Env) error {
 }
 
 // seedSchema is `keyward admin seed-schema`.
-type seedSchema struct{}
+type seedSchema struct{ NoDiscovery }
 
 // Run prints the schema.
 func (seedSchema) Run(env Env) error {

@@ -17,6 +17,7 @@ import (
 
 // serveCommand is `keyward serve`.
 type serveCommand struct {
+	NoDiscovery
 	configFlag
 	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL" setting:"storage permanent unsaved"`
 	databaseFromEnv

@@ -69,7 +69,7 @@ func chooseService(ctx context.Context, line commandLine, env Env, find findServ
 func readSelection(ctx context.Context, line commandLine, env Env) (given selection, other bool) {
 	name := strings.TrimSpace(env.Getenv(serviceVariable))
 	_, typedDatabase := line.typed("database")
-	if !line.mayUseService() || name == "none" || typedDatabase || line.isSet("database") {
+	if line.needs().Discovery != DiscoverAll || name == "none" || typedDatabase || line.isSet("database") {
 		return given, true
 	}
 	if name != "" {
@@ -92,10 +92,9 @@ func readSelection(ctx context.Context, line commandLine, env Env) (given select
 		return given, false
 	}
 
-	_, isDoctor := line.command().(*doctorCommand)
 	forAWS := given.endpoint == "" && shell.Region+env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") != ""
 	hasDefault := given.data == "" && exists(installation.DefaultData)
-	return given, isDoctor && forAWS || hasDefault
+	return given, line.needs().Diagnoses && forAWS || hasDefault
 }
 
 // matchService returns the service if root has specified its data directory or its endpoint. Such
@@ -123,7 +122,7 @@ func matchService(ctx context.Context, line commandLine, given selection, find f
 	ownData := sameFile(given.data, service.Data())
 	otherData := given.data != "" && !ownData
 	otherEndpoint := given.endpoint != "" && !service.Serves(given.endpoint)
-	needsData := ownData && line.rule().opensData
+	needsData := ownData && line.needs().OpensData
 	if otherData || otherEndpoint && !needsData {
 		return nil
 	}
@@ -132,13 +131,13 @@ func matchService(ctx context.Context, line commandLine, given selection, find f
 
 // announce names a service that the operator has not specified, and confirms destructive commands.
 func (t *serviceTarget) announce(ctx context.Context, line commandLine, env Env) error {
-	if t.given.data != "" || t.given.endpoint != "" && !line.rule().opensData {
+	if t.given.data != "" || t.given.endpoint != "" && !line.needs().OpensData {
 		return nil
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", t.Name, terminal.Visible(cmp.Or(t.Data(), "PostgreSQL")))
 
 	const question = "Run \"keyward %s\" on this service?"
-	if t.given != (selection{}) || !line.isDestructive() || confirms(ctx, env, question, line.path()) {
+	if t.given != (selection{}) || !line.needs().Destructive || confirms(ctx, env, question, line.path()) {
 		return nil
 	}
 	return hinted{

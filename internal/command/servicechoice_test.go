@@ -40,43 +40,37 @@ func newShell(t *testing.T) (Env, findService) {
 	return Env{Getenv: os.Getenv, Stderr: io.Discard}, find
 }
 
+// neverOnService has the reasons why commands for operators do not select the service.
+var neverOnService = map[string]string{
+	"admin env":         "it only reads the specified file",
+	"admin restore":     "its target must never be guessed; setup --restore restores the service",
+	"admin seed-schema": "it needs no installation",
+	"key-store sign":    "it needs no installation",
+}
+
 // TestEveryAdminCommandFindsTheService walks the command tree. TestCommandsFindTheService in
 // e2e/install runs commands against a real service.
 func TestEveryAdminCommandFindsTheService(t *testing.T) {
 	env, find := newShell(t)
 	parser := newParser(env)
 
-	seen := 0
 	for _, leaf := range parser.Model.Leaves(false) {
 		words := strings.Fields(commandPath(leaf))
-		rule, listed := serviceRules[commandPath(leaf)]
-		if listed != slices.Contains([]string{"admin", "doctor", "status", "console", "clock", "key-store"}, words[0]) {
-			t.Errorf("%s: serviceRules must list exactly the commands of admin, doctor, console, clock and key-store", commandPath(leaf))
-		}
-		if !listed {
-			continue
-		}
-		seen++
-
-		for _, name := range append([]string{rule.exemptWith}, rule.destructiveWith...) {
-			if name != "" && flagNamed(leaf.Flags, name) == nil {
-				t.Errorf("%s has no flag --%s", commandPath(leaf), name)
-			}
-		}
-
 		line := commandLine{must.Get(kong.Trace(parser, words))}
 		target := must.Get(chooseService(t.Context(), line, env, find))
-		if (target == nil) != (rule.exempt != "") {
-			t.Errorf("%s must either find the service or state why it is exempt", commandPath(leaf))
+
+		operates := slices.Contains([]string{"admin", "doctor", "status", "console", "clock", "key-store"}, words[0])
+		if want := operates && neverOnService[commandPath(leaf)] == ""; (target != nil) != want {
+			t.Errorf("%s finds the service: %v; see neverOnService", commandPath(leaf), !want)
 		}
 		if target == nil {
 			continue
 		}
 
 		// trail follow stays root for its output files, and opens the data only with --as-owner.
-		follow, follows := line.command().(*trailFollow)
-		if follows {
-			follow.AsOwner = true
+		asOwner := flagNamed(leaf.Flags, "as-owner")
+		if asOwner != nil {
+			asOwner.Target.SetBool(true)
 		}
 
 		target.chooseCredentials(t.Context(), line, env)
@@ -87,14 +81,10 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 		if seal := flagNamed(leaf.Flags, "seal-key"); seal != nil && seal.Target.String() != "/service.key" {
 			t.Errorf("%s does not use the service's seal", commandPath(leaf))
 		}
-		opensData := flagNamed(leaf.Flags, "database") != nil && (!follows || follow.AsOwner)
+		opensData := flagNamed(leaf.Flags, "database") != nil && (asOwner == nil || asOwner.Target.Bool())
 		if opensData && !target.dropsRoot(line) {
 			t.Errorf("%s would open the service's database as root", commandPath(leaf))
 		}
-	}
-
-	if seen != len(serviceRules) {
-		t.Error("serviceRules lists a command that does not exist")
 	}
 }
 

@@ -29,7 +29,7 @@ import (
 func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine, env Env) {
 	var flags installationFlags
 	flags.Data, _ = line.typed("data")
-	if _, ok := line.command().(*backupCommand); ok {
+	if _, ok := line.command().(BackupWriter); ok {
 		flags.Data = t.Data() // the directory and the endpoint must belong to the same installation
 	}
 

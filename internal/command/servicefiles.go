@@ -78,7 +78,7 @@ func (f *operatorFiles) usable(line commandLine, flag, typed string) (string, er
 		return path, err
 	}
 
-	if c, ok := line.command().(*backupCommand); ok && flag == "to" {
+	if c, ok := line.command().(BackupWriter); ok && flag == "to" {
 		return f.backupTarget(c, path)
 	}
 	if flag == "new-seal-key" && !exists(path) {
@@ -122,7 +122,7 @@ func (f *operatorFiles) readable(path string) (string, error) {
 }
 
 // backupTarget lets the account write to a temporary directory if only root can write to path.
-func (f *operatorFiles) backupTarget(c *backupCommand, path string) (string, error) {
+func (f *operatorFiles) backupTarget(c BackupWriter, path string) (string, error) {
 	dir, name := filepath.Split(path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		dir = path
@@ -132,7 +132,7 @@ func (f *operatorFiles) backupTarget(c *backupCommand, path string) (string, err
 		return path, nil
 	}
 
-	replaces := c.Keep > 0 || name != "" && exists(path)
+	replaces := c.Prunes() || name != "" && exists(path)
 	if replaces || !runas.Root.CanWrite(dir) {
 		return "", hinted{
 			fmt.Errorf("user %s (UID %d) cannot write or replace backups in %s", f.account.Name, f.account.UID, dir),
@@ -151,7 +151,7 @@ func (f *operatorFiles) backupTarget(c *backupCommand, path string) (string, err
 		return nil // the command's error names the file that remains
 	})
 
-	c.export = &backup.Export{Place: path, Move: func(file string) (string, error) { return moveAsRoot(file, dir) }}
+	c.UseExport(&backup.Export{Place: path, Move: func(file string) (string, error) { return moveAsRoot(file, dir) }})
 	return filepath.Join(staging, name), os.Chown(staging, f.account.UID, f.account.GID)
 }
 

@@ -89,8 +89,7 @@ func (c commandLine) findService(ctx context.Context, unit string) (*systemd.Ser
 	service, err := systemd.Find(ctx, schemaOf(c.Kong), unit)
 
 	// The doctor reports an unreadable configuration file as a finding.
-	_, isDoctor := c.command().(*doctorCommand)
-	if unreadable, ok := errors.AsType[*systemd.ConfigError](err); ok && isDoctor {
+	if unreadable, ok := errors.AsType[*systemd.ConfigError](err); ok && c.needs().Diagnoses {
 		if started, err := setup.AsLastStarted(unreadable.Service); err == nil {
 			return started, nil
 		}
@@ -135,18 +134,8 @@ func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err
 
 // supplyFlags fills in the service's data directory or database, its seal and its backup options.
 func (t *serviceTarget) supplyFlags(line commandLine) error {
-	switch c := line.command().(type) {
-	case *backupCommand:
-		// --keep is not inherited: manual backups must not displace the nightly ones.
-		if t.Backup.Err == nil {
-			c.Check = c.Check || c.To == "" && t.Backup.Bool("check")
-			line.supply("to", t.Backup.Flag("to"))
-			if file := t.Backup.Flag("passphrase-file"); exists(file) {
-				line.supply("passphrase-file", file)
-			}
-		}
-	case *trailFollow:
-		c.AsOwner = false // chooseCredentials has taken care of it
+	if c, ok := line.command().(BackupWriter); ok && t.Backup.Err == nil {
+		c.Inherit(line, t.backupOptions())
 	}
 
 	line.supply("s3-config", t.Backup.Flag("s3-config"))
@@ -154,8 +143,12 @@ func (t *serviceTarget) supplyFlags(line commandLine) error {
 		line.supply("data", t.Data())
 	}
 	if t.IsNode() {
-		line.supply("database", t.Flag("database"))
 		line.supply("trail", t.Flag("trail"))
+	}
+	if asOwner := flagNamed(line.Flags(), "as-owner"); asOwner != nil {
+		asOwner.Target.SetBool(false) // chooseCredentials has taken care of it
+	} else if t.IsNode() {
+		line.supply("database", t.Flag("database"))
 	}
 
 	if c, ok := line.command().(interface{ seal() *sealFlags }); ok {
@@ -168,17 +161,25 @@ func (t *serviceTarget) supplyFlags(line commandLine) error {
 	return nil
 }
 
+func (t *serviceTarget) backupOptions() BackupOptions {
+	options := BackupOptions{To: t.Backup.Flag("to"), Check: t.Backup.Bool("check")}
+	if file := t.Backup.Flag("passphrase-file"); exists(file) {
+		options.PassphraseFile = file
+	}
+	return options
+}
+
 func (f *sealFlags) seal() *sealFlags { return f }
 
 // dropsRoot reports whether the whole command runs as the service's user.
 func (t *serviceTarget) dropsRoot(line commandLine) bool {
-	switch c := line.command().(type) {
-	case *createAccount:
-		return c.EnvFile == "" && !t.IsNode() // the default file is in the data directory
-	case *doctorCommand:
-		return t.asOwner && c.CloudhsmCli == "" && !c.Fix // these may need root's files
+	switch needs := line.needs(); {
+	case needs.WritesBesideData:
+		return !t.IsNode()
+	case needs.Diagnoses:
+		return t.asOwner && !needs.UsesRootFiles
 	default:
-		return line.rule().opensData
+		return needs.OpensData
 	}
 }
 
@@ -193,9 +194,7 @@ func (t *serviceTarget) asService(f func() error) error {
 // the service is down or its seal is broken, so only a rejected PIN, which must not be repeated,
 // stops the command.
 func (t *serviceTarget) recordUser(ctx context.Context, line commandLine) error {
-	add, adding := line.command().(*sealAdd)
-	sealsLost := adding && add.Backup != ""
-	if !line.rule().changesData || sealsLost {
+	if needs := line.needs(); !needs.ChangesData || needs.LacksSeal {
 		return nil
 	}
 

@@ -49,6 +49,9 @@ type signInAdd struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*signInAdd) Needs() Needs { return Needs{Destructive: true} }
+
 // Help implements kong.HelpProvider.
 func (*signInAdd) Help() string {
 	return "Prints the redirect URI to register with the provider. You can run the command again: it replaces the " +
@@ -189,6 +192,9 @@ type signInList struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*signInList) Needs() Needs { return Needs{} }
+
 // Run prints nothing if there is no provider and nobody is revoked.
 func (c *signInList) Run(ctx context.Context, env Env) error {
 	i, account, err := c.openAccount(ctx, env, "")
@@ -209,6 +215,9 @@ type signInRemove struct {
 	Revoke bool     `help:"Also revoke the provider's sessions, like \"admin sign-in revoke\"." xor:"revoke"`
 	installationFlags
 }
+
+// Needs implements Command.
+func (*signInRemove) Needs() Needs { return Needs{Destructive: true} }
 
 // Help implements kong.HelpProvider.
 func (*signInRemove) Help() string {

@@ -25,6 +25,9 @@ type signInRevoke struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*signInRevoke) Needs() Needs { return Needs{Destructive: true} }
+
 // Help implements kong.HelpProvider.
 func (*signInRevoke) Help() string {
 	return "Also revokes chained sessions and existing ID tokens, in all accounts and on all nodes, within a second. " +
@@ -125,6 +128,9 @@ type signInReadmit struct {
 	Person string `help:"The user name that was passed to \"admin sign-in revoke\"." required:"" placeholder:"NAME"`
 	installationFlags
 }
+
+// Needs implements Command.
+func (*signInReadmit) Needs() Needs { return Needs{} }
 
 // Help implements kong.HelpProvider.
 func (*signInReadmit) Help() string {

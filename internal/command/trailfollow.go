@@ -34,6 +34,9 @@ type trailFollow struct {
 	sealFlags
 }
 
+// Needs implements Command.
+func (*trailFollow) Needs() Needs { return Needs{} }
+
 // Help implements kong.HelpProvider.
 func (*trailFollow) Help() string {
 	return "Prints events from all accounts and Regions in CloudTrail format, with at-least-once delivery. Requires " +
@@ -60,7 +63,7 @@ func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.Database != "" && !c.AsOwner && env.service == nil {
+	if c.Database != "" && !c.AsOwner {
 		return hinted{errors.New("--database is only used to authenticate with a seal"), "add --as-owner"}
 	}
 	f := follower{trailFollow: c, env: env, patience: mostPatience}

@@ -16,6 +16,11 @@ type trailRemove struct {
 	rootKeyFlags
 }
 
+// Needs implements Command.
+func (c *trailRemove) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: c.Confirm}
+}
+
 // Run can be repeated.
 func (c *trailRemove) Run(ctx context.Context, env Env) error {
 	selected, err := c.selected(env)

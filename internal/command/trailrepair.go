@@ -17,6 +17,11 @@ type trailRepair struct {
 	rootKeyFlags
 }
 
+// Needs implements Command.
+func (c *trailRepair) Needs() Needs {
+	return Needs{OpensData: true, ChangesData: true, Destructive: c.Confirm}
+}
+
 // Run prints the damage. It can be repeated.
 func (c *trailRepair) Run(ctx context.Context, env Env) error {
 	selected, err := c.selected(env)

@@ -23,6 +23,14 @@ type trailUpload struct {
 	Owner    string `name:"bucket-owner" help:"The account that must own the bucket." absent:"the caller's account for the default bucket on AWS, otherwise any account" placeholder:"ACCOUNT"`
 }
 
+// Needs implements Command.
+func (c *trailUpload) Needs() Needs {
+	if c.Trail != "" {
+		return Needs{Discovery: DiscoverNothing}
+	}
+	return Needs{}
+}
+
 // Help implements kong.HelpProvider.
 func (*trailUpload) Help() string {
 	return "\"aws cloudtrail validate-logs\" can verify the uploaded files."

@@ -23,6 +23,7 @@ import (
 
 // upCommand is `keyward up`.
 type upCommand struct {
+	NoDiscovery
 	configFlag
 	Data      string `help:"The data directory. It is created with mode 0700 on first startup." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR" setting:"storage unportable"`
 	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it and all keys on exit. For tests." setting:"unsaved test-only"`

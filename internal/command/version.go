@@ -12,7 +12,7 @@ const Release = "0.10.0"
 var builtAs, builtFrom string
 
 // versionCommand is `keyward version`.
-type versionCommand struct{}
+type versionCommand struct{ NoDiscovery }
 
 // Run prints the version.
 func (versionCommand) Run(env Env) error {

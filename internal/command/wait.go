@@ -81,6 +81,9 @@ type waitHSMs struct {
 	waitFlags
 }
 
+// Needs implements Command.
+func (*waitHSMs) Needs() Needs { return Needs{Discovery: DiscoverNothing} }
+
 // Run prints the number of HSMs in each state.
 func (c *waitHSMs) Run(ctx context.Context, env Env) error {
 	if c.Cluster != "" || c.Active > 0 {
@@ -128,6 +131,9 @@ const waitInterval = 500 * time.Millisecond
 type waitFlags struct {
 	Timeout time.Duration `default:"30m" placeholder:"DURATION" help:"Fail after this time."`
 }
+
+// Needs implements Command.
+func (waitFlags) Needs() Needs { return Needs{Discovery: DiscoverPod} }
 
 // Validate is called by kong.
 func (f waitFlags) Validate() error {

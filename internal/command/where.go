@@ -27,6 +27,11 @@ type whereCommand struct {
 	rootKeyFlags
 }
 
+// Needs implements Command.
+func (c *whereCommand) Needs() Needs {
+	return Needs{OpensData: true, Destructive: c.ForgetMissingFiles}
+}
+
 // Help implements kong.HelpProvider.
 func (*whereCommand) Help() string {
 	return "Does not delete keys or backups. Reading backup files requires the root key, so specify the installation " +

@@ -30,6 +30,9 @@ type acceptExternalKey struct {
 	installationFlags
 }
 
+// Needs implements Command.
+func (*acceptExternalKey) Needs() Needs { return Needs{Destructive: true} }
+
 // Help implements kong.HelpProvider.
 func (*acceptExternalKey) Help() string { return acceptHelp }
 

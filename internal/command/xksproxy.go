@@ -38,6 +38,7 @@ const defaultProxyFolder = "keyward-xks-proxy"
 
 // proxyFolder is the flag of all these commands. KEYWARD_DATA does not apply: it names the folder of an installation.
 type proxyFolder struct {
+	NoDiscovery
 	Data xksproxy.Folder `default:"keyward-xks-proxy" placeholder:"DIR" help:"The proxy's directory."`
 }
 
