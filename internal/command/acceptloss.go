@@ -16,6 +16,6 @@ type acceptLoss struct {
 func (*acceptLoss) Needs() Needs { return Needs{Destructive: true} }
 
 // Run accepts the loss. The HSM starts within seconds.
-func (c *acceptLoss) Run(ctx context.Context, env Env) error {
+func (c *acceptLoss) Run(ctx context.Context, env TargetEnv) error {
 	return c.callOnce(ctx, env, "accepting data loss on "+c.HSM, "AcceptHsmLoss", &operator.AcceptHsmLossInput{HsmId: &c.HSM}, nil)
 }

@@ -33,7 +33,7 @@ func (c *createAccount) Needs() Needs {
 
 // Run prints the command that makes a shell call the new account. The access key stands in the file that it reads, and
 // nowhere else.
-func (c *createAccount) Run(ctx context.Context, env Env) error {
+func (c *createAccount) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (c *createAccount) Run(ctx context.Context, env Env) error {
 		Endpoint: *i.config.BaseEndpoint, Region: i.config.Region, Data: i.local.Data, CABundle: i.caBundle(env),
 		AccessKeyID: aws.ToString(made.AccessKey.AccessKeyId), SecretKey: secret.FromString(aws.ToString(made.AccessKey.SecretAccessKey)),
 	}
-	if env.pod != nil && c.EnvFile == "" { // a file would stay in the pod
+	if !env.Target.KeepsFiles() && c.EnvFile == "" { // a file would stay in the pod
 		_, err := fmt.Fprint(env.Stdout, shell.Script())
 		return err
 	}
@@ -77,7 +77,7 @@ type listAccounts struct {
 func (*listAccounts) Needs() Needs { return Needs{} }
 
 // Run prints a line for each account.
-func (c *listAccounts) Run(ctx context.Context, env Env) error {
+func (c *listAccounts) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err

@@ -109,7 +109,7 @@ const sealHint = "to unlock the root key, specify the seal that keyward starts w
 func (*trailVerify) Needs() Needs { return Needs{OpensData: true} }
 
 // Run prints every finding, a line each, and a summary. Findings and signatures that prove nothing make the exit status 1.
-func (c *trailVerify) Run(ctx context.Context, env Env) error {
+func (c *trailVerify) Run(ctx context.Context, env TargetEnv) error {
 	from, err := parseInstant(c.From)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func parseInstant(s string) (time.Time, error) {
 func (*trailDeliver) Needs() Needs { return Needs{} }
 
 // Run delivers.
-func (c *trailDeliver) Run(ctx context.Context, env Env) error {
+func (c *trailDeliver) Run(ctx context.Context, env TargetEnv) error {
 	return c.callOnce(ctx, env, "delivering the audit log", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
 }
 
@@ -215,7 +215,7 @@ func (c *trailDeliver) Run(ctx context.Context, env Env) error {
 func (*trailKeys) Needs() Needs { return Needs{OpensData: true} }
 
 // Run prints the keys.
-func (c *trailKeys) Run(ctx context.Context, env Env) error {
+func (c *trailKeys) Run(ctx context.Context, env TargetEnv) error {
 	text, err := installation.TrailKeys(ctx, installation.TrailFiles{
 		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
 	})

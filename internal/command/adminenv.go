@@ -23,7 +23,7 @@ func (*envCommand) Help() string {
 
 // Run prints only the variables that keyward writes. Those that name programs and libraries are
 // derived from this binary, and not taken from the file.
-func (c *envCommand) Run(env Env) error {
+func (c *envCommand) Run(env TargetEnv) error {
 	path, err := filepath.Abs(c.File)
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ type exportsFlag struct {
 }
 
 // printLoad prints how to load an env file. Scripts get ". FILE", from which some take the path.
-func (f exportsFlag) printLoad(env Env, path string) error {
+func (f exportsFlag) printLoad(env TargetEnv, path string) error {
 	if f.Exports {
 		return (&envCommand{File: path}).Run(env)
 	}

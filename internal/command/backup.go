@@ -87,9 +87,9 @@ func (c *backupCommand) Validate() error {
 }
 
 // Run prints the path of the backup.
-func (c *backupCommand) Run(ctx context.Context, env Env) error {
+func (c *backupCommand) Run(ctx context.Context, env TargetEnv) error {
 	if c.To == "" {
-		return missingFlag(env, "admin backup", "--to=PATH")
+		return env.missingFlag("admin backup", "--to=PATH")
 	}
 	given := c.installationFlags
 	if c.Database == "" {
@@ -99,7 +99,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return c.runContinuously(ctx, env)
 	}
 	i, err := c.connectToOrigin(ctx, env)
-	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) && env.pod == nil {
+	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) && env.Target.KeepsFiles() {
 		return hinted{fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, " +
 			"or a multi-node installation's database with --database URL"}
 	}
@@ -109,12 +109,11 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	written, err := c.write(ctx, env, i)
 	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, errInternal) ||
 		errors.Is(err, backup.ErrOtherDatabase)
-	personal := (env.service != nil || env.pod != nil) && !i.administrator && i.noKey == nil
-	if written.Path == "" && lacksAccess && !personal {
+	if written.Path == "" && lacksAccess && env.Target.MayUseSeal(i) {
 		written, err = c.writeAsOwner(ctx, env, i)
 	}
 	if c.Close {
-		err = c.afterClosing(ctx, env.healthURL(i), err)
+		err = c.afterClosing(ctx, i.healthURL(), err)
 	}
 	if written.Path != "" { // also with an error: the damage may have kept the installation from noting the backup
 		c.reportDamagedEvents(env, written)
@@ -125,7 +124,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 		return hinted{err, "save a passphrase in a file, keep a copy off this host, and run: " +
 			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
 	case failed != nil && failed.Cause == nil:
-		reportWarnings(env, written.Warnings)
+		env.reportWarnings(written.Warnings)
 		reportFindings(env, failed.Findings[1:]) // the error has the first
 		return hinted{err, "keep this file, which has the newest keys, and all older backups; " +
 			"run keyward doctor for repair steps, and then back up again"}
@@ -156,7 +155,7 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	if _, err := fmt.Fprintln(env.Stdout, written.Path); err != nil {
 		return err
 	}
-	reportWarnings(env, written.Warnings)
+	env.reportWarnings(written.Warnings)
 	status := cmp.Or(reportGaps(env, written.Gaps, "rerun this command when the cluster is ACTIVE"), reportFaults(env, written.Faults),
 		reportOmissions(env, written.Omitted, "make it readable for the installation's user, and back up again"))
 	if c.Close {
@@ -169,24 +168,24 @@ func (c *backupCommand) Run(ctx context.Context, env Env) error {
 	return status
 }
 
-func (c *backupCommand) installation(env Env) installation.Config {
+func (c *backupCommand) installation(env TargetEnv) installation.Config {
 	return installation.Config{
-		Data: c.Data, Database: c.Database, SealConfig: c.config(), User: env.hostUser(),
+		Data: c.Data, Database: c.Database, SealConfig: c.config(), User: env.Target.Config().User,
 		Log: slog.New(slog.DiscardHandler), Progress: commandProgress(env.Stderr).begin,
 	}
 }
 
 // connectToOrigin is connect, but never takes a data directory's server for a node.
-func (c *backupCommand) connectToOrigin(ctx context.Context, env Env) (*connection, error) {
+func (c *backupCommand) connectToOrigin(ctx context.Context, env TargetEnv) (*connection, error) {
 	i, err := c.connect(ctx, env)
 	notOfShell := err == nil && i.shell == nil
-	if c.Database != "" && env.pod == nil && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
+	if c.Database != "" && env.Target.KeepsFiles() && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
 		return nil, hinted{errors.New("no keyward node endpoint is configured in this shell"), callNode}
 	}
 	return i, err
 }
 
-func (c *backupCommand) request(env Env, i *connection, accessKeyID string) backup.Request {
+func (c *backupCommand) request(env TargetEnv, i *connection, accessKeyID string) backup.Request {
 	var since time.Time
 	if c.EventDays != nil {
 		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
@@ -203,7 +202,7 @@ func (c *backupCommand) request(env Env, i *connection, accessKeyID string) back
 }
 
 // write makes the backup with the credentials of i.
-func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (backup.Written, error) {
+func (c *backupCommand) write(ctx context.Context, env TargetEnv, i *connection) (backup.Written, error) {
 	if i.noKey != nil {
 		return backup.Written{}, i.noKey
 	}
@@ -218,7 +217,7 @@ func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (back
 		return written, err
 	}
 
-	typed, promptErr := askBackupPassphrase(ctx, env)
+	typed, promptErr := askBackupPassphrase(ctx, env.Env)
 	if promptErr != nil || typed.Empty() {
 		return written, cmp.Or(promptErr, err)
 	}
@@ -228,7 +227,7 @@ func (c *backupCommand) write(ctx context.Context, env Env, i *connection) (back
 }
 
 // writeAsOwner makes the backup without an access key.
-func (c *backupCommand) writeAsOwner(ctx context.Context, env Env, i *connection) (backup.Written, error) {
+func (c *backupCommand) writeAsOwner(ctx context.Context, env TargetEnv, i *connection) (backup.Written, error) {
 	owner := ownerCredentials(c.installation(env))
 	_, err := owner.Retrieve(ctx)
 	if errors.Is(err, installation.ErrNoListener) {
@@ -249,13 +248,13 @@ func (c *backupCommand) writeAsOwner(ctx context.Context, env Env, i *connection
 }
 
 // call calls the installation. An expired certificate, or one of a private CA, does not stop the backup of a data directory.
-func (c *backupCommand) call(ctx context.Context, env Env, i *connection, operation string, in, out any) error {
+func (c *backupCommand) call(ctx context.Context, env TargetEnv, i *connection, operation string, in, out any) error {
 	err := i.call(ctx, "backing up", operation, in, out)
 	if c.Database != "" {
 		return err
 	}
 	if warning := i.trustServed(err); warning != nil {
-		reportWarnings(env, []error{warning})
+		env.reportWarnings([]error{warning})
 		return i.call(ctx, "backing up", operation, in, out)
 	}
 	return err
@@ -291,14 +290,14 @@ func (c *backupCommand) afterClosing(ctx context.Context, endpoint string, faile
 	}
 }
 
-func reportWarnings(env Env, warnings []error) {
+func (e Env) reportWarnings(warnings []error) {
 	for _, w := range warnings {
-		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(w.Error()))
+		_, _ = fmt.Fprintln(e.Stderr, "warning:", terminal.Visible(w.Error()))
 	}
 }
 
 // reportGaps prints a warning with the advice for each gap of a file. It returns statusIncomplete if there are any.
-func reportGaps(env Env, gaps []backup.Gap, advice string) (status error) {
+func reportGaps(env TargetEnv, gaps []backup.Gap, advice string) (status error) {
 	for _, g := range gaps {
 		what := "the cluster's keys are not in the file"
 		if g.Since != nil {
@@ -311,7 +310,7 @@ func reportGaps(env Env, gaps []backup.Gap, advice string) (status error) {
 }
 
 // reportOmissions is like reportGaps, for the files that a backup could not read.
-func reportOmissions(env Env, omitted []backup.Omission, advice string) (status error) {
+func reportOmissions(env TargetEnv, omitted []backup.Omission, advice string) (status error) {
 	for _, o := range omitted {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: %s; %s\n", terminal.Visible(o.String()), advice)
 		status = exitStatus(statusIncomplete)
@@ -319,7 +318,7 @@ func reportOmissions(env Env, omitted []backup.Omission, advice string) (status 
 	return status
 }
 
-func reportFindings(env Env, faults []backup.Fault) {
+func reportFindings(env TargetEnv, faults []backup.Fault) {
 	for _, f := range faults[:min(len(faults), maxFaults)] {
 		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(f.String()))
 	}
@@ -329,7 +328,7 @@ func reportFindings(env Env, faults []backup.Fault) {
 }
 
 // reportFaults prints a warning for the first damaged records of a file. It returns statusIncomplete if there are any.
-func reportFaults(env Env, faults []backup.Fault) error {
+func reportFaults(env TargetEnv, faults []backup.Fault) error {
 	if len(faults) == 0 {
 		return nil
 	}
@@ -372,12 +371,12 @@ func (c *restoreCommand) Validate() error {
 }
 
 // Run prints how to start the installation.
-func (c *restoreCommand) Run(ctx context.Context, env Env) error {
+func (c *restoreCommand) Run(ctx context.Context, env TargetEnv) error {
 	if err := rejectOtherURL(c.File); err != nil {
 		return err
 	}
 	if !c.Check {
-		env = env.withoutDevDir()
+		env.Env = env.withoutDevDir()
 	}
 	given := installationFlags{c.Data}
 	if c.Database == "" || c.Check {
@@ -389,7 +388,7 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 		KeepHSMs: c.forChart,
 	}
 
-	err := retryMistyped(ctx, env, func(ctx context.Context, typed *secret.Bytes) error {
+	err := retryMistyped(ctx, env.Env, func(ctx context.Context, typed *secret.Bytes) error {
 		from.Typed = typed
 		return c.restore(ctx, env, from)
 	})
@@ -397,9 +396,9 @@ func (c *restoreCommand) Run(ctx context.Context, env Env) error {
 }
 
 // restore chooses the backup, and then restores or checks it.
-func (c *restoreCommand) restore(ctx context.Context, env Env, from backup.Restoration) error {
+func (c *restoreCommand) restore(ctx context.Context, env TargetEnv, from backup.Restoration) error {
 	isDirectory := backup.IsDirectory(from.File)
-	if err := chooseBackup(ctx, env, &from, (*backup.Listing).Choice); err != nil {
+	if err := chooseBackup(ctx, env.Env, &from, (*backup.Listing).Choice); err != nil {
 		return err
 	}
 	c.File = from.File
@@ -418,7 +417,7 @@ func (c *restoreCommand) restore(ctx context.Context, env Env, from backup.Resto
 
 // report ends with the result, after the warnings about what the installation lacks. The last line
 // is the command that starts the installation.
-func (c *restoreCommand) report(env Env, made backup.Restored) error {
+func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
 	for _, s := range made.Unusable {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: the key store %s with %d KMS keys is disconnected, because its cluster needs new HSMs. Start nodes with --hsms DIR, then run\n"+
 			"  aws cloudhsmv2 create-hsm --cluster-id %s --availability-zone ZONE # for two zones\n"+
@@ -433,18 +432,18 @@ func (c *restoreCommand) report(env Env, made backup.Restored) error {
 	c.reportSeals(env, made)
 	c.reportHsms(env, made)
 	if !c.forChart {
-		reportSavedSettings(env, made.Settings)
+		reportSavedSettings(env.Env, made.Settings)
 	}
 	if _, err := fmt.Fprintln(env.Stdout, c.summary(made)); err != nil {
 		return err
 	}
 
-	reportWarnings(env, append(made.Warnings, made.Undone.Warnings...))
-	reportWarnings(env, made.Borrowed.Warnings())
+	env.reportWarnings(append(made.Warnings, made.Undone.Warnings...))
+	env.reportWarnings(made.Borrowed.Warnings())
 	reportHistory(env, made.History, made.EventsSince)
 	status := cmp.Or(reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies"),
 		reportOmissions(env, made.Omitted, "an older backup may contain it"))
-	reportLeftBehind(env, made.LeftBehind, "To restore another backup instead, "+
+	reportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
 
 	next := "To start the installation:\n" + c.start(env)
@@ -493,7 +492,7 @@ func (c *restoreCommand) replaceSeal() string {
 }
 
 // reportSeals prints a seal that the restore has revived, and each seal that it has dropped, with the commands that undo that.
-func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
+func (c *restoreCommand) reportSeals(env TargetEnv, made backup.Restored) {
 	_, _ = fmt.Fprintln(env.Stderr, "This copy contains the original installation's root key. "+
 		"It can decrypt that installation's existing backups,\n"+
 		"and future ones until you rotate the root key there. "+
@@ -523,7 +522,7 @@ func (c *restoreCommand) reportSeals(env Env, made backup.Restored) {
 }
 
 // reportHsms prints how the new HSMs differ from the original's.
-func (c *restoreCommand) reportHsms(env Env, made backup.Restored) {
+func (c *restoreCommand) reportHsms(env TargetEnv, made backup.Restored) {
 	if made.HasClusters {
 		_, _ = fmt.Fprintln(env.Stderr, "the restore unlocked any HSM users that were locked out by failed logins: "+
 			"change their passwords if they were under attack")
@@ -538,7 +537,7 @@ func (c *restoreCommand) reportHsms(env Env, made backup.Restored) {
 }
 
 // start returns the command that starts the restored installation.
-func (c *restoreCommand) start(env Env) string {
+func (c *restoreCommand) start(env TargetEnv) string {
 	switch {
 	case c.Data == "":
 		return c.command("serve")
@@ -567,7 +566,7 @@ func (c *restoreCommand) command(words ...string) string {
 }
 
 // explain adds what to do about an error.
-func (c *restoreCommand) explain(given installationFlags, env Env, err error) error {
+func (c *restoreCommand) explain(given installationFlags, env TargetEnv, err error) error {
 	missing, _ := errors.AsType[*fs.PathError](err)
 	switch {
 	case errors.Is(err, installation.ErrNotOwner):

@@ -18,7 +18,7 @@ const maxFaults = 20
 
 // checkBackup is `keyward admin restore --check`. It prints each fault, and then a summary.
 // isDirectory says that the operator has asked about the file's whole directory.
-func checkBackup(ctx context.Context, env Env, from backup.Restoration, isDirectory bool) error {
+func checkBackup(ctx context.Context, env TargetEnv, from backup.Restoration, isDirectory bool) error {
 	found, err := backup.Check(ctx, from)
 	if err != nil {
 		return err
@@ -38,15 +38,15 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration, isDirect
 	describeBackup(&text, found)
 	describeUndone(&text, found.Undone)
 	if found.Settings != nil {
-		reportSavedSettings(env, found.Settings)
+		reportSavedSettings(env.Env, found.Settings)
 	}
-	reportWarnings(env, found.Undone.Warnings)
-	reportWarnings(env, found.Borrowed.Warnings())
+	env.reportWarnings(found.Undone.Warnings)
+	env.reportWarnings(found.Borrowed.Warnings())
 	reportHistory(env, found.History, found.EventsSince)
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
 	}
-	reportLeftBehind(env, found.LeftBehind, "To verify another backup, repeat the command with that file.")
+	reportLeftBehind(env.Env, found.LeftBehind, "To verify another backup, repeat the command with that file.")
 	status := cmp.Or(reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE"),
 		reportOmissions(env, found.Omitted, "an older backup may contain it"))
 	if len(found.Faults) > 0 {
@@ -67,13 +67,13 @@ func checkBackup(ctx context.Context, env Env, from backup.Restoration, isDirect
 }
 
 // reportHistory says which audit events a continuous backup has been given, or a full one lacks.
-func reportHistory(env Env, history *backup.History, since time.Time) {
+func reportHistory(env TargetEnv, history *backup.History, since time.Time) {
 	if !since.IsZero() {
 		_, _ = fmt.Fprintf(env.Stderr, "This backup was made with --event-days. It lacks the audit events "+
 			"before %s, which an older backup may contain.\n", since.UTC().Format("2006-01-02 15:04 UTC"))
 	}
 	if history != nil {
-		reportWarnings(env, history.Warnings)
+		env.reportWarnings(history.Warnings)
 		_, _ = fmt.Fprintln(env.Stderr, terminal.Visible(history.String()))
 	}
 }

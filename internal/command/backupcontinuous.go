@@ -22,12 +22,12 @@ func (f s3Flag) storage() *backup.Storage { return &backup.Storage{S3Config: f.S
 // it must outlive the access keys of people.
 type continuousBackup struct {
 	*backupCommand
-	env    Env
+	env    TargetEnv
 	owner  *installation.OwnerCredentials
 	failed atomic.Bool // a call has failed, so the session may have been revoked
 }
 
-func (c *backupCommand) runContinuously(ctx context.Context, env Env) error {
+func (c *backupCommand) runContinuously(ctx context.Context, env TargetEnv) error {
 	if c.export != nil {
 		return errors.New("--continuous requires a directory to which the service's user can write")
 	}
@@ -38,7 +38,7 @@ func (c *backupCommand) runContinuously(ctx context.Context, env Env) error {
 		Destination:  func() (string, *backup.Storage) { return c.To, c.storage() },
 		Connect:      continuous.nextRequest,
 		Wrote:        func(path string) { _, _ = fmt.Fprintln(env.Stdout, path) },
-		Warn:         func(err error) { reportWarnings(env, []error{err}) },
+		Warn:         func(err error) { env.reportWarnings([]error{err}) },
 	}
 	return job.Run(ctx)
 }

@@ -24,7 +24,7 @@ func (*backupElsewhere) Help() string {
 }
 
 // Run ends the warnings until the next `keyward admin backup`.
-func (c *backupElsewhere) Run(ctx context.Context, env Env) error {
+func (c *backupElsewhere) Run(ctx context.Context, env TargetEnv) error {
 	if c.Continuous {
 		return c.callOnce(ctx, env, "turning off continuous backup warnings", "ReportContinuousBackups",
 			&operator.ReportContinuousBackupsInput{Expected: aws.Bool(false)}, nil)

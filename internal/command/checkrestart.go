@@ -42,7 +42,7 @@ func (c *checkRestart) Run(ctx context.Context, parsed *kong.Context, env Env) e
 		return err
 	}
 	if errors.Is(unit.Err, systemd.ErrCustomCommand) {
-		reportWarnings(env, []error{fmt.Errorf("the next startup was not checked: %w", unit.Err)})
+		env.reportWarnings([]error{fmt.Errorf("the next startup was not checked: %w", unit.Err)})
 		return nil
 	}
 
@@ -62,7 +62,7 @@ func (c *checkRestart) Run(ctx context.Context, parsed *kong.Context, env Env) e
 		return unit.SetUpgradePending(false)
 	}
 
-	status := report(env, fmt.Errorf("not restarting %s: %w", c.Unit, err))
+	status := env.report(fmt.Errorf("not restarting %s: %w", c.Unit, err))
 	if errors.Is(err, errPINInDoubt) {
 		status = statusLoginRefused
 	}

@@ -48,7 +48,7 @@ func checkDeviceSeal(ctx context.Context, env Env, s *systemd.Service) error {
 	// A server that hangs needs its restart, so that is only a warning.
 	broken, err := reportsBrokenSeal(ctx, s)
 	if err != nil {
-		reportWarnings(env, []error{fmt.Errorf("the seal's PIN was not checked: %w", err)})
+		env.reportWarnings([]error{fmt.Errorf("the seal's PIN was not checked: %w", err)})
 	}
 	if broken {
 		return hinted{

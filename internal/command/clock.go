@@ -35,7 +35,7 @@ type clockConfirm struct{ installationFlags }
 func (*clockConfirm) Needs() Needs { return Needs{Destructive: true} }
 
 // Run names the keys that wait, and ends the wait.
-func (c *clockConfirm) Run(ctx context.Context, env Env) error {
+func (c *clockConfirm) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (c *clockConfirm) Run(ctx context.Context, env Env) error {
 }
 
 // printHeldBack prints a heading and the ARNs of keys, if there are any.
-func printHeldBack(env Env, heading string, arns []string) error {
+func printHeldBack(env TargetEnv, heading string, arns []string) error {
 	if len(arns) == 0 {
 		return nil
 	}
@@ -70,7 +70,7 @@ func printHeldBack(env Env, heading string, arns []string) error {
 func (*clockAdvance) Needs() Needs { return Needs{Destructive: true} }
 
 // Run moves the clock.
-func (c *clockAdvance) Run(ctx context.Context, env Env) error {
+func (c *clockAdvance) Run(ctx context.Context, env TargetEnv) error {
 	by, err := parseSpan(c.By)
 	if err != nil {
 		return err
@@ -82,12 +82,12 @@ func (c *clockAdvance) Run(ctx context.Context, env Env) error {
 func (*clockShow) Needs() Needs { return Needs{} }
 
 // Run prints the time.
-func (c *clockShow) Run(ctx context.Context, env Env) error {
+func (c *clockShow) Run(ctx context.Context, env TargetEnv) error {
 	return c.print(ctx, env, "reading the clock", "GetClock", &operator.GetClockInput{})
 }
 
 // print performs an operation on the clock and prints the installation's time.
-func (f installationFlags) print(ctx context.Context, env Env, doing, operation string, in any) error {
+func (f installationFlags) print(ctx context.Context, env TargetEnv, doing, operation string, in any) error {
 	var clock operator.ClockOutput
 	if err := f.callOnce(ctx, env, doing, operation, in, &clock); err != nil {
 		return err

@@ -15,11 +15,9 @@ type cloudhsmCliCommand struct {
 func (*cloudhsmCliCommand) Needs() Needs { return Needs{Discovery: DiscoverPod} }
 
 // Run runs the shell and returns its exit status.
-func (c *cloudhsmCliCommand) Run(ctx context.Context, env Env) error {
-	if env.pod != nil {
-		if _, err := env.pod.adopt(ctx, env); err != nil { // help and --machines work without the API
-			reportWarnings(env, []error{err})
-		}
+func (c *cloudhsmCliCommand) Run(ctx context.Context, env TargetEnv) error {
+	if err := env.Target.PrepareHSMCLI(ctx, env); err != nil { // help and --machines work without the API
+		env.reportWarnings([]error{err})
 	}
 
 	status := cloudhsmcli.Run(ctx, cloudhsmcli.Env{

@@ -31,10 +31,8 @@ type Env struct {
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 
-	result  object         // nil without --json
-	service *serviceTarget // nil unless the command runs against the installed service
-	pod     *podTarget     // nil unless the command runs against the installation of its pod
-	listAll bool           // set by "help --all"
+	result  object // nil without --json
+	listAll bool   // set by "help --all"
 }
 
 // with returns the environment with another value of a variable.
@@ -172,28 +170,28 @@ func Run(ctx context.Context, env Env) (status int) {
 		err = readValues(parsed, &env)
 	}
 	if err != nil {
-		_ = report(env, misused(parser.Model, args, err))
+		_ = env.report(misused(parser.Model, args, err))
 		return 2
 	}
 	command := parsed.Selected().Target.Addr().Interface()
 	if err := readDatabaseVariable(parsed, env); err != nil {
-		return reportEarly(command, env, err)
+		return env.reportEarly(command, err)
 	}
 	traceSettings(parsed, env)
 	ctx = withPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {
-		return report(env, runForJSON(ctx, parsed, env))
+		return env.report(runForJSON(ctx, parsed, env))
 	}
 	err = runCommand(ctx, parsed, env)
 	if daemon, ok := command.(interface{ errorOutput(io.Writer) io.Writer }); ok {
 		env.Stderr = daemon.errorOutput(env.Stderr)
 	}
-	return report(env, err)
+	return env.report(err)
 }
 
 // report prints err, with its hint if it has one, and returns the exit status.
-func report(env Env, err error) int {
+func (e Env) report(err error) int {
 	var status exitStatus
 	switch {
 	case err == nil:
@@ -201,9 +199,9 @@ func report(env Env, err error) int {
 	case errors.As(err, &status):
 		return int(status)
 	}
-	_, _ = fmt.Fprintf(env.Stderr, "keyward: %s\n", terminal.VisibleLines(err.Error()))
-	if hint := hintFor(err, env.Args); hint != "" {
-		_, _ = fmt.Fprintf(env.Stderr, "hint: %s\n", hint)
+	_, _ = fmt.Fprintf(e.Stderr, "keyward: %s\n", terminal.VisibleLines(err.Error()))
+	if hint := hintFor(err, e.Args); hint != "" {
+		_, _ = fmt.Fprintf(e.Stderr, "hint: %s\n", hint)
 	}
 	if device.CauseOf(err) == device.LoginRefused || errors.Is(err, errPasswordRefused) {
 		return statusLoginRefused

@@ -11,6 +11,9 @@ func (c commandLine) command() any { return c.Selected().Target.Addr().Interface
 
 func (c commandLine) needs() Needs { return c.command().(Command).Needs() }
 
+// run calls the command's method Run, which can take either kind of environment.
+func (c commandLine) run(env TargetEnv) error { return c.Run(env, env.Env) }
+
 func (c commandLine) isSet(name string) bool {
 	flag := flagNamed(c.Flags(), name)
 	return flag != nil && !flag.Target.IsZero()

@@ -78,7 +78,7 @@ func TestConfigPrecedence(t *testing.T) {
 	t.Setenv("KEYWARD_DATABASE", "")
 	t.Setenv("KEYWARD_MAX_CONNECTIONS", "2")
 	c := parse(t, "up --dev=false --config k.yaml --max-connections 3 --tls-name flag").Up
-	data := installationFlags{c.Data}.dir(Env{Getenv: os.Getenv})
+	data := Env{Getenv: os.Getenv}.dataDir(c.Data)
 	if data != "variable" || c.Seed != "variable" || c.Database != "file" || c.MaxConnections != 3 || c.Dev || !slices.Equal(c.TLSNames, []string{"flag"}) {
 		t.Errorf("%+v", c)
 	}

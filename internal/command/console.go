@@ -27,7 +27,7 @@ func (*consoleCommand) Needs() Needs { return Needs{} }
 
 // Run prints a link to the console that signs in. For an endpoint on another machine it prints a code to paste, because browsers may
 // send the addresses of visited pages to their makers.
-func (c *consoleCommand) Run(ctx context.Context, env Env) error {
+func (c *consoleCommand) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err

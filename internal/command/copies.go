@@ -26,7 +26,7 @@ type copiesCommand struct {
 func (*copiesCommand) Needs() Needs { return Needs{} }
 
 // Run prints a table.
-func (c *copiesCommand) Run(ctx context.Context, env Env) error {
+func (c *copiesCommand) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.ListCopiesOutput
 	if err := c.callOnce(ctx, env, "listing cluster copies", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (c *copiesCommand) Run(ctx context.Context, env Env) error {
 	return table.Flush()
 }
 
-func (c *copiesCommand) printLacking(env Env, copies []operator.ClusterCopy) error {
+func (c *copiesCommand) printLacking(env TargetEnv, copies []operator.ClusterCopy) error {
 	if len(copies) == 0 || copies[0].Keys == nil {
 		return hinted{fmt.Errorf("cannot determine which keys %s contains", c.Lacking), "keyward admin cluster-copies"}
 	}

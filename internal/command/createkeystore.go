@@ -37,9 +37,9 @@ type createKeyStore struct {
 func (*createKeyStore) Needs() Needs { return Needs{} }
 
 // Run does what a customer would do, in the default VPC, and prints what the new store can be used with.
-func (c *createKeyStore) Run(ctx context.Context, env Env) error {
-	if c.To == "" && env.pod == nil {
-		return missingFlag(env, "admin create-key-store", "--to=DIR")
+func (c *createKeyStore) Run(ctx context.Context, env TargetEnv) error {
+	if c.To == "" && env.Target.KeepsFiles() {
+		return env.missingFlag("admin create-key-store", "--to=DIR")
 	}
 	if c.Hsms < 2 || c.Hsms > 3 {
 		return fmt.Errorf("--hsms is %d: a key store requires 2 or 3 HSMs, one per Availability Zone", c.Hsms)
@@ -74,9 +74,9 @@ func (c *createKeyStore) Run(ctx context.Context, env Env) error {
 }
 
 // build decides where the secrets and the progress go.
-func (c *createKeyStore) build(ctx context.Context, env Env, config provision.Config) error {
+func (c *createKeyStore) build(ctx context.Context, env TargetEnv, config provision.Config) error {
 	if c.To == "" {
-		return env.pod.buildKeyStore(ctx, env, config)
+		return buildKeyStore(ctx, env, config)
 	}
 
 	where, err := clusters.FindPlaces(env.Getenv)

@@ -124,7 +124,7 @@ func (e *devExec) finish(err error) error {
 		return err
 	}
 
-	_ = report(e.env, hinted{
+	_ = e.env.report(hinted{
 		fmt.Errorf("starting the command: %w", err),
 		"check its name and permissions; for shell syntax, use: keyward dev -- sh -c 'COMMAND'",
 	})

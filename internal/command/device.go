@@ -85,7 +85,7 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 		c.printStep(env, markWarning, "token", "keyward's HSMs can seal another installation's root key, but not their own")
 	}
 	const question = "One more wrong PIN locks the token. Try the PIN in %s?"
-	if err := d.Login(ctx, pin, token.LastTry && confirms(ctx, env, question, terminal.Visible(uri.PINFile))); err != nil {
+	if err := d.Login(ctx, pin, token.LastTry && env.confirms(ctx, question, terminal.Visible(uri.PINFile))); err != nil {
 		return err
 	}
 	if d.PINExamined {
@@ -140,10 +140,10 @@ func (c *deviceCheck) printStep(env Env, mark, step, result string) {
 }
 
 // confirms asks the operator a question, and reports whether the answer is yes. Without a terminal, the answer is no.
-func confirms(ctx context.Context, env Env, question string, args ...any) bool {
-	if !isTerminal(env.Stdin) {
+func (e Env) confirms(ctx context.Context, question string, args ...any) bool {
+	if !isTerminal(e.Stdin) {
 		return false
 	}
-	agreed, _ := env.dialog().Confirm(ctx, fmt.Sprintf(question, args...)) // an error is no yes
+	agreed, _ := e.dialog().Confirm(ctx, fmt.Sprintf(question, args...)) // an error is no yes
 	return agreed
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/smithy-go"
 
-	"keyward/internal/api/loginsession"
 	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/doctor"
@@ -40,10 +39,9 @@ type doctorCommand struct {
 
 	adopted bool // the data directory has replaced the shell's AWS environment
 	fixed   bool // --fix has run
-	host    serviceExaminer
+	host    Examiner
 
 	promptedStore string // the ID of the key store whose admin password the operator has typed
-	serviceErr    error  // why the installed service cannot be examined
 }
 
 // Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
@@ -70,28 +68,23 @@ func (*doctorCommand) Help() string {
 }
 
 // Run examines the key stores of one account and Region.
-func (c *doctorCommand) Run(ctx context.Context, env Env) error {
+func (c *doctorCommand) Run(ctx context.Context, env TargetEnv) error {
 	account, err := c.account(ctx, &env)
 	if err != nil {
-		_ = reportEarly(c, env, err)
-		if s := env.installed(); s != nil && s.UpgradePending() {
-			upgrade := diagnosis.UnfinishedUpgrade(s.ShortName())
-			_, _ = fmt.Fprintln(env.Stderr, upgrade.Text, "After the repair, run:", upgrade.Repair[0].Command)
+		_ = env.reportEarly(c, err)
+		if advice := env.Target.UnfinishedUpgrade(); advice != "" {
+			_, _ = fmt.Fprintln(env.Stderr, advice)
 		}
 		return exitStatus(statusUnexamined)
 	}
-	c.host = serviceExaminer{service: env.installed(), pod: env.pod}
+	c.host = env.Target
 	if c.Watch {
 		return c.watch(ctx, env, account)
 	}
 	return c.once(ctx, env, account)
 }
 
-func (c *doctorCommand) account(ctx context.Context, env *Env) (account aws.Config, err error) {
-	if c.serviceErr != nil {
-		return account, c.serviceErr
-	}
-
+func (c *doctorCommand) account(ctx context.Context, env *TargetEnv) (account aws.Config, err error) {
 	dir := c.dir(*env)
 	if account, c.adopted, err = c.findAccount(ctx, env); c.adopted {
 		_, _ = fmt.Fprintf(env.Stderr, "Examining Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
@@ -99,39 +92,8 @@ func (c *doctorCommand) account(ctx context.Context, env *Env) (account aws.Conf
 	return account, err
 }
 
-// findAccount returns the endpoint, Region and credentials, and whether they come from the data directory. A shell that is set up for AWS,
-// even in part, uses a data directory only with --data: a report on another installation could hide an outage.
-func (f installationFlags) findAccount(ctx context.Context, env *Env) (account aws.Config, adopted bool, err error) {
-	if env.pod != nil {
-		account, err = env.pod.adopt(ctx, *env)
-		return account, false, err
-	}
-	if env.signsAsOwner() {
-		account, err = adoptService(ctx, env)
-		return account, false, err
-	}
-	if f.Data == "" {
-		account, err = awsEnvironment(ctx)
-		blank := account.Region == "" && account.BaseEndpoint == nil && env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") == ""
-		if !blank || !exists(filepath.Join(f.dir(*env), "env")) {
-			return account, false, err
-		}
-	}
-	region := env.Getenv("AWS_REGION")
-	if err := f.adopt(ctx, env); err != nil {
-		return aws.Config{}, false, err
-	}
-	if region != "" { // also for CloudHSM CLI
-		if err := os.Setenv("AWS_REGION", region); err != nil {
-			return aws.Config{}, false, err
-		}
-	}
-	account, err = awsEnvironment(ctx)
-	return account, true, err
-}
-
 // once examines the key stores, and repairs them on demand.
-func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) error {
+func (c *doctorCommand) once(ctx context.Context, env TargetEnv, account aws.Config) error {
 	hsms := c.hsms(env, account)
 	found, err := c.examine(ctx, account, hsms)
 	if err != nil {
@@ -148,18 +110,15 @@ func (c *doctorCommand) once(ctx context.Context, env Env, account aws.Config) e
 	case !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 }):
 	case c.Fix:
 		return c.fix(ctx, env, account, hsms, found)
-	case env.pod != nil && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint:",
-			terminal.Command("kubectl", "exec", "-it", "deploy/"+env.pod.Name, "--", "keyward", "doctor", "--fix"))
-	case env.signsAsOwner() && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint: run keyward doctor --fix, or load your credentials before you paste the commands")
+	case env.Target.RepairHint() != "" && !c.JSON:
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint:", env.Target.RepairHint())
 	case c.adopted && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", servicedir.LoadCommand("source", filepath.Join(c.dir(env), "env")))
 	}
 	return outcome(found)
 }
 
-func (c *doctorCommand) print(env Env, found diagnosis.Report) error {
+func (c *doctorCommand) print(env TargetEnv, found diagnosis.Report) error {
 	if c.JSON {
 		return printJSON(env.Stdout, found)
 	}
@@ -170,18 +129,18 @@ func (c *doctorCommand) print(env Env, found diagnosis.Report) error {
 }
 
 // printFailure prints why there is no diagnosis. With --json, it also prints the report, which contains the error.
-func (c *doctorCommand) printFailure(env Env, found diagnosis.Report, err error) {
+func (c *doctorCommand) printFailure(env TargetEnv, found diagnosis.Report, err error) {
 	if c.JSON {
 		err = errors.Join(err, printJSON(env.Stdout, found))
 	}
-	_ = report(env, err)
+	_ = env.report(err)
 }
 
 // watchInterval is the pause between two diagnoses. It leaves some of CloudTrail's two lookups a second to others.
 const watchInterval = 3 * time.Second
 
 // watch examines the key stores again and again until all is well.
-func (c *doctorCommand) watch(ctx context.Context, env Env, account aws.Config) error {
+func (c *doctorCommand) watch(ctx context.Context, env TargetEnv, account aws.Config) error {
 	hsms := c.hsms(env, account)
 	for separator := ""; ; separator = "\n" {
 		found, err := c.examine(ctx, account, hsms)
@@ -230,9 +189,9 @@ func outcome(found diagnosis.Report) error {
 }
 
 // hsms asks the HSMs with the login in the environment.
-func (c *doctorCommand) hsms(env Env, account aws.Config) *hsmadmin.HSMs {
+func (c *doctorCommand) hsms(env TargetEnv, account aws.Config) *hsmadmin.HSMs {
 	hsms := env.hsmCLI(c.CloudhsmCli).HSMs()
-	hsms.Administrator = !c.NoHsmLogin && hasAdminLogin(env)
+	hsms.Administrator = !c.NoHsmLogin && hasAdminLogin(env.Env)
 	hsms.CheckLoginScope = func(ctx context.Context, cluster string) error {
 		return c.checkLoginScope(ctx, env, account, cluster)
 	}
@@ -247,8 +206,8 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *h
 		return found.WithError(err), err
 	}
 	checks, warnings := examineInstallation(ctx, account, c.Production)
-	found.Installation = append(found.Installation, c.host.refine(ctx, account, checks, c.Production)...)
-	found.Warnings = append(found.Warnings, c.host.withPublicURL(warnings)...)
+	found.Installation = append(found.Installation, c.host.Examine(ctx, account, checks, c.Production)...)
+	found.Warnings = append(found.Warnings, c.host.WithPublicURL(warnings)...)
 	if len(checks) == 0 && account.BaseEndpoint != nil {
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",
 			"this requires keyward:CheckInstallation in the management account"))
@@ -291,24 +250,6 @@ func adminPassword(trustAnchor string) string {
 	}
 	return provision.AdminPasswordFile(data, trustAnchor)
 }
-
-// awsEnvironment reads endpoint, Region and credentials as every AWS tool does.
-func awsEnvironment(ctx context.Context) (aws.Config, error) {
-	c, err := loginsession.LoadConfig(ctx)
-	if err != nil {
-		return c, fmt.Errorf("reading the AWS configuration: %w", err)
-	}
-	if c.Region == "" {
-		return c, hinted{errors.New("no AWS Region is set"), environmentHint}
-	}
-	if _, err := c.Credentials.Retrieve(ctx); err != nil {
-		return c, hinted{fmt.Errorf("no AWS credentials: %w", err), environmentHint}
-	}
-	return c, nil
-}
-
-const environmentHint = "run source keyward-data/env, or export AWS_ENDPOINT_URL, AWS_REGION and an access key; " +
-	"on a new production host, run keyward setup first"
 
 // explain adds what to do to an error of a diagnosis that found no key stores.
 func (c *doctorCommand) explain(err error, account aws.Config) error {

@@ -21,7 +21,7 @@ import (
 )
 
 // fix repairs all key stores and keys, and examines them again.
-func (c *doctorCommand) fix(ctx context.Context, env Env, account aws.Config, hsms *hsmadmin.HSMs, found diagnosis.Report) error {
+func (c *doctorCommand) fix(ctx context.Context, env TargetEnv, account aws.Config, hsms *hsmadmin.HSMs, found diagnosis.Report) error {
 	ctx, release := holdSignals(ctx)
 	defer release()
 
@@ -74,7 +74,7 @@ func (c *doctorCommand) fix(ctx context.Context, env Env, account aws.Config, hs
 }
 
 // verifyRepairs returns the doctor's exit status unless each repaired key store passes a test.
-func verifyRepairs(ctx context.Context, env Env, repairs []*doctor.Repair) error {
+func verifyRepairs(ctx context.Context, env TargetEnv, repairs []*doctor.Repair) error {
 	for _, r := range repairs {
 		err := r.Verify(ctx)
 		if errors.Is(err, repair.ErrUntested) {

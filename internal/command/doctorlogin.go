@@ -23,7 +23,7 @@ func neededAdmin(found diagnosis.Report) (string, diagnosis.KeyStore) {
 
 // askLogin asks for the password of an administrator of the HSMs at a terminal, and adds it to the environment. It reports whether it got one.
 // Orphans are never urgent, so it does not hold up a repair.
-func (c *doctorCommand) askLogin(ctx context.Context, env *Env, found diagnosis.Report) bool {
+func (c *doctorCommand) askLogin(ctx context.Context, env *TargetEnv, found diagnosis.Report) bool {
 	admin, store := neededAdmin(found)
 	repairing := c.Fix || c.fixed || found.Status == diagnosis.StateBroken
 	unwanted := c.NoHsmLogin || c.JSON || c.promptedStore != ""

@@ -17,7 +17,7 @@ import (
 
 // checkLoginScope returns an error unless the admin login in the environment is meant for a
 // cluster. Trying it everywhere would lock the admins of all other clusters after five runs.
-func (c *doctorCommand) checkLoginScope(ctx context.Context, env Env, account aws.Config, cluster string) error {
+func (c *doctorCommand) checkLoginScope(ctx context.Context, env TargetEnv, account aws.Config, cluster string) error {
 	if c.KeyStore != "" || c.Key != "" {
 		return nil
 	}
@@ -59,7 +59,7 @@ func storesByCluster(ctx context.Context, account aws.Config) (map[string]types.
 
 // matchesStoredPassword reports whether CLOUDHSM_PIN contains the admin password that keyward
 // generated for a key store's cluster.
-func matchesStoredPassword(env Env, store types.CustomKeyStoresListEntry) bool {
+func matchesStoredPassword(env TargetEnv, store types.CustomKeyStoresListEntry) bool {
 	_, given, err := cloudhsmcli.ReadPin(env.Getenv)
 	if err != nil {
 		return false

@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
@@ -22,32 +23,19 @@ const (
 	backupDirTimeout    = 10 * time.Second
 )
 
-// serviceExaminer adds what only the host of the installed service can observe to the checks.
-type serviceExaminer struct {
-	service *systemd.Service // nil if the doctor examines something else
-	pod     *podTarget       // nil outside the Helm chart
-	// facts are gathered once, so that --watch and --fix never repeat a wrong PIN.
-	facts *diagnosis.ServiceFacts
-}
-
-func (e *serviceExaminer) refine(
+// Examine implements Examiner.
+func (t *serviceTarget) Examine(
 	ctx context.Context, account aws.Config, checks []diagnosis.Check, production bool,
 ) []diagnosis.Check {
-	if e.pod != nil {
-		return diagnosis.ExaminePod(checks, e.pod.facts(ctx, production))
-	}
-	s := e.service
-	if s == nil {
-		return checks
-	}
-	if e.facts != nil {
+	s := t.Service
+	if t.facts != nil {
 		if unit, err := s.Backup.Reload(ctx); err == nil { // it may have run again
-			e.noteBackup(unit)
+			t.noteBackup(unit)
 		}
-		return diagnosis.ExamineService(checks, *e.facts)
+		return diagnosis.ExamineService(checks, *t.facts)
 	}
 
-	e.facts = &diagnosis.ServiceFacts{
+	t.facts = &diagnosis.ServiceFacts{
 		Name:         s.ShortName(),
 		Node:         s.IsNode(),
 		Files:        s.Files,
@@ -56,50 +44,73 @@ func (e *serviceExaminer) refine(
 		BackupChecks: s.Backup.Bool("check"),
 		HasConfig:    s.Flag("config") != "",
 	}
-	e.facts.UpgradePending = s.UpgradePending()
-	e.noteBackup(s.Backup)
+	t.facts.UpgradePending = s.UpgradePending()
+	t.noteBackup(s.Backup)
 	if endpoint, err := s.Endpoint(); err == nil {
-		e.facts.HandedOver = endpoint.AccessKeyID == ""
+		t.facts.HandedOver = endpoint.AccessKeyID == ""
 	}
 	if key, err := account.Credentials.Retrieve(ctx); err == nil {
-		e.facts.OwnerSession = key.SessionToken != ""
+		t.facts.OwnerSession = key.SessionToken != ""
 	}
 
 	if !diagnosis.StartAtRisk(checks) { // the server may already have spent an attempt on the PIN
-		e.facts.SealError = tryNextSeal(ctx, s)
-		e.facts.SettingsError = checkNextSettings(ctx, s)
+		t.facts.SealError = tryNextSeal(ctx, s)
+		t.facts.SettingsError = checkNextSettings(ctx, s)
 	}
 
 	if dir := s.Backup.Flag("to"); production && !s.IsNode() && s.Backup.Err == nil && dir != "" {
 		if strings.HasSuffix(dir, ".kwb") {
 			dir = backup.DestinationOf(dir)
 		}
-		e.facts.BackupDir = dir
-		e.facts.BesideData, e.facts.BackupDirError = sharesFileSystem(installation.Dir(s.Data()), dir)
+		t.facts.BackupDir = dir
+		t.facts.BesideData, t.facts.BackupDirError = sharesFileSystem(installation.Dir(s.Data()), dir)
 	}
 	if url := s.Backup.Flag("to"); production && s.Backup.Err == nil && bucket.IsURL(url) {
-		e.facts.Bucket = examineBucket(ctx, s, url)
+		t.facts.Bucket = examineBucket(ctx, s, url)
 	}
-	return diagnosis.ExamineService(checks, *e.facts)
+	return diagnosis.ExamineService(checks, *t.facts)
 }
 
-// withPublicURL keeps a pod's own address out of the commands that warnings suggest.
-func (e *serviceExaminer) withPublicURL(warnings []string) []string {
-	if e.pod != nil {
-		for n, warning := range warnings {
-			warnings[n] = strings.ReplaceAll(warning, e.pod.localURL(), e.pod.URL)
-		}
+// RepairHint implements Examiner.
+func (t *serviceTarget) RepairHint() string {
+	if !t.asOwner {
+		return ""
+	}
+	return "run keyward doctor --fix, or load your credentials before you paste the commands"
+}
+
+// UnfinishedUpgrade implements Examiner.
+func (t *serviceTarget) UnfinishedUpgrade() string {
+	if !t.UpgradePending() {
+		return ""
+	}
+	upgrade := diagnosis.UnfinishedUpgrade(t.ShortName())
+	return upgrade.Text + " After the repair, run: " + upgrade.Repair[0].Command
+}
+
+// RepairHint implements Examiner.
+func (p *podTarget) RepairHint() string {
+	return terminal.Command("kubectl", "exec", "-it", "deploy/"+p.Name, "--", "keyward", "doctor", "--fix")
+}
+
+// WithPublicURL implements Examiner.
+func (p *podTarget) WithPublicURL(warnings []string) []string {
+	for n, warning := range warnings {
+		warnings[n] = strings.ReplaceAll(warning, p.localURL(), p.URL)
 	}
 	return warnings
 }
 
-func (p *podTarget) facts(ctx context.Context, production bool) diagnosis.PodFacts {
+// Examine implements Examiner.
+func (p *podTarget) Examine(
+	ctx context.Context, _ aws.Config, checks []diagnosis.Check, production bool,
+) []diagnosis.Check {
 	facts := p.PodFacts
 	if production && bucket.IsURL(p.Backups) {
 		versioned, err := hasVersioning(ctx, &backup.Storage{S3Config: p.S3Config}, p.Backups)
 		facts.Bucket = &diagnosis.BucketFacts{URL: p.Backups, Versioned: versioned, Err: err}
 	}
-	return facts
+	return diagnosis.ExaminePod(checks, facts)
 }
 
 // examineBucket uses the credentials and the proxy of the nightly backup.
@@ -134,9 +145,9 @@ func hasVersioning(ctx context.Context, storage *backup.Storage, url string) (bo
 	return setting == bucket.VersioningEnabled, err
 }
 
-func (e *serviceExaminer) noteBackup(unit *systemd.Unit) {
-	e.facts.BackupFailed = unit.Failed
-	e.facts.BackupIncomplete = unit.ExitStatus == statusIncomplete
+func (t *serviceTarget) noteBackup(unit *systemd.Unit) {
+	t.facts.BackupFailed = unit.Failed
+	t.facts.BackupIncomplete = unit.ExitStatus == statusIncomplete
 }
 
 // tryNextSeal unlocks the root key with the user, environment and flags of the next startup.

@@ -60,7 +60,7 @@ type drillStop struct {
 }
 
 // Run prints a line for each situation.
-func (drillList) Run(env Env) error {
+func (drillList) Run(env TargetEnv) error {
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	var situations []object
 	for _, s := range slices.Concat(drill.Situations, drill.External) {
@@ -76,7 +76,7 @@ func (drillList) Run(env Env) error {
 const drillClients = 8
 
 // Run breaks the key store.
-func (c *drillStart) Run(ctx context.Context, env Env) error {
+func (c *drillStart) Run(ctx context.Context, env TargetEnv) error {
 	situations, err := c.choose()
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (c *drillStart) Run(ctx context.Context, env Env) error {
 }
 
 // warnOfSharedACL lists the other key stores that the drill is about to disrupt.
-func (d *drillSession) warnOfSharedACL(ctx context.Context, env Env, situations []*drill.Situation) error {
+func (d *drillSession) warnOfSharedACL(ctx context.Context, env TargetEnv, situations []*drill.Situation) error {
 	names, err := d.site.AffectedStores(ctx, situations...)
 	if err != nil {
 		return d.explain(err)
@@ -154,7 +154,7 @@ type drillSession struct {
 const newRehearsal = "practice on a new installation: keyward dev --key-store --listen 127.0.0.1:0"
 
 // openDrill opens the installation with its administrator's key, whatever the shell has. report receives commands; see drill.Config.
-func (f installationFlags) openDrill(ctx context.Context, env Env, resultFile string,
+func (f installationFlags) openDrill(ctx context.Context, env TargetEnv, resultFile string,
 	report func(command string),
 ) (_ *drillSession, err error) {
 	dir, err := filepath.Abs(f.dir(env))
@@ -169,7 +169,7 @@ func (f installationFlags) openDrill(ctx context.Context, env Env, resultFile st
 	if err != nil {
 		return nil, err
 	}
-	if err := guardDrill(env, dir, resultFile); err != nil {
+	if err := guardDrill(env.Env, dir, resultFile); err != nil {
 		return nil, err
 	}
 	program, err := os.Executable()
@@ -275,7 +275,7 @@ func (d *drillSession) abandon(ctx context.Context, situations []*drill.Situatio
 }
 
 // page prints what a pager would say.
-func (d *drillSession) page(env Env, situations []*drill.Situation, load bool) error {
+func (d *drillSession) page(env TargetEnv, situations []*drill.Situation, load bool) error {
 	var said []string
 	for _, s := range situations {
 		if text := s.Pager + " since " + d.exercise.Began.Format("15:04 MST"); !strings.Contains(strings.Join(said, "\n"), text) {
@@ -298,7 +298,7 @@ func (d *drillSession) page(env Env, situations []*drill.Situation, load bool) e
 }
 
 // openExercise is openDrill for commands that need a drill in progress.
-func (f installationFlags) openExercise(ctx context.Context, env Env, resultFile string,
+func (f installationFlags) openExercise(ctx context.Context, env TargetEnv, resultFile string,
 	report func(command string),
 ) (*drillSession, error) {
 	d, err := f.openDrill(ctx, env, resultFile, report)
@@ -310,7 +310,7 @@ func (f installationFlags) openExercise(ctx context.Context, env Env, resultFile
 }
 
 // Run prints the next hint.
-func (c *drillHint) Run(ctx context.Context, env Env) error {
+func (c *drillHint) Run(ctx context.Context, env TargetEnv) error {
 	d, err := c.openExercise(ctx, env, "", nil)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ type drillResult struct {
 }
 
 // Run reports whether everything works. If so, the drill is over.
-func (c *drillCheck) Run(ctx context.Context, env Env) error {
+func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
 	d, err := c.openExercise(ctx, env, c.JSON, nil)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (c *drillCheck) Run(ctx context.Context, env Env) error {
 }
 
 // Run repairs the installation and prints the commands for that.
-func (c *drillStop) Run(ctx context.Context, env Env) error {
+func (c *drillStop) Run(ctx context.Context, env TargetEnv) error {
 	d, err := c.openExercise(ctx, env, c.JSON, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
 	if err != nil {
 		return err

@@ -35,7 +35,7 @@ func (*enclaveRoots) Help() string {
 }
 
 // Run stores the change, if there is one, and prints the roots.
-func (c *enclaveRoots) Run(ctx context.Context, env Env) error {
+func (c *enclaveRoots) Run(ctx context.Context, env TargetEnv) error {
 	roots, err := readAuthorities("the roots", c.File)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ type attestCommand struct {
 }
 
 // Run prints the document in base64.
-func (c *attestCommand) Run(ctx context.Context, env Env) error {
+func (c *attestCommand) Run(ctx context.Context, env TargetEnv) error {
 	key, err := readEnclaveKey(c.PublicKey)
 	if err != nil {
 		return hinted{fmt.Errorf("reading the public key in %s: %w", c.PublicKey, err), "openssl rsa -in PRIVATE-KEY -pubout -out FILE"}

@@ -37,7 +37,7 @@ func (*explainCommand) Help() string {
 }
 
 // Run prints the decision and its reason.
-func (c *explainCommand) Run(ctx context.Context, env Env) error {
+func (c *explainCommand) Run(ctx context.Context, env TargetEnv) error {
 	in := operator.ExplainPermissionInput{PrincipalArn: &c.Principal, ActionName: &c.Action, KeyId: operation.Optional(c.Key)}
 	var err error
 	in.Context, err = conditionKeys(c.Context, env.Stderr)

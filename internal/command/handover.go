@@ -32,7 +32,7 @@ func (*handOver) Help() string {
 }
 
 // Run replaces the caller's access key by one of a named user.
-func (c *handOver) Run(ctx context.Context, env Env) error {
+func (c *handOver) Run(ctx context.Context, env TargetEnv) error {
 	if c.To == "" {
 		return c.printKey(ctx, env)
 	}
@@ -46,11 +46,11 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 
 	// An owner session has no access key of its own, so the one in the env file is retired, if any.
 	initial := i.config
-	if env.signsAsOwner() {
+	if env.Target.SignsAsOwner() {
 		initial = handover.Signing(i.config, i.local)
 	}
 	var retired string
-	if !env.signsAsOwner() || i.local.AccessKeyID != "" {
+	if !env.Target.SignsAsOwner() || i.local.AccessKeyID != "" {
 		if retired, err = i.requireInitialKey(ctx, initial); err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 	}
 	if retired != "" && retired == i.local.AccessKeyID {
 		if err := handover.RemoveKey(installation.Dir(i.dir), retired); err != nil {
-			reportWarnings(env, []error{fmt.Errorf("the env file contains the inactive key until the next restart: %w", err)})
+			env.reportWarnings([]error{fmt.Errorf("the env file contains the inactive key until the next restart: %w", err)})
 		}
 	}
 
@@ -85,9 +85,9 @@ func (c *handOver) Run(ctx context.Context, env Env) error {
 }
 
 // printKey is for pods, which must not keep the key. Nodes have no initial key to deactivate.
-func (c *handOver) printKey(ctx context.Context, env Env) error {
-	if env.pod == nil {
-		return missingFlag(env, "admin transfer-admin", "--to=FILE")
+func (c *handOver) printKey(ctx context.Context, env TargetEnv) error {
+	if env.Target.KeepsFiles() {
+		return env.missingFlag("admin transfer-admin", "--to=FILE")
 	}
 	i, err := c.open(ctx, env)
 	if err != nil {

@@ -25,7 +25,7 @@ func (*hsmAuditCommand) Help() string {
 }
 
 // Run prints the log's records, oldest first, with an empty line after each.
-func (c *hsmAuditCommand) Run(ctx context.Context, env Env) error {
+func (c *hsmAuditCommand) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err

@@ -35,17 +35,17 @@ type installationFlags struct {
 }
 
 // dir returns the data folder. It may be absent: the installation may run on another machine.
-func (f installationFlags) dir(env Env) string {
-	return cmp.Or(f.Data, env.Getenv(dataVariable), installation.DefaultData)
+func (f installationFlags) dir(env TargetEnv) string {
+	return env.dataDir(f.Data)
 }
 
 // isNamed reports whether the user has named the data folder.
-func (f installationFlags) isNamed(env Env) bool {
+func (f installationFlags) isNamed(env TargetEnv) bool {
 	return f.Data != "" || env.Getenv(dataVariable) != ""
 }
 
 // notFound explains why DIR/env cannot be read. A user who names no directory may be using nodes, so the hint does not suggest a new installation.
-func (f installationFlags) notFound(env Env, cause error) error {
+func (f installationFlags) notFound(env TargetEnv, cause error) error {
 	if f.isNamed(env) || !errors.Is(cause, os.ErrNotExist) {
 		return (&connection{dir: f.dir(env)}).notRunning(cause)
 	}
@@ -56,7 +56,7 @@ func (f installationFlags) notFound(env Env, cause error) error {
 }
 
 // asOwner returns this command for the owner of the data folder. The variable KEYWARD_DATA would get lost.
-func (f installationFlags) asOwner(env Env) string {
+func (f installationFlags) asOwner(env TargetEnv) string {
 	command := append([]string{"sudo", "-u", otherOwner(f.dir(env)), "keyward"}, env.Args...)
 	if f.Data == "" {
 		command = append(command, "--data", f.dir(env))
@@ -66,7 +66,7 @@ func (f installationFlags) asOwner(env Env) string {
 
 // adopt replaces the AWS environment of this process with that of DIR/env, for commands that read it like AWS's tools. Containers have no shell
 // that could do so.
-func (f installationFlags) adopt(ctx context.Context, env *Env) error {
+func (f installationFlags) adopt(ctx context.Context, env *TargetEnv) error {
 	dir, err := filepath.Abs(f.dir(*env))
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (f installationFlags) adopt(ctx context.Context, env *Env) error {
 	}
 	local.Data = dir
 	if local.AccessKeyID != "" {
-		return exportEnvironment(env, local, "")
+		return exportEnvironment(&env.Env, local, "")
 	}
 
 	// After a hand-over the shell's credentials sign, if they are for this endpoint.
@@ -95,7 +95,7 @@ func (f installationFlags) adopt(ctx context.Context, env *Env) error {
 	if err != nil {
 		return err
 	}
-	return exportEnvironment(env, withKey(local, key), key.SessionToken)
+	return exportEnvironment(&env.Env, withKey(local, key), key.SessionToken)
 }
 
 // exportEnvironment replaces all AWS variables of this process.
@@ -139,10 +139,11 @@ type connection struct {
 	shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
 	noKey         error                    // why there are no credentials, or nil
 	service       *systemd.Service         // nil unless the installation is the installed service
+	localURL      string                   // of the health checks, unless they are at the endpoint
 }
 
 // open is connect for commands that need credentials.
-func (f installationFlags) open(ctx context.Context, env Env) (*connection, error) {
+func (f installationFlags) open(ctx context.Context, env TargetEnv) (*connection, error) {
 	i, err := f.connect(ctx, env)
 	if err != nil {
 		return nil, err
@@ -151,7 +152,7 @@ func (f installationFlags) open(ctx context.Context, env Env) (*connection, erro
 }
 
 // callOnce opens the installation and calls one operation, for a command that needs nothing else from it.
-func (f installationFlags) callOnce(ctx context.Context, env Env, doing, operation string, in, out any) error {
+func (f installationFlags) callOnce(ctx context.Context, env TargetEnv, doing, operation string, in, out any) error {
 	i, err := f.open(ctx, env)
 	if err != nil {
 		return err
@@ -160,17 +161,24 @@ func (f installationFlags) callOnce(ctx context.Context, env Env, doing, operati
 }
 
 // connect finds the endpoint and the credentials, and calls nothing.
-//
+func (f installationFlags) connect(ctx context.Context, env TargetEnv) (*connection, error) {
+	return env.Target.connect(ctx, env, f)
+}
+
+// findAccount returns the endpoint, Region and credentials, and whether they come from the data directory.
+func (f installationFlags) findAccount(ctx context.Context, env *TargetEnv) (_ aws.Config, adopted bool, _ error) {
+	return env.Target.findAccount(ctx, env, f)
+}
+
+// findHealth returns a connection that serves only for health checks, which need no credentials.
+func (f installationFlags) findHealth(env TargetEnv) (*connection, error) {
+	return env.Target.findHealth(env, f)
+}
+
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
-func (f installationFlags) connect(ctx context.Context, env Env) (*connection, error) {
-	if env.pod != nil {
-		return env.pod.connect(ctx, env)
-	}
-	if env.service != nil && env.service.connect != nil {
-		return env.service.connect()
-	}
-	i := &connection{dir: f.dir(env), administrator: true, service: env.installed()}
+func (shellTarget) connect(ctx context.Context, env TargetEnv, f installationFlags) (*connection, error) {
+	i := &connection{dir: f.dir(env), administrator: true}
 	var missing error
 	i.local, missing = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
 	if missing != nil && !errors.Is(missing, os.ErrNotExist) && !errors.Is(missing, os.ErrPermission) {
@@ -252,6 +260,14 @@ func (i *connection) signWith(owner *installation.OwnerCredentials) {
 	i.Client = operatorclient.New(i.config)
 }
 
+// isPersonal reports whether the credentials are the operator's own.
+func (i *connection) isPersonal() bool { return !i.administrator && i.noKey == nil }
+
+// healthURL returns where this process reaches the health checks of the server.
+func (i *connection) healthURL() string {
+	return cmp.Or(i.localURL, aws.ToString(i.config.BaseEndpoint))
+}
+
 // trusting makes an HTTP client that trusts only the certificates in the files.
 func trusting(paths ...string) (aws.HTTPClient, error) {
 	var all []byte
@@ -279,7 +295,7 @@ func trusting(paths ...string) (aws.HTTPClient, error) {
 }
 
 // caBundle is the file with the certificate that callers of the endpoint must trust, or "".
-func (i *connection) caBundle(env Env) string {
+func (i *connection) caBundle(env TargetEnv) string {
 	if *i.config.BaseEndpoint == i.local.Endpoint {
 		return i.local.CABundle
 	}

@@ -37,7 +37,7 @@ func (*issuerCA) Help() string {
 }
 
 // Run stores the change, if there is one, and then tries the provider.
-func (c *issuerCA) Run(ctx context.Context, env Env) error {
+func (c *issuerCA) Run(ctx context.Context, env TargetEnv) error {
 	authorities, err := readAuthorities("the provider's CA", c.File)
 	if err != nil {
 		return err

@@ -15,13 +15,13 @@ type jsonFailer interface {
 }
 
 // reportEarly is like report, for an error that prevents a command from producing its result.
-func reportEarly(command any, env Env, err error) int {
+func (e Env) reportEarly(command any, err error) int {
 	if failer, ok := command.(jsonFailer); ok {
 		if document := failer.failureDocument(err); document != nil {
-			err = errors.Join(err, printJSON(env.Stdout, document))
+			err = errors.Join(err, printJSON(e.Stdout, document))
 		}
 	}
-	return report(env, err)
+	return e.report(err)
 }
 
 func (f jsonFlag) failureDocument(err error) any {

@@ -50,7 +50,7 @@ func (*keyAccessCommand) Help() string {
 }
 
 // Run prints the report. It fails rather than print a part, which could make a key look unused.
-func (c *keyAccessCommand) Run(ctx context.Context, env Env) error {
+func (c *keyAccessCommand) Run(ctx context.Context, env TargetEnv) error {
 	conn, err := c.open(ctx, env)
 	if err != nil {
 		return err

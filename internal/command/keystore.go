@@ -35,16 +35,16 @@ type repairFlags struct {
 }
 
 // procedure gets the environment of the selected installation.
-type procedure func(context.Context, Env, *repair.Runner) error
+type procedure func(context.Context, TargetEnv, *repair.Runner) error
 
-func (f repairFlags) run(ctx context.Context, env Env, admin *hsmAdminFlags, do procedure) (err error) {
+func (f repairFlags) run(ctx context.Context, env TargetEnv, admin *hsmAdminFlags, do procedure) (err error) {
 	if f.Store == "" {
 		return hinted{errors.New("the key store's ID or name is empty"), "to list the key stores: keyward doctor"}
 	}
 
 	access := hsmadmin.Access{Dialog: env.dialog(), Default: storedAdmin}
 	if admin != nil {
-		if access.Given, err = admin.givenLogin(env); err != nil {
+		if access.Given, err = admin.givenLogin(env.Env); err != nil {
 			return err
 		}
 	}
@@ -108,8 +108,8 @@ type keyStoreConnect struct {
 func (*keyStoreConnect) Needs() Needs { return Needs{} }
 
 // Run connects the key store.
-func (c *keyStoreConnect) Run(ctx context.Context, env Env) error {
-	return c.run(ctx, env, nil, func(ctx context.Context, env Env, r *repair.Runner) error {
+func (c *keyStoreConnect) Run(ctx context.Context, env TargetEnv) error {
+	return c.run(ctx, env, nil, func(ctx context.Context, env TargetEnv, r *repair.Runner) error {
 		if !c.AskPassword {
 			return r.Connect(ctx, c.Store)
 		}
@@ -135,8 +135,8 @@ func (*keyStoreReset) Help() string {
 }
 
 // Run repairs the login, and connects the key store.
-func (c *keyStoreReset) Run(ctx context.Context, env Env) error {
-	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, _ Env, r *repair.Runner) error {
+func (c *keyStoreReset) Run(ctx context.Context, env TargetEnv) error {
+	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
 		return r.ResetPassword(ctx, c.Store, c.Force)
 	})
 }
@@ -150,8 +150,8 @@ type keyStoreOrphans struct {
 func (*keyStoreOrphans) Needs() Needs { return Needs{} }
 
 // Run prints a line for each deleted key.
-func (c *keyStoreOrphans) Run(ctx context.Context, env Env) error {
-	return c.run(ctx, env, nil, func(ctx context.Context, _ Env, r *repair.Runner) error {
+func (c *keyStoreOrphans) Run(ctx context.Context, env TargetEnv) error {
+	return c.run(ctx, env, nil, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
 		return r.DeleteOrphans(ctx, c.Store, c.Key)
 	})
 }
@@ -170,8 +170,8 @@ type keyStoreMove struct {
 func (*keyStoreMove) Needs() Needs { return Needs{} }
 
 // Run moves the key store, and connects it.
-func (c *keyStoreMove) Run(ctx context.Context, env Env) error {
-	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, _ Env, r *repair.Runner) error {
+func (c *keyStoreMove) Run(ctx context.Context, env TargetEnv) error {
+	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
 		return r.Move(ctx, c.Store, repair.Move{
 			Backup:           c.Backup,
 			Cluster:          c.Cluster,
@@ -198,13 +198,13 @@ func (*keyStoreExec) Help() string {
 }
 
 // Run prints only the command's response on standard output.
-func (c *keyStoreExec) Run(ctx context.Context, env Env) error {
+func (c *keyStoreExec) Run(ctx context.Context, env TargetEnv) error {
 	change, err := cloudhsmcli.ParseUserCommand(c.Command)
 	if err != nil {
 		return hinted{fmt.Errorf("cannot run this command as kmsuser: %w", err), "keyward cloudhsm-cli help key"}
 	}
 
-	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, env Env, r *repair.Runner) error {
+	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, env TargetEnv, r *repair.Runner) error {
 		if !c.DryRun {
 			r.Result = env.Stderr
 		}

@@ -20,7 +20,7 @@ type lostChanges struct {
 func (c *lostChanges) Needs() Needs { return Needs{Destructive: c.Confirm != ""} }
 
 // Run lists the changes, or confirms their loss.
-func (c *lostChanges) Run(ctx context.Context, env Env) error {
+func (c *lostChanges) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err

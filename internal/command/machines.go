@@ -24,7 +24,7 @@ type machinesCommand struct {
 func (*machinesCommand) Needs() Needs { return Needs{} }
 
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
-func (c *machinesCommand) Run(ctx context.Context, env Env) error {
+func (c *machinesCommand) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.ListMachinesOutput
 	if err := c.callOnce(ctx, env, "listing HSM hosts", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
 		return err
@@ -65,7 +65,7 @@ type forgetMachine struct {
 func (*forgetMachine) Needs() Needs { return Needs{Destructive: true} }
 
 // Run removes the machine. Its HSMs appear on other machines of its zone within seconds.
-func (c *forgetMachine) Run(ctx context.Context, env Env) error {
+func (c *forgetMachine) Run(ctx context.Context, env TargetEnv) error {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return err

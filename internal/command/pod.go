@@ -41,7 +41,7 @@ type podTarget struct {
 }
 
 // choosePod returns nil outside the chart's pods, and if the operator means another installation.
-func choosePod(line commandLine, env Env) (*podTarget, error) {
+func choosePod(line commandLine, env TargetEnv) (*podTarget, error) {
 	_, typedData := line.typed("data")
 	url, typedDatabase := line.typed("database")
 	database := env.Getenv("KEYWARD_DATABASE")
@@ -72,7 +72,7 @@ func choosePod(line commandLine, env Env) (*podTarget, error) {
 }
 
 // chooseCredentials prefers a seal on the command line, then the pod's credentials, then its seal.
-func (p *podTarget) chooseCredentials(line commandLine, env Env) {
+func (p *podTarget) chooseCredentials(line commandLine, env TargetEnv) {
 	seal := new(sealFlags)
 	if c, ok := line.command().(interface{ seal() *sealFlags }); ok {
 		seal = c.seal()
@@ -89,12 +89,12 @@ func (p *podTarget) chooseCredentials(line commandLine, env Env) {
 }
 
 // hasAWSCredentials ignores web identity tokens, which EKS injects for use with AWS.
-func hasAWSCredentials(env Env) bool {
+func hasAWSCredentials(env TargetEnv) bool {
 	return env.Getenv("AWS_ACCESS_KEY_ID") != "" || env.Getenv("AWS_PROFILE") != ""
 }
 
-func (p *podTarget) run(ctx context.Context, line commandLine, env Env) error {
-	env.pod = p
+func (p *podTarget) run(ctx context.Context, line commandLine, env TargetEnv) error {
+	env.Target = p
 	p.supplyFlags(line)
 
 	// As in serviceTarget.recordUser, the session is opened for the sake of its audit event.
@@ -103,7 +103,7 @@ func (p *podTarget) run(ctx context.Context, line commandLine, env Env) error {
 			return err
 		}
 	}
-	return line.Run(env)
+	return line.run(env)
 }
 
 // supplyFlags fills in the database and the backup options.
@@ -120,3 +120,10 @@ func (p *podTarget) supplyFlags(line commandLine) {
 		line.supply("database", p.installation.Database)
 	}
 }
+
+func (p *podTarget) Config() installation.Config      { return p.installation }
+func (p *podTarget) SignsAsOwner() bool               { return p.owner != nil }
+func (p *podTarget) MayUseSeal(i *connection) bool    { return !i.isPersonal() }
+func (p *podTarget) KeepsFiles() bool                 { return false }
+func (p *podTarget) AsFileOwner(f func() error) error { return f() }
+func (p *podTarget) UnfinishedUpgrade() string        { return "" }

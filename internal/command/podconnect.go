@@ -26,7 +26,7 @@ const chartRestoreHint = "to restore a lost database, " +
 	"see docs/high-availability/kubernetes.md#restore-a-lost-database"
 
 // connect depends neither on the load balancer nor on the names in the certificate.
-func (p *podTarget) connect(ctx context.Context, env Env) (*connection, error) {
+func (p *podTarget) connect(ctx context.Context, env TargetEnv, _ installationFlags) (*connection, error) {
 	region, err := installation.HomeRegion(ctx, p.installation)
 	if err != nil {
 		return nil, explainInPod(fmt.Errorf("reading the database: %w", err))
@@ -47,10 +47,10 @@ func (p *podTarget) connect(ctx context.Context, env Env) (*connection, error) {
 	if env.Getenv("AWS_ROLE_ARN") == "" { // with a role, EKS also injects its own Region
 		account.Region = cmp.Or(env.Getenv("AWS_REGION"), region)
 	}
-	return &connection{Client: operatorclient.New(account), config: account, shell: credentials}, nil
+	return &connection{Client: operatorclient.New(account), config: account, shell: credentials, localURL: p.localURL()}, nil
 }
 
-func (p *podTarget) credentials(ctx context.Context, env Env) (aws.CredentialsProvider, error) {
+func (p *podTarget) credentials(ctx context.Context, env TargetEnv) (aws.CredentialsProvider, error) {
 	if p.owner != nil {
 		if _, err := p.owner.Retrieve(ctx); err != nil {
 			return nil, explainInPod(fmt.Errorf("opening a session with the seal: %w", err))
@@ -71,10 +71,10 @@ func (p *podTarget) credentials(ctx context.Context, env Env) (aws.CredentialsPr
 	return loaded.Credentials, nil
 }
 
-// adopt returns the configuration of AWS clients, and also applies it to the CloudHSM CLI in this
+// Clients returns the configuration of AWS clients, and also applies it to the CloudHSM CLI in this
 // process. It leaves the process's variables alone, because a seal in a KMS may need them.
-func (p *podTarget) adopt(ctx context.Context, env Env) (aws.Config, error) {
-	i, err := p.connect(ctx, env)
+func (p *podTarget) Clients(ctx context.Context, env TargetEnv) (aws.Config, error) {
+	i, err := p.connect(ctx, env, installationFlags{})
 	if err != nil {
 		return aws.Config{}, err
 	}
@@ -95,6 +95,21 @@ func (p *podTarget) adopt(ctx context.Context, env Env) (aws.Config, error) {
 	return account, nil
 }
 
+// PrepareHSMCLI implements Target.
+func (p *podTarget) PrepareHSMCLI(ctx context.Context, env TargetEnv) error {
+	_, err := p.Clients(ctx, env)
+	return err
+}
+
+func (p *podTarget) findAccount(ctx context.Context, env *TargetEnv, _ installationFlags) (aws.Config, bool, error) {
+	account, err := p.Clients(ctx, *env)
+	return account, false, err
+}
+
+func (p *podTarget) findHealth(TargetEnv, installationFlags) (*connection, error) {
+	return &connection{localURL: p.localURL()}, nil
+}
+
 // keyStoreAnchor returns the CA certificate of a cluster's key store, or "" if there is none.
 func keyStoreAnchor(ctx context.Context, account aws.Config, cluster string) (string, error) {
 	pages := kms.NewDescribeCustomKeyStoresPaginator(kms.NewFromConfig(account), nil)
@@ -113,23 +128,7 @@ func keyStoreAnchor(ctx context.Context, account aws.Config, cluster string) (st
 	return "", nil
 }
 
-// podOrShell returns the configuration of AWS clients, for commands without a data directory.
-func podOrShell(ctx context.Context, env Env) (aws.Config, error) {
-	if env.pod != nil {
-		return env.pod.adopt(ctx, env)
-	}
-	return awsEnvironment(ctx)
-}
-
 func (p *podTarget) localURL() string { return "https://" + p.Address }
-
-// healthURL returns where this process reaches the health checks of a connection's server.
-func (e Env) healthURL(i *connection) string {
-	if e.pod != nil {
-		return e.pod.localURL()
-	}
-	return *i.config.BaseEndpoint
-}
 
 // explainInPod adds a hint to an error of the database or the seal.
 func explainInPod(err error) error {

@@ -18,7 +18,7 @@ import (
 
 // buildKeyStore leaves no secret in the pod. It prints the admin password before a cluster depends
 // on it. With the seal, the progress is encrypted in the database, so any pod can resume it.
-func (p *podTarget) buildKeyStore(ctx context.Context, env Env, config provision.Config) error {
+func buildKeyStore(ctx context.Context, env TargetEnv, config provision.Config) error {
 	config.Again = true
 	config.Configure = func(clusterconfig.Config) error { return nil }
 	config.Deliver = func(password secret.Bytes) error {
@@ -28,7 +28,7 @@ func (p *podTarget) buildKeyStore(ctx context.Context, env Env, config provision
 		return err
 	}
 
-	if p.owner == nil { // the last step removes the passwords from this file
+	if !env.Target.SignsAsOwner() { // the last step removes the passwords from this file
 		name := fmt.Sprintf("key-store-%x.json", sha256.Sum256([]byte(config.Name)))
 		state := progressFile(filepath.Join(os.TempDir(), name))
 		config.Settings = state
@@ -36,7 +36,7 @@ func (p *podTarget) buildKeyStore(ctx context.Context, env Env, config provision
 		return provision.Build(ctx, config)
 	}
 
-	data, err := installation.Open(ctx, p.installation, installation.Options{Mode: installation.Change})
+	data, err := installation.Open(ctx, env.Target.Config(), installation.Options{Mode: installation.Change})
 	if err != nil {
 		return err
 	}

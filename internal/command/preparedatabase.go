@@ -29,7 +29,7 @@ type chartInit struct {
 }
 
 // Run creates only the tables and the root key. The first node does the rest, with its settings.
-func (c *chartInit) Run(ctx context.Context, env Env) error {
+func (c *chartInit) Run(ctx context.Context, env TargetEnv) error {
 	config, err := c.selected(env)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ type chartRestore struct {
 func (*chartRestore) Needs() Needs { return Needs{Discovery: DiscoverNothing} }
 
 // Run restores the backup, unless the request is left over from an earlier restore.
-func (c *chartRestore) Run(ctx context.Context, env Env) error {
+func (c *chartRestore) Run(ctx context.Context, env TargetEnv) error {
 	empty, err := installation.IsUnused(ctx, c.Database)
 	switch {
 	case err != nil:

@@ -9,13 +9,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"keyward/internal/base/delay"
-	"keyward/internal/base/usertext"
-	"keyward/internal/installation"
 	"keyward/internal/server"
 )
 
@@ -38,7 +35,7 @@ type readyCommand struct {
 func (readyCommand) Needs() Needs { return Needs{} }
 
 // Run returns the result of the last check.
-func (c readyCommand) Run(ctx context.Context, env Env) error {
+func (c readyCommand) Run(ctx context.Context, env TargetEnv) error {
 	for deadline := time.Now().Add(c.Wait); ; {
 		if err := c.check(ctx, env); err == nil || !time.Now().Before(deadline) || !delay.Sleep(ctx, readyInterval) {
 			env.record(object{"ready": err == nil})
@@ -47,39 +44,17 @@ func (c readyCommand) Run(ctx context.Context, env Env) error {
 	}
 }
 
-// check requests /readyz, which needs no access key and leaves no event. The endpoint is that of --data, of
-// AWS_ENDPOINT_URL or of the default folder, in this order.
-func (c readyCommand) check(ctx context.Context, env Env) error {
-	i := &connection{dir: c.dir(env), service: env.installed()}
-	var endpoint string
-	if env.pod != nil {
-		endpoint = env.pod.localURL()
-	} else if env.signsAsOwner() {
-		found, err := env.service.endpoint()
-		if err != nil {
-			return err
-		}
-		i.local = found.Environment
-		endpoint = found.LocalURL
-	} else if c.Data == "" {
-		var err error
-		if endpoint, err = usertext.Value(env.Getenv("AWS_ENDPOINT_URL")); err != nil {
-			return fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
-		}
-	}
-	if endpoint == "" {
-		var err error
-		i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
-		if err != nil {
-			return c.notFound(env, err)
-		}
-		endpoint = i.local.Endpoint
+// check requests /readyz, which needs no access key and leaves no event.
+func (c readyCommand) check(ctx context.Context, env TargetEnv) error {
+	i, err := c.findHealth(env)
+	if err != nil {
+		return err
 	}
 	path := readyPath
 	if c.HSMs {
 		path += "/hsms"
 	}
-	err := requestReady(ctx, endpoint, path)
+	err = requestReady(ctx, i.healthURL(), path)
 	if _, silent := errors.AsType[*url.Error](err); silent && i.local.Endpoint != "" {
 		return i.notRunning(err)
 	}

@@ -54,7 +54,7 @@ type recordsRestore struct {
 const shownRecords = 20
 
 // find returns the bad records. Only the first ones have their columns.
-func (f *recordsFlags) find(ctx context.Context, env Env) (c installation.Config, all []sqlstore.BadRow, demanded bool, err error) {
+func (f *recordsFlags) find(ctx context.Context, env TargetEnv) (c installation.Config, all []sqlstore.BadRow, demanded bool, err error) {
 	if c, err = f.selected(env); err != nil {
 		return c, nil, false, err
 	}
@@ -71,7 +71,7 @@ func (f *recordsFlags) find(ctx context.Context, env Env) (c installation.Config
 func (*recordsCheck) Needs() Needs { return Needs{OpensData: true} }
 
 // Run prints each bad record, and the commands that repair them.
-func (c *recordsCheck) Run(ctx context.Context, env Env) error {
+func (c *recordsCheck) Run(ctx context.Context, env TargetEnv) error {
 	_, all, demanded, err := c.find(ctx, env)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (*recordsAccept) Needs() Needs {
 }
 
 // Run accepts the records.
-func (c *recordsAccept) Run(ctx context.Context, env Env) error {
+func (c *recordsAccept) Run(ctx context.Context, env TargetEnv) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
 		return hinted{errors.New("specify either record hashes, or --older or --all"), "keyward admin records check"}
 	}
@@ -214,7 +214,7 @@ func (*recordsRemove) Needs() Needs {
 }
 
 // Run removes the records.
-func (c *recordsRemove) Run(ctx context.Context, env Env) error {
+func (c *recordsRemove) Run(ctx context.Context, env TargetEnv) error {
 	s, err := c.choose(ctx, env, c.Hashes, nil)
 	if err != nil {
 		return err
@@ -246,7 +246,7 @@ func (*recordsRestore) Needs() Needs {
 }
 
 // Run restores the settings.
-func (c *recordsRestore) Run(ctx context.Context, env Env) error {
+func (c *recordsRestore) Run(ctx context.Context, env TargetEnv) error {
 	s, err := c.choose(ctx, env, c.Hashes, nil)
 	if err != nil {
 		return err
@@ -272,14 +272,14 @@ type recordSelection struct {
 	others []sqlstore.BadRow
 }
 
-func (s recordSelection) report(env Env, done string) error {
+func (s recordSelection) report(env TargetEnv, done string) error {
 	_, err := fmt.Fprintf(env.Stdout, "%d record(s) %s, %d still failing the integrity check\n", len(s.chosen), done, len(s.others))
 	return err
 }
 
 // choose selects the corrupted records that have one of the hashes or match also, which may be nil.
 func (f *recordsFlags) choose(
-	ctx context.Context, env Env, hashes []string, also func(sqlstore.BadRow) bool,
+	ctx context.Context, env TargetEnv, hashes []string, also func(sqlstore.BadRow) bool,
 ) (recordSelection, error) {
 	config, all, _, err := f.find(ctx, env)
 	if err != nil {
@@ -306,7 +306,7 @@ func (f *recordsFlags) choose(
 }
 
 // change accepts or removes the chosen records.
-func (f *recordsFlags) change(ctx context.Context, env Env, s recordSelection, remove bool) error {
+func (f *recordsFlags) change(ctx context.Context, env TargetEnv, s recordSelection, remove bool) error {
 	done := "accepted"
 	if remove {
 		done = "removed"

@@ -29,7 +29,7 @@ func (*recoverCommand) Help() string {
 }
 
 // Run prints the command that makes a shell call with the new access key.
-func (c *recoverCommand) Run(ctx context.Context, env Env) error {
+func (c *recoverCommand) Run(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (c *recoverCommand) request() installation.RecoveryRequest {
 }
 
 // recoverNodes prints the commands that set the new access key in a shell.
-func (c *recoverCommand) recoverNodes(ctx context.Context, env Env, selected installation.Config) error {
+func (c *recoverCommand) recoverNodes(ctx context.Context, env TargetEnv, selected installation.Config) error {
 	key, err := installation.RecoverNodes(ctx, selected, c.request())
 	if err != nil {
 		return c.explain(env, "recovering access", err)

@@ -26,7 +26,7 @@ func (*reopenCommand) Needs() Needs {
 }
 
 // Run opens the installation. It can be repeated.
-func (c *reopenCommand) Run(ctx context.Context, env Env) error {
+func (c *reopenCommand) Run(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err

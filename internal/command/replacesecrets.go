@@ -31,7 +31,7 @@ func (*replaceSecrets) Help() string {
 }
 
 // Run prints what was replaced, and what the operator must do next.
-func (c *replaceSecrets) Run(ctx context.Context, env Env) error {
+func (c *replaceSecrets) Run(ctx context.Context, env TargetEnv) error {
 	var done operator.ReplaceSecretsOutput
 	if err := c.callOnce(ctx, env, "replacing secrets", "ReplaceSecrets", &operator.ReplaceSecretsInput{WithoutRotation: &c.WithoutRotation}, &done); err != nil {
 		return err

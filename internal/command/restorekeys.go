@@ -41,7 +41,7 @@ func (c *restoreKeys) Needs() Needs {
 }
 
 // Run prints a line for each key. The exit status is 1 if a key remains lost.
-func (c *restoreKeys) Run(ctx context.Context, env Env) error {
+func (c *restoreKeys) Run(ctx context.Context, env TargetEnv) error {
 	if c.File != "" {
 		return c.fromFile(ctx, env)
 	}
@@ -62,7 +62,7 @@ func (c *restoreKeys) Run(ctx context.Context, env Env) error {
 	t, err := c.restore(ctx, env, i, in)
 	const question = "%d key(s) were skipped because their labels are in use. Restoring them can make applications " +
 		"fail or use the wrong key. Restore them?"
-	if err == nil && t.duplicates > 0 && !c.DryRun && confirms(ctx, env, question, t.duplicates) {
+	if err == nil && t.duplicates > 0 && !c.DryRun && env.confirms(ctx, question, t.duplicates) {
 		in.AllowDuplicateLabels = aws.Bool(true)
 		t, err = c.restore(ctx, env, i, in)
 	}
@@ -91,7 +91,7 @@ type keyTally struct {
 }
 
 // restore calls RestoreKeys for all pages, and prints their keys.
-func (c *restoreKeys) restore(ctx context.Context, env Env, i *connection, in operator.RestoreKeysInput) (t keyTally, err error) {
+func (c *restoreKeys) restore(ctx context.Context, env TargetEnv, i *connection, in operator.RestoreKeysInput) (t keyTally, err error) {
 	for {
 		var out operator.RestoreKeysOutput
 		if err := i.call(ctx, "restoring keys", "RestoreKeys", &in, &out); err != nil {
@@ -180,11 +180,11 @@ func (c *restoreKeys) conclude(text *strings.Builder, keys int, out operator.Res
 }
 
 // login returns the name and password of an admin of the HSMs.
-func (c *restoreKeys) login(ctx context.Context, env Env) (string, secret.Bytes, error) {
+func (c *restoreKeys) login(ctx context.Context, env TargetEnv) (string, secret.Bytes, error) {
 	if c.AskPassword {
 		env = env.with(hsmadmin.PinVariable, "")
 	}
-	login, err := c.givenLogin(env)
+	login, err := c.givenLogin(env.Env)
 	user := cmp.Or(login.User, "admin")
 	if err != nil || !login.Password.Empty() {
 		return user, login.Password, err

@@ -33,7 +33,7 @@ func (c *restoreKeys) Validate() error {
 }
 
 // fromFile is `keyward admin restore-keys --file`.
-func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
+func (c *restoreKeys) fromFile(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (c *restoreKeys) fromFile(ctx context.Context, env Env) error {
 }
 
 // reportRepair prints the result for a key. It returns a hint if the key is still damaged.
-func reportRepair(env Env, r installation.RepairedKey) (hint string) {
+func reportRepair(env TargetEnv, r installation.RepairedKey) (hint string) {
 	say := func(text string) { _, _ = fmt.Fprintln(env.Stdout, terminal.Visible(r.Scope.Key(r.ID)+": "+text)) }
 	if len(r.Damaged) > 0 {
 		say("the backup file cannot restore its " + strings.Join(r.Damaged, ", "))

@@ -36,7 +36,7 @@ func (*restoreRootKey) Help() string {
 }
 
 // Run prints the seals of the file.
-func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
+func (c *restoreRootKey) Run(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (c *restoreRootKey) Run(ctx context.Context, env Env) error {
 }
 
 // commandLine returns this command for a hint. It omits the database URL, which may be secret.
-func (c *restoreRootKey) commandLine(env Env) string {
+func (c *restoreRootKey) commandLine(env TargetEnv) string {
 	if c.Database != "" {
 		return "with the same flags, keyward admin restore-root-key"
 	}
@@ -98,7 +98,7 @@ func (c *restoreRootKey) earlier(ctx context.Context, at installation.Config) (*
 	return c.storage().RootKey(ctx, at, c.File)
 }
 
-func reportRootKey(env Env, name string, r installation.RestoredRootKey) error {
+func reportRootKey(env TargetEnv, name string, r installation.RestoredRootKey) error {
 	reportSetAside(env, r.SetAside)
 	var names []string
 	for _, s := range r.Seals {
@@ -119,7 +119,7 @@ func reportRootKey(env Env, name string, r installation.RestoredRootKey) error {
 	return err
 }
 
-func reportSetAside(env Env, path string) {
+func reportSetAside(env TargetEnv, path string) {
 	if path != "" {
 		_, _ = fmt.Fprintf(env.Stderr, "the former root.key is now %s: delete it unless it belongs to another installation\n", terminal.Visible(path))
 	}

@@ -43,7 +43,7 @@ func (*rotateRootKey) Help() string {
 }
 
 // Run rotates the root key, and waits until no old secret opens anything in the database.
-func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
+func (c *rotateRootKey) Run(ctx context.Context, env TargetEnv) error {
 	const doing = "rotating the root key"
 	i, err := c.open(ctx, env)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 		_, _ = fmt.Fprintln(env.Stderr, "Integrity protection was already enabled, so --enable-integrity had no effect.")
 	}
 	for _, warning := range begun.SilentNodes {
-		reportWarnings(env, []error{errors.New(warning)})
+		env.reportWarnings([]error{errors.New(warning)})
 	}
 
 	err = reportRotation(ctx, env, i, begun)
@@ -85,11 +85,11 @@ func (c *rotateRootKey) Run(ctx context.Context, env Env) error {
 }
 
 // reportRotation lets the running processes try their seals on the new secret. The others got it without being used, and may be dead.
-func reportRotation(ctx context.Context, env Env, i *connection, done operator.RotateRootKeyOutput) error {
+func reportRotation(ctx context.Context, env TargetEnv, i *connection, done operator.RotateRootKeyOutput) error {
 	rotated := fmt.Sprint("rotated the root key to secret ", aws.ToInt64(done.Secret))
 	var checked operator.CheckInstallationOutput
 	if err := i.call(ctx, "testing the seals", "CheckInstallation", &operator.CheckInstallationInput{}, &checked); err != nil {
-		reportWarnings(env, []error{err})
+		env.reportWarnings([]error{err})
 	}
 	for _, c := range checked.Checks {
 		if c.Name == diagnosis.CheckStart && c.State == diagnosis.StateAtRisk {
@@ -106,7 +106,7 @@ func reportRotation(ctx context.Context, env Env, i *connection, done operator.R
 }
 
 // awaitRotation waits until the rotation to a secret has finished.
-func awaitRotation(ctx context.Context, env Env, i *connection, secret int64) error {
+func awaitRotation(ctx context.Context, env TargetEnv, i *connection, secret int64) error {
 	progress := commandProgress(env.Stderr)
 	defer progress.begin("", 0)
 	progress.begin("re-encrypting the secrets in the database", 0)

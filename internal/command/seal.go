@@ -69,10 +69,10 @@ type sealRemove struct {
 }
 
 // selected returns the installation and the seal that the flags select.
-func (f *rootKeyFlags) selected(env Env) (installation.Config, error) {
+func (f *rootKeyFlags) selected(env TargetEnv) (installation.Config, error) {
 	data, err := filepath.Abs(f.dir(env))
 	return installation.Config{
-		Data: data, Database: f.Database, SealConfig: f.config(), User: env.hostUser(),
+		Data: data, Database: f.Database, SealConfig: f.config(), User: env.Target.Config().User,
 		Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
 	}, err
 }
@@ -97,13 +97,13 @@ func (c *sealAdd) Validate() error {
 }
 
 // Run adds the seal and prints its number.
-func (c *sealAdd) Run(ctx context.Context, env Env) error {
+func (c *sealAdd) Run(ctx context.Context, env TargetEnv) error {
 	sealer, err := c.sealer(ctx, env)
 	if err != nil {
 		return fmt.Errorf("adding a seal: %w", err)
 	}
 	isMade := c.NewSealKey != "" && !exists(c.NewSealKey)
-	if isMade && env.pod != nil {
+	if isMade && !env.Target.KeepsFiles() {
 		return hinted{
 			fmt.Errorf("%s does not exist, and a new key file would be lost with this pod", c.NewSealKey),
 			"add 32 random bytes to the Secret as NAME, wait a minute, and specify /etc/keyward/NAME",
@@ -135,7 +135,7 @@ func (c *sealAdd) Run(ctx context.Context, env Env) error {
 		_, _ = fmt.Fprintf(env.Stderr, "created %s: keep a copy of it, separate from the data\n", c.NewSealKey)
 	}
 	if weak := rootkey.CheckStrength(sealer); weak != nil {
-		reportWarnings(env, []error{weak})
+		env.reportWarnings([]error{weak})
 	}
 	result := "added seal %v\n"
 	if !isNew {
@@ -151,7 +151,7 @@ func (c *sealAdd) added() installation.SealConfig {
 }
 
 // sealer returns the new sealer, whose files are then on the disk.
-func (c *sealAdd) sealer(ctx context.Context, env Env) (rootkey.Sealer, error) {
+func (c *sealAdd) sealer(ctx context.Context, env TargetEnv) (rootkey.Sealer, error) {
 	if err := c.added().Adopt(); err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (c *sealAdd) sealer(ctx context.Context, env Env) (rootkey.Sealer, error) {
 func (*sealList) Needs() Needs { return Needs{OpensData: true} }
 
 // Run prints the seals, a line each.
-func (c *sealList) Run(ctx context.Context, env Env) error {
+func (c *sealList) Run(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func addTPM(name, flag, value string) string {
 }
 
 // warnOfSeals prints a warning if people can keep no copy of any seal.
-func warnOfSeals(env Env, seals []rootkey.Seal) {
+func warnOfSeals(env TargetEnv, seals []rootkey.Seal) {
 	if risk := installation.SealRisk(seals); risk != "" {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: %s: add a passphrase with keyward admin seal add --new-seal-passphrase-file FILE\n", risk)
 	}
@@ -215,7 +215,7 @@ func (*sealRemove) Needs() Needs {
 }
 
 // Run removes the seal, and says which copies of the root key still open with it.
-func (c *sealRemove) Run(ctx context.Context, env Env) error {
+func (c *sealRemove) Run(ctx context.Context, env TargetEnv) error {
 	var seal rootkey.Seal
 	var left *rootkey.Seals
 	err := c.change(ctx, env, "removing a seal", func(s *rootkey.Seals) (err error) {
@@ -247,7 +247,7 @@ func (c *sealRemove) Run(ctx context.Context, env Env) error {
 }
 
 // confirmIfInUse warns about the seal of a running server. Scripts are not asked.
-func (c *sealRemove) confirmIfInUse(ctx context.Context, env Env, seals *rootkey.Seals) error {
+func (c *sealRemove) confirmIfInUse(ctx context.Context, env TargetEnv, seals *rootkey.Seals) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -255,7 +255,7 @@ func (c *sealRemove) confirmIfInUse(ctx context.Context, env Env, seals *rootkey
 
 	inUse, err := selected.SealInUse(ctx, seals, c.Seal)
 	if err != nil { // an unresponsive server must not keep a stolen seal in force
-		reportWarnings(env, []error{fmt.Errorf("checking whether keyward is using seal %d: %w", c.Seal, err)})
+		env.reportWarnings([]error{fmt.Errorf("checking whether keyward is using seal %d: %w", c.Seal, err)})
 	}
 	if !inUse {
 		return nil
@@ -264,7 +264,7 @@ func (c *sealRemove) confirmIfInUse(ctx context.Context, env Env, seals *rootkey
 	_, _ = fmt.Fprintf(env.Stderr, "warning: keyward is running with seal %d; after its removal, "+
 		"startup and root key rotation fail until you restart keyward with another seal\n", c.Seal)
 	unattended := c.Yes || prompt.New(env.Stdin, env.Stderr) == nil
-	if unattended || confirms(ctx, env, "Remove it anyway?") {
+	if unattended || env.confirms(ctx, "Remove it anyway?") {
 		return nil
 	}
 	return hinted{
@@ -275,7 +275,7 @@ func (c *sealRemove) confirmIfInUse(ctx context.Context, env Env, seals *rootkey
 
 // backupGap returns why the removed seal may be needed for a restore. It returns "" only if the last backup has the seal that this command has
 // used: the others in the list may be dead.
-func (c *sealRemove) backupGap(ctx context.Context, env Env, left *rootkey.Seals) string {
+func (c *sealRemove) backupGap(ctx context.Context, env TargetEnv, left *rootkey.Seals) string {
 	var last *diagnosis.LastFile
 	selected, err := c.selected(env)
 	if err == nil {
@@ -306,7 +306,7 @@ func adviceForCopies(removed rootkey.Seal) string {
 	return "delete them, or destroy the seal's key file or passphrase when you no longer need the copies"
 }
 
-func (f *rootKeyFlags) change(ctx context.Context, env Env, what string, change func(*rootkey.Seals) error) error {
+func (f *rootKeyFlags) change(ctx context.Context, env TargetEnv, what string, change func(*rootkey.Seals) error) error {
 	selected, err := f.selected(env)
 	if err == nil {
 		err = installation.ChangeSeals(ctx, selected, change)
@@ -315,7 +315,7 @@ func (f *rootKeyFlags) change(ctx context.Context, env Env, what string, change 
 }
 
 // explain adds what failed to an error, and what to do about it.
-func (f *rootKeyFlags) explain(env Env, what string, err error) error {
+func (f *rootKeyFlags) explain(env TargetEnv, what string, err error) error {
 	if err == nil {
 		return nil
 	}

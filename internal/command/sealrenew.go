@@ -29,7 +29,7 @@ func (*sealRenew) Help() string {
 }
 
 // Run replaces the seal, and prints the remaining steps.
-func (c *sealRenew) Run(ctx context.Context, env Env) error {
+func (c *sealRenew) Run(ctx context.Context, env TargetEnv) error {
 	const doing = "renewing a seal"
 	if c.Seal == "" {
 		return hinted{

@@ -11,7 +11,7 @@ import (
 )
 
 // rescue lets a running keyward add the seal, because the command could not open the root key. unopened says why.
-func (c *sealAdd) rescue(ctx context.Context, env Env, unopened error) (seal rootkey.Seal, isNew bool, err error) {
+func (c *sealAdd) rescue(ctx context.Context, env TargetEnv, unopened error) (seal rootkey.Seal, isNew bool, err error) {
 	selected, err := c.selected(env)
 	if err != nil {
 		return seal, false, err
@@ -39,7 +39,7 @@ func (c *sealAdd) rescue(ctx context.Context, env Env, unopened error) (seal roo
 }
 
 // changeWithBackup changes the stored seals with the root key in the backup, and keeps all other data.
-func (c *sealAdd) changeWithBackup(ctx context.Context, env Env, change func(*rootkey.Seals) error) error {
+func (c *sealAdd) changeWithBackup(ctx context.Context, env TargetEnv, change func(*rootkey.Seals) error) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (c *sealAdd) startFlag() string {
 }
 
 // rescueRootKey lets a running keyward write its root.key again.
-func rescueRootKey(ctx context.Context, env Env, data string) error {
+func rescueRootKey(ctx context.Context, env TargetEnv, data string) error {
 	done, err := installation.RescueFile(ctx, installation.Dir(data))
 	if err != nil {
 		return fmt.Errorf("restoring the root key through the running keyward: %w", err)

@@ -37,7 +37,7 @@ func (c *seedCommand) Validate() error {
 }
 
 // Run applies the file, or only checks it.
-func (c *seedCommand) Run(ctx context.Context, env Env) error {
+func (c *seedCommand) Run(ctx context.Context, env TargetEnv) error {
 	log := slog.New(slog.NewTextHandler(env.Stderr, nil))
 	f, err := seed.Read(c.File, log)
 	if err == nil && c.Region != "" {
@@ -79,7 +79,7 @@ func (c *seedCommand) Run(ctx context.Context, env Env) error {
 type seedSchema struct{ NoDiscovery }
 
 // Run prints the schema.
-func (seedSchema) Run(env Env) error {
+func (seedSchema) Run(env TargetEnv) error {
 	_, err := env.Stdout.Write(seed.Schema())
 	return err
 }

@@ -34,7 +34,7 @@ func (f *strictSeedFlags) validateStrict(check bool) error {
 
 // applyTemporarily starts a new installation with a seed file, and then deletes the installation.
 // Running the real services covers all of their rules, which a static check would have to duplicate.
-func (f *strictSeedFlags) applyTemporarily(ctx context.Context, env Env, path string, file *seed.File) error {
+func (f *strictSeedFlags) applyTemporarily(ctx context.Context, env TargetEnv, path string, file *seed.File) error {
 	executable, err := hsmExecutable(logFlags{})
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ type selection struct {
 
 // chooseService returns the installed service if the command should run against it, and otherwise
 // nil. Everything that selects another installation takes precedence.
-func chooseService(ctx context.Context, line commandLine, env Env, find findService) (*serviceTarget, error) {
+func chooseService(ctx context.Context, line commandLine, env TargetEnv, find findService) (*serviceTarget, error) {
 	given, other := readSelection(ctx, line, env)
 	if other {
 		return nil, nil
@@ -55,7 +55,7 @@ func chooseService(ctx context.Context, line commandLine, env Env, find findServ
 	case os.Geteuid() != 0 && (err != nil || os.Geteuid() != service.Account.UID):
 		return nil, hinted{
 			errors.New("no installation is specified, and only root can use this host's keyward service"),
-			"sudo " + repeatCommand(env),
+			"sudo " + env.repeatCommand(),
 		}
 	case errors.Is(err, systemd.ErrAmbiguous):
 		return nil, hinted{err, "choose one with " + serviceVariable + "=keyward or " + serviceVariable + "=keyward-node"}
@@ -66,7 +66,7 @@ func chooseService(ctx context.Context, line commandLine, env Env, find findServ
 }
 
 // readSelection sets other if the operator certainly means another installation.
-func readSelection(ctx context.Context, line commandLine, env Env) (given selection, other bool) {
+func readSelection(ctx context.Context, line commandLine, env TargetEnv) (given selection, other bool) {
 	name := strings.TrimSpace(env.Getenv(serviceVariable))
 	_, typedDatabase := line.typed("database")
 	if line.needs().Discovery != DiscoverAll || name == "none" || typedDatabase || line.isSet("database") {
@@ -130,23 +130,23 @@ func matchService(ctx context.Context, line commandLine, given selection, find f
 }
 
 // announce names a service that the operator has not specified, and confirms destructive commands.
-func (t *serviceTarget) announce(ctx context.Context, line commandLine, env Env) error {
+func (t *serviceTarget) announce(ctx context.Context, line commandLine, env TargetEnv) error {
 	if t.given.data != "" || t.given.endpoint != "" && !line.needs().OpensData {
 		return nil
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", t.Name, terminal.Visible(cmp.Or(t.Data(), "PostgreSQL")))
 
 	const question = "Run \"keyward %s\" on this service?"
-	if t.given != (selection{}) || !line.needs().Destructive || confirms(ctx, env, question, line.path()) {
+	if t.given != (selection{}) || !line.needs().Destructive || env.confirms(ctx, question, line.path()) {
 		return nil
 	}
 	return hinted{
 		fmt.Errorf("%q requires confirmation, because no installation was specified; nothing was changed", line.path()),
-		serviceVariable + "=" + t.ShortName() + " " + repeatCommand(env),
+		serviceVariable + "=" + t.ShortName() + " " + env.repeatCommand(),
 	}
 }
 
 // repeatCommand returns the command line for a hint, without passwords and PINs.
-func repeatCommand(env Env) string {
-	return terminal.Command(redactArguments(append([]string{"keyward"}, env.Args...))...)
+func (e Env) repeatCommand() string {
+	return terminal.Command(redactArguments(append([]string{"keyward"}, e.Args...))...)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // newShell returns an empty shell on a host whose service runs as the current user.
-func newShell(t *testing.T) (Env, findService) {
+func newShell(t *testing.T) (TargetEnv, findService) {
 	t.Chdir(t.TempDir())
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
@@ -37,7 +37,7 @@ func newShell(t *testing.T) (Env, findService) {
 		Account: runas.Account{UID: os.Geteuid()},
 	}
 	find := func(context.Context, string) (*systemd.Service, error) { return service, nil }
-	return Env{Getenv: os.Getenv, Stderr: io.Discard}, find
+	return TargetEnv{Env: Env{Getenv: os.Getenv, Stderr: io.Discard}, Target: shellTarget{}}, find
 }
 
 // neverOnService has the reasons why commands for operators do not select the service.
@@ -52,7 +52,7 @@ var neverOnService = map[string]string{
 // e2e/install runs commands against a real service.
 func TestEveryAdminCommandFindsTheService(t *testing.T) {
 	env, find := newShell(t)
-	parser := newParser(env)
+	parser := newParser(env.Env)
 
 	for _, leaf := range parser.Model.Leaves(false) {
 		words := strings.Fields(commandPath(leaf))
@@ -112,7 +112,7 @@ func TestOtherInstallationsTakePrecedence(t *testing.T) {
 				must.Do(t, os.Mkdir(test.directory, 0o700))
 			}
 
-			line := commandLine{must.Get(newParser(env).Parse(strings.Fields(test.command)))}
+			line := commandLine{must.Get(newParser(env.Env).Parse(strings.Fields(test.command)))}
 			if must.Get(chooseService(t.Context(), line, env, find)) != nil {
 				t.Errorf("%+v selected the service", test)
 			}
@@ -124,7 +124,7 @@ func TestDestructiveCommandsRequireConfirmation(t *testing.T) {
 	env, find := newShell(t)
 	env.Args = []string{"admin", "recover", "--replace"}
 	announce := func() error {
-		line := commandLine{must.Get(newParser(env).Parse(env.Args))}
+		line := commandLine{must.Get(newParser(env.Env).Parse(env.Args))}
 		return must.Get(chooseService(t.Context(), line, env, find)).announce(t.Context(), line, env)
 	}
 

@@ -26,7 +26,7 @@ import (
 
 // chooseCredentials decides who signs requests. It runs as root, who can read ~/.aws. The choice is
 // final: if the operator's credentials are rejected, the owner's do not replace them.
-func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine, env Env) {
+func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine, env TargetEnv) {
 	var flags installationFlags
 	flags.Data, _ = line.typed("data")
 	if _, ok := line.command().(BackupWriter); ok {
@@ -40,23 +40,43 @@ func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine,
 		t.asOwner = keyless && t.Serves(*i.config.BaseEndpoint)
 
 		if t.dropsRoot(line) {
-			t.connect = func() (*connection, error) { return i, err }
+			t.chosen = func() (*connection, error) { return i, err }
 		}
 	}
 
 	if t.asOwner {
 		sessions := &installation.OwnerCredentials{Open: t.ownerSession}
-		t.connect = func() (*connection, error) { return t.connectAsOwner(ctx, env, sessions) }
+		t.chosen = func() (*connection, error) { return t.connectAsOwner(ctx, env, sessions) }
 	}
 }
 
-func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentials, err error) {
-	config := t.Installation()
-	config.User = t.user
-	if t.ownSeal != nil {
-		config.SealConfig = t.ownSeal.config()
+func (t *serviceTarget) connect(ctx context.Context, env TargetEnv, f installationFlags) (*connection, error) {
+	if t.chosen != nil {
+		return t.chosen()
 	}
 
+	i, err := t.shellTarget.connect(ctx, env, f)
+	if err == nil {
+		i.service = t.Service
+	}
+	return i, err
+}
+
+func (t *serviceTarget) findHealth(env TargetEnv, f installationFlags) (*connection, error) {
+	if !t.asOwner {
+		i, err := t.shellTarget.findHealth(env, f)
+		if err == nil {
+			i.service = t.Service
+		}
+		return i, err
+	}
+
+	found, err := t.endpoint()
+	return &connection{dir: f.dir(env), service: t.Service, local: found.Environment, localURL: found.LocalURL}, err
+}
+
+func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentials, err error) {
+	config := t.Config()
 	err = t.asService(func() error {
 		session, err = installation.OwnerSession(ctx, config)
 		return err
@@ -64,7 +84,7 @@ func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentia
 	return session, err
 }
 
-func (t *serviceTarget) connectAsOwner(ctx context.Context, env Env, sessions aws.CredentialsProvider,
+func (t *serviceTarget) connectAsOwner(ctx context.Context, env TargetEnv, sessions aws.CredentialsProvider,
 ) (*connection, error) {
 	endpoint, err := t.endpoint()
 	if err != nil {
@@ -79,7 +99,7 @@ func (t *serviceTarget) connectAsOwner(ctx context.Context, env Env, sessions aw
 	case errors.Is(err, installation.ErrNoListener):
 		return nil, serviceDown(t.Service, errors.New("its socket is closed"))
 	case err != nil && endpoint.AccessKeyID != "" && t.ownSeal == nil && device.CauseOf(err) != device.LoginRefused:
-		reportWarnings(env, []error{fmt.Errorf("using the initial access key, because the seal failed: %w", err)})
+		env.reportWarnings([]error{fmt.Errorf("using the initial access key, because the seal failed: %w", err)})
 		i.shell = nil
 		i.administrator = true
 		i.signAsAdministrator(ctx)
@@ -129,14 +149,22 @@ func serviceDown(service *systemd.Service, cause error) error {
 	}
 }
 
-// adoptService is installationFlags.adopt for an owner session. It returns the configuration of
+func (t *serviceTarget) findAccount(ctx context.Context, env *TargetEnv, f installationFlags) (aws.Config, bool, error) {
+	if !t.asOwner {
+		return t.shellTarget.findAccount(ctx, env, f)
+	}
+	account, err := t.adopt(ctx, env)
+	return account, false, err
+}
+
+// adopt is installationFlags.adopt for an owner session. It returns the configuration of
 // clients in this process, which does not depend on DNS.
-func adoptService(ctx context.Context, env *Env) (aws.Config, error) {
-	i, err := env.service.connect()
+func (t *serviceTarget) adopt(ctx context.Context, env *TargetEnv) (aws.Config, error) {
+	i, err := t.chosen()
 	if err != nil {
 		return aws.Config{}, err
 	}
-	endpoint, err := env.service.endpoint()
+	endpoint, err := t.endpoint()
 	if err != nil {
 		return aws.Config{}, err
 	}
@@ -150,7 +178,7 @@ func adoptService(ctx context.Context, env *Env) (aws.Config, error) {
 	})
 	i.local.Region = i.config.Region
 	i.config.BaseEndpoint = &endpoint.LocalURL
-	return i.config, exportEnvironment(env, withKey(i.local, key), key.SessionToken)
+	return i.config, exportEnvironment(&env.Env, withKey(i.local, key), key.SessionToken)
 }
 
 func withKey(e installation.Environment, key aws.Credentials) installation.Environment {

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/alecthomas/kong"
-
 	"keyward/internal/base/runas"
+	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/setup"
@@ -17,6 +16,7 @@ import (
 
 // serviceTarget is the installed service as the target of one command.
 type serviceTarget struct {
+	shellTarget
 	*systemd.Service
 	given   selection
 	user    installation.HostUser
@@ -24,65 +24,11 @@ type serviceTarget struct {
 	region  string     // the shell's AWS_REGION
 
 	asOwner bool // an owner session signs requests, because the operator has no credentials
-	// connect is nil if the command finds its endpoint and credentials as it would without a service.
-	connect func() (*connection, error)
-}
+	// chosen is nil if the command finds its endpoint and credentials as it would without a service.
+	chosen func() (*connection, error)
 
-// installed returns the installed service if the command runs against it, and otherwise nil.
-func (e Env) installed() *systemd.Service {
-	if e.service == nil {
-		return nil
-	}
-	return e.service.Service
-}
-
-// hostUser returns who runs a command against the installed service, or in a pod.
-func (e Env) hostUser() installation.HostUser {
-	switch {
-	case e.service != nil:
-		return e.service.user
-	case e.pod != nil:
-		return e.pod.installation.User
-	default:
-		return installation.HostUser{}
-	}
-}
-
-// signsAsOwner reports whether the command uses the server's seal in place of credentials.
-func (e Env) signsAsOwner() bool {
-	return e.service != nil && e.service.asOwner || e.pod != nil && e.pod.owner != nil
-}
-
-// runCommand runs the parsed command, against the pod's installation or the installed service if
-// that is its target.
-func runCommand(ctx context.Context, parsed *kong.Context, env Env) error {
-	line := commandLine{parsed}
-	pod, err := choosePod(line, env)
-	if err != nil {
-		return err
-	}
-	if pod != nil {
-		return pod.run(ctx, line, env)
-	}
-
-	if !systemd.Installed() && env.Getenv(serviceVariable) == "" {
-		return parsed.Run(env)
-	}
-
-	target, err := chooseService(ctx, line, env, line.findService)
-	if doctor, ok := line.command().(*doctorCommand); ok {
-		doctor.serviceErr = err // the doctor has its own exit status and JSON for failures
-	} else if err != nil {
-		return err
-	}
-	if target == nil {
-		return parsed.Run(env)
-	}
-
-	if err := target.announce(ctx, line, env); err != nil {
-		return err
-	}
-	return target.explain(target.run(ctx, line, env), env)
+	// facts are gathered once, so that --watch and --fix never repeat a wrong PIN.
+	facts *diagnosis.ServiceFacts
 }
 
 func (c commandLine) findService(ctx context.Context, unit string) (*systemd.Service, error) {
@@ -97,23 +43,23 @@ func (c commandLine) findService(ctx context.Context, unit string) (*systemd.Ser
 	return service, err
 }
 
-func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err error) {
+func (t *serviceTarget) run(ctx context.Context, line commandLine, env TargetEnv) (err error) {
 	t.user = installation.HostUser{Name: runas.LoginName(), Command: "keyward " + line.path()}
 	t.region = env.Getenv("AWS_REGION")
 	t.chooseCredentials(ctx, line, env)
 	if err := t.supplyFlags(line); err != nil {
 		return err
 	}
-	env.service = t
+	env.Target = t
 
 	if !t.dropsRoot(line) {
-		return line.Run(env)
+		return line.run(env)
 	}
 
 	files := operatorFiles{account: t.Account, stderr: env.Stderr}
 	defer func() { err = files.close(err) }()
 	if err := files.prepare(line); errors.Is(err, errClosedDirectory) && t.given.data != "" {
-		return line.Run(env) // root has always been able to verify its own copy of the audit log
+		return line.run(env) // root has always been able to verify its own copy of the audit log
 	} else if err != nil {
 		return err
 	}
@@ -128,7 +74,7 @@ func (t *serviceTarget) run(ctx context.Context, line commandLine, env Env) (err
 		if err := t.recordUser(ctx, line); err != nil {
 			return err
 		}
-		return line.Run(env)
+		return line.run(env)
 	})
 }
 
@@ -139,7 +85,7 @@ func (t *serviceTarget) supplyFlags(line commandLine) error {
 	}
 
 	line.supply("s3-config", t.Backup.Flag("s3-config"))
-	if t.connect != nil {
+	if t.chosen != nil {
 		line.supply("data", t.Data())
 	}
 	if t.IsNode() {
@@ -205,10 +151,10 @@ func (t *serviceTarget) recordUser(ctx context.Context, line commandLine) error 
 }
 
 // explain replaces hints that assume a server in the foreground.
-func (t *serviceTarget) explain(err error, env Env) error {
+func (t *serviceTarget) explain(err error, env TargetEnv) error {
 	switch {
 	case errors.Is(err, installation.ErrInUse):
-		return hinted{err, fmt.Sprintf("systemctl stop %s; %s; systemctl start %[1]s", t.ShortName(), repeatCommand(env))}
+		return hinted{err, fmt.Sprintf("systemctl stop %s; %s; systemctl start %[1]s", t.ShortName(), env.repeatCommand())}
 	case errors.Is(err, os.ErrPermission), errors.Is(err, installation.ErrNotOwner):
 		return hinted{err, fmt.Sprintf("user %s (UID %d) needs access to that file and its directory",
 			t.Account.Name, t.Account.UID)}
@@ -217,10 +163,26 @@ func (t *serviceTarget) explain(err error, env Env) error {
 	}
 }
 
-// asDiscoveredService runs f as the user of a service whose directory the operator did not specify.
-func (e Env) asDiscoveredService(f func() error) error {
-	if e.service == nil || e.service.given.data != "" {
+// Config implements Target.
+func (t *serviceTarget) Config() installation.Config {
+	config := t.Installation()
+	config.User = t.user
+	if t.ownSeal != nil {
+		config.SealConfig = t.ownSeal.config()
+	}
+	return config
+}
+
+// SignsAsOwner implements Target.
+func (t *serviceTarget) SignsAsOwner() bool { return t.asOwner }
+
+// MayUseSeal implements Target.
+func (t *serviceTarget) MayUseSeal(i *connection) bool { return !i.isPersonal() }
+
+// AsFileOwner implements Target.
+func (t *serviceTarget) AsFileOwner(f func() error) error {
+	if t.given.data != "" {
 		return f()
 	}
-	return e.service.Account.Run(f)
+	return t.Account.Run(f)
 }

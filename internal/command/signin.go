@@ -59,7 +59,7 @@ func (*signInAdd) Help() string {
 }
 
 // Run makes the changes, and checks that the server reaches the provider too.
-func (c *signInAdd) Run(ctx context.Context, env Env) error {
+func (c *signInAdd) Run(ctx context.Context, env TargetEnv) error {
 	q, err := c.request()
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func readClientSecret(path string) (secret.Bytes, error) {
 }
 
 // openAccount opens the installation and the caller's account in it, for the provider with an issuer or, without one, for all.
-func (f installationFlags) openAccount(ctx context.Context, env Env, issuer string) (*connection, *signinadmin.Account, error) {
+func (f installationFlags) openAccount(ctx context.Context, env TargetEnv, issuer string) (*connection, *signinadmin.Account, error) {
 	i, err := f.open(ctx, env)
 	if err != nil {
 		return nil, nil, err
@@ -196,7 +196,7 @@ type signInList struct {
 func (*signInList) Needs() Needs { return Needs{} }
 
 // Run prints nothing if there is no provider and nobody is revoked.
-func (c *signInList) Run(ctx context.Context, env Env) error {
+func (c *signInList) Run(ctx context.Context, env TargetEnv) error {
 	i, account, err := c.openAccount(ctx, env, "")
 	if err != nil {
 		return err
@@ -226,7 +226,7 @@ func (*signInRemove) Help() string {
 }
 
 // Run removes groups or the provider.
-func (c *signInRemove) Run(ctx context.Context, env Env) error {
+func (c *signInRemove) Run(ctx context.Context, env TargetEnv) error {
 	i, account, err := c.openAccount(ctx, env, c.Issuer)
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ func (*signInRevoke) Help() string {
 }
 
 // Run ends the sessions.
-func (c *signInRevoke) Run(ctx context.Context, env Env) error {
+func (c *signInRevoke) Run(ctx context.Context, env TargetEnv) error {
 	const example = "keyward admin sign-in revoke --person ada@example.com"
 	if c.Person != nil {
 		*c.Person = strings.TrimSpace(*c.Person)
@@ -139,7 +139,7 @@ func (*signInReadmit) Help() string {
 }
 
 // Run readmits the person.
-func (c *signInReadmit) Run(ctx context.Context, env Env) error {
+func (c *signInReadmit) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.ReadmitPersonOutput
 	if err := c.callOnce(ctx, env, "readmitting the user", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
 		return err
@@ -160,7 +160,7 @@ func revokedPeople(ctx context.Context, i *connection) (out operator.ListRevoked
 }
 
 // listRevoked prints the revoked people.
-func listRevoked(ctx context.Context, i *connection, env Env) error {
+func listRevoked(ctx context.Context, i *connection, env TargetEnv) error {
 	out, err := revokedPeople(ctx, i)
 	if err != nil {
 		return err

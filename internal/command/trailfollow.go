@@ -58,7 +58,7 @@ const (
 var oldest = time.Unix(0, 0)
 
 // Run prints records until ctx ends.
-func (c *trailFollow) Run(ctx context.Context, env Env) (err error) {
+func (c *trailFollow) Run(ctx context.Context, env TargetEnv) (err error) {
 	since, err := c.since()
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (c *trailFollow) since() (*time.Time, error) {
 // follower is a running trailFollow.
 type follower struct {
 	*trailFollow
-	env        Env
+	env        TargetEnv
 	connection *connection
 	owner      *installation.OwnerCredentials // for --as-owner
 	answered   bool                           // a call has succeeded

@@ -22,7 +22,7 @@ func (c *trailRemove) Needs() Needs {
 }
 
 // Run can be repeated.
-func (c *trailRemove) Run(ctx context.Context, env Env) error {
+func (c *trailRemove) Run(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	before, malformed := parseInstant(cmp.Or(c.Before, " ")) // the time is not optional
 	if err := errors.Join(err, malformed); err != nil {
@@ -30,7 +30,7 @@ func (c *trailRemove) Run(ctx context.Context, env Env) error {
 	}
 	applied, unshrunk, err := installation.RemoveEvents(ctx, selected, before, c.Confirm)
 	if unshrunk != nil {
-		reportWarnings(env, []error{fmt.Errorf("the database did not shrink, but will reuse the space for new events: %w", unshrunk)})
+		env.reportWarnings([]error{fmt.Errorf("the database did not shrink, but will reuse the space for new events: %w", unshrunk)})
 	}
 	if errors.Is(err, installation.ErrInUse) {
 		return hinted{fmt.Errorf("removing events: %w", err), "stop keyward up, repeat this command, and start it again"}

@@ -23,7 +23,7 @@ func (c *trailRepair) Needs() Needs {
 }
 
 // Run prints the damage. It can be repeated.
-func (c *trailRepair) Run(ctx context.Context, env Env) error {
+func (c *trailRepair) Run(ctx context.Context, env TargetEnv) error {
 	selected, err := c.selected(env)
 	if err != nil {
 		return err
@@ -51,9 +51,9 @@ func (c *trailRepair) Run(ctx context.Context, env Env) error {
 }
 
 // reportDamagedEvents prints the repair for the events that a backup lacks.
-func (f *rootKeyFlags) reportDamagedEvents(env Env, w backup.Written) {
+func (f *rootKeyFlags) reportDamagedEvents(env TargetEnv, w backup.Written) {
 	if w.Unpacked {
-		reportWarnings(env, []error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
+		env.reportWarnings([]error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
 	}
 	if len(w.Damage.Tables) > 0 {
 		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but keys do not depend on them; "+

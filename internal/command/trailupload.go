@@ -37,7 +37,7 @@ func (*trailUpload) Help() string {
 }
 
 // Run uploads. AWS_ENDPOINT_URL is not used, because it is keyward's.
-func (c *trailUpload) Run(ctx context.Context, env Env) error {
+func (c *trailUpload) Run(ctx context.Context, env TargetEnv) error {
 	folder := cmp.Or(c.Trail, filepath.Join(c.Data, "trail"))
 	if _, err := os.Stat(folder); err != nil {
 		return hinted{fmt.Errorf("reading the audit log files: %w", err), "keyward admin trail upload --data DIR"}
@@ -56,7 +56,7 @@ func (c *trailUpload) Run(ctx context.Context, env Env) error {
 	}
 	server := bucket.NewTrailClient(ctx, endpoint, c.Owner, config)
 	var files int
-	err = env.asDiscoveredService(func() (err error) {
+	err = env.Target.AsFileOwner(func() (err error) {
 		files, err = cloudtrail.Upload(ctx, folder, server)
 		return err
 	})

@@ -61,7 +61,7 @@ func (c *upCommand) Run(ctx context.Context, env Env) error {
 	}
 	env = env.withoutDevDir()
 	chosen := c.Data != "" || c.Config != "" // the file may name another directory than the default one
-	c.Data = installationFlags{c.Data}.dir(env)
+	c.Data = env.dataDir(c.Data)
 	err := c.serve(ctx, env, log, progress)
 	taken := errors.Is(err, installation.ErrInUse) || c.deniesData(err)
 	if !chosen && taken && callsAnother(ctx, env) && !sameFile(c.Data, installation.DefaultData) {

@@ -168,7 +168,7 @@ func otherOwner(path string) string {
 }
 
 // missingFlag reports a flag that only some installations require, as the parser would.
-func missingFlag(env Env, command, flag string) error {
-	_ = report(env, hinted{errors.New("missing flags: " + flag), "keyward " + command + " --help"})
+func (e Env) missingFlag(command, flag string) error {
+	_ = e.report(hinted{errors.New("missing flags: " + flag), "keyward " + command + " --help"})
 	return exitStatus(2)
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -13,11 +14,17 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/usertext"
+	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
 )
 
 // dataVariable is the variable that names the data folder if --data is not given.
 const dataVariable = "KEYWARD_DATA"
+
+// dataDir returns the data directory for a value of --data.
+func (e Env) dataDir(flag string) string {
+	return cmp.Or(flag, e.Getenv(dataVariable), installation.DefaultData)
+}
 
 // retyped repairs pasted arguments. It removes the carriage returns of scripts saved on Windows, and restores the hyphens and spaces
 // that web pages replace.

@@ -30,7 +30,7 @@ type waitKeyStore struct {
 }
 
 // Run prints the connection state, followed by the error code of a failed connection.
-func (c *waitKeyStore) Run(ctx context.Context, env Env) error {
+func (c *waitKeyStore) Run(ctx context.Context, env TargetEnv) error {
 	if c.Store == "" {
 		return hinted{errors.New("the key store's ID or name is empty"), "aws kms describe-custom-key-stores"}
 	}
@@ -48,7 +48,7 @@ type waitCluster struct {
 }
 
 // Run prints the cluster's state.
-func (c *waitCluster) Run(ctx context.Context, env Env) error {
+func (c *waitCluster) Run(ctx context.Context, env TargetEnv) error {
 	if err := requireIDPrefix(c.Cluster, "cluster-"); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ type waitHSM struct {
 }
 
 // Run prints the HSM's state.
-func (c *waitHSM) Run(ctx context.Context, env Env) error {
+func (c *waitHSM) Run(ctx context.Context, env TargetEnv) error {
 	if err := requireIDPrefix(c.Hsm, "hsm-"); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ type waitHSMs struct {
 func (*waitHSMs) Needs() Needs { return Needs{Discovery: DiscoverNothing} }
 
 // Run prints the number of HSMs in each state.
-func (c *waitHSMs) Run(ctx context.Context, env Env) error {
+func (c *waitHSMs) Run(ctx context.Context, env TargetEnv) error {
 	if c.Cluster != "" || c.Active > 0 {
 		if err := requireIDPrefix(c.Cluster, "cluster-"); err != nil {
 			return err
@@ -104,7 +104,7 @@ type waitBackup struct {
 }
 
 // Run prints the backup's ID.
-func (c *waitBackup) Run(ctx context.Context, env Env) error {
+func (c *waitBackup) Run(ctx context.Context, env TargetEnv) error {
 	if err := requireIDPrefix(c.Cluster, "cluster-"); err != nil {
 		return err
 	}
@@ -145,9 +145,9 @@ func (f waitFlags) Validate() error {
 
 // wait shows progress while await runs, and prints its result.
 func (f waitFlags) wait(
-	ctx context.Context, env Env, hint string, await func(performer.Performer) (string, error),
+	ctx context.Context, env TargetEnv, hint string, await func(performer.Performer) (string, error),
 ) error {
-	account, err := podOrShell(ctx, env)
+	account, err := env.Target.Clients(ctx, env)
 	if err != nil {
 		return err
 	}

@@ -55,10 +55,10 @@ type whereabouts struct {
 }
 
 // Run prints the places.
-func (c *whereCommand) Run(ctx context.Context, env Env) error {
+func (c *whereCommand) Run(ctx context.Context, env TargetEnv) error {
 	w, err := c.search(ctx, env)
 	if err != nil {
-		return exitStatus(reportEarly(c, env, err))
+		return exitStatus(env.reportEarly(c, err))
 	}
 	text := w.text()
 	if c.JSON {
@@ -74,7 +74,7 @@ func (c *whereCommand) Run(ctx context.Context, env Env) error {
 	return exitStatus(statusIncomplete)
 }
 
-func (c *whereCommand) search(ctx context.Context, env Env) (whereabouts, error) {
+func (c *whereCommand) search(ctx context.Context, env TargetEnv) (whereabouts, error) {
 	i, err := c.open(ctx, env)
 	if err != nil {
 		return whereabouts{}, err
@@ -99,7 +99,7 @@ func (c *whereCommand) search(ctx context.Context, env Env) (whereabouts, error)
 	}, nil
 }
 
-func (c *whereCommand) searchFiles(ctx context.Context, env Env, i *connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {
+func (c *whereCommand) searchFiles(ctx context.Context, env TargetEnv, i *connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {
 	selected, err := c.selected(env)
 	if err != nil {
 		return nil, err
@@ -125,11 +125,11 @@ func (c *whereCommand) searchFiles(ctx context.Context, env Env, i *connection, 
 }
 
 // purgeDeletedKeys only warns of places that could not be purged, because the search then lists them.
-func purgeDeletedKeys(ctx context.Context, env Env, i *connection) error {
+func purgeDeletedKeys(ctx context.Context, env TargetEnv, i *connection) error {
 	var out operator.PurgeDeletedKeysOutput
 	err := i.call(ctx, "purging deleted keys", "PurgeDeletedKeys", &operator.PurgeDeletedKeysInput{}, &out)
 	for _, problem := range out.Problems {
-		reportWarnings(env, []error{errors.New(problem)})
+		env.reportWarnings([]error{errors.New(problem)})
 	}
 	return err
 }

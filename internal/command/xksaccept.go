@@ -37,7 +37,7 @@ func (*acceptExternalKey) Needs() Needs { return Needs{Destructive: true} }
 func (*acceptExternalKey) Help() string { return acceptHelp }
 
 // Run fails while the proxy refuses the key.
-func (c *acceptExternalKey) Run(ctx context.Context, env Env) error {
+func (c *acceptExternalKey) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.AcceptExternalKeyOutput
 	if err := c.callOnce(ctx, env, "accepting the external key of "+c.Key, "AcceptExternalKey", &operator.AcceptExternalKeyInput{KeyId: &c.Key}, &out); err != nil {
 		return err

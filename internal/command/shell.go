@@ -1,0 +1,98 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/api/loginsession"
+	"keyward/internal/base/usertext"
+	"keyward/internal/diagnosis"
+	"keyward/internal/installation"
+)
+
+// shellTarget is the installation that the flags and the shell specify: a data directory, an
+// endpoint or the local node.
+type shellTarget struct{}
+
+func (shellTarget) Clients(ctx context.Context, _ TargetEnv) (aws.Config, error) {
+	return awsEnvironment(ctx)
+}
+
+func (shellTarget) PrepareHSMCLI(context.Context, TargetEnv) error { return nil }
+func (shellTarget) Config() installation.Config                    { return installation.Config{} }
+func (shellTarget) SignsAsOwner() bool                             { return false }
+func (shellTarget) MayUseSeal(*connection) bool                    { return true }
+func (shellTarget) KeepsFiles() bool                               { return true }
+func (shellTarget) AsFileOwner(f func() error) error               { return f() }
+func (shellTarget) WithPublicURL(warnings []string) []string       { return warnings }
+func (shellTarget) RepairHint() string                             { return "" }
+func (shellTarget) UnfinishedUpgrade() string                      { return "" }
+
+func (shellTarget) Examine(_ context.Context, _ aws.Config, checks []diagnosis.Check, _ bool) []diagnosis.Check {
+	return checks
+}
+
+// findHealth uses the endpoint of --data, of AWS_ENDPOINT_URL or of the default folder, in this order.
+func (shellTarget) findHealth(env TargetEnv, f installationFlags) (_ *connection, err error) {
+	i := &connection{dir: f.dir(env)}
+	if f.Data == "" {
+		if i.localURL, err = usertext.Value(env.Getenv("AWS_ENDPOINT_URL")); err != nil {
+			return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
+		}
+	}
+	if i.localURL != "" {
+		return i, nil
+	}
+
+	if i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env")); err != nil {
+		return nil, f.notFound(env, err)
+	}
+	i.localURL = i.local.Endpoint
+	return i, nil
+}
+
+// A shell that is set up for AWS, even in part, uses a data directory only with --data: a report
+// on another installation could hide an outage.
+func (shellTarget) findAccount(ctx context.Context, env *TargetEnv, f installationFlags) (account aws.Config, adopted bool, err error) {
+	if f.Data == "" {
+		account, err = awsEnvironment(ctx)
+		blank := account.Region == "" && account.BaseEndpoint == nil && env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") == ""
+		if !blank || !exists(filepath.Join(f.dir(*env), "env")) {
+			return account, false, err
+		}
+	}
+	region := env.Getenv("AWS_REGION")
+	if err := f.adopt(ctx, env); err != nil {
+		return aws.Config{}, false, err
+	}
+	if region != "" { // also for CloudHSM CLI
+		if err := os.Setenv("AWS_REGION", region); err != nil {
+			return aws.Config{}, false, err
+		}
+	}
+	account, err = awsEnvironment(ctx)
+	return account, true, err
+}
+
+// awsEnvironment reads endpoint, Region and credentials as every AWS tool does.
+func awsEnvironment(ctx context.Context) (aws.Config, error) {
+	c, err := loginsession.LoadConfig(ctx)
+	if err != nil {
+		return c, fmt.Errorf("reading the AWS configuration: %w", err)
+	}
+	if c.Region == "" {
+		return c, hinted{errors.New("no AWS Region is set"), environmentHint}
+	}
+	if _, err := c.Credentials.Retrieve(ctx); err != nil {
+		return c, hinted{fmt.Errorf("no AWS credentials: %w", err), environmentHint}
+	}
+	return c, nil
+}
+
+const environmentHint = "run source keyward-data/env, or export AWS_ENDPOINT_URL, AWS_REGION and an access key; " +
+	"on a new production host, run keyward setup first"
