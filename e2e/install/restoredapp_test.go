@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"testing"
 
+	"keyward/internal/backup"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/s3test"
@@ -67,7 +68,9 @@ func TestRestoreBringsBackTheApplication(t *testing.T) {
 
 	second := newQuickHost(t, network, writePaper)
 	run(t, exec.Command("cp", first.files+"/root/clients.tar", "/proc/"+second.leader+"/root/root/"))
-	t.Log(second.sh(saveConfig + unattendedSetup + " --restore s3://backups/keyward --s3-config s3.env"))
+	said := second.sh(saveConfig + unattendedSetup + " --restore s3://backups/keyward --s3-config s3.env")
+	t.Log(said)
+	keywardtest.WantTexts(t, said, backup.UndoneByRestore, "unlocked any HSM users") // as "admin restore" does
 
 	t.Log(second.sh(applicationFunctions + `tar -xf clients.tar
 		as payroll decrypt alias/payroll salary.bin

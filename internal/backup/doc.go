@@ -33,6 +33,8 @@
 //	borrow.go    restoring those from a full backup
 //	mount.go     noticing an unmounted destination
 //	lineage.go   the order of files
+//	notes.go     what every command says about a restore
+//	describe.go  files and left-behind backups in words
 //	history.go   the audit events for a restored continuous backup
 //	record.go    the description of a file in its first header
 //	hsmlogs.go   the audit logs of the HSMs

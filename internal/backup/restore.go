@@ -20,9 +20,6 @@ import (
 // ErrNotEmpty is returned by Restore for a directory that has other files.
 var ErrNotEmpty = errors.New("a backup can be restored only into a new or empty directory")
 
-// BadFileHint is what to do about a backup file that is corrupted.
-const BadFileHint = "look for another copy of this file; an older backup is the last resort, because it lacks newer keys"
-
 // Restoration is the input of Restore and Check.
 type Restoration struct {
 	File    string // the backup

@@ -215,8 +215,6 @@ func missing(files []operator.BackupFile) (places []operator.KeyPlace) {
 	return places
 }
 
-const minuteLayout = "2006-01-02 15:04 UTC"
-
 // searchedFile is a backup file with what a search has found in it.
 type searchedFile struct {
 	archive

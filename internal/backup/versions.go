@@ -22,8 +22,8 @@ const (
 		"in this backup.\nBefore clients connect, follow docs/troubleshooting/key-compromise.md"
 )
 
-// MayHaveEarlierVersion reports whether EarlierVersionHint applies to a failed restore.
-func MayHaveEarlierVersion(path string, err error) bool {
+// mayHaveEarlierVersion reports whether EarlierVersionHint applies to a failed restore.
+func mayHaveEarlierVersion(path string, err error) bool {
 	_, local := errors.AsType[*fs.PathError](err)
 	missing := errors.Is(err, fs.ErrNotExist) && !local
 	invalid := errors.Is(err, backupfile.ErrDamaged) || errors.Is(err, backupfile.ErrForeign)

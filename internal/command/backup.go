@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"keyward/internal/backup"
-	"keyward/internal/base/backupfile"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
@@ -156,8 +154,8 @@ func (c *backupCommand) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 	env.reportWarnings(written.Warnings)
-	status := cmp.Or(reportGaps(env, written.Gaps, "rerun this command when the cluster is ACTIVE"), reportFaults(env, written.Faults),
-		reportOmissions(env, written.Omitted, "make it readable for the installation's user, and back up again"))
+	status := cmp.Or(reportIncomplete(env, backup.GapNotes(written.Gaps, "rerun this command when the cluster is ACTIVE")), reportFaults(env, written.Faults),
+		reportIncomplete(env, backup.OmissionNotes(written.Omitted, "make it readable for the installation's user, and back up again")))
 	if c.Close {
 		next := "restore this backup and use the new installation"
 		if status != nil {
@@ -296,26 +294,19 @@ func (e Env) reportWarnings(warnings []error) {
 	}
 }
 
-// reportGaps prints a warning with the advice for each gap of a file. It returns statusIncomplete if there are any.
-func reportGaps(env TargetEnv, gaps []backup.Gap, advice string) (status error) {
-	for _, g := range gaps {
-		what := "the cluster's keys are not in the file"
-		if g.Since != nil {
-			what = "keys that were created after " + g.Since.UTC().Format("2006-01-02 15:04 UTC") + " are not in the file"
-		}
-		_, _ = fmt.Fprintf(env.Stderr, "warning: no HSM in %s could create a cluster backup, so %s; %s\n", terminal.Visible(g.ClusterID), what, advice)
-		status = exitStatus(statusIncomplete)
+func reportNotes(env TargetEnv, notes []backup.Note) {
+	for _, note := range notes {
+		_, _ = fmt.Fprintln(env.Stderr, note)
 	}
-	return status
 }
 
-// reportOmissions is like reportGaps, for the files that a backup could not read.
-func reportOmissions(env TargetEnv, omitted []backup.Omission, advice string) (status error) {
-	for _, o := range omitted {
-		_, _ = fmt.Fprintf(env.Stderr, "warning: %s; %s\n", terminal.Visible(o.String()), advice)
-		status = exitStatus(statusIncomplete)
+// reportIncomplete prints the notes about what a file lacks. It returns statusIncomplete if there are any.
+func reportIncomplete(env TargetEnv, notes []backup.Note) error {
+	if len(notes) == 0 {
+		return nil
 	}
-	return status
+	reportNotes(env, notes)
+	return exitStatus(statusIncomplete)
 }
 
 func reportFindings(env TargetEnv, faults []backup.Fault) {
@@ -323,7 +314,7 @@ func reportFindings(env TargetEnv, faults []backup.Fault) {
 		_, _ = fmt.Fprintln(env.Stderr, "warning:", terminal.Visible(f.String()))
 	}
 	if more := len(faults) - maxFaults; more > 0 {
-		_, _ = fmt.Fprintf(env.Stderr, "and %s more; keyward admin restore --check --json FILE lists all\n", thousands(more))
+		_, _ = fmt.Fprintf(env.Stderr, "and %s more; keyward admin restore --check --json FILE lists all\n", terminal.Thousands(more))
 	}
 }
 
@@ -418,19 +409,7 @@ func (c *restoreCommand) restore(ctx context.Context, env TargetEnv, from backup
 // report ends with the result, after the warnings about what the installation lacks. The last line
 // is the command that starts the installation.
 func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
-	for _, s := range made.Unusable {
-		_, _ = fmt.Fprintf(env.Stderr, "warning: the key store %s with %d KMS keys is disconnected, because its cluster needs new HSMs. Start nodes with --hsms DIR, then run\n"+
-			"  aws cloudhsmv2 create-hsm --cluster-id %s --availability-zone ZONE # for two zones\n"+
-			"  aws kms connect-custom-key-store --custom-key-store-id %s\n", terminal.Visible(s.StoreName), s.Keys, s.ClusterID, s.StoreID)
-	}
-	for _, s := range made.External {
-		_, _ = fmt.Fprintf(env.Stderr, "the key store %s needs its proxy at %s and its external keys.\n"+
-			"Start keyward with the original installation's --xks-route and --xks-ca flags, if any.\n"+
-			"If the proxy's access key ID is no longer %s, update it with aws kms update-custom-key-store\n",
-			terminal.Visible(s.Name), terminal.Visible(s.Proxy.Endpoint), terminal.Visible(s.Proxy.AccessKeyID))
-	}
 	c.reportSeals(env, made)
-	c.reportHsms(env, made)
 	if !c.forChart {
 		reportSavedSettings(env.Env, made.Settings)
 	}
@@ -438,11 +417,7 @@ func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
 		return err
 	}
 
-	env.reportWarnings(append(made.Warnings, made.Undone.Warnings...))
-	env.reportWarnings(made.Borrowed.Warnings())
-	reportHistory(env, made.History, made.EventsSince)
-	status := cmp.Or(reportGaps(env, made.Gaps, "keep the cluster's HSM disks, which may contain the only copies"),
-		reportOmissions(env, made.Omitted, "an older backup may contain it"))
+	reportNotes(env, made.Notes(c.Data))
 	reportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
 
@@ -453,7 +428,10 @@ func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
 	_, err := fmt.Fprintf(env.Stdout,
 		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n%s\n",
 		made.Made.UTC().Format("2006-01-02 15:04 UTC"), next)
-	return cmp.Or(err, status)
+	if err == nil && made.Incomplete() {
+		return exitStatus(statusIncomplete)
+	}
+	return err
 }
 
 // again returns a command for the same backup. Without --as-of, its URL may refer to a forged one.
@@ -465,7 +443,7 @@ func (c *restoreCommand) again(flags ...string) string {
 // summary says what the restore has undone.
 func (c *restoreCommand) summary(made backup.Restored) string {
 	var text strings.Builder
-	text.WriteString(kindsUndone)
+	text.WriteString(backup.UndoneByRestore)
 	describeUndone(&text, made.Undone)
 	if c.Original == "" {
 		text.WriteString("To list these changes, specify the original installation's " +
@@ -493,10 +471,6 @@ func (c *restoreCommand) replaceSeal() string {
 
 // reportSeals prints a seal that the restore has revived, and each seal that it has dropped, with the commands that undo that.
 func (c *restoreCommand) reportSeals(env TargetEnv, made backup.Restored) {
-	_, _ = fmt.Fprintln(env.Stderr, "This copy contains the original installation's root key. "+
-		"It can decrypt that installation's existing backups,\n"+
-		"and future ones until you rotate the root key there. "+
-		"Protect this copy like the original, or delete it after testing.")
 	if made.Revived {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: seal %d was removed from the original installation, but unlocks this one; "+
 			"to remove it again:\n%s", made.Kept, c.replaceSeal())
@@ -518,21 +492,6 @@ func (c *restoreCommand) reportSeals(env TargetEnv, made backup.Restored) {
 		}
 		_, _ = fmt.Fprintf(env.Stderr, "the original seal %s was not restored; to add it again%s:\n  %s %s\n",
 			terminal.Visible(s.String()), unless, c.command("admin", "seal", "add"), flag)
-	}
-}
-
-// reportHsms prints how the new HSMs differ from the original's.
-func (c *restoreCommand) reportHsms(env TargetEnv, made backup.Restored) {
-	if made.HasClusters {
-		_, _ = fmt.Fprintln(env.Stderr, "the restore unlocked any HSM users that were locked out by failed logins: "+
-			"change their passwords if they were under attack")
-	}
-	if made.HasHsmLogs {
-		where := filepath.Join(c.Data, backup.HsmLogsDir)
-		if c.Data == "" {
-			where = "the backup file: keep a renamed copy, and restore it with --data DIR to read the logs"
-		}
-		_, _ = fmt.Fprintln(env.Stderr, "the new HSMs start with empty audit logs; the earlier logs are in", terminal.Visible(where))
 	}
 }
 
@@ -574,12 +533,8 @@ func (c *restoreCommand) explain(given installationFlags, env TargetEnv, err err
 	case errors.Is(err, backup.ErrNoOriginal):
 		return hinted{err, "set --original to a data directory, an audit log directory that contains AWSLogs, " +
 			"or a database URL; or omit the flag"}
-	case errors.Is(err, backup.ErrEventsDamaged):
-		return hinted{err, "use another copy of the file, or skip the audit events by rerunning the command with --without-events"}
-	case backup.MayHaveEarlierVersion(c.File, err):
-		return hinted{err, backup.EarlierVersionHint}
-	case errors.Is(err, backupfile.ErrDamaged):
-		return hinted{err, backup.BadFileHint}
+	case backup.RestoreHint(c.File, err) != "":
+		return hinted{err, backup.RestoreHint(c.File, err)}
 	case errors.Is(err, backup.ErrNotEmpty):
 		return hinted{err, c.again("--data") + " DIR"}
 	case errors.Is(err, postgres.ErrNotEmpty):

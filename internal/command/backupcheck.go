@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
@@ -30,7 +28,7 @@ func checkBackup(ctx context.Context, env TargetEnv, from backup.Restoration, is
 		_, _ = fmt.Fprintf(&text, "%s: %s\n", terminal.Visible(f.Name), terminal.Visible(f.What))
 	}
 	if more := len(found.Faults) - maxFaults; more > 0 {
-		_, _ = fmt.Fprintf(&text, "and %s more\n", thousands(more))
+		_, _ = fmt.Fprintf(&text, "and %s more\n", terminal.Thousands(more))
 	}
 	if found.Events != "" {
 		_, _ = fmt.Fprintln(&text, "the backup", terminal.Visible(found.Events))
@@ -41,14 +39,13 @@ func checkBackup(ctx context.Context, env TargetEnv, from backup.Restoration, is
 		reportSavedSettings(env.Env, found.Settings)
 	}
 	env.reportWarnings(found.Undone.Warnings)
-	env.reportWarnings(found.Borrowed.Warnings())
-	reportHistory(env, found.History, found.EventsSince)
+	reportNotes(env, found.Notes())
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
 	}
 	reportLeftBehind(env.Env, found.LeftBehind, "To verify another backup, repeat the command with that file.")
-	status := cmp.Or(reportGaps(env, found.Gaps, "make another backup when the cluster is ACTIVE"),
-		reportOmissions(env, found.Omitted, "an older backup may contain it"))
+	status := cmp.Or(reportIncomplete(env, backup.GapNotes(found.Gaps, "make another backup when the cluster is ACTIVE")),
+		reportIncomplete(env, backup.OmissionNotes(found.Omitted, "an older backup may contain it")))
 	if len(found.Faults) > 0 {
 		return hinted{
 			errors.Join(errors.New("the installation had problems when it was backed up"), found.Damaged),
@@ -66,35 +63,23 @@ func checkBackup(ctx context.Context, env TargetEnv, from backup.Restoration, is
 	return cmp.Or(found.Damaged, status)
 }
 
-// reportHistory says which audit events a continuous backup has been given, or a full one lacks.
-func reportHistory(env TargetEnv, history *backup.History, since time.Time) {
-	if !since.IsZero() {
-		_, _ = fmt.Fprintf(env.Stderr, "This backup was made with --event-days. It lacks the audit events "+
-			"before %s, which an older backup may contain.\n", since.UTC().Format("2006-01-02 15:04 UTC"))
-	}
-	if history != nil {
-		env.reportWarnings(history.Warnings)
-		_, _ = fmt.Fprintln(env.Stderr, terminal.Visible(history.String()))
-	}
-}
-
 func describeBackup(text *strings.Builder, b *backup.Report) {
 	state := "all verified"
 	if b.Open < b.Keys {
-		state = thousands(b.Open) + " verified"
+		state = terminal.Thousands(b.Open) + " verified"
 	}
 	if broken := b.Keys - b.Open - b.Waiting - b.External; broken > 0 {
-		state += ", " + thousands(broken) + " broken"
+		state += ", " + terminal.Thousands(broken) + " broken"
 	}
 	if b.Waiting > 0 {
-		state += ", " + thousands(b.Waiting) + " without imported key material"
+		state += ", " + terminal.Thousands(b.Waiting) + " without imported key material"
 	}
 	if b.External > 0 {
-		state += ", " + thousands(b.External) + " in external key stores"
+		state += ", " + terminal.Thousands(b.External) + " in external key stores"
 	}
-	_, _ = fmt.Fprintf(text, "%s: %s.\n", numberOfKeys(b.Keys), state)
+	_, _ = fmt.Fprintf(text, "%s: %s.\n", backup.NumberOfKeys(b.Keys), state)
 	for _, s := range b.Stores {
-		count := fmt.Sprintf("%s: %s of %s keys", terminal.Visible(s.Name), thousands(s.Found), thousands(s.Keys))
+		count := fmt.Sprintf("%s: %s of %s keys", terminal.Visible(s.Name), terminal.Thousands(s.Found), terminal.Thousands(s.Keys))
 		switch {
 		case s.Keys == 0:
 		case s.Endpoint != "":
@@ -106,10 +91,10 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 	}
 	for _, c := range b.Clusters {
 		if c.Keys > 0 {
-			_, _ = fmt.Fprintf(text, "%s: the cluster backup contains %s stored only in HSMs.\n", c.ID, numberOfKeys(c.Keys))
+			_, _ = fmt.Fprintf(text, "%s: the cluster backup contains %s stored only in HSMs.\n", c.ID, backup.NumberOfKeys(c.Keys))
 		}
 		for _, f := range c.Forks {
-			_, _ = fmt.Fprintf(text, "%s: fork %s (data from a former HSM) contains %s missing from the cluster.\n", c.ID, f.BackupID, numberOfKeys(f.Keys))
+			_, _ = fmt.Fprintf(text, "%s: fork %s (data from a former HSM) contains %s missing from the cluster.\n", c.ID, f.BackupID, backup.NumberOfKeys(f.Keys))
 		}
 	}
 	by := ""
@@ -117,20 +102,4 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 		by = " by " + terminal.Visible(b.Release)
 	}
 	_, _ = fmt.Fprintf(text, "Created %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
-}
-
-func numberOfKeys(n int) string {
-	if n == 1 {
-		return "1 key"
-	}
-	return thousands(n) + " keys"
-}
-
-// thousands writes a number like 1,204.
-func thousands(n int) string {
-	digits := strconv.Itoa(n)
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/backup"
-	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 )
 
@@ -46,43 +45,7 @@ func (t *pastTime) Decode(c *kong.DecodeContext) (err error) {
 
 	if time.Until(t.at) > clockSkew {
 		return fmt.Errorf("%s is in the future, so check its time zone; the time is now %s",
-			instant(t.at), instant(time.Now().Truncate(time.Second)))
+			backup.Instant(t.at), backup.Instant(time.Now().Truncate(time.Second)))
 	}
 	return nil
-}
-
-// instant formats a time so that it can be pasted after --as-of.
-func instant(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
-
-const asOfAdvice = "Unless you removed them on purpose, repeat the command with --as-of and an earlier time.\n" +
-	"After an attack, choose a time before the attacker had access, because later backups may be forged.\n" +
-	"See docs/operations/backup-s3.md#recover-from-an-attack"
-
-// describeHidden returns warnings that are safe to print.
-func describeHidden(hidden backup.Hidden) (warnings []string) {
-	const maxLost = 5
-
-	if hidden.Unknown != nil {
-		warnings = append(warnings,
-			"could not check whether newer backups were deleted: "+terminal.Visible(hidden.Unknown.Error()))
-	}
-	if hidden.Later > 0 {
-		warnings = append(warnings, fmt.Sprintf("--as-of ignores the files that were written later "+
-			"(%s, starting at %s), with any keys that only they contain",
-			thousands(hidden.Later), instant(hidden.FirstLater)))
-	}
-	if len(hidden.Lost) == 0 {
-		return warnings
-	}
-
-	text := "backups were deleted or overwritten, and not by routine retention. They include:\n"
-	for _, file := range hidden.Lost[:min(len(hidden.Lost), maxLost)] {
-		how := "deleted"
-		if file.Overwritten {
-			how = "overwritten"
-		}
-		text += fmt.Sprintf("  %s\n    written %s, %s %s\n",
-			terminal.Visible(file.Path), instant(file.Written), how, instant(file.Removed))
-	}
-	return append(warnings, text+asOfAdvice)
 }

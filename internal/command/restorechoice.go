@@ -45,7 +45,7 @@ func chooseBackup(
 	}
 
 	from.File = chosen.Path
-	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", terminal.Visible(chosen.Path), summarizeBackup(chosen))
+	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", terminal.Visible(chosen.Path), chosen.Summary())
 	return nil
 }
 
@@ -69,7 +69,7 @@ func explainListing(ctx context.Context, env Env, from backup.Restoration, err e
 		return err
 	case hidden.Later > 0 && len(hidden.Lost) == 0:
 		return hinted{err, "the bucket has no backup from that time; choose a time after " +
-			instant(hidden.FirstLater)}
+			backup.Instant(hidden.FirstLater)}
 	default:
 		return hinted{err, backup.EarlierVersionHint}
 	}
@@ -90,11 +90,11 @@ func reportSkipped(env Env, files []backup.File) {
 			archived++
 			continue
 		}
-		_, _ = fmt.Fprintf(env.Stderr, "Skipping %s (%s).\n", terminal.Visible(file.Path), summarizeBackup(file))
+		_, _ = fmt.Fprintf(env.Stderr, "Skipping %s (%s).\n", terminal.Visible(file.Path), file.Summary())
 	}
 
 	if archived > 0 {
-		_, _ = fmt.Fprintf(env.Stderr, "Skipping older backups in an archive storage class: %s.\n", thousands(archived))
+		_, _ = fmt.Fprintf(env.Stderr, "Skipping older backups in an archive storage class: %s.\n", terminal.Thousands(archived))
 	}
 }
 
@@ -104,7 +104,7 @@ func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup
 	files := listing.Candidates
 	_, _ = fmt.Fprintln(env.Stderr, "Backups that may contain the newest keys (each installation or restore has its own series):")
 	for i, file := range files {
-		_, _ = fmt.Fprintf(env.Stderr, "%3d  %s\n     %s\n", i+1, terminal.Visible(file.Path), summarizeBackup(file))
+		_, _ = fmt.Fprintf(env.Stderr, "%3d  %s\n     %s\n", i+1, terminal.Visible(file.Path), file.Summary())
 	}
 
 	hint := "repeat the command with one of these files instead of the directory"
@@ -130,17 +130,6 @@ func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup
 	}
 }
 
-func summarizeBackup(file backup.File) string {
-	var parts []string
-	if file.Readable {
-		parts = []string{file.Made.UTC().Format("2006-01-02 15:04 UTC"), numberOfKeys(file.Keys), "series " + file.Series}
-	}
-	if file.Problem != "" {
-		parts = append(parts, terminal.Visible(file.Problem))
-	}
-	return strings.Join(parts, ", ")
-}
-
 // reportSavedSettings prints the original's settings in the format of --config.
 func reportSavedSettings(env Env, saved *backup.Settings) {
 	settings := saved.Portable(schemaOf(newParser(env)))
@@ -155,5 +144,16 @@ func reportSavedSettings(env Env, saved *backup.Settings) {
 			text += "  " + line
 		}
 		_, _ = fmt.Fprint(env.Stderr, terminal.VisibleLines(text))
+	}
+}
+
+// reportLeftBehind prints a warning for each backup that may have what the chosen one lacks, and
+// the advice if one of them can be read.
+func reportLeftBehind(env Env, left backup.LeftBehind, advice string) {
+	for _, warning := range left.Warnings() {
+		_, _ = fmt.Fprintln(env.Stderr, "warning:", warning)
+	}
+	if len(left.Readable()) > 0 {
+		_, _ = fmt.Fprintln(env.Stderr, advice)
 	}
 }

@@ -87,7 +87,6 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		ChooseBackup: func(from *backup.Restoration) error {
 			return chooseBackup(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
 		},
-		DescribeLeftBehind: describeLeftBehind,
 
 		ChangePassphrase: c.ChangePassphrase,
 	}

@@ -11,16 +11,6 @@ import (
 	"keyward/internal/services/cloudtrail"
 )
 
-// kindsUndone lists what every restore undoes.
-const kindsUndone = `A restore undoes every change since the backup:
-  - Keys that were disabled, scheduled for deletion or deleted return to their earlier state, as does deleted imported key material.
-  - Keys and key material that were created or rotated since then are lost, along with all data encrypted with them.
-  - Access keys, grants and permissions that were revoked are valid again.
-  - HSM users, passwords and keys revert to the time of the backup.
-  - Seals that were removed can still unlock the backup, and seals that were added are missing.
-  - The root key reverts to the one in the backup: if it was rotated since then, rotate it again.
-`
-
 // describeUndone writes a line for each change that the original shows, and what was not compared.
 func describeUndone(text *strings.Builder, u backup.Undone) {
 	line := func(format string, args ...any) {
@@ -28,13 +18,13 @@ func describeUndone(text *strings.Builder, u backup.Undone) {
 	}
 	switch {
 	case u.Compared:
-		_, _ = fmt.Fprintf(text, "Differences between the backup and the original database: %s\n", thousands(len(u.Differences)))
+		_, _ = fmt.Fprintf(text, "Differences between the backup and the original database: %s\n", terminal.Thousands(len(u.Differences)))
 		for _, d := range u.Differences {
 			line("%s", describeDifference(d))
 		}
 		text.WriteString("Not compared: users and keys in HSMs, rotation and deletion schedules, networks, and settings.\n")
 	case u.Trail != nil:
-		_, _ = fmt.Fprintf(text, "Changes in the original audit log since the backup began: %s\n", thousands(len(u.Trail.List)))
+		_, _ = fmt.Fprintf(text, "Changes in the original audit log since the backup began: %s\n", terminal.Thousands(len(u.Trail.List)))
 		for _, c := range u.Trail.List {
 			line("%s %s %s", c.Time.UTC().Format(time.RFC3339), c.Name, c.Subject)
 		}

@@ -182,7 +182,7 @@ func (h *host) rejectRepetition(lacking backup.LeftBehind, problem string) error
 	p := &h.restore
 
 	err := fmt.Errorf("this host's installation was restored from %s, and %s:%s",
-		p.file, problem, list(h.DescribeLeftBehind(lacking)))
+		p.file, problem, list(lacking.Warnings()))
 	hint := "to keep the installation, omit --restore; to replace it, "
 
 	// Another file is a new restore, which is safe to repeat too.

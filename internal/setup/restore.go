@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"keyward/internal/backup"
-	"keyward/internal/base/backupfile"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
@@ -29,7 +28,7 @@ type restorePlan struct {
 	replaces bool // the data directory has another installation
 
 	leftBehind backup.LeftBehind
-	lacks      []string // warnings about the cluster backups and audit events that this run has restored
+	notes      []backup.Note // of the restore, if this run has made it
 
 	shared       string // a temporary copy of a file that only root can read, or ""
 	removeShared func() error
@@ -169,8 +168,9 @@ func (h *host) warnOfBackup(report *backup.Report) {
 			"Restore it anyway to get the newest keys. Keep the older backups and disks for the repair.", list(found))
 	}
 
-	h.warnings = append(h.warnings, h.describeBorrowed(report.Borrowed)...)
-	h.warnings = append(h.warnings, h.describeEvents(report.History, report.EventsSince)...)
+	for _, note := range h.withoutCopies(report.Notes(), report.History) {
+		h.warn("%s", note.Text)
+	}
 	h.warnings = append(h.warnings, h.describeLeftBehind()...)
 	if h.restore.replaces {
 		h.warnOfLostKeys(report.Undone)
@@ -198,13 +198,8 @@ func (h *host) examineBackup(ctx context.Context, from backup.Restoration) (*bac
 		report, err = h.verifyBackup(ctx, from)
 	}
 
-	switch {
-	case errors.Is(err, backup.ErrEventsDamaged):
-		return nil, &Error{err, "use another copy of this file, or restore all its keys with --without-events"}
-	case backup.MayHaveEarlierVersion(from.File, err):
-		return nil, &Error{err, backup.EarlierVersionHint}
-	case errors.Is(err, backupfile.ErrDamaged):
-		return nil, &Error{err, backup.BadFileHint}
+	if hint := backup.RestoreHint(from.File, err); hint != "" {
+		return nil, &Error{err, hint}
 	}
 	return report, explainPassphrase(err)
 }
@@ -352,12 +347,8 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	for _, warning := range restored.Warnings {
-		h.printf("warning: %v\n", warning)
-	}
 	h.restore.leftBehind = restored.LeftBehind // the destination may have changed since the plan
-	h.restore.lacks = append(h.describeBorrowed(restored.Borrowed),
-		h.describeEvents(restored.History, restored.EventsSince)...)
+	h.restore.notes = h.withoutCopies(restored.Notes(string(h.data)), restored.History)
 
 	for _, seal := range restored.DroppedSeals {
 		if !seal.Opener {

@@ -2,9 +2,7 @@ package setup
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
@@ -31,7 +29,7 @@ func (h *host) restoreResult() (string, error) {
 		lines[0] = "This installation was already restored from " + p.file + ". Its data was kept."
 	}
 
-	for _, warning := range slices.Concat(p.lacks, h.describeLeftBehind()) {
+	for _, warning := range h.describeLeftBehind() {
 		lines = append(lines, "warning: "+warning)
 	}
 	if h.destination.unusable != nil {
@@ -45,14 +43,27 @@ func (h *host) restoreResult() (string, error) {
 	}
 
 	lines = append(lines, "Point "+public.Hostname()+" to this host, and keep the original host switched off.")
-	return terminal.VisibleLines("\n" + strings.Join(lines, "\n") + "\n"), nil
+	return terminal.VisibleLines(p.describeNotes() + "\n" + strings.Join(lines, "\n") + "\n"), nil
+}
+
+// describeNotes returns what "admin restore" would also say, or "" if this run has restored nothing.
+func (p *restorePlan) describeNotes() string {
+	if len(p.notes) == 0 {
+		return ""
+	}
+
+	text := "\n" + backup.UndoneByRestore
+	for _, note := range p.notes {
+		text += note.String() + "\n"
+	}
+	return text
 }
 
 // describeLeftBehind returns a warning for each backup that may have what the installation lacks.
 func (h *host) describeLeftBehind() []string {
 	left := h.restore.leftBehind
 
-	warnings := h.DescribeLeftBehind(left)
+	warnings := left.Warnings()
 	for n := range warnings {
 		warnings[n] = h.givenConfigIn(warnings[n])
 	}
@@ -63,30 +74,16 @@ func (h *host) describeLeftBehind() []string {
 	return warnings
 }
 
-// describeBorrowed returns the warnings about the cluster backups that a restored backup lacks.
-func (h *host) describeBorrowed(borrowed backup.Borrowed) (warnings []string) {
-	for _, warning := range borrowed.Warnings() {
-		warnings = append(warnings, h.givenConfigIn(warning.Error()))
-	}
-	return warnings
-}
+// withoutCopies rewrites the notes that refer to temporary copies of the operator's files.
+func (h *host) withoutCopies(notes []backup.Note, history *backup.History) []backup.Note {
+	lacksNeighbours := history != nil && history.File == "" && h.restore.shared != ""
 
-// describeEvents returns the warnings about the audit events that a restored backup lacks.
-func (h *host) describeEvents(history *backup.History, since time.Time) (warnings []string) {
-	if !since.IsZero() {
-		return []string{"This backup was made with --event-days. It lacks the audit events before " +
-			since.UTC().Format(minuteLayout) + "."}
+	for n, note := range notes {
+		notes[n].Text = h.givenConfigIn(note.Text)
+		if lacksNeighbours && note.Text == history.String() {
+			notes[n].Text = "This continuous backup has no audit events. To add those of a full backup, " +
+				h.readableHint() + "."
+		}
 	}
-	if history == nil {
-		return nil
-	}
-
-	for _, warning := range history.Warnings {
-		warnings = append(warnings, h.givenConfigIn(warning.Error()))
-	}
-	if history.File == "" && h.restore.shared != "" {
-		return append(warnings,
-			"This continuous backup has no audit events. To add those of a full backup, "+h.readableHint()+".")
-	}
-	return append(warnings, history.String())
+	return notes
 }

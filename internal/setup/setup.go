@@ -48,8 +48,6 @@ type Options struct {
 	Redact Redactor
 	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
 	ChooseBackup func(*backup.Restoration) error
-	// DescribeLeftBehind returns a line for each file.
-	DescribeLeftBehind func(backup.LeftBehind) []string
 }
 
 // Redactor returns a setting's values without their secrets.
@@ -140,6 +138,7 @@ func Run(ctx context.Context, options Options) (result Result, err error) {
 
 	for _, step := range h.steps() {
 		if err := h.apply(ctx, step); err != nil {
+			h.printf("%s", h.restore.describeNotes()) // a repetition would not restore again
 			return result, err
 		}
 	}
