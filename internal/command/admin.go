@@ -94,6 +94,20 @@ type sealFlags struct {
 
 func (f sealFlags) config() installation.SealConfig { return installation.SealConfig(f) }
 
+// commandFor returns a command of keyward with this seal, for a data directory or, if data is "", a database.
+func (f sealFlags) commandFor(data string, words ...string) string {
+	words = append([]string{"keyward"}, words...)
+	for _, flag := range [][]string{{"--data", data}, {"--seal-key", f.SealKey}, {"--seal-passphrase-file", f.SealPassphraseFile}, {"--seal", f.Seal}} {
+		if flag[1] != "" {
+			words = append(words, flag...)
+		}
+	}
+	if data == "" {
+		return terminal.Command(words...) + " --database URL" // which may contain a password
+	}
+	return terminal.Command(words...)
+}
+
 type trailDeliver struct{ installationFlags }
 
 type trailKeys struct {

@@ -509,19 +509,10 @@ func (c *restoreCommand) start(env TargetEnv) string {
 
 // command returns a command of keyward with the flags that name the restored installation and its seal.
 func (c *restoreCommand) command(words ...string) string {
-	words = append([]string{"keyward"}, words...)
 	if c.forChart { // pods supply the flags
-		return terminal.Command(words...)
+		return terminal.Command(append([]string{"keyward"}, words...)...)
 	}
-	for _, flag := range [][]string{{"--data", c.Data}, {"--seal-key", c.SealKey}, {"--seal-passphrase-file", c.SealPassphraseFile}, {"--seal", c.Seal}} {
-		if flag[1] != "" {
-			words = append(words, flag...)
-		}
-	}
-	if c.Data == "" {
-		return terminal.Command(words...) + " --database URL" // which may contain a password
-	}
-	return terminal.Command(words...)
+	return c.commandFor(c.Data, words...)
 }
 
 // explain adds what to do about an error.

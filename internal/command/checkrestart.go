@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/alecthomas/kong"
-
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
 	"keyward/internal/installation/deviceseal"
@@ -32,12 +30,12 @@ type checkRestart struct {
 
 // Run fails if the unit would not start again. The exit status is statusLoginRefused if the backup
 // job must not try the seal's PIN either.
-func (c *checkRestart) Run(ctx context.Context, parsed *kong.Context, env Env) error {
+func (c *checkRestart) Run(ctx context.Context, env Env) error {
 	if err := resetEnvironment(); err != nil { // apt's proxy is not the service's
 		return err
 	}
 
-	unit, err := systemd.LoadUnit(ctx, schemaOf(parsed.Kong), c.Unit)
+	unit, err := systemd.LoadUnit(ctx, env.Schema, c.Unit)
 	if err != nil || unit.Masked {
 		return err
 	}
@@ -52,7 +50,7 @@ func (c *checkRestart) Run(ctx context.Context, parsed *kong.Context, env Env) e
 	}
 
 	err = withinLimit(ctx, restartCheckTimeout, func(ctx context.Context) error {
-		service, err := systemd.Find(ctx, schemaOf(parsed.Kong), c.Unit)
+		service, err := systemd.Find(ctx, env.Schema, c.Unit)
 		if err != nil {
 			return hinted{err, settingsHint(unit)}
 		}

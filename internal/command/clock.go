@@ -54,7 +54,7 @@ func (c *clockConfirm) Run(ctx context.Context, env TargetEnv) error {
 	if err := printHeldBack(env, "Confirming the clock destroys these keys or their expired key material:", clock.HeldBack); err != nil {
 		return err
 	}
-	return c.print(ctx, env, "confirming the clock", "ConfirmClock", &operator.ConfirmClockInput{})
+	return printClock(ctx, c.installationFlags, env, "confirming the clock", "ConfirmClock", &operator.ConfirmClockInput{})
 }
 
 // printHeldBack prints a heading and the ARNs of keys, if there are any.
@@ -75,7 +75,7 @@ func (c *clockAdvance) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	return c.print(ctx, env, "advancing the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
+	return printClock(ctx, c.installationFlags, env, "advancing the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
 }
 
 // Needs implements Command.
@@ -83,11 +83,11 @@ func (*clockShow) Needs() Needs { return Needs{} }
 
 // Run prints the time.
 func (c *clockShow) Run(ctx context.Context, env TargetEnv) error {
-	return c.print(ctx, env, "reading the clock", "GetClock", &operator.GetClockInput{})
+	return printClock(ctx, c.installationFlags, env, "reading the clock", "GetClock", &operator.GetClockInput{})
 }
 
-// print performs an operation on the clock and prints the installation's time.
-func (f installationFlags) print(ctx context.Context, env TargetEnv, doing, operation string, in any) error {
+// printClock performs an operation on the clock and prints the installation's time.
+func printClock(ctx context.Context, f installationFlags, env TargetEnv, doing, operation string, in any) error {
 	var clock operator.ClockOutput
 	if err := f.callOnce(ctx, env, doing, operation, in, &clock); err != nil {
 		return err

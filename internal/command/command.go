@@ -18,6 +18,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/base/settings"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/prompt"
 	"keyward/internal/installation"
@@ -31,8 +32,11 @@ type Env struct {
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 
-	result  object // nil without --json
-	listAll bool   // set by "help --all"
+	// These give access to the other commands. They are set once the command line has been parsed.
+	Schema settings.Schema
+	Run    func(context.Context, Env) (status int)
+
+	result object // nil without --json
 }
 
 // with returns the environment with another value of a variable.
@@ -130,7 +134,7 @@ func newParser(env Env) *kong.Kong {
 		kong.Writers(env.Stdout, env.Stderr),
 		kong.Exit(func(code int) { panic(exitStatus(code)) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.Help(env.printHelp),
+		kong.Help(printHelp),
 		kong.PostBuild(acceptStandardNames),
 		kong.ValueFormatter(flagHelp),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(readDuration)),
@@ -145,8 +149,9 @@ type exitStatus int
 func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
 // Run runs one command and returns the process's exit status.
-func Run(ctx context.Context, env Env) (status int) {
-	parser := newParser(env)
+func Run(ctx context.Context, env Env) int { return run(ctx, newParser(env), env) }
+
+func run(ctx context.Context, parser *kong.Kong, env Env) (status int) {
 	defer func() {
 		if r := recover(); r != nil {
 			if code, ok := r.(exitStatus); ok {
@@ -173,6 +178,8 @@ func Run(ctx context.Context, env Env) (status int) {
 		_ = env.report(misused(parser.Model, args, err))
 		return 2
 	}
+	env.Schema = schemaOf(parser)
+	env.Run = Run
 	command := parsed.Selected().Target.Addr().Interface()
 	if err := readDatabaseVariable(parsed, env); err != nil {
 		return env.reportEarly(command, err)
@@ -181,7 +188,7 @@ func Run(ctx context.Context, env Env) (status int) {
 	ctx = withPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {
-		return env.report(runForJSON(ctx, parsed, env))
+		return env.report(env.runForJSON(func(env Env) error { return runCommand(ctx, parsed, env) }))
 	}
 	err = runCommand(ctx, parsed, env)
 	if daemon, ok := command.(interface{ errorOutput(io.Writer) io.Writer }); ok {

@@ -32,7 +32,7 @@ func (c *consoleCommand) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	key, err := i.visitor(ctx)
+	key, err := visitor(ctx, i)
 	if err != nil {
 		return fmt.Errorf("reading the AWS credentials: %w", err)
 	}
@@ -66,7 +66,7 @@ func (c *consoleCommand) Run(ctx context.Context, env TargetEnv) error {
 
 // visitor returns the access key that signs in: the shell's if it is for this endpoint, or else the one that signs the commands' requests.
 // A link for another user must not contain the administrator's key.
-func (i *connection) visitor(ctx context.Context) (aws.Credentials, error) {
+func visitor(ctx context.Context, i *connection) (aws.Credentials, error) {
 	if i.shell != nil {
 		if key, err := i.shell.Retrieve(ctx); err == nil {
 			return key, nil

@@ -190,7 +190,7 @@ func outcome(found diagnosis.Report) error {
 
 // hsms asks the HSMs with the login in the environment.
 func (c *doctorCommand) hsms(env TargetEnv, account aws.Config) *hsmadmin.HSMs {
-	hsms := env.hsmCLI(c.CloudhsmCli).HSMs()
+	hsms := newCLI(env.Env, c.CloudhsmCli).HSMs()
 	hsms.Administrator = !c.NoHsmLogin && hasAdminLogin(env.Env)
 	hsms.CheckLoginScope = func(ctx context.Context, cluster string) error {
 		return c.checkLoginScope(ctx, env, account, cluster)

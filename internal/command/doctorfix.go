@@ -28,10 +28,10 @@ func (c *doctorCommand) fix(ctx context.Context, env TargetEnv, account aws.Conf
 	dialog := prompt.Dialog{In: env.Stdin, Out: env.Stdout}
 	tools := doctor.Tools{
 		AWS:  account,
-		HSMs: hsmadmin.Access{CLI: env.hsmCLI(c.CloudhsmCli), Dialog: dialog, Default: env.knownAdmin},
+		HSMs: hsmadmin.Access{CLI: newCLI(env.Env, c.CloudhsmCli), Dialog: dialog, Default: knownAdmin(env.Env)},
 		RestoreKeys: func(ctx context.Context, in operator.RestoreKeysInput) error {
 			i := &connection{Client: operatorclient.New(account), config: account}
-			_, err := (&restoreKeys{Cluster: aws.ToString(in.ClusterId)}).restore(ctx, env, i, in) // the next diagnosis finds keys that remain lost
+			_, err := keyRestoration{Cluster: aws.ToString(in.ClusterId)}.restore(ctx, env, i, in) // the next diagnosis finds keys that remain lost
 			return err
 		},
 	}
@@ -88,10 +88,12 @@ func verifyRepairs(ctx context.Context, env TargetEnv, repairs []*doctor.Repair)
 	return nil
 }
 
-// knownAdmin implements hsmadmin.Access.Default.
-func (e Env) knownAdmin(name, trustAnchor string) (login hsmadmin.Login, source string) {
-	if user, password, err := cloudhsmcli.ReadPin(e.Getenv); err == nil && hasAdminLogin(e) {
-		return hsmadmin.Login{Role: "admin", User: user, Password: password}, "your login as " + user
+// knownAdmin returns a value for hsmadmin.Access.Default.
+func knownAdmin(env Env) func(name, trustAnchor string) (login hsmadmin.Login, source string) {
+	return func(name, trustAnchor string) (hsmadmin.Login, string) {
+		if user, password, err := cloudhsmcli.ReadPin(env.Getenv); err == nil && hasAdminLogin(env) {
+			return hsmadmin.Login{Role: "admin", User: user, Password: password}, "your login as " + user
+		}
+		return storedAdmin(name, trustAnchor)
 	}
-	return storedAdmin(name, trustAnchor)
 }

@@ -81,7 +81,7 @@ func (c *drillStart) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	d, err := c.openDrill(ctx, env, "", nil)
+	d, err := openDrill(ctx, c.installationFlags, env, "", nil)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ type drillSession struct {
 const newRehearsal = "practice on a new installation: keyward dev --key-store --listen 127.0.0.1:0"
 
 // openDrill opens the installation with its administrator's key, whatever the shell has. report receives commands; see drill.Config.
-func (f installationFlags) openDrill(ctx context.Context, env TargetEnv, resultFile string,
+func openDrill(ctx context.Context, f installationFlags, env TargetEnv, resultFile string,
 	report func(command string),
 ) (_ *drillSession, err error) {
 	dir, err := filepath.Abs(f.dir(env))
@@ -298,10 +298,10 @@ func (d *drillSession) page(env TargetEnv, situations []*drill.Situation, load b
 }
 
 // openExercise is openDrill for commands that need a drill in progress.
-func (f installationFlags) openExercise(ctx context.Context, env TargetEnv, resultFile string,
+func openExercise(ctx context.Context, f installationFlags, env TargetEnv, resultFile string,
 	report func(command string),
 ) (*drillSession, error) {
-	d, err := f.openDrill(ctx, env, resultFile, report)
+	d, err := openDrill(ctx, f, env, resultFile, report)
 	if err == nil && d.exercise == nil {
 		d.close()
 		return nil, hinted{errors.New("no drill is in progress"), d.command("start --surprise")}
@@ -311,7 +311,7 @@ func (f installationFlags) openExercise(ctx context.Context, env TargetEnv, resu
 
 // Run prints the next hint.
 func (c *drillHint) Run(ctx context.Context, env TargetEnv) error {
-	d, err := c.openExercise(ctx, env, "", nil)
+	d, err := openExercise(ctx, c.installationFlags, env, "", nil)
 	if err != nil {
 		return err
 	}

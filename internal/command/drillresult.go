@@ -26,7 +26,7 @@ type drillResult struct {
 
 // Run reports whether everything works. If so, the drill is over.
 func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
-	d, err := c.openExercise(ctx, env, c.JSON, nil)
+	d, err := openExercise(ctx, c.installationFlags, env, c.JSON, nil)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
 
 // Run repairs the installation and prints the commands for that.
 func (c *drillStop) Run(ctx context.Context, env TargetEnv) error {
-	d, err := c.openExercise(ctx, env, c.JSON, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
+	d, err := openExercise(ctx, c.installationFlags, env, c.JSON, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (c *handOver) Run(ctx context.Context, env TargetEnv) error {
 	}
 	var retired string
 	if !env.Target.SignsAsOwner() || i.local.AccessKeyID != "" {
-		if retired, err = i.requireInitialKey(ctx, initial); err != nil {
+		if retired, err = requireInitialKey(ctx, i, initial); err != nil {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (c *handOver) printKey(ctx context.Context, env TargetEnv) error {
 }
 
 // requireInitialKey returns the ID of the access key that config signs with, unless it is a person's.
-func (i *connection) requireInitialKey(ctx context.Context, config aws.Config) (string, error) {
+func requireInitialKey(ctx context.Context, i *connection, config aws.Config) (string, error) {
 	key, err := config.Credentials.Retrieve(ctx)
 	if err != nil {
 		return "", err

@@ -63,21 +63,31 @@ type helpCommand struct {
 // Run prints the help of a command.
 func (c *helpCommand) Run(ctx context.Context, env Env) error {
 	env.Args = append(c.Command, "--help")
-	env.listAll = c.All
-	return exitStatus(Run(ctx, env))
+	parser := newParser(env)
+	if c.All {
+		_ = kong.Help(printFullHelp).Apply(parser) // it only stores the function
+	}
+	return exitStatus(run(ctx, parser, env))
 }
 
 // printHelp is the parser's kong.HelpPrinter.
-func (e Env) printHelp(options kong.HelpOptions, parsed *kong.Context) error {
+func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	root := parsed.Model.Node
 	command := cmp.Or(parsed.Selected(), root)
-	path := commandPath(command)
-
-	showStandardNames(root)
-	if !e.listAll && (command == root || path == "admin") {
-		return printOverview(parsed.Stdout, command)
+	if command != root && commandPath(command) != "admin" {
+		return printFullHelp(options, parsed)
 	}
 
+	showStandardNames(root)
+	return printOverview(parsed.Stdout, command)
+}
+
+// printFullHelp lists subcommands at every depth.
+func printFullHelp(options kong.HelpOptions, parsed *kong.Context) error {
+	root := parsed.Model.Node
+	path := commandPath(cmp.Or(parsed.Selected(), root))
+
+	showStandardNames(root)
 	moveAliasesToHelp(root)
 	if err := printAligned(options, parsed); err != nil {
 		return err

@@ -73,8 +73,8 @@ func storedAdmin(name, trustAnchor string) (login hsmadmin.Login, source string)
 	return hsmadmin.Login{Role: "admin", User: name, Password: password}, "the file " + file
 }
 
-// hsmCLI returns a CloudHSM CLI. An empty program selects keyward's own.
-func (e Env) hsmCLI(program string) hsmadmin.CLI {
+// newCLI returns a CloudHSM CLI. An empty program selects keyward's own.
+func newCLI(e Env, program string) hsmadmin.CLI {
 	streams := cloudhsmcli.Env{Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv}
 	return hsmadmin.CLI{Program: program, Env: streams}
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -12,8 +11,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/terminal"
 )
@@ -45,14 +42,14 @@ func (e Env) record(result any) {
 }
 
 // runForJSON runs a command, and prints its result instead of its text. The message of an error is the member "error".
-func runForJSON(ctx context.Context, parsed *kong.Context, env Env) error {
-	stdout := env.Stdout
-	env.Stdout, env.result = io.Discard, object{}
-	err := runCommand(ctx, parsed, env)
+func (e Env) runForJSON(run func(Env) error) error {
+	stdout := e.Stdout
+	e.Stdout, e.result = io.Discard, object{}
+	err := run(e)
 	if _, silent := errors.AsType[exitStatus](err); err != nil && !silent {
-		env.record(object{"error": err})
+		e.record(object{"error": err})
 	}
-	return cmp.Or(printJSON(stdout, env.result), err)
+	return cmp.Or(printJSON(stdout, e.result), err)
 }
 
 func printJSON(out io.Writer, value any) error {

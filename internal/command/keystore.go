@@ -53,11 +53,11 @@ func (f repairFlags) run(ctx context.Context, env TargetEnv, admin *hsmAdminFlag
 	if err != nil {
 		return err
 	}
-	access.CLI = env.hsmCLI("")
+	access.CLI = newCLI(env.Env, "")
 
 	runner := &repair.Runner{AWS: account, HSMs: access, Progress: env.Stderr, Result: env.Stdout, DryRun: f.DryRun}
 	if !f.Yes {
-		runner.Confirm = env.confirmRepair
+		runner.Confirm = func(ctx context.Context) error { return confirmRepair(ctx, env) }
 	}
 
 	ctx, release := holdSignals(ctx)
@@ -85,11 +85,11 @@ func procedureHint(err error, fallback string) error {
 	return hinted{err, fallback}
 }
 
-func (e Env) confirmRepair(ctx context.Context) error {
-	if !e.dialog().Interactive() {
+func confirmRepair(ctx context.Context, env TargetEnv) error {
+	if !env.dialog().Interactive() {
 		return &repair.Error{Reason: "this change requires confirmation, but there is no terminal", Hint: "add --yes"}
 	}
-	return e.confirmQuestion(ctx, "Continue?")
+	return env.confirmQuestion(ctx, "Continue?")
 }
 
 func (e Env) confirmQuestion(ctx context.Context, question string) error {
@@ -211,7 +211,7 @@ func (c *keyStoreExec) Run(ctx context.Context, env TargetEnv) error {
 
 		// Neither a prompt nor a pager that stops reading may prolong the outage.
 		var response bytes.Buffer
-		cli := env.hsmCLI("")
+		cli := newCLI(env.Env, "")
 		cli.Env.Stdin = strings.NewReader("")
 		cli.Env.Stdout = &response
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/alecthomas/kong"
-
 	"keyward/internal/setup"
 )
 
@@ -16,13 +14,13 @@ type recordStartup struct {
 }
 
 // Run runs as root, but inherits the service's environment.
-func (c *recordStartup) Run(ctx context.Context, parsed *kong.Context) error {
+func (c *recordStartup) Run(ctx context.Context, env Env) error {
 	// HOME and LD_LIBRARY_PATH may lead to files that the service can write.
 	if err := resetEnvironment(); err != nil {
 		return err
 	}
 
-	if err := setup.RecordStartup(ctx, schemaOf(parsed.Kong), c.Unit); err != nil {
+	if err := setup.RecordStartup(ctx, env.Schema, c.Unit); err != nil {
 		return fmt.Errorf("saving the settings for keyward setup: %w", err)
 	}
 	return nil

@@ -132,7 +132,7 @@ func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup
 
 // reportSavedSettings prints the original's settings in the format of --config.
 func reportSavedSettings(env Env, saved *backup.Settings) {
-	settings := saved.Portable(schemaOf(newParser(env)))
+	settings := saved.Portable(env.Schema)
 	switch {
 	case settings == nil:
 		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. Start the restored "+

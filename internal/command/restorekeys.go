@@ -59,12 +59,16 @@ func (c *restoreKeys) Run(ctx context.Context, env TargetEnv) error {
 		Username: &user, Password: aws.String(string(password.Expose())),
 	}
 	in.BackupId = operation.Optional(c.Backup)
-	t, err := c.restore(ctx, env, i, in)
+	r := keyRestoration{
+		Cluster: c.Cluster, Backup: c.Backup, Key: c.Key, Label: c.Label, DryRun: c.DryRun,
+		PasswordFile: c.PasswordFile, Data: c.Data,
+	}
+	t, err := r.restore(ctx, env, i, in)
 	const question = "%d key(s) were skipped because their labels are in use. Restoring them can make applications " +
 		"fail or use the wrong key. Restore them?"
 	if err == nil && t.duplicates > 0 && !c.DryRun && env.confirms(ctx, question, t.duplicates) {
 		in.AllowDuplicateLabels = aws.Bool(true)
-		t, err = c.restore(ctx, env, i, in)
+		t, err = r.restore(ctx, env, i, in)
 	}
 	switch {
 	case err != nil:
@@ -83,6 +87,15 @@ func (c *restoreKeys) Run(ctx context.Context, env TargetEnv) error {
 	}
 }
 
+// keyRestoration restores keys from a cluster's backups. Its fields are the flags of
+// `keyward admin restore-keys` that its messages depend on.
+type keyRestoration struct {
+	Cluster, Backup    string
+	Key, Label         []string
+	DryRun             bool
+	PasswordFile, Data string
+}
+
 // keyTally counts the keys that a cluster lacked.
 type keyTally struct {
 	keys       int
@@ -91,7 +104,7 @@ type keyTally struct {
 }
 
 // restore calls RestoreKeys for all pages, and prints their keys.
-func (c *restoreKeys) restore(ctx context.Context, env TargetEnv, i *connection, in operator.RestoreKeysInput) (t keyTally, err error) {
+func (c keyRestoration) restore(ctx context.Context, env TargetEnv, i *connection, in operator.RestoreKeysInput) (t keyTally, err error) {
 	for {
 		var out operator.RestoreKeysOutput
 		if err := i.call(ctx, "restoring keys", "RestoreKeys", &in, &out); err != nil {
@@ -132,7 +145,7 @@ func keyName(k operator.RestoredKey) string {
 	}
 }
 
-func (c *restoreKeys) describe(k operator.RestoredKey) string {
+func (c keyRestoration) describe(k operator.RestoredKey) string {
 	name, backup := keyName(k), aws.ToString(k.BackupId)
 	switch {
 	case aws.ToBool(k.DuplicateLabel):
@@ -146,7 +159,7 @@ func (c *restoreKeys) describe(k operator.RestoredKey) string {
 	}
 }
 
-func (c *restoreKeys) conclude(text *strings.Builder, keys int, out operator.RestoreKeysOutput) {
+func (c keyRestoration) conclude(text *strings.Builder, keys int, out operator.RestoreKeysOutput) {
 	switch {
 	case keys > 0:
 	case len(c.Label) > 0:

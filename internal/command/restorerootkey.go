@@ -130,5 +130,5 @@ const withAnyBackup = " FILE # any backup of this installation, however old"
 
 // repairRootKey returns the command that repairs the root.key of a data directory.
 func repairRootKey(data string, seal sealFlags) string {
-	return (&restoreCommand{Data: data, sealFlags: seal}).command("admin", "restore-root-key")
+	return seal.commandFor(data, "admin", "restore-root-key")
 }

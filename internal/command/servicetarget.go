@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"keyward/internal/base/runas"
+	"keyward/internal/base/settings"
 	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
 	"keyward/internal/pkcs11/device"
@@ -31,8 +32,8 @@ type serviceTarget struct {
 	facts *diagnosis.ServiceFacts
 }
 
-func (c commandLine) findService(ctx context.Context, unit string) (*systemd.Service, error) {
-	service, err := systemd.Find(ctx, schemaOf(c.Kong), unit)
+func (c commandLine) findService(ctx context.Context, schema settings.Schema, unit string) (*systemd.Service, error) {
+	service, err := systemd.Find(ctx, schema, unit)
 
 	// The doctor reports an unreadable configuration file as a finding.
 	if unreadable, ok := errors.AsType[*systemd.ConfigError](err); ok && c.needs().Diagnoses {

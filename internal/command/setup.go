@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/alecthomas/kong"
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/backup"
@@ -65,7 +64,7 @@ func (c *setupCommand) Validate() error {
 }
 
 // Run sets up the service, and then lists what is still open.
-func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (err error) {
+func (c *setupCommand) Run(ctx context.Context, env Env) (err error) {
 	options := setup.Options{
 		Names:          c.Name,
 		Admin:          c.Admin,
@@ -80,7 +79,7 @@ func (c *setupCommand) Run(ctx context.Context, parsed *kong.Context, env Env) (
 		Node:           c.Node,
 		Check:          c.Check,
 		Release:        "keyward " + Release,
-		Schema:         schemaOf(parsed.Kong),
+		Schema:         env.Schema,
 		Redact:         redacted,
 		Out:            env.Stdout,
 		Progress:       commandProgress(env.Stderr).begin,
@@ -122,7 +121,7 @@ func examineService(ctx context.Context, env Env, brief bool) error {
 	}
 
 	env.Args = []string{"doctor", "--production", "--no-hsm-login"}
-	run := Run
+	run := env.Run
 	if brief {
 		run = runBriefDoctor
 	}
@@ -137,7 +136,7 @@ func runBriefDoctor(ctx context.Context, env Env) int {
 	var report strings.Builder
 	captured := env
 	captured.Stdout = &report
-	status := Run(ctx, captured)
+	status := env.Run(ctx, captured)
 
 	text := report.String()
 	if status == 0 || status == statusAtRisk {

@@ -64,7 +64,7 @@ func (c *signInAdd) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	i, account, err := c.openAccount(ctx, env, c.Issuer)
+	i, account, err := openAccount(ctx, c.installationFlags, env, c.Issuer)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func readClientSecret(path string) (secret.Bytes, error) {
 }
 
 // openAccount opens the installation and the caller's account in it, for the provider with an issuer or, without one, for all.
-func (f installationFlags) openAccount(ctx context.Context, env TargetEnv, issuer string) (*connection, *signinadmin.Account, error) {
+func openAccount(ctx context.Context, f installationFlags, env TargetEnv, issuer string) (*connection, *signinadmin.Account, error) {
 	i, err := f.open(ctx, env)
 	if err != nil {
 		return nil, nil, err
@@ -197,7 +197,7 @@ func (*signInList) Needs() Needs { return Needs{} }
 
 // Run prints nothing if there is no provider and nobody is revoked.
 func (c *signInList) Run(ctx context.Context, env TargetEnv) error {
-	i, account, err := c.openAccount(ctx, env, "")
+	i, account, err := openAccount(ctx, c.installationFlags, env, "")
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (*signInRemove) Help() string {
 
 // Run removes groups or the provider.
 func (c *signInRemove) Run(ctx context.Context, env TargetEnv) error {
-	i, account, err := c.openAccount(ctx, env, c.Issuer)
+	i, account, err := openAccount(ctx, c.installationFlags, env, c.Issuer)
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,10 @@ func runCommand(ctx context.Context, parsed *kong.Context, shell Env) error {
 		return line.run(env)
 	}
 
-	service, err := chooseService(ctx, line, env, line.findService)
+	find := func(ctx context.Context, unit string) (*systemd.Service, error) {
+		return line.findService(ctx, env.Schema, unit)
+	}
+	service, err := chooseService(ctx, line, env, find)
 	if err != nil && line.needs().Diagnoses { // it has its own exit status and JSON for failures
 		env.Target = missingTarget{err: err}
 	} else if err != nil {

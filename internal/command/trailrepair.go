@@ -51,21 +51,21 @@ func (c *trailRepair) Run(ctx context.Context, env TargetEnv) error {
 }
 
 // reportDamagedEvents prints the repair for the events that a backup lacks.
-func (f *rootKeyFlags) reportDamagedEvents(env TargetEnv, w backup.Written) {
+func (c *backupCommand) reportDamagedEvents(env TargetEnv, w backup.Written) {
 	if w.Unpacked {
 		env.reportWarnings([]error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
 	}
 	if len(w.Damage.Tables) > 0 {
 		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but keys do not depend on them; "+
-			"to repair the audit log:\n  %s\n", f.repairTrail())
+			"to repair the audit log:\n  %s\n", c.repairTrail())
 	}
 }
 
 // repairTrail returns the advice to repair the installation's trail. A database's URL may contain a password.
-func (f *rootKeyFlags) repairTrail() string {
+func (c *backupCommand) repairTrail() string {
 	words := []string{"admin", "trail", "repair"}
-	if f.Database != "" {
-		return (&restoreCommand{sealFlags: f.sealFlags}).command(words...)
+	if c.Database != "" {
+		return c.commandFor("", words...)
 	}
-	return (&restoreCommand{Data: f.Data, sealFlags: f.sealFlags}).command(words...) + " # while keyward up is stopped"
+	return c.commandFor(c.Data, words...) + " # while keyward up is stopped"
 }
