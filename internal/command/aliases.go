@@ -66,15 +66,6 @@ func showStandardNames(root *kong.Node) {
 	}
 }
 
-// commandPath returns a command's words, such as "admin seal add". Use it instead of kong's Path,
-// which inserts aliases in parentheses.
-func commandPath(command *kong.Node) string {
-	if command.Parent == nil {
-		return ""
-	}
-	return strings.TrimSpace(commandPath(command.Parent) + " " + command.Name)
-}
-
 // invocation returns a command's words, starting with "keyward".
 func invocation(command *kong.Node) string {
 	return strings.TrimSpace("keyward " + commandPath(command))

@@ -103,3 +103,20 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 	}
 	_, _ = fmt.Fprintf(text, "Created %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
 }
+
+// reportSavedSettings prints the original's settings in the format of --config.
+func reportSavedSettings(env Env, saved *backup.Settings) {
+	settings := saved.Portable(env.Schema)
+	switch {
+	case settings == nil:
+		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. Start the restored "+
+			"installation with the original server's flags, such as --tls-name.")
+	case len(settings.Flags) > 0:
+		text := fmt.Sprintf("The original server ran \"keyward %s\" with these settings, which a restore does not "+
+			"apply.\nTo use them, save them in a file and start keyward with --config FILE:\n", settings.Command)
+		for line := range strings.Lines(settings.YAML()) {
+			text += "  " + line
+		}
+		_, _ = fmt.Fprint(env.Stderr, terminal.VisibleLines(text))
+	}
+}

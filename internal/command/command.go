@@ -7,8 +7,6 @@ package command
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -18,41 +16,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"keyward/internal/base/settings"
-	"keyward/internal/base/terminal"
-	"keyward/internal/command/prompt"
 	"keyward/internal/installation"
-	"keyward/internal/pkcs11/device"
 )
-
-// Env is a command's environment.
-type Env struct {
-	Args           []string // without the program's name
-	Stdin          io.Reader
-	Stdout, Stderr io.Writer
-	Getenv         func(string) string
-
-	// These give access to the other commands. They are set once the command line has been parsed.
-	Schema settings.Schema
-	Run    func(context.Context, Env) (status int)
-
-	result object // nil without --json
-}
-
-// with returns the environment with another value of a variable.
-func (e Env) with(name, value string) Env {
-	others := e.Getenv
-	e.Getenv = func(wanted string) string {
-		if wanted == name {
-			return value
-		}
-		return others(wanted)
-	}
-	return e
-}
-
-// dialog asks its questions on standard error.
-func (e Env) dialog() prompt.Dialog { return prompt.Dialog{In: e.Stdin, Out: e.Stderr} }
 
 // Process returns the environment of this process. Links to the program with the names of AWS's tools, cloudhsm-cli, configure-cli and
 // configure-pkcs11, run these. The last two configure the same clusters.
@@ -143,11 +108,6 @@ func newParser(env Env) *kong.Kong {
 	)
 }
 
-// exitStatus is an error that sets the exit status and prints nothing.
-type exitStatus int
-
-func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
-
 // Run runs one command and returns the process's exit status.
 func Run(ctx context.Context, env Env) int { return run(ctx, newParser(env), env) }
 
@@ -195,23 +155,4 @@ func run(ctx context.Context, parser *kong.Kong, env Env) (status int) {
 		env.Stderr = daemon.errorOutput(env.Stderr)
 	}
 	return env.report(err)
-}
-
-// report prints err, with its hint if it has one, and returns the exit status.
-func (e Env) report(err error) int {
-	var status exitStatus
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &status):
-		return int(status)
-	}
-	_, _ = fmt.Fprintf(e.Stderr, "keyward: %s\n", terminal.VisibleLines(err.Error()))
-	if hint := hintFor(err, e.Args); hint != "" {
-		_, _ = fmt.Fprintf(e.Stderr, "hint: %s\n", hint)
-	}
-	if device.CauseOf(err) == device.LoginRefused || errors.Is(err, errPasswordRefused) {
-		return statusLoginRefused
-	}
-	return 1
 }

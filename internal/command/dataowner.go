@@ -6,21 +6,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"keyward/internal/base/durable"
 	"keyward/internal/base/runas"
-	"keyward/internal/base/servicedir"
 	"keyward/internal/base/settings"
-	"keyward/internal/command/drill"
-	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/installation"
 	"keyward/internal/setup"
-	"keyward/internal/systemd"
 )
-
-// isPackagedData reports whether dir is the data directory of the installed keyward.service.
-func isPackagedData(dir string) bool {
-	return systemd.Installed() && sameFile(dir, "/var/lib/keyward")
-}
 
 // guardData runs before "keyward up" opens a data directory. It rejects one that has lost its
 // installation, and makes root the directory's owner, who could not open root's files.
@@ -95,39 +85,6 @@ func (c *serveCommand) guardDirectories(env Env, log *slog.Logger) error {
 	}
 	log.Warn("dropping root, because the node's data belongs to another user", "user", owner.Name)
 	return dropRoot(env, owner, c.settings.resources(env, dirs...))
-}
-
-// guardDirectory makes root the user of the installed proxy, who must be able to append to the audit log.
-func (c *xksRun) guardDirectory(env Env) error {
-	owner, ok := servicedir.Owner(string(c.Data))
-	if !ok {
-		return nil
-	}
-
-	needs := c.settings.resources(env, string(c.Data))
-	needs.device = true // the proxy's settings may name one
-	return dropRoot(env, owner, needs)
-}
-
-// guardDrill makes root the installation's user, because drills move its files and kill its processes.
-func guardDrill(env Env, data, resultFile string) error {
-	owner, ok := servicedir.Owner(data)
-	if !ok {
-		return nil
-	}
-
-	// Root may have run earlier drills.
-	for _, dir := range []string{drill.Dir(data), clusterconfig.DirIn(data)} {
-		if err := servicedir.Change(dir, func() error { return durable.Mkdir(dir) }); err != nil {
-			return err
-		}
-	}
-
-	needs := resources{writes: []string{data, resultFile}}
-	if env.Getenv("AWS_PROFILE") != "" { // the SDK fails if it cannot find the profile
-		needs.reads = []string{filepath.Join(env.Getenv("HOME"), ".aws"), env.Getenv("AWS_CONFIG_FILE")}
-	}
-	return dropRoot(env, owner, needs)
 }
 
 // firstOwner returns the owner of the first file that exists, if this process is root and that user

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -69,14 +68,6 @@ func playOnOwn(ctx context.Context, env Env, data string) error {
 	err = play(ctx, env, data)
 	cancel()
 	return errors.Join(err, <-ended)
-}
-
-// commandProgress shows progress in the last line of a terminal, or as plain lines.
-func commandProgress(stderr io.Writer) *progress {
-	if isTerminal(stderr) {
-		return (&statusLine{terminal: stderr}).progress()
-	}
-	return printed(stderr)
 }
 
 // play runs the scenes against the installation whose folder is data.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"keyward/internal/base/rootkey"
@@ -20,7 +19,6 @@ import (
 const (
 	devUser        = "test"
 	devCredentials = "test:test"
-	devDirPrefix   = "keyward-dev.tmp-"
 )
 
 // devCommand is `keyward dev`. It shares no flags with "up", so that no flag, variable or
@@ -142,13 +140,4 @@ func announceDev(stdout io.Writer, at server.Endpoint, client installation.Envir
 	text.WriteString(devrun.Script(client))
 
 	_, _ = io.WriteString(stdout, text.String())
-}
-
-// withoutDevDir unsets KEYWARD_DATA if it comes from the output of "dev". Commands that create
-// an installation call it, because lasting keys do not belong in a temporary directory.
-func (e Env) withoutDevDir() Env {
-	if strings.HasPrefix(filepath.Base(e.Getenv(dataVariable)), devDirPrefix) {
-		return e.with(dataVariable, "")
-	}
-	return e
 }

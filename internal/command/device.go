@@ -14,26 +14,6 @@ import (
 	"keyward/internal/pkcs11/device"
 )
 
-// statusLoginRefused is the exit status if a device refused the PIN (EX_NOPERM of sysexits.h). The systemd units do not restart keyward
-// after it, because a few more tries would lock the device.
-const statusLoginRefused = 77
-
-// deviceHints has the next step for each cause of a device's errors.
-var deviceHints = map[device.Cause]string{
-	device.BadURI: "use this format, including the quotes: '" + device.ExampleURI + "'",
-	device.NoProgram: "install " + device.ProgramName + " from the release archive next to the keyward binary, or build both with make; " +
-		"for containers, see docs/operations/hardware-seals.md",
-	device.NoLibrary: "install and configure the vendor's PKCS #11 library, and set module-path in the URI to its path",
-	device.NoToken: "connect the device, give this user access to it, and specify the token's current label in the URI; " +
-		"relabeling a token does not invalidate its seals",
-	device.LoginRefused: "correct the PIN in the URI's pin-source file, then test it once: keyward device check URI",
-	device.NoKey: "correct the key label (object=) in the URI, " +
-		"or create a key for a new seal: keyward device check URI --create-key",
-	device.BadKey: "specify another key label (object=) in the URI; " +
-		"docs/operations/hardware-seals.md shows how to create a key",
-	device.Failed: "check the device and its connection, or use another seal with --seal-key FILE or --seal-passphrase-file FILE",
-}
-
 // deviceCommand is `keyward device …`.
 type deviceCommand struct {
 	Check deviceCheck `cmd:"" help:"Check that a key in a PKCS #11 device can be used to seal (encrypt) the root key."`
@@ -137,13 +117,4 @@ func (c *deviceCheck) checkKey(ctx context.Context, env Env, d *device.Device, l
 func (c *deviceCheck) printStep(env Env, mark, step, result string) {
 	c.steps = append(c.steps, finding{mark: mark, part: step, text: result})
 	_, _ = fmt.Fprintf(env.Stdout, "%s %-8s  %s\n", mark, step, terminal.Visible(result)) // the exit status has the result
-}
-
-// confirms asks the operator a question, and reports whether the answer is yes. Without a terminal, the answer is no.
-func (e Env) confirms(ctx context.Context, question string, args ...any) bool {
-	if !isTerminal(e.Stdin) {
-		return false
-	}
-	agreed, _ := e.dialog().Confirm(ctx, fmt.Sprintf(question, args...)) // an error is no yes
-	return agreed
 }

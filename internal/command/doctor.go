@@ -21,7 +21,6 @@ import (
 	"keyward/internal/command/hsmadmin"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
-	"keyward/internal/provision"
 )
 
 // doctorCommand is `keyward doctor`.
@@ -43,13 +42,6 @@ type doctorCommand struct {
 
 	promptedStore string // the ID of the key store whose admin password the operator has typed
 }
-
-// Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
-const (
-	statusBroken     = 1
-	statusAtRisk     = 3
-	statusUnexamined = 4
-)
 
 // Needs implements Command.
 func (c *doctorCommand) Needs() Needs {
@@ -242,15 +234,6 @@ func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *
 	return found, nil
 }
 
-// adminPassword returns the file with the password of a cluster's administrator if keyward created that user and runs on this machine.
-func adminPassword(trustAnchor string) string {
-	data, err := readPath(os.Getenv(dataVariable))
-	if data == "" || err != nil {
-		return ""
-	}
-	return provision.AdminPasswordFile(data, trustAnchor)
-}
-
 // explain adds what to do to an error of a diagnosis that found no key stores.
 func (c *doctorCommand) explain(err error, account aws.Config) error {
 	if hint := endpointExpiryHint(err); hint != "" {
@@ -283,4 +266,11 @@ func ownCommand() string {
 		return "keyward"
 	}
 	return terminal.Command(os.Args[0])
+}
+
+func (c *doctorCommand) failureDocument(err error) any {
+	if !c.JSON {
+		return nil
+	}
+	return diagnosis.Report{}.WithError(err)
 }

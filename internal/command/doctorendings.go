@@ -3,17 +3,12 @@ package command
 import (
 	"context"
 	"errors"
-	"os"
-	"slices"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operatorclient"
-	"keyward/internal/command/clusters"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
-	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/operator"
 )
 
@@ -48,27 +43,4 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 	if c.Endings {
 		found.Endings = all
 	}
-}
-
-// clientEndings returns the endings of the client certificates that are configured on this machine.
-func clientEndings() (all []diagnosis.Ending) {
-	where, _ := clusters.FindPlaces(os.Getenv) // CloudHSM CLI reports unreadable configurations
-	_, standard, _ := where.Read()
-	configured, _ := clusters.Configured(where)
-	files := []clusterconfig.ClientFiles{standard.ClientFiles}
-	all = clientEnding(standard.ClientFiles)
-	for _, t := range configured {
-		if !slices.Contains(files, t.ClientFiles) {
-			files, all = append(files, t.ClientFiles), append(all, clientEnding(t.ClientFiles)...)
-		}
-	}
-	return all
-}
-
-// clientEnding returns the ending of a client certificate, if there is one.
-func clientEnding(f clusterconfig.ClientFiles) (all []diagnosis.Ending) {
-	for _, e := range diagnosis.CertificateEnding("client-certificate", "The client certificate "+f.Certificate, f.Chain()...) {
-		all = append(all, e.At(time.Now(), 0))
-	}
-	return all
 }

@@ -131,9 +131,3 @@ func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosi
 	}
 	return diagnosis.FullDisk(p), true
 }
-
-// isUnavailable reports whether the installation lacks an operation, or the caller the permission for it.
-func isUnavailable(err error) bool {
-	refused, ok := errors.AsType[smithy.APIError](err)
-	return ok && slices.Contains([]string{"AccessDeniedException", "UnknownOperationException"}, refused.ErrorCode())
-}

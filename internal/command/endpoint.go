@@ -2,7 +2,6 @@ package command
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/url"
@@ -15,7 +14,6 @@ import (
 
 	"keyward/internal/base/fault"
 	"keyward/internal/base/memory"
-	"keyward/internal/base/usertext"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
 	"keyward/internal/server"
@@ -99,23 +97,6 @@ func (c *endpointFlags) common(log *slog.Logger, progress *progress, settings *c
 			Directory: c.ACMEDirectory, Names: c.ACMENames, CA: c.ACMECA, Email: c.ACMEEmail, BindingID: c.ACMEBindingID, BindingKey: c.ACMEBindingKey,
 		},
 	}
-}
-
-// dayCount is a number of days, such as 30 or 30d. A configuration file may leave it empty.
-type dayCount int
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (d *dayCount) UnmarshalText(text []byte) error {
-	value, err := usertext.Value(string(text))
-	if err != nil || value == "" {
-		return err
-	}
-	n, err := strconv.Atoi(strings.TrimSuffix(value, "d"))
-	if err != nil || n < 1 {
-		return fmt.Errorf("%q is not a number of days, such as 400", value)
-	}
-	*d = dayCount(n)
-	return nil
 }
 
 // hint returns what to do about an error that ended the start, or "".

@@ -47,9 +47,6 @@ func withNotes(help string, notes ...string) string {
 	return strings.TrimSuffix(help, ".") + " (" + strings.Join(notes, "; ") + ")."
 }
 
-// variableOf returns the name of a flag's environment variable, or "".
-func variableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
-
 // separatorUsage corrects the usage line of "dev". kong cannot show a required separator.
 var separatorUsage = strings.NewReplacer("dev [<command> ...] [flags]", "dev [flags] [-- <command> ...]")
 
@@ -183,5 +180,14 @@ func printAligned(options kong.HelpOptions, parsed *kong.Context) error {
 		aligned.WriteString(line)
 	}
 	_, err = fmt.Fprint(stdout, separatorUsage.Replace(aligned.String()))
+	return err
+}
+
+// versionCommand is `keyward version`.
+type versionCommand struct{ NoDiscovery }
+
+// Run prints the version.
+func (versionCommand) Run(env Env) error {
+	_, err := fmt.Fprintln(env.Stdout, version())
 	return err
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/hsmadmin"
+	"keyward/internal/diagnosis/repair"
+	"keyward/internal/provision"
 )
 
 const adminPasswordHint = "add --password-file FILE, or: export " +
@@ -77,4 +80,21 @@ func storedAdmin(name, trustAnchor string) (login hsmadmin.Login, source string)
 func newCLI(e Env, program string) hsmadmin.CLI {
 	streams := cloudhsmcli.Env{Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv}
 	return hsmadmin.CLI{Program: program, Env: streams}
+}
+
+// adminPassword returns the file with the password of a cluster's administrator if keyward created that user and runs on this machine.
+func adminPassword(trustAnchor string) string {
+	data, err := readPath(os.Getenv(dataVariable))
+	if data == "" || err != nil {
+		return ""
+	}
+	return provision.AdminPasswordFile(data, trustAnchor)
+}
+
+// procedureHint prefers the procedure's own hint.
+func procedureHint(err error, fallback string) error {
+	if refusal, ok := errors.AsType[*repair.Error](err); ok {
+		return hinted{err, refusal.Hint}
+	}
+	return hinted{err, fallback}
 }

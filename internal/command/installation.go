@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -382,4 +383,10 @@ func (i *connection) hint(operation, code string) string {
 		}
 	}
 	return ""
+}
+
+// isUnavailable reports whether the installation lacks an operation, or the caller the permission for it.
+func isUnavailable(err error) bool {
+	refused, ok := errors.AsType[smithy.APIError](err)
+	return ok && slices.Contains([]string{"AccessDeniedException", "UnknownOperationException"}, refused.ErrorCode())
 }

@@ -1,11 +1,6 @@
 package command
 
-import (
-	"errors"
-
-	"keyward/internal/diagnosis"
-	"keyward/internal/operator"
-)
+import "errors"
 
 // jsonFailer is a command with a --json flag. It prints a document even if it fails, because tools
 // such as `jq -e` treat empty input as success.
@@ -29,26 +24,4 @@ func (f jsonFlag) failureDocument(err error) any {
 		return nil
 	}
 	return object{"error": err.Error()}
-}
-
-func (c *doctorCommand) failureDocument(err error) any {
-	if !c.JSON {
-		return nil
-	}
-	return diagnosis.Report{}.WithError(err)
-}
-
-// failureDocument lists an unsearched place, because an empty list would suggest that no copy exists.
-func (c *whereCommand) failureDocument(err error) any {
-	if !c.JSON {
-		return nil
-	}
-
-	place := operator.KeyPlace{
-		Kind:    operator.PlaceDatabase,
-		Name:    "the installation",
-		Finding: operator.NotSearched,
-		Detail:  err.Error(),
-	}
-	return whereabouts{Notes: []string{}, Places: []operator.KeyPlace{place}, Error: err.Error()}
 }

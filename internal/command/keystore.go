@@ -77,26 +77,11 @@ func (f repairFlags) run(ctx context.Context, env TargetEnv, admin *hsmAdminFlag
 	}
 }
 
-// procedureHint prefers the procedure's own hint.
-func procedureHint(err error, fallback string) error {
-	if refusal, ok := errors.AsType[*repair.Error](err); ok {
-		return hinted{err, refusal.Hint}
-	}
-	return hinted{err, fallback}
-}
-
 func confirmRepair(ctx context.Context, env TargetEnv) error {
 	if !env.dialog().Interactive() {
 		return &repair.Error{Reason: "this change requires confirmation, but there is no terminal", Hint: "add --yes"}
 	}
 	return env.confirmQuestion(ctx, "Continue?")
-}
-
-func (e Env) confirmQuestion(ctx context.Context, question string) error {
-	if agreed, _ := e.dialog().Confirm(ctx, question); !agreed { // an error is no yes
-		return prompt.ErrCancelled
-	}
-	return nil
 }
 
 type keyStoreConnect struct {

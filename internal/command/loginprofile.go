@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 
 	"keyward/internal/base/terminal"
@@ -93,19 +92,6 @@ func openProfile(ctx context.Context, env Env, name string) (*profile, error) {
 		return nil, fmt.Errorf("reading the AWS configuration: %w", err)
 	}
 	return &profile{SharedConfig: shared, name: name, file: file, cache: login.Cache(filepath.Join(home, ".aws", "keyward"))}, nil
-}
-
-// isLoginProfile reports whether `keyward login` has set up a profile.
-func isLoginProfile(p config.SharedConfig) bool {
-	return strings.Contains(p.CredentialProcess, " login-credentials ")
-}
-
-// usesLogin reports whether the shell's profile is one of `keyward login` or `aws login`.
-func usesLogin(shell aws.Config) bool {
-	return slices.ContainsFunc(shell.ConfigSources, func(source any) bool {
-		p, ok := source.(config.SharedConfig)
-		return ok && (isLoginProfile(p) || p.LoginSession != "")
-	})
 }
 
 // hasOtherCredentials reports whether the profile is in use for something else, such as an account at AWS.

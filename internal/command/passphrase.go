@@ -4,30 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
-
-	"github.com/alecthomas/kong"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/secret"
 	"keyward/internal/command/prompt"
 	"keyward/internal/installation"
 )
-
-// withPassphrasePrompt lets admin commands ask for a missing passphrase on a terminal. Servers
-// never ask, because they must be able to restart unattended.
-func withPassphrasePrompt(ctx context.Context, parsed *kong.Context, env Env) context.Context {
-	operator := prompt.New(env.Stdin, env.Stderr)
-	if operator == nil || !strings.HasPrefix(parsed.Command(), "admin ") {
-		return ctx
-	}
-
-	return installation.WithPrompt(ctx, func() (secret.Bytes, error) {
-		return operator.Passphrase(ctx, passphraseQuestion)
-	})
-}
-
-const passphraseQuestion = "Passphrase (or Enter if you have none): "
 
 // retryMistyped calls open again while a passphrase from the prompt is the cause of its failure.
 // open must change nothing until it has used the passphrase. typed receives the answer.

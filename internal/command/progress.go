@@ -142,3 +142,11 @@ func (s *statusLine) Write(text []byte) (int, error) {
 	_, _ = fmt.Fprint(s.terminal, s.shown)
 	return n, err
 }
+
+// commandProgress shows progress in the last line of a terminal, or as plain lines.
+func commandProgress(stderr io.Writer) *progress {
+	if isTerminal(stderr) {
+		return (&statusLine{terminal: stderr}).progress()
+	}
+	return printed(stderr)
+}

@@ -5,17 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 )
-
-// movedHint begins the hint after a start of a closed installation.
-const movedHint = "use the installation that was restored from the backup; to reopen this installation instead: "
-
-// reopenFolder returns the command that reopens the installation in a data folder.
-func reopenFolder(data string) string {
-	return terminal.Command("keyward", "admin", "reopen", "--data", data)
-}
 
 // reopenCommand is `keyward admin reopen`.
 type reopenCommand struct{ rootKeyFlags }

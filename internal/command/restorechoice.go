@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
@@ -127,23 +126,6 @@ func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup
 		if n, err := strconv.Atoi(answer); err == nil && n >= 1 && n <= len(files) {
 			return files[n-1], nil
 		}
-	}
-}
-
-// reportSavedSettings prints the original's settings in the format of --config.
-func reportSavedSettings(env Env, saved *backup.Settings) {
-	settings := saved.Portable(env.Schema)
-	switch {
-	case settings == nil:
-		_, _ = fmt.Fprintln(env.Stderr, "This backup does not contain the server's settings. Start the restored "+
-			"installation with the original server's flags, such as --tls-name.")
-	case len(settings.Flags) > 0:
-		text := fmt.Sprintf("The original server ran \"keyward %s\" with these settings, which a restore does not "+
-			"apply.\nTo use them, save them in a file and start keyward with --config FILE:\n", settings.Command)
-		for line := range strings.Lines(settings.YAML()) {
-			text += "  " + line
-		}
-		_, _ = fmt.Fprint(env.Stderr, terminal.VisibleLines(text))
 	}
 }
 

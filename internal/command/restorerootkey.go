@@ -124,11 +124,3 @@ func reportSetAside(env TargetEnv, path string) {
 		_, _ = fmt.Fprintf(env.Stderr, "the former root.key is now %s: delete it unless it belongs to another installation\n", terminal.Visible(path))
 	}
 }
-
-// withAnyBackup follows repairRootKey if root.key cannot be opened.
-const withAnyBackup = " FILE # any backup of this installation, however old"
-
-// repairRootKey returns the command that repairs the root.key of a data directory.
-func repairRootKey(data string, seal sealFlags) string {
-	return seal.commandFor(data, "admin", "restore-root-key")
-}

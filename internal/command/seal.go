@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,25 +18,6 @@ import (
 	"keyward/internal/installation/tpmseal"
 	"keyward/internal/pkcs11/device"
 )
-
-// rootKeyFlags are the flags of commands that need the root key, and no running installation.
-type rootKeyFlags struct {
-	installationFlags
-	sealFlags
-	Database string `help:"The PostgreSQL database of a multi-node installation. Use instead of --data." placeholder:"URL"`
-	databaseFromEnv
-}
-
-// Validate is called by the parser. KEYWARD_DATA may be set beside --database.
-func (f *rootKeyFlags) Validate() error {
-	if f.Data != "" && f.DatabaseFromEnv {
-		return errors.New("--database-from-env replaces --data and --database: specify only one of them")
-	}
-	if f.Data != "" && f.Database != "" {
-		return errors.New(`--data is for "up" installations, and --database is for "serve" installations: specify only one of them`)
-	}
-	return nil
-}
 
 // sealCommand is `keyward admin seal …`.
 type sealCommand struct {
@@ -66,15 +46,6 @@ type sealRemove struct {
 	Seal int  `arg:"" help:"The seal's number in \"admin seal list\"."`
 	Yes  bool `help:"Do not ask for confirmation if keyward is running with this seal."`
 	rootKeyFlags
-}
-
-// selected returns the installation and the seal that the flags select.
-func (f *rootKeyFlags) selected(env TargetEnv) (installation.Config, error) {
-	data, err := filepath.Abs(f.dir(env))
-	return installation.Config{
-		Data: data, Database: f.Database, SealConfig: f.config(), User: env.Target.Config().User,
-		Log: slog.New(slog.NewTextHandler(env.Stderr, nil)), Progress: commandProgress(env.Stderr).begin,
-	}, err
 }
 
 // Needs implements Command.
@@ -195,13 +166,6 @@ func (c *sealList) Run(ctx context.Context, env TargetEnv) error {
 	return nil
 }
 
-// addTPM returns the hint for a TPM that is no seal of the installation that a flag names.
-func addTPM(name, flag, value string) string {
-	return "this TPM was never added, was cleared or replaced, or now has an owner password (remove the password to " +
-		"restore the seal); to add the TPM using another seal: " +
-		terminal.Command("keyward", "admin", "seal", "add", "--new-seal", name, flag, value) + " --seal-passphrase-file FILE"
-}
-
 // warnOfSeals prints a warning if people can keep no copy of any seal.
 func warnOfSeals(env TargetEnv, seals []rootkey.Seal) {
 	if risk := installation.SealRisk(seals); risk != "" {
@@ -304,39 +268,4 @@ func adviceForCopies(removed rootkey.Seal) string {
 		return "delete them, or disable the seal's key in the other KMS if nothing else uses it"
 	}
 	return "delete them, or destroy the seal's key file or passphrase when you no longer need the copies"
-}
-
-func (f *rootKeyFlags) change(ctx context.Context, env TargetEnv, what string, change func(*rootkey.Seals) error) error {
-	selected, err := f.selected(env)
-	if err == nil {
-		err = installation.ChangeSeals(ctx, selected, change)
-	}
-	return f.explain(env, what, err)
-}
-
-// explain adds what failed to an error, and what to do about it.
-func (f *rootKeyFlags) explain(env TargetEnv, what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	hint := ""
-	switch {
-	case errors.Is(err, installation.ErrNotOwner), f.Database == "" && errors.Is(err, os.ErrPermission) && otherOwner(f.dir(env)) != "":
-		hint = f.asOwner(env)
-	case errors.Is(err, installation.ErrNeverServed):
-		hint = "keyward serve --database URL"
-	case errors.Is(err, installation.ErrUsedByUp):
-		hint = "specify the directory of `keyward up` with --data DIR, instead of --database URL"
-	case errors.Is(err, installation.ErrSealed), errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, installation.ErrNoSeal):
-		hint = sealHint + "; if all seals are lost: keyward admin seal add --new-seal-key FILE --backup FILE --passphrase-file FILE"
-	case errors.Is(err, rootkey.ErrOnlySeal):
-		hint = "keyward admin seal add --new-seal-key FILE"
-	case errors.Is(err, rootkey.ErrOpener):
-		hint = "specify a seal other than the one you are removing, with --seal-key FILE, " +
-			"--seal-passphrase-file FILE or --seal URI"
-	case f.Database == "" && errors.Is(err, os.ErrNotExist) && !exists(filepath.Join(f.dir(env), "root.key")), errors.Is(err, rootkey.ErrMissing):
-		hint = "specify the directory of `keyward up` with --data DIR, " +
-			"or the database of `keyward serve` with --database URL"
-	}
-	return addHint(fmt.Errorf("%s: %w", what, err), hint)
 }

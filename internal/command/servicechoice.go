@@ -146,7 +146,7 @@ func (t *serviceTarget) announce(ctx context.Context, line commandLine, env Targ
 	}
 }
 
-// repeatCommand returns the command line for a hint, without passwords and PINs.
-func (e Env) repeatCommand() string {
-	return terminal.Command(redactArguments(append([]string{"keyward"}, e.Args...))...)
+// isPackagedData reports whether dir is the data directory of the installed keyward.service.
+func isPackagedData(dir string) bool {
+	return systemd.Installed() && sameFile(dir, "/var/lib/keyward")
 }

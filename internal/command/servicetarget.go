@@ -116,8 +116,6 @@ func (t *serviceTarget) backupOptions() BackupOptions {
 	return options
 }
 
-func (f *sealFlags) seal() *sealFlags { return f }
-
 // dropsRoot reports whether the whole command runs as the service's user.
 func (t *serviceTarget) dropsRoot(line commandLine) bool {
 	switch needs := line.needs(); {

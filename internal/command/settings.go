@@ -5,10 +5,14 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/settings"
+	"keyward/internal/base/usertext"
+	"keyward/internal/installation"
 )
 
 // configuration records how a server's flags got their values.
@@ -94,4 +98,37 @@ func (c *configuration) forBackups() map[string][]string {
 		}
 	}
 	return saved
+}
+
+// dayCount is a number of days, such as 30 or 30d. A configuration file may leave it empty.
+type dayCount int
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (d *dayCount) UnmarshalText(text []byte) error {
+	value, err := usertext.Value(string(text))
+	if err != nil || value == "" {
+		return err
+	}
+	n, err := strconv.Atoi(strings.TrimSuffix(value, "d"))
+	if err != nil || n < 1 {
+		return fmt.Errorf("%q is not a number of days, such as 400", value)
+	}
+	*d = dayCount(n)
+	return nil
+}
+
+// commandLineSeal returns the seal that the command line specifies, if any.
+func (c *configuration) commandLineSeal() installation.SealConfig {
+	typed := func(name string) string {
+		if s := c.effective[name]; s.Source == settings.FromCommandLine && len(s.Values) > 0 {
+			return s.Values[0]
+		}
+		return ""
+	}
+
+	return installation.SealConfig{
+		SealKey:            typed("seal-key"),
+		SealPassphraseFile: typed("seal-passphrase-file"),
+		Seal:               typed("seal"),
+	}
 }

@@ -7,22 +7,6 @@ import (
 	"keyward/internal/installation"
 )
 
-// commandLineSeal returns the seal that the command line specifies, if any.
-func (c *configuration) commandLineSeal() installation.SealConfig {
-	typed := func(name string) string {
-		if s := c.effective[name]; s.Source == settings.FromCommandLine && len(s.Values) > 0 {
-			return s.Values[0]
-		}
-		return ""
-	}
-
-	return installation.SealConfig{
-		SealKey:            typed("seal-key"),
-		SealPassphraseFile: typed("seal-passphrase-file"),
-		Seal:               typed("seal"),
-	}
-}
-
 // dropTestSettings ignores the file's seed and dev if the file was written for another data
 // directory. After "source DIR/env", KEYWARD_DATA would otherwise redirect a test configuration,
 // with its publicly known secrets, to a real installation.

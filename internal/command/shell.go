@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
 
 	"keyward/internal/api/loginsession"
 	"keyward/internal/base/usertext"
@@ -96,3 +99,16 @@ func awsEnvironment(ctx context.Context) (aws.Config, error) {
 
 const environmentHint = "run source keyward-data/env, or export AWS_ENDPOINT_URL, AWS_REGION and an access key; " +
 	"on a new production host, run keyward setup first"
+
+// isLoginProfile reports whether `keyward login` has set up a profile.
+func isLoginProfile(p config.SharedConfig) bool {
+	return strings.Contains(p.CredentialProcess, " login-credentials ")
+}
+
+// usesLogin reports whether the shell's profile is one of `keyward login` or `aws login`.
+func usesLogin(shell aws.Config) bool {
+	return slices.ContainsFunc(shell.ConfigSources, func(source any) bool {
+		p, ok := source.(config.SharedConfig)
+		return ok && (isLoginProfile(p) || p.LoginSession != "")
+	})
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/storage/salvage"
@@ -48,24 +47,4 @@ func (c *trailRepair) Run(ctx context.Context, env TargetEnv) error {
 	}
 	_, err = fmt.Fprintf(env.Stdout, "%s\nCheck the audit log with keyward admin trail deliver.\n", found)
 	return err
-}
-
-// reportDamagedEvents prints the repair for the events that a backup lacks.
-func (c *backupCommand) reportDamagedEvents(env TargetEnv, w backup.Written) {
-	if w.Unpacked {
-		env.reportWarnings([]error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
-	}
-	if len(w.Damage.Tables) > 0 {
-		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but keys do not depend on them; "+
-			"to repair the audit log:\n  %s\n", c.repairTrail())
-	}
-}
-
-// repairTrail returns the advice to repair the installation's trail. A database's URL may contain a password.
-func (c *backupCommand) repairTrail() string {
-	words := []string{"admin", "trail", "repair"}
-	if c.Database != "" {
-		return c.commandFor("", words...)
-	}
-	return c.commandFor(c.Data, words...) + " # while keyward up is stopped"
 }

@@ -112,13 +112,6 @@ func callsAnother(ctx context.Context, env Env) bool {
 	return endpoint != "" && requestReady(ctx, endpoint, readyPath) == nil
 }
 
-// sameFile reports whether both paths lead to one file or folder.
-func sameFile(a, b string) bool {
-	first, err := os.Stat(a)
-	second, missing := os.Stat(b)
-	return err == nil && missing == nil && os.SameFile(first, second)
-}
-
 // hint returns what to do about an error that ended the start, or "".
 func (c *upCommand) hint(err error) string {
 	loss, lost := errors.AsType[*sqlite.Loss](err)
@@ -191,11 +184,12 @@ func announce(stdout io.Writer, at server.Endpoint) {
 	}
 }
 
-// hsmExecutable returns the command that runs one HSM, which is this program's `keyward hsm`.
-func hsmExecutable(log logFlags) ([]string, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, hinted{fmt.Errorf("locating the keyward binary to start HSMs: %w", err), "mount -t proc proc /proc"}
-	}
-	return append([]string{self, "hsm"}, log.args()...), nil
+// movedHint begins the hint after a start of a closed installation.
+const movedHint = "use the installation that was restored from the backup; to reopen this installation instead: "
+
+// addTPM returns the hint for a TPM that is no seal of the installation that a flag names.
+func addTPM(name, flag, value string) string {
+	return "this TPM was never added, was cleared or replaced, or now has an owner password (remove the password to " +
+		"restore the seal); to add the TPM using another seal: " +
+		terminal.Command("keyward", "admin", "seal", "add", "--new-seal", name, flag, value) + " --seal-passphrase-file FILE"
 }

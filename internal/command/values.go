@@ -206,3 +206,34 @@ func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
+
+// sameFile reports whether both paths lead to one file or folder.
+func sameFile(a, b string) bool {
+	first, err := os.Stat(a)
+	second, missing := os.Stat(b)
+	return err == nil && missing == nil && os.SameFile(first, second)
+}
+
+// commandPath returns a command's words, such as "admin seal add". Use it instead of kong's Path,
+// which inserts aliases in parentheses.
+func commandPath(command *kong.Node) string {
+	if command.Parent == nil {
+		return ""
+	}
+	return strings.TrimSpace(commandPath(command.Parent) + " " + command.Name)
+}
+
+// variableOf returns the name of a flag's environment variable, or "".
+func variableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
+
+// devDirPrefix begins the name of the data directory of "dev".
+const devDirPrefix = "keyward-dev.tmp-"
+
+// withoutDevDir unsets KEYWARD_DATA if it comes from the output of "dev". Commands that create
+// an installation call it, because lasting keys do not belong in a temporary directory.
+func (e Env) withoutDevDir() Env {
+	if strings.HasPrefix(filepath.Base(e.Getenv(dataVariable)), devDirPrefix) {
+		return e.with(dataVariable, "")
+	}
+	return e
+}

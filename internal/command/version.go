@@ -1,24 +1,12 @@
 package command
 
-import (
-	"fmt"
-	"runtime/debug"
-)
+import "runtime/debug"
 
 // Release is the version that this source is, or will be, released as. CHANGELOG.md has it in its first heading.
 const Release = "0.10.0"
 
 // builtAs and builtFrom are the version and the commit of a program that tools/release has linked.
 var builtAs, builtFrom string
-
-// versionCommand is `keyward version`.
-type versionCommand struct{ NoDiscovery }
-
-// Run prints the version.
-func (versionCommand) Run(env Env) error {
-	_, err := fmt.Fprintln(env.Stdout, version())
-	return err
-}
 
 // version returns the version and, if the build recorded it, the commit.
 func version() string { return "keyward " + number() + commit() }

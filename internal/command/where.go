@@ -197,3 +197,18 @@ func (w whereabouts) conclusion() string {
 		"copies of directories and backup files, restored installations, external key managers, " +
 		"or the originals of imported keys."
 }
+
+// failureDocument lists an unsearched place, because an empty list would suggest that no copy exists.
+func (c *whereCommand) failureDocument(err error) any {
+	if !c.JSON {
+		return nil
+	}
+
+	place := operator.KeyPlace{
+		Kind:    operator.PlaceDatabase,
+		Name:    "the installation",
+		Finding: operator.NotSearched,
+		Detail:  err.Error(),
+	}
+	return whereabouts{Notes: []string{}, Places: []operator.KeyPlace{place}, Error: err.Error()}
+}

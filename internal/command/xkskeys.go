@@ -24,9 +24,6 @@ import (
 	"keyward/internal/xksproxy/xkskeys"
 )
 
-// errPasswordRefused ends a command with statusLoginRefused, because a few more tries would lock the crypto user.
-var errPasswordRefused = errors.New("the cluster rejected the login")
-
 // openKeys logs in to the device or the cluster behind a proxy.
 func (f proxyFolder) openKeys(ctx context.Context, s *xksproxy.Settings, log *slog.Logger) (xks.Keys, error) {
 	if err := hardening.Process(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
 	"keyward/internal/endpointcert"
@@ -254,4 +255,16 @@ func (c *xksRun) serveMetrics(ctx context.Context, counts *metrics.Metrics, log 
 	}()
 	log.Info("serving metrics", "url", "http://"+l.Addr().String()+"/metrics")
 	return func() { _ = server.Close() }, nil // a scrape can be repeated
+}
+
+// guardDirectory makes root the user of the installed proxy, who must be able to append to the audit log.
+func (c *xksRun) guardDirectory(env Env) error {
+	owner, ok := servicedir.Owner(string(c.Data))
+	if !ok {
+		return nil
+	}
+
+	needs := c.settings.resources(env, string(c.Data))
+	needs.device = true // the proxy's settings may name one
+	return dropRoot(env, owner, needs)
 }

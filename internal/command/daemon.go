@@ -3,8 +3,11 @@ package command
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 )
 
 // runService runs a server, which calls ready once it serves requests. A signal that interrupts the start is a stop like any other:
@@ -37,4 +40,34 @@ func notifyReady(env Env, log *slog.Logger) {
 	if err != nil {
 		log.Error("informing the service manager that keyward is ready failed", "socket", socket, "error", err)
 	}
+}
+
+// withTemporaryDir calls run with the absolute path of a new directory, and then deletes the
+// directory. Signals only cancel run's context.
+func withTemporaryDir(ctx context.Context, prefix string, run func(context.Context, string) error) error {
+	ctx, release := holdSignals(ctx)
+	defer release()
+
+	parent, err := filepath.Abs(os.TempDir())
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(parent, prefix)
+	if err != nil {
+		return hinted{
+			fmt.Errorf("creating a temporary data directory: %w", err),
+			"set TMPDIR to a writable directory",
+		}
+	}
+
+	return errors.Join(run(ctx, dir), os.RemoveAll(dir))
+}
+
+// hsmExecutable returns the command that runs one HSM, which is this program's `keyward hsm`.
+func hsmExecutable(log logFlags) ([]string, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, hinted{fmt.Errorf("locating the keyward binary to start HSMs: %w", err), "mount -t proc proc /proc"}
+	}
+	return append([]string{self, "hsm"}, log.args()...), nil
 }

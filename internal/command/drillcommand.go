@@ -14,8 +14,11 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"keyward/internal/base/durable"
+	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/drill"
+	"keyward/internal/hsm/clusterconfig"
 	"keyward/internal/operator"
 )
 
@@ -328,4 +331,25 @@ func (c *drillHint) Run(ctx context.Context, env TargetEnv) error {
 	}
 	_, err = fmt.Fprintln(env.Stdout, hint)
 	return err
+}
+
+// guardDrill makes root the installation's user, because drills move its files and kill its processes.
+func guardDrill(env Env, data, resultFile string) error {
+	owner, ok := servicedir.Owner(data)
+	if !ok {
+		return nil
+	}
+
+	// Root may have run earlier drills.
+	for _, dir := range []string{drill.Dir(data), clusterconfig.DirIn(data)} {
+		if err := servicedir.Change(dir, func() error { return durable.Mkdir(dir) }); err != nil {
+			return err
+		}
+	}
+
+	needs := resources{writes: []string{data, resultFile}}
+	if env.Getenv("AWS_PROFILE") != "" { // the SDK fails if it cannot find the profile
+		needs.reads = []string{filepath.Join(env.Getenv("HOME"), ".aws"), env.Getenv("AWS_CONFIG_FILE")}
+	}
+	return dropRoot(env, owner, needs)
 }

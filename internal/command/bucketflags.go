@@ -49,3 +49,10 @@ func (t *pastTime) Decode(c *kong.DecodeContext) (err error) {
 	}
 	return nil
 }
+
+// s3Flag is the flag of the commands that can use backups in a bucket.
+type s3Flag struct {
+	S3Config string `name:"s3-config" help:"For s3:// URLs, read the bucket's AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL from this file." placeholder:"FILE"`
+}
+
+func (f s3Flag) storage() *backup.Storage { return &backup.Storage{S3Config: f.S3Config} }
