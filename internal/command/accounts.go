@@ -16,45 +16,45 @@ import (
 	"keyward/internal/operator"
 )
 
-// createAccount is `keyward admin create-account`.
-type createAccount struct {
+// CreateAccount is `keyward admin create-account`.
+type CreateAccount struct {
 	exportsFlag
 	Account string `help:"The 12-digit account ID." required:"" placeholder:"NUMBER"`
 	Name    string `help:"A display name for the account." placeholder:"NAME"`
 	RootKey bool   `help:"Create the access key for the account's root user instead of the user \"admin\"."`
 	EnvFile string `help:"Write the access key to this file." absent:"env-NUMBER in the data directory, or standard output in a pod" placeholder:"FILE"`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (c *createAccount) Needs() Needs {
+func (c *CreateAccount) Needs() Needs {
 	return Needs{WritesBesideData: c.EnvFile == ""}
 }
 
 // Run prints the command that makes a shell call the new account. The access key stands in the file that it reads, and
 // nowhere else.
-func (c *createAccount) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+func (c *CreateAccount) Run(ctx context.Context, env TargetEnv) error {
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
-	path, err := filepath.Abs(cmp.Or(c.EnvFile, filepath.Join(i.dir, "env-"+c.Account)))
+	path, err := filepath.Abs(cmp.Or(c.EnvFile, filepath.Join(i.Dir, "env-"+c.Account)))
 	if err != nil {
 		return err
 	}
 	if _, err := os.Stat(filepath.Dir(path)); err != nil { // checked first: the secret is shown once
-		return hinted{fmt.Errorf("cannot access the directory for the new account's credentials file: %w", err), "keyward admin create-account --env-file FILE …"}
+		return Hinted(fmt.Errorf("cannot access the directory for the new account's credentials file: %w", err), "keyward admin create-account --env-file FILE …")
 	}
 	in := operator.CreateAccountInput{AccountId: &c.Account, AccountName: operation.Optional(c.Name)}
 	if c.RootKey {
 		in.RootAccessKey = &c.RootKey
 	}
 	var made operator.CreateAccountOutput
-	if err := i.call(ctx, "creating account "+c.Account, "CreateAccount", &in, &made); err != nil {
+	if err := i.Perform(ctx, "creating account "+c.Account, "CreateAccount", &in, &made); err != nil {
 		return err
 	}
 	shell := installation.Environment{
-		Endpoint: *i.config.BaseEndpoint, Region: i.config.Region, Data: i.local.Data, CABundle: i.caBundle(env),
+		Endpoint: *i.Config.BaseEndpoint, Region: i.Config.Region, Data: i.Local.Data, CABundle: i.CABundle(env),
 		AccessKeyID: aws.ToString(made.AccessKey.AccessKeyId), SecretKey: secret.FromString(aws.ToString(made.AccessKey.SecretAccessKey)),
 	}
 	if !env.Target.KeepsFiles() && c.EnvFile == "" { // a file would stay in the pod
@@ -67,25 +67,25 @@ func (c *createAccount) Run(ctx context.Context, env TargetEnv) error {
 	return c.printLoad(env, path)
 }
 
-// listAccounts is `keyward admin list-accounts`.
-type listAccounts struct {
-	jsonFlag
-	installationFlags
+// ListAccounts is `keyward admin list-accounts`.
+type ListAccounts struct {
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*listAccounts) Needs() Needs { return Needs{} }
+func (*ListAccounts) Needs() Needs { return Needs{} }
 
 // Run prints a line for each account.
-func (c *listAccounts) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+func (c *ListAccounts) Run(ctx context.Context, env TargetEnv) error {
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	var all []operator.Account
 	for in := (operator.ListAccountsInput{}); ; {
 		var page operator.ListAccountsOutput
-		if err := i.call(ctx, "listing accounts", "ListAccounts", &in, &page); err != nil {
+		if err := i.Perform(ctx, "listing accounts", "ListAccounts", &in, &page); err != nil {
 			return err
 		}
 		for _, a := range page.Accounts {
@@ -97,7 +97,7 @@ func (c *listAccounts) Run(ctx context.Context, env TargetEnv) error {
 		all = append(all, page.Accounts...)
 		in.NextToken = page.NextToken
 		if in.NextToken == nil {
-			env.record(object{"accounts": all})
+			env.Record(Object{"accounts": all})
 			return nil
 		}
 	}

@@ -9,21 +9,21 @@ import (
 	"keyward/internal/installation"
 )
 
-// envCommand is `keyward admin env`.
-type envCommand struct {
+// EnvCommand is `keyward admin env`.
+type EnvCommand struct {
 	NoDiscovery
 	File string `arg:"" help:"The file, such as /var/lib/keyward/env."`
 }
 
 // Help implements kong.HelpProvider.
-func (*envCommand) Help() string {
+func (*EnvCommand) Help() string {
 	return `Load them with: eval "$(keyward admin env FILE)". Unlike "source", this runs no commands ` +
 		"from the file, which the server's user can write."
 }
 
 // Run prints only the variables that keyward writes. Those that name programs and libraries are
 // derived from this binary, and not taken from the file.
-func (c *envCommand) Run(env TargetEnv) error {
+func (c *EnvCommand) Run(env TargetEnv) error {
 	path, err := filepath.Abs(c.File)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (c *envCommand) Run(env TargetEnv) error {
 	}
 
 	// The file must not direct root's commands to another directory.
-	if dir := filepath.Dir(path); sameFile(local.Data, dir) {
+	if dir := filepath.Dir(path); SameFile(local.Data, dir) {
 		local.Data = dir
 	} else {
 		local.Data = ""
@@ -55,11 +55,11 @@ type exportsFlag struct {
 // printLoad prints how to load an env file. Scripts get ". FILE", from which some take the path.
 func (f exportsFlag) printLoad(env TargetEnv, path string) error {
 	if f.Exports {
-		return (&envCommand{File: path}).Run(env)
+		return (&EnvCommand{File: path}).Run(env)
 	}
 
 	command := terminal.Command(".", path)
-	if isTerminal(env.Stdout) {
+	if IsTerminal(env.Stdout) {
 		command = servicedir.LoadCommand(".", path)
 	}
 	_, err := fmt.Fprintln(env.Stdout, command)

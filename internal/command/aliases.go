@@ -35,7 +35,7 @@ type rename struct {
 // fields returns the name and the aliases of the command or flag in the parser's model.
 func (r rename) fields(root *kong.Node) (name *string, aliases *[]string) {
 	command, rest := completion.Descend(root, strings.Fields(r.command))
-	flag := flagNamed(command.Flags, r.flag)
+	flag := FlagNamed(command.Flags, r.flag)
 
 	switch {
 	case len(rest) == 0 && r.flag == "":
@@ -68,5 +68,5 @@ func showStandardNames(root *kong.Node) {
 
 // invocation returns a command's words, starting with "keyward".
 func invocation(command *kong.Node) string {
-	return strings.TrimSpace("keyward " + commandPath(command))
+	return strings.TrimSpace("keyward " + CommandPath(command))
 }

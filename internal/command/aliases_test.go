@@ -1,28 +1,6 @@
 package command
 
-import (
-	"strings"
-	"testing"
-)
-
-// An alias must not bypass the confirmation that protects the installed service.
-func TestAliasesKeepServiceRules(t *testing.T) {
-	for _, args := range []string{
-		"admin forget-machine a",
-		"admin remove-hsm-host a",
-		"admin locate-key a --forget-missing-files",
-		"admin rotate-root-key --adopt",
-		"admin rotate-root-key --enable-integrity",
-	} {
-		parsed, err := newParser(Env{}).Parse(strings.Fields(args))
-		if err != nil {
-			t.Fatalf("%s: %v", args, err)
-		}
-		if line := (commandLine{parsed}); line.needs().Discovery != DiscoverAll || !line.needs().Destructive {
-			t.Errorf("%s does not follow its service rule", args)
-		}
-	}
-}
+import "testing"
 
 func TestAliasesComplete(t *testing.T) {
 	for typed, want := range map[string]string{
@@ -40,10 +18,10 @@ func TestAliasesComplete(t *testing.T) {
 
 // "keyward setup" copies server settings by name, and would silently drop one that used an alias.
 func TestServerSettingsHaveNoAliases(t *testing.T) {
-	for _, command := range newParser(Env{}).Model.Leaves(true) {
+	for _, command := range NewParser(Env{}).Model.Leaves(true) {
 		for _, flag := range command.Flags {
-			if len(flag.Aliases) > 0 && flagNamed(command.Flags, "config") != nil {
-				t.Errorf("%s --%s has an alias", commandPath(command), flag.Name)
+			if len(flag.Aliases) > 0 && FlagNamed(command.Flags, "config") != nil {
+				t.Errorf("%s --%s has an alias", CommandPath(command), flag.Name)
 			}
 		}
 	}

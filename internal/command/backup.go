@@ -17,8 +17,8 @@ import (
 	"keyward/internal/storage/postgres"
 )
 
-// backupCommand is `keyward admin backup`.
-type backupCommand struct {
+// BackupCommand is `keyward admin backup`.
+type BackupCommand struct {
 	To             string  `help:"The backup file to write, or a directory or s3://BUCKET/PREFIX in which to create a timestamped file. Optional for the installed systemd service, and with the Helm chart." absent:"the service's nightly backup destination" placeholder:"PATH" s3:""`
 	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each change. The files go to the subdirectory \"continuous\"."`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
@@ -26,36 +26,36 @@ type backupCommand struct {
 	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
 	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"include all 90 days" placeholder:"DAYS"`
-	s3Flag
-	rootKeyFlags
+	S3Flag
+	RootKeyFlags
 	export *backup.Export
 
 	typed secret.Bytes // the passphrase from the prompt
 }
 
 // Needs implements Command.
-func (c *backupCommand) Needs() Needs {
+func (c *BackupCommand) Needs() Needs {
 	return Needs{OpensData: true, Destructive: c.Close}
 }
 
-var _ BackupWriter = (*backupCommand)(nil)
+var _ BackupWriter = (*BackupCommand)(nil)
 
 // Inherit implements BackupWriter. --keep is not inherited: manual backups must not displace
 // the nightly ones.
-func (c *backupCommand) Inherit(line commandLine, scheduled BackupOptions) {
+func (c *BackupCommand) Inherit(line CommandLine, scheduled BackupOptions) {
 	c.Check = c.Check || c.To == "" && scheduled.Check
-	line.supply("to", scheduled.To)
-	line.supply("passphrase-file", scheduled.PassphraseFile)
+	line.Supply("to", scheduled.To)
+	line.Supply("passphrase-file", scheduled.PassphraseFile)
 }
 
 // Prunes implements BackupWriter.
-func (c *backupCommand) Prunes() bool { return c.Keep > 0 }
+func (c *BackupCommand) Prunes() bool { return c.Keep > 0 }
 
 // UseExport implements BackupWriter.
-func (c *backupCommand) UseExport(export *backup.Export) { c.export = export }
+func (c *BackupCommand) UseExport(export *backup.Export) { c.export = export }
 
 // Help implements kong.HelpProvider.
-func (*backupCommand) Help() string {
+func (*BackupCommand) Help() string {
 	return "The backup contains all keys except those held by external key managers. " +
 		"The command verifies that stored key material can be decrypted and that policies can be parsed. " +
 		"The exit status is 75 if the file was written but contains corrupted records, lacks an unreadable file, " +
@@ -64,44 +64,44 @@ func (*backupCommand) Help() string {
 }
 
 // Validate is called by the parser.
-func (c *backupCommand) Validate() error {
+func (c *BackupCommand) Validate() error {
 	if c.Keep < 0 {
 		return errors.New("--keep must not be negative")
 	}
 	if c.Continuous && c.Close {
 		return errors.New("--continuous cannot be combined with --close")
 	}
-	return c.rootKeyFlags.Validate()
+	return c.RootKeyFlags.Validate()
 }
 
 // Run prints the path of the backup.
-func (c *backupCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *BackupCommand) Run(ctx context.Context, env TargetEnv) error {
 	if c.To == "" {
-		return env.missingFlag("admin backup", "--to=PATH")
+		return env.MissingFlag("admin backup", "--to=PATH")
 	}
-	given := c.installationFlags
+	given := c.InstallationFlags
 	if c.Database == "" {
-		c.Data = c.dir(env) // the directory and the endpoint must belong to the same installation
+		c.Data = c.Dir(env) // the directory and the endpoint must belong to the same installation
 	}
 	if c.Continuous {
 		return c.runContinuously(ctx, env)
 	}
 	i, err := c.connectToOrigin(ctx, env)
-	if errors.Is(err, fs.ErrNotExist) && !given.isNamed(env) && env.Target.KeepsFiles() {
-		return hinted{fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, " +
-			"or a multi-node installation's database with --database URL"}
+	if errors.Is(err, fs.ErrNotExist) && !given.IsNamed(env) && env.Target.KeepsFiles() {
+		return Hinted(fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, "+
+			"or a multi-node installation's database with --database URL")
 	}
 	if err != nil {
 		return err
 	}
 	written, err := c.write(ctx, env, i)
-	lacksAccess := i.noKey != nil || errors.Is(err, errUnknownKey) || errors.Is(err, errInternal) ||
+	lacksAccess := i.NoKey != nil || errors.Is(err, ErrUnknownKey) || errors.Is(err, ErrInternal) ||
 		errors.Is(err, backup.ErrOtherDatabase)
 	if written.Path == "" && lacksAccess && env.Target.MayUseSeal(i) {
 		written, err = c.writeAsOwner(ctx, env, i)
 	}
 	if c.Close {
-		err = c.afterClosing(ctx, i.healthURL(), err)
+		err = c.afterClosing(ctx, i.HealthURL(), err)
 	}
 	if written.Path != "" { // also with an error: the damage may have kept the installation from noting the backup
 		c.reportDamagedEvents(env, written)
@@ -109,41 +109,41 @@ func (c *backupCommand) Run(ctx context.Context, env TargetEnv) error {
 	failed, _ := errors.AsType[*backup.FailedCheck](err)
 	switch {
 	case errors.Is(err, backup.ErrSealWithin):
-		return hinted{err, "save a passphrase in a file, keep a copy off this host, and run: " +
-			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file") + " FILE"}
+		return Hinted(err, "save a passphrase in a file, keep a copy off this host, and run: "+
+			terminal.Command("keyward", "admin", "backup", "--data", c.Data, "--to", c.To, "--passphrase-file")+" FILE")
 	case failed != nil && failed.Cause == nil:
-		env.reportWarnings(written.Warnings)
+		env.ReportWarnings(written.Warnings)
 		reportFindings(env, failed.Findings[1:]) // the error has the first
-		return hinted{err, "keep this file, which has the newest keys, and all older backups; " +
-			"run keyward doctor for repair steps, and then back up again"}
+		return Hinted(err, "keep this file, which has the newest keys, and all older backups; "+
+			"run keyward doctor for repair steps, and then back up again")
 	case failed != nil:
-		return hinted{err, "to list all problems, run this command with the backup's passphrase or seal: " +
-			terminal.Command("keyward", "admin", "restore", "--check", failed.Path)}
+		return Hinted(err, "to list all problems, run this command with the backup's passphrase or seal: "+
+			terminal.Command("keyward", "admin", "restore", "--check", failed.Path))
 	case errors.Is(err, backup.ErrNeedsTPM):
-		return hinted{err, "save a passphrase in a file, keep a copy off this host, " +
-			"and rerun the command with --passphrase-file FILE"}
+		return Hinted(err, "save a passphrase in a file, keep a copy off this host, "+
+			"and rerun the command with --passphrase-file FILE")
 	case errors.Is(err, installation.ErrNotOwner):
-		return hinted{err, given.asOwner(env)}
+		return Hinted(err, given.AsOwner(env))
 	case errors.Is(err, backup.ErrNotReplaced):
-		return hinted{err, "the existing file may contain keys that are missing from this installation: " +
-			"move it, or specify another file or directory with --to"}
+		return Hinted(err, "the existing file may contain keys that are missing from this installation: "+
+			"move it, or specify another file or directory with --to")
 	case errors.Is(err, backup.ErrRunsElsewhere):
-		return hinted{err, "specify the running installation's data directory with --data DIR"}
+		return Hinted(err, "specify the running installation's data directory with --data DIR")
 	case errors.Is(err, backup.ErrOtherDatabase):
-		return hinted{err, callNode}
+		return Hinted(err, callNode)
 	case errors.Is(err, postgres.ErrOtherRelease):
-		return hinted{err, "rerun the command with the same keyward version as the server; this binary is " + Release}
+		return Hinted(err, "rerun the command with the same keyward version as the server; this binary is "+Release)
 	case errors.Is(err, backup.ErrNoRoom):
-		return hinted{err, otherDisk + "; to exclude audit events, add --event-days 0"}
+		return Hinted(err, otherDisk+"; to exclude audit events, add --event-days 0")
 	case errors.Is(err, backup.ErrUnpacked):
-		return hinted{err, "back up without --close; then, if audit events are corrupted: " + c.repairTrail()}
+		return Hinted(err, "back up without --close; then, if audit events are corrupted: "+c.repairTrail())
 	case err != nil:
-		return c.explain(env, "backing up", err)
+		return c.Explain(env, "backing up", err)
 	}
 	if _, err := fmt.Fprintln(env.Stdout, written.Path); err != nil {
 		return err
 	}
-	env.reportWarnings(written.Warnings)
+	env.ReportWarnings(written.Warnings)
 	status := cmp.Or(reportIncomplete(env, backup.GapNotes(written.Gaps, "rerun this command when the cluster is ACTIVE")), reportFaults(env, written.Faults),
 		reportIncomplete(env, backup.OmissionNotes(written.Omitted, "make it readable for the installation's user, and back up again")))
 	if c.Close {
@@ -156,24 +156,24 @@ func (c *backupCommand) Run(ctx context.Context, env TargetEnv) error {
 	return status
 }
 
-func (c *backupCommand) installation(env TargetEnv) installation.Config {
+func (c *BackupCommand) installation(env TargetEnv) installation.Config {
 	return installation.Config{
-		Data: c.Data, Database: c.Database, SealConfig: c.config(), User: env.Target.Config().User,
-		Log: slog.New(slog.DiscardHandler), Progress: commandProgress(env.Stderr).begin,
+		Data: c.Data, Database: c.Database, SealConfig: c.SealConfig(), User: env.Target.Config().User,
+		Log: slog.New(slog.DiscardHandler), Progress: CommandProgress(env.Stderr).Begin,
 	}
 }
 
 // connectToOrigin is connect, but never takes a data directory's server for a node.
-func (c *backupCommand) connectToOrigin(ctx context.Context, env TargetEnv) (*connection, error) {
-	i, err := c.connect(ctx, env)
-	notOfShell := err == nil && i.shell == nil
+func (c *BackupCommand) connectToOrigin(ctx context.Context, env TargetEnv) (*Connection, error) {
+	i, err := c.Connect(ctx, env)
+	notOfShell := err == nil && i.Shell == nil
 	if c.Database != "" && env.Target.KeepsFiles() && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
-		return nil, hinted{errors.New("no keyward node endpoint is configured in this shell"), callNode}
+		return nil, Hinted(errors.New("no keyward node endpoint is configured in this shell"), callNode)
 	}
 	return i, err
 }
 
-func (c *backupCommand) request(env TargetEnv, i *connection, accessKeyID string) backup.Request {
+func (c *BackupCommand) request(env TargetEnv, i *Connection, accessKeyID string) backup.Request {
 	var since time.Time
 	if c.EventDays != nil {
 		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
@@ -185,16 +185,16 @@ func (c *backupCommand) request(env TargetEnv, i *connection, accessKeyID string
 			return c.call(ctx, env, i, operation, in, out)
 		},
 		Passphrase: c.typed,
-		Storage:    c.storage(),
+		Storage:    c.Storage(),
 	}
 }
 
 // write makes the backup with the credentials of i.
-func (c *backupCommand) write(ctx context.Context, env TargetEnv, i *connection) (backup.Written, error) {
-	if i.noKey != nil {
-		return backup.Written{}, i.noKey
+func (c *BackupCommand) write(ctx context.Context, env TargetEnv, i *Connection) (backup.Written, error) {
+	if i.NoKey != nil {
+		return backup.Written{}, i.NoKey
 	}
-	key, err := i.config.Credentials.Retrieve(ctx)
+	key, err := i.Config.Credentials.Retrieve(ctx)
 	if err != nil {
 		return backup.Written{}, err
 	}
@@ -215,18 +215,18 @@ func (c *backupCommand) write(ctx context.Context, env TargetEnv, i *connection)
 }
 
 // writeAsOwner makes the backup without an access key.
-func (c *backupCommand) writeAsOwner(ctx context.Context, env TargetEnv, i *connection) (backup.Written, error) {
-	owner := ownerCredentials(c.installation(env))
+func (c *BackupCommand) writeAsOwner(ctx context.Context, env TargetEnv, i *Connection) (backup.Written, error) {
+	owner := OwnerCredentials(c.installation(env))
 	_, err := owner.Retrieve(ctx)
 	if errors.Is(err, installation.ErrNoListener) {
-		err = i.notRunning(err)
+		err = i.NotRunning(err)
 	}
 	if err != nil {
 		return backup.Written{}, err
 	}
-	i.signWith(owner)
+	i.SignWith(owner)
 	written, err := c.write(ctx, env, i)
-	if errors.Is(err, errUnknownKey) { // the endpoint does not know the session that was just stored
+	if errors.Is(err, ErrUnknownKey) { // the endpoint does not know the session that was just stored
 		err = backup.ErrRunsElsewhere
 		if c.Database != "" {
 			err = backup.ErrOtherDatabase
@@ -236,14 +236,14 @@ func (c *backupCommand) writeAsOwner(ctx context.Context, env TargetEnv, i *conn
 }
 
 // call calls the installation. An expired certificate, or one of a private CA, does not stop the backup of a data directory.
-func (c *backupCommand) call(ctx context.Context, env TargetEnv, i *connection, operation string, in, out any) error {
-	err := i.call(ctx, "backing up", operation, in, out)
+func (c *BackupCommand) call(ctx context.Context, env TargetEnv, i *Connection, operation string, in, out any) error {
+	err := i.Perform(ctx, "backing up", operation, in, out)
 	if c.Database != "" {
 		return err
 	}
-	if warning := i.trustServed(err); warning != nil {
-		env.reportWarnings([]error{warning})
-		return i.call(ctx, "backing up", operation, in, out)
+	if warning := i.TrustServed(err); warning != nil {
+		env.ReportWarnings([]error{warning})
+		return i.Perform(ctx, "backing up", operation, in, out)
 	}
 	return err
 }
@@ -255,22 +255,22 @@ const (
 )
 
 // reopen returns the command that reopens the installation.
-func (c *backupCommand) reopen() string {
+func (c *BackupCommand) reopen() string {
 	if c.Database != "" {
 		return "keyward admin reopen --database URL --seal-key FILE"
 	}
-	return reopenFolder(c.Data)
+	return ReopenFolder(c.Data)
 }
 
 // afterClosing returns the error of a backup with --close. failed is the backup's own error.
-func (c *backupCommand) afterClosing(ctx context.Context, endpoint string, failed error) error {
-	state := requestReady(context.WithoutCancel(ctx), endpoint, readyPath)
+func (c *BackupCommand) afterClosing(ctx context.Context, endpoint string, failed error) error {
+	state := RequestReady(context.WithoutCancel(ctx), endpoint, ReadyPath)
 	switch {
 	case failed != nil && errors.Is(state, server.ErrClosed):
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%w\nthe installation is closed and is rejecting requests", failed),
-			"rerun this command, or reopen the installation: " + c.reopen(),
-		}
+			"rerun this command, or reopen the installation: "+c.reopen(),
+		)
 	case failed == nil && state == nil:
 		return errors.New("the installation was reopened during the backup: later changes are not in the file")
 	default:
@@ -284,13 +284,13 @@ func reportNotes(env TargetEnv, notes []backup.Note) {
 	}
 }
 
-// reportIncomplete prints the notes about what a file lacks. It returns statusIncomplete if there are any.
+// reportIncomplete prints the notes about what a file lacks. It returns StatusIncomplete if there are any.
 func reportIncomplete(env TargetEnv, notes []backup.Note) error {
 	if len(notes) == 0 {
 		return nil
 	}
 	reportNotes(env, notes)
-	return exitStatus(statusIncomplete)
+	return ExitStatus(StatusIncomplete)
 }
 
 func reportFindings(env TargetEnv, faults []backup.Fault) {
@@ -302,7 +302,7 @@ func reportFindings(env TargetEnv, faults []backup.Fault) {
 	}
 }
 
-// reportFaults prints a warning for the first damaged records of a file. It returns statusIncomplete if there are any.
+// reportFaults prints a warning for the first damaged records of a file. It returns StatusIncomplete if there are any.
 func reportFaults(env TargetEnv, faults []backup.Fault) error {
 	if len(faults) == 0 {
 		return nil
@@ -311,13 +311,13 @@ func reportFaults(env TargetEnv, faults []backup.Fault) error {
 	_, _ = fmt.Fprintln(env.Stderr, "the database is corrupted: keep all older backups, "+
 		"which may contain the only intact copies; "+
 		"run keyward doctor for repair steps, and restore keys with keyward admin restore-keys")
-	return exitStatus(statusIncomplete)
+	return ExitStatus(StatusIncomplete)
 }
 
 // reportDamagedEvents prints the repair for the events that a backup lacks.
-func (c *backupCommand) reportDamagedEvents(env TargetEnv, w backup.Written) {
+func (c *BackupCommand) reportDamagedEvents(env TargetEnv, w backup.Written) {
 	if w.Unpacked {
-		env.reportWarnings([]error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
+		env.ReportWarnings([]error{fmt.Errorf("%w; they may be missing from the backup file", backup.ErrUnpacked)})
 	}
 	if len(w.Damage.Tables) > 0 {
 		_, _ = fmt.Fprintf(env.Stderr, "some audit events are corrupted, but keys do not depend on them; "+
@@ -326,10 +326,10 @@ func (c *backupCommand) reportDamagedEvents(env TargetEnv, w backup.Written) {
 }
 
 // repairTrail returns the advice to repair the installation's trail. A database's URL may contain a password.
-func (c *backupCommand) repairTrail() string {
+func (c *BackupCommand) repairTrail() string {
 	words := []string{"admin", "trail", "repair"}
 	if c.Database != "" {
-		return c.commandFor("", words...)
+		return c.CommandFor("", words...)
 	}
-	return c.commandFor(c.Data, words...) + " # while keyward up is stopped"
+	return c.CommandFor(c.Data, words...) + " # while keyward up is stopped"
 }

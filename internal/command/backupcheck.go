@@ -21,8 +21,8 @@ func checkBackup(ctx context.Context, env TargetEnv, from backup.Restoration, is
 	if err != nil {
 		return err
 	}
-	env.record(found)
-	env.record(object{"file": from.File, "undone": undoneObject(found.Undone)})
+	env.Record(found)
+	env.Record(Object{"file": from.File, "undone": undoneObject(found.Undone)})
 	var text strings.Builder
 	for _, f := range found.Faults[:min(len(found.Faults), maxFaults)] {
 		_, _ = fmt.Fprintf(&text, "%s: %s\n", terminal.Visible(f.Name), terminal.Visible(f.What))
@@ -38,27 +38,27 @@ func checkBackup(ctx context.Context, env TargetEnv, from backup.Restoration, is
 	if found.Settings != nil {
 		reportSavedSettings(env.Env, found.Settings)
 	}
-	env.reportWarnings(found.Undone.Warnings)
+	env.ReportWarnings(found.Undone.Warnings)
 	reportNotes(env, found.Notes())
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
 	}
-	reportLeftBehind(env.Env, found.LeftBehind, "To verify another backup, repeat the command with that file.")
+	ReportLeftBehind(env.Env, found.LeftBehind, "To verify another backup, repeat the command with that file.")
 	status := cmp.Or(reportIncomplete(env, backup.GapNotes(found.Gaps, "make another backup when the cluster is ACTIVE")),
 		reportIncomplete(env, backup.OmissionNotes(found.Omitted, "an older backup may contain it")))
 	if len(found.Faults) > 0 {
-		return hinted{
+		return Hinted(
 			errors.Join(errors.New("the installation had problems when it was backed up"), found.Damaged),
-			`its other keys can be restored; "Verification fails" in docs/operations/backup.md explains each problem. ` +
+			`its other keys can be restored; "Verification fails" in docs/operations/backup.md explains each problem. `+
 				"If the installation is still running, fix them before you restart it",
-		}
+		)
 	}
 	if isDirectory && len(found.Unusable) > 0 {
-		status = hinted{
+		status = Hinted(
 			fmt.Errorf("the keys can be restored, but a full backup with audit events cannot be read: %s",
 				terminal.Visible(strings.Join(found.Unusable, ", "))),
 			"replace the file with an intact copy; or run keyward admin backup, and then remove the file",
-		}
+		)
 	}
 	return cmp.Or(found.Damaged, status)
 }

@@ -14,24 +14,24 @@ import (
 // continuousBackup is `keyward admin backup --continuous`. It signs with an owner session, because
 // it must outlive the access keys of people.
 type continuousBackup struct {
-	*backupCommand
+	*BackupCommand
 	env    TargetEnv
 	owner  *installation.OwnerCredentials
 	failed atomic.Bool // a call has failed, so the session may have been revoked
 }
 
-func (c *backupCommand) runContinuously(ctx context.Context, env TargetEnv) error {
+func (c *BackupCommand) runContinuously(ctx context.Context, env TargetEnv) error {
 	if c.export != nil {
 		return errors.New("--continuous requires a directory to which the service's user can write")
 	}
 
-	continuous := &continuousBackup{backupCommand: c, env: env}
+	continuous := &continuousBackup{BackupCommand: c, env: env}
 	job := backup.Job{
 		Installation: continuous.quietInstallation(),
-		Destination:  func() (string, *backup.Storage) { return c.To, c.storage() },
+		Destination:  func() (string, *backup.Storage) { return c.To, c.Storage() },
 		Connect:      continuous.nextRequest,
 		Wrote:        func(path string) { _, _ = fmt.Fprintln(env.Stdout, path) },
-		Warn:         func(err error) { env.reportWarnings([]error{err}) },
+		Warn:         func(err error) { env.ReportWarnings([]error{err}) },
 	}
 	return job.Run(ctx)
 }
@@ -51,16 +51,16 @@ func (c *continuousBackup) nextRequest(ctx context.Context) (backup.Request, err
 	}
 
 	if c.failed.Swap(false) || c.owner == nil {
-		c.owner = ownerCredentials(c.quietInstallation())
+		c.owner = OwnerCredentials(c.quietInstallation())
 	}
 	session, err := c.owner.Retrieve(ctx)
 	if errors.Is(err, installation.ErrNoListener) {
-		err = i.notRunning(err)
+		err = i.NotRunning(err)
 	}
 	if err != nil {
 		return backup.Request{}, err
 	}
-	i.signWith(c.owner)
+	i.SignWith(c.owner)
 
 	request := c.request(c.env, i, session.AccessKeyID)
 	request.Config = c.quietInstallation()

@@ -8,27 +8,27 @@ import (
 	"keyward/internal/operator"
 )
 
-// backupElsewhere is `keyward admin mute-backup-warnings`.
-type backupElsewhere struct {
-	installationFlags
+// BackupElsewhere is `keyward admin mute-backup-warnings`.
+type BackupElsewhere struct {
+	InstallationFlags
 	Continuous bool `help:"Only stop expecting continuous backups, until that job starts again."`
 }
 
 // Needs implements Command.
-func (*backupElsewhere) Needs() Needs { return Needs{Destructive: true} }
+func (*BackupElsewhere) Needs() Needs { return Needs{Destructive: true} }
 
 // Help implements kong.HelpProvider.
-func (*backupElsewhere) Help() string {
+func (*BackupElsewhere) Help() string {
 	return "Use this command if you back up the installation with other tools, or do not need backups. " +
 		"The next \"admin backup\" turns the warnings on again."
 }
 
 // Run ends the warnings until the next `keyward admin backup`.
-func (c *backupElsewhere) Run(ctx context.Context, env TargetEnv) error {
+func (c *BackupElsewhere) Run(ctx context.Context, env TargetEnv) error {
 	if c.Continuous {
-		return c.callOnce(ctx, env, "turning off continuous backup warnings", "ReportContinuousBackups",
+		return c.CallOnce(ctx, env, "turning off continuous backup warnings", "ReportContinuousBackups",
 			&operator.ReportContinuousBackupsInput{Expected: aws.Bool(false)}, nil)
 	}
 
-	return c.callOnce(ctx, env, "turning off backup warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
+	return c.CallOnce(ctx, env, "turning off backup warnings", "EndBackup", &operator.EndBackupInput{Elsewhere: aws.Bool(true)}, nil)
 }

@@ -66,7 +66,7 @@ func openBrowser(ctx context.Context, link string) error {
 	go func() { _ = s.Serve(l) }()                                // ends with Shutdown
 	defer func() { _ = s.Shutdown(context.WithoutCancel(ctx)) }() // completes the redirect
 	if out, err := exec.CommandContext(ctx, opener(), "http://"+l.Addr().String()+path).CombinedOutput(); err != nil {
-		return hinted{fmt.Errorf("opening the browser: %w %s", err, out), "keyward console"}
+		return Hinted(fmt.Errorf("opening the browser: %w %s", err, out), "keyward console")
 	}
 	ctx, cancel := context.WithTimeout(ctx, browserTimeout)
 	defer cancel()
@@ -74,6 +74,6 @@ func openBrowser(ctx context.Context, link string) error {
 	case <-opened:
 		return nil
 	case <-ctx.Done():
-		return hinted{fmt.Errorf("the browser did not open the console: %w", ctx.Err()), "keyward console"}
+		return Hinted(fmt.Errorf("the browser did not open the console: %w", ctx.Err()), "keyward console")
 	}
 }

@@ -12,16 +12,16 @@ import (
 	"keyward/internal/base/usertext"
 )
 
-// asOfFlag is the flag of the commands that restore from a bucket.
-type asOfFlag struct {
+// AsOfFlag is the flag of the commands that restore from a bucket.
+type AsOfFlag struct {
 	AsOf pastTime `help:"Restore from the bucket as it was just before this time, such as 2026-01-02T15:04:05Z, including backups that have since been deleted or overwritten. Requires bucket versioning." placeholder:"TIME"`
 }
 
-func (f asOfFlag) asOf() time.Time { return f.AsOf.at }
+func (f AsOfFlag) AsOfTime() time.Time { return f.AsOf.at }
 
-// requireBucket takes the path of the backup, or "" if nothing is restored.
-func (f asOfFlag) requireBucket(source string) error {
-	if !f.asOf().IsZero() && !strings.Contains(source, "://") { // rejectOtherURL explains the rest
+// RequireBucket takes the path of the backup, or "" if nothing is restored.
+func (f AsOfFlag) RequireBucket(source string) error {
+	if !f.AsOfTime().IsZero() && !strings.Contains(source, "://") { // RejectOtherURL explains the rest
 		return errors.New("--as-of requires a restore from s3://BUCKET/PREFIX; " +
 			"in a directory, specify an older file instead")
 	}
@@ -50,9 +50,9 @@ func (t *pastTime) Decode(c *kong.DecodeContext) (err error) {
 	return nil
 }
 
-// s3Flag is the flag of the commands that can use backups in a bucket.
-type s3Flag struct {
+// S3Flag is the flag of the commands that can use backups in a bucket.
+type S3Flag struct {
 	S3Config string `name:"s3-config" help:"For s3:// URLs, read the bucket's AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL from this file." placeholder:"FILE"`
 }
 
-func (f s3Flag) storage() *backup.Storage { return &backup.Storage{S3Config: f.S3Config} }
+func (f S3Flag) Storage() *backup.Storage { return &backup.Storage{S3Config: f.S3Config} }

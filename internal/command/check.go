@@ -11,6 +11,6 @@ func CheckUsage(args []string) error {
 	if len(args) > 0 && args[0] == "cloudhsm-cli" {
 		return cloudhsmcli.CheckUsage(args[1:])
 	}
-	_, err := newParser(Env{Stdout: io.Discard, Stderr: io.Discard}).Parse(args)
+	_, err := NewParser(Env{Stdout: io.Discard, Stderr: io.Discard}).Parse(args)
 	return err
 }

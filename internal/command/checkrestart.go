@@ -22,15 +22,15 @@ const (
 		"docs/operations/seals.md#recover-from-a-lost-seal"
 )
 
-// checkRestart is `keyward check-restart`.
-type checkRestart struct {
+// CheckRestart is `keyward check-restart`.
+type CheckRestart struct {
 	NoDiscovery
 	Unit string `arg:"" help:"The name of a running systemd unit."`
 }
 
-// Run fails if the unit would not start again. The exit status is statusLoginRefused if the backup
+// Run fails if the unit would not start again. The exit status is StatusLoginRefused if the backup
 // job must not try the seal's PIN either.
-func (c *checkRestart) Run(ctx context.Context, env Env) error {
+func (c *CheckRestart) Run(ctx context.Context, env Env) error {
 	if err := resetEnvironment(); err != nil { // apt's proxy is not the service's
 		return err
 	}
@@ -40,7 +40,7 @@ func (c *checkRestart) Run(ctx context.Context, env Env) error {
 		return err
 	}
 	if errors.Is(unit.Err, systemd.ErrCustomCommand) {
-		env.reportWarnings([]error{fmt.Errorf("the next startup was not checked: %w", unit.Err)})
+		env.ReportWarnings([]error{fmt.Errorf("the next startup was not checked: %w", unit.Err)})
 		return nil
 	}
 
@@ -52,7 +52,7 @@ func (c *checkRestart) Run(ctx context.Context, env Env) error {
 	err = withinLimit(ctx, restartCheckTimeout, func(ctx context.Context) error {
 		service, err := systemd.Find(ctx, env.Schema, c.Unit)
 		if err != nil {
-			return hinted{err, settingsHint(unit)}
+			return Hinted(err, settingsHint(unit))
 		}
 		return checkNextStartup(ctx, env, service)
 	})
@@ -60,11 +60,11 @@ func (c *checkRestart) Run(ctx context.Context, env Env) error {
 		return unit.SetUpgradePending(false)
 	}
 
-	status := env.report(fmt.Errorf("not restarting %s: %w", c.Unit, err))
+	status := env.Report(fmt.Errorf("not restarting %s: %w", c.Unit, err))
 	if errors.Is(err, errPINInDoubt) {
-		status = statusLoginRefused
+		status = StatusLoginRefused
 	}
-	return exitStatus(status)
+	return ExitStatus(status)
 }
 
 // withinLimit returns in time even if check is stuck in a system call.
@@ -79,10 +79,10 @@ func withinLimit(ctx context.Context, limit time.Duration, check func(context.Co
 	case err := <-done:
 		return err
 	case <-time.After(limit + time.Second): // lets ctx kill the check's processes
-		return hinted{
+		return Hinted(
 			fmt.Errorf("the check did not finish within %v", limit),
 			"check that the seal, the database and the service's file systems respond",
-		}
+		)
 	}
 }
 
@@ -105,22 +105,22 @@ func checkNextStartup(ctx context.Context, env Env, s *systemd.Service) (err err
 			return err
 		})
 		if s.Conclusive(err) {
-			return hinted{err, "repair the database, or " + settingsHint(s.Unit)}
+			return Hinted(err, "repair the database, or "+settingsHint(s.Unit))
 		}
 	}
 
 	if _, hasSeal := s.Settings["seal"]; hasSeal && !usesDevice {
 		err := s.Run(func() error { return installation.TrySeal(ctx, s.Installation()) })
 		if isRootKeyError(err) {
-			return hinted{err, "keyward admin restore-root-key"}
+			return Hinted(err, "keyward admin restore-root-key")
 		}
 		if s.Conclusive(err) {
-			return hinted{err, lostSealHint}
+			return Hinted(err, lostSealHint)
 		}
 	}
 
-	if err := checkNextSettings(ctx, s); err != nil {
-		return hinted{err, settingsHint(s.Unit)}
+	if err := CheckNextSettings(ctx, s); err != nil {
+		return Hinted(err, settingsHint(s.Unit))
 	}
 	return nil
 }

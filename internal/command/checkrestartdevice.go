@@ -27,34 +27,34 @@ var errPINInDoubt = errors.New("the device may reject its PIN")
 func checkDeviceSeal(ctx context.Context, env Env, s *systemd.Service) error {
 	uri, err := device.ParseURI(s.Flag("seal"))
 	if err != nil {
-		return hinted{err, settingsHint(s.Unit)}
+		return Hinted(err, settingsHint(s.Unit))
 	}
 
 	if sealSettingChanged(s) {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("its seal setting has changed since it started, and %w", errPINInDoubt),
 			"revert the setting; or test it with keyward admin seal list, and skip the check",
-		}
+		)
 	}
 
 	tested := time.Now().Add(-selfcheck.Interval - time.Minute)
 	if setup.ChangedSince(uri.PINFile, s.Started) && setup.ChangedSince(uri.PINFile, tested) {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%w: %s has just changed", errPINInDoubt, uri.PINFile),
 			"wait six minutes, so that the running server tests the PIN",
-		}
+		)
 	}
 
 	// A server that hangs needs its restart, so that is only a warning.
 	broken, err := reportsBrokenSeal(ctx, s)
 	if err != nil {
-		env.reportWarnings([]error{fmt.Errorf("the seal's PIN was not checked: %w", err)})
+		env.ReportWarnings([]error{fmt.Errorf("the seal's PIN was not checked: %w", err)})
 	}
 	if broken {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("the running server reports that its seal fails, and %w", errPINInDoubt),
-			"to see the cause: journalctl --unit " + s.ShortName(),
-		}
+			"to see the cause: journalctl --unit "+s.ShortName(),
+		)
 	}
 
 	err = s.Run(func() error {
@@ -65,7 +65,7 @@ func checkDeviceSeal(ctx context.Context, env Env, s *systemd.Service) error {
 		return err
 	})
 	if s.Conclusive(err) {
-		return hinted{err, lostSealHint}
+		return Hinted(err, lostSealHint)
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func unlocksWithoutDevice(ctx context.Context, config installation.Config) bool 
 
 // reportsBrokenSeal reads a metric, which needs no credentials.
 func reportsBrokenSeal(ctx context.Context, s *systemd.Service) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ReadyTimeout)
 	defer cancel()
 
 	endpoint, err := s.Endpoint()
@@ -104,7 +104,7 @@ func reportsBrokenSeal(ctx context.Context, s *systemd.Service) (bool, error) {
 		return false, err
 	}
 
-	// As in requestReady, nothing is secret, and the certificate may have expired.
+	// As in RequestReady, nothing is secret, and the certificate may have expired.
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	response, err := client.Do(request)
 	if err != nil {

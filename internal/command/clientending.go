@@ -10,23 +10,23 @@ import (
 	"keyward/internal/hsm/clusterconfig"
 )
 
-// clientEndings returns the endings of the client certificates that are configured on this machine.
-func clientEndings() (all []diagnosis.Ending) {
+// ClientEndings returns the endings of the client certificates that are configured on this machine.
+func ClientEndings() (all []diagnosis.Ending) {
 	where, _ := clusters.FindPlaces(os.Getenv) // CloudHSM CLI reports unreadable configurations
 	_, standard, _ := where.Read()
 	configured, _ := clusters.Configured(where)
 	files := []clusterconfig.ClientFiles{standard.ClientFiles}
-	all = clientEnding(standard.ClientFiles)
+	all = ClientEnding(standard.ClientFiles)
 	for _, t := range configured {
 		if !slices.Contains(files, t.ClientFiles) {
-			files, all = append(files, t.ClientFiles), append(all, clientEnding(t.ClientFiles)...)
+			files, all = append(files, t.ClientFiles), append(all, ClientEnding(t.ClientFiles)...)
 		}
 	}
 	return all
 }
 
-// clientEnding returns the ending of a client certificate, if there is one.
-func clientEnding(f clusterconfig.ClientFiles) (all []diagnosis.Ending) {
+// ClientEnding returns the ending of a client certificate, if there is one.
+func ClientEnding(f clusterconfig.ClientFiles) (all []diagnosis.Ending) {
 	for _, e := range diagnosis.CertificateEnding("client-certificate", "The client certificate "+f.Certificate, f.Chain()...) {
 		all = append(all, e.At(time.Now(), 0))
 	}

@@ -12,8 +12,8 @@ import (
 	"keyward/internal/operator"
 )
 
-// clockCommand is `keyward clock …`.
-type clockCommand struct {
+// ClockCommand is `keyward clock …`.
+type ClockCommand struct {
 	Advance clockAdvance `cmd:"" help:"Advance the clock. Requires an installation started with --dev."`
 	Confirm clockConfirm `cmd:"" help:"Confirm that the date is correct after a clock jump. Keys whose deletion date has passed are then destroyed."`
 	Show    clockShow    `cmd:"" default:"1" help:"Print the installation's time, and any key deletions that are on hold because the clock may be wrong."`
@@ -21,27 +21,27 @@ type clockCommand struct {
 
 type clockAdvance struct {
 	By string `arg:"" help:"A number of days, such as 30d, or a duration, such as 36h or 90m."`
-	installationFlags
+	InstallationFlags
 }
 
 type clockShow struct {
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
-type clockConfirm struct{ installationFlags }
+type clockConfirm struct{ InstallationFlags }
 
 // Needs implements Command.
 func (*clockConfirm) Needs() Needs { return Needs{Destructive: true} }
 
 // Run names the keys that wait, and ends the wait.
 func (c *clockConfirm) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	var clock operator.ClockOutput
-	if err := i.call(ctx, "reading the clock", "GetClock", &operator.GetClockInput{}, &clock); err != nil {
+	if err := i.Perform(ctx, "reading the clock", "GetClock", &operator.GetClockInput{}, &clock); err != nil {
 		return err
 	}
 	if clock.Warning != nil {
@@ -54,7 +54,7 @@ func (c *clockConfirm) Run(ctx context.Context, env TargetEnv) error {
 	if err := printHeldBack(env, "Confirming the clock destroys these keys or their expired key material:", clock.HeldBack); err != nil {
 		return err
 	}
-	return printClock(ctx, c.installationFlags, env, "confirming the clock", "ConfirmClock", &operator.ConfirmClockInput{})
+	return printClock(ctx, c.InstallationFlags, env, "confirming the clock", "ConfirmClock", &operator.ConfirmClockInput{})
 }
 
 // printHeldBack prints a heading and the ARNs of keys, if there are any.
@@ -75,7 +75,7 @@ func (c *clockAdvance) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	return printClock(ctx, c.installationFlags, env, "advancing the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
+	return printClock(ctx, c.InstallationFlags, env, "advancing the clock", "AdvanceClock", &operator.AdvanceClockInput{Seconds: aws.Int64(int64(by / time.Second))})
 }
 
 // Needs implements Command.
@@ -83,16 +83,16 @@ func (*clockShow) Needs() Needs { return Needs{} }
 
 // Run prints the time.
 func (c *clockShow) Run(ctx context.Context, env TargetEnv) error {
-	return printClock(ctx, c.installationFlags, env, "reading the clock", "GetClock", &operator.GetClockInput{})
+	return printClock(ctx, c.InstallationFlags, env, "reading the clock", "GetClock", &operator.GetClockInput{})
 }
 
 // printClock performs an operation on the clock and prints the installation's time.
-func printClock(ctx context.Context, f installationFlags, env TargetEnv, doing, operation string, in any) error {
+func printClock(ctx context.Context, f InstallationFlags, env TargetEnv, doing, operation string, in any) error {
 	var clock operator.ClockOutput
-	if err := f.callOnce(ctx, env, doing, operation, in, &clock); err != nil {
+	if err := f.CallOnce(ctx, env, doing, operation, in, &clock); err != nil {
 		return err
 	}
-	env.record(clock)
+	env.Record(clock)
 	ahead := time.Duration(aws.ToInt64(clock.SecondsAhead)) * time.Second
 	if _, err := fmt.Fprintf(env.Stdout, "%s (%s ahead)\n", aws.ToTime(clock.Time).Format(time.RFC3339), ahead); err != nil || clock.Warning == nil {
 		return err

@@ -34,40 +34,40 @@ func Process() Env {
 
 // commands defines the command line for kong.
 type commands struct {
-	Dev     devCommand     `cmd:"" group:"run" meant:"test,mock,local,emulator" help:"Run a temporary KMS for tests, with no configuration."`
-	Up      upCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on a single host."`
-	Serve   serveCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one node of a highly available installation on PostgreSQL."`
-	Setup   setupCommand   `cmd:"" group:"run" meant:"init,install,configure" help:"Configure the systemd service for production, or restore it."`
-	Demo    demoCommand    `cmd:"" group:"run" help:"Run a demo that uses, breaks and repairs a custom key store."`
-	Console consoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a sign-in link for the web console."`
+	Dev     DevCommand     `cmd:"" group:"run" meant:"test,mock,local,emulator" help:"Run a temporary KMS for tests, with no configuration."`
+	Up      UpCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on a single host."`
+	Serve   ServeCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one node of a highly available installation on PostgreSQL."`
+	Setup   SetupCommand   `cmd:"" group:"run" meant:"init,install,configure" help:"Configure the systemd service for production, or restore it."`
+	Demo    DemoCommand    `cmd:"" group:"run" help:"Run a demo that uses, breaks and repairs a custom key store."`
+	Console ConsoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a sign-in link for the web console."`
 
 	Admin  adminCommand  `cmd:"" group:"manage" help:"Manage backups, accounts, the root key and the audit log."`
-	Doctor doctorCommand `cmd:"" group:"manage" meant:"diagnose,check,fix" help:"Diagnose and repair keyward, or custom key stores on AWS."`
-	Wait   waitCommand   `cmd:"" group:"manage" meant:"await,poll" help:"Wait for a key store, cluster, HSM or backup to reach a state."`
-	Login  loginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
-	Logout logoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
+	Doctor DoctorCommand `cmd:"" group:"manage" meant:"diagnose,check,fix" help:"Diagnose and repair keyward, or custom key stores on AWS."`
+	Wait   WaitCommand   `cmd:"" group:"manage" meant:"await,poll" help:"Wait for a key store, cluster, HSM or backup to reach a state."`
+	Login  LoginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
+	Logout LogoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
 
-	KeyStore    keyStoreCommand    `cmd:"" group:"hsms" meant:"keystore,store,repair" help:"Connect, repair or move a custom key store."`
-	CloudhsmCli cloudhsmCliCommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage HSM users and keys with AWS CloudHSM CLI commands." passthrough:""`
-	Pkcs11      pkcs11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Connect PKCS #11 applications to the software HSMs."`
-	XksProxy    xksProxyCommand    `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run an external key store (XKS) proxy for keyward or AWS KMS."`
-	Device      deviceCommand      `cmd:"" group:"hsms" help:"Check a hardware HSM or another PKCS #11 device."`
+	KeyStore    KeyStoreCommand    `cmd:"" group:"hsms" meant:"keystore,store,repair" help:"Connect, repair or move a custom key store."`
+	CloudhsmCli CloudHSMCLICommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage HSM users and keys with AWS CloudHSM CLI commands." passthrough:""`
+	Pkcs11      PKCS11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Connect PKCS #11 applications to the software HSMs."`
+	XksProxy    ProxyCommand       `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run an external key store (XKS) proxy for keyward or AWS KMS."`
+	Device      DeviceCommand      `cmd:"" group:"hsms" help:"Check a hardware HSM or another PKCS #11 device."`
 
-	Clock  clockCommand  `cmd:"" group:"test" help:"Show, confirm or advance the installation's clock."`
-	Attest attestCommand `cmd:"" group:"test" meant:"enclave,nitro" help:"Print a test enclave attestation document (test servers only)."`
-	Load   loadCommand   `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
-	Drill  drillCommand  `cmd:"" group:"test" help:"Practice repairing a broken key store (test servers only)."`
+	Clock  ClockCommand  `cmd:"" group:"test" help:"Show, confirm or advance the installation's clock."`
+	Attest AttestCommand `cmd:"" group:"test" meant:"enclave,nitro" help:"Print a test enclave attestation document (test servers only)."`
+	Load   LoadCommand   `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
+	Drill  DrillCommand  `cmd:"" group:"test" help:"Practice repairing a broken key store (test servers only)."`
 
 	Completion completionCommand `cmd:"" group:"other" help:"Print a shell completion script."`
 	Help       helpCommand       `cmd:"" group:"other" help:"Show help for a command."`
 	Version    versionCommand    `cmd:"" group:"other" help:"Print the version."`
 
-	Status           doctorCommand    `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
-	Hsm              hsmCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
-	LoginCredentials loginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
-	RecordStartup    recordStartup    `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
-	CheckRestart     checkRestart     `cmd:"" hidden:"" help:"Fail if a running service would not start again. The package runs this command."`
-	PrepareDatabase  prepareDatabase  `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
+	Status           DoctorCommand    `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
+	Hsm              HSMCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
+	LoginCredentials LoginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
+	RecordStartup    RecordStartup    `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
+	CheckRestart     CheckRestart     `cmd:"" hidden:"" help:"Fail if a running service would not start again. The package runs this command."`
+	PrepareDatabase  PrepareDatabase  `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
 	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 }
@@ -91,30 +91,30 @@ var groups = kong.Groups{
 	"log":      "Logging:",
 }
 
-// newParser returns the parser of the command line. After it has printed the help or the version, it panics with an exitStatus.
-func newParser(env Env) *kong.Kong {
+// NewParser returns the parser of the command line. After it has printed the help or the version, it panics with an ExitStatus.
+func NewParser(env Env) *kong.Kong {
 	return kong.Must(new(commands),
 		kong.Name("keyward"),
 		kong.Description(description),
 		kong.Writers(env.Stdout, env.Stderr),
-		kong.Exit(func(code int) { panic(exitStatus(code)) }),
+		kong.Exit(func(code int) { panic(ExitStatus(code)) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.Help(printHelp),
 		kong.PostBuild(acceptStandardNames),
 		kong.ValueFormatter(flagHelp),
-		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(readDuration)),
-		kong.Vars{"version": version()},
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(ReadDuration)),
+		kong.Vars{"version": Version()},
 		groups,
 	)
 }
 
 // Run runs one command and returns the process's exit status.
-func Run(ctx context.Context, env Env) int { return run(ctx, newParser(env), env) }
+func Run(ctx context.Context, env Env) int { return run(ctx, NewParser(env), env) }
 
 func run(ctx context.Context, parser *kong.Kong, env Env) (status int) {
 	defer func() {
 		if r := recover(); r != nil {
-			if code, ok := r.(exitStatus); ok {
+			if code, ok := r.(ExitStatus); ok {
 				status = int(code)
 				return
 			}
@@ -126,33 +126,33 @@ func run(ctx context.Context, parser *kong.Kong, env Env) (status int) {
 		args = []string{"--help"}
 	}
 	parsed, err := parser.Parse(args)
-	if err != nil && !slices.Equal(args, retyped(args)) { // a pipe as --config can be read only once
-		if again, failed := parser.Parse(retyped(args)); failed == nil {
+	if err != nil && !slices.Equal(args, Retyped(args)) { // a pipe as --config can be read only once
+		if again, failed := parser.Parse(Retyped(args)); failed == nil {
 			parsed, err = again, nil
 		}
 	}
 	if err == nil {
-		err = readValues(parsed, &env)
+		err = ReadValues(parsed, &env)
 	}
 	if err != nil {
-		_ = env.report(misused(parser.Model, args, err))
+		_ = env.Report(misused(parser.Model, args, err))
 		return 2
 	}
-	env.Schema = schemaOf(parser)
+	env.Schema = SchemaOf(parser)
 	env.Run = Run
 	command := parsed.Selected().Target.Addr().Interface()
-	if err := readDatabaseVariable(parsed, env); err != nil {
-		return env.reportEarly(command, err)
+	if err := ReadDatabaseVariable(parsed, env); err != nil {
+		return env.ReportEarly(command, err)
 	}
-	traceSettings(parsed, env)
-	ctx = withPassphrasePrompt(ctx, parsed, env)
+	TraceSettings(parsed, env)
+	ctx = WithPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
-	if flag, ok := command.(interface{ wantsJSON() bool }); ok && flag.wantsJSON() {
-		return env.report(env.runForJSON(func(env Env) error { return runCommand(ctx, parsed, env) }))
+	if flag, ok := command.(interface{ WantsJSON() bool }); ok && flag.WantsJSON() {
+		return env.Report(env.RunForJSON(func(env Env) error { return RunCommand(ctx, parsed, env) }))
 	}
-	err = runCommand(ctx, parsed, env)
-	if daemon, ok := command.(interface{ errorOutput(io.Writer) io.Writer }); ok {
-		env.Stderr = daemon.errorOutput(env.Stderr)
+	err = RunCommand(ctx, parsed, env)
+	if daemon, ok := command.(interface{ ErrorOutput(io.Writer) io.Writer }); ok {
+		env.Stderr = daemon.ErrorOutput(env.Stderr)
 	}
-	return env.report(err)
+	return env.Report(err)
 }

@@ -15,19 +15,19 @@ import (
 	"keyward/internal/base/usertext"
 )
 
-// configFlag has the flags with which servers read and check their configuration.
-type configFlag struct {
+// ConfigFlag has the flags with which servers read and check their configuration.
+type ConfigFlag struct {
 	Config configFile `help:"Read flags from this YAML file, with lines such as \"listen: 127.0.0.1:8443\". The command line and environment variables take precedence." placeholder:"FILE" setting:"unsaved"`
 	Check  bool       `help:"Validate the configuration and print each setting with its source, without starting."`
-	jsonFlag
+	JSONFlag
 
-	settings configuration
+	Settings Configuration `kong:"-"`
 }
 
-func (f *configFlag) configuration() *configuration { return &f.settings }
+func (f *ConfigFlag) configuration() *Configuration { return &f.Settings }
 
 // Validate is called by the parser.
-func (f *configFlag) Validate() error { return f.onlyWithCheck(f.Check) }
+func (f *ConfigFlag) Validate() error { return f.OnlyWithCheck(f.Check) }
 
 // configFile is the path of a YAML file whose keys are names of flags. Its errors never quote the file, which may contain a password.
 type configFile string
@@ -39,7 +39,7 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 	if parsed.Path[first] != given {
 		return nil // each repetition of the flag has the last value, which may be a pipe
 	}
-	path, err := readPath(string(parsed.Value(given).Interface().(configFile)))
+	path, err := ReadPath(string(parsed.Value(given).Interface().(configFile)))
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
@@ -70,7 +70,7 @@ func (configFile) BeforeResolve(parsed *kong.Context, given *kong.Path) error {
 
 // applySetting checks a setting, and stores it in its flag unless it is overridden.
 func applySetting(flags []*kong.Flag, name string, node *yaml.Node, effective settings.Set) error {
-	flag := flagNamed(flags, name)
+	flag := FlagNamed(flags, name)
 	if flag == nil {
 		return unknownSetting(flags, name)
 	}
@@ -92,7 +92,7 @@ func parseValue(flag *kong.Flag, texts []string) (reflect.Value, error) {
 	if !parseAll(&value, texts) {
 		return reflect.Value{}, invalidValue(flag)
 	}
-	if err := readValue(&value); err != nil {
+	if err := ReadValue(&value); err != nil {
 		return reflect.Value{}, fmt.Errorf("%s: %w", flag.Name, err)
 	}
 	return value.Target, nil

@@ -31,7 +31,7 @@ func writeConfig(t *testing.T, text string) {
 // parse returns the values that a command would run with.
 func parse(t *testing.T, line string) commands {
 	t.Helper()
-	parsed, err := newParser(Env{}).Parse(strings.Fields(line))
+	parsed, err := NewParser(Env{}).Parse(strings.Fields(line))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestConfigPrecedence(t *testing.T) {
 	t.Setenv("KEYWARD_DATABASE", "")
 	t.Setenv("KEYWARD_MAX_CONNECTIONS", "2")
 	c := parse(t, "up --dev=false --config k.yaml --max-connections 3 --tls-name flag").Up
-	data := Env{Getenv: os.Getenv}.dataDir(c.Data)
+	data := Env{Getenv: os.Getenv}.DataDir(c.Data)
 	if data != "variable" || c.Seed != "variable" || c.Database != "file" || c.MaxConnections != 3 || c.Dev || !slices.Equal(c.TLSNames, []string{"flag"}) {
 		t.Errorf("%+v", c)
 	}

@@ -16,19 +16,19 @@ import (
 	"keyward/internal/base/secret"
 )
 
-// consoleCommand is `keyward console`.
-type consoleCommand struct {
+// ConsoleCommand is `keyward console`.
+type ConsoleCommand struct {
 	Open bool `help:"Open the console in a browser instead of printing the link."`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*consoleCommand) Needs() Needs { return Needs{} }
+func (*ConsoleCommand) Needs() Needs { return Needs{} }
 
 // Run prints a link to the console that signs in. For an endpoint on another machine it prints a code to paste, because browsers may
 // send the addresses of visited pages to their makers.
-func (c *consoleCommand) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+func (c *ConsoleCommand) Run(ctx context.Context, env TargetEnv) error {
+	i, err := c.InstallationFlags.Open(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -38,11 +38,11 @@ func (c *consoleCommand) Run(ctx context.Context, env TargetEnv) error {
 	}
 	now := time.Now().UTC()
 	days := signInDays(now)
-	code, err := signInCode(key, i.config.Region, days)
+	code, err := signInCode(key, i.Config.Region, days)
 	if err != nil {
 		return err
 	}
-	address := strings.TrimSuffix(*i.config.BaseEndpoint, "/") + "/console/"
+	address := strings.TrimSuffix(*i.Config.BaseEndpoint, "/") + "/console/"
 	expiry := now.Truncate(24*time.Hour).AddDate(0, 0, len(days))
 	if key.CanExpire && key.Expires.Before(expiry) {
 		expiry = key.Expires.UTC()
@@ -66,13 +66,13 @@ func (c *consoleCommand) Run(ctx context.Context, env TargetEnv) error {
 
 // visitor returns the access key that signs in: the shell's if it is for this endpoint, or else the one that signs the commands' requests.
 // A link for another user must not contain the administrator's key.
-func visitor(ctx context.Context, i *connection) (aws.Credentials, error) {
-	if i.shell != nil {
-		if key, err := i.shell.Retrieve(ctx); err == nil {
+func visitor(ctx context.Context, i *Connection) (aws.Credentials, error) {
+	if i.Shell != nil {
+		if key, err := i.Shell.Retrieve(ctx); err == nil {
 			return key, nil
 		}
 	}
-	return i.config.Credentials.Retrieve(ctx)
+	return i.Config.Credentials.Retrieve(ctx)
 }
 
 // signInDays returns the UTC days for which the sign-in is valid: today, and tomorrow if it begins soon.

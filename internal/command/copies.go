@@ -15,23 +15,23 @@ import (
 	"keyward/internal/operator"
 )
 
-// copiesCommand is `keyward admin cluster-copies`.
-type copiesCommand struct {
+// CopiesCommand is `keyward admin cluster-copies`.
+type CopiesCommand struct {
 	Lacking string `help:"Print the IDs and aliases of the KMS keys whose key material is missing from this backup." placeholder:"BACKUP-ID"`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*copiesCommand) Needs() Needs { return Needs{} }
+func (*CopiesCommand) Needs() Needs { return Needs{} }
 
 // Run prints a table.
-func (c *copiesCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *CopiesCommand) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.ListCopiesOutput
-	if err := c.callOnce(ctx, env, "listing cluster copies", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "listing cluster copies", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
 		return err
 	}
-	env.record(out)
+	env.Record(out)
 	if c.Lacking != "" {
 		return c.printLacking(env, out.Copies)
 	}
@@ -63,9 +63,9 @@ func (c *copiesCommand) Run(ctx context.Context, env TargetEnv) error {
 	return table.Flush()
 }
 
-func (c *copiesCommand) printLacking(env TargetEnv, copies []operator.ClusterCopy) error {
+func (c *CopiesCommand) printLacking(env TargetEnv, copies []operator.ClusterCopy) error {
 	if len(copies) == 0 || copies[0].Keys == nil {
-		return hinted{fmt.Errorf("cannot determine which keys %s contains", c.Lacking), "keyward admin cluster-copies"}
+		return Hinted(fmt.Errorf("cannot determine which keys %s contains", c.Lacking), "keyward admin cluster-copies")
 	}
 	var text strings.Builder
 	for _, one := range copies { // clones list their source, too

@@ -25,48 +25,48 @@ import (
 	"keyward/internal/services/network/ec2client"
 )
 
-// createKeyStore is `keyward admin create-key-store`.
-type createKeyStore struct {
+// CreateKeyStore is `keyward admin create-key-store`.
+type CreateKeyStore struct {
 	Name string `arg:"" help:"The key store's name."`
 	Hsms int    `help:"The number of HSMs, 2 or 3, each in its own Availability Zone." default:"2" placeholder:"N"`
 	To   string `help:"Save the cluster's CA certificate and admin password in this directory. Required, except in a pod of the Helm chart." absent:"print the password" placeholder:"DIR"`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*createKeyStore) Needs() Needs { return Needs{} }
+func (*CreateKeyStore) Needs() Needs { return Needs{} }
 
 // Run does what a customer would do, in the default VPC, and prints what the new store can be used with.
-func (c *createKeyStore) Run(ctx context.Context, env TargetEnv) error {
+func (c *CreateKeyStore) Run(ctx context.Context, env TargetEnv) error {
 	if c.To == "" && env.Target.KeepsFiles() {
-		return env.missingFlag("admin create-key-store", "--to=DIR")
+		return env.MissingFlag("admin create-key-store", "--to=DIR")
 	}
 	if c.Hsms < 2 || c.Hsms > 3 {
 		return fmt.Errorf("--hsms is %d: a key store requires 2 or 3 HSMs, one per Availability Zone", c.Hsms)
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
-	log, progress := logFlags{}.reporting(env.Stderr)
+	log, progress := LogFlags{}.Reporting(env.Stderr)
 	err = c.build(ctx, env, provision.Config{
 		Name: c.Name, Count: c.Hsms,
-		KMS: kms.NewFromConfig(i.config), CloudHSM: cloudhsmv2.NewFromConfig(i.config), Endpoint: *i.config.BaseEndpoint,
-		Subnets: func(ctx context.Context) ([]string, error) { return defaultSubnets(ctx, i.config) },
-		HSMs:    &remoteHSMs{config: i.config}, Progress: progress.begin, Log: log,
+		KMS: kms.NewFromConfig(i.Config), CloudHSM: cloudhsmv2.NewFromConfig(i.Config), Endpoint: *i.Config.BaseEndpoint,
+		Subnets: func(ctx context.Context) ([]string, error) { return defaultSubnets(ctx, i.Config) },
+		HSMs:    &remoteHSMs{config: i.Config}, Progress: progress.Begin, Log: log,
 	})
 	if err != nil {
-		return hinted{fmt.Errorf("creating key store %s: %w", c.Name, err), "rerun the command to resume"}
+		return Hinted(fmt.Errorf("creating key store %s: %w", c.Name, err), "rerun the command to resume")
 	}
-	store, err := kms.NewFromConfig(i.config).DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: &c.Name})
+	store, err := kms.NewFromConfig(i.Config).DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: &c.Name})
 	if err != nil {
 		return err
 	}
 	if store.CustomKeyStores[0].XksProxyConfiguration != nil { // Build leaves an existing store as it is
-		return hinted{fmt.Errorf("an external key store named %s already exists", c.Name), "choose another name"}
+		return Hinted(fmt.Errorf("an external key store named %s already exists", c.Name), "choose another name")
 	}
 	if state := store.CustomKeyStores[0].ConnectionState; state != kmstypes.ConnectionStateTypeConnected {
-		return hinted{fmt.Errorf("key store %s exists, but is %s", c.Name, state), terminal.Command("keyward", "doctor", "--key-store", c.Name)}
+		return Hinted(fmt.Errorf("key store %s exists, but is %s", c.Name, state), terminal.Command("keyward", "doctor", "--key-store", c.Name))
 	}
 	_, err = fmt.Fprintf(env.Stdout, "%s is connected. To create a key in it:\n%s\n", terminal.Visible(c.Name),
 		terminal.Command("aws", "kms", "create-key", "--origin", "AWS_CLOUDHSM", "--custom-key-store-id", aws.ToString(store.CustomKeyStores[0].CustomKeyStoreId)))
@@ -74,7 +74,7 @@ func (c *createKeyStore) Run(ctx context.Context, env TargetEnv) error {
 }
 
 // build decides where the secrets and the progress go.
-func (c *createKeyStore) build(ctx context.Context, env TargetEnv, config provision.Config) error {
+func (c *CreateKeyStore) build(ctx context.Context, env TargetEnv, config provision.Config) error {
 	if c.To == "" {
 		return buildKeyStore(ctx, env, config)
 	}

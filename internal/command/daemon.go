@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 )
 
-// runService runs a server, which calls ready once it serves requests. A signal that interrupts the start is a stop like any other:
+// RunService runs a server, which calls ready once it serves requests. A signal that interrupts the start is a stop like any other:
 // with an exit status of 1, systemd would report the service as failed.
-func runService(ctx context.Context, env Env, log *slog.Logger, serve func(ready func()) error) error {
+func RunService(ctx context.Context, env Env, log *slog.Logger, serve func(ready func()) error) error {
 	started := false
 	err := serve(func() {
 		started = true
@@ -42,10 +42,10 @@ func notifyReady(env Env, log *slog.Logger) {
 	}
 }
 
-// withTemporaryDir calls run with the absolute path of a new directory, and then deletes the
+// WithTemporaryDir calls run with the absolute path of a new directory, and then deletes the
 // directory. Signals only cancel run's context.
-func withTemporaryDir(ctx context.Context, prefix string, run func(context.Context, string) error) error {
-	ctx, release := holdSignals(ctx)
+func WithTemporaryDir(ctx context.Context, prefix string, run func(context.Context, string) error) error {
+	ctx, release := HoldSignals(ctx)
 	defer release()
 
 	parent, err := filepath.Abs(os.TempDir())
@@ -54,20 +54,20 @@ func withTemporaryDir(ctx context.Context, prefix string, run func(context.Conte
 	}
 	dir, err := os.MkdirTemp(parent, prefix)
 	if err != nil {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("creating a temporary data directory: %w", err),
 			"set TMPDIR to a writable directory",
-		}
+		)
 	}
 
 	return errors.Join(run(ctx, dir), os.RemoveAll(dir))
 }
 
-// hsmExecutable returns the command that runs one HSM, which is this program's `keyward hsm`.
-func hsmExecutable(log logFlags) ([]string, error) {
+// HSMExecutable returns the command that runs one HSM, which is this program's `keyward hsm`.
+func HSMExecutable(log LogFlags) ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, hinted{fmt.Errorf("locating the keyward binary to start HSMs: %w", err), "mount -t proc proc /proc"}
+		return nil, Hinted(fmt.Errorf("locating the keyward binary to start HSMs: %w", err), "mount -t proc proc /proc")
 	}
-	return append([]string{self, "hsm"}, log.args()...), nil
+	return append([]string{self, "hsm"}, log.Args()...), nil
 }

@@ -6,9 +6,9 @@ import (
 )
 
 func TestEveryDatabaseCanComeFromEnv(t *testing.T) {
-	for _, command := range newParser(Env{}).Model.Leaves(false) {
-		if (flagNamed(command.Flags, "database") == nil) != (flagNamed(command.Flags, "database-from-env") == nil) {
-			t.Errorf("%s needs both --database and --database-from-env: embed databaseFromEnv", commandPath(command))
+	for _, command := range NewParser(Env{}).Model.Leaves(false) {
+		if (FlagNamed(command.Flags, "database") == nil) != (FlagNamed(command.Flags, "database-from-env") == nil) {
+			t.Errorf("%s needs both --database and --database-from-env: embed databaseFromEnv", CommandPath(command))
 		}
 	}
 }

@@ -14,15 +14,15 @@ import (
 
 // guardData runs before "keyward up" opens a data directory. It rejects one that has lost its
 // installation, and makes root the directory's owner, who could not open root's files.
-func (c *upCommand) guardData(env Env, log *slog.Logger, data string) error {
-	if isPackagedData(data) && setup.HasMoved(data) && setup.RequireData(data) != nil {
-		return hinted{
+func (c *UpCommand) guardData(env Env, log *slog.Logger, data string) error {
+	if IsPackagedData(data) && setup.HasMoved(data) && setup.RequireData(data) != nil {
+		return Hinted(
 			errors.New("this host's installation has moved to PostgreSQL"),
 			"systemctl start keyward-node; to go back, see docs/high-availability/scale-out.md",
-		}
+		)
 	}
 	if err := setup.RequireData(data); err != nil {
-		return hinted{err, setup.DataLostHint}
+		return Hinted(err, setup.DataLostHint)
 	}
 
 	owner, ok := foreignOwner(installation.Dir(data))
@@ -43,38 +43,38 @@ func (c *upCommand) guardData(env Env, log *slog.Logger, data string) error {
 	}
 
 	log.Warn("dropping root, because the data belongs to another user", "user", owner.Name)
-	if isPackagedData(data) {
+	if IsPackagedData(data) {
 		log.Warn("this process ignores the service's settings; to start the service: systemctl start keyward")
 	}
 
-	needs := c.settings.resources(env, data)
-	needs.reads = append(needs.reads, filepath.Join(data, installation.SealKeyFile))
-	return dropRoot(env, owner, needs)
+	needs := c.Settings.Resources(env, data)
+	needs.Reads = append(needs.Reads, filepath.Join(data, installation.SealKeyFile))
+	return DropRoot(env, owner, needs)
 }
 
 // foreignOwner returns the user who last ran the installation, if this process is root and that user
 // is not. The directory's owner proves nothing: containers run as root on their users' directories.
 func foreignOwner(dir installation.Dir) (runas.Account, bool) {
 	evidence := []string{dir.Path(installation.EnvFile), dir.Path(installation.RootKeyFile)}
-	if isPackagedData(string(dir)) {
+	if IsPackagedData(string(dir)) {
 		evidence = []string{string(dir) + "/"}
 	}
 	return firstOwner(evidence...)
 }
 
 // guardDirectories makes root the user who last ran the node, and who could not open root's files.
-func (c *serveCommand) guardDirectories(env Env, log *slog.Logger) error {
+func (c *ServeCommand) guardDirectories(env Env, log *slog.Logger) error {
 	var evidence []string
 	if c.HSMs != "" {
 		evidence = append(evidence, filepath.Join(c.HSMs, "host"))
 	}
 	var dirs []string
-	for _, s := range c.settings.effective.With(settings.Writable) {
+	for _, s := range c.Settings.Effective.With(settings.Writable) {
 		dirs = append(dirs, s.Values...)
 	}
 	for _, dir := range dirs {
 		parent := filepath.Dir(filepath.Clean(dir))
-		if isPackagedData(dir) || isPackagedData(parent) {
+		if IsPackagedData(dir) || IsPackagedData(parent) {
 			evidence = append(evidence, dir+"/", parent+"/")
 		}
 	}
@@ -84,7 +84,7 @@ func (c *serveCommand) guardDirectories(env Env, log *slog.Logger) error {
 		return nil
 	}
 	log.Warn("dropping root, because the node's data belongs to another user", "user", owner.Name)
-	return dropRoot(env, owner, c.settings.resources(env, dirs...))
+	return DropRoot(env, owner, c.Settings.Resources(env, dirs...))
 }
 
 // firstOwner returns the owner of the first file that exists, if this process is root and that user

@@ -17,14 +17,14 @@ import (
 	"keyward/internal/server"
 )
 
-// demoCommand is `keyward demo`.
-type demoCommand struct {
+// DemoCommand is `keyward demo`.
+type DemoCommand struct {
 	NoDiscovery
 	Data string `help:"Use the running installation with this data directory." absent:"a temporary installation" env:"KEYWARD_DATA" placeholder:"DIR"`
 }
 
 // Run plays on the installation of --data, or on a temporary one.
-func (c *demoCommand) Run(ctx context.Context, env Env) error {
+func (c *DemoCommand) Run(ctx context.Context, env Env) error {
 	if c.Data != "" {
 		return play(ctx, env, c.Data)
 	}
@@ -38,7 +38,7 @@ func (c *demoCommand) Run(ctx context.Context, env Env) error {
 
 // playOnOwn starts an installation in this process, plays on it and stops it.
 func playOnOwn(ctx context.Context, env Env, data string) error {
-	executable, err := hsmExecutable(logFlags{})
+	executable, err := HSMExecutable(LogFlags{})
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func playOnOwn(ctx context.Context, env Env, data string) error {
 		ended <- server.Run(ctx, server.Config{
 			Common: server.Common{
 				Listen: "127.0.0.1:0", Region: installation.DefaultRegion, Account: installation.DefaultAccount,
-				Log: log, Progress: commandProgress(env.Stderr).begin, Version: number(),
+				Log: log, Progress: CommandProgress(env.Stderr).Begin, Version: VersionNumber(),
 			},
 			Data: data, Temporary: true, Executable: executable,
 		}, func(server.Endpoint) { close(ready) })
@@ -74,7 +74,7 @@ func playOnOwn(ctx context.Context, env Env, data string) error {
 func play(ctx context.Context, env Env, data string) error {
 	environment, err := installation.ReadEnvironment(filepath.Join(data, "env"))
 	if err != nil {
-		return hinted{err, terminal.Command("keyward", "up", "--data", data)}
+		return Hinted(err, terminal.Command("keyward", "up", "--data", data))
 	}
 	password, err := provision.ReadAdminPassword(data)
 	if err != nil {
@@ -90,7 +90,7 @@ func play(ctx context.Context, env Env, data string) error {
 		AdminPassword: password,
 		StoreName:     provision.ExampleName,
 		Out:           env.Stdout,
-		Progress:      commandProgress(env.Stderr).begin,
+		Progress:      CommandProgress(env.Stderr).Begin,
 		HSM: func(ctx context.Context, args []string, input string) ([]byte, error) {
 			shell := exec.CommandContext(ctx, self, append([]string{"cloudhsm-cli"}, args...)...)
 			shell.Stdin = strings.NewReader(input)

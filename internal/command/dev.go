@@ -21,9 +21,9 @@ const (
 	devCredentials = "test:test"
 )
 
-// devCommand is `keyward dev`. It shares no flags with "up", so that no flag, variable or
+// DevCommand is `keyward dev`. It shares no flags with "up", so that no flag, variable or
 // configuration file can point it at an existing installation.
-type devCommand struct {
+type DevCommand struct {
 	NoDiscovery
 	Command []string `arg:"" optional:"" passthrough:"partial" help:"After --, a command to run against the server, such as \"make test\"." placeholder:"COMMAND"`
 
@@ -37,11 +37,11 @@ type devCommand struct {
 	HTTPS       bool     `name:"https" help:"Serve HTTPS with a certificate from a temporary CA."`
 	TLSNames    []string `name:"tls-name" help:"Add a host name or IP address to the certificate. Implies --https. Can be repeated." placeholder:"HOST"`
 	ConsoleHost string   `help:"Also serve the console at this host name without HTTPS." placeholder:"HOST"`
-	logFlags
+	LogFlags
 }
 
 // Help implements kong.HelpProvider.
-func (*devCommand) Help() string {
+func (*DevCommand) Help() string {
 	return "The server starts empty and deletes all keys on exit. With a command, keyward runs it " +
 		"with this server's endpoint and credentials in place of your own, and returns its exit status. " +
 		"Otherwise, keyward prints the variables that clients need.\n\n" +
@@ -50,19 +50,19 @@ func (*devCommand) Help() string {
 }
 
 // Run serves until the context ends, or until the wrapped command exits.
-func (c *devCommand) Run(ctx context.Context, env Env) error {
+func (c *DevCommand) Run(ctx context.Context, env Env) error {
 	if args := c.wrapped(env); len(args) > 0 {
 		return c.runWrapped(ctx, env, args)
 	}
 
-	log, progress := c.reporting(env.Stderr)
+	log, progress := c.Reporting(env.Stderr)
 	dev, err := c.configure("127.0.0.1:4766", log, progress)
 	if err != nil {
 		return err
 	}
 
-	return withTemporaryDir(ctx, devDirPrefix, func(ctx context.Context, dir string) error {
-		return runService(ctx, env, log, func(ready func()) error {
+	return WithTemporaryDir(ctx, DevDirPrefix, func(ctx context.Context, dir string) error {
+		return RunService(ctx, env, log, func(ready func()) error {
 			return dev.serve(ctx, dir, func(at server.Endpoint, client installation.Environment) {
 				announceDev(env.Stdout, at, client)
 				ready()
@@ -72,7 +72,7 @@ func (c *devCommand) Run(ctx context.Context, env Env) error {
 }
 
 // configure prepares this process and its server. listen is the default of --listen.
-func (c *devCommand) configure(listen string, log *slog.Logger, progress *progress) (*devServer, error) {
+func (c *DevCommand) configure(listen string, log *slog.Logger, progress *Progress) (*devServer, error) {
 	tuneRuntime(log)
 
 	// The passphrase belongs to another installation.
@@ -87,7 +87,7 @@ func (c *devCommand) configure(listen string, log *slog.Logger, progress *progre
 
 	config := server.Config{
 		Common: server.Common{
-			Version:        number(),
+			Version:        VersionNumber(),
 			Listen:         cmp.Or(c.Listen, listen),
 			Account:        c.Account,
 			Region:         cmp.Or(c.Region, installation.DefaultRegion),
@@ -97,7 +97,7 @@ func (c *devCommand) configure(listen string, log *slog.Logger, progress *progre
 			TLSNames:       c.TLSNames,
 			ConsoleHost:    c.ConsoleHost,
 			Log:            log,
-			Progress:       progress.begin,
+			Progress:       progress.Begin,
 		},
 		Temporary:     true,
 		Empty:         !c.KeyStore,
@@ -105,7 +105,7 @@ func (c *devCommand) configure(listen string, log *slog.Logger, progress *progre
 		ParsedSeed:    seeds,
 		SingleAddress: true, // leaves the usual HSM addresses to real installations
 	}
-	if config.Executable, err = hsmExecutable(c.logFlags); err != nil {
+	if config.Executable, err = HSMExecutable(c.LogFlags); err != nil {
 		return nil, err
 	}
 	return &devServer{config: config, key: key}, nil
@@ -113,7 +113,7 @@ func (c *devCommand) configure(listen string, log *slog.Logger, progress *progre
 
 // readSeeds returns the content of the optional seed file with the administrator added, and the
 // access key for clients.
-func (c *devCommand) readSeeds(log *slog.Logger) (*seed.File, seed.AccessKey, error) {
+func (c *DevCommand) readSeeds(log *slog.Logger) (*seed.File, seed.AccessKey, error) {
 	seeds := new(seed.File)
 	if c.Seed != "" {
 		var err error
@@ -124,10 +124,10 @@ func (c *devCommand) readSeeds(log *slog.Logger) (*seed.File, seed.AccessKey, er
 
 	key, err := seeds.AddAdministrator(devUser, cmp.Or(c.Credentials, devCredentials))
 	if err != nil {
-		return nil, key, hinted{
+		return nil, key, Hinted(
 			fmt.Errorf("--credentials or KEYWARD_DEV_CREDENTIALS: %w", err),
 			"keyward dev --credentials testing:testing",
-		}
+		)
 	}
 	return seeds, key, nil
 }

@@ -20,8 +20,8 @@ import (
 
 // The exit statuses that shells use for a command that cannot be started.
 const (
-	statusNotExecutable = 126
-	statusNotFound      = 127
+	StatusNotExecutable = 126
+	StatusNotFound      = 127
 )
 
 // commandStopTimeout is the time between SIGTERM and SIGKILL for a command whose server has failed.
@@ -31,7 +31,7 @@ const commandStopTimeout = 10 * time.Second
 type startError struct{ error }
 
 // Validate requires the separator, so that a misplaced seed file is not executed.
-func (c *devCommand) Validate() error {
+func (c *DevCommand) Validate() error {
 	if len(c.Command) > 0 && c.Command[0] != "--" {
 		return errors.New("unexpected argument: to run a command, put -- before it")
 	}
@@ -40,7 +40,7 @@ func (c *devCommand) Validate() error {
 
 // wrapped returns the command to run, if any. It prefers the original arguments, because keyward
 // repairs pasted text in those that it parses.
-func (c *devCommand) wrapped(env Env) []string {
+func (c *DevCommand) wrapped(env Env) []string {
 	for _, args := range [][]string{env.Args, c.Command} {
 		if i := slices.Index(args, "--"); i >= 0 {
 			return args[i+1:]
@@ -50,14 +50,14 @@ func (c *devCommand) wrapped(env Env) []string {
 }
 
 // runWrapped is `keyward dev -- COMMAND`. The server runs in this process, so it cannot outlive it.
-func (c *devCommand) runWrapped(ctx context.Context, env Env, args []string) error {
+func (c *DevCommand) runWrapped(ctx context.Context, env Env, args []string) error {
 	run := devExec{env: env, args: args, signals: devrun.CatchSignals()}
 	defer signal.Stop(run.signals)
 
 	run.logLevel.Set(slog.LevelWarn)
-	log := c.logger(env.Stderr, &run.logLevel)
+	log := c.Logger(env.Stderr, &run.logLevel)
 
-	dev, err := c.configure("127.0.0.1:0", log, logged(log))
+	dev, err := c.configure("127.0.0.1:0", log, Logged(log))
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (c *devCommand) runWrapped(ctx context.Context, env Env, args []string) err
 	dev.config.Denied = run.denials.Add
 
 	var commandErr error
-	err = withTemporaryDir(ctx, devDirPrefix, func(ctx context.Context, dir string) error {
+	err = WithTemporaryDir(ctx, DevDirPrefix, func(ctx context.Context, dir string) error {
 		return dev.serveDuring(ctx, dir, func(ctx context.Context, client installation.Environment) {
 			commandErr = run.execute(ctx, client)
 		})
@@ -116,7 +116,7 @@ func (e *devExec) execute(ctx context.Context, client installation.Environment) 
 func (e *devExec) finish(err error) error {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		_, _ = io.WriteString(e.env.Stderr, e.denials.Report())
-		return exitStatus(devrun.PassOn(exit))
+		return ExitStatus(devrun.PassOn(exit))
 	}
 
 	start, ok := errors.AsType[startError](err)
@@ -124,12 +124,12 @@ func (e *devExec) finish(err error) error {
 		return err
 	}
 
-	_ = e.env.report(hinted{
+	_ = e.env.Report(Hinted(
 		fmt.Errorf("starting the command: %w", err),
 		"check its name and permissions; for shell syntax, use: keyward dev -- sh -c 'COMMAND'",
-	})
+	))
 	if errors.Is(start.error, exec.ErrNotFound) || errors.Is(start.error, fs.ErrNotExist) {
-		return exitStatus(statusNotFound)
+		return ExitStatus(StatusNotFound)
 	}
-	return exitStatus(statusNotExecutable)
+	return ExitStatus(StatusNotExecutable)
 }

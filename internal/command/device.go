@@ -14,8 +14,8 @@ import (
 	"keyward/internal/pkcs11/device"
 )
 
-// deviceCommand is `keyward device …`.
-type deviceCommand struct {
+// DeviceCommand is `keyward device …`.
+type DeviceCommand struct {
 	Check deviceCheck `cmd:"" help:"Check that a key in a PKCS #11 device can be used to seal (encrypt) the root key."`
 }
 
@@ -23,7 +23,7 @@ type deviceCheck struct {
 	NoDiscovery
 	URI       string `arg:"" help:"The key's URI, such as 'pkcs11:token=LABEL;object=LABEL?module-path=LIBRARY&pin-source=FILE'."`
 	CreateKey bool   `help:"Create a non-extractable AES-256 key if no key with this label exists."`
-	jsonFlag
+	JSONFlag
 
 	steps []finding // that have succeeded
 }
@@ -65,7 +65,7 @@ func (c *deviceCheck) Run(ctx context.Context, env Env) error {
 		c.printStep(env, markWarning, "token", "keyward's HSMs can seal another installation's root key, but not their own")
 	}
 	const question = "One more wrong PIN locks the token. Try the PIN in %s?"
-	if err := d.Login(ctx, pin, token.LastTry && env.confirms(ctx, question, terminal.Visible(uri.PINFile))); err != nil {
+	if err := d.Login(ctx, pin, token.LastTry && env.Confirms(ctx, question, terminal.Visible(uri.PINFile))); err != nil {
 		return err
 	}
 	if d.PINExamined {

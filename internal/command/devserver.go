@@ -34,7 +34,7 @@ func (d *devServer) serve(
 			WithoutPKCS11: config.Empty && len(config.ParsedSeed.KeyStores) == 0,
 		})
 	})
-	return addHint(err, listenHint(err, config.Listen))
+	return AddHint(err, listenHint(err, config.Listen))
 }
 
 // serveDuring runs the server until work returns. ctx can only interrupt the startup, because work

@@ -23,8 +23,8 @@ import (
 	"keyward/internal/diagnosis/gather"
 )
 
-// doctorCommand is `keyward doctor`.
-type doctorCommand struct {
+// DoctorCommand is `keyward doctor`.
+type DoctorCommand struct {
 	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
 	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
@@ -34,7 +34,7 @@ type doctorCommand struct {
 	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never deletes anything, except an HSM that it has replaced."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
 	CloudhsmCli string `name:"cloudhsm-cli" help:"Query the HSMs with this CloudHSM CLI binary, such as the one from AWS." absent:"keyward cloudhsm-cli" placeholder:"PATH"`
-	installationFlags
+	InstallationFlags
 
 	adopted bool // the data directory has replaced the shell's AWS environment
 	fixed   bool // --fix has run
@@ -44,12 +44,12 @@ type doctorCommand struct {
 }
 
 // Needs implements Command.
-func (c *doctorCommand) Needs() Needs {
+func (c *DoctorCommand) Needs() Needs {
 	return Needs{Diagnoses: true, UsesRootFiles: c.CloudhsmCli != "" || c.Fix}
 }
 
 // Help implements kong.HelpProvider.
-func (*doctorCommand) Help() string {
+func (*DoctorCommand) Help() string {
 	return "The doctor finds the endpoint, Region and credentials the same way as the AWS CLI. " +
 		"If none are configured, or if you specify --data, it reads them from the data directory. " +
 		"In a root shell, it examines the installed service. \"keyward status\" is an alias. " +
@@ -60,14 +60,14 @@ func (*doctorCommand) Help() string {
 }
 
 // Run examines the key stores of one account and Region.
-func (c *doctorCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *DoctorCommand) Run(ctx context.Context, env TargetEnv) error {
 	account, err := c.account(ctx, &env)
 	if err != nil {
-		_ = env.reportEarly(c, err)
+		_ = env.ReportEarly(c, err)
 		if advice := env.Target.UnfinishedUpgrade(); advice != "" {
 			_, _ = fmt.Fprintln(env.Stderr, advice)
 		}
-		return exitStatus(statusUnexamined)
+		return ExitStatus(StatusUnexamined)
 	}
 	c.host = env.Target
 	if c.Watch {
@@ -76,21 +76,21 @@ func (c *doctorCommand) Run(ctx context.Context, env TargetEnv) error {
 	return c.once(ctx, env, account)
 }
 
-func (c *doctorCommand) account(ctx context.Context, env *TargetEnv) (account aws.Config, err error) {
-	dir := c.dir(*env)
-	if account, c.adopted, err = c.findAccount(ctx, env); c.adopted {
+func (c *DoctorCommand) account(ctx context.Context, env *TargetEnv) (account aws.Config, err error) {
+	dir := c.Dir(*env)
+	if account, c.adopted, err = c.FindAccount(ctx, env); c.adopted {
 		_, _ = fmt.Fprintf(env.Stderr, "Examining Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
 	}
 	return account, err
 }
 
 // once examines the key stores, and repairs them on demand.
-func (c *doctorCommand) once(ctx context.Context, env TargetEnv, account aws.Config) error {
+func (c *DoctorCommand) once(ctx context.Context, env TargetEnv, account aws.Config) error {
 	hsms := c.hsms(env, account)
 	found, err := c.examine(ctx, account, hsms)
 	if err != nil {
 		c.printFailure(env, found, err)
-		return exitStatus(statusUnexamined)
+		return ExitStatus(StatusUnexamined)
 	}
 	if err := c.print(env, found); err != nil {
 		return err
@@ -105,38 +105,38 @@ func (c *doctorCommand) once(ctx context.Context, env TargetEnv, account aws.Con
 	case env.Target.RepairHint() != "" && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint:", env.Target.RepairHint())
 	case c.adopted && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", servicedir.LoadCommand("source", filepath.Join(c.dir(env), "env")))
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", servicedir.LoadCommand("source", filepath.Join(c.Dir(env), "env")))
 	}
 	return outcome(found)
 }
 
-func (c *doctorCommand) print(env TargetEnv, found diagnosis.Report) error {
+func (c *DoctorCommand) print(env TargetEnv, found diagnosis.Report) error {
 	if c.JSON {
-		return printJSON(env.Stdout, found)
+		return PrintJSON(env.Stdout, found)
 	}
 	return doctor.Print(env.Stdout, found, doctor.PrintOptions{
-		Colour:     isTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "",
+		Colour:     IsTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "",
 		ShowAdvice: c.Production,
 	})
 }
 
 // printFailure prints why there is no diagnosis. With --json, it also prints the report, which contains the error.
-func (c *doctorCommand) printFailure(env TargetEnv, found diagnosis.Report, err error) {
+func (c *DoctorCommand) printFailure(env TargetEnv, found diagnosis.Report, err error) {
 	if c.JSON {
-		err = errors.Join(err, printJSON(env.Stdout, found))
+		err = errors.Join(err, PrintJSON(env.Stdout, found))
 	}
-	_ = env.report(err)
+	_ = env.Report(err)
 }
 
 // watchInterval is the pause between two diagnoses. It leaves some of CloudTrail's two lookups a second to others.
 const watchInterval = 3 * time.Second
 
 // watch examines the key stores again and again until all is well.
-func (c *doctorCommand) watch(ctx context.Context, env TargetEnv, account aws.Config) error {
+func (c *DoctorCommand) watch(ctx context.Context, env TargetEnv, account aws.Config) error {
 	hsms := c.hsms(env, account)
 	for separator := ""; ; separator = "\n" {
 		found, err := c.examine(ctx, account, hsms)
-		if isTerminal(env.Stdout) {
+		if IsTerminal(env.Stdout) {
 			separator = clearScreen
 		}
 		if !c.JSON {
@@ -170,20 +170,20 @@ const clearScreen = "\x1b[H\x1b[2J"
 func outcome(found diagnosis.Report) error {
 	switch found.OverallStatus() {
 	case diagnosis.StateBroken:
-		return exitStatus(statusBroken)
+		return ExitStatus(StatusBroken)
 	case diagnosis.StateAtRisk:
-		return exitStatus(statusAtRisk)
+		return ExitStatus(StatusAtRisk)
 	case diagnosis.StateUnknown:
-		return exitStatus(statusUnexamined)
+		return ExitStatus(StatusUnexamined)
 	default:
 		return nil
 	}
 }
 
 // hsms asks the HSMs with the login in the environment.
-func (c *doctorCommand) hsms(env TargetEnv, account aws.Config) *hsmadmin.HSMs {
-	hsms := newCLI(env.Env, c.CloudhsmCli).HSMs()
-	hsms.Administrator = !c.NoHsmLogin && hasAdminLogin(env.Env)
+func (c *DoctorCommand) hsms(env TargetEnv, account aws.Config) *hsmadmin.HSMs {
+	hsms := NewCLI(env.Env, c.CloudhsmCli).HSMs()
+	hsms.Administrator = !c.NoHsmLogin && HasAdminLogin(env.Env)
 	hsms.CheckLoginScope = func(ctx context.Context, cluster string) error {
 		return c.checkLoginScope(ctx, env, account, cluster)
 	}
@@ -191,7 +191,7 @@ func (c *doctorCommand) hsms(env TargetEnv, account aws.Config) *hsmadmin.HSMs {
 }
 
 // examine diagnoses the key stores and checks the installation.
-func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs) (diagnosis.Report, error) {
+func (c *DoctorCommand) examine(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs) (diagnosis.Report, error) {
 	found, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: c.KeyStore, Key: c.Key})
 	if err != nil {
 		found.Region = account.Region
@@ -215,13 +215,13 @@ func (c *doctorCommand) examine(ctx context.Context, account aws.Config, hsms *h
 	return found, nil
 }
 
-func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs, about gather.Subject) (diagnosis.Report, error) {
+func (c *DoctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs, about gather.Subject) (diagnosis.Report, error) {
 	if found, err := requireDatabase(ctx, account); err != nil {
 		return found, err
 	}
-	facts, err := gather.Facts(ctx, gather.Config{AWS: account, HSMs: hsms, Tool: c.tool(), AdminPassword: adminPassword}, about)
+	facts, err := gather.Facts(ctx, gather.Config{AWS: account, HSMs: hsms, Tool: c.tool(), AdminPassword: AdminPassword}, about)
 	if full, ok := checkDisk(ctx, account, err); ok {
-		return diagnosis.Report{}, hinted{fmt.Errorf("%w\n%s", err, full.Text), full.Repair[0].Purpose}
+		return diagnosis.Report{}, Hinted(fmt.Errorf("%w\n%s", err, full.Text), full.Repair[0].Purpose)
 	}
 	overload := diagnosis.OverloadChecks(facts.Overloads)
 	if err != nil {
@@ -235,25 +235,25 @@ func (c *doctorCommand) diagnose(ctx context.Context, account aws.Config, hsms *
 }
 
 // explain adds what to do to an error of a diagnosis that found no key stores.
-func (c *doctorCommand) explain(err error, account aws.Config) error {
+func (c *DoctorCommand) explain(err error, account aws.Config) error {
 	if hint := endpointExpiryHint(err); hint != "" {
-		return hinted{err, hint}
+		return Hinted(err, hint)
 	}
 	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && account.BaseEndpoint != nil {
-		return hinted{err, "is keyward running at AWS_ENDPOINT_URL? Start it, or use another node's URL. " +
-			"If the endpoint has changed, run: source keyward-data/env"}
+		return Hinted(err, "is keyward running at AWS_ENDPOINT_URL? Start it, or use another node's URL. "+
+			"If the endpoint has changed, run: source keyward-data/env")
 	}
 	if gather.Throttled(err) {
-		return hinted{err, "the call was throttled; " + gather.ThrottledRemedy}
+		return Hinted(err, "the call was throttled; "+gather.ThrottledRemedy)
 	}
 	if refused, ok := errors.AsType[smithy.APIError](err); ok && refused.ErrorCode() == "CustomKeyStoreNotFoundException" {
-		return hinted{err, "aws kms describe-custom-key-stores"}
+		return Hinted(err, "aws kms describe-custom-key-stores")
 	}
 	return err
 }
 
 // tool returns the command that runs the CloudHSM CLI in the shell that called this program.
-func (c *doctorCommand) tool() string {
+func (c *DoctorCommand) tool() string {
 	if c.CloudhsmCli != "" {
 		return terminal.Command(c.CloudhsmCli)
 	}
@@ -268,7 +268,7 @@ func ownCommand() string {
 	return terminal.Command(os.Args[0])
 }
 
-func (c *doctorCommand) failureDocument(err error) any {
+func (c *DoctorCommand) FailureDocument(err error) any {
 	if !c.JSON {
 		return nil
 	}

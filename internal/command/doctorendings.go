@@ -13,7 +13,7 @@ import (
 )
 
 // addEndings adds the warnings about what ends on a date to a report, or with --expirations the whole list.
-func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, found *diagnosis.Report) {
+func (c *DoctorCommand) addEndings(ctx context.Context, account aws.Config, found *diagnosis.Report) {
 	var listed operator.ListEndingsOutput
 	required := c.Endings
 	if account.BaseEndpoint != nil {
@@ -21,7 +21,7 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 		defer cancel()
 		err := operatorclient.New(account).Call(ctx, "ListEndings", &operator.ListEndingsInput{}, &listed)
 		mayBeKeyward := len(found.Installation) > 0 || gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded)
-		if err != nil && !isUnavailable(err) && mayBeKeyward {
+		if err != nil && !IsUnavailable(err) && mayBeKeyward {
 			required = true
 		}
 		if err != nil && required {
@@ -30,7 +30,7 @@ func (c *doctorCommand) addEndings(ctx context.Context, account aws.Config, foun
 			found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "expirations", "this requires keyward:ListEndings"))
 		}
 	}
-	all := clientEndings()
+	all := ClientEndings()
 	for _, e := range listed.Endings {
 		all = append(all, diagnosis.Ending(e))
 	}

@@ -21,17 +21,17 @@ import (
 )
 
 // fix repairs all key stores and keys, and examines them again.
-func (c *doctorCommand) fix(ctx context.Context, env TargetEnv, account aws.Config, hsms *hsmadmin.HSMs, found diagnosis.Report) error {
-	ctx, release := holdSignals(ctx)
+func (c *DoctorCommand) fix(ctx context.Context, env TargetEnv, account aws.Config, hsms *hsmadmin.HSMs, found diagnosis.Report) error {
+	ctx, release := HoldSignals(ctx)
 	defer release()
 
 	dialog := prompt.Dialog{In: env.Stdin, Out: env.Stdout}
 	tools := doctor.Tools{
 		AWS:  account,
-		HSMs: hsmadmin.Access{CLI: newCLI(env.Env, c.CloudhsmCli), Dialog: dialog, Default: knownAdmin(env.Env)},
+		HSMs: hsmadmin.Access{CLI: NewCLI(env.Env, c.CloudhsmCli), Dialog: dialog, Default: knownAdmin(env.Env)},
 		RestoreKeys: func(ctx context.Context, in operator.RestoreKeysInput) error {
-			i := &connection{Client: operatorclient.New(account), config: account}
-			_, err := keyRestoration{Cluster: aws.ToString(in.ClusterId)}.restore(ctx, env, i, in) // the next diagnosis finds keys that remain lost
+			i := &Connection{Client: operatorclient.New(account), Config: account}
+			_, err := KeyRestoration{Cluster: aws.ToString(in.ClusterId)}.Restore(ctx, env, i, in) // the next diagnosis finds keys that remain lost
 			return err
 		},
 	}
@@ -59,7 +59,7 @@ func (c *doctorCommand) fix(ctx context.Context, env TargetEnv, account aws.Conf
 		}
 		if err != nil {
 			err = fmt.Errorf("repairing %s: %w", terminal.Visible(k.Name), err)
-			return procedureHint(err, "to see what is left: "+terminal.Command(append([]string{"keyward"}, env.Args...)...))
+			return ProcedureHint(err, "to see what is left: "+terminal.Command(append([]string{"keyward"}, env.Args...)...))
 		}
 	}
 	c.Fix = false
@@ -79,7 +79,7 @@ func verifyRepairs(ctx context.Context, env TargetEnv, repairs []*doctor.Repair)
 		err := r.Verify(ctx)
 		if errors.Is(err, repair.ErrUntested) {
 			_, _ = fmt.Fprintf(env.Stderr, "keyward: verifying %s: %s\n", r.Store, terminal.Visible(err.Error()))
-			return exitStatus(statusUnexamined)
+			return ExitStatus(StatusUnexamined)
 		}
 		if err != nil {
 			return fmt.Errorf("verifying %s: %w", r.Store, err)
@@ -91,9 +91,9 @@ func verifyRepairs(ctx context.Context, env TargetEnv, repairs []*doctor.Repair)
 // knownAdmin returns a value for hsmadmin.Access.Default.
 func knownAdmin(env Env) func(name, trustAnchor string) (login hsmadmin.Login, source string) {
 	return func(name, trustAnchor string) (hsmadmin.Login, string) {
-		if user, password, err := cloudhsmcli.ReadPin(env.Getenv); err == nil && hasAdminLogin(env) {
+		if user, password, err := cloudhsmcli.ReadPin(env.Getenv); err == nil && HasAdminLogin(env) {
 			return hsmadmin.Login{Role: "admin", User: user, Password: password}, "your login as " + user
 		}
-		return storedAdmin(name, trustAnchor)
+		return StoredAdmin(name, trustAnchor)
 	}
 }

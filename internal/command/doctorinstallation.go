@@ -56,7 +56,7 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{Production: &production}, &checked)
 	unlisted := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{OmitChecks: new(err == nil)}, &listed)
 	mayBeKeyward := unlisted == nil || errors.Is(err, context.DeadlineExceeded) || gather.Throttled(err)
-	if err != nil && !isUnavailable(err) && mayBeKeyward {
+	if err != nil && !IsUnavailable(err) && mayBeKeyward {
 		checked.Checks = []diagnosis.Check{{Name: diagnosis.CheckStart, State: diagnosis.StateUnknown, Text: err.Error()}}
 	} else if gather.Throttled(unlisted) {
 		checked.Checks = append(checked.Checks, diagnosis.Check{Name: "warnings", State: diagnosis.StateUnknown, Text: unlisted.Error()})
@@ -94,7 +94,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 		return diagnosis.Report{}, nil
 	}
 	missing := func() bool {
-		return notReadyCause(ctx, *account.BaseEndpoint, readyPath+"?fresh") == server.CauseDatabase
+		return NotReadyCause(ctx, *account.BaseEndpoint, ReadyPath+"?fresh") == server.CauseDatabase
 	}
 	if !missing() || !delay.Sleep(ctx, time.Second) || !missing() {
 		return diagnosis.Report{}, nil
@@ -105,7 +105,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 	text := "the node at " + *account.BaseEndpoint + " cannot use its database, which is down, unreachable or read-only, so no key store was examined"
 	check := diagnosis.Check{Name: diagnosis.CheckLogin, State: diagnosis.StateUnknown, Text: text, Repair: []diagnosis.Step{{Purpose: advice}}}
 	check.Manual = "docs/high-availability/database-failover.md"
-	return diagnosis.Report{KeyStores: []diagnosis.KeyStore{}, Installation: []diagnosis.Check{check}}, hinted{errors.New(text), advice}
+	return diagnosis.Report{KeyStores: []diagnosis.KeyStore{}, Installation: []diagnosis.Check{check}}, Hinted(errors.New(text), advice)
 }
 
 // checkDisk reports whether a full disk has failed a call. It makes no further call, because none could be recorded. It learns the callers
@@ -113,14 +113,14 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosis.Check, bool) {
 	refused, ok := errors.AsType[smithy.APIError](failure)
 	isInternal := ok && strings.Contains(refused.ErrorCode(), "Internal") && account.BaseEndpoint != nil
-	if !isInternal || notReadyCause(ctx, *account.BaseEndpoint, readyPath) != server.CauseDiskFull {
+	if !isInternal || NotReadyCause(ctx, *account.BaseEndpoint, ReadyPath) != server.CauseDiskFull {
 		return diagnosis.Check{}, false
 	}
 	p := diagnosis.Process{
 		LowSpace: "A disk is full, so all requests fail.",
 		Callers:  "The server log identifies the disk and the callers that generate the most audit events.",
 	}
-	dir := installation.Dir(os.Getenv(dataVariable))
+	dir := installation.Dir(os.Getenv(DataVariable))
 	local, _ := installation.ReadEnvironment(dir.Path(installation.EnvFile)) // the directory may be another installation's
 	if local.Endpoint == *account.BaseEndpoint && dir.LowSpace() != "" {
 		p.LowSpace += " " + dir.LowSpace()

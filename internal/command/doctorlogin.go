@@ -23,11 +23,11 @@ func neededAdmin(found diagnosis.Report) (string, diagnosis.KeyStore) {
 
 // askLogin asks for the password of an administrator of the HSMs at a terminal, and adds it to the environment. It reports whether it got one.
 // Orphans are never urgent, so it does not hold up a repair.
-func (c *doctorCommand) askLogin(ctx context.Context, env *TargetEnv, found diagnosis.Report) bool {
+func (c *DoctorCommand) askLogin(ctx context.Context, env *TargetEnv, found diagnosis.Report) bool {
 	admin, store := neededAdmin(found)
 	repairing := c.Fix || c.fixed || found.Status == diagnosis.StateBroken
 	unwanted := c.NoHsmLogin || c.JSON || c.promptedStore != ""
-	if admin == "" || repairing || unwanted || !isTerminal(env.Stdin) || !isTerminal(env.Stdout) {
+	if admin == "" || repairing || unwanted || !IsTerminal(env.Stdin) || !IsTerminal(env.Stdout) {
 		return false
 	}
 
@@ -40,6 +40,6 @@ func (c *doctorCommand) askLogin(ctx context.Context, env *TargetEnv, found diag
 	_, _ = fmt.Fprintln(env.Stdout)
 
 	c.promptedStore = store.Id
-	*env = env.with(hsmadmin.RoleVariable, "admin").with(hsmadmin.PinVariable, admin+":"+string(password.Expose()))
+	*env = env.With(hsmadmin.RoleVariable, "admin").With(hsmadmin.PinVariable, admin+":"+string(password.Expose()))
 	return true
 }

@@ -17,7 +17,7 @@ import (
 
 // checkLoginScope returns an error unless the admin login in the environment is meant for a
 // cluster. Trying it everywhere would lock the admins of all other clusters after five runs.
-func (c *doctorCommand) checkLoginScope(ctx context.Context, env TargetEnv, account aws.Config, cluster string) error {
+func (c *DoctorCommand) checkLoginScope(ctx context.Context, env TargetEnv, account aws.Config, cluster string) error {
 	if c.KeyStore != "" || c.Key != "" {
 		return nil
 	}
@@ -66,7 +66,7 @@ func matchesStoredPassword(env TargetEnv, store types.CustomKeyStoresListEntry) 
 	}
 	defer given.Wipe()
 
-	text, err := servicedir.ReadFile(adminPassword(aws.ToString(store.TrustAnchorCertificate)))
+	text, err := servicedir.ReadFile(AdminPassword(aws.ToString(store.TrustAnchorCertificate)))
 	if err != nil {
 		return false
 	}

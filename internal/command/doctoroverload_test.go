@@ -61,7 +61,7 @@ func TestDoctorReportsOverloadWithoutTheAuditLog(t *testing.T) {
 
 	stdout, _, status := keyward(t, "doctor")
 
-	if status != statusAtRisk || searches.Load() > 1 {
+	if status != StatusAtRisk || searches.Load() > 1 {
 		t.Errorf("exit status %d after %d audit log searches", status, searches.Load())
 	}
 	wantPhrases(t, stdout, "node-b", "role/batch (890 requests, 400 throttled)", "sizing.md",
@@ -73,7 +73,7 @@ func TestThrottledDoctorStillReportsOverload(t *testing.T) {
 
 	stdout, stderr, status := keyward(t, "doctor --json")
 
-	if status != statusUnexamined {
+	if status != StatusUnexamined {
 		t.Errorf("exit status %d", status)
 	}
 	wantPhrases(t, stdout, `"name": "overload"`)

@@ -22,8 +22,8 @@ import (
 	"keyward/internal/operator"
 )
 
-// drillCommand is `keyward drill …`.
-type drillCommand struct {
+// DrillCommand is `keyward drill …`.
+type DrillCommand struct {
 	List  drillList  `cmd:"" help:"List the failure scenarios and their runbooks."`
 	Start drillStart `cmd:"" help:"Break the key store and print the resulting alert, without revealing the cause. Requires \"keyward dev --key-store\" or \"keyward up --dev\"."`
 	Hint  drillHint  `cmd:"" help:"Show the next hint about the cause."`
@@ -33,7 +33,7 @@ type drillCommand struct {
 
 type drillList struct {
 	NoDiscovery
-	jsonFlag
+	JSONFlag
 }
 
 type drillStart struct {
@@ -42,36 +42,36 @@ type drillStart struct {
 	Surprise  bool    `help:"Choose one or two scenarios at random."`
 	Seed      *uint64 `help:"The random seed for --surprise. The same seed chooses the same scenarios." placeholder:"N"`
 	Load      bool    `help:"Keep the key store under load until the drill ends."`
-	installationFlags
+	InstallationFlags
 }
 
 type drillHint struct {
 	NoDiscovery
-	installationFlags
+	InstallationFlags
 }
 
 type drillCheck struct {
 	NoDiscovery
 	JSON string `name:"json" help:"Append the result to this file as a line of JSON." placeholder:"FILE"`
-	installationFlags
+	InstallationFlags
 }
 
 type drillStop struct {
 	NoDiscovery
 	JSON string `name:"json" help:"Append the result to this file as a line of JSON." placeholder:"FILE"`
-	installationFlags
+	InstallationFlags
 }
 
 // Run prints a line for each situation.
 func (drillList) Run(env TargetEnv) error {
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
-	var situations []object
+	var situations []Object
 	for _, s := range slices.Concat(drill.Situations, drill.External) {
 		file, _, _ := strings.Cut(s.Page, "#")
-		situations = append(situations, object{"name": s.Name, "runbook": file, "manual": s.Page})
+		situations = append(situations, Object{"name": s.Name, "runbook": file, "manual": s.Page})
 		_, _ = fmt.Fprintf(table, "%s\t%s\n", s.Name, s.Page) // Flush returns the error
 	}
-	env.record(object{"situations": situations})
+	env.Record(Object{"situations": situations})
 	return table.Flush()
 }
 
@@ -84,13 +84,13 @@ func (c *drillStart) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	d, err := openDrill(ctx, c.installationFlags, env, "", nil)
+	d, err := openDrill(ctx, c.InstallationFlags, env, "", nil)
 	if err != nil {
 		return err
 	}
 	defer d.close()
 	if d.exercise != nil {
-		return hinted{errors.New("a drill is in progress"), d.command("stop")}
+		return Hinted(errors.New("a drill is in progress"), d.command("stop"))
 	}
 	if err := d.requireRehearsal(ctx); err != nil {
 		return err
@@ -103,10 +103,10 @@ func (c *drillStart) Run(ctx context.Context, env TargetEnv) error {
 	for _, s := range situations {
 		d.exercise.Situations = append(d.exercise.Situations, s.Name)
 	}
-	progress := commandProgress(env.Stderr)
-	progress.begin("preparing the drill", 0)
+	progress := CommandProgress(env.Stderr)
+	progress.Begin("preparing the drill", 0)
 	err = d.begin(ctx, situations, c.Load)
-	progress.begin("", 0)
+	progress.Begin("", 0)
 	if err != nil {
 		return err
 	}
@@ -131,13 +131,13 @@ func (d *drillSession) warnOfSharedACL(ctx context.Context, env TargetEnv, situa
 func (c *drillStart) choose() ([]*drill.Situation, error) {
 	switch {
 	case c.Surprise == (c.Situation != ""):
-		return nil, hinted{errors.New("specify a scenario, or use --surprise to choose one at random"), "keyward drill list"}
+		return nil, Hinted(errors.New("specify a scenario, or use --surprise to choose one at random"), "keyward drill list")
 	case !c.Surprise && c.Seed != nil:
-		return nil, hinted{errors.New("--seed requires --surprise"), "keyward drill start --surprise --seed " + fmt.Sprint(*c.Seed)}
+		return nil, Hinted(errors.New("--seed requires --surprise"), "keyward drill start --surprise --seed "+fmt.Sprint(*c.Seed))
 	case !c.Surprise:
 		s, err := drill.Find(c.Situation)
 		if err != nil {
-			return nil, hinted{err, "keyward drill list"}
+			return nil, Hinted(err, "keyward drill list")
 		}
 		return []*drill.Situation{s}, nil
 	case c.Seed == nil:
@@ -148,7 +148,7 @@ func (c *drillStart) choose() ([]*drill.Situation, error) {
 
 // drillSession is one command's access to the installation and to the exercise in progress.
 type drillSession struct {
-	*connection
+	*Connection
 	site     *drill.Site
 	exercise *drill.Exercise // nil if no drill is in progress
 	unlock   func() error
@@ -157,17 +157,17 @@ type drillSession struct {
 const newRehearsal = "practice on a new installation: keyward dev --key-store --listen 127.0.0.1:0"
 
 // openDrill opens the installation with its administrator's key, whatever the shell has. report receives commands; see drill.Config.
-func openDrill(ctx context.Context, f installationFlags, env TargetEnv, resultFile string,
+func openDrill(ctx context.Context, f InstallationFlags, env TargetEnv, resultFile string,
 	report func(command string),
 ) (_ *drillSession, err error) {
-	dir, err := filepath.Abs(f.dir(env))
+	dir, err := filepath.Abs(f.Dir(env))
 	if err != nil {
 		return nil, err
 	}
-	i, err := installationFlags{Data: dir}.open(ctx, env)
+	i, err := InstallationFlags{Data: dir}.Open(ctx, env)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, hinted{fmt.Errorf("%s is not a keyward data directory; drills require the variables of a running "+
-			"keyward dev or keyward up, and do not support keyward serve nodes", dir), newRehearsal}
+		return nil, Hinted(fmt.Errorf("%s is not a keyward data directory; drills require the variables of a running "+
+			"keyward dev or keyward up, and do not support keyward serve nodes", dir), newRehearsal)
 	}
 	if err != nil {
 		return nil, err
@@ -179,13 +179,13 @@ func openDrill(ctx context.Context, f installationFlags, env TargetEnv, resultFi
 	if err != nil {
 		return nil, err
 	}
-	d := &drillSession{connection: i}
+	d := &drillSession{Connection: i}
 	if d.unlock, err = drill.Lock(dir); err != nil {
 		return nil, err
 	}
 	d.exercise, err = drill.Load(dir)
 	if err == nil {
-		d.site, err = drill.Open(drill.Config{AWS: i.config, Data: dir, Program: program, Report: report})
+		d.site, err = drill.Open(drill.Config{AWS: i.Config, Data: dir, Program: program, Report: report})
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.unlock())
@@ -200,12 +200,12 @@ func (d *drillSession) close() { _ = d.unlock() } // the kernel unlocks when the
 
 // command returns a command line for this installation.
 func (d *drillSession) command(name string) string {
-	return terminal.Commandf("keyward drill %s --data %s", terminal.Shell(name), d.dir)
+	return terminal.Commandf("keyward drill %s --data %s", terminal.Shell(name), d.Dir)
 }
 
 // clock returns the installation's clock. It fails with a hint if the installation is not running.
 func (d *drillSession) clock(ctx context.Context) (clock operator.ClockOutput, err error) {
-	err = d.call(ctx, "reading the clock", "GetClock", &operator.GetClockInput{}, &clock)
+	err = d.Perform(ctx, "reading the clock", "GetClock", &operator.GetClockInput{}, &clock)
 	return clock, err
 }
 
@@ -216,7 +216,7 @@ func (d *drillSession) requireRehearsal(ctx context.Context) error {
 		return err
 	}
 	if !aws.ToBool(clock.Movable) {
-		return hinted{errors.New("drills cause real failures, so they require a server started with --dev"), terminal.Command("keyward", "up", "--dev", "--data", d.dir)}
+		return Hinted(errors.New("drills cause real failures, so they require a server started with --dev"), terminal.Command("keyward", "up", "--dev", "--data", d.Dir))
 	}
 	return nil
 }
@@ -249,18 +249,18 @@ func (d *drillSession) begin(ctx context.Context, situations []*drill.Situation,
 
 func (d *drillSession) save() error {
 	d.exercise.Before = d.site.Before
-	return d.exercise.Save(d.dir)
+	return d.exercise.Save(d.Dir)
 }
 
 // explain adds the next command to an error of Record.
 func (d *drillSession) explain(err error) error {
 	switch {
 	case errors.Is(err, drill.ErrHasKeys), errors.Is(err, drill.ErrNoCluster):
-		return hinted{err, newRehearsal}
+		return Hinted(err, newRehearsal)
 	case errors.Is(err, drill.ErrNoExternalKey):
-		return hinted{err, "run keyward doctor to check an existing key store, or create one: docs/testing/xks-scenarios.md"}
+		return Hinted(err, "run keyward doctor to check an existing key store, or create one: docs/testing/xks-scenarios.md")
 	case errors.Is(err, drill.ErrNotHealthy):
-		return hinted{err, "repair it first: docs/troubleshooting/key-stores.md"}
+		return Hinted(err, "repair it first: docs/troubleshooting/key-stores.md")
 	default:
 		return err
 	}
@@ -269,12 +269,12 @@ func (d *drillSession) explain(err error) error {
 // abandon repairs what a failed start has broken, unless the operator interrupted it.
 func (d *drillSession) abandon(ctx context.Context, situations []*drill.Situation, cause error) error {
 	if ctx.Err() != nil {
-		return hinted{errors.New("drill setup was interrupted"), d.command("stop")}
+		return Hinted(errors.New("drill setup was interrupted"), d.command("stop"))
 	}
 	if err := d.site.Repair(ctx, situations...); err != nil {
-		return hinted{errors.Join(cause, fmt.Errorf("repairing the installation: %w", err)), d.command("stop")}
+		return Hinted(errors.Join(cause, fmt.Errorf("repairing the installation: %w", err)), d.command("stop"))
 	}
-	return errors.Join(fmt.Errorf("the drill did not start, and nothing is broken: %w", cause), drill.Forget(d.dir))
+	return errors.Join(fmt.Errorf("the drill did not start, and nothing is broken: %w", cause), drill.Forget(d.Dir))
 }
 
 // page prints what a pager would say.
@@ -290,7 +290,7 @@ func (d *drillSession) page(env TargetEnv, situations []*drill.Situation, load b
 	}
 	if load {
 		_, _ = fmt.Fprintf(env.Stderr, "To watch the clients' results: %s\n",
-			terminal.Command("tail", "-f", drill.LoadLog(d.dir)))
+			terminal.Command("tail", "-f", drill.LoadLog(d.Dir)))
 	}
 	if seed := d.exercise.Seed; seed != nil {
 		_, _ = fmt.Fprintf(env.Stderr, "To repeat this drill: keyward drill start --surprise --seed %d\n", *seed)
@@ -301,20 +301,20 @@ func (d *drillSession) page(env TargetEnv, situations []*drill.Situation, load b
 }
 
 // openExercise is openDrill for commands that need a drill in progress.
-func openExercise(ctx context.Context, f installationFlags, env TargetEnv, resultFile string,
+func openExercise(ctx context.Context, f InstallationFlags, env TargetEnv, resultFile string,
 	report func(command string),
 ) (*drillSession, error) {
 	d, err := openDrill(ctx, f, env, resultFile, report)
 	if err == nil && d.exercise == nil {
 		d.close()
-		return nil, hinted{errors.New("no drill is in progress"), d.command("start --surprise")}
+		return nil, Hinted(errors.New("no drill is in progress"), d.command("start --surprise"))
 	}
 	return d, err
 }
 
 // Run prints the next hint.
 func (c *drillHint) Run(ctx context.Context, env TargetEnv) error {
-	d, err := openExercise(ctx, c.installationFlags, env, "", nil)
+	d, err := openExercise(ctx, c.InstallationFlags, env, "", nil)
 	if err != nil {
 		return err
 	}
@@ -324,7 +324,7 @@ func (c *drillHint) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 	if hint == "" {
-		return hinted{errors.New("there are no more hints"), d.command("stop")}
+		return Hinted(errors.New("there are no more hints"), d.command("stop"))
 	}
 	if err := d.save(); err != nil {
 		return err
@@ -347,9 +347,9 @@ func guardDrill(env Env, data, resultFile string) error {
 		}
 	}
 
-	needs := resources{writes: []string{data, resultFile}}
+	needs := Resources{Writes: []string{data, resultFile}}
 	if env.Getenv("AWS_PROFILE") != "" { // the SDK fails if it cannot find the profile
-		needs.reads = []string{filepath.Join(env.Getenv("HOME"), ".aws"), env.Getenv("AWS_CONFIG_FILE")}
+		needs.Reads = []string{filepath.Join(env.Getenv("HOME"), ".aws"), env.Getenv("AWS_CONFIG_FILE")}
 	}
-	return dropRoot(env, owner, needs)
+	return DropRoot(env, owner, needs)
 }

@@ -26,7 +26,7 @@ type drillResult struct {
 
 // Run reports whether everything works. If so, the drill is over.
 func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
-	d, err := openExercise(ctx, c.installationFlags, env, c.JSON, nil)
+	d, err := openExercise(ctx, c.InstallationFlags, env, c.JSON, nil)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 	if d.exercise.Began.IsZero() {
-		return hinted{errors.New("drill setup was interrupted"), d.command("stop")}
+		return Hinted(errors.New("drill setup was interrupted"), d.command("stop"))
 	}
 	situations, err := d.exercise.All()
 	if err != nil {
@@ -49,7 +49,7 @@ func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
 		if _, err := fmt.Fprintf(env.Stdout, "Not yet: %s.\n", problem); err != nil {
 			return err
 		}
-		return exitStatus(1)
+		return ExitStatus(1)
 	}
 	result, err := d.result(ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func (c *drillCheck) Run(ctx context.Context, env TargetEnv) error {
 
 // Run repairs the installation and prints the commands for that.
 func (c *drillStop) Run(ctx context.Context, env TargetEnv) error {
-	d, err := openExercise(ctx, c.installationFlags, env, c.JSON, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
+	d, err := openExercise(ctx, c.InstallationFlags, env, c.JSON, func(command string) { _, _ = fmt.Fprintln(env.Stdout, command) })
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (c *drillStop) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 	if err := d.site.Repair(ctx, situations...); err != nil {
-		return hinted{fmt.Errorf("repairing the installation: %w", err), "try again: " + d.command("stop")}
+		return Hinted(fmt.Errorf("repairing the installation: %w", err), "try again: "+d.command("stop"))
 	}
 	lost, err := d.site.LostKeys(ctx)
 	if err != nil {
@@ -134,7 +134,7 @@ func (d *drillSession) finish(out io.Writer, file string, r *drillResult, situat
 			return err
 		}
 	}
-	return drill.Forget(d.dir)
+	return drill.Forget(d.Dir)
 }
 
 func seconds(n float64) string {

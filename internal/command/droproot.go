@@ -15,61 +15,61 @@ import (
 	"keyward/internal/base/settings"
 )
 
-// resources are what a command uses after it has dropped root. Empty paths are ignored.
-type resources struct {
-	reads  []string
-	writes []string
+// Resources are what a command uses after it has dropped root. Empty paths are ignored.
+type Resources struct {
+	Reads  []string
+	Writes []string
 	listen []string
-	device bool   // a TPM, a PKCS #11 library or an SDK opens files that keyward cannot list
+	Device bool   // a TPM, a PKCS #11 library or an SDK opens files that keyward cannot list
 	config []byte // the content of --config, or nil
 }
 
 // databaseFiles matches the parameters of a PostgreSQL URL that can name a file or socket.
 var databaseFiles = regexp.MustCompile(`(?:host|file|cert|key)=([^&\s]+)`)
 
-// resources lists what a server's settings refer to. dirs are the directories that it writes to.
-func (c *configuration) resources(env Env, dirs ...string) resources {
-	r := resources{writes: dirs}
+// Resources lists what a server's settings refer to. dirs are the directories that it writes to.
+func (c *Configuration) Resources(env Env, dirs ...string) Resources {
+	r := Resources{Writes: dirs}
 	if c.file != nil {
 		r.config = c.file.Text
 	}
 
-	for name, s := range c.effective {
+	for name, s := range c.Effective {
 		switch {
 		case len(s.Values) == 0 || name == "config":
 		case s.Is(settings.FilePath):
-			r.reads = append(r.reads, s.Values...)
+			r.Reads = append(r.Reads, s.Values...)
 		case s.Is(settings.Address):
 			r.listen = append(r.listen, s.Values...)
 		case name == "seal":
-			r.device = true
+			r.Device = true
 		case name == "database":
 			for _, match := range databaseFiles.FindAllStringSubmatch(s.Values[0], -1) {
-				r.reads = append(r.reads, match[1])
+				r.Reads = append(r.Reads, match[1])
 			}
 			for _, variable := range []string{"PGPASSFILE", "PGSSLKEY", "PGSSLCERT", "PGSSLROOTCERT"} {
-				r.reads = append(r.reads, env.Getenv(variable))
+				r.Reads = append(r.Reads, env.Getenv(variable))
 			}
 			home := env.Getenv("HOME")
-			r.reads = append(r.reads, filepath.Join(home, ".pgpass"), filepath.Join(home, ".postgresql"))
+			r.Reads = append(r.Reads, filepath.Join(home, ".pgpass"), filepath.Join(home, ".postgresql"))
 		}
 	}
 	return r
 }
 
-// dropRoot makes the process the owner's, so that even a crash leaves no files that belong to root.
+// DropRoot makes the process the owner's, so that even a crash leaves no files that belong to root.
 // If the owner cannot use all resources, the command starts over with the privileges that they need.
-func dropRoot(env Env, owner runas.Account, r resources) error {
-	r.writes = slices.DeleteFunc(r.writes, func(path string) bool { return path == "" })
+func DropRoot(env Env, owner runas.Account, r Resources) error {
+	r.Writes = slices.DeleteFunc(r.Writes, func(path string) bool { return path == "" })
 	keep := r.privileges(owner)
 	if keep == 0 {
 		return owner.Become()
 	}
 
 	if keep != runas.BindLowPorts {
-		for _, path := range r.writes {
+		for _, path := range r.Writes {
 			if err := owner.CheckLinks(path); err != nil {
-				return hinted{err, "remove the link; if you created it yourself: chown -h root LINK"}
+				return Hinted(err, "remove the link; if you created it yourself: chown -h root LINK")
 			}
 		}
 	}
@@ -85,17 +85,17 @@ func dropRoot(env Env, owner runas.Account, r resources) error {
 	return owner.Exec(keep, args)
 }
 
-func (r resources) privileges(owner runas.Account) (keep runas.Privileges) {
+func (r Resources) privileges(owner runas.Account) (keep runas.Privileges) {
 	program, _ := os.Executable() // for child processes, which report an error
 	keep = owner.NeedsToRead(program)
-	if info, err := os.Stat(program); r.device || err == nil && keep != 0 && info.Mode()&0o001 == 0 {
+	if info, err := os.Stat(program); r.Device || err == nil && keep != 0 && info.Mode()&0o001 == 0 {
 		keep |= runas.UseAnyFile
 	}
 
-	for _, path := range r.reads {
+	for _, path := range r.Reads {
 		keep |= owner.NeedsToRead(path)
 	}
-	for _, path := range r.writes {
+	for _, path := range r.Writes {
 		keep |= owner.NeedsToWrite(path)
 	}
 

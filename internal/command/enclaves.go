@@ -15,39 +15,39 @@ import (
 	"keyward/internal/services/kms/attestation"
 )
 
-// enclaveRoots is `keyward admin enclave-roots`.
-type enclaveRoots struct {
+// EnclaveRoots is `keyward admin enclave-roots`.
+type EnclaveRoots struct {
 	File   string `help:"Trust the root certificates in this PEM file. Replaces the stored roots." xor:"change" placeholder:"FILE"`
 	Remove bool   `help:"Stop trusting the stored root certificates." xor:"change"`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (c *enclaveRoots) Needs() Needs {
+func (c *EnclaveRoots) Needs() Needs {
 	return Needs{Destructive: c.File != "" || c.Remove}
 }
 
 // Help implements kong.HelpProvider.
-func (*enclaveRoots) Help() string {
+func (*EnclaveRoots) Help() string {
 	return "The root certificates apply to all accounts and nodes. Anyone who has a root CA's private key can satisfy " +
 		"every kms:RecipientAttestation condition."
 }
 
 // Run stores the change, if there is one, and prints the roots.
-func (c *enclaveRoots) Run(ctx context.Context, env TargetEnv) error {
+func (c *EnclaveRoots) Run(ctx context.Context, env TargetEnv) error {
 	roots, err := readAuthorities("the roots", c.File)
 	if err != nil {
 		return err
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	listing := "listing the roots"
 	if c.File != "" || c.Remove {
 		var out operator.PutEnclaveRootsOutput
-		if err := i.call(ctx, "storing the roots", "PutEnclaveRoots", &operator.PutEnclaveRootsInput{Roots: operation.Optional(roots)}, &out); err != nil {
+		if err := i.Perform(ctx, "storing the roots", "PutEnclaveRoots", &operator.PutEnclaveRootsInput{Roots: operation.Optional(roots)}, &out); err != nil {
 			return err
 		}
 		for _, warning := range out.SilentNodes {
@@ -58,10 +58,10 @@ func (c *enclaveRoots) Run(ctx context.Context, env TargetEnv) error {
 		listing = "the change is stored, but listing the roots failed"
 	}
 	var out operator.ListEnclaveRootsOutput
-	if err := i.call(ctx, listing, "ListEnclaveRoots", &operator.ListEnclaveRootsInput{}, &out); err != nil {
+	if err := i.Perform(ctx, listing, "ListEnclaveRoots", &operator.ListEnclaveRootsInput{}, &out); err != nil {
 		return err
 	}
-	env.record(out)
+	env.Record(out)
 	_, err = fmt.Fprint(env.Stdout, describeRoots(&out))
 	return err
 }
@@ -84,20 +84,20 @@ func describeRoots(list *operator.ListEnclaveRootsOutput) (report string) {
 	return report
 }
 
-// attestCommand is `keyward attest`.
-type attestCommand struct {
+// AttestCommand is `keyward attest`.
+type AttestCommand struct {
 	NoDiscovery
 	PublicKey string        `help:"The enclave's public RSA key, in PEM or DER." required:"" placeholder:"FILE"`
 	PCR       []string      `help:"The value of a platform configuration register (PCR), usually 96 hexadecimal digits. PCR 0 is the image's digest. Repeat the flag for more registers." name:"pcr" absent:"zeros in PCR 0 to 15" placeholder:"INDEX=HEX"`
 	Age       time.Duration `help:"Backdate the document by this duration. Documents expire after 5m." absent:"0s" placeholder:"DURATION"`
-	installationFlags
+	InstallationFlags
 }
 
 // Run prints the document in base64.
-func (c *attestCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *AttestCommand) Run(ctx context.Context, env TargetEnv) error {
 	key, err := readEnclaveKey(c.PublicKey)
 	if err != nil {
-		return hinted{fmt.Errorf("reading the public key in %s: %w", c.PublicKey, err), "openssl rsa -in PRIVATE-KEY -pubout -out FILE"}
+		return Hinted(fmt.Errorf("reading the public key in %s: %w", c.PublicKey, err), "openssl rsa -in PRIVATE-KEY -pubout -out FILE")
 	}
 	in := operator.AttestTestEnclaveInput{PublicKey: key, Pcrs: map[string]string{}, AgeSeconds: new(int64(c.Age / time.Second))}
 	for _, pcr := range c.PCR {
@@ -108,7 +108,7 @@ func (c *attestCommand) Run(ctx context.Context, env TargetEnv) error {
 		in.Pcrs[index] = value
 	}
 	var out operator.AttestTestEnclaveOutput
-	if err := c.callOnce(ctx, env, "creating the attestation document", "AttestTestEnclave", &in, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "creating the attestation document", "AttestTestEnclave", &in, &out); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(env.Stdout, base64.StdEncoding.EncodeToString(out.AttestationDocument))

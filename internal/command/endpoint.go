@@ -27,12 +27,12 @@ type endpointFlags struct {
 	Account      string        `group:"accounts" help:"The 12-digit ID of the management account. Cannot be changed after the first startup." absent:"111122223333" placeholder:"NUMBER" setting:"permanent"`
 	Organization string        `group:"accounts" help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. The ID is stored and applies to all nodes." absent:"generated on first startup" placeholder:"ID"`
 	SettleTime   time.Duration `group:"test" help:"How long multi-Region keys stay in the Creating and Updating states. AWS takes seconds to minutes." default:"0s" placeholder:"DURATION"`
-	sealFlags
+	SealFlags
 	RequireProofs bool `group:"seals" help:"Start only if the database has integrity protection (see \"admin rotate-root-key --enable-integrity\"). New installations do not need this flag."`
 
 	Audit       string   `group:"trail" help:"The audit logging mode. In durable mode, each response waits until its audit event is on disk. In relaxed mode, read-only requests do not wait, so a crash can lose about the last 20 ms of their events." enum:"durable,relaxed" default:"durable" placeholder:"MODE"`
 	TrailBucket string   `group:"trail" help:"The S3 bucket for copies of the audit log. The bucket name is recorded in signed digest files, so it cannot be changed after the first startup." absent:"trail" placeholder:"BUCKET" setting:"permanent"`
-	TrailDays   dayCount `group:"trail" help:"Keep audit log files only for today and the previous N days. Days without log files are not counted." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
+	TrailDays   DayCount `group:"trail" help:"Keep audit log files only for today and the previous N days. Days without log files are not counted." absent:"keep all" env:"KEYWARD_TRAIL_DAYS" placeholder:"N"`
 
 	Quota          map[string]int     `group:"limits" help:"Set a resource quota, such as keys=100000. Can be repeated." absent:"AWS's quotas" placeholder:"NAME=N"`
 	RequestQuotas  string             `group:"limits" help:"Per-account request rate limits: aws to enforce the AWS request quotas, or none." enum:"none,aws" default:"none" placeholder:"MODE"`
@@ -65,18 +65,18 @@ type endpointFlags struct {
 }
 
 // common returns the configuration that the flags set.
-func (c *endpointFlags) common(log *slog.Logger, progress *progress, settings *configuration) server.Common {
+func (c *endpointFlags) common(log *slog.Logger, progress *Progress, settings *Configuration) server.Common {
 	return server.Common{
 		Listen: c.Listen, Dev: c.Dev, Region: c.Region, Account: c.Account, TLSCert: c.TLSCert, TLSKey: c.TLSKey, ConsoleHost: c.ConsoleHost,
 		TLSSelfSigned:    c.TLSSelfSigned,
 		TLSNames:         c.TLSNames,
-		Version:          number(),
+		Version:          VersionNumber(),
 		Organization:     c.Organization,
 		TrailBucket:      c.TrailBucket,
 		TrailDays:        int(c.TrailDays),
-		SealConfig:       c.config(),
-		FirstSeal:        settings.commandLineSeal(),
-		Settings:         settings.forBackups(),
+		SealConfig:       c.SealConfig(),
+		FirstSeal:        settings.CommandLineSeal(),
+		Settings:         settings.ForBackups(),
 		RequireProofs:    c.RequireProofs,
 		Quotas:           c.Quota,
 		AWSRequestQuotas: c.RequestQuotas == "aws",
@@ -92,7 +92,7 @@ func (c *endpointFlags) common(log *slog.Logger, progress *progress, settings *c
 		SettleTime:       c.SettleTime,
 		RelaxedAudit:     c.Audit == "relaxed",
 		Log:              log,
-		Progress:         progress.begin,
+		Progress:         progress.Begin,
 		ACME: endpointcert.ACMEFlags{
 			Directory: c.ACMEDirectory, Names: c.ACMENames, CA: c.ACMECA, Email: c.ACMEEmail, BindingID: c.ACMEBindingID, BindingKey: c.ACMEBindingKey,
 		},

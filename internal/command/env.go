@@ -29,11 +29,11 @@ type Env struct {
 	Schema settings.Schema
 	Run    func(context.Context, Env) (status int)
 
-	result object // nil without --json
+	result Object // nil without --json
 }
 
-// with returns the environment with another value of a variable.
-func (e Env) with(name, value string) Env {
+// With returns the environment with another value of a variable.
+func (e Env) With(name, value string) Env {
 	others := e.Getenv
 	e.Getenv = func(wanted string) string {
 		if wanted == name {
@@ -44,54 +44,54 @@ func (e Env) with(name, value string) Env {
 	return e
 }
 
-// dialog asks its questions on standard error.
-func (e Env) dialog() prompt.Dialog { return prompt.Dialog{In: e.Stdin, Out: e.Stderr} }
+// Dialog asks its questions on standard error.
+func (e Env) Dialog() prompt.Dialog { return prompt.Dialog{In: e.Stdin, Out: e.Stderr} }
 
-// confirms asks the operator a question, and reports whether the answer is yes. Without a terminal, the answer is no.
-func (e Env) confirms(ctx context.Context, question string, args ...any) bool {
-	if !isTerminal(e.Stdin) {
+// Confirms asks the operator a question, and reports whether the answer is yes. Without a terminal, the answer is no.
+func (e Env) Confirms(ctx context.Context, question string, args ...any) bool {
+	if !IsTerminal(e.Stdin) {
 		return false
 	}
-	agreed, _ := e.dialog().Confirm(ctx, fmt.Sprintf(question, args...)) // an error is no yes
+	agreed, _ := e.Dialog().Confirm(ctx, fmt.Sprintf(question, args...)) // an error is no yes
 	return agreed
 }
 
-func (e Env) confirmQuestion(ctx context.Context, question string) error {
-	if agreed, _ := e.dialog().Confirm(ctx, question); !agreed { // an error is no yes
+func (e Env) ConfirmQuestion(ctx context.Context, question string) error {
+	if agreed, _ := e.Dialog().Confirm(ctx, question); !agreed { // an error is no yes
 		return prompt.ErrCancelled
 	}
 	return nil
 }
 
-// withPassphrasePrompt lets admin commands ask for a missing passphrase on a terminal. Servers
+// WithPassphrasePrompt lets admin commands ask for a missing passphrase on a terminal. Servers
 // never ask, because they must be able to restart unattended.
-func withPassphrasePrompt(ctx context.Context, parsed *kong.Context, env Env) context.Context {
+func WithPassphrasePrompt(ctx context.Context, parsed *kong.Context, env Env) context.Context {
 	operator := prompt.New(env.Stdin, env.Stderr)
 	if operator == nil || !strings.HasPrefix(parsed.Command(), "admin ") {
 		return ctx
 	}
 
 	return installation.WithPrompt(ctx, func() (secret.Bytes, error) {
-		return operator.Passphrase(ctx, passphraseQuestion)
+		return operator.Passphrase(ctx, PassphraseQuestion)
 	})
 }
 
-const passphraseQuestion = "Passphrase (or Enter if you have none): "
+const PassphraseQuestion = "Passphrase (or Enter if you have none): "
 
-func (e Env) reportWarnings(warnings []error) {
+func (e Env) ReportWarnings(warnings []error) {
 	for _, w := range warnings {
 		_, _ = fmt.Fprintln(e.Stderr, "warning:", terminal.Visible(w.Error()))
 	}
 }
 
-// repeatCommand returns the command line for a hint, without passwords and PINs.
-func (e Env) repeatCommand() string {
+// RepeatCommand returns the command line for a hint, without passwords and PINs.
+func (e Env) RepeatCommand() string {
 	return terminal.Command(redactArguments(append([]string{"keyward"}, e.Args...))...)
 }
 
-// holdSignals keeps the usual signals from killing the process until release is called. Ctrl-C, SIGTERM and a closed terminal only end the
+// HoldSignals keeps the usual signals from killing the process until release is called. Ctrl-C, SIGTERM and a closed terminal only end the
 // returned context, however often they come. A closed pipe for the output only makes writes fail.
-func holdSignals(ctx context.Context) (_ context.Context, release func()) {
+func HoldSignals(ctx context.Context) (_ context.Context, release func()) {
 	ending := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		ending = append(ending, syscall.SIGHUP)

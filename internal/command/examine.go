@@ -55,7 +55,7 @@ func (t *serviceTarget) Examine(
 
 	if !diagnosis.StartAtRisk(checks) { // the server may already have spent an attempt on the PIN
 		t.facts.SealError = tryNextSeal(ctx, s)
-		t.facts.SettingsError = checkNextSettings(ctx, s)
+		t.facts.SettingsError = CheckNextSettings(ctx, s)
 	}
 
 	if dir := s.Backup.Flag("to"); production && !s.IsNode() && s.Backup.Err == nil && dir != "" {
@@ -147,7 +147,7 @@ func hasVersioning(ctx context.Context, storage *backup.Storage, url string) (bo
 
 func (t *serviceTarget) noteBackup(unit *systemd.Unit) {
 	t.facts.BackupFailed = unit.Failed
-	t.facts.BackupIncomplete = unit.ExitStatus == statusIncomplete
+	t.facts.BackupIncomplete = unit.ExitStatus == StatusIncomplete
 }
 
 // tryNextSeal unlocks the root key with the user, environment and flags of the next startup.
@@ -161,8 +161,8 @@ func tryNextSeal(ctx context.Context, s *systemd.Service) error {
 	})
 }
 
-// checkNextSettings validates the settings of the next startup, as setup does.
-func checkNextSettings(ctx context.Context, s *systemd.Service) error {
+// CheckNextSettings validates the settings of the next startup, as setup does.
+func CheckNextSettings(ctx context.Context, s *systemd.Service) error {
 	ctx, cancel := context.WithTimeout(ctx, nextSettingsTimeout)
 	defer cancel()
 

@@ -17,27 +17,27 @@ import (
 	"keyward/internal/operator"
 )
 
-// explainCommand is `keyward admin explain`.
-type explainCommand struct {
+// ExplainCommand is `keyward admin explain`.
+type ExplainCommand struct {
 	Principal         string   `help:"The ARN of a user, role, role session or root user." required:"" placeholder:"ARN"`
 	Action            string   `help:"The action, such as kms:Encrypt, or an installation-wide permission, such as keyward:ReadTrail." required:"" placeholder:"kms:ACTION"`
 	Key               string   `help:"The key ID, key ARN, alias or alias ARN. Omit it for actions without a key." placeholder:"KEY"`
 	Context           []string `help:"A condition key and its value, such as aws:SourceIp=192.0.2.7. An unknown key causes a warning. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
 	EncryptionContext []string `help:"A key-value pair of the encryption context. Can be repeated." sep:"none" placeholder:"NAME=VALUE"`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*explainCommand) Needs() Needs { return Needs{} }
+func (*ExplainCommand) Needs() Needs { return Needs{} }
 
 // Help implements kong.HelpProvider.
-func (*explainCommand) Help() string {
+func (*ExplainCommand) Help() string {
 	return "Prints the decision and the policy statement or grant that made it. The exit status is 1 if the request would be denied."
 }
 
 // Run prints the decision and its reason.
-func (c *explainCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *ExplainCommand) Run(ctx context.Context, env TargetEnv) error {
 	in := operator.ExplainPermissionInput{PrincipalArn: &c.Principal, ActionName: &c.Action, KeyId: operation.Optional(c.Key)}
 	var err error
 	in.Context, err = conditionKeys(c.Context, env.Stderr)
@@ -55,15 +55,15 @@ func (c *explainCommand) Run(ctx context.Context, env TargetEnv) error {
 		in.EncryptionContext[name] = values[len(values)-1]
 	}
 	var answer operator.ExplainPermissionOutput
-	if err := c.callOnce(ctx, env, "explaining the permission", "ExplainPermission", &in, &answer); err != nil {
+	if err := c.CallOnce(ctx, env, "explaining the permission", "ExplainPermission", &in, &answer); err != nil {
 		return err
 	}
-	env.record(answer)
+	env.Record(answer)
 	if err := printAnswer(env.Stdout, &answer); err != nil {
 		return err
 	}
 	if !aws.ToBool(answer.Allowed) {
-		return exitStatus(1)
+		return ExitStatus(1)
 	}
 	return nil
 }

@@ -14,19 +14,19 @@ import (
 	"keyward/internal/server"
 )
 
-// notReadyError is a failed health check.
-type notReadyError struct {
+// NotReadyError is a failed health check.
+type NotReadyError struct {
 	error
-	cause string // from server.ReadyCauseHeader
+	Cause string // from server.ReadyCauseHeader
 }
 
-func (e notReadyError) Unwrap() error { return e.error }
+func (e NotReadyError) Unwrap() error { return e.error }
 
-// notReadyCause returns why an endpoint fails a health check, or "" if it passes or is unreachable.
-func notReadyCause(ctx context.Context, endpoint, path string) string {
-	failure, ok := errors.AsType[notReadyError](requestReady(ctx, endpoint, path))
-	if !ok || failure.cause != "" {
-		return failure.cause
+// NotReadyCause returns why an endpoint fails a health check, or "" if it passes or is unreachable.
+func NotReadyCause(ctx context.Context, endpoint, path string) string {
+	failure, ok := errors.AsType[NotReadyError](RequestReady(ctx, endpoint, path))
+	if !ok || failure.Cause != "" {
+		return failure.Cause
 	}
 
 	// Releases up to 0.6.0 do not send the header.
@@ -41,17 +41,17 @@ func notReadyCause(ctx context.Context, endpoint, path string) string {
 }
 
 const (
-	readyPath    = "/readyz"
-	readyTimeout = 10 * time.Second // limits a health check
+	ReadyPath    = "/readyz"
+	ReadyTimeout = 10 * time.Second // limits a health check
 	maxReason    = 1 << 10          // of the text that says why an installation is not ready, in bytes
 )
 
-// errNotReady is the answer of a process that runs, but fails a health check.
-var errNotReady = errors.New("not ready")
+// ErrNotReady is the answer of a process that runs, but fails a health check.
+var ErrNotReady = errors.New("not ready")
 
-// requestReady returns an error unless an installation at the endpoint is ready to serve requests.
-func requestReady(ctx context.Context, endpoint, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+// RequestReady returns an error unless an installation at the endpoint is ready to serve requests.
+func RequestReady(ctx context.Context, endpoint, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, ReadyTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(endpoint, "/")+path, nil)
 	if err != nil {
@@ -71,9 +71,9 @@ func requestReady(ctx context.Context, endpoint, path string) error {
 	if string(bytes.TrimSpace(reason)) == server.ErrClosed.Error() {
 		return fmt.Errorf("%s is not ready: %w", endpoint, server.ErrClosed)
 	}
-	if answer.StatusCode != http.StatusServiceUnavailable && path != readyPath {
+	if answer.StatusCode != http.StatusServiceUnavailable && path != ReadyPath {
 		return fmt.Errorf("%s does not serve %s (status %s): the check needs keyward 0.4.0 or later there", endpoint, path, answer.Status)
 	}
-	err = fmt.Errorf("%s is %w: status %s: %s", endpoint, errNotReady, answer.Status, bytes.TrimSpace(reason))
-	return notReadyError{err, answer.Header.Get(server.ReadyCauseHeader)}
+	err = fmt.Errorf("%s is %w: status %s: %s", endpoint, ErrNotReady, answer.Status, bytes.TrimSpace(reason))
+	return NotReadyError{err, answer.Header.Get(server.ReadyCauseHeader)}
 }

@@ -28,7 +28,7 @@ func flagHelp(v *kong.Value) string {
 	if value := cmp.Or(v.Default, v.Tag.Get("absent")); value != "" {
 		notes = append(notes, "default: "+value)
 	}
-	if name := variableOf(v); name != "" {
+	if name := VariableOf(v); name != "" {
 		notes = append(notes, "environment variable: "+name)
 	}
 	if v.Flag != nil {
@@ -60,18 +60,18 @@ type helpCommand struct {
 // Run prints the help of a command.
 func (c *helpCommand) Run(ctx context.Context, env Env) error {
 	env.Args = append(c.Command, "--help")
-	parser := newParser(env)
+	parser := NewParser(env)
 	if c.All {
 		_ = kong.Help(printFullHelp).Apply(parser) // it only stores the function
 	}
-	return exitStatus(run(ctx, parser, env))
+	return ExitStatus(run(ctx, parser, env))
 }
 
 // printHelp is the parser's kong.HelpPrinter.
 func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	root := parsed.Model.Node
 	command := cmp.Or(parsed.Selected(), root)
-	if command != root && commandPath(command) != "admin" {
+	if command != root && CommandPath(command) != "admin" {
 		return printFullHelp(options, parsed)
 	}
 
@@ -82,7 +82,7 @@ func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 // printFullHelp lists subcommands at every depth.
 func printFullHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	root := parsed.Model.Node
-	path := commandPath(cmp.Or(parsed.Selected(), root))
+	path := CommandPath(cmp.Or(parsed.Selected(), root))
 
 	showStandardNames(root)
 	moveAliasesToHelp(root)
@@ -188,6 +188,6 @@ type versionCommand struct{ NoDiscovery }
 
 // Run prints the version.
 func (versionCommand) Run(env Env) error {
-	_, err := fmt.Fprintln(env.Stdout, version())
+	_, err := fmt.Fprintln(env.Stdout, Version())
 	return err
 }

@@ -27,17 +27,20 @@ type hinted struct {
 
 func (h hinted) Unwrap() error { return h.error }
 
-// addHint adds a hint to an error, unless the hint is empty.
-func addHint(err error, hint string) error {
+// Hinted returns an error that is printed with a hint.
+func Hinted(err error, hint string) error { return hinted{err, hint} }
+
+// AddHint adds a hint to an error, unless the hint is empty.
+func AddHint(err error, hint string) error {
 	if hint == "" {
 		return err
 	}
-	return hinted{err, hint}
+	return Hinted(err, hint)
 }
 
-// hintFor returns the hint for an error, or "". Errors without a hint of their own have one if any command can run into their
+// HintFor returns the hint for an error, or "". Errors without a hint of their own have one if any command can run into their
 // cause.
-func hintFor(err error, args []string) string {
+func HintFor(err error, args []string) string {
 	switch {
 	case errors.Is(err, backup.ErrOwnSeal):
 		return "rerun the command with --passphrase-file FILE, " +
@@ -63,7 +66,7 @@ func hintFor(err error, args []string) string {
 		return "reinstall the newer version, or restore the data directory and database from before the upgrade"
 	}
 	if denied, ok := errors.AsType[*os.PathError](err); ok && errors.Is(err, os.ErrPermission) {
-		if owner := otherOwner(denied.Path); owner != "" {
+		if owner := OtherOwner(denied.Path); owner != "" {
 			return terminal.Command(redactArguments(append([]string{"sudo", "-u", owner, "keyward"}, args...))...)
 		}
 	}
@@ -86,22 +89,22 @@ var deviceHints = map[device.Cause]string{
 	device.Failed: "check the device and its connection, or use another seal with --seal-key FILE or --seal-passphrase-file FILE",
 }
 
-// mayBeSecret matches what follows the scheme of a URL, the password in the settings of a database, and the PIN in a device's URI.
-var mayBeSecret = regexp.MustCompile(`(?s)(://|password=|pin-value=).*`)
+// MayBeSecret matches what follows the scheme of a URL, the password in the settings of a database, and the PIN in a device's URI.
+var MayBeSecret = regexp.MustCompile(`(?s)(://|password=|pin-value=).*`)
 
 // redactArguments removes passwords and PINs from a command line, in place.
 func redactArguments(command []string) []string {
 	for i, arg := range command {
 		if strings.Contains(arg, "@") || strings.Contains(arg, "password=") || strings.Contains(arg, "pin-value=") {
-			command[i] = mayBeSecret.ReplaceAllString(arg, "$1…")
+			command[i] = MayBeSecret.ReplaceAllString(arg, "$1…")
 		}
 	}
 	return command
 }
 
-// otherOwner returns the name of the user who owns a file, or the folder that makes it inaccessible. It returns "" if this process
+// OtherOwner returns the name of the user who owns a file, or the folder that makes it inaccessible. It returns "" if this process
 // runs as that user.
-func otherOwner(path string) string {
+func OtherOwner(path string) string {
 	info, err := os.Stat(path)
 	for errors.Is(err, os.ErrPermission) && path != filepath.Dir(path) {
 		path = filepath.Dir(path)

@@ -21,7 +21,7 @@ func TestOwnerBelowAClosedFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	owner := otherOwner("keyward-data/env")
+	owner := OtherOwner("keyward-data/env")
 	if err := errors.Join(syscall.Seteuid(self), os.Chmod(dir, 0o700)); err != nil { // so that it can be removed
 		t.Fatal(err)
 	}

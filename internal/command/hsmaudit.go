@@ -8,32 +8,32 @@ import (
 	"keyward/internal/operator"
 )
 
-// hsmAuditCommand is `keyward admin hsm-audit`.
-type hsmAuditCommand struct {
+// HSMAuditCommand is `keyward admin hsm-audit`.
+type HSMAuditCommand struct {
 	HSM string `name:"hsm" help:"The ID of the HSM." required:"" placeholder:"HSM-ID"`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*hsmAuditCommand) Needs() Needs { return Needs{} }
+func (*HSMAuditCommand) Needs() Needs { return Needs{} }
 
 // Help implements kong.HelpProvider.
-func (*hsmAuditCommand) Help() string {
+func (*HSMAuditCommand) Help() string {
 	return "After \"admin restore\", the HSM starts a new audit log. " +
 		"To read the earlier records, run: gzip -dc DIR/hsm-audit/HSM-ID-*.log.gz"
 }
 
 // Run prints the log's records, oldest first, with an empty line after each.
-func (c *hsmAuditCommand) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+func (c *HSMAuditCommand) Run(ctx context.Context, env TargetEnv) error {
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	var all []string
 	for in := (operator.GetHsmAuditLogInput{HsmId: &c.HSM}); ; {
 		var page operator.GetHsmAuditLogOutput
-		if err := i.call(ctx, "reading the audit log of "+c.HSM, "GetHsmAuditLog", &in, &page); err != nil {
+		if err := i.Perform(ctx, "reading the audit log of "+c.HSM, "GetHsmAuditLog", &in, &page); err != nil {
 			return err
 		}
 		for _, record := range page.Records {
@@ -44,7 +44,7 @@ func (c *hsmAuditCommand) Run(ctx context.Context, env TargetEnv) error {
 		all = append(all, page.Records...)
 		in.NextToken = page.NextToken
 		if in.NextToken == nil {
-			env.record(object{"records": all})
+			env.Record(Object{"records": all})
 			return nil
 		}
 	}

@@ -16,23 +16,23 @@ import (
 	"keyward/internal/provision"
 )
 
-const adminPasswordHint = "add --password-file FILE, or: export " +
+const AdminPasswordHint = "add --password-file FILE, or: export " +
 	hsmadmin.RoleVariable + "=admin " + hsmadmin.PinVariable + "=admin:PASSWORD"
 
-// hsmAdminFlags select the login of an HSM admin.
-type hsmAdminFlags struct {
+// LoginFlags select the login of an HSM admin.
+type LoginFlags struct {
 	Admin        string `help:"Log in to the HSMs as this admin." absent:"the user in CLOUDHSM_PIN, or admin" placeholder:"NAME"`
 	PasswordFile string `help:"Read the HSM admin password from this file." absent:"use the admin credentials in CLOUDHSM_PIN, or prompt" placeholder:"FILE"`
 }
 
-// givenLogin returns as much of the login as the flags and the environment specify. It ignores the
+// GivenLogin returns as much of the login as the flags and the environment specify. It ignores the
 // CLOUDHSM_PIN of another user.
-func (f hsmAdminFlags) givenLogin(env Env) (login hsmadmin.Login, err error) {
+func (f LoginFlags) GivenLogin(env Env) (login hsmadmin.Login, err error) {
 	login = hsmadmin.Login{Role: "admin", User: f.Admin}
 
 	if f.PasswordFile != "" {
 		login.User = cmp.Or(f.Admin, "admin")
-		if login.Password, err = readPasswordFile(f.PasswordFile); err != nil {
+		if login.Password, err = ReadPasswordFile(f.PasswordFile); err != nil {
 			return login, fmt.Errorf("reading the HSM admin password: %w", err)
 		}
 		if login.Password.Empty() {
@@ -52,21 +52,21 @@ func (f hsmAdminFlags) givenLogin(env Env) (login hsmadmin.Login, err error) {
 	return login, err
 }
 
-func readPasswordFile(path string) (secret.Bytes, error) {
+func ReadPasswordFile(path string) (secret.Bytes, error) {
 	text, err := os.ReadFile(path)
 	return secret.New(usertext.Secret(text)), err
 }
 
-// hasAdminLogin reports whether the environment has the login of an HSM admin.
-func hasAdminLogin(env Env) bool {
+// HasAdminLogin reports whether the environment has the login of an HSM admin.
+func HasAdminLogin(env Env) bool {
 	role, _ := usertext.Value(env.Getenv(hsmadmin.RoleVariable)) // an unreadable role is no administrator
 	return role == "admin" && env.Getenv(hsmadmin.PinVariable) != ""
 }
 
-// storedAdmin returns the login that keyward generated for the clusters with a trust anchor, and
+// StoredAdmin returns the login that keyward generated for the clusters with a trust anchor, and
 // its source. The source is empty if there is none for this user.
-func storedAdmin(name, trustAnchor string) (login hsmadmin.Login, source string) {
-	file := adminPassword(trustAnchor)
+func StoredAdmin(name, trustAnchor string) (login hsmadmin.Login, source string) {
+	file := AdminPassword(trustAnchor)
 	text, err := servicedir.ReadFile(file)
 	if err != nil || name != "admin" {
 		return login, ""
@@ -76,25 +76,25 @@ func storedAdmin(name, trustAnchor string) (login hsmadmin.Login, source string)
 	return hsmadmin.Login{Role: "admin", User: name, Password: password}, "the file " + file
 }
 
-// newCLI returns a CloudHSM CLI. An empty program selects keyward's own.
-func newCLI(e Env, program string) hsmadmin.CLI {
+// NewCLI returns a CloudHSM CLI. An empty program selects keyward's own.
+func NewCLI(e Env, program string) hsmadmin.CLI {
 	streams := cloudhsmcli.Env{Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv}
 	return hsmadmin.CLI{Program: program, Env: streams}
 }
 
-// adminPassword returns the file with the password of a cluster's administrator if keyward created that user and runs on this machine.
-func adminPassword(trustAnchor string) string {
-	data, err := readPath(os.Getenv(dataVariable))
+// AdminPassword returns the file with the password of a cluster's administrator if keyward created that user and runs on this machine.
+func AdminPassword(trustAnchor string) string {
+	data, err := ReadPath(os.Getenv(DataVariable))
 	if data == "" || err != nil {
 		return ""
 	}
 	return provision.AdminPasswordFile(data, trustAnchor)
 }
 
-// procedureHint prefers the procedure's own hint.
-func procedureHint(err error, fallback string) error {
+// ProcedureHint prefers the procedure's own hint.
+func ProcedureHint(err error, fallback string) error {
 	if refusal, ok := errors.AsType[*repair.Error](err); ok {
-		return hinted{err, refusal.Hint}
+		return Hinted(err, refusal.Hint)
 	}
-	return hinted{err, fallback}
+	return Hinted(err, fallback)
 }

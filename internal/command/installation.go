@@ -30,51 +30,51 @@ import (
 	"keyward/internal/systemd"
 )
 
-// installationFlags choose the running installation that a command calls.
-type installationFlags struct {
+// InstallationFlags choose the running installation that a command calls.
+type InstallationFlags struct {
 	Data string `help:"The data directory." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR"`
 }
 
-// dir returns the data folder. It may be absent: the installation may run on another machine.
-func (f installationFlags) dir(env TargetEnv) string {
-	return env.dataDir(f.Data)
+// Dir returns the data folder. It may be absent: the installation may run on another machine.
+func (f InstallationFlags) Dir(env TargetEnv) string {
+	return env.DataDir(f.Data)
 }
 
-// isNamed reports whether the user has named the data folder.
-func (f installationFlags) isNamed(env TargetEnv) bool {
-	return f.Data != "" || env.Getenv(dataVariable) != ""
+// IsNamed reports whether the user has named the data folder.
+func (f InstallationFlags) IsNamed(env TargetEnv) bool {
+	return f.Data != "" || env.Getenv(DataVariable) != ""
 }
 
 // notFound explains why DIR/env cannot be read. A user who names no directory may be using nodes, so the hint does not suggest a new installation.
-func (f installationFlags) notFound(env TargetEnv, cause error) error {
-	if f.isNamed(env) || !errors.Is(cause, os.ErrNotExist) {
-		return (&connection{dir: f.dir(env)}).notRunning(cause)
+func (f InstallationFlags) notFound(env TargetEnv, cause error) error {
+	if f.IsNamed(env) || !errors.Is(cause, os.ErrNotExist) {
+		return (&Connection{Dir: f.Dir(env)}).NotRunning(cause)
 	}
-	return hinted{
-		fmt.Errorf("no installation is specified, and none was found in %s: %w", f.dir(env), cause),
+	return Hinted(
+		fmt.Errorf("no installation is specified, and none was found in %s: %w", f.Dir(env), cause),
 		"export AWS_ENDPOINT_URL=URL, or specify a local installation's data directory with --data DIR",
-	}
+	)
 }
 
-// asOwner returns this command for the owner of the data folder. The variable KEYWARD_DATA would get lost.
-func (f installationFlags) asOwner(env TargetEnv) string {
-	command := append([]string{"sudo", "-u", otherOwner(f.dir(env)), "keyward"}, env.Args...)
+// AsOwner returns this command for the owner of the data folder. The variable KEYWARD_DATA would get lost.
+func (f InstallationFlags) AsOwner(env TargetEnv) string {
+	command := append([]string{"sudo", "-u", OtherOwner(f.Dir(env)), "keyward"}, env.Args...)
 	if f.Data == "" {
-		command = append(command, "--data", f.dir(env))
+		command = append(command, "--data", f.Dir(env))
 	}
 	return terminal.Command(command...)
 }
 
-// adopt replaces the AWS environment of this process with that of DIR/env, for commands that read it like AWS's tools. Containers have no shell
+// Adopt replaces the AWS environment of this process with that of DIR/env, for commands that read it like AWS's tools. Containers have no shell
 // that could do so.
-func (f installationFlags) adopt(ctx context.Context, env *TargetEnv) error {
-	dir, err := filepath.Abs(f.dir(*env))
+func (f InstallationFlags) Adopt(ctx context.Context, env *TargetEnv) error {
+	dir, err := filepath.Abs(f.Dir(*env))
 	if err != nil {
 		return err
 	}
 	local, err := installation.ReadEnvironment(filepath.Join(dir, "env"))
 	if errors.Is(err, os.ErrPermission) {
-		return hinted{err, f.asOwner(*env)}
+		return Hinted(err, f.AsOwner(*env))
 	}
 	if err != nil {
 		return f.notFound(*env, err)
@@ -84,23 +84,23 @@ func (f installationFlags) adopt(ctx context.Context, env *TargetEnv) error {
 	}
 	local.Data = dir
 	if local.AccessKeyID != "" {
-		return exportEnvironment(&env.Env, local, "")
+		return ExportEnvironment(&env.Env, local, "")
 	}
 
 	// After a hand-over the shell's credentials sign, if they are for this endpoint.
-	i, err := installationFlags{dir}.open(ctx, *env)
+	i, err := InstallationFlags{dir}.Open(ctx, *env)
 	if err != nil {
 		return err
 	}
-	key, err := i.config.Credentials.Retrieve(ctx)
+	key, err := i.Config.Credentials.Retrieve(ctx)
 	if err != nil {
 		return err
 	}
-	return exportEnvironment(&env.Env, withKey(local, key), key.SessionToken)
+	return ExportEnvironment(&env.Env, withKey(local, key), key.SessionToken)
 }
 
-// exportEnvironment replaces all AWS variables of this process.
-func exportEnvironment(env *Env, local installation.Environment, sessionToken string) (err error) {
+// ExportEnvironment replaces all AWS variables of this process.
+func ExportEnvironment(env *Env, local installation.Environment, sessionToken string) (err error) {
 	for _, variable := range os.Environ() { // such as a session token, or the endpoint of one service
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
 			err = errors.Join(err, os.Unsetenv(name))
@@ -113,91 +113,91 @@ func exportEnvironment(env *Env, local installation.Environment, sessionToken st
 	if sessionToken != "" {
 		err = errors.Join(err, os.Setenv("AWS_SESSION_TOKEN", sessionToken))
 	}
-	*env = env.with(dataVariable, local.Data)
+	*env = env.With(DataVariable, local.Data)
 	return err
 }
 
 func retiredKey(dir string) error {
-	return hinted{
+	return Hinted(
 		fmt.Errorf("%s has no access key, because the initial access key is no longer active", filepath.Join(dir, installation.EnvFile)),
-		"load your own credentials and AWS_ENDPOINT_URL into the shell, and omit --data; if you have no credentials: " + terminal.Command("keyward", "admin", "recover", "--data", dir),
-	}
+		"load your own credentials and AWS_ENDPOINT_URL into the shell, and omit --data; if you have no credentials: "+terminal.Command("keyward", "admin", "recover", "--data", dir),
+	)
 }
 
-// errUnknownKey marks refusals of an access key that is inactive or does not exist.
-var errUnknownKey = errors.New("UnrecognizedClientException")
+// ErrUnknownKey marks refusals of an access key that is inactive or does not exist.
+var ErrUnknownKey = errors.New("UnrecognizedClientException")
 
-// errInternal marks failures of the server, such as a corrupted record of the caller's access key.
-var errInternal = errors.New("InternalFailure")
+// ErrInternal marks failures of the server, such as a corrupted record of the caller's access key.
+var ErrInternal = errors.New("InternalFailure")
 
-// connection is a running installation as a command calls it.
-type connection struct {
+// Connection is a running installation as a command calls it.
+type Connection struct {
 	*operatorclient.Client
-	config        aws.Config
-	dir           string
-	local         installation.Environment // the content of DIR/env; empty if the file is missing
+	Config        aws.Config
+	Dir           string
+	Local         installation.Environment // the content of DIR/env; empty if the file is missing
 	administrator bool                     // requests are signed with the key in DIR/env
-	shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
-	noKey         error                    // why there are no credentials, or nil
+	Shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
+	NoKey         error                    // why there are no credentials, or nil
 	service       *systemd.Service         // nil unless the installation is the installed service
 	localURL      string                   // of the health checks, unless they are at the endpoint
 }
 
-// open is connect for commands that need credentials.
-func (f installationFlags) open(ctx context.Context, env TargetEnv) (*connection, error) {
-	i, err := f.connect(ctx, env)
+// Open is connect for commands that need credentials.
+func (f InstallationFlags) Open(ctx context.Context, env TargetEnv) (*Connection, error) {
+	i, err := f.Connect(ctx, env)
 	if err != nil {
 		return nil, err
 	}
-	return i, i.noKey
+	return i, i.NoKey
 }
 
-// callOnce opens the installation and calls one operation, for a command that needs nothing else from it.
-func (f installationFlags) callOnce(ctx context.Context, env TargetEnv, doing, operation string, in, out any) error {
-	i, err := f.open(ctx, env)
+// CallOnce opens the installation and calls one operation, for a command that needs nothing else from it.
+func (f InstallationFlags) CallOnce(ctx context.Context, env TargetEnv, doing, operation string, in, out any) error {
+	i, err := f.Open(ctx, env)
 	if err != nil {
 		return err
 	}
-	return i.call(ctx, doing, operation, in, out)
+	return i.Perform(ctx, doing, operation, in, out)
 }
 
-// connect finds the endpoint and the credentials, and calls nothing.
-func (f installationFlags) connect(ctx context.Context, env TargetEnv) (*connection, error) {
+// Connect finds the endpoint and the credentials, and calls nothing.
+func (f InstallationFlags) Connect(ctx context.Context, env TargetEnv) (*Connection, error) {
 	return env.Target.connect(ctx, env, f)
 }
 
-// findAccount returns the endpoint, Region and credentials, and whether they come from the data directory.
-func (f installationFlags) findAccount(ctx context.Context, env *TargetEnv) (_ aws.Config, adopted bool, _ error) {
+// FindAccount returns the endpoint, Region and credentials, and whether they come from the data directory.
+func (f InstallationFlags) FindAccount(ctx context.Context, env *TargetEnv) (_ aws.Config, adopted bool, _ error) {
 	return env.Target.findAccount(ctx, env, f)
 }
 
-// findHealth returns a connection that serves only for health checks, which need no credentials.
-func (f installationFlags) findHealth(env TargetEnv) (*connection, error) {
+// FindHealth returns a connection that serves only for health checks, which need no credentials.
+func (f InstallationFlags) FindHealth(env TargetEnv) (*Connection, error) {
 	return env.Target.findHealth(env, f)
 }
 
 // The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
-func (shellTarget) connect(ctx context.Context, env TargetEnv, f installationFlags) (*connection, error) {
-	i := &connection{dir: f.dir(env), administrator: true}
+func (shellTarget) connect(ctx context.Context, env TargetEnv, f InstallationFlags) (*Connection, error) {
+	i := &Connection{Dir: f.Dir(env), administrator: true}
 	var missing error
-	i.local, missing = installation.ReadEnvironment(filepath.Join(i.dir, "env"))
+	i.Local, missing = installation.ReadEnvironment(filepath.Join(i.Dir, "env"))
 	if missing != nil && !errors.Is(missing, os.ErrNotExist) && !errors.Is(missing, os.ErrPermission) {
 		return nil, missing
 	}
 	shell, err := loginsession.LoadConfig(ctx,
 		config.WithEC2IMDSClientEnableState(imds.ClientDisabled)) // outside EC2, the lookup would wait for its timeout
 	if err != nil && f.Data == "" {
-		return nil, hinted{fmt.Errorf("reading the AWS configuration: %w", err), "to use a local installation " +
-			"without the AWS configuration, add --data DIR"}
+		return nil, Hinted(fmt.Errorf("reading the AWS configuration: %w", err), "to use a local installation "+
+			"without the AWS configuration, add --data DIR")
 	}
 	named := aws.ToString(shell.BaseEndpoint)
-	if dir := env.Getenv(endpointDirVariable); dir != "" && named == "" && !f.isNamed(env) {
+	if dir := env.Getenv(endpointDirVariable); dir != "" && named == "" && !f.IsNamed(env) {
 		return connectLocalNode(installation.Dir(dir))
 	}
-	endpoint := cmp.Or(named, i.local.Endpoint)
+	endpoint := cmp.Or(named, i.Local.Endpoint)
 	if f.Data != "" {
-		endpoint = i.local.Endpoint
+		endpoint = i.Local.Endpoint
 	}
 	switch {
 	case endpoint == "" && errors.Is(missing, os.ErrPermission):
@@ -206,67 +206,67 @@ func (shellTarget) connect(ctx context.Context, env TargetEnv, f installationFla
 		return nil, f.notFound(env, missing)
 	}
 	if named == endpoint {
-		i.shell = shell.Credentials
+		i.Shell = shell.Credentials
 	}
 	if f.Data == "" && named != "" {
 		key, err := shell.Credentials.Retrieve(ctx)
 		if err != nil && usesLogin(shell) { // the administrator's key must not stand in for a person
 			return nil, fmt.Errorf("no AWS credentials for %s: %w", endpoint, err)
 		}
-		if err != nil && endpoint != i.local.Endpoint {
-			i.noKey = hinted{fmt.Errorf("no AWS credentials for %s: %w", endpoint, err), "export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…"}
+		if err != nil && endpoint != i.Local.Endpoint {
+			i.NoKey = Hinted(fmt.Errorf("no AWS credentials for %s: %w", endpoint, err), "export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…")
 		}
-		i.administrator = err != nil || key.AccessKeyID == i.local.AccessKeyID
+		i.administrator = err != nil || key.AccessKeyID == i.Local.AccessKeyID
 	}
-	i.config = aws.Config{BaseEndpoint: &endpoint, Region: cmp.Or(shell.Region, installation.DefaultRegion), Credentials: shell.Credentials, HTTPClient: shell.HTTPClient}
-	if i.administrator && i.noKey == nil {
+	i.Config = aws.Config{BaseEndpoint: &endpoint, Region: cmp.Or(shell.Region, installation.DefaultRegion), Credentials: shell.Credentials, HTTPClient: shell.HTTPClient}
+	if i.administrator && i.NoKey == nil {
 		i.signAsAdministrator(ctx)
 	}
-	if endpoint == i.local.Endpoint && i.local.CABundle != "" {
-		bundles := []string{i.local.CABundle}
+	if endpoint == i.Local.Endpoint && i.Local.CABundle != "" {
+		bundles := []string{i.Local.CABundle}
 		if own := env.Getenv("AWS_CA_BUNDLE"); own != "" && f.Data == "" && named != "" {
 			bundles = append(bundles, own) // after a move, another server has the directory's address
 		}
-		i.config.HTTPClient, err = trusting(bundles...)
+		i.Config.HTTPClient, err = trusting(bundles...)
 		if err != nil {
 			return nil, err
 		}
 	}
-	if endpoint == i.local.Endpoint {
+	if endpoint == i.Local.Endpoint {
 		i.dialLocally()
 	}
-	i.Client = operatorclient.New(i.config)
+	i.Client = operatorclient.New(i.Config)
 	return i, nil
 }
 
 // signAsAdministrator lets the key in DIR/env sign all requests. If the file has none, the shell's credentials stay, if they are for this endpoint.
-func (i *connection) signAsAdministrator(ctx context.Context) {
-	i.config.Region = i.local.Region
-	if i.local.AccessKeyID != "" {
-		i.config.Credentials = credentials.NewStaticCredentialsProvider(i.local.AccessKeyID, string(i.local.SecretKey.Expose()), "")
+func (i *Connection) signAsAdministrator(ctx context.Context) {
+	i.Config.Region = i.Local.Region
+	if i.Local.AccessKeyID != "" {
+		i.Config.Credentials = credentials.NewStaticCredentialsProvider(i.Local.AccessKeyID, string(i.Local.SecretKey.Expose()), "")
 		return
 	}
-	if i.shell != nil {
-		if _, err := i.shell.Retrieve(ctx); err == nil {
+	if i.Shell != nil {
+		if _, err := i.Shell.Retrieve(ctx); err == nil {
 			i.administrator = false
 			return
 		}
 	}
-	i.noKey = retiredKey(i.dir)
+	i.NoKey = retiredKey(i.Dir)
 }
 
-// signWith lets owner sessions sign all requests.
-func (i *connection) signWith(owner *installation.OwnerCredentials) {
-	i.config.Credentials, i.administrator, i.noKey = owner, false, nil
-	i.Client = operatorclient.New(i.config)
+// SignWith lets owner sessions sign all requests.
+func (i *Connection) SignWith(owner *installation.OwnerCredentials) {
+	i.Config.Credentials, i.administrator, i.NoKey = owner, false, nil
+	i.Client = operatorclient.New(i.Config)
 }
 
 // isPersonal reports whether the credentials are the operator's own.
-func (i *connection) isPersonal() bool { return !i.administrator && i.noKey == nil }
+func (i *Connection) isPersonal() bool { return !i.administrator && i.NoKey == nil }
 
-// healthURL returns where this process reaches the health checks of the server.
-func (i *connection) healthURL() string {
-	return cmp.Or(i.localURL, aws.ToString(i.config.BaseEndpoint))
+// HealthURL returns where this process reaches the health checks of the server.
+func (i *Connection) HealthURL() string {
+	return cmp.Or(i.localURL, aws.ToString(i.Config.BaseEndpoint))
 }
 
 // trusting makes an HTTP client that trusts only the certificates in the files.
@@ -295,50 +295,50 @@ func trusting(paths ...string) (aws.HTTPClient, error) {
 	}), nil
 }
 
-// caBundle is the file with the certificate that callers of the endpoint must trust, or "".
-func (i *connection) caBundle(env TargetEnv) string {
-	if *i.config.BaseEndpoint == i.local.Endpoint {
-		return i.local.CABundle
+// CABundle is the file with the certificate that callers of the endpoint must trust, or "".
+func (i *Connection) CABundle(env TargetEnv) string {
+	if *i.Config.BaseEndpoint == i.Local.Endpoint {
+		return i.Local.CABundle
 	}
 	return env.Getenv("AWS_CA_BUNDLE")
 }
 
-func (i *connection) notRunning(cause error) error {
+func (i *Connection) NotRunning(cause error) error {
 	if i.service != nil {
 		return serviceDown(i.service, cause)
 	}
 
-	start := terminal.Command("keyward", "up", "--data", i.dir)
-	if isPackagedData(i.dir) {
+	start := terminal.Command("keyward", "up", "--data", i.Dir)
+	if IsPackagedData(i.Dir) {
 		start = "systemctl start keyward"
 	}
-	return hinted{fmt.Errorf("keyward is not running on this data directory (%s): %w", i.dir, cause), start}
+	return Hinted(fmt.Errorf("keyward is not running on this data directory (%s): %w", i.Dir, cause), start)
 }
 
-// call performs an operation. doing names it for people. An error has the next command to type where one is known.
-func (i *connection) call(ctx context.Context, doing, operation string, in, out any) error {
+// Perform calls an operation. doing names it for people. An error has the next command to type where one is known.
+func (i *Connection) Perform(ctx context.Context, doing, operation string, in, out any) error {
 	if err := i.Call(ctx, operation, in, out); err != nil {
-		return i.explain(doing, operation, err)
+		return i.Explain(doing, operation, err)
 	}
 	return nil
 }
 
-// explain returns the error of a call for people.
-func (i *connection) explain(doing, operation string, err error) error {
+// Explain returns the error of a call for people.
+func (i *Connection) Explain(doing, operation string, err error) error {
 	refused, ok := errors.AsType[smithy.APIError](err)
 	if !ok {
-		if _, unreachable := errors.AsType[*net.OpError](err); unreachable && *i.config.BaseEndpoint == i.local.Endpoint {
-			return i.notRunning(err)
+		if _, unreachable := errors.AsType[*net.OpError](err); unreachable && *i.Config.BaseEndpoint == i.Local.Endpoint {
+			return i.NotRunning(err)
 		}
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	said := fmt.Errorf("%s: %s: %s", doing, refused.ErrorCode(), refused.ErrorMessage())
-	for _, marker := range []error{errUnknownKey, errInternal} {
+	for _, marker := range []error{ErrUnknownKey, ErrInternal} {
 		if refused.ErrorCode() == marker.Error() {
 			said = fmt.Errorf("%s: %w: %s", doing, marker, refused.ErrorMessage())
 		}
 	}
-	return addHint(said, i.hint(operation, refused.ErrorCode()))
+	return AddHint(said, i.Hint(operation, refused.ErrorCode()))
 }
 
 // lists has the commands that list what an operation may name.
@@ -356,9 +356,9 @@ var lists = map[string]string{
 
 const listHSMs = "aws cloudhsmv2 describe-clusters --query 'Clusters[].Hsms[].HsmId'"
 
-// hint returns the next command after a refusal, or "".
-func (i *connection) hint(operation, code string) string {
-	elsewhere := !i.administrator && i.local.AccessKeyID != ""
+// Hint returns the next command after a refusal, or "".
+func (i *Connection) Hint(operation, code string) string {
+	elsewhere := !i.administrator && i.Local.AccessKeyID != ""
 	switch code {
 	case "NotFoundException":
 		return lists[operation]
@@ -370,23 +370,23 @@ func (i *connection) hint(operation, code string) string {
 		if operation == "ConfirmClock" { // the message says what to do
 			return ""
 		}
-		if *i.config.BaseEndpoint != i.local.Endpoint || i.service != nil {
+		if *i.Config.BaseEndpoint != i.Local.Endpoint || i.service != nil {
 			return "if this is a test installation, restart it with --dev"
 		}
-		return terminal.Command("keyward", "up", "--dev", "--data", i.dir)
+		return terminal.Command("keyward", "up", "--dev", "--data", i.Dir)
 	case "UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException", "AccessDeniedException":
 		if elsewhere {
-			return "to use the administrator's credentials: " + servicedir.LoadCommand(".", filepath.Join(i.dir, "env"))
+			return "to use the administrator's credentials: " + servicedir.LoadCommand(".", filepath.Join(i.Dir, "env"))
 		}
 		if i.administrator && code == "UnrecognizedClientException" { // the key in DIR/env was deleted
-			return terminal.Command("keyward", "admin", "recover", "--data", i.dir)
+			return terminal.Command("keyward", "admin", "recover", "--data", i.Dir)
 		}
 	}
 	return ""
 }
 
-// isUnavailable reports whether the installation lacks an operation, or the caller the permission for it.
-func isUnavailable(err error) bool {
+// IsUnavailable reports whether the installation lacks an operation, or the caller the permission for it.
+func IsUnavailable(err error) bool {
 	refused, ok := errors.AsType[smithy.APIError](err)
 	return ok && slices.Contains([]string{"AccessDeniedException", "UnknownOperationException"}, refused.ErrorCode())
 }

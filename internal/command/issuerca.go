@@ -16,49 +16,49 @@ import (
 	"keyward/internal/services/identity/oidc"
 )
 
-// issuerCA is `keyward admin issuer-ca`.
-type issuerCA struct {
+// IssuerCA is `keyward admin issuer-ca`.
+type IssuerCA struct {
 	Issuer string `help:"The URL of an identity provider of your account." required:"" placeholder:"URL"`
 	File   string `help:"Trust the CAs in this PEM file for the provider. Replaces the stored CAs." xor:"change" placeholder:"FILE"`
 	Remove bool   `help:"Remove the stored CAs, and trust only the system CAs and the provider's thumbprints." xor:"change"`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (c *issuerCA) Needs() Needs {
+func (c *IssuerCA) Needs() Needs {
 	return Needs{Destructive: c.File != "" || c.Remove}
 }
 
 // Help implements kong.HelpProvider.
-func (*issuerCA) Help() string {
+func (*IssuerCA) Help() string {
 	return "Prints the provider's CAs, and fails if keyward cannot fetch the provider's signing keys. Changes take " +
 		"effect immediately on all nodes."
 }
 
 // Run stores the change, if there is one, and then tries the provider.
-func (c *issuerCA) Run(ctx context.Context, env TargetEnv) error {
+func (c *IssuerCA) Run(ctx context.Context, env TargetEnv) error {
 	authorities, err := readAuthorities("the provider's CA", c.File)
 	if err != nil {
 		return err
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	id, stored := new(identity.WithoutScheme(c.Issuer)), ""
 	if c.File != "" || c.Remove {
 		in := operator.PutIssuerAuthoritiesInput{ProviderId: id, Authorities: operation.Optional(authorities)}
-		if err := i.call(ctx, "storing the provider's CAs", "PutIssuerAuthorities", &in, nil); err != nil {
+		if err := i.Perform(ctx, "storing the provider's CAs", "PutIssuerAuthorities", &in, nil); err != nil {
 			return err
 		}
 		stored = "the change is stored, but "
 	}
 	var out operator.CheckIssuerOutput
-	if err := i.call(ctx, stored+"testing the provider failed", "CheckIssuer", &operator.CheckIssuerInput{ProviderId: id}, &out); err != nil {
+	if err := i.Perform(ctx, stored+"testing the provider failed", "CheckIssuer", &operator.CheckIssuerInput{ProviderId: id}, &out); err != nil {
 		return err
 	}
-	env.record(out)
+	env.Record(out)
 	report := "The provider has no private CA.\n"
 	if all, err := usertext.Certificates([]byte(aws.ToString(out.Authorities))); err == nil {
 		report = ""

@@ -15,44 +15,44 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// jsonFlag is the flag of the commands that list or check something. Such a command passes its result to Env.record, and prints its text as
+// JSONFlag is the flag of the commands that list or check something. Such a command passes its result to Env.record, and prints its text as
 // always. So its warnings and its exit status are the same with the flag.
-type jsonFlag struct {
+type JSONFlag struct {
 	JSON bool `name:"json" help:"Print the result as one JSON object."`
 }
 
-func (f jsonFlag) wantsJSON() bool { return f.JSON }
+func (f JSONFlag) WantsJSON() bool { return f.JSON }
 
-// onlyWithCheck validates the flag for a command that changes something unless --check is set.
-func (f jsonFlag) onlyWithCheck(check bool) error {
+// OnlyWithCheck validates the flag for a command that changes something unless --check is set.
+func (f JSONFlag) OnlyWithCheck(check bool) error {
 	if f.JSON && !check {
 		return errors.New("--json requires --check")
 	}
 	return nil
 }
 
-// object is a JSON object.
-type object = map[string]any
+// Object is a JSON object.
+type Object = map[string]any
 
-// record adds the members of an object or struct to the result that --json prints.
-func (e Env) record(result any) {
+// Record adds the members of an object or struct to the result that --json prints.
+func (e Env) Record(result any) {
 	if e.result != nil {
-		maps.Copy(e.result, jsonValue(reflect.ValueOf(result)).(object))
+		maps.Copy(e.result, jsonValue(reflect.ValueOf(result)).(Object))
 	}
 }
 
-// runForJSON runs a command, and prints its result instead of its text. The message of an error is the member "error".
-func (e Env) runForJSON(run func(Env) error) error {
+// RunForJSON runs a command, and prints its result instead of its text. The message of an error is the member "error".
+func (e Env) RunForJSON(run func(Env) error) error {
 	stdout := e.Stdout
-	e.Stdout, e.result = io.Discard, object{}
+	e.Stdout, e.result = io.Discard, Object{}
 	err := run(e)
-	if _, silent := errors.AsType[exitStatus](err); err != nil && !silent {
-		e.record(object{"error": err})
+	if _, silent := errors.AsType[ExitStatus](err); err != nil && !silent {
+		e.Record(Object{"error": err})
 	}
-	return cmp.Or(printJSON(stdout, e.result), err)
+	return cmp.Or(PrintJSON(stdout, e.result), err)
 }
 
-func printJSON(out io.Writer, value any) error {
+func PrintJSON(out io.Writer, value any) error {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetIndent("", "  ")
@@ -78,8 +78,8 @@ func jsonValue(v reflect.Value) any {
 			return nil
 		}
 		return value.UTC()
-	case object:
-		members := object{}
+	case Object:
+		members := Object{}
 		for name, member := range value {
 			members[name] = jsonValue(reflect.ValueOf(member))
 		}
@@ -105,7 +105,7 @@ func jsonStruct(v reflect.Value) any {
 	if slices.ContainsFunc(fields, func(f reflect.StructField) bool { return f.Tag.Get("json") != "" }) {
 		return v.Interface()
 	}
-	members := object{}
+	members := Object{}
 	for _, field := range fields {
 		if field.IsExported() && !field.Anonymous {
 			members[camelCase(field.Name)] = jsonValue(v.FieldByIndex(field.Index))

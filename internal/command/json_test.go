@@ -27,9 +27,9 @@ var withoutJSON = []string{
 }
 
 func TestListsAndChecksHaveJSON(t *testing.T) {
-	for _, command := range newParser(Env{}).Model.Leaves(true) {
-		if (flagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, commandPath(command)) {
-			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", commandPath(command))
+	for _, command := range NewParser(Env{}).Model.Leaves(true) {
+		if (FlagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, CommandPath(command)) {
+			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", CommandPath(command))
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestJSON(t *testing.T) {
 	} {
 		_, wantStderr, wantStatus := keyward(t, line)
 		stdout, stderr, status := keyward(t, line+" --json")
-		if json.Unmarshal([]byte(stdout), new(object)) != nil || !strings.Contains(stdout, want) || stderr != wantStderr || status != wantStatus {
+		if json.Unmarshal([]byte(stdout), new(Object)) != nil || !strings.Contains(stdout, want) || stderr != wantStderr || status != wantStatus {
 			t.Errorf("%s --json gives status %d and %s%s", line, status, stdout, stderr)
 		}
 	}

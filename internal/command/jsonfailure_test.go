@@ -40,25 +40,25 @@ func TestEveryCommandPrintsJSONWhileKeywardIsDown(t *testing.T) {
 
 	useStoppedEndpoint(t)
 
-	for _, command := range newParser(Env{}).Model.Leaves(true) {
+	for _, command := range NewParser(Env{}).Model.Leaves(true) {
 		for _, line := range jsonCommandLines(command) {
 			t.Run(line, func(t *testing.T) {
 				stdout, stderr, status := keyward(t, line)
 
-				var document object
+				var document Object
 				if err := json.Unmarshal([]byte(stdout), &document); err != nil || len(document) == 0 {
 					t.Fatalf("no JSON object; status %d, output:\n%s%s", status, stdout, stderr)
 				}
-				if status == 0 && slices.Contains(offlineCommands, commandPath(command)) {
+				if status == 0 && slices.Contains(offlineCommands, CommandPath(command)) {
 					return
 				}
 
 				if status == 0 || document["error"] == nil && document["checks"] == nil {
 					t.Errorf("the failure is not reported; status %d, output:\n%s", status, stdout)
 				}
-				if commandPath(command) == "doctor" {
+				if CommandPath(command) == "doctor" {
 					must.Do(t, doctorSchema.Validate(document))
-					if document["status"] != "unknown" || status != statusUnexamined {
+					if document["status"] != "unknown" || status != StatusUnexamined {
 						t.Errorf("exit status %d, report status %v", status, document["status"])
 					}
 				}
@@ -69,20 +69,20 @@ func TestEveryCommandPrintsJSONWhileKeywardIsDown(t *testing.T) {
 
 // jsonCommandLines returns invocations that fail at different stages, or none without a --json switch.
 func jsonCommandLines(command *kong.Node) []string {
-	if flag := flagNamed(command.Flags, "json"); flag == nil || !flag.IsBool() {
+	if flag := FlagNamed(command.Flags, "json"); flag == nil || !flag.IsBool() {
 		return nil
 	}
 
-	line := commandPath(command) + " --json " + requiredArguments[commandPath(command)]
+	line := CommandPath(command) + " --json " + requiredArguments[CommandPath(command)]
 	lines := []string{line}
-	if commandPath(command) == "admin restore" { // --check excludes a destination
+	if CommandPath(command) == "admin restore" { // --check excludes a destination
 		return lines
 	}
 
-	if flagNamed(command.Flags, "data") != nil {
+	if FlagNamed(command.Flags, "data") != nil {
 		lines = append(lines, line+" --data missing")
 	}
-	if flagNamed(command.Flags, "database-from-env") != nil && !strings.Contains(line, "--database ") {
+	if FlagNamed(command.Flags, "database-from-env") != nil && !strings.Contains(line, "--database ") {
 		lines = append(lines, line+" --database-from-env")
 	}
 	return lines

@@ -15,16 +15,16 @@ import (
 	"keyward/internal/operator"
 )
 
-// keyCommand is `keyward admin key …`.
-type keyCommand struct {
+// KeyCommand is `keyward admin key …`.
+type KeyCommand struct {
 	Access keyAccessCommand `cmd:"" help:"Show who can use a KMS key, and who has used it."`
 }
 
 // keyAccessCommand is `keyward admin key access`.
 type keyAccessCommand struct {
 	Key string `arg:"" help:"The key ID, key ARN, alias name (alias/NAME) or alias ARN."`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // keyAccessReport is the result, as --json prints it.
@@ -51,7 +51,7 @@ func (*keyAccessCommand) Help() string {
 
 // Run prints the report. It fails rather than print a part, which could make a key look unused.
 func (c *keyAccessCommand) Run(ctx context.Context, env TargetEnv) error {
-	conn, err := c.open(ctx, env)
+	conn, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -66,27 +66,27 @@ func (c *keyAccessCommand) Run(ctx context.Context, env TargetEnv) error {
 
 	var usage operator.GetKeyUseOutput
 	in := operator.GetKeyUseInput{KeyId: &access.KeyArn}
-	if err := conn.call(ctx, "reading the key's usage", "GetKeyUse", &in, &usage); err != nil {
+	if err := conn.Perform(ctx, "reading the key's usage", "GetKeyUse", &in, &usage); err != nil {
 		return err
 	}
 	access.Uses = usage.Uses
 	access.CountedSince = usage.CountedSince
 
-	env.record(access)
+	env.Record(access)
 	_, err = io.WriteString(env.Stdout, access.text())
 	return err
 }
 
-func (r *keyAccessReport) readKey(ctx context.Context, conn *connection, name string) error {
+func (r *keyAccessReport) readKey(ctx context.Context, conn *Connection, name string) error {
 	if key, err := arn.Parse(name); err == nil {
-		conn.config.Region = cmp.Or(key.Scope().Region, conn.config.Region)
-		conn.Client = operatorclient.New(conn.config)
+		conn.Config.Region = cmp.Or(key.Scope().Region, conn.Config.Region)
+		conn.Client = operatorclient.New(conn.Config)
 	}
-	client := kms.NewFromConfig(conn.config)
+	client := kms.NewFromConfig(conn.Config)
 
 	described, err := client.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
 	if err != nil {
-		return conn.explain("looking up key "+name, "DescribeKey", err)
+		return conn.Explain("looking up key "+name, "DescribeKey", err)
 	}
 	key := described.KeyMetadata
 	if key == nil {
@@ -101,7 +101,7 @@ func (r *keyAccessReport) readKey(ctx context.Context, conn *connection, name st
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return conn.explain("listing the key's aliases", "ListAliases", err)
+			return conn.Explain("listing the key's aliases", "ListAliases", err)
 		}
 		for _, alias := range page.Aliases {
 			r.Aliases = append(r.Aliases, aws.ToString(alias.AliasName))
@@ -110,11 +110,11 @@ func (r *keyAccessReport) readKey(ctx context.Context, conn *connection, name st
 	return nil
 }
 
-func (r *keyAccessReport) readPrincipals(ctx context.Context, conn *connection) error {
+func (r *keyAccessReport) readPrincipals(ctx context.Context, conn *Connection) error {
 	in := operator.ListKeyAccessInput{KeyId: &r.KeyArn}
 	for {
 		var page operator.ListKeyAccessOutput
-		if err := conn.call(ctx, "listing who can use the key", "ListKeyAccess", &in, &page); err != nil {
+		if err := conn.Perform(ctx, "listing who can use the key", "ListKeyAccess", &in, &page); err != nil {
 			return err
 		}
 

@@ -14,9 +14,9 @@ import (
 	"keyward/internal/operator"
 )
 
-// keyRestoration restores keys from a cluster's backups. Its fields are the flags of
+// KeyRestoration restores keys from a cluster's backups. Its fields are the flags of
 // `keyward admin restore-keys` that its messages depend on.
-type keyRestoration struct {
+type KeyRestoration struct {
 	Cluster, Backup    string
 	Key, Label         []string
 	DryRun             bool
@@ -25,35 +25,35 @@ type keyRestoration struct {
 
 // keyTally counts the keys that a cluster lacked.
 type keyTally struct {
-	keys       int
-	lost       int // of keys: not restored
-	duplicates int // of lost: only because of their labels
+	Keys       int
+	Lost       int // of keys: not restored
+	Duplicates int // of lost: only because of their labels
 }
 
-// restore calls RestoreKeys for all pages, and prints their keys.
-func (c keyRestoration) restore(ctx context.Context, env TargetEnv, i *connection, in operator.RestoreKeysInput) (t keyTally, err error) {
+// Restore calls RestoreKeys for all pages, and prints their keys.
+func (c KeyRestoration) Restore(ctx context.Context, env TargetEnv, i *Connection, in operator.RestoreKeysInput) (t keyTally, err error) {
 	for {
 		var out operator.RestoreKeysOutput
-		if err := i.call(ctx, "restoring keys", "RestoreKeys", &in, &out); err != nil {
+		if err := i.Perform(ctx, "restoring keys", "RestoreKeys", &in, &out); err != nil {
 			return t, err
 		}
 		var text strings.Builder
 		for _, k := range out.Keys {
 			text.WriteString(c.describe(k) + "\n")
-			if t.keys++; k.Problem != nil {
-				t.lost++
+			if t.Keys++; k.Problem != nil {
+				t.Lost++
 			}
 			if aws.ToBool(k.DuplicateLabel) {
-				t.duplicates++
+				t.Duplicates++
 			}
 		}
 		in.NextToken = out.NextToken
 		if in.NextToken == nil {
-			if t.keys == 0 && len(c.Label) > 0 && len(out.Held) == 0 {
-				return t, hinted{errors.New("the installation runs an earlier release, which searches only one backup for each label"),
-					"upgrade it, or try each backup of `keyward admin cluster-copies` with --backup BACKUP-ID --dry-run instead of --label"}
+			if t.Keys == 0 && len(c.Label) > 0 && len(out.Held) == 0 {
+				return t, Hinted(errors.New("the installation runs an earlier release, which searches only one backup for each label"),
+					"upgrade it, or try each backup of `keyward admin cluster-copies` with --backup BACKUP-ID --dry-run instead of --label")
 			}
-			c.conclude(&text, t.keys, out)
+			c.conclude(&text, t.Keys, out)
 		}
 		if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil || in.NextToken == nil {
 			return t, err
@@ -72,7 +72,7 @@ func keyName(k operator.RestoredKey) string {
 	}
 }
 
-func (c keyRestoration) describe(k operator.RestoredKey) string {
+func (c KeyRestoration) describe(k operator.RestoredKey) string {
 	name, backup := keyName(k), aws.ToString(k.BackupId)
 	switch {
 	case aws.ToBool(k.DuplicateLabel):
@@ -86,7 +86,7 @@ func (c keyRestoration) describe(k operator.RestoredKey) string {
 	}
 }
 
-func (c keyRestoration) conclude(text *strings.Builder, keys int, out operator.RestoreKeysOutput) {
+func (c KeyRestoration) conclude(text *strings.Builder, keys int, out operator.RestoreKeysOutput) {
 	switch {
 	case keys > 0:
 	case len(c.Label) > 0:

@@ -16,8 +16,8 @@ import (
 	"keyward/internal/diagnosis/repair"
 )
 
-// keyStoreCommand is `keyward key-store`. Package repair implements its procedures.
-type keyStoreCommand struct {
+// KeyStoreCommand is `keyward key-store`. Package repair implements its procedures.
+type KeyStoreCommand struct {
 	Connect       keyStoreConnect `cmd:"" meant:"reconnect" help:"Connect a key store that is disconnected or has failed."`
 	ResetPassword keyStoreReset   `cmd:"" meant:"reset,unlock" help:"Repair the kmsuser login: create or unlock the user, remove MFA and set a new password."`
 	DeleteOrphans keyStoreOrphans `cmd:"" help:"Delete the key material of deleted KMS keys, without downtime."`
@@ -31,57 +31,57 @@ type repairFlags struct {
 	Store  string `arg:"" placeholder:"ID|NAME" help:"The key store's ID or name."`
 	DryRun bool   `help:"Show what the command would do, without changing anything."`
 	Yes    bool   `help:"Do not ask for confirmation."`
-	installationFlags
+	InstallationFlags
 }
 
 // procedure gets the environment of the selected installation.
 type procedure func(context.Context, TargetEnv, *repair.Runner) error
 
-func (f repairFlags) run(ctx context.Context, env TargetEnv, admin *hsmAdminFlags, do procedure) (err error) {
+func (f repairFlags) run(ctx context.Context, env TargetEnv, admin *LoginFlags, do procedure) (err error) {
 	if f.Store == "" {
-		return hinted{errors.New("the key store's ID or name is empty"), "to list the key stores: keyward doctor"}
+		return Hinted(errors.New("the key store's ID or name is empty"), "to list the key stores: keyward doctor")
 	}
 
-	access := hsmadmin.Access{Dialog: env.dialog(), Default: storedAdmin}
+	access := hsmadmin.Access{Dialog: env.Dialog(), Default: StoredAdmin}
 	if admin != nil {
-		if access.Given, err = admin.givenLogin(env.Env); err != nil {
+		if access.Given, err = admin.GivenLogin(env.Env); err != nil {
 			return err
 		}
 	}
 
-	account, _, err := f.findAccount(ctx, &env)
+	account, _, err := f.FindAccount(ctx, &env)
 	if err != nil {
 		return err
 	}
-	access.CLI = newCLI(env.Env, "")
+	access.CLI = NewCLI(env.Env, "")
 
 	runner := &repair.Runner{AWS: account, HSMs: access, Progress: env.Stderr, Result: env.Stdout, DryRun: f.DryRun}
 	if !f.Yes {
 		runner.Confirm = func(ctx context.Context) error { return confirmRepair(ctx, env) }
 	}
 
-	ctx, release := holdSignals(ctx)
+	ctx, release := HoldSignals(ctx)
 	defer release()
 
 	switch err := do(ctx, env, runner); {
 	case err == nil, errors.Is(err, repair.ErrDryRun):
 		return nil
 	case errors.Is(err, hsmadmin.ErrNoPassword):
-		return hinted{err, adminPasswordHint}
+		return Hinted(err, AdminPasswordHint)
 	case errors.Is(err, prompt.ErrCancelled):
 		return err
 	case ctx.Err() != nil:
-		return hinted{fmt.Errorf("interrupted: %w", err), "it is safe to run the command again"}
+		return Hinted(fmt.Errorf("interrupted: %w", err), "it is safe to run the command again")
 	default:
-		return procedureHint(err, terminal.Command("keyward", "doctor", "--key-store", f.Store))
+		return ProcedureHint(err, terminal.Command("keyward", "doctor", "--key-store", f.Store))
 	}
 }
 
 func confirmRepair(ctx context.Context, env TargetEnv) error {
-	if !env.dialog().Interactive() {
+	if !env.Dialog().Interactive() {
 		return &repair.Error{Reason: "this change requires confirmation, but there is no terminal", Hint: "add --yes"}
 	}
-	return env.confirmQuestion(ctx, "Continue?")
+	return env.ConfirmQuestion(ctx, "Continue?")
 }
 
 type keyStoreConnect struct {
@@ -99,7 +99,7 @@ func (c *keyStoreConnect) Run(ctx context.Context, env TargetEnv) error {
 			return r.Connect(ctx, c.Store)
 		}
 		return r.ConnectWithPassword(ctx, c.Store, func() (secret.Bytes, error) {
-			return env.dialog().Password(ctx, "Password of kmsuser: ")
+			return env.Dialog().Password(ctx, "Password of kmsuser: ")
 		})
 	})
 }
@@ -107,7 +107,7 @@ func (c *keyStoreConnect) Run(ctx context.Context, env TargetEnv) error {
 type keyStoreReset struct {
 	repairFlags
 	Force bool `help:"Reset the password even if KMS is logged in. This briefly disconnects the key store."`
-	hsmAdminFlags
+	LoginFlags
 }
 
 // Needs implements Command.
@@ -121,7 +121,7 @@ func (*keyStoreReset) Help() string {
 
 // Run repairs the login, and connects the key store.
 func (c *keyStoreReset) Run(ctx context.Context, env TargetEnv) error {
-	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
+	return c.run(ctx, env, &c.LoginFlags, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
 		return r.ResetPassword(ctx, c.Store, c.Force)
 	})
 }
@@ -148,7 +148,7 @@ type keyStoreMove struct {
 	Subnet           []string `xor:"subnets" help:"A subnet for the new cluster. Specify at least two, in different zones." absent:"two subnets with free addresses" placeholder:"SUBNET-ID"`
 	AllowMissingKeys bool     `help:"Move even if the new cluster lacks the key material of some KMS keys, which then become Unavailable."`
 	KeepPassword     bool     `help:"Keep the kmsuser password that is stored in KMS, so that no HSM admin is needed. Works only if the key store is down and has not connected since the backup."`
-	hsmAdminFlags
+	LoginFlags
 }
 
 // Needs implements Command.
@@ -156,7 +156,7 @@ func (*keyStoreMove) Needs() Needs { return Needs{} }
 
 // Run moves the key store, and connects it.
 func (c *keyStoreMove) Run(ctx context.Context, env TargetEnv) error {
-	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
+	return c.run(ctx, env, &c.LoginFlags, func(ctx context.Context, _ TargetEnv, r *repair.Runner) error {
 		return r.Move(ctx, c.Store, repair.Move{
 			Backup:           c.Backup,
 			Cluster:          c.Cluster,
@@ -170,7 +170,7 @@ func (c *keyStoreMove) Run(ctx context.Context, env TargetEnv) error {
 type keyStoreExec struct {
 	repairFlags
 	Command []string `arg:"" sep:"none" placeholder:"COMMAND" help:"The CloudHSM CLI command, preceded by --. For example: -- key list --verbose"`
-	hsmAdminFlags
+	LoginFlags
 }
 
 // Needs implements Command. Unlike the repairs, exec can destroy a key.
@@ -186,17 +186,17 @@ func (*keyStoreExec) Help() string {
 func (c *keyStoreExec) Run(ctx context.Context, env TargetEnv) error {
 	change, err := cloudhsmcli.ParseUserCommand(c.Command)
 	if err != nil {
-		return hinted{fmt.Errorf("cannot run this command as kmsuser: %w", err), "keyward cloudhsm-cli help key"}
+		return Hinted(fmt.Errorf("cannot run this command as kmsuser: %w", err), "keyward cloudhsm-cli help key")
 	}
 
-	return c.run(ctx, env, &c.hsmAdminFlags, func(ctx context.Context, env TargetEnv, r *repair.Runner) error {
+	return c.run(ctx, env, &c.LoginFlags, func(ctx context.Context, env TargetEnv, r *repair.Runner) error {
 		if !c.DryRun {
 			r.Result = env.Stderr
 		}
 
 		// Neither a prompt nor a pager that stops reading may prolong the outage.
 		var response bytes.Buffer
-		cli := newCLI(env.Env, "")
+		cli := NewCLI(env.Env, "")
 		cli.Env.Stdin = strings.NewReader("")
 		cli.Env.Stdout = &response
 
@@ -208,8 +208,8 @@ func (c *keyStoreExec) Run(ctx context.Context, env TargetEnv) error {
 			}
 			return nil
 		}
-		if !c.Yes && env.dialog().Interactive() {
-			command.Confirm = env.confirmQuestion
+		if !c.Yes && env.Dialog().Interactive() {
+			command.Confirm = env.ConfirmQuestion
 		}
 
 		err := r.Exec(ctx, c.Store, command)

@@ -33,7 +33,7 @@ func (c *keyStoreSign) Run(ctx context.Context, env Env) error {
 
 	if !c.MFA {
 		if file.Request() == "" {
-			return hinted{fmt.Errorf("%s is not a request for approval", c.File), "if it is for your own login, add --mfa"}
+			return Hinted(fmt.Errorf("%s is not a request for approval", c.File), "if it is for your own login, add --mfa")
 		}
 		_, _ = fmt.Fprintln(env.Stderr, terminal.VisibleLines(file.Request()))
 		if err := askUnlessGiven(ctx, env, &c.Admin, "To approve this, type your user name: "); err != nil {
@@ -64,7 +64,7 @@ func (c *keyStoreSign) Run(ctx context.Context, env Env) error {
 
 func askUnlessGiven(ctx context.Context, env Env, value *string, question string) error {
 	if *value == "" {
-		*value, _ = env.dialog().Line(ctx, question) // an error is no answer
+		*value, _ = env.Dialog().Line(ctx, question) // an error is no answer
 	}
 	if *value == "" || strings.EqualFold(*value, "no") {
 		return errors.New("nothing was signed")
@@ -77,7 +77,7 @@ var errEncryptedKey = errors.New("the key is encrypted")
 // readSigningKey leaves encrypted keys, which AWS's guide recommends, to OpenSSL. It asks for the
 // passphrase itself.
 func readSigningKey(ctx context.Context, env Env, path string) (*rsa.PrivateKey, error) {
-	path, err := readPath(path)
+	path, err := ReadPath(path)
 	if err != nil {
 		return nil, err
 	}

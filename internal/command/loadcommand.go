@@ -7,8 +7,8 @@ import (
 	"keyward/internal/command/load"
 )
 
-// loadCommand is `keyward load`.
-type loadCommand struct {
+// LoadCommand is `keyward load`.
+type LoadCommand struct {
 	NoDiscovery
 	KeyID   string        `required:"" help:"The key ID, ARN or alias of the KMS key." placeholder:"KEY"`
 	Clients int           `help:"The number of concurrent clients." default:"8" placeholder:"N"`
@@ -16,11 +16,11 @@ type loadCommand struct {
 }
 
 // Help implements kong.HelpProvider.
-func (*loadCommand) Help() string {
+func (*LoadCommand) Help() string {
 	return "Prints throughput and errors every second. It finds the endpoint, Region and credentials as the AWS CLI does."
 }
 
 // Run encrypts and decrypts with the endpoint and credentials of the environment.
-func (c *loadCommand) Run(ctx context.Context, env Env) error {
+func (c *LoadCommand) Run(ctx context.Context, env Env) error {
 	return load.Load{KeyID: c.KeyID, Clients: c.Clients, For: c.For, Out: env.Stdout}.Run(ctx)
 }

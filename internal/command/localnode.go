@@ -22,10 +22,10 @@ const endpointDirVariable = "KEYWARD_ENDPOINT_DIR"
 
 // connectLocalNode returns a connection without credentials to the node that has written dir. It
 // depends on neither DNS nor the load balancer, nor on the names in the node's certificate.
-func connectLocalNode(dir installation.Dir) (*connection, error) {
+func connectLocalNode(dir installation.Dir) (*Connection, error) {
 	local, err := installation.ReadEnvironment(dir.Path(installation.NodeEnvFile))
 	if err != nil {
-		return nil, hinted{err, "start the node with the same " + endpointDirVariable}
+		return nil, Hinted(err, "start the node with the same "+endpointDirVariable)
 	}
 
 	client := pinnedClient(local.LocalAddress, func(state tls.ConnectionState) error {
@@ -33,14 +33,14 @@ func connectLocalNode(dir installation.Dir) (*connection, error) {
 	})
 
 	config := aws.Config{BaseEndpoint: &local.Endpoint, Region: local.Region, HTTPClient: client}
-	return &connection{
+	return &Connection{
 		Client: operatorclient.New(config),
-		config: config,
-		shell:  aws.AnonymousCredentials{},
-		noKey: hinted{
-			errors.New(endpointDirVariable + " provides no credentials"),
+		Config: config,
+		Shell:  aws.AnonymousCredentials{},
+		NoKey: Hinted(
+			errors.New(endpointDirVariable+" provides no credentials"),
 			"export AWS_ENDPOINT_URL and your access key",
-		},
+		),
 	}, nil
 }
 

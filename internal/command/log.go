@@ -6,16 +6,16 @@ import (
 	"log/slog"
 )
 
-// logFlags configure the log of a daemon. The zero value has the defaults.
-type logFlags struct {
+// LogFlags configure the log of a daemon. The zero value has the defaults.
+type LogFlags struct {
 	LogFormat string  `group:"log" help:"The log format: text, or json for one object per line." enum:"text,json" default:"text" placeholder:"FORMAT"`
 	LogLevel  *string `group:"log" help:"The minimum log level: debug, info, warn or error." enum:"debug,info,warn,error" absent:"info, or warn when progress is shown on a terminal" placeholder:"LEVEL"`
 }
 
 var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
 
-// logger returns the log. level applies without --log-level.
-func (f logFlags) logger(out io.Writer, level slog.Leveler) *slog.Logger {
+// Logger returns the log. level applies without --log-level.
+func (f LogFlags) Logger(out io.Writer, level slog.Leveler) *slog.Logger {
 	if f.LogLevel != nil {
 		level = logLevels[*f.LogLevel]
 	}
@@ -33,26 +33,26 @@ func asInText(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// reporting returns the log and the progress of a start. With the text format, a terminal shows the progress in its last line.
-func (f logFlags) reporting(stderr io.Writer) (*slog.Logger, *progress) {
-	if isTerminal(stderr) && f.LogFormat != "json" {
+// Reporting returns the log and the progress of a start. With the text format, a terminal shows the progress in its last line.
+func (f LogFlags) Reporting(stderr io.Writer) (*slog.Logger, *Progress) {
+	if IsTerminal(stderr) && f.LogFormat != "json" {
 		line := &statusLine{terminal: stderr}
-		return f.logger(line, slog.LevelWarn), line.progress()
+		return f.Logger(line, slog.LevelWarn), line.progress()
 	}
-	log := f.logger(stderr, slog.LevelInfo)
-	return log, logged(log)
+	log := f.Logger(stderr, slog.LevelInfo)
+	return log, Logged(log)
 }
 
-// errorOutput returns the writer for the error that ends a daemon. With the format json, the error and its hint are records of the log.
-func (f logFlags) errorOutput(stderr io.Writer) io.Writer {
+// ErrorOutput returns the writer for the error that ends a daemon. With the format json, the error and its hint are records of the log.
+func (f LogFlags) ErrorOutput(stderr io.Writer) io.Writer {
 	if f.LogFormat != "json" {
 		return stderr
 	}
-	return slog.NewLogLogger(f.logger(stderr, slog.LevelError).Handler(), slog.LevelError).Writer()
+	return slog.NewLogLogger(f.Logger(stderr, slog.LevelError).Handler(), slog.LevelError).Writer()
 }
 
-// args returns the flags that give an HSM the same log.
-func (f logFlags) args() (args []string) {
+// Args returns the flags that give an HSM the same log.
+func (f LogFlags) Args() (args []string) {
 	if f.LogFormat == "json" {
 		args = append(args, "--log-format=json")
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestLogFlags(t *testing.T) {
 	var out strings.Builder
-	log := parse(t, "up --log-format json --log-level warn").Up.logger(&out, slog.LevelInfo)
+	log := parse(t, "up --log-format json --log-level warn").Up.Logger(&out, slog.LevelInfo)
 	log.Info("dropped")
 	log.Warn("kept", "after", time.Second, "count", 2, "pin", struct{ PIN secret.Bytes }{secret.FromString("SECRET")})
 	if got := out.String(); !strings.Contains(got, `"level":"WARN","msg":"kept","after":"1s","count":2`) ||

@@ -18,8 +18,8 @@ import (
 	"keyward/internal/command/prompt"
 )
 
-// loginCommand is `keyward login`.
-type loginCommand struct {
+// LoginCommand is `keyward login`.
+type LoginCommand struct {
 	NoDiscovery
 	URL string `arg:"" optional:"" help:"The installation's URL, such as https://kms.example.com. The URL is saved in the profile, so you can omit it next time."`
 	profileFlags
@@ -32,16 +32,16 @@ type loginCommand struct {
 }
 
 // Run signs in, stores the session and sets up the profile.
-func (c *loginCommand) Run(ctx context.Context, env Env) error {
+func (c *LoginCommand) Run(ctx context.Context, env Env) error {
 	p, err := c.open(ctx, env)
 	if err != nil {
 		return err
 	}
 	switch {
 	case p.LoginSession != "":
-		return hinted{fmt.Errorf("the profile %s is managed by aws login", p.name), terminal.Command("aws", "login", "--profile", p.name)}
+		return Hinted(fmt.Errorf("the profile %s is managed by aws login", p.name), terminal.Command("aws", "login", "--profile", p.name))
 	case p.hasOtherCredentials():
-		return hinted{fmt.Errorf("the profile %s has other credentials", p.name), "specify a new profile with --profile NAME"}
+		return Hinted(fmt.Errorf("the profile %s has other credentials", p.name), "specify a new profile with --profile NAME")
 	}
 	if err := p.readOwnSettings(c.Port); err != nil {
 		return err
@@ -68,20 +68,20 @@ func (c *loginCommand) Run(ctx context.Context, env Env) error {
 }
 
 // begin returns a session with the installation and the provider that the person chooses.
-func (c *loginCommand) begin(ctx context.Context, env Env, p *profile) (s *login.Session, err error) {
+func (c *LoginCommand) begin(ctx context.Context, env Env, p *profile) (s *login.Session, err error) {
 	s = &login.Session{}
 	if s.Installation, err = c.installation(env, p); err != nil {
 		return nil, err
 	}
 	providers, region, err := s.Installation.Providers(ctx)
 	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
-		return nil, hinted{err, "ask an administrator for the installation's certificate, and add --ca-bundle FILE"}
+		return nil, Hinted(err, "ask an administrator for the installation's certificate, and add --ca-bundle FILE")
 	} else if err != nil {
 		return nil, err
 	}
 	if len(providers) == 0 {
-		return nil, hinted{fmt.Errorf("%s has no identity provider", s.Installation.Endpoint), "an administrator can " +
-			"register one with: keyward admin sign-in add"}
+		return nil, Hinted(fmt.Errorf("%s has no identity provider", s.Installation.Endpoint), "an administrator can "+
+			"register one with: keyward admin sign-in add")
 	}
 	if s.Installation.Region = cmp.Or(p.Region, region); !plainName.MatchString(s.Installation.Region) { // it becomes a line of the profile
 		return nil, fmt.Errorf("%q is not the name of a Region", s.Installation.Region)
@@ -93,10 +93,10 @@ func (c *loginCommand) begin(ctx context.Context, env Env, p *profile) (s *login
 }
 
 // installation returns the installation that the command line, the profile or the shell names.
-func (c *loginCommand) installation(env Env, p *profile) (i login.Installation, err error) {
+func (c *LoginCommand) installation(env Env, p *profile) (i login.Installation, err error) {
 	address := cmp.Or(c.URL, p.BaseEndpoint, env.Getenv("AWS_ENDPOINT_URL"))
 	if address == "" {
-		return i, hinted{errors.New("no installation is specified"), "keyward login URL"}
+		return i, Hinted(errors.New("no installation is specified"), "keyward login URL")
 	}
 	if !strings.Contains(address, "://") {
 		address = "https://" + address
@@ -106,12 +106,12 @@ func (c *loginCommand) installation(env Env, p *profile) (i login.Installation, 
 	case err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http":
 		return i, errors.New("the installation's URL must have the form https://HOST or https://HOST:PORT")
 	case u.Scheme == "http" && !onLoopback(address):
-		return i, hinted{errors.New("without HTTPS, others could read your token"), terminal.Command("keyward", "login", "https://"+u.Host)}
+		return i, Hinted(errors.New("without HTTPS, others could read your token"), terminal.Command("keyward", "login", "https://"+u.Host))
 	}
 	i.Endpoint = u.Scheme + "://" + u.Host // people paste the console's address
 	if p.BaseEndpoint != "" && strings.TrimSuffix(p.BaseEndpoint, "/") != i.Endpoint {
-		return i, hinted{fmt.Errorf("the profile %s is for %s", p.name, p.BaseEndpoint), "specify a new profile with " +
-			"--profile NAME, or change endpoint_url in " + terminal.Visible(p.file)}
+		return i, Hinted(fmt.Errorf("the profile %s is for %s", p.name, p.BaseEndpoint), "specify a new profile with "+
+			"--profile NAME, or change endpoint_url in "+terminal.Visible(p.file))
 	}
 	if bundle := cmp.Or(c.CABundle, p.CustomCABundle, env.Getenv("AWS_CA_BUNDLE")); bundle != "" {
 		i.CABundle, err = filepath.Abs(bundle)
@@ -120,12 +120,12 @@ func (c *loginCommand) installation(env Env, p *profile) (i login.Installation, 
 }
 
 // signInThroughInstallation completes the session with the protocol of `aws login`.
-func (c *loginCommand) signInThroughInstallation(ctx context.Context, env Env, p *profile, s *login.Session) (caller login.Caller, err error) {
+func (c *LoginCommand) signInThroughInstallation(ctx context.Context, env Env, p *profile, s *login.Session) (caller login.Caller, err error) {
 	if !login.SameAddress(s.Provider.URL, s.Installation.Endpoint) {
-		return caller, hinted{
+		return caller, Hinted(
 			fmt.Errorf("%s only supports sign-in at %s", s.Installation.Endpoint, terminal.Visible(s.Provider.URL)),
 			"if that address belongs to your organization, use it as the URL",
-		}
+		)
 	}
 	if c.Remote || c.Device || !hasBrowser(env) && p.port == 0 {
 		caller, err = s.SignInRemote(ctx, c.Role, func(address string) (string, error) {
@@ -137,7 +137,7 @@ func (c *loginCommand) signInThroughInstallation(ctx context.Context, env Env, p
 		caller, err = s.SignInBrowser(ctx, c.Role, p.port, showInBrowser(env, s.Provider))
 	}
 	if errors.Is(err, login.ErrOtherIssuer) {
-		err = hinted{err, "the authorization code was not sent; check the URL, and report this error to an administrator"}
+		err = Hinted(err, "the authorization code was not sent; check the URL, and report this error to an administrator")
 	}
 	return caller, err
 }
@@ -165,9 +165,9 @@ func choose[T any](ctx context.Context, env Env, flag, given string, options []T
 	hint := fmt.Sprintf("add --%s with one of: %s", flag, strings.Join(shown, ", "))
 	switch {
 	case given != "":
-		return none, hinted{fmt.Errorf("you have no %s %q", flag, given), hint}
-	case !isTerminal(env.Stdin):
-		return none, hinted{fmt.Errorf("you have several %ss", flag), hint}
+		return none, Hinted(fmt.Errorf("you have no %s %q", flag, given), hint)
+	case !IsTerminal(env.Stdin):
+		return none, Hinted(fmt.Errorf("you have several %ss", flag), hint)
 	}
 	for i, name := range shown {
 		_, _ = fmt.Fprintf(env.Stderr, "%3d  %s\n", i+1, name)
@@ -176,7 +176,7 @@ func choose[T any](ctx context.Context, env Env, flag, given string, options []T
 		_, _ = fmt.Fprintf(env.Stderr, "Which %s? ", flag)
 		answer, err := readLine(ctx, env)
 		if err != nil {
-			return none, hinted{fmt.Errorf("no %s was chosen", flag), hint}
+			return none, Hinted(fmt.Errorf("no %s was chosen", flag), hint)
 		}
 		for i, option := range options {
 			if answer == strconv.Itoa(i+1) || strings.EqualFold(answer, names(option)[0]) {

@@ -10,7 +10,7 @@ import (
 )
 
 // signInDirectly completes the session as version 0.4.0 did: this machine gets the provider's tokens, and the server gets the ID token.
-func (c *loginCommand) signInDirectly(ctx context.Context, env Env, p *profile, s *login.Session) (login.Caller, error) {
+func (c *LoginCommand) signInDirectly(ctx context.Context, env Env, p *profile, s *login.Session) (login.Caller, error) {
 	if err := p.allowDirect(s); err != nil {
 		return login.Caller{}, err
 	}
@@ -35,30 +35,30 @@ func (c *loginCommand) signInDirectly(ctx context.Context, env Env, p *profile, 
 // allowDirect returns an error if this machine has evidence that the server should not get the provider's token.
 func (p *profile) allowDirect(s *login.Session) error {
 	if p.indirect {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%s requests your ID token from %s, "+
 				"but earlier sign-ins with the profile %s did not share that token", s.Installation.Endpoint, s.Provider.Name, p.name),
 			fmt.Sprintf("ask an administrator; only if the change is intended, delete the line %s in %s", signInSetting, terminal.Visible(p.file)),
-		}
+		)
 	}
 	if profile, other := p.cache.SharingClient(s.Installation.Endpoint, s.Provider); other != "" {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%s asks for a token that also works at %s, so it could impersonate you there", s.Installation.Endpoint, other),
-			"check the URL; only if both addresses belong to your organization, first run: " + terminal.Command("keyward", "logout", "--profile", profile),
-		}
+			"check the URL; only if both addresses belong to your organization, first run: "+terminal.Command("keyward", "logout", "--profile", profile),
+		)
 	}
 	return nil
 }
 
 // providerTokens lets the person sign in at the provider.
-func (c *loginCommand) providerTokens(ctx context.Context, env Env, provider login.Provider, port uint16) (login.Tokens, error) {
+func (c *LoginCommand) providerTokens(ctx context.Context, env Env, provider login.Provider, port uint16) (login.Tokens, error) {
 	client, err := provider.Connect(ctx)
 	if err != nil {
 		return login.Tokens{}, err
 	}
 	switch remote := c.Remote || c.Device; {
 	case remote && !client.HasDeviceFlow():
-		return login.Tokens{}, hinted{fmt.Errorf("%s does not offer the device flow", provider.Name), "forward a port with ssh -L 4767:127.0.0.1:4767, and use --port 4767 instead"}
+		return login.Tokens{}, Hinted(fmt.Errorf("%s does not offer the device flow", provider.Name), "forward a port with ssh -L 4767:127.0.0.1:4767, and use --port 4767 instead")
 	case remote || !hasBrowser(env) && port == 0 && client.HasDeviceFlow():
 		return client.SignInDevice(ctx, func(address, code string) {
 			_, _ = fmt.Fprintf(env.Stderr, "To sign in with %s, open this page on any machine, and enter the code.\n\n  %s\n  %s\n\n",

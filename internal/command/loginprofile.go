@@ -56,7 +56,7 @@ func (p *profile) readOwnSettings(port *uint16) error {
 	} else if text, ok := settings[portSetting]; ok {
 		number, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
-			return hinted{fmt.Errorf("%s of the profile %s is %q, which is not a port", portSetting, p.name, text), "replace it with --port N"}
+			return Hinted(fmt.Errorf("%s of the profile %s is %q, which is not a port", portSetting, p.name, text), "replace it with --port N")
 		}
 		p.port = uint16(number)
 	}
@@ -68,7 +68,7 @@ var plainName = regexp.MustCompile(`^\w[\w.@+-]*$`)
 
 func (f profileFlags) open(ctx context.Context, env Env) (*profile, error) {
 	if f.Profile == "" {
-		if p, err := openProfile(ctx, env, env.Getenv("AWS_PROFILE")); err == nil && isLoginProfile(p.SharedConfig) {
+		if p, err := openProfile(ctx, env, env.Getenv("AWS_PROFILE")); err == nil && IsLoginProfile(p.SharedConfig) {
 			return p, nil
 		}
 	}
@@ -80,8 +80,8 @@ func openProfile(ctx context.Context, env Env, name string) (*profile, error) {
 		return nil, fmt.Errorf("the profile's name %q must consist of letters, digits and the characters _.@+-", name)
 	}
 	home, homeErr := os.UserHomeDir()
-	file, fileErr := readPath(cmp.Or(env.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()))
-	keys, keysErr := readPath(cmp.Or(env.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()))
+	file, fileErr := ReadPath(cmp.Or(env.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()))
+	keys, keysErr := ReadPath(cmp.Or(env.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()))
 	if err := errors.Join(homeErr, fileErr, keysErr); err != nil {
 		return nil, fmt.Errorf("finding the AWS configuration: %w", err)
 	}
@@ -97,7 +97,7 @@ func openProfile(ctx context.Context, env Env, name string) (*profile, error) {
 // hasOtherCredentials reports whether the profile is in use for something else, such as an account at AWS.
 func (p *profile) hasOtherCredentials() bool {
 	return p.Credentials.HasKeys() || cmp.Or(p.RoleARN, p.SSOSessionName, p.SSOStartURL) != "" ||
-		p.CredentialProcess != "" && !isLoginProfile(p.SharedConfig)
+		p.CredentialProcess != "" && !IsLoginProfile(p.SharedConfig)
 }
 
 // setUp writes the profile, or else prints it, and says how to use it.
@@ -123,7 +123,7 @@ func (p *profile) setUp(env Env, s *login.Session) error {
 	}
 	if err := p.cache.WriteProfile(p.file, p.name, settings); err != nil {
 		_, _ = fmt.Fprint(env.Stdout, login.ProfileText(p.name, settings))
-		return hinted{fmt.Errorf("writing the profile to %s: %w", p.file, err), "add the lines above to that file yourself"}
+		return Hinted(fmt.Errorf("writing the profile to %s: %w", p.file, err), "add the lines above to that file yourself")
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "To use the profile in %s with the AWS CLI, SDKs and keyward:\n\n", terminal.Visible(p.file))
 	overriding := slices.DeleteFunc([]string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"},
@@ -139,21 +139,21 @@ func (p *profile) setUp(env Env, s *login.Session) error {
 // remains when a package manager installs the next version.
 func installedPath() (string, error) {
 	self, err := os.Executable()
-	if link, missing := exec.LookPath("keyward"); missing == nil && err == nil && sameFile(link, self) {
+	if link, missing := exec.LookPath("keyward"); missing == nil && err == nil && SameFile(link, self) {
 		return filepath.Abs(link)
 	}
 	return self, err
 }
 
-// loginCredentials is `keyward login-credentials`, the credential_process of a profile. Users' files contain its command line.
-type loginCredentials struct {
+// LoginCredentials is `keyward login-credentials`, the credential_process of a profile. Users' files contain its command line.
+type LoginCredentials struct {
 	NoDiscovery
 	URL string `arg:"" help:"The installation's URL."`
 	profileFlags
 }
 
 // Run prints the credentials as JSON.
-func (c *loginCredentials) Run(ctx context.Context, env Env) error {
+func (c *LoginCredentials) Run(ctx context.Context, env Env) error {
 	p, err := c.open(ctx, env)
 	if err != nil {
 		return err
@@ -164,28 +164,28 @@ func (c *loginCredentials) Run(ctx context.Context, env Env) error {
 	}
 	again := []string{"keyward", "login", c.URL, "--profile", p.name}
 	if errors.Is(err, login.ErrSignedOut) || errors.Is(err, login.ErrEnded) {
-		return hinted{err, terminal.Command(again...)}
+		return Hinted(err, terminal.Command(again...))
 	}
 	if s != nil {
 		err = fmt.Errorf("renewing the credentials of the role %s: %w", terminal.Visible(path.Base(s.RoleARN)), err)
 	}
-	return hinted{err, "try again later, or sign in again: " + terminal.Command(again...)}
+	return Hinted(err, "try again later, or sign in again: "+terminal.Command(again...))
 }
 
-// logoutCommand is `keyward logout`.
-type logoutCommand struct {
+// LogoutCommand is `keyward logout`.
+type LogoutCommand struct {
 	NoDiscovery
 	profileFlags
 }
 
 // Run deletes the session, even if it cannot be revoked. The profile stays for the next sign-in.
-func (c *logoutCommand) Run(ctx context.Context, env Env) error {
+func (c *LogoutCommand) Run(ctx context.Context, env Env) error {
 	p, err := c.open(ctx, env)
 	if err != nil {
 		return err
 	}
 	if p.LoginSession != "" {
-		return hinted{fmt.Errorf("the profile %s is managed by aws login", p.name), terminal.Command("aws", "logout", "--profile", p.name)}
+		return Hinted(fmt.Errorf("the profile %s is managed by aws login", p.name), terminal.Command("aws", "logout", "--profile", p.name))
 	}
 	s, err := p.cache.Remove(p.name)
 	if err != nil {

@@ -9,30 +9,30 @@ import (
 	"keyward/internal/operator"
 )
 
-// lostChanges is `keyward admin lost-changes`.
-type lostChanges struct {
+// LostChanges is `keyward admin lost-changes`.
+type LostChanges struct {
 	Confirm string `help:"After you have reapplied the lost changes, use this flag to clear the warning and the alert. To get the ID, run the command without this flag." placeholder:"ID"`
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (c *lostChanges) Needs() Needs { return Needs{Destructive: c.Confirm != ""} }
+func (c *LostChanges) Needs() Needs { return Needs{Destructive: c.Confirm != ""} }
 
 // Run lists the changes, or confirms their loss.
-func (c *lostChanges) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+func (c *LostChanges) Run(ctx context.Context, env TargetEnv) error {
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	if c.Confirm != "" {
-		return i.call(ctx, "confirming the loss", "ConfirmLostChanges", &operator.ConfirmLostChangesInput{LossId: &c.Confirm}, nil)
+		return i.Perform(ctx, "confirming the loss", "ConfirmLostChanges", &operator.ConfirmLostChangesInput{LossId: &c.Confirm}, nil)
 	}
 	var out operator.ListLostChangesOutput
-	if err := i.call(ctx, "listing lost changes", "ListLostChanges", &operator.ListLostChangesInput{}, &out); err != nil {
+	if err := i.Perform(ctx, "listing lost changes", "ListLostChanges", &operator.ListLostChangesInput{}, &out); err != nil {
 		return err
 	}
-	env.record(out)
+	env.Record(out)
 	lines := []string{"There are no unacknowledged reports of lost changes."}
 	for _, check := range out.Checks { // at most one
 		lines = []string{terminal.Visible(check.Text), ""}

@@ -14,25 +14,25 @@ import (
 	"keyward/internal/operator"
 )
 
-// machinesCommand is `keyward admin hsm-hosts`.
-type machinesCommand struct {
-	jsonFlag
-	installationFlags
+// MachinesCommand is `keyward admin hsm-hosts`.
+type MachinesCommand struct {
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*machinesCommand) Needs() Needs { return Needs{} }
+func (*MachinesCommand) Needs() Needs { return Needs{} }
 
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
-func (c *machinesCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *MachinesCommand) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.ListMachinesOutput
-	if err := c.callOnce(ctx, env, "listing HSM hosts", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "listing HSM hosts", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
 		return err
 	}
-	env.record(out)
+	env.Record(out)
 	if len(out.Machines) == 0 {
-		return hinted{errors.New("the installation has no HSM hosts"), "keyward serve --hsms DIR …, on " +
-			"each host that should run HSMs"}
+		return Hinted(errors.New("the installation has no HSM hosts"), "keyward serve --hsms DIR …, on "+
+			"each host that should run HSMs")
 	}
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "MACHINE\tADDRESS\tZONE\tSTATE\tHSMS")
@@ -54,25 +54,25 @@ func (c *machinesCommand) Run(ctx context.Context, env TargetEnv) error {
 	return nil
 }
 
-// forgetMachine is `keyward admin remove-hsm-host`.
-type forgetMachine struct {
+// ForgetMachine is `keyward admin remove-hsm-host`.
+type ForgetMachine struct {
 	Machine    string `arg:"" help:"The HSM host's ID, or its name as shown by \"admin hsm-hosts\"."`
 	AcceptLoss bool   `help:"Continue even if the lost host held the only up-to-date copy of a cluster's users and keys. The cluster restarts from the newest remaining copy, and later changes are lost."`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*forgetMachine) Needs() Needs { return Needs{Destructive: true} }
+func (*ForgetMachine) Needs() Needs { return Needs{Destructive: true} }
 
 // Run removes the machine. Its HSMs appear on other machines of its zone within seconds.
-func (c *forgetMachine) Run(ctx context.Context, env TargetEnv) error {
-	i, err := c.open(ctx, env)
+func (c *ForgetMachine) Run(ctx context.Context, env TargetEnv) error {
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	var before, after operator.ListMachinesOutput
 	_ = i.Call(ctx, "ListMachines", &operator.ListMachinesInput{}, &before) // only for the note; the caller may lack the permission
-	err = i.call(ctx, "forgetting "+c.Machine, "ForgetMachine", &operator.ForgetMachineInput{Machine: &c.Machine, AcceptLoss: &c.AcceptLoss}, nil)
+	err = i.Perform(ctx, "forgetting "+c.Machine, "ForgetMachine", &operator.ForgetMachineInput{Machine: &c.Machine, AcceptLoss: &c.AcceptLoss}, nil)
 	if err != nil || i.Call(ctx, "ListMachines", &operator.ListMachinesInput{}, &after) != nil {
 		return err
 	}

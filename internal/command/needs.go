@@ -56,7 +56,7 @@ func (NoDiscovery) Needs() Needs { return Needs{Discovery: DiscoverNothing} }
 // calls always belongs to the data that it reads.
 type BackupWriter interface {
 	// Inherit fills in the flags that the operator has left out.
-	Inherit(line commandLine, scheduled BackupOptions)
+	Inherit(line CommandLine, scheduled BackupOptions)
 	// Prunes reports whether the command deletes older backups.
 	Prunes() bool
 	// UseExport makes the command move its file to a place that only root can write to.

@@ -9,9 +9,9 @@ import (
 )
 
 func TestEveryCommandDeclaresItsNeeds(t *testing.T) {
-	for _, leaf := range newParser(Env{}).Model.Leaves(false) {
+	for _, leaf := range NewParser(Env{}).Model.Leaves(false) {
 		if _, ok := leaf.Target.Addr().Interface().(Command); !ok {
-			t.Errorf("%s needs a method Needs, or must embed target.NoDiscovery", commandPath(leaf))
+			t.Errorf("%s needs a method Needs, or must embed target.NoDiscovery", CommandPath(leaf))
 		}
 	}
 }
@@ -31,19 +31,19 @@ var destructive = []string{
 
 func TestDestructiveCommandsSaySo(t *testing.T) {
 	var found []string
-	for _, leaf := range newParser(Env{}).Model.Leaves(false) {
+	for _, leaf := range NewParser(Env{}).Model.Leaves(false) {
 		command, ok := leaf.Target.Addr().Interface().(Command)
 		if !ok {
 			continue
 		}
 		if command.Needs().Destructive {
-			found = append(found, commandPath(leaf))
+			found = append(found, CommandPath(leaf))
 			continue
 		}
 
 		for _, flag := range leaf.Flags {
 			if setFlag(flag) && command.Needs().Destructive {
-				found = append(found, commandPath(leaf)+" --"+flag.Name)
+				found = append(found, CommandPath(leaf)+" --"+flag.Name)
 			}
 			flag.Target.SetZero()
 		}
@@ -64,4 +64,23 @@ func setFlag(flag *kong.Flag) bool {
 		flag.Target.SetString("value")
 	}
 	return !flag.Target.IsZero()
+}
+
+// An alias must not bypass the confirmation that protects the installed service.
+func TestAliasesKeepServiceRules(t *testing.T) {
+	for _, args := range []string{
+		"admin forget-machine a",
+		"admin remove-hsm-host a",
+		"admin locate-key a --forget-missing-files",
+		"admin rotate-root-key --adopt",
+		"admin rotate-root-key --enable-integrity",
+	} {
+		parsed, err := NewParser(Env{}).Parse(strings.Fields(args))
+		if err != nil {
+			t.Fatalf("%s: %v", args, err)
+		}
+		if line := (CommandLine{parsed}); line.needs().Discovery != DiscoverAll || !line.needs().Destructive {
+			t.Errorf("%s does not follow its service rule", args)
+		}
+	}
 }

@@ -11,8 +11,8 @@ import (
 	"keyward/internal/storage/postgres"
 )
 
-// ownerCredentials returns credentials that are created and renewed with the seal.
-func ownerCredentials(config installation.Config) *installation.OwnerCredentials {
+// OwnerCredentials returns credentials that are created and renewed with the seal.
+func OwnerCredentials(config installation.Config) *installation.OwnerCredentials {
 	return &installation.OwnerCredentials{Open: func(ctx context.Context) (aws.Credentials, error) {
 		session, err := installation.OwnerSession(ctx, config)
 		config.Progress = func(string, time.Duration) {} // renewals must not hide the command's progress
@@ -20,8 +20,8 @@ func ownerCredentials(config installation.Config) *installation.OwnerCredentials
 	}}
 }
 
-// isOutage reports whether a session could not be opened because the server or its database is down.
-func isOutage(err error) bool {
+// IsOutage reports whether a session could not be opened because the server or its database is down.
+func IsOutage(err error) bool {
 	return errors.Is(err, installation.ErrNoListener) ||
 		errors.Is(err, postgres.ErrUnavailable) || postgres.Interrupted(err)
 }

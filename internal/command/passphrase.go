@@ -26,7 +26,7 @@ func retryMistyped(
 	for attempt := 1; ; attempt++ {
 		var typed secret.Bytes
 		ask := func() (_ secret.Bytes, err error) {
-			typed, err = operator.Passphrase(ctx, passphraseQuestion)
+			typed, err = operator.Passphrase(ctx, PassphraseQuestion)
 			return typed, err
 		}
 

@@ -22,8 +22,8 @@ import (
 	"keyward/internal/pkcs11/token"
 )
 
-// pkcs11Command is `keyward pkcs11`.
-type pkcs11Command struct {
+// PKCS11Command is `keyward pkcs11`.
+type PKCS11Command struct {
 	Serve pkcs11Serve `cmd:"" default:"withargs" help:"Serve a PKCS #11 application. The PKCS #11 library starts this command."`
 	Check pkcs11Check `cmd:"" help:"Check the PKCS #11 setup and suggest fixes."`
 }
@@ -44,7 +44,7 @@ func (f *pkcs11Flags) clusters(env Env) ([]*clusters.Target, error) {
 	if err == nil {
 		configured, err = clusters.Configured(where)
 	}
-	if len(configured) == 0 && err == nil && f.Config == "" && env.Getenv(dataVariable) == "" {
+	if len(configured) == 0 && err == nil && f.Config == "" && env.Getenv(DataVariable) == "" {
 		if data := installation.OwnData(); data != "" {
 			configured, err = clusters.Configured(clusters.Places{clusterconfig.DirIn(data)})
 		}
@@ -58,7 +58,7 @@ func (f *pkcs11Flags) clusters(env Env) ([]*clusters.Target, error) {
 	if f.Config != "" && !slices.Contains(where, f.Config) {
 		err = fmt.Errorf("user %d cannot read %s, and %w", os.Geteuid(), f.Config, err)
 	}
-	return nil, hinted{err, "keyward cloudhsm-cli configure-cli -a IP-OF-AN-HSM; with sudo, it applies to all users (docs/hsms/pkcs11.md)"}
+	return nil, Hinted(err, "keyward cloudhsm-cli configure-cli -a IP-OF-AN-HSM; with sudo, it applies to all users (docs/hsms/pkcs11.md)")
 }
 
 // pkcs11Serve is `keyward pkcs11` without a subcommand, which the PKCS #11 library starts.
@@ -69,8 +69,8 @@ type pkcs11Serve struct {
 
 // Run serves one program. The program could not use its keys any more if this process ended, so a wrong configuration only leaves clusters out.
 func (c *pkcs11Serve) Run(ctx context.Context, env Env) error {
-	if isTerminal(env.Stdin) {
-		return hinted{errors.New("this command is started by the PKCS #11 library and cannot be run interactively"), "keyward pkcs11 check"}
+	if IsTerminal(env.Stdin) {
+		return Hinted(errors.New("this command is started by the PKCS #11 library and cannot be run interactively"), "keyward pkcs11 check")
 	}
 	// `killall keyward` stops servers. It must not match this process, without which a web server would fail until its next reload.
 	_ = os.WriteFile("/proc/self/comm", []byte("keyward-pkcs11"), 0) // only Linux has the file
@@ -100,7 +100,7 @@ func (c *pkcs11Serve) tokens(ctx context.Context, env Env, log io.Writer) (token
 	configured, err := c.clusters(env)
 	if err != nil {
 		_, _ = fmt.Fprintf(log, "keyward pkcs11: %v\n", err)
-		if hint := hintFor(err, nil); hint != "" {
+		if hint := HintFor(err, nil); hint != "" {
 			_, _ = fmt.Fprintf(log, "hint: %s\n", hint)
 		}
 	}

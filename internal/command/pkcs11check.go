@@ -28,7 +28,7 @@ import (
 
 // pkcs11Check is `keyward pkcs11 check`.
 type pkcs11Check struct {
-	jsonFlag
+	JSONFlag
 	pkcs11Flags
 	FailOnExpiry bool `help:"Exit with status 1 if a client or cluster certificate is about to expire. Pinned cluster certificates are ignored."`
 }
@@ -48,11 +48,11 @@ var markStates = map[string]string{markWell: "ok", markBroken: "broken", markUnk
 
 // recordFindings records the result of checks for --json.
 func recordFindings(env Env, found []finding) {
-	var checks []object
+	var checks []Object
 	for _, f := range found {
-		checks = append(checks, object{"name": f.part, "state": markStates[f.mark], "text": f.text, "next": f.next})
+		checks = append(checks, Object{"name": f.part, "state": markStates[f.mark], "text": f.text, "next": f.next})
 	}
-	env.record(object{"checks": checks})
+	env.Record(Object{"checks": checks})
 }
 
 // Run prints a line for each thing that a program needs. The exit status is 1 if one is missing.
@@ -70,7 +70,7 @@ func (c *pkcs11Check) Run(ctx context.Context, env Env) error {
 			}
 		}
 		if f.mark == markBroken {
-			failed = exitStatus(1)
+			failed = ExitStatus(1)
 		}
 	}
 	return failed
@@ -143,7 +143,7 @@ func checkVariable(env Env) finding {
 	if self, err := os.Executable(); err == nil {
 		next = terminal.Command("export", installation.ServerVariable+"=|"+self+" pkcs11")
 	}
-	if data := env.Getenv(dataVariable); data != "" && !setup.HasMoved(data) {
+	if data := env.Getenv(DataVariable); data != "" && !setup.HasMoved(data) {
 		next = servicedir.LoadCommand("source", data+"/env")
 	}
 	command, starts := strings.CutPrefix(value, "|")
@@ -167,11 +167,11 @@ func checkVariable(env Env) finding {
 func (c *pkcs11Check) checkClusters(ctx context.Context, env Env) (found []finding) {
 	configured, err := c.clusters(env)
 	if err != nil {
-		found = append(found, finding{markBroken, "clusters", err.Error(), hintFor(err, nil)})
+		found = append(found, finding{markBroken, "clusters", err.Error(), HintFor(err, nil)})
 	}
 	for _, t := range configured {
 		found = append(found, c.checkCluster(ctx, env, t)...)
-		found = append(found, c.checkExpiry("mTLS", clientEnding(t.ClientFiles))...)
+		found = append(found, c.checkExpiry("mTLS", ClientEnding(t.ClientFiles))...)
 	}
 	return found
 }

@@ -25,7 +25,7 @@ type podConfig struct {
 	Certificate string // the file with the certificate that Address presents
 
 	UseSeal bool // commands without credentials may authenticate with Seal
-	Seal    sealFlags
+	Seal    SealFlags
 
 	Backups  string // their destination, if this pod has access to it
 	S3Config string
@@ -41,13 +41,13 @@ type podTarget struct {
 }
 
 // choosePod returns nil outside the chart's pods, and if the operator means another installation.
-func choosePod(line commandLine, env TargetEnv) (*podTarget, error) {
+func choosePod(line CommandLine, env TargetEnv) (*podTarget, error) {
 	_, typedData := line.typed("data")
 	url, typedDatabase := line.typed("database")
 	database := env.Getenv("KEYWARD_DATABASE")
 
 	other := typedData || typedDatabase && url != database ||
-		env.Getenv(dataVariable) != "" || env.Getenv("AWS_ENDPOINT_URL") != ""
+		env.Getenv(DataVariable) != "" || env.Getenv("AWS_ENDPOINT_URL") != ""
 	if env.Getenv(podVariable) == "" || other || line.needs().Discovery == DiscoverNothing {
 		return nil, nil
 	}
@@ -65,27 +65,27 @@ func choosePod(line commandLine, env TargetEnv) (*podTarget, error) {
 		Database: database,
 		User:     installation.HostUser{Name: name, Command: "keyward " + line.path()},
 		Log:      slog.New(slog.DiscardHandler),
-		Progress: commandProgress(env.Stderr).begin,
+		Progress: CommandProgress(env.Stderr).Begin,
 	}
 	p.chooseCredentials(line, env)
 	return p, nil
 }
 
 // chooseCredentials prefers a seal on the command line, then the pod's credentials, then its seal.
-func (p *podTarget) chooseCredentials(line commandLine, env TargetEnv) {
-	seal := new(sealFlags)
-	if c, ok := line.command().(interface{ seal() *sealFlags }); ok {
+func (p *podTarget) chooseCredentials(line CommandLine, env TargetEnv) {
+	seal := new(SealFlags)
+	if c, ok := line.command().(interface{ seal() *SealFlags }); ok {
 		seal = c.seal()
 	}
 
-	if *seal == (sealFlags{}) {
+	if *seal == (SealFlags{}) {
 		if !p.UseSeal || hasAWSCredentials(env) {
 			return
 		}
 		*seal = p.Seal
 	}
-	p.installation.SealConfig = seal.config()
-	p.owner = ownerCredentials(p.installation)
+	p.installation.SealConfig = seal.SealConfig()
+	p.owner = OwnerCredentials(p.installation)
 }
 
 // hasAWSCredentials ignores web identity tokens, which EKS injects for use with AWS.
@@ -93,7 +93,7 @@ func hasAWSCredentials(env TargetEnv) bool {
 	return env.Getenv("AWS_ACCESS_KEY_ID") != "" || env.Getenv("AWS_PROFILE") != ""
 }
 
-func (p *podTarget) run(ctx context.Context, line commandLine, env TargetEnv) error {
+func (p *podTarget) run(ctx context.Context, line CommandLine, env TargetEnv) error {
 	env.Target = p
 	p.supplyFlags(line)
 
@@ -107,23 +107,23 @@ func (p *podTarget) run(ctx context.Context, line commandLine, env TargetEnv) er
 }
 
 // supplyFlags fills in the database and the backup options.
-func (p *podTarget) supplyFlags(line commandLine) {
-	line.supply("s3-config", p.S3Config)
+func (p *podTarget) supplyFlags(line CommandLine) {
+	line.Supply("s3-config", p.S3Config)
 
 	if c, ok := line.command().(BackupWriter); ok {
 		c.Inherit(line, BackupOptions{To: p.Backups, Check: true})
 	}
-	if asOwner := flagNamed(line.Flags(), "as-owner"); asOwner != nil && p.owner != nil {
+	if asOwner := FlagNamed(line.Flags(), "as-owner"); asOwner != nil && p.owner != nil {
 		asOwner.Target.SetBool(true)
 	}
 	if line.needs().OpensData || line.isSet("as-owner") {
-		line.supply("database", p.installation.Database)
+		line.Supply("database", p.installation.Database)
 	}
 }
 
 func (p *podTarget) Config() installation.Config      { return p.installation }
 func (p *podTarget) SignsAsOwner() bool               { return p.owner != nil }
-func (p *podTarget) MayUseSeal(i *connection) bool    { return !i.isPersonal() }
+func (p *podTarget) MayUseSeal(i *Connection) bool    { return !i.isPersonal() }
 func (p *podTarget) KeepsFiles() bool                 { return false }
 func (p *podTarget) AsFileOwner(f func() error) error { return f() }
 func (p *podTarget) UnfinishedUpgrade() string        { return "" }

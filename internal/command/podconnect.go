@@ -22,11 +22,11 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-const chartRestoreHint = "to restore a lost database, " +
+const ChartRestoreHint = "to restore a lost database, " +
 	"see docs/high-availability/kubernetes.md#restore-a-lost-database"
 
 // connect depends neither on the load balancer nor on the names in the certificate.
-func (p *podTarget) connect(ctx context.Context, env TargetEnv, _ installationFlags) (*connection, error) {
+func (p *podTarget) connect(ctx context.Context, env TargetEnv, _ InstallationFlags) (*Connection, error) {
 	region, err := installation.HomeRegion(ctx, p.installation)
 	if err != nil {
 		return nil, explainInPod(fmt.Errorf("reading the database: %w", err))
@@ -47,7 +47,7 @@ func (p *podTarget) connect(ctx context.Context, env TargetEnv, _ installationFl
 	if env.Getenv("AWS_ROLE_ARN") == "" { // with a role, EKS also injects its own Region
 		account.Region = cmp.Or(env.Getenv("AWS_REGION"), region)
 	}
-	return &connection{Client: operatorclient.New(account), config: account, shell: credentials, localURL: p.localURL()}, nil
+	return &Connection{Client: operatorclient.New(account), Config: account, Shell: credentials, localURL: p.localURL()}, nil
 }
 
 func (p *podTarget) credentials(ctx context.Context, env TargetEnv) (aws.CredentialsProvider, error) {
@@ -59,10 +59,10 @@ func (p *podTarget) credentials(ctx context.Context, env TargetEnv) (aws.Credent
 	}
 
 	if !hasAWSCredentials(env) {
-		return nil, hinted{
+		return nil, Hinted(
 			errors.New("this pod has no credentials, and the chart does not let commands use the seal"),
 			"set exec.useSeal=true in the chart's values, or add an access key to its env value",
-		}
+		)
 	}
 	loaded, err := loginsession.LoadConfig(ctx, config.WithEC2IMDSClientEnableState(imds.ClientDisabled))
 	if err != nil {
@@ -74,12 +74,12 @@ func (p *podTarget) credentials(ctx context.Context, env TargetEnv) (aws.Credent
 // Clients returns the configuration of AWS clients, and also applies it to the CloudHSM CLI in this
 // process. It leaves the process's variables alone, because a seal in a KMS may need them.
 func (p *podTarget) Clients(ctx context.Context, env TargetEnv) (aws.Config, error) {
-	i, err := p.connect(ctx, env, installationFlags{})
+	i, err := p.connect(ctx, env, InstallationFlags{})
 	if err != nil {
 		return aws.Config{}, err
 	}
 
-	account := i.config
+	account := i.Config
 	account.BaseEndpoint = new(p.localURL()) // health checks do not use HTTPClient
 	clusters.Override(clusters.Overrides{
 		ControlPlane: func(o *cloudhsmv2.Options) {
@@ -101,13 +101,13 @@ func (p *podTarget) PrepareHSMCLI(ctx context.Context, env TargetEnv) error {
 	return err
 }
 
-func (p *podTarget) findAccount(ctx context.Context, env *TargetEnv, _ installationFlags) (aws.Config, bool, error) {
+func (p *podTarget) findAccount(ctx context.Context, env *TargetEnv, _ InstallationFlags) (aws.Config, bool, error) {
 	account, err := p.Clients(ctx, *env)
 	return account, false, err
 }
 
-func (p *podTarget) findHealth(TargetEnv, installationFlags) (*connection, error) {
-	return &connection{localURL: p.localURL()}, nil
+func (p *podTarget) findHealth(TargetEnv, InstallationFlags) (*Connection, error) {
+	return &Connection{localURL: p.localURL()}, nil
 }
 
 // keyStoreAnchor returns the CA certificate of a cluster's key store, or "" if there is none.
@@ -134,12 +134,12 @@ func (p *podTarget) localURL() string { return "https://" + p.Address }
 func explainInPod(err error) error {
 	switch {
 	case errors.Is(err, sqlstore.ErrEmpty):
-		return hinted{err, chartRestoreHint}
+		return Hinted(err, ChartRestoreHint)
 	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, os.ErrNotExist):
-		return hinted{err, "do not delete any pod, because it could not start again; " +
-			"put the original files back into the Secret"}
+		return Hinted(err, "do not delete any pod, because it could not start again; "+
+			"put the original files back into the Secret")
 	default:
-		return hinted{err, "check the database and the pod's log; " +
-			"do not delete any pod meanwhile, because it may not start again"}
+		return Hinted(err, "check the database and the pod's log; "+
+			"do not delete any pod meanwhile, because it may not start again")
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"keyward/internal/storage/postgres"
 )
 
-// prepareDatabase has the hooks of the Helm chart. Its nodes run with --no-init, because a pod
+// PrepareDatabase has the hooks of the Helm chart. Its nodes run with --no-init, because a pod
 // cannot tell a lost database from a new one.
-type prepareDatabase struct {
+type PrepareDatabase struct {
 	Init    chartInit    `cmd:"" help:"Create a new installation, unless the database has one."`
 	Restore chartRestore `cmd:"" help:"Restore a backup for nodes that wait for it."`
 }
@@ -24,13 +24,13 @@ type prepareDatabase struct {
 type chartInit struct {
 	NoDiscovery
 	Backups string `help:"Refuse to create one if this destination has backups." placeholder:"PATH" s3:""`
-	s3Flag
-	rootKeyFlags
+	S3Flag
+	RootKeyFlags
 }
 
 // Run creates only the tables and the root key. The first node does the rest, with its settings.
 func (c *chartInit) Run(ctx context.Context, env TargetEnv) error {
-	config, err := c.selected(env)
+	config, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (c *chartInit) Run(ctx context.Context, env TargetEnv) error {
 	}
 	if !empty {
 		if err := installation.TrySeal(ctx, config); err != nil {
-			return hinted{err, "put the seal of this database into the Secret"}
+			return Hinted(err, "put the seal of this database into the Secret")
 		}
 		_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
 		return err
@@ -68,21 +68,21 @@ func (c *chartInit) requireNoBackups(ctx context.Context) error {
 		return nil
 	}
 
-	found, err := c.storage().HasBackups(ctx, c.Backups)
+	found, err := c.Storage().HasBackups(ctx, c.Backups)
 	switch {
 	case err != nil:
-		return hinted{fmt.Errorf("looking for earlier backups: %w", err), "check the chart's backup values"}
+		return Hinted(fmt.Errorf("looking for earlier backups: %w", err), "check the chart's backup values")
 	case found:
-		return hinted{
+		return Hinted(
 			fmt.Errorf("the database is empty, but %s has backups; nothing was changed", c.Backups),
-			chartRestoreHint + "; for a new installation, choose another backup destination",
-		}
+			ChartRestoreHint+"; for a new installation, choose another backup destination",
+		)
 	}
 	return nil
 }
 
 type chartRestore struct {
-	restoreCommand
+	RestoreCommand
 	Done  bool   `help:"The chart has already carried out this request." env:"KEYWARD_RESTORE_DONE"`
 	Nodes string `help:"The port and the DNS name of all nodes." required:"" placeholder:"ADDR"`
 }
@@ -97,34 +97,34 @@ func (c *chartRestore) Run(ctx context.Context, env TargetEnv) error {
 	case err != nil:
 		return fmt.Errorf("reading the database: %w", err)
 	case c.Done && empty:
-		return hinted{
+		return Hinted(
 			errors.New("the database is empty, but this restore.id was already used; nothing was restored"),
 			"to restore again, choose a new restore.id",
-		}
+		)
 	case c.Done:
 		_, err = fmt.Fprintln(env.Stdout, "This restore.id was already used, so nothing was restored.")
 		return err
 	case !empty:
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%w; nothing was restored", postgres.ErrNotEmpty),
 			"choose an empty database; or, if an earlier attempt has filled this one, remove the restore values",
-		}
+		)
 	}
 
 	if err := c.awaitNodes(ctx); err != nil {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%w; nothing was restored", err),
 			"delete all of keyward's pods, and repeat the command",
-		}
+		)
 	}
 
 	c.forChart = true
-	err = c.restoreCommand.Run(ctx, env)
-	if errors.Is(err, exitStatus(statusIncomplete)) {
-		return hinted{
+	err = c.RestoreCommand.Run(ctx, env)
+	if errors.Is(err, ExitStatus(StatusIncomplete)) {
+		return Hinted(
 			errors.New("the database was restored, but the backup is incomplete"),
 			"read the warnings above, and then repeat the Helm command without the restore values",
-		}
+		)
 	}
 	return err
 }
@@ -156,11 +156,11 @@ func requireWaitingNodes(ctx context.Context, service string) error {
 	}
 
 	for _, address := range addresses {
-		err := requestReady(ctx, "https://"+net.JoinHostPort(address, port), readyPath)
-		state, responds := errors.AsType[notReadyError](err)
+		err := RequestReady(ctx, "https://"+net.JoinHostPort(address, port), ReadyPath)
+		state, responds := errors.AsType[NotReadyError](err)
 
 		switch {
-		case state.cause == server.CauseEmptyDatabase, errors.Is(err, syscall.ECONNREFUSED):
+		case state.Cause == server.CauseEmptyDatabase, errors.Is(err, syscall.ECONNREFUSED):
 		case err == nil, responds:
 			return fmt.Errorf("the node at %s has not restarted with the empty database", address)
 		default:

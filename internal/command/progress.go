@@ -17,17 +17,17 @@ const (
 	lineInterval     = 5 * time.Second
 )
 
-// progress reports the step that a command is working on until the step ends, so that a slow step does not look like a hang.
-type progress struct {
+// Progress reports the step that a command is working on until the step ends, so that a slow step does not look like a hang.
+type Progress struct {
 	interval time.Duration
 	report   func(step string, usual, elapsed time.Duration)
 	ended    func() // called after a step
 	end      func() // ends the current step; nil between steps
 }
 
-// begin ends the current step and begins the next one; without a name it only ends the current step. usual is how long the step
+// Begin ends the current step and begins the next one; without a name it only ends the current step. usual is how long the step
 // takes on an ordinary machine. If it is zero, the step is expected to end at once and is reported only if it does not.
-func (p *progress) begin(step string, usual time.Duration) {
+func (p *Progress) Begin(step string, usual time.Duration) {
 	if p.end != nil {
 		p.end()
 		p.end = nil
@@ -60,12 +60,12 @@ func (p *progress) begin(step string, usual time.Duration) {
 }
 
 // inLines returns progress that calls report for each line, for output that is not a terminal.
-func inLines(report func(step string, usual, elapsed time.Duration)) *progress {
-	return &progress{interval: lineInterval, report: report, ended: func() {}}
+func inLines(report func(step string, usual, elapsed time.Duration)) *Progress {
+	return &Progress{interval: lineInterval, report: report, ended: func() {}}
 }
 
-// logged writes the progress of a start to the log.
-func logged(log *slog.Logger) *progress {
+// Logged writes the progress of a start to the log.
+func Logged(log *slog.Logger) *Progress {
 	return inLines(func(step string, usual, elapsed time.Duration) {
 		text, about := "starting", []any{"step", step}
 		if usual > 0 {
@@ -79,7 +79,7 @@ func logged(log *slog.Logger) *progress {
 }
 
 // printed writes progress as plain lines.
-func printed(out io.Writer) *progress {
+func printed(out io.Writer) *Progress {
 	return inLines(func(step string, usual, elapsed time.Duration) {
 		_, _ = fmt.Fprintln(out, describe(step, usual, elapsed))
 	})
@@ -104,14 +104,14 @@ type statusLine struct {
 	shown    string
 }
 
-func isTerminal(stream any) bool {
+func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // progress returns progress that rewrites the line.
-func (s *statusLine) progress() *progress {
-	return &progress{
+func (s *statusLine) progress() *Progress {
+	return &Progress{
 		interval: terminalInterval,
 		report:   func(step string, usual, elapsed time.Duration) { s.show(describe(step, usual, elapsed)) },
 		ended:    func() { s.show("") },
@@ -143,9 +143,9 @@ func (s *statusLine) Write(text []byte) (int, error) {
 	return n, err
 }
 
-// commandProgress shows progress in the last line of a terminal, or as plain lines.
-func commandProgress(stderr io.Writer) *progress {
-	if isTerminal(stderr) {
+// CommandProgress shows progress in the last line of a terminal, or as plain lines.
+func CommandProgress(stderr io.Writer) *Progress {
+	if IsTerminal(stderr) {
 		return (&statusLine{terminal: stderr}).progress()
 	}
 	return printed(stderr)

@@ -24,9 +24,9 @@ func (s *silence) Write(text []byte) (int, error) {
 
 // TestProgressIsNeverSilent checks that a step which takes an hour is reported at least every ten seconds, in each kind of output.
 func TestProgressIsNeverSilent(t *testing.T) {
-	for name, begin := range map[string]func(io.Writer) *progress{
-		"terminal": func(out io.Writer) *progress { return (&statusLine{terminal: out}).progress() },
-		"log":      func(out io.Writer) *progress { return logged(slog.New(slog.NewTextHandler(out, nil))) },
+	for name, begin := range map[string]func(io.Writer) *Progress{
+		"terminal": func(out io.Writer) *Progress { return (&statusLine{terminal: out}).progress() },
+		"log":      func(out io.Writer) *Progress { return Logged(slog.New(slog.NewTextHandler(out, nil))) },
 		"lines":    printed,
 	} {
 		for _, usual := range []time.Duration{0, time.Second} {
@@ -35,14 +35,14 @@ func TestProgressIsNeverSilent(t *testing.T) {
 					out := &silence{last: time.Now()}
 					p := begin(out)
 					for _, step := range []string{"starting the first HSM", "starting the second HSM"} {
-						p.begin(step, usual)
+						p.Begin(step, usual)
 						time.Sleep(time.Hour)
 						synctest.Wait() // for the line of this second
 						if !strings.Contains(out.text.String(), step) {
 							t.Errorf("%q was not reported", step)
 						}
 					}
-					p.begin("", 0)
+					p.Begin("", 0)
 					if out.longest > 10*time.Second {
 						t.Errorf("silent for %v", out.longest)
 					}
@@ -58,12 +58,12 @@ func TestStatusLine(t *testing.T) {
 		var out strings.Builder
 		line := &statusLine{terminal: &out}
 		p := line.progress()
-		p.begin("starting the first HSM", time.Second)
+		p.Begin("starting the first HSM", time.Second)
 		time.Sleep(time.Second + time.Millisecond)
 		if _, err := line.Write([]byte("a warning\n")); err != nil {
 			t.Fatal(err)
 		}
-		p.begin("", 0)
+		p.Begin("", 0)
 		const first, second = "… starting the first HSM (usually 1 s)", "… starting the first HSM: 1 s (usually 1 s)"
 		want := eraseLine + first + eraseLine + second + eraseLine + "a warning\n" + second + eraseLine
 		if out.String() != want {

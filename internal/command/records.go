@@ -13,8 +13,8 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
-// recordsCommand is `keyward admin records …`.
-type recordsCommand struct {
+// RecordsCommand is `keyward admin records …`.
+type RecordsCommand struct {
 	Check   recordsCheck   `cmd:"" help:"List the records that fail the integrity check, with their hashes. Exit with status 1 if there are any."`
 	Accept  recordsAccept  `cmd:"" help:"Mark records that failed the integrity check as trusted."`
 	Remove  recordsRemove  `cmd:"" help:"Delete records that failed the integrity check, unless a key depends on them."`
@@ -22,10 +22,10 @@ type recordsCommand struct {
 }
 
 // recordsFlags select an installation, which need not run, and one of its seals.
-type recordsFlags struct{ rootKeyFlags }
+type recordsFlags struct{ RootKeyFlags }
 
 type recordsCheck struct {
-	jsonFlag
+	JSONFlag
 	recordsFlags
 }
 
@@ -46,7 +46,7 @@ type recordsRestore struct {
 	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
 	File       string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE" s3:""`
 	AcceptLoss bool     `help:"Restore a setting even if a root key rotation after the backup may have changed it."`
-	s3Flag
+	S3Flag
 	recordsFlags
 }
 
@@ -55,7 +55,7 @@ const shownRecords = 20
 
 // find returns the bad records. Only the first ones have their columns.
 func (f *recordsFlags) find(ctx context.Context, env TargetEnv) (c installation.Config, all []sqlstore.BadRow, demanded bool, err error) {
-	if c, err = f.selected(env); err != nil {
+	if c, err = f.Selected(env); err != nil {
 		return c, nil, false, err
 	}
 	demanded, err = installation.CheckRecords(ctx, c, func(bad sqlstore.BadRow) {
@@ -64,7 +64,7 @@ func (f *recordsFlags) find(ctx context.Context, env TargetEnv) (c installation.
 		}
 		all = append(all, bad)
 	})
-	return c, all, demanded, f.explain(env, "checking the records", err)
+	return c, all, demanded, f.Explain(env, "checking the records", err)
 }
 
 // Needs implements Command.
@@ -76,7 +76,7 @@ func (c *recordsCheck) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	env.record(object{"records": all, "hasProofs": demanded})
+	env.Record(Object{"records": all, "hasProofs": demanded})
 	var text strings.Builder
 	for _, bad := range all {
 		fmt.Fprintf(&text, "%s  %s: %s\n", bad.Hash, terminal.Visible(bad.String()), describeCause(bad, demanded))
@@ -97,7 +97,7 @@ func (c *recordsCheck) Run(ctx context.Context, env TargetEnv) error {
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil || len(all) == 0 {
 		return err
 	}
-	return hinted{fmt.Errorf("%d record(s) failed the integrity check", len(all)), repairHint(all)}
+	return Hinted(fmt.Errorf("%d record(s) failed the integrity check", len(all)), repairHint(all))
 }
 
 func describeCause(bad sqlstore.BadRow, demanded bool) string {
@@ -161,7 +161,7 @@ func (*recordsAccept) Needs() Needs {
 // Run accepts the records.
 func (c *recordsAccept) Run(ctx context.Context, env TargetEnv) error {
 	if (len(c.Hashes) > 0) == (c.Older || c.All) {
-		return hinted{errors.New("specify either record hashes, or --older or --all"), "keyward admin records check"}
+		return Hinted(errors.New("specify either record hashes, or --older or --all"), "keyward admin records check")
 	}
 	s, err := c.choose(ctx, env, c.Hashes, func(bad sqlstore.BadRow) bool {
 		asOlder := c.Older && bad.Older
@@ -185,12 +185,12 @@ func (c *recordsAccept) Run(ctx context.Context, env TargetEnv) error {
 	case c.All:
 		return requireAcceptable(s.others)
 	case c.Older && slices.ContainsFunc(s.others, untaggedSetting):
-		return hinted{
-			errors.New("records from before integrity protection was enabled have no tags, " +
+		return Hinted(
+			errors.New("records from before integrity protection was enabled have no tags, "+
 				"so --older cannot distinguish them from forged records"),
-			"if you restored this database yourself and trust it, run with the same flags: " +
+			"if you restored this database yourself and trust it, run with the same flags: "+
 				"keyward admin records accept --all",
-		}
+		)
 	default:
 		return nil
 	}
@@ -199,10 +199,10 @@ func (c *recordsAccept) Run(ctx context.Context, env TargetEnv) error {
 func requireAcceptable(rows []sqlstore.BadRow) error {
 	for _, bad := range rows {
 		if !bad.Acceptable() {
-			return hinted{
+			return Hinted(
 				fmt.Errorf("cannot accept %q: %s", bad.RowName, describeCause(bad, true)),
 				strings.ReplaceAll(unacceptableHint(bad), "HASH", bad.Hash),
-			}
+			)
 		}
 	}
 	return nil
@@ -222,7 +222,7 @@ func (c *recordsRemove) Run(ctx context.Context, env TargetEnv) error {
 
 	atRisk, err := installation.KeysAtRisk(ctx, s.config, s.chosen)
 	if err != nil {
-		return c.explain(env, "finding the keys that depend on the records", err)
+		return c.Explain(env, "finding the keys that depend on the records", err)
 	}
 	for _, key := range atRisk {
 		if _, err := fmt.Fprintln(env.Stdout, "may be lost:", terminal.Visible(key)); err != nil {
@@ -230,11 +230,11 @@ func (c *recordsRemove) Run(ctx context.Context, env TargetEnv) error {
 		}
 	}
 	if len(atRisk) > 0 && !c.AcceptLoss {
-		return hinted{
+		return Hinted(
 			errors.New("nothing was removed, because the keys above may be lost with the records"),
-			"save the records with keyward admin backup, and repeat this command; " +
+			"save the records with keyward admin backup, and repeat this command; "+
 				"add --accept-loss if it still lists keys that you can give up",
-		}
+		)
 	}
 
 	return c.change(ctx, env, s, true)
@@ -252,15 +252,15 @@ func (c *recordsRestore) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 
-	err = c.storage().RestoreSettings(ctx, s.config, c.File, s.chosen, c.AcceptLoss)
+	err = c.Storage().RestoreSettings(ctx, s.config, c.File, s.chosen, c.AcceptLoss)
 	if errors.Is(err, installation.ErrOutdatedSetting) {
-		return hinted{err, "specify a newer backup with --file; if there is none, add --accept-loss"}
+		return Hinted(err, "specify a newer backup with --file; if there is none, add --accept-loss")
 	}
 	if errors.Is(err, installation.ErrInUse) {
-		return hinted{err, "stop keyward, and repeat this command"}
+		return Hinted(err, "stop keyward, and repeat this command")
 	}
 	if err != nil {
-		return c.explain(env, "restoring settings", err)
+		return c.Explain(env, "restoring settings", err)
 	}
 	return s.report(env, "restored")
 }
@@ -299,7 +299,7 @@ func (f *recordsFlags) choose(
 	for _, hash := range hashes {
 		if !slices.ContainsFunc(s.chosen, func(bad sqlstore.BadRow) bool { return bad.Hash == hash }) {
 			err := fmt.Errorf("no failed record has the hash %q: the record may have changed since the check", hash)
-			return s, hinted{err, "keyward admin records check"}
+			return s, Hinted(err, "keyward admin records check")
 		}
 	}
 	return s, nil
@@ -315,7 +315,7 @@ func (f *recordsFlags) change(ctx context.Context, env TargetEnv, s recordSelect
 		_, _ = fmt.Fprintln(env.Stdout, done, terminal.Visible(bad.String())) // the last line reports a failure
 	})
 	if err != nil {
-		return f.explain(env, "changing the records", err)
+		return f.Explain(env, "changing the records", err)
 	}
 	return s.report(env, done)
 }

@@ -7,14 +7,14 @@ import (
 	"keyward/internal/setup"
 )
 
-// recordStartup is `keyward record-startup`.
-type recordStartup struct {
+// RecordStartup is `keyward record-startup`.
+type RecordStartup struct {
 	NoDiscovery
 	Unit string `arg:"" help:"The name of the systemd unit."`
 }
 
 // Run runs as root, but inherits the service's environment.
-func (c *recordStartup) Run(ctx context.Context, env Env) error {
+func (c *RecordStartup) Run(ctx context.Context, env Env) error {
 	// HOME and LD_LIBRARY_PATH may lead to files that the service can write.
 	if err := resetEnvironment(); err != nil {
 		return err

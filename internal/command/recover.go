@@ -9,28 +9,28 @@ import (
 	"keyward/internal/installation"
 )
 
-// recoverCommand is `keyward admin recover`.
-type recoverCommand struct {
+// RecoverCommand is `keyward admin recover`.
+type RecoverCommand struct {
 	Account string `help:"The account ID." absent:"the management account" placeholder:"NUMBER"`
 	Replace bool   `help:"Delete the root user's other access keys, such as those from earlier recoveries."`
 	exportsFlag
-	rootKeyFlags
+	RootKeyFlags
 }
 
 // Needs implements Command.
-func (c *recoverCommand) Needs() Needs {
+func (c *RecoverCommand) Needs() Needs {
 	return Needs{OpensData: true, ChangesData: true, Destructive: c.Replace}
 }
 
 // Help implements kong.HelpProvider.
-func (*recoverCommand) Help() string {
+func (*RecoverCommand) Help() string {
 	return "The new access key belongs to the account's root user. The command requires a seal and the data " +
 		"directory or database. keyward does not have to be running."
 }
 
 // Run prints the command that makes a shell call with the new access key.
-func (c *recoverCommand) Run(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+func (c *RecoverCommand) Run(ctx context.Context, env TargetEnv) error {
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
@@ -39,23 +39,23 @@ func (c *recoverCommand) Run(ctx context.Context, env TargetEnv) error {
 	}
 	path, err := installation.Recover(ctx, selected, c.request())
 	if errors.Is(err, installation.ErrNoListener) {
-		return hinted{fmt.Errorf("recovering access: %w", err), "try again when it is ready: " + terminal.Command("keyward", "admin", "recover", "--data", selected.Data)}
+		return Hinted(fmt.Errorf("recovering access: %w", err), "try again when it is ready: "+terminal.Command("keyward", "admin", "recover", "--data", selected.Data))
 	}
 	if err != nil {
-		return c.explain(env, "recovering access", err)
+		return c.Explain(env, "recovering access", err)
 	}
 	return c.printLoad(env, path)
 }
 
-func (c *recoverCommand) request() installation.RecoveryRequest {
+func (c *RecoverCommand) request() installation.RecoveryRequest {
 	return installation.RecoveryRequest{Account: c.Account, Replace: c.Replace}
 }
 
 // recoverNodes prints the commands that set the new access key in a shell.
-func (c *recoverCommand) recoverNodes(ctx context.Context, env TargetEnv, selected installation.Config) error {
+func (c *RecoverCommand) recoverNodes(ctx context.Context, env TargetEnv, selected installation.Config) error {
 	key, err := installation.RecoverNodes(ctx, selected, c.request())
 	if err != nil {
-		return c.explain(env, "recovering access", err)
+		return c.Explain(env, "recovering access", err)
 	}
 	_, err = fmt.Fprint(env.Stdout, key.Script())
 	return err

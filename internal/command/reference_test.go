@@ -80,12 +80,12 @@ const exitStatuses = `
 // generateReference returns the generated part of the page.
 func generateReference() string {
 	var page strings.Builder
-	fmt.Fprintf(&page, exitStatuses, statusBroken, statusAtRisk, statusUnexamined, statusIncomplete, statusLoginRefused,
-		statusNotExecutable, statusNotFound)
+	fmt.Fprintf(&page, exitStatuses, StatusBroken, StatusAtRisk, StatusUnexamined, StatusIncomplete, StatusLoginRefused,
+		StatusNotExecutable, StatusNotFound)
 	page.WriteString("\n## Commands\n")
 	var headings []string
 	grouped := map[string][]*kong.Node{}
-	model := newParser(Env{}).Model
+	model := NewParser(Env{}).Model
 	showStandardNames(model.Node)
 	moveAliasesToHelp(model.Node)
 	for _, command := range model.Leaves(true) {
@@ -122,7 +122,7 @@ func generateReference() string {
 				} else {
 					shared.writeCommand(&page, command)
 				}
-				if script := examples[commandPath(command)]; script != "" {
+				if script := examples[CommandPath(command)]; script != "" {
 					fmt.Fprintf(&page, "\nExamples:\n\n```sh%s```\n", script)
 				}
 			}
@@ -151,7 +151,7 @@ func TestReferenceHasAllVariables(t *testing.T) {
 		described = append(described, strings.Split(row[1], "`, `")...)
 	}
 	read := variablesInCode(t)
-	for _, command := range newParser(Env{}).Model.Leaves(false) {
+	for _, command := range NewParser(Env{}).Model.Leaves(false) {
 		for _, flag := range command.Flags {
 			read = append(read, flag.Envs...)
 		}
@@ -189,7 +189,7 @@ func variablesInCode(t *testing.T) (names []string) {
 			if !ok || len(call.Args) != 1 || !slices.Contains([]string{"getenv", "lookupenv"}, strings.ToLower(lastName(call.Fun))) {
 				continue
 			}
-			if inner, ok := call.Args[0].(*ast.CallExpr); ok && lastName(inner.Fun) == "variableOf" {
+			if inner, ok := call.Args[0].(*ast.CallExpr); ok && lastName(inner.Fun) == "VariableOf" {
 				continue // a flag's variable
 			}
 			found := append(variableNames(call.Args[0]), constants[lastName(call.Args[0])]...)

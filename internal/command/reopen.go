@@ -8,26 +8,26 @@ import (
 	"keyward/internal/installation"
 )
 
-// reopenCommand is `keyward admin reopen`.
-type reopenCommand struct{ rootKeyFlags }
+// ReopenCommand is `keyward admin reopen`.
+type ReopenCommand struct{ RootKeyFlags }
 
 // Needs implements Command.
-func (*reopenCommand) Needs() Needs {
+func (*ReopenCommand) Needs() Needs {
 	return Needs{OpensData: true, ChangesData: true}
 }
 
 // Run opens the installation. It can be repeated.
-func (c *reopenCommand) Run(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+func (c *ReopenCommand) Run(ctx context.Context, env TargetEnv) error {
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
 	confirmed, err := installation.Reopen(ctx, selected)
 	if errors.Is(err, installation.ErrNoListener) {
-		return hinted{fmt.Errorf("reopening: %w", err), "try again: " + reopenFolder(selected.Data)}
+		return Hinted(fmt.Errorf("reopening: %w", err), "try again: "+ReopenFolder(selected.Data))
 	}
 	if err != nil {
-		return c.explain(env, "reopening", err)
+		return c.Explain(env, "reopening", err)
 	}
 	state := "The installation is open."
 	switch {

@@ -13,17 +13,17 @@ import (
 	"keyward/internal/operator"
 )
 
-// replaceSecrets is `keyward admin replace-secrets`.
-type replaceSecrets struct {
-	installationFlags
+// ReplaceSecrets is `keyward admin replace-secrets`.
+type ReplaceSecrets struct {
+	InstallationFlags
 	WithoutRotation bool `help:"Continue even if the root key has not been rotated since the secrets were last replaced."`
 }
 
 // Needs implements Command.
-func (*replaceSecrets) Needs() Needs { return Needs{Destructive: true} }
+func (*ReplaceSecrets) Needs() Needs { return Needs{Destructive: true} }
 
 // Help implements kong.HelpProvider.
-func (*replaceSecrets) Help() string {
+func (*ReplaceSecrets) Help() string {
 	return "Replaces the --tls-self-signed CA, the ACME account and certificate, and the audit log signing key. " +
 		"Revokes all sessions, and all import tokens issued before the last root key rotation. keyward must be " +
 		"running, and no restart is required. If you use --tls-self-signed, " +
@@ -31,9 +31,9 @@ func (*replaceSecrets) Help() string {
 }
 
 // Run prints what was replaced, and what the operator must do next.
-func (c *replaceSecrets) Run(ctx context.Context, env TargetEnv) error {
+func (c *ReplaceSecrets) Run(ctx context.Context, env TargetEnv) error {
 	var done operator.ReplaceSecretsOutput
-	if err := c.callOnce(ctx, env, "replacing secrets", "ReplaceSecrets", &operator.ReplaceSecretsInput{WithoutRotation: &c.WithoutRotation}, &done); err != nil {
+	if err := c.CallOnce(ctx, env, "replacing secrets", "ReplaceSecrets", &operator.ReplaceSecretsInput{WithoutRotation: &c.WithoutRotation}, &done); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprint(env.Stdout, replacedSecrets(&done)); err != nil {

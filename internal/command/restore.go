@@ -20,26 +20,26 @@ import (
 	"keyward/internal/storage/postgres"
 )
 
-// restoreCommand is `keyward admin restore`.
-type restoreCommand struct {
+// RestoreCommand is `keyward admin restore`.
+type RestoreCommand struct {
 	File     string `arg:"" help:"The backup file, or a directory or s3://BUCKET/PREFIX from which to choose the newest backup."`
 	Data     string `help:"The data directory of the new installation." absent:"./keyward-data, or none with --database" variable:"KEYWARD_DATA" placeholder:"DIR"`
 	Database string `help:"Restore into this empty PostgreSQL database. For a single-host installation (\"up\"), also specify --data. Omit --data for a multi-node installation (\"serve\")." placeholder:"URL"`
-	databaseFromEnv
+	DatabaseEnvFlag
 	PassphraseFile string `help:"Read the backup's passphrase from this file." absent:"decrypt the backup with the seal, or prompt for the passphrase" placeholder:"FILE"`
 	Check          bool   `help:"Only verify the backup, by restoring it to a temporary directory and decrypting each key."`
 	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, for example because they are corrupted."`
 	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`
-	s3Flag
-	asOfFlag
-	jsonFlag
-	sealFlags
+	S3Flag
+	AsOfFlag
+	JSONFlag
+	SealFlags
 
 	forChart bool // the nodes are waiting, and some run HSMs
 }
 
 // Needs implements Command. The target of a real restore must never be guessed.
-func (c *restoreCommand) Needs() Needs {
+func (c *RestoreCommand) Needs() Needs {
 	if c.Check {
 		return Needs{Discovery: DiscoverPod}
 	}
@@ -47,25 +47,25 @@ func (c *restoreCommand) Needs() Needs {
 }
 
 // Validate is called by the parser.
-func (c *restoreCommand) Validate() error {
-	return cmp.Or(c.onlyWithCheck(c.Check), c.requireBucket(c.File))
+func (c *RestoreCommand) Validate() error {
+	return cmp.Or(c.OnlyWithCheck(c.Check), c.RequireBucket(c.File))
 }
 
 // Run prints how to start the installation.
-func (c *restoreCommand) Run(ctx context.Context, env TargetEnv) error {
-	if err := rejectOtherURL(c.File); err != nil {
+func (c *RestoreCommand) Run(ctx context.Context, env TargetEnv) error {
+	if err := RejectOtherURL(c.File); err != nil {
 		return err
 	}
 	if !c.Check {
-		env.Env = env.withoutDevDir()
+		env.Env = env.WithoutDevDir()
 	}
-	given := installationFlags{c.Data}
+	given := InstallationFlags{c.Data}
 	if c.Database == "" || c.Check {
-		c.Data = given.dir(env)
+		c.Data = given.Dir(env)
 	}
 	from := backup.Restoration{
-		File: c.File, Storage: c.storage().AsOf(c.asOf()), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.config(),
-		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: commandProgress(env.Stderr).begin,
+		File: c.File, Storage: c.Storage().AsOf(c.AsOfTime()), Data: c.Data, Database: c.Database, PassphraseFile: c.PassphraseFile, SealConfig: c.SealConfig(),
+		WithoutEvents: c.WithoutEvents, Original: c.Original, KeepPassphrase: true, Progress: CommandProgress(env.Stderr).Begin,
 		KeepHSMs: c.forChart,
 	}
 
@@ -77,9 +77,9 @@ func (c *restoreCommand) Run(ctx context.Context, env TargetEnv) error {
 }
 
 // restore chooses the backup, and then restores or checks it.
-func (c *restoreCommand) restore(ctx context.Context, env TargetEnv, from backup.Restoration) error {
+func (c *RestoreCommand) restore(ctx context.Context, env TargetEnv, from backup.Restoration) error {
 	isDirectory := backup.IsDirectory(from.File)
-	if err := chooseBackup(ctx, env.Env, &from, (*backup.Listing).Choice); err != nil {
+	if err := ChooseBackup(ctx, env.Env, &from, (*backup.Listing).Choice); err != nil {
 		return err
 	}
 	c.File = from.File
@@ -98,7 +98,7 @@ func (c *restoreCommand) restore(ctx context.Context, env TargetEnv, from backup
 
 // report ends with the result, after the warnings about what the installation lacks. The last line
 // is the command that starts the installation.
-func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
+func (c *RestoreCommand) report(env TargetEnv, made backup.Restored) error {
 	c.reportSeals(env, made)
 	if !c.forChart {
 		reportSavedSettings(env.Env, made.Settings)
@@ -108,7 +108,7 @@ func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
 	}
 
 	reportNotes(env, made.Notes(c.Data))
-	reportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
+	ReportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
 
 	next := "To start the installation:\n" + c.start(env)
@@ -119,19 +119,19 @@ func (c *restoreCommand) report(env TargetEnv, made backup.Restored) error {
 		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n%s\n",
 		made.Made.UTC().Format("2006-01-02 15:04 UTC"), next)
 	if err == nil && made.Incomplete() {
-		return exitStatus(statusIncomplete)
+		return ExitStatus(StatusIncomplete)
 	}
 	return err
 }
 
 // again returns a command for the same backup. Without --as-of, its URL may refer to a forged one.
-func (c *restoreCommand) again(flags ...string) string {
+func (c *RestoreCommand) again(flags ...string) string {
 	words := []string{"keyward", "admin", "restore", c.File}
-	return terminal.Command(slices.Concat(words, backup.AsOfArgs(c.asOf()), flags)...)
+	return terminal.Command(slices.Concat(words, backup.AsOfArgs(c.AsOfTime()), flags)...)
 }
 
 // summary says what the restore has undone.
-func (c *restoreCommand) summary(made backup.Restored) string {
+func (c *RestoreCommand) summary(made backup.Restored) string {
 	var text strings.Builder
 	text.WriteString(backup.UndoneByRestore)
 	describeUndone(&text, made.Undone)
@@ -144,7 +144,7 @@ func (c *restoreCommand) summary(made backup.Restored) string {
 		_, _ = fmt.Fprintf(&text, "Seal %d of the original installation also unlocks this one. "+
 			"If you removed that seal after the backup, replace it again:\n%s", made.Kept, c.replaceSeal())
 	}
-	if !c.asOf().IsZero() {
+	if !c.AsOfTime().IsZero() {
 		text.WriteString(backup.CompromiseAdvice + "\n")
 	}
 	if made.KeptPassphrase {
@@ -154,13 +154,13 @@ func (c *restoreCommand) summary(made backup.Restored) string {
 }
 
 // replaceSeal returns the lines with the commands that replace the only seal of the restored installation.
-func (c *restoreCommand) replaceSeal() string {
-	replaced := restoreCommand{Data: c.Data, forChart: c.forChart}
+func (c *RestoreCommand) replaceSeal() string {
+	replaced := RestoreCommand{Data: c.Data, forChart: c.forChart}
 	return "  " + c.command("admin", "seal", "add") + " --new-seal-key FILE\n  " + replaced.command("admin", "seal", "remove", "1") + " --seal-key FILE\n"
 }
 
 // reportSeals prints a seal that the restore has revived, and each seal that it has dropped, with the commands that undo that.
-func (c *restoreCommand) reportSeals(env TargetEnv, made backup.Restored) {
+func (c *RestoreCommand) reportSeals(env TargetEnv, made backup.Restored) {
 	if made.Revived {
 		_, _ = fmt.Fprintf(env.Stderr, "warning: seal %d was removed from the original installation, but unlocks this one; "+
 			"to remove it again:\n%s", made.Kept, c.replaceSeal())
@@ -186,7 +186,7 @@ func (c *restoreCommand) reportSeals(env TargetEnv, made backup.Restored) {
 }
 
 // start returns the command that starts the restored installation.
-func (c *restoreCommand) start(env TargetEnv) string {
+func (c *RestoreCommand) start(env TargetEnv) string {
 	switch {
 	case c.Data == "":
 		return c.command("serve")
@@ -198,36 +198,36 @@ func (c *restoreCommand) start(env TargetEnv) string {
 }
 
 // command returns a command of keyward with the flags that name the restored installation and its seal.
-func (c *restoreCommand) command(words ...string) string {
+func (c *RestoreCommand) command(words ...string) string {
 	if c.forChart { // pods supply the flags
 		return terminal.Command(append([]string{"keyward"}, words...)...)
 	}
-	return c.commandFor(c.Data, words...)
+	return c.CommandFor(c.Data, words...)
 }
 
 // explain adds what to do about an error.
-func (c *restoreCommand) explain(given installationFlags, env TargetEnv, err error) error {
+func (c *RestoreCommand) explain(given InstallationFlags, env TargetEnv, err error) error {
 	missing, _ := errors.AsType[*fs.PathError](err)
 	switch {
 	case errors.Is(err, installation.ErrNotOwner):
-		return hinted{err, given.asOwner(env)}
+		return Hinted(err, given.AsOwner(env))
 	case errors.Is(err, backup.ErrNoOriginal):
-		return hinted{err, "set --original to a data directory, an audit log directory that contains AWSLogs, " +
-			"or a database URL; or omit the flag"}
+		return Hinted(err, "set --original to a data directory, an audit log directory that contains AWSLogs, "+
+			"or a database URL; or omit the flag")
 	case backup.RestoreHint(c.File, err) != "":
-		return hinted{err, backup.RestoreHint(c.File, err)}
+		return Hinted(err, backup.RestoreHint(c.File, err))
 	case errors.Is(err, backup.ErrNotEmpty):
-		return hinted{err, c.again("--data") + " DIR"}
+		return Hinted(err, c.again("--data")+" DIR")
 	case errors.Is(err, postgres.ErrNotEmpty):
-		return hinted{err, "choose an empty database; if an earlier restore into this database reported an error " +
-			"at the last step, the data was fully restored and you can start keyward"}
+		return Hinted(err, "choose an empty database; if an earlier restore into this database reported an error "+
+			"at the last step, the data was fully restored and you can start keyward")
 	case errors.Is(err, installation.ErrNoSeal):
-		return hinted{err, "specify a key file to unlock the root key on all nodes (created if missing): --seal-key FILE"}
+		return Hinted(err, "specify a key file to unlock the root key on all nodes (created if missing): --seal-key FILE")
 	case errors.Is(err, backup.ErrNoRoom):
-		return hinted{err, otherDisk}
+		return Hinted(err, otherDisk)
 	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, fs.ErrNotExist) && missing != nil && missing.Path != c.File:
-		return hinted{err, "to decrypt the backup, specify --passphrase-file FILE, or the original installation's seal " +
-			"with --seal-key FILE, --seal-passphrase-file FILE or --seal URI"}
+		return Hinted(err, "to decrypt the backup, specify --passphrase-file FILE, or the original installation's seal "+
+			"with --seal-key FILE, --seal-passphrase-file FILE or --seal URI")
 	default:
 		return err
 	}

@@ -12,9 +12,9 @@ import (
 	"keyward/internal/storage/bucket"
 )
 
-// chooseBackup replaces a directory in from.File with the backup to restore. If choose finds none,
+// ChooseBackup replaces a directory in from.File with the backup to restore. If choose finds none,
 // it asks on a terminal and fails otherwise.
-func chooseBackup(
+func ChooseBackup(
 	ctx context.Context, env Env, from *backup.Restoration, choose func(*backup.Listing) (backup.File, bool),
 ) error {
 	if !backup.IsDirectory(from.File) {
@@ -32,7 +32,7 @@ func chooseBackup(
 	if err != nil {
 		return explainListing(ctx, env, *from, err)
 	}
-	env.record(object{"candidates": listing.Candidates})
+	env.Record(Object{"candidates": listing.Candidates})
 	reportSkipped(env, listing.Skipped)
 
 	chosen, ok := choose(listing)
@@ -52,7 +52,7 @@ func chooseBackup(
 func explainListing(ctx context.Context, env Env, from backup.Restoration, err error) error {
 	if !bucket.IsURL(from.File) {
 		if errors.Is(err, backup.ErrNoBackups) {
-			return hinted{err, "check that the backup file system is mounted, or specify another directory"}
+			return Hinted(err, "check that the backup file system is mounted, or specify another directory")
 		}
 		return err
 	}
@@ -67,18 +67,18 @@ func explainListing(ctx context.Context, env Env, from backup.Restoration, err e
 	case !errors.Is(err, backup.ErrNoBackups):
 		return err
 	case hidden.Later > 0 && len(hidden.Lost) == 0:
-		return hinted{err, "the bucket has no backup from that time; choose a time after " +
-			backup.Instant(hidden.FirstLater)}
+		return Hinted(err, "the bucket has no backup from that time; choose a time after "+
+			backup.Instant(hidden.FirstLater))
 	default:
-		return hinted{err, backup.EarlierVersionHint}
+		return Hinted(err, backup.EarlierVersionHint)
 	}
 }
 
 // reportHidden is for a command that may end before it has a backup to report on.
 func reportHidden(env Env, hidden backup.Hidden) {
 	left := backup.LeftBehind{Hidden: hidden}
-	env.record(object{"leftBehind": left})
-	reportLeftBehind(env, left, "")
+	env.Record(Object{"leftBehind": left})
+	ReportLeftBehind(env, left, "")
 }
 
 // reportSkipped only counts archived files, because a bucket may have those of years.
@@ -115,7 +115,7 @@ func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup
 
 	operator := prompt.New(env.Stdin, env.Stderr)
 	if operator == nil {
-		return backup.File{}, hinted{errors.New("cannot choose a backup automatically; nothing was changed"), hint}
+		return backup.File{}, Hinted(errors.New("cannot choose a backup automatically; nothing was changed"), hint)
 	}
 
 	for {
@@ -129,9 +129,9 @@ func askForBackup(ctx context.Context, env Env, listing *backup.Listing) (backup
 	}
 }
 
-// reportLeftBehind prints a warning for each backup that may have what the chosen one lacks, and
+// ReportLeftBehind prints a warning for each backup that may have what the chosen one lacks, and
 // the advice if one of them can be read.
-func reportLeftBehind(env Env, left backup.LeftBehind, advice string) {
+func ReportLeftBehind(env Env, left backup.LeftBehind, advice string) {
 	for _, warning := range left.Warnings() {
 		_, _ = fmt.Fprintln(env.Stderr, "warning:", warning)
 	}

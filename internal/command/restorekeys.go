@@ -15,8 +15,8 @@ import (
 	"keyward/internal/operator"
 )
 
-// restoreKeys is `keyward admin restore-keys`.
-type restoreKeys struct {
+// RestoreKeys is `keyward admin restore-keys`.
+type RestoreKeys struct {
 	Cluster string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
 	File    string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE" s3:""`
 	Force   bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
@@ -27,22 +27,22 @@ type restoreKeys struct {
 
 	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`
 	AskPassword          bool `help:"Ask for the HSM admin password even without a terminal, and ignore CLOUDHSM_PIN."`
-	hsmAdminFlags
-	s3Flag
-	rootKeyFlags
+	LoginFlags
+	S3Flag
+	RootKeyFlags
 }
 
 // Needs implements Command.
-func (c *restoreKeys) Needs() Needs {
+func (c *RestoreKeys) Needs() Needs {
 	return Needs{OpensData: true, ChangesData: true, Destructive: c.Force}
 }
 
 // Run prints a line for each key. The exit status is 1 if a key remains lost.
-func (c *restoreKeys) Run(ctx context.Context, env TargetEnv) error {
+func (c *RestoreKeys) Run(ctx context.Context, env TargetEnv) error {
 	if c.File != "" {
 		return c.fromFile(ctx, env)
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -56,51 +56,51 @@ func (c *restoreKeys) Run(ctx context.Context, env TargetEnv) error {
 		Username: &user, Password: aws.String(string(password.Expose())),
 	}
 	in.BackupId = operation.Optional(c.Backup)
-	r := keyRestoration{
+	r := KeyRestoration{
 		Cluster: c.Cluster, Backup: c.Backup, Key: c.Key, Label: c.Label, DryRun: c.DryRun,
 		PasswordFile: c.PasswordFile, Data: c.Data,
 	}
-	t, err := r.restore(ctx, env, i, in)
+	t, err := r.Restore(ctx, env, i, in)
 	const question = "%d key(s) were skipped because their labels are in use. Restoring them can make applications " +
 		"fail or use the wrong key. Restore them?"
-	if err == nil && t.duplicates > 0 && !c.DryRun && env.confirms(ctx, question, t.duplicates) {
+	if err == nil && t.Duplicates > 0 && !c.DryRun && env.Confirms(ctx, question, t.Duplicates) {
 		in.AllowDuplicateLabels = aws.Bool(true)
-		t, err = r.restore(ctx, env, i, in)
+		t, err = r.Restore(ctx, env, i, in)
 	}
 	switch {
 	case err != nil:
 		return err
-	case t.duplicates > 0:
-		return hinted{
-			fmt.Errorf("%d of %d keys were not restored, %d of them because of duplicate labels", t.lost, t.keys, t.duplicates),
-			"to restore them anyway, add --allow-duplicate-labels; or first relabel the existing key with: keyward " +
+	case t.Duplicates > 0:
+		return Hinted(
+			fmt.Errorf("%d of %d keys were not restored, %d of them because of duplicate labels", t.Lost, t.Keys, t.Duplicates),
+			"to restore them anyway, add --allow-duplicate-labels; or first relabel the existing key with: keyward "+
 				"cloudhsm-cli key set-attribute",
-		}
-	case t.lost > 0:
-		return hinted{fmt.Errorf("%d of %d keys cannot be restored", t.lost, t.keys), "to list the cluster backups " +
-			"and their missing keys: keyward admin cluster-copies"}
+		)
+	case t.Lost > 0:
+		return Hinted(fmt.Errorf("%d of %d keys cannot be restored", t.Lost, t.Keys), "to list the cluster backups "+
+			"and their missing keys: keyward admin cluster-copies")
 	default:
 		return nil
 	}
 }
 
 // login returns the name and password of an admin of the HSMs.
-func (c *restoreKeys) login(ctx context.Context, env TargetEnv) (string, secret.Bytes, error) {
+func (c *RestoreKeys) login(ctx context.Context, env TargetEnv) (string, secret.Bytes, error) {
 	if c.AskPassword {
-		env = env.with(hsmadmin.PinVariable, "")
+		env = env.With(hsmadmin.PinVariable, "")
 	}
-	login, err := c.givenLogin(env.Env)
+	login, err := c.GivenLogin(env.Env)
 	user := cmp.Or(login.User, "admin")
 	if err != nil || !login.Password.Empty() {
 		return user, login.Password, err
 	}
 
 	var password secret.Bytes
-	if c.AskPassword || isTerminal(env.Stdin) {
-		password, err = env.dialog().Password(ctx, "HSM admin password: ")
+	if c.AskPassword || IsTerminal(env.Stdin) {
+		password, err = env.Dialog().Password(ctx, "HSM admin password: ")
 	}
 	if errors.Is(err, io.EOF) || err == nil && password.Empty() {
-		err = hinted{hsmadmin.ErrNoPassword, adminPasswordHint}
+		err = Hinted(hsmadmin.ErrNoPassword, AdminPasswordHint)
 	}
 	return user, password, err
 }

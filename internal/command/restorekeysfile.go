@@ -13,7 +13,7 @@ import (
 )
 
 // Validate is called by the parser.
-func (c *restoreKeys) Validate() error {
+func (c *RestoreKeys) Validate() error {
 	forCluster := len(c.Label) > 0 || c.Backup != "" || c.PasswordFile != "" || c.AllowDuplicateLabels || c.DryRun
 	namesDatabase := c.Database != "" || c.DatabaseFromEnv
 	switch {
@@ -29,18 +29,18 @@ func (c *restoreKeys) Validate() error {
 	case c.File != "" && len(c.Key) == 0:
 		return errors.New("--file requires the ID or ARN of a corrupted key: --key KEY-ID")
 	}
-	return c.rootKeyFlags.Validate()
+	return c.RootKeyFlags.Validate()
 }
 
 // fromFile is `keyward admin restore-keys --file`.
-func (c *restoreKeys) fromFile(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+func (c *RestoreKeys) fromFile(ctx context.Context, env TargetEnv) error {
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
 	var hint string // for the last key that remains damaged
 	err = backup.RestoreKeys(ctx, backup.KeyRestoration{
-		Config: selected, File: c.File, Storage: c.storage(), Keys: c.Key, Force: c.Force,
+		Config: selected, File: c.File, Storage: c.Storage(), Keys: c.Key, Force: c.Force,
 		Report: func(key string, results []installation.RepairedKey) {
 			if len(results) == 0 {
 				_, _ = fmt.Fprintln(env.Stdout, terminal.Visible(key)+": there is no such key")
@@ -53,10 +53,10 @@ func (c *restoreKeys) fromFile(ctx context.Context, env TargetEnv) error {
 		},
 	})
 	if err != nil {
-		return c.explain(env, "restoring keys", err)
+		return c.Explain(env, "restoring keys", err)
 	}
 	if hint != "" {
-		return hinted{errors.New("some keys were not repaired"), hint}
+		return Hinted(errors.New("some keys were not repaired"), hint)
 	}
 	return nil
 }

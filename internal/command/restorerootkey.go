@@ -12,23 +12,23 @@ import (
 	"keyward/internal/installation"
 )
 
-// restoreRootKey is `keyward admin restore-root-key`.
-type restoreRootKey struct {
+// RestoreRootKey is `keyward admin restore-root-key`.
+type RestoreRootKey struct {
 	File           string `arg:"" optional:"" help:"A backup of the installation, of any age. Required if keyward is not running and root.key is missing, is corrupted or cannot be unlocked."`
 	PassphraseFile string `help:"Unlock the backup or the outdated root.key with the passphrase in this file." placeholder:"FILE" xor:"old"`
 	OldSealKey     string `help:"The former key file. It is used to unlock the backup or the outdated root.key file." placeholder:"FILE" xor:"old"`
 	OldSeal        string `help:"The former value of --seal (a TPM, device or KMS key). It is used to unlock the backup or the outdated root.key file." placeholder:"URI" xor:"old"`
-	s3Flag
-	rootKeyFlags
+	S3Flag
+	RootKeyFlags
 }
 
 // Needs implements Command.
-func (*restoreRootKey) Needs() Needs {
+func (*RestoreRootKey) Needs() Needs {
 	return Needs{OpensData: true, ChangesData: true}
 }
 
 // Help implements kong.HelpProvider.
-func (*restoreRootKey) Help() string {
+func (*RestoreRootKey) Help() string {
 	return "Restores root.key from its encrypted copy in the database. To decrypt that copy, the command needs " +
 		"an earlier root key (from a backup or an outdated root.key file) and a " +
 		"current seal. Only root.key changes, so no keys are lost. With --database, it restores the " +
@@ -36,8 +36,8 @@ func (*restoreRootKey) Help() string {
 }
 
 // Run prints the seals of the file.
-func (c *restoreRootKey) Run(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+func (c *RestoreRootKey) Run(ctx context.Context, env TargetEnv) error {
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
@@ -50,28 +50,28 @@ func (c *restoreRootKey) Run(ctx context.Context, env TargetEnv) error {
 	}
 	switch {
 	case errors.Is(err, rootkey.ErrWrongSeal):
-		return hinted{err, "specify a seal that was valid when the file was written: --passphrase-file FILE, " +
-			"--old-seal-key FILE or --old-seal URI"}
+		return Hinted(err, "specify a seal that was valid when the file was written: --passphrase-file FILE, "+
+			"--old-seal-key FILE or --old-seal URI")
 	case errors.Is(err, rootkey.ErrMissing), errors.Is(err, rootkey.ErrDamaged),
 		errors.Is(err, installation.ErrNeverServed):
-		return hinted{err, c.commandLine(env) + withAnyBackup}
+		return Hinted(err, c.commandLine(env)+WithAnyBackup)
 	case errors.Is(err, fs.ErrNotExist) && c.File != "": // explain would blame the data directory, which lacks root.key
 		return fmt.Errorf("reading an earlier root key: %w", err)
 	case err != nil:
-		return c.explain(env, "reading an earlier root key", err)
+		return c.Explain(env, "reading an earlier root key", err)
 	}
 	restored, err := installation.RestoreRootKey(ctx, selected, earlier)
 	switch {
 	case errors.Is(err, installation.ErrForeignRootKey):
-		return hinted{err, "specify a backup of this installation: " + c.commandLine(env) + " FILE"}
+		return Hinted(err, "specify a backup of this installation: "+c.commandLine(env)+" FILE")
 	case errors.Is(err, rootkey.ErrLacksSecret):
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%w, and it cannot decrypt any root key copy in the database", err),
-			"specify a backup of this installation from after the last rotation; without one, restore the newest " +
+			"specify a backup of this installation from after the last rotation; without one, restore the newest "+
 				"backup: keyward admin restore FILE --data DIR",
-		}
+		)
 	case err != nil:
-		return c.explain(env, "restoring the root key", err)
+		return c.Explain(env, "restoring the root key", err)
 	}
 	if c.Database != "" {
 		return reportRootKey(env, "the root key record", restored)
@@ -80,22 +80,22 @@ func (c *restoreRootKey) Run(ctx context.Context, env TargetEnv) error {
 }
 
 // commandLine returns this command for a hint. It omits the database URL, which may be secret.
-func (c *restoreRootKey) commandLine(env TargetEnv) string {
+func (c *RestoreRootKey) commandLine(env TargetEnv) string {
 	if c.Database != "" {
 		return "with the same flags, keyward admin restore-root-key"
 	}
-	return repairRootKey(c.dir(env), c.sealFlags)
+	return RepairRootKey(c.Dir(env), c.SealFlags)
 }
 
 // earlier returns the root key in the backup or, without one, in root.key.
-func (c *restoreRootKey) earlier(ctx context.Context, at installation.Config) (*rootkey.Seals, error) {
+func (c *RestoreRootKey) earlier(ctx context.Context, at installation.Config) (*rootkey.Seals, error) {
 	if old := (installation.SealConfig{SealKey: c.OldSealKey, SealPassphraseFile: c.PassphraseFile, Seal: c.OldSeal}); old != (installation.SealConfig{}) {
 		at.SealConfig = old
 	}
 	if c.File == "" {
 		return installation.ReadSeals(ctx, at)
 	}
-	return c.storage().RootKey(ctx, at, c.File)
+	return c.Storage().RootKey(ctx, at, c.File)
 }
 
 func reportRootKey(env TargetEnv, name string, r installation.RestoredRootKey) error {

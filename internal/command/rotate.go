@@ -17,10 +17,10 @@ import (
 	"keyward/internal/operator"
 )
 
-// rotateRootKey is `keyward admin rotate-root-key`.
-type rotateRootKey struct {
+// RotateRootKey is `keyward admin rotate-root-key`.
+type RotateRootKey struct {
 	Adopt bool `help:"Also enable database integrity protection if it is off. Existing records are trusted as they are, and later tampering is detected."`
-	rootKeyFlags
+	RootKeyFlags
 }
 
 const stepsAfterRotation = `Create a new backup now: earlier copies of root.key cannot decrypt this database.
@@ -32,25 +32,25 @@ After a compromise, run keyward admin replace-secrets as the last step.
 `
 
 // Needs implements Command.
-func (c *rotateRootKey) Needs() Needs {
+func (c *RotateRootKey) Needs() Needs {
 	return Needs{OpensData: true, Destructive: c.Adopt}
 }
 
 // Help implements kong.HelpProvider.
-func (*rotateRootKey) Help() string {
+func (*RotateRootKey) Help() string {
 	return "keyward must be running, and keeps serving requests. If a seal was compromised, remove or renew it " +
 		"first. Specify a seal (and --database for a multi-node installation) only if the command asks for one."
 }
 
 // Run rotates the root key, and waits until no old secret opens anything in the database.
-func (c *rotateRootKey) Run(ctx context.Context, env TargetEnv) error {
+func (c *RotateRootKey) Run(ctx context.Context, env TargetEnv) error {
 	const doing = "rotating the root key"
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
-	if c.config().NamesSeal() {
-		if err := c.change(ctx, env, doing, func(s *rootkey.Seals) error { s.Publish(); return nil }); err != nil {
+	if c.SealConfig().NamesSeal() {
+		if err := c.ChangeSeals(ctx, env, doing, func(s *rootkey.Seals) error { s.Publish(); return nil }); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func (c *rotateRootKey) Run(ctx context.Context, env TargetEnv) error {
 	if c.Adopt {
 		operation = "AdoptRecords"
 	}
-	if err := i.call(ctx, doing, operation, &operator.RotateRootKeyInput{}, &begun); err != nil {
+	if err := i.Perform(ctx, doing, operation, &operator.RotateRootKeyInput{}, &begun); err != nil {
 		return err
 	}
 	secret := aws.ToInt64(begun.Secret)
@@ -76,7 +76,7 @@ func (c *rotateRootKey) Run(ctx context.Context, env TargetEnv) error {
 		_, _ = fmt.Fprintln(env.Stderr, "Integrity protection was already enabled, so --enable-integrity had no effect.")
 	}
 	for _, warning := range begun.SilentNodes {
-		env.reportWarnings([]error{errors.New(warning)})
+		env.ReportWarnings([]error{errors.New(warning)})
 	}
 
 	err = reportRotation(ctx, env, i, begun)
@@ -85,15 +85,15 @@ func (c *rotateRootKey) Run(ctx context.Context, env TargetEnv) error {
 }
 
 // reportRotation lets the running processes try their seals on the new secret. The others got it without being used, and may be dead.
-func reportRotation(ctx context.Context, env TargetEnv, i *connection, done operator.RotateRootKeyOutput) error {
+func reportRotation(ctx context.Context, env TargetEnv, i *Connection, done operator.RotateRootKeyOutput) error {
 	rotated := fmt.Sprint("rotated the root key to secret ", aws.ToInt64(done.Secret))
 	var checked operator.CheckInstallationOutput
-	if err := i.call(ctx, "testing the seals", "CheckInstallation", &operator.CheckInstallationInput{}, &checked); err != nil {
-		env.reportWarnings([]error{err})
+	if err := i.Perform(ctx, "testing the seals", "CheckInstallation", &operator.CheckInstallationInput{}, &checked); err != nil {
+		env.ReportWarnings([]error{err})
 	}
 	for _, c := range checked.Checks {
 		if c.Name == diagnosis.CheckStart && c.State == diagnosis.StateAtRisk {
-			return hinted{fmt.Errorf("%s, but a seal cannot unlock it. %s", rotated, c.Sentence()), "keyward doctor"}
+			return Hinted(fmt.Errorf("%s, but a seal cannot unlock it. %s", rotated, c.Sentence()), "keyward doctor")
 		}
 	}
 	result := rotated + ", for the seals " + terminal.Visible(strings.Join(done.Seals, ", "))
@@ -106,14 +106,14 @@ func reportRotation(ctx context.Context, env TargetEnv, i *connection, done oper
 }
 
 // awaitRotation waits until the rotation to a secret has finished.
-func awaitRotation(ctx context.Context, env TargetEnv, i *connection, secret int64) error {
-	progress := commandProgress(env.Stderr)
-	defer progress.begin("", 0)
-	progress.begin("re-encrypting the secrets in the database", 0)
+func awaitRotation(ctx context.Context, env TargetEnv, i *Connection, secret int64) error {
+	progress := CommandProgress(env.Stderr)
+	defer progress.Begin("", 0)
+	progress.Begin("re-encrypting the secrets in the database", 0)
 	reported := ""
 	for pause := 50 * time.Millisecond; delay.Sleep(ctx, pause); pause = min(2*pause, time.Second) {
 		var now operator.GetRootKeyRotationOutput
-		if err := i.call(ctx, "waiting for the rotation", "GetRootKeyRotation", &operator.GetRootKeyRotationInput{}, &now); err != nil {
+		if err := i.Perform(ctx, "waiting for the rotation", "GetRootKeyRotation", &operator.GetRootKeyRotationInput{}, &now); err != nil {
 			return err
 		}
 		if aws.ToInt64(now.Finished) >= secret {
@@ -121,7 +121,7 @@ func awaitRotation(ctx context.Context, env TargetEnv, i *connection, secret int
 		}
 		if problem := aws.ToString(now.Problem); problem != "" && problem != reported {
 			reported = problem
-			progress.begin("retrying after an error: "+terminal.Visible(problem), 0)
+			progress.Begin("retrying after an error: "+terminal.Visible(problem), 0)
 		}
 	}
 	return ctx.Err()

@@ -19,8 +19,8 @@ import (
 	"keyward/internal/pkcs11/device"
 )
 
-// sealCommand is `keyward admin seal …`.
-type sealCommand struct {
+// SealCommand is `keyward admin seal …`.
+type SealCommand struct {
 	Add    sealAdd    `cmd:"" help:"Add a key file, passphrase, TPM, device or KMS key that unlocks the root key."`
 	List   sealList   `cmd:"" help:"List the seals: the key files, passphrases, TPMs, devices and KMS keys that can each unlock the root key."`
 	Remove sealRemove `cmd:"" help:"Remove a seal (a way to unlock the root key). You must authenticate with one of the remaining seals."`
@@ -33,19 +33,19 @@ type sealAdd struct {
 	NewSeal               string `help:"Add hardware or a KMS key as a way to unlock the root key. For the host's TPM, specify tpm or tpm:PATH. For a PKCS #11 device, specify a pkcs11: URI. For a KMS key in AWS or another keyward installation, specify aws-kms:ARN." placeholder:"URI" xor:"new" required:""`
 	Backup                string `help:"Recover the root key from this backup file. Use this flag if you have lost every seal (every way to unlock the root key)." placeholder:"FILE" s3:"" and:"backup"`
 	PassphraseFile        string `help:"Read the passphrase for --backup from this file." placeholder:"FILE" and:"backup"`
-	s3Flag
-	rootKeyFlags
+	S3Flag
+	RootKeyFlags
 }
 
 type sealList struct {
-	jsonFlag
-	rootKeyFlags
+	JSONFlag
+	RootKeyFlags
 }
 
 type sealRemove struct {
 	Seal int  `arg:"" help:"The seal's number in \"admin seal list\"."`
 	Yes  bool `help:"Do not ask for confirmation if keyward is running with this seal."`
-	rootKeyFlags
+	RootKeyFlags
 }
 
 // Needs implements Command.
@@ -61,10 +61,10 @@ func (*sealAdd) Help() string {
 
 // Validate is called by the parser.
 func (c *sealAdd) Validate() error {
-	if c.Backup != "" && c.sealFlags != (sealFlags{}) {
+	if c.Backup != "" && c.SealFlags != (SealFlags{}) {
 		return errors.New("--backup replaces --seal-key, --seal-passphrase-file and --seal: specify only one of them")
 	}
-	return c.rootKeyFlags.Validate()
+	return c.RootKeyFlags.Validate()
 }
 
 // Run adds the seal and prints its number.
@@ -73,12 +73,12 @@ func (c *sealAdd) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return fmt.Errorf("adding a seal: %w", err)
 	}
-	isMade := c.NewSealKey != "" && !exists(c.NewSealKey)
+	isMade := c.NewSealKey != "" && !Exists(c.NewSealKey)
 	if isMade && !env.Target.KeepsFiles() {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%s does not exist, and a new key file would be lost with this pod", c.NewSealKey),
 			"add 32 random bytes to the Secret as NAME, wait a minute, and specify /etc/keyward/NAME",
-		}
+		)
 	}
 	var seal rootkey.Seal
 	var opened, isNew bool
@@ -90,14 +90,14 @@ func (c *sealAdd) Run(ctx context.Context, env TargetEnv) error {
 	if c.Backup != "" {
 		err = c.changeWithBackup(ctx, env, add)
 	} else {
-		err = c.change(ctx, env, "adding a seal", add)
+		err = c.ChangeSeals(ctx, env, "adding a seal", add)
 		if err != nil && !opened && device.CauseOf(err) != device.LoginRefused { // the server would spend another try on the same PIN
 			seal, isNew, err = c.rescue(ctx, env, err)
 		}
 	}
-	if isMade && errors.Is(err, os.ErrPermission) && otherOwner(filepath.Dir(c.NewSealKey)) != "" {
-		return hinted{err, terminal.Commandf("create the file first: "+
-			"head -c 32 /dev/urandom | sudo install -m 0640 -g %d /dev/stdin %s", os.Getgid(), c.NewSealKey)}
+	if isMade && errors.Is(err, os.ErrPermission) && OtherOwner(filepath.Dir(c.NewSealKey)) != "" {
+		return Hinted(err, terminal.Commandf("create the file first: "+
+			"head -c 32 /dev/urandom | sudo install -m 0640 -g %d /dev/stdin %s", os.Getgid(), c.NewSealKey))
 	}
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (c *sealAdd) Run(ctx context.Context, env TargetEnv) error {
 		_, _ = fmt.Fprintf(env.Stderr, "created %s: keep a copy of it, separate from the data\n", c.NewSealKey)
 	}
 	if weak := rootkey.CheckStrength(sealer); weak != nil {
-		env.reportWarnings([]error{weak})
+		env.ReportWarnings([]error{weak})
 	}
 	result := "added seal %v\n"
 	if !isNew {
@@ -132,7 +132,7 @@ func (c *sealAdd) sealer(ctx context.Context, env TargetEnv) (rootkey.Sealer, er
 	case c.NewSealPassphraseFile != "":
 		return rootkey.ChooseSealer("", c.NewSealPassphraseFile)
 	}
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return nil, err
 	}
@@ -144,15 +144,15 @@ func (*sealList) Needs() Needs { return Needs{OpensData: true} }
 
 // Run prints the seals, a line each.
 func (c *sealList) Run(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
 	seals, err := installation.ReadSeals(ctx, selected)
 	if err != nil {
-		return c.explain(env, "listing the seals", err)
+		return c.Explain(env, "listing the seals", err)
 	}
-	env.record(object{"seals": seals.List()})
+	env.Record(Object{"seals": seals.List()})
 	for _, seal := range seals.List() {
 		used := ""
 		if seal.Opener {
@@ -182,7 +182,7 @@ func (*sealRemove) Needs() Needs {
 func (c *sealRemove) Run(ctx context.Context, env TargetEnv) error {
 	var seal rootkey.Seal
 	var left *rootkey.Seals
-	err := c.change(ctx, env, "removing a seal", func(s *rootkey.Seals) (err error) {
+	err := c.ChangeSeals(ctx, env, "removing a seal", func(s *rootkey.Seals) (err error) {
 		seal, err = s.Remove(c.Seal) // rootkey/removeseal.go says which seals must stay
 		if err != nil {
 			return err
@@ -212,14 +212,14 @@ func (c *sealRemove) Run(ctx context.Context, env TargetEnv) error {
 
 // confirmIfInUse warns about the seal of a running server. Scripts are not asked.
 func (c *sealRemove) confirmIfInUse(ctx context.Context, env TargetEnv, seals *rootkey.Seals) error {
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
 
 	inUse, err := selected.SealInUse(ctx, seals, c.Seal)
 	if err != nil { // an unresponsive server must not keep a stolen seal in force
-		env.reportWarnings([]error{fmt.Errorf("checking whether keyward is using seal %d: %w", c.Seal, err)})
+		env.ReportWarnings([]error{fmt.Errorf("checking whether keyward is using seal %d: %w", c.Seal, err)})
 	}
 	if !inUse {
 		return nil
@@ -228,20 +228,20 @@ func (c *sealRemove) confirmIfInUse(ctx context.Context, env TargetEnv, seals *r
 	_, _ = fmt.Fprintf(env.Stderr, "warning: keyward is running with seal %d; after its removal, "+
 		"startup and root key rotation fail until you restart keyward with another seal\n", c.Seal)
 	unattended := c.Yes || prompt.New(env.Stdin, env.Stderr) == nil
-	if unattended || env.confirms(ctx, "Remove it anyway?") {
+	if unattended || env.Confirms(ctx, "Remove it anyway?") {
 		return nil
 	}
-	return hinted{
+	return Hinted(
 		errors.New("the removal was not confirmed; nothing was changed"),
 		"restart keyward with another seal, and repeat the command",
-	}
+	)
 }
 
 // backupGap returns why the removed seal may be needed for a restore. It returns "" only if the last backup has the seal that this command has
 // used: the others in the list may be dead.
 func (c *sealRemove) backupGap(ctx context.Context, env TargetEnv, left *rootkey.Seals) string {
 	var last *diagnosis.LastFile
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err == nil {
 		last, err = installation.ReadLastFile(ctx, selected)
 	}

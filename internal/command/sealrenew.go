@@ -10,7 +10,7 @@ import (
 )
 
 // sealRenew is `keyward admin seal renew`.
-type sealRenew struct{ rootKeyFlags }
+type sealRenew struct{ RootKeyFlags }
 
 const stepsAfterRenewal = `The old seal key can still decrypt new data until you complete these steps:
   1. Restart each keyward process that uses this seal, with the same flags. Until then, it keeps serving requests.
@@ -32,23 +32,23 @@ func (*sealRenew) Help() string {
 func (c *sealRenew) Run(ctx context.Context, env TargetEnv) error {
 	const doing = "renewing a seal"
 	if c.Seal == "" {
-		return hinted{
+		return Hinted(
 			fmt.Errorf("%s: %w", doing, rootkey.ErrNotRenewable),
 			"specify it with --seal URI; replace a key file or passphrase with keyward admin seal add and seal remove",
-		}
+		)
 	}
 
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
 	sealer, err := selected.NamedSealer(ctx, c.Seal)
 	if err != nil {
-		return c.explain(env, doing, err)
+		return c.Explain(env, doing, err)
 	}
 
 	var old, renewed rootkey.Seal
-	err = c.change(ctx, env, doing, func(seals *rootkey.Seals) (err error) {
+	err = c.ChangeSeals(ctx, env, doing, func(seals *rootkey.Seals) (err error) {
 		old, renewed, err = seals.Renew(sealer)
 		return err
 	})

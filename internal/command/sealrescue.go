@@ -12,7 +12,7 @@ import (
 
 // rescue lets a running keyward add the seal, because the command could not open the root key. unopened says why.
 func (c *sealAdd) rescue(ctx context.Context, env TargetEnv, unopened error) (seal rootkey.Seal, isNew bool, err error) {
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return seal, false, err
 	}
@@ -24,10 +24,10 @@ func (c *sealAdd) rescue(ctx context.Context, env TargetEnv, unopened error) (se
 		return seal, false, fmt.Errorf("%w\nif the running node's seal has failed, "+
 			"repeat the command as the node's user: %v", unopened, err)
 	case err != nil:
-		return seal, false, hinted{
+		return seal, false, Hinted(
 			fmt.Errorf("adding a seal through the running keyward process, whose seal has failed: %w", err),
 			"do not stop keyward; a key file needs no hardware: repeat the command with --new-seal-key FILE",
-		}
+		)
 	}
 	next := "keyward can unlock the root key again at the next startup"
 	if !done.Starts {
@@ -40,18 +40,18 @@ func (c *sealAdd) rescue(ctx context.Context, env TargetEnv, unopened error) (se
 
 // changeWithBackup changes the stored seals with the root key in the backup, and keeps all other data.
 func (c *sealAdd) changeWithBackup(ctx context.Context, env TargetEnv, change func(*rootkey.Seals) error) error {
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
 	selected.SealConfig = installation.SealConfig{SealPassphraseFile: c.PassphraseFile}
-	earlier, err := c.storage().RootKey(ctx, selected, c.Backup)
+	earlier, err := c.Storage().RootKey(ctx, selected, c.Backup)
 	if err != nil {
 		return fmt.Errorf("adding a seal: opening the backup: %w", err)
 	}
 	setAside, err := installation.ChangeLostSeals(ctx, selected, earlier, change)
 	reportSetAside(env, setAside)
-	return c.explain(env, "adding a seal", err)
+	return c.Explain(env, "adding a seal", err)
 }
 
 // startFlag returns the flag that unlocks the root key with the new seal.
@@ -73,7 +73,7 @@ func rescueRootKey(ctx context.Context, env TargetEnv, data string) error {
 	}
 	reportSetAside(env, done.SetAside)
 	if !done.Starts {
-		return hinted{errors.New("the running keyward wrote root.key, but could not unlock it with its seal"), "do not stop keyward, and run: keyward doctor"}
+		return Hinted(errors.New("the running keyward wrote root.key, but could not unlock it with its seal"), "do not stop keyward, and run: keyward doctor")
 	}
 	_, err = fmt.Fprintln(env.Stdout, "the running keyward wrote root.key, and has unlocked it with its seal")
 	return err

@@ -14,17 +14,17 @@ import (
 	"keyward/internal/server"
 )
 
-// seedCommand is `keyward admin seed`.
-type seedCommand struct {
+// SeedCommand is `keyward admin seed`.
+type SeedCommand struct {
 	File  string `arg:"" help:"The seed file, in the same format as for \"up --seed\"." placeholder:"FILE"`
 	Check bool   `help:"Only check the file for errors. Does not require an installation."`
 	strictSeedFlags
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (c *seedCommand) Needs() Needs {
+func (c *SeedCommand) Needs() Needs {
 	if c.Check {
 		return Needs{Discovery: DiscoverNothing}
 	}
@@ -32,18 +32,18 @@ func (c *seedCommand) Needs() Needs {
 }
 
 // Validate is called by the parser.
-func (c *seedCommand) Validate() error {
-	return errors.Join(c.onlyWithCheck(c.Check), c.validateStrict(c.Check))
+func (c *SeedCommand) Validate() error {
+	return errors.Join(c.OnlyWithCheck(c.Check), c.validateStrict(c.Check))
 }
 
 // Run applies the file, or only checks it.
-func (c *seedCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *SeedCommand) Run(ctx context.Context, env TargetEnv) error {
 	log := slog.New(slog.NewTextHandler(env.Stderr, nil))
 	f, err := seed.Read(c.File, log)
 	if err == nil && c.Region != "" {
 		err = server.CheckRegion(c.Region)
 	}
-	env.record(object{"valid": err == nil})
+	env.Record(Object{"valid": err == nil})
 	if err != nil {
 		return err
 	}
@@ -53,33 +53,33 @@ func (c *seedCommand) Run(ctx context.Context, env TargetEnv) error {
 		}
 		if c.Strict {
 			err = c.applyTemporarily(ctx, env, c.File, f)
-			env.record(object{"valid": err == nil})
+			env.Record(Object{"valid": err == nil})
 		}
 		return err
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
-	i.config.Region = cmp.Or(c.Region, i.config.Region)
-	seeder := seed.New(c.File, f, i.config, log)
+	i.Config.Region = cmp.Or(c.Region, i.Config.Region)
+	seeder := seed.New(c.File, f, i.Config, log)
 	if err = seeder.Check(ctx, false); err == nil {
 		err = seeder.Apply(ctx)
 	}
-	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && *i.config.BaseEndpoint == i.local.Endpoint {
-		return i.notRunning(err)
+	if _, unreachable := errors.AsType[*net.OpError](err); unreachable && *i.Config.BaseEndpoint == i.Local.Endpoint {
+		return i.NotRunning(err)
 	}
 	if refused, ok := errors.AsType[smithy.APIError](err); ok {
-		return addHint(err, i.hint("", refused.ErrorCode()))
+		return AddHint(err, i.Hint("", refused.ErrorCode()))
 	}
 	return err
 }
 
-// seedSchema is `keyward admin seed-schema`.
-type seedSchema struct{ NoDiscovery }
+// SeedSchema is `keyward admin seed-schema`.
+type SeedSchema struct{ NoDiscovery }
 
 // Run prints the schema.
-func (seedSchema) Run(env TargetEnv) error {
+func (SeedSchema) Run(env TargetEnv) error {
 	_, err := env.Stdout.Write(seed.Schema())
 	return err
 }

@@ -35,7 +35,7 @@ func (f *strictSeedFlags) validateStrict(check bool) error {
 // applyTemporarily starts a new installation with a seed file, and then deletes the installation.
 // Running the real services covers all of their rules, which a static check would have to duplicate.
 func (f *strictSeedFlags) applyTemporarily(ctx context.Context, env TargetEnv, path string, file *seed.File) error {
-	executable, err := hsmExecutable(logFlags{})
+	executable, err := HSMExecutable(LogFlags{})
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (f *strictSeedFlags) applyTemporarily(ctx context.Context, env TargetEnv, p
 			Region:   f.Region,
 			Quotas:   f.Quota,
 			Log:      slog.New(slog.DiscardHandler),
-			Progress: commandProgress(env.Stderr).begin,
+			Progress: CommandProgress(env.Stderr).Begin,
 		},
 		Temporary:     true,
 		Empty:         !usesExample && len(file.KeyStores) == 0, // the example counts toward quotas
@@ -59,7 +59,7 @@ func (f *strictSeedFlags) applyTemporarily(ctx context.Context, env TargetEnv, p
 		Executable:    executable,
 	}
 
-	return withTemporaryDir(ctx, "keyward-seed-", func(ctx context.Context, dir string) error {
+	return WithTemporaryDir(ctx, "keyward-seed-", func(ctx context.Context, dir string) error {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 

@@ -15,12 +15,12 @@ import (
 	"keyward/internal/server"
 )
 
-// serveCommand is `keyward serve`.
-type serveCommand struct {
+// ServeCommand is `keyward serve`.
+type ServeCommand struct {
 	NoDiscovery
-	configFlag
+	ConfigFlag
 	Database string `help:"The PostgreSQL database that all nodes share." env:"KEYWARD_DATABASE" required:"" placeholder:"URL" setting:"storage permanent unsaved"`
-	databaseFromEnv
+	DatabaseEnvFlag
 	NoInit bool `help:"If the database is empty, wait for a restore instead of creating a new installation." env:"KEYWARD_NO_INIT" setting:"unsaved"`
 
 	Trail      string `group:"trail" help:"Write audit log files to this directory. Each node's directory receives the files from all nodes." placeholder:"DIR" setting:"writable"`
@@ -35,43 +35,43 @@ type serveCommand struct {
 
 	OutageGrace time.Duration `group:"outages" help:"How long to keep serving cryptographic requests during a database outage, at most 10m. During this grace period, a partitioned node may still accept revoked keys and credentials. Requires --outage-dir." absent:"no grace period" env:"KEYWARD_OUTAGE_GRACE" placeholder:"DURATION"`
 	OutageDir   string        `group:"outages" help:"Buffer audit events in this directory during a database outage. Each node requires its own directory." env:"KEYWARD_OUTAGE_DIR" placeholder:"DIR" setting:"writable"`
-	logFlags
+	LogFlags
 }
 
 // Run serves until the context ends.
-func (c *serveCommand) Run(ctx context.Context, env Env) error {
+func (c *ServeCommand) Run(ctx context.Context, env Env) error {
 	if c.Seed != "" {
-		return hinted{errors.New("keyward serve does not support --seed, because nodes can restart at any time"), terminal.Command("keyward", "admin", "seed", c.Seed) + ", once the nodes are running"}
+		return Hinted(errors.New("keyward serve does not support --seed, because nodes can restart at any time"), terminal.Command("keyward", "admin", "seed", c.Seed)+", once the nodes are running")
 	}
-	log, progress := c.reporting(env.Stderr)
+	log, progress := c.Reporting(env.Stderr)
 	tuneRuntime(log)
-	c.settings.logWarnings(log)
-	executable, err := hsmExecutable(c.logFlags)
+	c.Settings.LogWarnings(log)
+	executable, err := HSMExecutable(c.LogFlags)
 	if err != nil {
 		return err
 	}
 	config := server.NodeConfig{
-		Common: c.common(log, progress, &c.settings), Database: c.Database, Trail: c.Trail, Drain: c.Drain,
+		Common: c.common(log, progress, &c.Settings), Database: c.Database, Trail: c.Trail, Drain: c.Drain,
 		HSMs: c.HSMs, HSMAddress: c.HSMAddress, HSMZone: c.HSMZone, Executable: executable,
 		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir, EndpointDir: c.EndpointDir, NoInit: c.NoInit,
 	}
 	if c.Check {
-		return c.settings.report(env, config.Check(ctx))
+		return c.Settings.Report(env, config.Check(ctx))
 	}
 	if err := c.guardDirectories(env, log); err != nil {
 		return err
 	}
-	err = runService(ctx, env, log, func(ready func()) error {
+	err = RunService(ctx, env, log, func(ready func()) error {
 		return server.Serve(ctx, config, func(at server.Endpoint) {
 			announce(env.Stdout, at)
 			ready()
 		})
 	})
-	return addHint(err, c.hint(ctx, err))
+	return AddHint(err, c.hint(ctx, err))
 }
 
 // hint returns what to do about an error that ended the start, or "".
-func (c *serveCommand) hint(ctx context.Context, err error) string {
+func (c *ServeCommand) hint(ctx context.Context, err error) string {
 	file, _ := errors.AsType[*fs.PathError](err)
 	switch {
 	case errors.Is(err, installation.ErrNoSeal), errors.Is(err, fs.ErrNotExist) && file != nil && file.Path == c.SealKey:
@@ -96,7 +96,7 @@ const sameSeal = "every node needs a copy of the same seal file: copy the --seal
 	"have a passphrase or --seal, use that"
 
 // sealHint returns what to do about a missing seal. It proposes a new one only if the database has none yet.
-func (c *serveCommand) sealHint(ctx context.Context) string {
+func (c *ServeCommand) sealHint(ctx context.Context) string {
 	missing, err := installation.NeedsNewSeal(ctx, c.Database)
 	switch {
 	case errors.Is(err, installation.ErrUsedByUp):

@@ -16,25 +16,25 @@ import (
 	"keyward/internal/installation"
 )
 
-// trustServed handles the error of a call to the installation in the data directory. If the endpoint's certificate was rejected, and is the one
-// that the installation has written to its directory, later calls trust only that certificate, and trustServed returns a warning. Otherwise it
+// TrustServed handles the error of a call to the installation in the data directory. If the endpoint's certificate was rejected, and is the one
+// that the installation has written to its directory, later calls trust only that certificate, and TrustServed returns a warning. Otherwise it
 // returns nil. The failed handshake has sent no request, so the caller can repeat it.
-func (i *connection) trustServed(failed error) (warning error) {
+func (i *Connection) TrustServed(failed error) (warning error) {
 	rejected, ok := errors.AsType[*tls.CertificateVerificationError](failed)
 	if !ok || len(rejected.UnverifiedCertificates) == 0 {
 		return nil
 	}
 	leaf := rejected.UnverifiedCertificates[0]
-	if served, err := readServed(installation.Dir(i.dir).Path(installation.ServedFile)); err != nil || !served.Equal(leaf) {
+	if served, err := readServed(installation.Dir(i.Dir).Path(installation.ServedFile)); err != nil || !served.Equal(leaf) {
 		return nil
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(leaf)
-	i.config.HTTPClient = awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+	i.Config.HTTPClient = awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		t.TLSClientConfig = &tls.Config{RootCAs: roots, Time: func() time.Time { return leaf.NotAfter }, MinVersion: tls.VersionTLS12}
 	})
 	i.dialLocally()
-	i.Client = operatorclient.New(i.config)
+	i.Client = operatorclient.New(i.Config)
 	return fmt.Errorf("the endpoint has the installation's own certificate, but other clients may reject it: %w", rejected.Err)
 }
 

@@ -19,8 +19,8 @@ import (
 	"keyward/internal/systemd"
 )
 
-// serviceVariable selects a service explicitly, or turns discovery off with the value "none".
-const serviceVariable = "KEYWARD_SERVICE"
+// ServiceVariable selects a service explicitly, or turns discovery off with the value "none".
+const ServiceVariable = "KEYWARD_SERVICE"
 
 // findService is systemd.Find with the schema filled in.
 type findService func(ctx context.Context, unit string) (*systemd.Service, error)
@@ -34,13 +34,13 @@ type selection struct {
 
 // chooseService returns the installed service if the command should run against it, and otherwise
 // nil. Everything that selects another installation takes precedence.
-func chooseService(ctx context.Context, line commandLine, env TargetEnv, find findService) (*serviceTarget, error) {
+func chooseService(ctx context.Context, line CommandLine, env TargetEnv, find findService) (*serviceTarget, error) {
 	given, other := readSelection(ctx, line, env)
 	if other {
 		return nil, nil
 	}
 	if given.unit != "" && given.unit != systemd.SingleHost && given.unit != systemd.Node {
-		return nil, errors.New(serviceVariable + " must be keyward, keyward-node or none")
+		return nil, errors.New(ServiceVariable + " must be keyward, keyward-node or none")
 	}
 	if given.data != "" || given.endpoint != "" && given.unit == "" {
 		return matchService(ctx, line, given, find), nil
@@ -51,23 +51,23 @@ func chooseService(ctx context.Context, line commandLine, env TargetEnv, find fi
 	case errors.Is(err, systemd.ErrNotFound) && given.unit == "":
 		return nil, nil
 	case errors.Is(err, systemd.ErrNotFound):
-		return nil, hinted{err, "unset " + serviceVariable}
+		return nil, Hinted(err, "unset "+ServiceVariable)
 	case os.Geteuid() != 0 && (err != nil || os.Geteuid() != service.Account.UID):
-		return nil, hinted{
+		return nil, Hinted(
 			errors.New("no installation is specified, and only root can use this host's keyward service"),
-			"sudo " + env.repeatCommand(),
-		}
+			"sudo "+env.RepeatCommand(),
+		)
 	case errors.Is(err, systemd.ErrAmbiguous):
-		return nil, hinted{err, "choose one with " + serviceVariable + "=keyward or " + serviceVariable + "=keyward-node"}
+		return nil, Hinted(err, "choose one with "+ServiceVariable+"=keyward or "+ServiceVariable+"=keyward-node")
 	case err != nil:
-		return nil, hinted{err, "specify the installation with --data DIR or AWS_ENDPOINT_URL"}
+		return nil, Hinted(err, "specify the installation with --data DIR or AWS_ENDPOINT_URL")
 	}
 	return &serviceTarget{Service: service, given: given}, nil
 }
 
 // readSelection sets other if the operator certainly means another installation.
-func readSelection(ctx context.Context, line commandLine, env TargetEnv) (given selection, other bool) {
-	name := strings.TrimSpace(env.Getenv(serviceVariable))
+func readSelection(ctx context.Context, line CommandLine, env TargetEnv) (given selection, other bool) {
+	name := strings.TrimSpace(env.Getenv(ServiceVariable))
 	_, typedDatabase := line.typed("database")
 	if line.needs().Discovery != DiscoverAll || name == "none" || typedDatabase || line.isSet("database") {
 		return given, true
@@ -86,26 +86,26 @@ func readSelection(ctx context.Context, line commandLine, env TargetEnv) (given 
 	if err != nil {
 		return given, true // the command reports it
 	}
-	given.data = env.Getenv(dataVariable)
+	given.data = env.Getenv(DataVariable)
 	given.endpoint = aws.ToString(shell.BaseEndpoint)
 	if given.unit != "" {
 		return given, false
 	}
 
 	forAWS := given.endpoint == "" && shell.Region+env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") != ""
-	hasDefault := given.data == "" && exists(installation.DefaultData)
+	hasDefault := given.data == "" && Exists(installation.DefaultData)
 	return given, line.needs().Diagnoses && forAWS || hasDefault
 }
 
 // matchService returns the service if root has specified its data directory or its endpoint. Such
 // commands also work without the service's configuration, so errors are ignored.
-func matchService(ctx context.Context, line commandLine, given selection, find findService) *serviceTarget {
+func matchService(ctx context.Context, line CommandLine, given selection, find findService) *serviceTarget {
 	if os.Geteuid() != 0 {
 		return nil
 	}
 
 	// Credential files from before a move to nodes still contain the data directory.
-	if isPackagedData(given.data) && setup.HasMoved(given.data) {
+	if IsPackagedData(given.data) && setup.HasMoved(given.data) {
 		given.data = ""
 		given.unit = systemd.Node
 	}
@@ -119,7 +119,7 @@ func matchService(ctx context.Context, line commandLine, given selection, find f
 		return nil
 	}
 
-	ownData := sameFile(given.data, service.Data())
+	ownData := SameFile(given.data, service.Data())
 	otherData := given.data != "" && !ownData
 	otherEndpoint := given.endpoint != "" && !service.Serves(given.endpoint)
 	needsData := ownData && line.needs().OpensData
@@ -130,23 +130,23 @@ func matchService(ctx context.Context, line commandLine, given selection, find f
 }
 
 // announce names a service that the operator has not specified, and confirms destructive commands.
-func (t *serviceTarget) announce(ctx context.Context, line commandLine, env TargetEnv) error {
+func (t *serviceTarget) announce(ctx context.Context, line CommandLine, env TargetEnv) error {
 	if t.given.data != "" || t.given.endpoint != "" && !line.needs().OpensData {
 		return nil
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", t.Name, terminal.Visible(cmp.Or(t.Data(), "PostgreSQL")))
 
 	const question = "Run \"keyward %s\" on this service?"
-	if t.given != (selection{}) || !line.needs().Destructive || env.confirms(ctx, question, line.path()) {
+	if t.given != (selection{}) || !line.needs().Destructive || env.Confirms(ctx, question, line.path()) {
 		return nil
 	}
-	return hinted{
+	return Hinted(
 		fmt.Errorf("%q requires confirmation, because no installation was specified; nothing was changed", line.path()),
-		serviceVariable + "=" + t.ShortName() + " " + env.repeatCommand(),
-	}
+		ServiceVariable+"="+t.ShortName()+" "+env.RepeatCommand(),
+	)
 }
 
-// isPackagedData reports whether dir is the data directory of the installed keyward.service.
-func isPackagedData(dir string) bool {
-	return systemd.Installed() && sameFile(dir, "/var/lib/keyward")
+// IsPackagedData reports whether dir is the data directory of the installed keyward.service.
+func IsPackagedData(dir string) bool {
+	return systemd.Installed() && SameFile(dir, "/var/lib/keyward")
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"slices"
@@ -29,7 +28,7 @@ func newShell(t *testing.T) (TargetEnv, findService) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 
-	flags := schemaOf(newParser(Env{}))("up")
+	flags := SchemaOf(NewParser(Env{}))("up")
 	args := []string{"--data=/service", "--seal-key=/service.key"}
 	service := &systemd.Service{
 		Unit:    &systemd.Unit{Name: systemd.SingleHost, Settings: flags.Load(args, nil, nil)},
@@ -52,38 +51,38 @@ var neverOnService = map[string]string{
 // e2e/install runs commands against a real service.
 func TestEveryAdminCommandFindsTheService(t *testing.T) {
 	env, find := newShell(t)
-	parser := newParser(env.Env)
+	parser := NewParser(env.Env)
 
 	for _, leaf := range parser.Model.Leaves(false) {
-		words := strings.Fields(commandPath(leaf))
-		line := commandLine{must.Get(kong.Trace(parser, words))}
+		words := strings.Fields(CommandPath(leaf))
+		line := CommandLine{must.Get(kong.Trace(parser, words))}
 		target := must.Get(chooseService(t.Context(), line, env, find))
 
 		operates := slices.Contains([]string{"admin", "doctor", "status", "console", "clock", "key-store"}, words[0])
-		if want := operates && neverOnService[commandPath(leaf)] == ""; (target != nil) != want {
-			t.Errorf("%s finds the service: %v; see neverOnService", commandPath(leaf), !want)
+		if want := operates && neverOnService[CommandPath(leaf)] == ""; (target != nil) != want {
+			t.Errorf("%s finds the service: %v; see neverOnService", CommandPath(leaf), !want)
 		}
 		if target == nil {
 			continue
 		}
 
 		// trail follow stays root for its output files, and opens the data only with --as-owner.
-		asOwner := flagNamed(leaf.Flags, "as-owner")
+		asOwner := FlagNamed(leaf.Flags, "as-owner")
 		if asOwner != nil {
 			asOwner.Target.SetBool(true)
 		}
 
 		target.chooseCredentials(t.Context(), line, env)
 		must.Do(t, target.supplyFlags(line))
-		if data := flagNamed(leaf.Flags, "data"); data == nil || data.Target.String() != "/service" {
-			t.Errorf("%s does not use the service's data directory", commandPath(leaf))
+		if data := FlagNamed(leaf.Flags, "data"); data == nil || data.Target.String() != "/service" {
+			t.Errorf("%s does not use the service's data directory", CommandPath(leaf))
 		}
-		if seal := flagNamed(leaf.Flags, "seal-key"); seal != nil && seal.Target.String() != "/service.key" {
-			t.Errorf("%s does not use the service's seal", commandPath(leaf))
+		if seal := FlagNamed(leaf.Flags, "seal-key"); seal != nil && seal.Target.String() != "/service.key" {
+			t.Errorf("%s does not use the service's seal", CommandPath(leaf))
 		}
-		opensData := flagNamed(leaf.Flags, "database") != nil && (asOwner == nil || asOwner.Target.Bool())
+		opensData := FlagNamed(leaf.Flags, "database") != nil && (asOwner == nil || asOwner.Target.Bool())
 		if opensData && !target.dropsRoot(line) {
-			t.Errorf("%s would open the service's database as root", commandPath(leaf))
+			t.Errorf("%s would open the service's database as root", CommandPath(leaf))
 		}
 	}
 }
@@ -112,7 +111,7 @@ func TestOtherInstallationsTakePrecedence(t *testing.T) {
 				must.Do(t, os.Mkdir(test.directory, 0o700))
 			}
 
-			line := commandLine{must.Get(newParser(env.Env).Parse(strings.Fields(test.command)))}
+			line := CommandLine{must.Get(NewParser(env.Env).Parse(strings.Fields(test.command)))}
 			if must.Get(chooseService(t.Context(), line, env, find)) != nil {
 				t.Errorf("%+v selected the service", test)
 			}
@@ -124,12 +123,12 @@ func TestDestructiveCommandsRequireConfirmation(t *testing.T) {
 	env, find := newShell(t)
 	env.Args = []string{"admin", "recover", "--replace"}
 	announce := func() error {
-		line := commandLine{must.Get(newParser(env.Env).Parse(env.Args))}
+		line := CommandLine{must.Get(NewParser(env.Env).Parse(env.Args))}
 		return must.Get(chooseService(t.Context(), line, env, find)).announce(t.Context(), line, env)
 	}
 
-	if got, _ := errors.AsType[hinted](announce()); got.hint != "KEYWARD_SERVICE=keyward keyward admin recover --replace" {
-		t.Errorf("got the hint %q", got.hint)
+	if got := HintFor(announce(), nil); got != "KEYWARD_SERVICE=keyward keyward admin recover --replace" {
+		t.Errorf("got the hint %q", got)
 	}
 
 	for _, command := range []string{
@@ -144,6 +143,6 @@ func TestDestructiveCommandsRequireConfirmation(t *testing.T) {
 		}
 	}
 
-	t.Setenv(serviceVariable, "keyward")
+	t.Setenv(ServiceVariable, "keyward")
 	must.Do(t, announce())
 }

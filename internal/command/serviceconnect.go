@@ -26,8 +26,8 @@ import (
 
 // chooseCredentials decides who signs requests. It runs as root, who can read ~/.aws. The choice is
 // final: if the operator's credentials are rejected, the owner's do not replace them.
-func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine, env TargetEnv) {
-	var flags installationFlags
+func (t *serviceTarget) chooseCredentials(ctx context.Context, line CommandLine, env TargetEnv) {
+	var flags InstallationFlags
 	flags.Data, _ = line.typed("data")
 	if _, ok := line.command().(BackupWriter); ok {
 		flags.Data = t.Data() // the directory and the endpoint must belong to the same installation
@@ -35,22 +35,22 @@ func (t *serviceTarget) chooseCredentials(ctx context.Context, line commandLine,
 
 	t.asOwner = t.given.data+t.given.endpoint == "" || line.isSet("as-owner")
 	if !t.asOwner {
-		i, err := flags.connect(ctx, env.with(dataVariable, t.Data()))
-		keyless := err == nil && i.noKey != nil && env.Getenv("AWS_PROFILE") == ""
-		t.asOwner = keyless && t.Serves(*i.config.BaseEndpoint)
+		i, err := flags.Connect(ctx, env.With(DataVariable, t.Data()))
+		keyless := err == nil && i.NoKey != nil && env.Getenv("AWS_PROFILE") == ""
+		t.asOwner = keyless && t.Serves(*i.Config.BaseEndpoint)
 
 		if t.dropsRoot(line) {
-			t.chosen = func() (*connection, error) { return i, err }
+			t.chosen = func() (*Connection, error) { return i, err }
 		}
 	}
 
 	if t.asOwner {
 		sessions := &installation.OwnerCredentials{Open: t.ownerSession}
-		t.chosen = func() (*connection, error) { return t.connectAsOwner(ctx, env, sessions) }
+		t.chosen = func() (*Connection, error) { return t.connectAsOwner(ctx, env, sessions) }
 	}
 }
 
-func (t *serviceTarget) connect(ctx context.Context, env TargetEnv, f installationFlags) (*connection, error) {
+func (t *serviceTarget) connect(ctx context.Context, env TargetEnv, f InstallationFlags) (*Connection, error) {
 	if t.chosen != nil {
 		return t.chosen()
 	}
@@ -62,7 +62,7 @@ func (t *serviceTarget) connect(ctx context.Context, env TargetEnv, f installati
 	return i, err
 }
 
-func (t *serviceTarget) findHealth(env TargetEnv, f installationFlags) (*connection, error) {
+func (t *serviceTarget) findHealth(env TargetEnv, f InstallationFlags) (*Connection, error) {
 	if !t.asOwner {
 		i, err := t.shellTarget.findHealth(env, f)
 		if err == nil {
@@ -72,7 +72,7 @@ func (t *serviceTarget) findHealth(env TargetEnv, f installationFlags) (*connect
 	}
 
 	found, err := t.endpoint()
-	return &connection{dir: f.dir(env), service: t.Service, local: found.Environment, localURL: found.LocalURL}, err
+	return &Connection{Dir: f.Dir(env), service: t.Service, Local: found.Environment, localURL: found.LocalURL}, err
 }
 
 func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentials, err error) {
@@ -85,22 +85,22 @@ func (t *serviceTarget) ownerSession(ctx context.Context) (session aws.Credentia
 }
 
 func (t *serviceTarget) connectAsOwner(ctx context.Context, env TargetEnv, sessions aws.CredentialsProvider,
-) (*connection, error) {
+) (*Connection, error) {
 	endpoint, err := t.endpoint()
 	if err != nil {
 		return nil, err
 	}
 
-	i := &connection{dir: t.Data(), local: endpoint.Environment, shell: sessions, service: t.Service}
-	i.config = aws.Config{BaseEndpoint: &endpoint.Endpoint, Credentials: sessions, HTTPClient: endpoint.Client}
+	i := &Connection{Dir: t.Data(), Local: endpoint.Environment, Shell: sessions, service: t.Service}
+	i.Config = aws.Config{BaseEndpoint: &endpoint.Endpoint, Credentials: sessions, HTTPClient: endpoint.Client}
 
 	_, err = sessions.Retrieve(ctx)
 	switch {
 	case errors.Is(err, installation.ErrNoListener):
 		return nil, serviceDown(t.Service, errors.New("its socket is closed"))
 	case err != nil && endpoint.AccessKeyID != "" && t.ownSeal == nil && device.CauseOf(err) != device.LoginRefused:
-		env.reportWarnings([]error{fmt.Errorf("using the initial access key, because the seal failed: %w", err)})
-		i.shell = nil
+		env.ReportWarnings([]error{fmt.Errorf("using the initial access key, because the seal failed: %w", err)})
+		i.Shell = nil
 		i.administrator = true
 		i.signAsAdministrator(ctx)
 	case err != nil:
@@ -109,25 +109,25 @@ func (t *serviceTarget) connectAsOwner(ctx context.Context, env TargetEnv, sessi
 
 	if t.IsNode() {
 		err := t.Run(func() (err error) {
-			i.local.Region, err = installation.HomeRegion(ctx, t.Installation())
+			i.Local.Region, err = installation.HomeRegion(ctx, t.Installation())
 			return err
 		})
 		if err != nil {
 			return nil, fmt.Errorf("reading the installation's Region: %w", err)
 		}
 	}
-	i.config.Region = cmp.Or(t.region, i.local.Region)
-	i.Client = operatorclient.New(i.config)
+	i.Config.Region = cmp.Or(t.region, i.Local.Region)
+	i.Client = operatorclient.New(i.Config)
 	return i, nil
 }
 
 func (t *serviceTarget) explainSession(err error) error {
 	err = fmt.Errorf("opening a session with the seal of %s: %w", t.Name, err)
 	if t.ownSeal == nil && (errors.Is(err, rootkey.ErrWrongSeal) || errors.Is(err, os.ErrNotExist)) {
-		return hinted{err, "do not restart the service, because its next startup would fail too; " +
-			"put the seal back, or load your own credentials and run keyward doctor"}
+		return Hinted(err, "do not restart the service, because its next startup would fail too; "+
+			"put the seal back, or load your own credentials and run keyward doctor")
 	}
-	return hinted{err, "journalctl --unit " + t.ShortName()}
+	return Hinted(err, "journalctl --unit "+t.ShortName())
 }
 
 func (t *serviceTarget) endpoint() (systemd.Endpoint, error) {
@@ -141,15 +141,15 @@ func (t *serviceTarget) endpoint() (systemd.Endpoint, error) {
 // serviceDown is the error for a service that does not respond.
 func serviceDown(service *systemd.Service, cause error) error {
 	if err := setup.RequireData(service.Data()); err != nil {
-		return hinted{err, setup.DataLostHint}
+		return Hinted(err, setup.DataLostHint)
 	}
-	return hinted{
+	return Hinted(
 		fmt.Errorf("%s is not running: %w", service.Name, cause),
 		fmt.Sprintf("systemctl start %s || journalctl --unit %[1]s", service.ShortName()),
-	}
+	)
 }
 
-func (t *serviceTarget) findAccount(ctx context.Context, env *TargetEnv, f installationFlags) (aws.Config, bool, error) {
+func (t *serviceTarget) findAccount(ctx context.Context, env *TargetEnv, f InstallationFlags) (aws.Config, bool, error) {
 	if !t.asOwner {
 		return t.shellTarget.findAccount(ctx, env, f)
 	}
@@ -157,7 +157,7 @@ func (t *serviceTarget) findAccount(ctx context.Context, env *TargetEnv, f insta
 	return account, false, err
 }
 
-// adopt is installationFlags.adopt for an owner session. It returns the configuration of
+// adopt is InstallationFlags.Adopt for an owner session. It returns the configuration of
 // clients in this process, which does not depend on DNS.
 func (t *serviceTarget) adopt(ctx context.Context, env *TargetEnv) (aws.Config, error) {
 	i, err := t.chosen()
@@ -168,17 +168,17 @@ func (t *serviceTarget) adopt(ctx context.Context, env *TargetEnv) (aws.Config, 
 	if err != nil {
 		return aws.Config{}, err
 	}
-	key, err := i.config.Credentials.Retrieve(ctx)
+	key, err := i.Config.Credentials.Retrieve(ctx)
 	if err != nil {
 		return aws.Config{}, err
 	}
 
 	clusters.Override(clusters.Overrides{
-		ControlPlane: func(o *cloudhsmv2.Options) { o.Credentials = i.config.Credentials },
+		ControlPlane: func(o *cloudhsmv2.Options) { o.Credentials = i.Config.Credentials },
 	})
-	i.local.Region = i.config.Region
-	i.config.BaseEndpoint = &endpoint.LocalURL
-	return i.config, exportEnvironment(&env.Env, withKey(i.local, key), key.SessionToken)
+	i.Local.Region = i.Config.Region
+	i.Config.BaseEndpoint = &endpoint.LocalURL
+	return i.Config, ExportEnvironment(&env.Env, withKey(i.Local, key), key.SessionToken)
 }
 
 func withKey(e installation.Environment, key aws.Credentials) installation.Environment {
@@ -189,25 +189,25 @@ func withKey(e installation.Environment, key aws.Credentials) installation.Envir
 
 // dialLocally bypasses DNS for the server that runs on the data directory. After a restore, the
 // certificate's name may still lead to the lost host.
-func (i *connection) dialLocally() {
-	endpoint, err := url.Parse(*i.config.BaseEndpoint)
-	_, port, invalid := net.SplitHostPort(i.local.LocalAddress)
+func (i *Connection) dialLocally() {
+	endpoint, err := url.Parse(*i.Config.BaseEndpoint)
+	_, port, invalid := net.SplitHostPort(i.Local.LocalAddress)
 	if err != nil || invalid != nil || endpoint.Port() != port {
 		return
 	}
-	if !exists(installation.Dir(i.dir).Path(installation.LockFile)) { // a copy of env on another host
+	if !Exists(installation.Dir(i.Dir).Path(installation.LockFile)) { // a copy of env on another host
 		return
 	}
 
-	client, ok := i.config.HTTPClient.(*awshttp.BuildableClient)
+	client, ok := i.Config.HTTPClient.(*awshttp.BuildableClient)
 	if !ok {
 		client = awshttp.NewBuildableClient()
 	}
-	dial := dialFirst(i.local.LocalAddress)
-	if isPackagedData(i.dir) {
-		dial = systemd.DialOnly(i.local.LocalAddress)
+	dial := dialFirst(i.Local.LocalAddress)
+	if IsPackagedData(i.Dir) {
+		dial = systemd.DialOnly(i.Local.LocalAddress)
 	}
-	i.config.HTTPClient = client.WithTransportOptions(dial)
+	i.Config.HTTPClient = client.WithTransportOptions(dial)
 }
 
 // dialFirst makes a transport try an address before the URL's host. A container that shares only the

@@ -23,9 +23,9 @@ func TestSidecarReachesTheEndpoint(t *testing.T) {
 	must.Do(t, local.Write(installation.EnvFile))
 	must.Do(t, os.WriteFile(installation.LockFile, nil, 0o600))
 
-	i := must.Get(installationFlags{Data: "."}.connect(t.Context(), env))
+	i := must.Get(InstallationFlags{Data: "."}.Connect(t.Context(), env))
 	request := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil))
-	response, err := i.config.HTTPClient.Do(request)
+	response, err := i.Config.HTTPClient.Do(request)
 	must.Do(t, err)
 	must.Do(t, response.Body.Close())
 }

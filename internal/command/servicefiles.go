@@ -30,7 +30,7 @@ type operatorFiles struct {
 }
 
 // prepare makes all typed paths absolute, and replaces those that the account cannot use.
-func (f *operatorFiles) prepare(line commandLine) error {
+func (f *operatorFiles) prepare(line CommandLine) error {
 	if os.Geteuid() == f.account.UID {
 		return nil
 	}
@@ -55,9 +55,9 @@ func (f *operatorFiles) prepare(line commandLine) error {
 	return nil
 }
 
-func typedPaths(line commandLine) (values []*kong.Value) {
+func typedPaths(line CommandLine) (values []*kong.Value) {
 	for _, flag := range line.Flags() {
-		if isTyped(line.Context, flag) && slices.Contains([]string{"FILE", "DIR", "PATH"}, flag.PlaceHolder) {
+		if IsTyped(line.Context, flag) && slices.Contains([]string{"FILE", "DIR", "PATH"}, flag.PlaceHolder) {
 			values = append(values, flag.Value)
 		}
 	}
@@ -69,7 +69,7 @@ func typedPaths(line commandLine) (values []*kong.Value) {
 	return values
 }
 
-func (f *operatorFiles) usable(line commandLine, flag, typed string) (string, error) {
+func (f *operatorFiles) usable(line CommandLine, flag, typed string) (string, error) {
 	if typed == "" || bucket.IsURL(typed) {
 		return typed, nil
 	}
@@ -81,13 +81,13 @@ func (f *operatorFiles) usable(line commandLine, flag, typed string) (string, er
 	if c, ok := line.command().(BackupWriter); ok && flag == "to" {
 		return f.backupTarget(c, path)
 	}
-	if flag == "new-seal-key" && !exists(path) {
+	if flag == "new-seal-key" && !Exists(path) {
 		if err := f.account.CreateFile(path, 0o400, io.LimitReader(rand.Reader, 32)); err != nil {
 			return "", err
 		}
 		_, _ = fmt.Fprintf(f.stderr, "Created %s. Keep a copy of it, separate from the data.\n", terminal.Visible(path))
 	}
-	if !exists(path) { // the value is not printed, because it may be a secret in place of its file
+	if !Exists(path) { // the value is not printed, because it may be a secret in place of its file
 		return "", fmt.Errorf("reading the %s argument: %w", flag, os.ErrNotExist)
 	}
 	return f.readable(path)
@@ -99,10 +99,10 @@ func (f *operatorFiles) readable(path string) (string, error) {
 		return path, err
 	}
 	if info.IsDir() {
-		return "", hinted{
+		return "", Hinted(
 			fmt.Errorf("%s: %w", path, errClosedDirectory),
-			"move it to a place that user " + f.account.Name + " can read",
-		}
+			"move it to a place that user "+f.account.Name+" can read",
+		)
 	}
 
 	if err := durable.Adopt(path); err != nil { // keys may come to depend on the original
@@ -132,12 +132,12 @@ func (f *operatorFiles) backupTarget(c BackupWriter, path string) (string, error
 		return path, nil
 	}
 
-	replaces := c.Prunes() || name != "" && exists(path)
+	replaces := c.Prunes() || name != "" && Exists(path)
 	if replaces || !runas.Root.CanWrite(dir) {
-		return "", hinted{
+		return "", Hinted(
 			fmt.Errorf("user %s (UID %d) cannot write or replace backups in %s", f.account.Name, f.account.UID, dir),
 			"specify a new file in an existing directory without --keep, or make that user the directory's owner",
-		}
+		)
 	}
 
 	staging, err := os.MkdirTemp("/var/tmp", "keyward-backup-")

@@ -21,18 +21,18 @@ type serviceTarget struct {
 	*systemd.Service
 	given   selection
 	user    installation.HostUser
-	ownSeal *sealFlags // set if the operator has chosen a seal in place of the service's
+	ownSeal *SealFlags // set if the operator has chosen a seal in place of the service's
 	region  string     // the shell's AWS_REGION
 
 	asOwner bool // an owner session signs requests, because the operator has no credentials
 	// chosen is nil if the command finds its endpoint and credentials as it would without a service.
-	chosen func() (*connection, error)
+	chosen func() (*Connection, error)
 
 	// facts are gathered once, so that --watch and --fix never repeat a wrong PIN.
 	facts *diagnosis.ServiceFacts
 }
 
-func (c commandLine) findService(ctx context.Context, schema settings.Schema, unit string) (*systemd.Service, error) {
+func (c CommandLine) findService(ctx context.Context, schema settings.Schema, unit string) (*systemd.Service, error) {
 	service, err := systemd.Find(ctx, schema, unit)
 
 	// The doctor reports an unreadable configuration file as a finding.
@@ -44,7 +44,7 @@ func (c commandLine) findService(ctx context.Context, schema settings.Schema, un
 	return service, err
 }
 
-func (t *serviceTarget) run(ctx context.Context, line commandLine, env TargetEnv) (err error) {
+func (t *serviceTarget) run(ctx context.Context, line CommandLine, env TargetEnv) (err error) {
 	t.user = installation.HostUser{Name: runas.LoginName(), Command: "keyward " + line.path()}
 	t.region = env.Getenv("AWS_REGION")
 	t.chooseCredentials(ctx, line, env)
@@ -80,29 +80,29 @@ func (t *serviceTarget) run(ctx context.Context, line commandLine, env TargetEnv
 }
 
 // supplyFlags fills in the service's data directory or database, its seal and its backup options.
-func (t *serviceTarget) supplyFlags(line commandLine) error {
+func (t *serviceTarget) supplyFlags(line CommandLine) error {
 	if c, ok := line.command().(BackupWriter); ok && t.Backup.Err == nil {
 		c.Inherit(line, t.backupOptions())
 	}
 
-	line.supply("s3-config", t.Backup.Flag("s3-config"))
+	line.Supply("s3-config", t.Backup.Flag("s3-config"))
 	if t.chosen != nil {
-		line.supply("data", t.Data())
+		line.Supply("data", t.Data())
 	}
 	if t.IsNode() {
-		line.supply("trail", t.Flag("trail"))
+		line.Supply("trail", t.Flag("trail"))
 	}
-	if asOwner := flagNamed(line.Flags(), "as-owner"); asOwner != nil {
+	if asOwner := FlagNamed(line.Flags(), "as-owner"); asOwner != nil {
 		asOwner.Target.SetBool(false) // chooseCredentials has taken care of it
 	} else if t.IsNode() {
-		line.supply("database", t.Flag("database"))
+		line.Supply("database", t.Flag("database"))
 	}
 
-	if c, ok := line.command().(interface{ seal() *sealFlags }); ok {
-		if c.seal().config().NamesSeal() {
+	if c, ok := line.command().(interface{ seal() *SealFlags }); ok {
+		if c.seal().SealConfig().NamesSeal() {
 			t.ownSeal = c.seal()
 		} else {
-			*c.seal() = sealFlags(t.Seal())
+			*c.seal() = SealFlags(t.Seal())
 		}
 	}
 	return nil
@@ -110,14 +110,14 @@ func (t *serviceTarget) supplyFlags(line commandLine) error {
 
 func (t *serviceTarget) backupOptions() BackupOptions {
 	options := BackupOptions{To: t.Backup.Flag("to"), Check: t.Backup.Bool("check")}
-	if file := t.Backup.Flag("passphrase-file"); exists(file) {
+	if file := t.Backup.Flag("passphrase-file"); Exists(file) {
 		options.PassphraseFile = file
 	}
 	return options
 }
 
 // dropsRoot reports whether the whole command runs as the service's user.
-func (t *serviceTarget) dropsRoot(line commandLine) bool {
+func (t *serviceTarget) dropsRoot(line CommandLine) bool {
 	switch needs := line.needs(); {
 	case needs.WritesBesideData:
 		return !t.IsNode()
@@ -138,7 +138,7 @@ func (t *serviceTarget) asService(f func() error) error {
 // recordUser opens an owner session for the sake of its audit event. Repairs must also work while
 // the service is down or its seal is broken, so only a rejected PIN, which must not be repeated,
 // stops the command.
-func (t *serviceTarget) recordUser(ctx context.Context, line commandLine) error {
+func (t *serviceTarget) recordUser(ctx context.Context, line CommandLine) error {
 	if needs := line.needs(); !needs.ChangesData || needs.LacksSeal {
 		return nil
 	}
@@ -153,10 +153,10 @@ func (t *serviceTarget) recordUser(ctx context.Context, line commandLine) error 
 func (t *serviceTarget) explain(err error, env TargetEnv) error {
 	switch {
 	case errors.Is(err, installation.ErrInUse):
-		return hinted{err, fmt.Sprintf("systemctl stop %s; %s; systemctl start %[1]s", t.ShortName(), env.repeatCommand())}
+		return Hinted(err, fmt.Sprintf("systemctl stop %s; %s; systemctl start %[1]s", t.ShortName(), env.RepeatCommand()))
 	case errors.Is(err, os.ErrPermission), errors.Is(err, installation.ErrNotOwner):
-		return hinted{err, fmt.Sprintf("user %s (UID %d) needs access to that file and its directory",
-			t.Account.Name, t.Account.UID)}
+		return Hinted(err, fmt.Sprintf("user %s (UID %d) needs access to that file and its directory",
+			t.Account.Name, t.Account.UID))
 	default:
 		return err
 	}
@@ -167,7 +167,7 @@ func (t *serviceTarget) Config() installation.Config {
 	config := t.Installation()
 	config.User = t.user
 	if t.ownSeal != nil {
-		config.SealConfig = t.ownSeal.config()
+		config.SealConfig = t.ownSeal.SealConfig()
 	}
 	return config
 }
@@ -176,7 +176,7 @@ func (t *serviceTarget) Config() installation.Config {
 func (t *serviceTarget) SignsAsOwner() bool { return t.asOwner }
 
 // MayUseSeal implements Target.
-func (t *serviceTarget) MayUseSeal(i *connection) bool { return !i.isPersonal() }
+func (t *serviceTarget) MayUseSeal(i *Connection) bool { return !i.isPersonal() }
 
 // AsFileOwner implements Target.
 func (t *serviceTarget) AsFileOwner(f func() error) error {

@@ -15,17 +15,17 @@ import (
 	"keyward/internal/installation"
 )
 
-// configuration records how a server's flags got their values.
-type configuration struct {
-	flags     []*kong.Flag
+// Configuration records how a server's flags got their values.
+type Configuration struct {
+	Flags     []*kong.Flag
 	file      *settings.File // nil without --config
-	effective settings.Set
+	Effective settings.Set
 	warnings  []string
 }
 
 // configurationOf returns nil unless the selected command is a server.
-func configurationOf(parsed *kong.Context) *configuration {
-	command, ok := parsed.Selected().Target.Addr().Interface().(interface{ configuration() *configuration })
+func configurationOf(parsed *kong.Context) *Configuration {
+	command, ok := parsed.Selected().Target.Addr().Interface().(interface{ configuration() *Configuration })
 	if !ok {
 		return nil
 	}
@@ -35,22 +35,22 @@ func configurationOf(parsed *kong.Context) *configuration {
 // isAction reports whether a flag selects what the command does, rather than being a setting.
 func isAction(flag *kong.Flag) bool { return flag.Name == "check" || flag.Name == "json" }
 
-// traceSettings finds the source of each of a server's settings, and collects warnings about them.
-func traceSettings(parsed *kong.Context, env Env) {
+// TraceSettings finds the source of each of a server's settings, and collects warnings about them.
+func TraceSettings(parsed *kong.Context, env Env) {
 	c := configurationOf(parsed)
 	if c == nil {
 		return
 	}
 
-	c.flags = parsed.Selected().Flags
-	c.effective = loadSettings(parsed, env.Getenv, c.file)
-	for _, flag := range c.flags {
+	c.Flags = parsed.Selected().Flags
+	c.Effective = loadSettings(parsed, env.Getenv, c.file)
+	for _, flag := range c.Flags {
 		if isAction(flag) || flag.Hidden {
-			delete(c.effective, flag.Name)
+			delete(c.Effective, flag.Name)
 			continue
 		}
 
-		s := c.effective[flag.Name]
+		s := c.Effective[flag.Name]
 		c.checkOverrides(s, flag, parsed.Args)
 		c.checkValue(s, flag.PlaceHolder)
 		c.checkVariable(s)
@@ -75,22 +75,22 @@ func flagValues(v reflect.Value) (values []string) {
 		}
 		slices.Sort(values)
 	default:
-		if text := fmt.Sprint(v); text != "" && v.Interface() != dayCount(0) {
+		if text := fmt.Sprint(v); text != "" && v.Interface() != DayCount(0) {
 			return []string{text}
 		}
 	}
 	return values
 }
 
-// forBackups returns the value of backup.Settings.Flags.
-func (c *configuration) forBackups() map[string][]string {
+// ForBackups returns the value of backup.Settings.Flags.
+func (c *Configuration) ForBackups() map[string][]string {
 	saved := make(map[string][]string)
-	for name, s := range c.effective {
+	for name, s := range c.Effective {
 		if s.Source == settings.FromDefault || s.Is(settings.Unsaved) {
 			continue
 		}
 
-		for _, value := range redacted(s) {
+		for _, value := range Redacted(s) {
 			if path, err := filepath.Abs(value); err == nil && s.IsPath() {
 				value = path
 			}
@@ -100,11 +100,11 @@ func (c *configuration) forBackups() map[string][]string {
 	return saved
 }
 
-// dayCount is a number of days, such as 30 or 30d. A configuration file may leave it empty.
-type dayCount int
+// DayCount is a number of days, such as 30 or 30d. A configuration file may leave it empty.
+type DayCount int
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (d *dayCount) UnmarshalText(text []byte) error {
+func (d *DayCount) UnmarshalText(text []byte) error {
 	value, err := usertext.Value(string(text))
 	if err != nil || value == "" {
 		return err
@@ -113,14 +113,14 @@ func (d *dayCount) UnmarshalText(text []byte) error {
 	if err != nil || n < 1 {
 		return fmt.Errorf("%q is not a number of days, such as 400", value)
 	}
-	*d = dayCount(n)
+	*d = DayCount(n)
 	return nil
 }
 
-// commandLineSeal returns the seal that the command line specifies, if any.
-func (c *configuration) commandLineSeal() installation.SealConfig {
+// CommandLineSeal returns the seal that the command line specifies, if any.
+func (c *Configuration) CommandLineSeal() installation.SealConfig {
 	typed := func(name string) string {
-		if s := c.effective[name]; s.Source == settings.FromCommandLine && len(s.Values) > 0 {
+		if s := c.Effective[name]; s.Source == settings.FromCommandLine && len(s.Values) > 0 {
 			return s.Values[0]
 		}
 		return ""

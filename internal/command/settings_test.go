@@ -107,10 +107,10 @@ func TestSettingsWarnings(t *testing.T) {
 
 func TestSavedSettingsAreAConfigFile(t *testing.T) {
 	save := func(line string) (*backup.Settings, endpointFlags) {
-		parsed := must.Get(newParser(Env{}).Parse(strings.Fields(line)))
-		traceSettings(parsed, Env{Getenv: os.Getenv})
+		parsed := must.Get(NewParser(Env{}).Parse(strings.Fields(line)))
+		TraceSettings(parsed, Env{Getenv: os.Getenv})
 		up := parsed.Model.Target.Interface().(commands).Up
-		return &backup.Settings{Flags: up.settings.forBackups()}, up.endpointFlags
+		return &backup.Settings{Flags: up.Settings.ForBackups()}, up.endpointFlags
 	}
 
 	saved, want := save(`up --account 012345678901 --dev --quota keys=7 --quota hsms=8 --trail-days 30d ` +
@@ -136,7 +136,7 @@ func TestSavedSettingsCannotRedirectARestore(t *testing.T) {
 		saved.Flags[name] = []string{"x"}
 	}
 
-	if got := saved.Portable(schemaOf(newParser(Env{}))).YAML(); got != "tls-name: \"kms\"\n" {
+	if got := saved.Portable(SchemaOf(NewParser(Env{}))).YAML(); got != "tls-name: \"kms\"\n" {
 		t.Errorf("a restore would apply:\n%s", got)
 	}
 }
@@ -152,7 +152,7 @@ func TestLoadedSettingsMatchTheParser(t *testing.T) {
 	for _, command := range []string{"up", "serve"} {
 		args := strings.Fields(command + " --config k.yaml --max-connections 3 --require-proofs " +
 			"--listen a:1 --listen=b:2 --issuer-hosts a,b --issuer-hosts c --xks-timeout 90s")
-		parsed := must.Get(newParser(Env{}).Parse(args))
+		parsed := must.Get(NewParser(Env{}).Parse(args))
 		loaded := loadSettings(parsed, os.Getenv, must.Get(settings.ReadFile("k.yaml")))
 
 		for _, flag := range parsed.Selected().Flags {

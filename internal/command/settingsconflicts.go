@@ -10,10 +10,10 @@ import (
 // dropTestSettings ignores the file's seed and dev if the file was written for another data
 // directory. After "source DIR/env", KEYWARD_DATA would otherwise redirect a test configuration,
 // with its publicly known secrets, to a real installation.
-func (c *upCommand) dropTestSettings(ctx context.Context) {
-	effective := c.settings.effective
+func (c *UpCommand) dropTestSettings(ctx context.Context) {
+	effective := c.Settings.Effective
 	data := effective["data"]
-	redirected := data.Source == settings.FromEnvironment && !includes(data, data.From(settings.FromFile).Values)
+	redirected := data.Source == settings.FromEnvironment && !Includes(data, data.From(settings.FromFile).Values)
 	seed := c.Seed != "" && effective["seed"].Source == settings.FromFile
 	dev := c.Dev && effective["dev"].Source == settings.FromFile
 	if c.Temporary || !redirected || !seed && !dev {
@@ -21,16 +21,16 @@ func (c *upCommand) dropTestSettings(ctx context.Context) {
 	}
 
 	dir := installation.Dir(data.Values[0])
-	if !exists(dir.Path(installation.RootKeyFile)) || dir.Seeded(ctx) {
+	if !Exists(dir.Path(installation.RootKeyFile)) || dir.Seeded(ctx) {
 		c.forTests = true
 		return
 	}
 
 	drop := func(name string) {
 		s := effective[name]
-		c.settings.warnf("%s (%s) is ignored: KEYWARD_DATA selects an existing installation that was never seeded, "+
+		c.Settings.Warnf("%s (%s) is ignored: KEYWARD_DATA selects an existing installation that was never seeded, "+
 			"instead of the file's data; unset KEYWARD_DATA, or specify --data", name, s.Location)
-		flagNamed(c.settings.flags, name).Target.SetZero()
+		FlagNamed(c.Settings.Flags, name).Target.SetZero()
 		effective[name] = settings.Setting{Flag: s.Flag, Values: s.Default, Source: settings.FromDefault}
 	}
 	if seed {

@@ -18,15 +18,15 @@ import (
 
 const hiddenValue = "(hidden)"
 
-// redacted returns the values without secrets.
-func redacted(s settings.Setting) (values []string) {
+// Redacted returns the values without secrets.
+func Redacted(s settings.Setting) (values []string) {
 	for _, value := range s.Values {
 		switch name := s.Name; {
 		case name == "database":
 			value = postgres.Redact(value)
 		case name == "seal" && installation.CheckSealURI(value) != nil:
 			value = hiddenValue
-		case s.Is(settings.SecretFile) && !exists(value) && !strings.HasSuffix(value, ".key"):
+		case s.Is(settings.SecretFile) && !Exists(value) && !strings.HasSuffix(value, ".key"):
 			value = hiddenValue
 		case strings.Contains(value, "://"):
 			value = withoutUserinfo(value)
@@ -53,19 +53,19 @@ type reportedSetting struct {
 	Location string
 }
 
-// report prints the result of --check. It returns invalid, which is the result of the validation.
-func (c *configuration) report(env Env, invalid error) error {
+// Report prints the result of --check. It returns invalid, which is the result of the validation.
+func (c *Configuration) Report(env Env, invalid error) error {
 	var rows []reportedSetting
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(table, "SETTING\tSOURCE\tVALUE") // Flush returns the error
 
-	for _, name := range slices.Sorted(maps.Keys(c.effective)) {
-		s := c.effective[name]
-		values := redacted(s)
+	for _, name := range slices.Sorted(maps.Keys(c.Effective)) {
+		s := c.Effective[name]
+		values := Redacted(s)
 		rows = append(rows, reportedSetting{name, values, s.Source, s.Location})
 
 		text := cmp.Or(strings.Join(values, ", "), "-")
-		absent := flagNamed(c.flags, name).Tag.Get("absent")
+		absent := FlagNamed(c.Flags, name).Tag.Get("absent")
 		if absent != "" && (s.Source == settings.FromDefault || len(values) == 0) {
 			text = "(" + absent + ")"
 		}
@@ -77,7 +77,7 @@ func (c *configuration) report(env Env, invalid error) error {
 		}
 	}
 
-	env.record(object{"valid": invalid == nil, "settings": rows, "warnings": c.warnings})
+	env.Record(Object{"valid": invalid == nil, "settings": rows, "warnings": c.warnings})
 	if err := cmp.Or(table.Flush(), invalid); err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"keyward/internal/command/completion"
 )
 
-// schemaOf makes the parser's flag declarations available to the lower layers.
-func schemaOf(parser *kong.Kong) settings.Schema {
+// SchemaOf makes the parser's flag declarations available to the lower layers.
+func SchemaOf(parser *kong.Kong) settings.Schema {
 	return func(args ...string) settings.Flags {
 		command, _ := completion.Descend(parser.Model.Node, args)
 		return declareFlags(command)
@@ -29,7 +29,7 @@ func declareFlags(command *kong.Node) settings.Flags {
 func declareFlag(flag *kong.Flag) settings.Flag {
 	declared := settings.Flag{
 		Name:               flag.Name,
-		Variable:           variableOf(flag.Value),
+		Variable:           VariableOf(flag.Value),
 		VariableFillsEmpty: flag.Tag.Has("variable"),
 		Default:            flagValues(reflect.Zero(flag.Target.Type())),
 		Normalize: func(texts []string) []string {
@@ -59,7 +59,7 @@ func declareFlag(flag *kong.Flag) settings.Flag {
 func loadSettings(parsed *kong.Context, getenv func(string) string, file *settings.File) settings.Set {
 	environment := make(map[string]string)
 	for _, flag := range parsed.Selected().Flags {
-		environment[variableOf(flag.Value)] = getenv(variableOf(flag.Value))
+		environment[VariableOf(flag.Value)] = getenv(VariableOf(flag.Value))
 	}
 	return declareFlags(parsed.Selected()).Load(parsed.Args, environment, file)
 }

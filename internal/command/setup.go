@@ -15,8 +15,8 @@ import (
 	"keyward/internal/setup"
 )
 
-// setupCommand is `keyward setup`.
-type setupCommand struct {
+// SetupCommand is `keyward setup`.
+type SetupCommand struct {
 	NoDiscovery
 	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
@@ -29,21 +29,21 @@ type setupCommand struct {
 	Node           bool     `help:"Make this host a node of a multi-node installation. If the host has its own installation, its data is migrated to the PostgreSQL database specified in the --config file. To add a new host to existing nodes, first copy /etc/keyward from one of them."`
 	Check          bool     `help:"Run the checks and a trial migration without converting this host to a node. The trial writes a backup file. Requires --node."`
 	Yes            bool     `help:"Do not ask for confirmation."`
-	s3Flag         `group:"backup"`
-	asOfFlag       `group:"backup"`
+	S3Flag         `group:"backup"`
+	AsOfFlag       `group:"backup"`
 
 	ChangePassphrase bool `group:"backup" help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
 }
 
 // Help implements kong.HelpProvider.
-func (*setupCommand) Help() string {
+func (*SetupCommand) Help() string {
 	return "Configures the seal, TLS, a recovery passphrase, nightly and continuous backups and the audit log exporter. " +
 		"Requires root, systemd and the Debian package. " +
 		"An existing installation keeps its keys, and it is safe to repeat the command."
 }
 
 // Validate is called by the parser. An unset variable must not turn a restore into a new installation.
-func (c *setupCommand) Validate() error {
+func (c *SetupCommand) Validate() error {
 	setsUp := c.Node || c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.Config+c.BackupTo+c.S3Config != "" || c.LocalBackups
 	if c.ChangePassphrase && setsUp {
 		return errors.New("--change-passphrase can only be combined with --passphrase-file and --yes")
@@ -60,18 +60,18 @@ func (c *setupCommand) Validate() error {
 	if c.Restore != nil && *c.Restore == "" {
 		return errors.New("--restore requires a backup file or directory")
 	}
-	return c.requireBucket(aws.ToString(c.Restore))
+	return c.RequireBucket(aws.ToString(c.Restore))
 }
 
 // Run sets up the service, and then lists what is still open.
-func (c *setupCommand) Run(ctx context.Context, env Env) (err error) {
+func (c *SetupCommand) Run(ctx context.Context, env Env) (err error) {
 	options := setup.Options{
 		Names:          c.Name,
 		Admin:          c.Admin,
 		Config:         c.Config,
 		PassphraseFile: c.PassphraseFile,
 		WithoutEvents:  c.WithoutEvents,
-		AsOf:           c.asOf(),
+		AsOf:           c.AsOfTime(),
 		BackupTo:       c.BackupTo,
 		S3Config:       c.S3Config,
 		LocalBackups:   c.LocalBackups,
@@ -80,17 +80,17 @@ func (c *setupCommand) Run(ctx context.Context, env Env) (err error) {
 		Check:          c.Check,
 		Release:        "keyward " + Release,
 		Schema:         env.Schema,
-		Redact:         redacted,
+		Redact:         Redacted,
 		Out:            env.Stdout,
-		Progress:       commandProgress(env.Stderr).begin,
+		Progress:       CommandProgress(env.Stderr).Begin,
 		ChooseBackup: func(from *backup.Restoration) error {
-			return chooseBackup(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
+			return ChooseBackup(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
 		},
 
 		ChangePassphrase: c.ChangePassphrase,
 	}
 	if c.Restore != nil {
-		if options.Restore, err = readBackupPath(*c.Restore); err != nil {
+		if options.Restore, err = ReadBackupPath(*c.Restore); err != nil {
 			return err
 		}
 	}
@@ -100,7 +100,7 @@ func (c *setupCommand) Run(ctx context.Context, env Env) (err error) {
 
 	result, err := setup.Run(ctx, options)
 	if problem, ok := errors.AsType[*setup.Error](err); ok {
-		return hinted{err, problem.Hint}
+		return Hinted(err, problem.Hint)
 	}
 	// The first node is at risk until the second one has joined.
 	if err != nil || c.Node || c.ChangePassphrase {
@@ -115,7 +115,7 @@ func (c *setupCommand) Run(ctx context.Context, env Env) (err error) {
 // examineService runs the doctor without the shell's credentials, which setup may just have retired.
 // Risks are no failure, because Prometheus cannot have scraped a new installation.
 func examineService(ctx context.Context, env Env, brief bool) error {
-	err := errors.Join(exportEnvironment(&env, installation.Environment{}, ""), os.Unsetenv("KEYWARD_SEAL_PASSPHRASE"))
+	err := errors.Join(ExportEnvironment(&env, installation.Environment{}, ""), os.Unsetenv("KEYWARD_SEAL_PASSPHRASE"))
 	if err != nil {
 		return err
 	}
@@ -125,8 +125,8 @@ func examineService(ctx context.Context, env Env, brief bool) error {
 	if brief {
 		run = runBriefDoctor
 	}
-	if run(ctx, env.with(serviceVariable, "keyward")) == statusBroken {
-		return hinted{errors.New("setup is complete, but the doctor found a failure"), "keyward doctor --fix"}
+	if run(ctx, env.With(ServiceVariable, "keyward")) == StatusBroken {
+		return Hinted(errors.New("setup is complete, but the doctor found a failure"), "keyward doctor --fix")
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func runBriefDoctor(ctx context.Context, env Env) int {
 	status := env.Run(ctx, captured)
 
 	text := report.String()
-	if status == 0 || status == statusAtRisk {
+	if status == 0 || status == StatusAtRisk {
 		verdict, _, _ := strings.Cut(text, "\n\n")
 		text = verdict + "\nFor the full report, run: keyward doctor --production\n"
 	}

@@ -23,13 +23,13 @@ import (
 type shellTarget struct{}
 
 func (shellTarget) Clients(ctx context.Context, _ TargetEnv) (aws.Config, error) {
-	return awsEnvironment(ctx)
+	return AWSEnvironment(ctx)
 }
 
 func (shellTarget) PrepareHSMCLI(context.Context, TargetEnv) error { return nil }
 func (shellTarget) Config() installation.Config                    { return installation.Config{} }
 func (shellTarget) SignsAsOwner() bool                             { return false }
-func (shellTarget) MayUseSeal(*connection) bool                    { return true }
+func (shellTarget) MayUseSeal(*Connection) bool                    { return true }
 func (shellTarget) KeepsFiles() bool                               { return true }
 func (shellTarget) AsFileOwner(f func() error) error               { return f() }
 func (shellTarget) WithPublicURL(warnings []string) []string       { return warnings }
@@ -41,8 +41,8 @@ func (shellTarget) Examine(_ context.Context, _ aws.Config, checks []diagnosis.C
 }
 
 // findHealth uses the endpoint of --data, of AWS_ENDPOINT_URL or of the default folder, in this order.
-func (shellTarget) findHealth(env TargetEnv, f installationFlags) (_ *connection, err error) {
-	i := &connection{dir: f.dir(env)}
+func (shellTarget) findHealth(env TargetEnv, f InstallationFlags) (_ *Connection, err error) {
+	i := &Connection{Dir: f.Dir(env)}
 	if f.Data == "" {
 		if i.localURL, err = usertext.Value(env.Getenv("AWS_ENDPOINT_URL")); err != nil {
 			return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
@@ -52,25 +52,25 @@ func (shellTarget) findHealth(env TargetEnv, f installationFlags) (_ *connection
 		return i, nil
 	}
 
-	if i.local, err = installation.ReadEnvironment(filepath.Join(i.dir, "env")); err != nil {
+	if i.Local, err = installation.ReadEnvironment(filepath.Join(i.Dir, "env")); err != nil {
 		return nil, f.notFound(env, err)
 	}
-	i.localURL = i.local.Endpoint
+	i.localURL = i.Local.Endpoint
 	return i, nil
 }
 
 // A shell that is set up for AWS, even in part, uses a data directory only with --data: a report
 // on another installation could hide an outage.
-func (shellTarget) findAccount(ctx context.Context, env *TargetEnv, f installationFlags) (account aws.Config, adopted bool, err error) {
+func (shellTarget) findAccount(ctx context.Context, env *TargetEnv, f InstallationFlags) (account aws.Config, adopted bool, err error) {
 	if f.Data == "" {
-		account, err = awsEnvironment(ctx)
+		account, err = AWSEnvironment(ctx)
 		blank := account.Region == "" && account.BaseEndpoint == nil && env.Getenv("AWS_PROFILE")+env.Getenv("AWS_ACCESS_KEY_ID") == ""
-		if !blank || !exists(filepath.Join(f.dir(*env), "env")) {
+		if !blank || !Exists(filepath.Join(f.Dir(*env), "env")) {
 			return account, false, err
 		}
 	}
 	region := env.Getenv("AWS_REGION")
-	if err := f.adopt(ctx, env); err != nil {
+	if err := f.Adopt(ctx, env); err != nil {
 		return aws.Config{}, false, err
 	}
 	if region != "" { // also for CloudHSM CLI
@@ -78,21 +78,21 @@ func (shellTarget) findAccount(ctx context.Context, env *TargetEnv, f installati
 			return aws.Config{}, false, err
 		}
 	}
-	account, err = awsEnvironment(ctx)
+	account, err = AWSEnvironment(ctx)
 	return account, true, err
 }
 
-// awsEnvironment reads endpoint, Region and credentials as every AWS tool does.
-func awsEnvironment(ctx context.Context) (aws.Config, error) {
+// AWSEnvironment reads endpoint, Region and credentials as every AWS tool does.
+func AWSEnvironment(ctx context.Context) (aws.Config, error) {
 	c, err := loginsession.LoadConfig(ctx)
 	if err != nil {
 		return c, fmt.Errorf("reading the AWS configuration: %w", err)
 	}
 	if c.Region == "" {
-		return c, hinted{errors.New("no AWS Region is set"), environmentHint}
+		return c, Hinted(errors.New("no AWS Region is set"), environmentHint)
 	}
 	if _, err := c.Credentials.Retrieve(ctx); err != nil {
-		return c, hinted{fmt.Errorf("no AWS credentials: %w", err), environmentHint}
+		return c, Hinted(fmt.Errorf("no AWS credentials: %w", err), environmentHint)
 	}
 	return c, nil
 }
@@ -100,8 +100,8 @@ func awsEnvironment(ctx context.Context) (aws.Config, error) {
 const environmentHint = "run source keyward-data/env, or export AWS_ENDPOINT_URL, AWS_REGION and an access key; " +
 	"on a new production host, run keyward setup first"
 
-// isLoginProfile reports whether `keyward login` has set up a profile.
-func isLoginProfile(p config.SharedConfig) bool {
+// IsLoginProfile reports whether `keyward login` has set up a profile.
+func IsLoginProfile(p config.SharedConfig) bool {
 	return strings.Contains(p.CredentialProcess, " login-credentials ")
 }
 
@@ -109,6 +109,6 @@ func isLoginProfile(p config.SharedConfig) bool {
 func usesLogin(shell aws.Config) bool {
 	return slices.ContainsFunc(shell.ConfigSources, func(source any) bool {
 		p, ok := source.(config.SharedConfig)
-		return ok && (isLoginProfile(p) || p.LoginSession != "")
+		return ok && (IsLoginProfile(p) || p.LoginSession != "")
 	})
 }

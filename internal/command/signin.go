@@ -22,8 +22,8 @@ import (
 	"keyward/internal/services/identity/signin"
 )
 
-// signInCommand is `keyward admin sign-in …`.
-type signInCommand struct {
+// SignInCommand is `keyward admin sign-in …`.
+type SignInCommand struct {
 	Add     signInAdd     `cmd:"" help:"Register or update an OpenID Connect provider, and map its groups to roles."`
 	List    signInList    `cmd:"" help:"List identity providers, group-to-role mappings and revoked users."`
 	Remove  signInRemove  `cmd:"" help:"Remove a group's role mappings, or disable sign-in through a provider."`
@@ -46,7 +46,7 @@ type signInAdd struct {
 	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email and profile; if supported, also groups and (with --url) offline_access" placeholder:"SCOPES"`
 	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. A user whose access is removed at the provider may then keep a role for up to 12 hours." xor:"userinfo"`
 	Userinfo    bool     `help:"Read claims from the provider's userinfo endpoint. This is the default for new providers if you specify --url." xor:"userinfo"`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
@@ -64,7 +64,7 @@ func (c *signInAdd) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	i, account, err := openAccount(ctx, c.installationFlags, env, c.Issuer)
+	i, account, err := openAccount(ctx, c.InstallationFlags, env, c.Issuer)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (c *signInAdd) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 	in := operator.BeginSignInInput{ProviderId: new(identity.WithoutScheme(c.Issuer))}
-	if err := i.call(ctx, "the changes are stored, but nobody can sign in yet", "BeginSignIn", &in, nil); err != nil {
+	if err := i.Perform(ctx, "the changes are stored, but nobody can sign in yet", "BeginSignIn", &in, nil); err != nil {
 		return err
 	}
 	if s.URL != "" {
@@ -90,7 +90,7 @@ func (c *signInAdd) Run(ctx context.Context, env TargetEnv) error {
 			signin.RedirectURI(s.URL, *in.ProviderId), s.URL, terminal.Command("keyward", "login", s.URL))
 		return err
 	}
-	endpoint := strings.TrimSuffix(*i.config.BaseEndpoint, "/")
+	endpoint := strings.TrimSuffix(*i.Config.BaseEndpoint, "/")
 	_, err = fmt.Fprintf(env.Stdout, "\nRegister these redirect URIs for the client at the provider:\n"+
 		"  %s/console/\n  %s\n"+
 		"People sign in at the first URI, or with: %s\n",
@@ -163,14 +163,14 @@ func readClientSecret(path string) (secret.Bytes, error) {
 }
 
 // openAccount opens the installation and the caller's account in it, for the provider with an issuer or, without one, for all.
-func openAccount(ctx context.Context, f installationFlags, env TargetEnv, issuer string) (*connection, *signinadmin.Account, error) {
-	i, err := f.open(ctx, env)
+func openAccount(ctx context.Context, f InstallationFlags, env TargetEnv, issuer string) (*Connection, *signinadmin.Account, error) {
+	i, err := f.Open(ctx, env)
 	if err != nil {
 		return nil, nil, err
 	}
 	// Nodes of earlier releases would accept the changes, but let nobody sign in.
 	var offered operator.ListSignInProvidersOutput
-	if err := i.call(ctx, "listing sign-in providers", "ListSignInProviders", &operator.ListSignInProvidersInput{}, &offered); err != nil {
+	if err := i.Perform(ctx, "listing sign-in providers", "ListSignInProviders", &operator.ListSignInProvidersInput{}, &offered); err != nil {
 		return nil, nil, err
 	}
 	// Version 0.4.0 has no clients, and its commands needed no permission to list them.
@@ -179,17 +179,17 @@ func openAccount(ctx context.Context, f installationFlags, env TargetEnv, issuer
 	needed := slices.ContainsFunc(offered.InstallationProviders, func(p operator.InstallationProvider) bool {
 		return issuer == "" || strings.EqualFold(*p.Id, identity.WithoutScheme(issuer))
 	})
-	dispensable := !needed && isUnavailable(err)
+	dispensable := !needed && IsUnavailable(err)
 	if err != nil && !dispensable {
-		return nil, nil, i.explain("listing sign-in clients", "ListSignInClients", err)
+		return nil, nil, i.Explain("listing sign-in clients", "ListSignInClients", err)
 	}
-	account, err := signinadmin.Open(ctx, i.config, listed.Clients, env.Stdout)
+	account, err := signinadmin.Open(ctx, i.Config, listed.Clients, env.Stdout)
 	return i, account, err
 }
 
 type signInList struct {
-	jsonFlag
-	installationFlags
+	JSONFlag
+	InstallationFlags
 }
 
 // Needs implements Command.
@@ -197,7 +197,7 @@ func (*signInList) Needs() Needs { return Needs{} }
 
 // Run prints nothing if there is no provider and nobody is revoked.
 func (c *signInList) Run(ctx context.Context, env TargetEnv) error {
-	i, account, err := openAccount(ctx, c.installationFlags, env, "")
+	i, account, err := openAccount(ctx, c.InstallationFlags, env, "")
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (c *signInList) Run(ctx context.Context, env TargetEnv) error {
 	if err != nil {
 		return err
 	}
-	env.record(object{"providers": providers})
+	env.Record(Object{"providers": providers})
 	return listRevoked(ctx, i, env)
 }
 
@@ -213,7 +213,7 @@ type signInRemove struct {
 	Issuer string   `help:"The provider's issuer." required:"" placeholder:"URL"`
 	Group  []string `help:"Remove only this group. Can be repeated." sep:"none" placeholder:"GROUP" xor:"revoke"`
 	Revoke bool     `help:"Also revoke the provider's sessions, like \"admin sign-in revoke\"." xor:"revoke"`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
@@ -227,7 +227,7 @@ func (*signInRemove) Help() string {
 
 // Run removes groups or the provider.
 func (c *signInRemove) Run(ctx context.Context, env TargetEnv) error {
-	i, account, err := openAccount(ctx, c.installationFlags, env, c.Issuer)
+	i, account, err := openAccount(ctx, c.InstallationFlags, env, c.Issuer)
 	if err != nil {
 		return err
 	}
@@ -239,12 +239,12 @@ func (c *signInRemove) Run(ctx context.Context, env TargetEnv) error {
 	revoke := &signInRevoke{Issuer: c.Issuer, Removed: true}
 	switch missing := errors.Is(err, signinadmin.ErrNotFound); {
 	case missing && c.Revoke: // an earlier command may have removed the provider and left its sessions
-		return hinted{fmt.Errorf("%w; no sessions were revoked", err), revoke.command()}
+		return Hinted(fmt.Errorf("%w; no sessions were revoked", err), revoke.command())
 	case missing:
-		return hinted{err, "keyward admin sign-in list"}
+		return Hinted(err, "keyward admin sign-in list")
 	case c.Revoke: // even after an error, because the provider may be gone. It comes last, because it may end the caller's session.
 		if failed := revoke.revoke(ctx, i, env.Stdout); failed != nil {
-			return hinted{errors.Join(err, failed), revoke.command()}
+			return Hinted(errors.Join(err, failed), revoke.command())
 		}
 	case err != nil:
 	case c.Group != nil:

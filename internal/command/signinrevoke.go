@@ -22,7 +22,7 @@ type signInRevoke struct {
 	Issuer  string  `help:"The provider's issuer URL. If you also specify --person, only that user's access through this provider is revoked." placeholder:"URL" xor:"issuer"`
 	Role    string  `help:"The name of the role whose sessions to revoke." placeholder:"ROLE" xor:"person,issuer"`
 	Removed bool    `help:"Accept an issuer that is no longer registered."`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
@@ -43,12 +43,12 @@ func (c *signInRevoke) Run(ctx context.Context, env TargetEnv) error {
 	if c.Person != nil {
 		*c.Person = strings.TrimSpace(*c.Person)
 		if *c.Person == "" { // an unset variable must not revoke the whole provider
-			return hinted{errors.New("nothing was revoked: --person is empty"), example}
+			return Hinted(errors.New("nothing was revoked: --person is empty"), example)
 		}
 	} else if c.Issuer+c.Role == "" {
-		return hinted{errors.New("nothing was revoked: specify --person, --issuer or --role"), example}
+		return Hinted(errors.New("nothing was revoked: specify --person, --issuer or --role"), example)
 	}
-	i, err := c.open(ctx, env)
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -60,16 +60,16 @@ func (c *signInRevoke) command() string {
 	return terminal.Command("keyward", "admin", "sign-in", "revoke", "--issuer", c.Issuer, "--removed")
 }
 
-func (c *signInRevoke) revoke(ctx context.Context, i *connection, w io.Writer) error {
+func (c *signInRevoke) revoke(ctx context.Context, i *Connection, w io.Writer) error {
 	in := operator.RevokeSessionsInput{Person: c.Person, RoleName: operation.Optional(c.Role), Removed: &c.Removed}
 	if c.Issuer != "" {
 		in.ProviderId = new(identity.WithoutScheme(c.Issuer))
 	}
 	var out operator.RevokeSessionsOutput
 	if err := i.Call(ctx, "RevokeSessions", &in, &out); isRefusal(err, "NotFoundException") && c.Issuer != "" {
-		return hinted{fmt.Errorf("nothing was revoked: %s is not registered; check its spelling, or add --removed", c.Issuer), "keyward admin sign-in list"}
+		return Hinted(fmt.Errorf("nothing was revoked: %s is not registered; check its spelling, or add --removed", c.Issuer), "keyward admin sign-in list")
 	} else if err != nil {
-		return i.explain("revoking sessions", "RevokeSessions", err)
+		return i.Explain("revoking sessions", "RevokeSessions", err)
 	}
 	_, err := fmt.Fprintln(w, strings.Join(c.report(&out), "\n"))
 	return err
@@ -126,7 +126,7 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 
 type signInReadmit struct {
 	Person string `help:"The user name that was passed to \"admin sign-in revoke\"." required:"" placeholder:"NAME"`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
@@ -141,7 +141,7 @@ func (*signInReadmit) Help() string {
 // Run readmits the person.
 func (c *signInReadmit) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.ReadmitPersonOutput
-	if err := c.callOnce(ctx, env, "readmitting the user", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "readmitting the user", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(env.Stdout, "ID tokens for %s are no longer blocked if they are issued after %s.\n", terminal.Visible(c.Person), out.CutoffTime.UTC().Format(time.RFC3339))
@@ -149,23 +149,23 @@ func (c *signInReadmit) Run(ctx context.Context, env TargetEnv) error {
 }
 
 // revokedPeople calls ListRevokedPeople. Releases up to 0.4.0 have none, and do not know the operation.
-func revokedPeople(ctx context.Context, i *connection) (out operator.ListRevokedPeopleOutput, err error) {
+func revokedPeople(ctx context.Context, i *Connection) (out operator.ListRevokedPeopleOutput, err error) {
 	switch err := i.Call(ctx, "ListRevokedPeople", &operator.ListRevokedPeopleInput{}, &out); {
 	case isRefusal(err, "UnknownOperationException"):
 		out.EarlierNodes = new(true)
 	case err != nil:
-		return out, i.explain("listing revoked users", "ListRevokedPeople", err)
+		return out, i.Explain("listing revoked users", "ListRevokedPeople", err)
 	}
 	return out, nil
 }
 
 // listRevoked prints the revoked people.
-func listRevoked(ctx context.Context, i *connection, env TargetEnv) error {
+func listRevoked(ctx context.Context, i *Connection, env TargetEnv) error {
 	out, err := revokedPeople(ctx, i)
 	if err != nil {
 		return err
 	}
-	env.record(object{"revoked": out.People})
+	env.Record(Object{"revoked": out.People})
 	for _, p := range out.People {
 		line := *p.Person + " since " + p.Time.UTC().Format(time.RFC3339)
 		if _, provider, ok := strings.Cut(aws.ToString(p.ProviderArn), ":oidc-provider/"); ok {

@@ -8,32 +8,32 @@ import (
 	"keyward/internal/pkcs11/device"
 )
 
-// exitStatus is an error that sets the exit status and prints nothing.
-type exitStatus int
+// ExitStatus is an error that sets the exit status and prints nothing.
+type ExitStatus int
 
-func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
+func (e ExitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
 // Exit statuses of the doctor. 1 is also that of other failures, but those print an error and no report.
 const (
-	statusBroken     = 1
-	statusAtRisk     = 3
-	statusUnexamined = 4
+	StatusBroken     = 1
+	StatusAtRisk     = 3
+	StatusUnexamined = 4
 )
 
-// statusIncomplete is the exit status if keys may be missing in the backup. Service managers report it as a failure, and systemd by its name in
+// StatusIncomplete is the exit status if keys may be missing in the backup. Service managers report it as a failure, and systemd by its name in
 // sysexits.h: TEMPFAIL.
-const statusIncomplete = 75
+const StatusIncomplete = 75
 
-// statusLoginRefused is the exit status if a device refused the PIN (EX_NOPERM of sysexits.h). The systemd units do not restart keyward
+// StatusLoginRefused is the exit status if a device refused the PIN (EX_NOPERM of sysexits.h). The systemd units do not restart keyward
 // after it, because a few more tries would lock the device.
-const statusLoginRefused = 77
+const StatusLoginRefused = 77
 
-// errPasswordRefused ends a command with statusLoginRefused, because a few more tries would lock the crypto user.
-var errPasswordRefused = errors.New("the cluster rejected the login")
+// ErrPasswordRefused ends a command with StatusLoginRefused, because a few more tries would lock the crypto user.
+var ErrPasswordRefused = errors.New("the cluster rejected the login")
 
-// report prints err, with its hint if it has one, and returns the exit status.
-func (e Env) report(err error) int {
-	var status exitStatus
+// Report prints err, with its hint if it has one, and returns the exit status.
+func (e Env) Report(err error) int {
+	var status ExitStatus
 	switch {
 	case err == nil:
 		return 0
@@ -41,17 +41,17 @@ func (e Env) report(err error) int {
 		return int(status)
 	}
 	_, _ = fmt.Fprintf(e.Stderr, "keyward: %s\n", terminal.VisibleLines(err.Error()))
-	if hint := hintFor(err, e.Args); hint != "" {
+	if hint := HintFor(err, e.Args); hint != "" {
 		_, _ = fmt.Fprintf(e.Stderr, "hint: %s\n", hint)
 	}
-	if device.CauseOf(err) == device.LoginRefused || errors.Is(err, errPasswordRefused) {
-		return statusLoginRefused
+	if device.CauseOf(err) == device.LoginRefused || errors.Is(err, ErrPasswordRefused) {
+		return StatusLoginRefused
 	}
 	return 1
 }
 
-// missingFlag reports a flag that only some installations require, as the parser would.
-func (e Env) missingFlag(command, flag string) error {
-	_ = e.report(hinted{errors.New("missing flags: " + flag), "keyward " + command + " --help"})
-	return exitStatus(2)
+// MissingFlag reports a flag that only some installations require, as the parser would.
+func (e Env) MissingFlag(command, flag string) error {
+	_ = e.Report(Hinted(errors.New("missing flags: "+flag), "keyward "+command+" --help"))
+	return ExitStatus(2)
 }

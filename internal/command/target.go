@@ -17,18 +17,21 @@ type TargetEnv struct {
 	Target Target
 }
 
-// with returns the environment with another value of a variable.
-func (e TargetEnv) with(name, value string) TargetEnv {
-	e.Env = e.Env.with(name, value)
+// InShell returns the environment for the installation that the flags and the shell specify.
+func InShell(env Env) TargetEnv { return TargetEnv{Env: env, Target: shellTarget{}} }
+
+// With returns the environment with another value of a variable.
+func (e TargetEnv) With(name, value string) TargetEnv {
+	e.Env = e.Env.With(name, value)
 	return e
 }
 
 // Target is the installation that a command works on. Commands reach its API through the methods
-// of installationFlags.
+// of InstallationFlags.
 type Target interface {
-	connect(ctx context.Context, env TargetEnv, f installationFlags) (*connection, error)
-	findAccount(ctx context.Context, env *TargetEnv, f installationFlags) (_ aws.Config, adopted bool, _ error)
-	findHealth(env TargetEnv, f installationFlags) (*connection, error)
+	connect(ctx context.Context, env TargetEnv, f InstallationFlags) (*Connection, error)
+	findAccount(ctx context.Context, env *TargetEnv, f InstallationFlags) (_ aws.Config, adopted bool, _ error)
+	findHealth(env TargetEnv, f InstallationFlags) (*Connection, error)
 
 	// Clients returns the configuration of AWS clients, for commands without a data directory.
 	Clients(ctx context.Context, env TargetEnv) (aws.Config, error)
@@ -40,7 +43,7 @@ type Target interface {
 	// SignsAsOwner reports whether the command uses the server's seal in place of credentials.
 	SignsAsOwner() bool
 	// MayUseSeal reports whether the seal may replace a connection's credentials after a rejection.
-	MayUseSeal(*connection) bool
+	MayUseSeal(*Connection) bool
 
 	// KeepsFiles reports whether files, such as credentials, outlast the place where the command runs.
 	KeepsFiles() bool
@@ -62,11 +65,11 @@ type Examiner interface {
 	UnfinishedUpgrade() string
 }
 
-// runCommand runs the parsed command, against the pod's installation or the installed service if
+// RunCommand runs the parsed command, against the pod's installation or the installed service if
 // that is its target.
-func runCommand(ctx context.Context, parsed *kong.Context, shell Env) error {
-	line := commandLine{parsed}
-	env := TargetEnv{Env: shell, Target: shellTarget{}}
+func RunCommand(ctx context.Context, parsed *kong.Context, shell Env) error {
+	line := CommandLine{parsed}
+	env := InShell(shell)
 
 	pod, err := choosePod(line, env)
 	if err != nil {
@@ -76,7 +79,7 @@ func runCommand(ctx context.Context, parsed *kong.Context, shell Env) error {
 		return pod.run(ctx, line, env)
 	}
 
-	if !systemd.Installed() && env.Getenv(serviceVariable) == "" {
+	if !systemd.Installed() && env.Getenv(ServiceVariable) == "" {
 		return line.run(env)
 	}
 
@@ -105,6 +108,6 @@ type missingTarget struct {
 	err error
 }
 
-func (t missingTarget) findAccount(context.Context, *TargetEnv, installationFlags) (aws.Config, bool, error) {
+func (t missingTarget) findAccount(context.Context, *TargetEnv, InstallationFlags) (aws.Config, bool, error) {
 	return aws.Config{}, false, t.err
 }

@@ -7,17 +7,17 @@ import (
 )
 
 // serveTemporarily is `keyward up --temporary`. It serves an installation in a new directory, and removes that directory at the end.
-func (c *upCommand) serveTemporarily(ctx context.Context, env Env, log *slog.Logger, progress *progress) error {
+func (c *UpCommand) serveTemporarily(ctx context.Context, env Env, log *slog.Logger, progress *Progress) error {
 	switch {
 	case c.Data != "":
-		return hinted{errors.New("--temporary deletes its data on exit and cannot be combined with --data"), "omit one of them"}
+		return Hinted(errors.New("--temporary deletes its data on exit and cannot be combined with --data"), "omit one of them")
 	case c.Database != "":
-		return hinted{errors.New("--temporary deletes the root key on exit, which would leave the database unreadable"), "omit --database, and unset KEYWARD_DATABASE"}
+		return Hinted(errors.New("--temporary deletes the root key on exit, which would leave the database unreadable"), "omit --database, and unset KEYWARD_DATABASE")
 	}
 
-	return withTemporaryDir(ctx, "keyward-up-", func(ctx context.Context, dir string) error {
+	return WithTemporaryDir(ctx, "keyward-up-", func(ctx context.Context, dir string) error {
 		c.Data = dir
 		err := c.serve(ctx, env, log, progress)
-		return addHint(err, c.hint(err))
+		return AddHint(err, c.hint(err))
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"keyward/internal/operator"
 )
 
-// trailCommand is `keyward admin trail …`.
-type trailCommand struct {
+// TrailCommand is `keyward admin trail …`.
+type TrailCommand struct {
 	Follow  trailFollow  `cmd:"" help:"Stream audit events as JSON lines, for example to a SIEM."`
 	Verify  trailVerify  `cmd:"" help:"Verify that no log file or event was removed, modified, reordered or added."`
 	Deliver trailDeliver `cmd:"" help:"Write pending audit events to the log files immediately."`
@@ -32,22 +32,22 @@ type trailVerify struct {
 	From  string `help:"Verify only digests that end at or after this time, such as 2026-01-02T15:04:05Z." placeholder:"TIME"`
 	To    string `help:"Verify only digests that begin at or before this time." placeholder:"TIME"`
 	Keys  string `help:"Verify with the public keys in this file, exported earlier with \"admin trail keys\"." placeholder:"FILE"`
-	jsonFlag
-	sealFlags
+	JSONFlag
+	SealFlags
 }
 
 // trailDatabase says which installation has delivered the files.
 type trailDatabase struct {
 	Data     string `help:"The data directory." default:"./keyward-data" env:"KEYWARD_DATA" placeholder:"DIR"`
 	Database string `help:"Use this PostgreSQL database instead of a data directory, for a multi-node installation." placeholder:"URL"`
-	databaseFromEnv
+	DatabaseEnvFlag
 }
 
-type trailDeliver struct{ installationFlags }
+type trailDeliver struct{ InstallationFlags }
 
 type trailKeys struct {
 	trailDatabase
-	sealFlags
+	SealFlags
 }
 
 // Needs implements Command.
@@ -64,20 +64,20 @@ func (c *trailVerify) Run(ctx context.Context, env TargetEnv) error {
 		return err
 	}
 	if c.Database != "" && c.Trail == "" {
-		return hinted{errors.New("--database requires --trail to specify the audit log directory"), "keyward admin trail verify --database URL --trail DIR"}
+		return Hinted(errors.New("--database requires --trail to specify the audit log directory"), "keyward admin trail verify --database URL --trail DIR")
 	}
 	files := installation.TrailFiles{
-		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
+		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.SealConfig(), Progress: CommandProgress(env.Stderr).Begin},
 		Trail:  c.Trail, Keys: c.Keys, From: from, To: to,
 	}
 	report, err := installation.VerifyTrail(ctx, files)
 	if errors.Is(err, os.ErrNotExist) {
-		return hinted{err, "keyward admin trail verify --data DIR"}
+		return Hinted(err, "keyward admin trail verify --data DIR")
 	}
 	if err != nil {
 		return err
 	}
-	env.record(object{
+	env.Record(Object{
 		"verdict": verdict(report), "findings": report.Findings, "repairs": report.Repairs,
 		"digests": report.Digests, "logFiles": report.Logs, "undigestedLogFiles": report.Undigested, "events": report.Records,
 		"removedBefore": report.RemovedBefore, "removedDigests": report.Removed.Digests, "removedLogFiles": report.Removed.Logs,
@@ -111,9 +111,9 @@ func (c *trailVerify) Run(ctx context.Context, env TargetEnv) error {
 	case err != nil:
 		return err
 	case report.Unproven != nil:
-		return hinted{report.Unproven, sealHint + "; or pass previously exported public keys with --keys FILE"}
+		return Hinted(report.Unproven, SealHint+"; or pass previously exported public keys with --keys FILE")
 	case len(report.Findings) > 0:
-		return exitStatus(1)
+		return ExitStatus(1)
 	default:
 		return nil
 	}
@@ -153,7 +153,7 @@ func (*trailDeliver) Needs() Needs { return Needs{} }
 
 // Run delivers.
 func (c *trailDeliver) Run(ctx context.Context, env TargetEnv) error {
-	return c.callOnce(ctx, env, "delivering the audit log", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
+	return c.CallOnce(ctx, env, "delivering the audit log", "DeliverTrail", &operator.DeliverTrailInput{}, nil)
 }
 
 // Needs implements Command.
@@ -162,10 +162,10 @@ func (*trailKeys) Needs() Needs { return Needs{OpensData: true} }
 // Run prints the keys.
 func (c *trailKeys) Run(ctx context.Context, env TargetEnv) error {
 	text, err := installation.TrailKeys(ctx, installation.TrailFiles{
-		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.config(), Progress: commandProgress(env.Stderr).begin},
+		Config: installation.Config{Data: c.Data, Database: c.Database, SealConfig: c.SealConfig(), Progress: CommandProgress(env.Stderr).Begin},
 	})
 	if errors.Is(err, installation.ErrUnproven) {
-		return hinted{err, sealHint}
+		return Hinted(err, SealHint)
 	}
 	if err != nil {
 		return err

@@ -29,9 +29,9 @@ type trailFollow struct {
 	Output     string  `help:"Append to this file, and reopen it after log rotation." absent:"standard output" placeholder:"FILE"`
 	KeepFreeMB *uint32 `name:"keep-free-mb" help:"Pause the export when free space on the output file's disk would fall below this amount." absent:"depends on the sizes of the disk and the database" placeholder:"MB"`
 	Database   string  `help:"The PostgreSQL database of a multi-node installation. Applies only to --as-owner." placeholder:"URL"`
-	databaseFromEnv
-	installationFlags
-	sealFlags
+	DatabaseEnvFlag
+	InstallationFlags
+	SealFlags
 }
 
 // Needs implements Command.
@@ -64,7 +64,7 @@ func (c *trailFollow) Run(ctx context.Context, env TargetEnv) (err error) {
 		return err
 	}
 	if c.Database != "" && !c.AsOwner {
-		return hinted{errors.New("--database is only used to authenticate with a seal"), "add --as-owner"}
+		return Hinted(errors.New("--database is only used to authenticate with a seal"), "add --as-owner")
 	}
 	f := follower{trailFollow: c, env: env, patience: mostPatience}
 	if err := f.start(ctx); err != nil {
@@ -72,15 +72,15 @@ func (c *trailFollow) Run(ctx context.Context, env TargetEnv) (err error) {
 	}
 	out, err := checkpoint.Open(env.Stdout, c.Position)
 	if errors.Is(err, checkpoint.ErrInUse) {
-		return hinted{err, "use a separate --position FILE for each exporter"}
+		return Hinted(err, "use a separate --position FILE for each exporter")
 	}
 	if err != nil {
-		return hinted{err, "specify a file in a directory that you can write to, with --position FILE"}
+		return Hinted(err, "specify a file in a directory that you can write to, with --position FILE")
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
 	if c.Output != "" {
 		if err := out.AppendTo(c.Output); err != nil {
-			return hinted{fmt.Errorf("opening the output: %w", err), "specify a writable file with --output FILE"}
+			return Hinted(fmt.Errorf("opening the output: %w", err), "specify a writable file with --output FILE")
 		}
 	}
 	return f.follow(ctx, out, since)
@@ -90,14 +90,14 @@ func (c *trailFollow) Run(ctx context.Context, env TargetEnv) (err error) {
 func (f *follower) start(ctx context.Context) error {
 	if f.AsOwner {
 		if f.Database == "" {
-			f.Data = f.dir(f.env) // the directory and the endpoint must belong to the same installation
+			f.Data = f.Dir(f.env) // the directory and the endpoint must belong to the same installation
 		}
-		f.owner = ownerCredentials(installation.Config{
+		f.owner = OwnerCredentials(installation.Config{
 			Data:       f.Data,
 			Database:   f.Database,
-			SealConfig: f.config(),
+			SealConfig: f.SealConfig(),
 			Log:        slog.New(slog.DiscardHandler),
-			Progress:   commandProgress(f.env.Stderr).begin,
+			Progress:   CommandProgress(f.env.Stderr).Begin,
 		})
 		if _, err := f.owner.Retrieve(ctx); err != nil {
 			return fmt.Errorf("opening a session with the seal: %w", err)
@@ -108,17 +108,17 @@ func (f *follower) start(ctx context.Context) error {
 
 // reconnect keeps the earlier connection if it fails.
 func (f *follower) reconnect(ctx context.Context) error {
-	i, err := f.connect(ctx, f.env)
+	i, err := f.Connect(ctx, f.env)
 	if err != nil {
 		return err
 	}
 	if f.owner != nil {
-		i.signWith(f.owner)
+		i.SignWith(f.owner)
 	}
-	if i.noKey == nil {
+	if i.NoKey == nil {
 		f.connection = i
 	}
-	return i.noKey
+	return i.NoKey
 }
 
 // since returns ReadTrailInput.Since for --start.
@@ -140,7 +140,7 @@ func (c *trailFollow) since() (*time.Time, error) {
 type follower struct {
 	*trailFollow
 	env        TargetEnv
-	connection *connection
+	connection *Connection
 	owner      *installation.OwnerCredentials // for --as-owner
 	answered   bool                           // a call has succeeded
 	patience   time.Duration                  // for the next answer
@@ -213,7 +213,7 @@ var (
 // slow answers and failures, so that a slow installation can be read, too.
 func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait time.Duration) (*operator.ReadTrailOutput, error) {
 	// Opening the seal may take longer than the request is allowed to.
-	if owner, ok := f.connection.config.Credentials.(*installation.OwnerCredentials); ok {
+	if owner, ok := f.connection.Config.Credentials.(*installation.OwnerCredentials); ok {
 		if _, err := owner.Retrieve(ctx); err != nil {
 			return nil, fmt.Errorf("%w: %w", errRenewal, err)
 		}
@@ -251,7 +251,7 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 			}
 			return page, nil
 		}
-		if errors.Is(err, errRenewal) && !isOutage(err) { // a restart picks up a changed seal
+		if errors.Is(err, errRenewal) && !IsOutage(err) { // a restart picks up a changed seal
 			return nil, err
 		}
 		var code string
@@ -276,7 +276,7 @@ func (f *follower) read(ctx context.Context, in operator.ReadTrailInput, wait ti
 		// A new connection may lead to another node, and after a restart DIR/env may name another port.
 		_ = f.reconnect(ctx)
 		if f.AsOwner { // this host may not know the private CA of its own server
-			_ = f.connection.trustServed(err) // the warning would repeat the note above
+			_ = f.connection.TrustServed(err) // the warning would repeat the note above
 		}
 	}
 }
@@ -295,7 +295,7 @@ func (f *follower) isFinal(code string) bool {
 }
 
 func (f *follower) explain(code string, err error) error {
-	err = f.connection.explain("reading the audit log", "ReadTrail", err)
+	err = f.connection.Explain("reading the audit log", "ReadTrail", err)
 	if code != cloudtrail.InvalidPosition && code != "ValidationException" {
 		return err
 	}
@@ -303,7 +303,7 @@ func (f *follower) explain(code string, err error) error {
 	if f.Position != "" {
 		hint = terminal.Command("rm", f.Position) + ", and " + hint
 	}
-	return hinted{err, hint}
+	return Hinted(err, hint)
 }
 
 // print writes a page, and stores its position.

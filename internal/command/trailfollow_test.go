@@ -42,9 +42,9 @@ func followFor(t *testing.T, limit time.Duration, idle bool, slow func(n int) ti
 		})
 		var stderr strings.Builder
 		f := follower{
-			trailFollow: &trailFollow{installationFlags: installationFlags{Data: t.TempDir()}}, // names no other endpoint
-			env:         TargetEnv{Env: Env{Stderr: &stderr, Getenv: func(string) string { return "" }}, Target: shellTarget{}},
-			connection:  &connection{config: aws.Config{BaseEndpoint: aws.String("")}, Client: operatorclient.New(aws.Config{HTTPClient: endpoint})},
+			trailFollow: &trailFollow{InstallationFlags: InstallationFlags{Data: t.TempDir()}}, // names no other endpoint
+			env:         InShell(Env{Stderr: &stderr, Getenv: func(string) string { return "" }}),
+			connection:  &Connection{Config: aws.Config{BaseEndpoint: aws.String("")}, Client: operatorclient.New(aws.Config{HTTPClient: endpoint})},
 			patience:    mostPatience,
 		}
 		out, err := checkpoint.Open(io.Discard, "")

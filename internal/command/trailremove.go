@@ -13,7 +13,7 @@ import (
 type trailRemove struct {
 	Before  string `required:"" help:"Remove the events and files of all accounts before this time, such as 2026-01-02T15:04:05Z." placeholder:"TIME"`
 	Confirm bool   `help:"Permanently remove the events. Without this flag, the command only shows what would be removed."`
-	rootKeyFlags
+	RootKeyFlags
 }
 
 // Needs implements Command.
@@ -23,20 +23,20 @@ func (c *trailRemove) Needs() Needs {
 
 // Run can be repeated.
 func (c *trailRemove) Run(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	before, malformed := parseInstant(cmp.Or(c.Before, " ")) // the time is not optional
 	if err := errors.Join(err, malformed); err != nil {
 		return err
 	}
 	applied, unshrunk, err := installation.RemoveEvents(ctx, selected, before, c.Confirm)
 	if unshrunk != nil {
-		env.reportWarnings([]error{fmt.Errorf("the database did not shrink, but will reuse the space for new events: %w", unshrunk)})
+		env.ReportWarnings([]error{fmt.Errorf("the database did not shrink, but will reuse the space for new events: %w", unshrunk)})
 	}
 	if errors.Is(err, installation.ErrInUse) {
-		return hinted{fmt.Errorf("removing events: %w", err), "stop keyward up, repeat this command, and start it again"}
+		return Hinted(fmt.Errorf("removing events: %w", err), "stop keyward up, repeat this command, and start it again")
 	}
 	if err != nil {
-		return c.explain(env, "removing events", err)
+		return c.Explain(env, "removing events", err)
 	}
 	_, err = fmt.Fprintf(env.Stdout, "Removed the events before %s, "+
 		"except those stored together with later events or delivered later.\n", applied)

@@ -13,7 +13,7 @@ import (
 // trailRepair is `keyward admin trail repair`.
 type trailRepair struct {
 	Confirm bool `help:"Permanently remove the corrupted events. Without this flag, the command only shows what would be removed."`
-	rootKeyFlags
+	RootKeyFlags
 }
 
 // Needs implements Command.
@@ -23,7 +23,7 @@ func (c *trailRepair) Needs() Needs {
 
 // Run prints the damage. It can be repeated.
 func (c *trailRepair) Run(ctx context.Context, env TargetEnv) error {
-	selected, err := c.selected(env)
+	selected, err := c.Selected(env)
 	if err != nil {
 		return err
 	}
@@ -36,10 +36,10 @@ func (c *trailRepair) Run(ctx context.Context, env TargetEnv) error {
 		return nil
 	})
 	if errors.Is(err, installation.ErrInUse) {
-		return hinted{fmt.Errorf("repairing the audit log: %w", err), "stop keyward up, repeat this command, and start it again"}
+		return Hinted(fmt.Errorf("repairing the audit log: %w", err), "stop keyward up, repeat this command, and start it again")
 	}
 	if err != nil {
-		return c.explain(env, "repairing the audit log", err)
+		return c.Explain(env, "repairing the audit log", err)
 	}
 	found := "no events are corrupted"
 	if len(damage.Tables) > 0 {

@@ -46,7 +46,7 @@ func (f *follower) awaitSpace(ctx context.Context, out *checkpoint.Writer, recor
 			break
 		}
 		if f.Once {
-			return hinted{errors.New(shortage), "free some space or lower --keep-free-mb, and repeat the command"}
+			return Hinted(errors.New(shortage), "free some space or lower --keep-free-mb, and repeat the command")
 		}
 
 		if reported.IsZero() {
@@ -123,7 +123,7 @@ func (f *follower) reserve(file *os.File, diskSize uint64) uint64 {
 	reserve := min(diskSize/10, maxLogReserve)
 
 	var output, database unix.Stat_t
-	path := installation.Dir(f.dir(f.env)).Path(installation.SQLiteFile)
+	path := installation.Dir(f.Dir(f.env)).Path(installation.SQLiteFile)
 	err := errors.Join(unix.Fstat(int(file.Fd()), &output), unix.Stat(path, &database))
 	if err == nil && output.Dev == database.Dev {
 		reserve += 2 * uint64(database.Size) // for the nightly backup

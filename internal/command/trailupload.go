@@ -40,12 +40,12 @@ func (*trailUpload) Help() string {
 func (c *trailUpload) Run(ctx context.Context, env TargetEnv) error {
 	folder := cmp.Or(c.Trail, filepath.Join(c.Data, "trail"))
 	if _, err := os.Stat(folder); err != nil {
-		return hinted{fmt.Errorf("reading the audit log files: %w", err), "keyward admin trail upload --data DIR"}
+		return Hinted(fmt.Errorf("reading the audit log files: %w", err), "keyward admin trail upload --data DIR")
 	}
 	if c.Endpoint == "" {
-		return hinted{errors.New("no S3 endpoint is specified"), "export AWS_ENDPOINT_URL_S3=https://…"}
+		return Hinted(errors.New("no S3 endpoint is specified"), "export AWS_ENDPOINT_URL_S3=https://…")
 	}
-	config, err := awsEnvironment(ctx)
+	config, err := AWSEnvironment(ctx)
 	if err != nil {
 		return err
 	}
@@ -65,17 +65,17 @@ func (c *trailUpload) Run(ctx context.Context, env TargetEnv) error {
 			"check --data or --trail\n", terminal.Visible(folder))
 	}
 	if errors.Is(err, bucket.ErrOutage) {
-		err = hinted{err, "run the command again when the server is available; it continues with the missing files"}
+		err = Hinted(err, "run the command again when the server is available; it continues with the missing files")
 	}
 	if errors.Is(err, bucket.ErrUnknownOwner) {
-		err = hinted{err, ownerHint}
+		err = Hinted(err, ownerHint)
 	}
 	if refused, ok := errors.AsType[*bucket.ResponseError](err); ok {
 		switch {
 		case refused.Code == "NoSuchBucket":
-			err = hinted{err, "aws s3 mb s3://" + refused.Bucket}
+			err = Hinted(err, "aws s3 mb s3://"+refused.Bucket)
 		case refused.Status == http.StatusForbidden && refused.Owner != c.Owner:
-			err = hinted{err, "if the bucket is in another account of yours: " + ownerHint}
+			err = Hinted(err, "if the bucket is in another account of yours: "+ownerHint)
 		}
 	}
 	if err != nil {

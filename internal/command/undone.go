@@ -46,12 +46,12 @@ func describeUndone(text *strings.Builder, u backup.Undone) {
 }
 
 // undoneObject returns the changes for --json, without the hashes by which resources are compared.
-func undoneObject(u backup.Undone) object {
+func undoneObject(u backup.Undone) Object {
 	var differences []string
 	for _, d := range u.Differences {
 		differences = append(differences, describeDifference(d))
 	}
-	return object{
+	return Object{
 		"compared": u.Compared, "differences": differences, "trail": u.Trail, "warnings": u.Warnings,
 		"sealsCompared": u.SealsCompared, "removedSeals": u.RemovedSeals, "addedSeals": u.AddedSeals,
 	}

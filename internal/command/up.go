@@ -21,27 +21,27 @@ import (
 	"keyward/internal/storage/sqlite"
 )
 
-// upCommand is `keyward up`.
-type upCommand struct {
+// UpCommand is `keyward up`.
+type UpCommand struct {
 	NoDiscovery
-	configFlag
+	ConfigFlag
 	Data      string `help:"The data directory. It is created with mode 0700 on first startup." absent:"./keyward-data" variable:"KEYWARD_DATA" placeholder:"DIR" setting:"storage unportable"`
 	Temporary bool   `group:"test" help:"Use a new data directory in TMPDIR, and delete it and all keys on exit. For tests." setting:"unsaved test-only"`
 	Database  string `help:"Store the data in this PostgreSQL database. Cannot be changed after the first startup." absent:"SQLite in the data directory" env:"KEYWARD_DATABASE" placeholder:"URL" setting:"storage permanent unsaved"`
-	databaseFromEnv
+	DatabaseEnvFlag
 	Empty         bool   `help:"Do not create the example cluster and key store on first startup."`
 	Seed          string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE" setting:"unportable"`
 	SingleAddress bool   `group:"hsms" help:"Run all HSMs on 127.0.0.1, each on its own port. This mode is always enabled on operating systems other than Linux."`
 	AcceptLoss    string `help:"Start even though recent database changes were lost. Copy the value from the startup error." placeholder:"FOUND/NEWEST" setting:"unsaved"`
 	endpointFlags
 	PlainHTTP bool `group:"test" name:"plain-http" help:"Allow plain HTTP on any address, so that containers do not need a certificate. Requires --dev." setting:"test-only"`
-	logFlags
+	LogFlags
 
 	forTests bool // dropTestSettings has accepted the file's seed or dev
 }
 
 // Help implements kong.HelpProvider.
-func (*upCommand) Help() string {
+func (*UpCommand) Help() string {
 	return "The HSMs are processes that behave like those of AWS CloudHSM. " +
 		"The root user of this host can read their keys.\n\n" +
 		"To call the API, load the endpoint and the administrator's access key into a shell: \"source " +
@@ -51,50 +51,50 @@ func (*upCommand) Help() string {
 }
 
 // Run serves until the context ends.
-func (c *upCommand) Run(ctx context.Context, env Env) error {
-	log, progress := c.reporting(env.Stderr)
+func (c *UpCommand) Run(ctx context.Context, env Env) error {
+	log, progress := c.Reporting(env.Stderr)
 	tuneRuntime(log)
 	c.dropTestSettings(ctx)
-	c.settings.logWarnings(log)
+	c.Settings.LogWarnings(log)
 	if c.Temporary {
 		return c.serveTemporarily(ctx, env, log, progress)
 	}
-	env = env.withoutDevDir()
+	env = env.WithoutDevDir()
 	chosen := c.Data != "" || c.Config != "" // the file may name another directory than the default one
-	c.Data = env.dataDir(c.Data)
+	c.Data = env.DataDir(c.Data)
 	err := c.serve(ctx, env, log, progress)
 	taken := errors.Is(err, installation.ErrInUse) || c.deniesData(err)
-	if !chosen && taken && callsAnother(ctx, env) && !sameFile(c.Data, installation.DefaultData) {
+	if !chosen && taken && callsAnother(ctx, env) && !SameFile(c.Data, installation.DefaultData) {
 		log.Warn("the shell's installation runs already; using "+installation.DefaultData, "error", err)
 		c.Data = installation.DefaultData
 		err = c.serve(ctx, env, log, progress)
 	}
-	return addHint(err, c.hint(err))
+	return AddHint(err, c.hint(err))
 }
 
 // serve serves the installation in c.Data.
-func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progress *progress) error {
+func (c *UpCommand) serve(ctx context.Context, env Env, log *slog.Logger, progress *Progress) error {
 	data, err := filepath.Abs(c.Data)
 	if err != nil {
 		return err
 	}
-	executable, err := hsmExecutable(c.logFlags)
+	executable, err := HSMExecutable(c.LogFlags)
 	if err != nil {
 		return err
 	}
 	config := server.Config{
-		Common: c.common(log, progress, &c.settings), Data: data, Empty: c.Empty, Seed: c.Seed, SingleAddress: c.SingleAddress,
+		Common: c.common(log, progress, &c.Settings), Data: data, Empty: c.Empty, Seed: c.Seed, SingleAddress: c.SingleAddress,
 		PlainHTTP: c.PlainHTTP, Temporary: c.Temporary,
 		Database: c.Database, AcceptLoss: c.AcceptLoss, Executable: executable,
 		MarkSeeded: c.Seed != "" || c.forTests,
 	}
 	if c.Check {
-		return c.settings.report(env, config.Check(ctx))
+		return c.Settings.Report(env, config.Check(ctx))
 	}
 	if err := c.guardData(env, log, data); err != nil {
 		return err
 	}
-	return runService(ctx, env, log, func(ready func()) error {
+	return RunService(ctx, env, log, func(ready func()) error {
 		return server.Run(ctx, config, func(at server.Endpoint) {
 			announce(env.Stdout, at)
 			if c.Temporary {
@@ -109,11 +109,11 @@ func (c *upCommand) serve(ctx context.Context, env Env, log *slog.Logger, progre
 // can call that installation, not to start it.
 func callsAnother(ctx context.Context, env Env) bool {
 	endpoint := env.Getenv("AWS_ENDPOINT_URL")
-	return endpoint != "" && requestReady(ctx, endpoint, readyPath) == nil
+	return endpoint != "" && RequestReady(ctx, endpoint, ReadyPath) == nil
 }
 
 // hint returns what to do about an error that ended the start, or "".
-func (c *upCommand) hint(err error) string {
+func (c *UpCommand) hint(err error) string {
 	loss, lost := errors.AsType[*sqlite.Loss](err)
 	switch {
 	case lost:
@@ -125,7 +125,7 @@ func (c *upCommand) hint(err error) string {
 	case errors.Is(err, installation.ErrInUse):
 		return "stop the other process, or choose another directory with --data DIR"
 	case errors.Is(err, server.ErrClosed):
-		return movedHint + reopenFolder(c.Data)
+		return movedHint + ReopenFolder(c.Data)
 	case errors.Is(err, installation.ErrHalfRestored):
 		return "repeat the restore with the same flags: " + terminal.Command("keyward", "admin", "restore", "--data", c.Data) + " FILE"
 	case errors.Is(err, rootkey.ErrWrongSeal) && tpmseal.IsName(c.Seal):
@@ -134,11 +134,11 @@ func (c *upCommand) hint(err error) string {
 		return c.defaultSealHint() + "specify one of these seals: " + terminal.Command("keyward", "up", "--data", c.Data) +
 			" --seal-key FILE, --seal-passphrase-file FILE or --seal URI; " +
 			"an older copy of the directory uses the seals from when it was copied; " +
-			"if only root.key is older: " + repairRootKey(c.Data, c.sealFlags)
+			"if only root.key is older: " + RepairRootKey(c.Data, c.SealFlags)
 	case errors.Is(err, rootkey.ErrLacksSecret):
-		return repairRootKey(c.Data, c.sealFlags)
+		return RepairRootKey(c.Data, c.SealFlags)
 	case errors.Is(err, installation.ErrRootKeyLost), errors.Is(err, rootkey.ErrDamaged):
-		return repairRootKey(c.Data, c.sealFlags) + withAnyBackup
+		return RepairRootKey(c.Data, c.SealFlags) + WithAnyBackup
 	case errors.Is(err, installation.ErrHasSQLite):
 		return "omit --database, and unset KEYWARD_DATABASE; for a new installation, " +
 			"choose another directory with --data DIR"
@@ -159,15 +159,15 @@ func (c *upCommand) hint(err error) string {
 }
 
 // defaultSealHint names a key file that the flags pass over, or returns "". A restore without a seal makes one.
-func (c *upCommand) defaultSealHint() string {
-	if file := filepath.Join(c.Data, installation.SealKeyFile); c.config().NamesSeal() && exists(file) {
+func (c *UpCommand) defaultSealHint() string {
+	if file := filepath.Join(c.Data, installation.SealKeyFile); c.SealConfig().NamesSeal() && Exists(file) {
 		return "start without a seal flag to use " + file + ", which is created when you restore without a seal; or "
 	}
 	return ""
 }
 
 // deniesData reports whether err is a missing permission for the data folder.
-func (c *upCommand) deniesData(err error) bool {
+func (c *UpCommand) deniesData(err error) bool {
 	data, _ := filepath.Abs(c.Data) // Run has checked it
 	file, ok := errors.AsType[*fs.PathError](err)
 	return ok && errors.Is(file, fs.ErrPermission) && strings.HasPrefix(file.Path, data)

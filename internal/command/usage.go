@@ -21,14 +21,14 @@ func misused(app *kong.Application, args []string, err error) error {
 	if len(rest) > 0 {
 		for _, meant := range command.Children {
 			if slices.Contains(strings.Split(meant.Tag.Get("meant"), ","), rest[0]) {
-				return hinted{err, invocation(meant)}
+				return Hinted(err, invocation(meant))
 			}
 		}
 	}
 	if meant, _ := completion.Descend(app.Node, append([]string{"admin"}, args...)); command == app.Node && meant.Name != "admin" {
-		return hinted{err, invocation(meant)}
+		return Hinted(err, invocation(meant))
 	}
-	return hinted{err, invocation(command) + " --help"}
+	return Hinted(err, invocation(command)+" --help")
 }
 
 // withoutValues removes flag values from an error of the parser. A value may be a secret, such as the text of a key instead of the
@@ -62,8 +62,8 @@ func withoutValues(err error, args []string) error {
 
 // withoutSecrets removes passwords from an error of the parser, which quotes the arguments.
 func withoutSecrets(err error) error {
-	if text := err.Error(); mayBeSecret.MatchString(text) {
-		return errors.New(mayBeSecret.ReplaceAllString(text, "$1…"))
+	if text := err.Error(); MayBeSecret.MatchString(text) {
+		return errors.New(MayBeSecret.ReplaceAllString(text, "$1…"))
 	}
 	return err
 }

@@ -22,17 +22,17 @@ func TestHintsAtAdmin(t *testing.T) {
 
 func TestLongHelpsHaveHeadings(t *testing.T) {
 	const maxFlags = 12 // under one heading
-	for _, command := range newParser(Env{}).Model.Leaves(true) {
+	for _, command := range NewParser(Env{}).Model.Leaves(true) {
 		if command.Passthrough {
 			continue
 		}
-		help, _, _ := keyward(t, commandPath(command)+" --help")
+		help, _, _ := keyward(t, CommandPath(command)+" --help")
 		if strings.Contains(help, "\n  --") {
-			t.Errorf("the flags of %s are not in one column", commandPath(command))
+			t.Errorf("the flags of %s are not in one column", CommandPath(command))
 		}
 		for section := range strings.SplitSeq(help, ":\n") {
 			if flags := strings.Count(section, "\n      --"); flags > maxFlags {
-				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", commandPath(command), flags)
+				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", CommandPath(command), flags)
 			}
 		}
 	}

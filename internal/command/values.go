@@ -18,17 +18,17 @@ import (
 	"keyward/internal/storage/bucket"
 )
 
-// dataVariable is the variable that names the data folder if --data is not given.
-const dataVariable = "KEYWARD_DATA"
+// DataVariable is the variable that names the data folder if --data is not given.
+const DataVariable = "KEYWARD_DATA"
 
-// dataDir returns the data directory for a value of --data.
-func (e Env) dataDir(flag string) string {
-	return cmp.Or(flag, e.Getenv(dataVariable), installation.DefaultData)
+// DataDir returns the data directory for a value of --data.
+func (e Env) DataDir(flag string) string {
+	return cmp.Or(flag, e.Getenv(DataVariable), installation.DefaultData)
 }
 
-// retyped repairs pasted arguments. It removes the carriage returns of scripts saved on Windows, and restores the hyphens and spaces
+// Retyped repairs pasted arguments. It removes the carriage returns of scripts saved on Windows, and restores the hyphens and spaces
 // that web pages replace.
-func retyped(args []string) (typed []string) {
+func Retyped(args []string) (typed []string) {
 	for _, arg := range args {
 		for _, word := range strings.FieldsFunc(arg, func(r rune) bool { return r == '\r' || r == '\u00a0' }) {
 			typed = append(typed, usertext.Option(word))
@@ -37,21 +37,21 @@ func retyped(args []string) (typed []string) {
 	return typed
 }
 
-// readValues reads the values of all flags and arguments as package usertext does. A flag's placeholder selects the kind of value. Afterwards
+// ReadValues reads the values of all flags and arguments as package usertext does. A flag's placeholder selects the kind of value. Afterwards
 // env returns KEYWARD_DATA in the same form.
-func readValues(parsed *kong.Context, env *Env) error {
+func ReadValues(parsed *kong.Context, env *Env) error {
 	command := parsed.Selected()
 	if !command.Passthrough { // others read their arguments themselves
 		for _, value := range command.Positional {
-			if err := readValue(value); err != nil {
+			if err := ReadValue(value); err != nil {
 				return fmt.Errorf("%s: %w", value.Summary(), err)
 			}
 		}
 	}
 	needsVariable, noURL := command.Passthrough, false
 	for _, flag := range parsed.Flags() {
-		typed := isTyped(parsed, flag)
-		if err := readValue(flag.Value); err != nil {
+		typed := IsTyped(parsed, flag)
+		if err := ReadValue(flag.Value); err != nil {
 			source := "--" + flag.Name
 			if !typed && len(flag.Envs) > 0 {
 				source = flag.Envs[0]
@@ -66,24 +66,24 @@ func readValues(parsed *kong.Context, env *Env) error {
 	if noURL && needsVariable && !slices.Contains(takesEmptyURL, command.Name) { // the command would use whatever folder is there
 		return errors.New("--database is empty: provide the database URL, or specify a directory with --data DIR instead")
 	}
-	if url := databaseToRead(parsed); url != nil && isTyped(parsed, url) && !url.Target.IsZero() {
+	if url := databaseToRead(parsed); url != nil && IsTyped(parsed, url) && !url.Target.IsZero() {
 		return errors.New("--database-from-env replaces --database: specify only one of them")
 	}
-	data, err := readPath(env.Getenv(dataVariable))
+	data, err := ReadPath(env.Getenv(DataVariable))
 	if err != nil && needsVariable {
-		return fmt.Errorf("%s: %w", dataVariable, err)
+		return fmt.Errorf("%s: %w", DataVariable, err)
 	}
-	*env = env.with(dataVariable, data)
+	*env = env.With(DataVariable, data)
 	return nil
 }
 
-// isTyped reports whether a flag is on the command line.
-func isTyped(parsed *kong.Context, flag *kong.Flag) bool {
+// IsTyped reports whether a flag is on the command line.
+func IsTyped(parsed *kong.Context, flag *kong.Flag) bool {
 	return slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == flag })
 }
 
-// flagNamed returns the flag with a name, or nil.
-func flagNamed(flags []*kong.Flag, name string) *kong.Flag {
+// FlagNamed returns the flag with a name, or nil.
+func FlagNamed(flags []*kong.Flag, name string) *kong.Flag {
 	for _, flag := range flags {
 		if flag.Name == name {
 			return flag
@@ -95,22 +95,22 @@ func flagNamed(flags []*kong.Flag, name string) *kong.Flag {
 // takesEmptyURL are commands that took an empty --database for a missing one in earlier releases. Scripts may rely on that.
 var takesEmptyURL = []string{"recover", "verify", "keys"}
 
-// readValue normalizes the value of a flag or an argument in place.
-func readValue(v *kong.Value) error {
+// ReadValue normalizes the value of a flag or an argument in place.
+func ReadValue(v *kong.Value) error {
 	read := usertext.Value
 	switch v.Tag.PlaceHolder {
 	case "DIR", "FILE", "PATH":
-		read = readPath
+		read = ReadPath
 	case "PATH|URL":
 		if strings.Contains(v.Target.String(), "://") { // package postgres reads it
 			return nil
 		}
-		read = readPath
+		read = ReadPath
 	case "NAME", "ID|NAME", "NAME=VALUE", "COMMAND": // may contain any character
 		return nil
 	}
 	if v.Tag.Has("s3") {
-		read = readBackupPath
+		read = ReadBackupPath
 	}
 	switch v.Name {
 	case "account":
@@ -138,8 +138,8 @@ func readValue(v *kong.Value) error {
 	return nil
 }
 
-// readDuration is the kong.Mapper of durations.
-func readDuration(c *kong.DecodeContext, target reflect.Value) error {
+// ReadDuration is the kong.Mapper of durations.
+func ReadDuration(c *kong.DecodeContext, target reflect.Value) error {
 	var text string
 	if err := c.Scan.PopValueInto("duration", &text); err != nil {
 		return err
@@ -152,10 +152,10 @@ func readDuration(c *kong.DecodeContext, target reflect.Value) error {
 // forShell matches Windows paths, and paths with backslashes that only a shell removes.
 var forShell = regexp.MustCompile(`\\[^A-Za-z0-9]|^[A-Za-z]:[\\/]`)
 
-// readPath returns the path that a flag or variable means. Shells replace ~ only at the beginning of a word, and configuration files never do.
+// ReadPath returns the path that a flag or variable means. Shells replace ~ only at the beginning of a word, and configuration files never do.
 // A file that has exactly the given name is used, because earlier releases created folders with such names.
-func readPath(given string) (string, error) {
-	if given == "" || exists(given) {
+func ReadPath(given string) (string, error) {
+	if given == "" || Exists(given) {
 		return given, nil
 	}
 	path, err := usertext.Value(given)
@@ -181,59 +181,59 @@ func readPath(given string) (string, error) {
 	return path, nil
 }
 
-// readBackupPath is readPath for a flag that also accepts an S3 URL.
-func readBackupPath(given string) (string, error) {
+// ReadBackupPath is ReadPath for a flag that also accepts an S3 URL.
+func ReadBackupPath(given string) (string, error) {
 	if url, err := usertext.Value(given); err == nil && bucket.IsURL(url) {
 		return url, nil
 	}
-	if err := rejectOtherURL(given); err != nil {
+	if err := RejectOtherURL(given); err != nil {
 		return "", err
 	}
-	return readPath(given)
+	return ReadPath(given)
 }
 
-// rejectOtherURL explains a bucket's address as its provider shows it. The error omits the URL, which
+// RejectOtherURL explains a bucket's address as its provider shows it. The error omits the URL, which
 // may be presigned.
-func rejectOtherURL(given string) error {
-	if !strings.Contains(given, "://") || bucket.IsURL(given) || exists(given) {
+func RejectOtherURL(given string) error {
+	if !strings.Contains(given, "://") || bucket.IsURL(given) || Exists(given) {
 		return nil
 	}
 	return errors.New("the only supported URL is s3://BUCKET/PREFIX; " +
 		"put the server's https:// address in the --s3-config file, as AWS_ENDPOINT_URL")
 }
 
-func exists(path string) bool {
+func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
 
-// sameFile reports whether both paths lead to one file or folder.
-func sameFile(a, b string) bool {
+// SameFile reports whether both paths lead to one file or folder.
+func SameFile(a, b string) bool {
 	first, err := os.Stat(a)
 	second, missing := os.Stat(b)
 	return err == nil && missing == nil && os.SameFile(first, second)
 }
 
-// commandPath returns a command's words, such as "admin seal add". Use it instead of kong's Path,
+// CommandPath returns a command's words, such as "admin seal add". Use it instead of kong's Path,
 // which inserts aliases in parentheses.
-func commandPath(command *kong.Node) string {
+func CommandPath(command *kong.Node) string {
 	if command.Parent == nil {
 		return ""
 	}
-	return strings.TrimSpace(commandPath(command.Parent) + " " + command.Name)
+	return strings.TrimSpace(CommandPath(command.Parent) + " " + command.Name)
 }
 
-// variableOf returns the name of a flag's environment variable, or "".
-func variableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
+// VariableOf returns the name of a flag's environment variable, or "".
+func VariableOf(v *kong.Value) string { return cmp.Or(v.Tag.Get("env"), v.Tag.Get("variable")) }
 
-// devDirPrefix begins the name of the data directory of "dev".
-const devDirPrefix = "keyward-dev.tmp-"
+// DevDirPrefix begins the name of the data directory of "dev".
+const DevDirPrefix = "keyward-dev.tmp-"
 
-// withoutDevDir unsets KEYWARD_DATA if it comes from the output of "dev". Commands that create
+// WithoutDevDir unsets KEYWARD_DATA if it comes from the output of "dev". Commands that create
 // an installation call it, because lasting keys do not belong in a temporary directory.
-func (e Env) withoutDevDir() Env {
-	if strings.HasPrefix(filepath.Base(e.Getenv(dataVariable)), devDirPrefix) {
-		return e.with(dataVariable, "")
+func (e Env) WithoutDevDir() Env {
+	if strings.HasPrefix(filepath.Base(e.Getenv(DataVariable)), DevDirPrefix) {
+		return e.With(DataVariable, "")
 	}
 	return e
 }

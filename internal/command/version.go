@@ -8,11 +8,11 @@ const Release = "0.10.0"
 // builtAs and builtFrom are the version and the commit of a program that tools/release has linked.
 var builtAs, builtFrom string
 
-// version returns the version and, if the build recorded it, the commit.
-func version() string { return "keyward " + number() + commit() }
+// Version returns the version and, if the build recorded it, the commit.
+func Version() string { return "keyward " + VersionNumber() + commit() }
 
-// number returns Release only for the unchanged commit with the release's tag. Other builds have the suffix "-dev".
-func number() string {
+// VersionNumber returns Release only for the unchanged commit with the release's tag. Other builds have the suffix "-dev".
+func VersionNumber() string {
 	if builtAs != "" {
 		return builtAs
 	}

@@ -14,8 +14,8 @@ import (
 	"keyward/internal/diagnosis/performer"
 )
 
-// waitCommand is `keyward wait`. It uses only AWS's APIs, which define no waiters for these states.
-type waitCommand struct {
+// WaitCommand is `keyward wait`. It uses only AWS's APIs, which define no waiters for these states.
+type WaitCommand struct {
 	KeyStore waitKeyStore `cmd:"" help:"Wait for a key store to reach a connection state. Fails early if the connection fails."`
 	Cluster  waitCluster  `cmd:"" help:"Wait for a cluster to reach a state."`
 	Hsm      waitHSM      `cmd:"" help:"Wait for an HSM to reach a state."`
@@ -32,7 +32,7 @@ type waitKeyStore struct {
 // Run prints the connection state, followed by the error code of a failed connection.
 func (c *waitKeyStore) Run(ctx context.Context, env TargetEnv) error {
 	if c.Store == "" {
-		return hinted{errors.New("the key store's ID or name is empty"), "aws kms describe-custom-key-stores"}
+		return Hinted(errors.New("the key store's ID or name is empty"), "aws kms describe-custom-key-stores")
 	}
 
 	hint := terminal.Command("keyward", "doctor", "--key-store", c.Store)
@@ -122,7 +122,7 @@ func requireIDPrefix(id, prefix string) error {
 	if strings.HasPrefix(id, prefix) {
 		return nil
 	}
-	return hinted{fmt.Errorf("expected an ID that starts with %q, got %q", prefix, id), describeClustersHint}
+	return Hinted(fmt.Errorf("expected an ID that starts with %q, got %q", prefix, id), describeClustersHint)
 }
 
 // waitInterval keeps a wait well below AWS's five DescribeCustomKeyStores requests per second.
@@ -152,16 +152,16 @@ func (f waitFlags) wait(
 		return err
 	}
 
-	progress := commandProgress(env.Stderr)
+	progress := CommandProgress(env.Stderr)
 	result, err := await(performer.Performer{
 		AWS:      account,
 		Interval: waitInterval,
 		Limit:    f.Timeout,
-		Announce: func(goal string) { progress.begin("waiting for "+terminal.Visible(goal), 0) },
+		Announce: func(goal string) { progress.Begin("waiting for "+terminal.Visible(goal), 0) },
 	})
-	progress.begin("", 0)
+	progress.Begin("", 0)
 	if err != nil {
-		return hinted{err, hint}
+		return Hinted(err, hint)
 	}
 
 	_, err = fmt.Fprintln(env.Stdout, terminal.Visible(result))

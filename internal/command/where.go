@@ -14,8 +14,8 @@ import (
 	"keyward/internal/operator"
 )
 
-// whereCommand is `keyward admin locate-key`.
-type whereCommand struct {
+// WhereCommand is `keyward admin locate-key`.
+type WhereCommand struct {
 	Key   string   `arg:"" optional:"" help:"The ID, ARN or alias of a KMS key. For a deleted key, use the ID or ARN."`
 	Label string   `help:"Search all clusters for HSM keys with this label, instead of searching for a KMS key." placeholder:"LABEL"`
 	Files []string `help:"Also search this backup file, or the backup files in this directory. Can be repeated." absent:"the locations that \"admin backup\" has written to" sep:"none" placeholder:"PATH" s3:""`
@@ -23,28 +23,28 @@ type whereCommand struct {
 	JSON  bool     `name:"json" help:"Print all locations as JSON, including those that do not contain the key."`
 
 	ForgetMissingFiles bool `help:"Stop tracking all backup files that are not found on this host, including files on other hosts and unmounted disks. Use this flag only if you have deleted all of those files."`
-	s3Flag
-	rootKeyFlags
+	S3Flag
+	RootKeyFlags
 }
 
 // Needs implements Command.
-func (c *whereCommand) Needs() Needs {
+func (c *WhereCommand) Needs() Needs {
 	return Needs{OpensData: true, Destructive: c.ForgetMissingFiles}
 }
 
 // Help implements kong.HelpProvider.
-func (*whereCommand) Help() string {
+func (*WhereCommand) Help() string {
 	return "Does not delete keys or backups. Reading backup files requires the root key, so specify the installation " +
 		"and seal with the same flags as for \"admin backup\". " +
 		"The exit status is 75 if a location could not be searched."
 }
 
 // Validate is called by the parser.
-func (c *whereCommand) Validate() error {
+func (c *WhereCommand) Validate() error {
 	if (c.Key == "") == (c.Label == "") {
 		return errors.New("specify either a KMS key, or an HSM key with --label LABEL")
 	}
-	return c.rootKeyFlags.Validate()
+	return c.RootKeyFlags.Validate()
 }
 
 // whereabouts is the answer, as --json prints it.
@@ -55,10 +55,10 @@ type whereabouts struct {
 }
 
 // Run prints the places.
-func (c *whereCommand) Run(ctx context.Context, env TargetEnv) error {
+func (c *WhereCommand) Run(ctx context.Context, env TargetEnv) error {
 	w, err := c.search(ctx, env)
 	if err != nil {
-		return exitStatus(env.reportEarly(c, err))
+		return ExitStatus(env.ReportEarly(c, err))
 	}
 	text := w.text()
 	if c.JSON {
@@ -71,11 +71,11 @@ func (c *whereCommand) Run(ctx context.Context, env TargetEnv) error {
 	if _, err := fmt.Fprint(env.Stdout, text); err != nil || len(w.with(operator.NotSearched)) == 0 {
 		return err
 	}
-	return exitStatus(statusIncomplete)
+	return ExitStatus(StatusIncomplete)
 }
 
-func (c *whereCommand) search(ctx context.Context, env TargetEnv) (whereabouts, error) {
-	i, err := c.open(ctx, env)
+func (c *WhereCommand) search(ctx context.Context, env TargetEnv) (whereabouts, error) {
+	i, err := c.Open(ctx, env)
 	if err != nil {
 		return whereabouts{}, err
 	}
@@ -86,7 +86,7 @@ func (c *whereCommand) search(ctx context.Context, env TargetEnv) (whereabouts, 
 	}
 	var out operator.LocateKeyOutput
 	in := operator.LocateKeyInput{KeyId: operation.Optional(c.Key), Label: operation.Optional(c.Label)}
-	if err := i.call(ctx, "searching for the key", "LocateKey", &in, &out); err != nil {
+	if err := i.Perform(ctx, "searching for the key", "LocateKey", &in, &out); err != nil {
 		return whereabouts{}, err
 	}
 	files, err := c.searchFiles(ctx, env, i, out)
@@ -99,17 +99,17 @@ func (c *whereCommand) search(ctx context.Context, env TargetEnv) (whereabouts, 
 	}, nil
 }
 
-func (c *whereCommand) searchFiles(ctx context.Context, env TargetEnv, i *connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {
-	selected, err := c.selected(env)
+func (c *WhereCommand) searchFiles(ctx context.Context, env TargetEnv, i *Connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {
+	selected, err := c.Selected(env)
 	if err != nil {
 		return nil, err
 	}
-	search := backup.Search{Config: selected, Key: located.Query, Known: located.Files, More: c.Files, Storage: c.storage()}
+	search := backup.Search{Config: selected, Key: located.Query, Known: located.Files, More: c.Files, Storage: c.Storage()}
 	if c.ForgetMissingFiles {
 		search.Forget = func(ids []string, described []operator.KeyPlace) error {
 			for some := range slices.Chunk(ids, operator.MaxRemovedFiles) {
 				in := operator.ForgetBackupFilesInput{FileIds: new(strings.Join(some, " "))}
-				if err := i.call(ctx, "forgetting backup files", "ForgetBackupFiles", &in, nil); err != nil {
+				if err := i.Perform(ctx, "forgetting backup files", "ForgetBackupFiles", &in, nil); err != nil {
 					return err
 				}
 			}
@@ -125,11 +125,11 @@ func (c *whereCommand) searchFiles(ctx context.Context, env TargetEnv, i *connec
 }
 
 // purgeDeletedKeys only warns of places that could not be purged, because the search then lists them.
-func purgeDeletedKeys(ctx context.Context, env TargetEnv, i *connection) error {
+func purgeDeletedKeys(ctx context.Context, env TargetEnv, i *Connection) error {
 	var out operator.PurgeDeletedKeysOutput
-	err := i.call(ctx, "purging deleted keys", "PurgeDeletedKeys", &operator.PurgeDeletedKeysInput{}, &out)
+	err := i.Perform(ctx, "purging deleted keys", "PurgeDeletedKeys", &operator.PurgeDeletedKeysInput{}, &out)
 	for _, problem := range out.Problems {
-		env.reportWarnings([]error{errors.New(problem)})
+		env.ReportWarnings([]error{errors.New(problem)})
 	}
 	return err
 }
@@ -198,8 +198,8 @@ func (w whereabouts) conclusion() string {
 		"or the originals of imported keys."
 }
 
-// failureDocument lists an unsearched place, because an empty list would suggest that no copy exists.
-func (c *whereCommand) failureDocument(err error) any {
+// FailureDocument lists an unsearched place, because an empty list would suggest that no copy exists.
+func (c *WhereCommand) FailureDocument(err error) any {
 	if !c.JSON {
 		return nil
 	}

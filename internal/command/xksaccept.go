@@ -24,22 +24,22 @@ const (
 	unchanged = "nothing to accept: %s has not been replaced\n"
 )
 
-// acceptExternalKey is `keyward admin accept-external-key`.
-type acceptExternalKey struct {
+// AcceptExternalKey is `keyward admin accept-external-key`.
+type AcceptExternalKey struct {
 	Key string `required:"" placeholder:"KEY" help:"The ID, ARN or alias of the KMS key."`
-	installationFlags
+	InstallationFlags
 }
 
 // Needs implements Command.
-func (*acceptExternalKey) Needs() Needs { return Needs{Destructive: true} }
+func (*AcceptExternalKey) Needs() Needs { return Needs{Destructive: true} }
 
 // Help implements kong.HelpProvider.
-func (*acceptExternalKey) Help() string { return acceptHelp }
+func (*AcceptExternalKey) Help() string { return acceptHelp }
 
 // Run fails while the proxy refuses the key.
-func (c *acceptExternalKey) Run(ctx context.Context, env TargetEnv) error {
+func (c *AcceptExternalKey) Run(ctx context.Context, env TargetEnv) error {
 	var out operator.AcceptExternalKeyOutput
-	if err := c.callOnce(ctx, env, "accepting the external key of "+c.Key, "AcceptExternalKey", &operator.AcceptExternalKeyInput{KeyId: &c.Key}, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "accepting the external key of "+c.Key, "AcceptExternalKey", &operator.AcceptExternalKeyInput{KeyId: &c.Key}, &out); err != nil {
 		return err
 	}
 	format := unchanged
@@ -71,7 +71,7 @@ func (c *xksAcceptKey) Run(ctx context.Context, env Env) error {
 			format, err = accepted, key.Accept(ctx, userName())
 		}
 		if xks.NameOf(err) == xks.KeyNotFound {
-			return hinted{fmt.Errorf("no key has the label %s", c.Label), c.command("list-keys")}
+			return Hinted(fmt.Errorf("no key has the label %s", c.Label), c.command("list-keys"))
 		} else if err != nil {
 			return err
 		}

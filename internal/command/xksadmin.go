@@ -84,7 +84,7 @@ func (c *xksCreateKey) create(ctx context.Context, env Env, keys xks.Keys) error
 		return err
 	}
 	if err := keys.Generate(ctx, c.Label); err != nil {
-		return hinted{errors.New(err.Error()), c.command("list-keys")} // without the device's hint for seals
+		return Hinted(errors.New(err.Error()), c.command("list-keys")) // without the device's hint for seals
 	}
 	if err := keytrial.Try(ctx, xksproxy.TriedKey{Folder: c.Data, Keys: keys, ID: c.Label}); errors.Is(err, keytrial.ErrReplaced) {
 		_, _ = fmt.Fprintf(env.Stderr, "The key cannot encrypt until you accept it:\n  %s\n", c.command("accept-key", c.Label))
@@ -106,17 +106,17 @@ func (c *xksCreateKey) checkLabel(ctx context.Context, keys xks.Keys) error {
 	}
 	switch _, err := keys.Find(ctx, c.Label); {
 	case err == nil:
-		return hinted{fmt.Errorf("a key with the label %s already exists", c.Label), c.command("list-keys")}
+		return Hinted(fmt.Errorf("a key with the label %s already exists", c.Label), c.command("list-keys"))
 	case xks.NameOf(err) != xks.KeyNotFound:
 		return err
 	}
-	return hinted{fmt.Errorf("the label %s belonged to a key that no longer exists, "+
+	return Hinted(fmt.Errorf("the label %s belonged to a key that no longer exists, "+
 		"and a new key cannot decrypt that key's data", c.Label),
-		"restore that key from a backup, or choose another label; if its data is lost permanently, add --reuse-label"}
+		"restore that key from a backup, or choose another label; if its data is lost permanently, add --reuse-label")
 }
 
 type xksListKeys struct {
-	jsonFlag
+	JSONFlag
 	proxyFolder
 }
 
@@ -136,7 +136,7 @@ func (c *xksListKeys) Run(ctx context.Context, env Env) error {
 		for _, key := range all {
 			labels[key.ID]++
 		}
-		var listed []object
+		var listed []Object
 		table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "KEY\tSPEC\tUSAGE\tSTATUS\tMESSAGES\tNOTE")
 		for _, key := range all {
@@ -155,9 +155,9 @@ func (c *xksListKeys) Run(ctx context.Context, env Env) error {
 			}
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n",
 				terminal.Visible(key.ID), key.Spec, strings.Join(xksproxy.Usage(key), ","), status, messages, note)
-			listed = append(listed, object{"id": key.ID, "spec": key.Spec, "usage": xksproxy.Usage(key), "status": status, "messages": key.Messages, "note": note})
+			listed = append(listed, Object{"id": key.ID, "spec": key.Spec, "usage": xksproxy.Usage(key), "status": status, "messages": key.Messages, "note": note})
 		}
-		env.record(object{"keys": listed})
+		env.Record(Object{"keys": listed})
 		return table.Flush()
 	})
 }
@@ -213,7 +213,7 @@ func (c *xksDisable) Run(ctx context.Context, env Env) error {
 		return nil
 	})
 	if errors.Is(err, errNoSuchLabel) {
-		return hinted{err, c.command("list-keys")}
+		return Hinted(err, c.command("list-keys"))
 	} else if err != nil {
 		_, _ = fmt.Fprintf(env.Stderr, "keyward: could not verify that the labels exist: %s\n", terminal.Visible(err.Error()))
 	}
@@ -303,7 +303,7 @@ func (c *xksCredentialRemove) Run(env Env) error {
 			return fmt.Errorf("the proxy has no such credential; it has %s", strings.Join(ids, ", "))
 		}
 		if len(ids) == 1 {
-			return hinted{errors.New("cannot remove the last credential"), c.command("credential", "add") + ", or stop all requests: " + c.command("disable")}
+			return Hinted(errors.New("cannot remove the last credential"), c.command("credential", "add")+", or stop all requests: "+c.command("disable"))
 		}
 		s.Credentials = slices.Delete(s.Credentials, n, n+1)
 		return nil

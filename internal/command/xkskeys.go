@@ -44,8 +44,8 @@ func configuredCluster(c *xksproxy.Cluster) (*clusters.Target, error) {
 	n := slices.IndexFunc(configured, func(t *clusters.Target) bool { return t.ClusterID == c.ID })
 	if n < 0 {
 		err = errors.Join(fmt.Errorf("%s is not configured in %s", terminal.Visible(c.ID), strings.Join(c.Configurations, " or ")), err)
-		return nil, hinted{err, clusters.LoadEnvHint + ", or: " +
-			terminal.Commandf("keyward cloudhsm-cli configure-cli --cluster-id %s", c.ID)}
+		return nil, Hinted(err, clusters.LoadEnvHint+", or: "+
+			terminal.Commandf("keyward cloudhsm-cli configure-cli --cluster-id %s", c.ID))
 	}
 	return configured[n], nil
 }
@@ -61,15 +61,15 @@ func (f proxyFolder) openCluster(ctx context.Context, c *xksproxy.Cluster, log *
 		return err
 	})
 	if errors.Is(err, hsmclient.ErrCertificateRefused) {
-		err = hinted{err, "keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file FILE --client-key-hsm-tls-file FILE"}
+		err = Hinted(err, "keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file FILE --client-key-hsm-tls-file FILE")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", terminal.Visible(c.ID), err)
 	}
 	_, err = client.Login(ctx, hsmclient.Credentials{User: c.User, Role: hsmproto.RoleCryptoUser, Password: c.Password.Bytes})
 	if hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials) || hsmproto.IsCode(err, hsmproto.CodeLocked) {
-		err = hinted{fmt.Errorf("%w of %s: %w", errPasswordRefused, terminal.Visible(c.User), err),
-			"correct the user or the password; after init, they are in " + terminal.Visible(f.Data.Path(xksproxy.SettingsFile))}
+		err = Hinted(fmt.Errorf("%w of %s: %w", ErrPasswordRefused, terminal.Visible(c.User), err),
+			"correct the user or the password; after init, they are in "+terminal.Visible(f.Data.Path(xksproxy.SettingsFile)))
 	}
 	if err != nil {
 		return nil, errors.Join(err, client.Close())
@@ -111,8 +111,8 @@ func checkProxyDevice(text string) error {
 // cluster returns the settings for --cluster-id.
 func (c *xksInit) cluster(ctx context.Context, env Env) (*xksproxy.Cluster, error) {
 	if strings.EqualFold(c.User, "kmsuser") { // HSMs ignore the case
-		return nil, hinted{errors.New("kmsuser is reserved for KMS: the proxy would expose all of its keys"),
-			"keyward cloudhsm-cli user create --role crypto-user --username xks"}
+		return nil, Hinted(errors.New("kmsuser is reserved for KMS: the proxy would expose all of its keys"),
+			"keyward cloudhsm-cli user create --role crypto-user --username xks")
 	}
 	where, err := clusters.FindPlaces(env.Getenv)
 	if err != nil {
@@ -132,17 +132,17 @@ func (c *xksInit) password(ctx context.Context, env Env) (password secret.Bytes,
 	user, ofVariable, unset := cloudhsmcli.ReadPin(env.Getenv)
 	switch {
 	case c.PasswordFile != "":
-		password, err = readPasswordFile(c.PasswordFile)
+		password, err = ReadPasswordFile(c.PasswordFile)
 	case unset == nil && user == c.User:
 		return ofVariable, nil
-	case isTerminal(env.Stdin):
-		password, err = env.dialog().Password(ctx, "Password of the crypto user "+terminal.Visible(c.User)+": ")
+	case IsTerminal(env.Stdin):
+		password, err = env.Dialog().Password(ctx, "Password of the crypto user "+terminal.Visible(c.User)+": ")
 	}
 	if err != nil {
 		return password, fmt.Errorf("reading the crypto user's password: %w", err)
 	}
 	if password.Empty() {
-		err = hinted{errors.New("the crypto user's password is missing"), "add --password-file FILE, or: export " + hsmadmin.PinVariable + "=USER:PASSWORD"}
+		err = Hinted(errors.New("the crypto user's password is missing"), "add --password-file FILE, or: export "+hsmadmin.PinVariable+"=USER:PASSWORD")
 	}
 	return password, err
 }

@@ -22,8 +22,8 @@ import (
 	"keyward/internal/xksproxy"
 )
 
-// xksProxyCommand is `keyward xks-proxy …`.
-type xksProxyCommand struct {
+// ProxyCommand is `keyward xks-proxy …`.
+type ProxyCommand struct {
 	Init       xksInit       `cmd:"" help:"Create a proxy directory for an external key store, with a URI path and an initial credential."`
 	Run        xksRun        `cmd:"" meant:"serve,start,up" help:"Serve the external key store."`
 	CreateKey  xksCreateKey  `cmd:"" help:"Create an AES-256 key that cannot be extracted."`
@@ -55,14 +55,14 @@ func (f proxyFolder) command(words ...string) string {
 func (f proxyFolder) withHint(err error) error {
 	switch {
 	case errors.Is(err, xksproxy.ErrNoProxy):
-		return hinted{err, "specify the directory with --data DIR, or create one: keyward xks-proxy init --help"}
+		return Hinted(err, "specify the directory with --data DIR, or create one: keyward xks-proxy init --help")
 	case errors.Is(err, xksproxy.ErrExists):
-		return hinted{err, "for another key store, specify another directory with --data DIR"}
+		return Hinted(err, "for another key store, specify another directory with --data DIR")
 	case device.CauseOf(err) == device.Failed:
-		return hinted{errors.New(err.Error()), "check the device and its connection: keyward device check URI"}
+		return Hinted(errors.New(err.Error()), "check the device and its connection: keyward device check URI")
 	case device.CauseOf(err) == device.BadKey:
-		return hinted{errors.New(err.Error()), "specify an AES-256 key or a new label in the URI's object; a device " +
-			"without AES-GCM needs init --derive-keys"}
+		return Hinted(errors.New(err.Error()), "specify an AES-256 key or a new label in the URI's object; a device "+
+			"without AES-GCM needs init --derive-keys")
 	}
 	return err
 }
@@ -98,8 +98,8 @@ func (c *xksInit) Validate() error {
 func (c *xksInit) Run(ctx context.Context, env Env) (err error) {
 	s := xksproxy.Settings{Endpoint: strings.TrimSuffix(c.Endpoint, "/"), DeriveKeys: c.DeriveKeys}
 	if !endpointPattern.MatchString(s.Endpoint) {
-		return hinted{errors.New("--endpoint must be https:// and a host name, without port and path: the KMS always calls port 443"),
-			"use the form https://xks.example.com; to connect keyward up to another port, use --xks-route"}
+		return Hinted(errors.New("--endpoint must be https:// and a host name, without port and path: the KMS always calls port 443"),
+			"use the form https://xks.example.com; to connect keyward up to another port, use --xks-route")
 	}
 	s.Name = cmp.Or(c.Name, strings.TrimPrefix(s.Endpoint, "https://"))
 	if err := c.Data.CheckUnused(); err != nil {
@@ -126,7 +126,7 @@ func (c *xksInit) Run(ctx context.Context, env Env) (err error) {
 }
 
 type xksRun struct {
-	configFlag
+	ConfigFlag
 	proxyFolder
 	Listen         string        `group:"network" default:":8443" placeholder:"ADDR" help:"The address for HTTPS. AWS KMS calls only port 443." setting:"address"`
 	TLSCert        string        `group:"tls" required:"" name:"tls-cert" placeholder:"FILE" help:"The certificate for the endpoint's host name, with its chain. Renewed certificates are loaded without a restart."`
@@ -134,7 +134,7 @@ type xksRun struct {
 	MetricsListen  string        `group:"network" placeholder:"ADDR" help:"Serve /metrics over HTTP at this address, such as 127.0.0.1:9443." setting:"address"`
 	Timeout        time.Duration `group:"limits" default:"200ms" placeholder:"DURATION" help:"The timeout for HSM requests. AWS KMS times out after 250 ms."`
 	MaxConnections int           `group:"limits" default:"2000" placeholder:"N" help:"The maximum number of open connections. At the limit, each new connection replaces an idle one."`
-	logFlags
+	LogFlags
 }
 
 // Help implements kong.HelpProvider.
@@ -148,20 +148,20 @@ func (c *xksRun) Validate() error {
 	if c.Timeout <= 0 || c.MaxConnections <= 0 {
 		return errors.New("--timeout and --max-connections must be more than 0")
 	}
-	return c.configFlag.Validate()
+	return c.ConfigFlag.Validate()
 }
 
 // Run serves until ctx ends.
 func (c *xksRun) Run(ctx context.Context, env Env) error {
-	log := c.logger(env.Stderr, slog.LevelInfo)
-	c.settings.logWarnings(log)
+	log := c.Logger(env.Stderr, slog.LevelInfo)
+	c.Settings.LogWarnings(log)
 	if c.Check {
-		return c.settings.report(env, c.check(log))
+		return c.Settings.Report(env, c.check(log))
 	}
 	if err := c.guardDirectory(env); err != nil {
 		return err
 	}
-	return runService(ctx, env, log, func(ready func()) error { return c.serve(ctx, env, log, ready) })
+	return RunService(ctx, env, log, func(ready func()) error { return c.serve(ctx, env, log, ready) })
 }
 
 // check validates the configuration without logging in or listening.
@@ -175,7 +175,7 @@ func (c *xksRun) check(log *slog.Logger) error {
 			_, err = net.LookupPort("tcp", port)
 		}
 		if err != nil {
-			return hinted{err, "specify --listen and --metrics-listen as HOST:PORT"}
+			return Hinted(err, "specify --listen and --metrics-listen as HOST:PORT")
 		}
 	}
 
@@ -202,7 +202,7 @@ func (c *xksRun) serve(ctx context.Context, env Env, log *slog.Logger, ready fun
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Listen)
 	if err != nil {
-		return hinted{err, "choose another address with --listen"}
+		return Hinted(err, "choose another address with --listen")
 	}
 	defer func() { _ = l.Close() }() // Serve has usually closed it
 	keys, err := c.openKeys(ctx, s, log)
@@ -217,7 +217,7 @@ func (c *xksRun) serve(ctx context.Context, env Env, log *slog.Logger, ready fun
 			if err != nil {
 				return nil, err
 			}
-			return clientEnding(target.ClientFiles), nil
+			return ClientEnding(target.ClientFiles), nil
 		}, log)
 	}
 	proxy, err := xksproxy.Open(ctx, xksproxy.Config{
@@ -230,7 +230,7 @@ func (c *xksRun) serve(ctx context.Context, env Env, log *slog.Logger, ready fun
 	if c.MetricsListen != "" {
 		stop, err := c.serveMetrics(ctx, counts, log)
 		if err != nil {
-			return hinted{err, "choose another address with --metrics-listen"}
+			return Hinted(err, "choose another address with --metrics-listen")
 		}
 		defer stop()
 	}
@@ -264,7 +264,7 @@ func (c *xksRun) guardDirectory(env Env) error {
 		return nil
 	}
 
-	needs := c.settings.resources(env, string(c.Data))
-	needs.device = true // the proxy's settings may name one
-	return dropRoot(env, owner, needs)
+	needs := c.Settings.Resources(env, string(c.Data))
+	needs.Device = true // the proxy's settings may name one
+	return DropRoot(env, owner, needs)
 }
