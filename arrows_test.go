@@ -3,6 +3,7 @@ package keyward
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -158,4 +159,21 @@ func goList(t *testing.T, args ...string) string {
 		t.Fatal(err)
 	}
 	return string(out)
+}
+
+// commandLibraries are the packages in internal/command that groups of commands may import.
+var commandLibraries = []string{
+	"cli", "target", "daemon", "backupchoice", "hsmadmin", "cloudhsmcli", "clusters", "login", "completion", "prompt",
+}
+
+// TestCommandGroupsAreIndependent checks that only package command imports a group of commands.
+func TestCommandGroupsAreIndependent(t *testing.T) {
+	t.Parallel()
+	for room, others := range imports(t)["keyward/internal/command"] {
+		for _, other := range slices.Compact(slices.Sorted(slices.Values(others))) {
+			if room != "the package itself" && !slices.Contains(commandLibraries, other) {
+				t.Errorf("command/%s imports the group command/%s; move what they share to a library", room, other)
+			}
+		}
+	}
 }

@@ -9,17 +9,17 @@ import (
 
 // noUserText has the beginnings of paths in internal/ whose code reads only binary files, or files that keyward or the system wrote.
 var noUserText = []string{
-	"backup/", "base/durable/", "base/rootkey/file.go", "base/usertext/", "command/cloudhsmcli/files.go", "command/createkeystore.go",
-	"command/drill/", "command/login/cache.go", "command/login/profile.go", "command/pkcs11check.go", "hsm/addressbook/", "hsm/hsmnode/",
+	"backup/", "base/durable/", "base/rootkey/file.go", "base/usertext/", "command/cloudhsmcli/files.go", "command/hsms/createkeystore.go",
+	"command/drill/", "command/login/cache.go", "command/login/profile.go", "command/hsms/pkcs11check.go", "hsm/addressbook/", "hsm/hsmnode/",
 	"installation/knownseals.go", "installation/socket_linux.go", "server/machines.go",
 	"services/cloudhsm/", "storage/", "xksproxy/audit.go", "xksproxy/stamp.go", "xksproxy/xkskeys/counts.go",
-	"base/runas/", "base/servicedir/", "command/servicefiles.go", "setup/", "services/cloudtrail/conflict.go",
+	"base/runas/", "base/servicedir/", "command/target/servicefiles.go", "setup/", "services/cloudtrail/conflict.go",
 	"systemd/check.go", "systemd/upgrade.go",
 	"systemd/unit.go", // environment files must be read exactly as systemd reads them
 }
 
 // TestReadersUseUsertext finds source files that read a file, a password or PEM without package usertext. Flags need no such test:
-// readValues in package command reads all of them.
+// ReadValues in package cli reads all of them.
 func TestReadersUseUsertext(t *testing.T) {
 	reader := regexp.MustCompile(`\b((os|servicedir)\.(ReadFile|Open)|term\.ReadPassword|pem\.Decode|AppendCertsFromPEM|tls\.(Load)?X509KeyPair)\(`)
 	forTests := regexp.MustCompile(`_test\.go$|test/`)

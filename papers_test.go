@@ -15,14 +15,14 @@ import (
 	"strings"
 	"testing"
 
-	"keyward/internal/command"
+	"keyward/internal/command/cli"
 )
 
 func TestChangelogNamesTheRelease(t *testing.T) {
 	for _, line := range lines(t, "CHANGELOG.md") {
 		if version, ok := strings.CutPrefix(line, "## "); ok {
-			if first, _, _ := strings.Cut(version, " "); first != command.Release {
-				t.Errorf("the first heading of CHANGELOG.md names %s; keyward version prints %s", first, command.Release)
+			if first, _, _ := strings.Cut(version, " "); first != cli.Release {
+				t.Errorf("the first heading of CHANGELOG.md names %s; keyward version prints %s", first, cli.Release)
 			}
 			return
 		}
@@ -39,8 +39,8 @@ func TestPagesNameTheRelease(t *testing.T) {
 			t.Errorf("%s names no version", path)
 		}
 		for _, name := range names {
-			if name[1] != command.Release {
-				t.Errorf("%s has %s; the release is %s", path, name[0], command.Release)
+			if name[1] != cli.Release {
+				t.Errorf("%s has %s; the release is %s", path, name[0], cli.Release)
 			}
 		}
 	}

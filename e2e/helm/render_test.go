@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"keyward/internal/command"
+	"keyward/internal/command/cli"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -53,7 +53,7 @@ func TestManifests(t *testing.T) {
 	for name, template := range map[string]string{"kubernetes.yaml": "nodes", "kubernetes-hsms.yaml": "hsms"} {
 		rendered := must.Value(render(t, "{initialize: always, hsms: {replicas: 3}}",
 			"--show-only", "templates/"+template+".yaml"))(t)
-		want := header + strings.ReplaceAll(onlyForHelm.ReplaceAllString(rendered, ""), command.Release, "VERSION")
+		want := header + strings.ReplaceAll(onlyForHelm.ReplaceAllString(rendered, ""), cli.Release, "VERSION")
 
 		path := "../../tools/release/files/" + name
 		if *update {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/command/cli"
 	"keyward/internal/command/completion"
 )
 
@@ -35,7 +36,7 @@ type rename struct {
 // fields returns the name and the aliases of the command or flag in the parser's model.
 func (r rename) fields(root *kong.Node) (name *string, aliases *[]string) {
 	command, rest := completion.Descend(root, strings.Fields(r.command))
-	flag := FlagNamed(command.Flags, r.flag)
+	flag := cli.FlagNamed(command.Flags, r.flag)
 
 	switch {
 	case len(rest) == 0 && r.flag == "":
@@ -68,5 +69,5 @@ func showStandardNames(root *kong.Node) {
 
 // invocation returns a command's words, starting with "keyward".
 func invocation(command *kong.Node) string {
-	return strings.TrimSpace("keyward " + CommandPath(command))
+	return strings.TrimSpace("keyward " + cli.CommandPath(command))
 }

@@ -1,6 +1,10 @@
 package command
 
-import "testing"
+import (
+	"testing"
+
+	"keyward/internal/command/cli"
+)
 
 func TestAliasesComplete(t *testing.T) {
 	for typed, want := range map[string]string{
@@ -18,10 +22,10 @@ func TestAliasesComplete(t *testing.T) {
 
 // "keyward setup" copies server settings by name, and would silently drop one that used an alias.
 func TestServerSettingsHaveNoAliases(t *testing.T) {
-	for _, command := range NewParser(Env{}).Model.Leaves(true) {
+	for _, command := range NewParser(cli.Env{}).Model.Leaves(true) {
 		for _, flag := range command.Flags {
-			if len(flag.Aliases) > 0 && FlagNamed(command.Flags, "config") != nil {
-				t.Errorf("%s --%s has an alias", CommandPath(command), flag.Name)
+			if len(flag.Aliases) > 0 && cli.FlagNamed(command.Flags, "config") != nil {
+				t.Errorf("%s --%s has an alias", cli.CommandPath(command), flag.Name)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package command
 import (
 	"io"
 
+	"keyward/internal/command/cli"
 	"keyward/internal/command/cloudhsmcli"
 )
 
@@ -11,6 +12,6 @@ func CheckUsage(args []string) error {
 	if len(args) > 0 && args[0] == "cloudhsm-cli" {
 		return cloudhsmcli.CheckUsage(args[1:])
 	}
-	_, err := NewParser(Env{Stdout: io.Discard, Stderr: io.Discard}).Parse(args)
+	_, err := NewParser(cli.Env{Stdout: io.Discard, Stderr: io.Discard}).Parse(args)
 	return err
 }

@@ -1,4 +1,5 @@
-// Package command implements keyward's command line. Each command has a file of its own.
+// Package command implements keyward's command line. It assembles the tree of commands, the help and the completion.
+// The commands are in one package for each group; doc.go at the top of the repository lists them.
 //
 // Commands print results to standard output and everything else to standard error. An error is one line with the prefix
 // "keyward: ". If the operator can fix the cause, a line with the prefix "hint: " suggests the next command. The exit status
@@ -16,12 +17,25 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/command/access"
+	"keyward/internal/command/backups"
+	"keyward/internal/command/cli"
+	"keyward/internal/command/clock"
+	"keyward/internal/command/daemon"
+	"keyward/internal/command/doctor"
+	"keyward/internal/command/drill"
+	"keyward/internal/command/hosts"
+	"keyward/internal/command/hsms"
+	"keyward/internal/command/load"
+	"keyward/internal/command/servers"
+	"keyward/internal/command/target"
+	"keyward/internal/command/xks"
 	"keyward/internal/installation"
 )
 
 // Process returns the environment of this process. Links to the program with the names of AWS's tools, cloudhsm-cli, configure-cli and
 // configure-pkcs11, run these. The last two configure the same clusters.
-func Process() Env {
+func Process() cli.Env {
 	args := installation.ExpandPKCS11(os.Args[1:])
 	switch filepath.Base(os.Args[0]) {
 	case "cloudhsm-cli":
@@ -29,47 +43,47 @@ func Process() Env {
 	case "configure-cli", "configure-pkcs11":
 		args = slices.Insert(args, 0, "cloudhsm-cli", "configure-cli")
 	}
-	return Env{Args: args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}
+	return cli.Env{Args: args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}
 }
 
 // commands defines the command line for kong.
 type commands struct {
-	Dev     DevCommand     `cmd:"" group:"run" meant:"test,mock,local,emulator" help:"Run a temporary KMS for tests, with no configuration."`
-	Up      UpCommand      `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on a single host."`
-	Serve   ServeCommand   `cmd:"" group:"run" meant:"node,cluster" help:"Run one node of a highly available installation on PostgreSQL."`
-	Setup   SetupCommand   `cmd:"" group:"run" meant:"init,install,configure" help:"Configure the systemd service for production, or restore it."`
-	Demo    DemoCommand    `cmd:"" group:"run" help:"Run a demo that uses, breaks and repairs a custom key store."`
-	Console ConsoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a sign-in link for the web console."`
+	Dev     servers.DevCommand    `cmd:"" group:"run" meant:"test,mock,local,emulator" help:"Run a temporary KMS for tests, with no configuration."`
+	Up      servers.UpCommand     `cmd:"" group:"run" meant:"start,run" help:"Run the API and software HSMs on a single host."`
+	Serve   servers.ServeCommand  `cmd:"" group:"run" meant:"node,cluster" help:"Run one node of a highly available installation on PostgreSQL."`
+	Setup   hosts.SetupCommand    `cmd:"" group:"run" meant:"init,install,configure" help:"Configure the systemd service for production, or restore it."`
+	Demo    servers.DemoCommand   `cmd:"" group:"run" help:"Run a demo that uses, breaks and repairs a custom key store."`
+	Console access.ConsoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a sign-in link for the web console."`
 
-	Admin  adminCommand  `cmd:"" group:"manage" help:"Manage backups, accounts, the root key and the audit log."`
-	Doctor DoctorCommand `cmd:"" group:"manage" meant:"diagnose,check,fix" help:"Diagnose and repair keyward, or custom key stores on AWS."`
-	Wait   WaitCommand   `cmd:"" group:"manage" meant:"await,poll" help:"Wait for a key store, cluster, HSM or backup to reach a state."`
-	Login  LoginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
-	Logout LogoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
+	Admin  adminCommand         `cmd:"" group:"manage" help:"Manage backups, accounts, the root key and the audit log."`
+	Doctor doctor.Command       `cmd:"" group:"manage" meant:"diagnose,check,fix" help:"Diagnose and repair keyward, or custom key stores on AWS."`
+	Wait   hsms.WaitCommand     `cmd:"" group:"manage" meant:"await,poll" help:"Wait for a key store, cluster, HSM or backup to reach a state."`
+	Login  access.LoginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
+	Logout access.LogoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
 
-	KeyStore    KeyStoreCommand    `cmd:"" group:"hsms" meant:"keystore,store,repair" help:"Connect, repair or move a custom key store."`
-	CloudhsmCli CloudHSMCLICommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage HSM users and keys with AWS CloudHSM CLI commands." passthrough:""`
-	Pkcs11      PKCS11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Connect PKCS #11 applications to the software HSMs."`
-	XksProxy    ProxyCommand       `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run an external key store (XKS) proxy for keyward or AWS KMS."`
-	Device      DeviceCommand      `cmd:"" group:"hsms" help:"Check a hardware HSM or another PKCS #11 device."`
+	KeyStore    hsms.KeyStoreCommand    `cmd:"" group:"hsms" meant:"keystore,store,repair" help:"Connect, repair or move a custom key store."`
+	CloudhsmCli hsms.CloudHSMCLICommand `cmd:"" group:"hsms" name:"cloudhsm-cli" help:"Manage HSM users and keys with AWS CloudHSM CLI commands." passthrough:""`
+	Pkcs11      hsms.PKCS11Command      `cmd:"" group:"hsms" name:"pkcs11" help:"Connect PKCS #11 applications to the software HSMs."`
+	XksProxy    xks.ProxyCommand        `cmd:"" group:"hsms" name:"xks-proxy" meant:"xks,proxy" help:"Run an external key store (XKS) proxy for keyward or AWS KMS."`
+	Device      hsms.DeviceCommand      `cmd:"" group:"hsms" help:"Check a hardware HSM or another PKCS #11 device."`
 
-	Clock  ClockCommand  `cmd:"" group:"test" help:"Show, confirm or advance the installation's clock."`
-	Attest AttestCommand `cmd:"" group:"test" meant:"enclave,nitro" help:"Print a test enclave attestation document (test servers only)."`
-	Load   LoadCommand   `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
-	Drill  DrillCommand  `cmd:"" group:"test" help:"Practice repairing a broken key store (test servers only)."`
+	Clock  clock.Command        `cmd:"" group:"test" help:"Show, confirm or advance the installation's clock."`
+	Attest access.AttestCommand `cmd:"" group:"test" meant:"enclave,nitro" help:"Print a test enclave attestation document (test servers only)."`
+	Load   load.Command         `cmd:"" group:"test" help:"Run a load test that encrypts and decrypts."`
+	Drill  drill.Command        `cmd:"" group:"test" help:"Practice repairing a broken key store (test servers only)."`
 
 	Completion completionCommand `cmd:"" group:"other" help:"Print a shell completion script."`
 	Help       helpCommand       `cmd:"" group:"other" help:"Show help for a command."`
 	Version    versionCommand    `cmd:"" group:"other" help:"Print the version."`
 
-	Status           DoctorCommand    `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
-	Hsm              HSMCommand       `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
-	LoginCredentials LoginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
-	RecordStartup    RecordStartup    `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
-	CheckRestart     CheckRestart     `cmd:"" hidden:"" help:"Fail if a running service would not start again. The package runs this command."`
-	PrepareDatabase  PrepareDatabase  `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
-	Propose          proposeCommand   `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
-	VersionFlag      kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
+	Status           doctor.Command          `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
+	Hsm              servers.HSMCommand      `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
+	LoginCredentials access.LoginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
+	RecordStartup    hosts.RecordStartup     `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
+	CheckRestart     hosts.CheckRestart      `cmd:"" hidden:"" help:"Fail if a running service would not start again. The package runs this command."`
+	PrepareDatabase  backups.PrepareDatabase `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
+	Propose          proposeCommand          `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
+	VersionFlag      kong.VersionFlag        `name:"version" hidden:"" help:"Print the version."`
 }
 
 // groups has the headings in the lists of commands and flags. They appear in the order of their first entries.
@@ -92,29 +106,29 @@ var groups = kong.Groups{
 }
 
 // NewParser returns the parser of the command line. After it has printed the help or the version, it panics with an ExitStatus.
-func NewParser(env Env) *kong.Kong {
+func NewParser(env cli.Env) *kong.Kong {
 	return kong.Must(new(commands),
 		kong.Name("keyward"),
 		kong.Description(description),
 		kong.Writers(env.Stdout, env.Stderr),
-		kong.Exit(func(code int) { panic(ExitStatus(code)) }),
+		kong.Exit(func(code int) { panic(cli.ExitStatus(code)) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.Help(printHelp),
 		kong.PostBuild(acceptStandardNames),
 		kong.ValueFormatter(flagHelp),
-		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(ReadDuration)),
-		kong.Vars{"version": Version()},
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(cli.ReadDuration)),
+		kong.Vars{"version": cli.Version()},
 		groups,
 	)
 }
 
 // Run runs one command and returns the process's exit status.
-func Run(ctx context.Context, env Env) int { return run(ctx, NewParser(env), env) }
+func Run(ctx context.Context, env cli.Env) int { return run(ctx, NewParser(env), env) }
 
-func run(ctx context.Context, parser *kong.Kong, env Env) (status int) {
+func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 	defer func() {
 		if r := recover(); r != nil {
-			if code, ok := r.(ExitStatus); ok {
+			if code, ok := r.(cli.ExitStatus); ok {
 				status = int(code)
 				return
 			}
@@ -126,31 +140,31 @@ func run(ctx context.Context, parser *kong.Kong, env Env) (status int) {
 		args = []string{"--help"}
 	}
 	parsed, err := parser.Parse(args)
-	if err != nil && !slices.Equal(args, Retyped(args)) { // a pipe as --config can be read only once
-		if again, failed := parser.Parse(Retyped(args)); failed == nil {
+	if err != nil && !slices.Equal(args, cli.Retyped(args)) { // a pipe as --config can be read only once
+		if again, failed := parser.Parse(cli.Retyped(args)); failed == nil {
 			parsed, err = again, nil
 		}
 	}
 	if err == nil {
-		err = ReadValues(parsed, &env)
+		err = cli.ReadValues(parsed, &env)
 	}
 	if err != nil {
 		_ = env.Report(misused(parser.Model, args, err))
 		return 2
 	}
-	env.Schema = SchemaOf(parser)
+	env.Schema = daemon.SchemaOf(parser)
 	env.Run = Run
 	command := parsed.Selected().Target.Addr().Interface()
-	if err := ReadDatabaseVariable(parsed, env); err != nil {
+	if err := cli.ReadDatabaseVariable(parsed, env); err != nil {
 		return env.ReportEarly(command, err)
 	}
-	TraceSettings(parsed, env)
-	ctx = WithPassphrasePrompt(ctx, parsed, env)
+	daemon.TraceSettings(parsed, env)
+	ctx = cli.WithPassphrasePrompt(ctx, parsed, env)
 	parsed.BindTo(ctx, (*context.Context)(nil))
 	if flag, ok := command.(interface{ WantsJSON() bool }); ok && flag.WantsJSON() {
-		return env.Report(env.RunForJSON(func(env Env) error { return RunCommand(ctx, parsed, env) }))
+		return env.Report(env.RunForJSON(func(env cli.Env) error { return target.Run(ctx, parsed, env) }))
 	}
-	err = RunCommand(ctx, parsed, env)
+	err = target.Run(ctx, parsed, env)
 	if daemon, ok := command.(interface{ ErrorOutput(io.Writer) io.Writer }); ok {
 		env.Stderr = daemon.ErrorOutput(env.Stderr)
 	}

@@ -6,13 +6,15 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/command/cli"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/completion"
+	"keyward/internal/command/target"
 )
 
 // completionCommand is `keyward completion`.
 type completionCommand struct {
-	NoDiscovery
+	target.NoDiscovery
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"The shell: bash, zsh or fish."`
 }
 
@@ -47,19 +49,19 @@ complete -c keyward -f -a '(__keyward_propose)'
 }
 
 // Run prints the script.
-func (c *completionCommand) Run(env Env) error {
+func (c *completionCommand) Run(env cli.Env) error {
 	_, err := fmt.Fprint(env.Stdout, completionScripts[c.Shell])
 	return err
 }
 
 // proposeCommand is `keyward propose`, for the scripts of completionCommand.
 type proposeCommand struct {
-	NoDiscovery
+	target.NoDiscovery
 	Words []string `arg:"" optional:"" help:"The words of the command line up to the cursor, without the program's name."`
 }
 
 // Run prints the words that may be typed, one on each line.
-func (c *proposeCommand) Run(env Env, app *kong.Kong) error {
+func (c *proposeCommand) Run(env cli.Env, app *kong.Kong) error {
 	before, typed := c.Words, ""
 	if n := len(before); n > 0 {
 		before, typed = before[:n-1], before[n-1]

@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"keyward/internal/command/cli"
+	"keyward/internal/command/target"
 )
 
 const description = `keyward is a self-hosted key management service, compatible with AWS KMS and
@@ -28,7 +31,7 @@ func flagHelp(v *kong.Value) string {
 	if value := cmp.Or(v.Default, v.Tag.Get("absent")); value != "" {
 		notes = append(notes, "default: "+value)
 	}
-	if name := VariableOf(v); name != "" {
+	if name := cli.VariableOf(v); name != "" {
 		notes = append(notes, "environment variable: "+name)
 	}
 	if v.Flag != nil {
@@ -52,26 +55,26 @@ var separatorUsage = strings.NewReplacer("dev [<command> ...] [flags]", "dev [fl
 
 // helpCommand is `keyward help`, for people who do not try --help first.
 type helpCommand struct {
-	NoDiscovery
+	target.NoDiscovery
 	Command []string `arg:"" optional:"" help:"A command, such as \"admin backup\"."`
 	All     bool     `help:"List every command, including subcommands."`
 }
 
 // Run prints the help of a command.
-func (c *helpCommand) Run(ctx context.Context, env Env) error {
+func (c *helpCommand) Run(ctx context.Context, env cli.Env) error {
 	env.Args = append(c.Command, "--help")
 	parser := NewParser(env)
 	if c.All {
 		_ = kong.Help(printFullHelp).Apply(parser) // it only stores the function
 	}
-	return ExitStatus(run(ctx, parser, env))
+	return cli.ExitStatus(run(ctx, parser, env))
 }
 
 // printHelp is the parser's kong.HelpPrinter.
 func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	root := parsed.Model.Node
 	command := cmp.Or(parsed.Selected(), root)
-	if command != root && CommandPath(command) != "admin" {
+	if command != root && cli.CommandPath(command) != "admin" {
 		return printFullHelp(options, parsed)
 	}
 
@@ -82,7 +85,7 @@ func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 // printFullHelp lists subcommands at every depth.
 func printFullHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	root := parsed.Model.Node
-	path := CommandPath(cmp.Or(parsed.Selected(), root))
+	path := cli.CommandPath(cmp.Or(parsed.Selected(), root))
 
 	showStandardNames(root)
 	moveAliasesToHelp(root)
@@ -184,10 +187,10 @@ func printAligned(options kong.HelpOptions, parsed *kong.Context) error {
 }
 
 // versionCommand is `keyward version`.
-type versionCommand struct{ NoDiscovery }
+type versionCommand struct{ target.NoDiscovery }
 
 // Run prints the version.
-func (versionCommand) Run(env Env) error {
-	_, err := fmt.Fprintln(env.Stdout, Version())
+func (versionCommand) Run(env cli.Env) error {
+	_, err := fmt.Fprintln(env.Stdout, cli.Version())
 	return err
 }

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"keyward/internal/command/cli"
+	"keyward/internal/command/commandtest"
 )
 
 // withoutJSON has the commands that neither list nor check something, and those whose output is JSON without a flag.
@@ -27,16 +30,16 @@ var withoutJSON = []string{
 }
 
 func TestListsAndChecksHaveJSON(t *testing.T) {
-	for _, command := range NewParser(Env{}).Model.Leaves(true) {
-		if (FlagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, CommandPath(command)) {
-			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", CommandPath(command))
+	for _, command := range NewParser(cli.Env{}).Model.Leaves(true) {
+		if (cli.FlagNamed(command.Flags, "json") != nil) == slices.Contains(withoutJSON, cli.CommandPath(command)) {
+			t.Errorf("%s must either embed jsonFlag or be in withoutJSON", cli.CommandPath(command))
 		}
 	}
 }
 
 // TestJSON runs the commands that need no installation. TestJSONOfCommands in e2e/commands has others.
 func TestJSON(t *testing.T) {
-	writeConfig(t, "keys: []\n")
+	commandtest.WriteConfig(t, "keys: []\n")
 	t.Setenv("AWS_ENDPOINT_URL", "")
 	for line, want := range map[string]string{
 		"drill list":                   `"runbook": "docs/troubleshooting/`,
@@ -47,7 +50,7 @@ func TestJSON(t *testing.T) {
 	} {
 		_, wantStderr, wantStatus := keyward(t, line)
 		stdout, stderr, status := keyward(t, line+" --json")
-		if json.Unmarshal([]byte(stdout), new(Object)) != nil || !strings.Contains(stdout, want) || stderr != wantStderr || status != wantStatus {
+		if json.Unmarshal([]byte(stdout), new(cli.Object)) != nil || !strings.Contains(stdout, want) || stderr != wantStderr || status != wantStatus {
 			t.Errorf("%s --json gives status %d and %s%s", line, status, stdout, stderr)
 		}
 	}

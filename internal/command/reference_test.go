@@ -16,8 +16,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/command/cli"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/completion"
+	"keyward/internal/command/servers"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated part of docs/reference/cli.md")
@@ -80,12 +82,12 @@ const exitStatuses = `
 // generateReference returns the generated part of the page.
 func generateReference() string {
 	var page strings.Builder
-	fmt.Fprintf(&page, exitStatuses, StatusBroken, StatusAtRisk, StatusUnexamined, StatusIncomplete, StatusLoginRefused,
-		StatusNotExecutable, StatusNotFound)
+	fmt.Fprintf(&page, exitStatuses, cli.StatusBroken, cli.StatusAtRisk, cli.StatusUnexamined, cli.StatusIncomplete, cli.StatusLoginRefused,
+		servers.StatusNotExecutable, servers.StatusNotFound)
 	page.WriteString("\n## Commands\n")
 	var headings []string
 	grouped := map[string][]*kong.Node{}
-	model := NewParser(Env{}).Model
+	model := NewParser(cli.Env{}).Model
 	showStandardNames(model.Node)
 	moveAliasesToHelp(model.Node)
 	for _, command := range model.Leaves(true) {
@@ -122,7 +124,7 @@ func generateReference() string {
 				} else {
 					shared.writeCommand(&page, command)
 				}
-				if script := examples[CommandPath(command)]; script != "" {
+				if script := examples[cli.CommandPath(command)]; script != "" {
 					fmt.Fprintf(&page, "\nExamples:\n\n```sh%s```\n", script)
 				}
 			}
@@ -151,7 +153,7 @@ func TestReferenceHasAllVariables(t *testing.T) {
 		described = append(described, strings.Split(row[1], "`, `")...)
 	}
 	read := variablesInCode(t)
-	for _, command := range NewParser(Env{}).Model.Leaves(false) {
+	for _, command := range NewParser(cli.Env{}).Model.Leaves(false) {
 		for _, flag := range command.Flags {
 			read = append(read, flag.Envs...)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/base/usertext"
+	"keyward/internal/command/cli"
 	"keyward/internal/command/completion"
 )
 
@@ -21,14 +22,14 @@ func misused(app *kong.Application, args []string, err error) error {
 	if len(rest) > 0 {
 		for _, meant := range command.Children {
 			if slices.Contains(strings.Split(meant.Tag.Get("meant"), ","), rest[0]) {
-				return Hinted(err, invocation(meant))
+				return cli.Hinted(err, invocation(meant))
 			}
 		}
 	}
 	if meant, _ := completion.Descend(app.Node, append([]string{"admin"}, args...)); command == app.Node && meant.Name != "admin" {
-		return Hinted(err, invocation(meant))
+		return cli.Hinted(err, invocation(meant))
 	}
-	return Hinted(err, invocation(command)+" --help")
+	return cli.Hinted(err, invocation(command)+" --help")
 }
 
 // withoutValues removes flag values from an error of the parser. A value may be a secret, such as the text of a key instead of the
@@ -62,8 +63,8 @@ func withoutValues(err error, args []string) error {
 
 // withoutSecrets removes passwords from an error of the parser, which quotes the arguments.
 func withoutSecrets(err error) error {
-	if text := err.Error(); MayBeSecret.MatchString(text) {
-		return errors.New(MayBeSecret.ReplaceAllString(text, "$1…"))
+	if text := err.Error(); cli.MayBeSecret.MatchString(text) {
+		return errors.New(cli.MayBeSecret.ReplaceAllString(text, "$1…"))
 	}
 	return err
 }

@@ -3,7 +3,12 @@ package command
 import (
 	"strings"
 	"testing"
+
+	"keyward/internal/command/cli"
+	"keyward/internal/command/commandtest"
 )
+
+var keyward = commandtest.Runner(Run)
 
 func TestHintsAtAdmin(t *testing.T) {
 	for line, want := range map[string]string{
@@ -22,17 +27,17 @@ func TestHintsAtAdmin(t *testing.T) {
 
 func TestLongHelpsHaveHeadings(t *testing.T) {
 	const maxFlags = 12 // under one heading
-	for _, command := range NewParser(Env{}).Model.Leaves(true) {
+	for _, command := range NewParser(cli.Env{}).Model.Leaves(true) {
 		if command.Passthrough {
 			continue
 		}
-		help, _, _ := keyward(t, CommandPath(command)+" --help")
+		help, _, _ := keyward(t, cli.CommandPath(command)+" --help")
 		if strings.Contains(help, "\n  --") {
-			t.Errorf("the flags of %s are not in one column", CommandPath(command))
+			t.Errorf("the flags of %s are not in one column", cli.CommandPath(command))
 		}
 		for section := range strings.SplitSeq(help, ":\n") {
 			if flags := strings.Count(section, "\n      --"); flags > maxFlags {
-				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", CommandPath(command), flags)
+				t.Errorf("%s has %d flags under one heading: give them the tag \"group\"", cli.CommandPath(command), flags)
 			}
 		}
 	}

@@ -127,7 +127,7 @@ func (r *release) build(target string) (b binary, err error) {
 		return b, err
 	}
 	// Go's own record of the commit depends on the tags of earlier commits, so the build leaves it out and sets ours.
-	flags := "-s -w -X keyward/internal/command.builtAs=" + r.version + " -X 'keyward/internal/command.builtFrom=" + r.commit + "'"
+	flags := "-s -w -X keyward/internal/command/cli.builtAs=" + r.version + " -X 'keyward/internal/command/cli.builtFrom=" + r.commit + "'"
 	if _, err := r.output(env, "go", append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", dir}, programs...)...); err != nil {
 		return b, err
 	}

@@ -74,7 +74,7 @@ volumeMounts:
 {{- end }}
 {{- end }}
 
-{{/* Tells commands how to reach the installation. internal/command/pod.go reads it. */}}
+{{/* Tells commands how to reach the installation. internal/command/target/pod.go reads it. */}}
 {{- define "keyward.podConfig" -}}
 {{- $values := .root.Values -}}
 {{- $name := include "keyward.name" .root -}}

@@ -34,7 +34,7 @@ func (s step) procedure() []string {
 
 // runProcedure reports and runs a `keyward key-store` command. It needs a child process, because
 // the HSM client finds clusters with the process's AWS variables, which are the operator's.
-func (s *cli) runProcedure(ctx context.Context, args ...string) error {
+func (s *operatorShell) runProcedure(ctx context.Context, args ...string) error {
 	args = append([]string{keyStoreCommand}, args...)
 	command, err := s.command(ctx, args...)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *cli) runProcedure(ctx context.Context, args ...string) error {
 // approvalDialog receives a command's standard error. It answers a prompt for quorum approval, and
 // closes the input at any other prompt, such as for MFA, so that the command cannot hang.
 type approvalDialog struct {
-	cli      *cli
+	cli      *operatorShell
 	token    string
 	keyboard io.WriteCloser
 	screen   strings.Builder

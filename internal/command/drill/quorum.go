@@ -34,7 +34,7 @@ func (r rules) has(name string) bool {
 }
 
 // rules reads the rules of a cluster.
-func (s *cli) rules(ctx context.Context, clusterID string) (r rules, err error) {
+func (s *operatorShell) rules(ctx context.Context, clusterID string) (r rules, err error) {
 	lines := []line{{text: "quorum token-sign list-quorum-values"}, {text: "user list"}}
 	answers, err := s.shell(ctx, clusterID, nil, lines...)
 	if err != nil {
@@ -126,7 +126,7 @@ func dismissApprovers(ctx context.Context, s *Site, c types.Cluster) error {
 }
 
 // approved runs a command with the approvals of the drill's approvers.
-func (s *cli) approved(ctx context.Context, clusterID, service string, l line) error {
+func (s *operatorShell) approved(ctx context.Context, clusterID, service string, l line) error {
 	token := filepath.Join(Dir(s.Data), service+".token")
 	generate := line{text: terminal.Commandf("quorum token-sign generate --service %s --token %s", service, token)}
 	l.text += " --approval " + terminal.Command(token)
@@ -146,7 +146,7 @@ func (s *cli) approved(ctx context.Context, clusterID, service string, l line) e
 }
 
 // approveToken lets two of the drill's approvers sign a token file.
-func (s *cli) approveToken(path string) error {
+func (s *operatorShell) approveToken(path string) error {
 	for _, name := range approvers[:2] {
 		if err := s.signer(name).approve(path); err != nil {
 			return err

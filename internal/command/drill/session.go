@@ -17,7 +17,7 @@ type session struct {
 }
 
 // asAdmin calls use with a session.
-func (s *cli) asAdmin(ctx context.Context, clusterID string, use func(*session) error) (err error) {
+func (s *operatorShell) asAdmin(ctx context.Context, clusterID string, use func(*session) error) (err error) {
 	open := new(session)
 	if open.process, err = s.shellCommand(ctx, clusterID); err != nil {
 		return err

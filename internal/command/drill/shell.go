@@ -18,8 +18,8 @@ import (
 	"keyward/internal/provision"
 )
 
-// cli runs commands in the operator's shell.
-type cli struct {
+// operatorShell runs commands in the operator's shell.
+type operatorShell struct {
 	Config
 	admin secret.Bytes // password of the clusters' administrator
 }
@@ -32,7 +32,7 @@ type line struct {
 	credentials string
 }
 
-func (s *cli) loginAdmin() line {
+func (s *operatorShell) loginAdmin() line {
 	return line{text: "login --username admin --role admin", typed: []secret.Bytes{s.admin}, credentials: "CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$ADMIN"}
 }
 
@@ -54,13 +54,13 @@ func (a answer) err(command string) error {
 }
 
 // shellCommand returns the operator's shell for a cluster, which need not be configured.
-func (s *cli) shellCommand(ctx context.Context, clusterID string, options ...string) (*exec.Cmd, error) {
+func (s *operatorShell) shellCommand(ctx context.Context, clusterID string, options ...string) (*exec.Cmd, error) {
 	args := append([]string{"cloudhsm-cli", "--cluster-id", clusterID, "--hsm-ca-cert", s.anchorFile()}, options...)
 	return s.command(ctx, append(args, "interactive")...)
 }
 
 // command returns a keyward command for the drill's installation.
-func (s *cli) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
+func (s *operatorShell) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	environment, err := installation.ReadEnvironment(filepath.Join(s.Data, "env"))
 	if err != nil {
 		return nil, err
@@ -78,12 +78,12 @@ func (s *cli) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 }
 
 // anchorFile is the CA certificate of the example cluster and of all clusters restored from its backups.
-func (s *cli) anchorFile() string {
+func (s *operatorShell) anchorFile() string {
 	return filepath.Join(s.Data, provision.ExampleName, provision.CAFile)
 }
 
 // shell runs commands in one session of the operator's shell and returns their answers. The options may name the only HSM to use.
-func (s *cli) shell(ctx context.Context, clusterID string, options []string, lines ...line) (answers []answer, err error) {
+func (s *operatorShell) shell(ctx context.Context, clusterID string, options []string, lines ...line) (answers []answer, err error) {
 	command, err := s.shellCommand(ctx, clusterID, options...)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (s *cli) shell(ctx context.Context, clusterID string, options []string, lin
 }
 
 // mustShell is shell for commands that must succeed. It reports them as single commands.
-func (s *cli) mustShell(ctx context.Context, clusterID string, lines ...line) error {
+func (s *operatorShell) mustShell(ctx context.Context, clusterID string, lines ...line) error {
 	credentials := ""
 	for _, l := range lines {
 		text := l.text

@@ -18,7 +18,7 @@ import (
 // signer is a user of the HSMs whose key pair is in the folder of drills, where the operator can use it, too.
 type signer struct{ dir, name string }
 
-func (s *cli) signer(name string) signer { return signer{Dir(s.Data), name} }
+func (s *operatorShell) signer(name string) signer { return signer{Dir(s.Data), name} }
 
 // file returns the path of the user's "key", "pub" or "token".
 func (s signer) file(extension string) string { return filepath.Join(s.dir, s.name+"."+extension) }

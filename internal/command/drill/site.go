@@ -36,7 +36,7 @@ type Site struct {
 	kms      *kms.Client
 	clusters *clusters
 	vpc      *vpc
-	cli      *cli
+	cli      *operatorShell
 	operator *operatorclient.Client
 	noAdmin  error // set if the example cluster's password is missing, as after keyward up --empty
 }
@@ -56,7 +56,7 @@ func Open(c Config) (*Site, error) {
 	c.AWS.AppID = AppID
 	return &Site{
 		Config: c, kms: kms.NewFromConfig(c.AWS), clusters: &clusters{c, cloudhsmv2.NewFromConfig(c.AWS)}, vpc: &vpc{c, ec2client.New(c.AWS)},
-		cli: &cli{c, password}, operator: operatorclient.New(c.AWS), noAdmin: err,
+		cli: &operatorShell{c, password}, operator: operatorclient.New(c.AWS), noAdmin: err,
 	}, nil
 }
 

@@ -16,7 +16,7 @@ import (
 func newPassword() secret.Bytes { return secret.New([]byte(rand.Text()[:20])) }
 
 // lock tries wrong passwords of kmsuser on one HSM until it locks the user. Without an address, the shell chooses the HSM.
-func (s *cli) lock(ctx context.Context, clusterID, address string) error {
+func (s *operatorShell) lock(ctx context.Context, clusterID, address string) error {
 	var options []string
 	if address != "" {
 		options = []string{"--address", address + ":2223"}
@@ -33,7 +33,7 @@ func (s *cli) lock(ctx context.Context, clusterID, address string) error {
 }
 
 // forgetShell starts an operator's shell in the background, runs commands in it and leaves it open.
-func (s *cli) forgetShell(ctx context.Context, clusterID string, lines ...line) error {
+func (s *operatorShell) forgetShell(ctx context.Context, clusterID string, lines ...line) error {
 	command, err := s.shellCommand(context.WithoutCancel(ctx), clusterID)
 	if err != nil {
 		return err

@@ -1,0 +1,161 @@
+package access
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"keyward/internal/base/arn"
+	"keyward/internal/base/terminal"
+	"keyward/internal/operator"
+)
+
+const keyAccessCaveat = `
+Anyone who can assume a listed role can also use the key. IAM policies in other
+accounts are not evaluated, and may allow less. To see every action, add --json.
+`
+
+// prominentActions are listed first, in the same order as in the console.
+var prominentActions = []string{
+	"Decrypt", "Encrypt", "Sign", "Verify", "GenerateMac", "VerifyMac", "DeriveSharedSecret",
+	"Decapsulate", "Encapsulate", "PutKeyPolicy", "ScheduleKeyDeletion", "GenerateDataKey",
+}
+
+func (r *keyAccessReport) text() string {
+	state := r.KeyState
+	if r.DeletionDate != nil {
+		state += ", will be deleted at " + r.DeletionDate.UTC().Format(time.RFC3339)
+	}
+	header := alignColumns([][]string{
+		{"Key:", r.KeyArn},
+		{"Aliases:", cmp.Or(strings.Join(r.Aliases, ", "), "none")},
+		{"State:", state},
+	})
+
+	return header +
+		"\nWho can use this key\n" + r.principalTable() +
+		"\nWho used this key in the last 30 days\n" + r.usageTable() +
+		keyAccessCaveat
+}
+
+func (r *keyAccessReport) principalTable() string {
+	if len(r.Principals) == 0 {
+		return "No user, role or account has access.\n"
+	}
+
+	rows := [][]string{{"PRINCIPAL", "ALLOWED BY", "ACTIONS"}}
+	for _, access := range r.Principals {
+		actions := summarizeActions(access.Actions)
+		if aws.ToBool(access.Conditional) {
+			actions += " (conditions apply)"
+		}
+		rows = append(rows, []string{r.principalName(access.PrincipalArn), accessSource(access), actions})
+	}
+	return alignColumns(rows)
+}
+
+// usageTable adds up the daily counts for each principal and operation, the most recently used first.
+func (r *keyAccessReport) usageTable() string {
+	if len(r.Uses) == 0 {
+		return "No requests. Usage tracking began at " + aws.ToTime(r.CountedSince).UTC().Format(time.RFC3339) + ".\n"
+	}
+
+	type group struct{ principal, operation string }
+	type total struct {
+		group
+		succeeded, failed int64
+		last              time.Time
+	}
+	newestFirst := func(a, b operator.DayOfUse) int { return aws.ToTime(b.LastTime).Compare(aws.ToTime(a.LastTime)) }
+
+	var totals []*total
+	byGroup := map[group]*total{}
+	for _, day := range slices.SortedStableFunc(slices.Values(r.Uses), newestFirst) {
+		g := group{r.principalName(day.PrincipalArn), aws.ToString(day.Operation)}
+		if byGroup[g] == nil {
+			byGroup[g] = &total{group: g, last: aws.ToTime(day.LastTime)}
+			totals = append(totals, byGroup[g])
+		}
+		byGroup[g].succeeded += aws.ToInt64(day.Count)
+		byGroup[g].failed += aws.ToInt64(day.Refused)
+	}
+
+	rows := [][]string{{"PRINCIPAL", "OPERATION", "SUCCEEDED", "FAILED", "LAST REQUEST"}}
+	for _, t := range totals {
+		rows = append(rows, []string{
+			t.principal, t.operation,
+			strconv.FormatInt(t.succeeded, 10), strconv.FormatInt(t.failed, 10), t.last.UTC().Format(time.RFC3339),
+		})
+	}
+	return alignColumns(rows)
+}
+
+// principalName shortens the ARNs of principals in the key's own account.
+func (r *keyAccessReport) principalName(principal *string) string {
+	name := aws.ToString(principal)
+	if name == "*" {
+		return "all other accounts"
+	}
+
+	key, _ := arn.Parse(r.KeyArn) // empty after an error
+	if parsed, err := arn.Parse(name); err == nil && parsed.Account == key.Account {
+		return parsed.Resource
+	}
+	return name
+}
+
+func accessSource(access operator.KeyAccess) string {
+	switch {
+	case access.GrantId != nil:
+		return fmt.Sprintf("grant %.12s…", *access.GrantId)
+	case access.PolicyName != nil:
+		return "IAM policy " + path.Base(*access.PolicyName)
+	default:
+		source, _, _ := strings.Cut(aws.ToString(access.By), " (") // without the statement's Sid
+		return strings.Replace(source, `resource policy "default"`, "key policy", 1)
+	}
+}
+
+func summarizeActions(actions []string) string {
+	const shown = 4
+
+	var names []string
+	for _, name := range prominentActions {
+		if slices.Contains(actions, "kms:"+name) {
+			names = append(names, name)
+		}
+	}
+	for _, action := range actions {
+		if name := strings.TrimPrefix(action, "kms:"); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+}
+
+// alignColumns formats a table, and escapes control characters in its cells.
+func alignColumns(rows [][]string) string {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	for _, row := range rows {
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = terminal.Visible(cell)
+		}
+		_, _ = fmt.Fprintln(table, strings.Join(cells, "\t"))
+	}
+
+	_ = table.Flush() // a strings.Builder does not fail
+	return text.String()
+}

@@ -1,0 +1,91 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"keyward/internal/backup"
+	"keyward/internal/base/terminal"
+	"keyward/internal/command/cli"
+	"keyward/internal/command/target"
+	"keyward/internal/installation"
+)
+
+// Validate is called by the parser.
+func (c *RestoreKeys) Validate() error {
+	forCluster := len(c.Label) > 0 || c.Backup != "" || c.PasswordFile != "" || c.AllowDuplicateLabels || c.DryRun
+	namesDatabase := c.Database != "" || c.DatabaseFromEnv
+	switch {
+	case (c.Cluster == "") == (c.File == ""):
+		return errors.New("specify either --cluster CLUSTER-ID to restore missing keys, " +
+			"or --file FILE to repair corrupted keys")
+	case c.File == "" && namesDatabase:
+		return errors.New("--cluster connects to the running installation and cannot be combined with a database flag")
+	case c.File == "" && c.Force:
+		return errors.New("--force requires --file")
+	case c.File != "" && forCluster:
+		return errors.New("--label, --backup, --password-file, --dry-run and --allow-duplicate-labels require --cluster")
+	case c.File != "" && len(c.Key) == 0:
+		return errors.New("--file requires the ID or ARN of a corrupted key: --key KEY-ID")
+	}
+	return c.RootKeyFlags.Validate()
+}
+
+// fromFile is `keyward admin restore-keys --file`.
+func (c *RestoreKeys) fromFile(ctx context.Context, env target.Env) error {
+	selected, err := c.Selected(env)
+	if err != nil {
+		return err
+	}
+	var hint string // for the last key that remains damaged
+	err = backup.RestoreKeys(ctx, backup.KeyRestoration{
+		Config: selected, File: c.File, Storage: c.Storage(), Keys: c.Key, Force: c.Force,
+		Report: func(key string, results []installation.RepairedKey) {
+			if len(results) == 0 {
+				_, _ = fmt.Fprintln(env.Stdout, terminal.Visible(key)+": there is no such key")
+				hint = "specify the key ID or ARN; for a deleted key, restore the backup as a separate installation, " +
+					"and decrypt your data there"
+			}
+			for _, r := range results {
+				hint = cmp.Or(reportRepair(env, r), hint)
+			}
+		},
+	})
+	if err != nil {
+		return c.Explain(env, "restoring keys", err)
+	}
+	if hint != "" {
+		return cli.Hinted(errors.New("some keys were not repaired"), hint)
+	}
+	return nil
+}
+
+// reportRepair prints the result for a key. It returns a hint if the key is still damaged.
+func reportRepair(env target.Env, r installation.RepairedKey) (hint string) {
+	say := func(text string) { _, _ = fmt.Fprintln(env.Stdout, terminal.Visible(r.Scope.Key(r.ID)+": "+text)) }
+	if len(r.Damaged) > 0 {
+		say("the backup file cannot restore its " + strings.Join(r.Damaged, ", "))
+		hint = `try another backup file; if none helps, replace the key as described under "Repair a corrupted key" in docs/troubleshooting/corruption.md`
+	}
+	switch {
+	case r.Stored:
+		say("restored its " + strings.Join(r.Parts, ", "))
+	case len(r.Parts) > 0:
+		say("nothing was changed; --force would restore its " + strings.Join(r.Parts, ", "))
+		hint = cmp.Or(hint, "try another backup file, "+
+			"or check that the printed policy is not too permissive and add --force")
+	case len(r.Damaged) == 0 && !r.Unproved:
+		say("the key is not corrupted")
+	}
+	if r.Unproved {
+		say("its record failed the integrity check")
+		hint = cmp.Or(hint, "review the record, and accept it if it is correct: keyward admin records check")
+	}
+	if r.Policy != "" {
+		say("the replacement policy is " + strings.NewReplacer("\n", " ", "\r", "", "\t", " ").Replace(r.Policy))
+	}
+	return hint
+}

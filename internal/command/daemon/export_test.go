@@ -1,0 +1,6 @@
+package daemon
+
+var (
+	FlagValues   = flagValues
+	LoadSettings = loadSettings
+)

@@ -1,0 +1,2 @@
+// Package trail has the commands for the audit logs of the installation and its HSMs.
+package trail

@@ -1,0 +1,2 @@
+// Package xks has the commands for external key stores and their proxy.
+package xks
