@@ -83,9 +83,6 @@ type waitHSMs struct {
 	waitFlags
 }
 
-// Needs implements target.Command.
-func (*waitHSMs) Needs() target.Needs { return target.Needs{Discovery: target.DiscoverNothing} }
-
 // Run prints the number of HSMs in each state.
 func (c *waitHSMs) Run(ctx context.Context, env target.Env) error {
 	if c.Cluster != "" || c.Active > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"keyward/internal/command/cli"
+	"keyward/internal/command/completion"
 )
 
 func TestEveryCommandDeclaresItsNeeds(t *testing.T) {
@@ -83,6 +84,15 @@ func TestAliasesKeepServiceRules(t *testing.T) {
 		}
 		if line := (CommandLine{parsed}); line.needs().Discovery != DiscoverAll || !line.needs().Destructive {
 			t.Errorf("%s does not follow its service rule", args)
+		}
+	}
+}
+
+func TestWaitsWorkInPods(t *testing.T) {
+	wait, _ := completion.Descend(NewParser(cli.Env{}).Model.Node, []string{"wait"})
+	for _, leaf := range wait.Children {
+		if leaf.Target.Addr().Interface().(Command).Needs().Discovery != DiscoverPod {
+			t.Errorf("%s ignores its pod", cli.CommandPath(leaf))
 		}
 	}
 }
