@@ -5,7 +5,7 @@
 // Each directory in internal/ is about one thing, and imports only directories below it in this list. Imports between the subdirectories of
 // one directory have one direction, too:
 //
-//	command       the commands, and the operator's shell of the HSMs
+//	command       the commands, in one package for each group, and the operator's shell of the HSMs
 //	setup         prepares or restores the installed service for production, `keyward setup`
 //	systemd       finds the installed service and reads its configuration
 //	backup        writes, restores and checks backup files
@@ -26,6 +26,9 @@
 //	api           the steps of every call: HTTP, signature, validation, policies, event
 //	base          ARNs, errors, secrets, the clock, settings, files that survive a crash; cryptographic primitives in base/crypto
 //	keywardtest   runs installations for tests
+//
+// Package command only assembles the tree of commands. Its groups (servers, hosts, backups, seals, trail, access, doctor, hsms, xks, drill,
+// clock and load) do not import one another. They share cli, target, which finds the installation, and a few libraries.
 //
 // A request passes through wire/httpserver → wire → sigv4 → identity → kms (or cloudhsm, network) → keystore → hsm/hsmclient →
 // hsm/hsmnode → hsm/hsmstate, and its event through audit → storage/events → storage/journal → cloudtrail. For an external key

@@ -1,5 +1,5 @@
 // Package command implements keyward's command line. It assembles the tree of commands, the help and the completion.
-// The commands are in one package for each group; doc.go at the top of the repository lists them.
+// The commands are in one package for each group; docs/development/architecture.md lists them.
 //
 // Commands print results to standard output and everything else to standard error. An error is one line with the prefix
 // "keyward: ". If the operator can fix the cause, a line with the prefix "hint: " suggests the next command. The exit status
