@@ -52,7 +52,7 @@ func (r Restored) Notes(data string) []Note {
 	notes := []Note{notef("This copy contains the original installation's root key. " +
 		"It can decrypt that installation's existing backups,\n" +
 		"and future ones until you rotate the root key there. " +
-		"Protect this copy like the original, or delete it after testing.")}
+		"Protect it like the original. If it is only a test, delete it afterwards.")}
 
 	return slices.Concat(
 		notes,
@@ -87,7 +87,7 @@ func (r Restored) keyStoreNotes() (notes []Note) {
 
 	for _, s := range r.External {
 		notes = append(notes, notef("the key store %s needs its proxy at %s and its external keys.\n"+
-			"Start keyward with the original installation's --xks-route and --xks-ca flags, if any.\n"+
+			"keyward needs the original installation's --xks-route and --xks-ca settings, if any.\n"+
 			"If the proxy's access key ID is no longer %s, update it with aws kms update-custom-key-store",
 			terminal.Visible(s.Name), terminal.Visible(s.Proxy.Endpoint), terminal.Visible(s.Proxy.AccessKeyID)))
 	}

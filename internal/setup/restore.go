@@ -347,6 +347,9 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 		return "", err
 	}
 
+	for _, warning := range restored.Warnings { // also in the notes, which a killed process never prints
+		h.printf("warning: %v\n", warning)
+	}
 	h.restore.leftBehind = restored.LeftBehind // the destination may have changed since the plan
 	h.restore.notes = h.withoutCopies(restored.Notes(string(h.data)), restored.History)
 

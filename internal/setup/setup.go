@@ -136,9 +136,13 @@ func Run(ctx context.Context, options Options) (result Result, err error) {
 		return result, h.rejectPlan(ctx, err, "Nothing was changed")
 	}
 
+	defer func() {
+		if err != nil { // a repetition would not restore again
+			h.printf("%s", h.restore.describeNotes())
+		}
+	}()
 	for _, step := range h.steps() {
 		if err := h.apply(ctx, step); err != nil {
-			h.printf("%s", h.restore.describeNotes()) // a repetition would not restore again
 			return result, err
 		}
 	}

@@ -17,6 +17,7 @@ type AsOfFlag struct {
 	AsOf pastTime `help:"Restore from the bucket as it was just before this time, such as 2026-01-02T15:04:05Z, including backups that have since been deleted or overwritten. Requires bucket versioning." placeholder:"TIME"`
 }
 
+// AsOfTime returns the zero time without the flag.
 func (f AsOfFlag) AsOfTime() time.Time { return f.AsOf.at }
 
 // RequireBucket takes the path of the backup, or "" if nothing is restored.
@@ -55,4 +56,5 @@ type S3Flag struct {
 	S3Config string `name:"s3-config" help:"For s3:// URLs, read the bucket's AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL from this file." placeholder:"FILE"`
 }
 
+// Storage returns the access to directories and buckets.
 func (f S3Flag) Storage() *backup.Storage { return &backup.Storage{S3Config: f.S3Config} }

@@ -56,6 +56,7 @@ func (e Env) Confirms(ctx context.Context, question string, args ...any) bool {
 	return agreed
 }
 
+// ConfirmQuestion returns prompt.ErrCancelled unless the answer is yes.
 func (e Env) ConfirmQuestion(ctx context.Context, question string) error {
 	if agreed, _ := e.Dialog().Confirm(ctx, question); !agreed { // an error is no yes
 		return prompt.ErrCancelled
@@ -76,8 +77,10 @@ func WithPassphrasePrompt(ctx context.Context, parsed *kong.Context, env Env) co
 	})
 }
 
+// PassphraseQuestion is the prompt for the passphrase of a seal or a backup.
 const PassphraseQuestion = "Passphrase (or Enter if you have none): "
 
+// ReportWarnings prints a line on standard error for each warning.
 func (e Env) ReportWarnings(warnings []error) {
 	for _, w := range warnings {
 		_, _ = fmt.Fprintln(e.Stderr, "warning:", terminal.Visible(w.Error()))

@@ -15,7 +15,7 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// JSONFlag is the flag of the commands that list or check something. Such a command passes its result to Env.record, and prints its text as
+// JSONFlag is the flag of the commands that list or check something. Such a command passes its result to Env.Record, and prints its text as
 // always. So its warnings and its exit status are the same with the flag.
 type JSONFlag struct {
 	JSON bool `name:"json" help:"Print the result as one JSON object."`
@@ -52,6 +52,7 @@ func (e Env) RunForJSON(run func(Env) error) error {
 	return cmp.Or(PrintJSON(stdout, e.result), err)
 }
 
+// PrintJSON prints a value with indentation, in a form that is safe for terminals.
 func PrintJSON(out io.Writer, value any) error {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)

@@ -9,7 +9,7 @@ type jsonFailer interface {
 	FailureDocument(err error) any
 }
 
-// ReportEarly is like report, for an error that prevents a command from producing its result.
+// ReportEarly is like Report, for an error that prevents a command from producing its result.
 func (e Env) ReportEarly(command any, err error) int {
 	if failer, ok := command.(jsonFailer); ok {
 		if document := failer.FailureDocument(err); document != nil {

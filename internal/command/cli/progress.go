@@ -104,6 +104,7 @@ type statusLine struct {
 	shown    string
 }
 
+// IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

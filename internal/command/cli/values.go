@@ -202,6 +202,7 @@ func RejectOtherURL(given string) error {
 		"put the server's https:// address in the --s3-config file, as AWS_ENDPOINT_URL")
 }
 
+// Exists reports whether there is a file, directory or link at path.
 func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

@@ -1,4 +1,5 @@
-// Package doctor prints the reports of package diagnosis, and carries out their repairs for `keyward doctor --fix`.
+// Package doctor has the commands that examine an installation. It prints the reports of package diagnosis,
+// and carries out their repairs for `keyward doctor --fix`.
 package doctor
 
 import (

@@ -1,5 +1,5 @@
-// Package hsmadmin gives the doctor and the key store repairs access to a cluster's HSMs. It asks the
-// operator for everything that a login needs: a client certificate, a password, MFA and approvals.
+// Package hsmadmin gives the doctor, the repairs and restore-keys access to a cluster's HSMs. It asks
+// the operator for everything that a login needs: a client certificate, a password, MFA and approvals.
 package hsmadmin
 
 import (

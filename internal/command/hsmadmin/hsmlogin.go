@@ -16,6 +16,7 @@ import (
 	"keyward/internal/provision"
 )
 
+// AdminPasswordHint follows ErrNoPassword.
 const AdminPasswordHint = "add --password-file FILE, or: export " +
 	RoleVariable + "=admin " + PinVariable + "=admin:PASSWORD"
 
@@ -52,6 +53,7 @@ func (f LoginFlags) GivenLogin(env cli.Env) (login Login, err error) {
 	return login, err
 }
 
+// ReadPasswordFile reads a file that has only a password.
 func ReadPasswordFile(path string) (secret.Bytes, error) {
 	text, err := os.ReadFile(path)
 	return secret.New(usertext.Secret(text)), err

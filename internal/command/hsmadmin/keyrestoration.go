@@ -25,15 +25,15 @@ type KeyRestoration struct {
 	PasswordFile, Data string
 }
 
-// keyTally counts the keys that a cluster lacked.
-type keyTally struct {
+// KeyTally counts the keys that a cluster lacked.
+type KeyTally struct {
 	Keys       int
 	Lost       int // of keys: not restored
 	Duplicates int // of lost: only because of their labels
 }
 
 // Restore calls RestoreKeys for all pages, and prints their keys.
-func (c KeyRestoration) Restore(ctx context.Context, env target.Env, i *target.Connection, in operator.RestoreKeysInput) (t keyTally, err error) {
+func (c KeyRestoration) Restore(ctx context.Context, env target.Env, i *target.Connection, in operator.RestoreKeysInput) (t KeyTally, err error) {
 	for {
 		var out operator.RestoreKeysOutput
 		if err := i.Perform(ctx, "restoring keys", "RestoreKeys", &in, &out); err != nil {

@@ -1,4 +1,4 @@
-// Package load generates load while operators practise failures and repairs. It uses the AWS SDK and checks every
+// Package load is `keyward load`. It generates load while operators practise failures and repairs. It uses the AWS SDK and checks every
 // plaintext.
 package load
 

@@ -177,7 +177,7 @@ func (f InstallationFlags) FindHealth(env Env) (*Connection, error) {
 	return env.Target.findHealth(env, f)
 }
 
-// The endpoint is that of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
+// connect uses the endpoint of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
 // shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
 func (shellTarget) connect(ctx context.Context, env Env, f InstallationFlags) (*Connection, error) {
 	i := &Connection{Dir: f.Dir(env), administrator: true}

@@ -30,8 +30,8 @@ type Needs struct {
 	LacksSeal bool
 
 	// Diagnoses is for a command that also examines AWS and broken services. It learns from
-	// FindAccount why there is no target. Without credentials it runs as the service's user, unless
-	// it UsesRootFiles.
+	// InstallationFlags.FindAccount why there is no target. Without credentials it runs as the
+	// service's user, unless it UsesRootFiles.
 	Diagnoses     bool
 	UsesRootFiles bool
 }

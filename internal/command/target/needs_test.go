@@ -70,7 +70,7 @@ func setFlag(flag *kong.Flag) bool {
 }
 
 // An alias must not bypass the confirmation that protects the installed service.
-func TestAliasesKeepServiceRules(t *testing.T) {
+func TestAliasesKeepTheirNeeds(t *testing.T) {
 	for _, args := range []string{
 		"admin forget-machine a",
 		"admin remove-hsm-host a",
@@ -83,7 +83,7 @@ func TestAliasesKeepServiceRules(t *testing.T) {
 			t.Fatalf("%s: %v", args, err)
 		}
 		if line := (CommandLine{parsed}); line.needs().Discovery != DiscoverAll || !line.needs().Destructive {
-			t.Errorf("%s does not follow its service rule", args)
+			t.Errorf("%s would not ask before it runs against the service", args)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"keyward/internal/storage/sqlstore"
 )
 
+// ChartRestoreHint follows errors about an empty database in a pod.
 const ChartRestoreHint = "to restore a lost database, " +
 	"see docs/high-availability/kubernetes.md#restore-a-lost-database"
 

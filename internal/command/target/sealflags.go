@@ -21,6 +21,7 @@ type SealFlags struct {
 	Seal               string `group:"seals" help:"The hardware or KMS key that unlocks the root key. For the host's TPM, specify tpm or tpm:PATH. For a PKCS #11 device, specify a pkcs11: URI. For a KMS key in AWS or another keyward installation, specify aws-kms:ARN." placeholder:"URI" setting:"seal unportable"`
 }
 
+// SealConfig returns the seal that the flags name.
 func (f SealFlags) SealConfig() installation.SealConfig { return installation.SealConfig(f) }
 
 // CommandFor returns a command of keyward with this seal, for a data directory or, if data is "", a database.
@@ -71,10 +72,11 @@ func (f *RootKeyFlags) Selected(env Env) (installation.Config, error) {
 	}, err
 }
 
-func (f *RootKeyFlags) ChangeSeals(ctx context.Context, env Env, what string, ChangeSeals func(*rootkey.Seals) error) error {
+// ChangeSeals applies a change to the stored seals. what names it in errors.
+func (f *RootKeyFlags) ChangeSeals(ctx context.Context, env Env, what string, change func(*rootkey.Seals) error) error {
 	selected, err := f.Selected(env)
 	if err == nil {
-		err = installation.ChangeSeals(ctx, selected, ChangeSeals)
+		err = installation.ChangeSeals(ctx, selected, change)
 	}
 	return f.Explain(env, what, err)
 }

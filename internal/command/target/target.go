@@ -34,7 +34,8 @@ type Target interface {
 	findAccount(ctx context.Context, env *Env, f InstallationFlags) (_ aws.Config, adopted bool, _ error)
 	findHealth(env Env, f InstallationFlags) (*Connection, error)
 
-	// Clients returns the configuration of AWS clients, for commands without a data directory.
+	// Clients returns the configuration of AWS clients, for commands without a data directory. Like
+	// PrepareHSMCLI, it requires DiscoverPod: a service is only reached through InstallationFlags.
 	Clients(ctx context.Context, env Env) (aws.Config, error)
 	// PrepareHSMCLI tells the CloudHSM CLI in this process what it cannot find by itself.
 	PrepareHSMCLI(ctx context.Context, env Env) error
@@ -46,7 +47,8 @@ type Target interface {
 	// MayUseSeal reports whether the seal may replace a connection's credentials after a rejection.
 	MayUseSeal(*Connection) bool
 
-	// KeepsFiles reports whether files, such as credentials, outlast the place where the command runs.
+	// KeepsFiles reports whether the place where the command runs has lasting files, such as a data
+	// directory or saved credentials.
 	KeepsFiles() bool
 	// AsFileOwner runs f as the owner of a data directory that the operator did not specify.
 	AsFileOwner(f func() error) error
