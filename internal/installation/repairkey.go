@@ -11,6 +11,7 @@ import (
 	"keyward/internal/base/rootkey"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/keyspec"
+	"keyward/internal/services/kms/life"
 	"keyward/internal/services/kms/material"
 	"keyward/internal/storage/sqlstore"
 )
@@ -34,6 +35,7 @@ type RepairedKey struct {
 	Damaged []string // parts that cannot
 	Policy  string   // the replacement, if it may differ from the policy before the damage
 	Stored  bool     // Parts were replaced
+	Unknown []string // IDs of key material that only the backup has, which a repair does not add
 	// Unproved is set if the record lacks a valid proof, also after the repair. Only its owner can say whether its other parts are right.
 	Unproved bool
 }
@@ -124,6 +126,7 @@ func replaceParts(store *material.DefaultStore, found sqlstore.FoundKey, from []
 			r.Parts = append(r.Parts, "material "+id)
 		}
 	}
+	r.Unknown = unknownMaterial(k, from)
 	for _, m := range store.Damaged(k) {
 		r.Damaged = append(r.Damaged, "material "+m.ID)
 	}
@@ -140,6 +143,22 @@ func replaceParts(store *material.DefaultStore, found sqlstore.FoundKey, from []
 		r.Parts, r.Policy = append(r.Parts, "policy (from before the key's last change)"), k.Policy
 	}
 	return r
+}
+
+// unknownMaterial returns the IDs of key material in a backup of which k has no record.
+func unknownMaterial(k *keys.Key, from []*keys.Key) (ids []string) {
+	for _, related := range from {
+		if related.Identity() != k.Identity() || k.Imported() && related.Scope != k.Scope {
+			continue
+		}
+
+		for _, m := range related.Materials() {
+			if life.LacksMaterial(k, m) && k.Record(m.ID) == nil && !slices.Contains(ids, m.ID) {
+				ids = append(ids, m.ID)
+			}
+		}
+	}
+	return ids
 }
 
 func policyParses(k *keys.Key) bool {

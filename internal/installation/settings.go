@@ -38,6 +38,8 @@ const (
 	DiskSetting = "disk space"
 	// RestoreSetting has a random name of the restore that created the installation.
 	RestoreSetting = "restore"
+	// restoredBackupSetting has the date of the backup of that restore, as a restoredBackup in JSON.
+	restoredBackupSetting = "restored backup"
 	// RestoredKeysSetting has the cluster whose keys were restored last. Other nodes take inventories when it is stored.
 	RestoredKeysSetting = "restored keys"
 	// CheckRoundSetting has a number. When it changes, all nodes try their seals.

@@ -85,6 +85,14 @@ func (s *HSMService) runningCluster(ctx context.Context, c *operation.Call, id, 
 	return cluster, nil
 }
 
+// Admin returns the name of the admin as whom a command should log in.
+func (o *ListHsmUsersOutput) Admin() string {
+	users := operation.Each(o.Users, func(u HsmUser) diagnosis.User {
+		return diagnosis.User{Name: *u.Username, Role: *u.Role, Locked: *u.Locked, MFA: u.Mfa, Coverage: "full"}
+	})
+	return diagnosis.ChooseAdmin(users).Name
+}
+
 // listHsmUsers lists the users of a cluster's HSMs. The HSMs need no login for that.
 func (s *HSMService) listHsmUsers(ctx context.Context, c *operation.Call, in *ListHsmUsersInput) (*ListHsmUsersOutput, error) {
 	cluster, err := s.runningCluster(ctx, c, *in.ClusterId, "list its users")

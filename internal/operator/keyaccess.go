@@ -106,6 +106,42 @@ func (s *KeyService) listKeyAccess(ctx context.Context, c *operation.Call, in *L
 	return out, nil
 }
 
+// isManageable reports whether any principal could enable a key, which need not be stored.
+func (s *KeyService) isManageable(ctx context.Context, k *keys.Key) (bool, error) {
+	snapshot, invalid := s.Keys.Life.Records.Prepare(new(*k), nil)
+	if invalid != nil {
+		return false, nil // an invalid policy denies everything
+	}
+
+	// The root user usually can, which saves reading all users and roles.
+	if could, err := s.anyCouldEnable(ctx, snapshot, arn.Root(k.Scope.Account)); could || err != nil {
+		return could, err
+	}
+
+	names, err := s.candidates(ctx, snapshot)
+	if err != nil {
+		return false, err
+	}
+	return s.anyCouldEnable(ctx, snapshot, names...)
+}
+
+func (s *KeyService) anyCouldEnable(ctx context.Context, k *keys.Snapshot, principals ...string) (bool, error) {
+	for _, name := range principals {
+		p, err := s.candidate(ctx, name)
+		if errors.Is(err, fault.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+
+		if could, err := s.Keys.Access.CouldEnable(ctx, p, k); could || err != nil {
+			return could, err
+		}
+	}
+	return false, nil
+}
+
 // candidates returns the sorted ARNs of the principals that may have access to a key.
 func (s *KeyService) candidates(ctx context.Context, k *keys.Snapshot) ([]string, error) {
 	named, err := s.Keys.Access.Named(ctx, k)

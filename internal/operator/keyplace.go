@@ -23,6 +23,8 @@ type KeyPlace struct {
 	Date  *time.Time `json:",omitempty"`
 	// Command removes the key from the place, or lets a later search look there.
 	Command string `json:",omitempty"`
+	// ReturnCommand brings a deleted KMS key back. Only the newest backup file that can do so has it.
+	ReturnCommand string `json:",omitempty"`
 }
 
 // PlaceKind is the kind of a KeyPlace. Its value is a noun for messages.
@@ -56,7 +58,7 @@ const (
 // DescribeMaterial names the material in the database's record of a KMS key. It returns "" if the record has none.
 func DescribeMaterial(k *keys.Key) string {
 	var ids []string
-	for _, m := range materialsOf(k) {
+	for _, m := range k.Materials() {
 		if len(m.Wrapped) > 0 {
 			ids = append(ids, short(m.ID))
 		}
@@ -65,10 +67,6 @@ func DescribeMaterial(k *keys.Key) string {
 		return ""
 	}
 	return fmt.Sprintf("material %s in %s", strings.Join(ids, ", "), k.Scope.Region)
-}
-
-func materialsOf(k *keys.Key) []keys.MaterialRecord {
-	return append([]keys.MaterialRecord{k.Material}, k.Others...)
 }
 
 // DescribeHsmKeys names keys in a cluster. The beginning of the hash distinguishes keys that have had the same label.

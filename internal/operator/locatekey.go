@@ -170,7 +170,7 @@ func recordPlace(k *keys.Key) KeyPlace {
 	p.Finding = Has
 	p.untilDeletion(k)
 	var expiry time.Time // of the last material
-	for _, m := range materialsOf(k) {
+	for _, m := range k.Materials() {
 		if len(m.Wrapped) > 0 && m.ValidTo.IsZero() {
 			return p
 		}

@@ -22,6 +22,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/api/xks"
 	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/addressbook"
@@ -82,6 +83,9 @@ type KeyService struct {
 	Enclaves Enclaves
 	Backups  Backups
 	Database Database
+	// OpenReturn decrypts ReturnKeysInput.Request.
+	OpenReturn func(ctx context.Context, sealed []byte) (*KeyReturn, error)
+	hsms       *HSMService
 }
 
 // HSMService has the operations on HSMs, their machines and the connections of key stores.
@@ -188,6 +192,10 @@ type Stores interface {
 	CheckProxy(ctx context.Context, scope arn.Scope, storeID string) (h keystore.ProxyHealth, connected bool)
 	// AcceptKey lets a key of an external key store encrypt with its present external key.
 	AcceptKey(ctx context.Context, call *operation.Call, k *keys.Key) (changed bool, err error)
+	// ClusterOf returns the ID of the cluster of a key's store, or fault.ErrNotFound.
+	ClusterOf(ctx context.Context, k *keys.Key) (string, error)
+	// TestKey checks that a key's HSMs or its external key work. saved is an earlier test ciphertext, or nil.
+	TestKey(ctx context.Context, call *operation.Call, k *keys.Key, saved *xks.Ciphertext) error
 }
 
 // HSMs are the installation's HSM processes.
@@ -264,6 +272,7 @@ func API(g *Groups) operation.Service {
 	c := &g.Common
 	g.Keys.Common, g.HSMs.Common, g.People.Common, g.Trail.Common, g.Installation.Common, g.Doctor.Common = c, c, c, c, c, c
 	g.Installation.hsms, g.Doctor.groups = &g.HSMs, g
+	g.Keys.hsms = &g.HSMs
 	c.rows = c.guardPowers(g.table())
 	return operation.Service{SigningName: SigningName, Target: Target, EventSource: EventSource, Rows: slices.Clone(c.rows)}
 }
@@ -317,6 +326,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(g.HSMs.likeListMachines(operation.Read("ListHsmMachines", g.HSMs.listHsmMachines))),
 		operation.Read("ListCopies", g.HSMs.listCopies, "BackupId"),
 		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label", "OnlyFiles")),
+		setCurrent(operation.Write("ReturnKeys", g.Keys.returnKeys, "DryRun", "Username")),
 		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),
 		operation.Write("PurgeDeletedKeys", g.Keys.purgeDeletedKeys),
 		operation.Write("ForgetMachine", g.HSMs.forgetMachine, "Machine", "AcceptLoss"),

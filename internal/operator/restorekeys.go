@@ -73,7 +73,7 @@ func (s *HSMService) restoreKeys(ctx context.Context, c *operation.Call, in *Res
 	}
 	ctx, cancel := context.WithTimeout(ctx, restoreTime)
 	defer cancel()
-	client, err := s.logInAsAdmin(ctx, cluster, in)
+	client, err := s.logInAsAdmin(ctx, cluster, *in.Username, *in.Password)
 	if err != nil {
 		return nil, err
 	}
@@ -137,12 +137,12 @@ func hsmFault(cause error, format string, args ...any) error {
 	return f.Because(cause)
 }
 
-func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster, in *RestoreKeysInput) (*hsmclient.Cluster, error) {
-	password := secret.FromString(*in.Password)
+func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster, user, typed string) (*hsmclient.Cluster, error) {
+	password := secret.FromString(typed)
 	defer password.Wipe()
 	client, err := s.connect(ctx, cluster)
 	if err == nil {
-		if _, err = client.Login(ctx, hsmclient.Credentials{User: *in.Username, Role: hsmproto.RoleAdmin, Password: password}); err == nil {
+		if _, err = client.Login(ctx, hsmclient.Credentials{User: user, Role: hsmproto.RoleAdmin, Password: password}); err == nil {
 			return client, nil
 		}
 		err = errors.Join(err, client.Close())
@@ -151,13 +151,13 @@ func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster
 	case hsmproto.IsMFARequired(err):
 		return nil, fault.New("HsmLoginException", "Admin %s in cluster %s uses MFA, which this command does not "+
 			"support. Create an admin without MFA and use it instead.",
-			*in.Username, cluster.ID)
+			user, cluster.ID)
 	case hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials):
 		return nil, fault.New("HsmLoginException", "Cannot log in to cluster %s as %s: "+
 			"incorrect admin user name or password. A user is locked out after %d consecutive failed logins.",
-			cluster.ID, *in.Username, hsmproto.MaxWrongPasswords)
+			cluster.ID, user, hsmproto.MaxWrongPasswords)
 	case hsmproto.IsCode(err, hsmproto.CodeLocked):
-		return nil, fault.New("HsmLoginException", "The admin %s of cluster %s is locked. Another admin can set a new password.", *in.Username, cluster.ID)
+		return nil, fault.New("HsmLoginException", "The admin %s of cluster %s is locked. Another admin can set a new password.", user, cluster.ID)
 	}
 	return nil, hsmFault(err, "The HSMs in cluster %s are not responding. See the cluster's StateMessage for the cause.", cluster.ID)
 }

@@ -13,6 +13,8 @@ import (
 type OpenedBackup struct {
 	machine *hsmstate.Machine
 	keys    *keyring
+
+	sealingKey secret.Bytes // see Parcel
 }
 
 // session is the ID of the only session of an OpenedBackup, and the name of its HSM.
@@ -27,7 +29,11 @@ func OpenBackup(c *hsmproto.BootConfig) (*OpenedBackup, error) {
 	masking := secret.New(content.Secrets.MaskingKey)
 	defer masking.Wipe()
 	keys, err := newKeyring(masking)
-	return &OpenedBackup{machine, keys}, err
+	if err != nil {
+		return nil, err
+	}
+	sealingKey, err := sealingKeyOf(masking)
+	return &OpenedBackup{machine, keys, sealingKey}, err
 }
 
 // Manifest returns the backup's manifest. Its Progress is zero.

@@ -90,7 +90,7 @@ func (db *DB) SameMaterials(ctx context.Context, listed []KeyMaterial, some []ke
 }
 
 func (db *DB) identifyMaterials(k *keys.Key) (all []KeyMaterial) {
-	for _, m := range materialsOf(k) {
+	for _, m := range k.Materials() {
 		if len(m.Wrapped) > 0 || m.BackingKeyID != "" {
 			all = append(all, db.identifyMaterial(k, m))
 		}

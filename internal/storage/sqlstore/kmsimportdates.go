@@ -17,7 +17,7 @@ const importDatesPrefix = "imported:"
 func encodeImportDates(k *keys.Key) string {
 	var dates []string
 	known := false
-	for _, m := range materialsOf(k) {
+	for _, m := range k.Materials() {
 		dates = append(dates, strconv.FormatInt(millis(m.Imported), 10))
 		known = known || !m.Imported.IsZero()
 	}
@@ -36,19 +36,11 @@ func decodeImportDates(k *keys.Key, text string) {
 		return
 	}
 
-	for _, m := range materialsOf(k) {
+	for _, m := range k.Materials() {
 		var date string
 		date, list, _ = strings.Cut(list, ",")
 		if ms, err := strconv.ParseInt(date, 10, 64); err == nil {
 			m.Imported = fromMillis(ms)
 		}
 	}
-}
-
-func materialsOf(k *keys.Key) []*keys.MaterialRecord {
-	all := []*keys.MaterialRecord{&k.Material}
-	for i := range k.Others {
-		all = append(all, &k.Others[i])
-	}
-	return all
 }

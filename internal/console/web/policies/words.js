@@ -250,6 +250,7 @@ export const actions = [
   "keyward:ReplaceSecrets",
   "keyward:ReportContinuousBackups",
   "keyward:RestoreKeys",
+  "keyward:ReturnKeys",
   "keyward:RevokeSessions",
   "keyward:RotateRootKey",
   "keyward:TestKeyStore",

@@ -80,6 +80,15 @@ func (k *Key) Record(materialID string) *MaterialRecord {
 	return nil
 }
 
+// Materials returns the current material and then all others.
+func (k *Key) Materials() []*MaterialRecord {
+	all := []*MaterialRecord{&k.Material}
+	for i := range k.Others {
+		all = append(all, &k.Others[i])
+	}
+	return all
+}
+
 // OtherIndex returns the index of a material in k.Others, or -1.
 func (k *Key) OtherIndex(materialID string) int {
 	return slices.IndexFunc(k.Others, func(m MaterialRecord) bool { return m.ID == materialID })

@@ -170,7 +170,7 @@ func (p *Preloader) loadBacklog(ctx context.Context) error {
 	return nil
 }
 
-// dropIfMissing frees the memory of a deleted key's grants, whose deletion the log of changes does not name. If the key is missing
+// dropIfMissing frees the memory of a deleted key's grants, which earlier releases do not name in the log of changes. If the key is missing
 // for another reason, it gets its grants back when it is loaded.
 func (p *Preloader) dropIfMissing(ref KeyRef) {
 	s := p.records

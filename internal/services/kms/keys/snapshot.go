@@ -89,10 +89,10 @@ func (s *Snapshot) MaterialOf(h *Header) *MaterialRecord {
 }
 
 // Ref identifies the key.
-func (s *Snapshot) Ref() KeyRef { return KeyRef{s.Scope, s.ID} }
+func (k *Key) Ref() KeyRef { return KeyRef{k.Scope, k.ID} }
 
 // GrantsTo identifies the key's grants to a principal.
-func (s *Snapshot) GrantsTo(handle string) GrantRef { return GrantRef{s.Ref(), s.Created, handle} }
+func (k *Key) GrantsTo(handle string) GrantRef { return GrantRef{k.Ref(), k.Created, handle} }
 
 // weight returns the size without what the key has in common with others.
 func (s *Snapshot) weight() int64 {

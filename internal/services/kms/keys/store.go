@@ -2,11 +2,15 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 )
+
+// ErrDiscardPending means that a deleted key's material is about to be removed from its cluster.
+var ErrDiscardPending = errors.New("kms: the key material is being discarded")
 
 // Store stores keys, aliases and grants. Reads see all completed changes. A missing record is reported as
 // fault.ErrNotFound, and one without a valid proof as fault.ErrNoProof. Pages of lists leave that out, except the aliases of one key.
@@ -89,6 +93,13 @@ type Tx interface {
 	// key is about to be removed from the cluster (keystore.UnclaimedKey). In an external key store, it returns fault.ErrExists
 	// if another key has the external key, and fault.ErrNotFound if the store was deleted.
 	InsertKey(*Key) error
+	// ReinstateKey is InsertKey for a key from a backup. It cancels every cleanup of the key's material,
+	// and returns ErrDiscardPending if one may have begun. It returns fault.ErrNotFound if the key store
+	// does not exist.
+	ReinstateKey(*Key) error
+	// GrantCursor returns the ID of the last grant that has returned with a key, or "" unless more must follow.
+	GrantCursor(KeyRef) (string, error)
+	SetGrantCursor(key KeyRef, grantID string) error
 	// UpdateKey replaces the key and increments k.Version. It returns fault.ErrConflict if k.Version is not the current
 	// one.
 	UpdateKey(k *Key) error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -121,6 +122,9 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 	for _, a := range aliases {
 		t.Aliases = append(t.Aliases, keys.AliasRef{Scope: k.Scope, Name: a.Name})
 	}
+	if t.Grants, err = s.grantRefs(ctx, k); err != nil {
+		return fmt.Errorf("kms: listing grants of %s: %w", k.ARN(), err)
+	}
 	from, err := s.WaitFrom(ctx)
 	if err != nil {
 		return fmt.Errorf("kms: reading the time: %w", err)
@@ -156,6 +160,12 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 		s.logDiscard(k, s.Material.Default.Discard(ctx, k))
 	}
 	return nil
+}
+
+// grantRefs names a key's grants. Cached ones would apply again if the key returns from a backup.
+func (s *Service) grantRefs(ctx context.Context, k *keys.Key) ([]keys.GrantRef, error) {
+	grants, err := s.Store.Grants(ctx, k.Scope, k.ID, keys.GrantFilter{}, math.MaxInt32)
+	return refsOf(k, grants), err
 }
 
 // startPrimaryDeletion starts the waiting period of a primary key in state PendingReplicaDeletion once it is the only

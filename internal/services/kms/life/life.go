@@ -2,7 +2,7 @@
 //
 // Key.Due is the time of a key's next automatic change: rotation, expiry of imported material, the end of a transient state, or deletion.
 // Service.Run carries these changes out (due.go). Related multi-Region keys are separate records that change together
-// (keys.Records.ChangeFamily).
+// (keys.Records.ChangeFamily). Service.Return brings keys back from a backup, as Selection.Merge decides.
 package life
 
 import (

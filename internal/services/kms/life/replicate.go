@@ -117,18 +117,27 @@ func (s *Service) replica(ctx context.Context, call *operation.Call, in *kms.Rep
 	return k, nil
 }
 
-// inherit copies the shared properties of the primary to a new replica. It copies only the records of imported
-// material, which must be imported into the replica too.
-func (s *Service) inherit(k, primary *keys.Key) {
+// share copies the shared properties of the primary to a new replica.
+func share(k, primary *keys.Key) {
 	k.Spec, k.Usage, k.Origin, k.PrimaryRegion = primary.Spec, primary.Usage, primary.Origin, primary.PrimaryRegion
 	k.Rotation = primary.Rotation
-	k.Material, k.Others = primary.Material, slices.Clone(primary.Others)
+	copyRecords(k, primary)
+}
+
+// copyRecords gives k the materials of another key. It copies only the records of imported material, which must be
+// imported into k too.
+func copyRecords(k, other *keys.Key) {
+	k.Material, k.Others = other.Material, slices.Clone(other.Others)
 	if k.Imported() {
-		removeMaterial(&k.Material)
-		for i := range k.Others {
-			removeMaterial(&k.Others[i])
+		for _, m := range k.Materials() {
+			removeMaterial(m)
 		}
 	}
+}
+
+// inherit completes a new replica.
+func (s *Service) inherit(k, primary *keys.Key) {
+	share(k, primary)
 	k.Settles, k.Settled = s.settleTime(), types.KeyStateEnabled
 	if !complete(k) {
 		k.Settled = types.KeyStatePendingImport

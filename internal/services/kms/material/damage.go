@@ -8,7 +8,7 @@ func (d *DefaultStore) Damaged(k *keys.Key) (damaged []*keys.MaterialRecord) {
 	if k.InCluster() {
 		return nil
 	}
-	for _, m := range materialsOf(k) {
+	for _, m := range k.Materials() {
 		deleted := k.Imported() && !m.Present()
 		if !deleted && !d.opens(k, m.ID, m.Wrapped) {
 			damaged = append(damaged, m)
@@ -20,7 +20,7 @@ func (d *DefaultStore) Damaged(k *keys.Key) (damaged []*keys.MaterialRecord) {
 // Repair replaces damaged materials of k with the same ones from an earlier record of the key, and returns their IDs.
 func (d *DefaultStore) Repair(k, earlier *keys.Key) (repaired []string) {
 	for _, m := range d.Damaged(k) {
-		for _, old := range materialsOf(earlier) {
+		for _, old := range earlier.Materials() {
 			switch {
 			case old.ID == m.ID && d.opens(k, m.ID, old.Wrapped):
 				m.Wrapped = old.Wrapped
@@ -42,10 +42,13 @@ func (d *DefaultStore) opens(k *keys.Key, materialID string, wrapped []byte) boo
 	return err == nil
 }
 
-func materialsOf(k *keys.Key) []*keys.MaterialRecord {
-	all := []*keys.MaterialRecord{&k.Material}
-	for i := range k.Others {
-		all = append(all, &k.Others[i])
+// Rewrap encrypts key material from a backup under the newest secret of the root key.
+func (d *DefaultStore) Rewrap(k *keys.Key, m *keys.MaterialRecord) ([]byte, error) {
+	material, err := d.root.Open(wrapPurpose(k, m.ID), m.Wrapped)
+	if err != nil {
+		return nil, err
 	}
-	return all
+	defer clear(material)
+
+	return d.root.Seal(wrapPurpose(k, m.ID), material)
 }

@@ -1,0 +1,102 @@
+package installation
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
+	"keyward/internal/operator"
+)
+
+// returnLifetime keeps a captured request from reviving a key that is deleted again.
+const returnLifetime = 15 * time.Minute
+
+// restoredBackup names its restore, because a restore by 0.9.0 keeps the setting of the original.
+type restoredBackup struct {
+	Restore []byte    `json:"restore"` // the value of RestoreSetting
+	Made    time.Time `json:"made"`    // by the installation's clock
+}
+
+// NoteRestore records that the installation is a new restore of a backup.
+func (i *Installation) NoteRestore(ctx context.Context, mark []byte, made time.Time) error {
+	value, err := json.Marshal(restoredBackup{Restore: mark, Made: i.ByOwnClock(ctx, made)})
+	if err != nil {
+		return err
+	}
+	if err := i.DB.PutSetting(ctx, restoredBackupSetting, value); err != nil {
+		return err
+	}
+	return i.DB.PutSetting(ctx, RestoreSetting, mark)
+}
+
+// ByOwnClock adds the time that has passed in rehearsals, as the dates of keys do.
+func (i *Installation) ByOwnClock(ctx context.Context, t time.Time) time.Time {
+	offset, _ := i.ClockOffset(ctx) // 0 if it is corrupted
+	return t.Add(offset).UTC()
+}
+
+// LastRestore describes the restore that created an installation. It is zero if there was none.
+type LastRestore struct {
+	Mark []byte    // the value of RestoreSetting
+	Made time.Time // the date of the backup, or zero if it is unknown
+}
+
+// LastRestore reads the result of NoteRestore.
+func (i *Installation) LastRestore(ctx context.Context) (LastRestore, error) {
+	mark, err := i.DB.Setting(ctx, RestoreSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return LastRestore{}, nil
+	}
+	if err != nil {
+		return LastRestore{}, err
+	}
+
+	value, err := i.DB.Setting(ctx, restoredBackupSetting)
+	if err != nil && !errors.Is(err, fault.ErrNotFound) && !errors.Is(err, fault.ErrDamaged) {
+		return LastRestore{}, err
+	}
+
+	var stored restoredBackup
+	if json.Unmarshal(value, &stored) != nil || !bytes.Equal(stored.Restore, mark) {
+		return LastRestore{Mark: mark}, nil
+	}
+	return LastRestore{Mark: mark, Made: stored.Made}, nil
+}
+
+// sealedReturn is the content of operator.ReturnKeysInput.Request.
+type sealedReturn struct {
+	Expires time.Time
+	*operator.KeyReturn
+}
+
+// purpose binds a request to one installation. Its restored copies have the same root key.
+func (r LastRestore) purpose() string { return "returning keys to " + string(r.Mark) }
+
+// SealReturn encrypts a request for the installation that r describes.
+func (r LastRestore) SealReturn(root *rootkey.Ring, request *operator.KeyReturn) ([]byte, error) {
+	return sealJSON(root, r.purpose(), sealedReturn{time.Now().Add(returnLifetime), request})
+}
+
+// OpenReturn reverses SealReturn. It accepts only the newest secret of the root key, so that a
+// rotation locks out whoever has stolen an earlier one.
+func (i *Installation) OpenReturn(ctx context.Context, sealed []byte) (*operator.KeyReturn, error) {
+	own, err := i.LastRestore(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var request sealedReturn
+	err = openJSON(i.Root, own.purpose(), rootkey.Refuse(sealed, i.Root.Newest().Number), &request)
+	if err != nil || request.KeyReturn == nil {
+		return nil, fault.New("ValidationException", "The request is not encrypted with this installation's current "+
+			"root key. The endpoint belongs to another installation, or the root key has just been rotated.")
+	}
+	if time.Now().After(request.Expires) {
+		return nil, fault.New("ValidationException", "The request has expired. Check the clocks, and try again.")
+	}
+	return request.KeyReturn, nil
+}
